@@ -3,6 +3,7 @@
  */
 #include "captured.h"
 #include <meerkat/auth.h>
+#include <meerkat/cursor.h>
 
 static const struct mk_column columns[] = {
 	{ "domain", MK_TEXT, MK_COL_PARTITION },
@@ -143,37 +144,22 @@ enum mk_auth_answer captured_judge(struct mk_store *st, const struct conf *s,
 	return found;
 }
 
-int captured_stale(struct mk_inst *i, struct mk_store *st, int64_t age_ms, uint32_t limit,
-	const struct mk_value *after, struct mk_jid ***users_out, struct captured **rows_out,
-	const struct mk_value **next_out)
+void captured_each_stale(struct mk_inst *i, struct mk_store *st, int64_t age_ms,
+	bool (*fn)(void *arg, const struct mk_jid *user, const struct captured *row), void *arg)
 {
-	struct mk_arena *a = mk_store_arena(st);
-	struct mk_rows rows = { 0 };
-	enum mk_store_status s = mk_scan(st, &ldap_keys, MK_STR_NONE, after, limit, &rows);
-	struct mk_jid **users;
-	struct captured *found;
-	int n = 0;
+	struct mk_cursor c = { .table = &ldap_keys };
 
-	*next_out = NULL;
-	if (s == MK_STORE_NOTFOUND)
-		return 0;
-	if (s != MK_STORE_OK)
-		return -1;
-	users = mk_arena_alloc(a, (rows.n + 1) * sizeof *users);
-	found = mk_arena_alloc(a, (rows.n + 1) * sizeof *found);
-	for (uint32_t x = 0; x < rows.n; x++) {
-		const struct mk_row *r = &rows.row[x];
-		found[n] = row_read(r);
-		if (!mk_str_eqz(found[n].type, mk_inst_type(i)) ||
-		    captured_is_fresh(&found[n], age_ms))
+	MK_EACH_ROW(r, st, &c) {
+		const struct captured found = row_read(r);
+		const struct mk_str name = mk_value_str(&r->v[C_USER]);
+		struct mk_jid *user;
+
+		if (!mk_str_eqz(found.type, mk_inst_type(i)) || captured_is_fresh(&found, age_ms) ||
+		    mk_jid_make(name, mk_value_str(&r->v[C_DOMAIN]), MK_STR_NONE, &user) < 0)
 			continue;
-		if (mk_jid_make(mk_value_str(&r->v[C_USER]), mk_value_str(&r->v[C_DOMAIN]),
-		    MK_STR_NONE, &users[n]) == 0)
-			n++;
+		bool goes_on = fn(arg, user, &found);
+		mk_jid_unref(&user);
+		if (!goes_on)
+			break;
 	}
-	if (rows.more && rows.n != 0)
-		*next_out = rows.row[rows.n - 1].v;
-	*users_out = users;
-	*rows_out = found;
-	return n;
 }

@@ -36,10 +36,8 @@ enum mk_auth_answer captured_judge(struct mk_store *st, const struct conf *s,
 	struct mk_str stamp);
 /* Whether the row needs no word of the directory yet; or, away, may do without. */
 bool captured_is_fresh(const struct captured *row, int64_t max_ms);
-/* Rows of this host type last checked that long ago, at most limit from after on (a key,
- * or NULL); how many, or -1: storage is away. *next_out is NULL at the end. */
-int captured_stale(struct mk_inst *i, struct mk_store *st, int64_t age_ms, uint32_t limit,
-	const struct mk_value *after, struct mk_jid ***users_out, struct captured **rows_out,
-	const struct mk_value **next_out);
+/* Calls fn for the rows of this host type that were last checked that long ago, until it returns false. */
+void captured_each_stale(struct mk_inst *i, struct mk_store *st, int64_t age_ms,
+	bool (*fn)(void *arg, const struct mk_jid *user, const struct captured *row), void *arg);
 
 #endif

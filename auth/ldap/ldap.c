@@ -20,7 +20,6 @@
 #include "who.h"
 
 #define SWEEP_MOST INT64_C(3600000)        /* ms between two sweeps             */
-#define SWEEP_PAGE 100
 #define SWEEP_ROWS 1000                    /* looked up in the directory        */
 
 enum { M_DIR, M_LOGINS = M_DIR + DIR_M_COUNT, M_REFUSED, M_CAPTURED };
@@ -308,35 +307,29 @@ static const struct mk_source source = {
 	.threads = threads,
 };
 
+struct sweeping { struct mk_inst *inst; struct mk_store *st; int looked_at; };
+
+static bool sweep_one(void *arg, const struct mk_jid *user, const struct captured *row)
+{
+	struct sweeping *x = arg;
+	const struct conf *s = mk_inst_conf(x->inst);
+	struct question q;
+
+	begin(&q, x->inst, x->st);
+	/* A word is wanted, also while what is kept would do. */
+	struct who who = { 0 };
+	enum mk_auth_answer a = who_find(&q.call, s, user, &who);
+	if (a != MK_AUTH_LATER)
+		captured_judge(x->st, s, user, row, a, who.stamp);
+	return a != MK_AUTH_LATER && ++x->looked_at < SWEEP_ROWS;
+}
+
 /* Keys of those who have not been here for long: whether the directory still has them. */
 static void sweep(struct mk_inst *i, struct mk_store *st)
 {
 	const struct conf *s = mk_inst_conf(i);
-	const struct mk_value *after = NULL;
-	int looked_at = 0;
 
-	do {
-		enum mk_auth_answer a = MK_AUTH_YES;
-		struct captured *rows;
-		struct mk_jid **users;
-		int n = captured_stale(i, st, s->keys_max_age / 2, SWEEP_PAGE, after, &users, &rows,
-			&after);
-		for (int x = 0; x < n; x++) {
-			struct question q;
-			if (a != MK_AUTH_LATER) {
-				begin(&q, i, st);
-				/* A word is wanted, also while what is kept would do. */
-				struct who who = { 0 };
-				a = who_find(&q.call, s, users[x], &who);
-				if (a != MK_AUTH_LATER)
-					captured_judge(st, s, users[x], &rows[x], a, who.stamp);
-				looked_at++;
-			}
-			mk_jid_unref(&users[x]);
-		}
-		if (n < 0 || a == MK_AUTH_LATER)
-			return;
-	} while (after != NULL && looked_at < SWEEP_ROWS);
+	captured_each_stale(i, st, s->keys_max_age / 2, sweep_one, &(struct sweeping){ i, st, 0 });
 }
 
 /* ---- the plugin ---------------------------------------------------------------------------- */

@@ -9,6 +9,8 @@
 #include <stdlib.h>
 #include <cmocka.h>
 
+#include <meerkat/cursor.h>
+
 #include "captured.h"
 #include "conf.h"
 #include "../../plugins/lib/ldap-client/name.h"
@@ -81,21 +83,17 @@ enum mk_store_status mk_delete(struct mk_store *st, const struct mk_table *t,
 }
 
 struct mk_arena *mk_store_arena(struct mk_store *st) { (void)st; return arena; }
-enum mk_store_status mk_scan(struct mk_store *st, const struct mk_table *t, struct mk_str domain,
-	const struct mk_value *after, uint32_t limit, struct mk_rows *rows_out)
+const void *mk_cursor_open(struct mk_store *st, struct mk_cursor *c, size_t size, bool by_pages)
 {
 	static struct mk_row only;
 
-	(void)st;
-	(void)t;
-	(void)domain;
-	(void)limit;
-	if (trouble != MK_STORE_OK || !row.is_there || after != NULL)
-		return trouble != MK_STORE_OK ? trouble : MK_STORE_NOTFOUND;
+	(void)st, (void)size, (void)by_pages;
 	only = (struct mk_row){ row.v, 7, 1 };
-	*rows_out = (struct mk_rows){ &only, 1, true };
-	return MK_STORE_OK;
+	c->status = trouble;
+	return trouble == MK_STORE_OK && row.is_there ? &only : NULL;
 }
+const void *mk_cursor_next(const void *item) { (void)item; return NULL; }
+void mk_cursor_close(void *item) { (void)item; }
 
 /* ---- templates ------------------------------------------------------------------- */
 
@@ -405,29 +403,35 @@ static void test_keys_serve_for_a_while_without_the_directory(void **state)
 	assert_int_equal(judge(&s, MK_AUTH_LATER, ""), MK_AUTH_LATER);
 }
 
+static bool count_stale(void *n, const struct mk_jid *user, const struct captured *found)
+{
+	assert_true(mk_jid_eq(user, juliet));
+	assert_true(mk_str_eqz(found->stamp, "v1"));
+	return ++*(int *)n;
+}
+
+static int stale_rows(void)
+{
+	int n = 0;
+
+	captured_each_stale(NULL, NOBODY, 1000, count_stale, &n);
+	return n;
+}
+
 static void test_stale_keys_are_found(void **state)
 {
 	struct conf s = usual();
-	const struct mk_value *next;
-	struct captured *rows;
-	struct mk_jid **users;
 
 	(void)state;
 	learn(&s, "pencil", "v1");
-	assert_int_equal(captured_stale(NULL, NOBODY, 1000, 10, NULL, &users, &rows, &next), 0);
-	assert_non_null(next);
+	assert_int_equal(stale_rows(), 0);
 	now_ms += 1000;
-	assert_int_equal(captured_stale(NULL, NOBODY, 1000, 10, NULL, &users, &rows, &next), 1);
-	assert_true(mk_jid_eq(users[0], juliet));
-	assert_true(mk_str_eqz(rows[0].stamp, "v1"));
-	mk_jid_unref(&users[0]);
-	assert_int_equal(captured_stale(NULL, NOBODY, 1000, 10, next, &users, &rows, &next), 0);
-	assert_null(next);
+	assert_int_equal(stale_rows(), 1);
 	/* Another host type's. */
 	row.v[2] = mk_textz("strangers");
-	assert_int_equal(captured_stale(NULL, NOBODY, 1000, 10, NULL, &users, &rows, &next), 0);
+	assert_int_equal(stale_rows(), 0);
 	trouble = MK_STORE_RETRY;
-	assert_int_equal(captured_stale(NULL, NOBODY, 1000, 10, NULL, &users, &rows, &next), -1);
+	assert_int_equal(stale_rows(), 0);
 }
 
 static int before(void **state)

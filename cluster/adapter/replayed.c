@@ -15,6 +15,8 @@
 #include <pthread.h>
 #include <stdlib.h>
 
+#include <meerkat/cursor.h>
+
 #include "base/log.h"
 #include "cluster/node/id.h"
 #include "store/store.h"
@@ -114,22 +116,17 @@ static void read_row(struct mk_arena *a, struct mk_str text)
 
 static bool take_rows(struct mk_store *st, const struct mk_value *scope)
 {
-	struct mk_value after = mk_int(INT64_MIN);
-	const struct mk_range range = { .size = sizeof range, .after = &after, .limit = PAGE };
-	struct mk_rows rows = { .more = true };
+	struct mk_cursor c = { .table = &mk_node_id_table, .partition = scope };
+	bool has_rows = false;
 
-	while (rows.more) {
-		if (mk_query(st, &mk_node_id_table, scope, &range, &rows) != MK_STORE_OK)
-			return false;
-		for (uint32_t k = 0; k < rows.n; k++) {
-			read_row(mk_store_arena(st), mk_value_str(&rows.row[k].v[2]));
-			after = rows.row[k].v[1];
-		}
+	MK_EACH_ROW(row, st, &c) {
+		read_row(mk_store_arena(st), mk_value_str(&row->v[2]));
+		has_rows = true;
 	}
 	/* If this fails, the next start deletes them. */
-	if (after.as.i != INT64_MIN)
+	if (has_rows && c.status == MK_STORE_OK)
 		mk_delete_range(st, &mk_node_id_table, scope, NULL, &(uint64_t){ 0 });
-	return true;
+	return c.status == MK_STORE_OK;
 }
 
 void mk_replayed_load(void)

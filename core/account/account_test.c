@@ -12,6 +12,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 #include <cmocka.h>
+#include "store/cursor.h"
 #include <meerkat/full.h>
 #include <meerkat/workaround.h>
 
@@ -126,17 +127,20 @@ int mk_erase_removed(struct mk_store *st, const struct mk_jid *user, mk_usec beg
 
 /* The one row of the table of ended sessions. */
 static struct mk_value ended[5];
-enum mk_store_status mk_query(struct mk_store *st, const struct mk_table *t, const struct mk_value *partition,
-	const struct mk_range *r, struct mk_rows *rows_out)
+const void *mk_cursor_open(struct mk_store *st, struct mk_cursor *c, size_t size, bool by_pages)
 {
 	static const struct mk_row row = { ended, 5, 1 };
+	static const struct mk_rows page = { &row, 1, false };
 
-	(void)st;
-	(void)partition;
-	assert_ptr_equal(t, &mk_ended_table);
-	*rows_out = (struct mk_rows){ &row, r->after->as.i < ended[1].as.i, false };
-	return MK_STORE_OK;
+	(void)st, (void)size;
+	assert_ptr_equal(c->table, &mk_ended_table);
+	return c->after->as.i >= ended[1].as.i ? NULL : by_pages ? (const void *)&page : &row;
 }
+const void *mk_cursor_next(const void *item) { (void)item; return NULL; }
+void mk_cursor_close(void *item) { (void)item; }
+struct mk_store *mk_scratch_open(struct mk_store *st) { return st; }
+void mk_scratch_close(struct mk_store **st) { (void)st; }
+_Thread_local struct mk_cancel mk_cancel;
 enum mk_store_status mk_delete_range(struct mk_store *st, const struct mk_table *t,
 	const struct mk_value *partition, const struct mk_range *r, uint64_t *count_out)
 {

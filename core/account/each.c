@@ -4,7 +4,7 @@
 #include <meerkat/move.h>
 
 #include "account/inner.h"
-#include "store/store.h"
+#include "store/cursor.h"
 #include "base/ban.h"
 
 #define PAGE 500
@@ -25,6 +25,7 @@ static bool add_domain(struct mk_domain *d, void *domains)
 int mk_account_each(struct mk_store *st, struct mk_str domain,
 	int (*fn)(void *arg, struct mk_store *st, const struct mk_jid *user), void *arg)
 {
+	MK_SCRATCH(st);
 	struct mk_buf last = { 0 };
 	struct mk_str *names;
 	int n = 0, r = 0;
@@ -32,6 +33,7 @@ int mk_account_each(struct mk_store *st, struct mk_str domain,
 	while (r == 0 &&
 	       (n = mk_account_list(st, domain, (struct mk_str){ last.p, last.n }, PAGE, &names)) > 0) {
 		for (int k = 0; r == 0 && k < n; k++) {
+			MK_SCRATCH(st);
 			struct mk_jid *user = NULL;
 
 			if (mk_jid_make(names[k], domain, MK_STR_NONE, &user) == 0)
@@ -41,9 +43,11 @@ int mk_account_each(struct mk_store *st, struct mk_str domain,
 		last.n = 0;
 		mk_buf_add(&last, names[n - 1].p, names[n - 1].n);
 		mk_store_job_end(st);
+		if (r == 0 && n == PAGE && mk_is_cancelled())
+			r = -MK_EAGAIN;
 	}
 	mk_buf_free(&last);
-	return r < 0 ? r : n == -MK_EPERM || n == -MK_ENOENT ? 0 : n;
+	return r != 0 ? r : n == -MK_EPERM || n == -MK_ENOENT ? 0 : n;
 }
 
 int mk_move_each_account(struct mk_store *st,

@@ -7,6 +7,7 @@
  */
 #include "account/inner.h"
 
+#include <meerkat/cursor.h>
 #include <meerkat/table_home.h>
 
 #include "base/cluster_ops.h"
@@ -18,7 +19,6 @@
 #define KEPT_MS  (7 * INT64_C(86400000))       /* no client waits so long for a node */
 #define CLEAN_MS INT64_C(3600000)
 #define LATE_MS  INT64_C(600000)       /* an id may be so much older than its row */
-#define PAGE     1000
 
 enum { ID = 1, WHO, CONDITION, WHY, COLUMNS };
 static const struct mk_column columns[] = {
@@ -172,50 +172,38 @@ int mk_ended_read(struct mk_store *st)
 	static _Atomic int64_t read_ms;        /* the time of the last id       */
 	int64_t from = atomic_load(&read_ms), ahead_ms = mk_fastest_clock_ms() - mk_wall_ms();
 	struct mk_value scope = mk_textz("*"), after = mk_int(from > LATE_MS ? mk_uid_at(from - LATE_MS) : 0);
-	const struct mk_range range = { .size = sizeof range, .after = &after, .limit = PAGE };
-	struct mk_rows rows = { .more = true };
+	struct mk_cursor c = { .table = &mk_ended_table, .partition = &scope, .after = &after };
 
 	if (mk_cluster == NULL || mk_worker_count == 0)
 		return 0;
-	while (rows.more) {
-		enum mk_store_status s = mk_query(st, &mk_ended_table, &scope, &range, &rows);
-
-		if (s != MK_STORE_OK)
-			return result_of(s);
-		if (rows.n == 0)
-			break;
-		take(st, &rows, ahead_ms);
-		after = rows.row[rows.n - 1].v[ID];
-		atomic_store(&read_ms, mk_uid_wall_ms(after.as.i));
+	MK_EACH_PAGE(page, st, &c) {
+		take(st, page, ahead_ms);
+		atomic_store(&read_ms, mk_uid_wall_ms(page->row[page->n - 1].v[ID].as.i));
 	}
-	return 0;
+	return mk_store_code(c.status);
 }
 
 int mk_ended_each_reset(struct mk_store *st, int64_t *cursor,
 	int (*fn)(struct mk_store *st, const struct mk_jid *account, int64_t id))
 {
 	struct mk_value scope = mk_textz("*"), after = mk_int(mk_uid_at(mk_uid_wall_ms(*cursor) - LATE_MS));
-	const struct mk_range range = { .size = sizeof range, .after = &after, .limit = PAGE };
-	bool more = mk_cluster != NULL;
+	struct mk_cursor c = { .table = &mk_ended_table, .partition = &scope, .after = &after };
 	int r = 0;
 
-	while (r == 0 && more) {
-		struct mk_rows rows = { 0 };
+	if (mk_cluster == NULL)
+		return 0;
+	MK_EACH_ROW(row, st, &c) {
+		const struct mk_value *v = row->v;
+		struct mk_jid *who = NULL;
 
-		r = result_of(mk_query(st, &mk_ended_table, &scope, &range, &rows));
-		for (uint32_t k = 0; r == 0 && k < rows.n; k++) {
-			const struct mk_value *v = rows.row[k].v;
-			struct mk_jid *who = NULL;
-
-			after = v[ID];
-			*cursor = after.as.i;
-			if (mk_str_eqz(mk_value_str(&v[WHY]), MK_ENDED_BY_RESET) &&
-			    mk_str_eqz(mk_value_str(&v[CONDITION]), "not-authorized") &&
-			    mk_jid_parse(mk_value_str(&v[WHO]), &who) == 0)
-				r = fn(st, who, v[ID].as.i);
-			mk_jid_unref(&who);
-		}
-		more = rows.more && rows.n != 0;
+		*cursor = v[ID].as.i;
+		if (mk_str_eqz(mk_value_str(&v[WHY]), MK_ENDED_BY_RESET) &&
+		    mk_str_eqz(mk_value_str(&v[CONDITION]), "not-authorized") &&
+		    mk_jid_parse(mk_value_str(&v[WHO]), &who) == 0)
+			r = fn(st, who, v[ID].as.i);
+		mk_jid_unref(&who);
+		if (r != 0)
+			return r;
 	}
-	return r;
+	return mk_store_code(c.status);
 }

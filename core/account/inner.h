@@ -68,10 +68,6 @@ enum mk_auth_answer mk_account_exists_in(const struct mk_dispatch *d, struct mk_
 void mk_account_notify(const struct mk_dispatch *d, enum mk_hook hook, struct mk_store *st,
 	const struct mk_jid *user);
 
-/* account/each.c. Calls fn for each account that can be listed, until it returns other than 0. Jobs only. */
-int mk_account_each(struct mk_store *st, struct mk_str domain,
-	int (*fn)(void *arg, struct mk_store *st, const struct mk_jid *user), void *arg);
-
 /* ---- invalidate.c: on all nodes --------------------------------------------------- */
 
 /* Reports that the account's credentials were changed or removed. */

@@ -5,6 +5,7 @@
  */
 #include "account/missing_keys.h"
 
+#include <meerkat/cursor.h>
 #include <meerkat/table_home.h>
 
 #include <pthread.h>

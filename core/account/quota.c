@@ -10,12 +10,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include <meerkat/cursor.h>
+
 #include "account/inner.h"
 #include "base/metric.h"
 #include "base/ban.h"
 
 #define SERVICE "quota"
-#define PAGE_ROWS 100
 
 /* ---- declarations ----------------------------------------------------------------------- */
 
@@ -105,22 +106,15 @@ static int result_of(enum mk_store_status s)
 static int add_up_rows(struct mk_store *st, const struct mk_table *t, const struct mk_value *partition,
 	struct mk_quota_amount *out)
 {
-	struct mk_range range = { .size = sizeof range, .limit = PAGE_ROWS };
-	struct mk_rows rows;
+	struct mk_cursor c = { .table = t, .partition = partition };
 
 	*out = (struct mk_quota_amount){ 0, 0 };
-	do {
-		enum mk_store_status s = mk_query(st, t, partition, &range, &rows);
-		if (s != MK_STORE_OK)
-			return result_of(s);
-		out->count += rows.n;
-		for (uint32_t k = 0; k < rows.n; k++) {
-			for (uint32_t c = 2; c < rows.row[k].n; c++)
-				out->bytes += (int64_t)mk_value_str(&rows.row[k].v[c]).n;
-			range.after = &rows.row[k].v[2];
-		}
-	} while (rows.more && rows.n != 0);
-	return 0;
+	MK_EACH_ROW(row, st, &c) {
+		out->count++;
+		for (uint32_t k = 2; k < row->n; k++)
+			out->bytes += (int64_t)mk_value_str(&row->v[k]).n;
+	}
+	return mk_store_code(c.status);
 }
 
 static int measure(struct mk_inst *i, struct mk_store *st, const struct mk_quota *q,

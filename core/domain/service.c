@@ -9,6 +9,8 @@
 #include "plugin/inst.h"
 
 #include "plugin/workaround.h"
+#include "store/cursor.h"
+#include "store/inner.h"
 #include "base/ban.h"
 
 const char *mk_domain_type(const struct mk_jid *j)
@@ -78,9 +80,19 @@ enum mk_store_status mk_expire_older(struct mk_inst *i, struct mk_store *st, con
 	struct mk_expiry e = { .size = sizeof e, .wanted = is_of_type, .arg = i->type, .more = true,
 		.before = mk_uid_at(mk_wall_ms() - age_ms) };
 	enum mk_store_status s = MK_STORE_OK;
+	struct mk_arena *key = NULL;
 
-	while (s == MK_STORE_OK && e.more)
-		s = mk_expire(st, t, &e);
+	while (s == MK_STORE_OK && e.more) {
+		MK_SCRATCH(st);
+		struct mk_arena *last = key;
+
+		if ((s = mk_is_cancelled() ? MK_STORE_RETRY : mk_expire(st, t, &e)) != MK_STORE_OK)
+			break;
+		key = mk_arena_new();
+		e.after = mk_values_copy(key, e.after, mk_table_find(t)->parts);
+		mk_arena_free(&last);
+	}
+	mk_arena_free(&key);
 	return s;
 }
 

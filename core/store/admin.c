@@ -134,7 +134,7 @@ int mk_store_each_domain(struct mk_store *st, const struct mk_table *t,
 
 	if (found != NULL && !(found->backend->caps & MK_CAP_KEY_ORDER))
 		return each_mixed_domain(st, found, fn, arg);
-	struct mk_scratch scratch;
+	MK_SCRATCH(st);
 	struct mk_value key[MK_COLUMNS_MAX], *after = NULL;
 	struct mk_buf domain = { 0 };
 	struct mk_table_info info;
@@ -143,7 +143,6 @@ int mk_store_each_domain(struct mk_store *st, const struct mk_table *t,
 	int result = 0, r;
 
 	mk_table_measure(t, &info);
-	mk_scratch_begin(st, &scratch);
 	while ((s = mk_scan(st, t, MK_STR_NONE, after, 1, &rows)) == MK_STORE_OK && rows.n != 0) {
 		domain.n = 0;
 		mk_buf_add(&domain, rows.row[0].v[0].as.b.p, rows.row[0].v[0].as.b.n);
@@ -156,7 +155,6 @@ int mk_store_each_domain(struct mk_store *st, const struct mk_table *t,
 		after = key;
 	}
 	mk_buf_free(&domain);
-	mk_scratch_end(st, &scratch);
 	return result < 0 || s == MK_STORE_OK || s == MK_STORE_NOTFOUND ? result : -MK_EIO;
 }
 

@@ -81,19 +81,13 @@ static void free_page(struct mk_walk *w)
 	mk_scratch_end(w->st, &w->of_page);
 }
 
-static bool is_cancelled(const struct mk_walk *w, mk_usec now)
-{
-	return !w->must_finish && mk_cancel.is_due != NULL && now - w->began >= LONG_USEC &&
-	       mk_cancel.is_due(mk_cancel.arg);
-}
-
 static bool turn_page(struct mk_walk *w)
 {
 	struct mk_cursor *c = w->cursor;
 	const mk_usec now = mk_now_usec();
 
 	c->has_timed_out = c->until != 0 && now >= c->until;
-	if (c->has_timed_out || is_cancelled(w, now)) {
+	if (c->has_timed_out || (!w->must_finish && now - w->began >= LONG_USEC && mk_is_cancelled())) {
 		c->status = MK_STORE_RETRY;
 		return false;
 	}

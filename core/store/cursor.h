@@ -12,5 +12,9 @@ struct mk_cancel {
 	const void *arg;
 };
 extern _Thread_local struct mk_cancel mk_cancel;
+static inline bool mk_is_cancelled(void)
+{
+	return mk_cancel.is_due != NULL && mk_cancel.is_due(mk_cancel.arg);
+}
 
 #endif

@@ -8,6 +8,7 @@
 
 #include <stdlib.h>
 
+#include <meerkat/cursor.h>
 #include <meerkat/log.h>
 
 #include "base/memory.h"
@@ -84,6 +85,21 @@ void mk_scratch_end(struct mk_store *st, struct mk_scratch *s)
 	mk_scratch_free(&s->arena);
 	st->arena = &s->outer->arena;
 	st->ahead = NULL;
+}
+
+struct mk_store *mk_scratch_open(struct mk_store *st)
+{
+	MK_CHECK(st, MK_STORE_MAGIC);
+	mk_scratch_begin(st, mk_alloc(sizeof(struct mk_scratch)));
+	return st;
+}
+
+void mk_scratch_close(struct mk_store **st)
+{
+	struct mk_scratch *s = top(*st);
+
+	mk_scratch_end(*st, s);
+	mk_free(s);
 }
 
 void mk_store_job_end(struct mk_store *st)

@@ -11,6 +11,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include <meerkat/cursor.h>
 #include <meerkat/fair.h>
 #include <meerkat/hash.h>
 
@@ -1221,35 +1222,32 @@ static enum mk_store_status expire_walk(struct mk_store *st, const struct mk_tab
 {
 	struct mk_value bound = mk_int(e->before);
 	struct mk_range old = { .size = sizeof old, .before = &bound, .limit = EXPIRE_ROWS };
+	struct mk_cursor c = { .table = i->table, .after = e->after, .first_of_partitions = true };
+	struct mk_arena *callers = st->arena;
 	const struct mk_value *after = e->after;
-	int times = EXPIRE_TIMES;
+	int times = EXPIRE_TIMES, partitions = EXPIRE_PARTITIONS;
+	bool more = false;
 
-	for (int k = 0; k < EXPIRE_PARTITIONS && times > 0; k++) {
-		struct mk_rows rows;
+	MK_EACH_ROW(row, st, &c) {
 		uint64_t n = EXPIRE_ROWS;
-		enum mk_store_status s = mk_scan_after_partition(st, i, MK_STR_NONE, after, 1, &rows);
-		if (s != MK_STORE_OK)
-			return s;
-		if (rows.n == 0) {
-			e->after = NULL;
-			e->more = false;
-			return MK_STORE_OK;
-		}
-		const struct mk_value *partition = rows.row[0].v;
-		bool is_wanted = e->wanted == NULL || e->wanted(e->arg, mk_value_str(&partition[0]));
+		bool is_wanted = e->wanted == NULL || e->wanted(e->arg, mk_value_str(&row->v[0]));
 		for (; is_wanted && n == EXPIRE_ROWS && times > 0; times--) {
-			s = mk_delete_range(st, i->table, partition, &old, &n);
+			enum mk_store_status s = mk_delete_range(st, i->table, row->v, &old, &n);
 			if (s != MK_STORE_OK)
 				return s;
 			e->rows += n;
 		}
-		if (is_wanted && n == EXPIRE_ROWS)
-			break;                 /* this one again                        */
-		after = partition;
+		if (!is_wanted || n != EXPIRE_ROWS)    /* or else this one again */
+			after = mk_values_copy(callers, row->v, i->parts);
+		more = times == 0 || --partitions == 0;
+		if (more)
+			break;
 	}
-	e->after = after;
-	e->more = true;
-	return MK_STORE_OK;
+	if (c.status == MK_STORE_OK) {
+		e->after = more ? after : NULL;
+		e->more = more;
+	}
+	return c.status;
 }
 
 static enum mk_store_status expire(struct mk_store *st, const struct mk_table *t, struct mk_expiry *e)

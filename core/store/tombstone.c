@@ -4,6 +4,7 @@
 #include "store/tombstone.h"
 
 #include <meerkat/auth.h>
+#include <meerkat/cursor.h>
 #include <meerkat/table_home.h>
 #include "store/inner.h"
 #include "base/ban.h"
@@ -231,21 +232,12 @@ static bool read_owner(struct mk_tombstones *t, struct mk_store *st, struct mk_s
 	const struct hash name = owner_hash(owner.n != 0 ? owner : EVERYBODY);
 	const struct mk_value scope = mk_textz("*"), first[] = { mk_int(since), mk_textz("") };
 	const struct mk_value equals[COLUMNS] = { [OWNER] = mk_textz(name.text) };
-	struct mk_range range = { .size = sizeof range, .after = first, .limit = PAGE,
-		.equals = owner.n != 0 ? equals : NULL };
-	struct mk_rows rows;
+	struct mk_cursor c = { .table = &mk_tombstone_table, .partition = &scope, .after = first,
+		.equals = owner.n != 0 ? equals : NULL, .first_page = PAGE, .must_finish = true };
 
-	do {
-		if (mk_query(st, &mk_tombstone_table, &scope, &range, &rows) != MK_STORE_OK)
-			return false;
-		for (uint32_t k = 0; k < rows.n; k++) {
-			const struct mk_value *v = rows.row[k].v;
-
-			add(t, mk_value_str(&v[SUBJECT]), v[UNTIL].as.i, mk_value_str(&v[BY_ID]));
-			range.after = &v[UNTIL];
-		}
-	} while (rows.more && rows.n != 0);
-	return true;
+	MK_EACH_ROW(row, st, &c)
+		add(t, mk_value_str(&row->v[SUBJECT]), row->v[UNTIL].as.i, mk_value_str(&row->v[BY_ID]));
+	return c.status == MK_STORE_OK;
 }
 
 int mk_tombstones_read(struct mk_tombstones *t, struct mk_store *st, struct mk_str owner,

@@ -8,6 +8,7 @@
 #include "admin.h"
 
 #include <meerkat/account.h>
+#include <meerkat/cursor.h>
 #include <meerkat/maker.h>
 #include <meerkat/table_home.h>
 
@@ -96,25 +97,24 @@ int admin_setter_revoke(struct mk_inst *i, struct mk_store *st, const struct mk_
 {
 	const struct mk_value scope = mk_textz("*");
 	struct mk_value equals[COLUMNS] = { [SETTER] = mk_text(mk_jid_bare(c->who)) };
-	const struct mk_range range = { .size = sizeof range, .equals = equals, .limit = 1 };
-	int r = 0;
+	struct mk_cursor set = { .table = &admin_setter_table, .partition = &scope, .equals = equals,
+		.must_finish = true };
 
 	if (mk_jid_local(c->who).n == 0 || (c->reason != MK_CHANGE_REMOVED && c->reason != MK_CHANGE_RESET))
 		return 0;
-	while (r == 0 || r == -MK_ENOENT) {
+	MK_EACH_ROW(row, st, &set) {
 		struct mk_jid *domain = NULL;
-		struct mk_rows rows;
-		enum mk_store_status s = mk_query(st, &admin_setter_table, &scope, &range, &rows);
 
-		if (s != MK_STORE_OK || rows.n == 0)
-			return result_of(s);
-		if (mk_jid_parse(mk_value_str(&rows.row[0].v[DOMAIN]), &domain) < 0)
+		if (mk_jid_parse(mk_value_str(&row->v[DOMAIN]), &domain) < 0)
 			return -MK_EIO;
-		r = admin_password_remove(st, domain);
+		int r = admin_password_remove(st, domain);
+
 		if (r == 0)
 			mk_log(i, MK_NOTICE, "a domain's password ends with the account that set it",
 				"domain=%s user=%s", mk_jid_full(domain), mk_jid_full(c->who));
 		mk_jid_unref(&domain);
+		if (r != 0 && r != -MK_ENOENT)
+			return r;
 	}
-	return r;
+	return mk_store_code(set.status);
 }

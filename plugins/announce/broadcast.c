@@ -10,6 +10,7 @@
 #include <meerkat/carry.h>
 
 #include <meerkat/auth.h>
+#include <meerkat/cursor.h>
 #include <meerkat/table_home.h>
 #include <stdatomic.h>
 
@@ -123,28 +124,17 @@ static void step(struct mk_inst *i, struct mk_store *st)
 {
 	struct seen *seen = mk_inst_data(i);
 	uint64_t now = atomic_load(&news);
-	struct mk_rows rows = { .more = true };
-	struct mk_value key[B_ID + 1], *after = NULL;
+	struct mk_cursor c = { .table = &broadcast_table };
 	uint32_t running = 0;
 
 	if (seen->news == now)
 		return;
-	while (rows.more) {
-		enum mk_store_status s = mk_scan(st, &broadcast_table, MK_STR_NONE, after, PAGE, &rows);
-
-		if (s != MK_STORE_OK && s != MK_STORE_NOTFOUND)
-			return;
-		if (s == MK_STORE_NOTFOUND || rows.n == 0)
-			break;
-		for (uint32_t k = 0; k < rows.n; k++)
-			if (rows.row[k].v[B_STATE].as.i == RUNNING && is_ours(i, &rows.row[k])) {
-				running++;
-				go_on(i, st, &rows.row[k]);
-			}
-		memcpy(key, rows.row[rows.n - 1].v, sizeof key);
-		after = key;
-	}
-	if (running == 0)
+	MK_EACH_ROW(row, st, &c)
+		if (row->v[B_STATE].as.i == RUNNING && is_ours(i, row)) {
+			running++;
+			go_on(i, st, row);
+		}
+	if (c.status == MK_STORE_OK && running == 0)
 		seen->news = now;
 }
 

@@ -12,6 +12,7 @@
 #include "antispam.h"
 
 #include <meerkat/buf.h>
+#include <meerkat/cursor.h>
 #include <meerkat/table_home.h>
 
 #define NS_PUBSUB  "http://jabber.org/protocol/pubsub"
@@ -115,25 +116,21 @@ static enum mk_store_status write_items(struct mk_store *st, const char *list, c
 /* Deletes the entries that were not seen by the reading that began at `since`. */
 static enum mk_store_status drop_old(struct mk_store *st, const char *list, int64_t since)
 {
-	struct mk_range r = { .size = sizeof r, .limit = BATCH };
 	struct mk_value partition[C_COUNT];
-	struct mk_rows rows = { .more = true };
-	enum mk_store_status s = MK_STORE_OK;
+	struct mk_cursor c = { .table = &rtbl_table, .partition = partition };
+	enum mk_store_status s;
 
 	key_of(partition, list, MK_STR_NONE);
-	while (s == MK_STORE_OK && rows.more) {
-		struct ids old = { mk_arena_alloc(mk_store_arena(st), BATCH * sizeof *old.v), 0 };
-		s = mk_query(st, &rtbl_table, partition, &r, &rows);
-		if (s != MK_STORE_OK)
-			return s == MK_STORE_NOTFOUND ? MK_STORE_OK : s;
-		for (uint32_t k = 0; k < rows.n; k++)
-			if (rows.row[k].v[C_SEEN].as.i < since)
-				ids_add(&old, mk_value_str(&rows.row[k].v[C_ITEM]));
-		if (rows.n != 0)
-			r.after = &rows.row[rows.n - 1].v[C_ITEM];
-		s = write_items(st, list, &old, MK_WRITE_DELETE);
+	MK_EACH_PAGE(page, st, &c) {
+		struct ids old = { mk_arena_alloc(mk_store_arena(st), page->n * sizeof *old.v), 0 };
+
+		for (uint32_t k = 0; k < page->n; k++)
+			if (page->row[k].v[C_SEEN].as.i < since)
+				ids_add(&old, mk_value_str(&page->row[k].v[C_ITEM]));
+		if ((s = write_items(st, list, &old, MK_WRITE_DELETE)) != MK_STORE_OK)
+			return s;
 	}
-	return s;
+	return c.status;
 }
 
 /* The time of the list's last complete reading; 0: never. */

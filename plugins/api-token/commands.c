@@ -7,10 +7,10 @@
 #include "api-token.h"
 
 #include <meerkat/carry.h>
+#include <meerkat/cursor.h>
 #include <meerkat/region.h>
 #define DAY_MS INT64_C(86400000)
 #define MOST 100                       /* tokens of an account                  */
-#define PAGE 1000
 
 static int away(struct mk_cmd *c) { return mk_cmd_fail(c, -MK_EAGAIN, "storage does not answer"); }
 
@@ -68,28 +68,12 @@ static bool is_hidden(const struct mk_cmd *c, const struct mk_value *v)
 static int each(struct mk_cmd *c, struct mk_store *st, const struct whose *w,
 	bool (*fn)(void *arg, const struct mk_value *v), void *arg)
 {
-	struct mk_value after[2];
-	struct mk_rows rows = { .more = true };
-	bool is_first = true, goes_on = true;
+	struct mk_cursor all = { .table = &tokens, .domain = w->domain };
 
-	while (rows.more && goes_on) {
-		enum mk_store_status s = mk_scan(st, &tokens, w->domain, is_first ? NULL : after, PAGE,
-			&rows);
-
-		if (s == MK_STORE_NOTFOUND)
-			return 0;
-		if (s != MK_STORE_OK)
-			return away(c);
-		for (uint32_t k = 0; k < rows.n && goes_on; k++) {
-			const struct mk_value *v = rows.row[k].v;
-
-			goes_on = !is_of(w, v) || is_over(st, v) || is_hidden(c, v) || fn(arg, v);
-		}
-		if (rows.n != 0)
-			memcpy(after, rows.row[rows.n - 1].v, sizeof after);
-		is_first = false;
-	}
-	return 0;
+	MK_EACH_ROW(row, st, &all)
+		if (is_of(w, row->v) && !is_over(st, row->v) && !is_hidden(c, row->v) && !fn(arg, row->v))
+			break;
+	return all.status == MK_STORE_OK ? 0 : away(c);
 }
 
 /* ---- create ----------------------------------------------------------------------------------- */
@@ -239,7 +223,7 @@ static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	return r < 0 ? r : l.err;
 }
 
-struct found { struct mk_str id; const struct mk_value *row; };
+struct found { struct mk_str id; struct mk_arena *arena; struct mk_str domain, user; bool is_found; };
 
 static bool find_one(void *arg, const struct mk_value *v)
 {
@@ -247,25 +231,27 @@ static bool find_one(void *arg, const struct mk_value *v)
 
 	if (!mk_str_eq(mk_value_str(&v[TOKEN_ID]), f->id))
 		return true;
-	f->row = v;
+	f->domain = mk_str_copy(f->arena, mk_value_str(&v[DOMAIN]));
+	f->user = mk_str_copy(f->arena, mk_value_str(&v[USER]));
+	f->is_found = true;
 	return false;
 }
 
 static int run_revoke(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 {
-	struct found f = { .id = mk_strz(mk_cmd_arg(c, "id")) };
+	struct found f = { .id = mk_strz(mk_cmd_arg(c, "id")), .arena = mk_store_arena(st) };
 	struct mk_jid *owner = NULL;
 	struct whose w;
 	int r = whose_arg(c, &w);
 
 	if (r < 0 || (r = each(c, st, &w, find_one, &f)) < 0)
 		return r;
-	if (f.row == NULL)
+	if (!f.is_found)
 		return mk_cmd_fail(c, -MK_ENOENT, "there is no such token");
-	r = token_delete(st, f.row);
+	r = token_delete(st, (struct mk_value[]){ mk_text(f.domain), mk_text(f.id) });
 	tokens_changed(i, f.id);
 	/* A token for the whole server has no owner: NULL, anybody. */
-	mk_jid_parse(mk_value_str(&f.row[f.row[USER].as.b.n != 0 ? USER : DOMAIN]), &owner);
+	mk_jid_parse(f.user.n != 0 ? f.user : f.domain, &owner);
 	mk_rights_changed(owner, MK_CHANGE_OTHER);
 	mk_jid_unref(&owner);
 	return r < 0 ? away(c) : 0;

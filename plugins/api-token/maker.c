@@ -8,9 +8,8 @@
  */
 #include "api-token.h"
 
+#include <meerkat/cursor.h>
 #include <meerkat/table_home.h>
-
-#define PAGE 1000
 
 enum { M_SCOPE, M_DOMAIN, M_ID, M_MAKER, M_MAKER_DOMAIN };
 static const struct mk_column columns[] = {
@@ -81,21 +80,15 @@ static int delete_matching(struct mk_store *st, const struct mk_table *t, struct
 	struct mk_str value, int at)
 {
 	struct mk_value equals[COLUMNS] = { { 0 } }, key = mk_text(partition);
-	const struct mk_range range = { .size = sizeof range, .equals = column != 0 ? equals : NULL,
-		.limit = PAGE };
-	struct mk_rows rows = { .more = true };
-	int r = 0;
+	struct mk_cursor c = { .table = t, .partition = &key, .equals = column != 0 ? equals : NULL,
+		.must_finish = true };
+	int r;
 
 	equals[column] = mk_text(value);
-	while (r == 0 && rows.more) {
-		enum mk_store_status s = mk_query(st, t, &key, &range, &rows);
-
-		if (s != MK_STORE_OK)
-			return result_of(s);
-		for (uint32_t k = 0; k < rows.n && r == 0; k++)
-			r = token_delete(st, rows.row[k].v + at);
-	}
-	return r;
+	MK_EACH_ROW(row, st, &c)
+		if ((r = token_delete(st, row->v + at)) != 0)
+			return r;
+	return mk_store_code(c.status);
 }
 
 int tokens_revoke(struct mk_inst *i, struct mk_store *st, const struct mk_rights_change *c)

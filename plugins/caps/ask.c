@@ -8,6 +8,7 @@
 #include "caps.h"
 #include "workarounds.h"
 
+#include <meerkat/cursor.h>
 #include <meerkat/svc/caps.h>
 #include <meerkat/table_home.h>
 #include <pthread.h>
@@ -512,17 +513,12 @@ static void looked(struct mk_inst *i, void *data)
 void ask_forget_old(struct mk_inst *i, struct mk_store *st)
 {
 	const int64_t before = mk_wall_ms() / DAY_MS - KEEP_DAYS;
-	struct mk_rows rows = { NULL, 0, true };
-	const struct mk_value *after = NULL;
+	struct mk_cursor c = { .table = &caps_table };
 
 	(void)i;
-	while (rows.more && mk_scan(st, &caps_table, MK_STR_NONE, after, 1000, &rows) == MK_STORE_OK &&
-	       rows.n != 0) {
-		for (uint32_t k = 0; k < rows.n; k++)
-			if (rows.row[k].v[C_SEEN].as.i < before)
-				(void)mk_delete(st, &caps_table, rows.row[k].v);
-		after = rows.row[rows.n - 1].v;
-	}
+	MK_EACH_ROW(row, st, &c)
+		if (row->v[C_SEEN].as.i < before)
+			(void)mk_delete(st, &caps_table, row->v);
 }
 
 /* ---- the way in ------------------------------------------------------------------------------------ */

@@ -9,6 +9,7 @@
 #include <stdio.h>
 
 #include <meerkat/backoff.h>
+#include <meerkat/cursor.h>
 
 #include "events.h"
 
@@ -33,6 +34,7 @@ struct queue {
 	mk_usec until;
 	int64_t oldest_ms;             /* older events are given up             */
 	bool has_taken;                /* the system took an event              */
+	struct mk_arena *arena;        /* lasts for the turn                    */
 	const char *why;               /* of the failure that ended the turn    */
 	const struct entry *blocker;   /* if that was a declined event          */
 };
@@ -197,22 +199,38 @@ static bool tell_page(struct queue *q, const struct mk_rows *rows)
 	return finish(q, entries, n) && q->why == NULL;
 }
 
+/* The end of the turn needs the reason, and the blocker's key and id, when their page is gone. */
+static void keep_failure(struct queue *q)
+{
+	if (q->why != NULL)
+		q->why = mk_arena_strdup(q->arena, q->why);
+	if (q->blocker == NULL)
+		return;
+	struct { struct entry e; struct mk_value key[3]; } *kept = mk_arena_alloc(q->arena, sizeof *kept);
+
+	kept->e.row = memcpy(kept->key, q->blocker->row, sizeof kept->key);
+	kept->key[0] = mk_text(mk_str_copy(q->arena, mk_value_str(&kept->key[0])));
+	kept->e.event.id = mk_arena_strdup(q->arena, q->blocker->event.id);
+	q->blocker = &kept->e;
+}
+
 static bool tell_domain(struct queue *q, struct mk_str domain)
 {
 	const struct mk_value partition = mk_text(domain);
-	struct mk_range range = { .size = sizeof range, .limit = PAGE };
-	struct mk_rows rows;
+	struct mk_cursor c = { .table = q->to->table, .partition = &partition, .first_page = PAGE };
 
-	do {
-		if (mk_query(q->store, q->to->table, &partition, &range, &rows) != MK_STORE_OK)
-			return false;
-		if (rows.n == 0)
-			break;
-		if (!tell_page(q, &rows))
-			return false;
-		range.after = &rows.row[rows.n - 1].v[MK_EVENT_ID];
-	} while (rows.more && mk_now_usec() < q->until);
-	return true;
+	MK_EACH_PAGE(page, q->store, &c)
+		for (uint32_t k = 0; k < page->n; k += PAGE) {
+			const uint32_t n = page->n - k < PAGE ? page->n - k : PAGE;
+
+			if (!tell_page(q, &(struct mk_rows){ .row = page->row + k, .n = n })) {
+				keep_failure(q);
+				return false;
+			}
+			if (mk_now_usec() >= q->until)
+				return true;
+		}
+	return c.status == MK_STORE_OK;
 }
 
 /* ---- past a declined event ---------------------------------------------------------------------- */
@@ -315,22 +333,22 @@ void events_turn(struct mk_inst *events, struct mk_inst *i, struct mk_store *st,
 {
 	const struct settings *c = mk_inst_conf(events);
 	struct state *s = mk_inst_data(events);
-	struct mk_value behind[] = { mk_absent(), mk_int(INT64_MAX), mk_int(INT64_MAX) };
+	struct mk_cursor domains = { .table = to->table, .first_of_partitions = true };
 	mk_usec now = mk_now_usec();
 	struct backlog *backlog = backlog_of(&s->backlogs, to->table->name);
-	struct mk_rows rows;
 
 	if (health_begin_turn(&s->backlogs, backlog))
 		pause->until = 0;
 	if (now < pause->until)
 		return;
 	struct queue q = { .events = events, .inst = i, .store = st, .to = to, .pause = pause,
-		.backlog = backlog, .until = now + TURN, .oldest_ms = mk_wall_ms() - c->keep };
+		.backlog = backlog, .until = now + TURN, .oldest_ms = mk_wall_ms() - c->keep,
+		.arena = mk_store_arena(st) };
 
-	while (mk_scan(st, to->table, MK_STR_NONE, behind[0].type != 0 ? behind : NULL, 1, &rows) ==
-	       MK_STORE_OK && rows.n != 0) {
-		behind[0] = rows.row[0].v[MK_EVENT_DOMAIN];
-		if (is_ours(i, mk_value_str(&behind[0])) && !tell_domain(&q, mk_value_str(&behind[0])))
+	MK_EACH_ROW(first, st, &domains) {
+		const struct mk_str domain = mk_value_str(&first->v[MK_EVENT_DOMAIN]);
+
+		if (is_ours(i, domain) && !tell_domain(&q, domain))
 			break;
 	}
 	pause_set(&q);

@@ -5,6 +5,7 @@
  *
  * Each address keeps the time at which it was added, so that a removal which is later still ends it.
  */
+#include <meerkat/cursor.h>
 #include <meerkat/region.h>
 #include <meerkat/rights.h>
 
@@ -19,21 +20,14 @@ static int read_list(struct mk_store *st, const struct mk_table *t, struct group
 {
 	const struct mk_value domain = mk_text(id.domain);
 	struct mk_range range = range_of(st, id);
-	struct mk_rows rows = { .more = true };
+	struct mk_cursor c = { .table = t, .partition = &domain, .after = range.after,
+		.before = range.before };
 
-	for (range.limit = PAGE; rows.more; ) {
-		enum mk_store_status s = mk_query(st, t, &domain, &range, &rows);
-
-		if (s != MK_STORE_OK)
-			return result_of(s);
-		for (const struct mk_row *row = rows.row; row < rows.row + rows.n; row++) {
-			if (row->v[C_ADDED].as.i >= created)
-				mk_json_put(to, text_of(st, &row->v[C_ADDRESS]),
-					mk_json_new_int(row->v[C_ADDED].as.i));
-			range.after = &row->v[C_GROUP];
-		}
-	}
-	return 0;
+	MK_EACH_ROW(row, st, &c)
+		if (row->v[C_ADDED].as.i >= created)
+			mk_json_put(to, text_of(st, &row->v[C_ADDRESS]),
+				mk_json_new_int(row->v[C_ADDED].as.i));
+	return mk_store_code(c.status);
 }
 
 int copy_read(struct mk_store *st, struct group_id id, struct mk_json **out)

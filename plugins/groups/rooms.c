@@ -4,6 +4,7 @@
  * A table records what each user was given. So she gets a bookmark once, and may then delete it. And when
  * she leaves, she keeps the affiliations and bookmarks that she had without the group.
  */
+#include <meerkat/cursor.h>
 #include <meerkat/region.h>
 #include <meerkat/svc/rooms.h>
 #include <pthread.h>
@@ -155,26 +156,18 @@ static bool stays(const struct update *u, struct mk_str room)
 static int take_back_others(const struct update *u)
 {
 	const struct mk_value owner[] = { mk_text(mk_jid_domain(u->user)), mk_text(mk_jid_local(u->user)) };
-	struct mk_range range = { .size = sizeof range, .limit = 1000 };
-	struct mk_rows rows = { .more = true };
+	struct mk_cursor c = { .table = &given_table, .partition = owner, .first_page = 1000 };
 	int r = 0;
 
-	while (rows.more) {
-		enum mk_store_status s = mk_query(u->st, &given_table, owner, &range, &rows);
+	MK_EACH_ROW(row, u->st, &c) {
+		struct mk_str address = mk_value_str(&row->v[C_ROOM]);
+		struct mk_jid *room = NULL;
 
-		if (s != MK_STORE_OK)
-			return s == MK_STORE_NOTFOUND ? r : -MK_EAGAIN;
-		for (uint32_t k = 0; k < rows.n; k++) {
-			struct mk_str address = mk_value_str(&rows.row[k].v[C_ROOM]);
-			struct mk_jid *room = NULL;
-
-			if (!stays(u, address) && mk_jid_parse(address, &room) == 0)
-				r = first_error(r, take_back(u, room, &rows.row[k]));
-			mk_jid_unref(&room);
-			range.after = &rows.row[k].v[C_ROOM];
-		}
+		if (!stays(u, address) && mk_jid_parse(address, &room) == 0)
+			r = first_error(r, take_back(u, room, row));
+		mk_jid_unref(&room);
 	}
-	return r;
+	return c.status == MK_STORE_OK ? r : -MK_EAGAIN;
 }
 
 static int give_all(const struct update *u, struct addresses rooms)

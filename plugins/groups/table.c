@@ -6,6 +6,7 @@
  * earlier group of that name, and does not count. Nor does one that is older than the removal of its account
  * or room, which the plugin misses while it is off.
  */
+#include <meerkat/cursor.h>
 #include <meerkat/removal.h>
 #include <meerkat/rights.h>
 #include <meerkat/table_home.h>
@@ -90,25 +91,23 @@ static int read_addresses(struct mk_store *st, const struct mk_table *t, const s
 {
 	const struct mk_value domain = mk_text(g->id.domain);
 	struct mk_range range = range_of(st, g->id);
-	struct mk_rows rows = { .more = true };
+	struct mk_cursor c = { .table = t, .partition = &domain, .after = range.after,
+		.before = range.before, .first_page = PAGE };
+	struct mk_arena *a = mk_store_arena(st);
 
-	for (range.limit = PAGE; rows.more; ) {
-		enum mk_store_status s = mk_query(st, t, &domain, &range, &rows);
-
-		if (s != MK_STORE_OK)
-			return result_of(s);
-		out->v = mk_realloc(out->v, (out->n + rows.n + 1) * sizeof *out->v);
-		for (uint32_t k = 0; k < rows.n; k++) {
-			int counts = check_row(st, t, g, rows.row[k].v);
+	out->v = mk_realloc(out->v, (out->n + 1) * sizeof *out->v);
+	MK_EACH_PAGE(page, st, &c) {
+		out->v = mk_realloc(out->v, (out->n + page->n) * sizeof *out->v);
+		for (const struct mk_row *row = page->row; row < page->row + page->n; row++) {
+			int counts = check_row(st, t, g, row->v);
 
 			if (counts < 0)
 				return counts;
 			if (counts)
-				out->v[out->n++] = text_of(st, &rows.row[k].v[C_ADDRESS]);
-			range.after = &rows.row[k].v[C_GROUP];
+				out->v[out->n++] = mk_str_copy(a, mk_value_str(&row->v[C_ADDRESS])).p;
 		}
 	}
-	return 0;
+	return mk_store_code(c.status);
 }
 
 static int read_from_row(void *arg, struct mk_store *st, const struct mk_row *row)

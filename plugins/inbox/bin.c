@@ -6,6 +6,7 @@
  */
 #include "inbox.h"
 
+#include <meerkat/cursor.h>
 #include <meerkat/rights.h>
 
 #define DAY_MS INT64_C(86400000)
@@ -113,29 +114,30 @@ static int tell_removed(struct mk_cmd *c, enum mk_store_status s, uint64_t n, bo
 	return 0;
 }
 
+struct emptying { struct mk_inst *inst; struct mk_cmd *cmd; int64_t before; uint64_t *n; };
+
+static int empty_if_permitted(void *arg, struct mk_store *st, const struct mk_jid *user)
+{
+	const struct emptying *e = arg;
+	uint64_t removed = 0;
+	enum mk_store_status s = mk_account_outranks(user, mk_cmd_asked_by(e->cmd)) ? MK_STORE_OK
+		: bin_empty(e->inst, st, user, e->before, &removed);
+
+	*e->n += removed;
+	return mk_store_code(s);
+}
+
 /* Account by account, for an asker whom some of them may outrank. */
 static enum mk_store_status empty_permitted(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st,
 	struct mk_str domain, int64_t before, uint64_t *n)
 {
-	enum mk_store_status s = MK_STORE_OK;
-	struct mk_str *users = NULL, after = MK_STR_NONE;
-	int count = 0;
+	struct mk_str *first;
 
 	*n = 0;
-	while (s == MK_STORE_OK && (count = mk_account_list(st, domain, after, 1000, &users)) > 0) {
-		for (int k = 0; k < count && s == MK_STORE_OK; k++) {
-			struct mk_jid *user = NULL;
-			uint64_t removed = 0;
-
-			if (mk_jid_make(users[k], domain, MK_STR_NONE, &user) == 0 &&
-			    !mk_account_outranks(user, mk_cmd_asked_by(c)))
-				s = bin_empty(i, st, user, before, &removed);
-			mk_jid_unref(&user);
-			*n += removed;
-		}
-		after = users[count - 1];
-	}
-	return count < 0 ? MK_STORE_RETRY : s;
+	/* The first call fails if no source can list its accounts. */
+	return mk_account_list(st, domain, MK_STR_NONE, 1, &first) < 0 ||
+	       mk_account_each(st, domain, empty_if_permitted, &(struct emptying){ i, c, before, n }) < 0
+		? MK_STORE_RETRY : MK_STORE_OK;
 }
 
 static int run_empty(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)

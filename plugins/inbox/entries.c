@@ -7,6 +7,8 @@
  * deltas. The row of inbox_owner changes with each, so of two jobs at the same account, whichever
  * nodes they are on, one must retry.
  */
+#include <meerkat/cursor.h>
+
 #include "inbox.h"
 
 #define PAGE  200                      /* news in a transaction                 */
@@ -363,7 +365,12 @@ enum mk_store_status settle(struct mk_store *st, const struct mk_jid *account,
 	if (s == MK_STORE_OK)
 		s = missed_catch_up(st);
 	while (s == MK_STORE_OK && more) {
-		s = settle_page(st, account, w, out, left, left_n, &more);
+		if (w == NULL && left == NULL) {
+			MK_SCRATCH(st);
+			s = settle_page(st, account, NULL, NULL, NULL, NULL, &more);
+		} else {
+			s = settle_page(st, account, w, out, left, left_n, &more);
+		}
 		if (s == MK_STORE_CONFLICT && ++tries < TRIES) {
 			s = MK_STORE_OK;
 			more = true;

@@ -5,6 +5,7 @@
  * limits are applied when a user reads the inbox, and each hour by a walk over all inboxes. The walk also
  * enters the news of users who never read theirs. In jobs.
  */
+#include <meerkat/cursor.h>
 #include <meerkat/move.h>
 #include <meerkat/region.h>
 
@@ -13,7 +14,6 @@
 #include <meerkat/svc/archive.h>
 
 #define OWNERS   100                   /* in a step of the walk                 */
-#define BATCH    100
 #define STEP_MS  (5 * 1000)
 #define PAUSE_MS (60 * 60 * 1000)
 
@@ -129,23 +129,20 @@ static enum mk_store_status drop_expired(struct mk_inst *i, struct mk_store *st,
 	const struct mk_value *owner, int64_t retention)
 {
 	const struct mk_value before = mk_int(mk_uid_since(mk_wall_ms() - retention));
-	struct mk_range r = { .size = sizeof r, .before = &before, .limit = BATCH };
-	struct mk_rows rows = { .more = true };
-	enum mk_store_status s = MK_STORE_OK;
+	struct mk_cursor c = { .table = t, .partition = owner, .before = &before };
+	enum mk_store_status s;
 
-	while (s == MK_STORE_OK && rows.more && (s = mk_query(st, t, owner, &r, &rows)) == MK_STORE_OK) {
-		struct mk_write w[BATCH];
+	MK_EACH_PAGE(page, st, &c) {
+		struct mk_write *w = mk_arena_alloc(mk_store_arena(st), page->n * sizeof *w);
 		uint32_t n = 0;
 
-		for (uint32_t k = 0; k < rows.n; k++) {
-			n += expiry_of(i, mk_store_arena(st), t, &rows.row[k], &w[n]);
-			r.after = &rows.row[k].v[ENTRY_ID];
-		}
-		if (n != 0)
-			s = mk_batch(st, w, n, NULL);
+		for (uint32_t k = 0; k < page->n; k++)
+			n += expiry_of(i, mk_store_arena(st), t, &page->row[k], &w[n]);
+		/* A conflict: the user has just changed one. The next call goes on. */
+		if (n != 0 && (s = mk_batch(st, w, n, NULL)) != MK_STORE_OK)
+			return s == MK_STORE_CONFLICT ? MK_STORE_OK : s;
 	}
-	/* A conflict: the user has just changed one. The next call goes on. */
-	return s == MK_STORE_CONFLICT ? MK_STORE_OK : s;
+	return c.status;
 }
 
 enum mk_store_status settle_within_limits(struct mk_inst *i, struct mk_store *st,
@@ -198,6 +195,7 @@ static void step(struct mk_inst *i, struct mk_store *st)
 	w->next = 0;
 	w->retention = retention_of(i);
 	for (int k = 0; k < OWNERS; k++) {
+		MK_SCRATCH(st);
 		const struct mk_value after[] = { mk_textz(w->domain), mk_textz(w->user), mk_int(INT64_MAX) };
 
 		if (mk_scan(st, walked[w->table], MK_STR_NONE, w->domain != NULL ? after : NULL, 1, &rows) !=

@@ -6,6 +6,7 @@
  */
 #include "invite.h"
 
+#include <meerkat/cursor.h>
 #include <meerkat/table_home.h>
 
 #define HOUR_MS (60 * 60 * 1000)
@@ -97,23 +98,18 @@ static int count_valid(struct mk_store *st, struct mk_str domain, int column, st
 	const char *token)
 {
 	struct mk_value partition = mk_text(domain), equals[C_COUNT] = { { 0 } };
-	struct mk_range r = { .size = sizeof r, .equals = equals, .limit = 10000 };
-	struct mk_rows rows = { NULL, 0, false };
-	enum mk_store_status s;
+	struct mk_cursor c = { .table = &invite_table, .partition = &partition, .equals = equals };
 	int n = 0;
 
 	equals[column] = mk_text(value);
-	s = mk_query(st, &invite_table, &partition, &r, &rows);
-	if (s != MK_STORE_OK && s != MK_STORE_NOTFOUND)
-		return failure(s);
-	for (uint32_t k = 0; k < rows.n; k++) {
+	MK_EACH_ROW(row, st, &c) {
 		struct invite v;
-		from_row(mk_store_arena(st), &rows.row[k], &v);
+		from_row(mk_store_arena(st), row, &v);
 		/* One that has ended with its maker reserves no name. */
 		n += invite_is_open(&v) && !(v.flags & INVITE_RESET) && !mk_streq(v.token, token) &&
 			(column != C_USERNAME || invite_check_people(st, &v) != -MK_ENOENT);
 	}
-	return n;
+	return c.status == MK_STORE_OK ? n : mk_store_code(c.status);
 }
 
 int invite_keeps(struct mk_store *st, const struct mk_jid *user, const char *token)
@@ -127,20 +123,14 @@ int invite_each(struct mk_store *st, struct mk_str domain,
 	void (*fn)(const struct invite *v, void *arg), void *arg)
 {
 	struct mk_value partition = mk_text(domain);
-	struct mk_range r = { .size = sizeof r, .limit = 1000 };
-	struct mk_rows rows = { .more = true };
-	enum mk_store_status s = MK_STORE_OK;
+	struct mk_cursor c = { .table = &invite_table, .partition = &partition };
 
-	while (s == MK_STORE_OK && rows.more) {
-		s = mk_query(st, &invite_table, &partition, &r, &rows);
-		for (uint32_t k = 0; s == MK_STORE_OK && k < rows.n; k++) {
-			struct invite v;
-			from_row(mk_store_arena(st), &rows.row[k], &v);
-			fn(&v, arg);
-			r.after = &rows.row[k].v[C_TOKEN];
-		}
+	MK_EACH_ROW(row, st, &c) {
+		struct invite v;
+		from_row(mk_store_arena(st), row, &v);
+		fn(&v, arg);
 	}
-	return s == MK_STORE_NOTFOUND ? 0 : failure(s);
+	return mk_store_code(c.status);
 }
 
 /* ---- changing --------------------------------------------------------------------------------- */
@@ -201,14 +191,15 @@ int invite_delete_resets(struct mk_store *st, const struct mk_jid *user)
 {
 	const struct mk_value domain = mk_text(mk_jid_domain(user));
 	const struct mk_value equals[C_COUNT] = { [C_USERNAME] = mk_text(mk_jid_local(user)) };
-	const struct mk_range r = { .size = sizeof r, .equals = equals, .limit = 10000 };
-	struct mk_rows rows = { NULL, 0, false };
-	enum mk_store_status s = mk_query(st, &invite_table, &domain, &r, &rows);
+	struct mk_cursor c = { .table = &invite_table, .partition = &domain, .equals = equals,
+		.must_finish = true };
+	int r;
 
-	for (uint32_t k = 0; s <= MK_STORE_NOTFOUND && k < rows.n; k++)
-		if (rows.row[k].v[C_FLAGS].as.i & INVITE_RESET)
-			s = mk_delete(st, &invite_table, rows.row[k].v);
-	return s == MK_STORE_NOTFOUND ? 0 : failure(s);
+	MK_EACH_ROW(row, st, &c)
+		if ((row->v[C_FLAGS].as.i & INVITE_RESET) &&
+		    (r = mk_store_failure(mk_delete(st, &invite_table, row->v))) < 0)
+			return r;
+	return mk_store_code(c.status);
 }
 
 int invite_use(struct mk_store *st, struct mk_str domain, const char *token, int n)
@@ -235,23 +226,14 @@ int invite_use(struct mk_store *st, struct mk_str domain, const char *token, int
 
 static void expire(struct mk_inst *i, struct mk_store *st)
 {
-	struct mk_value after[2];
-	struct mk_rows rows = { .more = true };
+	struct mk_cursor c = { .table = &invite_table };
 
 	(void)i;
-	for (bool is_first = true; rows.more; is_first = false) {
-		if (mk_scan(st, &invite_table, MK_STR_NONE, is_first ? NULL : after, 1000, &rows) !=
-		    MK_STORE_OK)
-			return;
-		for (uint32_t k = 0; k < rows.n; k++) {
-			const struct mk_value *v = rows.row[k].v;
-			if (v[C_EXPIRES].as.i != 0 && v[C_EXPIRES].as.i + DAY_MS < mk_wall_ms())
-				mk_delete(st, &invite_table, v);
-			after[0] = v[C_DOMAIN];
-			after[1] = v[C_TOKEN];
-		}
-	}
-	terms_expire(st);
+	MK_EACH_ROW(row, st, &c)
+		if (row->v[C_EXPIRES].as.i != 0 && row->v[C_EXPIRES].as.i + DAY_MS < mk_wall_ms())
+			mk_delete(st, &invite_table, row->v);
+	if (c.status == MK_STORE_OK)
+		terms_expire(st);
 }
 
 int invite_start(struct mk_inst *i) { return mk_cluster_every(i, HOUR_MS, expire); }

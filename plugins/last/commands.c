@@ -5,6 +5,7 @@
 
 #include <meerkat/cluster.h>
 #include <meerkat/account.h>
+#include <meerkat/cursor.h>
 #include <meerkat/rights.h>
 #include <stdlib.h>
 
@@ -97,26 +98,17 @@ static int64_t each(struct mk_store *st, const char *domain, int64_t when, bool 
 	void (*fn)(void *arg, struct mk_arena *a, const struct mk_value *v), void *arg)
 {
 	const struct mk_value partition[] = { mk_textz(domain) };
-	struct mk_range range = { .size = sizeof range, .limit = 1000 };
-	struct mk_rows rows = { NULL, 0, true };
+	struct mk_cursor c = { .table = &last_table, .partition = partition };
 	int64_t n = 0;
 
-	while (rows.more) {
-		enum mk_store_status s = mk_query(st, &last_table, partition, &range, &rows);
-		if (s != MK_STORE_OK && s != MK_STORE_NOTFOUND)
-			return -1;
-		if (s == MK_STORE_NOTFOUND || rows.n == 0)
-			break;
-		for (uint32_t k = 0; k < rows.n; k++) {
-			if ((rows.row[k].v[C_TIME].as.i < when) != is_before)
-				continue;
-			n++;
-			if (fn != NULL)
-				fn(arg, mk_store_arena(st), rows.row[k].v);
-		}
-		range.after = &rows.row[rows.n - 1].v[C_NAME];
+	MK_EACH_ROW(row, st, &c) {
+		if ((row->v[C_TIME].as.i < when) != is_before)
+			continue;
+		n++;
+		if (fn != NULL)
+			fn(arg, mk_store_arena(st), row->v);
 	}
-	return n;
+	return c.status == MK_STORE_OK ? n : -1;
 }
 
 /* So many days ago, or the time that is given instead. */
@@ -158,9 +150,15 @@ static void show_row(void *arg, struct mk_arena *a, const struct mk_value *v)
 
 /* ---- accounts that nobody uses ---------------------------------------------------------------- */
 
-enum { PAGE = 1000 };
 struct old { struct old *next; struct mk_jid *user; int64_t time_ms; bool is_online; };
-struct search { struct old *first; int64_t left; const char *domain; const struct mk_cmd_asker *asker; };
+struct search {
+	struct old *first;
+	int64_t left;
+	const char *domain;
+	const struct mk_cmd_asker *asker;
+	struct mk_inst *inst;
+	struct mk_arena *arena;
+};
 
 /* As with `account unregister`, a token removes no administrator. */
 static bool is_protected(const struct mk_jid *user, const struct mk_cmd_asker *asker)
@@ -170,7 +168,7 @@ static bool is_protected(const struct mk_jid *user, const struct mk_cmd_asker *a
 }
 
 /* Takes user. */
-static void add_user(struct search *s, struct mk_arena *a, struct mk_jid *user, int64_t time_ms)
+static void add_user(struct search *s, struct mk_jid *user, int64_t time_ms)
 {
 	struct old *o;
 
@@ -180,7 +178,7 @@ static void add_user(struct search *s, struct mk_arena *a, struct mk_jid *user, 
 		mk_jid_unref(&user);
 		return;
 	}
-	o = mk_arena_alloc(a, sizeof *o);
+	o = mk_arena_alloc(s->arena, sizeof *o);
 	*o = (struct old){ .next = s->first, .user = user, .time_ms = time_ms };
 	s->first = o;
 	s->left--;
@@ -190,34 +188,22 @@ static void add_old(void *arg, struct mk_arena *a, const struct mk_value *v)
 {
 	struct mk_jid *user;
 
+	(void)a;
 	if (mk_jid_parse(mk_value_str(&v[C_USER]), &user) == 0)
-		add_user(arg, a, user, v[C_TIME].as.i);
+		add_user(arg, user, v[C_TIME].as.i);
 }
 
-/* Accounts of which nothing is recorded. */
-static int add_unrecorded(struct mk_inst *i, struct mk_store *st, struct search *s)
+/* Adds an account of which nothing is recorded. 1: the search has enough. */
+static int add_unrecorded(void *search, struct mk_store *st, const struct mk_jid *user)
 {
-	struct mk_str *names, after = MK_STR_NONE, status;
-	int n = PAGE, r = 0;
+	struct search *s = search;
+	struct mk_str status;
+	int64_t time_ms;
+	int r = gone_get(s->inst, st, user, &time_ms, &status);
 
-	while (n == PAGE && s->left >= 0 && (r == 0 || r == -MK_ENOENT)) {
-		n = mk_account_list(st, mk_strz(s->domain), after, PAGE, &names);
-		for (int k = 0; k < n && (r == 0 || r == -MK_ENOENT); k++) {
-			struct mk_jid *user;
-			int64_t time_ms;
-
-			after = names[k];
-			if (mk_jid_make(names[k], mk_strz(s->domain), MK_STR_NONE, &user) < 0)
-				continue;
-			r = gone_get(i, st, user, &time_ms, &status);
-			if (r == -MK_ENOENT)
-				add_user(s, mk_store_arena(st), user, NEVER);
-			else
-				mk_jid_unref(&user);
-		}
-	}
-	/* Some credential sources can't list their users. */
-	return n < 0 && n != -MK_EPERM && n != -MK_ENOENT ? n : r == -MK_ENOENT ? 0 : r;
+	if (r == -MK_ENOENT)
+		add_user(s, mk_jid_ref(user), NEVER);
+	return r < 0 && r != -MK_ENOENT ? r : s->left < 0;
 }
 
 static int by_hash(const void *a, const void *b)
@@ -304,17 +290,19 @@ static int list_one(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st, co
 static int each_unused(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st, int64_t when, int64_t limit,
 	int (*fn)(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st, const struct old *o))
 {
-	struct search s = { NULL, limit, mk_cmd_arg(c, "domain"), mk_cmd_asked_by(c) };
+	struct search s = { NULL, limit, mk_cmd_arg(c, "domain"), mk_cmd_asked_by(c), i, mk_store_arena(st) };
 	int r = 0;
 
 	if (each(st, s.domain, when, true, add_old, &s) < 0 ||
-	    (mk_cmd_flag(c, "unused") && add_unrecorded(i, st, &s) < 0))
+	    (mk_cmd_flag(c, "unused") && mk_account_each(st, mk_strz(s.domain), add_unrecorded, &s) < 0))
 		r = away(c);
 	else
 		find_online(i, mk_store_arena(st), &s);
 	if (s.left < 0)
 		mk_cmd_more(c, NULL);
 	for (struct old *o = s.first; o != NULL; o = o->next) {
+		MK_SCRATCH(st);
+
 		if (r == 0 && !o->is_online)
 			r = fn(i, c, st, o);
 		mk_jid_unref(&o->user);

@@ -22,6 +22,9 @@
 #define DAY_MS    INT64_C(86400000)
 #define DAYS_STEP 1000
 #define PART_BYTES (512 << 10)         /* of texts that are removed at a time   */
+#define FIRST_MAX  128                 /* rows of a walk's first page           */
+#define FOUND_MAX  32                  /* rows of unknown size in one read      */
+#define TEXT_BYTES (512 << 10)         /* of the shared texts in one read       */
 
 static const struct mk_column box_columns[] = {
 	{ "domain", MK_TEXT, MK_COL_PARTITION },
@@ -540,35 +543,17 @@ static void bounds_make(struct bounds *b, const struct box_range *r)
 	}
 }
 
-/* Days on which there is something with r->with, within r, in the order of reading. */
-static enum mk_store_status days_read(struct mk_store *st, struct owner o,
-	const struct box_range *r, int64_t **day_out, uint32_t *n_out)
-{
-	struct mk_arena *a = mk_store_arena(st);
-	struct mk_value partition[] = { mk_text(o.domain), mk_text(o.user) };
-	struct mk_value after[] = { mk_text(r->with), mk_int(day_of(r->after < 0 ? 0 : r->after) - 1) };
-	struct mk_value before[] = { after[0], mk_int(day_of(r->before) + 1) };
-	struct mk_range range = { .size = sizeof range, .after = after, .before = before,
-		.limit = 1000, .backward = r->backward };
-	struct mk_rows rows = { .more = true };
-	enum mk_store_status s = MK_STORE_OK;
+struct days { struct mk_value owner[2], after[2], before[2]; struct mk_cursor cursor; };
 
-	*day_out = NULL;
-	*n_out = 0;
-	while (rows.more) {
-		s = mk_query(st, &archive_days, partition, &range, &rows);
-		if (s != MK_STORE_OK || rows.n == 0)
-			return s;
-		int64_t *more = mk_arena_alloc(a, (*n_out + rows.n) * sizeof *more);
-		if (*n_out != 0)
-			memcpy(more, *day_out, *n_out * sizeof *more);
-		for (uint32_t k = 0; k < rows.n; k++)
-			more[*n_out + k] = rows.row[k].v[3].as.i;
-		*day_out = more;
-		*n_out += rows.n;
-		(r->backward ? before : after)[1] = rows.row[rows.n - 1].v[3];
-	}
-	return s;
+/* Days on which there is something with r->with, within r, in the order of reading. */
+static struct mk_cursor *days_of(struct days *d, struct owner o, const struct box_range *r)
+{
+	*d = (struct days){ { mk_text(o.domain), mk_text(o.user) },
+		{ mk_text(r->with), mk_int(day_of(r->after < 0 ? 0 : r->after) - 1) },
+		{ mk_text(r->with), mk_int(day_of(r->before) + 1) },
+		{ .table = &archive_days, .partition = d->owner, .after = d->after, .before = d->before,
+			.backward = r->backward, .first_page = FIRST_MAX } };
+	return &d->cursor;
 }
 
 /* r, within one day. */
@@ -584,60 +569,171 @@ static struct box_range day_range(const struct box_range *r, int64_t day)
 	return d;
 }
 
-/* What box_rows does where a peer is asked for. */
-static enum mk_store_status rows_with(struct mk_store *st, struct owner o,
-	const struct box_range *r, struct box_page *out)
-{
-	struct mk_value partition[] = { mk_text(o.domain), mk_text(o.user) };
-	uint32_t limit = r->limit, days_n;
-	struct mk_row *row;
-	int64_t *day;
-	enum mk_store_status s = days_read(st, o, r, &day, &days_n);
-	bool more = false;
-	uint32_t n = 0;
+struct walk {
+	struct mk_store *st;
+	struct owner owner;
+	bool (*fn)(void *arg, struct box_page *part);
+	void *arg;
+	uint32_t seen;
+	bool is_over;
+};
 
-	row = mk_arena_alloc(mk_store_arena(st), (limit + 1) * sizeof *row);
-	for (uint32_t k = 0; s == MK_STORE_OK && k < days_n && !more; k++) {
-		struct box_range d = day_range(r, day[k]);
-		struct mk_rows rows;
-		struct bounds b;
-		/* One more tells whether there is more. */
-		d.limit = limit - n + 1;
-		bounds_make(&b, &d);
-		s = mk_query(st, &archive_box, partition, &b.range, &rows);
-		for (uint32_t x = 0; s == MK_STORE_OK && x < rows.n && !more; x++) {
-			more = n == limit;
-			if (!more)
-				row[n++] = rows.row[x];
-		}
-	}
-	if (s == MK_STORE_OK)
-		page_make(st, row, n, more, out);
+/* Rows may only point to their texts, so a small page can stand for many bytes. Returns how many of the n
+ * rows make the next part. */
+static uint32_t part_size(const struct box_range *r, const struct mk_row *row, uint32_t n)
+{
+	uint32_t k = 0;
+
+	if (r->search != NULL)
+		return n < FOUND_MAX ? n : FOUND_MAX;
+	for (int64_t bytes = 0; k < n && (bytes < TEXT_BYTES || !r->needs_texts); k++)
+		bytes += row[k].v[BOX_SIZE].as.i;
+	return k;
+}
+
+static enum mk_store_status walk_part(struct walk *w, const struct box_range *r, const struct mk_row *row,
+	uint32_t n)
+{
+	enum mk_store_status s = MK_STORE_OK;
+	struct box_page part = { 0 };
+	int64_t ids[FOUND_MAX];
+
+	for (uint32_t k = 0; r->search != NULL && k < n; k++)
+		ids[k] = row[k].v[BOX_ID].as.i;
+	if (r->search != NULL)
+		s = box_find_written(w->st, w->owner, ids, n, &part);
+	else
+		page_make(w->st, row, n, false, &part);
+	if (r->limit != 0 && part.n > r->limit - w->seen)
+		part.n = r->limit - w->seen;
+	if (s == MK_STORE_OK && r->needs_texts)
+		s = box_bodies(w->st, w->owner, part.e, part.n);
+	w->seen += part.n;
+	w->is_over = s != MK_STORE_OK || (part.n != 0 && (!w->fn(w->arg, &part) || w->seen == r->limit));
 	return s;
+}
+
+static enum mk_store_status walk_range(struct walk *w, const struct box_range *r)
+{
+	const struct mk_value partition[] = { mk_text(w->owner.domain), mk_text(w->owner.user) };
+	const uint32_t all = r->expected != 0 ? r->expected : r->limit;
+	const uint32_t left = all > w->seen ? all - w->seen : 0;
+	struct bounds b;
+
+	bounds_make(&b, r);
+	struct mk_cursor c = { .table = r->search != NULL ? &archive_text : &archive_box,
+		.partition = partition, .after = b.range.after, .before = b.range.before,
+		.equals = b.range.equals, .search = r->search, .backward = r->backward,
+		.first_page = left <= FIRST_MAX ? left : r->expected != 0 ? FIRST_MAX : 0 };
+
+	MK_EACH_PAGE(page, w->st, &c)
+		for (uint32_t k = 0, n; k < page->n; k += n) {
+			n = part_size(r, page->row + k, page->n - k);
+			enum mk_store_status s = walk_part(w, r, page->row + k, n);
+			if (w->is_over)
+				return s;
+			mk_store_job_end(w->st);
+		}
+	return c.status;
+}
+
+enum mk_store_status box_each_part(struct mk_store *st, struct owner o, const struct box_range *r,
+	bool (*fn)(void *arg, struct box_page *part), void *arg)
+{
+	struct walk w = { .st = st, .owner = o, .fn = fn, .arg = arg };
+	enum mk_store_status s = see_range(st, o, r);
+	struct days days;
+
+	if (s != MK_STORE_OK)
+		return s;
+	if (r->with.n == 0 || r->search != NULL)
+		return walk_range(&w, r);
+	MK_EACH_ROW(day, st, days_of(&days, o, r)) {
+		const struct box_range d = day_range(r, day->v[3].as.i);
+
+		if ((s = walk_range(&w, &d)) != MK_STORE_OK || w.is_over)
+			return s;
+	}
+	return days.cursor.status;
+}
+
+struct each { entry_fn *fn; void *arg; };
+
+static bool each_of_part(void *arg, struct box_page *part)
+{
+	const struct each *x = arg;
+
+	for (uint32_t k = 0; k < part->n; k++)
+		if (!x->fn(x->arg, &part->e[k]))
+			return false;
+	return true;
+}
+
+enum mk_store_status box_each(struct mk_store *st, struct owner o, const struct box_range *r, entry_fn *fn,
+	void *arg)
+{
+	return box_each_part(st, o, r, each_of_part, &(struct each){ fn, arg });
+}
+
+static bool add_to_sum(void *arg, const struct entry *e)
+{
+	struct box_sum *s = arg;
+
+	s->entries++;
+	s->bytes += e->size;
+	s->last_id = e->id;
+	s->is_cut = (s->most_entries != 0 && s->entries > s->most_entries) ||
+		(s->most_bytes != 0 && s->bytes > s->most_bytes) ||
+		(s->until != 0 && mk_now_usec() > s->until);
+	return !s->is_cut;
+}
+
+enum mk_store_status box_add_up(struct mk_store *st, struct owner o, const struct box_range *r,
+	struct box_sum *sum)
+{
+	return box_each(st, o, r, add_to_sum, sum);
+}
+
+struct entry entry_copy(struct mk_arena *a, const struct entry *e)
+{
+	struct entry copy = *e;
+
+	copy.with = mk_str_copy(a, e->with);
+	copy.xml = mk_str_copy(a, e->xml);
+	return copy;
+}
+
+struct collecting { struct mk_arena *arena; struct box_page *page; uint32_t limit; };
+
+static bool collect(void *arg, const struct entry *e)
+{
+	const struct collecting *c = arg;
+
+	c->page->more = c->page->n == c->limit;
+	if (!c->page->more)
+		c->page->e[c->page->n++] = entry_copy(c->arena, e);
+	return true;
 }
 
 static enum mk_store_status count_with(struct mk_store *st, struct owner o,
 	const struct box_range *r, uint64_t *out)
 {
-	struct mk_value partition[] = { mk_text(o.domain), mk_text(o.user) };
-	uint32_t days_n;
-	int64_t *day;
-	enum mk_store_status s = days_read(st, o, r, &day, &days_n);
+	struct days days;
 
 	*out = 0;
-	for (uint32_t k = 0; s == MK_STORE_OK && k < days_n; k++) {
-		struct box_range d = day_range(r, day[k]);
+	MK_EACH_ROW(day, st, days_of(&days, o, r)) {
+		struct box_range d = day_range(r, day->v[3].as.i);
 		struct bounds b;
 		uint64_t n = 0;
-		if (r->limit != 0 && *out >= r->limit)
-			break;
 		if (r->limit != 0)
 			d.limit = r->limit - (uint32_t)*out;
 		bounds_make(&b, &d);
-		s = mk_count_rows(st, &archive_box, partition, &b.range, &n);
+		enum mk_store_status s = mk_count_rows(st, &archive_box, days.owner, &b.range, &n);
 		*out += n;
+		if (s != MK_STORE_OK || (r->limit != 0 && *out >= r->limit))
+			return s;
 	}
-	return s;
+	return days.cursor.status;
 }
 
 /* Of one owner: the rows from *at on that are as the first one's. */
@@ -662,19 +758,13 @@ static enum mk_store_status days_erase(struct mk_store *st, const struct mk_rows
 enum mk_store_status days_delete_of(struct mk_store *st, struct owner o, int64_t before)
 {
 	struct mk_value partition[] = { mk_text(o.domain), mk_text(o.user) };
-	struct mk_range range = { .size = sizeof range, .limit = DAYS_STEP };
-	struct mk_rows rows = { .more = true };
-	enum mk_store_status s = MK_STORE_OK;
+	struct mk_cursor c = { .table = &archive_days, .partition = partition, .first_page = DAYS_STEP };
+	enum mk_store_status s;
 
-	while (s == MK_STORE_OK && rows.more) {
-		uint32_t at = 0;
-		s = mk_query(st, &archive_days, partition, &range, &rows);
-		if (s != MK_STORE_OK || rows.n == 0)
+	MK_EACH_PAGE(page, st, &c)
+		if ((s = days_erase(st, page, &(uint32_t){ 0 }, day_of(before), true)) != MK_STORE_OK)
 			return s;
-		s = days_erase(st, &rows, &at, day_of(before), true);
-		range.after = rows.row[rows.n - 1].v + 2;
-	}
-	return s;
+	return c.status;
 }
 
 enum mk_store_status days_delete(struct mk_store *st, int64_t before,
@@ -699,30 +789,22 @@ enum mk_store_status box_rows(struct mk_store *st, struct owner o, const struct 
 	struct box_page *out)
 {
 	struct mk_value partition[] = { mk_text(o.domain), mk_text(o.user) };
-	enum mk_store_status s = see_range(st, o, r);
+	enum mk_store_status s;
 	struct mk_rows rows;
-	struct mk_row *found;
 	struct bounds b;
-	int64_t *ids;
 
-	if (s == MK_STORE_OK && r->with.n != 0 && r->search == NULL)
-		return rows_with(st, o, r, out);
-	bounds_make(&b, r);
-	if (s == MK_STORE_OK)
-		s = mk_query(st, r->search != NULL ? &archive_text : &archive_box, partition, &b.range,
-			&rows);
-	if (s != MK_STORE_OK)
-		return s;
-	if (r->search == NULL) {
-		page_make(st, rows.row, rows.n, rows.more, out);
-		return s;
+	if (r->with.n != 0 || r->search != NULL) {
+		struct collecting c = { mk_store_arena(st), out, r->limit };
+		struct box_range one_more = *r;
+
+		one_more.limit++;
+		*out = (struct box_page){ .e = mk_arena_alloc(c.arena, one_more.limit * sizeof *out->e) };
+		return box_each(st, o, &one_more, collect, &c);
 	}
-	ids = mk_arena_alloc(mk_store_arena(st), rows.n * sizeof *ids + 1);
-	for (uint32_t k = 0; k < rows.n; k++)
-		ids[k] = rows.row[k].v[BOX_ID].as.i;
-	s = rows_get(st, o, ids, rows.n, &found);
-	if (s == MK_STORE_OK)
-		page_make(st, found, rows.n, rows.more, out);
+	bounds_make(&b, r);
+	if ((s = see_range(st, o, r)) == MK_STORE_OK &&
+	    (s = mk_query(st, &archive_box, partition, &b.range, &rows)) == MK_STORE_OK)
+		page_make(st, rows.row, rows.n, rows.more, out);
 	return s;
 }
 

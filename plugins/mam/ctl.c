@@ -12,10 +12,8 @@
 #include <meerkat/svc/rooms.h>
 
 enum {
-	PAGE = 500,
-	PAGES = 40,                    /* of a purge in a call; then more is said */
+	PURGED = 20000,                /* of a purge in a call; then more is said */
 	SAMPLE = 5000,                 /* whose sizes are added up              */
-	SHOWN_STEP = 50,
 	SHOWN_BYTES = 32 << 20,        /* of the messages in one answer         */
 	SHOWN_ALWAYS = 2 << 20,        /* whatever the memory budget says       */
 	SHOWN_OVERHEAD = 500,          /* what a row takes beside its message   */
@@ -71,14 +69,12 @@ static enum mk_store_status bytes_of(struct mk_store *st, struct owner o, uint64
 {
 	struct box_range r = { .after = INT64_MIN, .before = INT64_MAX, .limit = SAMPLE,
 		.backward = true };
-	struct box_page page;
-	enum mk_store_status s = box_rows(st, o, &r, &page);
+	struct box_sum sum = { 0 };
+	enum mk_store_status s = box_add_up(st, o, &r, &sum);
 
-	*out = 0;
-	for (uint32_t k = 0; s == MK_STORE_OK && k < page.n; k++)
-		*out += (uint64_t)page.e[k].size;
-	if (s == MK_STORE_OK && n > page.n && page.n != 0)
-		*out = *out / page.n * n;
+	*out = (uint64_t)sum.bytes;
+	if (n > (uint64_t)sum.entries && sum.entries != 0)
+		*out = *out / (uint64_t)sum.entries * n;
 	return s;
 }
 
@@ -136,7 +132,15 @@ COMMAND(preferences, "mam preferences", "GET /archives/{address}/preferences", U
 	return 0;
 }
 
-struct shown { struct shown *next; const struct entry *entry; };
+struct shown { struct shown *next; struct entry entry; };
+struct showing {
+	struct mk_cmd *cmd;
+	struct mk_arena *arena;
+	struct shown *oldest;
+	int64_t left;                  /* -1: there are more                    */
+	size_t bytes;
+	int err;
+};
 
 static void show_message(struct mk_cmd *c, struct owner o, const struct entry *e, bool hides)
 {
@@ -169,46 +173,49 @@ static int bound_arg(struct mk_cmd *c, int64_t *out)
 	return 0;
 }
 
-/* The newest are read first, in small steps as each may be large, and shown last. */
+static bool add_shown(void *arg, const struct entry *e)
+{
+	struct showing *x = arg;
+
+	if (x->left-- == 0)
+		return false;
+	struct shown *s = mk_arena_alloc(x->arena, sizeof *s);
+	*s = (struct shown){ x->oldest, entry_copy(x->arena, e) };
+	x->oldest = s;
+	x->bytes += e->xml.n + SHOWN_OVERHEAD;
+	if (x->bytes > SHOWN_BYTES)
+		x->err = mk_cmd_fail(x->cmd, -MK_ELIMIT, "these messages have more than %d MB; ask for fewer",
+			SHOWN_BYTES >> 20);
+	/* They are copied into rows and into the caller's answer. */
+	else if (x->bytes > SHOWN_ALWAYS && x->bytes > mk_memory_allowance(x->bytes) / 2)
+		x->err = mk_cmd_fail(x->cmd, -MK_EAGAIN,
+			"the server has no memory for so many messages now; ask for fewer");
+	return x->err == 0;
+}
+
+/* The newest are read first, and shown last. */
 static int show_messages(struct mk_cmd *c, struct mk_store *st, const struct mk_jid *owner,
 	const struct mk_jid *with, bool hides)
 {
 	struct box_range r = { .after = INT64_MIN, .with = with != NULL ? mk_jid_bare(with) : MK_STR_NONE,
-		.backward = true };
-	int64_t left = mk_cmd_arg_int(c, "limit", 50);
-	struct box_page page = { .more = true };
-	struct shown *oldest = NULL, *s;
-	enum mk_store_status status;
-	size_t bytes = 0;
+		.backward = true, .needs_texts = true };
+	struct showing x = { .cmd = c, .left = mk_cmd_arg_int(c, "limit", 50) };
 
-	if (left < 1)
+	if (x.left < 1)
 		return mk_cmd_fail(c, -MK_EINVAL, "'limit' is a number from 1 on");
 	if (bound_arg(c, &r.before) < 0)
 		return -MK_EINVAL;
-	for (; page.more && left > 0; left -= r.limit) {
-		r.limit = left < SHOWN_STEP ? (uint32_t)left : SHOWN_STEP;
-		if ((status = box_read(st, owner_of(owner), &r, &page)) != MK_STORE_OK)
-			return away(c, status);
-		for (uint32_t k = 0; k < page.n; k++) {
-			s = mk_arena_alloc(mk_store_arena(st), sizeof *s);
-			*s = (struct shown){ oldest, &page.e[k] };
-			oldest = s;
-			r.before = page.e[k].id;
-			bytes += page.e[k].xml.n + SHOWN_OVERHEAD;
-		}
-		if (bytes > SHOWN_BYTES)
-			return mk_cmd_fail(c, -MK_ELIMIT,
-				"these messages have more than %d MB; ask for fewer", SHOWN_BYTES >> 20);
-		/* They are copied into rows and into the caller's answer. */
-		if (bytes > SHOWN_ALWAYS && bytes > mk_memory_allowance(bytes) / 2)
-			return mk_cmd_fail(c, -MK_EAGAIN,
-				"the server has no memory for so many messages now; ask for fewer");
-	}
-	for (s = oldest; s != NULL; s = s->next)
-		show_message(c, owner_of(owner), s->entry, hides);
-	if (page.more)
-		mk_cmd_more(c, mk_arena_printf(mk_store_arena(st), "%lld", (long long)r.before));
-	return 0;
+	r.expected = (x.left < 50 ? (uint32_t)x.left : 50) + 1;
+	x.arena = mk_arena_new();
+	enum mk_store_status status = box_each(st, owner_of(owner), &r, add_shown, &x);
+	if (status != MK_STORE_OK)
+		x.err = away(c, status);
+	for (const struct shown *s = x.oldest; x.err == 0 && s != NULL; s = s->next)
+		show_message(c, owner_of(owner), &s->entry, hides);
+	if (x.err == 0 && x.left < 0)
+		mk_cmd_more(c, mk_arena_printf(mk_store_arena(st), "%lld", (long long)x.oldest->entry.id));
+	mk_arena_free(&x.arena);
+	return x.err;
 }
 
 #define BEFORE { "before", MK_ARG_TEXT, true, "only those before a time, such as 2026-11-24T09:15:00Z" }
@@ -300,6 +307,40 @@ static enum mk_store_status blank(struct mk_store *st, struct owner o, const str
 	return s == MK_STORE_OK ? box_blank(st, o, e, n) : s;
 }
 
+struct purging {
+	struct mk_store *st;
+	struct owner owner;
+	bool has_peer, is_noted, more;
+	int64_t removed, last;
+	enum mk_store_status status;
+};
+
+static bool purge_part(void *arg, struct box_page *part)
+{
+	struct purging *p = arg;
+
+	if (part->n > PURGED - p->removed && !p->has_peer) {
+		part->n = (uint32_t)(PURGED - p->removed);
+		p->more = true;
+	}
+	if (p->removed >= PURGED) {
+		p->more = true;
+		return false;
+	}
+	p->last = part->e[part->n - 1].id;
+	/* An archive has no holes (XEP-0313 3.2): out of its middle only words go. */
+	uint32_t n = p->has_peer ? unsaid(part) : part->n;
+	/* A full backend takes no note, but must still delete. */
+	p->is_noted = p->has_peer || purged_note(p->st, p->owner, p->last) == MK_STORE_OK;
+	if (n != 0)
+		p->status = (p->has_peer ? blank : box_delete)(p->st, p->owner, part->e, n);
+	if (p->status != MK_STORE_OK)
+		return false;
+	report_removed(p->st, p->owner, part->e, n);
+	p->removed += n;
+	return !p->more;
+}
+
 static const struct mk_arg purge_args[] = { ADDRESS,
 	{ "days", MK_ARG_INT, false, "only messages older than this many days; 0: all" },
 	{ "with", MK_ARG_JID | MK_ARG_ANYBODY, true, "only messages exchanged with this address" }, { 0 } };
@@ -308,11 +349,10 @@ COMMAND(purge, "mam purge", "DELETE /archives/{address}/messages", MK_CMD_FOR_DO
 	.result = "removed:int, more:bool")
 {
 	const struct mk_jid *with = mk_cmd_arg_jid(c, "with");
-	int64_t days = mk_cmd_arg_int(c, "days", -1), removed = 0;
-	struct box_range r = { .after = INT64_MIN, .limit = PAGE };
-	struct box_page page = { .more = true };
+	int64_t days = mk_cmd_arg_int(c, "days", -1);
+	struct box_range r = { .after = INT64_MIN };
 	enum mk_store_status s = MK_STORE_OK;
-	bool is_noted = true, has_tombstone;
+	bool has_tombstone;
 	struct owner o;
 	int err = owner_arg(c, st, &o);
 
@@ -329,39 +369,26 @@ COMMAND(purge, "mam purge", "DELETE /archives/{address}/messages", MK_CMD_FOR_DO
 	if ((s = see_appended(st, o)) != MK_STORE_OK)
 		return away(c, s);
 	has_tombstone = mk_tombstone_purge(st, address, with, until) == 0;
-	while (s == MK_STORE_OK && page.more && removed < PAGE * PAGES) {
-		uint32_t n;
-		s = box_rows(st, o, &r, &page);
-		if (s != MK_STORE_OK || page.n == 0)
-			break;
-		r.after = page.e[page.n - 1].id;
-		/* An archive has no holes (XEP-0313 3.2): out of its middle only words go. */
-		n = with != NULL ? unsaid(&page) : page.n;
-		/* A full backend takes no note, but must still delete. */
-		is_noted = with != NULL || purged_note(st, o, r.after) == MK_STORE_OK;
-		if (n != 0)
-			s = with != NULL ? blank(st, o, page.e, n) : box_delete(st, o, page.e, n);
-		if (s == MK_STORE_OK)
-			report_removed(st, o, page.e, n);
-		removed += s == MK_STORE_OK ? n : 0;
-	}
+	struct purging p = { .st = st, .owner = o, .has_peer = with != NULL, .is_noted = true };
+	if ((s = box_each_part(st, o, &r, purge_part, &p)) == MK_STORE_OK)
+		s = p.status;
 	if (s == MK_STORE_OK && ((!has_tombstone && mk_tombstone_purge(st, address, with, until) < 0) ||
-	    (!is_noted && purged_note(st, o, r.after) != MK_STORE_OK)))
+	    (!p.is_noted && purged_note(st, o, p.last) != MK_STORE_OK)))
 		mk_log(i, MK_WARN,
 			"a purge could not be noted, so a crash may bring its newest messages back",
 			"owner=%s", mk_jid_full(mk_cmd_arg_jid(c, "address")));
-	if (s == MK_STORE_OK && with == NULL && !page.more)
+	if (s == MK_STORE_OK && with == NULL && !p.more)
 		s = days_delete_of(st, o, r.before != INT64_MAX ? r.before : mk_uid());
-	if (s == MK_STORE_OK && with == NULL && !page.more)
+	if (s == MK_STORE_OK && with == NULL && !p.more)
 		s = runs_delete(st, o, r.before);
-	if (s == MK_STORE_OK && with == NULL && !page.more)
+	if (s == MK_STORE_OK && with == NULL && !p.more)
 		s = moved_delete(st, o, r.before);
 	mk_log(i, MK_NOTICE, "archive purged", "owner=%s messages=%lld",
-		mk_jid_full(mk_cmd_arg_jid(c, "address")), (long long)removed);
+		mk_jid_full(mk_cmd_arg_jid(c, "address")), (long long)p.removed);
 	if (s != MK_STORE_OK)
 		return away(c, s);
-	mk_cmd_int(c, "removed", removed);
-	mk_cmd_bool(c, "more", page.more);
+	mk_cmd_int(c, "removed", p.removed);
+	mk_cmd_bool(c, "more", p.more);
 	return 0;
 }
 

@@ -14,8 +14,7 @@
 #include <meerkat/full.h>
 
 #define OWNERS   200                   /* in a step                             */
-#define BATCH    500
-#define BATCHES  40                    /* deletions in a step                   */
+#define DROPS    20000                 /* deletions in a step                   */
 #define PAUSE_MS (60 * 60 * 1000)
 
 enum phase { TEXT, BOX, RUNS, MOVED, OLD_IDS, DAYS, QUOTA, END };
@@ -86,30 +85,31 @@ static bool is_ours(void *arg, struct mk_str domain)
 
 /* ---- quotas ------------------------------------------------------------------------- */
 
-/* Deletes the oldest, up to a batch, of those with ids below before; how many. */
-static enum mk_store_status drop_oldest(struct mk_store *st, struct owner o, int64_t before,
-	uint32_t *n)
-{
-	struct box_range r = { .after = INT64_MIN, .before = before, .limit = BATCH };
-	struct box_page page;
-	enum mk_store_status s = box_rows(st, o, &r, &page);
+struct dropping {
+	struct mk_inst *inst;
+	struct mk_store *st;
+	struct owner owner;
+	uint32_t *left;                /* deletions of this step                */
+	enum mk_store_status status;
+};
 
-	*n = 0;
-	if (s == MK_STORE_OK && page.n != 0)
-		s = box_delete(st, o, page.e, page.n);
-	if (s == MK_STORE_OK)
-		*n = page.n;
-	return s;
+static bool drop(void *arg, struct box_page *part)
+{
+	struct dropping *d = arg;
+
+	if ((d->status = box_delete(d->st, d->owner, part->e, part->n)) != MK_STORE_OK)
+		return false;
+	mk_metric_add(d->inst, OVER_QUOTA, part->n);
+	*d->left -= part->n;
+	return true;
 }
 
 /* The id below which the owner's messages are over the quota; INT64_MIN: none. */
 static enum mk_store_status over_quota(struct mk_store *st, struct owner o,
 	const struct mam_conf *c, int64_t *before)
 {
-	struct box_range r = { .after = INT64_MIN, .before = INT64_MAX, .limit = 1000,
-		.backward = true };
-	struct box_page page = { .more = true };
-	int64_t bytes = 0, n = 0;
+	struct box_range r = { .after = INT64_MIN, .before = INT64_MAX, .backward = true };
+	struct box_sum sum = { .most_entries = c->quota_messages, .most_bytes = c->quota };
 	enum mk_store_status s;
 
 	*before = INT64_MIN;
@@ -122,24 +122,10 @@ static enum mk_store_status over_quota(struct mk_store *st, struct owner o,
 		if (s != MK_STORE_OK || count <= (uint64_t)c->quota_messages)
 			return s;
 	}
-	while (page.more) {
-		s = box_rows(st, o, &r, &page);
-		if (s != MK_STORE_OK)
-			return s;
-		for (uint32_t k = 0; k < page.n; k++) {
-			bytes += page.e[k].size;
-			n++;
-			if ((c->quota_messages != 0 && n > c->quota_messages) ||
-			    (c->quota != 0 && bytes > c->quota)) {
-				*before = page.e[k].id + 1;
-				return MK_STORE_OK;
-			}
-			r.before = page.e[k].id;
-		}
-		if (page.n == 0)
-			break;
-	}
-	return MK_STORE_OK;
+	s = box_add_up(st, o, &r, &sum);
+	if (sum.is_cut)
+		*before = sum.last_id + 1;
+	return s;
 }
 
 /* Adding up bytes reads every row, so it is done only if a limit keeps the archive small. */
@@ -149,20 +135,16 @@ static int measure(struct mk_inst *i, struct mk_store *st, const struct mk_jid *
 	const struct mam_conf *c = mk_inst_conf(i);
 	const struct owner o = owner_of_account(account);
 	struct box_range r = { .after = INT64_MIN, .before = INT64_MAX };
-	struct box_page page = { .more = true };
+	struct box_sum sum = { .until = mk_now_usec() + MK_SEARCH_USEC };
 	uint64_t n = 0;
 	enum mk_store_status s = box_count(st, o, &r, &n);
 
 	out->count = (int64_t)n;
 	if (s != MK_STORE_OK || c->quota == 0)
 		return code_of(s);
-	out->bytes = 0;
-	r.limit = 1000;
-	while (page.more && (s = box_rows(st, o, &r, &page)) == MK_STORE_OK && page.n != 0) {
-		for (uint32_t k = 0; k < page.n; k++)
-			out->bytes += page.e[k].size;
-		r.after = page.e[page.n - 1].id;
-	}
+	s = box_add_up(st, o, &r, &sum);
+	if (!sum.is_cut)               /* or else they are shown as unknown     */
+		out->bytes = sum.bytes;
 	return code_of(s);
 }
 
@@ -172,47 +154,43 @@ const struct mk_quota archive_quota = { .size = sizeof archive_quota, .name = "a
 
 /* True: nothing more to be done here for now. */
 static bool keep_owner(struct mk_inst *i, struct mk_store *st, struct owner o,
-	const struct mam_conf *c, uint32_t *batches)
+	const struct mam_conf *c, uint32_t *left)
 {
 	int64_t before;
 	enum mk_store_status s = over_quota(st, o, c, &before);
-	uint32_t n = BATCH;
+	struct box_range oldest = { .after = INT64_MIN, .before = before, .limit = *left };
+	struct dropping d = { i, st, o, left, MK_STORE_OK };
 
 	if (before == INT64_MIN)
 		return s == MK_STORE_OK;
-	for (; s == MK_STORE_OK && n == BATCH && *batches > 0; (*batches)--) {
-		s = drop_oldest(st, o, before, &n);
-		mk_metric_add(i, OVER_QUOTA, n);
-	}
+	if ((s = box_each_part(st, o, &oldest, drop, &d)) == MK_STORE_OK)
+		s = d.status;
 	if (s == MK_STORE_OK)
 		s = days_delete_of(st, o, before);
 	if (s == MK_STORE_OK)
 		s = runs_delete(st, o, before);
 	if (s == MK_STORE_OK)
 		s = moved_delete(st, o, before);
-	return s == MK_STORE_OK && *batches > 0;
+	return s == MK_STORE_OK && *left > 0;
 }
 
 /* True: to be gone on with in the next step. */
 static bool walk_owners(struct mk_inst *i, struct mk_store *st, struct keep *k,
 	const struct mam_conf *c)
 {
-	uint32_t batches = BATCHES;
+	struct mk_cursor owners = { .table = &archive_box, .after = place_get(k),
+		.first_of_partitions = true };
+	uint32_t left = DROPS, n = 0;
 
-	for (uint32_t n = 0; n < OWNERS; n++) {
-		struct mk_rows rows;
-		if (mk_scan(st, &archive_box, MK_STR_NONE, place_get(k), 1, &rows) != MK_STORE_OK)
-			return true;
-		if (rows.n == 0)
-			return false;
-		const struct mk_value *v = rows.row[0].v;
-		struct owner o = { mk_value_str(&v[0]), mk_value_str(&v[1]) };
-		if (is_ours(i, o.domain) && !keep_owner(i, st, o, c, &batches))
+	MK_EACH_ROW(first, st, &owners) {
+		struct owner o = { mk_value_str(&first->v[0]), mk_value_str(&first->v[1]) };
+		if (is_ours(i, o.domain) && !keep_owner(i, st, o, c, &left))
 			return true;           /* this owner again                      */
-		struct mk_value last[] = { v[0], v[1], mk_int(INT64_MAX) };
-		place_set(k, last, 3);
+		place_set(k, first->v, 3);
+		if (++n == OWNERS)
+			return true;
 	}
-	return true;
+	return owners.status != MK_STORE_OK;
 }
 
 /* ---- age ---------------------------------------------------------------------------- */

@@ -14,6 +14,7 @@
 #include <stdlib.h>
 
 #include <meerkat/claim.h>
+#include <meerkat/cursor.h>
 #include <meerkat/form.h>
 #include <meerkat/plugin.h>
 #include <meerkat/quota.h>
@@ -121,8 +122,11 @@ struct box_range {
 	const char *search;            /* or NULL                               */
 	bool waits;                    /* only those with no flag but BOX_WAITS */
 	bool received;                 /* only those with no flag               */
-	uint32_t limit;                /* of counting, too; there 0 = none      */
+	uint32_t limit;                /* of counts and walks, too; there 0 = none */
 	bool backward;
+	/* Only for walks: */
+	bool needs_texts;              /* also those that are shared            */
+	uint32_t expected;             /* entries that fn is likely to want; 0: limit */
 };
 struct box_page { struct entry *e; uint32_t n; bool more; };
 /* In jobs. What was appended before is seen. Entries are in the job's arena, in the
@@ -132,6 +136,23 @@ enum mk_store_status box_read(struct mk_store *st, struct owner o, const struct 
 /* The same without what is shared. */
 enum mk_store_status box_rows(struct mk_store *st, struct owner o, const struct box_range *r,
 	struct box_page *out);
+/* Walks, with the rules of meerkat/cursor.h: they call fn for each entry, or for a few at a time, until it
+ * returns false. */
+typedef bool entry_fn(void *arg, const struct entry *e);
+enum mk_store_status box_each(struct mk_store *st, struct owner o, const struct box_range *r, entry_fn *fn,
+	void *arg);
+enum mk_store_status box_each_part(struct mk_store *st, struct owner o, const struct box_range *r,
+	bool (*fn)(void *arg, struct box_page *part), void *arg);
+struct entry entry_copy(struct mk_arena *a, const struct entry *e);
+/* Adds up the entries of a range. It ends with the first one beyond a `most`, or after `until`; 0: never. */
+struct box_sum {
+	int64_t most_entries, most_bytes;
+	mk_usec until;
+	int64_t entries, bytes, last_id;
+	bool is_cut;
+};
+enum mk_store_status box_add_up(struct mk_store *st, struct owner o, const struct box_range *r,
+	struct box_sum *sum);
 enum mk_store_status box_count(struct mk_store *st, struct owner o, const struct box_range *r,
 	uint64_t *out);
 /* Announces box_rows or box_count (mk_read_ahead) of a range without `with` and `search`. */

@@ -14,6 +14,7 @@
 
 #define MOVES_MAX 10000                /* of an archive; older moves no longer count */
 #define FIND_MAX  200                  /* rows that are read at once            */
+#define MERGED    32                   /* rows of a step of window_each         */
 #define ATTEMPTS  8
 #define AT_ENDS   16                   /* entries that moved_ends looks at      */
 
@@ -348,7 +349,7 @@ static enum mk_store_status read_unmoved(struct mk_store *st, struct owner o, co
 	return MK_STORE_OK;
 }
 
-enum mk_store_status window_rows(struct mk_store *st, struct owner o, struct moves *m,
+static enum mk_store_status window_rows(struct mk_store *st, struct owner o, struct moves *m,
 	const struct box_range *r, const struct window *w, struct box_page *out)
 {
 	struct box_range narrow = window_range(w, r);
@@ -356,8 +357,6 @@ enum mk_store_status window_rows(struct mk_store *st, struct owner o, struct mov
 	struct box_page moved = { 0 }, rest = { 0 };
 	enum mk_store_status s;
 
-	if (m->n == 0)
-		return box_rows(st, o, &narrow, out);
 	*out = (struct box_page){ .e = mk_arena_alloc(mk_store_arena(st), 3 * sizeof *out->e * want) };
 	moved.e = out->e + want;
 	rest.e = moved.e + want;
@@ -375,6 +374,34 @@ enum mk_store_status window_rows(struct mk_store *st, struct owner o, struct mov
 	return s;
 }
 
+enum mk_store_status window_each(struct mk_store *st, struct owner o, struct moves *m,
+	const struct box_range *r, struct window w, entry_fn *fn, void *arg)
+{
+	struct box_range step = m->n == 0 ? window_range(&w, r) : *r;
+	struct box_page page;
+
+	if (m->n == 0)
+		return box_each(st, o, &step, fn, arg);
+	step.limit = MERGED;
+	step.needs_texts = false;
+	step.expected = 0;
+	do {
+		MK_SCRATCH(st);
+		enum mk_store_status s = window_rows(st, o, m, &step, &w, &page);
+
+		if (s == MK_STORE_OK && r->needs_texts)
+			s = box_bodies(st, o, page.e, page.n);
+		if (s != MK_STORE_OK)
+			return s;
+		for (uint32_t k = 0; k < page.n; k++) {
+			if (!fn(arg, &page.e[k]))
+				return s;
+			*(r->backward ? &w.before : &w.after) = position_of(m, page.e[k].id);
+		}
+	} while (page.more);
+	return MK_STORE_OK;
+}
+
 enum mk_store_status window_recount(struct mk_store *st, struct owner o, struct moves *m,
 	const struct box_range *r, const struct window *w, uint64_t *count)
 {
@@ -382,6 +409,7 @@ enum mk_store_status window_recount(struct mk_store *st, struct owner o, struct 
 	enum mk_store_status s = MK_STORE_OK;
 
 	for (uint32_t k = 0; k < m->n && s == MK_STORE_OK;) {
+		MK_SCRATCH(st);
 		struct box_page page = { 0 };
 		int64_t ids[FIND_MAX];
 		uint32_t n = 0;

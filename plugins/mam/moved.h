@@ -96,9 +96,9 @@ struct box_range window_range(const struct window *w, const struct box_range *r)
 /* The reader gets this message in a page, so for that reader window_after continues at its new position. */
 void moves_note_served(const struct moves *m, struct owner o, const struct mk_jid *reader, int64_t id);
 
-/* box_rows within a window, in the order of positions. */
-enum mk_store_status window_rows(struct mk_store *st, struct owner o, struct moves *m,
-	const struct box_range *r, const struct window *w, struct box_page *out);
+/* box_each within a window, in the order of positions. Only fn ends it early; r has no limit. */
+enum mk_store_status window_each(struct mk_store *st, struct owner o, struct moves *m,
+	const struct box_range *r, struct window w, entry_fn *fn, void *arg);
 /* Corrects *count, which is that of window_range(), for the rows that were moved into or out of w. */
 enum mk_store_status window_recount(struct mk_store *st, struct owner o, struct moves *m,
 	const struct box_range *r, const struct window *w, uint64_t *count);

@@ -18,7 +18,6 @@
 #define ATTRIBUTE  "meerkat-id"
 #define PAIR       16                  /* bytes                                 */
 #define FIRST_ROWS 2
-#define ROWS       100
 #define SERVED     4096
 #define SAME_TIME  (INT64_C(1000) << 22)       /* ids of one second             */
 /* Reached in July 2020. Counters and timestamps of other servers are below it. */
@@ -157,28 +156,31 @@ static void search_pair(struct search *s, uint64_t hash, int64_t id)
 }
 
 static enum mk_store_status search_rows(struct mk_store *st, struct owner o, struct search *s,
-	struct mk_range range)
+	struct mk_cursor c)
 {
 	struct mk_value partition[] = { mk_text(o.domain), mk_text(o.user) };
-	struct mk_rows rows = { .more = true };
-	enum mk_store_status status = s->missing != 0 ? see_appended(st, o) : MK_STORE_OK;
+	enum mk_store_status status = MK_STORE_OK;
 
-	for (range.limit = FIRST_ROWS; status == MK_STORE_OK && s->missing != 0 && rows.more;
-	     range.limit = s->is_near ? FIRST_ROWS : ROWS) {
-		status = mk_query(st, &archive_old_ids, partition, &range, &rows);
-		if (status != MK_STORE_OK || rows.n == 0)
-			break;
-		for (uint32_t k = 0; k < rows.n; k++) {
-			struct mk_str blob = mk_value_str(&rows.row[k].v[PAIRS]);
+	if (s->missing == 0 || (status = see_appended(st, o)) != MK_STORE_OK)
+		return status;
+	c.table = &archive_old_ids;
+	c.partition = partition;
+	c.first_page = FIRST_ROWS;
+	MK_EACH_PAGE(page, st, &c) {
+		bool is_past = false;
+
+		for (uint32_t k = 0; k < page->n; k++) {
+			struct mk_str blob = mk_value_str(&page->row[k].v[PAIRS]);
 			const uint8_t *p = (const uint8_t *)blob.p;
 			for (size_t at = 0; at + PAIR <= blob.n; at += PAIR)
 				search_pair(s, get64(p + at), (int64_t)(get64(p + at + 8) & INT64_MAX));
 			if (s->is_near && blob.n >= PAIR && (int64_t)get64(p + 8) - SAME_TIME > s->high)
-				rows.more = false;
+				is_past = true;
 		}
-		*(range.backward ? &range.before : &range.after) = &rows.row[rows.n - 1].v[ID];
+		if (is_past || s->missing == 0)
+			break;
 	}
-	return status == MK_STORE_NOTFOUND ? MK_STORE_OK : status;
+	return c.status;
 }
 
 enum mk_store_status old_ids_match(struct mk_store *st, struct owner o, struct named *v, uint32_t n)
@@ -192,7 +194,7 @@ enum mk_store_status old_ids_match(struct mk_store *st, struct owner o, struct n
 		s.high = v[k].id > s.high ? v[k].id : s.high;
 	}
 	struct mk_value after = mk_int(low - SAME_TIME);
-	return search_rows(st, o, &s, (struct mk_range){ .size = sizeof(struct mk_range), .after = &after });
+	return search_rows(st, o, &s, (struct mk_cursor){ .after = &after });
 }
 
 /* ---- what clients name ---------------------------------------------------------------------- */
@@ -228,7 +230,8 @@ enum mk_store_status old_ids_find(struct mk_store *st, struct owner o, struct na
 		}
 	}
 	search_begin(&s, mk_store_arena(st), v, n);
-	return search_rows(st, o, &s, (struct mk_range){ .size = sizeof(struct mk_range), .backward = true });
+	return search_rows(st, o, &s,
+		(struct mk_cursor){ .backward = true, .until = mk_now_usec() + MK_SEARCH_USEC });
 }
 
 enum mk_store_status id_find(struct mk_store *st, struct owner o, const char *text, int64_t *id_out)

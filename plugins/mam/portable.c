@@ -11,6 +11,7 @@
 
 #define NS_ARCHIVE "urn:xmpp:pie:0#mam"
 #define PAGE 500
+#define WRITTEN 2000                   /* entries in a step of an export        */
 
 /* ---- writing --------------------------------------------------------------------------------------- */
 
@@ -47,29 +48,31 @@ static void put_result(struct mk_arena *a, struct mk_portable *p, struct owner o
 	mk_portable_put(p, result);
 }
 
+struct writing { struct mk_store *st; struct owner owner; struct mk_portable *p; struct place *at; int n; };
+
+static bool write_entry(void *arg, const struct entry *e)
+{
+	struct writing *w = arg;
+
+	if (!w->at->is_open)
+		mk_portable_open(w->p, mk_elem_new(mk_store_arena(w->st), "archive", NS_ARCHIVE));
+	w->at->is_open = w->at->has_begun = true;
+	w->at->after = e->id;
+	put_result(mk_store_arena(w->st), w->p, w->owner, e);
+	return ++w->n < WRITTEN;
+}
+
 static int write(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user, struct mk_portable *p)
 {
 	struct place *at = mk_portable_state(p, sizeof *at);
 	struct box_range r = { .after = at->has_begun ? at->after : INT64_MIN, .before = INT64_MAX,
-		.limit = PAGE };
-	struct box_page page = { 0 };
-	enum mk_store_status s;
+		.needs_texts = true };
+	struct writing w = { st, owner_of_account(user), p, at, 0 };
+	int err = code_of(box_each(st, w.owner, &r, write_entry, &w));
 
 	(void)i;
-	s = box_read(st, owner_of_account(user), &r, &page);
-	if (s != MK_STORE_OK)
-		return s == MK_STORE_NOTFOUND ? 0 : code_of(s);
-	if (page.n != 0 && !at->is_open) {
-		mk_portable_open(p, mk_elem_new(mk_store_arena(st), "archive", NS_ARCHIVE));
-		at->is_open = true;
-	}
-	for (uint32_t k = 0; k < page.n; k++)
-		put_result(mk_store_arena(st), p, owner_of_account(user), &page.e[k]);
-	at->has_begun = true;
-	if (page.n != 0)
-		at->after = page.e[page.n - 1].id;
-	if (page.more && page.n != 0)
-		return 1;
+	if (err < 0 || w.n == WRITTEN)
+		return err < 0 ? err : 1;
 	if (at->is_open)
 		mk_portable_close(p);
 	return 0;

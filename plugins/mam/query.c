@@ -10,14 +10,15 @@
 #include "moved.h"
 #include "workarounds.h"
 
+#include <pthread.h>
+
 #include <meerkat/backlog.h>
+#include <meerkat/hash.h>
 
 #define PAGE_BYTES  (256u << 10)
 #define OPEN_MAX    10                 /* pages under way of one session        */
 #define UNSENT_MAX  (512u << 10)       /* of a client that doesn't read         */
 #define IDS_MAX     100
-#define SKIP_MAX    1000
-#define READ_MAX    200                /* rows at once, when some are filtered  */
 
 /* Where a request names ids: an index of known[], or one of these. */
 enum { NAME_FROM = 4, NAME_TO, NAME_IDS };
@@ -425,36 +426,98 @@ static enum mk_store_status read_these(struct query *q, struct mk_iq_req *r, str
 	return s;
 }
 
+/*
+ * A filter that no index serves may run out of time before its first result. An empty page would look like
+ * the end, so the query fails. The entries that it has passed are remembered, and a repetition skips them.
+ */
+#define GAPS     256
+#define GAP_USEC (INT64_C(300) * 1000000)
+static struct gap { uint64_t query; int64_t first, last; mk_usec until; } gaps[GAPS];
+static pthread_mutex_t gaps_lock = PTHREAD_MUTEX_INITIALIZER;
+
+static struct gap gap_of(const struct query *q)
+{
+	const uint64_t parts[] = { mk_jid_hash(q->owner), mk_hash_str(q->range.with),
+		mk_hash_str(mk_strz(q->with != NULL ? mk_jid_full(q->with) : "")),
+		mk_hash_str(mk_strz(q->range.search != NULL ? q->range.search : "")), q->groupchat == 0,
+		q->range.backward, (uint64_t)q->moves->newest, (uint64_t)q->range.after,
+		(uint64_t)q->range.before };
+	const uint64_t key = mk_hash_bytes(parts, sizeof parts);
+
+	pthread_mutex_lock(&gaps_lock);
+	struct gap g = gaps[key % GAPS];
+	pthread_mutex_unlock(&gaps_lock);
+	return g.query == key && mk_now_usec() < g.until ? g : (struct gap){ .query = key };
+}
+
+static void gap_note(struct gap g)
+{
+	g.until = mk_now_usec() + GAP_USEC;
+	pthread_mutex_lock(&gaps_lock);
+	gaps[g.query % GAPS] = g;
+	pthread_mutex_unlock(&gaps_lock);
+}
+
+struct reading {
+	struct query *q;
+	struct mk_iq_req *request;
+	size_t bytes;
+	mk_usec until;                 /* 0: each entry is a result             */
+	struct mk_str address;         /* that the text of a result contains, or none */
+	struct gap known, passed;
+	bool is_at_gap;
+};
+
+static bool read_entry(void *arg, const struct entry *e)
+{
+	struct reading *x = arg;
+	struct query *q = x->q;
+
+	if (x->passed.first == 0)
+		x->passed.first = e->id;
+	x->passed.last = e->id;
+	x->is_at_gap = x->known.until != 0 && e->id == x->known.first;
+	if (x->is_at_gap)
+		return false;
+	q->is_complete = x->bytes < PAGE_BYTES && (x->until != 0 || q->n < q->max);
+	if (q->is_complete && (x->address.n == 0 ||
+	    (e->xml.n != 0 && memmem(e->xml.p, e->xml.n, x->address.p, x->address.n) != NULL)))
+		x->bytes += result_make(q, x->request, e);
+	/* Of rows that may be none of the results, one more result tells that there is more. */
+	if (q->n > q->max || (x->until != 0 && mk_now_usec() >= x->until))
+		q->is_complete = false;
+	return q->is_complete;
+}
+
 static enum mk_store_status read_page(struct query *q, struct mk_iq_req *r, struct mk_store *st,
 	struct owner o)
 {
 	struct box_range range = q->range;
 	struct window left = q->page;
-	struct box_page page = { .more = true };
-	size_t bytes = 0;
-	enum mk_store_status s = MK_STORE_OK;
-	bool filters = q->with != NULL || q->groupchat == 0 || q->max == 0;
-	uint32_t k = 0, want = q->max + (filters ? 1 : 0);
+	struct reading x = { .q = q, .request = r };
 
-	/* Of rows that may be none of the results, one more tells whether there is more. */
-	while (q->n < want && bytes < PAGE_BYTES && page.more) {
-		range.limit = filters ? READ_MAX : q->max - q->n;
-		s = window_rows(st, o, q->moves, &range, &left, &page);
-		if (s == MK_STORE_OK)
-			s = box_bodies(st, o, page.e, page.n);
-		if (s != MK_STORE_OK)
-			return s;
-		for (k = 0; k < page.n && q->n < want && bytes < PAGE_BYTES; k++)
-			bytes += result_make(q, r, &page.e[k]);
-		if (page.n == 0)
-			break;
-		*(range.backward ? &left.before : &left.after) = position_of(q->moves, page.e[k - 1].id);
+	if (q->with != NULL || q->groupchat == 0) {
+		x.until = mk_now_usec() + MK_SEARCH_USEC;
+		x.known = gap_of(q);
+		x.passed.query = x.known.query;
 	}
-	q->is_complete = !page.more && k == page.n;
-	if (q->n > q->max) {
+	/* That saves parsing most messages. These characters may be escaped. */
+	if (q->with != NULL && strpbrk(mk_jid_full(q->with), "&<>'\"") == NULL)
+		x.address = mk_strz(mk_jid_full(q->with));
+	range.needs_texts = true;
+	range.expected = q->max + 1;
+	q->is_complete = true;
+	enum mk_store_status s = window_each(st, o, q->moves, &range, left, read_entry, &x);
+	if (x.is_at_gap) {
+		*(range.backward ? &left.before : &left.after) = position_of(q->moves, x.known.last);
+		s = window_each(st, o, q->moves, &range, left, read_entry, &x);
+	}
+	if (x.until != 0 && q->n == 0 && !q->is_complete) {
+		gap_note(x.passed);
+		q->error = MK_ERR_RESOURCE_CONSTRAINT;
+	}
+	if (q->n > q->max)
 		mk_stanza_unref(&q->result[--q->n]);
-		q->is_complete = false;
-	}
 	if (range.backward)
 		turn_around(q);
 	return s;
@@ -470,31 +533,31 @@ static enum mk_store_status count_results(struct query *q, struct mk_store *st, 
 		? window_recount(st, o, q->moves, &q->range, &q->set, &q->count) : s;
 }
 
+struct skipping { struct query *q; int64_t left; };
+
+static bool skip_entry(void *arg, const struct entry *e)
+{
+	struct skipping *x = arg;
+
+	x->q->page.after = position_of(x->q->moves, e->id);
+	return --x->left > 0;
+}
+
 /* Skips the results before q->start (XEP-0059 2.6). */
 static enum mk_store_status skip(struct query *q, struct mk_store *st, struct owner o)
 {
 	enum mk_store_status s = count_results(q, st, o);
-	struct box_range range = q->range;
-	int64_t left = q->start;
-	struct box_page page;
+	struct skipping x = { q, q->start };
 
 	if (s != MK_STORE_OK)
 		return s;
 	q->has_count = q->count <= COUNT_MAX;
-	if (!q->has_count && left > COUNT_MAX) {
+	if (!q->has_count && x.left > COUNT_MAX) {
 		q->error = MK_ERR_FEATURE_NOT_IMPLEMENTED;
 		return s;
 	}
-	for (page.more = true; left > 0 && page.more; left -= page.n) {
-		range.limit = left < SKIP_MAX ? (uint32_t)left : SKIP_MAX;
-		s = window_rows(st, o, q->moves, &range, &q->page, &page);
-		if (s != MK_STORE_OK)
-			return s;
-		if (page.n == 0)
-			break;
-		q->page.after = position_of(q->moves, page.e[page.n - 1].id);
-	}
-	if (left > 0)
+	s = window_each(st, o, q->moves, &q->range, q->page, skip_entry, &x);
+	if (x.left > 0)
 		q->page.after.base = INT64_MAX;        /* there are not so many         */
 	return s;
 }
@@ -811,7 +874,9 @@ static void done(struct mk_inst *i, struct mk_iq_req *r, int err)
 	bool blames_id = q->error == MK_ERR_ITEM_NOT_FOUND && q->emulates;
 	uint16_t error = blames_id && q->has_odd_id ? MK_ERR_NOT_ACCEPTABLE : q->error;
 	query_end(q);
-	if (err == 0)
+	if (err == 0 && error == MK_ERR_RESOURCE_CONSTRAINT)
+		mk_iq_error(r, error, "The search has found nothing yet. Repeat the query to continue it.");
+	else if (err == 0)
 		mk_iq_error(r, error, blames_id ? "The query names an id that this archive lacks." : NULL);
 }
 

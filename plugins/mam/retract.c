@@ -167,13 +167,40 @@ static struct mk_elem *tombstone(const struct retraction *t, const struct mk_ele
 	return tomb;
 }
 
+struct applying {
+	struct mk_inst *inst;
+	struct mk_store *st;
+	const struct retraction *t;
+	enum mk_store_status status;
+};
+
+static bool apply_to(void *arg, const struct entry *e)
+{
+	struct applying *x = arg;
+	const struct retraction *t = x->t;
+	struct mk_arena *a = mk_store_arena(x->st);
+	const struct mk_elem *was = !(e->flags & BOX_OUT) == !t->is_in ? find_in(t, e, a) : NULL;
+
+	if (was == NULL)
+		return true;
+	if (is_tombstone(was)) {
+		/* By the other side's job; ours knows our words. That side may have purged
+		 * the versions before a correction. */
+		x->status = text_forget(x->st, t->owner, e->id);
+		return x->status <= MK_STORE_NOTFOUND && corrected_id(was) != NULL;
+	}
+	x->status = versions_replace(x->st, t->owner, e, tombstone(t, was, a), t->uid);
+	if (x->status == MK_STORE_OK && x->inst != NULL)
+		mk_metric_add(x->inst, RETRACTED, 1);
+	return false;
+}
+
 /* Puts the tombstone in the place of the message, if the archive has that. */
 static enum mk_store_status apply(struct mk_inst *i, struct mk_store *st, const struct retraction *t)
 {
-	struct box_range r = { .after = INT64_MIN, .before = t->uid, .with = t->with, .limit = 100,
-		.backward = true };
-	struct mk_arena *a = mk_store_arena(st);
-	struct box_page page = { .more = true };
+	struct box_range r = { .after = INT64_MIN, .before = t->uid, .with = t->with, .limit = ROWS,
+		.backward = true, .needs_texts = true };
+	struct applying x = { i, st, t, MK_STORE_OK };
 	int64_t id;
 
 	if (names_place(t)) {
@@ -184,34 +211,9 @@ static enum mk_store_status apply(struct mk_inst *i, struct mk_store *st, const 
 		r.after = id - 1;
 		r.before = id + 1;
 	}
-	for (uint32_t rows = 0; rows < ROWS && page.more; rows += page.n) {
-		enum mk_store_status s = box_read(st, t->owner, &r, &page);
+	enum mk_store_status s = box_each(st, t->owner, &r, apply_to, &x);
 
-		if (s != MK_STORE_OK || page.n == 0)
-			return s;
-		for (uint32_t k = 0; k < page.n; k++) {
-			const struct entry *e = &page.e[k];
-			const struct mk_elem *was = NULL;
-			r.before = e->id;
-			if (!(e->flags & BOX_OUT) == !t->is_in)
-				was = find_in(t, e, a);
-			if (was == NULL)
-				continue;
-			if (is_tombstone(was)) {
-				/* By the other side's job; ours knows our words. That side may have purged
-				 * the versions before a correction. */
-				s = text_forget(st, t->owner, e->id);
-				if (s > MK_STORE_NOTFOUND || corrected_id(was) == NULL)
-					return s;
-				continue;
-			}
-			s = versions_replace(st, t->owner, e, tombstone(t, was, a), t->uid);
-			if (s == MK_STORE_OK && i != NULL)
-				mk_metric_add(i, RETRACTED, 1);
-			return s;
-		}
-	}
-	return MK_STORE_OK;
+	return s != MK_STORE_OK ? s : x.status;
 }
 
 static bool is_final(enum mk_store_status s)

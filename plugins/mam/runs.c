@@ -53,16 +53,17 @@ static enum mk_store_status note(struct mk_store *st, struct owner o, int64_t af
 	struct box_range r = { .after = after, .before = mk_uid_at(mk_wall_ms() - SETTLED_MS),
 		.limit = RUN };
 	enum mk_store_status s = MK_STORE_OK;
-	struct box_page page;
 
 	/* One by one: after a conflict, the other job's runs may end elsewhere than these would begin. */
 	for (uint32_t n = 0; n < NOTED_MAX && s == MK_STORE_OK; n++) {
-		s = box_rows(st, o, &r, &page);
-		if (s != MK_STORE_OK || page.n < RUN)
+		struct box_sum run = { 0 };
+
+		s = box_add_up(st, o, &r, &run);
+		if (s != MK_STORE_OK || run.entries < RUN)
 			return s;
 		struct mk_value row[COLUMNS] = { mk_text(o.domain), mk_text(o.user),
-			mk_int(r.after + 1), mk_int(page.e[RUN - 1].id), mk_int(RUN) };
-		r.after = page.e[RUN - 1].id;
+			mk_int(r.after + 1), mk_int(run.last_id), mk_int(RUN) };
+		r.after = run.last_id;
 		s = mk_put(st, &archive_runs, row, MK_NEW);
 	}
 	return s == MK_STORE_CONFLICT ? MK_STORE_OK : s;       /* another job did the same      */

@@ -127,6 +127,7 @@ static enum mk_store_status page_read(struct mk_store *st, struct owner o, uint3
 /* False: storage has failed. */
 static bool decide_page(const struct deciding *d, bool *more_out)
 {
+	MK_SCRATCH(d->st);
 	struct mk_write deletions[PAGE];
 	struct mk_rows rows;
 
@@ -202,12 +203,15 @@ void undecided_expect(void) { appended++; }
 
 void undecided_step(struct mk_inst *i, struct mk_store *st)
 {
-	struct mk_row row = { 0 };
+	struct mk_cursor owners = { .table = &archive_undecided, .first_of_partitions = true };
+	int n = 0;
 
 	(void)i;
 	if (is_empty(st))
 		return;
-	for (int n = 0; n < OWNERS && mk_scan_partition(st, &archive_undecided, MK_STR_NONE, row.v, &row) ==
-	     MK_STORE_OK; n++)
-		decide_all(st, (struct owner){ mk_value_str(&row.v[DOMAIN]), mk_value_str(&row.v[USER]) });
+	MK_EACH_ROW(row, st, &owners) {
+		decide_all(st, (struct owner){ mk_value_str(&row->v[DOMAIN]), mk_value_str(&row->v[USER]) });
+		if (++n == OWNERS)
+			break;
+	}
 }

@@ -12,6 +12,8 @@
 
 struct versions {
 	struct mk_store *st;
+	struct mk_arena *arena;        /* outlasts the walks                    */
+	bool (*fn)(struct versions *v, const struct entry *e, const struct mk_elem *message);
 	struct owner owner;
 	const struct entry *named;
 	const struct mk_elem *tombstone;
@@ -37,32 +39,32 @@ static bool has_id(const struct versions *v, const char *id)
 static void add_id(struct versions *v, const char *id)
 {
 	if (id != NULL && !has_id(v, id))
-		mk_map_add(&v->ids, mk_arena_alloc(mk_store_arena(v->st), sizeof(struct mk_map_item)),
-			mk_strz(id));
+		mk_map_add(&v->ids, mk_arena_alloc(v->arena, sizeof(struct mk_map_item)),
+			mk_str_copy(v->arena, mk_strz(id)));
+}
+
+static bool visit(void *arg, const struct entry *e)
+{
+	struct versions *v = arg;
+	const struct mk_elem *message = (e->flags & BOX_OUT) == (v->named->flags & BOX_OUT)
+		? entry_message(mk_store_arena(v->st), v->owner, e) : NULL;
+
+	return message == NULL || !is_same_author(v->owner, e, message, v->tombstone) ||
+	       (v->fn(v, e, message) && v->status == MK_STORE_OK);
 }
 
 /* Calls fn for the author's messages in the range, until it returns false. */
 static void walk(struct versions *v, struct box_range r,
 	bool (*fn)(struct versions *v, const struct entry *e, const struct mk_elem *message))
 {
-	struct box_page page = { .more = true };
+	enum mk_store_status s;
 
 	r.with = v->named->with;
-	r.limit = 100;
-	for (uint32_t rows = 0; rows < ROWS && page.more && v->status == MK_STORE_OK; rows += r.limit) {
-		v->status = box_read(v->st, v->owner, &r, &page);
-		for (uint32_t k = 0; v->status == MK_STORE_OK && k < page.n; k++) {
-			const struct entry *e = &page.e[k];
-			const struct mk_elem *message = NULL;
-
-			*(r.backward ? &r.before : &r.after) = e->id;
-			if ((e->flags & BOX_OUT) == (v->named->flags & BOX_OUT))
-				message = entry_message(mk_store_arena(v->st), v->owner, e);
-			if (message != NULL && is_same_author(v->owner, e, message, v->tombstone) &&
-			    !fn(v, e, message))
-				return;
-		}
-	}
+	r.limit = ROWS;
+	r.needs_texts = true;
+	v->fn = fn;
+	if (v->status == MK_STORE_OK && (s = box_each(v->st, v->owner, &r, visit, v)) != MK_STORE_OK)
+		v->status = s;
 }
 
 static bool find_oldest(struct versions *v, const struct entry *e, const struct mk_elem *message)
@@ -70,7 +72,8 @@ static bool find_oldest(struct versions *v, const struct entry *e, const struct 
 	if (mk_streq(mk_elem_attr(message, "id"), v->corrected) ||
 	    mk_streq(corrected_id(message), v->corrected)) {
 		v->oldest = e->id;
-		v->corrected = corrected_id(message);
+		v->corrected = corrected_id(message) != NULL
+			? mk_arena_strdup(v->arena, corrected_id(message)) : NULL;
 	}
 	return v->corrected != NULL;
 }
@@ -112,7 +115,8 @@ enum mk_store_status versions_replace(struct mk_store *st, struct owner o, const
 {
 	const struct mk_elem *message = entry_message(mk_store_arena(st), o, e);
 	struct versions v = { .st = st, .owner = o, .named = e, .tombstone = tombstone, .until = by_uid,
-		.corrected = message != NULL ? corrected_id(message) : NULL, .oldest = e->id };
+		.corrected = message != NULL ? corrected_id(message) : NULL, .oldest = e->id,
+		.arena = mk_store_arena(st) };
 
 	if (v.corrected != NULL)
 		walk(&v, (struct box_range){ .after = INT64_MIN, .before = e->id, .backward = true },

@@ -827,11 +827,20 @@ int svc_delivered(struct mk_inst *i, struct mk_store *st, const struct mk_jid *a
 
 #define DROP 500                       /* of one transaction                    */
 
+struct counting { const struct cursors *cursors; uint64_t *n; };
+
+static bool count_if_waiting(void *arg, const struct entry *e)
+{
+	const struct counting *c = arg;
+
+	*c->n += e->id > cursor_of(c->cursors, node_of(e->id));
+	return true;
+}
+
 /* Of what waits by itself. Up to the highest cursor each row is looked at; behind it all wait. */
 static enum mk_store_status count_rows(struct mk_store *st, struct owner o, uint64_t *n_out)
 {
 	struct box_range r = { .before = INT64_MAX, .waits = true }, near = { .waits = true };
-	struct box_page page = { .more = true };
 	struct cursors c = { 0 };
 	enum mk_store_status s = cursors_read(st, o, &c);
 
@@ -844,15 +853,7 @@ static enum mk_store_status count_rows(struct mk_store *st, struct owner o, uint
 		return s;
 	near.after = lowest(&c);
 	near.before = r.after + 1;
-	near.limit = PASS;
-	while (s == MK_STORE_OK && r.after != 0 && page.more) {
-		s = box_rows(st, o, &near, &page);
-		for (uint32_t k = 0; s == MK_STORE_OK && k < page.n; k++) {
-			*n_out += page.e[k].id > cursor_of(&c, node_of(page.e[k].id));
-			near.after = page.e[k].id;
-		}
-	}
-	return s;
+	return r.after != 0 ? box_each(st, o, &near, count_if_waiting, &(struct counting){ &c, n_out }) : s;
 }
 
 /* Of those that stand in the list and are still in the archive. */

@@ -11,6 +11,7 @@
 
 #include "markers.h"
 
+#include <meerkat/cursor.h>
 #include <meerkat/removal.h>
 #include <meerkat/table_home.h>
 
@@ -121,21 +122,18 @@ static uint32_t read_candidates(struct mk_store *st, const struct side *s, struc
 	uint32_t room)
 {
 	const struct mk_value partition = mk_text(s->domain), equals[COLUMNS] = { [USER] = mk_text(s->from) };
-	struct mk_range r = { .size = sizeof r, .equals = equals, .limit = PAGE };
-	struct mk_rows rows = { .more = true };
+	struct mk_cursor c = { .table = &marker_table, .partition = &partition, .equals = equals,
+		.first_page = PAGE, .keeps_rows = true };
 	uint32_t n = 0;
 
-	while (rows.more && n < room) {
-		if (mk_query(st, &marker_table, &partition, &r, &rows) != MK_STORE_OK)
-			return 0;
-		for (uint32_t k = 0; k < rows.n && n < room; k++, n++) {
-			all[n].v = rows.row[k].v;
-			if (n != 0)
-				all[n - 1].is_replaced = is_replaced(all[n - 1].v, all[n].v);
-			r.after = all[n].v + PEER;
-		}
+	MK_EACH_ROW(row, st, &c) {
+		if (n == room)
+			break;
+		if (n != 0)
+			all[n - 1].is_replaced = is_replaced(all[n - 1].v, row->v);
+		all[n++].v = row->v;
 	}
-	return n;
+	return c.status == MK_STORE_OK ? n : 0;
 }
 
 /* It reads all rows of the user, so it waits until they are a tenth too many. */
@@ -211,10 +209,10 @@ void marker_append(struct mk_inst *i, const struct mk_ev_stanza *ev, const struc
 }
 
 /* Adds a marker, replacing an older one of its kind, which may have ended the previous page. */
-static void put(struct marker *all, uint32_t *n, const struct mk_value *v)
+static void put(struct mk_arena *a, struct marker *all, uint32_t *n, const struct mk_value *v)
 {
-	struct marker m = { mk_value_str(&v[SENDER]), mk_value_str(&v[TYPE]), mk_value_str(&v[MARKED]),
-		v[ID].as.i };
+	struct marker m = { mk_str_copy(a, mk_value_str(&v[SENDER])), mk_str_copy(a, mk_value_str(&v[TYPE])),
+		mk_str_copy(a, mk_value_str(&v[MARKED])), v[ID].as.i };
 
 	if (*n == 0 || !mk_str_eq(all[*n - 1].from, m.from) || !mk_str_eq(all[*n - 1].type, m.type))
 		(*n)++;
@@ -231,41 +229,37 @@ enum mk_store_status markers_read(struct mk_store *st, const struct side *s, int
 {
 	struct mk_arena *a = mk_store_arena(st);
 	struct mk_value domain = mk_text(s->domain);
-	struct mk_rows rows = { .more = true };
 	struct bounds b;
-	enum mk_store_status status = MK_STORE_OK;
-	uint32_t n = 0, old_n;
+	struct mk_cursor c = { .table = &marker_table, .partition = &domain, .after = b.after,
+		.before = b.before, .first_page = PAGE };
+	enum mk_store_status status;
+	uint32_t room = 0;
 
 	bounds_make(&b, a, s);
 	*out = NULL;
-	while (status == MK_STORE_OK && rows.more) {
-		struct mk_range r = { .size = sizeof r, .after = b.after, .before = b.before, .limit = PAGE };
-		struct marker *all;
-		struct mk_write *old;
+	*n_out = 0;
+	MK_EACH_PAGE(page, st, &c) {
+		struct mk_write *old = mk_arena_alloc(mk_store_arena(st), page->n * sizeof *old);
+		uint32_t old_n = 0;
 
-		status = mk_query(st, &marker_table, &domain, &r, &rows);
-		if (status != MK_STORE_OK || rows.n == 0)
-			break;
-		all = mk_arena_alloc(a, (n + rows.n) * sizeof *all);
-		old = mk_arena_alloc(a, rows.n * sizeof *old);
-		if (n != 0)
-			memcpy(all, *out, n * sizeof *all);
-		old_n = 0;
-		for (uint32_t k = 0; k < rows.n; k++) {
-			const struct mk_value *v = rows.row[k].v;
+		if (*n_out + page->n > room) {
+			room = 2 * *n_out + page->n;
+			struct marker *all = mk_arena_alloc(a, room * sizeof *all);
+
+			*out = *n_out != 0 ? memcpy(all, *out, *n_out * sizeof *all) : all;
+		}
+		for (uint32_t k = 0; k < page->n; k++) {
+			const struct mk_value *v = page->row[k].v;
 			/* Ids grow: the last of its kind is the newest. */
-			if (k + 1 < rows.n && is_same(v, rows.row[k + 1].v))
+			if (k + 1 < page->n && is_same(v, page->row[k + 1].v))
 				old[old_n++] = (struct mk_write){ MK_WRITE_DELETE, &marker_table, v, MK_ANY };
 			else if (v[ID].as.i >= since)
-				put(all, &n, v);
+				put(a, *out, n_out, v);
 		}
-		*out = all;
-		memcpy(b.after, rows.row[rows.n - 1].v + PEER, sizeof b.after);
-		if (old_n != 0)
-			status = mk_write_each(st, old, old_n, NULL);
+		if (old_n != 0 && (status = mk_write_each(st, old, old_n, NULL)) != MK_STORE_OK)
+			return status;
 	}
-	*n_out = n;
-	return status;
+	return c.status;
 }
 
 enum mk_store_status markers_delete(struct mk_store *st, struct mk_str domain, struct mk_str to,

@@ -7,6 +7,7 @@
  */
 #include "light.h"
 
+#include <meerkat/cursor.h>
 #include <meerkat/removal.h>
 #include <meerkat/table_home.h>
 
@@ -63,26 +64,17 @@ static int occupants_read(struct mk_store *st, const struct mk_jid *room, struct
 	/* No address has a control character. */
 	const struct mk_value before[2] = {
 		mk_textz(mk_arena_printf(mk_store_arena(st), "%s\x01", name)), mk_textz("") };
-	struct mk_range range = { .size = sizeof range, .limit = PAGE, .after = after, .before = before };
-	struct mk_rows rows = { NULL, 0, true };
+	struct mk_cursor c = { .table = &occupant_table, .partition = &domain, .after = after,
+		.before = before, .first_page = PAGE };
 
-	while (rows.more) {
-		enum mk_store_status s = mk_query(st, &occupant_table, &domain, &range, &rows);
-		if (s != MK_STORE_OK)
-			return failure(s);
-		for (uint32_t k = 0; k < rows.n; k++) {
-			const struct mk_value *v = rows.row[k].v;
-			struct mk_jid *jid = NULL;
-			if (mk_jid_parse(mk_value_str(&v[O_JID]), &jid) == 0)
-				affs_add(l, jid, v[O_AFFILIATION].as.i == AFF_OWNER ? AFF_OWNER : AFF_MEMBER,
-					v[O_SINCE].as.i);
-			mk_jid_unref(&jid);
-		}
-		if (rows.n == 0)
-			return 0;
-		after[1] = rows.row[rows.n - 1].v[O_JID];
+	MK_EACH_ROW(row, st, &c) {
+		struct mk_jid *jid = NULL;
+		if (mk_jid_parse(mk_value_str(&row->v[O_JID]), &jid) == 0)
+			affs_add(l, jid, row->v[O_AFFILIATION].as.i == AFF_OWNER ? AFF_OWNER : AFF_MEMBER,
+				row->v[O_SINCE].as.i);
+		mk_jid_unref(&jid);
 	}
-	return 0;
+	return mk_store_code(c.status);
 }
 
 int room_read(struct mk_store *st, const struct mk_jid *jid, struct room **out, uint64_t *row)
@@ -199,33 +191,22 @@ int rooms_count(struct mk_store *st, const struct mk_jid *room, const struct mk_
 int rooms_of(struct mk_store *st, const struct mk_jid *service, const struct mk_jid *user,
 	struct mk_str **out, uint32_t *n_out)
 {
-	struct mk_value domain = mk_text(mk_claim_domain(service)), after[2];
-	struct mk_range range = { .size = sizeof range, .limit = PAGE, .equals = of_user(st, user) };
-	struct mk_rows rows = { NULL, 0, true };
+	const struct mk_value domain = mk_text(mk_claim_domain(service));
+	struct mk_cursor c = { .table = &occupant_table, .partition = &domain, .equals = of_user(st, user),
+		.first_page = PAGE, .must_finish = true };
+	struct mk_arena *a = mk_store_arena(st);
 	uint32_t n = 0, size = 0;
 
 	*out = NULL;
-	while (rows.more) {
-		enum mk_store_status s = mk_query(st, &occupant_table, &domain, &range, &rows);
-		if (s != MK_STORE_OK && s != MK_STORE_NOTFOUND)
-			return failure(s);
-		if (s == MK_STORE_NOTFOUND || rows.n == 0)
-			break;
-		if (n + rows.n > size) {
-			struct mk_str *more = mk_arena_alloc(mk_store_arena(st),
-				(size = 2 * (n + rows.n)) * sizeof *more);
-			if (n != 0)
-				memcpy(more, *out, n * sizeof *more);
-			*out = more;
+	MK_EACH_ROW(row, st, &c) {
+		if (n == size) {
+			struct mk_str *more = mk_arena_alloc(a, (size = 2 * n + 16) * sizeof *more);
+			*out = n != 0 ? memcpy(more, *out, n * sizeof *more) : more;
 		}
-		for (uint32_t k = 0; k < rows.n; k++)
-			(*out)[n++] = mk_value_str(&rows.row[k].v[O_ROOM]);
-		after[0] = rows.row[rows.n - 1].v[O_ROOM];
-		after[1] = rows.row[rows.n - 1].v[O_JID];
-		range.after = after;
+		(*out)[n++] = mk_str_copy(a, mk_value_str(&row->v[O_ROOM]));
 	}
-	*n_out = n;
-	return 0;
+	*n_out = c.status == MK_STORE_OK ? n : 0;
+	return mk_store_code(c.status);
 }
 
 int rooms_count_all(struct mk_store *st, const struct mk_jid *service, uint64_t *out)

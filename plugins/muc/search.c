@@ -9,6 +9,7 @@
 
 #include <stdlib.h>
 
+#include <meerkat/cursor.h>
 #include <meerkat/rate.h>
 
 #include "placement.h"
@@ -255,8 +256,11 @@ static void region_report_send(struct mk_inst *i, struct mk_store *st, void *dat
 	for (uint32_t k = 0; k < r->open.n; k++)
 		if (!r->open.v[k].is_stored)
 			channels_add(&r->all, &r->open.v[k]);
-	while (more > 0 && r->all.n <= REGION_CHANNELS_MAX)
+	while (more > 0 && r->all.n <= REGION_CHANNELS_MAX) {
+		MK_SCRATCH(st);
+
 		more = store_channels(st, mk_strz(r->domain), r->all.arena, &last, region_add_stored, r);
+	}
 	mk_cluster_answer(&r->question, more > 0 ? -MK_ELIMIT : more,
 		more == 0 ? channels_write(&r->all) : MK_STR_NONE);
 }

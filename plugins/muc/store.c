@@ -8,6 +8,7 @@
 #include "room.h"
 #include "search.h"
 
+#include <meerkat/cursor.h>
 #include <meerkat/removal.h>
 #include <meerkat/svc/rooms.h>
 #include <meerkat/rights.h>
@@ -360,23 +361,12 @@ static int load_affils(struct loaded *l, struct mk_inst *i, struct mk_store *st)
 	struct mk_value after[2] = { mk_text(room), mk_textz("") };
 	const struct mk_value before[2] = { mk_text(behind(mk_store_arena(st), room)),
 		mk_textz("") };
-	struct mk_range range = { .size = sizeof range, .limit = ROWS, .after = after,
-		.before = before };
-	struct mk_rows rows = { NULL, 0, true };
+	struct mk_cursor c = { .table = &affil_table, .partition = &key, .after = after, .before = before,
+		.first_page = ROWS };
 
-	while (rows.more) {
-		enum mk_store_status s = mk_query(st, &affil_table, &key, &range, &rows);
-		if (s == MK_STORE_NOTFOUND)
-			return 0;
-		if (s != MK_STORE_OK)
-			return failure(s);
-		for (uint32_t k = 0; k < rows.n; k++)
-			load_affil(l, i, rows.row[k].v);
-		if (rows.n == 0)
-			return 0;
-		after[1] = rows.row[rows.n - 1].v[A_JID];
-	}
-	return 0;
+	MK_EACH_ROW(row, st, &c)
+		load_affil(l, i, row->v);
+	return mk_store_code(c.status);
 }
 
 /* What the room's own row has. */
@@ -738,24 +728,15 @@ static int tell_stored_rooms(struct mk_inst *i, struct mk_store *st, const struc
 	struct mk_str domain)
 {
 	struct mk_value key = mk_text(domain);
-	struct mk_range range = { .size = sizeof range, .limit = ROWS,
-		.equals = equal_to(mk_store_arena(st), A_COLUMNS, A_USER,
-			mk_text(mk_jid_bare(user))) };
-	struct mk_rows rows = { NULL, 0, true };
-	enum mk_store_status s = MK_STORE_OK;
+	const struct mk_value equals[A_COLUMNS] = { [A_USER] = mk_text(mk_jid_bare(user)) };
+	struct mk_cursor c = { .table = &affil_table, .partition = &key, .equals = equals,
+		.must_finish = true };
 
-	while (rows.more && s == MK_STORE_OK) {
-		s = mk_query(st, &affil_table, &key, &range, &rows);
-		for (uint32_t k = 0; s == MK_STORE_OK && k < rows.n; k++) {
-			tell_room(i, mk_value_str(&rows.row[k].v[A_ROOM]), user);
-			warn_if_last_owner(i, st, rows.row[k].v);
-		}
-		if (s == MK_STORE_OK && rows.n != 0)
-			range.after = &rows.row[rows.n - 1].v[A_ROOM];
-		else
-			break;
+	MK_EACH_ROW(row, st, &c) {
+		tell_room(i, mk_value_str(&row->v[A_ROOM]), user);
+		warn_if_last_owner(i, st, row->v);
 	}
-	return s == MK_STORE_OK || s == MK_STORE_NOTFOUND ? 0 : failure(s);
+	return mk_store_code(c.status);
 }
 
 static int account_removed(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)
@@ -770,25 +751,19 @@ static int erase_affiliations(struct mk_inst *i, struct mk_store *st, const stru
 {
 	const struct mk_value key = mk_text(domain);
 	const struct mk_value equals[A_COLUMNS] = { [A_USER] = mk_text(mk_jid_bare(user)) };
-	struct mk_range range = { .size = sizeof range, .limit = ROWS, .equals = equals };
-	struct mk_rows rows = { .more = true };
-	enum mk_store_status s = MK_STORE_OK;
+	struct mk_cursor c = { .table = &affil_table, .partition = &key, .equals = equals,
+		.must_finish = true };
 
-	while (rows.more && (s = mk_query(st, &affil_table, &key, &range, &rows)) == MK_STORE_OK) {
-		for (uint32_t k = 0; k < rows.n; k++) {
-			const struct mk_value *v = rows.row[k].v;
-
-			range.after = &v[A_ROOM];
-			if (v[A_AFFILIATION].as.i == AFFIL_OUTCAST)
-				continue;
-			warn_if_last_owner(i, st, v);
-			s = mk_delete(st, &affil_table, v);
-			tell_room(i, mk_value_str(&v[A_ROOM]), user);
-			if (s != MK_STORE_OK && s != MK_STORE_NOTFOUND)
-				return failure(s);
-		}
+	MK_EACH_ROW(row, st, &c) {
+		if (row->v[A_AFFILIATION].as.i == AFFIL_OUTCAST)
+			continue;
+		warn_if_last_owner(i, st, row->v);
+		int r = mk_store_failure(mk_delete(st, &affil_table, row->v));
+		tell_room(i, mk_value_str(&row->v[A_ROOM]), user);
+		if (r < 0)
+			return r;
 	}
-	return s == MK_STORE_OK || s == MK_STORE_NOTFOUND ? 0 : failure(s);
+	return mk_store_code(c.status);
 }
 
 static int account_erased(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)

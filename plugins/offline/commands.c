@@ -5,6 +5,7 @@
  */
 #include "offline.h"
 
+#include <meerkat/cursor.h>
 #include <meerkat/rights.h>
 #include <meerkat/svc/archive.h>
 
@@ -81,7 +82,6 @@ static int run_purge(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 /* ---- of a whole domain ------------------------------------------------------------------------ */
 
 #define DAY_MS INT64_C(86400000)
-#define PAGE   500
 
 struct expiry {
 	struct mk_str domain;
@@ -111,25 +111,17 @@ static bool has_expired(struct mk_store *st, const struct mk_value *v, const str
 
 static enum mk_store_status remove_some(struct mk_store *st, struct expiry *x)
 {
-	struct mk_rows rows = { .more = true };
-	struct mk_value key[COL_UID + 1], *after = NULL;
-	enum mk_store_status s = MK_STORE_OK;
+	struct mk_cursor c = { .table = &offline_message, .domain = x->domain };
+	enum mk_store_status s;
 
-	while (s == MK_STORE_OK && rows.more) {
-		s = mk_scan(st, &offline_message, x->domain, after, PAGE, &rows);
-		if (s != MK_STORE_OK || rows.n == 0)
-			break;
-		for (uint32_t k = 0; s == MK_STORE_OK && k < rows.n; k++) {
-			if (!has_expired(st, rows.row[k].v, x) || is_protected(rows.row[k].v, x))
-				continue;
-			s = mk_delete(st, &offline_message, rows.row[k].v);
-			x->removed += s == MK_STORE_OK;
-			s = s == MK_STORE_NOTFOUND ? MK_STORE_OK : s;
-		}
-		memcpy(key, rows.row[rows.n - 1].v, sizeof key);
-		after = key;
+	MK_EACH_ROW(row, st, &c) {
+		if (!has_expired(st, row->v, x) || is_protected(row->v, x))
+			continue;
+		if ((s = mk_delete(st, &offline_message, row->v)) > MK_STORE_NOTFOUND)
+			return s;
+		x->removed += s == MK_STORE_OK;
 	}
-	return s == MK_STORE_NOTFOUND ? MK_STORE_OK : s;
+	return c.status;
 }
 
 static int run_expire(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)

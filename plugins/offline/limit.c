@@ -6,6 +6,7 @@
  * number is old or reaches the limit. Its number may be too high, because it does not see deliveries.
  */
 #include <meerkat/compact.h>
+#include <meerkat/cursor.h>
 #include <meerkat/quota.h>
 
 #include "offline.h"
@@ -40,25 +41,18 @@ enum mk_store_status limit_measure(const struct mk_inst *i, struct mk_store *st,
 {
 	struct mk_value partition[] = { mk_text(mk_jid_domain(account)), mk_text(mk_jid_local(account)) };
 	struct mk_range range = { .size = sizeof range, .limit = most };
-	struct mk_rows rows;
+	/* Riak, which limits a partition's size, reads all rows for each page. */
+	struct mk_cursor c = { .table = &offline_message, .partition = partition, .must_finish = true,
+		.first_page = mk_partition_bytes(&offline_message) != 0 ? 10000 : 100 };
 
 	*out = (struct used){ 0 };
 	if (limit_bytes(i) == 0)
 		return mk_count_rows(st, &offline_message, partition, &range, &out->messages);
-	/* Riak reads all rows for each page. */
-	range.limit = 10000;
-	do {
-		enum mk_store_status s = mk_query(st, &offline_message, partition, &range, &rows);
-
-		if (s != MK_STORE_OK)
-			return s;
-		out->messages += rows.n;
-		for (uint32_t k = 0; k < rows.n; k++) {
-			out->bytes += mk_value_str(&rows.row[k].v[COL_STANZA]).n;
-			range.after = &rows.row[k].v[COL_UID];
-		}
-	} while (rows.more && rows.n != 0);
-	return MK_STORE_OK;
+	MK_EACH_ROW(row, st, &c) {
+		out->messages++;
+		out->bytes += mk_value_str(&row->v[COL_STANZA]).n;
+	}
+	return c.status;
 }
 
 static int measure_stored(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,

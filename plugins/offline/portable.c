@@ -3,6 +3,7 @@
  */
 #include "offline.h"
 
+#include <meerkat/cursor.h>
 #include <meerkat/form.h>
 #include <meerkat/svc/portable.h>
 
@@ -67,26 +68,22 @@ static int write(struct mk_inst *i, struct mk_store *st, const struct mk_jid *us
 	struct mk_value partition[] = { mk_text(mk_jid_domain(user)), mk_text(mk_jid_local(user)) };
 	struct place *at = mk_portable_state(p, sizeof *at);
 	struct mk_value after = mk_int(at->after);
-	struct mk_range r = { .size = sizeof r, .after = &after, .limit = PAGE };
-	struct mk_rows rows = { 0 };
-	enum mk_store_status s;
+	struct mk_cursor c = { .table = &offline_message, .partition = partition, .after = &after };
+	uint32_t n = 0;
 
 	if (!at->is_archive_done)
 		return write_archived(i, st, user, p, at);
-	s = mk_query(st, &offline_message, partition, &r, &rows);
-	if (s != MK_STORE_OK && s != MK_STORE_NOTFOUND)
-		return s == MK_STORE_RETRY ? -MK_EAGAIN : -MK_EIO;
-	for (uint32_t k = 0; s == MK_STORE_OK && k < rows.n; k++) {
+	MK_EACH_ROW(row, st, &c) {
 		struct mk_elem *e;
-		if (mk_elem_read(mk_store_arena(st), mk_value_str(&rows.row[k].v[COL_STANZA]), &e) == 0)
-			put(st, user, p, at, e, rows.row[k].v[COL_TIME].as.i);
-		at->after = rows.row[k].v[COL_UID].as.i;
+		if (mk_elem_read(mk_store_arena(st), mk_value_str(&row->v[COL_STANZA]), &e) == 0)
+			put(st, user, p, at, e, row->v[COL_TIME].as.i);
+		at->after = row->v[COL_UID].as.i;
+		if (++n == PAGE)
+			return 1;
 	}
-	if (s == MK_STORE_OK && rows.more)
-		return 1;
 	if (at->is_open)
 		mk_portable_close(p);
-	return 0;
+	return mk_store_code(c.status);
 }
 
 /* ---- reading -------------------------------------------------------------------------------------- */
@@ -192,9 +189,8 @@ static int remove_messages(struct mk_inst *i, struct mk_store *st, const struct 
 	const struct mk_elem *e, struct mk_portable *p)
 {
 	struct mk_value partition[] = { mk_text(mk_jid_domain(user)), mk_text(mk_jid_local(user)) };
-	struct mk_range range = { .size = sizeof range, .limit = PAGE };
+	struct mk_cursor c = { .table = &offline_message, .partition = partition };
 	struct mk_arena *a = mk_store_arena(st);
-	struct mk_rows rows = { .more = true };
 	enum mk_store_status s = MK_STORE_OK;
 	struct mk_str *gone;
 	uint32_t n = 0;
@@ -206,26 +202,25 @@ static int remove_messages(struct mk_inst *i, struct mk_store *st, const struct 
 	n = 0;
 	for (const struct mk_elem *m = mk_elem_first(e); m != NULL; m = mk_elem_next(m))
 		gone[n++] = text_of(a, user, m);
-	while (s == MK_STORE_OK && n != 0 && rows.more) {
-		struct mk_write w[PAGE];
+	MK_EACH_PAGE(page, st, &c) {
+		struct mk_arena *of_page = mk_store_arena(st);
+		struct mk_write *w = mk_arena_alloc(of_page, page->n * sizeof *w);
 		uint32_t found = 0;
 
-		s = mk_query(st, &offline_message, partition, &range, &rows);
-		if (s != MK_STORE_OK || rows.n == 0)
-			break;
-		for (uint32_t k = 0; k < rows.n; k++) {
+		for (uint32_t k = 0; k < page->n; k++) {
 			struct mk_elem *m;
-			if (mk_elem_read(a, mk_value_str(&rows.row[k].v[COL_STANZA]), &m) == 0 &&
-			    take_text(gone, &n, text_of(a, user, m)))
+			if (mk_elem_read(of_page, mk_value_str(&page->row[k].v[COL_STANZA]), &m) == 0 &&
+			    take_text(gone, &n, text_of(of_page, user, m)))
 				w[found++] = (struct mk_write){ MK_WRITE_DELETE, &offline_message,
-					rows.row[k].v, MK_ANY };
+					page->row[k].v, MK_ANY };
 		}
 		if (!mk_portable_is_trial(p))
 			s = mk_write_each(st, w, found, NULL);
 		mk_portable_took(p, found);
-		range.after = &rows.row[rows.n - 1].v[COL_UID];
+		if (s != MK_STORE_OK || n == 0)
+			return mk_store_failure(s);
 	}
-	return s == MK_STORE_OK || s == MK_STORE_NOTFOUND ? 0 : s == MK_STORE_RETRY ? -MK_EAGAIN : -MK_EIO;
+	return mk_store_code(c.status);
 }
 
 int portable_start(struct mk_inst *i)

@@ -3,37 +3,62 @@
  *
  * The retraction itself is stored like any message. Those that wait in the archive are the business of mam.
  */
+#include <meerkat/cursor.h>
+
 #include "offline.h"
 
 #define ROWS     1000                  /* how far back the message is looked for */
 #define EVERY_MS 2000
 
+/* A message without its content: the addresses and ids by which a retraction finds it. */
+static struct mk_elem *outline(struct mk_arena *a, const struct mk_elem *message)
+{
+	static const char *const attributes[] = { "from", "to", "type", "id" };
+	struct mk_elem *copy = mk_elem_new(a, "message", mk_elem_xmlns(message)), *child;
+
+	for (size_t k = 0; k < sizeof attributes / sizeof *attributes; k++)
+		mk_elem_set(copy, attributes[k], mk_elem_attr(message, attributes[k]));
+	for (const struct mk_elem *c = mk_elem_first(message); c != NULL; c = mk_elem_next(c)) {
+		if (mk_elem_attr(c, "id") == NULL && !mk_elem_is(c, "x", NULL))
+			continue;
+		child = mk_elem_add(copy, mk_elem_name(c), mk_elem_xmlns(c));
+		mk_elem_set(child, "id", mk_elem_attr(c, "id"));
+		mk_elem_set(child, "by", mk_elem_attr(c, "by"));
+	}
+	return copy;
+}
+
 static enum mk_store_status carry_out(struct mk_store *st, const struct mk_retraction *r)
 {
-	const struct mk_value partition[] = { mk_text(mk_jid_domain(r->owner)),
-		mk_text(mk_jid_local(r->owner)) };
-	const struct mk_value before = mk_int(r->uid);
-	const struct mk_range last = { .size = sizeof last, .before = &before, .limit = ROWS,
-		.backward = true };
+	struct mk_value key[] = { mk_text(mk_jid_domain(r->owner)), mk_text(mk_jid_local(r->owner)),
+		mk_int(r->uid) };
+	struct mk_cursor c = { .table = &offline_message, .partition = key, .before = &key[COL_UID],
+		.backward = true, .must_finish = true };
 	enum mk_store_status s = mk_append_wait(st, &offline_message, mk_append_mark(&offline_message));
-	struct mk_retractable *v;
-	struct mk_rows rows;
+	struct mk_arena *a = mk_store_arena(st);
+	struct mk_retractable *v = mk_arena_alloc(a, ROWS * sizeof *v);
+	uint32_t first = ROWS;
 
-	if (s != MK_STORE_OK || (s = mk_query(st, &offline_message, partition, &last, &rows)) != MK_STORE_OK)
+	if (s != MK_STORE_OK)
 		return s;
-	v = mk_arena_alloc(mk_store_arena(st), (rows.n + 1) * sizeof *v);
-	for (uint32_t k = 0; k < rows.n; k++) {
-		const struct mk_value *row = rows.row[rows.n - 1 - k].v;
+	MK_EACH_ROW(row, st, &c) {
 		struct mk_elem *message;
 
-		if (mk_elem_read(mk_store_arena(st), mk_value_str(&row[COL_STANZA]), &message) == 0)
-			v[k] = (struct mk_retractable){ .message = message, .uid = row[COL_UID].as.i };
+		v[--first].uid = row->v[COL_UID].as.i;
+		if (mk_elem_read(mk_store_arena(st), mk_value_str(&row->v[COL_STANZA]), &message) == 0)
+			v[first].message = outline(a, message);
+		if (first == 0)
+			break;
 	}
-	mk_retraction_select(r, v, rows.n);
+	if (c.status != MK_STORE_OK)
+		return c.status;
+	mk_retraction_select(r, v + first, ROWS - first);
 	/* The newest first, so that a second attempt still finds the original. */
-	for (uint32_t k = 0; k < rows.n && s <= MK_STORE_NOTFOUND; k++)
-		if (v[rows.n - 1 - k].is_retracted)
-			s = mk_delete(st, &offline_message, rows.row[k].v);
+	for (uint32_t k = ROWS; k-- > first && s <= MK_STORE_NOTFOUND;) {
+		key[COL_UID] = mk_int(v[k].uid);
+		if (v[k].is_retracted)
+			s = mk_delete(st, &offline_message, key);
+	}
 	return s;
 }
 

@@ -5,11 +5,11 @@
 
 #include <endian.h>
 #include <meerkat/append.h>
+#include <meerkat/cursor.h>
 
 #include "inner.h"
 
 #define ITEM_BYTES 16
-#define PAGE       100
 
 enum { DOMAIN, USER, ADDITION, ITEMS, KEYS, SUSPENDED, COLUMNS };
 static const struct mk_column columns[] = {
@@ -127,27 +127,12 @@ static int visit(struct mk_str domain, struct mk_str name, int (*fn)(const struc
 int baseline_each(struct mk_store *st, const struct mk_jid *domain,
 	int (*fn)(const struct mk_jid *user, void *arg), void *arg)
 {
-	struct mk_value after[] = { mk_text(mk_jid_domain(domain)), mk_absent(), mk_absent() };
-	struct mk_rows rows = { .more = true };
-	char *last = NULL;
-	int r = 0;
+	struct mk_cursor c = { .table = &baseline_table, .domain = mk_jid_domain(domain) };
+	int r;
 
-	while (r == 0 && rows.more) {
-		if (mk_scan(st, &baseline_table, mk_jid_domain(domain), last != NULL ? after : NULL, PAGE,
-			&rows) != MK_STORE_OK)
-			r = -MK_EAGAIN;
-		if (r < 0 || rows.n == 0)
-			break;
-		for (uint32_t k = 0; r == 0 && k < rows.n; k++)
-			if (rows.row[k].v[ADDITION].as.i == 0)
-				r = visit(mk_jid_domain(domain), mk_value_str(&rows.row[k].v[USER]), fn, arg);
-		struct mk_str name = mk_value_str(&rows.row[rows.n - 1].v[USER]);
-		mk_free(last);
-		last = mk_strndup(name.p, name.n);
-		after[USER] = mk_textz(last);
-		after[ADDITION] = rows.row[rows.n - 1].v[ADDITION];
-		mk_store_job_end(st);
-	}
-	mk_free(last);
-	return r;
+	MK_EACH_ROW(row, st, &c)
+		if (row->v[ADDITION].as.i == 0 &&
+		    (r = visit(c.domain, mk_value_str(&row->v[USER]), fn, arg)) != 0)
+			return r;
+	return mk_store_code(c.status);
 }

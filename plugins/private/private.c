@@ -3,6 +3,7 @@
  *
  * An element for each name and namespace. Requests run in jobs, at the home of the account.
  */
+#include <meerkat/cursor.h>
 #include <meerkat/plugin.h>
 #include <meerkat/quota.h>
 #include <meerkat/svc/portable.h>
@@ -242,30 +243,22 @@ static int portable_write(struct mk_inst *i, struct mk_store *st, const struct m
 	struct mk_portable *p)
 {
 	const struct mk_value partition[] = { mk_text(mk_jid_domain(user)), mk_text(mk_jid_local(user)) };
-	struct mk_range r = { .size = sizeof r, .limit = 1000 };
-	struct mk_rows rows = { .more = true };
+	struct mk_cursor c = { .table = &table, .partition = partition };
 	bool is_open = false;
 
 	(void)i;
-	while (rows.more) {
-		enum mk_store_status s = mk_query(st, &table, partition, &r, &rows);
-		if (s != MK_STORE_OK && s != MK_STORE_NOTFOUND)
-			return failure(s);
-		if (s == MK_STORE_NOTFOUND || rows.n == 0)
-			break;
+	MK_EACH_ROW(row, st, &c) {
+		struct mk_elem *e;
+
 		if (!is_open)
 			mk_portable_open(p, mk_elem_new(mk_store_arena(st), "query", NS));
 		is_open = true;
-		for (uint32_t k = 0; k < rows.n; k++) {
-			struct mk_elem *e;
-			if (mk_elem_read(mk_store_arena(st), mk_value_str(&rows.row[k].v[C_XML]), &e) == 0)
-				mk_portable_put(p, e);
-		}
-		r.after = &rows.row[rows.n - 1].v[C_ELEMENT];
+		if (mk_elem_read(mk_store_arena(st), mk_value_str(&row->v[C_XML]), &e) == 0)
+			mk_portable_put(p, e);
 	}
 	if (is_open)
 		mk_portable_close(p);
-	return 0;
+	return mk_store_code(c.status);
 }
 
 static int portable_read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,

@@ -4,6 +4,8 @@
  * A node names the collections that it is in. A separate table lists each collection's children,
  * and is written together with the node.
  */
+#include <meerkat/cursor.h>
+
 #include "pubsub.h"
 
 #define CHILDREN "pubsub#children"
@@ -342,7 +344,12 @@ int collection_clear(struct call *c, const char *name)
 	while (err == 0 && more) {
 		err = children_read(c, name, after, PAGE, &nodes, &n, &more);
 		for (uint32_t k = 0; err == 0 && k < n; k++) {
+			struct mk_arena *callers = c->arena;
+			MK_SCRATCH(c->st);
+
+			c->arena = mk_store_arena(c->st);
 			err = move(c, name, nodes[k], LEAVES_UNTOLD);
+			c->arena = callers;
 			after = nodes[k];
 		}
 	}

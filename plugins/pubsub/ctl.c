@@ -34,28 +34,21 @@ static const char *value_of(struct call *c, const struct config *config, const c
 	return mk_arena_strndup(c->arena, v.p != NULL ? v.p : "", v.n);
 }
 
+static int list_node(struct call *c, const struct node *n, void *cmd)
+{
+	mk_cmd_row(cmd);
+	mk_cmd_str(cmd, "node", n->name);
+	mk_cmd_str(cmd, "access_model", value_of(c, &n->config, "access_model"));
+	mk_cmd_int(cmd, "items", n->items);
+	return 0;
+}
+
 static int run_list(struct mk_inst *i, struct mk_cmd *cmd, struct mk_store *st)
 {
-	const char *after = NULL;
-	struct node *nodes;
-	uint32_t n = 0;
 	struct call c;
-	bool more = true;
 	int err = begin(i, cmd, st, &c);
 
-	if (err < 0)
-		return err;
-	while (err == 0 && more) {
-		err = nodes_read(&c, NULL, after, PAGE, &nodes, &n, &more);
-		for (uint32_t k = 0; err == 0 && k < n; k++) {
-			mk_cmd_row(cmd);
-			mk_cmd_str(cmd, "node", nodes[k].name);
-			mk_cmd_str(cmd, "access_model", value_of(&c, &nodes[k].config, "access_model"));
-			mk_cmd_int(cmd, "items", nodes[k].items);
-			after = nodes[k].name;
-		}
-	}
-	return tell(cmd, &c, err);
+	return err < 0 ? err : tell(cmd, &c, nodes_each(&c, NULL, NULL, NULL, list_node, cmd));
 }
 
 static int run_show(struct mk_inst *i, struct mk_cmd *cmd, struct mk_store *st)

@@ -113,7 +113,7 @@ static int add_nodes(struct call *c, const struct node *collection, struct mk_el
 static int add_item_page(struct call *c, const struct node *n, struct mk_elem *query)
 {
 	struct mk_rsm rsm = { .size = sizeof rsm };
-	struct span s = { .after = oldest_seq(n), .limit = MOST };
+	struct span s = { .after = oldest_seq(n), .limit = MOST, .omits_payloads = true };
 	struct item *items = NULL;
 	uint32_t count = 0;
 	bool more = false;

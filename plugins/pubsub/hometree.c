@@ -69,17 +69,7 @@ int hometree_each_below(struct call *c, const char *name, hometree_fn *fn, void 
 {
 	const char *after = mk_arena_printf(c->arena, "%s/", name);
 	const char *end = mk_arena_printf(c->arena, "%s%c", name, '/' + 1);
-	bool more = is_in_tree(c, name);
-	struct node *nodes = NULL;
-	uint32_t n = 0;
-	int err = 0;
+	int err = is_in_tree(c, name) ? nodes_each(c, NULL, after, end, fn, arg) : 0;
 
-	while (err == 0 && more) {
-		err = nodes_between(c, after, end, &nodes, &n, &more);
-		for (uint32_t k = 0; err == 0 && k < n; k++) {
-			after = nodes[k].name;
-			err = fn(c, &nodes[k], arg);
-		}
-	}
 	return err < 0 ? err : 0;
 }

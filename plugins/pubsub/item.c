@@ -6,6 +6,7 @@
  */
 #include "pubsub.h"
 
+#include <meerkat/cursor.h>
 #include <meerkat/rights.h>
 
 #include "tie.h"
@@ -99,7 +100,7 @@ static int make_room(struct call *c, const struct node *n, const char *id, struc
 	if (err == -MK_ENOENT)
 		err = 0;
 	if (err == 0 && n->items > 0 && oldest != 0) {
-		const struct span s = { .before = oldest, .limit = PAGE };
+		const struct span s = { .before = oldest, .limit = PAGE, .omits_payloads = true };
 		err = items_read(c, n->name, &s, &old, &count, &more);
 		if (err == 0 && count > 0)
 			leave(c, l, old, count, INT64_MAX);
@@ -111,7 +112,8 @@ static int make_room(struct call *c, const struct node *n, const char *id, struc
 	if (n->config.when_full == FULL_REJECTS)
 		return refuse(c, MK_ERR_CONFLICT, "node-full", NULL);
 	/* One more than needed, as the one of the same id may be among them. */
-	const struct span s = { .after = oldest, .limit = surplus < PAGE ? (uint32_t)surplus + 1 : PAGE };
+	const struct span s = { .after = oldest, .limit = surplus < PAGE ? (uint32_t)surplus + 1 : PAGE,
+		.omits_payloads = true };
 	err = items_read(c, n->name, &s, &old, &count, &more);
 	if (err == 0)
 		leave(c, l, old, count, l->replaced + surplus);
@@ -324,13 +326,17 @@ int retract(struct call *c, const char *node, const char *id, bool tells)
 
 int retract_all_of(struct call *c, const char *node, const char *publisher, int64_t since)
 {
-	struct span s = { .after = since, .limit = PAGE };
+	struct span s = { .after = since, .limit = PAGE, .bytes = PAGE_BYTES };
+	struct mk_arena *callers = c->arena;
 	struct item *items;
 	uint32_t count = 0;
 	bool more = true;
 	int err = 0;
 
 	while (err == 0 && more) {
+		MK_SCRATCH(c->st);
+
+		c->arena = mk_store_arena(c->st);
 		err = items_read(c, node, &s, &items, &count, &more);
 		for (uint32_t k = 0; err == 0 && k < count; k++) {
 			if (mk_streq(items[k].publisher, publisher))
@@ -338,5 +344,6 @@ int retract_all_of(struct call *c, const char *node, const char *publisher, int6
 			s.after = items[k].seq;
 		}
 	}
+	c->arena = callers;
 	return err;
 }

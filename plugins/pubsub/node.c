@@ -220,7 +220,8 @@ static int drop_surplus(struct call *c, struct node *n)
 
 	while (err == 0 && n->items > most) {
 		int64_t surplus = n->items - most;
-		const struct span s = { .limit = surplus < PAGE ? (uint32_t)surplus : PAGE };
+		const struct span s = { .limit = surplus < PAGE ? (uint32_t)surplus : PAGE,
+			.omits_payloads = true };
 		err = items_read(c, n->name, &s, &gone, &count, &more);
 		if (err < 0 || count == 0)
 			break;

@@ -95,7 +95,7 @@ static int write_configs(struct call *c, struct standing *at, struct mk_portable
 
 static int write_items(struct call *c, struct standing *at, struct mk_portable *p)
 {
-	struct span s = { .limit = ITEMS };
+	struct span s = { .limit = ITEMS, .bytes = PAGE_BYTES };
 	struct item *items;
 	struct node *node;
 	uint32_t n = 0;

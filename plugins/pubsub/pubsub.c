@@ -96,26 +96,25 @@ static enum mk_verdict on_stanza(struct mk_inst *i, struct mk_ev_stanza *ev)
 
 /* ---- accounts that are gone ------------------------------------------------------------------ */
 
+static int disown_node(struct call *c, const struct node *n, void *arg)
+{
+	struct node orphan = *n;
+	struct affiliate *a;
+	uint32_t count = 0;
+	bool has_owner = false;
+	int err = affils_read(c, n->name, NULL, &a, &count);
+
+	(void)arg;
+	for (uint32_t m = 0; err == 0 && m < count; m++)
+		has_owner |= a[m].affil == AFFIL_OWNER && strcmp(a[m].jid, n->creator) != 0;
+	orphan.creator = NULL;
+	return err != 0 ? err : has_owner ? node_put(c, &orphan, NULL) : node_drop(c, &orphan);
+}
+
 static int disown(struct call *c, const char *creator)
 {
-	struct affiliate *a;
-	struct node *nodes;
-	uint32_t n = 0, count = 0;
-	bool more = true, has_owner;
-	int err = 0;
+	int err = nodes_each(c, creator, NULL, NULL, disown_node, NULL);
 
-	while (err == 0 && more) {
-		err = nodes_read(c, creator, NULL, PAGE, &nodes, &n, &more);
-		for (uint32_t k = 0; err == 0 && k < n; k++) {
-			has_owner = false;
-			err = affils_read(c, nodes[k].name, NULL, &a, &count);
-			for (uint32_t m = 0; err == 0 && m < count; m++)
-				has_owner |= a[m].affil == AFFIL_OWNER && strcmp(a[m].jid, creator) != 0;
-			nodes[k].creator = NULL;
-			if (err == 0)
-				err = has_owner ? node_put(c, &nodes[k], NULL) : node_drop(c, &nodes[k]);
-		}
-	}
 	return err == 0 ? service_used_forget(c, creator) : err;
 }
 

@@ -35,7 +35,7 @@ enum { PUBLISHED, NOTIFIED, REFUSALS, LOOKED_UP, FAILED };     /* metrics */
 /* The namespace of the plugin's internal stanzas. No client receives it. */
 #define NS_OWN  "urn:meerkat:pubsub"
 
-enum { REFUSED = -1000, LONGEST_NAME = 512, PAGE = 1000 };
+enum { REFUSED = -1000, LONGEST_NAME = 512, PAGE = 1000, PAGE_BYTES = 512 << 10 };
 
 /* ---- calls ---------------------------------------------------------------------------- */
 
@@ -147,6 +147,7 @@ struct item {
 	const char *id;
 	const char *publisher;         /* full JID, or NULL                     */
 	struct mk_str payload;         /* XML, or n 0                           */
+	size_t stored_bytes;           /* of a payload that was read or omitted */
 	bool is_first;                 /* while it is published: the node was empty */
 };
 struct sub {
@@ -192,9 +193,10 @@ int nodes_read(struct call *c, const char *creator, const char *after, uint32_t 
 	struct node **out, uint32_t *n_out, bool *more_out);
 /* Counts the nodes that nodes_read would return, up to limit. */
 int nodes_count(struct call *c, const char *creator, uint32_t limit, uint64_t *n_out);
-/* A page of those whose names lie between two exclusive bounds. */
-int nodes_between(struct call *c, const char *after, const char *before, struct node **out, uint32_t *n_out,
-	bool *more_out);
+/* Calls fn for the nodes of a creator, or between two exclusive names (each may be NULL), until it returns
+ * other than 0. What fn allocates in c->arena lasts until it returns. */
+int nodes_each(struct call *c, const char *creator, const char *after, const char *before,
+	int (*fn)(struct call *c, const struct node *n, void *arg), void *arg);
 /* Offers MK_EXPORT. */
 int export_start(struct mk_inst *i);
 /* A mk_removal_fn for a disabled domain: the nodes that user has made at its service have no creator. */
@@ -209,7 +211,13 @@ int children_count(struct call *c, const char *collection, uint32_t limit, uint6
 int item_get(struct call *c, const char *node, const char *id, struct item *out);
 int item_at(struct call *c, const char *node, int64_t seq, struct item *out);
 /* after, before: exclusive; 0: no bound. In the order of publication, or backward. */
-struct span { int64_t after, before; bool backward; uint32_t limit; };
+struct span {
+	int64_t after, before;
+	bool backward;
+	bool omits_payloads;
+	uint32_t limit;
+	size_t bytes;                  /* not 0: it ends with the payload that exceeds this sum */
+};
 int items_read(struct call *c, const char *node, const struct span *s, struct item **out,
 	uint32_t *n_out, bool *more_out);
 /* Writes the node's row with its new numbers, adds an item (or NULL), and deletes others. Refused if the

@@ -310,7 +310,10 @@ static int add_page(struct call *c, const struct node *n, const struct wanted *w
 	uint32_t count = 0, fits = 0;
 	size_t bytes = 0;
 	bool more = false;
-	int err = w->span.limit > 0 ? items_read(c, n->name, &w->span, &v, &count, &more) : 0;
+	struct span span = w->span;
+
+	span.bytes = MOST_BYTES;
+	int err = span.limit > 0 ? items_read(c, n->name, &span, &v, &count, &more) : 0;
 
 	if (err < 0)
 		return err;

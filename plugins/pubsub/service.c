@@ -50,7 +50,7 @@ static int svc_get(struct mk_inst *i, struct mk_store *st, const struct mk_jid *
 static int svc_items(struct mk_inst *i, struct mk_store *st, const struct mk_jid *service,
 	const char *node, uint32_t limit, bool (*fn)(void *arg, const struct mk_pubsub_item *item), void *arg)
 {
-	struct span s = { .backward = true };
+	struct span s = { .backward = true, .bytes = PAGE_BYTES };
 	struct mk_pubsub_item out = { 0 };
 	struct item *items;
 	struct node n;

@@ -13,6 +13,7 @@
  */
 #include "pubsub.h"
 
+#include <meerkat/cursor.h>
 #include <meerkat/export.h>
 #include <meerkat/move.h>
 #include <meerkat/removal.h>
@@ -189,14 +190,9 @@ int table_start(void)
 
 static int status(struct call *c, enum mk_store_status s)
 {
-	switch (s) {
-	case MK_STORE_OK:       return 0;
-	case MK_STORE_NOTFOUND: return -MK_ENOENT;
-	case MK_STORE_CONFLICT: return -MK_ECONFLICT;
-	default:
+	if (s >= MK_STORE_RETRY)
 		mk_metric_add(c->inst, FAILED, 1);
-		return s == MK_STORE_RETRY ? -MK_EAGAIN : -MK_EIO;
-	}
+	return mk_store_code(s);
 }
 
 /* Like status(), for a query where finding nothing is not an error. */
@@ -368,13 +364,29 @@ int nodes_read(struct call *c, const char *creator, const char *after, uint32_t 
 	return nodes_query(c, &r, out, n_out, more_out);
 }
 
-int nodes_between(struct call *c, const char *after, const char *before, struct node **out, uint32_t *n_out,
-	bool *more_out)
+int nodes_each(struct call *c, const char *creator, const char *after, const char *before,
+	int (*fn)(struct call *c, const struct node *n, void *arg), void *arg)
 {
+	const struct mk_value partition[] = { mk_text(c->at.domain), mk_text(c->at.user) };
+	const struct mk_value equals[N_COLUMNS] = { [N_CREATOR] = text_or_none(creator) };
 	const struct mk_value from = mk_textz(after), to = mk_textz(before);
-	const struct mk_range r = { .size = sizeof r, .after = &from, .before = &to, .limit = PAGE };
+	/* A creator has a limited number, and her removal needs them all. */
+	struct mk_cursor nodes = { .table = &node_table, .partition = partition, .equals = equals,
+		.after = after != NULL ? &from : NULL, .before = before != NULL ? &to : NULL,
+		.must_finish = creator != NULL };
+	struct mk_arena *callers = c->arena;
+	struct node n;
 
-	return nodes_query(c, &r, out, n_out, more_out);
+	MK_EACH_ROW(row, c->st, &nodes) {
+		c->arena = mk_store_arena(c->st);
+		node_of(c, row, &n);
+		int r = fn(c, &n, arg);
+
+		c->arena = callers;
+		if (r != 0)
+			return r;
+	}
+	return status(c, nodes.status);
 }
 
 int nodes_count(struct call *c, const char *creator, uint32_t limit, uint64_t *n_out)
@@ -391,21 +403,18 @@ int nodes_orphan(struct mk_inst *i, struct mk_store *st, const struct mk_jid *us
 {
 	const struct mk_value partition[] = { mk_text(domain), mk_textz("") };
 	const struct mk_value equals[N_COLUMNS] = { [N_CREATOR] = mk_text(mk_jid_bare(user)) };
-	const struct mk_range r = { .size = sizeof r, .equals = equals, .limit = PAGE };
-	struct mk_rows rows = { .more = true };
-	enum mk_store_status s = MK_STORE_OK;
+	struct mk_cursor c = { .table = &node_table, .partition = partition, .equals = equals,
+		.must_finish = true };
 	struct mk_value v[N_COLUMNS];
 
 	(void)i;
-	while (s == MK_STORE_OK && rows.more) {
-		s = mk_query(st, &node_table, partition, &r, &rows);
-		for (uint32_t k = 0; s == MK_STORE_OK && k < rows.n; k++) {
-			memcpy(v, rows.row[k].v, sizeof v);
-			v[N_CREATOR] = mk_absent();
-			s = mk_put(st, &node_table, v, rows.row[k].version);
-		}
+	MK_EACH_ROW(row, st, &c) {
+		memcpy(v, row->v, sizeof v);
+		v[N_CREATOR] = mk_absent();
+		if (mk_put(st, &node_table, v, row->version) != MK_STORE_OK)
+			return -MK_EAGAIN;
 	}
-	return s == MK_STORE_OK || s == MK_STORE_NOTFOUND ? 0 : -MK_EAGAIN;
+	return mk_store_code(c.status);
 }
 
 /* ---- items ------------------------------------------------------------------------------- */
@@ -414,18 +423,7 @@ static void item_of(struct call *c, const struct mk_row *row, struct item *out)
 {
 	*out = (struct item){ .seq = row->v[I_SEQ].as.i, .id = text(c, &row->v[I_ITEM]),
 		.publisher = text(c, &row->v[I_PUBLISHER]), .payload = mk_value_str(&row->v[I_PAYLOAD]) };
-}
-
-static int items_query(struct call *c, const char *node, const struct span *s, struct mk_rows *rows)
-{
-	const struct mk_value partition[] = { mk_text(c->at.domain), mk_text(c->at.user) };
-	const struct mk_value after[] = { mk_textz(node), mk_int(s->after) };
-	const struct mk_value before[] = { mk_textz(node), mk_int(s->before != 0 ? s->before : INT64_MAX) };
-	const struct mk_range r = { .size = sizeof r, .after = after, .before = before, .limit = s->limit,
-		.backward = s->backward };
-
-	*rows = (struct mk_rows){ 0 };
-	return status_rows(c, mk_query(c->st, &item_table, partition, &r, rows));
+	out->stored_bytes = out->payload.n;
 }
 
 int item_at(struct call *c, const char *node, int64_t seq, struct item *out)
@@ -460,17 +458,32 @@ int item_get(struct call *c, const char *node, const char *id, struct item *out)
 int items_read(struct call *c, const char *node, const struct span *s, struct item **out,
 	uint32_t *n_out, bool *more_out)
 {
-	struct mk_rows rows;
-	int err = items_query(c, node, s, &rows);
+	const struct mk_value partition[] = { mk_text(c->at.domain), mk_text(c->at.user) };
+	const struct mk_value after[] = { mk_textz(node), mk_int(s->after) };
+	const struct mk_value before[] = { mk_textz(node), mk_int(s->before != 0 ? s->before : INT64_MAX) };
+	struct mk_cursor items = { .table = &item_table, .partition = partition, .after = after,
+		.before = before, .backward = s->backward, .first_page = s->limit < 32 ? s->limit : 32 };
+	size_t bytes = 0;
+	uint32_t n = 0;
 
-	if (err < 0)
-		return err;
-	*out = mk_arena_alloc(c->arena, (rows.n + 1) * sizeof **out);
-	for (uint32_t k = 0; k < rows.n; k++)
-		item_of(c, &rows.row[k], &(*out)[k]);
-	*n_out = rows.n;
-	*more_out = rows.more;
-	return 0;
+	*out = mk_arena_alloc(c->arena, s->limit * sizeof **out);
+	*more_out = false;
+	MK_EACH_PAGE(page, c->st, &items)
+		for (uint32_t k = 0; k < page->n; k++) {
+			struct item *item = &(*out)[n++];
+
+			item_of(c, &page->row[k], item);
+			bytes += item->stored_bytes;
+			item->payload = s->omits_payloads ? MK_STR_NONE
+				: mk_str_copy(c->arena, item->payload);
+			if (n == s->limit || (s->bytes != 0 && bytes > s->bytes)) {
+				*more_out = page->more || k + 1 < page->n;
+				*n_out = n;
+				return 0;
+			}
+		}
+	*n_out = items.status == MK_STORE_OK ? n : 0;
+	return status(c, items.status);
 }
 
 static void place_row(struct call *c, const char *node, const struct item *item, struct mk_value *v)
@@ -498,20 +511,12 @@ static void item_row(struct call *c, const char *node, const struct item *item, 
 
 static int count_bytes(struct call *c, const struct mk_value *partition, int64_t *out)
 {
-	struct mk_rows rows = { .more = true };
-	struct mk_range r = { .size = sizeof r, .limit = PAGE };
-	int err = 0;
+	struct mk_cursor places = { .table = &place_table, .partition = partition, .first_page = PAGE };
 
 	*out = 0;
-	while (err == 0 && rows.more) {
-		err = status_rows(c, mk_query(c->st, &place_table, partition, &r, &rows));
-		for (uint32_t k = 0; err == 0 && k < rows.n; k++)
-			*out += number(&rows.row[k].v[P_BYTES]);
-		if (err < 0 || rows.n == 0)
-			break;
-		r.after = &rows.row[rows.n - 1].v[P_NODE];
-	}
-	return err;
+	MK_EACH_ROW(row, c->st, &places)
+		*out += number(&row->v[P_BYTES]);
+	return status(c, places.status);
 }
 
 int items_add_bytes(struct call *c, const char *node, int64_t *sum)
@@ -519,19 +524,12 @@ int items_add_bytes(struct call *c, const char *node, int64_t *sum)
 	const struct mk_value partition[] = { mk_text(c->at.domain), mk_text(c->at.user) };
 	const struct mk_value from[] = { mk_textz(node), mk_textz("") };
 	const struct mk_value to[] = { mk_textz(node), mk_textz(BEHIND_ALL) };
-	struct mk_range r = { .size = sizeof r, .after = from, .before = to, .limit = PAGE };
-	struct mk_rows rows = { .more = true };
-	int err = 0;
+	struct mk_cursor places = { .table = &place_table, .partition = partition, .after = from,
+		.before = to, .first_page = PAGE };
 
-	while (err == 0 && rows.more) {
-		rows = (struct mk_rows){ 0 };
-		err = status_rows(c, mk_query(c->st, &place_table, partition, &r, &rows));
-		for (uint32_t k = 0; err == 0 && k < rows.n; k++) {
-			*sum += number(&rows.row[k].v[P_BYTES]);
-			r.after = &rows.row[k].v[P_NODE];
-		}
-	}
-	return err;
+	MK_EACH_ROW(row, c->st, &places)
+		*sum += number(&row->v[P_BYTES]);
+	return status(c, places.status);
 }
 
 static int measure_items(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
@@ -616,7 +614,7 @@ int items_change(struct call *c, const struct node *n, const struct item *add, c
 		w[writes++] = (struct mk_write){ MK_WRITE_PUT, &place_table, place, MK_ANY };
 	}
 	for (uint32_t k = 0; k < gone_n; k++)
-		more -= (int64_t)gone[k].payload.n;
+		more -= (int64_t)gone[k].stored_bytes;
 	if (more != 0 && (c->at.is_account || n->creator != NULL)) {
 		int err = c->at.is_account ? used_change(c, more, used, &w[writes++])
 			: service_used_change(c, n->creator, more, &w[writes++]);
@@ -767,25 +765,19 @@ static bool is_of(const struct call *c, const struct mk_row *row, const char *no
 static int query_all(struct call *c, const struct mk_table *t, const struct mk_value *domain,
 	struct mk_range r, struct mk_rows *out)
 {
-	struct mk_rows page = { .more = true };
+	struct mk_cursor rows = { .table = t, .partition = domain, .after = r.after, .before = r.before,
+		.equals = r.equals, .first_page = r.limit, .keeps_rows = true };
 
 	*out = (struct mk_rows){ 0 };
-	while (page.more) {
-		struct mk_row *all;
-		int err;
+	MK_EACH_PAGE(page, c->st, &rows) {
+		struct mk_row *all = mk_arena_alloc(c->arena, ((size_t)out->n + page->n) * sizeof *all);
 
-		page = (struct mk_rows){ 0 };
-		err = status_rows(c, mk_query(c->st, t, domain, &r, &page));
-		if (err < 0 || page.n == 0)
-			return err;
-		all = mk_arena_alloc(c->arena, ((size_t)out->n + page.n) * sizeof *all);
 		if (out->n != 0)
 			memcpy(all, out->row, out->n * sizeof *all);
-		memcpy(all + out->n, page.row, page.n * sizeof *all);
-		*out = (struct mk_rows){ all, out->n + page.n, false };
-		r.after = &page.row[page.n - 1].v[A_ACCOUNT];
+		memcpy(all + out->n, page->row, page->n * sizeof *all);
+		*out = (struct mk_rows){ all, out->n + page->n, false };
 	}
-	return 0;
+	return status(c, rows.status);
 }
 
 int affils_read(struct call *c, const char *node, const char *user, struct affiliate **out,
@@ -1071,19 +1063,15 @@ int ties_of(struct call *c, struct mk_str user, struct tie **out, uint32_t *n_ou
 
 int ties_each(struct call *c, void (*fn)(struct call *c, const struct tie *t))
 {
-	const struct mk_value *after = NULL;
-	int err;
+	struct mk_cursor ties = { .table = &tie_table };
 
-	do {
-		struct mk_rows rows = { 0 };
-		err = status_rows(c, mk_scan(c->st, &tie_table, MK_STR_NONE, after, PAGE, &rows));
-		for (uint32_t k = 0; err == 0 && k < rows.n; k++) {
-			const struct tie t = tie_of(c, &rows.row[k]);
-			fn(c, &t);
-		}
-		after = err == 0 && rows.more ? rows.row[rows.n - 1].v : NULL;
-	} while (after != NULL);
-	return err;
+	MK_EACH_ROW(row, c->st, &ties) {
+		struct call one = { .inst = c->inst, .st = c->st, .arena = mk_store_arena(c->st) };
+		const struct tie t = tie_of(&one, row);
+
+		fn(&one, &t);
+	}
+	return status(c, ties.status);
 }
 
 int people_erase(struct call *c)
@@ -1100,24 +1088,15 @@ static int erase_affils_at(struct mk_inst *i, struct mk_store *st, const struct 
 {
 	const struct mk_value key = mk_text(domain);
 	const struct mk_value equals[A_COLUMNS] = { [A_USER] = mk_text(mk_jid_bare(user)) };
-	struct mk_range range = { .size = sizeof range, .equals = equals };
-	struct mk_rows rows = { .more = true };
+	struct mk_cursor c = { .table = &affil_table, .partition = &key, .equals = equals,
+		.must_finish = true };
 
 	(void)i;
-	while (rows.more) {
-		if (mk_query(st, &affil_table, &key, &range, &rows) != MK_STORE_OK)
+	MK_EACH_ROW(row, st, &c)
+		if (row->v[A_AFFILIATION].as.i != AFFIL_OUTCAST &&
+		    mk_delete(st, &affil_table, row->v) > MK_STORE_NOTFOUND)
 			return -MK_EIO;
-		for (uint32_t k = 0; k < rows.n; k++) {
-			const struct mk_value *v = rows.row[k].v;
-			enum mk_store_status s = v[A_AFFILIATION].as.i == AFFIL_OUTCAST ? MK_STORE_OK
-				: mk_delete(st, &affil_table, v);
-
-			if (s != MK_STORE_OK && s != MK_STORE_NOTFOUND)
-				return -MK_EIO;
-			range.after = &v[A_ACCOUNT];
-		}
-	}
-	return 0;
+	return mk_store_code(c.status);
 }
 
 int affils_erase_user(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)

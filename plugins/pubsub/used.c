@@ -9,7 +9,7 @@
 #include <meerkat/removal.h>
 
 enum { U_DOMAIN, U_USER, U_CREATOR, U_BYTES, U_COUNTED, U_COLUMNS };
-enum { NODES = 100, RECOUNT_MS = 60 * 1000 };
+enum { RECOUNT_MS = 60 * 1000 };
 
 static const struct mk_column columns[] = {
 	{ "domain", MK_TEXT, MK_COL_PARTITION },
@@ -30,24 +30,15 @@ static int failure(enum mk_store_status s)
 	return s == MK_STORE_OK || s == MK_STORE_NOTFOUND ? 0 : s == MK_STORE_RETRY ? -MK_EAGAIN : -MK_EIO;
 }
 
+static int count_node(struct call *c, const struct node *n, void *sum)
+{
+	return n->items != 0 ? items_add_bytes(c, n->name, sum) : 0;
+}
+
 static int count(struct call *c, const char *creator, int64_t *out)
 {
-	const char *after = NULL;
-	struct node *nodes;
-	bool more = true;
-	uint32_t n = 0;
-	int err = 0;
-
 	*out = 0;
-	while (err == 0 && more) {
-		err = nodes_read(c, creator, after, NODES, &nodes, &n, &more);
-		for (uint32_t k = 0; err == 0 && k < n; k++) {
-			after = nodes[k].name;
-			if (nodes[k].items != 0)
-				err = items_add_bytes(c, after, out);
-		}
-	}
-	return err;
+	return nodes_each(c, creator, NULL, NULL, count_node, out);
 }
 
 /* At the service of the account's own domain. */

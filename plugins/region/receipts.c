@@ -7,6 +7,7 @@
  */
 #include "transit.h"
 
+#include <meerkat/cursor.h>
 #include <meerkat/table_home.h>
 
 enum {
@@ -175,20 +176,14 @@ static void read_rows(struct mk_inst *i, struct mk_store *st, void *data)
 	struct job *j = data;
 	const struct mk_value partition[] = { mk_textz(REGION_HOST), mk_int(j->from) };
 	struct mk_value after = mk_int(0);
-	const struct mk_range range = { .size = sizeof range, .after = &after };
-	struct mk_rows rows = { .more = true };
+	struct mk_cursor c = { .table = &receipts_table, .partition = partition, .after = &after };
 
 	(void)i;
-	while (rows.more) {
-		if (mk_query(st, &receipts_table, partition, &range, &rows) != MK_STORE_OK)
-			return;
-		for (uint32_t k = 0; k < rows.n; k++) {
-			after = rows.row[k].v[COL_ID];
-			put_u64(&j->bytes, (uint64_t)after.as.i);
-			put_str(&j->bytes, mk_value_str(&rows.row[k].v[COL_KEYS]));
-		}
+	MK_EACH_ROW(row, st, &c) {
+		put_u64(&j->bytes, (uint64_t)row->v[COL_ID].as.i);
+		put_str(&j->bytes, mk_value_str(&row->v[COL_KEYS]));
 	}
-	j->is_done = true;
+	j->is_done = c.status == MK_STORE_OK;
 }
 
 static void take_rows(struct receipts *r, const struct job *j)

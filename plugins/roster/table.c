@@ -8,6 +8,7 @@
  */
 #include "roster.h"
 
+#include <meerkat/cursor.h>
 #include <meerkat/rights.h>
 
 static const struct mk_column roster_columns[] = {
@@ -214,28 +215,21 @@ int roster_have_subscriber(struct mk_inst *i, struct mk_store *st, const struct 
 int roster_items(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 	uint32_t flags, void (*fn)(const struct mk_roster_item *item, void *arg), void *arg)
 {
-	struct mk_range range = { .size = sizeof range, .limit = 1000 };
 	struct mk_value key[2];
-	struct mk_rows rows = { NULL, 0, true };
+	/* Callers of the service may keep an item's texts until their job ends. */
+	struct mk_cursor c = { .table = &roster_table, .partition = key, .first_page = 1000,
+		.keeps_rows = true };
 
 	(void)i;
 	row_key(key, user, NULL);
-	while (rows.more) {
-		enum mk_store_status s = mk_query(st, &roster_table, key, &range, &rows);
-
-		if (s != MK_STORE_OK && s != MK_STORE_NOTFOUND)
-			return failure(s);
-		if (s == MK_STORE_NOTFOUND || rows.n == 0)
-			break;
-		for (uint32_t k = 0; k < rows.n; k++) {
+	MK_EACH_PAGE(page, st, &c)
+		for (uint32_t k = 0; k < page->n; k++) {
 			struct mk_roster_item item;
-			row_item(mk_store_arena(st), rows.row[k].v, &item);
+			row_item(mk_store_arena(st), page->row[k].v, &item);
 			if (item.flags & flags)
 				fn(&item, arg);
 		}
-		range.after = &rows.row[rows.n - 1].v[C_CONTACT];
-	}
-	return 0;
+	return mk_store_code(c.status);
 }
 
 /* ---- writing ------------------------------------------------------------------------ */

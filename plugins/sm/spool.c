@@ -5,9 +5,9 @@
 
 #include <gnutls/crypto.h>
 #include <meerkat/auth.h>
+#include <meerkat/cursor.h>
 #include <meerkat/delivery.h>
 
-#define PAGE  500
 #define NONCE 12
 #define TAG   16
 
@@ -127,23 +127,18 @@ int spool_read(struct mk_store *st, const struct spool *sp, const struct mk_jid 
 	const struct mk_value partition[] = { mk_text(mk_jid_domain(account)),
 		mk_text(mk_jid_local(account)) };
 	const struct mk_value equals[S_COLUMNS] = { [S_SPOOL] = mk_int(sp->id) };
-	struct mk_range page = { .size = sizeof page, .equals = equals, .limit = PAGE };
-	struct mk_rows rows;
+	struct mk_cursor c = { .table = &spool_table, .partition = partition, .equals = equals,
+		.must_finish = true };
 	uint32_t found = 0;
 
 	if (mk_append_wait(st, &spool_table, sp->mark) != MK_STORE_OK)
 		return -MK_EIO;
-	do {
-		if (mk_query(st, &spool_table, partition, &page, &rows) != MK_STORE_OK)
-			return -MK_EIO;
-		for (uint32_t k = 0; k < rows.n; k++) {
-			if (!read_row(rows.row[k].v, sp, out))
-				return -MK_ENOENT;
-			page.after = &rows.row[k].v[S_ID];
-		}
-		found += rows.n;
-	} while (rows.more && rows.n != 0);
-	return found == sp->rows ? 0 : -MK_ENOENT;
+	MK_EACH_ROW(row, st, &c) {
+		if (!read_row(row->v, sp, out))
+			return -MK_ENOENT;
+		found++;
+	}
+	return c.status != MK_STORE_OK ? -MK_EIO : found == sp->rows ? 0 : -MK_ENOENT;
 }
 
 void spool_delete(struct mk_store *st, const struct spool *sp, const struct mk_jid *account)

@@ -6,6 +6,7 @@
  */
 #include "upload.h"
 
+#include <meerkat/cursor.h>
 #include <meerkat/svc/files.h>
 
 enum { BATCH = 100 };
@@ -93,6 +94,7 @@ void upload_direct_remove_user(struct mk_inst *i, struct mk_store *st, const str
 	int64_t before = INT64_MAX;
 	struct upload_file *f;
 	int n;
+	MK_SCRATCH(st);
 
 	while (files != NULL && at != NULL && (n = upload_list(st, at + 1, owner, before, BATCH, &f)) > 0) {
 		for (int k = 0; k < n; k++) {
@@ -102,5 +104,6 @@ void upload_direct_remove_user(struct mk_inst *i, struct mk_store *st, const str
 			mk_metric_add(i, REMOVED, f[k].object != NULL);
 		}
 		before = f[n - 1].id;
+		mk_store_job_end(st);
 	}
 }

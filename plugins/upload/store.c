@@ -13,6 +13,7 @@
 #include <meerkat/auth.h>
 #include <meerkat/backend.h>
 #include <meerkat/buf.h>
+#include <meerkat/cursor.h>
 #include <meerkat/descriptors.h>
 #include <meerkat/removal.h>
 #include <meerkat/svc/files.h>
@@ -256,38 +257,29 @@ static int delete_row(struct mk_store *st, const char *domain, int64_t id)
 
 int upload_used_here(struct mk_store *st, const char *domain, const char *user, struct upload_use *out)
 {
-	struct mk_value partition = mk_textz(domain), equals[F_COLUMNS] = { { 0 } }, after;
-	struct mk_range range = { .size = sizeof range, .equals = equals, .limit = 1000 };
+	struct mk_value partition = mk_textz(domain), equals[F_COLUMNS] = { { 0 } };
+	struct mk_cursor c = { .table = &upload_table, .partition = &partition, .equals = equals,
+		.first_page = 1000 };
 	int64_t day_ago = mk_uid_since(mk_wall_ms() - DAY_MS);
 	/* A slot lasts a day at most, and its upload gets another one. */
 	int64_t ended = mk_uid_since(mk_wall_ms() - 2 * DAY_MS);
-	struct mk_rows rows;
 
 	equals[F_OWNER] = mk_textz(mk_arena_printf(mk_store_arena(st), "%s@%s", user, domain));
 	*out = (struct upload_use){ .is_of_component = *user == UPLOAD_COMPONENT };
-	do {
-		int r = failure(mk_query(st, &upload_table, &partition, &range, &rows));
-		if (r < 0)
-			return r;
-		for (uint32_t n = 0; n < rows.n; n++) {
-			const struct mk_value *v = rows.row[n].v;
-			out->files++;
-			out->bytes += v[F_SIZE].as.i;
-			if (v[F_ID].as.i < ended && v[F_WHOLE].as.i == 0 && is_direct(v))
-				out->unconfirmed = v[F_ID].as.i;
-			if (v[F_ID].as.i < day_ago)
-				continue;
-			if (out->day_bytes == 0)
-				out->day_first_ms = mk_uid_time(v[F_ID].as.i);
-			out->day_files++;
-			out->day_bytes += v[F_SIZE].as.i;
-		}
-		if (rows.n != 0) {
-			after = rows.row[rows.n - 1].v[F_ID];
-			range.after = &after;
-		}
-	} while (rows.more);
-	return 0;
+	MK_EACH_ROW(row, st, &c) {
+		const struct mk_value *v = row->v;
+		out->files++;
+		out->bytes += v[F_SIZE].as.i;
+		if (v[F_ID].as.i < ended && v[F_WHOLE].as.i == 0 && is_direct(v))
+			out->unconfirmed = v[F_ID].as.i;
+		if (v[F_ID].as.i < day_ago)
+			continue;
+		if (out->day_bytes == 0)
+			out->day_first_ms = mk_uid_time(v[F_ID].as.i);
+		out->day_files++;
+		out->day_bytes += v[F_SIZE].as.i;
+	}
+	return mk_store_code(c.status);
 }
 
 static int used_by(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,

@@ -6,6 +6,7 @@
  */
 #include "vcard.h"
 
+#include <meerkat/cursor.h>
 #include <meerkat/svc/blocking.h>
 #include <meerkat/removal.h>
 #include <meerkat/table_home.h>
@@ -184,39 +185,36 @@ int store_search(struct mk_inst *i, struct mk_store *st, struct mk_str domain,
 	struct mk_arena *a = mk_store_arena(st);
 	const struct mk_value partition[] = { mk_text(domain) };
 	struct mk_value after = mk_text(s->after), before = mk_text(s->before);
-	struct mk_range range = { .size = sizeof range, .after = s->after.n != 0 ? &after : NULL,
-		.before = s->before.n != 0 ? &before : NULL, .search = words(a, s), .limit = 200,
-		.backward = s->backward };
-	struct mk_rows rows = { NULL, 0, true };
+	struct mk_cursor c = { .table = &vcard_person_table, .partition = partition,
+		.after = s->after.n != 0 ? &after : NULL, .before = s->before.n != 0 ? &before : NULL,
+		.search = words(a, s), .backward = s->backward, .first_page = 200,
+		.until = mk_now_usec() + MK_SEARCH_USEC };
+	struct match { struct match *next; struct mk_vcard_person p; } *first = NULL, **end = &first;
 	uint32_t found = 0;
 
-	if (range.search == NULL)
+	if (c.search == NULL)
 		return -MK_EINVAL;
 	*more_out = false;
-	while (rows.more) {
-		int r = failure(mk_query(st, &vcard_person_table, partition, &range, &rows));
-		if (r < 0 && r != -MK_ENOENT)
+	MK_EACH_ROW(row, st, &c) {
+		struct mk_str user = mk_value_str(&row->v[C_USER]), fields = mk_value_str(&row->v[C_FIELDS]);
+		struct mk_vcard_person p = { .jid = mk_str_copy(mk_store_arena(st), user).p };
+
+		fields_split(fields, p.field);
+		int r = matches(&p, s) ? may_find(i, st, s, user) : 0;
+		if (r < 0)
 			return r;
-		if (r < 0 || rows.n == 0)
-			return 0;
-		for (uint32_t k = 0; k < rows.n; k++) {
-			const struct mk_value *v = rows.row[k].v;
-			struct mk_str user = mk_value_str(&v[C_USER]);
-			struct mk_vcard_person p = { .jid = mk_arena_strndup(a, user.p, user.n) };
-			fields_split(mk_value_str(&v[C_FIELDS]), p.field);
-			r = matches(&p, s) ? may_find(i, st, s, user) : 0;
-			if (r < 0)
-				return r;
-			if (r == 0)
-				continue;
-			if (found == s->limit) {
-				*more_out = true;
-				return 0;
-			}
-			fn(arg, &p);
-			found++;
-		}
-		*(s->backward ? &range.before : &range.after) = &rows.row[rows.n - 1].v[C_NAME];
+		if (r == 0)
+			continue;
+		*more_out = found++ == s->limit;
+		if (*more_out)
+			break;
+		*end = mk_arena_alloc(a, sizeof **end);
+		(*end)->p.jid = mk_str_copy(a, user).p;
+		fields_split(mk_str_copy(a, fields), (*end)->p.field);
+		end = &(*end)->next;
 	}
-	return 0;
+	/* After the walk, because what fn allocates has to last. */
+	for (; c.status == MK_STORE_OK && first != NULL; first = first->next)
+		fn(arg, &first->p);
+	return c.has_timed_out ? -MK_ELIMIT : mk_store_code(c.status);
 }

@@ -3,6 +3,7 @@
  */
 #include "webhook.h"
 
+#include <meerkat/cursor.h>
 #include <meerkat/url.h>
 
 enum { SECRET_BYTES = 25, MAX_NAME = 64, PAGE = 1000 };
@@ -116,18 +117,12 @@ static int add_rows(struct mk_cmd *c, struct mk_store *st, const struct mk_rows 
 
 static int list_domain(struct mk_cmd *c, struct mk_store *st, struct mk_str domain)
 {
-	struct mk_rows rows = { .more = true };
+	struct mk_cursor all = { .table = &webhook_table, .domain = domain };
 
-	while (rows.more) {
-		enum mk_store_status s = mk_scan(st, &webhook_table, domain,
-			rows.n != 0 ? rows.row[rows.n - 1].v : NULL, PAGE, &rows);
-
-		if (s != MK_STORE_OK)
-			return s == MK_STORE_NOTFOUND ? 0 : no_storage(c);
-		if (add_rows(c, st, &rows) < 0)
+	MK_EACH_PAGE(page, st, &all)
+		if (add_rows(c, st, page) < 0)
 			return -MK_EAGAIN;
-	}
-	return 0;
+	return all.status == MK_STORE_OK ? 0 : no_storage(c);
 }
 
 static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)

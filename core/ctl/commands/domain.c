@@ -6,6 +6,8 @@
 #include <pthread.h>
 #include <stdlib.h>
 
+#include <meerkat/cursor.h>
+
 #include "account/record.h"
 #include "base/cluster_ops.h"
 #include "domain/claim.h"
@@ -209,32 +211,21 @@ static int worse(int r, int next) { return next < 0 ? next : r; }
 static int refresh_table(struct mk_cmd *c, struct mk_store *st, const struct mk_table *t, bool all,
 	uint32_t *served_out)
 {
-	struct mk_value after[1];
-	struct mk_rows rows = { .more = true };
-	bool first = true;
+	struct mk_cursor rows = { .table = t };
 	int r = 0;
 
-	while (rows.more && r != -MK_EAGAIN) {
-		enum mk_store_status s = mk_scan(st, t, MK_STR_NONE, first ? NULL : after, 1000, &rows);
-		if (s == MK_STORE_NOTFOUND)
-			return r;
-		if (s != MK_STORE_OK)
-			return mk_cmd_fail(c, -MK_EAGAIN, "storage does not answer now");
-		for (uint32_t k = 0; k < rows.n && r != -MK_EAGAIN; k++) {
-			const struct mk_value *v = rows.row[k].v;
-			struct mk_str name = mk_value_str(&v[0]);
-			const struct mk_domain *d = mk_domain_find_any(name.p, name.n);
+	MK_EACH_ROW(row, st, &rows) {
+		struct mk_str name = mk_value_str(&row->v[0]);
+		const struct mk_domain *d = mk_domain_find_any(name.p, name.n);
 
-			if (all || d == NULL || differs(d, v))
-				r = worse(r, refresh(c, st, name));
-			d = mk_domain_find_any(name.p, name.n);
-			*served_out += d != NULL && !d->is_static;
-		}
-		if (rows.n > 0)
-			after[0] = rows.row[rows.n - 1].v[0];
-		first = false;
+		if (all || d == NULL || differs(d, row->v))
+			r = worse(r, refresh(c, st, name));
+		d = mk_domain_find_any(name.p, name.n);
+		*served_out += d != NULL && !d->is_static;
+		if (r == -MK_EAGAIN)
+			break;
 	}
-	return r;
+	return rows.status == MK_STORE_OK ? r : mk_cmd_fail(c, -MK_EAGAIN, "storage does not answer now");
 }
 
 static int refresh_all(struct mk_cmd *c, struct mk_store *st)

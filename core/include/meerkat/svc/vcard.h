@@ -53,7 +53,8 @@ struct mk_vcard_svc {
 	int (*set)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 		const struct mk_elem *vcard);
 	/* Calls fn for each match, which lives in the job's arena. *more_out is true if the limit cut
-	 * off the results. -MK_EINVAL: the search has no words. */
+	 * off the results. -MK_EINVAL: the search has no words.
+	 * Since 1.69, -MK_ELIMIT: it takes too long. */
 	int (*search)(struct mk_inst *i, struct mk_store *st, struct mk_str domain,
 		const struct mk_vcard_search *s, void (*fn)(void *arg, const struct mk_vcard_person *p),
 		void *arg, bool *more_out);
