@@ -11,6 +11,7 @@
 #include <meerkat/auth.h>
 #include <meerkat/plugin.h>
 #include <meerkat/removal.h>
+#include <meerkat/status.h>
 #include <meerkat/table_home.h>
 
 struct conf { struct mk_conf_list hashes; int64_t iterations, max_accounts; };
@@ -64,16 +65,6 @@ struct settings {
 };
 
 /* ---- what a source does --------------------------------------------------------------- */
-
-static int error_of(enum mk_store_status s)
-{
-	switch (s) {
-	case MK_STORE_OK: return 0;
-	case MK_STORE_NOTFOUND: return -MK_ENOENT;
-	case MK_STORE_RETRY: return -MK_EAGAIN;
-	default: return -MK_EIO;
-	}
-}
 
 static enum mk_store_status row_get(struct mk_store *st, const struct mk_jid *user,
 	struct mk_row *row)
@@ -133,7 +124,7 @@ static int set_password(struct mk_inst *i, struct mk_store *st, const struct mk_
 	if (!create) {
 		s = row_get(st, user, &row);
 		if (s != MK_STORE_OK)
-			return error_of(s);
+			return mk_store_code(s);
 	}
 	v[COL_CREATED] = create ? mk_int(mk_wall_ms()) : row.v[COL_CREATED];
 	v[COL_KEYS] = mk_blob(blob, mk_scram_keys_make(atomic_load(&set->hashes),
@@ -142,7 +133,7 @@ static int set_password(struct mk_inst *i, struct mk_store *st, const struct mk_
 	explicit_bzero(blob, sizeof blob);
 	if (s == MK_STORE_CONFLICT)    /* or: changed, or removed, meanwhile    */
 		return create ? -MK_EEXIST : -MK_EAGAIN;
-	return error_of(s);
+	return mk_store_code(s);
 }
 
 static int add_keys(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
@@ -155,7 +146,7 @@ static int add_keys(struct mk_inst *i, struct mk_store *st, const struct mk_jid 
 
 	(void)i;
 	if (s != MK_STORE_OK)
-		return error_of(s);
+		return mk_store_code(s);
 	int n = mk_scram_keys_add(mk_value_str(&row.v[COL_KEYS]), keys, blob);
 	if (n < 0)
 		return n;
@@ -163,7 +154,7 @@ static int add_keys(struct mk_inst *i, struct mk_store *st, const struct mk_jid 
 	v[COL_KEYS] = mk_blob(blob, (size_t)n);
 	s = mk_put(st, &account, v, row.version);
 	explicit_bzero(blob, sizeof blob);
-	return s == MK_STORE_CONFLICT ? -MK_EAGAIN : error_of(s);
+	return s == MK_STORE_CONFLICT ? -MK_EAGAIN : mk_store_code(s);
 }
 
 static int add_accounts(struct mk_inst *i, struct mk_store *st, struct mk_source_account *a, uint32_t n,
@@ -179,7 +170,7 @@ static int add_accounts(struct mk_inst *i, struct mk_store *st, struct mk_source
 		enum mk_store_status found = replace ? row_get(st, a[k].user, &old) : MK_STORE_NOTFOUND;
 
 		if (found > MK_STORE_NOTFOUND)
-			return error_of(found);
+			return mk_store_code(found);
 		v[k][0] = mk_text(mk_jid_domain(a[k].user));
 		v[k][COL_USER] = mk_text(mk_jid_local(a[k].user));
 		v[k][COL_CREATED] = found == MK_STORE_OK ? old.v[COL_CREATED] : mk_int(mk_wall_ms());
@@ -189,7 +180,7 @@ static int add_accounts(struct mk_inst *i, struct mk_store *st, struct mk_source
 	enum mk_store_status s = mk_write_each(st, w, n, exists);
 	for (uint32_t k = 0; k < n; k++)
 		a[k].result = exists[k] ? -MK_EEXIST : 0;
-	return s == MK_STORE_CONFLICT ? 0 : error_of(s);
+	return s == MK_STORE_CONFLICT ? 0 : mk_store_code(s);
 }
 
 static int remove_account(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)
@@ -197,7 +188,7 @@ static int remove_account(struct mk_inst *i, struct mk_store *st, const struct m
 	struct mk_value key[] = { mk_text(mk_jid_domain(user)), mk_text(mk_jid_local(user)) };
 
 	(void)i;
-	return error_of(mk_delete(st, &account, key));
+	return mk_store_code(mk_delete(st, &account, key));
 }
 
 static int list(struct mk_inst *i, struct mk_store *st, struct mk_str domain, struct mk_str after,
@@ -218,7 +209,7 @@ static int list(struct mk_inst *i, struct mk_store *st, struct mk_str domain, st
 			break;
 		if (s != MK_STORE_OK) {
 			mk_free(users);
-			return error_of(s);
+			return mk_store_code(s);
 		}
 		users = mk_realloc(users, ((size_t)n + rows.n) * sizeof *users);
 		for (uint32_t x = 0; x < rows.n; x++)
@@ -241,7 +232,7 @@ static int count(struct mk_inst *i, struct mk_store *st, struct mk_str domain, u
 	(void)i;
 	enum mk_store_status s = mk_count_rows(st, &account, &partition, &r, &n);
 	if (s != MK_STORE_OK && s != MK_STORE_NOTFOUND)
-		return error_of(s);
+		return mk_store_code(s);
 	*count_out = n;
 	return 0;
 }

@@ -36,11 +36,6 @@ const struct mk_table mk_ended_table = { .size = sizeof mk_ended_table, .version
 		{ "who", MK_ADDRESS_KEPT, "tells nodes that were away to end the sessions; expires" },
 		{ "condition why", MK_ADDRESS_NONE, NULL }) };
 
-static int result_of(enum mk_store_status s)
-{
-	return s <= MK_STORE_NOTFOUND ? 0 : s == MK_STORE_RETRY ? -MK_EAGAIN : -MK_EIO;
-}
-
 static void clean(struct mk_store *st)
 {
 	static _Atomic int64_t cleaned;
@@ -69,7 +64,7 @@ int mk_ended_note(struct mk_store *st, const struct mk_jid *who, const char *con
 	if (mk_cluster == NULL)
 		return 0;
 	clean(st);
-	return result_of(mk_put(st, &mk_ended_table, row, MK_ANY));
+	return mk_store_failure(mk_put(st, &mk_ended_table, row, MK_ANY));
 }
 
 /* ---- reading it ------------------------------------------------------------------------- */

@@ -98,11 +98,6 @@ struct mk_quota_amount mk_quota_limit(const struct mk_inst *i, const struct mk_q
 
 /* ---- measuring -------------------------------------------------------------------------- */
 
-static int result_of(enum mk_store_status s)
-{
-	return s <= MK_STORE_NOTFOUND ? 0 : s == MK_STORE_RETRY ? -MK_EAGAIN : -MK_EIO;
-}
-
 static int add_up_rows(struct mk_store *st, const struct mk_table *t, const struct mk_value *partition,
 	struct mk_quota_amount *out)
 {
@@ -131,7 +126,7 @@ static int measure(struct mk_inst *i, struct mk_store *st, const struct mk_quota
 		return q->measure(i, st, account, out);
 	if (q->bytes_setting != NULL)
 		return add_up_rows(st, q->table, partition, out);
-	r = result_of(mk_count_rows(st, q->table, partition, &all, &n));
+	r = mk_store_failure(mk_count_rows(st, q->table, partition, &all, &n));
 	out->count = (int64_t)n;
 	return r;
 }

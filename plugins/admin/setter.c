@@ -27,20 +27,18 @@ const struct mk_table admin_setter_table = { .size = sizeof admin_setter_table, 
 		{ "setter", MK_ADDRESS_ERASED, NULL },
 		{ "password_domain", MK_ADDRESS_NONE, NULL }) };
 
-static int result_of(enum mk_store_status s) { return s <= MK_STORE_NOTFOUND ? 0 : -MK_EAGAIN; }
-
 int admin_setter_put(struct mk_store *st, const struct mk_jid *domain, const struct mk_jid *account)
 {
 	struct mk_value row[COLUMNS] = { mk_textz("*"), mk_text(mk_jid_domain(domain)) };
 	struct mk_account_record record = { .size = sizeof record };
 
 	if (account == NULL)
-		return result_of(mk_delete(st, &admin_setter_table, row));
+		return mk_store_failure(mk_delete(st, &admin_setter_table, row));
 	if (mk_account_record(st, account, &record) < 0)
 		return -MK_EAGAIN;
 	row[GENERATION] = mk_int(record.generation);
 	row[SETTER] = mk_text(mk_jid_bare(account));
-	return result_of(mk_put(st, &admin_setter_table, row, MK_ANY));
+	return mk_store_failure(mk_put(st, &admin_setter_table, row, MK_ANY));
 }
 
 /* If the setter was removed or reset while this plugin was off, the password and what rests on it end now.
@@ -71,7 +69,7 @@ int admin_setter_get(struct mk_inst *i, struct mk_store *st, const struct mk_jid
 
 	(void)i;
 	if (s != MK_STORE_OK)
-		return result_of(s);
+		return mk_store_failure(s);
 	if (mk_jid_parse(mk_value_str(&row.v[SETTER]), account_out) < 0)
 		return -MK_EAGAIN;
 	if (check_generation(st, domain, *account_out, &row.v[GENERATION]) == 0)

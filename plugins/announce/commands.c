@@ -7,6 +7,7 @@
 #include "announce.h"
 
 #include <meerkat/carry.h>
+#include <meerkat/status.h>
 
 #define PAGE 500                       /* accounts that are asked for at a time */
 
@@ -175,7 +176,7 @@ static int run_all(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 
 static int away(struct mk_cmd *c, enum mk_store_status s)
 {
-	return mk_cmd_fail(c, s == MK_STORE_RETRY ? -MK_EAGAIN : -MK_EIO, "storage does not answer now");
+	return mk_cmd_fail(c, mk_store_code(s), "storage does not answer now");
 }
 
 static enum mk_store_status find(struct mk_store *st, const struct mk_jid *domain, struct mk_row *row)

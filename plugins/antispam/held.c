@@ -6,6 +6,7 @@
  */
 #include <meerkat/delivery.h>
 #include <meerkat/removal.h>
+#include <meerkat/status.h>
 #include <meerkat/tombstone.h>
 
 #include "antispam.h"
@@ -31,8 +32,6 @@ const struct mk_table held_table = { .size = sizeof held_table, .version = 1,
 	.addresses = MK_ADDRESSES({ "sender", MK_ADDRESS_ERASED, NULL },
 		{ "stanza", MK_ADDRESS_KEPT, "a held message of another sender may mention it" }) };
 
-static int failure(enum mk_store_status s) { return s == MK_STORE_RETRY ? -MK_EAGAIN : -MK_EIO; }
-
 /* Oldest first. sender NULL: of all senders. */
 static enum mk_store_status read_all(struct mk_store *st, const struct mk_jid *user,
 	const struct mk_jid *sender, struct mk_rows *out)
@@ -55,7 +54,7 @@ int held_count(struct mk_store *st, const struct mk_jid *user, const struct mk_j
 	enum mk_store_status s = read_all(st, user, sender, &rows);
 
 	if (s != MK_STORE_OK)
-		return failure(s);
+		return mk_store_code(s);
 	*out = (struct waiting){ .n = rows.n };
 	for (uint32_t k = 0; k < rows.n; k++)
 		if (rows.row[k].v[C_ANSWER].as.i != 0)
@@ -82,7 +81,7 @@ static int retract(struct mk_store *st, const struct mk_jid *user, const struct 
 		return 0;
 	status = read_all(st, user, mk_stanza_from(s), &rows);
 	if (status != MK_STORE_OK)
-		return failure(status);
+		return mk_store_code(status);
 	v = mk_arena_alloc(a, (rows.n + 1) * sizeof *v);
 	for (uint32_t k = 0; k < rows.n; k++)
 		if (mk_elem_read(a, mk_value_str(&rows.row[k].v[C_STANZA]), &e) == 0 &&
@@ -98,7 +97,7 @@ static int retract(struct mk_store *st, const struct mk_jid *user, const struct 
 		row[C_STANZA] = mk_text(mk_elem_write(a, e));
 		status = mk_put(st, &held_table, row, MK_ANY);
 	}
-	return status == MK_STORE_OK ? 0 : failure(status);
+	return status == MK_STORE_OK ? 0 : mk_store_code(status);
 }
 
 int held_put(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
@@ -117,7 +116,7 @@ int held_put(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 	r = mk_put(st, &held_table, row, MK_ANY);
 	if (r == MK_STORE_OK)
 		mk_metric_add(i, HELD, 1);
-	return r == MK_STORE_OK ? 0 : failure(r);
+	return r == MK_STORE_OK ? 0 : mk_store_code(r);
 }
 
 /* ---- release ------------------------------------------------------------------------------------ */
@@ -177,7 +176,7 @@ int held_release(struct mk_inst *i, struct mk_store *st, const struct mk_jid *us
 	struct envelopes *l;
 
 	if (s != MK_STORE_OK || rows.n == 0)
-		return s == MK_STORE_OK ? 0 : failure(s);
+		return mk_store_code(s);
 	l = mk_alloc(sizeof *l + rows.n * sizeof(struct mk_stanza *));
 	for (; l->n < rows.n; l->n++)
 		l->v[l->n] = envelope_of(user, rows.row[l->n].v);
@@ -199,7 +198,7 @@ int held_release_known(struct mk_inst *i, struct mk_store *st, const struct mk_j
 {
 	struct mk_rows rows;
 	enum mk_store_status s = read_all(st, user, NULL, &rows);
-	int r = s == MK_STORE_OK ? 0 : failure(s);
+	int r = mk_store_code(s);
 
 	for (uint32_t k = 0; r == 0 && k < rows.n; k++) {
 		struct mk_jid *sender = NULL;

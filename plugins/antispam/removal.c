@@ -3,6 +3,7 @@
  */
 #include <meerkat/removal.h>
 #include <meerkat/row_filter.h>
+#include <meerkat/status.h>
 
 #include "antispam.h"
 
@@ -22,7 +23,7 @@ static int erase_row(void *erasing, struct mk_store *st, const struct mk_row *ro
 			known_forget_at_home(e->inst, user);
 	}
 	mk_jid_unref(&user);
-	return s <= MK_STORE_NOTFOUND ? 0 : s == MK_STORE_RETRY ? -MK_EAGAIN : -MK_EIO;
+	return mk_store_failure(s);
 }
 
 static int erase_known(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,

@@ -28,15 +28,13 @@ const struct mk_table makers = { .size = sizeof makers, .version = 1, .name = "a
 		{ "maker", MK_ADDRESS_ERASED, NULL },
 		{ "token_domain id maker_domain", MK_ADDRESS_NONE, NULL }) };
 
-static int result_of(enum mk_store_status s) { return s <= MK_STORE_NOTFOUND ? 0 : -MK_EAGAIN; }
-
 int maker_put(struct mk_store *st, const struct mk_value *token, const char *maker)
 {
 	const char *at = strchr(maker, '@');
 	const struct mk_value row[] = { mk_textz("*"), token[DOMAIN], token[TOKEN_ID],
 		mk_textz(maker), mk_textz(at != NULL ? at + 1 : maker) };
 
-	return result_of(mk_put(st, &makers, row, MK_ANY));
+	return mk_store_failure(mk_put(st, &makers, row, MK_ANY));
 }
 
 int maker_get(struct mk_store *st, const struct mk_value *token, struct mk_maker *out)
@@ -51,7 +49,7 @@ int maker_get(struct mk_store *st, const struct mk_value *token, struct mk_maker
 
 		out->name = mk_arena_strndup(mk_store_arena(st), name.p, name.n);
 	}
-	return s == MK_STORE_NOTFOUND && token[MAKER_GENERATION].type == MK_INT ? -MK_ENOENT : result_of(s);
+	return s == MK_STORE_NOTFOUND && token[MAKER_GENERATION].type == MK_INT ? -MK_ENOENT : mk_store_failure(s);
 }
 
 int maker_is_for(struct mk_store *st, const struct mk_value *row, const struct mk_jid *user)
@@ -62,16 +60,16 @@ int maker_is_for(struct mk_store *st, const struct mk_value *row, const struct m
 	if (!mk_str_eq(mk_value_str(&row[M_DOMAIN]), mk_jid_domain(user)))
 		return 0;
 	s = mk_get(st, &tokens, row + M_DOMAIN, &token);
-	return s == MK_STORE_OK ? mk_str_eq(mk_value_str(&token.v[USER]), mk_jid_bare(user)) : result_of(s);
+	return s == MK_STORE_OK ? mk_str_eq(mk_value_str(&token.v[USER]), mk_jid_bare(user)) : mk_store_failure(s);
 }
 
 /* The token goes first: without the row of its maker, one of version 1 would be valid for ever. */
 int token_delete(struct mk_store *st, const struct mk_value *token)
 {
 	const struct mk_value key[] = { mk_textz("*"), token[DOMAIN], token[TOKEN_ID] };
-	int r = result_of(mk_delete(st, &tokens, token));
+	int r = mk_store_failure(mk_delete(st, &tokens, token));
 
-	return r < 0 ? r : result_of(mk_delete(st, &makers, key));
+	return r < 0 ? r : mk_store_failure(mk_delete(st, &makers, key));
 }
 
 /* Deletes the tokens of a partition that have this value in a column; with column 0, all of them. at: where

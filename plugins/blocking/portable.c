@@ -7,6 +7,7 @@
 
 #include <stdlib.h>
 
+#include <meerkat/status.h>
 #include <meerkat/svc/portable.h>
 
 #define TRIES 8
@@ -24,7 +25,7 @@ static int write(struct mk_inst *i, struct mk_store *st, const struct mk_jid *us
 
 	(void)i;
 	if (s != MK_STORE_OK)
-		return s == MK_STORE_RETRY ? -MK_EAGAIN : -MK_EIO;
+		return mk_store_code(s);
 	if (mk_elem_first(d) != NULL)
 		mk_portable_put(p, d);
 	if (mk_portable_is_compared(p)) {

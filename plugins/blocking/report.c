@@ -7,6 +7,7 @@
 #include "blocking.h"
 
 #include <meerkat/quota.h>
+#include <meerkat/status.h>
 #include <meerkat/table_home.h>
 
 #define NS_REPORTING "urn:xmpp:reporting:1"
@@ -86,7 +87,7 @@ static int measure(struct mk_inst *i, struct mk_store *st, const struct mk_jid *
 
 	(void)i;
 	out->count = (int64_t)n;
-	return s == MK_STORE_OK || s == MK_STORE_NOTFOUND ? 0 : s == MK_STORE_RETRY ? -MK_EAGAIN : -MK_EIO;
+	return mk_store_failure(s);
 }
 
 static const struct mk_quota quota = { .size = sizeof quota, .name = "reports", .what = "reports of abuse",

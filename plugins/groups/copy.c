@@ -39,7 +39,7 @@ int copy_read(struct mk_store *st, struct group_id id, struct mk_json **out)
 	int r;
 
 	if (s != MK_STORE_OK)
-		return result_of(s);
+		return mk_store_failure(s);
 	o = mk_json_object();
 	members = mk_json_object();
 	rooms = mk_json_object();
@@ -102,7 +102,7 @@ static bool delete_address(void *writing, const char *address, const struct mk_j
 
 	(void)time;
 	if (mk_json_get(w->theirs, address) == NULL)
-		w->result = result_of(mk_delete(w->st, w->table, key));
+		w->result = mk_store_failure(mk_delete(w->st, w->table, key));
 	return w->result == 0;
 }
 

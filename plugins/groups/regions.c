@@ -312,7 +312,7 @@ int regions_change(struct mk_inst *i, struct mk_store *st, const struct change *
 
 	if (home == 0) {
 		r = table_change(i, st, c);
-		if (r == 0 || r == -MK_EAGAIN || c->addresses.n > 1)
+		if (r == 0 || r == -MK_EAGAIN || r == -MK_EIO || c->addresses.n > 1)
 			announce(i, st, c, 0);
 		return r;
 	}
@@ -326,7 +326,8 @@ int regions_change(struct mk_inst *i, struct mk_store *st, const struct change *
 	if (r == -MK_EVERSION)
 		return own.flags & GROUP_COPY ? -MK_EAGAIN : table_change(i, st, c);
 	/* A room ends also during a cut. The home hears of it when this region next reads the group. */
-	return r == -MK_EAGAIN && c->kind == CHANGE_ROOM_DESTROYED ? table_change(i, st, c) : r;
+	return (r == -MK_EAGAIN || r == -MK_EIO) && c->kind == CHANGE_ROOM_DESTROYED
+		? table_change(i, st, c) : r;
 }
 
 /* The home still has the rooms that were destroyed here while it was away. */

@@ -79,7 +79,7 @@ static int check_row(struct mk_store *st, const struct mk_table *t, const struct
 	if (mk_jid_parse(address, &jid) < 0)
 		return 0;
 	removed = mk_account_removed_since(st, jid, row[C_ADDED].as.i);
-	if (removed > 0 && (forget_given(st, t, g, jid) < 0 || result_of(mk_delete(st, t, row)) < 0))
+	if (removed > 0 && (forget_given(st, t, g, jid) < 0 || mk_store_failure(mk_delete(st, t, row)) < 0))
 		removed = -MK_EAGAIN;
 	mk_jid_unref(&jid);
 	return removed < 0 ? removed : !removed;
@@ -143,7 +143,7 @@ static int read_group(struct mk_store *st, struct group_id id)
 	struct mk_row row;
 	enum mk_store_status s = find_row(st, id, &row);
 
-	return s == MK_STORE_OK ? read_from_row(NULL, st, &row) : result_of(s);
+	return s == MK_STORE_OK ? read_from_row(NULL, st, &row) : mk_store_failure(s);
 }
 
 static int read_member(struct mk_store *st, struct group_id id, const char *address)
@@ -199,7 +199,7 @@ static int written(struct mk_inst *i, struct mk_store *st, const char *key, enum
 {
 	int r = mirror_changed(i, st, key);
 
-	return r < 0 ? r : s == MK_STORE_CONFLICT ? -MK_EEXIST : result_of(s);
+	return r < 0 ? r : s == MK_STORE_CONFLICT ? -MK_EEXIST : mk_store_failure(s);
 }
 
 int group_written(struct mk_inst *i, struct mk_store *st, struct group_id id)
@@ -260,9 +260,9 @@ int delete_address_rows(struct mk_store *st, struct group_id id)
 	const struct mk_value domain = mk_text(id.domain);
 	const struct mk_range range = range_of(st, id);
 	uint64_t n;
-	int r = result_of(mk_delete_range(st, &member_table, &domain, &range, &n));
+	int r = mk_store_failure(mk_delete_range(st, &member_table, &domain, &range, &n));
 
-	return r < 0 ? r : result_of(mk_delete_range(st, &room_table, &domain, &range, &n));
+	return r < 0 ? r : mk_store_failure(mk_delete_range(st, &room_table, &domain, &range, &n));
 }
 
 static int delete(struct mk_inst *i, struct mk_store *st, struct group_id id)
@@ -282,7 +282,7 @@ int put_address_row(struct mk_store *st, const struct mk_table *t, struct group_
 	int r = t == &room_table && mk_jid_parsez(address, &room) == 0 ? mk_removal_track(st, room) : 0;
 
 	mk_jid_unref(&room);
-	return r < 0 ? r : result_of(mk_put(st, t, row, MK_ANY));
+	return r < 0 ? r : mk_store_failure(mk_put(st, t, row, MK_ANY));
 }
 
 /* Reading the last removal makes the next mk_uid newer than it, whatever the clock says. */

@@ -4,14 +4,14 @@
 #ifndef GROUPS_TABLE_H
 #define GROUPS_TABLE_H
 
+#include <meerkat/status.h>
+
 #include "groups.h"
 
 /* The columns of group_table. */
 enum { C_DOMAIN, C_GROUP, C_TITLE, C_FLAGS, C_CREATED };
 /* Those of the other two. C_ADDED: an mk_uid from when the address was added, and never below its group's. */
 enum { C_ADDRESS = 2, C_ADDED, C_ACCOUNT };
-
-static inline int result_of(enum mk_store_status s) { return s <= MK_STORE_NOTFOUND ? 0 : -MK_EAGAIN; }
 
 static inline const char *text_of(struct mk_store *st, const struct mk_value *v)
 {

@@ -11,6 +11,7 @@
 #include "workarounds.h"
 
 #include <meerkat/async.h>
+#include <meerkat/status.h>
 
 #define NS_MARKERS "urn:xmpp:chat-markers:0"
 #define NS_REACTIONS "urn:xmpp:reactions:0"
@@ -365,7 +366,7 @@ static int svc_state(struct mk_inst *i, struct mk_store *st, const struct mk_jid
 	if (out->size > offsetof(struct mk_inbox_state, latest))
 		out->latest = e.id;
 	out->muted = e.muted >= mk_wall_ms() ? e.muted : 0;
-	return s == MK_STORE_OK || s == MK_STORE_NOTFOUND ? 0 : s == MK_STORE_RETRY ? -MK_EAGAIN : -MK_EIO;
+	return mk_store_failure(s);
 }
 
 static int svc_is_muted(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
@@ -383,7 +384,7 @@ static int svc_is_muted(struct mk_inst *i, struct mk_store *st, const struct mk_
 		: conversation_of(i, account, from, l.is_private), &e);
 	if (s == MK_STORE_OK || s == MK_STORE_NOTFOUND)
 		return e.muted >= mk_wall_ms();
-	return s == MK_STORE_RETRY ? -MK_EAGAIN : -MK_EIO;
+	return mk_store_code(s);
 }
 
 /* ---- life ---------------------------------------------------------------------------------------- */

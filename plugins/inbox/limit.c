@@ -61,7 +61,7 @@ static int measure(struct mk_inst *i, struct mk_store *st, const struct mk_jid *
 	if (s == MK_STORE_OK)
 		s = count(st, owner, &n);
 	out->count = (int64_t)n;
-	return s == MK_STORE_OK ? 0 : s == MK_STORE_RETRY ? -MK_EAGAIN : -MK_EIO;
+	return mk_store_code(s);
 }
 
 static const struct mk_quota quota = { .size = sizeof quota, .name = "conversations",

@@ -6,14 +6,10 @@
 #include "inbox.h"
 
 #include <meerkat/hash.h>
+#include <meerkat/status.h>
 #include <meerkat/svc/portable.h>
 
 enum { PAGE = 100, LONGEST_BOX = 64 };
-
-static int code_of(enum mk_store_status s)
-{
-	return s == MK_STORE_OK ? 0 : s == MK_STORE_RETRY || s == MK_STORE_CONFLICT ? -MK_EAGAIN : -MK_EIO;
-}
 
 /* ---- writing ------------------------------------------------------------------------------------- */
 
@@ -49,7 +45,7 @@ static int write(struct mk_inst *i, struct mk_store *st, const struct mk_jid *us
 	if (s == MK_STORE_OK)
 		s = entries_read(st, user, &r, &e, &n, &more);
 	if (s != MK_STORE_OK)
-		return code_of(s);
+		return s == MK_STORE_CONFLICT ? -MK_EAGAIN : mk_store_code(s);
 	if (n != 0 && !at->is_open) {
 		mk_portable_open(p, mk_elem_new(mk_store_arena(st), "inbox", NS_INBOX));
 		at->is_open = true;
@@ -127,7 +123,7 @@ static int read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *use
 		mk_portable_took(p, n - kept);
 		mk_portable_left(p, kept, "they have a later message here");
 	}
-	return code_of(s);
+	return s == MK_STORE_CONFLICT ? -MK_EAGAIN : mk_store_code(s);
 }
 
 int portable_start(struct mk_inst *i)

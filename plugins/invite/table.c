@@ -33,12 +33,6 @@ const struct mk_table invite_table = { .size = sizeof invite_table, .version = 2
 		{ "username", MK_ADDRESS_KEPT, "reserves a name for somebody's guest" },
 		{ "token", MK_ADDRESS_NONE, NULL }) };
 
-static int failure(enum mk_store_status s)
-{
-	return s == MK_STORE_OK ? 0 : s == MK_STORE_NOTFOUND ? -MK_ENOENT
-		: s == MK_STORE_RETRY || s == MK_STORE_CONFLICT ? -MK_EAGAIN : -MK_EIO;
-}
-
 static void to_row(const struct invite *v, struct mk_value row[C_COUNT])
 {
 	row[C_DOMAIN] = mk_text(v->domain);
@@ -82,7 +76,7 @@ int invite_read(struct mk_store *st, struct mk_str domain, const char *token, st
 
 	if (s == MK_STORE_OK)
 		from_row(mk_store_arena(st), &row, out);
-	return failure(s);
+	return mk_store_code(s);
 }
 
 int invite_find(struct mk_inst *i, struct mk_store *st, struct mk_str domain, const char *token,
@@ -151,7 +145,7 @@ const struct mk_quota invite_quota = { .size = sizeof invite_quota, .flags = MK_
 
 static int write_row(struct mk_store *st, void *row)
 {
-	return failure(mk_put(st, &invite_table, row, MK_NEW));
+	return mk_store_code(mk_put(st, &invite_table, row, MK_NEW));
 }
 
 static void undo_row(struct mk_store *st, void *row) { mk_delete(st, &invite_table, row); }
@@ -184,7 +178,7 @@ int invite_delete(struct mk_store *st, struct mk_str domain, const char *token)
 {
 	struct mk_value key[] = { mk_text(domain), mk_textz(token) };
 
-	return failure(mk_delete(st, &invite_table, key));
+	return mk_store_code(mk_delete(st, &invite_table, key));
 }
 
 int invite_delete_resets(struct mk_store *st, const struct mk_jid *user)
@@ -209,7 +203,7 @@ int invite_use(struct mk_store *st, struct mk_str domain, const char *token, int
 	int r = -MK_EAGAIN;
 
 	/* Again if somebody else used it meanwhile. */
-	for (int k = 0; k < TRIES && r == -MK_EAGAIN; k++) {
+	for (int k = 0; k < TRIES && (r == -MK_EAGAIN || r == -MK_ECONFLICT); k++) {
 		r = invite_read(st, domain, token, &v);
 		if (r < 0)
 			return r;
@@ -217,7 +211,7 @@ int invite_use(struct mk_store *st, struct mk_str domain, const char *token, int
 			return -MK_EPERM;
 		v.uses += n;
 		to_row(&v, row);
-		r = failure(mk_put(st, &invite_table, row, v.version));
+		r = mk_store_code(mk_put(st, &invite_table, row, v.version));
 	}
 	return r;
 }

@@ -10,6 +10,7 @@
 #include "last.h"
 
 #include <meerkat/removal.h>
+#include <meerkat/status.h>
 #include <meerkat/table_home.h>
 
 #include <pthread.h>
@@ -54,12 +55,6 @@ struct gone {
 	bool has_run;                  /* false if the plugin stopped before the job ran */
 	struct timespec not_before;    /* of the next write; the job's own      */
 };
-
-static int failure(enum mk_store_status s)
-{
-	return s == MK_STORE_OK ? 0 : s == MK_STORE_NOTFOUND ? -MK_ENOENT
-		: s == MK_STORE_RETRY ? -MK_EAGAIN : -MK_EIO;
-}
 
 static void list_clear(struct list *l)
 {
@@ -129,7 +124,7 @@ int gone_set(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user, 
 
 	drop_waiting(mk_inst_data(i), user);
 	row_make(row, user, time_ms, status);
-	return failure(mk_put(st, &last_table, row, MK_ANY));
+	return mk_store_code(mk_put(st, &last_table, row, MK_ANY));
 }
 
 /* By domain, then by time, so that the last of a user's rows counts. */
@@ -176,7 +171,7 @@ static int write_some(struct mk_store *st, const struct list *l, uint32_t at)
 		w[rows] = (struct mk_write){ MK_WRITE_PUT, &last_table, row[rows], MK_ANY };
 		rows++;
 	}
-	r = rows != 0 ? failure(mk_write_each(st, w, rows, NULL)) : 0;
+	r = rows != 0 ? mk_store_code(mk_write_each(st, w, rows, NULL)) : 0;
 	return r < 0 ? r : (int)n;
 }
 
@@ -349,7 +344,7 @@ int gone_get(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user, 
 	pthread_mutex_unlock(&g->lock);
 	if (o != NULL)
 		return 0;
-	r = failure(mk_get(st, &last_table, key, &row));
+	r = mk_store_code(mk_get(st, &last_table, key, &row));
 	if (r == 0) {
 		*time_ms = row.v[C_TIME].as.i;
 		*status = mk_value_str(&row.v[C_STATUS]);

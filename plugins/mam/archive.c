@@ -15,6 +15,7 @@
 #include <meerkat/delivery.h>
 #include <meerkat/export.h>
 #include <meerkat/reads.h>
+#include <meerkat/status.h>
 #include <stdatomic.h>
 
 #include "moved.h"
@@ -1023,23 +1024,6 @@ enum mk_store_status box_blank(struct mk_store *st, struct owner o, const struct
 
 /* ---- the service ------------------------------------------------------------------------ */
 
-int code_of(enum mk_store_status s)
-{
-	switch (s) {
-	case MK_STORE_OK:
-		return 0;
-	case MK_STORE_RETRY:
-		return -MK_EAGAIN;
-	case MK_STORE_NOTFOUND:
-		return -MK_ENOENT;
-	case MK_STORE_CONFLICT:
-	case MK_STORE_UNCERTAIN:
-	case MK_STORE_INVALID:
-		break;
-	}
-	return -MK_EIO;
-}
-
 static struct mk_str bare_of(struct mk_str jid)
 {
 	const char *slash = jid.n != 0 ? memchr(jid.p, '/', jid.n) : NULL;
@@ -1145,7 +1129,7 @@ int svc_range(struct mk_inst *i, struct mk_store *st, const struct mk_jid *owner
 		return 0;
 	s = box_read(st, owner_of(owner), &r, &page);
 	if (s != MK_STORE_OK)
-		return code_of(s);
+		return mk_store_code(s);
 	for (uint32_t k = 0; k < page.n; k++) {
 		entry_out(st, owner_of(owner), &page.e[range->is_forward ? k : page.n - 1 - k], &entry);
 		fn(arg, &entry);
@@ -1168,7 +1152,7 @@ int svc_get(struct mk_inst *i, struct mk_store *st, const struct mk_jid *owner, 
 
 	(void)i;
 	if (s != MK_STORE_OK || page.n == 0)
-		return s != MK_STORE_OK ? code_of(s) : -MK_ENOENT;
+		return s != MK_STORE_OK ? mk_store_code(s) : -MK_ENOENT;
 	entry_out(st, owner_of(owner), &page.e[0], out);
 	return 0;
 }
@@ -1186,7 +1170,7 @@ int svc_replace(struct mk_inst *i, struct mk_store *st, const struct mk_jid *own
 		s = versions_replace(st, o, &page.e[0], message, mk_uid());
 	if (s == MK_STORE_OK)
 		mk_metric_add(i, RETRACTED, 1);
-	return code_of(s);
+	return mk_store_code(s);
 }
 
 int svc_erase(struct mk_inst *i, struct mk_store *st, const struct mk_jid *owner)
@@ -1213,7 +1197,7 @@ int svc_erase(struct mk_inst *i, struct mk_store *st, const struct mk_jid *owner
 		s = old_ids_delete(st, o, INT64_MAX);
 	if (s == MK_STORE_OK)
 		s = mk_delete_range(st, &archive_box, partition, NULL, NULL);
-	return code_of(s);
+	return mk_store_code(s);
 }
 
 /* ---- a user's messages in rooms (meerkat/export.h) ------------------------------------- */

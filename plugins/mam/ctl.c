@@ -33,7 +33,7 @@ static const struct mk_arg address_args[] = { ADDRESS, { 0 } };
 
 static int away(struct mk_cmd *c, enum mk_store_status s)
 {
-	return mk_cmd_fail(c, code_of(s), "storage does not answer");
+	return mk_cmd_fail(c, mk_store_code(s), "storage does not answer");
 }
 
 /* Whose archive is meant; one that is nobody's is a mistake. 0, or told. */

@@ -141,11 +141,11 @@ static int measure(struct mk_inst *i, struct mk_store *st, const struct mk_jid *
 
 	out->count = (int64_t)n;
 	if (s != MK_STORE_OK || c->quota == 0)
-		return code_of(s);
+		return mk_store_code(s);
 	s = box_add_up(st, o, &r, &sum);
 	if (!sum.is_cut)               /* or else they are shown as unknown     */
 		out->bytes = sum.bytes;
-	return code_of(s);
+	return mk_store_code(s);
 }
 
 const struct mk_quota archive_quota = { .size = sizeof archive_quota, .name = "archive",

@@ -171,7 +171,6 @@ enum mk_store_status box_replace(struct mk_store *st, struct owner o, const stru
 	struct mk_str xml);
 /* Search no longer finds it. */
 enum mk_store_status text_forget(struct mk_store *st, struct owner o, int64_t id);
-int code_of(enum mk_store_status s);
 /* The message of an entry, parsed in a, without forged stanza ids. NULL: it is gone or damaged. */
 struct mk_elem *entry_message(struct mk_arena *a, struct owner o, const struct entry *e);
 /* The same with the id that it had at another server, or NULL. */

@@ -253,5 +253,5 @@ int svc_find(struct mk_inst *i, struct mk_store *st, const struct mk_jid *owner,
 	int64_t *id_out)
 {
 	(void)i;
-	return code_of(id_find(st, owner_of(owner), id, id_out));
+	return mk_store_code(id_find(st, owner_of(owner), id, id_out));
 }

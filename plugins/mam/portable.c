@@ -27,7 +27,7 @@ static int put_prefs(struct mk_inst *i, struct mk_store *st, const struct mk_jid
 		mk_portable_put(p, prefs_elem(mk_store_arena(st), NS_MAM, &prefs));
 	if (s == MK_STORE_OK)
 		prefs_clear(&prefs);
-	return code_of(s);
+	return mk_store_code(s);
 }
 
 static void put_result(struct mk_arena *a, struct mk_portable *p, struct owner o, const struct entry *e)
@@ -68,7 +68,7 @@ static int write(struct mk_inst *i, struct mk_store *st, const struct mk_jid *us
 	struct box_range r = { .after = at->has_begun ? at->after : INT64_MIN, .before = INT64_MAX,
 		.needs_texts = true };
 	struct writing w = { st, owner_of_account(user), p, at, 0 };
-	int err = code_of(box_each(st, w.owner, &r, write_entry, &w));
+	int err = mk_store_code(box_each(st, w.owner, &r, write_entry, &w));
 
 	(void)i;
 	if (err < 0 || w.n == WRITTEN)
@@ -270,7 +270,7 @@ static int import_news(struct mk_inst *i, struct mk_store *st, const struct mk_j
 		}
 		mk_portable_took(p, 1);
 	}
-	return code_of(s);
+	return mk_store_code(s);
 }
 
 static int import_prefs(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
@@ -290,7 +290,7 @@ static int import_prefs(struct mk_inst *i, struct mk_store *st, const struct mk_
 	prefs_clear(&prefs);
 	if (s == MK_STORE_OK)
 		mk_portable_took(p, 1);
-	return code_of(s);
+	return mk_store_code(s);
 }
 
 static int read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user, const struct mk_elem *e,
@@ -299,7 +299,7 @@ static int read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *use
 	struct mk_arena *a = mk_store_arena(st);
 	struct batch b = batch_parse(a, user, e, p);
 	bool is_new = mk_portable_is_new(p);
-	int r = is_new ? 0 : code_of(batch_find(st, owner_of(user), &b));
+	int r = is_new ? 0 : mk_store_code(batch_find(st, owner_of(user), &b));
 
 	if (r == 0 && mk_portable_is_sync(p)) {
 		r = import_news(i, st, user, &b, p);
@@ -319,7 +319,7 @@ static int compare(struct mk_inst *i, struct mk_store *st, const struct mk_jid *
 {
 	struct mk_arena *a = mk_store_arena(st);
 	struct batch b = batch_parse(a, user, e, p);
-	int r = code_of(batch_find(st, owner_of(user), &b));
+	int r = mk_store_code(batch_find(st, owner_of(user), &b));
 
 	(void)i;
 	for (uint32_t k = 0; r == 0 && k < b.n; k++) {

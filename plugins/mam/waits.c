@@ -575,14 +575,14 @@ int svc_wait(struct mk_inst *i, struct mk_store *st, const struct mk_jid *accoun
 	enum mk_store_status s = list_add(st, owner_of_account(account), &id, 1, &found);
 
 	(void)i;
-	return s == MK_STORE_OK && !found ? -MK_ENOENT : code_of(s);
+	return s == MK_STORE_OK && !found ? -MK_ENOENT : mk_store_code(s);
 }
 
 int svc_wait_all(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
 	const int64_t *ids, uint32_t n, bool *found)
 {
 	(void)i;
-	return code_of(list_add(st, owner_of_account(account), ids, n, found));
+	return mk_store_code(list_add(st, owner_of_account(account), ids, n, found));
 }
 
 /* For limit entries of both kinds; made when there is one, as nothing waits at most logins. */
@@ -749,7 +749,7 @@ int svc_waiting(struct mk_inst *i, struct mk_store *st, const struct mk_jid *acc
 	if (s == MK_STORE_OK)
 		s = box_bodies(st, o, e, n);
 	if (s != MK_STORE_OK)
-		return code_of(s);
+		return mk_store_code(s);
 	for (uint32_t k = 0; k < n; k++) {
 		entry_out(st, o, &e[k], &entry);
 		fn(arg, &entry);
@@ -820,7 +820,7 @@ int svc_delivered(struct mk_inst *i, struct mk_store *st, const struct mk_jid *a
 		s = take_out(st, owner_of_account(account), id, n);
 	if (s == MK_STORE_OK)
 		note_delivered(i, hash, id, n);
-	return code_of(s);
+	return mk_store_code(s);
 }
 
 /* ---- for operators ----------------------------------------------------------------------- */
@@ -887,7 +887,7 @@ int svc_waiting_count(struct mk_inst *i, struct mk_store *st, const struct mk_ji
 		s = count_rows(st, o, n_out);
 	if (s == MK_STORE_OK)
 		s = count_listed(st, o, n_out);
-	return code_of(s);
+	return mk_store_code(s);
 }
 
 int svc_waiting_drop(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
@@ -901,7 +901,7 @@ int svc_waiting_drop(struct mk_inst *i, struct mk_store *st, const struct mk_jid
 
 	for (*n_out = 0; r == 0 && *n_out < limit; *n_out += r == 0 ? n : 0) {
 		uint32_t want = limit - *n_out < DROP ? (uint32_t)(limit - *n_out) : DROP;
-		r = code_of(waiting_rows(i, st, account, after, want, &c, &e, &n));
+		r = mk_store_code(waiting_rows(i, st, account, after, want, &c, &e, &n));
 		if (r < 0 || n == 0)
 			break;
 		for (uint32_t k = 0; k < n; k++)

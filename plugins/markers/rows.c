@@ -93,7 +93,7 @@ static int measure(struct mk_inst *i, struct mk_store *st, const struct mk_jid *
 	if (s == MK_STORE_OK)
 		s = count(st, mk_jid_domain(account), mk_jid_bare(account), &n);
 	out->count = (int64_t)n;
-	return s == MK_STORE_OK ? 0 : s == MK_STORE_RETRY ? -MK_EAGAIN : -MK_EIO;
+	return mk_store_code(s);
 }
 
 const struct mk_quota marker_quota = { .size = sizeof marker_quota, .name = "markers", .what = "markers",

@@ -6,6 +6,7 @@
 #include "light.h"
 
 #include <meerkat/removal.h>
+#include <meerkat/status.h>
 #include <meerkat/table_home.h>
 
 enum { B_DOMAIN, B_USER, B_KIND, B_WHO, B_OWNER, B_COLUMNS };
@@ -40,11 +41,6 @@ static void key_of(struct mk_value *v, const struct mk_jid *service, const struc
 	v[B_WHO] = mk_text(who);
 }
 
-static int failure(enum mk_store_status s)
-{
-	return s == MK_STORE_OK || s == MK_STORE_NOTFOUND ? 0 : s == MK_STORE_RETRY ? -MK_EAGAIN : -MK_EIO;
-}
-
 /* ---- in force -------------------------------------------------------------------------- */
 
 int blocked_drop(struct mk_store *st, const struct mk_jid *room, const struct mk_jid *by,
@@ -67,8 +63,8 @@ int blocked_drop(struct mk_store *st, const struct mk_jid *room, const struct mk
 			key[n + 1] = v[n + 1];
 		}
 		s = mk_get_many(st, &blocked_table, key, n, row);
-		if (failure(s) < 0)
-			return failure(s);
+		if (mk_store_failure(s) < 0)
+			return mk_store_failure(s);
 		for (uint32_t k = end; k-- > first;) {
 			const struct mk_row *of = &row[2 * (k - first)];
 			if (changes->v[k].was == AFF_NONE && (of[0].v != NULL || of[1].v != NULL))
@@ -98,7 +94,7 @@ int blocked_list(struct mk_store *st, const struct mk_jid *service, const struct
 	struct mk_elem *query)
 {
 	struct mk_rows rows = { 0 };
-	int err = failure(read_list(st, service, user, &rows));
+	int err = mk_store_failure(read_list(st, service, user, &rows));
 
 	for (uint32_t k = 0; err == 0 && k < rows.n; k++) {
 		const struct mk_value *v = rows.row[k].v;
@@ -148,7 +144,7 @@ static int set(struct mk_inst *i, struct mk_iq_req *q, struct mk_store *st)
 	struct mk_write *w = mk_arena_alloc(mk_store_arena(st), MOST * sizeof *w);
 	struct mk_rows rows = { 0 };
 	uint32_t n = 0, added = 0;
-	int err = failure(read_list(st, mk_iq_to(q), mk_iq_from(q), &rows));
+	int err = mk_store_failure(read_list(st, mk_iq_to(q), mk_iq_from(q), &rows));
 
 	(void)i;
 	if (err < 0)
@@ -168,7 +164,7 @@ static int set(struct mk_inst *i, struct mk_iq_req *q, struct mk_store *st)
 		mk_iq_error(q, MK_ERR_RESOURCE_CONSTRAINT, "You block too many rooms and users");
 		return 0;
 	}
-	err = failure(mk_batch(st, w, n, NULL));
+	err = mk_store_failure(mk_batch(st, w, n, NULL));
 	if (err == 0)
 		mk_iq_result(q, NULL);
 	return err;
@@ -189,7 +185,7 @@ int blocked_add(struct mk_store *st, const struct mk_jid *service, const struct 
 	struct mk_write *w = mk_arena_alloc(mk_store_arena(st), (MOST + 1) * sizeof *w);
 	struct mk_rows rows = { 0 };
 	uint32_t n = 0;
-	int err = failure(read_list(st, service, user, &rows));
+	int err = mk_store_failure(read_list(st, service, user, &rows));
 
 	for (const struct mk_elem *e = mk_elem_first(query); err == 0 && e != NULL; e = mk_elem_next(e)) {
 		if (!read_item(st, service, user, e, &w[n]) || w[n].op != MK_WRITE_PUT) {
@@ -203,7 +199,7 @@ int blocked_add(struct mk_store *st, const struct mk_jid *service, const struct 
 			out->surplus++;
 		}
 	}
-	return err < 0 || n == 0 || is_trial ? err : failure(mk_batch(st, w, n, NULL));
+	return err < 0 || n == 0 || is_trial ? err : mk_store_failure(mk_batch(st, w, n, NULL));
 }
 
 enum mk_verdict service_blocking(struct mk_inst *i, struct mk_iq_req *q)

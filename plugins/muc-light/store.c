@@ -48,12 +48,6 @@ const struct mk_table *const light_tables[] = { &room_table, &occupant_table, &b
 
 enum { PAGE = 1000 };
 
-static int failure(enum mk_store_status s)
-{
-	return s == MK_STORE_OK || s == MK_STORE_NOTFOUND ? 0 :
-		s == MK_STORE_RETRY ? -MK_EAGAIN : s == MK_STORE_CONFLICT ? -MK_ECONFLICT : -MK_EIO;
-}
-
 /* ---- reading ------------------------------------------------------------------------- */
 
 static int occupants_read(struct mk_store *st, const struct mk_jid *room, struct affs *l)
@@ -91,7 +85,7 @@ int room_read(struct mk_store *st, const struct mk_jid *jid, struct room **out, 
 		*row = MK_NEW;
 	s = mk_get(st, &room_table, key, &found);
 	if (s != MK_STORE_OK)
-		return failure(s);
+		return mk_store_failure(s);
 	err = occupants_read(st, jid, &occupants);
 	if (err < 0) {
 		affs_clear(&occupants);
@@ -162,7 +156,7 @@ int room_write(struct mk_store *st, const struct room *before, const struct room
 	for (uint32_t k = 0; k < now->n; k++)
 		if (affs_of(old, now->v[k].jid) != (enum aff)now->v[k].is)
 			batch_occupant(&b, MK_WRITE_PUT, r, &now->v[k]);
-	return failure(mk_batch(st, b.w, b.n, NULL));
+	return mk_store_failure(mk_batch(st, b.w, b.n, NULL));
 }
 
 /* ---- whose rooms --------------------------------------------------------------------- */
@@ -185,7 +179,7 @@ int rooms_count(struct mk_store *st, const struct mk_jid *room, const struct mk_
 
 	if (s == MK_STORE_NOTFOUND)
 		*out = 0;
-	return failure(s);
+	return mk_store_failure(s);
 }
 
 int rooms_of(struct mk_store *st, const struct mk_jid *service, const struct mk_jid *user,
@@ -214,7 +208,7 @@ int rooms_count_all(struct mk_store *st, const struct mk_jid *service, uint64_t 
 	struct mk_value domain = mk_text(mk_claim_domain(service));
 	struct mk_range all = { .size = sizeof all };
 
-	return failure(mk_count_rows(st, &room_table, &domain, &all, out));
+	return mk_store_failure(mk_count_rows(st, &room_table, &domain, &all, out));
 }
 
 int rooms_all(struct mk_store *st, const struct mk_jid *service, struct mk_str after, uint32_t limit,
@@ -229,7 +223,7 @@ int rooms_all(struct mk_store *st, const struct mk_jid *service, struct mk_str a
 	for (uint32_t k = 0; k < rows.n; k++)
 		(*out)[k] = mk_value_str(&rows.row[k].v[R_ROOM]);
 	*n_out = rows.n;
-	return failure(s);
+	return mk_store_failure(s);
 }
 
 /* Describes at most PAGE rooms. */
@@ -250,7 +244,7 @@ static int describe(struct mk_inst *i, struct mk_store *st, const struct mk_jid 
 	}
 	s = mk_get_many(st, &room_table, key, n, row);
 	if (s != MK_STORE_OK)
-		return failure(s);
+		return mk_store_failure(s);
 	for (uint32_t k = 0; k < n; k++) {
 		struct mk_elem *config = NULL;
 		const char *at = memchr(rooms[k].p, '@', rooms[k].n);

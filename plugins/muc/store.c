@@ -117,11 +117,6 @@ const struct mk_table *const muc_tables[] = { &room_table, &affil_table, &vcard_
 
 enum { MOST_WRITES = 9000, ROWS = 1000 };
 
-static int failure(enum mk_store_status s)
-{
-	return s == MK_STORE_RETRY ? -MK_EAGAIN : -MK_EIO;
-}
-
 /* ---- rows ---------------------------------------------------------------------------- */
 
 static struct mk_value text_or_none(const char *z)
@@ -396,20 +391,20 @@ static int load_room(struct loaded *l, struct mk_inst *i, struct mk_store *st)
 	if (s == MK_STORE_NOTFOUND)
 		return 0;
 	if (s != MK_STORE_OK)
-		return failure(s);
+		return mk_store_code(s);
 	take_row(l, row.v);
 	s = mk_get(st, &vcard_table, key, &row);
 	if (s == MK_STORE_OK) {
 		l->vcard = text_of(&row.v[V_VCARD]);
 		l->avatar = text_of(&row.v[V_AVATAR]);
 	} else if (s != MK_STORE_NOTFOUND) {
-		return failure(s);
+		return mk_store_code(s);
 	}
 	s = mk_get(st, &activity_table, key, &row);
 	if (s == MK_STORE_OK)
 		activity_read(&l->activity, row.v[M_HOUR].as.i, mk_value_str(&row.v[M_MESSAGES]));
 	else if (s != MK_STORE_NOTFOUND)
-		return failure(s);
+		return mk_store_code(s);
 	l->is_found = true;
 	if (l->conf.is_logged) {
 		int err = archive_recent(i, st, l->jid, (uint32_t)l->conf.history, &l->history,
@@ -582,7 +577,7 @@ int store_list(struct mk_store *st, struct mk_str domain, struct mk_str after,
 	if (s == MK_STORE_NOTFOUND)
 		return 0;
 	if (s != MK_STORE_OK)
-		return failure(s);
+		return mk_store_code(s);
 	*out = mk_arena_alloc(a, (rows.n + 1) * sizeof **out);
 	for (uint32_t k = 0; k < rows.n; k++)
 		(*out)[k] = (struct stored_room){ mk_value_str(&rows.row[k].v[R_ROOM]),
@@ -609,7 +604,7 @@ int store_channels(struct mk_store *st, struct mk_str domain, struct mk_arena *a
 	enum mk_store_status s = mk_query(st, &room_table, &key, &range, &rows);
 
 	if (s != MK_STORE_OK)
-		return s == MK_STORE_NOTFOUND ? 0 : failure(s);
+		return mk_store_failure(s);
 	for (uint32_t k = 0; k < rows.n; k++) {
 		const struct mk_value *v = rows.row[k].v;
 
@@ -634,7 +629,7 @@ int store_count(struct mk_store *st, struct mk_str domain, struct mk_str before,
 
 	if (s == MK_STORE_NOTFOUND)
 		*out = 0;
-	return s == MK_STORE_OK || s == MK_STORE_NOTFOUND ? 0 : failure(s);
+	return mk_store_failure(s);
 }
 
 int store_owned(struct mk_store *st, const struct mk_jid *room, const struct mk_jid *jid,
@@ -650,7 +645,7 @@ int store_owned(struct mk_store *st, const struct mk_jid *room, const struct mk_
 	s = mk_count_rows(st, &affil_table, &key, &range, out);
 	if (s == MK_STORE_NOTFOUND)
 		*out = 0;
-	return s == MK_STORE_OK || s == MK_STORE_NOTFOUND ? 0 : failure(s);
+	return mk_store_failure(s);
 }
 
 /* ---- an account that is no more ------------------------------------------------------ */
@@ -803,7 +798,7 @@ static int erase_hats_of_room(struct mk_inst *i, struct mk_store *st, const stru
 		}
 		hats_free(&hats);
 	}
-	return s == MK_STORE_OK || s == MK_STORE_NOTFOUND ? 0 : failure(s);
+	return mk_store_failure(s);
 }
 
 static int erase_hats(struct mk_inst *i, struct mk_store *st, const struct mk_rights_change *c)
@@ -880,7 +875,7 @@ int store_has_room(struct mk_inst *i, struct mk_store *st, const struct mk_jid *
 	enum mk_store_status s = mk_get(st, &room_table, key, &row);
 
 	(void)i;
-	return s == MK_STORE_OK ? 1 : s == MK_STORE_NOTFOUND ? 0 : failure(s);
+	return s == MK_STORE_OK ? 1 : mk_store_failure(s);
 }
 
 int store_erase(struct mk_inst *i, struct mk_store *st, const struct mk_jid *jid, bool keeps_archive)
@@ -904,7 +899,7 @@ int store_erase(struct mk_inst *i, struct mk_store *st, const struct mk_jid *jid
 	if (s == MK_STORE_OK || s == MK_STORE_NOTFOUND)
 		s = mk_delete_range(st, &affil_table, &key, &range, &n);
 	if (s != MK_STORE_OK && s != MK_STORE_NOTFOUND)
-		return failure(s);
+		return mk_store_code(s);
 	int err = mk_room_data_erase(i, st, jid);
 	if (err < 0 || keeps_archive)
 		return err;
@@ -972,7 +967,7 @@ int store_write(struct mk_store *st, const struct room *r, const struct room_cha
 		uint32_t n = b.n - at < MOST_WRITES ? b.n - at : MOST_WRITES;
 		s = mk_batch(st, b.w + at, n, NULL);
 		if (s != MK_STORE_OK)
-			return failure(s);
+			return mk_store_code(s);
 	}
 	return 0;
 }

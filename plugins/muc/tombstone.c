@@ -11,6 +11,7 @@
 #include "room.h"
 
 #include <meerkat/removal.h>
+#include <meerkat/status.h>
 #include <meerkat/table_home.h>
 
 enum { T_DOMAIN, T_ROOM, T_JID, T_USER, T_TIME, T_VENUE, T_REASON, T_COLUMNS };
@@ -35,11 +36,6 @@ const struct mk_table tombstone_table = {
 };
 
 enum { SWEPT_ROWS = 100 };
-
-static int failure(enum mk_store_status s)
-{
-	return s == MK_STORE_OK || s == MK_STORE_NOTFOUND ? 0 : s == MK_STORE_RETRY ? -MK_EAGAIN : -MK_EIO;
-}
 
 static void key_make(struct mk_value *v, const struct mk_jid *room, struct mk_str jid)
 {
@@ -93,7 +89,7 @@ static int has_too_many(const struct muc_conf *c, struct mk_store *st, const str
 		return 0;
 	sweep(c, st, key, &range);
 	range.limit = 0;
-	err = failure(mk_count_rows(st, &tombstone_table, key, &range, &n));
+	err = mk_store_failure(mk_count_rows(st, &tombstone_table, key, &range, &n));
 	return err < 0 ? err : n >= (uint64_t)c->max_rooms;
 }
 
@@ -109,8 +105,8 @@ int tombstone_erase(struct mk_store *st, const struct mk_jid *room)
 	int err;
 
 	key_make(key, room, MK_STR_NONE);
-	err = failure(mk_delete(st, &tombstone_table, key));
-	return err < 0 ? err : failure(mk_delete_range(st, &tombstone_table, key, &owners, &n));
+	err = mk_store_failure(mk_delete(st, &tombstone_table, key));
+	return err < 0 ? err : mk_store_failure(mk_delete_range(st, &tombstone_table, key, &owners, &n));
 }
 
 int tombstone_write(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
@@ -139,7 +135,7 @@ int tombstone_write(struct mk_inst *i, struct mk_store *st, const struct mk_jid 
 			"destroyed max_rooms rooms", "room=%s user=%s", mk_jid_full(room), mk_jid_full(by));
 	if (err != 0)
 		return err < 0 ? err : 0;
-	return failure(mk_write_each(st, w, is_operator ? 1 : 2, NULL));
+	return mk_store_failure(mk_write_each(st, w, is_operator ? 1 : 2, NULL));
 }
 
 static char *text_or_null(const struct mk_value *v)
@@ -162,11 +158,11 @@ int tombstone_check(struct mk_inst *i, struct mk_store *st, const struct mk_jid 
 	key_make(key, room, MK_STR_NONE);
 	s = mk_get(st, &tombstone_table, key, &row);
 	if (s != MK_STORE_OK || has_expired(c, row.v))
-		return failure(s);
+		return mk_store_failure(s);
 	key_make(key, room, mk_jid_bare(who));
 	s = mk_get(st, &tombstone_table, key, &owner);
 	if (s != MK_STORE_NOTFOUND)
-		return failure(s);
+		return mk_store_failure(s);
 	if (out != NULL)
 		*out = (struct tombstone){ text_or_null(&row.v[T_VENUE]), text_or_null(&row.v[T_REASON]) };
 	return -MK_EPERM;

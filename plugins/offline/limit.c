@@ -62,7 +62,7 @@ static int measure_stored(struct mk_inst *i, struct mk_store *st, const struct m
 	enum mk_store_status s = limit_measure(i, st, account, 0, &u);
 
 	*out = (struct mk_quota_amount){ (int64_t)u.messages, limit_bytes(i) != 0 ? (int64_t)u.bytes : -1 };
-	return s <= MK_STORE_NOTFOUND ? 0 : s == MK_STORE_RETRY ? -MK_EAGAIN : -MK_EIO;
+	return mk_store_failure(s);
 }
 
 static const struct mk_quota stored = { .size = sizeof stored, .name = "messages",

@@ -152,7 +152,7 @@ static int read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *use
 		s = mk_write_each(st, w, took, NULL);
 	empty_forget_all();
 	if (s != MK_STORE_OK && s != MK_STORE_NOTFOUND)
-		return s == MK_STORE_RETRY ? -MK_EAGAIN : -MK_EIO;
+		return mk_store_code(s);
 	mk_portable_took(p, took);
 	return 0;
 }

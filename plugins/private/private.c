@@ -51,12 +51,6 @@ static const struct mk_quota quota = { .size = sizeof quota, .name = "elements",
 
 /* ---- storage --------------------------------------------------------------------------- */
 
-static int failure(enum mk_store_status s)
-{
-	return s == MK_STORE_OK ? 0 : s == MK_STORE_NOTFOUND ? -MK_ENOENT
-		: s == MK_STORE_RETRY ? -MK_EAGAIN : -MK_EIO;
-}
-
 static void key_make(struct mk_arena *a, struct mk_value *key, const struct mk_jid *user,
 	const char *name, const char *xmlns)
 {
@@ -74,7 +68,7 @@ static int get(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user
 
 	(void)i;
 	key_make(mk_store_arena(st), key, user, name, xmlns);
-	r = failure(mk_get(st, &table, key, &row));
+	r = mk_store_code(mk_get(st, &table, key, &row));
 	if (r == 0 && mk_elem_read(mk_store_arena(st), mk_value_str(&row.v[C_XML]), out) < 0)
 		r = -MK_EIO;
 	return r;
@@ -86,7 +80,7 @@ static int write_batch(struct mk_store *st, void *arg)
 {
 	const struct batch *b = arg;
 
-	return failure(mk_batch(st, b->w, b->n, NULL));
+	return mk_store_code(mk_batch(st, b->w, b->n, NULL));
 }
 
 /* Requests and commands both run on the account's home node, so the write needs no undo.
@@ -107,7 +101,7 @@ static int set(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user
 		key_make(a, row, user, mk_elem_name(e[k]), mk_elem_xmlns(e[k]));
 		row[C_XML] = mk_text(mk_elem_write(a, e[k]));
 		w[k] = (struct mk_write){ MK_WRITE_PUT, &table, row, MK_ANY };
-		r = failure(mk_get(st, &table, row, &old));
+		r = mk_store_code(mk_get(st, &table, row, &old));
 		if (r < 0 && r != -MK_ENOENT)
 			return r;
 		write.count += r == -MK_ENOENT;

@@ -7,6 +7,7 @@
 #include "pubsub.h"
 
 #include <meerkat/removal.h>
+#include <meerkat/status.h>
 
 enum { U_DOMAIN, U_USER, U_CREATOR, U_BYTES, U_COUNTED, U_COLUMNS };
 enum { RECOUNT_MS = 60 * 1000 };
@@ -24,11 +25,6 @@ const struct mk_table service_used_table = { .size = sizeof service_used_table, 
 	.needs = MK_NEEDS(MK_NEED_BATCH | MK_NEED_CONDITIONS), .group = "pubsub", .feature = "pubsub",
 	.traits = MK_TRAIT_NO_SWEEP,
 	.addresses = MK_ADDRESSES({ "creator", MK_ADDRESS_ERASED, NULL }) };
-
-static int failure(enum mk_store_status s)
-{
-	return s == MK_STORE_OK || s == MK_STORE_NOTFOUND ? 0 : s == MK_STORE_RETRY ? -MK_EAGAIN : -MK_EIO;
-}
 
 static int count_node(struct call *c, const struct node *n, void *sum)
 {
@@ -89,7 +85,7 @@ int service_used_change(struct call *c, const char *creator, int64_t more, struc
 		return 0;
 	}
 	s = mk_get(c->st, &service_used_table, v, &row);
-	err = failure(s);
+	err = mk_store_failure(s);
 	if (s == MK_STORE_OK) {
 		bytes = row.v[U_BYTES].as.i;
 		counted = row.v[U_COUNTED].as.i;
@@ -117,5 +113,5 @@ int service_used_forget(struct call *c, const char *creator)
 {
 	if (c->at.is_account || creator == NULL)
 		return 0;
-	return failure(mk_delete(c->st, &service_used_table, row_of(c, creator)));
+	return mk_store_failure(mk_delete(c->st, &service_used_table, row_of(c, creator)));
 }

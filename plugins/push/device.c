@@ -1,6 +1,7 @@
 #include "device.h"
 
 #include <meerkat/account.h>
+#include <meerkat/status.h>
 
 #include "publish.h"
 
@@ -163,11 +164,6 @@ int device_has_room(struct mk_store *st, const struct mk_jid *user, const struct
 	return rows.n < max ? 0 : -MK_ELIMIT;
 }
 
-static int failure(enum mk_store_status s)
-{
-	return s == MK_STORE_OK || s == MK_STORE_NOTFOUND ? 0 : -MK_EIO;
-}
-
 static bool has_same_request(const struct mk_value *stored, const struct mk_value *row)
 {
 	return stored[D_ERRORS].as.i == 0 &&
@@ -198,19 +194,19 @@ int device_enable(struct mk_store *st, const struct mk_jid *user, const struct d
 		if (first == NULL || rows.row[n].v[D_SINCE].as.i < first[D_SINCE].as.i)
 			first = rows.row[n].v;
 	}
-	if (is_new && first != NULL && rows.n >= max && failure(mk_delete(st, &device_table, first)) < 0)
+	if (is_new && first != NULL && rows.n >= max && mk_store_failure(mk_delete(st, &device_table, first)) < 0)
 		return -MK_EIO;
-	return failure(mk_put(st, &device_table, row, MK_ANY));
+	return mk_store_failure(mk_put(st, &device_table, row, MK_ANY));
 }
 
 int device_disable(struct mk_store *st, const struct mk_jid *user, const char *service, const char *node)
 {
 	struct mk_rows rows;
-	int r = failure(read_all(st, user, &rows));
+	int r = mk_store_failure(read_all(st, user, &rows));
 
 	for (uint32_t n = 0; r == 0 && n < rows.n; n++)
 		if (is_of(rows.row[n].v, service, node))
-			r = failure(mk_delete(st, &device_table, rows.row[n].v));
+			r = mk_store_failure(mk_delete(st, &device_table, rows.row[n].v));
 	return r;
 }
 
@@ -223,7 +219,7 @@ int device_is_newer(struct mk_store *st, const struct mk_jid *user, const char *
 	enum mk_store_status s = mk_get(st, &device_table, key, &row);
 
 	if (s != MK_STORE_OK)
-		return failure(s);
+		return mk_store_failure(s);
 	return mk_value_str(&row.v[D_CLIENT]).n != 0 && row.v[D_SINCE].as.i > ms;
 }
 

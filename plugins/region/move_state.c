@@ -6,6 +6,7 @@
 #include <meerkat/move.h>
 #include <meerkat/placement.h>
 #include <meerkat/start.h>
+#include <meerkat/status.h>
 #include <meerkat/table_home.h>
 #include <pthread.h>
 
@@ -38,17 +39,11 @@ const struct mk_table move_table = { .size = sizeof move_table, .version = 1, .n
 
 /* ---- the row --------------------------------------------------------------------------- */
 
-static int result_of(enum mk_store_status s)
-{
-	return s == MK_STORE_OK ? 0 : s == MK_STORE_NOTFOUND ? -MK_ENOENT
-		: s == MK_STORE_CONFLICT ? -MK_ECONFLICT : -MK_EAGAIN;
-}
-
 static int get(struct mk_store *st, struct mk_row *row_out)
 {
 	const struct mk_value key = mk_textz("*");
 
-	return result_of(mk_get(st, &move_table, &key, row_out));
+	return mk_store_code(mk_get(st, &move_table, &key, row_out));
 }
 
 int move_read(struct mk_store *st, struct move *out)
@@ -76,7 +71,7 @@ static int put(struct mk_store *st, struct move *m, uint8_t stage, uint64_t expe
 	mk_cluster_name(MK_CLUSTER_HERE, node);
 	const struct mk_value row[COLUMNS] = { mk_textz("*"), mk_int(m->id), mk_text(mk_jid_bare(m->user)),
 		mk_int(m->from), mk_int(m->to), mk_int(stage), mk_int(m->serial), mk_textz(node) };
-	int r = result_of(mk_put(st, &move_table, row, expect));
+	int r = mk_store_code(mk_put(st, &move_table, row, expect));
 
 	if (r == 0) {
 		m->stage = stage;

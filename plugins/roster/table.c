@@ -52,11 +52,6 @@ const struct mk_table roster_version_table = { .size = sizeof roster_version_tab
 #define SEEN (LIVE | MK_ROSTER_LISTED)
 #define TRIES 8
 
-static int failure(enum mk_store_status s)
-{
-	return s == MK_STORE_RETRY ? -MK_EAGAIN : -MK_EIO;
-}
-
 struct mk_roster_item *roster_item_keep(struct mk_arena *a, const struct mk_roster_item *item)
 {
 	struct mk_roster_item *k = mk_arena_alloc(a, sizeof *k);
@@ -165,7 +160,7 @@ int roster_state_get(struct mk_store *st, const struct mk_jid *user, struct rost
 		return 0;
 	}
 	if (s != MK_STORE_OK)
-		return failure(s);
+		return mk_store_code(s);
 	*out = (struct roster_state){ row.v[V_VERSION].as.i, row.v[V_FLOOR].as.i,
 		row.v[V_SEQ].as.i, row.v[V_ITEMS].as.i, row.v[V_REQUESTS].as.i, row.version };
 	return 0;
@@ -184,7 +179,7 @@ int roster_get(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user
 	if (s == MK_STORE_NOTFOUND)
 		return -MK_ENOENT;
 	if (s != MK_STORE_OK)
-		return failure(s);
+		return mk_store_code(s);
 	row_item(mk_store_arena(st), row.v, out);
 	return 0;
 }
@@ -206,7 +201,7 @@ int roster_have_subscriber(struct mk_inst *i, struct mk_store *st, const struct 
 	}
 	s = mk_get_many(st, &roster_table, keys, n, rows);
 	if (s != MK_STORE_OK)
-		return failure(s);
+		return mk_store_code(s);
 	for (uint32_t k = 0; k < n; k++)
 		out[k] = rows[k].v != NULL && (rows[k].v[C_SUBSCRIPTION].as.i & MK_ROSTER_FROM);
 	return 0;
@@ -308,11 +303,6 @@ static void state_make(const struct mk_jid *user, const struct roster_state *s, 
 	state[V_REQUESTS] = mk_int(s->requests);
 }
 
-static int written(enum mk_store_status r)
-{
-	return r == MK_STORE_OK ? 0 : r == MK_STORE_CONFLICT ? -MK_ECONFLICT : failure(r);
-}
-
 static int write_both(struct mk_store *st, const struct mk_jid *user, const struct mk_jid *contact,
 	const struct mk_roster_item *item, const struct roster_state *s)
 {
@@ -323,7 +313,7 @@ static int write_both(struct mk_store *st, const struct mk_jid *user, const stru
 
 	row_make(st, user, contact, item, row);
 	state_make(user, s, state);
-	return written(mk_batch(st, w, 2, NULL));
+	return mk_store_code(mk_batch(st, w, 2, NULL));
 }
 
 static struct mk_roster_change *changed(const struct mk_jid *user, const struct mk_jid *contact,
@@ -439,7 +429,7 @@ static int olds_get(struct mk_store *st, const struct mk_jid *user, const struct
 	}
 	enum mk_store_status s = mk_get_many(st, &roster_table, keys, n, rows);
 	if (s != MK_STORE_OK)
-		return failure(s);
+		return mk_store_code(s);
 	for (uint32_t k = 0; k < n; k++)
 		if (rows[k].v != NULL)
 			row_item(a, rows[k].v, &old[k]);
@@ -500,7 +490,7 @@ static int put_once(struct mk_inst *i, struct mk_store *st, const struct mk_jid 
 	if (r == 0 && m != 0) {
 		state_make(user, &s, state);
 		w[m] = (struct mk_write){ MK_WRITE_PUT, &roster_version_table, state, s.row };
-		r = written(mk_batch(st, w, m + 1, NULL));
+		r = mk_store_code(mk_batch(st, w, m + 1, NULL));
 	}
 	for (uint32_t k = 0; r < 0 && k < told; k++)
 		roster_change_free(&changes[k]);

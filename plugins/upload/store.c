@@ -49,12 +49,6 @@ const struct mk_table upload_table = {
 		{ "name type node", MK_ADDRESS_NONE, NULL }),
 };
 
-static int failure(enum mk_store_status s)
-{
-	return s == MK_STORE_OK ? 0 : s == MK_STORE_NOTFOUND ? -MK_ENOENT :
-	       s == MK_STORE_CONFLICT ? -MK_EEXIST : -MK_EIO;
-}
-
 static int io(struct mk_inst *i, const char *what, const char *path)
 {
 	mk_log(i, MK_ERROR, what, "path=%s error=%s", path, strerror(errno));
@@ -172,7 +166,7 @@ int upload_find(struct mk_store *st, struct mk_arena *a, const char *domain, int
 {
 	const struct mk_value key[] = { mk_textz(domain), mk_int(id) };
 	struct mk_row row;
-	int r = failure(mk_get(st, &upload_table, key, &row));
+	int r = mk_store_code(mk_get(st, &upload_table, key, &row));
 
 	if (r == 0)
 		read_row(a, row.v, out);
@@ -231,7 +225,9 @@ static int write_row(struct mk_store *st, const struct upload_slot *s, const cha
 		[F_EXPIRES] = mk_int(s->expires_ms), [F_WHOLE] = mk_int(is_whole),
 		[F_NODE] = mk_textz(object != NULL ? object : node),
 	};
-	return failure(mk_put(st, &upload_table, row, expect));
+	enum mk_store_status s = mk_put(st, &upload_table, row, expect);
+
+	return s == MK_STORE_CONFLICT ? -MK_EEXIST : mk_store_code(s);
 }
 
 void upload_set_whole(struct mk_store *st, const char *domain, int64_t id)
@@ -250,7 +246,7 @@ static int delete_row(struct mk_store *st, const char *domain, int64_t id)
 {
 	const struct mk_value key[] = { mk_textz(domain), mk_int(id) };
 
-	return failure(mk_delete(st, &upload_table, key));
+	return mk_store_code(mk_delete(st, &upload_table, key));
 }
 
 /* ---- how much a user has ------------------------------------------------------------------------ */

@@ -44,12 +44,6 @@ const struct mk_table vcard_person_table = { .size = sizeof vcard_person_table, 
 		{ "photo", MK_ADDRESS_NONE, NULL }) };
 enum { C_DOMAIN, C_NAME, C_USER, C_VCARD, C_PHOTO = C_VCARD, C_FIELDS };
 
-static int failure(enum mk_store_status s)
-{
-	return s == MK_STORE_OK ? 0 : s == MK_STORE_NOTFOUND ? -MK_ENOENT
-		: s == MK_STORE_RETRY ? -MK_EAGAIN : -MK_EIO;
-}
-
 static void key_make(struct mk_value key[2], const struct mk_jid *user)
 {
 	key[C_DOMAIN] = mk_text(mk_jid_domain(user));
@@ -64,7 +58,7 @@ int store_get(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 
 	(void)i;
 	key_make(key, user);
-	r = failure(mk_get(st, &vcard_table, key, &row));
+	r = mk_store_code(mk_get(st, &vcard_table, key, &row));
 	if (r == 0 && mk_elem_read(mk_store_arena(st), mk_value_str(&row.v[C_VCARD]), out) < 0)
 		r = -MK_EIO;
 	return r;
@@ -78,7 +72,7 @@ int store_photo(struct mk_store *st, const struct mk_jid *user, char out[41])
 
 	key_make(key, user);
 	out[0] = '\0';
-	r = failure(mk_get(st, &vcard_person_table, key, &row));
+	r = mk_store_code(mk_get(st, &vcard_person_table, key, &row));
 	if (r == 0) {
 		struct mk_str photo = mk_value_str(&row.v[C_PHOTO]);
 		if (photo.n == 40) {
@@ -128,7 +122,7 @@ int store_set(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 		p[C_FIELDS] = mk_text(fields_join(mk_store_arena(st), user, vcard));
 		w[0].op = w[1].op = MK_WRITE_PUT;
 	}
-	r = failure(mk_write_each(st, w, is_account ? 2 : 1, NULL));
+	r = mk_store_code(mk_write_each(st, w, is_account ? 2 : 1, NULL));
 	if (r < 0)
 		return r;
 	mk_metric_add(i, STORED, 1);

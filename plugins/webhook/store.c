@@ -4,6 +4,7 @@
 #include "webhook.h"
 
 #include <meerkat/rights.h>
+#include <meerkat/status.h>
 #include <meerkat/table_home.h>
 
 static const struct mk_column columns[] = {
@@ -23,11 +24,6 @@ const struct mk_table webhook_table = { .size = sizeof webhook_table, .version =
 	.feature = "rooms", .traits = MK_HOME_ROOM | MK_TRAIT_SURVIVES_ERASE,
 	.addresses = MK_ADDRESSES({ "maker", MK_ADDRESS_ERASED, NULL },
 		{ "room name hash maker_token", MK_ADDRESS_NONE, NULL }) };
-
-static int error_of(enum mk_store_status s)
-{
-	return s == MK_STORE_OK || s == MK_STORE_NOTFOUND ? 0 : -MK_EAGAIN;
-}
 
 int store_is_stale(struct mk_store *st, const struct mk_value *row)
 {
@@ -68,12 +64,12 @@ int store_list(struct mk_store *st, const struct mk_jid *room, struct mk_rows *o
 	int r;
 
 	*out = (struct mk_rows){ 0 };
-	r = error_of(mk_query(st, &webhook_table, key, &all, out));
+	r = mk_store_failure(mk_query(st, &webhook_table, key, &all, out));
 	/* `webhook create` lists first, so either all rows of a room are stale, or none. */
 	if (r < 0 || out->n == 0 || (r = store_is_stale(st, out->row[0].v)) <= 0)
 		return r;
 	out->n = 0;
-	return error_of(mk_delete_range(st, &webhook_table, key, NULL, &count));
+	return mk_store_failure(mk_delete_range(st, &webhook_table, key, NULL, &count));
 }
 
 /* Reads first, so that rooms without webhooks cause no write. */
@@ -86,5 +82,5 @@ int store_erase_room(struct mk_inst *i, struct mk_store *st, const struct mk_jid
 	(void)i;
 	if (r < 0 || rows.n == 0)
 		return r;
-	return error_of(mk_delete_range(st, &webhook_table, rows.row[0].v, NULL, &count));
+	return mk_store_failure(mk_delete_range(st, &webhook_table, rows.row[0].v, NULL, &count));
 }
