@@ -24,7 +24,7 @@
 
 #define NOTICE "journal-replayed"      /* its bytes are keys                    */
 enum { CHUNK_BYTES = 1024 * sizeof(uint64_t) };        /* of a row or a notice  */
-enum { PAGE = 100, READ_FOR_USEC = 5000000, READ_PAUSE_MS = 100 };
+enum { READ_FOR_USEC = 5000000, READ_PAUSE_MS = 100 };
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static struct mk_buf unsent[MK_NODES_MAX];

@@ -97,7 +97,7 @@ static int retract(struct mk_store *st, const struct mk_jid *user, const struct 
 		row[C_STANZA] = mk_text(mk_elem_write(a, e));
 		status = mk_put(st, &held_table, row, MK_ANY);
 	}
-	return status == MK_STORE_OK ? 0 : mk_store_code(status);
+	return mk_store_code(status);
 }
 
 int held_put(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
@@ -116,7 +116,7 @@ int held_put(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 	r = mk_put(st, &held_table, row, MK_ANY);
 	if (r == MK_STORE_OK)
 		mk_metric_add(i, HELD, 1);
-	return r == MK_STORE_OK ? 0 : mk_store_code(r);
+	return mk_store_code(r);
 }
 
 /* ---- release ------------------------------------------------------------------------------------ */

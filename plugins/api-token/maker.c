@@ -49,7 +49,8 @@ int maker_get(struct mk_store *st, const struct mk_value *token, struct mk_maker
 
 		out->name = mk_arena_strndup(mk_store_arena(st), name.p, name.n);
 	}
-	return s == MK_STORE_NOTFOUND && token[MAKER_GENERATION].type == MK_INT ? -MK_ENOENT : mk_store_failure(s);
+	return s == MK_STORE_NOTFOUND && token[MAKER_GENERATION].type == MK_INT ? -MK_ENOENT
+		: mk_store_failure(s);
 }
 
 int maker_is_for(struct mk_store *st, const struct mk_value *row, const struct mk_jid *user)
@@ -60,7 +61,8 @@ int maker_is_for(struct mk_store *st, const struct mk_value *row, const struct m
 	if (!mk_str_eq(mk_value_str(&row[M_DOMAIN]), mk_jid_domain(user)))
 		return 0;
 	s = mk_get(st, &tokens, row + M_DOMAIN, &token);
-	return s == MK_STORE_OK ? mk_str_eq(mk_value_str(&token.v[USER]), mk_jid_bare(user)) : mk_store_failure(s);
+	return s == MK_STORE_OK ? mk_str_eq(mk_value_str(&token.v[USER]), mk_jid_bare(user))
+		: mk_store_failure(s);
 }
 
 /* The token goes first: without the row of its maker, one of version 1 would be valid for ever. */

@@ -11,8 +11,6 @@
 
 #include "table.h"
 
-enum { PAGE = 1000 };
-
 static const char *list_name(const struct mk_table *t) { return t == &member_table ? "members" : "rooms"; }
 
 static int read_list(struct mk_store *st, const struct mk_table *t, struct group_id id, int64_t created,

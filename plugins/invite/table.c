@@ -213,7 +213,7 @@ int invite_use(struct mk_store *st, struct mk_str domain, const char *token, int
 		to_row(&v, row);
 		r = mk_store_code(mk_put(st, &invite_table, row, v.version));
 	}
-	return r;
+	return r == -MK_ECONFLICT ? -MK_EAGAIN : r;
 }
 
 /* ---- the end of their time ---------------------------------------------------------------------- */

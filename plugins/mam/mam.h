@@ -143,6 +143,8 @@ enum mk_store_status box_each(struct mk_store *st, struct owner o, const struct 
 	void *arg);
 enum mk_store_status box_each_part(struct mk_store *st, struct owner o, const struct box_range *r,
 	bool (*fn)(void *arg, struct box_page *part), void *arg);
+/* True if xml can't contain id: an id that needs no escaping would appear literally. */
+bool can_skip(struct mk_str xml, const char *id);
 struct entry entry_copy(struct mk_arena *a, const struct entry *e);
 /* Adds up the entries of a range. It ends with the first one beyond a `most`, or after `until`; 0: never. */
 struct box_sum {

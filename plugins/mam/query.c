@@ -463,7 +463,6 @@ struct reading {
 	struct mk_iq_req *request;
 	size_t bytes;
 	mk_usec until;                 /* 0: each entry is a result             */
-	struct mk_str address;         /* that the text of a result contains, or none */
 	struct gap known, passed;
 	bool is_at_gap;
 };
@@ -480,8 +479,7 @@ static bool read_entry(void *arg, const struct entry *e)
 	if (x->is_at_gap)
 		return false;
 	q->is_complete = x->bytes < PAGE_BYTES && (x->until != 0 || q->n < q->max);
-	if (q->is_complete && (x->address.n == 0 ||
-	    (e->xml.n != 0 && memmem(e->xml.p, e->xml.n, x->address.p, x->address.n) != NULL)))
+	if (q->is_complete && (q->with == NULL || !can_skip(e->xml, mk_jid_full(q->with))))
 		x->bytes += result_make(q, x->request, e);
 	/* Of rows that may be none of the results, one more result tells that there is more. */
 	if (q->n > q->max || (x->until != 0 && mk_now_usec() >= x->until))
@@ -501,9 +499,6 @@ static enum mk_store_status read_page(struct query *q, struct mk_iq_req *r, stru
 		x.known = gap_of(q);
 		x.passed.query = x.known.query;
 	}
-	/* That saves parsing most messages. These characters may be escaped. */
-	if (q->with != NULL && strpbrk(mk_jid_full(q->with), "&<>'\"") == NULL)
-		x.address = mk_strz(mk_jid_full(q->with));
 	range.needs_texts = true;
 	range.expected = q->max + 1;
 	q->is_complete = true;

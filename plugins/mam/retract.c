@@ -52,8 +52,7 @@ bool is_retraction(const struct mk_stanza *s)
 	return wish_of(s).xmlns != NULL;
 }
 
-/* True if xml can't contain id: an id that needs no escaping would appear literally. */
-static bool can_skip(struct mk_str xml, const char *id)
+bool can_skip(struct mk_str xml, const char *id)
 {
 	size_t n = strlen(id);
 

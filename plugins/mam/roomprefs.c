@@ -115,7 +115,8 @@ static int request_work(struct mk_inst *i, struct mk_iq_req *r, struct mk_store 
 	struct prefs *p = *mk_iq_data(r);
 
 	(void)i;
-	return mk_store_code(mk_iq_is_set(r) ? prefs_write(st, mk_iq_to(r), p) : prefs_read(st, mk_iq_to(r), p));
+	return mk_store_code(mk_iq_is_set(r) ? prefs_write(st, mk_iq_to(r), p)
+		: prefs_read(st, mk_iq_to(r), p));
 }
 
 static void request_done(struct mk_inst *i, struct mk_iq_req *r, int err)

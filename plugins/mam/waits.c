@@ -761,26 +761,25 @@ int svc_waiting(struct mk_inst *i, struct mk_store *st, const struct mk_jid *acc
 static enum mk_store_status list_take(struct mk_store *st, struct owner o, const int64_t *id,
 	uint32_t n, bool *is_listed, struct mk_write *w, uint32_t *m)
 {
-	int64_t after = id[0] - 1;
-	struct mk_rows rows = { .more = true };
-	enum mk_store_status s = MK_STORE_OK;
+	const struct mk_value partition[] = { mk_text(o.domain), mk_text(o.user) }, after = mk_int(id[0] - 1);
+	struct mk_cursor c = { .table = &archive_waiting, .partition = partition, .after = &after,
+		.first_page = n, .must_finish = true };
+	enum mk_store_status s = see_appended_to(st, o, &archive_waiting);
+	uint32_t at = 0;
 
+	if (s != MK_STORE_OK)
+		return s;
 	/* More than n may have come in between them. */
-	for (uint32_t at = 0; rows.more && after < id[n - 1]; after = rows.row[rows.n - 1].v[2].as.i) {
-		s = list_read(st, o, after, n, &rows);
-		if (s != MK_STORE_OK || rows.n == 0)
-			return s;
-		for (uint32_t k = 0; k < rows.n; k++) {
-			int64_t listed_id = rows.row[k].v[2].as.i;
-			while (at < n && id[at] < listed_id)
-				at++;
-			if (at == n || id[at] != listed_id)
-				continue;
-			is_listed[at] = true;
-			list_write(st, o, MK_WRITE_DELETE, listed_id, &w[(*m)++]);
-		}
+	MK_EACH_ROW(row, st, &c) {
+		for (; at < n && id[at] <= row->v[2].as.i; at++)
+			is_listed[at] = id[at] == row->v[2].as.i;
+		if (at == n)
+			break;
 	}
-	return s;
+	for (at = 0; at < n; at++)
+		if (is_listed[at] && (at == 0 || id[at] != id[at - 1]))
+			list_write(st, o, MK_WRITE_DELETE, id[at], &w[(*m)++]);
+	return c.status;
 }
 
 /* Cursors go to the last of those that are not in the list. */
@@ -859,21 +858,24 @@ static enum mk_store_status count_rows(struct mk_store *st, struct owner o, uint
 /* Of those that stand in the list and are still in the archive. */
 static enum mk_store_status count_listed(struct mk_store *st, struct owner o, uint64_t *n_out)
 {
-	struct mk_rows rows = { .more = true };
-	enum mk_store_status s = MK_STORE_OK;
-	int64_t ids[DROP];
+	enum { FOUND = 32 };           /* whole messages in one read            */
+	const struct mk_value partition[] = { mk_text(o.domain), mk_text(o.user) };
+	struct mk_cursor c = { .table = &archive_waiting, .partition = partition, .first_page = DROP };
+	enum mk_store_status s = see_appended_to(st, o, &archive_waiting);
+	struct box_page found;
+	int64_t ids[FOUND];
 
-	for (int64_t after = 0; s == MK_STORE_OK && rows.more; after = ids[rows.n - 1]) {
-		struct box_page page = { 0 };
-		s = list_read(st, o, after, DROP, &rows);
-		if (s != MK_STORE_OK || rows.n == 0)
-			break;
-		for (uint32_t k = 0; k < rows.n; k++)
-			ids[k] = rows.row[k].v[2].as.i;
-		s = box_find(st, o, ids, rows.n, &page);
-		*n_out += page.n;
-	}
-	return s;
+	if (s != MK_STORE_OK)
+		return s;
+	MK_EACH_PAGE(page, st, &c)
+		for (uint32_t k = 0, n; k < page->n; mk_store_job_end(st)) {
+			for (n = 0; n < FOUND && k < page->n; n++)
+				ids[n] = page->row[k++].v[2].as.i;
+			if ((s = box_find(st, o, ids, n, &found)) != MK_STORE_OK)
+				return s;
+			*n_out += found.n;
+		}
+	return c.status;
 }
 
 int svc_waiting_count(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,

@@ -194,7 +194,8 @@ int device_enable(struct mk_store *st, const struct mk_jid *user, const struct d
 		if (first == NULL || rows.row[n].v[D_SINCE].as.i < first[D_SINCE].as.i)
 			first = rows.row[n].v;
 	}
-	if (is_new && first != NULL && rows.n >= max && mk_store_failure(mk_delete(st, &device_table, first)) < 0)
+	if (is_new && first != NULL && rows.n >= max &&
+	    mk_store_failure(mk_delete(st, &device_table, first)) < 0)
 		return -MK_EIO;
 	return mk_store_failure(mk_put(st, &device_table, row, MK_ANY));
 }

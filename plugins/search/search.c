@@ -227,6 +227,10 @@ static int search(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 	}
 	read_query(query, form, &s);
 	err = people_find(i, st, mk_claim_domain(mk_iq_to(r)), &s, &found);
+	if (err == -MK_ELIMIT) {
+		mk_iq_error(r, MK_ERR_RESOURCE_CONSTRAINT, "The search takes too long. Use longer words.");
+		return 0;
+	}
 	if (err < 0)
 		return err;
 	/* "Nobody" would be wrong. */

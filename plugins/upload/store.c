@@ -225,9 +225,9 @@ static int write_row(struct mk_store *st, const struct upload_slot *s, const cha
 		[F_EXPIRES] = mk_int(s->expires_ms), [F_WHOLE] = mk_int(is_whole),
 		[F_NODE] = mk_textz(object != NULL ? object : node),
 	};
-	enum mk_store_status s = mk_put(st, &upload_table, row, expect);
+	enum mk_store_status put = mk_put(st, &upload_table, row, expect);
 
-	return s == MK_STORE_CONFLICT ? -MK_EEXIST : mk_store_code(s);
+	return put == MK_STORE_CONFLICT ? -MK_EEXIST : mk_store_code(put);
 }
 
 void upload_set_whole(struct mk_store *st, const char *domain, int64_t id)

@@ -6,7 +6,7 @@
 #include <meerkat/cursor.h>
 #include <meerkat/url.h>
 
-enum { SECRET_BYTES = 25, MAX_NAME = 64, PAGE = 1000 };
+enum { SECRET_BYTES = 25, MAX_NAME = 64 };
 
 static int no_storage(struct mk_cmd *c) { return mk_cmd_fail(c, -MK_EAGAIN, "storage does not answer"); }
 
