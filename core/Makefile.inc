@@ -41,6 +41,7 @@ include core/xml/Makefile.inc
 include core/net/Makefile.inc
 include core/tls/Makefile.inc
 include core/session/Makefile.inc
+include core/quarantine/Makefile.inc
 include core/account/Makefile.inc
 include core/stream/Makefile.inc
 include core/route/Makefile.inc

@@ -7,7 +7,7 @@
 
 #include "base/log.h"
 #include "cluster/node/local.h"
-#include "session/poison.h"
+#include "quarantine/poison.h"
 #include "base/ban.h"
 
 void mk_node_report_crash(void)

@@ -8,7 +8,7 @@
 
 #include "account/missed.h"
 #include "session/erased.h"
-#include "session/quarantine.h"
+#include "quarantine/quarantine.h"
 #include "store/store.h"
 #include "base/ban.h"
 

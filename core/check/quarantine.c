@@ -3,7 +3,7 @@
  */
 #include "check/checks.h"
 
-#include "session/quarantine.h"
+#include "quarantine/quarantine.h"
 #include "base/ban.h"
 
 #define SHOWN 5

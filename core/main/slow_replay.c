@@ -7,7 +7,7 @@
 
 #include "base/suspect.h"
 #include "route/route.h"
-#include "session/crashes.h"
+#include "quarantine/crashes.h"
 #include "store/store.h"
 #include "base/ban.h"
 

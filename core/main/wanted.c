@@ -16,8 +16,8 @@
 #include "domain/domain.h"
 #include "plugin/implicit.h"
 #include "route/retractions.h"
-#include "session/poison.h"
-#include "session/quarantine.h"
+#include "quarantine/poison.h"
+#include "quarantine/quarantine.h"
 #include "store/tombstone.h"
 #include "base/ban.h"
 

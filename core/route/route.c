@@ -25,7 +25,7 @@
 #include "loop/worker.h"
 #include "session/delivered.h"
 #include "session/event.h"
-#include "session/quarantine.h"
+#include "quarantine/quarantine.h"
 #include "session/sender.h"
 #include "base/ban.h"
 

@@ -13,7 +13,7 @@
 #include "route/recheck.h"
 #include "route/retractions.h"
 #include "route/stage.h"
-#include "session/quarantine.h"
+#include "quarantine/quarantine.h"
 #include "base/ban.h"
 
 #define FILE_MAX (1 << 20)

@@ -28,7 +28,3 @@ core_session_session_test_CPPFLAGS = $(TEST_CPPFLAGS)
 core_session_session_test_CFLAGS = $(TEST_CFLAGS)
 core_session_session_test_LDADD = $(TEST_LIBS)
 endif
-libcore_a_SOURCES += core/session/crashes.c core/session/crashes.h
-libcore_a_SOURCES += core/session/crash_message.c core/session/crash_message.h
-libcore_a_SOURCES += core/session/poison.c core/session/poison.h
-libcore_a_SOURCES += core/session/quarantine.c core/session/quarantine.h

@@ -1,13 +1,13 @@
 /*
- * ctl/commands/quarantine.c - lists, retries and drops quarantined messages (session/quarantine.h)
+ * ctl/commands/quarantine.c - lists, retries and drops quarantined messages (quarantine/quarantine.h)
  */
 #include "ctl/commands/commands.h"
 
 #include <poll.h>
 
 #include "route/route.h"
-#include "session/poison.h"
-#include "session/quarantine.h"
+#include "quarantine/poison.h"
+#include "quarantine/quarantine.h"
 #include "store/journal.h"
 #include "store/store.h"
 #include "base/ban.h"

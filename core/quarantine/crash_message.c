@@ -1,10 +1,10 @@
 /*
- * session/crash_message.c - see crash_message.h
+ * quarantine/crash_message.c - see crash_message.h
  *
  * The files are crashes.a to crashes.p in the data folder. There are several, because a start may crash on
  * another message, or be unable to store this one.
  */
-#include "session/crash_message.h"
+#include "quarantine/crash_message.h"
 
 #include <fcntl.h>
 #include <unistd.h>
@@ -13,8 +13,8 @@
 #include "base/file.h"
 #include "base/suspect.h"
 #include "session/event.h"
-#include "session/poison.h"
-#include "session/quarantine.h"
+#include "quarantine/poison.h"
+#include "quarantine/quarantine.h"
 #include "store/store.h"
 #include "xml/write.h"
 #include "base/ban.h"

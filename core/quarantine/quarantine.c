@@ -1,13 +1,13 @@
 /*
- * session/quarantine.c - see quarantine.h
+ * quarantine/quarantine.c - see quarantine.h
  */
-#include "session/quarantine.h"
+#include "quarantine/quarantine.h"
 
 #include <meerkat/hash.h>
 #include <meerkat/log.h>
 #include <meerkat/relay.h>
 #include <meerkat/table_home.h>
-#include "session/crashes.h"
+#include "quarantine/crashes.h"
 #include "session/erased.h"
 #include "store/journal.h"
 #include "store/store.h"

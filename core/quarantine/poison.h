@@ -1,5 +1,5 @@
 /*
- * session/poison.h - keeps handlers away from poison messages: those that have crashed the server
+ * quarantine/poison.h - keeps handlers away from poison messages: those that have crashed the server
  *
  * While any is known, each message is compared with them before each chain of handlers. That covers replay,
  * failover, offline storage and clients that send it again. The list is in memory, so it works without the
@@ -9,7 +9,7 @@
 #define MK_SESSION_POISON_H
 
 #include <meerkat/store.h>
-#include "session/crashes.h"
+#include "quarantine/crashes.h"
 
 extern const struct mk_table mk_poison_table;
 

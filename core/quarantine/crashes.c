@@ -1,9 +1,9 @@
 /*
- * session/crashes.c - see crashes.h
+ * quarantine/crashes.c - see crashes.h
  *
  * The file has a fixed size and stays open, so that a crash needs neither disk space nor a descriptor.
  */
-#include "session/crashes.h"
+#include "quarantine/crashes.h"
 
 #include <errno.h>
 #include <endian.h>

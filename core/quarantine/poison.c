@@ -1,7 +1,7 @@
 /*
- * session/poison.c - see poison.h
+ * quarantine/poison.c - see poison.h
  */
-#include "session/poison.h"
+#include "quarantine/poison.h"
 
 #include <meerkat/table_home.h>
 
@@ -12,7 +12,7 @@
 #include "base/cluster_ops.h"
 #include "session/delivered.h"
 #include "session/event.h"
-#include "session/quarantine.h"
+#include "quarantine/quarantine.h"
 #include "store/refresh.h"
 #include "base/ban.h"
 

@@ -1,5 +1,5 @@
 /*
- * session/crashes.h - counts crashes by message, in the file `crashes` of the data folder
+ * quarantine/crashes.h - counts crashes by message, in the file `crashes` of the data folder
  *
  * Only the signal handler of a crash adds to the file. So `kill -9` and a power cut count for nothing.
  */

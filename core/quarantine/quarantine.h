@@ -1,5 +1,5 @@
 /*
- * session/quarantine.h - messages that wait in a table until an operator retries or drops them
+ * quarantine/quarantine.h - messages that wait in a table until an operator retries or drops them
  */
 #ifndef MK_SESSION_QUARANTINE_H
 #define MK_SESSION_QUARANTINE_H
