@@ -3,27 +3,46 @@
  *
  * Each worker has its own ordered channel to a peer, so each sends a request behind its earlier frames. The
  * peer may have handed those to other workers, and therefore answers only after the request has passed
- * through the mailboxes of all. No job takes part in the answer, so nodes can't wait for each other.
+ * through the mailboxes of all. Then it gives its table caches a short time to read the changed rows. The
+ * answer needs no job, so nodes can't wait for each other.
  */
 #include "cluster/admin/admin.h"
 
+#include "cache/cache.h"
 #include "loop/worker.h"
 #include "base/ban.h"
 
 #define LIMIT_MS 10000
 
-struct barrier { struct mk_msg msg; struct mk_cluster_question *question; unsigned next_worker; };
+enum { LOOK_MS = 5, LOOKS = 400 };
+
+struct barrier {
+	struct mk_msg msg;
+	struct mk_wtimer timer;
+	struct mk_cluster_question *question;
+	unsigned next_worker, looks;
+};
+
+static void answer(struct mk_wtimer *t)
+{
+	struct barrier *b = MK_CONTAINER(t, struct barrier, timer);
+
+	if (mk_table_caches_are_reading() && b->looks++ < LOOKS) {
+		mk_wtimer_start(t, LOOK_MS, answer);
+		return;
+	}
+	mk_cluster_answer(&b->question, 0, MK_STR_NONE);
+	mk_free(b);
+}
 
 static void pass_on(struct mk_msg *m)
 {
 	struct barrier *b = MK_CONTAINER(m, struct barrier, msg);
 
-	if (b->next_worker < mk_worker_count) {
+	if (b->next_worker < mk_worker_count)
 		mk_worker_post(mk_worker(b->next_worker++), m);
-		return;
-	}
-	mk_cluster_answer(&b->question, 0, MK_STR_NONE);
-	mk_free(b);
+	else
+		answer(&b->timer);
 }
 
 static void on_request(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,

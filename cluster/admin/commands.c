@@ -14,6 +14,7 @@
 #include <meerkat/carry.h>
 #include <meerkat/log.h>
 #include "account/rights.h"
+#include "cache/cache.h"
 #include "loop/job.h"
 #include "loop/worker.h"
 #include "route/nodes.h"
@@ -278,6 +279,7 @@ static void on_changes(struct mk_inst *i, const struct mk_cluster_msg *m, struct
 		mk_uid_seen(id);
 	atomic_store(&last_missed, mk_now_usec());
 	mk_nodes_missed();
+	mk_table_caches_missed(true);
 	mk_admin_refresh_soon();
 }
 
@@ -288,6 +290,10 @@ static void on_node(struct mk_inst *i, enum mk_cluster_event what, int node)
 	char id[24];
 
 	(void)i;
+	/* It may have written a row, and not told of that any more. Lazy caches would be unusable until
+	 * they are read, although the database may be gone too. They wait for the peer's return. */
+	if (mk_worker_here() == 0 && what == MK_CLUSTER_LOST)
+		mk_table_caches_missed(false);
 	snprintf(id, sizeof id, "%lld", (long long)mk_uid());
 	if (mk_worker_here() == 0 && (what == MK_CLUSTER_UP || what == MK_CLUSTER_MISSED))
 		mk_cluster_tell(NULL, &(struct mk_cluster_msg){ .size = sizeof(struct mk_cluster_msg),

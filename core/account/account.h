@@ -72,8 +72,6 @@ int  mk_ended_each_reset(struct mk_store *st, int64_t *cursor,
  * domains, and when another node may have changed them: 0, -MK_EAGAIN, -MK_EIO. */
 extern const struct mk_table mk_suspended_table;
 int  mk_suspended_load(struct mk_store *st);
-/* Forgets a domain's suspensions after its rows were erased. Any thread but a worker. */
-void mk_suspended_forget_domain(struct mk_str domain);
 /* Calls fn for each suspended account, in no order; fn may not suspend or resume. */
 void mk_suspended_each(void (*fn)(void *arg, const struct mk_jid *user, int64_t since_ms,
 	const char *reason), void *arg);

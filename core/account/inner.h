@@ -84,9 +84,8 @@ void mk_account_removed(const struct mk_jid *user);
 void mk_suspended_end(const struct mk_jid *user);
 /* On the account's worker: a time by which the ending with this id had happened, or INT64_MAX. */
 int64_t mk_account_end_heard_ms(const struct mk_jid *user, int64_t id);
-/* Add and lift a suspension in this node's memory. The first returns true if the account was not
- * suspended before. */
-bool mk_suspended_add(const struct mk_jid *user, int64_t since_ms, struct mk_str reason);
+/* Add and lift a suspension in this node's memory. */
+void mk_suspended_add(const struct mk_jid *user, int64_t since_ms, struct mk_str reason);
 void mk_suspended_forget(const struct mk_jid *user);
 /* Adds or lifts the user's suspension in memory to match storage. 0 or -MK_EAGAIN. */
 int mk_suspended_reload(struct mk_store *st, const struct mk_jid *user);

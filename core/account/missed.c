@@ -3,6 +3,7 @@
  */
 #include "account/missed.h"
 
+#include <meerkat/cache.h>
 #include <meerkat/full.h>
 #include <meerkat/rights.h>
 #include <meerkat/table_home.h>
@@ -10,7 +11,7 @@
 
 #include "base/cluster_ops.h"
 #include "domain/domain.h"
-#include "store/refresh.h"
+#include "store/store.h"
 #include "base/ban.h"
 
 #define CACHE "missed-erasures"
@@ -190,13 +191,14 @@ static int catch_up(enum step last)
 	return r;
 }
 
-static int in_background(struct mk_store *st)
+static int in_background(struct mk_inst *i, struct mk_store *st, const char *key)
 {
-	(void)st;
+	(void)i, (void)st, (void)key;
 	return catch_up(STEP_COLUMNS);
 }
 
-static struct mk_refresh refresh = { .fn = in_background };
+/* It names no table, because working off a note must not start another walk. */
+static struct mk_table_cache *pending;
 
 void mk_missed_after_plugins(void)
 {
@@ -204,7 +206,7 @@ void mk_missed_after_plugins(void)
 		return;
 	mk_log(NULL, MK_WARN, "erasures that plugins have missed are not finished, and will be repeated",
 		NULL);
-	mk_refresh_request(&refresh);
+	mk_table_cache_refresh(pending, NULL, MK_STR_NONE);
 }
 
 int mk_missed_before_plugins(struct mk_diag *d)
@@ -226,10 +228,17 @@ static void on_invalidation(struct mk_inst *i, struct mk_str key)
 	(void)i, (void)key;
 	changes++;
 	if (mk_self->index == 0)
-		mk_refresh_request(&refresh);
+		mk_table_cache_refresh(pending, NULL, MK_STR_NONE);
 }
 
-void mk_missed_start(void) { mk_cluster_cache(NULL, CACHE, on_invalidation); }
+void mk_missed_start(void)
+{
+	static const struct mk_table_cache_spec spec = { .size = sizeof spec, .flags = MK_TABLE_CACHE_LAZY,
+		.name = "pending-erasures", .load = in_background };
+
+	mk_table_cache_add(NULL, &spec, &pending);
+	mk_cluster_cache(NULL, CACHE, on_invalidation);
+}
 
 /* ---- at an erasure ------------------------------------------------------------------------- */
 

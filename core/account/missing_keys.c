@@ -8,13 +8,9 @@
 #include <meerkat/cursor.h>
 #include <meerkat/table_home.h>
 
-#include <pthread.h>
-
 #include "account/inner.h"
-#include "base/map.h"
+#include "cache/cache.h"
 #include "base/ban.h"
-
-#define PAGE 1000
 
 enum { DOMAIN, HASH, SINCE };
 static const struct mk_column columns[] = {
@@ -27,21 +23,20 @@ const struct mk_table mk_missing_keys_table = { .size = sizeof mk_missing_keys_t
 	.traits = MK_HOME_REGION,
 	.name = "account_missing_keys", .columns = columns, .needs = MK_NEEDS(0) };
 
-struct missing { struct mk_map_item item; uint32_t hashes; char domain[]; };
+static struct mk_table_cache *all;
 
-static pthread_mutex_t loading = PTHREAD_MUTEX_INITIALIZER;    /* no older reading replaces a newer one */
-static pthread_rwlock_t lock = PTHREAD_RWLOCK_INITIALIZER;
-static struct mk_map all;
-static _Atomic bool has_any;
+static void add_hash(void *hashes, const struct mk_value *row)
+{
+	if (row[HASH].as.i >= MK_SHA1 && row[HASH].as.i < MK_HASH_LAST_)
+		*(uint32_t *)hashes |= 1u << row[HASH].as.i;
+}
 
 uint32_t mk_missing_keys(struct mk_str domain)
 {
-	if (!has_any)
-		return 0;
-	pthread_rwlock_rdlock(&lock);
-	const struct missing *m = (const struct missing *)mk_map_get(&all, domain);
-	uint32_t hashes = m != NULL ? m->hashes : 0;
-	pthread_rwlock_unlock(&lock);
+	uint32_t hashes = 0;
+
+	if (domain.n != 0)
+		mk_table_cache_get(all, domain, add_hash, &hashes);
 	return hashes;
 }
 
@@ -71,64 +66,13 @@ uint32_t mk_hashes_lacking(struct mk_str keys, uint32_t kept)
 
 /* ---- the table ------------------------------------------------------------------------------ */
 
-static int error_of(enum mk_store_status s)
-{
-	return s == MK_STORE_OK || s == MK_STORE_NOTFOUND ? 0 : s == MK_STORE_RETRY ? -MK_EAGAIN : -MK_EIO;
-}
-
-static void add_row(struct mk_map *map, const struct mk_value *v)
-{
-	struct mk_str domain = mk_value_str(&v[DOMAIN]);
-	struct missing *m = (struct missing *)mk_map_get(map, domain);
-
-	if (domain.n == 0)
-		return;
-	if (m == NULL) {
-		m = mk_alloc(sizeof *m + domain.n);
-		memcpy(m->domain, domain.p, domain.n);
-		mk_map_add(map, &m->item, (struct mk_str){ m->domain, domain.n });
-	}
-	if (v[HASH].as.i >= MK_SHA1 && v[HASH].as.i < MK_HASH_LAST_)
-		m->hashes |= 1u << v[HASH].as.i;
-}
-
-static int read_table(struct mk_store *st, struct mk_map *map)
-{
-	const struct mk_value *after = NULL;
-	struct mk_rows rows;
-
-	do {
-		enum mk_store_status s = mk_scan(st, &mk_missing_keys_table, MK_STR_NONE, after, PAGE, &rows);
-
-		if (s != MK_STORE_OK)
-			return error_of(s);
-		for (uint32_t k = 0; k < rows.n; k++)
-			add_row(map, after = rows.row[k].v);
-	} while (rows.more && rows.n > 0);
-	return 0;
-}
-
 int mk_missing_keys_load(struct mk_store *st)
 {
-	struct mk_map map = { 0 };
+	static const struct mk_table *const tables[] = { &mk_missing_keys_table, NULL };
+	static const struct mk_table_cache_spec spec = { .size = sizeof spec, .name = "missing-keys",
+		.tables = tables, .key_columns = 1 };
 
-	pthread_mutex_lock(&loading);
-	int r = read_table(st, &map);
-	if (r == 0) {
-		pthread_rwlock_wrlock(&lock);
-		struct mk_map old = all;
-		all = map;
-		map = old;
-		has_any = mk_map_next(&all, NULL) != NULL;
-		pthread_rwlock_unlock(&lock);
-	}
-	pthread_mutex_unlock(&loading);
-	for (struct mk_map_node *n = mk_map_next(&map, NULL), *next; n != NULL; n = next) {
-		next = mk_map_next(&map, n);
-		mk_free(n);
-	}
-	mk_map_fini(&map);
-	return r;
+	return mk_table_cache_load(&spec, &all, st);
 }
 
 static int change(struct mk_store *st, struct mk_str domain, uint32_t add, uint32_t remove)
@@ -139,11 +83,11 @@ static int change(struct mk_store *st, struct mk_str domain, uint32_t add, uint3
 		const struct mk_value row[] = { mk_text(domain), mk_int(h), mk_int(mk_wall_ms()) };
 
 		if (add >> h & 1)
-			r = error_of(mk_put(st, &mk_missing_keys_table, row, MK_ANY));
+			r = mk_store_failure(mk_put(st, &mk_missing_keys_table, row, MK_ANY));
 		else if (remove >> h & 1)
-			r = error_of(mk_delete(st, &mk_missing_keys_table, row));
+			r = mk_store_failure(mk_delete(st, &mk_missing_keys_table, row));
 	}
-	return r < 0 ? r : mk_missing_keys_load(st);
+	return r;
 }
 
 int mk_missing_keys_add(struct mk_store *st, struct mk_str domain, uint32_t hashes)

@@ -13,6 +13,8 @@
 #include "account/record_cache.h"
 #include "account/rights.h"
 #include "base/buf.h"
+#include "cache/cache.h"
+#include "cache/writes.h"
 #include "domain/domain.h"
 #include "store/store.h"
 #include "base/ban.h"
@@ -34,73 +36,55 @@ const struct mk_table mk_rank_table = { .size = sizeof mk_rank_table, .version =
 	.addresses = MK_ADDRESSES({ "host_type", MK_ADDRESS_NONE, NULL },
 		{ "members", MK_ADDRESS_KEPT, "hashes of the names that are reserved for administrators" }) };
 
-struct list { struct list *next; char *host_type; struct mk_buf members; };
-
-static pthread_rwlock_t lock = PTHREAD_RWLOCK_INITIALIZER;
-static struct list *lists;
+static struct mk_table_cache *lists;
 /* Held while storage is used, so that an older list never replaces a newer one. */
 static pthread_mutex_t storing = PTHREAD_MUTEX_INITIALIZER;
 
 static void set_list(struct mk_str host_type, struct mk_str members)
 {
-	struct list *l;
+	const struct mk_value row[] = { mk_textz("*"), mk_text(host_type), mk_blob(members.p, members.n) };
+	struct mk_buf key = { 0 };
 
-	pthread_rwlock_wrlock(&lock);
-	for (l = lists; l != NULL && !mk_str_eqz(host_type, l->host_type); l = l->next)
-		;
-	if (l == NULL) {
-		l = mk_alloc(sizeof *l);
-		l->host_type = mk_strndup(host_type.n != 0 ? host_type.p : "", host_type.n);
-		l->next = lists;
-		lists = l;
-	}
-	l->members.n = 0;
-	if (members.n != 0)
-		mk_buf_add(&l->members, members.p, members.n);
-	pthread_rwlock_unlock(&lock);
+	mk_table_cache_put(lists, mk_cache_key(&key, row, 2, false), members.n != 0 ? row : NULL);
+	mk_buf_free(&key);
 }
 
-static enum mk_rights rank_in(const struct list *l, const struct mk_jid *account, enum mk_rights rank)
-{
-	const struct mk_name_hash name = mk_name_hash(mk_jid_bare(account));
-	const struct member *m = (const struct member *)l->members.p;
+struct search { const struct mk_jid *account; const char *host_type; enum mk_rights rank; };
 
-	for (size_t k = 0; k < l->members.n / sizeof *m; k++)
-		if (m[k].rights > rank && memcmp(&m[k].name, &name, sizeof name) == 0)
-			rank = (enum mk_rights)m[k].rights;
-	return rank;
+static void search_list(void *arg, const struct mk_value *row)
+{
+	const struct mk_str type = mk_value_str(&row[C_HOST_TYPE]), members = mk_value_str(&row[C_MEMBERS]);
+	const struct member *m = (const struct member *)members.p;
+	struct search *s = arg;
+
+	if (members.n == 0 || (type.n != 0 && !mk_str_eqz(type, s->host_type)))
+		return;
+	const struct mk_name_hash name = mk_name_hash(mk_jid_bare(s->account));
+	for (size_t k = 0; k < members.n / sizeof *m; k++)
+		if (m[k].rights > s->rank && memcmp(&m[k].name, &name, sizeof name) == 0)
+			s->rank = (enum mk_rights)m[k].rights;
 }
 
 enum mk_rights mk_account_rank(const struct mk_jid *account)
 {
 	const struct mk_str name = mk_jid_domain(account);
 	const struct mk_domain *d = mk_domain_find_any(name.p, name.n);
-	enum mk_rights rank = mk_account_rights(account);
+	struct search s = { account, d != NULL ? d->type->name : NULL, mk_account_rights(account) };
 
-	pthread_rwlock_rdlock(&lock);
-	for (const struct list *l = lists; l != NULL && d != NULL; l = l->next)
-		if (l->members.n != 0 && (l->host_type[0] == '\0' || mk_streq(l->host_type, d->type->name)))
-			rank = rank_in(l, account, rank);
-	pthread_rwlock_unlock(&lock);
-	return rank;
+	if (d != NULL)
+		mk_table_cache_get(lists, MK_STR_NONE, search_list, &s);
+	return s.rank;
 }
 
 /* ---- storage and other nodes ----------------------------------------------------------------- */
 
-static int load_row(void *arg, struct mk_store *st, const struct mk_row *row)
-{
-	(void)arg, (void)st;
-	set_list(mk_value_str(&row->v[C_HOST_TYPE]), mk_value_str(&row->v[C_MEMBERS]));
-	return 0;
-}
-
 int mk_ranks_load(struct mk_store *st)
 {
-	pthread_mutex_lock(&storing);
-	int r = mk_store_each_row(st, &mk_rank_table, load_row, NULL);
+	static const struct mk_table *const tables[] = { &mk_rank_table, NULL };
+	static const struct mk_table_cache_spec spec = { .size = sizeof spec, .name = "ranks",
+		.tables = tables, .key_columns = 2 };
 
-	pthread_mutex_unlock(&storing);
-	return r < 0 ? -MK_EAGAIN : 0;
+	return mk_table_cache_load(&spec, &lists, st) < 0 ? -MK_EAGAIN : 0;
 }
 
 static void on_message(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,

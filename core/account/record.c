@@ -6,6 +6,7 @@
  */
 #include "account/record.h"
 
+#include <meerkat/cache.h>
 #include <stdatomic.h>
 
 #include "account/account.h"
@@ -68,6 +69,34 @@ static int scan_removal(void *scan, struct mk_store *st, const struct mk_row *ro
 	return mk_record_scan_add(scan, name, MK_RECORD_REMOVED, removed);
 }
 
+/* The record is read again at its next use. */
+static int forget_key(struct mk_inst *i, struct mk_store *st, const char *key)
+{
+	struct mk_name_hash name = mk_name_hash(mk_strz(key + (*key == '@')));
+	bool is_one = strchr(key, '@') != NULL;
+	uint8_t hash[32];
+
+	(void)i, (void)st;
+	if (strncmp(key, "*/", 2) == 0) {
+		const struct mk_value v[] = { mk_textz("*"), mk_textz(key + 2), mk_int(0) };
+
+		if ((is_one = mk_removal_parse(&(struct mk_row){ v, 3, 1 }, hash, &(int64_t){ 0 })))
+			memcpy(name.bytes, hash, sizeof name.bytes);
+	}
+	mk_record_cache_forget(is_one ? &name : NULL);
+	return 0;
+}
+
+void mk_records_start(void)
+{
+	static const struct mk_table *const tables[] = { &mk_generation_table, &mk_removed_table, NULL };
+	static const struct mk_table_cache_spec spec = { .size = sizeof spec, .name = "records",
+		.tables = tables, .key_columns = 2, .load = forget_key };
+	static struct mk_table_cache *cache;
+
+	mk_table_cache_add(NULL, &spec, &cache);
+}
+
 int mk_records_load(struct mk_store *st)
 {
 	struct mk_record_scan scan;
@@ -122,10 +151,8 @@ static int store(struct mk_store *st, const struct mk_jid *account, enum mk_reco
 {
 	const struct mk_value row[] = { mk_text(mk_jid_domain(account)), mk_text(mk_jid_local(account)),
 		mk_int(change), mk_int(generation) };
-	enum mk_store_status s = mk_put(st, &mk_generation_table, row, MK_ANY);
 
-	mk_record_forget(account);
-	return s == MK_STORE_OK ? 0 : -MK_EAGAIN;
+	return mk_put(st, &mk_generation_table, row, MK_ANY) == MK_STORE_OK ? 0 : -MK_EAGAIN;
 }
 
 /* ---- resets by older nodes, which only the table session_ended tells ------------------------- */

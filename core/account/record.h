@@ -30,6 +30,8 @@ int mk_record_create(struct mk_store *st, const struct mk_jid *account);
 
 /* Reads all records into memory, unless they are too many. */
 int mk_records_load(struct mk_store *st);
+/* From now on, a write to their tables invalidates a record. Main thread. */
+void mk_records_start(void);
 /* The record in memory may be out of date; with NULL, any record may be. */
 void mk_record_forget(const struct mk_jid *account);
 /* Another node has reset a password. If it is of an older version, it has stored no generation. */

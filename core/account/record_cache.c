@@ -104,18 +104,24 @@ void mk_record_cache_put(struct mk_name_hash name, const struct mk_generations *
 	free_entries(&former);
 }
 
-void mk_record_forget(const struct mk_jid *account)
+void mk_record_cache_forget(const struct mk_name_hash *name)
 {
 	struct mk_map former = { 0 };
 
 	pthread_mutex_lock(&cache.lock);
 	cache.version++;
-	if (account == NULL || cache.entries.count >= MK_RECORDS_MAX)
+	if (name == NULL || cache.entries.count >= MK_RECORDS_MAX)
 		former = clear();
 	else
-		find_or_add(&cache.entries, mk_name_hash(mk_jid_bare(account)))->is_stale = true;
+		find_or_add(&cache.entries, *name)->is_stale = true;
 	pthread_mutex_unlock(&cache.lock);
 	free_entries(&former);
+}
+
+void mk_record_forget(const struct mk_jid *account)
+{
+	mk_record_cache_forget(account != NULL ? (struct mk_name_hash[]){ mk_name_hash(mk_jid_bare(account)) }
+		: NULL);
 }
 
 bool mk_record_scan_begin(struct mk_record_scan *s)

@@ -23,6 +23,8 @@ struct mk_generations { int64_t of[MK_RECORD_CHANGES]; };
 bool mk_record_cache_get(struct mk_name_hash name, struct mk_generations *out, uint64_t *version_out);
 /* Does nothing if any record was forgotten since that version, because g may be out of date. */
 void mk_record_cache_put(struct mk_name_hash name, const struct mk_generations *g, uint64_t version);
+/* NULL: all names. */
+void mk_record_cache_forget(const struct mk_name_hash *name);
 
 /* Filling the cache from a scan of storage. */
 struct mk_record_scan { struct mk_map found; uint64_t clears; };

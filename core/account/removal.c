@@ -52,10 +52,7 @@ int mk_removal_mark(struct mk_store *st, const struct mk_jid *user)
 	int64_t generation;
 	int r = mk_record_next_generation(st, user, &generation);
 
-	if (r == 0)
-		r = mark(st, user, generation);
-	mk_record_forget(user);
-	return r;
+	return r < 0 ? r : mark(st, user, generation);
 }
 
 bool mk_removal_parse(const struct mk_row *row, uint8_t hash_out[32], int64_t *uid_out)

@@ -1,18 +1,17 @@
 /*
  * account/suspend.c - accounts that may not log in for now
  *
- * They are in memory, all of them, so that a login asks no storage. What the table
- * keeps is read at start. The credentials are not touched: the account's source may
- * be a directory that we can't write to.
+ * They are in memory, all of them, so that a login asks no storage. A command sends the
+ * row itself to the other nodes, so that it also binds those whose storage is unavailable.
+ * The credentials are not touched: the account's source may be
+ * a directory that we can't write to.
  */
 #include "account/inner.h"
-
-#include <pthread.h>
 
 #include "account/record.h"
 #include "account/rights.h"
 #include "base/cluster_ops.h"
-#include "base/map.h"
+#include "cache/cache.h"
 #include "jid/jid.h"
 #include "store/reserve.h"
 #include "base/ban.h"
@@ -29,133 +28,91 @@ const struct mk_table mk_suspended_table = { .size = sizeof mk_suspended_table, 
 	.needs = MK_NEEDS(0), .traits = MK_TRAIT_SURVIVES_ERASE,
 	.addresses = MK_ADDRESSES({ "reason", MK_ADDRESS_NONE, NULL }) };
 
-struct suspended {
-	struct mk_map_node node;
-	struct mk_jid *user;           /* bare                                  */
-	int64_t since_ms;
-	char *reason;                  /* or NULL                               */
-	uint32_t reading;              /* the last reading of the table that had it */
-};
+enum { DOMAIN, USER, SINCE, REASON };
 
-static bool is_user(const struct mk_map_node *n, const void *key, size_t key_n)
-{
-	const struct suspended *s = MK_CONTAINER(n, const struct suspended, node);
-	return s->user->full_n == key_n && memcmp(s->user->text, key, key_n) == 0;
-}
-
-static pthread_rwlock_t lock = PTHREAD_RWLOCK_INITIALIZER;
-static struct mk_map all = { .eq = is_user };
-static _Atomic uint32_t count;         /* a login mostly finds 0 and is done    */
-static uint32_t readings;              /* of the table; under the lock          */
+static struct mk_table_cache *all;
 static const char why_ended[] = "this account is suspended";
 
-static struct suspended *find(const struct mk_jid *user)
+static void end_sessions(const char *account)
 {
-	struct mk_str b = mk_jid_bare(user);
-	struct mk_map_node *n = mk_map_find(&all, mk_hash_bytes(b.p, b.n), b.p, b.n);
+	struct mk_jid *user = NULL;
 
-	return n != NULL ? MK_CONTAINER(n, struct suspended, node) : NULL;
+	if (mk_jid_parsez(account, &user) == 0)
+		mk_account_end_here(&user, 1, "policy-violation", why_ended, NULL);
+	mk_jid_unref(&user);
 }
 
-static void drop(struct suspended *s)
+int mk_suspended_load(struct mk_store *st)
 {
-	mk_map_remove(&all, &s->node);
-	count--;
-	mk_jid_unref(&s->user);
-	mk_free(s->reason);
-	mk_free(s);
+	static const struct mk_table *const tables[] = { &mk_suspended_table, NULL };
+	static const struct mk_table_cache_spec spec = { .size = sizeof spec, .name = "suspended",
+		.tables = tables, .key_columns = 2, .added = end_sessions };
+
+	return mk_table_cache_load(&spec, &all, st);
 }
 
-bool mk_suspended_add(const struct mk_jid *user, int64_t since_ms, struct mk_str reason)
+int mk_suspended_reload(struct mk_store *st, const struct mk_jid *user)
 {
-	struct suspended *s = mk_alloc(sizeof *s), *old;
-	bool is_new;
+	return mk_table_cache_refresh(all, st, mk_jid_bare(user)) < 0 ? -MK_EAGAIN : 0;
+}
 
-	s->user = mk_jid_to_bare(user);
-	s->since_ms = since_ms;
-	s->reason = reason.n != 0 ? mk_strndup(reason.p, reason.n) : NULL;
-	pthread_rwlock_wrlock(&lock);
-	old = find(user);
-	is_new = old == NULL;
-	if (old != NULL)
-		drop(old);
-	s->reading = readings;
-	mk_map_insert(&all, &s->node, mk_hash_bytes(s->user->text, s->user->full_n));
-	count++;
-	pthread_rwlock_unlock(&lock);
-	return is_new;
+void mk_suspended_add(const struct mk_jid *user, int64_t since_ms, struct mk_str reason)
+{
+	mk_table_cache_put(all, mk_jid_bare(user), (struct mk_value[]){ mk_text(mk_jid_domain(user)),
+		mk_text(mk_jid_local(user)), mk_int(since_ms), mk_text(reason) });
+}
+
+void mk_suspended_forget(const struct mk_jid *user) { mk_table_cache_put(all, mk_jid_bare(user), NULL); }
+
+static void note_found(void *is_found, const struct mk_value *row)
+{
+	(void)row;
+	*(bool *)is_found = true;
 }
 
 bool mk_account_is_suspended(const struct mk_jid *user)
 {
-	bool yes;
+	bool is_found = false;
 
-	if (count == 0)
-		return false;
-	pthread_rwlock_rdlock(&lock);
-	yes = find(user) != NULL;
-	pthread_rwlock_unlock(&lock);
-	return yes;
+	mk_table_cache_get(all, (struct mk_str){ user->text, user->bare_n }, note_found, &is_found);
+	return is_found;
+}
+
+static const char *reason_of(const struct mk_value *row)
+{
+	return mk_value_str(&row[REASON]).n != 0 ? row[REASON].as.b.p : NULL;
+}
+
+static void copy_reason(void *out, const struct mk_value *row)
+{
+	*(char **)out = reason_of(row) != NULL ? mk_strdup(reason_of(row)) : NULL;
 }
 
 char *mk_suspended_reason(const struct mk_jid *user)
 {
-	const struct suspended *s;
 	char *z = NULL;
 
-	pthread_rwlock_rdlock(&lock);
-	if ((s = find(user)) != NULL && s->reason != NULL)
-		z = mk_strdup(s->reason);
-	pthread_rwlock_unlock(&lock);
+	mk_table_cache_get(all, mk_jid_bare(user), copy_reason, &z);
 	return z;
-}
-
-void mk_suspended_forget(const struct mk_jid *user)
-{
-	struct suspended *s;
-
-	pthread_rwlock_wrlock(&lock);
-	if ((s = find(user)) != NULL)
-		drop(s);
-	pthread_rwlock_unlock(&lock);
-}
-
-static bool drop_of_domain(struct mk_map_node *n, void *arg)
-{
-	struct suspended *s = MK_CONTAINER(n, struct suspended, node);
-	const struct mk_str *domain = arg;
-
-	if (mk_str_eq(mk_jid_domain(s->user), *domain))
-		drop(s);
-	return true;
-}
-void mk_suspended_forget_domain(struct mk_str domain)
-{
-	pthread_rwlock_wrlock(&lock);
-	mk_map_each(&all, drop_of_domain, &domain);
-	pthread_rwlock_unlock(&lock);
 }
 
 struct each {
 	void (*fn)(void *arg, const struct mk_jid *user, int64_t since_ms, const char *reason);
 	void *arg;
 };
-static bool each_one(struct mk_map_node *n, void *arg)
+static void each_one(void *arg, const struct mk_value *row)
 {
-	const struct suspended *s = MK_CONTAINER(n, const struct suspended, node);
 	const struct each *e = arg;
+	struct mk_jid *user = NULL;
 
-	e->fn(e->arg, s->user, s->since_ms, s->reason);
-	return true;
+	if (mk_jid_make(mk_value_str(&row[USER]), mk_value_str(&row[DOMAIN]), MK_STR_NONE, &user) == 0)
+		e->fn(e->arg, user, row[SINCE].as.i, reason_of(row));
+	mk_jid_unref(&user);
 }
 void mk_suspended_each(void (*fn)(void *arg, const struct mk_jid *user, int64_t since_ms,
 	const char *reason), void *arg)
 {
-	struct each e = { fn, arg };
-
-	pthread_rwlock_wrlock(&lock);  /* mk_map_each writes to the map         */
-	mk_map_each(&all, each_one, &e);
-	pthread_rwlock_unlock(&lock);
+	mk_table_cache_get(all, MK_STR_NONE, each_one, &(struct each){ fn, arg });
 }
 
 void mk_suspended_end(const struct mk_jid *user)
@@ -175,7 +132,9 @@ int mk_suspended_put(struct mk_store *st, const struct mk_jid *user, const char 
 	enum mk_store_status s;
 	int noted;
 
+	mk_cache_bypass(st, true);
 	s = mk_put(st, &mk_suspended_table, row, MK_ANY);
+	mk_cache_bypass(st, false);
 	if (s != MK_STORE_OK)
 		return s == MK_STORE_RETRY ? -MK_EAGAIN : -MK_EIO;
 	/* Block new logins first, then end the open sessions. */
@@ -212,98 +171,13 @@ int mk_account_resume(struct mk_store *st, const struct mk_jid *user)
 
 	if (!mk_account_is_suspended(user))
 		return -MK_ENOENT;
+	mk_cache_bypass(st, true);
 	s = mk_delete(st, &mk_suspended_table, key);
+	mk_cache_bypass(st, false);
 	if (s != MK_STORE_OK && s != MK_STORE_NOTFOUND)
 		return s == MK_STORE_RETRY ? -MK_EAGAIN : -MK_EIO;
 	mk_suspended_end(user);
 	mk_rights_changed(user, MK_CHANGE_OTHER);
 	mk_log(NULL, MK_NOTICE, "account resumed", "user=%s", mk_jid_full(user));
-	return 0;
-}
-
-int mk_suspended_reload(struct mk_store *st, const struct mk_jid *user)
-{
-	struct mk_value key[] = { mk_text(mk_jid_domain(user)), mk_text(mk_jid_local(user)) };
-	struct mk_row row;
-	enum mk_store_status s = mk_get(st, &mk_suspended_table, key, &row);
-
-	if (s == MK_STORE_OK)
-		mk_suspended_add(user, row.v[2].as.i, mk_value_str(&row.v[3]));
-	else if (s == MK_STORE_NOTFOUND)
-		mk_suspended_forget(user);
-	return s <= MK_STORE_NOTFOUND ? 0 : -MK_EAGAIN;
-}
-
-static bool drop_older(struct mk_map_node *n, void *arg)
-{
-	struct suspended *s = MK_CONTAINER(n, struct suspended, node);
-
-	if (s->reading < *(const uint32_t *)arg)
-		drop(s);
-	return true;
-}
-
-/* Drops the suspensions that this reading did not find in the table. */
-static void forget_older(uint32_t reading)
-{
-	pthread_rwlock_wrlock(&lock);
-	mk_map_each(&all, drop_older, &reading);
-	pthread_rwlock_unlock(&lock);
-}
-
-static uint32_t next_reading(void)
-{
-	uint32_t reading;
-
-	pthread_rwlock_wrlock(&lock);
-	reading = ++readings;
-	pthread_rwlock_unlock(&lock);
-	return reading;
-}
-
-/* Adds the rows' suspensions, and ends the sessions of newly suspended accounts. */
-static void take(const struct mk_rows *rows)
-{
-	struct mk_jid **ended = mk_alloc((rows->n + 1) * sizeof *ended), *j;
-	size_t n = 0;
-
-	for (uint32_t i = 0; i < rows->n; i++) {
-		const struct mk_value *v = rows->row[i].v;
-
-		if (mk_jid_make(mk_value_str(&v[1]), mk_value_str(&v[0]), MK_STR_NONE, &j) < 0)
-			continue;              /* nobody can log in by that name        */
-		if (mk_suspended_add(j, v[2].as.i, mk_value_str(&v[3])))
-			ended[n++] = j;
-		else
-			mk_jid_unref(&j);
-	}
-	if (n != 0)
-		mk_account_end_here(ended, n, "policy-violation", why_ended, NULL);
-	while (n > 0)
-		mk_jid_unref(&ended[--n]);
-	mk_free(ended);
-}
-
-int mk_suspended_load(struct mk_store *st)
-{
-	struct mk_value after[2];
-	uint32_t reading = next_reading();
-	bool first = true, more = true;
-
-	while (more) {
-		struct mk_rows rows;
-		enum mk_store_status s = mk_scan(st, &mk_suspended_table, MK_STR_NONE,
-			first ? NULL : after, 1000, &rows);
-		if (s == MK_STORE_NOTFOUND)
-			break;
-		if (s != MK_STORE_OK)
-			return s == MK_STORE_RETRY ? -MK_EAGAIN : -MK_EIO;
-		take(&rows);
-		more = rows.more && rows.n > 0;
-		if (rows.n > 0)
-			memcpy(after, rows.row[rows.n - 1].v, sizeof after);
-		first = false;
-	}
-	forget_older(reading);
 	return 0;
 }

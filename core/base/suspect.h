@@ -1,7 +1,7 @@
 /*
  * base/suspect.h - the message that a thread works for, which is blamed if the thread crashes
  *
- * A message is known by a fingerprint (quarantine/crashes.h); 0 is none. While its handlers run, a thread only
+ * A message is known by a fingerprint (core/quarantine); 0 is none. While its handlers run, the thread only
  * points at it, so most messages never need their fingerprint. Jobs inherit the fingerprint.
  */
 #ifndef MK_BASE_SUSPECT_H

@@ -1,4 +1,6 @@
 libcore_a_SOURCES += core/cache/cache.c core/cache/cache.h
+libcore_a_SOURCES += core/cache/table.c core/cache/table.h core/cache/table_rows.c
+libcore_a_SOURCES += core/cache/writes.c core/cache/writes.h
 EXTRA_DIST += core/cache/README.md
 
 if HAVE_CMOCKA

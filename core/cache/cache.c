@@ -17,10 +17,12 @@
 #include "base/map.h"
 #include "base/memory.h"
 #include "base/metric.h"
+#include "cache/writes.h"
 #include "loop/worker.h"
 #include "plugin/dispatch.h"
 #include "route/nodes.h"
 #include "session/session.h"
+#include "store/store.h"
 #include "base/ban.h"
 
 #define STRIPES 1024
@@ -57,7 +59,9 @@ static const struct mk_metric metrics[METRICS] = {
 struct cache {
 	struct mk_reg_cache reg;
 	struct mk_list node;           /* in all_caches                         */
+	struct mk_inst *inst;
 	struct mk_cache_spec spec;
+	struct mk_cache_tables tables;
 	uint32_t metric[METRICS];
 	unsigned parts;
 	_Atomic size_t max_bytes, max_entries;
@@ -69,12 +73,22 @@ struct cache {
 static pthread_rwlock_t all_caches_lock = PTHREAD_RWLOCK_INITIALIZER;
 static struct mk_list all_caches = { &all_caches, &all_caches };
 
+static void cache_fini(struct mk_reg_cache *reg);
+
+/* NULL if this element of an instance's list is a table cache. */
+static struct cache *cache_at(struct mk_list *n)
+{
+	struct mk_reg_cache *reg = MK_CONTAINER(n, struct mk_reg_cache, node);
+
+	return reg->fini == cache_fini ? MK_CONTAINER(reg, struct cache, reg) : NULL;
+}
+
 static struct cache *cache_of(const struct mk_inst *i, const char *name)
 {
 	MK_LIST_EACH(n, &i->caches) {
-		struct cache *c = MK_CONTAINER(n, struct cache, reg.node);
+		struct cache *c = cache_at(n);
 
-		if (mk_streq(c->spec.name, name))
+		if (c != NULL && (c->spec.name == name || mk_streq(c->spec.name, name)))
 			return c;
 	}
 	mk_assert_failed("the plugin has added a cache of that name", __FILE__, __LINE__);
@@ -224,7 +238,7 @@ static int64_t session_for(struct mk_str key)
 	return session;
 }
 
-struct notice { struct mk_inst *inst; struct mk_cluster_msg msg; int home, successor; };
+struct notice { struct mk_inst *inst; struct mk_cluster_msg msg; bool is_for_all; int home, successor; };
 
 /* The successor of a home that is not the default owner is the default owner. Nodes before wire version 3
  * keep entries whoever is the home. */
@@ -233,22 +247,31 @@ static bool tell_peer(void *arg, int node)
 	struct notice *n = arg;
 
 	n->msg.node = node;
-	if (node != n->home && (node == n->successor || !mk_cluster->node_knows(node, 3)))
+	if (n->is_for_all || (node != n->home && (node == n->successor || !mk_cluster->node_knows(node, 3))))
 		mk_cluster_tell(n->inst, &n->msg);
 	return true;
 }
 
-static void tell_homes(struct mk_inst *i, const char *name, const struct mk_jid *bare)
+static void tell_peers(const struct cache *c, struct mk_str key)
 {
-	struct notice n = { i, { .size = sizeof n.msg, .name = name, .node = MK_CLUSTER_HERE,
-		.bytes = mk_jid_bare(bare) }, mk_cluster_home(bare), mk_cluster_heir(bare) };
+	struct notice n = { c->inst, { .size = sizeof n.msg, .name = c->spec.name, .bytes = key }, true,
+		MK_CLUSTER_HERE, MK_CLUSTER_NONE };
+	struct mk_jid *bare = NULL;
 
-	mk_cluster_tell(i, &n.msg);
+	if (key.n != 0 && (is_at_home(c) || c->spec.message != NULL))
+		mk_jid_parse(key, &bare);
+	if (bare != NULL && c->spec.message != NULL)
+		n.msg = (struct mk_cluster_msg){ .size = sizeof n.msg, .version = 1, .name = c->spec.message,
+			.about = bare };
+	/* Other threads, such as that of write-behind, can't look up a home. */
+	if (bare != NULL && is_at_home(c) && (mk_self != NULL || mk_in_job()))
+		n = (struct notice){ n.inst, n.msg, false, mk_cluster_home(bare), mk_cluster_heir(bare) };
 	mk_cluster_each(tell_peer, &n);
 	n.msg.node = MK_CLUSTER_HOME;
 	n.msg.about = bare;
 	if (n.home != MK_CLUSTER_HERE)
-		mk_cluster_tell(i, &n.msg);
+		mk_cluster_tell(c->inst, &n.msg);
+	mk_jid_unref(&bare);
 }
 
 /* ---- reading and writing ---------------------------------------------------------- */
@@ -380,39 +403,92 @@ void mk_cache_remove(struct mk_inst *i, const char *name, struct mk_str key)
 	invalidate(c, key);
 }
 
-void mk_cache_forget(struct mk_inst *i, const char *name, struct mk_str key)
-{
-	struct cache *c = cache_of(i, name);
-	struct mk_jid *bare = NULL;
-
-	invalidate(c, affected(c, key));
-	if (is_at_home(c) && key.n != 0 && mk_jid_parse(key, &bare) == 0)
-		tell_homes(i, name, bare);
-	else
-		mk_cluster_forget(i, name, key);
-	mk_jid_unref(&bare);
-}
-
 /* Default owners have changed. On each worker. */
 static void on_node(struct mk_inst *i, enum mk_cluster_event what, int node)
 {
 	(void)node;
 	MK_LIST_EACH(n, &i->caches) {
-		struct cache *c = MK_CONTAINER(n, struct cache, reg.node);
+		struct cache *c = cache_at(n);
 
-		if (what == MK_CLUSTER_MOVED && is_at_home(c))
+		if (what == MK_CLUSTER_MOVED && c != NULL && is_at_home(c))
 			invalidate(c, MK_STR_NONE);
 	}
 }
 
-/* On each worker of each node. */
+static bool forget_entity(struct mk_entity *e, void *cache)
+{
+	const struct cache *c = cache;
+
+	c->spec.entity_forgotten(c->inst, e, false);
+	return true;
+}
+
+/* On each worker of each node that is told. */
 static void on_forget(struct mk_inst *i, const char *name, struct mk_str key)
 {
 	struct cache *c = cache_of(i, name);
+	struct mk_jid *bare = NULL;
+	struct mk_entity *e;
 
-	invalidate(c, affected(c, key));
+	key = affected(c, key);
+	if (key.n != 0 && (c->tables.n != 0 || c->spec.entity_forgotten != NULL))
+		mk_jid_parse(key, &bare);
+	/* Only the home worker has the entry. Another one would spoil the ticket of the next read. */
+	if (bare == NULL || !(c->spec.flags & MK_CACHE_AT_HOME) || mk_home_of(bare) == mk_self) {
+		mk_login_reads_forget(bare);
+		invalidate(c, key);
+	}
 	if (c->spec.forgotten != NULL)
-		c->spec.forgotten(i, affected(c, key));
+		c->spec.forgotten(i, key);
+	if (c->spec.entity_forgotten != NULL && key.n == 0)
+		mk_entities_each(mk_self, forget_entity, c);
+	else if (c->spec.entity_forgotten != NULL && bare != NULL && (e = mk_entity_find(bare)) != NULL)
+		c->spec.entity_forgotten(i, e, true);
+	mk_jid_unref(&bare);
+}
+
+/* mk_cache_spec.message */
+static void on_message(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+	struct mk_cluster_question *q)
+{
+	(void)e;
+	if (q != NULL)
+		mk_cluster_answer(&q, 0, MK_STR_NONE);
+	MK_LIST_EACH(n, &i->caches)
+		if (m->about != NULL && cache_at(n) != NULL && mk_streq(cache_at(n)->spec.message, m->name))
+			on_forget(i, cache_at(n)->spec.name, mk_jid_bare(m->about));
+}
+
+static void forget(struct cache *c, struct mk_str key)
+{
+	invalidate(c, affected(c, key));
+	mk_nodes_drop_here(c->inst, c->spec.name, on_forget, key);
+	if (mk_cluster != NULL)
+		tell_peers(c, key);
+}
+
+void mk_cache_forget(struct mk_inst *i, const char *name, struct mk_str key)
+{
+	forget(cache_of(i, name), key);
+}
+
+void mk_caches_written(const struct mk_written *w)
+{
+	struct mk_buf key = { 0 };
+
+	pthread_rwlock_rdlock(&all_caches_lock);
+	MK_LIST_EACH(n, &all_caches) {
+		struct cache *c = MK_CONTAINER(n, struct cache, node);
+		const bool has_owner = c->tables.key_columns != 0 && w->columns >= 2;
+
+		if (c->inst->state == MK_INST_STOPPED || (has_owner && mk_value_str(&w->key[1]).n == 0) ||
+		    (w->is_append && (c->spec.flags & MK_CACHE_IGNORE_APPENDS)))
+			continue;
+		if (mk_cache_tables_match(&c->tables, w, has_owner ? c->inst : NULL))
+			forget(c, mk_cache_key(&key, w->key, has_owner ? 2 : 0, true));
+	}
+	pthread_rwlock_unlock(&all_caches_lock);
+	mk_buf_free(&key);
 }
 
 /* ---- beginning and end -------------------------------------------------------------- */
@@ -445,24 +521,31 @@ static void add_metrics(struct cache *c, const struct mk_inst *i)
 int mk_cache_add(struct mk_inst *i, const struct mk_cache_spec *spec)
 {
 	struct mk_cache_spec s = { 0 };
+	struct mk_cache_tables tables = { 0 };
+	const char *fault;
 	struct cache *c;
 	unsigned parts;
 	int r;
 
 	memcpy(&s, spec, spec->size < sizeof s ? spec->size : sizeof s);
-	if (s.name == NULL || s.max_bytes == 0)
+	if (s.name == NULL || (s.max_bytes == 0 && s.entity_forgotten == NULL))
 		return MK_REGISTRATION_INVALID(i, "size, name and max_bytes are required");
 	if (s.max_age_ms < 0)
 		return MK_REGISTRATION_INVALID(i, "max_age_ms must not be negative");
-	if (s.flags &
-	    ~(uint32_t)(MK_CACHE_SHARED | MK_CACHE_FORGET_ALL | MK_CACHE_KEEP_STALE | MK_CACHE_AT_HOME))
+	if (s.flags >= 2 * MK_CACHE_IGNORE_APPENDS)
 		return MK_REGISTRATION_INVALID(i, "this server does not know one of the flags");
 	if ((s.flags & MK_CACHE_AT_HOME) && (s.flags & (MK_CACHE_SHARED | MK_CACHE_FORGET_ALL)))
 		return MK_REGISTRATION_INVALID(i,
 			"MK_CACHE_AT_HOME excludes MK_CACHE_SHARED and MK_CACHE_FORGET_ALL");
 	if ((s.flags & MK_CACHE_SHARED) && s.free != NULL && s.copy == NULL)
 		return MK_REGISTRATION_INVALID(i, "a shared cache with free also needs copy");
-	r = mk_nodes_cache(i, s.name, on_forget);
+	fault = mk_cache_tables_init(&tables, i, s.name, s.tables, s.flags & MK_CACHE_FORGET_ALL ? 0 : 2,
+		!(s.flags & MK_CACHE_IGNORE_APPENDS));
+	if (fault != NULL)
+		return MK_REGISTRATION_INVALID(i, fault);
+	r = mk_nodes_cache(i, s.name, on_forget, tables.n != 0);
+	if (r == 0 && s.message != NULL)
+		r = mk_cluster_handle(i, s.message, 1, on_message);
 	if (r == 0 && (s.flags & MK_CACHE_AT_HOME))
 		r = mk_cluster_watch(i, on_node);
 	if (r < 0)
@@ -470,7 +553,9 @@ int mk_cache_add(struct mk_inst *i, const struct mk_cache_spec *spec)
 	parts = s.flags & MK_CACHE_SHARED ? 1 : mk_worker_count;
 	c = mk_alloc(sizeof *c + parts * sizeof c->part[0]);
 	c->reg.fini = cache_fini;
+	c->inst = i;
 	c->spec = s;
+	c->tables = tables;
 	c->parts = parts;
 	c->max_bytes = s.max_bytes;
 	c->max_entries = s.max_entries;
@@ -498,7 +583,9 @@ void mk_caches_forget_account(const struct mk_jid *account)
 		if (!mk_inst_enter(i))
 			continue;
 		MK_LIST_EACH(n, &i->caches) {
-			const struct cache *c = MK_CONTAINER(n, struct cache, reg.node);
+			const struct cache *c = cache_at(n);
+			if (c == NULL || c->tables.n != 0)
+				continue;
 			/* A callback may expect another kind of key, so it is told "all". */
 			bool takes_address = is_at_home(c) || c->spec.forgotten == NULL;
 

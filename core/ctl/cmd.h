@@ -40,6 +40,7 @@ struct mk_cmd {
 	const struct mk_inst *inst;    /* of a plugin's command, else NULL      */
 	mk_usec looked;                /* when mk_cmd_goes_on last said yes     */
 	bool is_taken;                 /* mk_cmd_take_over                      */
+	bool is_from_node;             /* mk_caller.is_node                     */
 	bool is_from_region;           /* another one has passed it on          */
 	json_t *passed_on;             /* another region's answer: mk_cmd_pass_on */
 };

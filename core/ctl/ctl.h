@@ -17,6 +17,8 @@ struct mk_backup_sum;
  * Main thread, with stores open; start: before instances, stop: after workers.
  */
 void mk_commands_start(const struct mk_server *server);
+/* After that: the domains in memory also follow the writes that no `domain` command makes. */
+void mk_domains_follow(void);
 void mk_commands_stop(void);
 /* The server refuses to serve, for this reason, which must stay. Only the commands that lead out of that are
  * run, until mk_commands_stop. Before mk_ctl_start. */

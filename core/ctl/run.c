@@ -231,6 +231,7 @@ static json_t *run_here(const struct search *s, const struct mk_caller *from, st
 	c.file = from->file;
 	c.connection = from->connection;
 	c.asker = &from->asker;
+	c.is_from_node = from->is_node;
 	c.is_from_region = from->is_region;
 	c.output = from->output;
 	c.into = from->output != NULL ? &from->output->rows : NULL;

@@ -8,12 +8,14 @@
  */
 #include "domain/domain.h"
 
+#include <meerkat/cursor.h>
 #include <meerkat/table_home.h>
 
 #include <pthread.h>
 
 #include "base/bytes.h"
 #include "loop/worker.h"
+#include "store/erase.h"
 #include "base/ban.h"
 
 struct table {
@@ -34,7 +36,7 @@ static const struct mk_column domain_columns[] = {
 };
 const struct mk_table mk_domain_table = { .size = sizeof mk_domain_table, .version = 1,
 	.name = "domain", .columns = domain_columns,
-	.needs = MK_NEEDS(0), .traits = MK_HOME_DOMAIN,
+	.needs = MK_NEEDS(0), .traits = MK_HOME_DOMAIN | MK_TRAIT_SURVIVES_DROP,
 	.addresses = MK_ADDRESSES({ "type", MK_ADDRESS_NONE, NULL }) };
 
 /* A table of its own, so that a version without it opens the other. */
@@ -46,7 +48,7 @@ static const struct mk_column certificate_columns[] = {
 };
 const struct mk_table mk_domain_certificate_table = { .size = sizeof(struct mk_table),
 	.version = 1, .name = "domain_certificate", .columns = certificate_columns,
-	.needs = MK_NEEDS(0), .traits = MK_HOME_REGION,
+	.needs = MK_NEEDS(0), .traits = MK_HOME_REGION | MK_TRAIT_SURVIVES_DROP,
 	.addresses = MK_ADDRESSES({ "certificate key", MK_ADDRESS_NONE, NULL }) };
 
 static struct mk_domain *find(const char *name, size_t n, uint64_t hash)
@@ -396,25 +398,11 @@ static void load_certificate(const struct mk_value *v)
 static int load_rows(struct mk_store *st, const struct mk_table *t,
 	void (*row)(const struct mk_value *v))
 {
-	struct mk_value after[1];
-	bool more = true, first = true;
+	struct mk_cursor rows = { .table = t };
 
-	while (more) {
-		struct mk_rows rows;
-		enum mk_store_status s = mk_scan(st, t, MK_STR_NONE, first ? NULL : after, 1000,
-			&rows);
-		if (s == MK_STORE_NOTFOUND)
-			return 0;
-		if (s != MK_STORE_OK)
-			return s == MK_STORE_RETRY ? -MK_EAGAIN : -MK_EIO;
-		for (uint32_t i = 0; i < rows.n; i++)
-			row(rows.row[i].v);
-		more = rows.more && rows.n > 0;
-		if (rows.n > 0)
-			after[0] = rows.row[rows.n - 1].v[0];
-		first = false;
-	}
-	return 0;
+	MK_EACH_ROW(r, st, &rows)
+		row(r->v);
+	return mk_store_code(rows.status);
 }
 
 static bool forget(struct mk_domain *d, void *arg)

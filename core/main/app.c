@@ -25,6 +25,7 @@
 #include "base/memory.h"
 #include "base/uid.h"
 #include "base/version.h"
+#include "cache/cache.h"
 #include "check/monitor.h"
 #include "ctl/ctl.h"
 #include "ctl/server.h"
@@ -396,6 +397,7 @@ static int go_on_as_server(struct mk_diag *d)
 		mk_workers_hush(false);
 		mk_missed_after_plugins();
 		/* The old process may have changed rights since the plugins here started. */
+		mk_table_caches_missed(true);
 		mk_rights_check_all();
 		mk_ctl_pause(false);
 	}
@@ -472,6 +474,7 @@ static int start_all(struct mk_patience *p, struct mk_diag *d)
 				mk_strerror(-r));
 			return r;
 		}
+	mk_records_start();
 	if ((r = mk_app_load_domains(p, d)) < 0)
 		return r;
 	if (p->delay_ms != 0)
@@ -483,6 +486,7 @@ static int start_all(struct mk_patience *p, struct mk_diag *d)
 	mk_quarantine_start();
 	mk_poison_start();
 	mk_commands_start(&for_ctl);
+	mk_domains_follow();
 	for (size_t i = 0; i < c->type_count; i++)
 		if ((r = mk_type_start(c, &c->types[i], d)) < 0)
 			return r;

@@ -1,8 +1,9 @@
 /*
- * quarantine/poison.c - see poison.h
+ * quarantine/poison.c - keeps handlers away from messages that have crashed a node
  */
 #include "quarantine/poison.h"
 
+#include <meerkat/cache.h>
 #include <meerkat/table_home.h>
 
 #include <endian.h>
@@ -13,7 +14,7 @@
 #include "session/delivered.h"
 #include "session/event.h"
 #include "quarantine/quarantine.h"
-#include "store/refresh.h"
+#include "store/store.h"
 #include "base/ban.h"
 
 #define POISON_MAX 256
@@ -141,13 +142,14 @@ static int store_new(struct mk_store *st)
 
 static bool has_expired(const struct mk_row *r) { return mk_wall_ms() - r->v[CRASHED].as.i > KEEP_MS; }
 
-static int synchronize(struct mk_store *st)
+static int synchronize(struct mk_inst *i, struct mk_store *st, const char *key)
 {
 	const struct mk_range all = { .size = sizeof all, .limit = 10000 };
 	const struct mk_value scope = mk_textz("*");
 	int stored = store_new(st);
 	struct mk_rows rows;
 
+	(void)i, (void)key;
 	if (mk_query(st, &mk_poison_table, &scope, &all, &rows) != MK_STORE_OK)
 		return -MK_EAGAIN;
 	pthread_mutex_lock(&lock);
@@ -168,14 +170,14 @@ static int synchronize(struct mk_store *st)
 	return stored;
 }
 
-static struct mk_refresh refresh = { .fn = synchronize };
+static struct mk_table_cache *cache;
 
 void mk_poison_add(uint64_t message, struct mk_str plugin)
 {
 	pthread_mutex_lock(&lock);
 	insert(message, mk_wall_ms(), plugin);
 	unlock_changed();
-	mk_refresh_request(&refresh);
+	mk_table_cache_refresh(cache, NULL, MK_STR_NONE);
 }
 
 static void forget(uint64_t message)
@@ -213,7 +215,7 @@ static void on_invalidation(struct mk_inst *i, struct mk_str key)
 		forget(le64toh(bytes));
 	}
 	if (mk_self->index == 0)
-		mk_refresh_request(&refresh);
+		mk_table_cache_refresh(cache, NULL, MK_STR_NONE);
 }
 
 static void add_own(const struct mk_crash *c)
@@ -225,13 +227,15 @@ static void add_own(const struct mk_crash *c)
 
 void mk_poison_start(void)
 {
+	static const struct mk_table *const tables[] = { &mk_poison_table, NULL };
+	static const struct mk_table_cache_spec spec = { .size = sizeof spec, .flags = MK_TABLE_CACHE_LAZY,
+		.name = "crashes", .tables = tables, .load = synchronize };
 	struct mk_store *st = mk_store_new();
 
 	mk_crashes_each_new(add_own);
-	if (synchronize(st) == 0)
+	if (mk_table_cache_add(NULL, &spec, &cache) == 0 &&
+	    mk_table_cache_refresh(cache, st, MK_STR_NONE) == 0)
 		mk_crashes_saved();
-	else
-		mk_refresh_request(&refresh);
 	mk_store_free(&st);
 	if (mk_cluster != NULL)
 		mk_cluster_cache(NULL, CACHE, on_invalidation);

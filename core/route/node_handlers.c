@@ -52,20 +52,22 @@ int mk_cluster_cache(struct mk_inst *i, const char *name,
 	return add(__func__, (struct mk_node_handler){ .inst = i, .name = name, .drop = drop });
 }
 
-int mk_nodes_cache(struct mk_inst *i, const char *name, mk_nodes_drop_fn *drop)
+int mk_nodes_cache(struct mk_inst *i, const char *name, mk_nodes_drop_fn *drop, bool follows_writes)
 {
-	return add("mk_cache_add", (struct mk_node_handler){ .inst = i, .name = name, .drop_named = drop });
+	return add("mk_cache_add", (struct mk_node_handler){ .inst = i, .name = name, .drop_named = drop,
+		.follows_writes = follows_writes });
 }
 
 static bool is_cache(const struct mk_node_handler *h) { return h->drop != NULL || h->drop_named != NULL; }
 
 static void drop_key(const struct mk_node_handler *h, struct mk_str key)
 {
-	mk_login_reads_forget(NULL);
-	if (h->drop != NULL)
-		h->drop(h->inst, key);
-	else
+	if (h->drop_named != NULL) {
 		h->drop_named(h->inst, h->name, key);
+		return;
+	}
+	mk_login_reads_forget(NULL);
+	h->drop(h->inst, key);
 }
 
 int mk_cluster_watch(struct mk_inst *i,
@@ -179,6 +181,15 @@ void mk_node_cache_drop(const struct mk_node_handler *h, struct mk_str key)
 	post_to_all(&(struct posted){ .cache = *h }, key, drop_here);
 }
 
+void mk_nodes_drop_here(struct mk_inst *i, const char *name, mk_nodes_drop_fn *drop, struct mk_str key)
+{
+	if (!enter(i))
+		return;
+	mk_node_cache_drop(&(struct mk_node_handler){ .inst = i, .name = name, .drop_named = drop }, key);
+	mk_node_handler_leave(i);
+}
+
+#define WRITTEN 255                    /* no event: mk_nodes_written            */
 #define FORGET 0                       /* no event: mk_nodes_missed             */
 
 /* Calls the watchers. Caches are emptied when a node comes up, because its invalidations may have been
@@ -195,7 +206,7 @@ static void notify_plugins(unsigned what, int node)
 	MK_LIST_EACH(x, &handlers) {
 		const struct mk_node_handler *h = MK_CONTAINER(x, struct mk_node_handler, node);
 
-		if ((what == FORGET ? is_cache(h) :
+		if ((what == FORGET ? is_cache(h) : what == WRITTEN ? is_cache(h) && !h->follows_writes :
 		     h->watch != NULL || (is_cache(h) && what == MK_CLUSTER_UP)) && enter(h->inst))
 			all[n++] = *h;
 	}
@@ -228,3 +239,5 @@ static void notify_workers(unsigned what, int node)
 void mk_nodes_event(enum mk_cluster_event what, int node) { notify_workers(what, node); }
 
 void mk_nodes_missed(void) { notify_workers(FORGET, MK_CLUSTER_NONE); }
+
+void mk_nodes_written(void) { notify_workers(WRITTEN, MK_CLUSTER_NONE); }

@@ -13,6 +13,7 @@ struct mk_node_handler {
 	struct mk_inst *inst;          /* NULL: the core's                      */
 	const char *name;
 	uint32_t version;
+	bool follows_writes;           /* of drop_named                         */
 	/* one of these */
 	mk_cluster_fn *fn;
 	void (*drop)(struct mk_inst *i, struct mk_str key);

@@ -49,7 +49,11 @@ bool mk_region_message_take(struct mk_stanza *s, const struct mk_jid *to, struct
 
 /* mk_cluster_cache for a function that serves several caches. */
 typedef void mk_nodes_drop_fn(struct mk_inst *i, const char *name, struct mk_str key);
-int mk_nodes_cache(struct mk_inst *i, const char *name, mk_nodes_drop_fn *drop);
+int mk_nodes_cache(struct mk_inst *i, const char *name, mk_nodes_drop_fn *drop, bool follows_writes);
+/* Calls drop on each worker, before whatever this thread posts there later. Any thread. */
+void mk_nodes_drop_here(struct mk_inst *i, const char *name, mk_nodes_drop_fn *drop, struct mk_str key);
+/* The core has written rows of plugins: empties the caches that don't follow writes. Any thread. */
+void mk_nodes_written(void);
 
 /* How many requests have no reply yet, of this node and to it. Any thread. */
 uint32_t mk_nodes_pending(void);

@@ -48,5 +48,5 @@ core_store_journal_fuzz_CFLAGS = $(CORE_CFLAGS)
 core_store_journal_fuzz_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_LDFLAGS)
 core_store_journal_fuzz_LDADD = libcore.a $(CORE_LIBS)
 endif
-libcore_a_SOURCES += core/store/refresh.c core/store/refresh.h
+libcore_a_SOURCES += core/store/watch.c core/store/watch.h
 libcore_a_SOURCES += core/store/erase.h core/store/sweep.c

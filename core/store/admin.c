@@ -477,9 +477,16 @@ static void drop_table(void *arg, const struct mk_table_info *t)
 	bool counts = (t->backend->caps & MK_CAP_DELETE_COUNT) != 0;
 	uint64_t n = 0, counted = counts ? 0 : count_domain(w, t);
 
+	if (t->table->size > offsetof(struct mk_table, traits) && (t->table->traits & MK_TRAIT_SURVIVES_DROP))
+		return;
 	struct mk_backend_conn *conn = mk_store_enter(w->st, t->backend, &began);
-	if (conn == NULL || mk_store_leave(w->st, t->backend, MK_OP_DROP, began,
-	    t->backend->be->drop_domain(conn, t->table, w->domain, &n)) != MK_STORE_OK)
+	enum mk_store_status s = conn == NULL ? MK_STORE_RETRY : mk_store_leave(w->st, t->backend, MK_OP_DROP,
+		began, t->backend->be->drop_domain(conn, t->table, w->domain, &n));
+	/* A backend may drop in steps, and fail after some. */
+	if (conn != NULL && (s != MK_STORE_OK || n != 0 || !counts))
+		s = mk_watch_prefix(w->st, t, (struct mk_value[]){ mk_text(w->domain) }, 1,
+			s == MK_STORE_OK ? s : MK_STORE_UNCERTAIN);
+	if (s != MK_STORE_OK)
 		w->result = -MK_EIO;
 	else
 		w->rows += counts ? n : counted;

@@ -34,4 +34,7 @@ int mk_store_each_undeclared(struct mk_store *st, void (*fn)(void *arg, const ch
 /* It only grows. Any thread. */
 unsigned mk_stores_table_count(void);
 
+/* A trait of the core's own: the rows are the domain itself, and stay when its data is dropped. */
+#define MK_TRAIT_SURVIVES_DROP (UINT64_C(1) << 63)
+
 #endif

@@ -33,6 +33,7 @@ struct mk_table_info {
 	bool has_search;
 	uint32_t needs;                /* mk_table_needs                        */
 	const char *group;             /* NULL also if it declares no needs     */
+	_Atomic unsigned *watched;     /* watch.c; shared by the declarations of a name */
 };
 
 enum mk_store_op { MK_OP_GET, MK_OP_QUERY, MK_OP_COUNT, MK_OP_TAKE, MK_OP_ERASE,
@@ -96,6 +97,7 @@ struct mk_store {
 	struct mk_backend_conn **conn; /* by backend index; NULL = none is held */
 	bool is_writer;                /* of write-behind or the lease: it may use the reserved connection */
 	bool ignores_pause;
+	bool bypasses_caches;
 	struct mk_reads_ahead *ahead;  /* in the arena, or NULL                 */
 };
 
@@ -151,6 +153,18 @@ uint64_t mk_append_expect(const struct mk_store_backend *b, const struct mk_tabl
 /* Appends checked rows to b, which need not be the backend that their tables are mapped to. */
 enum mk_store_status mk_store_append(struct mk_store *st, struct mk_store_backend *b,
 	const struct mk_write *w, uint32_t n);
+
+/* ---- watch.c --------------------------------------------------------------- */
+
+/* After a call that has returned s, when it holds no connection and no turn. They return s, or UNCERTAIN if a
+ * copy in memory could not follow. */
+enum mk_store_status mk_watch_writes(struct mk_store *st, const struct mk_write *w, uint32_t n,
+	enum mk_store_status s);
+enum mk_store_status mk_watch_prefix(struct mk_store *st, const struct mk_table_info *i,
+	const struct mk_value *key, uint32_t columns, enum mk_store_status s);
+/* The same after exactly these rows were deleted. */
+enum mk_store_status mk_watch_rows(struct mk_store *st, const struct mk_table_info *i,
+	const struct mk_rows *rows);
 
 /* ---- store.c --------------------------------------------------------------- */
 

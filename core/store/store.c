@@ -190,6 +190,8 @@ static int map_declare(struct table_map *m, const struct mk_table *const *tables
 		struct mk_table_info *info = mk_arena_alloc(set.arena, sizeof *info);
 		mk_table_measure(t, info);
 		info->backend = other != NULL ? other->backend : mk_store_backend_for(t);
+		info->watched = other != NULL ? other->watched
+			: mk_arena_alloc(set.arena, sizeof *info->watched);
 		if (mk_mapping_check(&set.mapping, info, d) < 0 || check_groups(m, info, d) < 0) {
 			r = -MK_EINVAL;
 			continue;
@@ -1082,6 +1084,13 @@ enum mk_store_status mk_count_rows(struct mk_store *st, const struct mk_table *t
 		be->count(conn, t, partition, &range, count_out));
 }
 
+static enum mk_store_status take(struct mk_store *st, const struct mk_table_info *i,
+	const struct mk_value *partition, const struct mk_range *r, struct mk_rows *rows_out)
+{
+	CALL(st, i, MK_OP_TAKE, range_owner(i, partition, r),
+		written(i, partition, i->parts, be->take(conn, i->table, partition, r, st->arena, rows_out)));
+}
+
 enum mk_store_status mk_take(struct mk_store *st, const struct mk_table *t,
 	const struct mk_value *partition, const struct mk_range *r, struct mk_rows *rows_out)
 {
@@ -1098,8 +1107,9 @@ enum mk_store_status mk_take(struct mk_store *st, const struct mk_table *t,
 		return s;
 	if (range.limit == 0)
 		range.limit = 100;
-	CALL(st, i, MK_OP_TAKE, range_owner(i, partition, &range),
-		written(i, partition, i->parts, be->take(conn, t, partition, &range, st->arena, rows_out)));
+	s = take(st, i, partition, &range, rows_out);
+	return s == MK_STORE_OK ? mk_watch_rows(st, i, rows_out)
+		: mk_watch_prefix(st, i, partition, i->parts, s);
 }
 
 static enum mk_store_status delete_range(struct mk_store *st, const struct mk_table_info *i,
@@ -1126,6 +1136,10 @@ enum mk_store_status mk_delete_range(struct mk_store *st, const struct mk_table 
 		st->ahead = NULL;
 		s = mk_count_rows(st, t, partition, &range, &counted);
 	}
+	/* Without the keys, copies in memory would have to read a whole domain again. */
+	struct mk_rows doomed = { .more = true };
+	if (s == MK_STORE_OK && *i->watched != 0 && i->parts == 1 && r != NULL)
+		s = mk_query(st, t, partition, &range, &doomed);
 	if (s != MK_STORE_OK)
 		return s;
 	if (!mk_turn_begin(&turn, i->backend, i, partition))
@@ -1134,7 +1148,10 @@ enum mk_store_status mk_delete_range(struct mk_store *st, const struct mk_table 
 	mk_turn_end(&turn);
 	if (s == MK_STORE_OK && count_out != NULL)
 		*count_out = counts ? deleted : counted;
-	return s;
+	if (s == MK_STORE_OK && counts && deleted == 0)
+		return s;
+	return s == MK_STORE_OK && !doomed.more && (!counts || deleted == doomed.n)
+		? mk_watch_rows(st, i, &doomed) : mk_watch_prefix(st, i, partition, i->parts, s);
 }
 
 enum mk_store_status mk_scan(struct mk_store *st, const struct mk_table *t,
@@ -1273,5 +1290,6 @@ enum mk_store_status mk_expire(struct mk_store *st, const struct mk_table *t, st
 	mk_reserve_begin();
 	enum mk_store_status s = expire(st, t, e);
 	mk_reserve_end();
-	return s;
+	return s == MK_STORE_UNCERTAIN || (s == MK_STORE_OK && e->rows != 0)
+		? mk_watch_prefix(st, mk_table_find(t), NULL, 0, s) : s;
 }

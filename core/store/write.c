@@ -65,7 +65,8 @@ static enum mk_store_status call_backend(struct mk_store *st, struct mk_store_ba
 		s = mk_store_leave_at(st, i, w->row, MK_OP_WRITE, began,
 			b->be->write(conn, w, n, failed_out));
 	mk_turn_end(&turn);
-	charge_account(w, n);
+	if (mk_cause != 0)
+		charge_account(w, n);
 	return s;
 }
 
@@ -84,7 +85,7 @@ static enum mk_store_status send_writes(struct mk_store *st, const struct mk_tab
 	enum mk_store_status s = call_backend(st, i->backend, i, w, n, failed_out);
 
 	forget_login_reads(w, n);
-	return s;
+	return mk_watch_writes(st, w, n, s);
 }
 
 /* ---- checks -------------------------------------------------------------------------------- */
@@ -336,7 +337,7 @@ static bool leads_to_another(const struct mk_write *w)
 
 /* Without a transaction, rows that lead to others (mk_table.link) go in a second call. Otherwise a reader
  * could find one without the row that it leads to. */
-enum mk_store_status mk_store_append(struct mk_store *st, struct mk_store_backend *b,
+static enum mk_store_status append_rows(struct mk_store *st, struct mk_store_backend *b,
 	const struct mk_write *w, uint32_t n)
 {
 	if ((b->caps & MK_CAP_TRANSACTIONS) || n == 0)
@@ -353,6 +354,12 @@ enum mk_store_status mk_store_append(struct mk_store *st, struct mk_store_backen
 		s = after_steps(append_in_turns(st, b, second, seconds), firsts > 0);
 	mk_free(first);
 	return s;
+}
+
+enum mk_store_status mk_store_append(struct mk_store *st, struct mk_store_backend *b,
+	const struct mk_write *w, uint32_t n)
+{
+	return mk_watch_writes(st, w, n, append_rows(st, b, w, n));
 }
 
 enum mk_store_status mk_insert_many(struct mk_store *st, const struct mk_table *t,
@@ -372,9 +379,9 @@ enum mk_store_status mk_insert_many(struct mk_store *st, const struct mk_table *
 	enum mk_store_status s = mk_append_wait_partitions(st, i, rows, n);
 	if (s != MK_STORE_OK)
 		return s;
-	s = mk_store_append(st, i->backend, w, n);
+	s = append_rows(st, i->backend, w, n);
 	forget_login_reads(w, n);
-	return s;
+	return mk_watch_writes(st, w, n, s);
 }
 
 /* ---- adding -------------------------------------------------------------------------------- */
@@ -454,5 +461,5 @@ enum mk_store_status mk_add(struct mk_store *st, const struct mk_table *t, const
 	s = b->be->add(conn, t, key, c, n, sum_out);
 	mk_budget_charge(mk_cause, MK_COST_WRITE);
 	mk_login_reads_written(i, key, i->keys);
-	return mk_store_leave_at(st, i, key, MK_OP_ADD, began, s);
+	return mk_watch_prefix(st, i, key, i->keys, mk_store_leave_at(st, i, key, MK_OP_ADD, began, s));
 }

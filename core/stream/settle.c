@@ -103,7 +103,7 @@ int mk_move_settle(const struct mk_jid *user)
 
 int mk_move_forget(struct mk_store *st, const struct mk_jid *user)
 {
-	mk_nodes_missed();
+	mk_nodes_written();
 	mk_login_reads_forget(user);
 	return mk_account_reload(st, user);
 }

@@ -10,6 +10,8 @@
 
 #include "account/record.h"
 #include "base/cluster_ops.h"
+#include "cache/cache.h"
+#include "ctl/ctl.h"
 #include "domain/claim.h"
 #include "domain/domain.h"
 #include "account/account.h"
@@ -78,11 +80,20 @@ static void do_domain_refresh(struct domain_change *x)
 		do_certificate(x);
 }
 
+/* Commands change the memory of all nodes themselves, so that they can report a failure. */
+static int put_rows(struct mk_store *st, const struct mk_value *const *rows, uint32_t n)
+{
+	mk_cache_bypass(st, true);
+	int r = mk_store_put_rows(st, &mk_domain_table, rows, n);
+	mk_cache_bypass(st, false);
+	return r;
+}
+
 static int domain_put(struct mk_store *st, const char *name, const char *type, int enabled)
 {
 	struct mk_value row[] = { mk_textz(name), mk_textz(type), mk_int(enabled) };
 
-	return mk_put(st, &mk_domain_table, row, MK_ANY) == MK_STORE_OK ? 0 : -MK_EIO;
+	return put_rows(st, (const struct mk_value *[]){ row }, 1);
 }
 
 static int type_arg(struct mk_cmd *c, const char **out)
@@ -166,6 +177,12 @@ static bool list_domain(struct mk_domain *d, void *arg)
 
 /* ---- what other nodes have changed ---------------------------------------------------------- */
 
+/* In this section, c is NULL after a write that no command here has made. */
+static int no_storage(struct mk_cmd *c)
+{
+	return c != NULL ? mk_cmd_fail(c, -MK_EAGAIN, "storage does not answer now") : -MK_EAGAIN;
+}
+
 static int refresh(struct mk_cmd *c, struct mk_store *st, struct mk_str name)
 {
 	const char *z = mk_arena_strndup(mk_store_arena(st), name.p, name.n);
@@ -188,10 +205,14 @@ static int refresh(struct mk_cmd *c, struct mk_store *st, struct mk_str name)
 		x.key = its_key.n != 0 ? mk_arena_strndup(mk_store_arena(st), its_key.p, its_key.n) : NULL;
 	}
 	if (s > MK_STORE_NOTFOUND)
-		return mk_cmd_fail(c, -MK_EAGAIN, "storage does not answer now");
+		return no_storage(c);
 	r = change_domain(&x);
-	if (r < 0)
-		mk_cmd_fail(c, r, "%s: %s", z, x.d.text.n != 0 ? mk_diag_text(&x.d) : mk_strerror(-r));
+	const char *why = x.d.text.n != 0 ? mk_diag_text(&x.d) : mk_strerror(-r);
+	if (r < 0 && c != NULL)
+		mk_cmd_fail(c, r, "%s: %s", z, why);
+	else if (r < 0 && r != -MK_EAGAIN)
+		mk_log(NULL, MK_WARN, "a stored domain's certificate can't be used", "domain=%s reason=%s", z,
+			why);
 	mk_diag_fini(&x.d);
 	return r;
 }
@@ -218,14 +239,13 @@ static int refresh_table(struct mk_cmd *c, struct mk_store *st, const struct mk_
 		struct mk_str name = mk_value_str(&row->v[0]);
 		const struct mk_domain *d = mk_domain_find_any(name.p, name.n);
 
-		if (all || d == NULL || differs(d, row->v))
-			r = worse(r, refresh(c, st, name));
+		if ((all || d == NULL || differs(d, row->v)) &&
+		    (r = worse(r, refresh(c, st, name))) == -MK_EAGAIN)
+			return r;
 		d = mk_domain_find_any(name.p, name.n);
 		*served_out += d != NULL && !d->is_static;
-		if (r == -MK_EAGAIN)
-			break;
 	}
-	return rows.status == MK_STORE_OK ? r : mk_cmd_fail(c, -MK_EAGAIN, "storage does not answer now");
+	return rows.status == MK_STORE_OK ? r : no_storage(c);
 }
 
 static int refresh_all(struct mk_cmd *c, struct mk_store *st)
@@ -242,6 +262,26 @@ static int refresh_all(struct mk_cmd *c, struct mk_store *st)
 		r = worse(r, refresh(c, st, mk_jid_domain(l.v[k]->jid)));
 	mk_free(l.v);
 	return r;
+}
+
+static int load(struct mk_inst *i, struct mk_store *st, const char *domain)
+{
+	(void)i;
+	pthread_mutex_lock(&domain_lock);
+	int r = *domain != '\0' ? refresh(NULL, st, mk_strz(domain)) : refresh_all(NULL, st);
+	pthread_mutex_unlock(&domain_lock);
+	return r == -MK_EAGAIN ? r : 0;
+}
+
+void mk_domains_follow(void)
+{
+	static const struct mk_table *const tables[] = { &mk_domain_table, &mk_domain_certificate_table,
+		NULL };
+	static const struct mk_table_cache_spec spec = { .size = sizeof spec, .flags = MK_TABLE_CACHE_LAZY,
+		.name = "domains", .tables = tables, .key_columns = 1, .load = load };
+	static struct mk_table_cache *cache;
+
+	mk_table_cache_add(NULL, &spec, &cache);
 }
 
 static int refresh_words(struct mk_cmd *c, struct mk_store *st, const char *p)
@@ -273,6 +313,9 @@ COMMAND(domain_refresh, "domain refresh", "POST /domains/refresh",
 	int r, loaded;
 
 	UNUSED;
+	/* Nodes run this again and again while one is missing, which is too often for large tables. */
+	if (words == NULL && !c->is_from_node)
+		mk_table_caches_missed(true);
 	pthread_mutex_lock(&domain_lock);
 	r = words != NULL ? refresh_words(c, st, words) : refresh_all(c, st);
 	pthread_mutex_unlock(&domain_lock);
@@ -407,7 +450,7 @@ static void add_some(struct mk_store *st, struct adding *all)
 		rows[n] = v[n];
 		n++;
 	}
-	if (n != 0 && mk_store_put_rows(st, &mk_domain_table, rows, n) < 0)
+	if (n != 0 && put_rows(st, rows, n) < 0)
 		r = -MK_EIO;
 	else if (n != 0 && !mk_server->call(add_some_main, all))
 		r = -MK_EAGAIN;
@@ -551,7 +594,7 @@ static int domain_import(struct mk_cmd *c, struct mk_store *st, const char *type
 		rows[i] = &v[3 * i];
 	}
 	for (uint32_t at = 0; at < n; at += 1000)
-		if (mk_store_put_rows(st, &mk_domain_table, rows + at, n - at < 1000 ? n - at : 1000) < 0)
+		if (put_rows(st, rows + at, n - at < 1000 ? n - at : 1000) < 0)
 			return mk_cmd_fail(c, -MK_EIO, "the domains can't be stored now");
 	if (!mk_server->call(add_all_main, &x))
 		return mk_cmd_stopping(c);
@@ -689,13 +732,9 @@ static int domain_remove(struct mk_cmd *c, struct mk_store *st)
 		return mk_cmd_fail(c, r, "its tokens can't be revoked now; the domain is disabled");
 	if (!mk_cmd_flag(c, "keep-data") && (r = mk_cmd_drop_domain(st, name, &rows)) < 0)
 		return mk_cmd_fail(c, r, "its data can't be removed now; the domain is disabled");
-	if ((r = mk_missing_keys_load(st)) < 0)
-		return mk_cmd_fail(c, r, "storage does not answer now; the domain is disabled");
 	if (put_certificate(st, &x) < 0 || mk_delete(st, &mk_domain_table, key) > MK_STORE_NOTFOUND)
 		return mk_cmd_fail(c, -MK_EIO, "the domain can't be removed from storage now");
 	mk_account_forget_all();
-	if (!mk_cmd_flag(c, "keep-data"))
-		mk_suspended_forget_domain(name);
 	if ((r = change_domain(&x)) < 0)
 		return domain_failed(c, r, mk_jid_full(d->jid));
 	mk_cmd_int(c, "rows", (int64_t)rows);

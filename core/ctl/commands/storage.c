@@ -14,7 +14,6 @@
 #include "account/account.h"
 #include "account/erase.h"
 #include "account/missed.h"
-#include "account/missing_keys.h"
 #include "account/removal.h"
 #include "account/rights.h"
 #include "cache/cache.h"
@@ -382,12 +381,9 @@ COMMAND(storage_drop_domain, "storage drop-domain", "DELETE /domains/{domain}/da
 	r = mk_rights_revoke(st, d, MK_CHANGE_REMOVED);
 	if (r == 0)
 		r = mk_cmd_drop_domain(st, mk_jid_domain(d), &rows);
-	if (r == 0)
-		r = mk_missing_keys_load(st);
 	if (r < 0)
 		return mk_cmd_fail(c, r, "storage does not answer");
 	mk_account_forget_all();
-	mk_suspended_forget_domain(mk_jid_domain(d));
 	/* Plugins may have copies of its rows. */
 	mk_rights_changed(d, MK_CHANGE_OTHER);
 	mk_cmd_int(c, "rows", (int64_t)rows);

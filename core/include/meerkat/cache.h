@@ -1,6 +1,9 @@
 /*
- * meerkat/cache.h - a cache that is bounded in bytes and by age, with invalidation across nodes
- * (since 1.60)
+ * meerkat/cache.h - copies of stored rows in memory, which writes invalidate on all nodes (since 1.60)
+ *
+ * There are two kinds. mk_cache_add keeps what was used lately, within limits. mk_table_cache_add, further
+ * down, keeps whole tables on each node. Both name their tables, and then follow every write, whoever makes
+ * it: the plugin, another node, an import, an erasure or a move.
  *
  * A cache belongs to an instance, which names it in each call, and ends with it. When it is full, the
  * least recently used entries go. It has no timer: expired entries go when others are put.
@@ -9,7 +12,7 @@
  *
  *	// start()
  *	mk_cache_add(i, &(struct mk_cache_spec){ .size = sizeof(struct mk_cache_spec), .name = "prefs",
- *		.max_bytes = 1 << 20, .max_age_ms = 60000, .free = mk_free });
+ *		.max_bytes = 1 << 20, .max_age_ms = 60000, .free = mk_free, .tables = tables });
  *	// a worker
  *	if (!mk_cache_get(i, "prefs", key, &value)) {
  *		ticket = mk_cache_ticket(i, "prefs", key);
@@ -17,16 +20,14 @@
  *		if (!mk_cache_put(i, "prefs", key, value, bytes, ticket))
  *			mk_free(value);
  *	}
- *	// after the row was written
- *	mk_cache_forget(i, "prefs", key);
  *
  * Metrics, with the labels plugin, cache and type: meerkat_cache_hits_total, _misses_total,
- * _evictions_total, _bytes and _entries.
+ * _evictions_total, _bytes and _entries. Both kinds have meerkat_cache_invalidations_total for each table.
  */
 #ifndef MK_CACHE_H
 #define MK_CACHE_H
 
-#include <meerkat/types.h>
+#include <meerkat/store.h>
 
 MK_BEGIN_DECLS
 
@@ -44,6 +45,9 @@ enum mk_cache_flags {
 	 * only those run `forgotten`. mk_cache_put refuses an entry that this node would not hear about.
 	 */
 	MK_CACHE_AT_HOME = 8,
+	/* Since 1.69: rows of mk_append invalidate nothing, because the plugin does that when it queues
+	 * them. */
+	MK_CACHE_IGNORE_APPENDS = 16,
 };
 
 struct mk_cache_spec {
@@ -61,6 +65,22 @@ struct mk_cache_spec {
 	/* May be NULL. Runs on each worker of each node after the cache forgot a key (n 0: all keys), for
 	 * what the plugin keeps elsewhere, such as in slots. */
 	void (*forgotten)(struct mk_inst *i, struct mk_str key);
+
+	/*
+	 * The rest is since 1.69, and may be NULL. After a write to one of these tables, also an uncertain
+	 * one, the core calls mk_cache_forget for the row's owner. On the writer's node that takes effect
+	 * before its job's completion runs. The first two key columns name the owner: the domain, and a local
+	 * part or a whole bare address. With FORGET_ALL any table will do. At most 8; ends with NULL.
+	 */
+	const struct mk_table *const *tables;
+	/*
+	 * For a copy in a slot, in which case max_bytes may be 0. Runs at the home worker of an open entity
+	 * whose address was forgotten. When all keys are, it runs for each open entity, with is_named false.
+	 */
+	void (*entity_forgotten)(struct mk_inst *i, struct mk_entity *e, bool is_named);
+	/* If older versions of the plugin send a message of version 1 `about` the address in order to
+	 * invalidate it: that message's name. The cache then sends and handles it. */
+	const char *message;
 };
 
 /* From start(). spec is copied. -MK_EINVAL: it is incomplete or has an unknown flag; -MK_EEXIST: i has a
@@ -104,6 +124,66 @@ MK_API void mk_cache_remove(struct mk_inst *i, const char *name, struct mk_str k
  * soon. A node that may have missed such messages empties its caches. Any thread.
  */
 MK_API void mk_cache_forget(struct mk_inst *i, const char *name, struct mk_str key);
+
+/*
+ * Since 1.69, around writes after which the caller updates all copies itself, or that change nothing in them.
+ * While this is on, only an uncertain write invalidates. Turn it off right after the write.
+ */
+MK_API void mk_cache_bypass(struct mk_store *st, bool is_on);
+
+/* ---- whole tables (since 1.69) ------------------------------------------------------------ */
+
+/*
+ * For rows that a worker needs without a job. All instances of a plugin on a node share one copy. It is read
+ * when the first one starts, after an upgrade, and when the node may have missed writes. After a write, only
+ * its key is read again: before the write returns, and soon on other nodes. If that fails, the write is
+ * UNCERTAIN. Failed reads are repeated, and the older rows stay meanwhile.
+ *
+ * A key is the first key_columns values of a row, which are TEXT, joined by "/". Two of an OWNED table are
+ * "USER@DOMAIN". A key with fewer values stands for all rows that begin with them, and "" for all rows.
+ */
+struct mk_table_cache;
+enum mk_table_cache_flags {
+	/* For a large table. Neither a start nor a writer waits for it, and its first use starts the read. */
+	MK_TABLE_CACHE_LAZY = 1,
+	MK_TABLE_CACHE_REQUIRED = 2,   /* mk_table_cache_add fails if the first read does */
+	MK_TABLE_CACHE_KEYS_ONLY = 4,  /* it knows only which keys have rows    */
+};
+struct mk_table_cache_spec {
+	uint32_t size, flags;
+	const char *name;              /* also the name for mk_cluster_forget   */
+	const struct mk_table *const *tables;          /* at most 8; ends with NULL */
+	uint32_t key_columns;
+	/*
+	 * NULL: the core keeps the rows, and charges them to the memory budget. That needs a single table,
+	 * and one or two key_columns that are its partition or its whole key.
+	 *
+	 * Otherwise this reads the rows of a key into the plugin's own structure, and returns 0 or an error.
+	 * It never runs twice at once, and may call mk_store_job_end. i is any of the instances. Unless the
+	 * cache is LAZY, it also runs inside writes, so writers must not hold its locks.
+	 */
+	int (*load)(struct mk_inst *i, struct mk_store *st, const char *key);
+	/* Without load; may be NULL. A read after the first has found rows of a key that had none. In a
+	 * job. */
+	void (*added)(const char *key);
+};
+
+/* From start(). spec must be static. *out is the same for all instances, and stays valid. Errors as for
+ * mk_cache_add. */
+MK_API int mk_table_cache_add(struct mk_inst *i, const struct mk_table_cache_spec *spec,
+	struct mk_table_cache **out);
+/* row is borrowed, and a NUL follows each text. It runs under a lock, so it must not block or use the
+ * cache. */
+typedef void mk_cached_row_fn(void *arg, const struct mk_value *row);
+/*
+ * Calls fn, which may be NULL, for the last known rows of a whole key (n 0: of all keys), in no order.
+ * Returns 1, or 0 if the core keeps none. -MK_EAGAIN: storage may have other rows, which are not read yet.
+ * Any thread.
+ */
+MK_API int mk_table_cache_get(struct mk_table_cache *c, struct mk_str key, mk_cached_row_fn *fn, void *arg);
+/* Reads a key again on this node, and returns 0 or the read's error. With st NULL, any thread may call it,
+ * and the read follows soon. */
+MK_API int mk_table_cache_refresh(struct mk_table_cache *c, struct mk_store *st, struct mk_str key);
 
 MK_END_DECLS
 #endif
