@@ -138,7 +138,6 @@ static void stop(struct mk_inst *i)
 	domains_stop(i);
 	mk_json_free(&acme->challenges);
 	pthread_mutex_destroy(&acme->lock);
-	pthread_mutex_destroy(&acme->refresh_lock);
 	mk_free(acme);
 }
 
@@ -150,7 +149,6 @@ static int start(struct mk_inst *i)
 	int r;
 
 	pthread_mutex_init(&acme->lock, NULL);
-	pthread_mutex_init(&acme->refresh_lock, NULL);
 	mk_inst_set_data(i, acme);
 	if ((r = mk_job_threads(i, 2)) < 0 || (r = challenge_start(i)) < 0 || (r = domains_start(i)) < 0 ||
 	    (r = mk_service_offer(i, MK_HTTP_POLICY("acme"), 1, &client_policies)) < 0 ||

@@ -36,9 +36,8 @@ struct acme {
 	pthread_mutex_t lock;          /* of domains and challenges             */
 	struct mk_map domains;         /* domains.c                             */
 	struct mk_json *challenges;    /* challenge.c; NULL: none               */
-	pthread_mutex_t refresh_lock;  /* keeps an older row from being installed after a newer one */
 	atomic_bool has_served;        /* the start or the upgrade is over      */
-	atomic_bool has_stale, has_work;
+	atomic_bool has_work;
 	_Atomic mk_usec reloaded_at;
 	mk_usec reconciled_at;         /* domains_sync's                        */
 	mk_usec passed_at;             /* renew_run's                           */
@@ -60,7 +59,7 @@ struct stored_order {
 	int64_t purpose;               /* a hash of what was ordered, and by which account */
 	int64_t created_at;
 };
-extern const struct mk_table *const tables[];
+extern const struct mk_table records, *const tables[];
 int record_load(struct mk_store *st, const char *domain, struct record *out);
 int record_save(struct mk_store *st, const struct record *from);
 int record_delete(struct mk_store *st, const char *domain);

@@ -1,34 +1,29 @@
 /*
  * acme/domains.c - keeps this node's installed certificates equal to the stored ones
  *
- * Each node has an entry for every domain that gets a certificate. A change marks the entry as stale, from
- * any thread, and a job reads its row again.
+ * Each node has an entry for every domain that gets a certificate. The table cache has load() read it.
  */
 #include "acme.h"
 
+#include <meerkat/async.h>
+#include <meerkat/buf.h>
+#include <meerkat/cache.h>
 #include <meerkat/domains.h>
-#include <meerkat/start.h>
 
 #define CACHE "certificates"
 #define REQUEST "renew"
-#define ROWS_PER_JOB 500               /* they stay in the job's arena          */
 
 struct entry {
 	struct mk_map_item item;
 	struct domain domain;
 	char *texts;                   /* of domain.record; NULL until it is read */
-	uint64_t installed;            /* hash of the chain, or 0; under refresh_lock */
-	bool is_stale;
+	uint64_t installed;            /* hash of the chain, or 0; load's */
 	char name[];
 };
 
 static struct entry *entry_of(struct mk_map_node *n) { return MK_CONTAINER(n, struct entry, item.node); }
 
-static void mark(struct acme *acme, struct entry *e)
-{
-	e->is_stale = true;
-	acme->has_stale = true;
-}
+static struct mk_table_cache *cache;
 
 /* Makes it if it is missing. Under the lock. */
 static struct entry *entry_get(struct acme *acme, struct mk_str name)
@@ -40,7 +35,6 @@ static struct entry *entry_get(struct acme *acme, struct mk_str name)
 		if (name.n > 0)
 			memcpy(e->name, name.p, name.n);
 		mk_map_add(&acme->domains, &e->item, (struct mk_str){ e->name, name.n });
-		mark(acme, e);
 	}
 	return e;
 }
@@ -91,10 +85,8 @@ static int refresh(struct mk_inst *i, struct mk_store *st, const char *domain)
 	struct entry *e;
 	int r;
 
-	pthread_mutex_lock(&acme->refresh_lock);
 	pthread_mutex_lock(&acme->lock);
 	e = entry_get(acme, mk_strz(domain));
-	e->is_stale = false;
 	pthread_mutex_unlock(&acme->lock);
 
 	is_wanted = wanted_is_domain(mk_inst_conf(i), domain);
@@ -102,9 +94,7 @@ static int refresh(struct mk_inst *i, struct mk_store *st, const char *domain)
 	is_new = r == 0 && install_if_new(i, e, &record);
 
 	pthread_mutex_lock(&acme->lock);
-	if (r < 0) {
-		mark(acme, e);
-	} else if (is_wanted) {
+	if (r == 0 && is_wanted) {
 		if (e->texts == NULL)
 			acme->has_work = true;
 		if (is_new)
@@ -112,46 +102,12 @@ static int refresh(struct mk_inst *i, struct mk_store *st, const char *domain)
 		mk_free(e->texts);
 		e->texts = copy_texts(&record, NULL);
 		e->domain.record = record;
-	} else if (!e->is_stale) {
+	} else if (!is_wanted) {
 		mk_map_remove(&acme->domains, &e->item.node);
 		entry_free(e);
 	}
 	pthread_mutex_unlock(&acme->lock);
-	pthread_mutex_unlock(&acme->refresh_lock);
 	return r;
-}
-
-/* Returns how many it has read, or an error. */
-static int refresh_stale(struct mk_inst *i, struct mk_store *st, void *unused)
-{
-	struct acme *acme = mk_inst_data(i);
-	const char *names[ROWS_PER_JOB];
-	int n = 0;
-
-	(void)unused;
-	pthread_mutex_lock(&acme->lock);
-	MK_MAP_EACH(node, &acme->domains)
-		if (entry_of(node)->is_stale && n < ROWS_PER_JOB)
-			names[n++] = mk_arena_strdup(mk_store_arena(st), entry_of(node)->name);
-	acme->has_stale = n == ROWS_PER_JOB;
-	pthread_mutex_unlock(&acme->lock);
-	for (int k = 0; k < n; k++)
-		if (refresh(i, st, names[k]) < 0)
-			return -MK_EIO;
-	return n;
-}
-
-static void invalidate(struct mk_inst *i, struct mk_str domain)
-{
-	struct acme *acme = mk_inst_data(i);
-
-	pthread_mutex_lock(&acme->lock);
-	if (domain.n > 0)
-		mark(acme, entry_get(acme, domain));
-	else
-		MK_MAP_EACH(node, &acme->domains)
-			mark(acme, entry_of(node));
-	pthread_mutex_unlock(&acme->lock);
 }
 
 static void add_if_missing(void *arg, const char *domain)
@@ -163,16 +119,49 @@ static void add_if_missing(void *arg, const char *domain)
 	pthread_mutex_unlock(&acme->lock);
 }
 
-/* Finds the changes that no command reports: those of the configuration file, and of other regions. */
-static void reconcile(struct mk_inst *i, struct mk_arena *a)
+/* The known and the wanted domains, each with its NUL; or only those that are not both. The caller frees
+ * it. */
+static struct mk_buf list_names(struct mk_inst *i, bool lists_all)
 {
-	struct domain *known;
-	size_t n = domains_list(i, a, &known);
+	struct acme *acme = mk_inst_data(i);
+	struct mk_buf names = { 0 };
 
-	for (size_t k = 0; k < n; k++)
-		if (!wanted_is_domain(mk_inst_conf(i), known[k].record.domain))
-			invalidate(i, mk_strz(known[k].record.domain));
-	wanted_each_domain(mk_inst_conf(i), add_if_missing, mk_inst_data(i));
+	wanted_each_domain(mk_inst_conf(i), add_if_missing, acme);
+	pthread_mutex_lock(&acme->lock);
+	MK_MAP_EACH(node, &acme->domains) {
+		const struct entry *e = entry_of(node);
+
+		if (lists_all || e->texts == NULL || !wanted_is_domain(mk_inst_conf(i), e->name))
+			mk_buf_add(&names, e->name, strlen(e->name) + 1);
+	}
+	pthread_mutex_unlock(&acme->lock);
+	return names;
+}
+
+static int load(struct mk_inst *i, struct mk_store *st, const char *domain)
+{
+	if (*domain != '\0')
+		return refresh(i, st, domain);
+	struct mk_buf names = list_names(i, true);
+	int r = 0;
+
+	for (size_t at = 0; at < names.n && r == 0; at += strlen(names.p + at) + 1) {
+		r = mk_inst_deadline(i) == 0 ? refresh(i, st, names.p + at) : -MK_EAGAIN;
+		mk_store_job_end(st);
+	}
+	mk_buf_free(&names);
+	return r;
+}
+
+/* Finds the changes that no command reports: those of the configuration file, and of other regions. */
+static void reconcile(struct mk_inst *i, struct mk_store *st)
+{
+	struct mk_buf names = list_names(i, false);
+
+	for (size_t at = 0; at < names.n; at += strlen(names.p + at) + 1)
+		if (mk_table_cache_refresh(cache, st, mk_strz(names.p + at)) < 0 || mk_inst_deadline(i) != 0)
+			st = NULL;
+	mk_buf_free(&names);
 }
 
 bool domains_sync(struct mk_inst *i, struct mk_store *st)
@@ -183,15 +172,10 @@ bool domains_sync(struct mk_inst *i, struct mk_store *st)
 	bool is_due = acme->reconciled_at <= acme->reloaded_at ||
 		now - acme->reconciled_at >= s->check_interval * 1000;
 
-	/* Other nodes, or the old process of an upgrade, may have written since start(). */
-	if (acme->reconciled_at == 0)
-		invalidate(i, MK_STR_NONE);
 	if (is_due) {
 		acme->reconciled_at = now;
-		reconcile(i, mk_store_arena(st));
+		reconcile(i, st);
 	}
-	if (acme->has_stale)
-		refresh_stale(i, st, NULL);
 	return is_due;
 }
 
@@ -224,8 +208,6 @@ int domains_save(struct mk_inst *i, struct mk_store *st, const struct record *r)
 		record_delete(st, r->domain);  /* the write may have come after the erasure */
 		return -MK_ENOENT;
 	}
-	mk_cluster_forget(i, CACHE, mk_strz(r->domain));
-	refresh(i, st, r->domain);
 	return 0;
 }
 
@@ -262,6 +244,7 @@ static void on_request(struct mk_inst *i, const struct mk_cluster_msg *m, struct
 	d->requested_at = mk_wall_ms();
 	d->examined_at = 0;
 	pthread_mutex_unlock(&acme->lock);
+	mk_table_cache_refresh(cache, NULL, m->bytes);
 	acme->has_work = true;
 }
 
@@ -277,16 +260,14 @@ static int on_domains_changed(struct mk_inst *i, struct mk_store *st, const stru
 int domains_start(struct mk_inst *i)
 {
 	static const struct mk_domain_watch_svc watch = { sizeof watch, on_domains_changed };
-	int r = mk_cluster_cache(i, CACHE, invalidate);
+	static const struct mk_table *const cached[] = { &records, NULL };
+	static const struct mk_table_cache_spec spec = { .size = sizeof spec, .name = CACHE,
+		.flags = MK_TABLE_CACHE_REQUIRED, .tables = cached, .key_columns = 1, .load = load };
+	int r = mk_cluster_handle(i, REQUEST, 1, on_request);
 
 	if (r == 0)
-		r = mk_cluster_handle(i, REQUEST, 1, on_request);
-	if (r == 0)
 		r = mk_service_offer(i, MK_DOMAIN_WATCH, 1, &watch);
-	if (r < 0)
-		return r;
-	wanted_each_domain(mk_inst_conf(i), add_if_missing, mk_inst_data(i));
-	return mk_start_job(i, refresh_stale, NULL);
+	return r < 0 ? r : mk_table_cache_add(i, &spec, &cache);
 }
 
 void domains_stop(struct mk_inst *i)

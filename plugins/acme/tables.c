@@ -27,7 +27,7 @@ static const struct mk_column record_columns[] = {
 	RECORD_COLUMNS(DECLARE_TEXT, DECLARE_INT)
 	{ 0 }
 };
-static const struct mk_table records = { .size = sizeof records, .version = 1, .name = "acme_certificate",
+const struct mk_table records = { .size = sizeof records, .version = 1, .name = "acme_certificate",
 	.columns = record_columns, .flags = MK_TABLE_SECRET, .needs = MK_NEEDS(0), .traits = MK_HOME_REGION,
 	.addresses = MK_ADDRESSES({ "names directory chain key error unresolved", MK_ADDRESS_NONE, NULL }) };
 

@@ -4,6 +4,6 @@ modules_admin_so_SOURCES = $(totp_sources) plugins/admin/admin.c plugins/admin/a
 modules_admin_so_CPPFLAGS = $(PLUGIN_CPPFLAGS)
 modules_admin_so_SOURCES += plugins/admin/edit_admins.c plugins/admin/shutdown.c plugins/admin/stats.c
 modules_admin_so_CFLAGS = $(PLUGIN_CFLAGS)
-modules_admin_so_SOURCES += $(mirror_sources) plugins/admin/grants.c plugins/admin/grants.h
+modules_admin_so_SOURCES += plugins/admin/grants.c plugins/admin/grants.h
 modules_admin_so_LDFLAGS = $(PLUGIN_LINK)
 EXTRA_DIST += plugins/admin/README.md

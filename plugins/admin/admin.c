@@ -8,6 +8,8 @@
 
 #include <inttypes.h>
 #include <meerkat/account.h>
+#include <meerkat/async.h>
+#include <meerkat/start.h>
 #include <meerkat/svc/logins.h>
 #include <stdio.h>
 
@@ -87,9 +89,23 @@ static int store_configured(struct mk_inst *i, struct mk_store *st, const struct
 	return r;
 }
 
-int admin_store_configured(struct mk_inst *i, struct mk_store *st)
+static int store_now(struct mk_inst *i, struct mk_store *st, void *data)
 {
+	(void)data;
 	return store_configured(i, st, mk_inst_conf(i));
+}
+
+static bool store_work(struct mk_inst *i, struct mk_store *st, void *data)
+{
+	return store_now(i, st, data) == 0;
+}
+static void store_done(struct mk_inst *i, void *data) { (void)i, (void)data; }
+
+int admin_store_configured(struct mk_inst *i)
+{
+	if (mk_worker_here() == 0)
+		mk_job_retried(i, store_work, store_done, NULL);
+	return 0;
 }
 
 /* A job stores the list afterwards. Until then, a demotion would look as if this plugin did not run. */
@@ -483,6 +499,7 @@ static int start(struct mk_inst *i)
 {
 	int r = mk_service_offer(i, "administrators", 1, &administrators);
 
+	mk_start_job(i, store_now, NULL);      /* worker_start repeats it, in case it fails */
 	if (r == 0)
 		r = mk_service_offer(i, "adhoc-commands", 1, &commands);
 	if (r == 0)
@@ -500,4 +517,4 @@ static const char *const needs[] = { "adhoc", NULL };
 MK_PLUGIN(admin, "admin", .flags = MK_PLUGIN_PER_TYPE, .version = "1.0", .license = "BSD-2-Clause",
 	.summary = "Commands for administrators, in their clients' menus (XEP-0133).", .needs = needs,
 	.conf = &schema, .tables = admin_tables, .commands = admin_commands, .check = check, .start = start,
-	.reload = reload, .stop = stop, .unload = admin_grants_unload)
+	.reload = reload, .stop = stop, .worker_start = admin_store_configured, .unload = admin_grants_unload)

@@ -1,12 +1,13 @@
 /*
  * admin/grants.c - administrators of the server who are in storage instead of the configuration
  *
- * Rights are checked without storage, so each node has all rows in memory (lib/mirror). A grant moves and
+ * Rights are checked without storage, so each node has all rows in memory. A grant moves and
  * ends with its account. It counts only in the account's home region, which guards the account's password.
  */
 #include "grants.h"
 
 #include <meerkat/account.h>
+#include <meerkat/cache.h>
 #include <meerkat/carry.h>
 #include <meerkat/maker.h>
 #include <meerkat/removal.h>
@@ -14,8 +15,6 @@
 #include <meerkat/svc/invites.h>
 #include <meerkat/table_home.h>
 #include <pthread.h>
-
-#include "../lib/mirror/mirror.h"
 
 enum { C_DOMAIN, C_NAME, C_ACCOUNT, C_SINCE };
 static const struct mk_column columns[] = {
@@ -34,6 +33,7 @@ struct grant { struct grant *next; struct mk_jid *account; int64_t since; };
 
 static pthread_rwlock_t lock = PTHREAD_RWLOCK_INITIALIZER;
 static struct grant *grants;
+static struct mk_table_cache *cache;
 
 /* A reference to an account with a grant that the change is about, or NULL. */
 static struct mk_jid *find_affected(const struct mk_rights_change *c)
@@ -109,11 +109,12 @@ static int store_granted(struct mk_store *st, const struct grant *list)
 	return mk_administrators_store(st, NULL, all, n);
 }
 
-int mirror_read(struct mk_inst *i, struct mk_store *st, const char *key)
+/* There are few grants, so it reads all of them. */
+static int load(struct mk_inst *i, struct mk_store *st, const char *key)
 {
 	struct grant *stored = NULL, *old;
-	int r = admin_store_configured(i, st);
 
+	(void)i, (void)key;
 	if (mk_removal_each_row(st, &admin_grant_table, add_row, &stored) < 0) {
 		list_free(&stored);
 		return -MK_EAGAIN;
@@ -122,10 +123,9 @@ int mirror_read(struct mk_inst *i, struct mk_store *st, const char *key)
 	old = grants;
 	grants = stored;
 	pthread_rwlock_unlock(&lock);
-	if (store_granted(st, stored) < 0)
-		r = -MK_EAGAIN;
+	int r = store_granted(st, stored);
 	/* Open streams and tokens can see only now that the grant has ended. */
-	for (const struct grant *g = old; g != NULL && *key != '\0'; g = g->next)
+	for (const struct grant *g = old; g != NULL; g = g->next)
 		if (!is_listed(g->account))
 			mk_rights_changed(g->account, MK_CHANGE_OTHER);
 	list_free(&old);
@@ -141,7 +141,9 @@ static int store(struct mk_inst *i, struct mk_store *st, const struct mk_jid *ac
 	enum mk_store_status s = is_granted ? mk_put(st, &admin_grant_table, row, MK_ANY)
 		: mk_delete(st, &admin_grant_table, row);
 
-	if (mirror_changed(i, st, mk_jid_full(account)) < 0 || s > MK_STORE_NOTFOUND)
+	/* Memory may be behind another node, which has deleted the row. */
+	if (s > MK_STORE_NOTFOUND ||
+	    (s == MK_STORE_NOTFOUND && mk_table_cache_refresh(cache, st, MK_STR_NONE) < 0))
 		return -MK_EAGAIN;
 	if (s == MK_STORE_NOTFOUND)
 		return -MK_ENOENT;
@@ -153,6 +155,15 @@ static int store(struct mk_inst *i, struct mk_store *st, const struct mk_jid *ac
 static int grant(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account)
 {
 	return store(i, st, account, true);
+}
+
+/* Like passwords, grants are read again within cluster.max_isolation. */
+static void on_changed(struct mk_inst *i, const struct mk_rights_change *c)
+{
+	if (c->who == NULL && mk_worker_here() == 0) {
+		mk_table_cache_refresh(cache, NULL, MK_STR_NONE);
+		admin_store_configured(i);
+	}
 }
 
 static int on_revoke(struct mk_inst *i, struct mk_store *st, const struct mk_rights_change *c)
@@ -224,13 +235,17 @@ const struct mk_command admin_command_grants = { .size = sizeof admin_command_gr
 
 int admin_grants_start(struct mk_inst *i)
 {
+	static const struct mk_table *const cached[] = { &admin_grant_table, NULL };
+	/* Older nodes know it by this name, and need a key. */
+	static const struct mk_table_cache_spec spec = { .size = sizeof spec, .name = "mirror",
+		.tables = cached, .key_columns = 2, .load = load };
 	static const struct mk_admin_grants_svc service = { sizeof service, grant };
-	static const struct mk_rights_watcher watcher = { sizeof watcher, NULL, on_revoke };
+	static const struct mk_rights_watcher watcher = { sizeof watcher, on_changed, on_revoke };
 	int r = mk_service_offer(i, "admin-grants", 1, &service);
 
 	if (r == 0)
 		r = mk_rights_watch(i, &watcher);
-	return r < 0 ? r : mirror_start(i);
+	return r < 0 ? r : mk_table_cache_add(i, &spec, &cache);
 }
 
 void admin_grants_unload(struct mk_module *m)

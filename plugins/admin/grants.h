@@ -11,8 +11,8 @@ extern const struct mk_command admin_command_grant, admin_command_revoke, admin_
 
 /* Workers and jobs. account may have a resource. */
 bool admin_is_granted(const struct mk_jid *account);
-/* admin.c: hands the configured administrators to mk_administrators_store. */
-int admin_store_configured(struct mk_inst *i, struct mk_store *st);
+/* On each worker: stores the administrators of the configuration soon, as after a reload. */
+int admin_store_configured(struct mk_inst *i);
 int admin_grants_start(struct mk_inst *i);
 void admin_grants_unload(struct mk_module *m);
 

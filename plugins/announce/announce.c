@@ -58,7 +58,7 @@ struct mk_stanza *announcement(const struct mk_jid *domain, struct mk_str subjec
 static enum mk_verdict on_presence(struct mk_inst *i, struct mk_ev_stanza *ev)
 {
 	if (mk_stanza_to(ev->stanza) == NULL && mk_stanza_type(ev->stanza) == MK_TYPE_NONE &&
-	    !mk_session_is_available(ev->session) && line_has_motd(i, mk_session_jid(ev->session)))
+	    !mk_session_is_available(ev->session) && line_has_motd(mk_session_jid(ev->session)))
 		line_add_motd(i, mk_session_jid(ev->session), 0);
 	return MK_NEXT;
 }
@@ -68,7 +68,7 @@ static int start(struct mk_inst *i)
 	int r = mk_on_stanza_in(i, MK_PRIO_COPY, MK_M_PRESENCE, on_presence);
 
 	if (r == 0)
-		r = mk_cluster_cache(i, "motd", line_forget_motds);
+		r = line_start(i);
 	if (r == 0)
 		r = broadcast_start(i);
 	return r < 0 ? r : announce_commands_start(i);

@@ -35,9 +35,8 @@ void line_add_page(struct mk_inst *i, const struct mk_jid *domain, struct mk_sta
 void commands_next_page(struct mk_inst *i, const struct mk_jid *domain, struct mk_stanza *s,
 	const char *after);
 /* Whether the domain of that user may have a message of the day. */
-bool line_has_motd(struct mk_inst *i, const struct mk_jid *user);
-/* Messages of the day are read anew. */
-void line_forget_motds(struct mk_inst *i, struct mk_str key);
+bool line_has_motd(const struct mk_jid *user);
+int  line_start(struct mk_inst *i);
 int  line_load(struct mk_module *m);
 int  line_worker_start(struct mk_inst *i);
 void line_worker_stop(struct mk_inst *i);

@@ -223,7 +223,6 @@ static int run_set(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	s = mk_put(st, &motd_table, v, MK_ANY);
 	if (s != MK_STORE_OK)
 		return away(c, s);
-	mk_cluster_forget(i, "motd", MK_STR_NONE);
 	o = mk_json_object();
 	mk_json_put(o, "id", mk_json_new_int(v[M_ID].as.i));
 	tell(i, st, MK_CLUSTER_ALL, "online", o, mk_jid_domain(domain));
@@ -236,11 +235,11 @@ static int run_remove(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	const struct mk_value key[] = { mk_text(mk_jid_domain(domain)) };
 	enum mk_store_status s = mk_delete(st, &motd_table, key);
 
+	(void)i;
 	if (s == MK_STORE_NOTFOUND)
 		return mk_cmd_fail(c, -MK_ENOENT, "%s has no message of the day", mk_jid_full(domain));
 	if (s != MK_STORE_OK)
 		return away(c, s);
-	mk_cluster_forget(i, "motd", MK_STR_NONE);
 	return 0;
 }
 

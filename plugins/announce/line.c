@@ -6,10 +6,10 @@
  */
 #include "announce.h"
 
+#include <meerkat/cache.h>
 #include <stdatomic.h>
 
 #define TICK_MS 100
-#define MOST    10000                  /* messages of the day: one for each domain */
 
 struct item {
 	struct item *next;
@@ -17,7 +17,6 @@ struct item {
 	struct mk_stanza *s;           /* NULL: the message of the day          */
 	char *after;                   /* the next page of accounts begins here */
 };
-struct motd { struct mk_jid *domain; int64_t id; struct mk_stanza *s; };
 /* The queue of one host type on one worker. */
 struct line {
 	struct line *next;
@@ -25,10 +24,6 @@ struct line {
 	struct item *first, **end;
 	struct mk_timer *timer;
 	int64_t credit;                /* thousandths of a message              */
-	enum { UNKNOWN, READING, KNOWN } state;        /* of motd               */
-	bool is_old;                   /* the reading in progress is stale      */
-	struct motd *motd;
-	uint32_t motds;
 	int64_t newest;                /* the highest id announced              */
 };
 static uint32_t slot;                  /* struct line *: one for each host type */
@@ -43,17 +38,6 @@ static struct line *line_of(struct mk_inst *i)
 	return l;
 }
 
-static void motds_free(struct line *l)
-{
-	for (uint32_t k = 0; k < l->motds; k++) {
-		mk_jid_unref(&l->motd[k].domain);
-		mk_stanza_unref(&l->motd[k].s);
-	}
-	mk_free(l->motd);
-	l->motd = NULL;
-	l->motds = 0;
-}
-
 static void item_free(struct item *one)
 {
 	mk_free(one->after);
@@ -65,83 +49,40 @@ static void item_free(struct item *one)
 
 /* ---- messages of the day --------------------------------------------------------------------- */
 
-struct reading { struct motd *motd; uint32_t n; bool is_done; };
+static struct mk_table_cache *motds;
 
-static void read_motds(struct mk_inst *i, struct mk_store *st, void *data)
+int line_start(struct mk_inst *i)
 {
-	struct reading *r = data;
-	struct mk_rows rows;
-	enum mk_store_status s = mk_scan(st, &motd_table, MK_STR_NONE, NULL, MOST, &rows);
+	static const struct mk_table *const cached[] = { &motd_table, NULL };
+	static const struct mk_table_cache_spec spec = { .size = sizeof spec, .name = "motd",
+		.tables = cached, .key_columns = 1 };
 
-	(void)i;
-	r->is_done = s == MK_STORE_OK || s == MK_STORE_NOTFOUND;
-	if (s != MK_STORE_OK)
-		return;
-	r->motd = mk_alloc((rows.n + 1) * sizeof *r->motd);
-	for (uint32_t k = 0; k < rows.n; k++) {
-		const struct mk_value *v = rows.row[k].v;
-		struct motd *m = &r->motd[r->n];
-
-		if (mk_jid_parse(mk_value_str(&v[M_DOMAIN]), &m->domain) < 0)
-			continue;
-		m->id = v[M_ID].as.i;
-		m->s = announcement(m->domain, mk_value_str(&v[M_SUBJECT]), mk_value_str(&v[M_TEXT]));
-		r->n++;
-	}
+	return mk_table_cache_add(i, &spec, &motds);
 }
 
-static void run_line(struct mk_inst *i, void *data);
-
-static void have_motds(struct mk_inst *i, void *data)
+bool line_has_motd(const struct mk_jid *user)
 {
-	struct reading *r = data;
-	struct line *l = line_of(i), whole = { .motd = r->motd, .motds = r->n };
-
-	if (l == NULL || l->is_old || !r->is_done) {
-		motds_free(&whole);
-		if (l != NULL)
-			l->state = UNKNOWN;            /* the next tick reads again     */
-	} else {
-		l->motd = r->motd;
-		l->motds = r->n;
-		l->state = KNOWN;
-	}
-	mk_free(r);
-}
-
-void line_forget_motds(struct mk_inst *i, struct mk_str key)
-{
-	struct line *l = line_of(i);
-
-	(void)key;
-	if (l == NULL)
-		return;
-	l->is_old = l->state == READING;
-	l->state = l->state == READING ? READING : UNKNOWN;
-	motds_free(l);
-}
-
-static const struct motd *motd_of(const struct line *l, const struct mk_jid *user)
-{
-	for (uint32_t k = 0; k < l->motds; k++)
-		if (mk_str_eq(mk_jid_domain(l->motd[k].domain), mk_jid_domain(user)))
-			return &l->motd[k];
-	return NULL;
-}
-
-bool line_has_motd(struct mk_inst *i, const struct mk_jid *user)
-{
-	const struct line *l = line_of(i);
-
-	return l != NULL && (l->state != KNOWN || motd_of(l, user) != NULL);
+	return mk_table_cache_get(motds, mk_jid_domain(user), NULL, NULL) != 0;
 }
 
 /* Each user gets it once. */
 struct offer { struct mk_jid *to; struct mk_stanza *s; int64_t id; };
 
+static void take_id(void *offer, const struct mk_value *row) { ((struct offer *)offer)->id = row[M_ID].as.i; }
+
+static void take_message(void *offer, const struct mk_value *row)
+{
+	struct offer *o = offer;
+	struct mk_jid *domain = NULL;
+
+	if (row[M_ID].as.i == o->id && mk_jid_parse(mk_value_str(&row[M_DOMAIN]), &domain) == 0)
+		o->s = announcement(domain, mk_value_str(&row[M_SUBJECT]), mk_value_str(&row[M_TEXT]));
+	mk_jid_unref(&domain);
+}
+
 static void offer_motd(struct mk_inst *i, struct mk_store *st, void *data)
 {
-	const struct offer *o = data;
+	struct offer *o = data;
 	const struct mk_value row[S_COLUMNS] = { mk_text(mk_jid_domain(o->to)), mk_text(mk_jid_local(o->to)),
 		mk_int(o->id) };
 	struct mk_row had;
@@ -149,8 +90,10 @@ static void offer_motd(struct mk_inst *i, struct mk_store *st, void *data)
 
 	if ((s != MK_STORE_OK && s != MK_STORE_NOTFOUND) || (s == MK_STORE_OK && had.v[S_ID].as.i >= o->id))
 		return;
+	mk_table_cache_get(motds, mk_jid_domain(o->to), take_message, o);
 	/* Another client of the user may have come at the same time. */
-	if (mk_put(st, &seen_table, row, s == MK_STORE_OK ? had.version : MK_NEW) != MK_STORE_OK)
+	if (o->s == NULL ||
+	    mk_put(st, &seen_table, row, s == MK_STORE_OK ? had.version : MK_NEW) != MK_STORE_OK)
 		return;
 	mk_send_to(o->s, o->to);
 	mk_metric_add(i, MOTDS, 1);
@@ -171,8 +114,8 @@ static void offer_free(struct mk_inst *i, void *data)
 /* Sends one entry. Returns false if it has to wait. */
 static bool serve(struct line *l, const struct item *one)
 {
-	const struct motd *m;
-	struct offer *o;
+	struct offer found = { 0 }, *o;
+	int r;
 
 	if (one->after != NULL) {
 		commands_next_page(l->inst, one->to, one->s, one->after);
@@ -183,19 +126,10 @@ static bool serve(struct line *l, const struct item *one)
 		mk_metric_add(l->inst, SENT, 1);
 		return true;
 	}
-	if (l->state != KNOWN) {
-		if (l->state == UNKNOWN) {
-			l->state = READING;
-			l->is_old = false;
-			mk_job(l->inst, read_motds, have_motds, mk_alloc(sizeof(struct reading)));
-		}
-		return false;
-	}
-	m = motd_of(l, one->to);
-	if (m == NULL)
-		return true;
+	if ((r = mk_table_cache_get(motds, mk_jid_domain(one->to), take_id, &found)) <= 0)
+		return r == 0;
 	o = mk_alloc(sizeof *o);
-	*o = (struct offer){ mk_jid_to_bare(one->to), mk_stanza_ref(m->s), m->id };
+	*o = (struct offer){ mk_jid_to_bare(one->to), NULL, found.id };
 	mk_job(l->inst, offer_motd, offer_free, o);
 	return true;
 }
@@ -248,7 +182,7 @@ void line_add_motd(struct mk_inst *i, const struct mk_jid *to, int64_t id)
 	/* The invalidation of the old message may arrive later. */
 	if (l != NULL && id > l->newest) {
 		l->newest = id;
-		line_forget_motds(i, MK_STR_NONE);
+		mk_table_cache_refresh(motds, NULL, mk_jid_domain(to));
 	}
 	add(i, (struct item){ .to = mk_jid_ref(to) });
 }
@@ -319,7 +253,6 @@ static void line_free(struct line *l)
 		item_free(l->first);
 		l->first = next;
 	}
-	motds_free(l);
 	mk_free(l);
 }
 

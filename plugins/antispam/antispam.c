@@ -473,7 +473,7 @@ static int reload(struct mk_inst *i, const void *conf, struct mk_diag *d)
 {
 	(void)conf;
 	(void)d;
-	rooms_list_changed(i, "");
+	rooms_forget(i);
 	return 0;
 }
 

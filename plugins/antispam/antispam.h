@@ -50,8 +50,6 @@ void known_forget(struct mk_entity *e);                /* e may be NULL         
 int known_read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 	const struct mk_jid *other);
 int known_write(struct mk_store *st, const struct mk_jid *user, const struct mk_jid *other);
-/* known_forget, from any node or job. */
-void known_forget_at_home(struct mk_inst *i, const struct mk_jid *user);
 int known_start(struct mk_inst *i);
 
 /* ---- held.c: in jobs; 0 or -MK_E... -------------------------------------------------------- */
@@ -99,8 +97,8 @@ int rtbl_start(struct mk_inst *i);
 
 /* ---- rooms.c --------------------------------------------------------------------------------- */
 
-/* Invalidates cached lookups after a list has changed in storage. Any thread. */
-void rooms_list_changed(struct mk_inst *i, const char *list);
+/* Invalidates cached lookups after a change of the settings. Any thread. */
+void rooms_forget(struct mk_inst *i);
 int rooms_start(struct mk_inst *i);
 
 #endif

@@ -5,9 +5,8 @@
  * in a table. A slot also caches a few hashes of those written to since login, so that a
  * conversation costs no storage call.
  */
-#include <meerkat/cluster.h>
+#include <meerkat/cache.h>
 #include <meerkat/removal.h>
-#include <meerkat/reconcile.h>
 #include <meerkat/svc/roster.h>
 
 #include "antispam.h"
@@ -94,43 +93,25 @@ int known_write(struct mk_store *st, const struct mk_jid *user, const struct mk_
 {
 	struct mk_value row[] = { mk_text(mk_jid_domain(user)), mk_text(mk_jid_local(user)),
 		mk_text(mk_jid_bare(other)), mk_int(mk_wall_ms()) };
-	enum mk_store_status s = mk_put(st, &known_table, row, MK_ANY);
 
+	/* The slot says only who is known, which a new row leaves true. */
+	mk_cache_bypass(st, true);
+	enum mk_store_status s = mk_put(st, &known_table, row, MK_ANY);
+	mk_cache_bypass(st, false);
 	return s == MK_STORE_OK ? 0 : failure(s);
 }
 
-/* ---- when other's account is removed ------------------------------------------------------------ */
-
-#define FORGET "forget"
-
-static void on_forget(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
-	struct mk_cluster_question *q)
+static void forget_slot(struct mk_inst *i, struct mk_entity *e, bool is_named)
 {
-	(void)i;
-	(void)m;
+	(void)i, (void)is_named;
 	known_forget(e);
-	if (q != NULL)
-		mk_cluster_answer(&q, 0, MK_STR_NONE);
-}
-
-void known_forget_at_home(struct mk_inst *i, const struct mk_jid *user)
-{
-	mk_cluster_tell(i, &(struct mk_cluster_msg){ .size = sizeof(struct mk_cluster_msg), .version = 1,
-		.name = FORGET, .node = MK_CLUSTER_HOME, .about = user });
-}
-
-static int reconcile(struct mk_inst *i, struct mk_reconcile *r)
-{
-	(void)i;
-	known_forget(r->entity);
-	return 0;
 }
 
 int known_start(struct mk_inst *i)
 {
-	static const struct mk_reconcile_ops ops = { sizeof ops, MK_RECONCILE_CUT_OFF | MK_RECONCILE_DROPPED,
-		MK_RECONCILE_RULES, reconcile };
-	int r = mk_cluster_handle(i, FORGET, 1, on_forget);
+	static const struct mk_table *const cached[] = { &known_table, NULL };
+	static const struct mk_cache_spec cache = { .size = sizeof cache, .flags = MK_CACHE_AT_HOME,
+		.name = "known", .tables = cached, .entity_forgotten = forget_slot, .message = "forget" };
 
-	return r < 0 ? r : mk_reconcile_register(i, &ops);
+	return mk_cache_add(i, &cache);
 }

@@ -16,12 +16,8 @@ static int erase_row(void *erasing, struct mk_store *st, const struct mk_row *ro
 	struct mk_jid *user = NULL;
 
 	if (mk_jid_make(mk_value_str(&row->v[1]), mk_value_str(&row->v[0]), MK_STR_NONE, &user) == 0 &&
-	    mk_streq(mk_domain_type(user), mk_inst_type(e->inst))) {
+	    mk_streq(mk_domain_type(user), mk_inst_type(e->inst)))
 		s = mk_delete(st, e->table, row->v);
-		/* Also after a failure: the row may be gone, and a second removal would not find it. */
-		if (e->table == &known_table)
-			known_forget_at_home(e->inst, user);
-	}
 	mk_jid_unref(&user);
 	return mk_store_failure(s);
 }

@@ -52,7 +52,7 @@ static int look(struct mk_inst *i, struct mk_store *st, const struct mk_jid *roo
 	return may;
 }
 
-void rooms_list_changed(struct mk_inst *i, const char *list) { mk_cache_forget(i, CACHE, mk_strz(list)); }
+void rooms_forget(struct mk_inst *i) { mk_cache_forget(i, CACHE, MK_STR_NONE); }
 
 /* ---- adding a member ------------------------------------------------------------------------- */
 
@@ -87,8 +87,9 @@ int rooms_start(struct mk_inst *i)
 {
 	static const struct mk_room_guard_svc svc = { .size = sizeof svc, .knows = knows, .look = look };
 	static const struct mk_member_guard_svc members = { sizeof members, knows_adder, check_adder };
+	static const struct mk_table *const cached[] = { &rtbl_table, NULL };
 	static const struct mk_cache_spec cache = { .size = sizeof cache, .name = CACHE,
-		.flags = MK_CACHE_SHARED | MK_CACHE_FORGET_ALL, .max_bytes = 1 << 20 };
+		.flags = MK_CACHE_SHARED | MK_CACHE_FORGET_ALL, .max_bytes = 1 << 20, .tables = cached };
 	int r = mk_cache_add(i, &cache);
 
 	if (r >= 0)

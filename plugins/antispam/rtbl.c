@@ -263,7 +263,6 @@ static void page_done(struct mk_inst *i, void *data)
 		fail(i, r, "storage does not answer");
 	} else if (r->last == NULL) {
 		mk_log(i, MK_INFO, "a block list was read", "list=%s", r->list);
-		rooms_list_changed(i, r->list);
 		reading_free(r);
 	} else if (++r->pages == PAGES_MAX) {
 		fail(i, r, "it does not end");
@@ -389,7 +388,6 @@ static enum mk_verdict on_event(struct mk_inst *i, struct mk_ev_stanza *ev, stru
 	}
 	if (s != MK_STORE_OK && s != MK_STORE_NOTFOUND)
 		mk_log(i, MK_WARN, "a change of a block list could not be stored", "list=%s", list);
-	rooms_list_changed(i, list);
 	return MK_DONE;
 }
 

@@ -142,8 +142,6 @@ static void known_unref(void *value)
 
 static struct mk_str key_of(const struct token *t) { return (struct mk_str){ (const char *)t->hash, HASH }; }
 
-void tokens_changed(struct mk_inst *i, struct mk_str id) { mk_cache_forget(i, CACHE, id); }
-
 static enum mk_rights rights_of(const struct mk_jid *j)
 {
 	return j != NULL && mk_account_is_active(j) ? mk_account_rights(j) : MK_RIGHTS_NONE;
@@ -233,7 +231,9 @@ static void note_use(struct mk_store *st, const struct mk_row *row)
 	memcpy(v, row->v, sizeof v);
 	v[USED] = mk_int(mk_wall_ms());
 	/* A concurrent change of the row wins. */
+	mk_cache_bypass(st, true);
 	mk_put(st, &tokens, v, row->version);
+	mk_cache_bypass(st, false);
 }
 
 /* MK_AUTH_UNKNOWN: the token has ended for good. */
@@ -310,7 +310,7 @@ static enum mk_auth_answer on_check_name(struct mk_inst *i, struct mk_store *st,
 
 /* ---- the plugin ------------------------------------------------------------------------------- */
 
-/* The core erases tokens, too: `storage erase`. */
+/* An entry also depends on the records of its user and its maker. */
 static void on_changed(struct mk_inst *i, const struct mk_rights_change *c)
 {
 	(void)c;
@@ -322,10 +322,11 @@ static const struct mk_bearer_svc bearer = { sizeof bearer, on_known, on_check, 
 
 static int start(struct mk_inst *i)
 {
-	/* An invalidation names a token by its id, which is not its key here. */
+	static const struct mk_table *const cached[] = { &tokens, NULL };
+	/* A row's key is the token's id, and not its hash. */
 	static const struct mk_cache_spec cache = { .size = sizeof cache, .name = CACHE,
 		.flags = MK_CACHE_SHARED | MK_CACHE_FORGET_ALL, .max_bytes = 1 << 20, .max_age_ms = 60 * 1000,
-		.free = known_unref, .copy = known_ref };
+		.free = known_unref, .copy = known_ref, .tables = cached };
 	/* Makers come first, because they are found by their tokens. */
 	static const struct mk_move_table own[] = { { sizeof *own, &makers, NULL, false, maker_is_for },
 		{ sizeof *own, &tokens, "user", false, NULL } };

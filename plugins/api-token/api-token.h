@@ -21,8 +21,6 @@ struct token { struct mk_str domain; uint8_t hash[HASH]; char id[ID + 1]; };
 
 /* Creates a token, and returns its secret text, allocated in a. The caller must wipe that text. */
 char *token_make(struct mk_arena *a, struct mk_str domain, struct token *out);
-/* Invalidates the cached token `id`, or all if id is empty, on all nodes. Any thread. */
-void tokens_changed(struct mk_inst *i, struct mk_str id);
 
 /* ---- check.c: in jobs. A token is its row. ---- */
 /* For a new token: the value of GENERATION. 0 or -MK_EAGAIN. */

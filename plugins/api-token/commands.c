@@ -244,12 +244,12 @@ static int run_revoke(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	struct whose w;
 	int r = whose_arg(c, &w);
 
+	(void)i;
 	if (r < 0 || (r = each(c, st, &w, find_one, &f)) < 0)
 		return r;
 	if (!f.is_found)
 		return mk_cmd_fail(c, -MK_ENOENT, "there is no such token");
 	r = token_delete(st, (struct mk_value[]){ mk_text(f.domain), mk_text(f.id) });
-	tokens_changed(i, f.id);
 	/* A token for the whole server has no owner: NULL, anybody. */
 	mk_jid_parse(f.user.n != 0 ? f.user : f.domain, &owner);
 	mk_rights_changed(owner, MK_CHANGE_OTHER);

@@ -99,8 +99,8 @@ int tokens_revoke(struct mk_inst *i, struct mk_store *st, const struct mk_rights
 	int r = delete_matching(st, &makers, MK_STR("*"), is_whole_domain ? M_MAKER_DOMAIN : M_MAKER, who,
 		M_DOMAIN);
 
+	(void)i;
 	if (r == 0 && (is_account || is_whole_domain))
 		r = delete_matching(st, &tokens, domain, is_account ? USER : 0, who, DOMAIN);
-	tokens_changed(i, MK_STR_NONE);
 	return r;
 }

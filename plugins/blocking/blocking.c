@@ -143,7 +143,7 @@ static enum mk_verdict on_set(struct mk_inst *i, struct mk_iq_req *r)
 	error = read_items(c);
 	c->edit = is_block ? edit_block : edit_unblock;
 	if (error == 0)
-		return change_run(r, c);
+		return change_run(i, r, c);
 	change_free(&c);
 	mk_iq_error(r, error, NULL);
 	return MK_DONE;
@@ -221,5 +221,4 @@ MK_PLUGIN(blocking, "blocking", .flags = MK_PLUGIN_PER_TYPE, .version = "1.0",
 	.summary = "Stops what users don't want to get (XEP-0191, XEP-0016).", .needs = needs,
 	.gives = gives, .conf = &schema, .tables = tables, .metrics = metrics,
 	.workarounds = workarounds,
-	.commands = report_commands, .load = load, .start = start, .stop = owners_stop,
-	.worker_start = owners_worker_start)
+	.commands = report_commands, .load = load, .start = start, .stop = owners_stop)

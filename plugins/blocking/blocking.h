@@ -48,11 +48,9 @@ const struct lists *memory_stale(const struct mk_inst *i, const struct mk_entity
 uint64_t memory_mark(const struct mk_inst *i, const struct mk_jid *account);
 void memory_put(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *account,
 	struct lists **l, uint64_t mark);
-/* The nodes that may be its home forget what they know of account. Any thread. */
-void memory_forget(struct mk_inst *i, const struct mk_jid *account);
-/* memory_forget after a change that may not be stored. If there were no lists, memory_had_none says so until
- * they are read again. */
-void memory_change_failed(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *account);
+/* After a failed change of an account that had no lists. memory_had_none says so until they are read
+ * again. */
+void memory_change_failed(struct mk_entity *e);
 bool memory_had_none(const struct mk_entity *e);
 
 /* In a job: the lists as an element of the job's arena, and the version of their row. They are written
@@ -70,19 +68,14 @@ int lists_read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *acco
 /* ---- owners.c ------------------------------------------------------------------------- */
 
 int  owners_start(struct mk_inst *i);
-int  owners_worker_start(struct mk_inst *i);
-struct mk_rights_change;
-void owners_catch_up(struct mk_inst *i, const struct mk_rights_change *c);
 void owners_stop(struct mk_inst *i);
-/* Starts the scan of the table, unless it has run. On a worker. */
-void owners_scan(struct mk_inst *i);
-/* The next owners_scan runs again. Any thread, like those below. */
-void owners_rescan(struct mk_inst *i);
+/* The table is scanned again soon. Any thread, like those below. */
+void owners_rescan(void);
 void owners_add(const struct mk_jid *account);
 /* The account may have got its first list: the other nodes learn that in about a minute. */
 void owners_announce(struct mk_inst *i, const struct mk_jid *account);
 /* Whether the account certainly has no lists. On workers and in jobs. */
-bool owners_exclude(const struct mk_inst *i, const struct mk_jid *account);
+bool owners_exclude(const struct mk_jid *account);
 bool owners_may_have(const struct mk_jid *account);
 
 /* ---- guard.c -------------------------------------------------------------------------- */
@@ -110,6 +103,7 @@ struct change {
 	bool is_default_used;
 	const char *const *active;
 	uint32_t active_n;
+	bool had_none;                 /* memory knew that there were no lists  */
 	/* The result. */
 	int refused_reports;           /* negative: storage failed              */
 	uint16_t error;
@@ -123,7 +117,7 @@ struct change {
 /* For a request that changes the lists; fill in edit and what it needs. */
 struct change *change_new(struct mk_iq_req *r);
 void change_free(struct change **c);
-enum mk_verdict change_run(struct mk_iq_req *r, struct change *c);
+enum mk_verdict change_run(struct mk_inst *i, struct mk_iq_req *r, struct change *c);
 /* Pushes payload, unless it is NULL, to all sessions of e, or only to those that use privacy lists. */
 void change_push(const struct mk_entity *e, const struct mk_elem *payload, bool is_for_all);
 /* Sends the presence updates that follow from a change of the list in force for s alone. */

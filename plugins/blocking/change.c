@@ -286,7 +286,8 @@ static void done(struct mk_inst *i, struct mk_iq_req *r, int err)
 
 	if (err < 0) {
 		/* The stored state is unknown now. */
-		memory_change_failed(i, e, c->account);
+		if (c->had_none)
+			memory_change_failed(e);
 	} else if (c->error != 0) {
 		mk_iq_error(r, c->error, c->error_text);
 	} else {
@@ -300,13 +301,15 @@ static void done(struct mk_inst *i, struct mk_iq_req *r, int err)
 		mk_iq_result(r, NULL);
 		if (e != NULL)
 			tell(i, e, c, after);
-		memory_forget(i, c->account);
 	}
 	change_free(&c);
 }
 
-enum mk_verdict change_run(struct mk_iq_req *r, struct change *c)
+enum mk_verdict change_run(struct mk_inst *i, struct mk_iq_req *r, struct change *c)
 {
+	const struct lists *l;
+
+	c->had_none = memory_find(i, mk_entity_find(c->account), c->account, &l) && l == NULL;
 	*mk_iq_data(r) = c;
 	return mk_iq_job_then(r, work, done);
 }

@@ -288,7 +288,7 @@ static enum mk_verdict on_deliver(struct mk_inst *i, struct mk_ev_stanza *ev)
 		return MK_NEXT;
 	/* Each login probes its offline contacts, and few of them have lists. */
 	if (ev->match == MK_M_PROBE && (ev->entity == NULL || mk_entity_sessions(ev->entity) == NULL) &&
-	    owners_exclude(i, ev->to))
+	    owners_exclude(ev->to))
 		return MK_NEXT;
 	is_known = memory_find(i, ev->entity, ev->to, &l);
 	if (is_known && l == NULL)
@@ -438,12 +438,13 @@ static int knows(struct mk_inst *i, const struct mk_jid *account, const struct m
 
 	if (memory_find(i, mk_entity_find(account), account, &l))
 		return l == NULL || is_own(account, other) || session_allows(l, NULL, other, what);
-	return owners_exclude(i, account) ? 1 : -MK_EAGAIN;
+	return owners_exclude(account) ? 1 : -MK_EAGAIN;
 }
 
 static bool has_lists(struct mk_inst *i, const struct mk_jid *account)
 {
-	return !owners_exclude(i, account) || mk_region_of(account) != 0;
+	(void)i;
+	return !owners_exclude(account) || mk_region_of(account) != 0;
 }
 
 int guard_start(struct mk_inst *i)

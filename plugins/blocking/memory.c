@@ -4,11 +4,9 @@
  * An account has one row, and none without lists. It is read when the first stanza comes from or
  * for the account. Then a slot of the open entity has what was found, or, if there are no lists,
  * the core skips the account (mk_entity_skip). An offline account's lists stay in the worker's
- * cache for a minute. Whoever changes a row lets the home node forget it. Stale lists stay readable
+ * cache for a minute. A write to the row makes the home node forget it. Stale lists stay readable
  * until the new ones are loaded.
  */
-#include <stdatomic.h>
-
 #include <meerkat/cache.h>
 #include <meerkat/reconcile.h>
 #include <meerkat/svc/roster.h>
@@ -103,12 +101,9 @@ int lists_read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *acco
 
 /* ---- in memory ---------------------------------------------------------------------------- */
 
-/* Grows when everything is invalidated; entries with another value are stale. Never 0. */
-static _Atomic uint32_t age = 1;
-
 struct known {
 	struct lists *lists;
-	uint32_t age;                  /* 0: out of date                        */
+	bool is_current;
 	bool had_none;                 /* there were no lists when a change failed */
 };
 static uint32_t entity_slot;
@@ -126,11 +121,6 @@ int memory_load(struct mk_module *m)
 	return mk_slot_register(m, &of_entity, &entity_slot);
 }
 
-static bool is_now(const struct known *k)
-{
-	return k->age == atomic_load_explicit(&age, memory_order_relaxed);
-}
-
 bool memory_find(const struct mk_inst *i, const struct mk_entity *e, const struct mk_jid *account,
 	const struct lists **out)
 {
@@ -146,7 +136,7 @@ bool memory_find(const struct mk_inst *i, const struct mk_entity *e, const struc
 		*out = cached;
 		return true;
 	}
-	if (k == NULL || !is_now(k))
+	if (k == NULL || !k->is_current)
 		return false;
 	*out = k->lists;
 	return true;
@@ -164,13 +154,10 @@ bool memory_has_last(const struct mk_entity *e)
 	return e != NULL && mk_entity_slot_peek(e, entity_slot) != NULL;
 }
 
-void memory_change_failed(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *account)
+void memory_change_failed(struct mk_entity *e)
 {
-	const struct lists *l;
-
-	if (e != NULL && mk_entity_sessions(e) != NULL && memory_find(i, e, account, &l) && l == NULL)
+	if (e != NULL && mk_entity_sessions(e) != NULL)
 		((struct known *)mk_entity_slot(e, entity_slot))->had_none = true;
-	memory_forget(i, account);
 }
 
 bool memory_had_none(const struct mk_entity *e)
@@ -197,10 +184,9 @@ uint64_t memory_mark(const struct mk_inst *i, const struct mk_jid *account)
 void memory_put(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *account,
 	struct lists **l, uint64_t mark)
 {
-	uint32_t now = memory_mark(i, account) == mark ? atomic_load(&age) : 0;
+	const bool is_current = memory_mark(i, account) == mark;
 	struct known *k;
 
-	owners_scan(i);
 	if (*l != NULL)
 		owners_add(account);
 	if (e == NULL || mk_entity_sessions(e) == NULL) {
@@ -209,7 +195,7 @@ void memory_put(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *acc
 		return;
 	}
 	mk_entity_heed(i, e);
-	if (*l == NULL && now != 0)
+	if (*l == NULL && is_current)
 		mk_entity_skip(i, e);
 	/* In a cluster, reconcile.c needs to know that there were no lists. */
 	if (*l == NULL && !mk_reconcile_is_active()) {
@@ -218,40 +204,33 @@ void memory_put(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *acc
 	}
 	k = mk_entity_slot(e, entity_slot);
 	lists_free(&k->lists);
-	*k = (struct known){ *l, now, false };
+	*k = (struct known){ *l, is_current, false };
 	*l = NULL;
 }
 
-/* On each worker of the nodes that are told. */
-static void drop(struct mk_inst *i, struct mk_str key)
+static void make_stale(struct mk_inst *i, struct mk_entity *e, bool is_named)
 {
-	struct mk_jid *account = NULL;
-	struct mk_entity *e;
-	struct known *k;
+	struct known *k = mk_entity_slot_peek(e, entity_slot);
 
-	if (key.n == 0) {
-		mk_entity_heed(i, NULL);
-		owners_rescan(i);
-		if (atomic_fetch_add(&age, 1) == UINT32_MAX)
-			atomic_store(&age, 1);
-		return;
-	}
-	if (mk_jid_parse(key, &account) < 0)
-		return;
-	owners_add(account);
-	e = mk_entity_find(account);
-	if (e != NULL)
-		mk_entity_heed(i, e);
-	k = e != NULL ? mk_entity_slot_peek(e, entity_slot) : NULL;
+	(void)is_named;
+	mk_entity_heed(i, e);
 	if (k != NULL)
-		k->age = 0;
-	mk_jid_unref(&account);
+		k->is_current = false;
 }
 
-void memory_forget(struct mk_inst *i, const struct mk_jid *account)
+/* On each worker of the nodes that are told. */
+static void forgotten(struct mk_inst *i, struct mk_str key)
 {
-	mk_cache_forget(i, CACHE, mk_jid_bare(account));
-	owners_announce(i, account);
+	struct mk_jid *account = NULL;
+
+	if (key.n == 0 && mk_worker_here() == 0)
+		owners_rescan();
+	if (key.n == 0 || mk_jid_parse(key, &account) < 0)
+		return;
+	owners_add(account);
+	if (mk_worker_here() == 0 && mk_cluster_home(account) == MK_CLUSTER_HERE)
+		owners_announce(i, account);
+	mk_jid_unref(&account);
 }
 
 /* ---- contacts that change ------------------------------------------------------------------ */
@@ -268,28 +247,21 @@ static void changed(struct mk_inst *i, const struct mk_jid *user, const struct m
 {
 	(void)query;
 	mk_cache_remove(i, CACHE, mk_jid_bare(user));
-	drop(i, mk_jid_bare(user));
-}
-
-/* ---- accounts that end ---------------------------------------------------------------------- */
-
-static void on_removed(struct mk_inst *i, const struct mk_ev_account *ev, struct mk_store *st)
-{
-	(void)st;
-	memory_forget(i, ev->jid);
+	if (mk_entity_find(user) != NULL)
+		make_stale(i, mk_entity_find(user), true);
 }
 
 int memory_start(struct mk_inst *i)
 {
 	static const struct mk_roster_watch_svc watch = { sizeof watch, wants, changed };
+	static const struct mk_table *const cached[] = { &blocking_table, NULL };
 	static const struct mk_cache_spec cache = { .size = sizeof cache, .name = CACHE,
 		.flags = MK_CACHE_KEEP_STALE | MK_CACHE_AT_HOME, .max_bytes = 8 << 20, .max_entries = 4096,
-		.max_age_ms = 60 * 1000, .free = cached_free, .forgotten = drop };
+		.max_age_ms = 60 * 1000, .free = cached_free, .tables = cached, .forgotten = forgotten,
+		.entity_forgotten = make_stale };
 	int r = mk_cache_add(i, &cache);
 
 	if (r >= 0)
 		r = removal_start(i);
-	if (r >= 0)
-		r = mk_on_account_removed_stored(i, MK_PRIO_COPY, on_removed);
 	return r < 0 ? r : mk_service_offer(i, "roster-watch", 1, &watch);
 }

@@ -11,15 +11,15 @@
 #include <stdatomic.h>
 
 #include <meerkat/buf.h>
+#include <meerkat/cache.h>
 #include <meerkat/cluster.h>
+#include <meerkat/cursor.h>
 #include <meerkat/hash.h>
 #include <meerkat/reconcile.h>
-#include <meerkat/rights.h>
 
 #include "blocking.h"
 
 #define BITS (1u << 22)
-#define PAGE 200                       /* rows that one job reads               */
 #define OWNERS      "owners"           /* message: bare addresses, a line each  */
 #define BATCH_MS    60000              /* how long a batch collects changes     */
 #define LOOK_MS     10000
@@ -49,86 +49,32 @@ bool owners_may_have(const struct mk_jid *account)
 
 /* ---- the scan ------------------------------------------------------------------------------ */
 
-enum { UNKNOWN, SCANNING, KNOWN };
-struct owners {
-	_Atomic int state;
-	_Atomic bool has_caught_up;
-	pthread_mutex_t lock;          /* for the batch                         */
-	struct mk_buf batch;
-	mk_usec batch_due;
-};
-struct scan { char *domain, *user; bool has_more; };   /* the last key; NULL at first */
+/* It names no table: memory.c hears of writes, without a message to every node. */
+static struct mk_table_cache *cache;
 
-static void scan_page(struct mk_inst *i, struct mk_store *st, void *data)
+static int scan(struct mk_inst *i, struct mk_store *st, const char *key)
 {
-	struct scan *s = data;
-	struct mk_value after[2] = { { 0 }, { 0 } };
-	struct mk_str domain = MK_STR_NONE, user = MK_STR_NONE;
-	struct mk_rows rows;
+	struct mk_cursor rows = { .table = &blocking_table };
 
-	if (s->domain != NULL) {
-		after[0] = mk_textz(s->domain);
-		after[1] = mk_textz(s->user);
-	}
-	if (mk_scan(st, &blocking_table, MK_STR_NONE, s->domain != NULL ? after : NULL, PAGE, &rows) !=
-	    MK_STORE_OK) {
-		owners_rescan(i);
-		return;
-	}
-	for (uint32_t k = 0; k < rows.n; k++) {
-		domain = mk_value_str(&rows.row[k].v[0]);
-		user = mk_value_str(&rows.row[k].v[1]);
-		set(bit_of(domain, user));
-	}
-	if (rows.n == 0 || !rows.more) {
-		int scanning = SCANNING;
+	(void)key;
+	MK_EACH_ROW(row, st, &rows)
+		set(bit_of(mk_value_str(&row->v[0]), mk_value_str(&row->v[1])));
+	if (rows.status == MK_STORE_OK) {
 		was_scanned = true;
-		atomic_compare_exchange_strong(&((struct owners *)mk_inst_data(i))->state, &scanning, KNOWN);
 		mk_log(i, MK_DEBUG, "accounts with lists are known", NULL);
-		return;
 	}
-	s->has_more = true;
-	mk_free(s->domain);
-	mk_free(s->user);
-	s->domain = mk_strndup(domain.p, domain.n);
-	s->user = mk_strndup(user.p, user.n);
+	return mk_store_code(rows.status);
 }
 
-static void page_done(struct mk_inst *i, void *data)
-{
-	struct scan *s = data;
-
-	if (s->has_more) {
-		s->has_more = false;
-		mk_job(i, scan_page, page_done, s);
-		return;
-	}
-	mk_free(s->domain);
-	mk_free(s->user);
-	mk_free(s);
-}
-
-void owners_scan(struct mk_inst *i)
-{
-	struct owners *o = mk_inst_data(i);
-	int unknown = UNKNOWN;
-
-	if (atomic_compare_exchange_strong(&o->state, &unknown, SCANNING))
-		mk_job(i, scan_page, page_done, mk_alloc(sizeof(struct scan)));
-}
-
-void owners_rescan(struct mk_inst *i)
-{
-	atomic_store(&((struct owners *)mk_inst_data(i))->state, UNKNOWN);
-}
+void owners_rescan(void) { mk_table_cache_refresh(cache, NULL, MK_STR_NONE); }
 
 /* A node hears of every change at once only as the default owner: for accounts that are open nowhere. */
-bool owners_exclude(const struct mk_inst *i, const struct mk_jid *account)
+bool owners_exclude(const struct mk_jid *account)
 {
 	struct mk_jid *bare;
 	bool is_default_owner;
 
-	if (atomic_load(&((struct owners *)mk_inst_data(i))->state) != KNOWN || owners_may_have(account))
+	if (mk_table_cache_get(cache, MK_STR_NONE, NULL, NULL) < 0 || owners_may_have(account))
 		return false;
 	if (!mk_reconcile_is_active())
 		return true;
@@ -139,6 +85,8 @@ bool owners_exclude(const struct mk_inst *i, const struct mk_jid *account)
 }
 
 /* ---- other nodes --------------------------------------------------------------------------- */
+
+struct owners { pthread_mutex_t lock; struct mk_buf batch; mk_usec batch_due; };
 
 static void send_if_due(struct mk_inst *i, struct mk_store *st)
 {
@@ -191,42 +139,27 @@ static void on_batch(struct mk_inst *i, const struct mk_cluster_msg *m, struct m
 /* This node may be the default owner of other accounts now, and a lost node may not have sent its batch. */
 static void on_node(struct mk_inst *i, enum mk_cluster_event what, int node)
 {
-	(void)node;
+	(void)i, (void)node;
 	if (what == MK_CLUSTER_MOVED && mk_worker_here() == 0)
-		owners_rescan(i);
+		owners_rescan();
 }
 
 int owners_start(struct mk_inst *i)
 {
+	static const struct mk_table_cache_spec spec = { .size = sizeof spec, .flags = MK_TABLE_CACHE_LAZY,
+		.name = OWNERS, .load = scan };
 	struct owners *o = mk_alloc(sizeof *o);
-	int r;
+	int r = mk_table_cache_add(i, &spec, &cache);
 
 	pthread_mutex_init(&o->lock, NULL);
 	mk_inst_set_data(i, o);
-	if (!mk_reconcile_is_active())
-		return 0;
+	owners_rescan();
+	if (r < 0 || !mk_reconcile_is_active())
+		return r;
 	r = mk_cluster_handle(i, OWNERS, 1, on_batch);
 	if (r >= 0)
 		r = mk_cluster_watch(i, on_node);
 	return r < 0 ? r : mk_every(i, LOOK_MS, send_if_due);
-}
-
-int owners_worker_start(struct mk_inst *i)
-{
-	owners_scan(i);
-	return 0;
-}
-
-/* In an upgrade, the old process stores lists after the first scan. The handover is then the first change
- * that concerns everybody. */
-void owners_catch_up(struct mk_inst *i, const struct mk_rights_change *c)
-{
-	struct owners *o = mk_inst_data(i);
-
-	if (c->who != NULL || atomic_exchange(&o->has_caught_up, true))
-		return;
-	owners_rescan(i);
-	owners_scan(i);
 }
 
 void owners_stop(struct mk_inst *i)

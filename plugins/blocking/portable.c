@@ -149,8 +149,6 @@ static int read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *use
 	mk_portable_took(p, r.took);
 	mk_portable_left(p, r.wrong, "they break the rules for such lists");
 	mk_portable_left(p, r.full, "they are too many for one user (max_items)");
-	if (!mk_portable_is_trial(p))
-		memory_forget(i, user);
 	return 0;
 }
 
@@ -187,6 +185,7 @@ static int remove_items(struct mk_inst *i, struct mk_store *st, const struct mk_
 	uint64_t version;
 	uint32_t n = 0;
 
+	(void)i;
 	if (document_read(st, user, &d, &version) != MK_STORE_OK)
 		return -MK_EAGAIN;
 	d = mk_elem_copy(a, d);
@@ -201,7 +200,6 @@ static int remove_items(struct mk_inst *i, struct mk_store *st, const struct mk_
 		return 0;
 	enum mk_store_status s = document_write(st, user,
 		mk_elem_first(d) != NULL ? mk_elem_write(a, d) : MK_STR_NONE, version);
-	memory_forget(i, user);
 	return s == MK_STORE_OK ? 0 : -MK_EAGAIN;
 }
 

@@ -182,7 +182,7 @@ static enum mk_verdict on_iq(struct mk_inst *i, struct mk_iq_req *r)
 		return MK_FAIL;
 	c = change_new(r);
 	c->edit = mk_elem_is(wanted, "default", NULL) ? edit_default : edit_list;
-	return change_run(r, c);
+	return change_run(i, r, c);
 }
 
 int privacy_start(struct mk_inst *i)

@@ -68,11 +68,11 @@ static int on_row(struct mk_inst *i, struct mk_store *st, const struct mk_rights
 	enum mk_store_status s = MK_STORE_CONFLICT;
 	struct mk_jid *account = NULL;
 
+	(void)i;
 	if (mk_jid_make(mk_value_str(&row->v[1]), mk_value_str(&row->v[0]), MK_STR_NONE, &account) < 0)
 		return 0;
 	for (int k = 0; k < TRIES && s == MK_STORE_CONFLICT; k++)
 		s = rewrite(st, account, c);
-	memory_forget(i, account);
 	mk_jid_unref(&account);
 	return s == MK_STORE_OK ? 0 : -MK_EAGAIN;
 }
@@ -185,7 +185,7 @@ static int on_removed(struct mk_inst *i, struct mk_store *st, const struct mk_ji
 
 int removal_start(struct mk_inst *i)
 {
-	static const struct mk_rights_watcher watcher = { sizeof watcher, owners_catch_up, on_revoke };
+	static const struct mk_rights_watcher watcher = { sizeof watcher, NULL, on_revoke };
 	static const struct mk_removal_svc removal = { sizeof removal, on_removed };
 	int r = mk_rights_watch(i, &watcher);
 

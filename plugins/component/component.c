@@ -338,5 +338,5 @@ MK_PLUGIN(component, "component", .flags = MK_PLUGIN_GLOBAL, .version = "1.0",
 	.summary = "Lets gateways and services connect (XEP-0114, XEP-0225).", .license = "BSD-2-Clause",
 	.workarounds = workarounds,
 	.conf = &schema, .check = check, .metrics = metrics, .start = start, .reload = reload,
-	.stop = stop, .worker_start = grants_worker_start, .tables = grants_tables, .gives = gives,
+	.stop = stop, .tables = grants_tables, .gives = gives,
 	.transport = &transport, .checks = &checks)

@@ -180,8 +180,6 @@ void consent_stop(void);
 
 extern const struct mk_table *const grants_tables[];
 int grants_start(struct mk_inst *i);
-int grants_worker_start(struct mk_inst *i);
-void grants_stop(void);
 /* The next word of *rest; n 0: there is none. */
 struct mk_str grants_word(const char **rest);
 bool grants_has(const char *namespaces, struct mk_str xmlns);
@@ -193,7 +191,7 @@ typedef void grants_fn(void *arg, const char *entity, const char *namespaces);
 void grants_each(const struct mk_jid *user, grants_fn *fn, void *arg);
 /* Delegates exactly these namespaces of the user to entity, and withdraws them from other entities. In
  * a job. 0 or -MK_EIO. */
-int grants_put(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user, const char *entity,
+int grants_put(struct mk_store *st, const struct mk_jid *user, const char *entity,
 	const char *namespaces);
 
 /* ---- rivals.c: one component that is connected to several nodes -------------------- */

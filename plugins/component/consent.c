@@ -265,7 +265,7 @@ static enum mk_verdict keep(struct mk_inst *i, struct mk_ev_stanza *ev, struct m
 	fails = c.entity == NULL;
 	if (*c.namespaces != '\0') {
 		grants_each(user, add_known, &c);
-		fails = grants_put(i, st, user, c.entity, c.namespaces) < 0;
+		fails = grants_put(st, user, c.entity, c.namespaces) < 0;
 		if (!fails) {
 			tell_entity(user, c.entity, c.namespaces);
 			delegation_interview(i, user, c.entity, c.namespaces);
@@ -351,6 +351,7 @@ static int configure(struct mk_inst *i, const struct mk_adhoc *h, struct mk_adho
 	char *rest, *entity, *namespaces;
 	int r = 0;
 
+	(void)i;
 	grants_each(user, note, &l);
 	if (*l.entities == '\0') {
 		h->note(c, MK_ADHOC_INFO, "Nobody answers requests for you but this server.");
@@ -367,7 +368,7 @@ static int configure(struct mk_inst *i, const struct mk_adhoc *h, struct mk_adho
 			const char *left = left_of(&l, entity, namespaces);
 			if (strcmp(left, namespaces) == 0)
 				continue;
-			r = grants_put(i, st, user, entity, left);
+			r = grants_put(st, user, entity, left);
 			if (r == 0)
 				tell_entity(user, entity, left);
 		}
@@ -413,5 +414,4 @@ void consent_stop(void)
 		question_free(q);
 	}
 	atomic_store(&questions_n, 0);
-	grants_stop();
 }

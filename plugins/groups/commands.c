@@ -32,8 +32,9 @@ static int over_limit(struct mk_cmd *c, const char *setting, int64_t limit)
 /* Reads storage first, because the previous command may have run on another node. */
 static int find(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st, struct group *out)
 {
-	int r = group_name_is_valid(id_of(c).name) ? group_refresh(i, st, id_of(c)) : -MK_ENOENT;
+	int r = group_name_is_valid(id_of(c).name) ? group_refresh(st, id_of(c)) : -MK_ENOENT;
 
+	(void)i;
 	if (r >= 0 && !index_get(mk_store_arena(st), id_of(c), true, out))
 		r = -MK_ENOENT;
 	finish(c, r);

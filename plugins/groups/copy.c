@@ -139,7 +139,9 @@ static int write_group(struct mk_inst *i, struct mk_store *st, struct group_id i
 	mk_json_free(&own);
 	if (r < 0)
 		return r;
-	return keeps_group ? group_written(i, st, id) : put_group(i, st, &g, g.title, MK_ANY);
+	if (keeps_group)
+		group_rooms_written(i, st, id);
+	return keeps_group ? 0 : put_group(st, &g, g.title, MK_ANY);
 }
 
 int copy_store(struct mk_inst *i, struct mk_store *st, struct group_id id, const struct mk_json *rows)

@@ -9,7 +9,6 @@
 #include <meerkat/rights.h>
 #include <stdatomic.h>
 
-#include "../lib/mirror/mirror.h"
 #include "groups.h"
 
 static const struct mk_conf_item items[] = {
@@ -298,7 +297,7 @@ static void on_added(struct mk_inst *i, struct mk_entity *e, const struct mk_jid
 static int service_add(struct mk_inst *i, struct mk_store *st, const char *group, const struct mk_jid *user)
 {
 	const struct group_id id = { mk_jid_domain(user), group };
-	int r = group_name_is_valid(group) ? group_refresh(i, st, id) : -MK_ENOENT;
+	int r = group_name_is_valid(group) ? group_refresh(st, id) : -MK_ENOENT;
 
 	if (r >= 0)
 		r = group_set_member(i, st, id, mk_jid_full(user), true);
@@ -350,7 +349,7 @@ static int start(struct mk_inst *i)
 	    (r = mk_on_account_created_stored(i, MK_PRIO_COPY, on_created)) < 0 ||
 	    (r = mk_on_session_open(i, MK_PRIO_LAST + 20, on_login)) < 0 ||
 	    (r = rooms_start(i)) < 0 || (r = portable_start(i)) < 0 ||
-	    (r = regions_start(i)) < 0 || (r = mirror_start(i)) < 0)
+	    (r = regions_start(i)) < 0 || (r = table_start(i)) < 0)
 		return r;
 	mk_inst_set_data(i, i);        /* it has started                        */
 	return 0;

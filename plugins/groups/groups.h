@@ -65,7 +65,8 @@ extern const struct mk_table group_table, member_table, room_table;
 
 bool group_name_is_valid(const char *name);
 /* Brings the index up to date. */
-int group_refresh(struct mk_inst *i, struct mk_store *st, struct group_id id);
+int group_refresh(struct mk_store *st, struct group_id id);
+int table_start(struct mk_inst *i);
 
 /* These numbers go between regions. */
 enum change_kind {

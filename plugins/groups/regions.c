@@ -201,7 +201,7 @@ static int serve_change(struct mk_inst *i, struct mk_store *st, struct group_id 
 		if (!is_address_of(id.domain, c.addresses.v[c.addresses.n], kind == CHANGE_ADD_MEMBERS))
 			return -MK_EINVAL;
 	}
-	if (group_refresh(i, st, id) < 0)
+	if (group_refresh(st, id) < 0)
 		return -MK_EAGAIN;
 	before = current(st, id);
 	r = table_change(i, st, &c);
@@ -256,7 +256,7 @@ static int take_copy(struct mk_inst *i, struct mk_store *st, struct group_id id,
 			&fresh);
 		message = fresh;
 	}
-	if (r == 0 && (r = group_refresh(i, st, id)) == 0) {
+	if (r == 0 && (r = group_refresh(st, id)) == 0) {
 		own = current(st, id);
 		newest_copy = int_in(message, "read");
 		mk_uid_seen(newest_copy);

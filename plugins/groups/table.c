@@ -1,19 +1,21 @@
 /*
  * groups/table.c - groups in storage
  *
- * After each write, all nodes copy the changed part into their index (lib/mirror). Its key is "DOMAIN/GROUP"
- * or "DOMAIN/GROUP/MEMBER". A row of a member or a room that is older than its group is a leftover of an
+ * After each write, all nodes copy the changed part into their index. Its key is "DOMAIN", "DOMAIN/GROUP" or
+ * "DOMAIN/GROUP/ADDRESS". A row of a member or a room that is older than its group is a leftover of an
  * earlier group of that name, and does not count. Nor does one that is older than the removal of its account
  * or room, which the plugin misses while it is off.
  */
+#include <meerkat/cache.h>
 #include <meerkat/cursor.h>
+#include <meerkat/reconcile.h>
 #include <meerkat/removal.h>
 #include <meerkat/rights.h>
 #include <meerkat/table_home.h>
 
-#include "../lib/mirror/mirror.h"
 #include "table.h"
 
+#define CACHE "mirror"
 enum { NAME_BYTES = 200, PAGE = 1000 };
 
 static const struct mk_column group_columns[] = {
@@ -110,14 +112,13 @@ static int read_addresses(struct mk_store *st, const struct mk_table *t, const s
 	return mk_store_code(c.status);
 }
 
-static int read_from_row(void *arg, struct mk_store *st, const struct mk_row *row)
+static int read_from_row(struct mk_store *st, const struct mk_row *row)
 {
 	struct group g = { .id = { mk_value_str(&row->v[C_DOMAIN]), text_of(st, &row->v[C_GROUP]) },
 		.title = text_of(st, &row->v[C_TITLE]), .flags = (uint32_t)row->v[C_FLAGS].as.i,
 		.created = row->v[C_CREATED].as.i };
 	int r = read_addresses(st, &member_table, &g, &g.members);
 
-	(void)arg;
 	if (r == 0)
 		r = read_addresses(st, &room_table, &g, &g.rooms);
 	if (r == 0)
@@ -143,7 +144,7 @@ static int read_group(struct mk_store *st, struct group_id id)
 	struct mk_row row;
 	enum mk_store_status s = find_row(st, id, &row);
 
-	return s == MK_STORE_OK ? read_from_row(NULL, st, &row) : mk_store_failure(s);
+	return s == MK_STORE_OK ? read_from_row(st, &row) : mk_store_failure(s);
 }
 
 static int read_member(struct mk_store *st, struct group_id id, const char *address)
@@ -155,61 +156,72 @@ static int read_member(struct mk_store *st, struct group_id id, const char *addr
 
 	if (s > MK_STORE_NOTFOUND)
 		return -MK_EAGAIN;
+	/* An address that is no member, here or in storage, may be a room. */
 	if (!index_get(mk_store_arena(st), id, false, &g) ||
+	    (s == MK_STORE_NOTFOUND && !index_has_member(id, mk_strz(address))) ||
 	    (s == MK_STORE_OK && check_row(st, &member_table, &g, row.v) != 1))
 		return read_group(st, id);
 	index_put_member(id, address, s == MK_STORE_OK);
 	return 0;
 }
 
-static int read_all(struct mk_store *st)
+static int read_all(struct mk_store *st, struct mk_str domain)
 {
-	struct groups known = index_list(mk_store_arena(st), MK_STR_NONE);
+	struct groups known = index_list(mk_store_arena(st), domain);
+	struct mk_cursor rows = { .table = &group_table, .domain = domain };
 	struct mk_row row;
 
 	for (uint32_t k = 0; k < known.n; k++)
 		if (find_row(st, known.v[k].id, &row) > MK_STORE_NOTFOUND)
 			return -MK_EAGAIN;
-	return mk_removal_each_row(st, &group_table, read_from_row, NULL) < 0 ? -MK_EAGAIN : 0;
+	MK_EACH_ROW(stored, st, &rows)
+		if (read_from_row(st, stored) < 0)
+			return -MK_EAGAIN;
+	return mk_store_failure(rows.status);
 }
 
-int mirror_read(struct mk_inst *i, struct mk_store *st, const char *key)
+static int load(struct mk_inst *i, struct mk_store *st, const char *key)
 {
 	char *rest = mk_arena_strdup(mk_store_arena(st), key);
 	struct group_id id = { .domain = mk_strz(strsep(&rest, "/")) };
 	int r;
 
 	id.name = strsep(&rest, "/");
-	r = id.name == NULL ? read_all(st) : rest == NULL ? read_group(st, id) : read_member(st, id, rest);
+	r = id.name == NULL ? read_all(st, id.domain)
+		: rest == NULL ? read_group(st, id) : read_member(st, id, rest);
 	groups_push_soon(i);
 	return r;
 }
 
+static struct mk_table_cache *cache;
+
+int table_start(struct mk_inst *i)
+{
+	static const struct mk_table *const cached[] = { &group_table, &member_table, &room_table, NULL };
+	/* Older nodes know it by this name. */
+	static const struct mk_table_cache_spec spec = { .size = sizeof spec, .name = CACHE, .tables = cached,
+		.key_columns = 3, .load = load };
+
+	return mk_table_cache_add(i, &spec, &cache);
+}
+
+static struct mk_str key_of(struct mk_store *st, struct group_id id)
+{
+	return mk_strz(mk_arena_printf(mk_store_arena(st), "%.*s/%s", (int)id.domain.n, id.domain.p,
+		id.name));
+}
+
+int group_refresh(struct mk_store *st, struct group_id id)
+{
+	return mk_table_cache_refresh(cache, st, key_of(st, id));
+}
+
 /* ---- writing --------------------------------------------------------------------------------- */
 
-/* member may be NULL. */
-static const char *key_of(struct mk_store *st, struct group_id id, const char *member)
+void group_rooms_written(struct mk_inst *i, struct mk_store *st, struct group_id id)
 {
-	return mk_arena_printf(mk_store_arena(st), "%.*s/%s%s%s", (int)id.domain.n, id.domain.p, id.name,
-		member != NULL ? "/" : "", member != NULL ? member : "");
-}
-
-/* Also after a failure, because the write may have been made. */
-static int written(struct mk_inst *i, struct mk_store *st, const char *key, enum mk_store_status s)
-{
-	int r = mirror_changed(i, st, key);
-
-	return r < 0 ? r : s == MK_STORE_CONFLICT ? -MK_EEXIST : mk_store_failure(s);
-}
-
-int group_written(struct mk_inst *i, struct mk_store *st, struct group_id id)
-{
-	return mirror_changed(i, st, key_of(st, id, NULL));
-}
-
-int group_refresh(struct mk_inst *i, struct mk_store *st, struct group_id id)
-{
-	return mirror_refresh(i, st, key_of(st, id, NULL));
+	if (mk_reconcile_is_active())
+		mk_cluster_forget(i, CACHE, key_of(st, id));
 }
 
 /* A title becomes XML, which has no U+FFFE and U+FFFF. */
@@ -226,7 +238,7 @@ static bool is_title(const char *text)
 
 bool group_name_is_valid(const char *name) { return is_title(name) && strchr(name, '/') == NULL; }
 
-int put_group(struct mk_inst *i, struct mk_store *st, const struct group *g, const char *title,
+int put_group(struct mk_store *st, const struct group *g, const char *title,
 	uint64_t expect)
 {
 	const struct mk_value row[] = { mk_text(g->id.domain), mk_textz(g->id.name), mk_textz(title),
@@ -234,7 +246,9 @@ int put_group(struct mk_inst *i, struct mk_store *st, const struct group *g, con
 
 	if (!group_name_is_valid(g->id.name) || !is_title(title))
 		return -MK_EINVAL;
-	return written(i, st, key_of(st, g->id, NULL), mk_put(st, &group_table, row, expect));
+	enum mk_store_status s = mk_put(st, &group_table, row, expect);
+	return s != MK_STORE_CONFLICT ? mk_store_failure(s) : group_refresh(st, g->id) < 0 ? -MK_EAGAIN
+		: -MK_EEXIST;
 }
 
 static int create(struct mk_inst *i, struct mk_store *st, const struct change *c)
@@ -243,15 +257,15 @@ static int create(struct mk_inst *i, struct mk_store *st, const struct change *c
 
 	if (index_list(mk_store_arena(st), c->id.domain).n >= conf->max_groups)
 		return -MK_ELIMIT;
-	return put_group(i, st, &(struct group){ .id = c->id, .flags = c->flags, .created = mk_uid() },
+	return put_group(st, &(struct group){ .id = c->id, .flags = c->flags, .created = mk_uid() },
 		c->title, MK_NEW);
 }
 
-static int retitle(struct mk_inst *i, struct mk_store *st, const struct change *c)
+static int retitle(struct mk_store *st, const struct change *c)
 {
 	struct group g;
 
-	return index_get(mk_store_arena(st), c->id, false, &g) ? put_group(i, st, &g, c->title, MK_ANY)
+	return index_get(mk_store_arena(st), c->id, false, &g) ? put_group(st, &g, c->title, MK_ANY)
 		: -MK_ENOENT;
 }
 
@@ -269,8 +283,13 @@ static int delete(struct mk_inst *i, struct mk_store *st, struct group_id id)
 {
 	const struct mk_value key[] = { mk_text(id.domain), mk_textz(id.name) };
 
-	return written(i, st, key_of(st, id, NULL),
-		delete_address_rows(st, id) < 0 ? MK_STORE_RETRY : mk_delete(st, &group_table, key));
+	/* The index drops the members with their group. */
+	mk_cache_bypass(st, true);
+	int r = delete_address_rows(st, id);
+	mk_cache_bypass(st, false);
+	if (r < 0 || (r = mk_store_failure(mk_delete(st, &group_table, key))) < 0)
+		mk_cluster_forget(i, CACHE, key_of(st, id));
+	return r;
 }
 
 int put_address_row(struct mk_store *st, const struct mk_table *t, struct group_id id, const char *address,
@@ -301,12 +320,11 @@ static int set_address(struct mk_inst *i, struct mk_store *st, const struct mk_t
 	const char *address, bool is_in)
 {
 	const struct groups_conf *conf = mk_inst_conf(i);
-	const char *key = key_of(st, id, t == &member_table ? address : NULL);
 	const struct mk_value row[] = { mk_text(id.domain), mk_textz(id.name), mk_textz(address) };
 	struct group g;
 
 	if (!is_in)
-		return written(i, st, key, mk_delete(st, t, row));
+		return mk_store_failure(mk_delete(st, t, row));
 	if (!index_get(mk_store_arena(st), id, false, &g))
 		return -MK_ENOENT;
 	if (t == &member_table && g.members.n >= conf->max_members && !index_has_member(id, mk_strz(address)))
@@ -314,8 +332,7 @@ static int set_address(struct mk_inst *i, struct mk_store *st, const struct mk_t
 	if (prepare_id(st, address) < 0)
 		return -MK_EAGAIN;
 	mk_uid_seen(g.created);
-	return written(i, st, key,
-		put_address_row(st, t, id, address, mk_uid()) < 0 ? MK_STORE_RETRY : MK_STORE_OK);
+	return put_address_row(st, t, id, address, mk_uid()) < 0 ? -MK_EAGAIN : 0;
 }
 
 int table_change(struct mk_inst *i, struct mk_store *st, const struct change *c)
@@ -326,7 +343,7 @@ int table_change(struct mk_inst *i, struct mk_store *st, const struct change *c)
 	if (c->kind == CHANGE_CREATE)
 		return create(i, st, c);
 	if (c->kind == CHANGE_RETITLE)
-		return retitle(i, st, c);
+		return retitle(st, c);
 	if (c->kind == CHANGE_DELETE)
 		return delete(i, st, c->id);
 	if (c->kind == CHANGE_MERGE)
@@ -334,6 +351,8 @@ int table_change(struct mk_inst *i, struct mk_store *st, const struct change *c)
 	for (uint32_t k = 0; r == 0 && k < c->addresses.n; k++)
 		r = set_address(i, st, is_member ? &member_table : &room_table, c->id, c->addresses.v[k],
 			c->kind == CHANGE_ADD_MEMBERS || c->kind == CHANGE_ADD_ROOMS);
+	if (!is_member)
+		group_rooms_written(i, st, c->id);
 	return r;
 }
 

@@ -24,10 +24,10 @@ struct mk_range range_of(struct mk_store *st, struct group_id id);
 int put_address_row(struct mk_store *st, const struct mk_table *t, struct group_id id, const char *address,
 	int64_t added);
 int delete_address_rows(struct mk_store *st, struct group_id id);
-/* Has all nodes read the group again. */
-int group_written(struct mk_inst *i, struct mk_store *st, struct group_id id);
 /* Writes the group's own row, and then does the same. -MK_EINVAL, -MK_EEXIST. */
-int put_group(struct mk_inst *i, struct mk_store *st, const struct group *g, const char *title,
+int put_group(struct mk_store *st, const struct group *g, const char *title,
 	uint64_t expect);
+/* For older nodes, which take the key of a room's row for a member's. */
+void group_rooms_written(struct mk_inst *i, struct mk_store *st, struct group_id id);
 
 #endif

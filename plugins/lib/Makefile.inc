@@ -10,7 +10,6 @@ include plugins/lib/http-client/Makefile.inc
 include plugins/lib/json-fit/Makefile.inc
 include plugins/lib/ldap-client/Makefile.inc
 include plugins/lib/libcurl/Makefile.inc
-include plugins/lib/mirror/Makefile.inc
 include plugins/lib/qr/Makefile.inc
 include plugins/lib/redis-client/Makefile.inc
 include plugins/lib/spawn/Makefile.inc

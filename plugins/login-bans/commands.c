@@ -90,7 +90,7 @@ static int run_lift(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 
 	if (r < 0)
 		return r;
-	is_stored = store_sync(i, st);
+	is_stored = store_sync(st);
 	all = table_list(table_of(i), mk_store_arena(st), &n);
 	for (const struct ban *b = all; b < all + n; b++) {
 		const struct network *banned = &b->target.network;

@@ -237,36 +237,28 @@ static int check(const struct mk_conf_view *v, struct mk_diag *d)
 	return 0;
 }
 
+static void stop(struct mk_inst *i) { table_free(&(struct table *){ table_of(i) }); }
+
 static int start(struct mk_inst *i)
 {
 	static const struct mk_login_guard_svc guard = { sizeof guard, on_wait, on_succeeded };
 	static const struct mk_rights_watcher watcher = { sizeof watcher, on_rights_changed, NULL };
-	struct state *s;
 	int r;
 
 	if ((r = mk_service_offer(i, MK_LOGIN_GUARD, 1, &guard)) < 0 ||
 	    (r = mk_on_login_failed(i, MK_PRIO_GUARD, on_failed)) < 0 ||
 	    (r = mk_on_password_changed_stored(i, MK_PRIO_COPY, on_password)) < 0 ||
 	    (r = mk_rights_watch(i, &watcher)) < 0 ||
-	    (r = cluster_start(i)) < 0 || (r = store_start(i)) < 0)
+	    (r = cluster_start(i)) < 0)
 		return r;
-	s = mk_alloc(sizeof *s);
-	s->table = table_new();
-	mk_inst_set_data(i, s);
-	return 0;
-}
-
-static void stop(struct mk_inst *i)
-{
-	struct state *s = mk_inst_data(i);
-
-	table_free(&s->table);
-	mk_free(s);
+	mk_inst_set_data(i, table_new());
+	if ((r = store_start(i)) < 0)
+		stop(i);
+	return r;
 }
 
 static const struct mk_table *const tables[] = { &ban_table, NULL };
 
 MK_PLUGIN(login_bans, "login-bans", .flags = MK_PLUGIN_GLOBAL, .version = "1.0", .license = "BSD-2-Clause",
 	.summary = "Bans IP addresses after failed logins.", .conf = &schema, .tables = tables,
-	.metrics = metrics, .commands = ban_commands, .check = check, .start = start, .stop = stop,
-	.worker_start = store_worker_start)
+	.metrics = metrics, .commands = ban_commands, .check = check, .start = start, .stop = stop)

@@ -13,12 +13,7 @@ struct settings {
 	struct mk_conf_list allow;
 };
 
-struct state {
-	struct table *table;
-	_Atomic bool is_synced;        /* the table and storage agree           */
-};
-
-static inline struct table *table_of(struct mk_inst *i) { return ((struct state *)mk_inst_data(i))->table; }
+static inline struct table *table_of(struct mk_inst *i) { return mk_inst_data(i); }
 
 /* ---- login-bans.c ---- */
 
@@ -41,9 +36,8 @@ void cluster_send_ban(struct mk_inst *i, const struct ban *b);
 
 extern const struct mk_table ban_table;
 int store_start(struct mk_inst *i);
-int store_worker_start(struct mk_inst *i);
 /* Merges the table and storage. */
-bool store_sync(struct mk_inst *i, struct mk_store *st);
+bool store_sync(struct mk_store *st);
 bool store_put(struct mk_inst *i, struct mk_store *st, const struct ban *b);
 /* The same from a worker. */
 void store_put_later(struct mk_inst *i, const struct ban *b);

@@ -1,13 +1,18 @@
 /*
  * login-bans/store.c - keeps bans across restarts and upgrades, and for nodes that have missed them
+ *
+ * A ban is in force before it is stored, and cluster.c sends it to the other nodes. So the writes here bypass
+ * the cache, and reading everything also stores what only memory has.
  */
 #include "login-bans.h"
 
+#include <meerkat/cache.h>
+#include <meerkat/cursor.h>
 #include <meerkat/rights.h>
 #include <meerkat/table_home.h>
 #include <stdio.h>
 
-enum { PAGE = 1000, MAINTENANCE_MS = 30 * 1000 };
+enum { MAINTENANCE_MS = 30 * 1000 };
 enum { C_DOMAIN, C_NETWORK, C_NAME, C_CHANGED, C_UNTIL, C_COUNT, C_MANUAL, C_REASON, COLUMNS };
 
 static const struct mk_column columns[] = {
@@ -27,7 +32,24 @@ const struct mk_table ban_table = { .size = sizeof ban_table, .version = 1, .nam
 		{ "name", MK_ADDRESS_ERASED, NULL },
 		{ "network reason", MK_ADDRESS_NONE, NULL }) };
 
-static void set_unsynced(struct mk_inst *i) { ((struct state *)mk_inst_data(i))->is_synced = false; }
+static struct mk_table_cache *cache;
+/* Writes that are under way, or have failed since the last complete read. Meanwhile a missing row does not
+ * mean that somebody has deleted it. */
+static _Atomic unsigned writing, failed;
+
+static void sync_soon(void) { mk_table_cache_refresh(cache, NULL, MK_STR_NONE); }
+
+static bool write_row(struct mk_store *st, enum mk_write_op op, const struct mk_value *row)
+{
+	writing++;
+	/* Other nodes may have dropped a ban whose write was uncertain. */
+	mk_cache_bypass(st, failed == 0);
+	bool ok = mk_batch(st, &(struct mk_write){ op, &ban_table, row, MK_ANY }, 1, NULL) == MK_STORE_OK;
+	mk_cache_bypass(st, false);
+	failed += !ok;
+	writing--;
+	return ok;
+}
 
 bool store_put(struct mk_inst *i, struct mk_store *st, const struct ban *b)
 {
@@ -36,11 +58,11 @@ bool store_put(struct mk_inst *i, struct mk_store *st, const struct ban *b)
 		mk_textz(network_format(&b->target.network, network)), mk_textz(b->target.name),
 		mk_int(b->changed), mk_int(b->until), mk_int(b->count), mk_int(b->is_manual),
 		mk_textz(b->reason) };
-	bool ok = mk_put(st, &ban_table, row, MK_ANY) == MK_STORE_OK;
+	bool ok = write_row(st, MK_WRITE_PUT, row);
 
 	/* The write of a later record may have overtaken this one. */
 	if (!ok || table_get(table_of(i), &b->target).changed != b->changed)
-		set_unsynced(i);
+		sync_soon();
 	return ok;
 }
 
@@ -64,9 +86,10 @@ static void delete_job(struct mk_inst *i, struct mk_store *st, void *ban)
 	const struct mk_value key[] = { mk_textz(""), mk_textz(network_format(&target->network, network)),
 		mk_textz(target->name) };
 
-	mk_delete(st, &ban_table, key);
+	(void)i;
+	write_row(st, MK_WRITE_DELETE, key);
 	/* A write or a read of this ban may be under way. */
-	set_unsynced(i);
+	sync_soon();
 }
 
 void store_delete_later(struct mk_inst *i, const struct ban *b)
@@ -93,38 +116,35 @@ static void copy_text(char out[TEXT_SIZE], const struct mk_value *v)
 	snprintf(out, TEXT_SIZE, "%.*s", (int)s.n, s.n != 0 ? s.p : "");
 }
 
-/* Reads all rows into `stored` and into this node's table. Deletes those that it has no use or room for. */
-static bool read_rows(struct mk_inst *i, struct mk_store *st, struct table *stored)
+/* Reads the rows of a network (NULL: of all) into `stored` and into this node's table. Deletes those that it
+ * has no use or room for. */
+static bool read_rows(struct mk_inst *i, struct mk_store *st, const char *network, struct table *stored)
 {
-	struct mk_range range = { .size = sizeof range, .limit = PAGE };
-	const struct mk_value partition = mk_textz("");
-	struct mk_rows rows = { .more = true };
+	const struct mk_value partition = mk_textz(""), end[] = { mk_textz(mk_arena_printf(mk_store_arena(st),
+		"%s\x01", network != NULL ? network : "")), mk_textz("") };
+	struct mk_cursor rows = { .table = &ban_table, .partition = &partition, .backward = network != NULL,
+		.before = network != NULL ? end : NULL };
 
-	while (rows.more) {
-		enum mk_store_status s = mk_query(st, &ban_table, &partition, &range, &rows);
+	MK_EACH_ROW(row, st, &rows) {
+		const struct mk_value *v = row->v;
+		struct ban b = { .changed = v[C_CHANGED].as.i, .until = v[C_UNTIL].as.i,
+			.count = v[C_COUNT].as.i, .is_manual = v[C_MANUAL].as.i != 0 };
 
-		if (s != MK_STORE_OK)
-			return s == MK_STORE_NOTFOUND;
-		for (uint32_t k = 0; k < rows.n; k++) {
-			const struct mk_value *v = rows.row[k].v;
-			struct ban b = { .changed = v[C_CHANGED].as.i, .until = v[C_UNTIL].as.i,
-				.count = v[C_COUNT].as.i, .is_manual = v[C_MANUAL].as.i != 0 };
-
-			range.after = v + C_NETWORK;
-			copy_text(b.target.name, &v[C_NAME]);
-			copy_text(b.reason, &v[C_REASON]);
-			int is_void = !network_parse(mk_value_str(&v[C_NETWORK]), &b.target.network) ||
-				b.until <= mk_wall_ms() - REMEMBER_MS;
-			if (!is_void && table_get(table_of(i), &b.target).changed == 0 &&
-			    (is_void = is_of_removed(st, &b)) < 0)
-				return false;
-			if (!is_void && table_merge(table_of(i), &b) == 0)
-				table_merge(stored, &b);
-			else
-				mk_delete(st, &ban_table, v);
-		}
+		if (network != NULL && !mk_str_eqz(mk_value_str(&v[C_NETWORK]), network))
+			break;
+		copy_text(b.target.name, &v[C_NAME]);
+		copy_text(b.reason, &v[C_REASON]);
+		int is_void = !network_parse(mk_value_str(&v[C_NETWORK]), &b.target.network) ||
+			b.until <= mk_wall_ms() - REMEMBER_MS;
+		if (!is_void && table_get(table_of(i), &b.target).changed == 0 &&
+		    (is_void = is_of_removed(st, &b)) < 0)
+			return false;
+		if (!is_void && table_merge(table_of(i), &b) == 0)
+			table_merge(stored, &b);
+		else
+			write_row(st, MK_WRITE_DELETE, v);
 	}
-	return true;
+	return rows.status == MK_STORE_OK;
 }
 
 static bool write_missing(struct mk_inst *i, struct mk_store *st, struct table *stored)
@@ -145,49 +165,49 @@ static bool write_missing(struct mk_inst *i, struct mk_store *st, struct table *
 	return true;
 }
 
-bool store_sync(struct mk_inst *i, struct mk_store *st)
+static void drop_deleted(struct mk_inst *i, struct mk_store *st, const char *network, struct table *stored)
 {
+	char text[NETWORK_TEXT];
+	size_t n;
+	const struct ban *all = table_list(table_of(i), mk_store_arena(st), &n);
+
+	for (const struct ban *b = all; b < all + n; b++)
+		if (mk_streq(network_format(&b->target.network, text), network) &&
+		    table_get(stored, &b->target).changed == 0)
+			table_remove(table_of(i), &b->target);
+}
+
+/* The key is "/NETWORK" after a write by somebody else, or else "". */
+static int load(struct mk_inst *i, struct mk_store *st, const char *key)
+{
+	const char *network = *key == '/' ? key + 1 : NULL;
+	const bool is_stored = writing == 0 && failed == 0;
+	const unsigned repeated = failed;
 	struct table *stored = table_new();
-	bool ok;
+	bool ok = read_rows(i, st, network, stored) && (network != NULL || write_missing(i, st, stored));
 
-	((struct state *)mk_inst_data(i))->is_synced = true;
-	ok = read_rows(i, st, stored) && write_missing(i, st, stored);
-	if (!ok)
-		set_unsynced(i);
+	if (ok && network == NULL)
+		failed -= repeated;
+	else if (ok && is_stored && writing == 0 && failed == 0)
+		drop_deleted(i, st, network, stored);
 	table_free(&stored);
-	return ok;
+	return ok ? 0 : -MK_EAGAIN;
 }
 
-static void sync_job(struct mk_inst *i, struct mk_store *st, void *data)
-{
-	(void)data;
-	store_sync(i, st);
-}
-
-int store_worker_start(struct mk_inst *i)
-{
-	if (mk_worker_here() == 0)
-		mk_job(i, sync_job, NULL, NULL);
-	return 0;
-}
-
-static void on_missed_changes(struct mk_inst *i, struct mk_str key)
-{
-	(void)key;
-	store_worker_start(i);
-}
+bool store_sync(struct mk_store *st) { return mk_table_cache_refresh(cache, st, MK_STR_NONE) == 0; }
 
 static void maintain(struct mk_inst *i, struct mk_store *st)
 {
-	const struct state *s = mk_inst_data(i);
-
-	if (table_expire(s->table, mk_wall_ms()) || !s->is_synced)
-		store_sync(i, st);
+	if (table_expire(table_of(i), mk_wall_ms()))
+		store_sync(st);
 }
 
 int store_start(struct mk_inst *i)
 {
-	int r = mk_cluster_cache(i, "bans", on_missed_changes);
+	static const struct mk_table *const cached[] = { &ban_table, NULL };
+	static const struct mk_table_cache_spec spec = { .size = sizeof spec, .name = "bans",
+		.tables = cached, .key_columns = 2, .load = load };
+	int r = mk_table_cache_add(i, &spec, &cache);
 
 	return r < 0 ? r : mk_every(i, MAINTENANCE_MS, maintain);
 }

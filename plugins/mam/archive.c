@@ -1179,10 +1179,11 @@ int svc_erase(struct mk_inst *i, struct mk_store *st, const struct mk_jid *owner
 	struct mk_value partition[] = { mk_text(o.domain), mk_text(o.user) };
 	enum mk_store_status s = see_appended(st, o);
 
+	(void)i;
 	days_forget();
 	count_forget();
 	if (s == MK_STORE_OK && mk_claim_domain(owner).n != 0)
-		s = room_prefs_erase(i, st, owner);
+		s = room_prefs_erase(st, owner);
 	if (s == MK_STORE_OK)
 		s = see_appended_to(st, o, &archive_text);
 	if (s == MK_STORE_OK)

@@ -179,6 +179,7 @@ struct pending {                       /* what a job finds out for a message    
 	bool failed;                   /* a lookup: it is decided later         */
 	bool is_unretracted;           /* storage failed at that                */
 	struct prefs p;
+	uint64_t ticket;               /* prefs_ticket                          */
 	uint32_t removals;             /* when the job began                    */
 };
 /* Counts the removed accounts of this worker. */
@@ -236,11 +237,12 @@ static enum mk_verdict looked_up(struct mk_inst *i, struct mk_ev_stanza *ev, voi
 	/* The account may be gone by now. Its name's next owner must find neither rows nor a cache entry. */
 	if (w->removals != removals) {
 		prefs_clear(&w->p);
-		*w = (struct pending){ .is_in = is_in, .removals = removals };
+		*w = (struct pending){ .is_in = is_in, .removals = removals,
+			.ticket = prefs_ticket(i, mine) };
 		return mk_ev_job_then(ev, look_up, looked_up, w);
 	}
 	if (w->exists && !w->failed)
-		prefs_put(mk_entity_find(mine), mine, &w->p);
+		prefs_put(i, mine, &w->p, w->ticket);
 	prefs_clear(&w->p);
 	if (w->is_unretracted)
 		retract_later(i, ev, is_in);
@@ -293,7 +295,7 @@ static enum mk_verdict on_message(struct mk_inst *i, struct mk_ev_stanza *ev, bo
 	}
 	if (mk_ev_is_purged(ev))
 		return MK_NEXT;
-	p = prefs_peek(ev->entity, mine);
+	p = prefs_peek(i, ev->entity, mine);
 	want = p != NULL ? wanted_by(i, p, other) : -1;
 	if (want == 0)
 		return retract_and_go_on(i, ev, is_in);
@@ -304,6 +306,7 @@ static enum mk_verdict on_message(struct mk_inst *i, struct mk_ev_stanza *ev, bo
 	w = mk_alloc(sizeof *w);
 	w->is_in = is_in;
 	w->removals = removals;
+	w->ticket = prefs_ticket(i, mine);
 	/* The sender of a replayed message may have been removed since. */
 	w->exists = p != NULL || (is_in && !mk_ev_is_replay(ev)) ||
 		(ev->entity != NULL && mk_entity_sessions(ev->entity) != NULL);
@@ -379,11 +382,10 @@ static int svc_wait_inline(struct mk_inst *i, const struct mk_ev_stanza *ev)
 
 static void on_removed(struct mk_inst *i, const struct mk_ev_account *ev)
 {
-	(void)i;
 	removals++;
 	days_forget();
 	count_forget();
-	prefs_forget(mk_entity_find(ev->jid), ev->jid);
+	prefs_forget(i, ev->jid);
 	/* An archive that has come from another region has ids and cursors up to now (meerkat/move.h). */
 	order_note(ev->jid, mk_uid());
 	waits_pass(ev->jid, mk_uid());

@@ -414,7 +414,7 @@ bool room_prefs_want(const struct mk_inst *i, const struct mk_jid *room, const s
 /* e may be NULL. */
 void room_prefs_forget(struct mk_entity *e);
 /* In a job. */
-enum mk_store_status room_prefs_erase(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room);
+enum mk_store_status room_prefs_erase(struct mk_store *st, const struct mk_jid *room);
 enum mk_verdict svc_load_prefs(struct mk_inst *i, struct mk_ev_stanza *ev, mk_ev_done_fn *then);
 enum mk_verdict svc_prefs(struct mk_inst *i, struct mk_iq_req *r);
 
@@ -422,7 +422,7 @@ enum mk_verdict svc_prefs(struct mk_inst *i, struct mk_iq_req *r);
 
 /* What a user wants kept (XEP-0441). */
 struct prefs {
-	bool is_known;
+	bool is_stale;                 /* of a room: read them again            */
 	bool is_chosen;                /* by the user; else dflt does not count */
 	uint8_t dflt;                  /* enum prefs_default                    */
 	char *always, *never;          /* JIDs, each with a newline behind it;
@@ -435,12 +435,13 @@ struct prefs prefs_in_effect(const struct mk_inst *i, const struct prefs *p);
 int  prefs_load(struct mk_module *m);
 /* Of the owner of a box, if they are in memory at this, its home worker; e may be
  * NULL. To be used before anything else runs. */
-const struct prefs *prefs_peek(const struct mk_entity *e, const struct mk_jid *account);
-/* What was read, from now on in memory. Takes what p holds. */
-const struct prefs *prefs_put(struct mk_entity *e, const struct mk_jid *account, struct prefs *p);
-void prefs_forget(struct mk_entity *e, const struct mk_jid *account);
-/* The same at the account's home, before what comes next. Any thread. */
-void prefs_forget_soon(struct mk_inst *i, const struct mk_jid *account);
+const struct prefs *prefs_peek(const struct mk_inst *i, const struct mk_entity *e,
+	const struct mk_jid *account);
+/* Take a ticket before reading them. Unless they were written since, prefs_put takes what p holds. */
+uint64_t prefs_ticket(const struct mk_inst *i, const struct mk_jid *account);
+void prefs_put(struct mk_inst *i, const struct mk_jid *account, struct prefs *p, uint64_t ticket);
+/* After a removal, which need not write a row here. */
+void prefs_forget(struct mk_inst *i, const struct mk_jid *account);
 void prefs_clear(struct prefs *p);
 /* In a job. */
 enum mk_store_status prefs_read(struct mk_store *st, const struct mk_jid *account,
@@ -449,8 +450,8 @@ enum mk_store_status prefs_read(struct mk_store *st, const struct mk_jid *accoun
  * Phones query their archive when they log in. That job also reads the preferences, which saves the first
  * message a job of its own. begin and end run on the home worker, read in the job.
  */
-struct prefs_preload { bool is_wanted, is_read; uint32_t forgotten; struct prefs p; };
-void prefs_preload_begin(struct prefs_preload *l, const struct mk_session *s);
+struct prefs_preload { struct mk_inst *inst; bool is_read; uint64_t ticket; struct prefs p; };
+void prefs_preload_begin(struct mk_inst *i, struct prefs_preload *l, const struct mk_session *s);
 void prefs_preload_read(struct prefs_preload *l, struct mk_store *st, const struct mk_jid *account);
 void prefs_preload_end(struct prefs_preload *l, const struct mk_session *s);
 /* As a client sends and gets them. 0, or enum mk_stanza_error. */

@@ -283,10 +283,8 @@ static int import_prefs(struct mk_inst *i, struct mk_store *st, const struct mk_
 		mk_portable_left(p, 1, "these archive preferences are invalid");
 		return 0;
 	}
-	if (!mk_portable_is_trial(p)) {
+	if (!mk_portable_is_trial(p))
 		s = prefs_write(st, user, &prefs);
-		prefs_forget_soon(i, user);
-	}
 	prefs_clear(&prefs);
 	if (s == MK_STORE_OK)
 		mk_portable_took(p, 1);

@@ -2,19 +2,16 @@
  * mam/prefs.c - whose messages a user wants kept (XEP-0441)
  *
  * Read from storage when first needed, then in memory at the user's home worker: in
- * a slot of the open entity, or, of one who is away, in a small table of the
- * worker, for KEEP_MS. That an entry is there also means that the account exists.
+ * a slot of the open entity, or, of one who is away, in the cache of the
+ * worker, for a minute. That an entry is there also means that the account exists.
  */
-#include <meerkat/compact.h>
+#include <meerkat/cache.h>
 #include <meerkat/svc/adhoc.h>
 #include <meerkat/svc/roster.h>
 
 #include "mam.h"
 
-#define AWAY      4096                 /* places of a worker's table            */
-#define WAYS      4
-#define AWAY_BYTES (8u << 20)          /* of all lists in that table            */
-#define KEEP_MS   (60 * 1000)
+#define CACHE     "prefs"
 #define TEXT_MAX  (64u << 10)          /* of one list                           */
 
 static const struct mk_column columns[] = {
@@ -47,13 +44,7 @@ struct prefs prefs_in_effect(const struct mk_inst *i, const struct prefs *p)
 
 /* ---- in memory ---------------------------------------------------------------------- */
 
-struct away { struct mk_jid *account; mk_usec since; struct prefs p; };
-struct table {
-	struct away *place;
-	size_t bytes;
-	uint32_t forgotten;            /* counts calls of prefs_forget          */
-};
-static uint32_t entity_slot, worker_slot;
+static uint32_t entity_slot;
 
 void prefs_clear(struct prefs *p)
 {
@@ -64,28 +55,10 @@ void prefs_clear(struct prefs *p)
 
 static void entity_fini(void *data) { prefs_clear(data); }
 
-static size_t bytes_of(const struct prefs *p) { return mk_strz(p->always).n + mk_strz(p->never).n; }
-
-static void away_clear(struct table *t, struct away *w)
+static void cached_free(void *p)
 {
-	t->bytes -= bytes_of(&w->p);
-	if (w->account != NULL)
-		mk_jid_unref(&w->account);
-	prefs_clear(&w->p);
-}
-
-static void table_clear(struct table *t)
-{
-	for (uint32_t k = 0; t->place != NULL && k < AWAY; k++)
-		away_clear(t, &t->place[k]);
-}
-
-static void worker_fini(void *data)
-{
-	struct table *t = data;
-
-	table_clear(t);
-	mk_free(t->place);
+	prefs_clear(p);
+	mk_free(p);
 }
 
 int prefs_load(struct mk_module *m)
@@ -93,31 +66,8 @@ int prefs_load(struct mk_module *m)
 	static const struct mk_slot of_entity = { .size = sizeof of_entity,
 		.scope = MK_SLOT_ENTITY | MK_SLOT_REBUILT, .bytes = sizeof(struct prefs),
 		.fini = entity_fini };
-	static const struct mk_slot of_worker = { .size = sizeof of_worker,
-		.scope = MK_SLOT_WORKER | MK_SLOT_REBUILT, .bytes = sizeof(struct table),
-		.fini = worker_fini };
-	int r = mk_slot_register(m, &of_entity, &entity_slot);
 
-	return r < 0 ? r : mk_slot_register(m, &of_worker, &worker_slot);
-}
-
-static struct away *ways_of(const struct mk_jid *account)
-{
-	struct table *t = mk_worker_slot(worker_slot);
-
-	if (t->place == NULL)
-		t->place = mk_alloc_sparse(AWAY * sizeof *t->place);
-	return &t->place[(mk_jid_hash(account) >> 20) % (AWAY / WAYS) * WAYS];
-}
-
-static struct away *away_find(const struct mk_jid *account)
-{
-	struct away *w = ways_of(account);
-
-	for (int k = 0; k < WAYS; k++)
-		if (w[k].account != NULL && mk_jid_bare_eq(w[k].account, account))
-			return &w[k];
-	return NULL;
+	return mk_slot_register(m, &of_entity, &entity_slot);
 }
 
 static bool is_here(const struct mk_entity *e)
@@ -125,64 +75,47 @@ static bool is_here(const struct mk_entity *e)
 	return e != NULL && mk_entity_sessions(e) != NULL;
 }
 
-const struct prefs *prefs_peek(const struct mk_entity *e, const struct mk_jid *account)
+const struct prefs *prefs_peek(const struct mk_inst *i, const struct mk_entity *e,
+	const struct mk_jid *account)
 {
-	const struct prefs *p;
-	const struct away *w;
+	void *cached;
 
-	if (is_here(e)) {
-		p = mk_entity_slot_peek(e, entity_slot);
-		return p != NULL && p->is_known ? p : NULL;
-	}
-	w = away_find(account);
-	return w != NULL && mk_now_usec() - w->since < KEEP_MS * INT64_C(1000) ? &w->p : NULL;
+	if (is_here(e))
+		return mk_entity_slot_peek(e, entity_slot);
+	return mk_cache_get(i, CACHE, mk_jid_bare(account), &cached) ? cached : NULL;
 }
 
-const struct prefs *prefs_put(struct mk_entity *e, const struct mk_jid *account, struct prefs *p)
+uint64_t prefs_ticket(const struct mk_inst *i, const struct mk_jid *account)
 {
-	struct table *t = mk_worker_slot(worker_slot);
-	struct away *w;
+	return mk_cache_ticket(i, CACHE, mk_jid_bare(account));
+}
 
-	p->is_known = true;
-	if (is_here(e)) {
-		struct prefs *mine = mk_entity_slot(e, entity_slot);
-		if ((w = away_find(account)) != NULL)
-			away_clear(t, w);
-		prefs_clear(mine);
-		*mine = *p;
-		memset(p, 0, sizeof *p);
-		return mine;
-	}
-	w = away_find(account);
-	if (w == NULL) {
-		struct away *ways = ways_of(account);
-		w = ways;
-		for (int k = 1; k < WAYS; k++)
-			if (ways[k].account == NULL || (w->account != NULL && ways[k].since < w->since))
-				w = &ways[k];
-	}
-	away_clear(t, w);
-	if (t->bytes + bytes_of(p) > AWAY_BYTES)
-		table_clear(t);
-	t->bytes += bytes_of(p);
-	w->account = mk_jid_to_bare(account);
-	w->since = mk_now_usec();
-	w->p = *p;
+void prefs_put(struct mk_inst *i, const struct mk_jid *account, struct prefs *p, uint64_t ticket)
+{
+	struct mk_entity *e = mk_entity_find(account);
+
+	if (ticket != prefs_ticket(i, account))
+		return;
+	struct prefs *kept = is_here(e) ? mk_entity_slot(e, entity_slot) : mk_alloc(sizeof *kept);
+	prefs_clear(kept);
+	*kept = *p;
+	if (!is_here(e) && !mk_cache_put(i, CACHE, mk_jid_bare(account), kept,
+	    sizeof *p + mk_strz(p->always).n + mk_strz(p->never).n, ticket))
+		cached_free(kept);
 	memset(p, 0, sizeof *p);
-	return &w->p;
 }
 
-void prefs_forget(struct mk_entity *e, const struct mk_jid *account)
+static void forget_slots(struct mk_inst *i, struct mk_entity *e, bool is_named)
 {
-	struct table *t = mk_worker_slot(worker_slot);
-	struct away *w = away_find(account);
-
-	t->forgotten++;
+	(void)i, (void)is_named;
 	room_prefs_forget(e);
-	if (w != NULL)
-		away_clear(t, w);
-	if (e != NULL && mk_entity_slot_peek(e, entity_slot) != NULL)
+	if (mk_entity_slot_peek(e, entity_slot) != NULL)
 		mk_entity_slot_clear(e, entity_slot);
+}
+
+void prefs_forget(struct mk_inst *i, const struct mk_jid *account)
+{
+	mk_cache_remove(i, CACHE, mk_jid_bare(account));
 }
 
 /* ---- in storage --------------------------------------------------------------------- */
@@ -228,31 +161,22 @@ enum mk_store_status prefs_write(struct mk_store *st, const struct mk_jid *accou
 
 /* ---- reading them with an archive query ------------------------------------------------ */
 
-void prefs_preload_begin(struct prefs_preload *l, const struct mk_session *s)
+void prefs_preload_begin(struct mk_inst *i, struct prefs_preload *l, const struct mk_session *s)
 {
-	const struct table *t = mk_worker_slot(worker_slot);
-	const struct mk_entity *e = mk_session_entity(s);
-
-	l->is_wanted = prefs_peek(e, mk_entity_jid(e)) == NULL;
-	l->forgotten = t->forgotten;
+	l->inst = prefs_peek(i, mk_session_entity(s), mk_session_jid(s)) == NULL ? i : NULL;
+	l->ticket = l->inst != NULL ? prefs_ticket(i, mk_session_jid(s)) : 0;
 }
 
 void prefs_preload_read(struct prefs_preload *l, struct mk_store *st, const struct mk_jid *account)
 {
-	if (l->is_wanted)
+	if (l->inst != NULL)
 		l->is_read = prefs_read(st, account, &l->p) == MK_STORE_OK;
 }
 
 void prefs_preload_end(struct prefs_preload *l, const struct mk_session *s)
 {
-	if (l->is_read && mk_session_is_open(s)) {
-		const struct table *t = mk_worker_slot(worker_slot);
-		struct mk_entity *e = mk_session_entity(s);
-
-		/* A query holds up no other stanza, so they may have been changed meanwhile. */
-		if (l->forgotten == t->forgotten && prefs_peek(e, mk_entity_jid(e)) == NULL)
-			prefs_put(e, mk_entity_jid(e), &l->p);
-	}
+	if (l->is_read && mk_session_is_open(s))
+		prefs_put(l->inst, mk_session_jid(s), &l->p, l->ticket);
 	prefs_clear(&l->p);
 }
 
@@ -400,17 +324,11 @@ static void set_done(struct mk_inst *i, struct mk_iq_req *r, int err)
 {
 	struct change *c = *mk_iq_data(r);
 	struct mk_elem *e = answer(r, &c->p);
-	struct mk_entity *entity = mk_entity_find(mk_iq_to(r));
 
 	(void)i;
-	if (err != 0) {
-		/* Nobody knows what stands there now. */
-		prefs_forget(entity, mk_iq_to(r));
-		prefs_clear(&c->p);
-		return;
-	}
-	prefs_put(entity, mk_iq_to(r), &c->p);
-	mk_iq_result(r, e);
+	prefs_clear(&c->p);
+	if (err == 0)
+		mk_iq_result(r, e);
 }
 
 enum mk_verdict on_prefs(struct mk_inst *i, struct mk_iq_req *r)
@@ -438,18 +356,6 @@ enum mk_verdict on_prefs(struct mk_inst *i, struct mk_iq_req *r)
 }
 
 /* ---- by a command (2.2) -------------------------------------------------------------------- */
-
-static void forget(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *bare, void *data)
-{
-	(void)i;
-	(void)data;
-	prefs_forget(e, bare);
-}
-
-void prefs_forget_soon(struct mk_inst *i, const struct mk_jid *account)
-{
-	mk_entity_post(i, account, forget, NULL, NULL);
-}
 
 static void list_show(struct mk_elem *field, const char *list)
 {
@@ -517,9 +423,6 @@ static int configure(struct mk_inst *i, const struct mk_adhoc *h, struct mk_adho
 	else
 		h->note(c, MK_ADHOC_INFO, "Your settings are stored.");
 	prefs_clear(&p);
-	/* Also if nobody knows what stands there now. */
-	if (error == 0)
-		prefs_forget_soon(i, account);
 	return err;
 }
 
@@ -536,6 +439,11 @@ int prefs_start(struct mk_inst *i)
 	static const struct mk_adhoc_command command[] = { { .where = MK_ADHOC_ACCOUNT,
 		.node = CONFIGURE, .name = "Message archive", .may = may_configure, .run = configure } };
 	static const struct mk_adhoc_commands commands = MK_ADHOC_COMMANDS(command);
+	static const struct mk_table *const cached[] = { &archive_prefs, NULL };
+	static const struct mk_cache_spec cache = { .size = sizeof cache, .flags = MK_CACHE_AT_HOME,
+		.name = CACHE, .max_bytes = 8 << 20, .max_entries = 4096, .max_age_ms = 60 * 1000,
+		.free = cached_free, .tables = cached, .entity_forgotten = forget_slots };
+	int r = mk_cache_add(i, &cache);
 
-	return mk_service_offer(i, "adhoc-commands", 1, &commands);
+	return r < 0 ? r : mk_service_offer(i, "adhoc-commands", 1, &commands);
 }

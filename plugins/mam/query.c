@@ -1038,7 +1038,7 @@ enum mk_verdict svc_query(struct mk_inst *i, struct mk_iq_req *r, const struct m
 		return MK_DONE;
 	}
 	if (c->preferences && q->session != NULL && mk_jid_bare_eq(q->owner, mk_session_jid(q->session)))
-		prefs_preload_begin(&q->prefs, q->session);
+		prefs_preload_begin(i, &q->prefs, q->session);
 	mk_metric_add(i, QUERIES, 1);
 	return mk_iq_job_then(r, job, done);
 }

@@ -9,6 +9,7 @@
 #include "workarounds.h"
 
 static uint32_t slot;
+static _Thread_local uint32_t forgotten;       /* counts calls of room_prefs_forget */
 
 static void slot_fini(void *data) { prefs_clear(data); }
 
@@ -33,10 +34,14 @@ static const struct prefs *cached(const struct mk_jid *room)
 	return e != NULL ? mk_entity_slot_peek(e, slot) : NULL;
 }
 
+/* They stay for a message that is under way. */
 void room_prefs_forget(struct mk_entity *e)
 {
-	if (e != NULL && mk_entity_slot_peek(e, slot) != NULL)
-		mk_entity_slot_clear(e, slot);
+	struct prefs *p = mk_entity_slot_peek(e, slot);
+
+	forgotten++;
+	if (p != NULL)
+		p->is_stale = true;
 }
 
 /* Takes the lists of p, if the room is in memory. */
@@ -46,7 +51,7 @@ static void cache(const struct mk_jid *room, struct prefs *p)
 
 	if (e == NULL)
 		return;
-	room_prefs_forget(e);
+	prefs_clear(mk_entity_slot(e, slot));
 	*(struct prefs *)mk_entity_slot(e, slot) = *p;
 	memset(p, 0, sizeof *p);
 }
@@ -58,20 +63,18 @@ bool room_prefs_want(const struct mk_inst *i, const struct mk_jid *room, const s
 	return p == NULL || prefs_want(p, occupant) != 0;
 }
 
-enum mk_store_status room_prefs_erase(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room)
+enum mk_store_status room_prefs_erase(struct mk_store *st, const struct mk_jid *room)
 {
 	const struct owner o = owner_of(room);
 	const struct mk_value key[] = { mk_text(o.domain), mk_text(o.user) };
 	enum mk_store_status s = mk_delete(st, &archive_prefs, key);
 
-	if (s == MK_STORE_OK && is_enabled(i))
-		prefs_forget_soon(i, room);
 	return s == MK_STORE_NOTFOUND ? MK_STORE_OK : s;
 }
 
 /* ---- before a message ------------------------------------------------------------------- */
 
-struct loading { struct prefs p; bool is_read; mk_ev_done_fn *then; };
+struct loading { struct prefs p; bool is_read; uint32_t forgotten; mk_ev_done_fn *then; };
 
 static void load_work(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_store *st, void *data)
 {
@@ -87,12 +90,12 @@ static enum mk_verdict load_done(struct mk_inst *i, struct mk_ev_stanza *ev, voi
 	mk_ev_done_fn *then = l->then;
 	bool is_read = l->is_read;
 
-	/* An owner may have set newer ones meanwhile. */
-	if (l->is_read && cached(ev->to) == NULL)
+	l->p.is_stale = l->forgotten != forgotten;
+	if (l->is_read)
 		cache(ev->to, &l->p);
 	prefs_clear(&l->p);
 	mk_free(l);
-	if (!is_read && cached(ev->to) == NULL)
+	if (!is_read)
 		return mk_ev_refuse(ev, mk_store_error(MK_STORE_RETRY), NULL);
 	return then(i, ev, NULL);
 }
@@ -101,10 +104,11 @@ enum mk_verdict svc_load_prefs(struct mk_inst *i, struct mk_ev_stanza *ev, mk_ev
 {
 	struct loading *l;
 
-	if (!is_enabled(i) || cached(ev->to) != NULL)
+	if (!is_enabled(i) || (cached(ev->to) != NULL && !cached(ev->to)->is_stale))
 		return MK_NEXT;
 	l = mk_alloc(sizeof *l);
 	l->then = then;
+	l->forgotten = forgotten;
 	return mk_ev_job_then(ev, load_work, load_done, l);
 }
 
@@ -125,10 +129,6 @@ static void request_done(struct mk_inst *i, struct mk_iq_req *r, int err)
 	struct mk_elem *answer = prefs_elem(mk_iq_arena(r), mk_elem_xmlns(mk_iq_payload(r)), p);
 
 	(void)i;
-	if (err != 0)
-		room_prefs_forget(mk_entity_find(mk_iq_to(r)));
-	else if (mk_iq_is_set(r))
-		cache(mk_iq_to(r), p);
 	prefs_clear(p);
 	if (err == 0)
 		mk_iq_result(r, answer);

@@ -173,7 +173,6 @@ void config_init(struct config *c, const struct mk_inst *i)
 /* What rooms on all workers share. */
 struct shared {
 	struct listings *listings;
-	struct nicks *nicks;
 	struct mk_replica_set *replicas;
 	struct mk_rate *rates;         /* of searches and of passwords          */
 };
@@ -186,11 +185,6 @@ struct mk_rate *muc_rates(const struct mk_inst *i)
 struct listings *muc_listings(const struct mk_inst *i)
 {
 	return ((const struct shared *)mk_inst_data(i))->listings;
-}
-
-struct nicks *muc_nicks(const struct mk_inst *i)
-{
-	return ((const struct shared *)mk_inst_data(i))->nicks;
 }
 
 struct mk_replica_set *muc_replicas(const struct mk_inst *i)
@@ -478,10 +472,10 @@ static int start(struct mk_inst *i)
 	if (err == 0)
 		err = mk_cluster_handle(i, REGION_CHANNELS, 1, channels_region_asked);
 	if (err == 0)
-		err = mk_cluster_cache(i, NICKS, nicks_forget);
+		err = nicks_start(i);
 	if (err == 0) {
 		struct shared *s = mk_alloc(sizeof *s);
-		*s = (struct shared){ listings_new(), nicks_new(), replicas, mk_rate_new() };
+		*s = (struct shared){ listings_new(), replicas, mk_rate_new() };
 		mk_inst_set_data(i, s);
 	}
 	return err;
@@ -493,7 +487,6 @@ static void stop(struct mk_inst *i)
 
 	listings_free(&s->listings);
 	mk_rate_free(&s->rates);
-	nicks_free(&s->nicks);
 	mk_free(s);
 }
 

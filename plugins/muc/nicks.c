@@ -3,16 +3,13 @@
  *
  * Works like the per-room registration of XEP-0045 7.10, with the form that clients of ejabberd and
  * MongooseIM know. Storage has the nicknames. So that nobody waits for storage to enter a room,
- * their hashes are kept in memory, too, from the first entry into a room of a domain on: a nickname
- * whose hash is not there is free. One that is there may be free all the same (it was given back,
- * or another one has the same hash): then storage is asked. Each node of a cluster has the hashes,
- * and hears of those that are registered on another one.
+ * each node knows which ones are registered, from the first entry into a room on. For those, storage
+ * tells whose they are.
  */
 #include "nicks.h"
 
-#include <meerkat/map.h>
+#include <meerkat/cache.h>
 #include <meerkat/table_home.h>
-#include <pthread.h>
 
 #include "room.h"
 
@@ -38,152 +35,25 @@ static int failure(enum mk_store_status s)
 	return s == MK_STORE_RETRY ? -MK_EAGAIN : -MK_EIO;
 }
 
-/* ---- hashes of those that may be taken ------------------------------------------------- */
+/* ---- which are registered -------------------------------------------------------------- */
 
-/* The nickname hashes of one domain. None is ever removed. */
-struct known {
-	struct mk_map_item by_domain;
-	struct nicks *all;
-	char *domain;
-	enum { UNREAD, BEING_READ, READ } state;
-	bool is_old;                   /* something may be missing in what is being read */
-	struct mk_map hashes;          /* of bare nodes                         */
-};
-struct nicks {
-	pthread_mutex_t lock;          /* over all below; held for moments      */
-	struct mk_map domains;
-};
+static struct mk_table_cache *registered;
 
-struct nicks *nicks_new(void)
+int nicks_start(struct mk_inst *i)
 {
-	struct nicks *n = mk_alloc(sizeof *n);
+	static const struct mk_table *const cached[] = { &nicks_table, NULL };
+	static const struct mk_table_cache_spec spec = { .size = sizeof spec, .name = "nicks",
+		.tables = cached, .flags = MK_TABLE_CACHE_LAZY | MK_TABLE_CACHE_KEYS_ONLY, .key_columns = 2 };
 
-	pthread_mutex_init(&n->lock, NULL);
-	return n;
+	return mk_table_cache_add(i, &spec, &registered);
 }
 
-void nicks_free(struct nicks **np)
+bool nicks_is_free(const struct mk_jid *address, struct mk_str nick)
 {
-	struct nicks *n = *np;
+	const struct mk_str domain = mk_claim_domain(address);
 
-	*np = NULL;
-	if (n == NULL)
-		return;
-	MK_MAP_EACH(node, &n->domains) {
-		struct known *k = MK_CONTAINER(node, struct known, by_domain.node);
-
-		MK_MAP_EACH(hash, &k->hashes)
-			mk_free(hash);
-		mk_map_fini(&k->hashes);
-		mk_free(k->domain);
-		mk_free(k);
-	}
-	mk_map_fini(&n->domains);
-	pthread_mutex_destroy(&n->lock);
-	mk_free(n);
-}
-
-/* Only the hashes are kept, so equal hashes count as equal nicknames. */
-static bool always(const struct mk_map_node *n, const void *key, size_t key_n)
-{
-	(void)n, (void)key, (void)key_n;
-	return true;
-}
-
-static bool has(const struct known *k, struct mk_str nick)
-{
-	return mk_map_find(&k->hashes, mk_hash_str(nick), NULL, 0) != NULL;
-}
-
-static void add(struct known *k, struct mk_str nick)
-{
-	if (!has(k, nick))
-		mk_map_insert(&k->hashes, mk_alloc(sizeof(struct mk_map_node)), mk_hash_str(nick));
-}
-
-/* Under the lock. */
-static struct known *known_of(struct nicks *n, struct mk_str domain)
-{
-	struct known *k = MK_MAP_GET(&n->domains, domain, struct known, by_domain);
-
-	if (k != NULL)
-		return k;
-	k = mk_alloc(sizeof *k);
-	k->all = n;
-	k->domain = mk_strndup(domain.p, domain.n);
-	mk_map_init(&k->hashes, always);
-	mk_map_add(&n->domains, &k->by_domain, (struct mk_str){ k->domain, domain.n });
-	return k;
-}
-
-/* Runs in a job. */
-static void read_domain(struct mk_inst *i, struct mk_store *st, void *data)
-{
-	struct known *k = data;
-	struct mk_value key = mk_textz(k->domain);
-	struct mk_range range = { .size = sizeof range, .limit = 1000 };
-	struct mk_rows rows = { NULL, 0, true };
-	enum mk_store_status s = MK_STORE_OK;
-
-	(void)i;
-	while (s == MK_STORE_OK && rows.more) {
-		s = mk_query(st, &nicks_table, &key, &range, &rows);
-		if (s != MK_STORE_OK || rows.n == 0)
-			break;
-		pthread_mutex_lock(&k->all->lock);
-		for (uint32_t r = 0; r < rows.n; r++)
-			add(k, mk_value_str(&rows.row[r].v[N_NICK]));
-		pthread_mutex_unlock(&k->all->lock);
-		range.after = &rows.row[rows.n - 1].v[N_NICK];
-	}
-	pthread_mutex_lock(&k->all->lock);
-	k->state = (s == MK_STORE_OK || s == MK_STORE_NOTFOUND) && !k->is_old ? READ : UNREAD;
-	pthread_mutex_unlock(&k->all->lock);
-}
-
-bool nicks_is_free(struct mk_inst *i, struct nicks *n, const struct mk_jid *address,
-	struct mk_str nick)
-{
-	struct mk_str domain = mk_claim_domain(address);
-	struct known *k;
-	bool is_free, is_first;
-
-	if (domain.n == 0)
-		return true;
-	pthread_mutex_lock(&n->lock);
-	k = known_of(n, domain);
-	is_free = k->state == READ && !has(k, nick);
-	is_first = k->state == UNREAD;
-	if (is_first) {
-		k->state = BEING_READ;
-		k->is_old = false;
-	}
-	pthread_mutex_unlock(&n->lock);
-	if (is_first)
-		mk_job(i, read_domain, NULL, k);
-	return is_free;
-}
-
-static void make_unread(struct known *k)
-{
-	k->is_old = true;
-	if (k->state == READ)
-		k->state = UNREAD;
-}
-
-void nicks_forget(struct mk_inst *i, struct mk_str key)
-{
-	struct nicks *n = muc_nicks(i);
-	const char *slash = key.n != 0 ? memchr(key.p, '/', key.n) : NULL;
-	struct mk_str domain = { key.p, slash != NULL ? (size_t)(slash - key.p) : 0 };
-
-	pthread_mutex_lock(&n->lock);
-	if (slash != NULL)
-		add(known_of(n, domain), (struct mk_str){ slash + 1, key.n - domain.n - 1 });
-	else
-		MK_MAP_EACH(node, &n->domains)
-			make_unread(MK_CONTAINER(node, struct known, by_domain.node));
-	pthread_mutex_unlock(&n->lock);
+	return domain.n == 0 || mk_table_cache_get(registered, mk_strz(mk_arena_printf(mk_turn_arena(),
+		"%.*s/%.*s", (int)domain.n, domain.p, (int)nick.n, nick.p)), NULL, NULL) == 0;
 }
 
 /* ---- whose it is ----------------------------------------------------------------------- */
@@ -244,7 +114,7 @@ static int describe(struct mk_inst *i, struct mk_iq_req *q, struct mk_store *st)
 	return 0;
 }
 
-int nicks_set(struct mk_inst *i, struct mk_store *st, const struct mk_jid *service,
+int nicks_set(struct mk_store *st, const struct mk_jid *service,
 	const struct mk_jid *user, struct mk_str nick)
 {
 	struct mk_value domain = mk_text(mk_claim_domain(service));
@@ -269,9 +139,6 @@ int nicks_set(struct mk_inst *i, struct mk_store *st, const struct mk_jid *servi
 	}
 	if (is_taken)
 		return -MK_ECONFLICT;
-	if (nick.n != 0)
-		mk_cluster_forget(i, NICKS, mk_strz(mk_arena_printf(mk_store_arena(st), "%.*s/%.*s",
-			(int)mk_value_str(&domain).n, mk_value_str(&domain).p, (int)nick.n, nick.p)));
 	if (old.n != 0) {
 		const struct mk_value key[2] = { domain, mk_text(old) };
 		s = mk_delete(st, &nicks_table, key);
@@ -284,8 +151,9 @@ int nicks_set(struct mk_inst *i, struct mk_store *st, const struct mk_jid *servi
 /* In q's data: the prepared nickname, or "" to have none any more. */
 static int write_nick(struct mk_inst *i, struct mk_iq_req *q, struct mk_store *st)
 {
-	int err = nicks_set(i, st, mk_iq_to(q), mk_iq_from(q), mk_strz(*mk_iq_data(q)));
+	int err = nicks_set(st, mk_iq_to(q), mk_iq_from(q), mk_strz(*mk_iq_data(q)));
 
+	(void)i;
 	if (err == -MK_ECONFLICT)
 		mk_iq_error(q, MK_ERR_CONFLICT, NICK_TAKEN_TEXT);
 	else if (err == 0)
@@ -328,7 +196,6 @@ enum mk_verdict nicks_iq(struct mk_inst *i, struct mk_iq_req *q)
 {
 	const struct muc_conf *c = mk_inst_conf(i);
 	const struct mk_elem *query = mk_iq_payload(q);
-	struct nicks *all = muc_nicks(i);
 	struct mk_jid *address = NULL;
 	struct mk_str nick;
 
@@ -352,11 +219,6 @@ enum mk_verdict nicks_iq(struct mk_inst *i, struct mk_iq_req *q)
 		mk_iq_error(q, MK_ERR_NOT_ACCEPTABLE, "The nickname is empty or too long.");
 	} else {
 		*mk_iq_data(q) = mk_arena_strndup(mk_iq_arena(q), nick.p, nick.n);
-		/* Add the hash before the write, so that nobody else can enter with the nickname
-		 * afterwards. */
-		pthread_mutex_lock(&all->lock);
-		add(known_of(all, mk_claim_domain(mk_iq_to(q))), nick);
-		pthread_mutex_unlock(&all->lock);
 		mk_jid_unref(&address);
 		return mk_iq_job(q, write_nick);
 	}

@@ -11,15 +11,11 @@
 
 extern const struct mk_table nicks_table;
 
-/* The hashes of registered nicknames, shared by all domains and workers of an instance. */
-struct nicks;
-struct nicks *nicks_new(void);
-void nicks_free(struct nicks **n);
+int nicks_start(struct mk_inst *i);
 
 /* True if nick is known to be unregistered at the service of address. Needs no job; after false, ask
  * nicks_check. Workers only. */
-bool nicks_is_free(struct mk_inst *i, struct nicks *n, const struct mk_jid *address,
-	struct mk_str nick);
+bool nicks_is_free(const struct mk_jid *address, struct mk_str nick);
 /* In a job: whether somebody other than jid's user has registered it. 0, or -MK_EAGAIN, -MK_EIO. */
 int nicks_check(struct mk_store *st, const struct mk_jid *address, struct mk_str nick,
 	const struct mk_jid *jid, bool *is_taken_out);
@@ -28,13 +24,8 @@ int nicks_of(struct mk_store *st, const struct mk_jid *address, const struct mk_
 	struct mk_str *out);
 /* In a job: registers a prepared nickname in place of the user's old one; n 0: none. -MK_ECONFLICT: it is
  * another user's. */
-int nicks_set(struct mk_inst *i, struct mk_store *st, const struct mk_jid *service,
+int nicks_set(struct mk_store *st, const struct mk_jid *service,
 	const struct mk_jid *user, struct mk_str nick);
-
-/* The name and callback for mk_cluster_cache. The key "DOMAIN/NICK" means that a node has registered
- * this nickname; an empty key means that any may have been. */
-#define NICKS "nicks"
-void nicks_forget(struct mk_inst *i, struct mk_str key);
 
 /* jabber:iq:register at the service. */
 enum mk_verdict nicks_iq(struct mk_inst *i, struct mk_iq_req *q);

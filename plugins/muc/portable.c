@@ -446,7 +446,7 @@ static int add_nick(struct mk_inst *i, struct mk_store *st, const struct mk_jid 
 	if (service != NULL && user != NULL && nick.n != 0 &&
 	    mk_jid_with_resource(service, nick, &address) == 0 &&
 	    nick_is_ok(mk_inst_conf(i), mk_jid_resource(address)))
-		r = mk_portable_is_trial(p) ? 0 : nicks_set(i, st, service, user, mk_jid_resource(address));
+		r = mk_portable_is_trial(p) ? 0 : nicks_set(st, service, user, mk_jid_resource(address));
 	mk_jid_unref(&address);
 	mk_portable_took(p, r == 0);
 	mk_portable_left(p, r == -MK_EINVAL, "the nickname or the address is not valid");

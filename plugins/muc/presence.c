@@ -976,7 +976,7 @@ static enum mk_verdict available(struct mk_inst *i, struct room *r, struct seat 
 			"The nickname is too long: the limit is %lld bytes.", (long long)c->max_nick));
 		return MK_DONE;
 	}
-	if (is_new_nick && known == NULL && !nicks_is_free(i, muc_nicks(i), ev->to, nick) &&
+	if (is_new_nick && known == NULL && !nicks_is_free(ev->to, nick) &&
 	    !is_reserved_for(r, ev->from, nick)) {
 		struct nick_check *k = mk_alloc(sizeof *k);
 		k->err = -MK_ECLOSED;

@@ -713,7 +713,6 @@ void host_items(struct mk_inst *i, const struct mk_jid *about, const char *node,
 /* ---- muc.c --------------------------------------------------------------------------- */
 
 struct listings *muc_listings(const struct mk_inst *i);
-struct nicks *muc_nicks(const struct mk_inst *i);
 bool muc_is_clustered(const struct mk_inst *i);
 struct mk_replica_set *muc_replicas(const struct mk_inst *i);
 

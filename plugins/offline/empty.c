@@ -4,27 +4,20 @@
  * The note is made before a delivery reads, and whatever stores a message removes it. In a cluster there is
  * none, because a former home node may write rows late. On the account's worker.
  */
-#include <stdatomic.h>
-
+#include <meerkat/cache.h>
 #include <meerkat/reconcile.h>
 
 #include "offline.h"
 
-static _Atomic uint32_t generation;    /* notes with another value are stale    */
 static uint32_t slot;
 
 void empty_note(struct mk_entity *e)
 {
 	if (!mk_reconcile_is_active())
-		*(uint32_t *)mk_entity_slot(e, slot) = generation;
+		mk_entity_slot(e, slot);
 }
 
-bool empty_is_noted(const struct mk_entity *e)
-{
-	const uint32_t *note = mk_entity_slot_peek(e, slot);
-
-	return note != NULL && *note == generation;
-}
+bool empty_is_noted(const struct mk_entity *e) { return mk_entity_slot_peek(e, slot) != NULL; }
 
 void empty_forget(const struct mk_jid *account)
 {
@@ -34,12 +27,25 @@ void empty_forget(const struct mk_jid *account)
 		mk_entity_slot_clear(e, slot);
 }
 
-void empty_forget_all(void) { generation++; }
+static void forget_note(struct mk_inst *i, struct mk_entity *e, bool is_named)
+{
+	(void)i, (void)is_named;
+	mk_entity_slot_clear(e, slot);
+}
+
+int empty_start(struct mk_inst *i)
+{
+	static const struct mk_table *const cached[] = { &offline_message, NULL };
+	static const struct mk_cache_spec cache = { .size = sizeof cache, .name = "empty", .tables = cached,
+		.flags = MK_CACHE_AT_HOME | MK_CACHE_IGNORE_APPENDS, .entity_forgotten = forget_note };
+
+	return mk_reconcile_is_active() ? 0 : mk_cache_add(i, &cache);
+}
 
 int empty_load(struct mk_module *m)
 {
 	static const struct mk_slot of_entity = { .size = sizeof of_entity,
-		.scope = MK_SLOT_ENTITY | MK_SLOT_REBUILT, .bytes = sizeof(uint32_t) };
+		.scope = MK_SLOT_ENTITY | MK_SLOT_REBUILT, .bytes = 1 };
 
 	return mk_slot_register(m, &of_entity, &slot);
 }

@@ -185,7 +185,6 @@ int keep_put(struct mk_inst *i, struct mk_store *st, const struct mk_jid *accoun
 	enum mk_store_status s = mk_put(st, &offline_message, row, MK_ANY);
 
 	(void)i;
-	empty_forget_all();
 	return s == MK_STORE_OK ? 0 : -MK_EAGAIN;
 }
 

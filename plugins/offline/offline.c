@@ -13,6 +13,7 @@
 #include "offline.h"
 #include "workarounds.h"
 
+#include <meerkat/cache.h>
 #include <meerkat/reads.h>
 
 #include <meerkat/backlog.h>
@@ -276,7 +277,11 @@ static enum mk_store_status rows_delete(struct delivery *d, struct mk_store *st)
 		keys[k][2] = mk_int(d->page->uid[k]);
 		writes[k] = (struct mk_write){ MK_WRITE_DELETE, &offline_message, keys[k], MK_ANY };
 	}
-	return mk_write_each(st, writes, d->n, NULL);
+	/* A deletion leaves the note of empty.c true. */
+	mk_cache_bypass(st, true);
+	enum mk_store_status status = mk_write_each(st, writes, d->n, NULL);
+	mk_cache_bypass(st, false);
+	return status;
 }
 
 /* The archive's, which has no ids of its own in them. */
@@ -818,7 +823,7 @@ static int start(struct mk_inst *i)
 	if ((r = mk_on_account_removed(i, MK_PRIO_COPY, keep_account_removed)) < 0)
 		return r;
 	if ((r = portable_start(i)) < 0 || (r = limit_start(i)) < 0 || (r = retract_start(i)) < 0 ||
-	    (r = mk_reconcile_register(i, &reconcile_ops)) < 0 ||
+	    (r = mk_reconcile_register(i, &reconcile_ops)) < 0 || (r = empty_start(i)) < 0 ||
 	    (r = mk_job_threads_if_apart(i, tables[0], "archive")) < 0)
 		return r;
 	return mk_disco_feature(i, MK_DISCO_HOST | MK_DISCO_ACCOUNT, "msgoffline");

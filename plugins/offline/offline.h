@@ -68,8 +68,7 @@ int  portable_start(struct mk_inst *i);
 void empty_note(struct mk_entity *e);
 bool empty_is_noted(const struct mk_entity *e);
 void empty_forget(const struct mk_jid *account);
-/* Any thread, after a write that the account's worker knows nothing of. */
-void empty_forget_all(void);
+int  empty_start(struct mk_inst *i);
 int  empty_load(struct mk_module *m);
 
 /* limit.c: the messages of one user in offline_message. Their bytes are 0 unless they are limited. */

@@ -150,7 +150,6 @@ static int read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *use
 	}
 	if ((s == MK_STORE_OK || s == MK_STORE_NOTFOUND) && !mk_portable_is_trial(p))
 		s = mk_write_each(st, w, took, NULL);
-	empty_forget_all();
 	if (s != MK_STORE_OK && s != MK_STORE_NOTFOUND)
 		return mk_store_code(s);
 	mk_portable_took(p, took);

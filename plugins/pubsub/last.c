@@ -406,20 +406,15 @@ static void forgotten(struct mk_inst *i, struct mk_str key)
 		make_stale(&load->node, NULL);
 }
 
-void pep_changed(struct mk_inst *i, const struct mk_jid *account)
-{
-	struct mk_inst *its = pep_inst_of(i, account);
-
-	mk_cache_forget(its != NULL ? its : i, CACHE, mk_jid_bare(account));
-}
-
 void last_worker_stop(struct mk_inst *i) { mk_cache_remove(i, CACHE, MK_STR_NONE); }
 
 int last_start(struct mk_inst *i)
 {
+	/* Each change of its items also writes a node's row. */
+	static const struct mk_table *const cached[] = { &node_table, NULL };
 	static const struct mk_cache_spec cache = { .size = sizeof cache, .name = CACHE,
 		.flags = MK_CACHE_AT_HOME, .max_bytes = BYTES_MIN,
-		.free = account_unref, .copy = account_ref, .forgotten = forgotten };
+		.free = account_unref, .copy = account_ref, .forgotten = forgotten, .tables = cached };
 
 	return mk_cache_add(i, &cache);
 }

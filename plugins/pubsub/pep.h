@@ -26,7 +26,5 @@ int64_t far_shows(const struct mk_entity *e, const struct mk_jid *who);
 /* Sends an event to the interested clients of a federated contact. e: the account, at its home, or NULL. */
 void far_send(struct mk_inst *i, const struct mk_entity *e, const struct mk_jid *contact,
 	const char *node, struct mk_stanza *message);
-/* Invalidates the account's cached last items. Any thread. */
-void pep_changed(struct mk_inst *i, const struct mk_jid *account);
 
 #endif

@@ -148,7 +148,6 @@ static int on_erased(struct mk_inst *i, struct mk_store *st, const struct mk_jid
 {
 	int err = on_removed(i, st, user);
 
-	pep_changed(i, user);
 	return err < 0 ? err : affils_erase_user(i, st, user);
 }
 static const struct mk_removal_svc erasure = { sizeof erasure, on_erased };

@@ -251,14 +251,6 @@ int node_get(struct call *c, const char *name, struct node *out)
 	return err;
 }
 
-/* After a successful write, invalidates the cache of the account's nodes. */
-static int written(struct call *c, int err)
-{
-	if (err == 0 && c->at.is_account)
-		pep_changed(c->inst, c->at.jid);
-	return err;
-}
-
 /* For each of collections that is not in others: a write about n's place in it. */
 static uint32_t child_writes(struct call *c, const struct node *n, const struct texts *collections,
 	const struct texts *others, uint32_t op, struct mk_write *w)
@@ -302,7 +294,7 @@ int node_put(struct call *c, const struct node *n, const struct texts *before)
 	uint32_t most = 1 + n->config.collections.n + (before != NULL ? before->n : 0);
 	struct mk_write *w = mk_arena_alloc(c->arena, most * sizeof *w);
 
-	return written(c, status(c, mk_batch(c->st, w, node_writes(c, n, before, v, w), NULL)));
+	return status(c, mk_batch(c->st, w, node_writes(c, n, before, v, w), NULL));
 }
 
 int children_read(struct call *c, const char *collection, const char *after, uint32_t limit,
@@ -621,7 +613,7 @@ int items_change(struct call *c, const struct node *n, const struct item *add, c
 		if (err < 0)
 			return err;
 	}
-	return written(c, status(c, mk_batch(c->st, w, writes, NULL)));
+	return status(c, mk_batch(c->st, w, writes, NULL));
 }
 
 /* Deletes a range in steps, so that a large one does not block other writers. */
@@ -711,7 +703,7 @@ int node_erase(struct call *c, const struct node *n)
 		return err;
 	writes = child_writes(c, n, &n->config.collections, &none, MK_WRITE_DELETE, w);
 	w[writes++] = (struct mk_write){ MK_WRITE_DELETE, &node_table, key, 0 };
-	return written(c, status(c, mk_batch(c->st, w, writes, NULL)));
+	return status(c, mk_batch(c->st, w, writes, NULL));
 }
 
 static void key_of(struct call *c, const char *node, struct mk_str jid, struct mk_value *key)

@@ -1,6 +1,7 @@
 #include "device.h"
 
 #include <meerkat/account.h>
+#include <meerkat/cache.h>
 #include <meerkat/status.h>
 
 #include "publish.h"
@@ -171,8 +172,7 @@ static bool has_same_request(const struct mk_value *stored, const struct mk_valu
 	       mk_str_eq(mk_value_str(&stored[D_ENABLE]), mk_value_str(&row[D_ENABLE]));
 }
 
-int device_enable(struct mk_store *st, const struct mk_jid *user, const struct device *d, int64_t max,
-	bool *is_same_out)
+int device_enable(struct mk_store *st, const struct mk_jid *user, const struct device *d, int64_t max)
 {
 	struct mk_value row[D_COLUMNS] = { mk_text(mk_jid_domain(user)), mk_text(mk_jid_local(user)),
 		mk_textz(d->service), mk_textz(d->node), mk_textz(d->client),
@@ -180,16 +180,15 @@ int device_enable(struct mk_store *st, const struct mk_jid *user, const struct d
 	struct mk_account_record record = { .size = sizeof record };
 	const struct mk_value *first = NULL;
 	struct mk_rows rows;
-	bool is_new = true;
+	bool is_new = true, is_same = false;
 
 	if (mk_account_record(st, user, &record) < 0 || read_all(st, user, &rows) != MK_STORE_OK)
 		return -MK_EIO;
 	row[D_GENERATION] = mk_int(record.generation);
-	*is_same_out = false;
 	for (uint32_t n = 0; n < rows.n; n++) {
 		if (is_of(rows.row[n].v, d->service, d->node)) {
 			is_new = false;
-			*is_same_out = has_same_request(rows.row[n].v, row);
+			is_same = has_same_request(rows.row[n].v, row);
 		}
 		if (first == NULL || rows.row[n].v[D_SINCE].as.i < first[D_SINCE].as.i)
 			first = rows.row[n].v;
@@ -197,7 +196,11 @@ int device_enable(struct mk_store *st, const struct mk_jid *user, const struct d
 	if (is_new && first != NULL && rows.n >= max &&
 	    mk_store_failure(mk_delete(st, &device_table, first)) < 0)
 		return -MK_EIO;
-	return mk_store_failure(mk_put(st, &device_table, row, MK_ANY));
+	/* Most clients repeat the same request at each login, which other nodes need not hear of. */
+	mk_cache_bypass(st, is_same);
+	enum mk_store_status s = mk_put(st, &device_table, row, MK_ANY);
+	mk_cache_bypass(st, false);
+	return mk_store_failure(s);
 }
 
 int device_disable(struct mk_store *st, const struct mk_jid *user, const char *service, const char *node)

@@ -36,10 +36,8 @@ int devices_load(struct mk_inst *i, struct mk_store *st, const struct mk_jid *us
 int device_exists(struct mk_store *st, const struct mk_jid *client);
 /* Whether d can be added without replacing a device: 0, -MK_EEXIST, -MK_ELIMIT or -MK_EIO. */
 int device_has_room(struct mk_store *st, const struct mk_jid *user, const struct device *d, int64_t max);
-/* Stores d. Beyond max devices, the one enabled first is removed. *is_same_out: it was stored like this
- * already, without errors. */
-int device_enable(struct mk_store *st, const struct mk_jid *user, const struct device *d, int64_t max,
-	bool *is_same_out);
+/* Stores d. Beyond max devices, the one enabled first is removed. */
+int device_enable(struct mk_store *st, const struct mk_jid *user, const struct device *d, int64_t max);
 /* node NULL: all at that service. */
 int device_disable(struct mk_store *st, const struct mk_jid *user, const char *service, const char *node);
 /* Whether a client has enabled the device after that time: 1, 0 or -MK_EIO. An import does not count. */

@@ -2,9 +2,6 @@
 
 #include <meerkat/cache.h>
 #include <meerkat/hash.h>
-#include <meerkat/reconcile.h>
-
-#include "peers.h"
 
 #define CACHE   "devices"
 #define SENT    64                     /* messages to rooms that are remembered */
@@ -31,35 +28,24 @@ int known_load(struct mk_module *m)
 	return mk_slot_register(m, &of_entity, &entity_slot);
 }
 
-static void on_changed(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
-	struct mk_cluster_question *q)
+static void forget_slot(struct mk_inst *i, struct mk_entity *e, bool is_named)
 {
-	(void)e;
-	if (q != NULL)
-		mk_cluster_answer(&q, 0, MK_STR_NONE);
-	if (m->about != NULL)
-		known_forget(i, m->about);
-}
+	struct here *h = mk_entity_slot_peek(e, entity_slot);
 
-/* The devices may have changed on a node that could not tell this one. The cache is emptied by the core. */
-static int reconcile(struct mk_inst *i, struct mk_reconcile *r)
-{
-	if (mk_entity_slot_peek(r->entity, entity_slot) != NULL)
-		known_forget(i, mk_entity_jid(r->entity));
-	return 0;
+	(void)is_named;
+	mk_entity_heed(i, e);
+	if (h != NULL)
+		devices_free(&h->devices);
 }
 
 int known_start(struct mk_inst *i)
 {
+	static const struct mk_table *const cached[] = { &device_table, NULL };
 	static const struct mk_cache_spec cache = { .size = sizeof cache, .name = CACHE, .max_bytes = 4 << 20,
-		.max_entries = 1024, .max_age_ms = 60 * 1000, .free = cached_free };
-	static const struct mk_reconcile_ops ops = { .size = sizeof ops, .priority = MK_RECONCILE_RULES,
-		.run = reconcile, .causes = MK_RECONCILE_CUT_OFF | MK_RECONCILE_DROPPED };
-	int r = mk_cluster_handle(i, KNOWN_CHANGED, 1, on_changed);
+		.max_entries = 1024, .max_age_ms = 60 * 1000, .free = cached_free, .tables = cached,
+		.entity_forgotten = forget_slot, .message = "changed" };
 
-	if (r == 0)
-		r = mk_reconcile_register(i, &ops);
-	return r < 0 ? r : mk_cache_add(i, &cache);
+	return mk_cache_add(i, &cache);
 }
 
 const struct devices *known_find(const struct mk_inst *i, const struct mk_entity *e,
@@ -140,16 +126,13 @@ bool known_was_sent(const struct mk_entity *e, const struct mk_stanza *s)
 void known_forget(struct mk_inst *i, const struct mk_jid *user)
 {
 	struct mk_entity *e = mk_entity_find(user);
-	struct here *h = e != NULL ? mk_entity_slot_peek(e, entity_slot) : NULL;
 
 	mk_cache_remove(i, CACHE, mk_jid_bare(user));
 	if (e != NULL)
-		mk_entity_heed(i, e);
-	if (h != NULL)
-		devices_free(&h->devices);
+		forget_slot(i, e, true);
 }
 
-void known_forget_elsewhere(struct mk_inst *i, const struct mk_jid *user)
+void known_forget_everywhere(struct mk_inst *i, const struct mk_jid *user)
 {
-	peers_tell(i, KNOWN_CHANGED, user, MK_STR_NONE);
+	mk_cache_forget(i, CACHE, mk_jid_bare(user));
 }

@@ -12,8 +12,6 @@
 
 #include "device.h"
 
-#define KNOWN_CHANGED "changed"        /* the cluster message that calls known_forget */
-
 int known_load(struct mk_module *m);
 int known_start(struct mk_inst *i);
 /* Returns the cached devices, or NULL if they must be read. e: the open entity of user, or NULL. */
@@ -30,7 +28,7 @@ void known_note_sent(struct mk_entity *e, const struct mk_jid *room, const struc
 bool known_was_sent(const struct mk_entity *e, const struct mk_stanza *s);
 /* Invalidates the user's cached devices. */
 void known_forget(struct mk_inst *i, const struct mk_jid *user);
-/* Has the other nodes forget them: each may have been the account's home, and may be so again. Any thread. */
-void known_forget_elsewhere(struct mk_inst *i, const struct mk_jid *user);
+/* The same on all nodes, after a change that is not in the table of devices. Any thread. */
+void known_forget_everywhere(struct mk_inst *i, const struct mk_jid *user);
 
 #endif

@@ -23,12 +23,9 @@ static int read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *use
 	struct mk_portable *p)
 {
 	const struct push_conf *c = mk_inst_conf(i);
-	const struct mk_cluster_msg changed = { .size = sizeof changed, .version = 1, .name = KNOWN_CHANGED,
-		.node = MK_CLUSTER_ALL, .about = user };
 	struct device d = { .client = "" };
 	const char *why = device_parse(mk_store_arena(st), e, &d);
 	int r = why == NULL ? device_has_room(st, user, &d, c->max_devices) : 0;
-	bool is_same;
 
 	if (r == -MK_ELIMIT)
 		why = "the account has as many as max_devices allows";
@@ -37,10 +34,8 @@ static int read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *use
 		return 0;
 	}
 	/* One that is enabled already keeps its row, which also names its client. */
-	if (r == 0 && !mk_portable_is_trial(p)) {
-		r = device_enable(st, user, &d, c->max_devices, &is_same);
-		mk_cluster_tell(i, &changed);
-	}
+	if (r == 0 && !mk_portable_is_trial(p))
+		r = device_enable(st, user, &d, c->max_devices);
 	if (r < 0 && r != -MK_EEXIST)
 		return r;
 	mk_portable_took(p, 1);

@@ -102,7 +102,7 @@ static void count_answer(struct mk_inst *i, struct mk_store *st, void *data)
 	x->is_disabled = true;
 }
 
-void devices_changed_here(struct mk_inst *i, const struct mk_jid *user)
+void devices_changed(struct mk_inst *i, const struct mk_jid *user)
 {
 	struct mk_inst *giver;
 	const struct mk_sm_svc *sm = mk_service_get(i, "sm", 1, &giver);
@@ -111,12 +111,6 @@ void devices_changed_here(struct mk_inst *i, const struct mk_jid *user)
 	known_forget(i, user);
 	if (e != NULL && sm != NULL && sm->size > offsetof(struct mk_sm_svc, review) && sm->review != NULL)
 		sm->review(giver, e);
-}
-
-void devices_changed(struct mk_inst *i, const struct mk_jid *user)
-{
-	known_forget_elsewhere(i, user);
-	devices_changed_here(i, user);
 }
 
 static void has_counted(struct mk_inst *i, void *data)

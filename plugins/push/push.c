@@ -706,27 +706,11 @@ static void changed(struct mk_inst *i, struct mk_iq_req *r, int err)
 	}
 }
 
-struct enabling { struct device device; bool is_same; };
-
 static int enable(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 {
 	const struct push_conf *c = mk_inst_conf(i);
-	struct enabling *x = *mk_iq_data(r);
 
-	return device_enable(st, mk_iq_to(r), &x->device, c->max_devices, &x->is_same);
-}
-
-/* Most clients repeat the same request at each login, which other nodes need not hear of. */
-static void enabled(struct mk_inst *i, struct mk_iq_req *r, int err)
-{
-	const struct enabling *x = *mk_iq_data(r);
-
-	if (err == 0 && x->is_same) {
-		devices_changed_here(i, mk_iq_to(r));
-		mk_iq_result(r, NULL);
-	} else {
-		changed(i, r, err);
-	}
+	return device_enable(st, mk_iq_to(r), *mk_iq_data(r), c->max_devices);
 }
 
 static enum mk_verdict refuse(struct mk_iq_req *r, const char *text)
@@ -749,16 +733,16 @@ static enum mk_verdict on_enable(struct mk_inst *i, struct mk_iq_req *r)
 {
 	struct mk_str client = mk_jid_resource(mk_iq_from(r));
 	struct mk_arena *a = mk_iq_arena(r);
-	struct enabling *x = mk_arena_alloc(a, sizeof *x);
-	const char *wrong = device_parse(a, mk_iq_payload(r), &x->device);
+	struct device *x = mk_arena_alloc(a, sizeof *x);
+	const char *wrong = device_parse(a, mk_iq_payload(r), x);
 
 	if (wrong == NULL && mk_workaround(i, &wa_strict_form) && has_empty_field(mk_iq_payload(r)))
 		wrong = "a field of the form has no value";
-	if (wrong != NULL || !sender_check(i, mk_iq_to(r), &x->device, a, &wrong))
+	if (wrong != NULL || !sender_check(i, mk_iq_to(r), x, a, &wrong))
 		return refuse(r, wrong);
-	x->device.client = mk_arena_strndup(a, client.n != 0 ? client.p : "", client.n);
+	x->client = mk_arena_strndup(a, client.n != 0 ? client.p : "", client.n);
 	*mk_iq_data(r) = x;
-	return mk_iq_job_then(r, enable, enabled);
+	return mk_iq_job_then(r, enable, changed);
 }
 
 static int disable(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
@@ -810,15 +794,12 @@ static void chats_changed(struct mk_inst *i, struct mk_store *st, enum mk_pubsub
 	const struct mk_jid *service, const char *node, const struct mk_pubsub_item *item,
 	const struct mk_jid *by)
 {
-	const struct mk_cluster_msg m = { .size = sizeof m, .version = 1, .name = KNOWN_CHANGED,
-		.node = MK_CLUSTER_ALL, .about = service };
-
 	(void)st;
 	(void)what;
 	(void)node;
 	(void)item;
 	(void)by;
-	mk_cluster_tell(i, &m);
+	known_forget_everywhere(i, service);
 }
 
 static void on_rights_changed(struct mk_inst *i, const struct mk_rights_change *c)

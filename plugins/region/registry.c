@@ -3,15 +3,14 @@
  */
 #include "registry.h"
 
-#include <meerkat/start.h>
+#include <meerkat/cache.h>
 #include <meerkat/table_home.h>
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdio.h>
 
 #define CACHE "members"
-/* Repeats a read that failed when another node announced a change. */
-#define REREAD_MS 10000
+#define LOADED "members-loaded"        /* from a job to worker 0 of this node   */
 #define WRITE_ATTEMPTS 20
 
 enum { SCOPE, NAME, BYTES };
@@ -37,6 +36,7 @@ static _Atomic region_id self;
 static _Atomic uint64_t members, serial;
 static _Atomic int64_t generations[REGION_MAX + 1];
 static void (*on_change)(void);
+static struct mk_table_cache *cache;
 
 /* ---- the copy ------------------------------------------------------------------------- */
 
@@ -212,9 +212,9 @@ int registry_change(struct mk_store *st, int (*fn)(struct membership *m, void *a
 		if (r == 0 && (r = fn(m, arg)) > 0) {
 			r = write_row(st, m, version);
 			was_overtaken = r == -MK_ECONFLICT;
+		} else if (r == 0) {
+			r = mk_table_cache_refresh(cache, st, MK_STR_NONE);
 		}
-		if (r == 0 && (r = publish(m)) == 0)
-			mk_cluster_forget(region_inst, CACHE, MK_STR_NONE);
 		membership_free(&m);
 		if (!was_overtaken)
 			return r;
@@ -222,43 +222,37 @@ int registry_change(struct mk_store *st, int (*fn)(struct membership *m, void *a
 	return -MK_EAGAIN;
 }
 
-static int load(struct mk_inst *i, struct mk_store *st, void *data)
+static int load(struct mk_inst *i, struct mk_store *st, const char *key)
 {
 	struct membership *m = membership_new();
 	int r = registry_read(st, m);
 
-	(void)i, (void)data;
-	if (r == 0)
-		r = publish(m);
+	(void)key;
+	if (r == 0 && (r = publish(m)) == 0 && on_change != NULL)
+		mk_cluster_tell(i, &(struct mk_cluster_msg){ .size = sizeof(struct mk_cluster_msg),
+			.name = LOADED, .node = MK_CLUSTER_HERE });
 	membership_free(&m);
 	return r;
 }
 
-static void load_in_job(struct mk_inst *i, struct mk_store *st, void *data) { load(i, st, data); }
-static void load_again(struct mk_inst *i, struct mk_store *st) { load(i, st, NULL); }
-
-static void loaded(struct mk_inst *i, void *data)
+static void on_loaded(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+	struct mk_cluster_question *q)
 {
-	(void)i, (void)data;
+	(void)i, (void)m, (void)e, (void)q;
 	on_change();
-}
-
-static void on_forget(struct mk_inst *i, struct mk_str key)
-{
-	(void)key;
-	if (mk_worker_here() == 0)
-		mk_job(i, load_in_job, loaded, NULL);
 }
 
 int registry_start(struct mk_inst *i, void (*changed)(void))
 {
-	int r;
+	static const struct mk_table *const cached[] = { &registry_table, NULL };
+	static const struct mk_table_cache_spec spec = { .size = sizeof spec,
+		.flags = MK_TABLE_CACHE_REQUIRED, .name = CACHE, .tables = cached, .load = load };
 
-	on_change = changed;
+	on_change = NULL;
 	copy = membership_new();
-	if ((r = mk_start_job(i, load, NULL)) < 0 || (r = mk_cluster_cache(i, CACHE, on_forget)) < 0)
-		return r;
-	return mk_every(i, REREAD_MS, load_again);
+	int r = mk_table_cache_add(i, &spec, &cache);
+	on_change = changed;
+	return r < 0 ? r : mk_cluster_handle(i, LOADED, 0, on_loaded);
 }
 
 void registry_stop(void)

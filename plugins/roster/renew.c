@@ -10,6 +10,7 @@
 #include "roster.h"
 
 #include <meerkat/async.h>
+#include <meerkat/cache.h>
 #include <meerkat/reconcile.h>
 
 struct line { struct line *next; const struct mk_roster_item *item; struct mk_str request; };
@@ -330,11 +331,22 @@ static int reconcile(struct mk_inst *i, struct mk_reconcile *r)
 	return mk_reconcile_job(r, work, reconciled, renewal_new(r->entity));
 }
 
+/* After a write that brings no change with it. For writes that were missed, there is reconcile. */
+static void on_written(struct mk_inst *i, struct mk_entity *e, bool is_named)
+{
+	if (is_named)
+		mk_entity_post(i, mk_entity_jid(e), renew_again, NULL, NULL);
+}
+
 int roster_reconcile_start(struct mk_inst *i)
 {
+	static const struct mk_table *const cached[] = { &roster_table, &roster_version_table, NULL };
+	static const struct mk_cache_spec cache = { .size = sizeof cache, .flags = MK_CACHE_AT_HOME,
+		.name = "rosters", .tables = cached, .entity_forgotten = on_written };
 	static const struct mk_reconcile_ops ops = { sizeof ops, MK_RECONCILE_CUT_OFF | MK_RECONCILE_DROPPED,
 		MK_RECONCILE_RULES, reconcile };
+	int r = mk_cache_add(i, &cache);
 
 	roster_set_renew(mk_reconcile_is_active() ? roster_renew : NULL);
-	return mk_reconcile_register(i, &ops);
+	return r < 0 ? r : mk_reconcile_register(i, &ops);
 }

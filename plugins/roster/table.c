@@ -8,6 +8,7 @@
  */
 #include "roster.h"
 
+#include <meerkat/cache.h>
 #include <meerkat/cursor.h>
 #include <meerkat/rights.h>
 
@@ -303,6 +304,15 @@ static void state_make(const struct mk_jid *user, const struct roster_state *s, 
 	state[V_REQUESTS] = mk_int(s->requests);
 }
 
+/* The caller sends the change itself to the roster in memory. */
+static int write_batch(struct mk_store *st, const struct mk_write *w, uint32_t n)
+{
+	mk_cache_bypass(st, true);
+	enum mk_store_status r = mk_batch(st, w, n, NULL);
+	mk_cache_bypass(st, false);
+	return mk_store_code(r);
+}
+
 static int write_both(struct mk_store *st, const struct mk_jid *user, const struct mk_jid *contact,
 	const struct mk_roster_item *item, const struct roster_state *s)
 {
@@ -313,7 +323,7 @@ static int write_both(struct mk_store *st, const struct mk_jid *user, const stru
 
 	row_make(st, user, contact, item, row);
 	state_make(user, s, state);
-	return mk_store_code(mk_batch(st, w, 2, NULL));
+	return write_batch(st, w, 2);
 }
 
 static struct mk_roster_change *changed(const struct mk_jid *user, const struct mk_jid *contact,
@@ -490,7 +500,7 @@ static int put_once(struct mk_inst *i, struct mk_store *st, const struct mk_jid 
 	if (r == 0 && m != 0) {
 		state_make(user, &s, state);
 		w[m] = (struct mk_write){ MK_WRITE_PUT, &roster_version_table, state, s.row };
-		r = mk_store_code(mk_batch(st, w, m + 1, NULL));
+		r = write_batch(st, w, m + 1);
 	}
 	for (uint32_t k = 0; r < 0 && k < told; k++)
 		roster_change_free(&changes[k]);

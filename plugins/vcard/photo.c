@@ -6,6 +6,7 @@
  */
 #include "vcard.h"
 
+#include <meerkat/cache.h>
 #include <meerkat/svc/presence.h>
 #include <meerkat/upgrade.h>
 
@@ -15,7 +16,7 @@ enum state {
 	GONE,                          /* none any more: contacts are told so   */
 	HAS,
 };
-struct photo { uint8_t state; char hash[41]; };
+struct photo { uint8_t state; bool is_stale; char hash[41]; };
 static uint32_t slot;
 
 /* Storage doesn't tell that there was a picture, whose removal contacts have to hear of. */
@@ -82,7 +83,17 @@ static enum mk_verdict add(struct mk_inst *i, struct mk_ev_stanza *ev, const str
 	return MK_NEXT;
 }
 
-struct look { int err; char hash[41]; };
+struct look { int err; char hash[41]; uint32_t forgotten; struct mk_entity *entity; struct mk_jid *user; };
+static _Thread_local uint32_t forgotten;       /* counts invalidations          */
+
+static struct look *look_new(void)
+{
+	struct look *l = mk_alloc(sizeof *l);
+
+	l->err = -MK_ECLOSED;
+	l->forgotten = forgotten;
+	return l;
+}
 
 static void look(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_store *st, void *data)
 {
@@ -100,8 +111,10 @@ static enum mk_verdict looked(struct mk_inst *i, struct mk_ev_stanza *ev, void *
 	struct look *l = data;
 	struct photo *p = mk_entity_slot(ev->entity, slot);
 
-	if (l->err == 0 && p->state == UNKNOWN)
+	if (l->err == 0) {
 		photo_set(p, l->hash);
+		p->is_stale = l->forgotten != forgotten;
+	}
 	mk_free(l);
 	return add(i, ev, p);
 }
@@ -111,18 +124,15 @@ enum mk_verdict photo_on_presence(struct mk_inst *i, struct mk_ev_stanza *ev)
 	const struct vcard_conf *c = mk_inst_conf(i);
 	const struct mk_elem *x = update_of(ev->stanza);
 	const struct photo *p;
-	struct look *l;
 
 	/* A client's own <photo/> is left alone, even an empty one. */
 	if (!c->hashes || mk_stanza_type(ev->stanza) != MK_TYPE_NONE ||
 	    (x != NULL && mk_elem_child(x, "photo", NS_UPDATE) != NULL))
 		return MK_NEXT;
 	p = mk_entity_slot_peek(ev->entity, slot);
-	if (p != NULL && p->state != UNKNOWN)
+	if (p != NULL && p->state != UNKNOWN && !p->is_stale)
 		return add(i, ev, p);
-	l = mk_alloc(sizeof *l);
-	l->err = -MK_ECLOSED;
-	return mk_ev_job_then(ev, look, looked, l);
+	return mk_ev_job_then(ev, look, looked, look_new());
 }
 
 /* ---- another picture ------------------------------------------------------------------------------- */
@@ -157,26 +167,67 @@ static void tell_contacts(struct mk_inst *i, struct mk_session *s, const struct 
 	mk_stanza_unref(&st);
 }
 
-static void changed(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *bare, void *data)
+static void reread_work(struct mk_inst *i, struct mk_store *st, void *data)
+{
+	struct look *l = data;
+
+	(void)i;
+	l->err = store_photo(st, l->user, l->hash);
+}
+
+static void reread_done(struct mk_inst *i, void *data)
 {
 	const struct vcard_conf *c = mk_inst_conf(i);
-	struct photo *p = e != NULL ? mk_entity_slot_peek(e, slot) : NULL;
-	char *hash = data;
-	enum state before;
+	struct look *l = data;
+	struct photo *p = l->err == 0 ? mk_entity_slot_peek(l->entity, slot) : NULL;
 
-	(void)bare;
-	/* Otherwise it is read when it is needed. */
-	if (p != NULL && p->state != UNKNOWN && strcmp(p->hash, hash) != 0) {
-		before = p->state;
-		photo_set(p, hash);
-		for (struct mk_session *s = mk_entity_sessions(e); s != NULL && c->hashes;
+	if (p != NULL)
+		p->is_stale = l->forgotten != forgotten;
+	if (p != NULL && strcmp(p->hash, l->hash) != 0) {
+		enum state before = p->state;
+
+		photo_set(p, l->hash);
+		for (struct mk_session *s = mk_entity_sessions(l->entity); s != NULL && c->hashes;
 		     s = mk_session_next(s))
 			tell_contacts(i, s, p, before);
 	}
-	mk_free(hash);
+	mk_entity_release(l->entity);
+	mk_jid_unref(&l->user);
+	mk_free(l);
 }
 
-void photo_changed(struct mk_inst *i, const struct mk_jid *user, const char *hash)
+/* The entity is held, so that reads don't overtake each other. */
+static void reread(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *user, void *data)
 {
-	mk_entity_post(i, user, changed, mk_strdup(hash), mk_free);
+	const struct photo *p = e != NULL ? mk_entity_slot_peek(e, slot) : NULL;
+
+	(void)data;
+	/* Otherwise it is read when it is needed. */
+	if (p == NULL || p->state == UNKNOWN)
+		return;
+	struct look *l = look_new();
+	l->entity = e;
+	l->user = mk_jid_ref(user);
+	mk_entity_hold(e);
+	mk_job(i, reread_work, reread_done, l);
+}
+
+static void make_stale(struct mk_inst *i, struct mk_entity *e, bool is_named)
+{
+	struct photo *p = mk_entity_slot_peek(e, slot);
+
+	forgotten++;
+	if (p != NULL)
+		p->is_stale = true;
+	if (is_named)
+		mk_entity_post(i, mk_entity_jid(e), reread, NULL, NULL);
+}
+
+int photo_start(struct mk_inst *i)
+{
+	static const struct mk_table *const cached[] = { &vcard_person_table, NULL };
+	static const struct mk_cache_spec cache = { .size = sizeof cache, .flags = MK_CACHE_AT_HOME,
+		.name = "photos", .tables = cached, .entity_forgotten = make_stale };
+
+	return mk_cache_add(i, &cache);
 }

@@ -128,7 +128,6 @@ int store_set(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 	mk_metric_add(i, STORED, 1);
 	if (!is_account)                       /* a domain is not searched for, and has no presence */
 		return 0;
-	photo_changed(i, user, photo);
 	mk_service_each(i, mk_jid_domain(user), "vcard-watch", 1, tell_watcher, &t);
 	return 0;
 }

@@ -171,7 +171,7 @@ static int start(struct mk_inst *i)
 	    (r = mk_iq_handle(i, &of_host)) < 0 ||
 	    (r = mk_iq_handle(i, &iqs[0])) < 0 || (r = mk_iq_handle(i, &iqs[1])) < 0 ||
 	    (r = mk_on_stanza_in(i, MK_PRIO_REWRITE, MK_M_PRESENCE, photo_on_presence)) < 0 ||
-	    (r = mk_read_at_login(&vcard_person_table)) < 0 ||
+	    (r = mk_read_at_login(&vcard_person_table)) < 0 || (r = photo_start(i)) < 0 ||
 	    (r = mk_service_offer(i, "vcard", 1, &service)) < 0 ||
 	    (r = mk_service_offer(i, "portable", 1, &portable)) < 0)
 		return r;

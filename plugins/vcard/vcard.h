@@ -45,8 +45,7 @@ int store_photo(struct mk_store *st, const struct mk_jid *user, char out[41]);
 int  photo_load(struct mk_module *m);
 /* Handler of a client's presence, at the user's home. */
 enum mk_verdict photo_on_presence(struct mk_inst *i, struct mk_ev_stanza *ev);
-/* The user has another picture; "": none. Any thread. */
-void photo_changed(struct mk_inst *i, const struct mk_jid *user, const char *hash);
+int photo_start(struct mk_inst *i);
 
 extern const struct mk_command *const vcard_commands[];        /* commands.c */
 

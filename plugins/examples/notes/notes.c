@@ -99,8 +99,6 @@ static int delete_note(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *
 
 static void on_written(struct mk_inst *i, struct mk_iq_req *r, int err)
 {
-	/* Even a write that reports a failure may have happened. */
-	mk_cache_forget(i, CACHE, mk_jid_bare(mk_iq_to(r)));
 	if (err == 0)
 		mk_iq_result(r, NULL);
 	else if (err == -MK_ELIMIT)
@@ -170,10 +168,12 @@ static int read_notes(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *s
 	return 0;
 }
 
+static const struct mk_table *const cached[] = { &note_table, NULL };
 static const struct mk_cache_spec cache = {
 	.size = sizeof cache,
 	.flags = MK_CACHE_AT_HOME,
 	.name = CACHE,
+	.tables = cached,
 	.max_bytes = 1 << 20,
 	.max_age_ms = 600000,
 	.free = mk_free,
@@ -256,18 +256,12 @@ static const struct mk_command share_command = {
 	.result = "shared:bool",
 };
 
-static void on_removed(struct mk_inst *i, const struct mk_ev_account *ev)
-{
-	mk_cache_remove(i, CACHE, mk_jid_bare(ev->jid));
-}
-
 static int start(struct mk_inst *i)
 {
 	int err;
 
 	if ((err = mk_quota_add(i, &quota)) < 0 || (err = mk_cache_add(i, &cache)) < 0 ||
-		(err = mk_iq_handle(i, &set_iq)) < 0 || (err = mk_iq_handle(i, &get_iq)) < 0 ||
-		(err = mk_on_account_removed(i, MK_PRIO_LAST, on_removed)) < 0)
+		(err = mk_iq_handle(i, &set_iq)) < 0 || (err = mk_iq_handle(i, &get_iq)) < 0)
 		return err;
 	return mk_disco_feature(i, MK_DISCO_ACCOUNT, NS);
 }

@@ -1,6 +1,7 @@
 """The plugin groups, and default bookmarks."""
 
 import itertools
+import re
 import time
 
 import pytest
@@ -401,7 +402,7 @@ def test_the_plugins_start_during_a_database_outage_and_catch_up():
         for plugin in "admin", "groups":
             s.ctl("plugin", "reload", plugin)
         db.start()
-        eventually(lambda: s.log().count("the plugin has read its tables") >= 2)
+        eventually(lambda: len(re.findall("read from storage again.*cache=mirror", s.log())) >= 2)
         assert [row["jid"] for row in s.ctl_json("admin", "grants")] == [member]
         assert [row["members"] for row in s.ctl_json("group", "list", DOMAIN)] == [1]
     finally:

@@ -29,31 +29,27 @@ PICTURE = b"a picture"
 # ---- every plugin with state does its part ------------------------------------------------------
 
 STATE = {"mk_entity_slot", "mk_session_slot", "mk_worker_slot", "mk_entity_skip", "mk_cache_add",
-         "mk_cluster_cache", "mk_cluster_watch", "mk_replica_register"}
+         "mk_cluster_cache", "mk_cluster_watch", "mk_replica_register", "mk_table_cache_add"}
 REGISTER = "mk_reconcile_register"
 OWN_SESSION = "its state comes from one session's own stanzas, which no other node handles"
 CACHE = "it has only caches, which the core empties when nodes meet again"
 # Plugins that keep state and need not reconcile it, and why.
 EXEMPT = {
     **dict.fromkeys(("adhoc", "carbons", "csi", "extdisco", "ping", "sm", "unified-push"), OWN_SESSION),
-    **dict.fromkeys(("api-token", "posh"), CACHE),
+    **dict.fromkeys(("antispam", "api-token", "mam", "posh", "push", "vcard"), CACHE),
     **dict.fromkeys(("client-api", "graphql"), "nodes tell each other their event streams when they meet"),
-    **dict.fromkeys(("admin", "groups"), "its cache callback reads its tables again"),
-    "acme": "its cache callback reads the certificates again",
+    **dict.fromkeys(("acme", "admin", "groups", "login-bans"), "the core has its table cache read again"),
     "announce": "its cache callbacks read the message of the day and running broadcasts again",
     "caps": "capabilities are known by their hash, so they can't go out of date",
     "certificates": "its cache callback reads the revocations again",
     "component": "nodes tell each other their components when they meet, and grants are read again",
     "http": "it only watches whether the node is ready",
     "inbox": "it keeps rows until they are written; every query reads storage",
-    "login-bans": "its cache callback merges the stored bans with its own",
-    "mam": "only an account's home node keeps and changes its preferences",
     "otel": "it keeps spans until they are exported",
     "proxy65": "its state is that of connections, which end when the other party's node is lost",
     "region": "its queues read their tables again when they change their node, and its lists have versions",
     "s2s": "its state is that of connections, which end when another node keeps the domain",
     "sessions-redis": "a node whose lease was ended writes all of its sessions again",
-    "vcard": "only an account's home node keeps and changes the hash of its picture",
 }
 
 
