@@ -1,6 +1,8 @@
 """Limits on logins hold for a whole cluster, and a node that may have missed changes refuses logins."""
 
 import itertools
+import os
+import subprocess
 import time
 
 import pytest
@@ -174,11 +176,13 @@ def test_a_node_that_misses_no_peer_needs_no_database(nodes, connect, has_left):
 
 
 @pytest.mark.heavy
-def test_a_node_with_only_the_database_finds_changes_there(connect):
-    """The two nodes have no seeds, so they never meet."""
+def test_a_node_with_only_the_database_finds_changes_there(connect, make_server):
+    """The two nodes have no seeds, so they never meet. Only one of them gets a lease, and the other can't
+    write. So the changes come from a single server that is forced onto their database."""
     n = Nodes(0)
     a, b = (n.add(changes=PLUGINS, seeds=[], max_isolation="2s") for _ in range(2))
     a.http = a.add_http()
+    writer, forced = make_server({"storage": n.storage()}, start=False), None
     try:
         a.start()
         b.start()
@@ -186,11 +190,18 @@ def test_a_node_with_only_the_database_finds_changes_there(connect):
         token = a.ctl_json("api-token", "create", "program")[0]
         until(lambda: login(connect, a, changed) == "ok" and status(a, "Bearer " + token["token"]) == 200)
         until(lambda: login(connect, a, suspended) == "ok")
-        b.ctl("account", "password", changed.jid, "another")
-        b.ctl("account", "suspend", suspended.jid)
-        b.ctl("api-token", "revoke", token["id"])
+        assert "has no lease" in b.ctl("account", "suspend", suspended.jid, check=False).stderr
+        writer.write_config()
+        forced = subprocess.Popen([os.path.join(writer.build, "meerkatd"), "--force", "-c",
+                                   writer.path("meerkat.yml")], stderr=subprocess.DEVNULL)
+        until(lambda: writer.ctl("account", "password", changed.jid, "another", check=False).returncode == 0)
+        writer.ctl("account", "suspend", suspended.jid)
+        writer.ctl("api-token", "revoke", token["id"])
         until(lambda: login(connect, a, changed) == "not-authorized")
         until(lambda: login(connect, a, suspended) == "account-disabled")
         until(lambda: status(a, "Bearer " + token["token"]) == 401)
     finally:
+        if forced is not None:
+            forced.terminate()
+            forced.wait(TIMEOUT)
         n.close()
