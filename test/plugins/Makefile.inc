@@ -285,3 +285,9 @@ modules_test_weak_serial_so_SOURCES = test/plugins/weak.c
 modules_test_weak_serial_so_CPPFLAGS = $(TEST_MODULE_CPPFLAGS) -D_GNU_SOURCE -DWEAK_SERIAL
 modules_test_weak_serial_so_CFLAGS = $(PLUGIN_CFLAGS)
 modules_test_weak_serial_so_LDFLAGS = $(PLUGIN_LINK)
+
+TEST_MODULES += modules-test/raw-rows.so
+modules_test_raw_rows_so_SOURCES = test/plugins/raw-rows.c
+modules_test_raw_rows_so_CPPFLAGS = $(TEST_MODULE_CPPFLAGS)
+modules_test_raw_rows_so_CFLAGS = $(PLUGIN_CFLAGS)
+modules_test_raw_rows_so_LDFLAGS = $(PLUGIN_LINK)
