@@ -76,6 +76,26 @@ static int by_uid(const void *a, const void *b)
 	return r != 0 ? r : x->place < y->place ? -1 : x->place > y->place;
 }
 
+static bool is_senders_only(const struct live *x)
+{
+	return (mk_journal_loaded_stage(x->record) & ~MK_STAGE_DELIVERED) == MK_STAGE_FINISHED;
+}
+
+static bool is_recipients_only(const struct live *x)
+{
+	return mk_journal_loaded_stage(x->record) & MK_STAGE_RECIPIENT_ONLY;
+}
+
+/* After a failover, the recipient's node may also have the sender's record. Neither does the other's work. */
+static bool has_newer_double(const struct live *x)
+{
+	for (const struct live *y = x + 1; y < j->live + j->live_n && compare(x, y) == 0; y++)
+		if (!(is_senders_only(x) && is_recipients_only(y)) &&
+		    !(is_recipients_only(x) && is_senders_only(y)))
+			return true;
+	return false;
+}
+
 /* A stanza may have two records: one that was being moved, and its copy; or one
  * that two workers wrote at once, or edited each for itself. */
 static void drop_doubles(void)
@@ -85,12 +105,12 @@ static void drop_doubles(void)
 	if (j->live_n > 0)
 		qsort(j->live, j->live_n, sizeof(*j->live), by_uid);
 	for (size_t i = 0; i < j->live_n; i++) {
-		if (n > 0 && compare(&j->live[n - 1], &j->live[i]) == 0) {
-			mk_journal_retire_record(j->live[n - 1].record);
-			mk_free(j->live[n - 1].addresses);
-			n--;
+		if (has_newer_double(&j->live[i])) {
+			mk_journal_retire_record(j->live[i].record);
+			mk_free(j->live[i].addresses);
+		} else {
+			j->live[n++] = j->live[i];
 		}
-		j->live[n++] = j->live[i];
 	}
 	j->live_n = n;
 }
@@ -121,7 +141,10 @@ static void finish_replaced(void)
 		old = key.uid != 0 ? bsearch(&key, j->live, j->live_n, sizeof(key), by_message) : NULL;
 		if (old == NULL)
 			continue;
-		mk_journal_mark_durably(old->record, MK_STAGE_FINISHED | STAGE_CERTAIN);
+		while (old > j->live && compare(old - 1, &key) == 0)
+			old--;
+		for (; old < j->live + j->live_n && compare(old, &key) == 0; old++)
+			mk_journal_mark_durably(old->record, MK_STAGE_FINISHED | STAGE_CERTAIN);
 		has_marked = true;
 	}
 	if (has_marked)
