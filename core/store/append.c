@@ -321,7 +321,8 @@ static void row_tie(struct mk_append_row *row, struct mk_stanza *s)
 			row->bytes += (uint32_t)mk_arena_bytes(s->arena);
 	}
 	row->pin = mk_stanza_pin(s);
-	row->since = mk_cluster != NULL ? mk_stanza_since(s) : __atomic_load_n(&s->uid, __ATOMIC_RELAXED);
+	if (mk_cluster != NULL || __atomic_load_n(&s->uid, __ATOMIC_RELAXED) != 0)
+		row->since = mk_stanza_since(s);
 }
 
 static void row_free(struct mk_append_row *row)
@@ -460,6 +461,7 @@ void mk_append_late_for(struct mk_inst *i, int64_t uid, const struct mk_table *t
 	row->table = info->table;
 	row->bytes = (uint32_t)(sizeof *row + info->columns * sizeof *row->v + bytes);
 	row->since = uid;
+	row->late_since = mk_uid_at(mk_wall_ms());
 	row->is_overdue = uid != 0 && uid <= mk_overdue_until;
 	row->late = (struct mk_append_late *)&row->v[info->columns];
 	*row->late = (struct mk_append_late){ .fill = fill, .free = free, .data = data };

@@ -15,6 +15,7 @@ struct mk_append_row {
 	struct mk_pin *pin;            /* of its stanza, or NULL                */
 	struct mk_stanza *ticket;      /* ref: whose ticket this is, or NULL    */
 	int64_t since;                 /* the id by which tombstones apply (overdue.h) */
+	int64_t late_since;            /* of a late row: when it was queued, as an id */
 	uint32_t queued_ms;            /* in a cluster: monotonic time; wraps   */
 	bool is_overdue;               /* see mk_overdue_until                  */
 	bool is_left_out;              /* because of a tombstone                */

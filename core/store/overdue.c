@@ -155,7 +155,8 @@ static bool check_row(struct check *c, struct mk_append_row *row)
 {
 	struct mk_str owner = owner_of(c->scratch, row);
 
-	if (row->since <= c->tombstones.expired) {
+	/* A late row has the id of its message, which may have waited in storage for months. */
+	if (row->since <= c->tombstones.expired && row->late_since <= c->tombstones.expired) {
 		c->unchecked += !row->is_left_out;
 		if (!row->is_left_out)
 			leave_in_journal(row);

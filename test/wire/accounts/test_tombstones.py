@@ -279,6 +279,30 @@ def test_a_record_that_is_older_than_the_tombstones_is_quarantined(own, connect,
         assert ">secret" not in own.ctl("mam", "messages", c.bare).stdout
 
 
+@pytest.mark.simulated(only=True)
+def test_a_message_that_has_waited_in_storage_is_not_older_than_the_tombstones(own, connect, sm):
+    try:
+        with mk.sim.machine(1):
+            a, absent, other = connect(own.start().account(), server=own), own.account(), own.account()
+            a.available()
+            say(a, Light(own, own.account, connect).room(a, absent).jid, "waited")
+            for days in 20, 40, 60:
+                a = connect(a.account, server=own)
+                send(a, other.jid, "typo%d" % days)
+                send(a, other.jid, "undo%d" % days, retracts("typo%d" % days))
+                own.stop()
+                mk.sim.set_clock(1, days * 86400)
+                own.start().command("mam purge", address=own.account().jid, days=0)
+            received_until(forgetful(sm, own, absent), "waited")
+            time.sleep(1)
+            own.restart()
+            time.sleep(3)
+            assert "waited" in delivered_at_login(connect, own, absent)
+            assert "are not written" not in own.log()
+    finally:
+        mk.sim.set_clock(1, 0)
+
+
 # ---- lookups that fail ------------------------------------------------------------------------
 
 @pytest.mark.simulated
