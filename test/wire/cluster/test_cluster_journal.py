@@ -8,7 +8,6 @@ from mk.nodes import Nodes, until_sees
 from support.tombstones import archive, delivered_at_login, forgetful
 
 
-
 def test_a_backup_node_keeps_the_records_of_both_sender_and_recipient(sm, connect):
     """One of the recipients is at the sender's backup node. No row can be written before all nodes end."""
     with contextlib.closing(Nodes(3, detector=True)) as nodes, \
