@@ -9,10 +9,6 @@
 
 #include <meerkat/buf.h>
 #include <meerkat/send.h>
-#include <stdio.h>
-
-#define ANSWER_MS 20000                /* for an IQ                             */
-#define HOME_MS   30000                /* for the account's home                */
 
 const char *new_id(struct mk_arena *a)
 {
@@ -26,48 +22,10 @@ const char *new_id(struct mk_arena *a)
 	return mk_arena_printf(a, "%.8s-%.4s-%.4s-%.4s-%s", hex, hex + 8, hex + 12, hex + 16, hex + 20);
 }
 
-/* ---- at the account's home ------------------------------------------------------------------ */
-
-static void on_answer(struct mk_inst *i, const struct mk_stanza *answer, void *data)
+const char *as_account_refusal(uint16_t error, const char *text)
 {
-	struct mk_cluster_question *q = data;
-
-	(void)i;
-	if (answer != NULL)
-		mk_cluster_answer(&q, 0, mk_stanza_write(mk_turn_arena(), answer));
-	else
-		mk_cluster_answer(&q, -MK_ETIMEOUT, MK_STR_NONE);
+	return mk_arena_printf(mk_turn_arena(), "%u %.280s", error, text != NULL ? text : "");
 }
-
-/* Replies with no bytes on success, or else with the error and its text. */
-static void on_sent(struct mk_inst *i, uint16_t error, const char *text, void *data)
-{
-	struct mk_cluster_question *q = data;
-	char b[300];
-
-	(void)i;
-	snprintf(b, sizeof b, "%u %.280s", error, text != NULL ? text : "");
-	mk_cluster_answer(&q, 0, error != 0 ? mk_strz(b) : MK_STR_NONE);
-}
-
-static void on_stanza(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
-	struct mk_cluster_question *q)
-{
-	struct mk_elem *text;
-	struct mk_stanza *s;
-
-	(void)e;
-	if (q == NULL)
-		return;
-	if (mk_elem_read(mk_turn_arena(), m->bytes, &text) < 0 || mk_stanza_from_elem(text, &s) < 0)
-		mk_cluster_answer(&q, -MK_EINVAL, MK_STR_NONE);
-	else if (mk_stanza_kind(s) == MK_IQ)
-		mk_iq_ask_for(i, &s, NULL, ANSWER_MS, on_answer, q);
-	else
-		mk_send_as_client(i, &s, on_sent, q);
-}
-
-int ask_start(struct mk_inst *i) { return mk_cluster_handle(i, "stanza", 1, on_stanza); }
 
 /* ---- on the request's worker ------------------------------------------------------------------ */
 
@@ -117,9 +75,7 @@ static void on_reply(struct mk_inst *i, const struct mk_cluster_reply *reply, si
 
 static void ask_home(struct ask *a, struct mk_stanza **s)
 {
-	mk_cluster_ask(a->inst, &(struct mk_cluster_msg){ .size = sizeof(struct mk_cluster_msg), .version = 1,
-		.name = "stanza", .node = MK_CLUSTER_HOME, .about = a->me,
-		.bytes = mk_stanza_write(a->arena, *s) }, HOME_MS, on_reply, a);
+	as_account_send(a->inst, a->me, *s, on_reply, a);
 	mk_stanza_unref(s);
 }
 

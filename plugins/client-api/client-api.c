@@ -310,7 +310,7 @@ static int start(struct mk_inst *i)
 	int r = mk_service_offer(i, "http-routes", 1, &routes);
 
 	if (r == 0)
-		r = ask_start(i);
+		r = as_account_start(i);
 	return r < 0 ? r : sse_start(i);
 }
 

@@ -12,6 +12,7 @@
 #ifndef CLIENT_API_H
 #define CLIENT_API_H
 
+#include "../lib/as-account/as-account.h"
 #include "../lib/sse/sse.h"
 
 
@@ -68,7 +69,6 @@ int64_t query_int(const struct ask *a, const char *key, int64_t dflt);
 
 /* ---- ask.c ---- */
 
-int ask_start(struct mk_inst *i);
 /* An IQ from the account. then gets its payload, or NULL, borrowed. */
 void ask_iq(struct ask *a, const struct mk_jid *to, bool is_set, const struct mk_elem *payload,
 	void (*then)(struct ask *a, uint16_t error, const struct mk_elem *payload));

@@ -17,7 +17,8 @@ plugins/graphql/texts.c: $(graphql_schema:%=$(srcdir)/plugins/graphql/schema/%.g
 	>$@.new && mv $@.new $@
 
 plugin_PROGRAMS += modules/graphql.so
-modules_graphql_so_SOURCES = $(graphql_language) $(sse_sources) plugins/graphql/ask.c plugins/graphql/events.c \
+modules_graphql_so_SOURCES = $(graphql_language) $(sse_sources) $(as_account_sources) \
+	plugins/graphql/ask.c plugins/graphql/events.c \
 	plugins/graphql/graphql.c \
 	plugins/graphql/graphql.h plugins/graphql/json.c plugins/graphql/json.h plugins/graphql/meta.c \
 	plugins/graphql/condition.c plugins/graphql/export.c plugins/graphql/export-csv.c \

@@ -9,96 +9,20 @@
 
 #include <meerkat/audit.h>
 #include <meerkat/account.h>
-#include <meerkat/region.h>
 #include <meerkat/rights.h>
-#include <meerkat/send.h>
-#include <meerkat/svc/blocking.h>
-#include <stdio.h>
 
-#define ANSWER_MS 20000                /* for an IQ                             */
-#define VALUES    8                    /* of a field; the one list that is used has three roles */
-#define HOME_MS   30000                /* for the account's home                */
+#define VALUES 8                       /* of a field; the one list that is used has three roles */
 
-/* ---- at the account's home ------------------------------------------------------------------ */
-
-static void on_answer(struct mk_inst *i, const struct mk_stanza *answer, void *data)
-{
-	struct mk_cluster_question *q = data;
-
-	(void)i;
-	mk_cluster_answer(&q, answer != NULL ? 0 : -MK_ETIMEOUT,
-		answer != NULL ? mk_stanza_write(mk_turn_arena(), answer) : MK_STR_NONE);
-}
-
-/* Replies with an empty string on success, or else with the error's name. */
-static void on_sent(struct mk_inst *i, uint16_t error, const char *text, void *data)
+const char *as_account_refusal(uint16_t error, const char *text)
 {
 	static const char *const names[] = { "",
 #define NAME(id, name, type, code) name,
 		MK_STANZA_ERRORS(NAME)
 	};
-	struct mk_cluster_question *q = data;
 
-	(void)i, (void)text;
-	mk_cluster_answer(&q, 0, mk_strz(error < sizeof names / sizeof *names ? names[error]
-		: "undefined-condition"));
+	(void)text;
+	return error < sizeof names / sizeof *names ? names[error] : "undefined-condition";
 }
-
-struct query { struct mk_stanza *stanza; struct mk_cluster_question *question; int may; };
-
-static void check_lists(struct mk_inst *i, struct mk_store *st, void *data)
-{
-	struct query *q = data;
-
-	q->may = mk_blocking_check(i, st, mk_stanza_from(q->stanza), mk_stanza_to(q->stanza),
-		MK_BLOCKING_OTHER);
-}
-
-static void lists_checked(struct mk_inst *i, void *data)
-{
-	struct query *q = data;
-
-	if (q->may == 1) {
-		mk_iq_ask_for(i, &q->stanza, NULL, ANSWER_MS, on_answer, q->question);
-	} else {
-		mk_cluster_answer(&q->question, q->may, MK_STR("not-acceptable"));
-		mk_stanza_unref(&q->stanza);
-	}
-	mk_free(q);
-}
-
-/* Takes s. An IQ does not pass the handlers of what clients send, so the sender's lists are asked here. */
-static void send_query(struct mk_inst *i, struct mk_stanza *s, struct mk_cluster_question *question)
-{
-	struct query *q = mk_alloc(sizeof *q);
-	bool is_checked = !mk_jid_bare_eq(mk_stanza_from(s), mk_stanza_to(s)) &&
-		mk_blocking_needs_check(i, mk_stanza_from(s));
-
-	*q = (struct query){ s, question, is_checked ? -MK_EAGAIN : 1 };
-	if (is_checked)
-		mk_job(i, check_lists, lists_checked, q);
-	else
-		lists_checked(i, q);
-}
-
-static void on_stanza(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
-	struct mk_cluster_question *q)
-{
-	struct mk_elem *text;
-	struct mk_stanza *s;
-
-	(void)e;
-	if (q == NULL)
-		return;
-	if (mk_elem_read(mk_turn_arena(), m->bytes, &text) < 0 || mk_stanza_from_elem(text, &s) < 0)
-		mk_cluster_answer(&q, -MK_EINVAL, MK_STR_NONE);
-	else if (mk_stanza_kind(s) == MK_IQ)
-		send_query(i, s, q);
-	else
-		mk_send_as_account(i, &s, on_sent, q);
-}
-
-int ask_start(struct mk_inst *i) { return mk_cluster_handle(i, "stanza", 1, on_stanza); }
 
 /* ---- the answer, as a command would tell it ---------------------------------------------------- */
 
@@ -318,9 +242,7 @@ void ask_begin(struct run *x, const char *xml, const struct envelope *given)
 				"account=%s operation=%s by=%s from=%s", mk_jid_full(who),
 				x->now->chosen->field->name, x->asker.name != NULL ? x->asker.name : "",
 				x->asker.address != NULL ? x->asker.address : "");
-		mk_region_ask(x->inst, &(struct mk_cluster_msg){ .size = sizeof(struct mk_cluster_msg),
-			.version = 1, .name = "stanza", .node = MK_CLUSTER_HOME, .about = who,
-			.bytes = mk_stanza_write(x->scratch, s) }, HOME_MS, on_reply, x);
+		as_account_send(x->inst, who, s, on_reply, x);
 		mk_stanza_unref(&s);
 		mk_jid_unref(&who);
 		return;

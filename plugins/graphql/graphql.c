@@ -423,7 +423,7 @@ static int start(struct mk_inst *i)
 	int r = table_start(i);
 
 	if (r == 0)
-		r = ask_start(i);
+		r = as_account_start(i);
 	if (r == 0)
 		r = sse_start(i);
 	if (r == 0 && ((const struct settings *)mk_inst_conf(i))->traffic)

@@ -10,6 +10,7 @@
 
 #include <meerkat/step.h>
 #include <meerkat/svc/http.h>
+#include "../lib/as-account/as-account.h"
 #include "check.h"
 
 struct type_settings { struct mk_conf_list not_loaded; };
@@ -181,7 +182,6 @@ void traffic_worker_stop(void);
 
 /* ---- ask.c ------------------------------------------------------------------------------------- */
 
-int ask_start(struct mk_inst *i);
 /* Attributes of a stanza. Except for `from`, NULL keeps what the XML has. */
 struct envelope { const char *type, *id, *from, *to; };
 /* Sends xml as the account e->from; then calls run_on. */

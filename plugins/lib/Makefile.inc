@@ -1,6 +1,7 @@
 # Source files that several plugins are compiled with.
 EXTRA_DIST += plugins/lib/README.md plugins/lib/mariadb/README.md plugins/lib/sasl-mock/README.md
 
+include plugins/lib/as-account/Makefile.inc
 include plugins/lib/auth-helper/Makefile.inc
 include plugins/lib/base64url/Makefile.inc
 include plugins/lib/credentials/Makefile.inc

@@ -69,6 +69,23 @@ def test_a_user_s_clients_see_what_he_sends_and_his_block_list_holds(s, people, 
     assert len(alice.api("GET", "/api/messages")[1]) == 1
 
 
+@pytest.mark.parametrize("api", ["client-api", "graphql"])
+def test_no_request_reaches_a_room_that_the_user_blocks(s, people, connect, api):
+    """XEP-0191 3.3"""
+    def may_ask():
+        if api == "client-api":
+            return alice.api("GET", "/api/rooms/" + id_)[0] == 200
+        iq = "<iq type='get' from='%s' to='%s'><query xmlns='urn:xmpp:muclight:0#info'/></iq>"
+        query = 'mutation { stanza { sendStanza(stanza: "%s") { id } } }' % (iq % (alice.jid, room))
+        return "errors" not in alice.api("POST", "/api/graphql", {"query": query})[1]
+    alice, = people(1)
+    id_ = alice.api("POST", "/api/rooms", {"name": "Tea", "subject": "Green"})[1]["id"]
+    room = "%s@muclight.%s" % (id_, s.domain)
+    assert may_ask()
+    connect(alice, server=s).iq("set", "<block xmlns='urn:xmpp:blocking'><item jid='%s'/></block>" % room)
+    assert not may_ask()
+
+
 def test_rooms(s, people, connect):
     alice, bob, eve = people(3)
     status, room = alice.api("POST", "/api/rooms", {"name": "Tea", "subject": "Green"})
