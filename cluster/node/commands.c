@@ -7,7 +7,9 @@
 #include "cluster/node/certificates.h"
 #include "cluster/node/exchange.h"
 #include "cluster/node/inner.h"
+#include "cluster/node/heartbeat.h"
 #include "cluster/node/id.h"
+#include "cluster/node/lease_row.h"
 #include "cluster/node/token.h"
 #include "ctl/commands/commands.h"
 #include "loop/pause.h"
@@ -291,7 +293,23 @@ COMMAND(cluster_forget, "cluster forget", "DELETE /cluster/nodes/{node}",
 		"storage is unavailable; %s is not forgotten", name);
 }
 
-/* The backend has done the work while meerkatd opened storage for this command (core/main/describe.c). */
+/* A node outside the stored view would wait for its members, which can no longer use this database. If the
+ * view is in another database, they may well be serving. A new database has to stay empty for a restore. */
+static int forget_members(struct mk_cmd *c, struct mk_store *st)
+{
+	struct mk_diag d = { 0 };
+	int r = mk_node_table_exists() ? mk_node_table_declare(&d) : 0;
+
+	if (r < 0)
+		mk_cmd_fail(c, r, "%s", mk_diag_text(&d));
+	else if (mk_replicated_has(&mk_node_id_table) && !mk_lease_row_is_missing(st) &&
+	         (mk_heartbeat_clear(st) > MK_STORE_NOTFOUND || mk_lease_row_reset(st) != MK_STORE_OK))
+		r = mk_cmd_fail(c, -MK_EAGAIN, "the list of members can't be cleared; run the command again");
+	mk_diag_fini(&d);
+	return r;
+}
+
+/* The backend has done its part while meerkatd opened storage for this command (core/main/describe.c). */
 COMMAND(cluster_recover, "cluster recover", "POST /cluster/recover",
 	"On a stopped node, makes its copy of the dqlite database the only one. Use it if the majority of "
 	"the nodes is lost for good.", NULL)
@@ -303,7 +321,7 @@ COMMAND(cluster_recover, "cluster recover", "POST /cluster/recover",
 		return mk_cmd_fail(c, -MK_ENOENT, "this server's storage has no copy on each node, so there "
 			"is nothing to recover");
 	describe_database(c);
-	return 0;
+	return forget_members(c, st);
 }
 
 static const struct mk_arg args_where[] = {

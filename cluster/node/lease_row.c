@@ -110,6 +110,13 @@ enum mk_store_status mk_lease_row_reset(struct mk_store *st)
 	return s;
 }
 
+bool mk_lease_row_is_missing(struct mk_store *st)
+{
+	const struct mk_value key[] = { mk_textz(SCOPE), mk_int(NUMBER) };
+
+	return mk_get(st, &mk_node_id_table, key, &(struct mk_row){ 0 }) == MK_STORE_NOTFOUND;
+}
+
 struct access {
 	struct mk_job job;
 	struct mk_msg msg;

@@ -23,5 +23,7 @@ bool mk_lease_row_remember(const struct mk_lease_memory *memory);
 void mk_lease_row_mark_gone(uint64_t process, unsigned flags);
 /* After a restore, for which all nodes have stopped: empties the view. */
 enum mk_store_status mk_lease_row_reset(struct mk_store *st);
+/* True if storage answers that no node has ever written the view. Blocks. */
+bool mk_lease_row_is_missing(struct mk_store *st);
 
 #endif

@@ -7,6 +7,7 @@
 #include "store/replicated.h"
 
 #include "base/cluster_ops.h"
+#include "store/inner.h"
 #include "base/ban.h"
 
 struct entry { struct entry *next; const struct mk_replicated_ops *ops; struct mk_backend_db *db; };
@@ -25,6 +26,13 @@ void mk_replicated_prepare(const struct mk_config *c, bool is_upgrade)
 }
 
 void mk_replicated_recover(void) { all.node.recovers = true; }
+
+bool mk_replicated_has(const struct mk_table *t)
+{
+	const struct mk_table_info *info = mk_table_find(t);
+
+	return all.first != NULL && info != NULL && info->backend->db == all.first->db;
+}
 
 int mk_replicated_open(const struct mk_replicated_ops *ops, struct mk_backend_db *db, struct mk_diag *d,
 	const struct mk_replicated_node **node_out)

@@ -13,6 +13,8 @@
 void mk_replicated_prepare(const struct mk_config *c, bool is_upgrade);
 /* Before storage is opened for `cluster recover`. */
 void mk_replicated_recover(void);
+/* Whether t is declared, and in that backend. */
+bool mk_replicated_has(const struct mk_table *t);
 
 /* These call the member of struct mk_replicated_ops with the same name. */
 int  mk_replicated_accept(const struct mk_greeting *g, struct mk_greeting *answer_out);
