@@ -12,15 +12,16 @@
 #include "ctl/commands/commands.h"
 #include "loop/worker.h"
 #include "plugin/dispatch.h"
+#include "route/nodes.h"
 #include "session/session.h"
 #include "base/ban.h"
 
-#define READY_MS 500                   /* until all peers know that this is no default owner */
+#define READY_MS mk_nodes_timeout(500)         /* until all peers know that this is no default owner */
 #define STEP_MS  20
 #define AT_ONCE  10                    /* accounts or rooms of a worker */
 #define WORKERS  256
 #define WAIT_S   600
-#define ASK_MS   2000                  /* for the other nodes' public addresses */
+#define ASK_MS   mk_nodes_timeout(2000)        /* for the other nodes' public addresses */
 
 /* A request between nodes. One without a public address, or that drains itself, answers -MK_ENOENT. */
 #define ADDRESS "public-address"

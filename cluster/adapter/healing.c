@@ -23,16 +23,11 @@
 
 #define REPORT  "missed"               /* causes, and for how many ms           */
 #define SETTLED "settled"              /* the answer is 0 or -MK_EAGAIN         */
-enum {
-	VERSION = 1,
-	/* These three grow with cluster.patience. */
-	QUIET_MS = 700,                /* until the homes have moved            */
-	DETECTION_MS = 6000,           /* from a fault until a node is declared lost, at most */
-	POLL_MS = 300,
-	ANSWER_MS = 3000,
-	SETTLE_MAX_MS = 10000,
-	BACKLOG_MS = 600000,
-};
+enum { VERSION = 1, POLL_MS = 300, BACKLOG_MS = 600000 };
+#define QUIET_MS      mk_nodes_timeout(700)    /* until the homes have moved    */
+#define DETECTION_MS  mk_nodes_timeout(6000)   /* from a fault until a node is declared lost, at most */
+#define ANSWER_MS     mk_nodes_timeout(3000)
+#define SETTLE_MAX_MS mk_nodes_timeout(10000)
 
 struct peer {
 	bool is_up;
@@ -44,7 +39,7 @@ struct peer {
 };
 
 static struct {
-	int64_t patience, failover_delay;
+	int64_t failover_delay;
 	int64_t started_ms, changed_ms;
 	struct mk_append_point rows;   /* as of changed_ms                      */
 	struct peer peer[MK_NODES_MAX];
@@ -59,7 +54,7 @@ static int64_t now_ms(void) { return mk_now_usec() / 1000; }
 
 int64_t mk_cluster_detection_ms(void)
 {
-	return DETECTION_MS * here.patience + here.failover_delay + mk_node_ms_since_pause();
+	return DETECTION_MS + here.failover_delay + mk_node_ms_since_pause();
 }
 
 static void note_change(void)
@@ -68,7 +63,7 @@ static void note_change(void)
 	mk_append_point(&here.rows);
 }
 
-static bool is_quiet(void) { return now_ms() - here.changed_ms >= QUIET_MS * here.patience; }
+static bool is_quiet(void) { return now_ms() - here.changed_ms >= QUIET_MS; }
 
 /* ---- whether this node is settled ------------------------------------------------- */
 
@@ -173,7 +168,7 @@ static void note_missed(uint32_t causes, int64_t since_ms)
 	mk_missed_add(&here.missed, (struct mk_missed){ causes, since_ms - mk_cluster_detection_ms() });
 	note_change();
 	if (here.deadline_ms == 0 || now_ms() >= here.deadline_ms)
-		here.deadline_ms = now_ms() + SETTLE_MAX_MS * here.patience;
+		here.deadline_ms = now_ms() + SETTLE_MAX_MS;
 	if (!mk_list_linked(&here.cleanup.node)) {
 		mk_adapter_later(&here.cleanup, stop_polling);
 		mk_nodes_count_repairs(1);
@@ -336,7 +331,6 @@ void mk_healing_frames_lost(int peer)
 
 void mk_healing_begin(const struct mk_config_cluster *c)
 {
-	here.patience = c->patience;
 	here.failover_delay = c->failover_delay;
 	here.started_ms = now_ms();
 	mk_cluster_handle(NULL, REPORT, VERSION, on_report);

@@ -25,7 +25,7 @@
 #include "session/session.h"
 #include "base/ban.h"
 
-#define DIRECTORY_WAIT_USEC (5 * INT64_C(1000000))
+#define DIRECTORY_WAIT_USEC mk_nodes_timeout(5000000)
 
 static void on_up(int peer, const char *name, uint64_t epoch)
 {
@@ -74,6 +74,7 @@ static int mk_adapter_open(const struct mk_config *c, struct mk_diag *d)
 
 	if (r < 0)
 		return r;
+	mk_nodes_set_patience(c->cluster.patience);
 	mk_adapter_forward_init();
 	mk_adapter_claims_init();
 	mk_flush_init();
@@ -85,7 +86,7 @@ static int mk_adapter_open(const struct mk_config *c, struct mk_diag *d)
 	mk_exchange_start(c);
 	is_open = true;
 	mk_adapter_drain_begin(c->cluster.public_address);
-	mk_replicas_init(c->cluster.patience);
+	mk_replicas_init();
 	mk_message_replicas_init(c->cluster.copies);
 	mk_session_replicas_init(c->cluster.session_copies);
 	return 0;

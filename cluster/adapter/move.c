@@ -24,10 +24,10 @@
 #include "base/ban.h"
 
 #define POLL_MS    2
-#define BUSY_USEC  (5000 * INT64_C(1000))      /* for work in progress to end */
-#define MARKS_USEC (2000 * INT64_C(1000))      /* for the MARK of every worker */
-#define GRACE_USEC (50 * INT64_C(1000))        /* for stanzas that come after the marks */
-#define ASK_MS     15000
+#define BUSY_USEC  mk_nodes_timeout(5000000)   /* for work in progress to end */
+#define MARKS_USEC mk_nodes_timeout(2000000)   /* for the MARK of every worker */
+#define GRACE_USEC mk_nodes_timeout(50000)     /* for stanzas that come after the marks */
+#define ASK_MS     mk_nodes_timeout(15000)
 
 /* Messages between nodes. */
 #define OFFER    "entity-comes"        /* to the successor; bytes: a packed account */

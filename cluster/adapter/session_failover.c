@@ -15,13 +15,14 @@
 #include "base/log.h"
 #include "base/map.h"
 #include "base/metric.h"
+#include "route/nodes.h"
 #include "session/session.h"
 #include "base/ban.h"
 
 #define IS_DONE "failover-is-done"      /* the question; its bytes are the lost node's name */
 #define ASK_EVERY_MS 50
-#define ASK_FOR_MS 3000                /* a node may stall, or still reach the lost one */
-#define IN_FLIGHT_MS 200               /* for messages that take another way than the answer */
+#define ASK_FOR_MS mk_nodes_timeout(3000)      /* a node may stall, or still reach the lost one */
+#define IN_FLIGHT_MS mk_nodes_timeout(200)     /* for messages that take another way than the answer */
 
 struct account {
 	struct mk_map_node node;       /* in pending; its hash is the fingerprint */

@@ -10,11 +10,12 @@
 #include "cluster/table/activity.h"
 #include "cluster/table/counts.h"
 #include "loop/worker.h"
+#include "route/nodes.h"
 #include "store/store.h"
 #include "base/ban.h"
 
 #define ROUTED_USEC  100000            /* until a job has posted a stanza that it has routed */
-#define GIVE_UP_USEC 10000000          /* cluster/home has stopped waiting long before */
+#define GIVE_UP_USEC mk_nodes_timeout(10000000) /* cluster/home has stopped waiting long before */
 #define POLL_MIN_MS  2
 #define POLL_MAX_MS  100
 

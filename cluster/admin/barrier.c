@@ -10,9 +10,10 @@
 
 #include "cache/cache.h"
 #include "loop/worker.h"
+#include "route/nodes.h"
 #include "base/ban.h"
 
-#define LIMIT_MS 10000
+#define LIMIT_MS mk_nodes_timeout(10000)
 
 enum { LOOK_MS = 5, LOOKS = 400 };
 

@@ -21,9 +21,9 @@
 #include "session/erased.h"
 #include "base/ban.h"
 
-#define LIMIT_ALL     10000            /* ms */
-#define LIMIT_HOME    120000
-#define LIMIT_LOST    10000            /* for a new home node after a loss */
+#define LIMIT_ALL     mk_nodes_timeout(10000)  /* ms */
+#define LIMIT_HOME    mk_nodes_timeout(120000)
+#define LIMIT_LOST    mk_nodes_timeout(10000)  /* for a new home node after a loss */
 #define REFRESH_AGAIN 1000             /* ms, while storage is unavailable */
 
 /* ---- sending a command, from a job --------------------------------------------- */

@@ -7,10 +7,11 @@
 #include "cluster/admin/admin.h"
 
 #include "loop/worker.h"
+#include "route/nodes.h"
 #include "store/store.h"
 #include "base/ban.h"
 
-#define LIMIT_MS 10000
+#define LIMIT_MS mk_nodes_timeout(10000)
 #define POLL_MS  5
 
 struct flush {

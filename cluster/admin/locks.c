@@ -14,10 +14,11 @@
 #include <meerkat/jid.h>
 
 #include "loop/worker.h"
+#include "route/nodes.h"
 #include "base/ban.h"
 
 /* Ends a lock whose release was lost. Longer than a storage call may take. */
-#define LEASE_USEC (120 * INT64_C(1000000))
+#define LEASE_USEC mk_nodes_timeout(120000000)
 #define CHECK_MS   250                 /* whether a holder is still there       */
 #define TOKEN_TEXT 17
 

@@ -18,13 +18,14 @@
 #include "cluster/wire/field.h"
 #include "loop/worker.h"
 #include "net/conn.h"
+#include "route/nodes.h"
 #include "store/journal.h"
 #include "tls/tls.h"
 #include "base/ban.h"
 
 #define BODY_MAX  (1u << 30)           /* fits a stanza of any configured size */
 #define QUEUE_MAX (64u << 20)          /* bytes queued for one peer */
-#define LINK_WAIT 10000                /* ms that frames wait for a link */
+#define LINK_WAIT mk_nodes_timeout(10000)      /* ms that frames wait for a link */
 #define JOURNAL_RETRY 100              /* ms until a failed journal write is retried */
 #define PART_COST 256                  /* bytes that a part of an extended frame counts in the queue */
 #define BATCH_MAX (1u << 20)           /* bytes at which a batch is closed */

@@ -13,7 +13,7 @@
 #include "session/commit.h"
 #include "session/parcel.h"
 
-#define MK_CHANNEL_GRACE_MS 100        /* to read the last frames and acks of a lost peer */
+#define MK_CHANNEL_GRACE_MS mk_nodes_timeout(100) /* to read the last frames and acks of a lost peer */
 
 struct mk_channel_ops {
 	/* Handles a frame, which is borrowed. Returns false if it is malformed, which closes the link. */

@@ -11,9 +11,10 @@
 #include "base/metric.h"
 #include "cluster/table/counts.h"
 #include "loop/worker.h"
+#include "route/nodes.h"
 #include "base/ban.h"
 
-#define WAIT_MAX 15000                 /* ms; after that, out of order is better than never */
+#define WAIT_MAX mk_nodes_timeout(15000)       /* ms; after that, out of order is better than never */
 #define HELD_MAX (10 * MK_QUEUE_OTHERS)        /* parcels held for one entity */
 
 /* A received frame whose parcel was forwarded, and has not reached its final node. */

@@ -14,6 +14,7 @@
 #include "base/map.h"
 #include "base/metric.h"
 #include "cluster/channel/channel.h"
+#include "route/nodes.h"
 #include "base/ban.h"
 
 struct replica {

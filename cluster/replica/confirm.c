@@ -6,12 +6,13 @@
  */
 #include "cluster/replica/internal.h"
 
+#include "route/nodes.h"
 #include "session/session.h"
 #include "base/ban.h"
 
 /* Grows with cluster.patience, as a lease does, so that a node that is cut off pauses before its waits end.
  * It does not grow with cluster.failover_delay, during which the others must go on beside a stalled node. */
-#define SILENCE_MS 2000
+#define SILENCE_MS mk_nodes_timeout(2000)
 
 /* What one worker has sent to one peer. */
 struct progress {
@@ -26,7 +27,6 @@ static _Thread_local struct progress *progress[MK_NODES_MAX];
 /* For each worker and peer, when the timed frame was sent; or 0. */
 static _Atomic mk_usec *timed_at;
 static unsigned workers;
-static int64_t silence_ms;
 
 static void set_timed_at(const struct progress *p, mk_usec at)
 {
@@ -74,7 +74,7 @@ static void start_timing(struct progress *p)
 {
 	p->timed = p->sent;
 	set_timed_at(p, mk_self->now);
-	mk_wtimer_start(&p->silence, silence_ms, on_silence);
+	mk_wtimer_start(&p->silence, SILENCE_MS, on_silence);
 }
 
 static void stop_timing(struct progress *p)
@@ -167,9 +167,8 @@ mk_usec mk_confirm_lag(void)
 	return now - oldest;
 }
 
-void mk_confirm_init(int64_t patience)
+void mk_confirm_init(void)
 {
-	silence_ms = SILENCE_MS * patience;
 	workers = mk_worker_count;
 	timed_at = mk_alloc((size_t)workers * MK_NODES_MAX * sizeof *timed_at);
 }

@@ -57,7 +57,7 @@ void mk_replica_protocol_end(void);
 
 /* ---- confirm.c. Workers, but for mk_confirm_lag. ------------------------------------ */
 
-void mk_confirm_init(int64_t patience);
+void mk_confirm_init(void);
 void mk_confirm_sent(int peer, uint64_t seq);
 /* The sender of the message that is being handled waits for the peer's confirmation, too. */
 void mk_confirm_hold_ack(int peer);

@@ -15,7 +15,7 @@
 /* ---- life cycle -------------------------------------------------------------------- */
 
 /* Main thread, before the first set is registered. */
-void mk_replicas_init(int64_t patience);
+void mk_replicas_init(void);
 /* This worker stops: it frees its replicas, and sends nothing more. */
 void mk_replicas_worker_end(void);
 /* The workers are paused for an upgrade, so the peers must not wait for confirmations. Main thread. */

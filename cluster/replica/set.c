@@ -118,7 +118,7 @@ static void update_lag(void *arg)
 	mk_metric_set(mk_replica_metrics.lag, mk_confirm_lag());
 }
 
-void mk_replicas_init(int64_t patience)
+void mk_replicas_init(void)
 {
 	mk_replica_metrics = (struct mk_replica_metrics){
 		.stored = mk_metric_id("meerkat_cluster_replicas",
@@ -132,7 +132,7 @@ void mk_replicas_init(int64_t patience)
 			"Changes of replicas that were ignored, because their plugin does not run on this "
 			"node or has another version.", MK_COUNTER, NULL),
 	};
-	mk_confirm_init(patience);
+	mk_confirm_init();
 	mk_backup_init();
 	mk_metric_on_read(update_lag, NULL);
 	mk_inst_ends(MK_ENDS_REPLICAS, instance_stops);

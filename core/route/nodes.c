@@ -47,6 +47,12 @@ int mk_cluster_heir(const struct mk_jid *bare)
 bool mk_cluster_is_open(const struct mk_jid *bare) { return mk_cluster == NULL ||
 	mk_cluster->is_open_anywhere(bare); }
 
+static _Atomic int64_t patience = 1;
+
+void mk_nodes_set_patience(int64_t factor) { patience = factor; }
+
+int64_t mk_nodes_timeout(int64_t time) { return time * patience; }
+
 static _Atomic int64_t repairs;
 
 void mk_nodes_count_repairs(int64_t change) { atomic_fetch_add(&repairs, change); }

@@ -64,6 +64,10 @@ void mk_nodes_give_up(void);
 void mk_nodes_count_repairs(int64_t change);
 bool mk_nodes_have_repairs(void);
 
+/* A time to wait for another node, in any unit, multiplied by cluster.patience. Any thread. */
+int64_t mk_nodes_timeout(int64_t time);
+void mk_nodes_set_patience(int64_t factor);
+
 void mk_nodes_worker_init(void);
 void mk_nodes_worker_fini(void);
 

@@ -2,6 +2,8 @@
 
 import threading
 
+import threading
+
 import pytest
 
 from mk.graphql import GraphQL
@@ -123,6 +125,23 @@ def test_a_node_that_does_not_answer_is_named(connect):
         told = n[0].ctl("session", "count")
         assert "1" in told.stdout and "node b: it can't be reached" in told.stderr
         thaw(n[1].pid)
+    finally:
+        n.close()
+
+
+@pytest.mark.simulated(only=True)
+@pytest.mark.parametrize("patience", [1, 3])
+def test_the_wait_for_a_slow_node_grows_with_patience(patience):
+    """A command waits 10 s. The harness lets a node stall for two minutes before it counts as lost."""
+    n = Nodes(2, {"cluster": {"patience": patience}}).start()
+    try:
+        n.agree()
+        freeze(n[1].pid)
+        later = threading.Timer(15, thaw, [n[1].pid])
+        later.start()
+        told = n[0].ctl("session", "count")
+        later.join()
+        assert ("node b" in told.stderr) == (patience == 1)
     finally:
         n.close()
 
