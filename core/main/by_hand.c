@@ -8,6 +8,8 @@
 #include "account/account.h"
 #include "account/missed.h"
 #include "domain/domain.h"
+#include "plugin/load.h"
+#include "session/reload.h"
 #include "store/store.h"
 #include "route/unarchived.h"
 #include "base/ban.h"
@@ -21,13 +23,26 @@ int mk_app_module(const char *name, struct mk_module **out, struct mk_diag *d)
 
 struct place { struct mk_host_type *type; bool by_hand, is_new; };
 
+static int prepare_storage(const struct mk_plugin *p, struct mk_diag *d)
+{
+	int r = p->tables != NULL ? mk_stores_declare(p->tables, d) : 0;
+
+	return r == 0 ? mk_missed_before_plugins(d) : r;
+}
+
+static void after_start(void)
+{
+	/* A new credential source may know users who are cached as unknown. */
+	mk_account_forget_all();
+	mk_missed_after_plugins();
+	mk_unarchived_note_plugins();
+}
+
 /* Starts m in all of these places, or in none. */
 static int start_at(struct mk_module *m, struct place *p, size_t n, struct mk_diag *d)
 {
-	int r = m->plugin->tables != NULL ? mk_stores_declare(m->plugin->tables, d) : 0;
+	int r = 0;
 
-	if (r == 0)
-		r = mk_missed_before_plugins(d);
 	for (size_t i = 0; i < n; i++)
 		p[i].is_new = false;
 	for (size_t i = 0; i < n && r >= 0; i++) {
@@ -40,10 +55,6 @@ static int start_at(struct mk_module *m, struct place *p, size_t n, struct mk_di
 	while (r < 0 && n-- > 0)
 		if (p[n].is_new)
 			mk_running_stop(MK_CONTAINER(mk_all_running.prev, struct mk_running, node));
-	/* A new credential source may know users who are cached as unknown. */
-	mk_account_forget_all();
-	mk_missed_after_plugins();
-	mk_unarchived_note_plugins();
 	return r < 0 ? r : 0;
 }
 
@@ -77,8 +88,9 @@ int mk_app_plugin_start(const char *name, const char *type, struct mk_diag *d)
 			: "no host type names plugin '%s': say which one to start it on",
 			type != NULL ? type : name);
 		r = -MK_ENOENT;
-	} else {
+	} else if ((r = prepare_storage(m->plugin, d)) == 0) {
 		r = start_at(m, places, n, d);
+		after_start();
 	}
 	mk_free(places);
 	return r;
@@ -91,11 +103,8 @@ static const char *needed_by(const struct mk_module *m, const struct mk_host_typ
 {
 	MK_LIST_EACH(n, &mk_all_running) {
 		const struct mk_running *x = MK_CONTAINER(n, struct mk_running, node);
-		if ((x->type != t && t != mk_global_type) || x->module == m)
-			continue;
-		for (const char *const *w = x->module->plugin->needs; w != NULL && *w != NULL; w++)
-			if (mk_plugin_gives(m->plugin, *w))
-				return x->module->plugin->name;
+		if ((x->type == t || t == mk_global_type) && x->module != m && mk_module_needs(x->module, m))
+			return x->module->plugin->name;
 	}
 	return NULL;
 }
@@ -118,6 +127,7 @@ int mk_app_plugin_stop(const char *name, const char *type, struct mk_diag *d)
 {
 	const struct mk_host_type *t = type != NULL ? mk_host_type_get(type) : NULL;
 	struct mk_running *x;
+	unsigned sessions = 0;
 	int r;
 
 	if ((type != NULL && t == NULL) || (x = mk_running_find(name, t)) == NULL)
@@ -134,7 +144,11 @@ int mk_app_plugin_stop(const char *name, const char *type, struct mk_diag *d)
 		}
 	}
 	while ((x = mk_running_find(name, t)) != NULL)
-		mk_running_stop(x);
+		sessions += mk_running_stop(x);
+	if (sessions != 0)
+		mk_diag_add(d, "warning: sessions that lose their state in plugin '%s' until their next "
+			"login: %u. `plugin start` does not bring it back; `plugin reload` keeps it",
+			name, sessions);
 	return 0;
 }
 
@@ -143,14 +157,21 @@ int mk_app_plugin_stop(const char *name, const char *type, struct mk_diag *d)
 int mk_app_plugin_reload(const char *name, struct mk_diag *d)
 {
 	struct mk_module *m = mk_module_find(name);
+	struct mk_reload reload = { .module = m };
+	struct mk_loaded next = { 0 };
 	struct place *places = NULL;
 	size_t n = 0;
 	int r;
 
 	if (m == NULL || mk_running_find(name, NULL) == NULL)
 		return not_running(name, d);
-	if ((r = refuse_backend(m, d)) < 0)
+	if ((r = refuse_backend(m, d)) < 0 || (r = mk_module_load_next(m, d, &next)) < 0)
 		return r;
+	/* Altering a large table takes long, so clients are still served meanwhile. */
+	if ((r = prepare_storage(next.plugin, d)) < 0 || (r = mk_plugin_pause(&reload, d)) < 0) {
+		mk_free(next.path);
+		return r;
+	}
 	MK_LIST_EACH(x, &mk_all_running) {
 		struct mk_running *run = MK_CONTAINER(x, struct mk_running, node);
 		if (run->module != m)
@@ -159,10 +180,12 @@ int mk_app_plugin_reload(const char *name, struct mk_diag *d)
 		places[n++] = (struct place){ run->type, run->by_hand, false };
 		mk_running_stop(run);
 	}
-	if ((r = mk_module_reopen(m, d)) == 0 && (r = start_at(m, places, n, d)) < 0)
+	if ((r = mk_module_replace(m, &next, d)) == 0 && (r = start_at(m, places, n, d)) < 0)
 		mk_module_return(m, d);
 	if (r < 0 && m->loaded && start_at(m, places, n, d) == 0)
 		mk_diag_add(d, "(version %s still runs)", m->plugin->version);
+	mk_plugin_resume(&reload, d);
+	after_start();
 	mk_free(places);
 	return r;
 }

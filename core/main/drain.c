@@ -106,6 +106,8 @@ void mk_drain_cancel(void)
 	mk_app_pause_listeners(NULL, false);
 }
 
+bool mk_drain_plugin_at_once(const struct mk_inst *i) { return run_round(MK_DRAIN_CLOSE, i) == NULL; }
+
 void mk_drain_plugin(const struct mk_inst *i)
 {
 	if (drain_of(i) == NULL)

@@ -126,6 +126,14 @@ void mk_moving_take(void);             /* once the listeners exist          */
  * of those stanzas. */
 uint64_t mk_moving_end(void);
 
+/* ---- plugin_pause.c ------------------------------------------------------------------- */
+
+struct mk_reload;
+/* Pauses the workers, drains the plugin, and packs its slots. -MK_EAGAIN with a line in d: not now. */
+int  mk_plugin_pause(struct mk_reload *r, struct mk_diag *d);
+/* Unpacks them, and serves again. d gets a warning if sessions or rooms had to end. */
+void mk_plugin_resume(struct mk_reload *r, struct mk_diag *d);
+
 /* ---- follow.c ------------------------------------------------------------------------- */
 
 /* Tells the first process which one serves now. It believes only the server that it knows, so this must
@@ -213,7 +221,9 @@ bool mk_running_serves(const struct mk_running *x, const struct mk_host_type *t)
  * runs there. */
 int  mk_running_start(const struct mk_config *c, struct mk_module *m, struct mk_host_type *t,
 	struct mk_diag *d);
-void mk_running_stop(struct mk_running *x);
+/* Returns the number of sessions that lose state, if the server goes on serving. */
+unsigned mk_running_stop(struct mk_running *x);
+bool mk_module_needs(const struct mk_module *m, const struct mk_module *other);
 void mk_type_settings(struct mk_host_type *t, const struct mk_config_type *c);
 /* Starts the host type's configured plugins that are not running yet, in dependency order. */
 int  mk_type_start(const struct mk_config *c, const struct mk_config_type *ct,
@@ -263,6 +273,7 @@ void mk_drain_cancel(void);
 void mk_drain_sessions(void);
 /* Before i stops while the server goes on. */
 void mk_drain_plugin(const struct mk_inst *i);
+bool mk_drain_plugin_at_once(const struct mk_inst *i); /* its first round; true: that was enough */
 /* The steps of a stop: flush comes first, save right before the journal is frozen, and close after the
  * sessions have ended. */
 void mk_drain_flush(int64_t limit_ms);

@@ -104,7 +104,10 @@ static void pack_mine(struct mk_worker *w, void *arg)
 	if (l->word == MK_WORD_ENTITIES) {
 		mk_entities_each(w, pack_one, l);
 	} else {
-		(l->word == MK_WORD_FAR ? mk_cluster->proxies_pack : mk_worker_slots_pack)(l->pack);
+		if (l->word == MK_WORD_FAR)
+			mk_cluster->proxies_pack(l->pack);
+		else
+			mk_worker_slots_pack_of(NULL, l->pack);
 		l->n = write_record(l);
 		add_fds(l);
 	}
@@ -317,7 +320,8 @@ static void unpack_slots(const struct mk_worker *w)
 	for (unsigned k = first; k < came.n; k++) {
 		const struct record *r = came.parts[k].records;
 		if (came.parts[k].n == 1 && (came.n - first != mk_worker_count || k - first == w->index))
-			mk_worker_slots_unpack(r->bytes, r->fds, r->fds_n);
+			mk_worker_slots_unpack(&(struct mk_unpack){ .p = r->bytes.p,
+				.end = r->bytes.p + r->bytes.n, .fds = r->fds, .fds_n = r->fds_n });
 	}
 }
 

@@ -6,11 +6,13 @@
  */
 #include "main/inside.h"
 
+#include <meerkat/upgrade.h>
 #include "account/account.h"
 #include "account/erasers.h"
 #include "base/log.h"
 #include "domain/domain.h"
 #include "plugin/async.h"
+#include "session/reload.h"
 #include "store/store.h"
 #include "base/ban.h"
 
@@ -132,12 +134,26 @@ struct mk_running *mk_running_find(const char *name, const struct mk_host_type *
 	return NULL;
 }
 
-void mk_running_stop(struct mk_running *x)
+bool mk_module_needs(const struct mk_module *m, const struct mk_module *other)
+{
+	for (const char *const *w = m->plugin->needs; w != NULL && *w != NULL; w++)
+		if (mk_plugin_gives(other->plugin, *w))
+			return true;
+	return false;
+}
+
+unsigned mk_running_stop(struct mk_running *x)
 {
 	bool is_source = !mk_list_empty(&x->inst->sources);
+	unsigned sessions = 0;
 
-	if (mk_app.serves)
+	if (mk_app.serves && !mk_inst_is_reloaded(x->inst)) {
 		mk_drain_plugin(x->inst);
+		sessions = mk_sessions_with_state(x->inst);
+	}
+	if (sessions != 0)
+		mk_log(x->inst, MK_NOTICE, "sessions lose their state in a plugin that stops", "sessions=%u",
+			sessions);
 	mk_list_remove(&x->node);
 	mk_app_point_listeners(x->module, NULL);
 	mk_eraser_stops(x->inst);
@@ -148,6 +164,7 @@ void mk_running_stop(struct mk_running *x)
 	/* Cached credentials of a stopped source must not allow logins. */
 	if (is_source)
 		mk_account_forget_all();
+	return sessions;
 }
 
 void mk_app_stop_plugins(void)

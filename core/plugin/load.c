@@ -5,7 +5,7 @@
  * opened once and given to dlopen as /proc/self/fd/N (S-18). Code is never
  * unmapped: a thread may still be in it.
  */
-#include "plugin/inst.h"
+#include "plugin/load.h"
 
 #include <ctype.h>
 #include <dirent.h>
@@ -251,13 +251,6 @@ static void nearest_of(const char *name, const struct mk_conf_list *dirs, char o
 		mk_free(names[--n]);
 }
 
-struct mk_loaded {
-	const struct mk_plugin *plugin;
-	char *path;
-	void *handle;
-	struct mk_file_id file;
-};
-
 static int find_and_load(const char *name, const struct mk_conf_list *dirs, struct mk_diag *d,
 	struct mk_loaded *out)
 {
@@ -357,27 +350,39 @@ int mk_module_open(const char *name, const struct mk_conf_list *dirs, struct mk_
 	return 0;
 }
 
-int mk_module_reopen(struct mk_module *m, struct mk_diag *d)
+int mk_module_load_next(const struct mk_module *m, struct mk_diag *d, struct mk_loaded *out)
 {
-	const struct mk_loaded old = { m->plugin, m->path, m->handle, m->file };
 	char *dir = mk_strdup(m->path), *slash = strrchr(dir, '/');
-	struct mk_loaded l = { 0 };
 	int r;
 
-	mk_assert(mk_list_empty(&m->insts));
 	if (slash != NULL)
 		*slash = '\0';
 	const char *const dirs[] = { dir };
 	const struct mk_conf_list list = { dirs, 1 };
-	r = find_and_load(old.plugin->name, &list, d, &l);
+	r = find_and_load(m->plugin->name, &list, d, out);
 	mk_free(dir);
-	if (r < 0)
-		return r;
+	return r;
+}
+
+int mk_module_reopen(struct mk_module *m, struct mk_diag *d)
+{
+	struct mk_loaded l = { 0 };
+	int r = mk_module_load_next(m, d, &l);
+
+	return r < 0 ? r : mk_module_replace(m, &l, d);
+}
+
+int mk_module_replace(struct mk_module *m, const struct mk_loaded *l, struct mk_diag *d)
+{
+	const struct mk_loaded old = { m->plugin, m->path, m->handle, m->file };
+	int r;
+
+	mk_assert(mk_list_empty(&m->insts));
 	if (old.plugin->unload != NULL)
 		old.plugin->unload(m);
-	if ((r = take_over(m, &l)) < 0) {
-		mk_diag_add(d, "%s: load failed: %s", l.path, mk_registration_strerror(r));
-		mk_free(l.path);
+	if ((r = take_over(m, l)) < 0) {
+		mk_diag_add(d, "%s: load failed: %s", l->path, mk_registration_strerror(r));
+		mk_free(l->path);
 		take_over(m, &old);    /* its code is still there               */
 		return r;
 	}

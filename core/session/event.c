@@ -88,6 +88,7 @@ static inline struct parked *parked(struct mk_event *e)
 static void advance(struct mk_event *e);
 
 _Thread_local struct mk_stanza *mk_handled;
+_Thread_local unsigned mk_events_parked;
 
 /* NULL: nobody waits for it, or there are no other nodes. */
 static struct mk_stanza *handling(const struct mk_event *e)
@@ -124,6 +125,7 @@ static void end_parked(struct parked *p, enum mk_verdict v)
 	struct mk_session *ses = is_stanza(&p->e) ? p->e.ev.session : p->e.ses.session;
 	struct mk_entity *entity = p->entity;
 
+	mk_events_parked--;
 	end(&p->e, v);
 	mk_dispatch_unref(&dispatch);
 	mk_free(p);
@@ -264,6 +266,7 @@ static struct parked *move(const struct mk_event *from)
 
 	*e = *from;
 	e->parked = true;
+	mk_events_parked++;
 	e->dispatch = mk_dispatch_ref(from->dispatch);
 	if (is_stanza(e)) {
 		/* Archives go by ids: those that come meanwhile get higher ones. */

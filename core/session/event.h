@@ -17,4 +17,7 @@ void mk_event_run_between(struct mk_event *e, const struct mk_dispatch *d, int f
 typedef enum mk_verdict mk_event_gate_fn(struct mk_event *e);
 extern _Atomic(mk_event_gate_fn *) mk_event_gate;
 
+/* The events of this worker that wait in the middle of their chain. */
+extern _Thread_local unsigned mk_events_parked;
+
 #endif

@@ -26,7 +26,7 @@ static const struct mk_dispatch *dispatch_of(const struct mk_entity *e)
 	return mk_dispatch(e->domain != NULL ? e->domain->type : mk_global_type);
 }
 
-static struct mk_inst *inst_of(const struct mk_entity *e, struct mk_str plugin)
+struct mk_inst *mk_entity_inst(const struct mk_entity *e, struct mk_str plugin)
 {
 	const struct mk_dispatch *d = dispatch_of(e);
 
@@ -52,7 +52,7 @@ static int pack_slot(const struct mk_entity *e, const struct mk_session *s, uint
 	const struct mk_module *m;
 	const struct mk_slot *how = data != NULL
 		? mk_slot_packing(s != NULL ? MK_SLOT_SESSION : MK_SLOT_ENTITY, k, &m) : NULL;
-	struct mk_inst *i = how != NULL ? inst_of(e, mk_strz(m->plugin->name)) : NULL;
+	struct mk_inst *i = how != NULL ? mk_entity_inst(e, mk_strz(m->plugin->name)) : NULL;
 	size_t start = p->n, part;
 	uint32_t fds_n = p->fds_n;
 	int r;
@@ -70,20 +70,27 @@ static int pack_slot(const struct mk_entity *e, const struct mk_session *s, uint
 	return r;
 }
 
-/* Packs the slots of s, or those of e if s is NULL. */
-static int pack_slots(const struct mk_entity *e, const struct mk_session *s, struct mk_pack *p,
-	bool *has_any)
+/* Packs the slots of s, or those of e if s is NULL. m NULL: of all plugins. */
+static int pack_slots(const struct mk_module *m, const struct mk_entity *e, const struct mk_session *s,
+	struct mk_pack *p, bool *has_any)
 {
+	enum mk_slot_scope scope = s != NULL ? MK_SLOT_SESSION : MK_SLOT_ENTITY;
 	size_t start = p->n;
 
-	for (uint32_t k = 0; k < mk_slot_count(s != NULL ? MK_SLOT_SESSION : MK_SLOT_ENTITY); k++) {
-		int r = pack_slot(e, s, k, p);
+	for (uint32_t k = 0; k < mk_slot_count(scope); k++) {
+		int r = m == NULL || mk_slot_is_of(scope, k, m) ? pack_slot(e, s, k, p) : 0;
 		if (r != 0 && !p->is_forced)
 			return r;
 	}
 	*has_any |= p->n != start;
 	mk_pack_part_end(p, mk_pack_part(p));          /* an empty one is the end */
 	return 0;
+}
+
+int mk_slots_pack_of(const struct mk_module *m, const struct mk_entity *e, const struct mk_session *s,
+	struct mk_pack *p)
+{
+	return pack_slots(m, e, s, p, &(bool){ false });
 }
 
 /* Packs the slot on trial. */
@@ -233,9 +240,9 @@ static int pack(const struct mk_entity *e, struct mk_pack *p)
 	for (struct mk_session *s = first; r == 0 && s != NULL; s = from(s->next, p))
 		r = pack_session(s, p);
 	if (r == 0)
-		r = pack_slots(e, NULL, p, &has_any);
+		r = pack_slots(NULL, e, NULL, p, &has_any);
 	for (struct mk_session *s = first; r == 0 && s != NULL; s = from(s->next, p))
-		r = pack_slots(e, s, p, &has_any);
+		r = pack_slots(NULL, e, s, p, &has_any);
 	if (r == 0)
 		pack_records(first, p);
 	return r == 0 && !has_any ? -MK_ENOENT : r;
@@ -280,7 +287,7 @@ static struct mk_inst *any_inst(const struct mk_module *m)
 	return n != &m->insts ? MK_CONTAINER(n, struct mk_inst, module_node) : NULL;
 }
 
-void mk_worker_slots_pack(struct mk_pack *p)
+void mk_worker_slots_pack_of(const struct mk_module *only, struct mk_pack *p)
 {
 	for (uint32_t k = 0; k < mk_slot_count(MK_SLOT_WORKER); k++) {
 		const void *data = mk_slots_peek(mk_self->slots, k);
@@ -288,7 +295,7 @@ void mk_worker_slots_pack(struct mk_pack *p)
 		const struct mk_slot *how = mk_slot_packing(MK_SLOT_WORKER, k, &m);
 		size_t part;
 
-		if (data == NULL || how == NULL || any_inst(m) == NULL)
+		if (data == NULL || how == NULL || any_inst(m) == NULL || (only != NULL && m != only))
 			continue;
 		part = mk_pack_part(p);
 		pack_head(m, how, p);
@@ -315,7 +322,7 @@ static void weigh_slots(const struct mk_entity *e, const struct mk_session *s, s
 		const void *data = mk_slots_peek(slots, k);
 		const struct mk_module *m;
 		const struct mk_slot *how = data != NULL ? mk_slot_packing(scope, k, &m) : NULL;
-		struct mk_inst *i = how != NULL ? inst_of(e, mk_strz(m->plugin->name)) : NULL;
+		struct mk_inst *i = how != NULL ? mk_entity_inst(e, mk_strz(m->plugin->name)) : NULL;
 		size_t bytes;
 
 		if (data == NULL)
@@ -359,42 +366,43 @@ static void clear(struct mk_entity *e, struct mk_session *s, uint32_t slot)
 		mk_entity_slot_clear(e, slot);
 }
 
-static void unpack_slot(struct mk_entity *e, struct mk_session *s, struct mk_unpack *u)
+static bool unpack_slot(struct mk_entity *e, struct mk_session *s, struct mk_unpack *u)
 {
 	struct mk_str plugin = mk_unpack_str(u), name = mk_unpack_str(u);
 	uint32_t version = (uint32_t)mk_unpack_int(u, 0, UINT32_MAX);
-	struct mk_inst *i = inst_of(e, plugin);
+	struct mk_inst *i = mk_entity_inst(e, plugin);
 	const struct mk_slot *how;
 	int slot = find_slot(s != NULL ? MK_SLOT_SESSION : MK_SLOT_ENTITY, plugin, name, &how), r;
 
 	if (i == NULL || slot < 0 || u->has_failed)
-		return;
+		return true;
 	clear(e, s, (uint32_t)slot);
 	r = how->unpack(i, e, s, s != NULL ? mk_session_slot(s, (uint32_t)slot)
 	                                   : mk_entity_slot(e, (uint32_t)slot), u, version);
 	if (r == 0 && !u->has_failed)
-		return;
+		return true;
 	mk_log(i, MK_WARN, "what another version of the plugin kept can't be read",
 		"jid=%s slot=%s version=%u", mk_jid_full(s != NULL ? s->jid : e->jid), how->name, version);
 	clear(e, s, (uint32_t)slot);
 	if (s != NULL)
 		s->flags |= MK_SES_DAMAGED;
+	return false;
 }
 
-static void unpack_slots(struct mk_entity *e, struct mk_session *s, struct mk_unpack *u)
+bool mk_slots_unpack(struct mk_entity *e, struct mk_session *s, struct mk_unpack *u)
 {
 	struct mk_unpack part = mk_unpack_part(u);
+	bool is_whole = true;
 
 	for (; !mk_unpack_is_at_end(&part); part = mk_unpack_part(u))
-		unpack_slot(e, s, &part);
+		is_whole &= unpack_slot(e, s, &part);
+	return is_whole;
 }
 
-void mk_worker_slots_unpack(struct mk_str bytes, int *fds, uint32_t fds_n)
+void mk_worker_slots_unpack(struct mk_unpack *all)
 {
-	struct mk_unpack all = { .p = bytes.p, .end = bytes.p + bytes.n, .fds = fds, .fds_n = fds_n };
-
-	while (!mk_unpack_is_at_end(&all)) {
-		struct mk_unpack u = mk_unpack_part(&all);
+	while (!mk_unpack_is_at_end(all)) {
+		struct mk_unpack u = mk_unpack_part(all);
 		struct mk_str plugin = mk_unpack_str(&u), name = mk_unpack_str(&u);
 		uint32_t version = (uint32_t)mk_unpack_int(&u, 0, UINT32_MAX);
 		const struct mk_slot *how;
@@ -445,7 +453,7 @@ static void unpack_session(struct mk_entity *e, struct mk_unpack *u)
 	s->priority = (int8_t)mk_unpack_int(u, INT8_MIN, INT8_MAX);
 	s->since_ms = mk_unpack_int(u, 0, INT64_MAX);
 	s->durability = (uint8_t)mk_unpack_int(u, MK_DURABLE_ASYNC, MK_DURABLE_COMMIT);
-	s->keeper = inst_of(e, mk_unpack_str(u));
+	s->keeper = mk_entity_inst(e, mk_unpack_str(u));
 	mk_acks_unpack(s, u);
 	unpack_connection(s, u);
 	mk_backlog_unpack(s, u);
@@ -485,9 +493,9 @@ static void unpack(struct mk_entity *e, struct mk_unpack *u, uint16_t flags)
 	turn_round(e);
 	for (struct mk_session *s = e->sessions; s != NULL; s = s->next)
 		s->flags |= flags;
-	unpack_slots(e, NULL, u);
+	mk_slots_unpack(e, NULL, u);
 	for (struct mk_session *s = e->sessions; s != NULL; s = s->next)
-		unpack_slots(e, s, u);
+		mk_slots_unpack(e, s, u);
 	for (struct mk_session *s = mk_unpack_is_at_end(u) ? NULL : e->sessions; s != NULL; s = s->next)
 		mk_delivered_unpack(s, u);
 	/* Half a session can't be served. */

@@ -37,10 +37,17 @@ bool mk_session_slots_are_ready(const struct mk_session *s, struct mk_pack *p);
 /* A plugin whose MK_SLOT_KEEPS slot of e is neither packed nor rebuilt; or NULL. With p, as above, also one
  * whose slot is not ready now. */
 const struct mk_module *mk_entity_dropped_by(const struct mk_entity *e, struct mk_pack *p);
-/* The slots of this worker, for an upgrade. The main thread waits meanwhile. */
-void mk_worker_slots_pack(struct mk_pack *p);
+/* The instance of that plugin that serves e, or NULL. */
+struct mk_inst *mk_entity_inst(const struct mk_entity *e, struct mk_str plugin);
+/* Adds m's slots of s, or of e if s is NULL. Returns the error of a slot that is not ready. */
+int  mk_slots_pack_of(const struct mk_module *m, const struct mk_entity *e, const struct mk_session *s,
+	struct mk_pack *p);
+/* Restores them. False: a plugin could not read one. */
+bool mk_slots_unpack(struct mk_entity *e, struct mk_session *s, struct mk_unpack *u);
+/* The slots of this worker; only NULL: of all plugins. The main thread waits meanwhile. */
+void mk_worker_slots_pack_of(const struct mk_module *only, struct mk_pack *p);
 /* Sets the descriptors that slots take to -1. Several workers may read one record at a time. */
-void mk_worker_slots_unpack(struct mk_str bytes, int *fds, uint32_t fds_n);
+void mk_worker_slots_unpack(struct mk_unpack *all);
 /* The worker for mk_entity_unpack, or NULL: the bytes are not from mk_entity_pack. Any thread. */
 struct mk_worker *mk_packed_home(struct mk_str bytes);
 /*

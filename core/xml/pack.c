@@ -22,6 +22,14 @@ struct mk_pack *mk_pack_new(bool with_streams)
 	return p;
 }
 
+struct mk_pack *mk_pack_new_local(void)
+{
+	struct mk_pack *p = mk_pack_new(false);
+
+	p->is_local = true;
+	return p;
+}
+
 static void wipe(struct mk_pack *p)
 {
 	if (p->p != NULL)
@@ -29,7 +37,7 @@ static void wipe(struct mk_pack *p)
 	mk_free(p->p);
 }
 
-bool mk_pack_is_for_upgrade(const struct mk_pack *p) { return p->with_streams; }
+bool mk_pack_is_for_upgrade(const struct mk_pack *p) { return p->with_streams || p->is_local; }
 
 void mk_pack_free(struct mk_pack **pp)
 {
@@ -39,6 +47,8 @@ void mk_pack_free(struct mk_pack **pp)
 	if (p == NULL)
 		return;
 	wipe(p);
+	mk_pack_clear(p);
+	mk_free(p->stanzas);
 	mk_free(p->fds);
 	mk_free(p);
 }
@@ -47,6 +57,8 @@ void mk_pack_clear(struct mk_pack *p)
 {
 	p->n = 0;
 	p->fds_n = 0;
+	while (p->stanzas_n > 0)
+		mk_stanza_unref(&p->stanzas[--p->stanzas_n]);
 }
 
 /* realloc would leave keys behind in the freed memory. */
@@ -113,6 +125,15 @@ void mk_pack_stanza(struct mk_pack *p, const struct mk_stanza *s)
 	mk_pack_int(p, s != NULL ? mk_stanza_uid(s) : 0);
 	if (s == NULL)
 		return;
+	if (p->is_local) {
+		if (p->stanzas_n == p->stanzas_size) {
+			p->stanzas_size = 2 * p->stanzas_size + 16;
+			p->stanzas = mk_realloc(p->stanzas, p->stanzas_size * sizeof *p->stanzas);
+		}
+		mk_pack_int(p, p->stanzas_n);
+		p->stanzas[p->stanzas_n++] = mk_stanza_ref(s);
+		return;
+	}
 	mk_pack_int(p, mk_stanza_time(s));
 	mk_pack_int(p, mk_stanza_is_renamed(s));
 	a = mk_arena_new();
@@ -254,6 +275,14 @@ struct mk_stanza *mk_unpack_stanza(struct mk_unpack *u)
 
 	if (uid == 0)
 		return NULL;
+	if (u->local != NULL) {
+		int64_t k = mk_unpack_int(u, 0, (int64_t)u->local->stanzas_n - 1);
+
+		if (u->has_failed)
+			return NULL;
+		mk_stanza_seal(u->local->stanzas[k]);
+		return mk_stanza_ref(u->local->stanzas[k]);
+	}
 	time_ms = mk_unpack_int(u, INT64_MIN, INT64_MAX);
 	is_renamed = mk_unpack_int(u, 0, 1);
 	xml = mk_unpack_str(u);

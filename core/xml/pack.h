@@ -20,16 +20,21 @@ struct mk_pack {
 	bool with_far;                 /* that process continues proxied clients */
 	bool is_forced;                /* pack a busy entity, without the parts that are not ready */
 	bool is_copy;                  /* a replica: the sessions continue here */
+	bool is_local;                 /* for this process: stanzas are not serialised, */
+	struct mk_stanza **stanzas;    /* but kept here as refs                 */
+	uint32_t stanzas_n, stanzas_size;
 };
 struct mk_unpack {
 	const char *p, *end;
 	int *fds;                      /* the caller's; -1: somebody has taken it */
 	uint32_t fds_n;
 	bool has_failed;
+	const struct mk_pack *local;   /* the writer, if it is_local            */
 };
 
 /* with_streams: connections go along, and their keys. */
 struct mk_pack *mk_pack_new(bool with_streams);
+struct mk_pack *mk_pack_new_local(void);
 void mk_pack_free(struct mk_pack **p);
 /* For the next record. */
 void mk_pack_clear(struct mk_pack *p);

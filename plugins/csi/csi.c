@@ -12,6 +12,7 @@
 #include <meerkat/compact.h>
 #include <meerkat/memory.h>
 #include <meerkat/svc/csi.h>
+#include <meerkat/upgrade.h>
 #include <meerkat/workaround.h>
 
 #include "kind.h"
@@ -294,7 +295,7 @@ static void csi_fini(void *data)
 		mk_metric_add(c->inst, INACTIVE, -1);
 	for (uint32_t n = 0; n < c->n; n++) {
 		/* The plugin stops, and the session goes on. */
-		if (c->client != NULL && c->held[n].kind == CSI_MESSAGE)
+		if (c->client != NULL && c->held[n].kind == CSI_MESSAGE && !mk_inst_is_reloaded(c->inst))
 			mk_redeliver(c->held[n].stanza, c->client);
 		held_free(&c->held[n]);
 	}

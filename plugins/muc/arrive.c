@@ -393,7 +393,7 @@ void arrival_end(struct seat *s)
 
 	if (a == NULL)
 		return;
-	if (a->is_in)
+	if (a->is_in && !mk_inst_is_reloaded(a->room->inst))
 		send_burst(a, SIZE_MAX);
 	let_go(a);
 }

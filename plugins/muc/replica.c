@@ -197,7 +197,7 @@ bool replica_close(struct room *r)
 	const char *why;
 	bool is_failover = !is_handed_over && r->seats_n != 0 && has_backup(r) && !mk_server_is_serving(&why);
 
-	if (is_handed_over)
+	if (is_handed_over && !mk_inst_is_reloaded(r->inst))
 		hand_over(r);
 	if (is_failover) {
 		mk_replica_flush(c->replica);

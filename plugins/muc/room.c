@@ -227,7 +227,7 @@ static void place_fini(void *data)
 	listing_remove(r);
 	mk_metric_add(r->inst, ROOMS, -1);
 	absence_end(r);
-	if (!cluster_close(r) && r->seats_n != 0)
+	if (!cluster_close(r) && r->seats_n != 0 && !mk_inst_is_reloaded(r->inst))
 		room_tell_stop(r);
 	for (uint32_t k = 0; r->arriving != 0; k++)
 		arrival_end(r->seats[k]);

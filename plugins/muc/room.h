@@ -53,6 +53,7 @@
 #include <meerkat/tombstone.h>
 #include <meerkat/reconcile.h>
 #include <meerkat/replica.h>
+#include <meerkat/upgrade.h>
 
 #include "activity.h"
 #include "copy.h"

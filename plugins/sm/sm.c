@@ -22,6 +22,7 @@
 #include <meerkat/svc/csi.h>
 #include <meerkat/svc/offline.h>
 #include <meerkat/svc/sm.h>
+#include <meerkat/upgrade.h>
 #include <meerkat/workaround.h>
 
 #include "hibernate.h"
@@ -1307,7 +1308,7 @@ static void sm_fini(void *data)
 	hibernate_free(sm);
 	while (sm_queue_pop(&sm->out, &o)) {
 		if ((sm->flags & DETACHED) && mk_stanza_kind(o.stanza) == MK_MESSAGE &&
-		    mk_stanza_is_durable(o.stanza))
+		    mk_stanza_is_durable(o.stanza) && !mk_inst_is_reloaded(sm->inst))
 			mk_redeliver(o.stanza, o.to);
 		sm_out_free(&o);
 	}

@@ -3,12 +3,14 @@
  *
  * <take xmlns='urn:test:stateful' what='...'/> to the host gives the asking session a slot:
  * `older` (as from before ABI 1.31), `room` (on the account: MK_SLOT_KEEPS, and neither packed nor
- * rebuilt), `busy` (never ready to be packed) or `late` (ready at the third try).
+ * rebuilt), `busy` (never ready to be packed) or `late` (ready at the third try). For a reload,
+ * `unreadable` fails to unpack, and `one failed start` and `two failed starts` make start() fail.
+ * The result has a child if the session had the packed slot already.
  */
 #include <meerkat/plugin.h>
 
 static uint32_t older_slot, room_slot, busy_slot;
-static _Atomic int refusals;
+static _Atomic int refusals, failed_starts, unpack_result;
 
 static int pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_session *s,
 	const void *data, struct mk_pack *p)
@@ -21,7 +23,7 @@ static int unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *s, 
 	struct mk_unpack *u, uint32_t version)
 {
 	(void)i, (void)e, (void)s, (void)data, (void)u, (void)version;
-	return 0;
+	return unpack_result;
 }
 
 static int load(struct mk_module *m)
@@ -43,6 +45,7 @@ static enum mk_verdict on_iq(struct mk_inst *i, struct mk_iq_req *r)
 {
 	const char *what = mk_elem_attr(mk_iq_payload(r), "what");
 	struct mk_session *s = mk_iq_session(r);
+	bool had_slot = mk_session_slot_peek(s, busy_slot) != NULL;
 
 	(void)i;
 	if (mk_streq(what, "older")) {
@@ -50,10 +53,12 @@ static enum mk_verdict on_iq(struct mk_inst *i, struct mk_iq_req *r)
 	} else if (mk_streq(what, "room")) {
 		mk_entity_slot(mk_session_entity(s), room_slot);
 	} else {
-		refusals = mk_streq(what, "late") ? 2 : INT32_MAX;
+		refusals = mk_streq(what, "late") ? 2 : mk_streq(what, "busy") ? INT32_MAX : 0;
+		failed_starts = mk_streq(what, "two failed starts") ? 2 : mk_streq(what, "one failed start");
+		unpack_result = mk_streq(what, "unreadable") ? -MK_EINVAL : 0;
 		mk_session_slot(s, busy_slot);
 	}
-	mk_iq_result(r, NULL);
+	mk_iq_result(r, had_slot ? mk_elem_new(mk_iq_arena(r), "had", "urn:test:stateful") : NULL);
 	return MK_DONE;
 }
 
@@ -62,7 +67,7 @@ static int start(struct mk_inst *i)
 	static const struct mk_iq iq = { .size = sizeof iq, .fn = on_iq, .xmlns = "urn:test:stateful",
 		.name = "take", .flags = MK_IQ_SET | MK_IQ_HOST };
 
-	return mk_iq_handle(i, &iq);
+	return failed_starts-- > 0 ? -MK_EIO : mk_iq_handle(i, &iq);
 }
 
 MK_PLUGIN(stateful, "stateful", .flags = MK_PLUGIN_PER_TYPE, .version = "1",

@@ -14,24 +14,27 @@
 #include "stream/stream.h"
 #include "base/ban.h"
 
-/* Tells the cluster that our plugins may now differ from the other nodes'. Returns r. */
-static int changed(int r)
+/* Tells the cluster that our plugins may now differ from the other nodes'. After a success, d has
+ * warnings. Returns r. */
+static int changed(struct mk_cmd *c, struct mk_diag *d, int r)
 {
+	if (r == 0 && d->text.n != 0)
+		mk_buf_add(&c->warning, d->text.p, d->text.n - 1);
 	if (mk_cluster != NULL)
 		mk_cluster->admin_plugins_changed();
 	return r;
 }
 static int do_start(struct mk_cmd *c, struct mk_diag *d)
 {
-	return changed(mk_server->plugin_start(mk_cmd_arg(c, "name"), mk_cmd_arg(c, "type"), d));
+	return changed(c, d, mk_server->plugin_start(mk_cmd_arg(c, "name"), mk_cmd_arg(c, "type"), d));
 }
 static int do_stop(struct mk_cmd *c, struct mk_diag *d)
 {
-	return changed(mk_server->plugin_stop(mk_cmd_arg(c, "name"), mk_cmd_arg(c, "type"), d));
+	return changed(c, d, mk_server->plugin_stop(mk_cmd_arg(c, "name"), mk_cmd_arg(c, "type"), d));
 }
 static int do_reload(struct mk_cmd *c, struct mk_diag *d)
 {
-	return changed(mk_server->plugin_reload(mk_cmd_arg(c, "name"), d));
+	return changed(c, d, mk_server->plugin_reload(mk_cmd_arg(c, "name"), d));
 }
 static int do_list(struct mk_cmd *c, struct mk_diag *d)
 {
@@ -97,7 +100,7 @@ COMMAND_OF(plugin_stop, "plugin stop", "POST /plugins/{name}/stop",
 	return mk_cmd_on_main(c, do_stop);
 }
 COMMAND_OF(plugin_reload, "plugin reload", "POST /plugins/{name}/reload",
-	"Stops a plugin, loads its file again, and starts it.",
+	"Loads a plugin's file again. Sessions and rooms keep their state.",
 	args_plugin_only, values_plugin)
 {
 	UNUSED;

@@ -474,7 +474,8 @@ def test_the_next_owner_inherits_no_grant(s, connect, removed):
     for room in rooms + rooms[1:]:
         assert [h["hats#jid"] for h in hats.listed(room, host, "list-assigned")] == [friend.bare]
         if room is rooms[1]:
-            s.ctl("plugin", "reload", "muc")       # the room is read from storage again
+            s.ctl("plugin", "stop", "muc")         # the room is read from storage again
+            s.ctl("plugin", "start", "muc")
     assert rooms[1].jids(host, "owner") == [host.bare]
     retract = "<retract node='" + removed + "'><item id='%s'/></retract>"
     assert [pubsub(second, r) for r in (retract % "old", publish % "new", retract % "new")] == [

@@ -303,7 +303,8 @@ def test_the_limits_of_time_and_of_offline_storage(phone, connect):
         s.close()
 
 
-def test_upgrade_and_crash(sm, phone, connect):
+@pytest.mark.parametrize("command", ["upgrade --strict", "plugin reload sm"])
+def test_upgrade_and_crash(sm, phone, connect, command):
     s = start(settings())
     try:
         romeo, c, other = sm(s.account(), server=s).login(presence=""), phone(s), phone(s)
@@ -313,7 +314,7 @@ def test_upgrade_and_crash(sm, phone, connect):
         room.said(romeo, "a")
         romeo.message(c.bare, "b")
         romeo.settle(c.bare)
-        s.ctl("upgrade", "--strict")
+        s.ctl(*command.split())
         room.said(romeo, "c")
         assert bodies(until_end(resume(sm, c), romeo)) == ["a", "b", "c"]
         romeo.message(other.bare, "d")
