@@ -84,6 +84,13 @@ static void work(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_store *st
 	if (s->way == INBOUND && s->type == MK_TYPE_SUBSCRIBE)
 		s->request = kept(i, ev->stanza, mk_store_arena(st));
 	s->err = r != NULL ? r->change(ri, st, user, contact, change, s, &s->change) : -MK_ECLOSED;
+	/* A group hides its members' own subscriptions. An erased member still has to end them. */
+	if (s->err == -MK_EPERM && s->way == INBOUND &&
+	    (s->type == MK_TYPE_UNSUBSCRIBE || s->type == MK_TYPE_UNSUBSCRIBED) &&
+	    r->size > offsetof(struct mk_roster_svc, change_stored)) {
+		struct sub hidden = *s;
+		s->err = r->change_stored(ri, st, user, contact, change, &hidden);
+	}
 	if (s->err == -MK_EPERM)       /* a subscription that is not theirs to change */
 		s->err = 0;
 	s->st = NULL;

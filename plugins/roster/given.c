@@ -118,6 +118,19 @@ int roster_is_given(struct mk_inst *i, struct mk_store *st, const struct mk_jid 
 	return err < 0 ? err : r.n != 0;
 }
 
+/* The givers are asked after the write. If one ends later than that, the item is read again anyway. */
+int roster_change_stored(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+	const struct mk_jid *contact, mk_roster_change_fn *fn, void *arg)
+{
+	struct mk_roster_change *c = NULL;
+	int r = roster_change_own(i, st, user, contact, fn, arg, &c);
+
+	if (c != NULL && roster_is_given(i, st, user, contact) <= 0)
+		roster_apply_later(i, &c);
+	roster_change_free(&c);
+	return r;
+}
+
 int roster_get_all(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 	const struct mk_jid *contact, struct mk_roster_item *out)
 {

@@ -54,7 +54,7 @@ static int cancel(struct mk_roster_item *item, void *arg)
 int roster_cancel(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 	const struct mk_jid *contact)
 {
-	return roster_change_own(i, st, user, contact, cancel, NULL, NULL);
+	return roster_change_stored(i, st, user, contact, cancel, NULL);
 }
 
 static int cancel_if_blocked(const struct removal *r, const struct mk_jid *contact)
@@ -62,14 +62,12 @@ static int cancel_if_blocked(const struct removal *r, const struct mk_jid *conta
 	const struct provider blocking = provider_for(r->inst, contact, "blocking");
 	const struct provider roster = provider_for(r->inst, contact, "roster");
 	const struct mk_blocking_svc *svc = blocking.fns;
-	int err;
 
 	if (roster.inst == NULL || (mk_domain_type(r->user) != NULL &&
 	    provider_for(r->inst, contact, "presence").inst != NULL &&
 	    (svc == NULL || svc->check(blocking.inst, r->st, contact, r->user, MK_BLOCKING_OTHER) == 1)))
 		return 0;
-	err = roster_change(roster.inst, r->st, contact, r->user, cancel, NULL, NULL);
-	return err == -MK_EPERM ? 0 : err;     /* another plugin gives this contact */
+	return roster_cancel(roster.inst, r->st, contact, r->user);
 }
 
 static void send_type(const struct mk_jid *from, const char *type, const struct mk_jid *to)
@@ -154,11 +152,11 @@ static int cancel_if_removed(void *missed, struct mk_store *st, const struct mk_
 			: NULL;
 
 		if (roster != NULL)
-			r = roster_change(roster, st, user, contact, cancel, NULL, NULL);
+			r = roster_cancel(roster, st, user, contact);
 	}
 	mk_jid_unref(&user);
 	mk_jid_unref(&contact);
-	return r < 0 && r != -MK_EPERM ? r : 0;
+	return r < 0 ? r : 0;
 }
 
 /* No index leads to the rosters that name an account. */

@@ -429,7 +429,7 @@ static const struct mk_roster_svc service = {
 	.is_interested = roster_is_interested, .attach = roster_attach, .apply = roster_apply,
 	.load = roster_load, .get = roster_get_all, .items = service_items, .change = roster_change,
 	.renew = roster_renew, .cancel = roster_cancel, .renew_contacts = roster_renew_contacts,
-	.have_subscriber = roster_have_subscriber,
+	.have_subscriber = roster_have_subscriber, .change_stored = roster_change_stored,
 };
 
 static void features(struct mk_inst *i, struct mk_stream *st, struct mk_elem *e)

@@ -87,6 +87,8 @@ int roster_items_all(struct mk_inst *i, struct mk_store *st, const struct mk_jid
 /* Whether another plugin gives this contact: 1, 0, -MK_EAGAIN, -MK_EIO. */
 int roster_is_given(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 	const struct mk_jid *contact);
+int roster_change_stored(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+	const struct mk_jid *contact, mk_roster_change_fn *fn, void *arg);
 /* Sets a contact's name and groups to those of wish, and if wish is LISTED, also TO and FROM. As
  * roster_change, but a given contact is refused only without allows_naming. The caller holds the user's
  * entity until it has applied *out. */

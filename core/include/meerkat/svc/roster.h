@@ -109,6 +109,10 @@ struct mk_roster_svc {
 	 * has contact with MK_ROSTER_FROM. After false, get() may still find it given by another plugin. */
 	int (*have_subscriber)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *const *users,
 		uint32_t n, const struct mk_jid *contact, bool *out);
+	/* Since 1.69, in a job: as change with out NULL, but also for the stored item of a contact that
+	 * another plugin gives. Clients see that change when the contact is no longer given. */
+	int (*change_stored)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+		const struct mk_jid *contact, mk_roster_change_fn *fn, void *arg);
 };
 
 /*
