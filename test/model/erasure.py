@@ -1,14 +1,17 @@
-"""Steps that correct, retract, purge and erase. Erased text goes away, and never reappears."""
+"""Steps that correct, retract, moderate, purge and erase. Erased text goes away, and never reappears."""
 
 import collections
+import contextlib
 
 from mk import element
+from mk.server import DOMAIN
 
 from . import checks, stored
 from .cast import ACCOUNTS, ADDRESS, GROUPS, LIGHT_ROOMS, PERSISTENT, TEMPORARY, devices_of, owner
 from .deployment import ctl
+from .device import Device
 from .failure import Failure
-from .model import Contact, Model, need
+from .model import Model, need
 from .story import BaseStory, overlapping, settling
 
 # holder: an account or a room. place: as in Sighting.where, or "room history".
@@ -109,6 +112,18 @@ class ErasureModel(Model):
                 self._erase(version.text, account, ["inbox"], "retract")
         return m, versions[0]
 
+    def moderate(self, author):
+        """The persistent room's owner removes the author's last message there. Returns that message."""
+        self._need_plugin("mam")
+        versions = self.last_versions(author, PERSISTENT)
+        need(versions and not versions[0].may_be_resent)
+        need(Copy(versions[0].text, PERSISTENT, "room archive") not in self.erased)
+        self.editable[author, PERSISTENT].pop()
+        for version in versions:
+            version.live.clear()
+            self._erase_from_archive(version, PERSISTENT, "moderate")
+        return versions[0]
+
     def purge(self, holder, peer=None):
         self._need_plugin("mam")
         if holder in ACCOUNTS:
@@ -131,22 +146,28 @@ class ErasureModel(Model):
             self._erase(text, name, ["live"], "purge_offline")
 
     def erase(self, name):
-        """Only for accounts without contacts: the model does not cancel subscriptions here."""
+        """Returns whether a group gives the account its room back at the next login."""
         account = self.accounts[name]
         need(account.exists and self.database_up)
-        need(all(self.contact(name, other) == Contact() for other in ACCOUNTS))
-        need(name not in self.groups.get(GROUPS[0], ()))     # its next login would get the room back
+        gets_room_back = name in self.groups.get(GROUPS[0], ())
+        need(not (gets_room_back and account.suspended))
+        self._end_subscriptions(name)
         self._end_sessions(name)
         self._data_erased(name)
         for room in (room for room, members in self.light.items() if name in members):
             self._leave_light_room(name, room)
-        account.pep, account.is_member = None, False
+        account.pep, account.is_member = None, gets_room_back
+        if gets_room_back:
+            self.members_by_group.add(name)
         for data in account.blocks, account.push, account.inbox:
             data.clear()
         self.hidden_items = {h for h in self.hidden_items if h[0] != name}
         for m in self.messages:
             m.excuse(name)
             m.has_event &= owner(m.sender) != name
+        for session in self.sessions.values():
+            session.pep.pop(name, None)
+        return gets_room_back
 
 
 class ErasureSteps(BaseStory):
@@ -223,6 +244,13 @@ class ErasureSteps(BaseStory):
         self._send_edit(name, peer, None, payload)
 
     @settling
+    def moderate(self, author):
+        """XEP-0425. A crash may have lost the message before it was acknowledged."""
+        for row in stored.archive_rows(self, PERSISTENT):
+            if self.expected.text in stored.texts_in(row):
+                stored.Visitor(self.deployment.home_server(PERSISTENT), DOMAIN, "host").moderate(row["id"])
+
+    @settling
     def purge(self, holder, peer=None):
         ctl(self.deployment.home_server(holder), "mam purge", address=ADDRESS[holder], days=0,
             **{"with": ADDRESS[peer]} if peer else {})
@@ -235,3 +263,10 @@ class ErasureSteps(BaseStory):
     def erase(self, account):
         self._command("storage erase", account)
         self._sessions_ended(devices_of(account))
+        if self.expected:
+            with contextlib.closing(Device(devices_of(account)[0], self.seen)) as device:
+                device.password = self.model.accounts[account].password
+                device.login(self.deployment.node_for(device.name), "legacy", False)
+                self.wait_for(self._wrong_members)
+                device.logout()
+        self.verify([checks.rosters, checks.presence])

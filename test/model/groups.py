@@ -1,5 +1,7 @@
 """Steps that change groups. Members are each other's contacts, and members of the group's room."""
 
+from mk import NS, element
+from mk.blocking import condition
 from mk.server import DOMAIN
 
 from . import checks
@@ -9,11 +11,9 @@ from .failure import Failure
 from .model import Contact, Model, need
 from .story import BaseStory, settling
 
-MUTUAL = Contact(to=True, from_=True)
-
 
 class GroupModel(Model):
-    """Members of a group have mutual subscriptions of their own or none, and do not change them."""
+    """A group hides the subscriptions that its members have of their own, and leaves them as they are."""
 
     def __init__(self, *args):
         super().__init__(*args)
@@ -24,7 +24,10 @@ class GroupModel(Model):
         return a != b and any({a, b} <= members for members in self.groups.values())
 
     def contact(self, account, other):
-        return MUTUAL if self.share_a_group(account, other) else super().contact(account, other)
+        own = super().contact(account, other)
+        if not self.share_a_group(account, other):
+            return own
+        return Contact(to=True, from_=True, may_show_approved=own.approved or own.may_show_approved)
 
     def _sides(self, device, other):
         need(not self.share_a_group(owner(device), other))
@@ -41,10 +44,9 @@ class GroupModel(Model):
         self.groups.setdefault(group, set())
         return is_new
 
-    def _need_simple_relations(self, name, group):
-        for other in self.groups.get(group, ()):
-            mine, theirs = self.accounts[name].roster[other], self.accounts[other].roster[name]
-            need(mine == theirs and mine in (Contact(), MUTUAL))
+    def change_in_group(self, device, other, how):
+        need(self.share_a_group(owner(device), other))
+        super()._sides(device, other)
 
     def items_for_new_contacts(self, name, group):
         """(device, publisher) for each last PEP item that is due if the account joins the group."""
@@ -56,7 +58,6 @@ class GroupModel(Model):
         account = self.accounts[name]
         need(account.exists and ACCOUNTS[name] == DOMAIN and self.database_up)
         need(name not in self.groups.get(group, ()))
-        self._need_simple_relations(name, group)
         for device, publisher in self.items_for_new_contacts(name, group):
             self.sessions[device].pep[publisher] = self.accounts[publisher].pep
         is_new = self._create_group(group)
@@ -110,6 +111,18 @@ class GroupSteps(BaseStory):
             if group == GROUPS[0]:
                 self._group("add", group, jid=ADDRESS[PERSISTENT])
         self._group("add", group, jid=ADDRESS[account])
+        self._check_groups()
+
+    @settling
+    def change_in_group(self, name, other, how):
+        """how: the type of a presence, or "remove" for the roster item."""
+        if how == "remove":
+            item = element("item", jid=ADDRESS[other], subscription="remove")
+            answer = self.devices[name].iq("set", element("query", NS.ROSTER, item))
+            if answer.get("type") != "error" or condition(answer) != "not-allowed":
+                raise Failure("roster", "%s may remove %s, who is in the same group" % (name, other))
+        else:
+            self._subscription(name, other, how)
         self._check_groups()
 
     @settling

@@ -56,7 +56,6 @@ class InvitationModel(CredentialModel, GroupModel):
     def accept_invitation(self, guest):
         c = self._invitation_for(guest)
         inviter, group = self.invitations[c]
-        self._need_simple_relations(guest, group)
         need(not inviter or self.contact(inviter, guest) == Contact() and not self.blocks(inviter, guest))
         self.register(guest)
         self.credentials[c] = ENDED

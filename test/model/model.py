@@ -474,25 +474,29 @@ class Model:
         need(self.accounts[name].suspended and self.database_up)
         self.accounts[name].suspended = False
 
-    def remove(self, name):
-        need(self.accounts[name].exists and self.database_up)
+    def _end_subscriptions(self, name):
         # Another server learns of a removal by presence stanzas, which a block would stop.
         need(not any(self.are_apart(name, a) and self.either_blocks(name, a) for a in ACCOUNTS))
         # With regions, whoever has a block list may also lose a pre-approval or a request that was dropped.
         for other, account in self.accounts.items() if self.regions else ():
             theirs = account.roster[name]
             need(not theirs.approved and theirs.asked == self.accounts[name].roster[other].pending)
-        # What its sessions have not acknowledged goes back to the senders.
-        if any(session.sm for device, session in self.sessions.items() if owner(device) == name):
-            for m in self.messages:
-                m.may_bounce |= m.to == name
-        self._end_sessions(name)
         for other, mine in self.accounts[name].roster.items():
             theirs = self.accounts[other].roster[name]
             if mine.to or mine.asked:
                 self._revoke(mine, theirs)
             if mine.from_ or mine.pending:
                 self._revoke(theirs, mine)
+        self.accounts[name].roster.clear()
+
+    def remove(self, name):
+        need(self.accounts[name].exists and self.database_up)
+        self._end_subscriptions(name)
+        # What its sessions have not acknowledged goes back to the senders.
+        if any(session.sm for device, session in self.sessions.items() if owner(device) == name):
+            for m in self.messages:
+                m.may_bounce |= m.to == name
+        self._end_sessions(name)
         for other, account in self.accounts.items():
             theirs = account.roster[name]
             if theirs.approved and not self.are_apart(name, other):

@@ -1,20 +1,18 @@
 """Steps that reload, stop and start plugins on all servers, while devices stay connected."""
 
-from .cast import ACCOUNTS, PERSISTENT
 from .deployment import ctl, plugins_of, request
 from .failure import Failure
 from .model import Model, need
 from .story import BaseStory, overlapping, settling
 
-# A message that passes during a reload misses the plugin. With these, that changes nothing.
-BESIDE_MESSAGES = ["fast", "auth-token", "api-token", "certificates", "invite", "private", "vcard", "search",
-                   "markers", "antispam", "firewall", "amp", "last"]
 # The model knows what the server does without these.
 STOPPABLE = ["mam", "inbox", "push", "fast", "auth-token", "api-token", "certificates", "invite"]
 # These have all their state in storage.
 RESTARTABLE = ["mam", "inbox", "push", "offline", "blocking", "muc-light", "events", "groups"]
-# Not sm, roster, presence, carbons and caps: a reload ends what they know of each session.
-RELOADABLE = RESTARTABLE + ["mam", "csi", "muc", "pubsub"]
+WITH_SESSIONS = ["sm", "roster", "presence", "carbons", "caps", "csi", "muc", "pubsub"]
+RELOADABLE = RESTARTABLE + ["mam", "message", "stanza-id", "fast", "auth-token", "api-token", "certificates",
+                            "invite", "private", "vcard", "search", "markers", "antispam", "firewall", "amp",
+                            "last"]
 
 
 class PluginModel(Model):
@@ -42,10 +40,8 @@ class PluginModel(Model):
         self._need_plugin(name)
         if name == "push":
             self._push_service_reconnects()
-        for session in self.sessions.values() if name == "muc" else ():
-            session.rooms.clear()
 
-    reload_plugin_at_once = restart_plugin = reload_plugin
+    restart_plugin = reload_plugin
 
     def stop_plugin(self, name, how="command"):
         self.restart_plugin(name)
@@ -73,14 +69,8 @@ class PluginSteps(BaseStory):
         for name in sorted(self.model.stopped):
             self.start_plugin(name)
 
-    @settling
-    def reload_plugin(self, name):
-        self._on_all_servers("plugin reload", name=name)
-        for account in ACCOUNTS if name == "muc" else ():
-            self._stop_following(account, PERSISTENT)
-
     @overlapping
-    def reload_plugin_at_once(self, name):
+    def reload_plugin(self, name):
         self._on_all_servers("plugin reload", name=name)
 
     @settling

@@ -17,7 +17,7 @@ from .credential_kinds import REVOCABLE, TOKENS
 from .credentials import ENDED_BY
 from .full_story import FullModel, Story
 from .model import NotNow
-from .plugins import BESIDE_MESSAGES, RELOADABLE, RESTARTABLE, STOPPABLE
+from .plugins import RELOADABLE, RESTARTABLE, STOPPABLE, WITH_SESSIONS
 
 Plot = collections.namedtuple(
     "Plot", "database steps federated cluster session_copies regions mongooseim short_writes delay",
@@ -68,7 +68,7 @@ STEPS = [
 # A cluster does not take these.
 OPERATIONS = [
     ("reload_plugin", 2, RELOADABLE),
-    ("reload_plugin_at_once", 0.7, BESIDE_MESSAGES),
+    ("reload_plugin", 4, WITH_SESSIONS),
     ("restart_plugin", 1, RESTARTABLE),
     ("stop_plugin", 1.5, STOPPABLE, ["command", "command", "reload", "restart"]),
     ("start_plugin", 8, STOPPABLE, ["command", "reload"]),
@@ -81,12 +81,15 @@ OPERATIONS = [
     ("change_password", 0.7, DEVICES),
     ("correct", 2, DEVICES, PEOPLE + ROOMS, WAIT),
     ("retract", 4, DEVICES, PEOPLE + ROOMS),
+    ("moderate", 4, PEOPLE),
     ("purge", 1.5, PEOPLE + [PERSISTENT] + LIGHT_ROOMS),
     ("purge", 0.7, PEOPLE, PEOPLE),
     ("purge_offline", 0.7, PEOPLE),
     ("erase", 1.2, PEOPLE),
     ("set_profile", 1.5, DEVICES),
     ("add_to_group", 3.5, PEOPLE, GROUPS + GROUPS[:1]),
+    ("change_in_group", 4, DEVICES, PEOPLE,
+     ["subscribe", "subscribed", "unsubscribe", "unsubscribed", "remove"]),
     ("remove_from_group", 1, PEOPLE, GROUPS),
     ("delete_group", 0.4, GROUPS),
     ("invite", 1.5, PEOPLE, PEOPLE + [None], [None, GROUPS[1]]),
@@ -112,7 +115,7 @@ REMOTE = {tuple(DEVICES): DEVICES + 2 * devices_of("dan"), tuple(PEOPLE): PEOPLE
 MESSAGES = {"chat", "say", "whisper"}
 # A message that is left in flight is often followed by one of these.
 FAULTS = {"lose_connection", "login", "resume", "suspend", "remove", "upgrade", "kill", "database_away",
-          "reload_plugin", "reload_plugin_at_once", "reset_password", "retract"}
+          "reload_plugin", "reset_password", "retract"}
 
 # In a cluster, these rows replace those of the same name. `restart` and `kill` are left out.
 IN_A_CLUSTER = [

@@ -42,17 +42,27 @@ def archive_rows(story, name):
 
 
 class Visitor(Probe):
-    """The owner of the persistent room, who enters it to get its history."""
+    """The owner of the persistent room, who enters it to get its history or to moderate."""
 
-    def history(self):
+    @contextlib.contextmanager
+    def _inside(self):
         self.texts, room = set(), ADDRESS[PERSISTENT]
         with contextlib.closing(self):
             self.connect()
             self.send(element("presence", None, element("x", MUC), to=room + "/host"))
             self.read_until(lambda: None in self.texts)      # the subject comes last
+            yield room
             self.send(element("presence", type_="unavailable", to=room + "/host"))
             self.fence([room])
-        return self.texts - {None}
+
+    def history(self):
+        with self._inside():
+            return self.texts - {None}
+
+    def moderate(self, id_):
+        retract = element("retract", "urn:xmpp:message-retract:1")
+        with self._inside() as room:
+            self.result("set", element("moderate", "urn:xmpp:message-moderate:1", retract, id=id_), room)
 
     def handle(self, el):
         if el.get("type") == "groupchat" and (text(el, "body") or el.find("{*}subject") is not None):

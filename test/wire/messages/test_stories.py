@@ -396,3 +396,18 @@ def test_a_replayed_room_message_is_unread_once_in_another_region():
         s.join("ann/phone", PERSISTENT)
         s.say("ann/phone", PERSISTENT, "ack")
         s.kill()
+
+
+@pytest.mark.parametrize("case", ["friends", "request", "blocked", "regions"])
+def test_an_erasure_ends_the_subscriptions_that_a_group_hides(case):
+    with Story(regions="home" if case == "regions" else None) as s:
+        s.login("ann/phone")
+        s.login("bob/phone")
+        s.subscribe("bob/phone", "ann") if case == "request" else s.befriend("bob/phone", "ann/phone")
+        s.add_to_group("ann", "family")
+        s.add_to_group("bob", "family")
+        s.change_in_group("bob/phone", "ann", "unsubscribe")
+        if case == "blocked":
+            s.block("bob/phone", "ann")
+        s.erase("ann")
+        s.delete_group("family")
