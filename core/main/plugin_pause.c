@@ -13,6 +13,7 @@
 #include "session/event.h"
 #include "session/reload.h"
 #include "store/journal.h"
+#include "stream/sasl.h"
 #include "base/ban.h"
 
 #define ATTEMPTS 4
@@ -33,13 +34,12 @@ static void add_parked(struct mk_worker *w, void *sum)
 	*(unsigned *)sum += mk_events_parked;
 }
 
-/* Pauses the workers, and lets work finish for limit_ms at most. False: a stanza is still in a chain. */
+/* Lets the paused workers finish their work, for limit_ms at most. False: a stanza is still in a chain. */
 static bool settle(const struct mk_module *m, int64_t limit_ms)
 {
 	mk_usec until = mk_now_usec() + limit_ms * 1000;
 	unsigned parked = 0;
 
-	mk_workers_hush(true);
 	while ((mk_journal_is_waited_for() || !mk_workers_are_quiet() || is_working(m)) &&
 		mk_now_usec() < until)
 		poll(NULL, 0, 1);
@@ -58,12 +58,24 @@ static void set_deadline(const struct mk_module *m, mk_usec deadline)
 	}
 }
 
+/* A login keeps its mechanism's plugin busy, and can't finish while its socket is not read. */
+static void end_logins(struct mk_worker *w, void *arg)
+{
+	struct mk_reload *r = arg;
+
+	(void)w;
+	r->sessions_ended += mk_streams_end_exchanges(r->module);
+}
+
 /* True: the workers are paused. The last attempt accepts busy sessions, and jobs that a stop can end. */
 static bool come_to_rest(struct mk_reload *r)
 {
 	for (int64_t attempt = 1; attempt <= ATTEMPTS; attempt++) {
 		bool is_last = attempt == ATTEMPTS, is_settled;
 
+		mk_workers_hush(true);
+		if (attempt > 1)
+			mk_workers_call(end_logins, r);
 		set_deadline(r->module, is_last ? mk_now_usec() : 0);
 		is_settled = settle(r->module, attempt * STEP_MS);
 		set_deadline(r->module, 0);
@@ -88,6 +100,7 @@ static void drain(const struct mk_module *m)
 			continue;
 		mk_workers_hush(false);
 		mk_drain_plugin(i);
+		mk_workers_hush(true);
 		settle(m, STEP_MS);
 	}
 }

@@ -49,6 +49,11 @@ void mk_sasl_failed_at_home(struct mk_stream *st, uint16_t attempts);
 /* Another region has checked that the client is account. e is what mk_sasl_hand_over wrote there. */
 void mk_sasl_take_verified(struct mk_stream *st, const struct mk_elem *e, const struct mk_jid *account);
 
+/* ---- stream.c ------------------------------------------------------------------------- */
+
+/* Closes this worker's streams that are in an exchange with a mechanism of m. Returns their number. */
+unsigned mk_streams_end_exchanges(const struct mk_module *m);
+
 /* ---- carry_login.c -------------------------------------------------------------------- */
 
 /* Between steps. is_verified: the mechanism has succeeded. True: the exchange does not go on here. It has

@@ -24,6 +24,7 @@
 #include "stream/carry.h"
 #include "stream/alpn.h"
 #include "stream/crowd.h"
+#include "stream/sasl.h"
 #include "base/ban.h"
 
 #define NEWCOMER_MS 5000               /* of a session that began among other logins */
@@ -983,6 +984,21 @@ static bool close_session(struct mk_session *s, void *arg)
 		mk_session_close(s, MK_CLOSE_SHUTDOWN, NULL, NULL);
 	}
 	return true;
+}
+
+unsigned mk_streams_end_exchanges(const struct mk_module *m)
+{
+	unsigned count = 0;
+
+	MK_LIST_EACH(n, &preauth) {
+		const struct mk_login *l = MK_CONTAINER(n, struct mk_login, list);
+
+		if (l->sasl != NULL && l->sasl->inst != NULL && l->sasl->inst->module == m) {
+			mk_stream_fail(l->stream, "system-shutdown", NULL);
+			count++;
+		}
+	}
+	return count;
 }
 
 /* Those that have no session. */

@@ -4,8 +4,8 @@
  * <take xmlns='urn:test:stateful' what='...'/> to the host gives the asking session a slot:
  * `older` (as from before ABI 1.31), `room` (on the account: MK_SLOT_KEEPS, and neither packed nor
  * rebuilt), `busy` (never ready to be packed) or `late` (ready at the third try). For a reload,
- * `unreadable` fails to unpack, and `one failed start` and `two failed starts` make start() fail.
- * The result has a child if the session had the packed slot already.
+ * `unreadable` holds a message back and fails to unpack, and `one failed start` and `two failed starts` make
+ * start() fail. The result has a child if the session had the packed slot already.
  */
 #include <meerkat/plugin.h>
 
@@ -15,7 +15,8 @@ static _Atomic int refusals, failed_starts, unpack_result;
 static int pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_session *s,
 	const void *data, struct mk_pack *p)
 {
-	(void)i, (void)e, (void)s, (void)data, (void)p;
+	(void)i, (void)e, (void)s;
+	mk_pack_stanza(p, *(struct mk_stanza *const *)data);
 	return refusals-- > 0 ? -MK_EAGAIN : 0;
 }
 
@@ -26,13 +27,28 @@ static int unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *s, 
 	return unpack_result;
 }
 
+static void fini(void *held) { mk_stanza_unref(held); }
+
+static enum mk_verdict on_out(struct mk_inst *i, struct mk_ev_stanza *ev)
+{
+	struct mk_stanza **held = mk_session_slot_peek(ev->session, busy_slot);
+
+	(void)i;
+	if (unpack_result == 0 || held == NULL || *held != NULL)
+		return MK_NEXT;
+	mk_stanza_keep(ev->stanza);
+	*held = mk_stanza_ref(ev->stanza);
+	return MK_DONE;
+}
+
 static int load(struct mk_module *m)
 {
 	static const struct mk_slot older = { .size = offsetof(struct mk_slot, name),
 		.scope = MK_SLOT_SESSION, .bytes = 1 };
 	static const struct mk_slot room = { .size = sizeof room, .scope = MK_SLOT_ENTITY | MK_SLOT_KEEPS,
 		.bytes = 1, .name = "room" };
-	static const struct mk_slot busy = { .size = sizeof busy, .scope = MK_SLOT_SESSION, .bytes = 1,
+	static const struct mk_slot busy = { .size = sizeof busy, .scope = MK_SLOT_SESSION,
+		.bytes = sizeof(struct mk_stanza *), .fini = fini,
 		.name = "busy", .version = 1, .pack = pack, .unpack = unpack };
 	int r = mk_slot_register(m, &older, &older_slot);
 
@@ -66,8 +82,9 @@ static int start(struct mk_inst *i)
 {
 	static const struct mk_iq iq = { .size = sizeof iq, .fn = on_iq, .xmlns = "urn:test:stateful",
 		.name = "take", .flags = MK_IQ_SET | MK_IQ_HOST };
+	int r = failed_starts-- > 0 ? -MK_EIO : mk_on_stanza_out(i, MK_PRIO_GUARD, MK_M_MESSAGE, on_out);
 
-	return failed_starts-- > 0 ? -MK_EIO : mk_iq_handle(i, &iq);
+	return r < 0 ? r : mk_iq_handle(i, &iq);
 }
 
 MK_PLUGIN(stateful, "stateful", .flags = MK_PLUGIN_PER_TYPE, .version = "1",

@@ -2,8 +2,6 @@
 
 import threading
 
-import threading
-
 import pytest
 
 from mk.graphql import GraphQL

@@ -651,10 +651,11 @@ def test_messages_that_wait_outlive_the_plugin(s, people):
     assert next_bodies(b, 3) == list("abc")
 
 
-def test_messages_that_wait_outlive_an_upgrade(s, people):
+@pytest.mark.parametrize("command", ["upgrade", "plugin reload csi"])
+def test_messages_that_wait_outlive_an_upgrade(s, people, command):
     a, b = people(2)
     hold(a, b, "abc")
-    s.ctl("upgrade")
+    s.ctl(*command.split())
     b.send("<active xmlns='%s'/>" % CSI)
     assert bodies(b.barrier()) == list("abc")
 

@@ -6,6 +6,7 @@ import threading
 import pytest
 
 from mk import NS, child, messages, name, text
+from mk.api import Api, basic
 from mk.contacts import befriend
 from mk.muc import Stage
 from mk.server import BUILD
@@ -177,6 +178,29 @@ def test_it_is_refused_while_a_message_waits_in_another_plugin(make_server, conn
     reload(s, "mam")
 
 
+def test_a_stalled_login_does_not_keep_the_server_paused(make_server, connect):
+    s = make_server()
+    c = connect(server=s)
+    c.account = s.account()
+    c.start()
+    c.auth("SCRAM-SHA-1", b"n,,n=%s,r=0123456789abcdef" % c.account.user.encode())
+    assert name(c.recv()) == "challenge"
+    said = s.ctl("plugin", "reload", "scram").stderr
+    assert "still works while it stops" not in s.log() and "sessions ended: 1" in said
+    c.expect_stream_error("system-shutdown")
+
+
+def test_a_reload_by_rest_does_not_wait_for_its_own_request(make_server, sm):
+    s = make_server(start=False)
+    api = s.add_http(admin_user="root", admin_password="geheim")
+    c = sm(s.start().account(), s).login()
+    c.enable()
+    api = Api(api, basic("root", "geheim"))
+    assert api("POST", "/api/v1/plugins/sm/reload")[0] in (200, 204)
+    api.http.close()
+    assert c.h() == 0
+
+
 def take(c, what):
     """Gives the session a slot of the plugin `stateful`. Returns whether it had a packed one."""
     answer = c.iq("set", "<take xmlns='urn:test:stateful' what='%s'/>" % what, to=c.server.domain)
@@ -195,6 +219,19 @@ def test_what_cannot_be_carried_over_ends_and_is_reported(make_server, connect, 
     assert "sessions ended: %d, rooms closed: %d" % (sessions, rooms) in said
     c.expect_stream_error("system-shutdown") if sessions else c.ping()
     other.ping()
+
+
+def test_a_message_in_an_unreadable_slot_is_routed_again(make_server, connect):
+    s = with_plugins(make_server, {"stateful": {}})
+    a, b = (connect(s.account(), server=s, presence="") for _ in range(2))
+    take(b, "unreadable")
+    a.message(b.jid, "held in the slot")
+    a.settle(b.bare)
+    assert messages(b.barrier()) == []
+    s.ctl("plugin", "reload", "stateful")
+    again = connect(b.account, server=s)
+    again.available(wait=False)
+    assert bodies(again, 1) == ["held in the slot"]
 
 
 @pytest.mark.parametrize("folder", ["", "abi-59"])
