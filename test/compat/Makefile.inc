@@ -79,3 +79,13 @@ modules_test_old_moderate_so_CPPFLAGS = -I$(srcdir)/$(ABI_1_67)
 modules_test_old_moderate_so_CFLAGS = $(PLUGIN_CFLAGS)
 modules_test_old_moderate_so_LDFLAGS = $(PLUGIN_LINK)
 EXTRA_DIST += test/compat/test_mixed_caches.py
+
+
+ABI_1_68 = test/compat/abi/1.68
+EXTRA_DIST += $(ABI_1_68)/meerkat test/compat/test_abi_1_68.py test/compat/postponed.py test/compat/build.sh
+
+TEST_MODULES += modules-test/old-jotter.so
+modules_test_old_jotter_so_SOURCES = test/compat/abi/1.68/jotter.c
+modules_test_old_jotter_so_CPPFLAGS = -I$(srcdir)/$(ABI_1_68)
+modules_test_old_jotter_so_CFLAGS = $(PLUGIN_CFLAGS)
+modules_test_old_jotter_so_LDFLAGS = $(PLUGIN_LINK)

@@ -107,6 +107,18 @@ def send_acknowledged(sender, to, body):
     sender.h(at_least=before + 1)
 
 
+def upload_hello(server, owner):
+    """Returns the path of the file."""
+    slot = child(result(owner.iq("get", "<request xmlns='%s' filename='a.txt' size='5' content-type="
+                                 "'text/plain'/>" % UPLOAD, to="upload." + DOMAIN)), "slot")
+    put, get = ("/" + child(slot, n).get("url").split("/", 3)[3] for n in ("put", "get"))
+    with Http(server.http) as h:
+        h.send("PUT %s HTTP/1.1\r\nHost: %s\r\nContent-Type: text/plain\r\nContent-Length: 5\r\n\r\nhello" % (
+            put, DOMAIN))
+        assert h.answer().status == 201
+    return get
+
+
 def inbox(c, box):
     """The texts of the conversations in a box."""
     c.send("<iq type='set' id='inbox'><inbox xmlns='%s'>%s</inbox></iq>" % (
@@ -189,13 +201,7 @@ def fill_profile(server, alice, notes):
     with story.client(server, "pia") as pia:
         result(pia.iq("set", "<enable xmlns='urn:xmpp:push:0' jid='%s' node='phone'/>" % GATEWAY))
     server.ctl("last", "set", "dave@" + DOMAIN, "2026-01-02T03:04:05Z", "On holiday")
-    slot = child(result(alice.iq("get", "<request xmlns='%s' filename='a.txt' size='5' content-type="
-                                 "'text/plain'/>" % UPLOAD, to="upload." + DOMAIN)), "slot")
-    put, notes["upload"] = ("/" + child(slot, n).get("url").split("/", 3)[3] for n in ("put", "get"))
-    with Http(server.http) as h:
-        h.send("PUT %s HTTP/1.1\r\nHost: %s\r\nContent-Type: text/plain\r\nContent-Length: 5\r\n\r\nhello" % (
-            put, DOMAIN))
-        assert h.answer().status == 201
+    notes["upload"] = upload_hello(server, alice)
 
 
 def fill_rooms(alice, bob):

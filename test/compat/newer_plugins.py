@@ -156,6 +156,10 @@ def fill_administration(server: mk.Server, notes: Notes) -> None:
     import_ivan(server, "kept@y.test dropped@y.test")
     eventually(lambda: (ACME, "valid") in [
         (row["domain"], row["state"]) for row in server.command("acme status")["rows"]], 30)
+    first = served_certificate(server)
+    faults.refuse(server, "DELETE", "acme_order")
+    server.ctl("acme", "renew", ACME)
+    eventually(lambda: served_certificate(server) != first, 60)
     notes["certificate"] = served_certificate(server)
 
 

@@ -1,4 +1,4 @@
-"""Nodes of this version beside nodes of the last release without leases (docs/cluster-upgrade.md)."""
+"""Nodes of this version beside nodes of earlier releases (docs/cluster-upgrade.md)."""
 
 import contextlib
 import os
@@ -15,11 +15,12 @@ from mk.nodes import Nodes, count_starts, until_rejoined, until_sees, where
 from mk.server import BUILD
 from mk.split import Machines
 
-OLD_BUILD = os.environ.get("MEERKAT_OLD_BUILD", "")
+RELEASES = os.environ.get("MEERKAT_RELEASES", "")          # the folder that build.sh fills
+WITHOUT_LEASES, LAST = "819628ff", "d919c7bd"
 LEASES_BIND = "all nodes support leases"
 
 pytestmark = [pytest.mark.heavy, pytest.mark.simulated(only=True),
-              pytest.mark.skipif(not OLD_BUILD, reason="no build of an older release")]
+              pytest.mark.skipif(not RELEASES, reason="no build of an older release")]
 
 
 def install(server, build):
@@ -36,13 +37,13 @@ def install(server, build):
 class Cluster:
     """Three nodes, of which those with a name in `old` start with the older release."""
 
-    def __init__(self, stack, sm, old):
+    def __init__(self, stack, sm, old, release):
         self.sm, self.machines = sm, stack.enter_context(contextlib.closing(Machines(3)))
         self.nodes = stack.enter_context(contextlib.closing(
             Nodes(3, {"cluster": {"session_copies": True}}, db=database.shared("pgsql"), detector=True)))
         for s in self.nodes:
             stack.callback(s.kill)
-            install(s, OLD_BUILD if s.name in old else BUILD)
+            install(s, os.path.join(RELEASES, release, "build") if s.name in old else BUILD)
         self.machines.start(self.nodes)
         self.nodes.agree()
 
@@ -58,7 +59,7 @@ class Cluster:
 @pytest.fixture
 def cluster(sm):
     with contextlib.ExitStack() as stack:
-        yield lambda old: Cluster(stack, sm, old)
+        yield lambda old, release=WITHOUT_LEASES: Cluster(stack, sm, old, release)
 
 
 def send_acknowledged(c, recipients, body):
@@ -80,8 +81,9 @@ def read_bodies(c):
     return got
 
 
-def test_a_rolling_upgrade_disconnects_nobody_and_ends_with_leases(cluster):
-    w = cluster("abc")
+@pytest.mark.parametrize("release", [WITHOUT_LEASES, LAST])
+def test_a_rolling_upgrade_disconnects_nobody_and_ends_with_leases(cluster, release):
+    w = cluster("abc", release)
     clients = [w.login(k, w.nodes[0].account()) for k in range(3)]
     room = Room("cave@conference." + w.nodes[0].domain)
     for c in clients:
@@ -99,7 +101,7 @@ def test_a_rolling_upgrade_disconnects_nobody_and_ends_with_leases(cluster):
         return [form % (c.nick, when) for c in clients for form in ("%s in the room %s", "%s %s")]
 
     for s in w.nodes:
-        assert not any(LEASES_BIND in node.log() for node in w.nodes)
+        assert release != WITHOUT_LEASES or not any(LEASES_BIND in node.log() for node in w.nodes)
         install(s, BUILD)
         said = talk("before")
         s.ctl("upgrade")

@@ -7,33 +7,44 @@ import shutil
 import sqlite3
 import sys
 import tarfile
+import time
 
 import pytest
 
+from mk import sim
 from mk.hook import Hook
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, HERE)
 import all_plugins  # noqa: E402
 import newer_plugins  # noqa: E402
+import postponed  # noqa: E402
 import two_regions  # noqa: E402
 
 # How many tables the core and all shipped plugins of a release declare, without those of regions, and for
 # d453a44 without those of a cluster.
-TABLES = {"d453a44": 64, "819628ff": 97}
+TABLES = {"d453a44": 64, "819628ff": 97, "d919c7bd": 107}
 # The module that has written a release's data, and checks it.
-CONTENT = {"d453a44": all_plugins, "819628ff": newer_plugins}
+CONTENT = {"d453a44": all_plugins, "819628ff": newer_plugins, "d919c7bd": newer_plugins}
 # The journal holds a few unacknowledged messages. When it is replayed, antispam notes their senders again.
 # acme asks the CA every few hours when to renew.
 REWRITTEN = {"antispam_known": ("since", "_version"), "acme_certificate": ("ask_at", "_version")}
 # A server finishes the work in these rows, or lets them expire. The checks of the content cover them.
-TRANSIENT = {"archive_retracting", "http_session", "sm_spool", "unified_push_message"}
+TRANSIENT = {"archive_retracting", "http_session", "sm_spool", "unified_push_message", "acme_order",
+             "tombstone"}
+# A release declares these only to open older data.
+UNUSED = {"d919c7bd": {"archive_writers"}}
+# A single server of that release left a cluster's tables out of its backup.
+NOT_IN_BACKUP = {"d919c7bd": {"cluster_node", "session_ended"}}
+# These have their rows in the other archives of a release.
+ELSEWHERE = postponed.TABLES | {"upload_moved"}
 # The rows that the unfinished retraction changes or merges.
 RETRACTED = {("archive_box", "rita"), ("archive_text", "rita"), ("archive_text", "ralf"),
              ("inbox_news", "rita"), ("inbox_news", "ralf")}
 SQLITE = {"storage": {"default": "sqlite", "backends": None}}
 
 RELEASES = sorted(os.listdir(os.path.join(HERE, "releases")))
+WITH_POSTPONED = [r for r in RELEASES if r not in ("d453a44", "819628ff")]
 with_regions = pytest.mark.parametrize("release", [r for r in RELEASES if r != "d453a44"])
 
 
@@ -71,17 +82,20 @@ def test_no_table_is_empty(release, tmp_path):
     unpack(release, "stopped", tmp_path)
     tables = read_tables(tmp_path)
     assert len(tables) == TABLES[release]
-    assert [name for name, rows in tables.items() if not rows] == []
+    assert {name for name in tables.keys() - ELSEWHERE if not tables[name]} == UNUSED.get(release, set())
 
 
 @with_regions
 def test_every_table_in_the_sources_has_rows(release, tmp_path):
     extract(release, "stopped", tmp_path)
     extract(release, "regions", tmp_path)
-    filled = {name for folder in (tmp_path, tmp_path / "eu")
-              for name, rows in read_tables(folder).items() if rows}
+    folders = [tmp_path, tmp_path / "eu", tmp_path / "us"]
+    if release in WITH_POSTPONED:
+        folders.append(tmp_path / "postponed")
+        extract(release, "postponed", folders[-1])
+    filled = {name for folder in folders for name, rows in read_tables(folder).items() if rows}
     with open(os.path.join(HERE, "releases", release, "tables.txt")) as f:
-        assert filled == set(f.read().split())
+        assert filled == set(f.read().split()) - UNUSED.get(release, set())
 
 
 @with_regions
@@ -92,6 +106,19 @@ def test_regions_link_again_and_finish_their_work(release, make_server, tmp_path
         shutil.copytree(tmp_path / server.region, server.folder, dirs_exist_ok=True)
         server.start()
     two_regions.check(eu, us)
+    if release in WITH_POSTPONED:
+        assert us.ctl_json("upload", "usage", "mover@" + us.domain)[0]["bytes"] == 5
+
+
+@pytest.mark.simulated(only=True, seed=1)          # a simulation of its own, because it sets the clock
+@pytest.mark.parametrize("release", WITH_POSTPONED)
+def test_postponed_work_is_finished_on_the_next_day(release, make_server, tmp_path):
+    sim.set_clock(0, 0)
+    sim.set_clock(0, unpack(release, "postponed", tmp_path)["written"] + 86400 - time.time())
+    server = postponed.configure(make_server(SQLITE, start=False))
+    shutil.copytree(tmp_path / "data", server.path("data"))
+    assert "regretted" in str(read_tables(server.folder)) and read_tables(server.folder)["private"]
+    postponed.check(server.start())
 
 
 @pytest.mark.simulated                 # after five seconds, the inbox would merge its rows
@@ -101,7 +128,7 @@ def test_opening_keeps_every_row(release, unstarted):
     before = read_tables(server.folder)
     server.start().stop()
     after = read_tables(server.folder)
-    for table in sorted(before.keys() - TRANSIENT):
+    for table in sorted(before.keys() - TRANSIENT - ELSEWHERE - UNUSED.get(release, set())):
         rows = [row for row in before[table] if (table, row.get("user")) not in RETRACTED]
         columns = [c for c in rows[0] if c not in REWRITTEN.get(table, ())]
         kept = [[row[c] for c in columns] for row in after[table]]
@@ -115,7 +142,8 @@ def test_a_restored_backup_has_rows_in_every_table(release, unstarted, tmp_path)
     server.start().ctl("restore", server.path("backup"))
     server.stop()
     restored = read_tables(server.folder)
-    assert [table for table in read_tables(tmp_path).keys() - TRANSIENT if not restored[table]] == []
+    missing = {table for table, rows in read_tables(tmp_path).items() if rows and not restored.get(table)}
+    assert missing - TRANSIENT == NOT_IN_BACKUP.get(release, set())
 
 
 @pytest.mark.parametrize("left", ["stopped", "killed"])

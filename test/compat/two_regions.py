@@ -8,7 +8,7 @@ from mk.server import DOMAIN, Ports
 
 import faults
 import story
-from all_plugins import ADDED, chat, online, send_acknowledged
+from all_plugins import ADDED, chat, online, send_acknowledged, upload_hello
 
 # The data holds the regions' addresses. Other tests take their ports from 20000 on.
 PORTS = {"eu": 19291, "us": 19292}
@@ -25,6 +25,8 @@ def configure(server: mk.Server, region: str) -> mk.Server:
         host_type["plugins"] = {p: {} for p in (
             "disco", "message", "offline", "ping", "presence", "roster", "sm")}
     server.config["host_types"]["people"]["plugins"]["region"] = {"timeout": "20s"}
+    server.config["host_types"]["people"]["plugins"]["upload"] = {"keep": 0}
+    server.http = server.add_http()
     return server
 
 
@@ -47,6 +49,9 @@ def fill(eu: mk.Server, us: mk.Server) -> None:
     chat(ursula, emma, "across")
     ursula.close()
     eventually(lambda: all(faults.has_rows(eu, t) for t in ("region_receipts", "region_domain_cursor")))
+    mover = online(eu, "mover")
+    upload_hello(eu, mover)
+    mover.close()
     send_acknowledged(emma, "mover@" + DOMAIN, "moves along")
     faults.refuse(eu, "DELETE", "region_move")
     eu.ctl("region", "move", "mover@" + DOMAIN, "us", check=False)

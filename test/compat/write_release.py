@@ -4,8 +4,8 @@
 
 The build is that of the release's commit, inside its source tree. It needs slapd, pebble and PostgreSQL.
 Makes killed.tar.xz, the data folder after kill -9; stopped.tar.xz, the data folder after an orderly stop;
-and backup.tar.xz. Each holds notes.json, too. Also makes regions.tar.xz, the folders of two regions, and
-tables.txt, the names of all tables in the sources.
+and backup.tar.xz. Each holds notes.json, too. Also makes regions.tar.xz, the folders of two regions;
+postponed.tar.xz, a data folder with work that waits; and tables.txt, the names of all tables in the sources.
 """
 
 import contextlib
@@ -24,6 +24,7 @@ from mk import slapd  # noqa: E402
 from mk.pebble import Pebble  # noqa: E402
 import faults  # noqa: E402
 import newer_plugins  # noqa: E402
+import postponed  # noqa: E402
 import two_regions  # noqa: E402
 
 # A backup and a table name files of the server's folder, so its name is the same on every machine.
@@ -76,12 +77,21 @@ def write_regions(into: str) -> None:
         pack(os.path.join(into, "regions"), "eu/data", "eu/conf.d", "us/data", "us/conf.d")
 
 
+def write_postponed(into: str) -> None:
+    os.mkdir(FOLDER)
+    with contextlib.ExitStack() as stack:
+        stack.callback(shutil.rmtree, FOLDER)
+        server = stack.enter_context(contextlib.closing(postponed.configure(mk.Server(folder=FOLDER))))
+        pathlib.Path(FOLDER, "notes.json").write_text(json.dumps(postponed.fill(server.start())))
+        pack(os.path.join(into, "postponed"), "notes.json", "data")
+
+
 def write_table_names(into: str) -> None:
     """From the sources, so that the list also has the tables of a plugin that configure() forgets."""
     root, names = pathlib.Path(mk.server.BUILD).parent, set()
     for folder in "auth", "cluster", "core", "plugins":
         for file in (root / folder).rglob("*.c"):
-            if not file.stem.endswith(("_test", "_fuzz", "_bench")):
+            if not file.stem.endswith(("_test", "_fuzz", "_bench")) and "examples" not in file.parts:
                 names.update(re.findall(r'struct mk_table \w+ =[^;"]*"(\w+)"', file.read_text()))
     pathlib.Path(into, "tables.txt").write_text("".join(name + "\n" for name in sorted(names)))
 
@@ -96,3 +106,4 @@ if __name__ == "__main__":
         write(sys.argv[1], users, pebble, killed=False)
         write(sys.argv[1], users, pebble, killed=True)
     write_regions(sys.argv[1])
+    write_postponed(sys.argv[1])

@@ -1,0 +1,65 @@
+/*
+ * meerkat/svc/self-service.h - limits what users may do to their own accounts (since 1.66)
+ *
+ * A plugin offers struct mk_self_service_svc in start(), version 1, under one of the two names.
+ */
+#ifndef MK_SVC_SELF_SERVICE_H
+#define MK_SVC_SELF_SERVICE_H
+
+#include <meerkat/jid.h>
+#include <meerkat/slot.h>
+
+MK_BEGIN_DECLS
+
+/* The core asks these before it runs `account password` or `account unregister` for a user who is no
+ * administrator, by any API. */
+#define MK_SELF_SERVICE "self-service"
+/* The rules for XMPP clients (plugin register). The plugin account-page extends them to commands. */
+#define MK_SELF_SERVICE_IN_BAND "self-service-in-band"
+
+/* Since 1.68, for mk_plugin.gives: the plugin has the commands behind that field of `account features`, which
+ * is then true for the domains that it serves. The account page shows a section for each. */
+#define MK_GIVES_ACCOUNT_FEATURE(field) ("svc:account-feature." field "/1")
+
+enum mk_self_service_action {
+	MK_SELF_PASSWORD_CHANGE = 1,
+	MK_SELF_REMOVAL,
+	/* Since 1.68, asked of MK_SELF_SERVICE_IN_BAND by the core: a change that is allowed is about to be
+	 * made. The plugin counts it, and refuses it if there were too many. */
+	MK_SELF_PASSWORD_COUNT,
+};
+
+struct mk_self_service_request {
+	uint32_t size;
+	uint32_t action;               /* enum mk_self_service_action           */
+	const struct mk_jid *account;
+	const char *password;          /* the new one; NULL: ask for any        */
+};
+struct mk_self_service_svc {
+	uint32_t size;
+	/* A static text for the user, or NULL if it is allowed or the action is unknown. Runs in a job. */
+	const char *(*refusal)(struct mk_inst *i, const struct mk_self_service_request *r);
+};
+
+#define MK_SELF_SERVICE_IS_OFF "on this server only administrators may do that"
+
+struct mk_self_service_walk_ { const struct mk_self_service_request *request; const char *refusal; };
+static inline bool mk_self_service_ask_(struct mk_inst *giver, const void *fns, void *arg)
+{
+	struct mk_self_service_walk_ *w = (struct mk_self_service_walk_ *)arg;
+
+	w->refusal = ((const struct mk_self_service_svc *)fns)->refusal(giver, w->request);
+	return w->refusal == NULL;
+}
+/* The first refusal among the services of that name for the account's domain, or NULL. Jobs only. */
+static inline const char *mk_self_service_refusal(struct mk_inst *i, const char *name,
+	const struct mk_self_service_request *r)
+{
+	struct mk_self_service_walk_ w = { r, NULL };
+
+	mk_service_each(i, mk_jid_domain(r->account), name, 1, mk_self_service_ask_, &w);
+	return w.refusal;
+}
+
+MK_END_DECLS
+#endif
