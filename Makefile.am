@@ -34,7 +34,7 @@ EXTRA_PROGRAMS =
 noinst_LIBRARIES = libcore.a
 check_PROGRAMS =
 dist_man_MANS =
-EXTRA_DIST = quickstart README.md COPYING NEWS .ci/run rpm/README.md rpm/meerkat.rpmlintrc \
+EXTRA_DIST = quickstart README.md COPYING NEWS .ci/run .ci/search .ci/share rpm/README.md rpm/meerkat.rpmlintrc \
 	rpm/meerkat.spec rpm/firewalld/meerkat.xml CONTRIBUTING.md .clang-format
 # The time of all files in a release: that of the last commit, or of the release it is made from.
 SOURCE_DATE_EPOCH ?= $(shell git -C $(srcdir) log -1 --format=%ct 2>/dev/null || \

@@ -22,7 +22,7 @@ import mk.coven  # noqa: E402
 import mk.federation  # noqa: E402
 
 pytest.register_assert_rewrite("support")
-pytest_plugins = ["mk.fixtures", "selection", "sim.plugin"]
+pytest_plugins = ["mk.fixtures", "selection", "sim.plugin", "timeouts"]
 
 
 @pytest.hookimpl(hookwrapper=True)

@@ -61,7 +61,7 @@ for f; do
 	*.py) python+=("$f") ;;&
 	*/test_*.py | test/sim/sample.py) ;;
 	test/lint/*.py) sources+=("$f") ;;
-	test/sim/*.py | test/mutation/*.py | test/selection.py | test/lib/mk/sim.py) tools+=("$f") ;;
+	test/sim/*.py | test/mutation/*.py | test/selection.py | test/timeouts.py | test/lib/mk/sim.py) tools+=("$f") ;;
 	test/*/run) python+=("$f") ;;
 	test/*.py) ;;
 	*.py) sources+=("$f") ;;

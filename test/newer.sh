@@ -21,8 +21,7 @@ if [ ! -f "$root/etc/debian_version" ]; then
 	command -v debootstrap >/dev/null || { echo 'newer.sh: install debootstrap first' >&2; exit 2; }
 	# shellcheck disable=SC2016 # apt's own
 	mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Created-By: Packages' | head -n 1)
-	debootstrap --variant=minbase --include=ca-certificates,git "${MEERKAT_DEBIAN:-sid}" "$root" \
-		"${mirror:-http://deb.debian.org/debian}"
+	debootstrap --variant=minbase --include=ca-certificates,git "${MEERKAT_DEBIAN:-sid}" "$root" ${mirror:+"$mirror"}
 fi
 [ -d "$root/src/.git" ] || git init -q "$root/src"
 git -C "$root/src" fetch -q "$PWD" HEAD

@@ -9,10 +9,11 @@ from mk.nodes import Nodes
 from mk.server import DOMAIN
 from support import caches
 
-OLD_BUILD = os.environ.get("MEERKAT_OLD_BUILD", "")
+RELEASES = os.environ.get("MEERKAT_RELEASES", "")
+OLD_BUILD = os.path.join(RELEASES, "d919c7bd", "build")
 
 pytestmark = [pytest.mark.heavy, pytest.mark.simulated(only=True),
-              pytest.mark.skipif(not OLD_BUILD, reason="no build of an older release")]
+              pytest.mark.skipif(not RELEASES, reason="no build of an older release")]
 
 
 @pytest.fixture(scope="module")

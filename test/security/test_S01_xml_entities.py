@@ -181,6 +181,7 @@ def test_other_encodings(connect, bom, codec):
         c.recv(timeout=5)
 
 
+@pytest.mark.real_time("measures memory")
 def test_memory_is_given_back(make_server, connect):
     """The laughs, a hundred times: nothing grows."""
     s = make_server()

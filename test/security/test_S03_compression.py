@@ -19,6 +19,7 @@ def offers_none(c):
         assert "compress" not in to_str(feature), to_str(feature)
 
 
+@pytest.mark.real_time("measures memory")
 @pytest.mark.parametrize("state", ["header", "tls", "authed", "bound"])
 def test_none_is_offered_and_none_is_had(account, connect, server, state):
     """CVE-2014-2744 was before login, CVE-2014-8760 around the need for TLS."""

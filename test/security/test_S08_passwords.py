@@ -9,6 +9,8 @@ import pytest
 
 from mk import AuthFailed, NS, StreamClosed, to_str
 
+pytestmark = pytest.mark.real_time("measures durations")
+
 
 def failure(c, how, user, password):
     with pytest.raises(AuthFailed) as e:

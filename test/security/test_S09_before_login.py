@@ -168,6 +168,7 @@ def test_connections_of_one_address(make_server, connect):
             assert time.monotonic() < deadline
 
 
+@pytest.mark.real_time("measures memory")
 def test_memory_of_those_who_wait(make_server, connect):
     """Before the first byte a connection costs less than 4 KB; when they have gone, it is given
     back."""

@@ -14,6 +14,8 @@ import mk
 from mk import StreamClosed
 from mk.tlsbind import client_hello
 
+pytestmark = pytest.mark.real_time("measures CPU time")
+
 
 def cost(server, c, data, repeat=1):
     """CPU seconds of the server for data, which ends the stream or is answered by a ping."""

@@ -103,6 +103,7 @@ def test_bad_chunks(s, body):
         h.expect_end()
 
 
+@pytest.mark.real_time("measures memory")
 def test_many_connections_that_say_nothing_cost_little(s):
     before = s.rss()
     many = [Http(s.http) for _ in range(500)]

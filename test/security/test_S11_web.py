@@ -58,6 +58,7 @@ def ends(c):
 
 # ---- WebSocket -------------------------------------------------------------------------------
 
+@pytest.mark.real_time("measures memory")
 @pytest.mark.parametrize("length", [2 ** 63 - 1, 2 ** 63, 2 ** 64 - 1, 2 ** 32, 2 ** 31])
 def test_a_length_that_lies(server, ws, length):
     """Refused by its length, before there is memory for it."""

@@ -129,6 +129,7 @@ def test_who_answers_a_delegated_request(s, component, people):
     assert a.expect("iq", id="q1")[0].get("by") == "manager"
 
 
+@pytest.mark.real_time("measures memory")
 def test_a_flood_of_presence(s, component, people):
     """It costs the one who is flooded, not the others, and no memory afterwards."""
     a, b = people

@@ -135,6 +135,7 @@ def test_roster_has_a_limit(make_server, connect):
     assert len(c.roster()) == 20
 
 
+@pytest.mark.real_time("measures memory")
 def test_nothing_is_interned_for_ever(make_server, connect):
     """Names that never come again leave nothing behind."""
     s = make_server()

@@ -11,6 +11,8 @@ from mk.bosh import BoshClient
 from mk.http import Http
 from mk.ws import WsClient, frame
 
+pytestmark = pytest.mark.real_time("reads the memory of the process")
+
 MARKER = "PlantedSecret-c41d"
 
 

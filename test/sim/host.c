@@ -47,6 +47,9 @@ static long open_file(struct call *c, const char *path)
 
 	if (starts_with(path, "/dev/urandom") || starts_with(path, "/dev/random"))
 		return file_of(bytes, get_random(bytes, sizeof bytes));
+	/* A thread of the kernel passes the bytes on, at a time that no seed decides. */
+	if (starts_with(path, "/dev/ptmx"))
+		give_up("a pseudo-terminal needs real time");
 	if (starts_with(path, "/proc/sys/kernel/random/boot_id"))
 		return file_of_text("00000000-0000-4000-8000-000000000001\n");
 	if (starts_with(path, "/proc/self/cgroup"))

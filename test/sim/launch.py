@@ -24,7 +24,7 @@ CACHE = os.path.join(BUILD, "test", "sim", "cache")
 PYTHON = [sys.executable, "-s", "-u"]
 # The settings that a simulation takes from its caller. They are part of each replay command.
 SETTINGS = ("CI_FULL", "MEERKAT_TEST_STORAGE", "MEERKAT_TEST_NODES", "MEERKAT_TEST_LOG", "MEERKAT_TEST_KEEP",
-            "MEERKAT_TEST_LATE", "MEERKAT_TEST_TIMEOUT", "MEERKAT_POSTGRES_BIN", "MEERKAT_OLD_BUILD",
+            "MEERKAT_TEST_LATE", "MEERKAT_TEST_TIMEOUT", "MEERKAT_POSTGRES_BIN", "MEERKAT_RELEASES",
             "MEERKAT_TEST_COMPATIBILITY", "MEERKAT_TEST_WORKAROUNDS_OFF")
 BACKENDS = ("sqlite", "memory", "pgsql", "weak", "weak-serial")
 ENVIRONMENT = {
@@ -34,8 +34,8 @@ ENVIRONMENT = {
     "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1",
     # Keeps OpenSSL from the instructions RDRAND, RDSEED and RDTSC.
     "OPENSSL_ia32cap": "~0x4000000000000010:~0x40000",
-    # LeakSanitizer needs a tracer process, which cannot be simulated.
-    "ASAN_OPTIONS": "verify_asan_link_order=0:detect_leaks=0", "UBSAN_OPTIONS": "print_stacktrace=1",
+    "ASAN_OPTIONS": "verify_asan_link_order=0:detect_stack_use_after_return=1:strict_string_checks=1",
+    "UBSAN_OPTIONS": "print_stacktrace=1",
 }
 
 

@@ -1,7 +1,8 @@
-"""The pytest plugin for the marker `simulated`.
+"""The pytest plugin that simulates tests: those of wire/ and security/ without the markers `real_time` or
+`outside`, and any with the marker `simulated`.
 
-The marked tests of one file run in one simulation, under a second pytest. In the first pytest, a
-SimulatedTest stands for each of them and reports its result."""
+The tests of one file run in one simulation, under a second pytest. In the first pytest, a SimulatedTest
+stands for each of them and reports its result."""
 
 from __future__ import annotations
 
@@ -10,7 +11,7 @@ import json
 import os
 import re
 import zlib
-from collections.abc import Generator, Sequence
+from collections.abc import Generator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -18,10 +19,12 @@ import pytest
 
 import mk.sim
 
-from . import launch
+from . import guard, launch
 
 # The second pytest writes each result between two ASCII record separators.
 RESULT = re.compile("\x1e(.*?)\x1e")
+SIMULATED_FOLDERS = ("wire/", "security/")
+REAL_TIME = ("real_time", "outside")
 _is_notice_due = False
 
 
@@ -41,8 +44,9 @@ class Simulation:
     def run(self) -> launch.Run:
         return launch.simulate(self.seed, command_for(self.tests))
 
-    def results_of(self, nodeid: str) -> list[dict[str, Any]]:
-        return [r for r in map(json.loads, RESULT.findall(self.run.output)) if r["test"] == nodeid]
+    @functools.cached_property
+    def results(self) -> list[dict[str, Any]]:
+        return list(map(json.loads, RESULT.findall(self.run.output)))
 
     def how_to_replay(self, started_at: float) -> str:
         tests = "\n".join(self.tests)
@@ -64,7 +68,7 @@ class SimulatedTest(pytest.Item):
         return self.path, 0, self.name
 
     def runtest(self) -> None:
-        results = self.simulation.results_of(self.nodeid)
+        results = [r for r in self.simulation.results if r["test"] == self.nodeid]
         problems = [r["text"] for r in results if r["outcome"] == "failed"]
         if not any(r["when"] == "teardown" for r in results):
             problems.append("E   the simulation ended before this test did:\n" +
@@ -77,27 +81,44 @@ class SimulatedTest(pytest.Item):
                 pytest.skip(result["text"])
 
 
+def options_of(item: pytest.Item) -> Mapping[str, Any] | None:
+    """The arguments of `simulated`, or None for real time. A test's marker overrides that of its file."""
+    for mark in item.iter_markers():
+        if mark.name == "simulated":
+            return dict(mark.kwargs)
+        if mark.name in REAL_TIME:
+            return None
+    return {} if item.nodeid.startswith(SIMULATED_FOLDERS) else None
+
+
 @pytest.hookimpl(hookwrapper=True)
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> Generator[None, None, None]:
+def pytest_collection_modifyitems(config: pytest.Config,
+                                  items: list[pytest.Item]) -> Generator[None, None, None]:
     yield                              # other plugins select tests first
     if mk.sim.is_active():
+        # `test/sim/run FILE` leaves out the tests that need real time.
+        marked = [item for item in items
+                  if any(map(item.get_closest_marker, REAL_TIME)) and options_of(item) is None]
+        config.hook.pytest_deselected(items=marked)
+        items[:] = [item for item in items if item not in marked]
+        guard.install()
         mk.sim.begin()
         return
     simulations: dict[tuple[Path, int], Simulation] = {}
     for k, item in enumerate(items):
-        if not (mark := item.get_closest_marker("simulated")):
+        if (options := options_of(item)) is None:
             continue
         if not launch.why_not_possible():
-            seed = mark.kwargs.get("seed", 0)
+            seed = options.get("seed", 0)
             simulation = simulations.setdefault((item.path, seed), Simulation(seed))
             items[k] = SimulatedTest.from_parent(item.parent, name=item.name, simulation=simulation)
-        elif mark.kwargs.get("only"):
+        elif options.get("only"):
             item.add_marker(pytest.mark.skip(reason="no simulation: %s" % launch.why_not_possible()))
 
 
 def pytest_runtest_logreport(report: pytest.TestReport) -> None:
     global _is_notice_due
-    _is_notice_due |= "simulated" in report.keywords or report.nodeid.startswith("model/")
+    _is_notice_due |= "simulated" in report.keywords or report.nodeid.startswith(("model/", *SIMULATED_FOLDERS))
     if not mk.sim.is_active():
         return
     if isinstance(report.longrepr, tuple):

@@ -10,6 +10,8 @@ from mk import name, text
 from mk.browser import STROPHE, XMPP, Browser, Pages, library, missing
 from mk.relay import Relay
 
+pytestmark = pytest.mark.outside("starts a browser")
+
 PAGE = """<!DOCTYPE html><meta charset="utf-8"><title>chat</title>
 <script src="/strophe.js"></script>
 <script>

@@ -312,6 +312,7 @@ def test_a_secret_comes_from_standard_input(s):
     assert p.returncode == USAGE and "'password' was not given" in p.stderr
 
 
+@pytest.mark.real_time("uses a terminal")
 def test_a_secret_is_asked_for_without_echo(s):
     jid = "typed@" + s.domain
     child, fd = pty.fork()
@@ -722,6 +723,7 @@ def type_keys(shell_args, script, keys, tmp_path):
         os.close(fd)
 
 
+@pytest.mark.real_time("uses a terminal")
 def test_bash_completes_what_is_typed(s, tmp_path):
     """Readline breaks words at '@': the domain is put behind it."""
     type_keys(["bash", "--norc", "--noprofile", "-i"], s.ctl("completion", "bash").stdout, [

@@ -100,6 +100,7 @@ def test_metrics_are_openmetrics(s):
     assert len(families) > 20
 
 
+@pytest.mark.outside("starts promtool")
 def test_metrics_in_the_older_text_format(s):
     """For who asks for it. The names of counters' families end in _total there."""
     with Http(s.http) as h:
@@ -115,6 +116,7 @@ def test_metrics_in_the_older_text_format(s):
         assert (p.returncode, p.stdout + p.stderr) == (0, "")
 
 
+@pytest.mark.real_time("measures CPU time")
 def test_metrics_tell_of_the_process_and_its_certificates(s):
     def value(pattern):
         return float(re.search("^%s (.*)$" % pattern, s.ctl("metrics").stdout, re.M)[1])

@@ -204,6 +204,7 @@ def test_plugins_that_go_meanwhile(make_server):
 # ---- bodies in pieces --------------------------------------------------------------
 
 
+@pytest.mark.real_time("measures memory")
 def test_a_body_goes_back_while_it_comes(s):
     """More than the server may hold for one client, which reads only at the end of each part."""
     body = os.urandom(3 << 20)

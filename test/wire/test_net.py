@@ -102,6 +102,7 @@ def test_proxy_header_from_somebody_else(proxied, connect):
 
 # ---- too few descriptors ---------------------------------------------------------
 
+@pytest.mark.real_time("measures CPU time")
 def test_no_descriptors_left(make_server, connect):
     """EMFILE: the server neither spins nor dies; who is there goes on; when some leave, others
     come in."""

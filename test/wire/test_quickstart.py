@@ -14,6 +14,8 @@ from mk.http import Http
 from mk.server import BUILD, ROOT
 from support.quickstart import Quickstart, take_ports
 
+pytestmark = pytest.mark.real_time("runs a shell script that starts many programs")
+
 
 @pytest.fixture
 def run(tmp_path):

@@ -7,6 +7,8 @@ import select
 import signal
 import time
 
+from . import sim
+
 GONE = (FileNotFoundError, ProcessLookupError)
 
 
@@ -27,6 +29,7 @@ def _ticks(pid):
 
 def cpu_of_tree(root):
     """The CPU seconds of root and its descendants, including those that have ended."""
+    sim.refuse("measures CPU time")
     # An ended process adds its time to its parent's. Parents are read first, so none counts twice.
     while True:
         pids = descendants(root)

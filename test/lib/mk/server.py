@@ -17,7 +17,7 @@ import time
 import weakref
 
 from . import certs, database, plugins, results, sim, workarounds
-from .client import Client
+from .client import Client, Timeout
 from .process import kill_and_wait, named
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.dirname(
@@ -218,6 +218,8 @@ class Server:
             json.dump(self.config, f, indent=1)
 
     def start(self, wait=True):
+        if "dqlite" in str(self.config.get("storage")):
+            sim.refuse("starts dqlite")
         self.write_config()
         notify = self.path("notify")
         if os.path.exists(notify):
@@ -253,7 +255,7 @@ class Server:
                 raise AssertionError("meerkatd ended with status %d:\n%s" % (
                     status, self.log()[-4000:]))
         self.kill()
-        raise AssertionError("meerkatd was not ready in time:\n" + self.log()[-4000:])
+        raise Timeout("meerkatd was not ready in time:\n" + self.log()[-4000:])
 
     def stop(self, timeout=60, hang_up=False):
         """Orderly, and it must have been: status 0, nothing bad in the log.
@@ -411,6 +413,7 @@ class Server:
             counts.append(self.descriptors())
 
     def cpu_seconds(self):
+        sim.refuse("measures CPU time")
         with open("/proc/%d/stat" % self.pid) as f:
             fields = f.read().rsplit(")", 1)[1].split()
         return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")

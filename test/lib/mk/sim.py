@@ -30,6 +30,11 @@ def is_active() -> bool:
     return os.environ.get("LD_PRELOAD", "").startswith(FOLDER + "/")
 
 
+def refuse(reason: str) -> None:
+    """For what cannot be done or measured in a simulation."""
+    assert not is_active(), 'this test needs @pytest.mark.real_time("%s")' % reason
+
+
 def _call(*args: int | bytes) -> int:
     if not is_active():
         raise RuntimeError("this works only inside a simulation: mark the test as simulated")

@@ -303,6 +303,7 @@ def test_the_settings_of_a_room_as_an_object(s, root):
     assert settings() == {**before, "roomname": "Tea", "moderatedroom": "0"}
 
 
+@pytest.mark.outside("starts openapi-spec-validator")
 @pytest.mark.skipif(not VALIDATOR, reason="no openapi-spec-validator")
 def test_the_openapi_file_is_valid(root, tmp_path):
     (tmp_path / "openapi.json").write_text(json.dumps(root("GET", "/api/v1/openapi.json")[1]))

@@ -63,6 +63,7 @@ def notes_in(rows):
     return sum(row["table"].startswith("archive") and len(json.dumps(row)) > SIZE for row in rows)
 
 
+@pytest.mark.real_time("measures memory")
 def test_an_export_is_sent_in_pieces(s):
     path = "/api/v1/accounts/%s/data" % s.user.jid
     # Each thread that has served an export keeps a page cache of the database.
@@ -122,6 +123,7 @@ def test_graphql_stops_reading(s):
             assert g.error(times(50)) == (400, "too_complex")
 
 
+@pytest.mark.real_time("measures memory")
 def test_graphql_refuses_what_multiplies(s):
     with GraphQL(s.http, (s.user.jid, s.user.password)) as g, Peak(s, 100 << 20):
         copies = " ".join("a%d: stanza" % k for k in range(45))

@@ -100,6 +100,7 @@ def processes(server):
     return set(own)
 
 
+@pytest.mark.real_time("uses a terminal")
 @pytest.mark.parametrize("protocol,program", [("ejabberd", EJABBERD), ("generic", GENERIC),
                                               ("generic", SHELL)])
 def test_login(serve, connect, attempt, protocol, program):
@@ -129,6 +130,7 @@ def test_accounts(serve, attempt):
     assert server.ctl("account", "unregister", new.jid, check=False).returncode != 0
 
 
+@pytest.mark.real_time("uses a terminal")
 def test_a_line_is_one_question(serve, attempt):
     """A line break in a password would begin another question, whose answer comes next."""
     server = serve(GENERIC, protocol="generic", remember=0)

@@ -8,7 +8,8 @@ import pytest
 from mk import NS, name, text
 from mk.terminal import Terminal
 
-pytestmark = pytest.mark.skipif(not shutil.which("profanity"), reason="profanity is not installed")
+pytestmark = [pytest.mark.outside("starts profanity"),
+              pytest.mark.skipif(not shutil.which("profanity"), reason="profanity is not installed")]
 
 MUC = "http://jabber.org/protocol/muc"
 

@@ -36,6 +36,7 @@ def test_each_workaround_has_a_test():
     assert set(mk.workarounds.declared(BUILD)) == {n for n in MARKED if is_built(n.split(".")[0])}
 
 
+@pytest.mark.real_time("starts pytest, which simulates the test")
 @pytest.mark.heavy
 @pytest.mark.parametrize("workaround", sorted(MARKED))
 def test_its_test_fails_without_it(workaround):

@@ -215,20 +215,22 @@ def test_what_a_killed_node_had_not_delivered_comes_at_once(sm, connect):
 
 
 @pytest.mark.skipif(not shutil.which("ss"), reason="no iproute2")
+@pytest.mark.simulated(only=True)
 def test_the_text_of_a_light_message_is_not_replicated_for_each_member(nodes, connect):
     owner = connect(nodes[0].account(), server=nodes[0], presence="")
     members = [nodes[0].account() for _ in range(40)]
     room = Light(nodes[0], nodes[0].account, connect).room(owner, *members)
     words, copies = "x" * 20000, []
-    # Only replicas of one loop iteration share a frame, and a member may still wait for a job.
+    # Only replicas of one loop iteration share a frame, so no member may still wait for a job.
     for _ in range(5):
+        time.sleep(1)
         before = bytes_sent(nodes)
         room.say(owner, words)
         assert body(owner) == words
         for member in members:
             owner.settle(member.jid)
         copies.append((bytes_sent(nodes) - before) / len(words))
-    assert 2 < min(copies) < len(members) / 2, copies
+    assert all(2 < n < len(members) / 2 for n in copies), copies
 
 
 @pytest.mark.parametrize("count", [2, 3])

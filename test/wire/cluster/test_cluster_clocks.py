@@ -13,7 +13,8 @@ from support.clock import FAKETIME
 from support.cluster_replicas import is_chat, resume, take
 from support.mam import query, rsm
 
-pytestmark = pytest.mark.skipif(FAKETIME is None, reason="needs libfaketime")
+pytestmark = [pytest.mark.real_time("uses libfaketime"),
+              pytest.mark.skipif(FAKETIME is None, reason="needs libfaketime")]
 
 
 def set_clock(server, offset):

@@ -22,6 +22,8 @@ from mk.installed import ADDRESS, own_network
 from mk.nodes import Nodes
 from mk.pebble import EAB, Pebble
 
+pytestmark = pytest.mark.outside("starts Pebble")
+
 NO_SERVICES = ["*.@HOST@"]
 ELSEWHERE = "127.0.0.9"                # nobody listens there on the CA's ports
 PAST = {"suggestedWindow": {"start": "2020-01-01T00:00:00Z", "end": "2020-01-02T00:00:00.5Z"}}

@@ -1,5 +1,7 @@
 """XEP-0012: when somebody was here last; XEP-0256: what clients tell of it in presence."""
 
+import time
+
 import pytest
 
 import mk
@@ -112,7 +114,8 @@ def test_activity_in_presence(s, friends):
 def test_commands(s):
     one, two = s.account(), s.account()
     s.ctl("last", "set", one.jid, "2020-01-01T10:00:00Z", "Bye")
-    s.ctl("last", "set", two.jid, "2026-12-01T10:00:00Z")
+    last_month = time.gmtime(time.time() - 30 * 86400)
+    s.ctl("last", "set", two.jid, time.strftime("%Y-%m-%dT10:00:00Z", last_month))
     assert s.ctl_json("last", "get", one.jid) == [
         {"user": one.jid, "time": "2020-01-01T10:00:00.000Z", "status": "Bye"}]
     old = [r["user"] for r in s.ctl_json("last", "old", s.domain, 1000)]

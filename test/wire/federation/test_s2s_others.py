@@ -10,7 +10,8 @@ from mk import child, name, others, text, to_str
 from mk.dns import HAS_TOOLS, Dns, tlsa_record
 from mk.process import freeze
 
-pytestmark = pytest.mark.skipif(not HAS_TOOLS or not others.PROSODY, reason="no nsd, or no prosody")
+pytestmark = [pytest.mark.outside("starts another XMPP server"),
+              pytest.mark.skipif(not HAS_TOOLS or not others.PROSODY, reason="no nsd, or no prosody")]
 BOTH = pytest.mark.parametrize("kind", [others.Prosody, pytest.param(others.Ejabberd, marks=[
     pytest.mark.heavy, pytest.mark.skipif(not others.EJABBERD, reason="no ejabberd, or no unshare")])])
 MAM = "urn:xmpp:mam:2"

@@ -154,6 +154,7 @@ def take(channel, queue, count):
             return got
 
 
+@pytest.mark.outside("starts nats-server")
 def test_nats_confirms_all_in_order_also_after_it_was_away(start, connect):
     nats = Nats()
     s = start("events-nats", port=nats.port, timeout="2s")
@@ -179,6 +180,7 @@ def nats_texts(nats):
     return texts([json.loads(body) for _, _, body in nats.messages("meerkat-events")])
 
 
+@pytest.mark.outside("starts nats-server")
 def test_what_is_too_large_for_nats_is_given_up(start, connect, tmp_path):
     """One is too large for the stream. Others are around the server's limit, which counts the headers."""
     nats = Nats(config="max_payload: 4000")

@@ -433,6 +433,7 @@ def test_a_proxy_carries_the_requests_that_the_settings_choose(own, connect, mak
             assert told in use_proxy(own, **settings)
 
 
+@pytest.mark.real_time("uses network namespaces")
 def test_a_proxy_gets_only_checked_addresses_of_a_guarded_request(connect, make_web, pem):
     with own_network(), contextlib.closing(Tinyproxy()) as proxy:
         add_address(PUBLIC)

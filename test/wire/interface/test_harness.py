@@ -68,6 +68,7 @@ def test_a_hard_restart_after_an_upgrade_is_a_crash(make_server, online, upgrade
     online(s.start(), 1)
 
 
+@pytest.mark.real_time("measures memory")
 def test_the_serving_process_is_measured_after_an_upgrade(make_server):
     s = make_server()
     for _ in range(2):
@@ -85,6 +86,7 @@ def test_the_serving_process_is_measured_after_an_upgrade(make_server):
     s.kill()
 
 
+@pytest.mark.real_time("starts pytest")
 @pytest.mark.parametrize("source, passes", [
     ("def test_it(): pytest.skip('no IPv6 here')", True),
     ("def test_it(): pytest.skip('the feature is missing')", False),
@@ -95,7 +97,7 @@ def test_the_serving_process_is_measured_after_an_upgrade(make_server):
 def test_a_skip_fails_unless_it_is_listed(tmp_path, source, passes):
     for file in "conftest.py", "allowed-skips.txt", "pytest.ini":
         shutil.copy(os.path.join(ROOT, "test", file), tmp_path)
-    for name in "lib", "sim", "selection.py", "extended.txt":
+    for name in "lib", "sim", "selection.py", "timeouts.py", "quick.txt":
         (tmp_path / name).symlink_to(os.path.join(ROOT, "test", name))
     (tmp_path / "test_one.py").write_text("import pytest\n%s\n" % source)
     env = dict(os.environ, MEERKAT_BUILD=BUILD, MEERKAT_TEST_PART="1/1")
@@ -116,10 +118,11 @@ def test_an_element_is_read_as_soon_as_its_last_byte_has_come(length, piece):
     assert [kind for kind, _ in reader.events] == ["open", "element"]
 
 
-@pytest.mark.parametrize("suite,chosen", [("quick", "b"), ("rest", "aac"), ("all", "aabc")])
+@pytest.mark.real_time("starts pytest")
+@pytest.mark.parametrize("suite,chosen", [("quick", "aac"), ("rest", "b"), ("all", "aabc")])
 def test_the_quick_tests_and_the_rest_are_all_tests(tmp_path, suite, chosen):
     shutil.copy(selection.__file__, tmp_path / "conftest.py")
-    (tmp_path / "extended.txt").write_text("# A comment\ntest_1.py::test_a\ntest_2*.py\n")
+    (tmp_path / "quick.txt").write_text("# A comment\ntest_1.py::test_a\ntest_2*.py\n")
     (tmp_path / "test_1.py").write_text(
         "import pytest\n@pytest.mark.parametrize('x', [1, 2])\ndef test_a(x): pass\ndef test_b(): pass\n")
     (tmp_path / "test_2.py").write_text("def test_c(): pass\n")
@@ -128,15 +131,23 @@ def test_the_quick_tests_and_the_rest_are_all_tests(tmp_path, suite, chosen):
     assert "".join(part[0] for part in listed.split("::test_")[1:]) == chosen
 
 
-def test_extended_txt_names_only_tests_that_exist():
+@pytest.mark.simulated(only=True)
+def test_a_simulation_refuses_to_measure(server):
+    for measure in server.rss, server.cpu_seconds:
+        with pytest.raises(AssertionError, match="real_time"):
+            measure()
+
+
+def test_quick_txt_names_only_tests_that_exist():
     def exists(line):
         pattern, *names = line.split("::")
         texts = [file.read_text() for file in selection.TEST.glob(pattern)]
         return any(all(name.rstrip("*") in text for name in names) or "import *" in text for text in texts)
 
-    assert [line for line in selection.EXTENDED if not exists(line)] == []
+    assert [line for line in selection.QUICK if not exists(line)] == []
 
 
+@pytest.mark.real_time("measures CPU time")
 def test_the_cpu_time_of_a_child_that_ends_during_the_reading_counts(monkeypatch):
     before = mk.process.cpu_of_tree(os.getpid())
     child = subprocess.Popen([sys.executable, "-c", "import time\nwhile time.process_time() < 0.2: pass"])

@@ -12,6 +12,8 @@ import pytest
 
 import mk
 
+pytestmark = pytest.mark.outside("starts meerkat-bench")
+
 SCENARIOS = pathlib.Path(__file__).parents[2] / "bench" / "scenarios"
 OPEN_REGISTRATION = {"host_types": {"people": {"plugins": {"register": {
     "registration": True, "password_min": 1, "per_address": 1000, "total": 1000}}}}}

@@ -125,6 +125,7 @@ def test_markers_stay_out_of_a_light_rooms_archive(s, connect):
     assert "Hello" in archived and MARKERS not in archived
 
 
+@pytest.mark.real_time("uses libfaketime")
 @pytest.mark.skipif(FAKETIME is None, reason="needs libfaketime")
 def test_the_inbox_follows_the_retention_of_the_archive(make_server, connect):
     s = make_server(start=False)

@@ -15,6 +15,8 @@ from mk.api import basic
 from mk.http import Http
 from mk.server import BUILD, ROOT, Server
 
+pytestmark = pytest.mark.real_time("runs a benchmark")
+
 
 @pytest.mark.heavy
 def test_others_lose_nothing_in_any_way_of_abuse():

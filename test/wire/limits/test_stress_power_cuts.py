@@ -7,7 +7,8 @@ import pytest
 
 from mk.server import BUILD, ROOT, is_sanitized
 
-pytestmark = pytest.mark.heavy
+pytestmark = [pytest.mark.real_time("runs a benchmark"),
+              pytest.mark.heavy]
 
 
 def power_cuts(folder, *arguments):

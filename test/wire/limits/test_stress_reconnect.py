@@ -8,6 +8,8 @@ import pytest
 
 from mk.server import BUILD, ROOT
 
+pytestmark = pytest.mark.real_time("runs a benchmark")
+
 COMMAND = os.path.join(ROOT, "test", "bench", "reconnect")
 
 

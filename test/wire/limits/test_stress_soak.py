@@ -9,6 +9,8 @@ import pytest
 
 from mk.server import BUILD, ROOT
 
+pytestmark = pytest.mark.real_time("runs a benchmark")
+
 BENCH = os.path.join(ROOT, "test", "bench")
 NO_LOSS = {"sent": 9, "received": 9, "lost": 0, "refused": 0, "duplicates": 0}
 

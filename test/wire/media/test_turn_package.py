@@ -11,6 +11,8 @@ from mk import Account
 from mk.installed import ADDRESS, DOMAIN, Installed, add_address, own_network
 from mk.turn_client import Turn, offered
 
+pytestmark = pytest.mark.real_time("uses network namespaces")
+
 needs_coturn = pytest.mark.skipif(not shutil.which("turnserver"), reason="no coturn")
 UNAUTHORIZED, FORBIDDEN = 401, 403
 

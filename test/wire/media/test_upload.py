@@ -339,6 +339,7 @@ def test_an_operator_removes_a_file(s, alice):
     assert "no address" in s.ctl("upload", "remove", "/upload/x/y/z", check=False).stderr
 
 
+@pytest.mark.real_time("measures memory")
 def test_a_large_file_needs_no_memory(make_server, connect):
     """100 MB up and down: the server holds some pieces of it, never all."""
     s = with_upload(max_size="100MB").start()

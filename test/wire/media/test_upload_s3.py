@@ -9,8 +9,9 @@ import mk
 from mk import s3
 from support.upload import files_of, get, put, slot, upload, with_upload
 
-pytestmark = pytest.mark.skipif(not os.path.exists(os.path.join(mk.server.BUILD, "modules", "s3.so")),
-                                reason="built without libcurl")
+pytestmark = [pytest.mark.outside("starts programs from npm"),
+              pytest.mark.skipif(not os.path.exists(os.path.join(mk.server.BUILD, "modules", "s3.so")),
+                                 reason="built without libcurl")]
 
 
 @pytest.fixture(scope="module")

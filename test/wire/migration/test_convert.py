@@ -35,6 +35,7 @@ def server(make_server):
     return make_server(ROOMS)
 
 
+@pytest.mark.outside("starts another XMPP server")
 @pytest.mark.skipif(not others.PROSODY, reason="no prosody, or no unshare")
 @pytest.mark.parametrize("auth", ["internal_hashed", "internal_plain"])
 def test_prosody(other, server, connect, auth):
@@ -53,6 +54,7 @@ def test_prosody(other, server, connect, auth):
     check_room(connect, server, juliet, romeo)
 
 
+@pytest.mark.outside("starts another XMPP server")
 @pytest.mark.skipif(not others.PROSODY or not others.MIGRATOR, reason="no prosody, or no unshare")
 def test_what_prosody_exports(other, server, connect):
     """The files of prosody-migrator (XEP-0227)."""
@@ -318,6 +320,7 @@ INSERT INTO pubsub_item (service_domain, service_user, node_id, item_id, publish
 """.format(TUNE)
 
 
+@pytest.mark.outside("starts MariaDB")
 def test_database_of_mongooseim(database, server, connect):
     """Its archives hold terms; rooms of both kinds come, too."""
     folder = os.environ.get("MEERKAT_TEST_MONGOOSEIM")

@@ -138,6 +138,7 @@ def write_source(old, port):
         "FOLDER", old.folder))
 
 
+@pytest.mark.outside("starts another XMPP server")
 @pytest.mark.parametrize("kind", [
     pytest.param(Prosody, marks=pytest.mark.skipif(not others.PROSODY, reason="no prosody, or no unshare")),
     pytest.param(Ejabberd, marks=[pytest.mark.heavy, pytest.mark.skipif(

@@ -16,6 +16,8 @@ from mk.server import BUILD
 from support.convert import DOMAIN, ROOMS, TUNE, check, check_room, keys
 from support.portable import rows
 
+pytestmark = pytest.mark.outside("starts escript")
+
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, HERE)
 

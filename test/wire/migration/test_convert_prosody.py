@@ -128,6 +128,7 @@ def check_all(server, connect, url):
     assert server.ctl("account", "register", "tybalt@" + DOMAIN, "other", check=False).returncode != 0
 
 
+@pytest.mark.outside("starts another XMPP server")
 @needs_prosody
 @pytest.mark.parametrize("storage", ["internal", "sql"])
 def test_a_real_prosody(prosody, server, connect, storage):

@@ -144,6 +144,7 @@ def test_messages_keep_their_ids_and_prefixes(tmp_path):
     assert document.find(".//{urn:p}note").attrib == {"{urn:p}by": "Ju"} and left == []
 
 
+@pytest.mark.outside("starts MariaDB")
 def test_databases(database, make_server, connect, tmp_path):
     """MongooseIM 6.8 with both generations of PubSub tables; then ejabberd's compress_xml."""
     blob = "bytea" if database.schema == "pg.sql" else "blob"

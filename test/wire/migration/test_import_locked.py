@@ -75,6 +75,7 @@ def test_banned_at_ejabberd(server, gets_in, connect, tmp_path):
                                       % BAN))
 
 
+@pytest.mark.outside("starts MariaDB")
 def test_on_the_blocklist_of_mongooseim(database, server, gets_in):  # noqa: F811
     database.run_sql(MONGOOSEIM.replace("BYTES", "bytea" if database.schema == "pg.sql" else "blob") + """
         CREATE TABLE blocklist (luser varchar(250), lserver varchar(250), reason text);

@@ -79,6 +79,7 @@ def mongooseim(db, sql):
         for who in (JULIET, ROMEO, TYBALT)) + sql.replace("DOMAIN", DOMAIN).replace("PAYLOAD", PAYLOAD))
 
 
+@pytest.mark.outside("starts MariaDB")
 def test_people_of_a_node_of_mongooseim(database, server, connect):  # noqa: F811
     mongooseim(database, """
         CREATE TABLE pubsub_affiliations (nidx BIGINT, luser text, lserver text, aff SMALLINT);
@@ -94,6 +95,7 @@ def test_people_of_a_node_of_mongooseim(database, server, connect):  # noqa: F81
     check_diary(connect, server)
 
 
+@pytest.mark.outside("starts MariaDB")
 def test_people_of_a_node_in_the_database_of_ejabberd(database, server, connect):  # noqa: F811
     database.run_sql("""
         CREATE TABLE users (username text, password text, serverkey text, salt text, iterationcount integer);
@@ -113,6 +115,7 @@ def test_people_of_a_node_in_the_database_of_ejabberd(database, server, connect)
     check_diary(connect, server)
 
 
+@pytest.mark.outside("starts MariaDB")
 def test_rows_that_were_not_read_are_counted(database, server):  # noqa: F811
     mongooseim(database, """
         CREATE TABLE smart_markers (luser text);
@@ -131,6 +134,7 @@ def test_rows_that_were_not_read_are_counted(database, server):  # noqa: F811
         "left out: 2 rows of the table pubsub_items that belong to no row of pubsub_nodes"]
 
 
+@pytest.mark.outside("starts MariaDB")
 def test_a_node_of_mongooseim_without_a_limit(database, server, connect):  # noqa: F811
     mongooseim(database, """
         CREATE TABLE pubsub_subscription (service_domain text, service_user text, node_id text,

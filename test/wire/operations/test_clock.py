@@ -15,7 +15,8 @@ from support.clock import FAKETIME, run
 from support.mam import form, query
 from support.offline import leave, rest
 
-pytestmark = pytest.mark.skipif(FAKETIME is None, reason="needs libfaketime")
+pytestmark = [pytest.mark.real_time("uses libfaketime"),
+              pytest.mark.skipif(FAKETIME is None, reason="needs libfaketime")]
 BEHIND_OR_AHEAD = ["-3d", "-20y", "+40d"]
 
 

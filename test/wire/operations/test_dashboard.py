@@ -12,6 +12,8 @@ import pytest
 import yaml
 from mk.federation import NOBODY
 
+pytestmark = pytest.mark.outside("starts dqlite")
+
 ETC = os.path.join(mk.server.ROOT, "etc")
 RULES = os.path.join(ETC, "prometheus", "meerkat.rules.yml")
 

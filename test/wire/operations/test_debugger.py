@@ -8,7 +8,11 @@ import shlex
 import shutil
 import subprocess
 
+import pytest
+
 import mk
+
+pytestmark = pytest.mark.real_time("uses gdb")
 
 GDB = ["gdb", "-nx", "-batch", "-iex", "set debuginfod enabled off"]
 MEERKATD = os.path.join(mk.server.BUILD, "meerkatd")

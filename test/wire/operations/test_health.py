@@ -226,6 +226,7 @@ def test_one_cause_is_one_finding(site, tmp_path):
     site.finds(r"error certificate a.example: has expired.*also affects.*\(invite\)")
 
 
+@pytest.mark.real_time("uses network namespaces")
 def test_an_old_machine_that_is_off(tmp_path):
     with own_network(), contextlib.ExitStack() as cleanup:
         site = Site(tmp_path)
@@ -236,6 +237,7 @@ def test_an_old_machine_that_is_off(tmp_path):
         site.finds(r"error connect a.example: .*198.51.100.1.*\(upload\) -> .*an old one")
 
 
+@pytest.mark.real_time("uses network namespaces")
 def test_a_loopback_record_and_a_closed_port_443(tmp_path):
     with own_network(), contextlib.ExitStack() as cleanup:
         site = Site(tmp_path)
@@ -313,6 +315,7 @@ def test_a_missing_intermediate(site, tmp_path):
     site.finds()
 
 
+@pytest.mark.outside("starts another XMPP server")
 @pytest.mark.skipif(not others.PROSODY, reason="no nsd, or no prosody")
 def test_the_log_tells_why_a_prosody_user_cannot_enter_a_room(network, connect):
     s = network.server(DOMAIN)

@@ -313,6 +313,7 @@ def test_why_a_server_is_not_running(make_server):
     assert "does not have the address" in why_down(s)
 
 
+@pytest.mark.real_time("replaces the cgroup file, as a simulation does")
 def test_a_service_that_does_not_start_at_boot(make_server, tmp_path):
     """The server sees systemd's files in a mount namespace of its own."""
     s = make_plain(make_server(start=False))

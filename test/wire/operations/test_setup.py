@@ -91,6 +91,7 @@ def test_the_example_of_older_files(s, type_, stays):
     assert (line.replace("\n  ", "\n# ") in s.read("meerkat.yml")) != stays
 
 
+@pytest.mark.real_time("uses a terminal")
 def test_it_asks_at_a_terminal(s):
     s.setup(DOMAIN)
     s.start()

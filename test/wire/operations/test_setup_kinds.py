@@ -14,6 +14,8 @@ import mk
 from mk.browser import Pages
 from mk.installed import DOMAIN, Installed, own_network
 
+pytestmark = pytest.mark.real_time("uses network namespaces")
+
 USAGE, FAILED = 2, 1
 CA = "https://127.0.0.1:14000/dir"
 
@@ -60,6 +62,7 @@ def test_a_family_has_contacts_and_an_administrator_also_in_a_new_domain(s, conn
     assert "https://new.test/invite/" in said and "group 'everybody'" in said
 
 
+@pytest.mark.real_time("uses a terminal")
 def test_it_offers_converse(s, tmp_path):
     s.write("host_types: { people: { plugins: { webchat: { folder: %s } } } }\n" % tmp_path,
             "conf.d", "a.yml")
@@ -142,6 +145,7 @@ def test_settings_that_fail_are_removed(s):
     s.setup(DOMAIN, "--kind", "family")
 
 
+@pytest.mark.real_time("uses a terminal")
 @pytest.mark.parametrize("consent", ["yes", "no"])
 def test_it_asks_for_the_kind_and_for_consent(s, consent):
     """No server is started, so no CA is contacted."""

@@ -57,6 +57,7 @@ def test_top_names_who_is_busy(s, talk):
     assert "kind" in s.ctl("top", "--once").stdout
 
 
+@pytest.mark.real_time("uses a terminal")
 def test_top_is_live_in_a_terminal(s, talk):
     room, _ = talk
     ctl = os.path.join(s.build, "meerkatctl")

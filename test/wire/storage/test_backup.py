@@ -174,6 +174,7 @@ def test_what_is_no_whole_backup_changes_nothing(full, make_server, connect, tmp
     assert sorted(os.listdir(tmp_path)) == ["backup", "bad"]
 
 
+@pytest.mark.outside("starts MariaDB")
 @pytest.mark.parametrize("from_, to", [("sqlite", "pgsql"), ("pgsql", "sqlite"),
                                        ("mysql", "pgsql"), ("pgsql", "mysql"),
                                        ("memory", "sqlite"), ("sqlite", "memory")])
@@ -190,6 +191,7 @@ def test_from_one_backend_into_another(full, make_server, connect, tmp_path, fro
     check_people(new, connect, [])
 
 
+@pytest.mark.real_time("mounts a file system")
 @pytest.mark.parametrize("left", [1, 36])
 def test_a_full_disk_loses_nothing(small_disk, full, make_server, connect, tmp_path, left):
     """It is full before anything happens, or when a part of the backup is in storage."""

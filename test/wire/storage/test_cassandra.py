@@ -23,6 +23,8 @@ from mk.nodes import Nodes
 from mk.server import BUILD
 from support.mam import RETRACT, all_bodies, ask, query, rsm, talk
 
+pytestmark = pytest.mark.outside("starts Cassandra")
+
 DAY_MS = 86400000
 heavy = pytest.mark.heavy
 _prefixes = ("test-%d-%d-%d" % (time.time(), os.getpid(), k) for k in itertools.count())

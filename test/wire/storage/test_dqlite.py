@@ -24,6 +24,8 @@ from mk.server import DOMAIN
 from mk.sm import SmClient
 from mk.split import Machines
 
+pytestmark = pytest.mark.outside("starts dqlite")
+
 ROSTER = "jabber:iq:roster"
 ROOMY = {"host_types": {"people": {"plugins": {"roster": {"max_items": 100000, "max_name": 20000},
                                                "offline": {"max_messages": 100000}}}}}

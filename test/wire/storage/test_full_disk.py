@@ -13,7 +13,8 @@ import support.upload
 from support.backup import small_disk  # noqa: F401
 from support.mam import all_bodies, talk
 
-pytestmark = mk.without("inbox", "events", why="their copies of large messages only take time")
+pytestmark = [pytest.mark.real_time("mounts a file system"),
+              mk.without("inbox", "events", why="their copies of large messages only take time")]
 
 LARGE = "x" * 60000
 MESSAGES = 170               # more than the WAL and the reserve hold

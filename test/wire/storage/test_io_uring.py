@@ -12,6 +12,8 @@ import pytest
 
 from mk import Server, text
 
+pytestmark = pytest.mark.real_time("tests the kernel's io_uring")
+
 IO_URING_SETUP, IO_URING_ENTER = 425, 426
 # What a seccomp filter may answer: seccomp(2).
 KILL, TRAP, REFUSE, ALLOW = 0x80000000, 0x30000, 0x50000 | errno.EPERM, 0x7fff0000

@@ -8,6 +8,8 @@ from mk import Account, AuthFailed, certs, mariadb, name
 from mk.relay import Relay
 from support.mam import form, query
 
+pytestmark = pytest.mark.outside("starts MariaDB")
+
 
 def storage(settings, **more):
     return {"storage": {"default": "mysql", "backends": {"mysql": settings}, **more}}

@@ -23,6 +23,7 @@ def in_sqlite(s, statements):
     raise AssertionError("no database has a roster")
 
 
+@pytest.mark.outside("starts MariaDB")
 @pytest.mark.parametrize("kind", ["sqlite", "pgsql", "mysql"])
 def test_an_older_server_goes_on_with_newer_tables(make_server, connect, kind):
     db = database.shared(kind) if kind != "sqlite" else None

@@ -21,6 +21,8 @@ from mk.relay import Relay
 from mk.server import BUILD, ROOT, Ports
 from support.mam import RETRACT, all_bodies, ask, form, query, rsm, talk
 
+pytestmark = pytest.mark.outside("starts OpenSearch")
+
 HAPROXY = shutil.which("haproxy", path=os.environ["PATH"] + ":/usr/sbin")
 FEATURES = pytest.mark.parametrize("feature", ["archive", "search"])
 heavy = pytest.mark.heavy

@@ -253,6 +253,7 @@ def test_check_verifies_what_a_failover_needs(watched, make_server):
     until(lambda: "no replica" in findings(s, "redis"), sentinel)
 
 
+@pytest.mark.real_time("keeps Redis busy with a script")
 def test_the_start_waits_for_a_busy_redis(redis, make_server):
     redis.cli("config", "set", "lua-time-limit", "1")
     with socket.socket(socket.AF_UNIX) as other:

@@ -135,6 +135,7 @@ def test_a_stopped_server_takes_all_or_nothing(site):
     assert x.state() == ({**x.old[0], "data/secret.key": x.new[0]["data/secret.key"]}, *x.new[1:])
 
 
+@pytest.mark.outside("starts dqlite")
 @pytest.mark.parametrize("storage", [SQLITE, DQLITE], ids=["sqlite", "dqlite"])
 def test_every_file_of_the_old_state_may_be_damaged(site, storage):
     x = site(storage)
@@ -183,6 +184,7 @@ def test_new_files_belong_to_the_owner_of_the_data_folder(site):
     assert {"meerkat.db", "secret.key", "journal", "a"} <= made.keys() and set(made.values()) == {owner}
 
 
+@pytest.mark.outside("starts dqlite")
 def test_a_backup_that_is_too_large_changes_nothing(site, make_server, connect):
     x, big = site(DQLITE), make_server()
     c, away = connect(big.account(), server=big), big.account()
@@ -241,6 +243,7 @@ def test_a_running_server_survives_a_killed_restore(site):
         assert x.s.alive() and x.state() == state
 
 
+@pytest.mark.outside("starts dqlite")
 @pytest.mark.parametrize("storage", [SQLITE, DQLITE], ids=["sqlite", "dqlite"])
 def test_a_server_is_killed_while_it_replaces_its_own_rows(site, storage):
     x = site(storage)

@@ -76,6 +76,7 @@ def test_the_suite(choice, least):
     assert passed_cases(choice, LONG_CASES) >= least
 
 
+@pytest.mark.real_time("uses libfaketime")
 @pytest.mark.skipif(FAKETIME is None, reason="needs libfaketime")
 @pytest.mark.skipif(is_sanitized(BUILD), reason="a sanitizer wants to be loaded before libfaketime")
 def test_no_version_comes_again_while_the_clock_stands_still():

@@ -167,6 +167,7 @@ def test_postgresql(serve, attempt):
     assert attempt(server, ALICE) is None
 
 
+@pytest.mark.outside("starts MariaDB")
 def test_mariadb(serve, attempt):
     d = mariadb.shared()
     d.sql("CREATE DATABASE shop CHARACTER SET utf8mb4; CREATE USER shop IDENTIFIED BY 'secret'; "

@@ -83,6 +83,7 @@ def stalling(kind, make_server):
             server.stop()
 
 
+@pytest.mark.outside("starts MariaDB")
 @pytest.mark.parametrize("kind", ["pgsql", "mysql", "redis", "riak",
                                   pytest.param("cassandra", marks=pytest.mark.heavy)])
 def test_a_stalled_write_undoes_nothing(stalling, kind):

@@ -45,6 +45,7 @@ def fill_dqlite(s, connect):
     return s
 
 
+@pytest.mark.outside("starts dqlite")
 def test_users_chat_and_operators_make_room(full, connect):
     s = full
     cleo = connect(s.cleo, server=s, presence="")
@@ -66,6 +67,7 @@ def test_users_chat_and_operators_make_room(full, connect):
     assert query(dora).bodies == ["first", "second", "third"]
 
 
+@pytest.mark.outside("starts dqlite")
 def test_a_purge_includes_the_queued_rows_that_fill_the_backend_during_the_command(make_server, connect):
     s = make_server(start=False)
     s.config["storage"] = {**storage(max_size="1MB"), "append_wait": "1s"}
@@ -78,6 +80,7 @@ def test_a_purge_includes_the_queued_rows_that_fill_the_backend_during_the_comma
     assert "a command does not see" not in s.log()
 
 
+@pytest.mark.outside("starts dqlite")
 def test_backup_copy_upgrade_and_stop_include_the_rows_that_wait(full, connect):
     s = full
     cleo, dora = (connect(account, server=s, presence="") for account in (s.cleo, s.dora))

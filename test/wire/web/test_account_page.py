@@ -86,6 +86,7 @@ def test_a_configuration_without_logins_of_accounts_gets_a_warning(s, server):
     assert warning not in s.ctl("check-config", s.path("meerkat.yml")).stderr
 
 
+@pytest.mark.outside("starts a browser")
 def test_devices_and_tokens_are_revoked(s, connect, page):
     alice = s.account()
     Device(connect, alice, server=s).password()
@@ -109,6 +110,7 @@ def test_devices_and_tokens_are_revoked(s, connect, page):
     assert not [line for line in page.console() if line["source"] in ("security", "javascript")]
 
 
+@pytest.mark.outside("starts a browser")
 def test_usage_and_export(s, connect, page, tmp_path):
     alice = s.account()
     connect(alice, server=s).iq("set", "<query xmlns='jabber:iq:roster'><item jid='b@meerkat.test'/></query>")
@@ -125,6 +127,7 @@ def test_usage_and_export(s, connect, page, tmp_path):
     assert any("b@meerkat.test" in row.values() for row in json.loads(file.read_bytes())["items"])
 
 
+@pytest.mark.outside("starts a browser")
 def test_a_new_password_needs_the_old_one_and_locks_devices_out(s, connect, page):
     alice = s.account()
     phone = connect(alice, server=s)
@@ -144,6 +147,7 @@ def test_a_new_password_needs_the_old_one_and_locks_devices_out(s, connect, page
     page.says("Remove account")
 
 
+@pytest.mark.outside("starts a browser")
 def test_removal_needs_the_password(s, page):
     alice = s.account()
     page.enter(s, alice)
@@ -157,6 +161,7 @@ def test_removal_needs_the_password(s, page):
     assert s.request("account check", jid=alice.jid)["code"] == "not-found"
 
 
+@pytest.mark.outside("starts a browser")
 @pytest.mark.parametrize("plugin", ["account-page", "register"])
 def test_the_operator_switches_both_off_also_for_the_api(s, page, request, plugin):
     alice = s.account()

@@ -10,6 +10,8 @@ from mk.api import Api, basic, code_of
 from mk.console import Console
 from mk.regions import Regions
 
+pytestmark = pytest.mark.outside("starts a browser")
+
 DOMAIN, OTHER = mk.server.DOMAIN, mk.server.OTHER
 MARKUP = "<img src=x onerror=alert(1)>"
 BOB = "bob@" + DOMAIN

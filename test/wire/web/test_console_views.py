@@ -19,6 +19,8 @@ from mk.nodes import Nodes
 from mk.pebble import Pebble
 from mk.server import ROOT
 
+pytestmark = pytest.mark.outside("starts a browser")
+
 DOMAIN = mk.server.DOMAIN
 ADA, PASSWORD = "ada@" + DOMAIN, "a long passphrase"
 MARKUP = "<img src=x onerror=alert(1)>"

@@ -12,6 +12,8 @@ import mk
 from mk import NS, child, name, npm, text
 from mk.browser import Browser, Pages, missing
 
+pytestmark = pytest.mark.outside("starts a browser")
+
 VERSION = "14.0.0"
 # Converse looks for the place of OMEMO's library in the `src` of scripts.
 PAGE = """<!DOCTYPE html><html lang="en"><meta charset="utf-8"><title>Converse</title>

@@ -11,6 +11,8 @@ import mk
 from mk import npm
 from mk.browser import Pages
 
+pytestmark = pytest.mark.outside("starts programs from npm")
+
 PATH = "/converse.js/-/converse.js-14.0.0.tgz"
 
 
