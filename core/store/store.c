@@ -1028,11 +1028,13 @@ enum mk_store_status mk_get_many(struct mk_store *st, const struct mk_table *t,
 	return s == MK_STORE_OK && mk_append_defers(i) ? get_deferred(st, i, keys, n, rows_out) : s;
 }
 
-static enum mk_store_status rows_seen(const struct mk_table_info *i, enum mk_store_status s,
-	const struct mk_rows *rows)
+static enum mk_store_status rows_seen(struct mk_store *st, const struct mk_table_info *i,
+	enum mk_store_status s, const struct mk_rows *rows)
 {
 	if (s == MK_STORE_OK)
 		mk_rows_seen(i, rows);
+	if (mk_scratch_is_checked())           /* one large page fails the check, too */
+		mk_scratch_admits(st, i->table);
 	return s;
 }
 
@@ -1058,7 +1060,7 @@ enum mk_store_status mk_query(struct mk_store *st, const struct mk_table *t,
 	}
 	if (!mk_scratch_admits(st, t))
 		return MK_STORE_RETRY;
-	CALL(st, i, MK_OP_QUERY, range_owner(i, partition, &range), rows_seen(i,
+	CALL(st, i, MK_OP_QUERY, range_owner(i, partition, &range), rows_seen(st, i,
 		be->query(conn, t, partition, &range, st->arena, rows_out), rows_out));
 }
 

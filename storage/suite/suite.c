@@ -28,6 +28,7 @@
 #include "store/cursor.h"
 #include "store/inner.h"
 #include "base/log.h"
+#include "base/memory.h"
 
 /* ---- tables -------------------------------------------------------------------- */
 
@@ -983,6 +984,24 @@ static void test_a_cursor_frees_its_pages_and_what_the_body_reads(void **state)
 	assert_int_equal(n, 100);
 	mk_store_job_end(st);
 	assert_int_equal(st->charged, 0);
+}
+
+static void test_a_large_job_reads_no_more_when_memory_is_short(void **state)
+{
+	struct mk_rows rows;
+
+	(void)state;
+	mk_memory_set_limits(INT64_C(1) << 40, INT64_MAX);
+	mk_arena_alloc(mk_store_arena(st), 9 << 20);
+	OK(mk_query(st, &things, V(T(D), T("ann")), NULL, &rows));
+	assert_int_equal(mk_memory_charged(MK_MEMORY_JOBS) >> 20, 9);
+	mk_memory_set_limits(1 << 20, INT64_MAX);
+	IS(mk_query(st, &things, V(T(D), T("ann")), NULL, &rows), RETRY);
+	IS(mk_scan(st, &things, MK_STR(D), NULL, 1, &rows), RETRY);
+	mk_store_job_end(st);
+	OK(mk_query(st, &things, V(T(D), T("ann")), NULL, &rows));
+	assert_int_equal(mk_memory_charged(MK_MEMORY_JOBS), 0);
+	mk_memory_set_limits(INT64_C(1) << 40, INT64_MAX);
 }
 
 static bool always(const void *arg) { return arg == NULL; }
@@ -2585,7 +2604,9 @@ static const struct { struct CMUnitTest test; uint32_t claims; } cases[] = {
 	CASE(test_scan_walks_a_domain_in_key_order, KEY_ORDER),
 	CASE(test_scan_keeps_a_partition_together_in_a_stable_order, 0),
 	CASE(test_cursors_nest_and_may_delete_what_they_have_seen, 0),
-	CASE(test_a_cursor_frees_its_pages_and_what_the_body_reads, 0),
+	/* Without key order, a backend may have to read more than the page. */
+	CASE(test_a_cursor_frees_its_pages_and_what_the_body_reads, KEY_ORDER),
+	CASE(test_a_large_job_reads_no_more_when_memory_is_short, 0),
 	CASE(test_a_walk_that_is_cut_short_has_failed, 0),
 	CASE(test_each_partition_is_visited_once, 0),
 	CASE(test_add_sums_and_makes_rows, CONDITIONS),

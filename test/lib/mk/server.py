@@ -230,7 +230,8 @@ class Server:
         self.ready_socket.bind(notify)
         # Memory images allowed: leak checks and rss() look into the process.
         env = dict(os.environ, NOTIFY_SOCKET=notify, MEERKAT_ALLOW_CORE="1", **self.env)
-        env.setdefault("MEERKAT_CHECK_JOBS", "16")       # megabytes that a job may hold
+        if "PYTEST_CURRENT_TEST" in env:                # benchmarks run without the check
+            env.setdefault("MEERKAT_CHECK_JOBS", "16")  # megabytes that a job may hold
         self.log_start = os.path.getsize(self.log_path) if os.path.exists(self.log_path) else 0
         with open(self.log_path, "ab") as log:
             self.process = subprocess.Popen(
