@@ -567,6 +567,7 @@ class Model:
         parties |= set(ACCOUNTS) if m.kind == "muc" else set()
         if any(self.are_apart(a, b) for a in parties for b in parties):
             self._allow_second_id(m)
+            m.may_bounce = True      # the other server may not have started yet
 
     def _allow_second_id(self, m):
         m.may_be_resent = True
