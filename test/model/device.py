@@ -279,9 +279,11 @@ class Device(Connection):
             self.sm, self.sm_id = True, el.get("id")
 
     def _on_iq(self, el):
+        if el.get("type") == "error":      # it may quote the request
+            return
         for item in el.iterfind("{%s}query/{%s}item" % (NS.ROSTER, NS.ROSTER)):
             self.roster[name_of(item.get("jid"))] = subscription(item)
-        for command in el.iterfind("{%s}*" % BLOCKING) if el.get("type") != "error" else ():
+        for command in el.iterfind("{%s}*" % BLOCKING):
             names = {name_of(item.get("jid")) for item in command}
             if name(command) == "unblock":
                 self.blocked -= names or set(self.blocked)
