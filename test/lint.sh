@@ -82,6 +82,10 @@ rule 'banned: queries with escaped text (use parameters)' "$(places \
 rule 'FNV is written once (use <meerkat/hash.h>)' "$(places \
 	'(?i)\b(0x0*(100000001b3|1000193|cbf29ce484222325|811c9dc5)|1099511628211|16777619|14695981039346656037|2166136261)[ul]*\b' \
 	"${code[@]}" | grep -vE '^  (core/include|test/compat/abi/[0-9.]+)/meerkat/hash\.h:')"
+# core/store implements the paging. A credential source returns one list of the length that its caller asks for.
+rule 'a loop pages through rows by hand (use <meerkat/cursor.h>)' "$(places \
+	'\bmk_rows \w+ = \{[^}]*\btrue\b|\b(while|for) \([^{\n]*\brows(\.|->)more\b' "${wrapped[@]}" |
+	grep -vE '^  (core/store/|test/|auth/internal/internal\.c:)')"
 rule 'libevent: evhttp, evdns, evtag and OpenSSL bufferevents are not for us' "$(places \
 	'\b(evhttp_|evdns_|evtag_|bufferevent_openssl)\w+' "${code[@]}")"
 

@@ -8,6 +8,8 @@
  */
 #include "account/inner.h"
 
+#include <meerkat/status.h>
+
 #include "account/record.h"
 #include "account/rights.h"
 #include "base/cluster_ops.h"
@@ -136,7 +138,7 @@ int mk_suspended_put(struct mk_store *st, const struct mk_jid *user, const char 
 	s = mk_put(st, &mk_suspended_table, row, MK_ANY);
 	mk_cache_bypass(st, false);
 	if (s != MK_STORE_OK)
-		return s == MK_STORE_RETRY ? -MK_EAGAIN : -MK_EIO;
+		return mk_store_code(s);
 	/* Block new logins first, then end the open sessions. */
 	mk_suspended_add(user, now, why);
 	if (mk_cluster != NULL)
@@ -175,7 +177,7 @@ int mk_account_resume(struct mk_store *st, const struct mk_jid *user)
 	s = mk_delete(st, &mk_suspended_table, key);
 	mk_cache_bypass(st, false);
 	if (s != MK_STORE_OK && s != MK_STORE_NOTFOUND)
-		return s == MK_STORE_RETRY ? -MK_EAGAIN : -MK_EIO;
+		return mk_store_code(s);
 	mk_suspended_end(user);
 	mk_rights_changed(user, MK_CHANGE_OTHER);
 	mk_log(NULL, MK_NOTICE, "account resumed", "user=%s", mk_jid_full(user));

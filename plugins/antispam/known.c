@@ -7,6 +7,7 @@
  */
 #include <meerkat/cache.h>
 #include <meerkat/removal.h>
+#include <meerkat/status.h>
 #include <meerkat/svc/roster.h>
 
 #include "antispam.h"
@@ -66,8 +67,6 @@ void known_forget(struct mk_entity *e)
 		*r = (struct recent){ .next = 0 };
 }
 
-static int failure(enum mk_store_status s) { return s == MK_STORE_RETRY ? -MK_EAGAIN : -MK_EIO; }
-
 int known_read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 	const struct mk_jid *other)
 {
@@ -86,7 +85,7 @@ int known_read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user
 	if (item.flags & ~(uint32_t)MK_ROSTER_PENDING)
 		return 1;
 	s = mk_get(st, &known_table, key, &row);
-	return s == MK_STORE_OK ? 1 : s == MK_STORE_NOTFOUND ? 0 : failure(s);
+	return s == MK_STORE_OK ? 1 : mk_store_failure(s);
 }
 
 int known_write(struct mk_store *st, const struct mk_jid *user, const struct mk_jid *other)
@@ -98,7 +97,7 @@ int known_write(struct mk_store *st, const struct mk_jid *user, const struct mk_
 	mk_cache_bypass(st, true);
 	enum mk_store_status s = mk_put(st, &known_table, row, MK_ANY);
 	mk_cache_bypass(st, false);
-	return s == MK_STORE_OK ? 0 : failure(s);
+	return mk_store_code(s);
 }
 
 static void forget_slot(struct mk_inst *i, struct mk_entity *e, bool is_named)

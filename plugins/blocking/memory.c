@@ -9,6 +9,7 @@
  */
 #include <meerkat/cache.h>
 #include <meerkat/reconcile.h>
+#include <meerkat/status.h>
 #include <meerkat/svc/roster.h>
 
 #include "blocking.h"
@@ -95,7 +96,7 @@ int lists_read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *acco
 
 	mk_metric_add(i, LOADS, 1);
 	if (s != MK_STORE_OK)
-		return s == MK_STORE_RETRY ? -MK_EAGAIN : -MK_EIO;
+		return mk_store_code(s);
 	return lists_make(i, st, account, d, out);
 }
 

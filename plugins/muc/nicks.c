@@ -9,6 +9,7 @@
 #include "nicks.h"
 
 #include <meerkat/cache.h>
+#include <meerkat/status.h>
 #include <meerkat/table_home.h>
 
 #include "room.h"
@@ -29,11 +30,6 @@ const struct mk_table nicks_table = {
 	.needs = MK_NEEDS(MK_NEED_CONDITIONS), .feature = "rooms", .traits = MK_HOME_ROOM,
 	.addresses = MK_ADDRESSES({ "nick", MK_ADDRESS_NONE, NULL }),
 };
-
-static int failure(enum mk_store_status s)
-{
-	return s == MK_STORE_RETRY ? -MK_EAGAIN : -MK_EIO;
-}
 
 /* ---- which are registered -------------------------------------------------------------- */
 
@@ -66,7 +62,7 @@ int nicks_check(struct mk_store *st, const struct mk_jid *address, struct mk_str
 	enum mk_store_status s = mk_get(st, &nicks_table, key, &row);
 
 	if (s != MK_STORE_OK && s != MK_STORE_NOTFOUND)
-		return failure(s);
+		return mk_store_code(s);
 	*is_taken_out = s == MK_STORE_OK &&
 		!mk_str_eq(mk_value_str(&row.v[N_JID]), mk_jid_bare(jid));
 	return 0;
@@ -82,7 +78,7 @@ int nicks_of(struct mk_store *st, const struct mk_jid *address, const struct mk_
 	enum mk_store_status s = mk_query(st, &nicks_table, &key, &range, &rows);
 
 	if (s != MK_STORE_OK && s != MK_STORE_NOTFOUND)
-		return failure(s);
+		return mk_store_code(s);
 	*out = s == MK_STORE_OK && rows.n != 0 ? mk_value_str(&rows.row[0].v[N_NICK]) : MK_STR_NONE;
 	return 0;
 }
@@ -134,7 +130,7 @@ int nicks_set(struct mk_store *st, const struct mk_jid *service,
 			if (err < 0)
 				return err;
 		} else if (s != MK_STORE_OK) {
-			return failure(s);
+			return mk_store_code(s);
 		}
 	}
 	if (is_taken)
@@ -143,7 +139,7 @@ int nicks_set(struct mk_store *st, const struct mk_jid *service,
 		const struct mk_value key[2] = { domain, mk_text(old) };
 		s = mk_delete(st, &nicks_table, key);
 		if (s != MK_STORE_OK && s != MK_STORE_NOTFOUND)
-			return failure(s);
+			return mk_store_code(s);
 	}
 	return 0;
 }

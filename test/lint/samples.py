@@ -61,6 +61,8 @@ REFUSED = {
                              "sqlite3_vmprintf sqlite3_snprintf"),
     "FNV": code("h *= 16777619u;", "h = 0x811C9DC5;", "h *= 0x00000100000001b3ULL;", "h = 2166136261U;",
                 "h = UINT64_C(14695981039346656037);"),
+    "a loop pages": code("struct mk_rows page = { .more = true };", "struct mk_rows r = { NULL, 0, true };",
+                         "} while (r == 0 && rows.more);", "for (n = 0; rows->more; n++)"),
     "libevent: evhttp": calls("evhttp_new evdns_base_new evtag_init bufferevent_openssl_socket_new"),
     "only core/xml/parse.c": calls("xmlCreatePushParserCtxt xmlNewParserCtxt xmlReadMemory xmlCtxtReadDoc "
                                    "xmlParseDoc xmlSAXUserParseMemory xmlSAXParseDoc xmlReaderForMemory"),

@@ -110,7 +110,6 @@ def test_commands_over_a_large_archive(local):
     assert site.s.ctl_json("mam", "purge", phone.bare, 0)[0]["removed"] == 403
 
 
-@pytest.mark.simulated
 def test_the_quota_of_a_large_archive(local):
     site = local(mam={"quota": "6MB"})
     phone = site.fill_archive(400, 30000)
