@@ -30,8 +30,6 @@ struct user {
 static struct mk_table_cache *_Atomic all;
 static _Thread_local char this_thread;
 
-#define EACH_CACHE(c) for (struct mk_table_cache *c = all; (c) != NULL; (c) = (c)->next)
-
 static bool is_lazy(const struct mk_table_cache *c) { return c->spec->flags & MK_TABLE_CACHE_LAZY; }
 
 /* Enters a running instance; the core's caches need none. -MK_EAGAIN: one is starting; -MK_ENOENT. */
@@ -155,23 +153,29 @@ static void schedule(struct mk_table_cache *c)
 	mk_worker_post(mk_worker(0), &c->msg);
 }
 
+/* Returns how many came before it. */
+static unsigned note_failure(struct mk_table_cache *c, const struct mk_inst *i)
+{
+	if (c->failures == 0)
+		mk_log(i, MK_WARN, "a copy in memory can't be read from storage", "cache=%s", c->spec->name);
+	return c->failures++;
+}
+
 static void done(struct mk_inst *i, void *data)
 {
 	struct reading *r = data;
 	struct mk_table_cache *c = r->cache;
 
 	if (r->result < 0) {
-		if (c->failures == 0)
-			mk_log(i, MK_WARN, "a copy in memory can't be read from storage; it is tried again",
-				"cache=%s", c->spec->name);
-		mk_wtimer_start(&c->timer, mk_backoff(FIRST_MS, LONGEST_MS, c->failures++), start_job);
+		mk_wtimer_start(&c->timer, mk_backoff(FIRST_MS, LONGEST_MS, note_failure(c, i)), start_job);
 	} else {
 		if (c->failures != 0)
 			mk_log(i, MK_NOTICE, "a copy in memory is read from storage again", "cache=%s",
 				c->spec->name);
 		c->failures = 0;
 		pthread_rwlock_rdlock(&c->lock);
-		const bool has_more = c->is_scheduled = c->stale.count != 0;
+		const bool has_more = c->stale.count != 0;
+		c->is_scheduled = has_more;
 		pthread_rwlock_unlock(&c->lock);
 		if (has_more)
 			start_job(&c->timer);
@@ -263,7 +267,7 @@ bool mk_table_caches_written(const struct mk_written *w)
 	struct mk_buf text = { 0 };
 	bool ok = true;
 
-	EACH_CACHE(c) {
+	for (struct mk_table_cache *c = all; c != NULL; c = c->next) {
 		if (!mk_cache_tables_match(&c->tables, w, NULL))
 			continue;
 		const uint32_t n = w->columns < c->tables.key_columns ? w->columns : c->tables.key_columns;
@@ -284,21 +288,21 @@ static void on_message(struct mk_inst *i, const struct mk_cluster_msg *m, struct
 	(void)e;
 	if (q != NULL)
 		mk_cluster_answer(&q, 0, MK_STR_NONE);
-	EACH_CACHE(c)
+	for (struct mk_table_cache *c = all; c != NULL; c = c->next)
 		if (c->plugin == (i != NULL ? i->module->plugin : NULL) && mk_streq(c->spec->name, m->name))
 			mk_table_cache_refresh(c, NULL, is_text ? m->bytes : MK_STR_NONE);
 }
 
 void mk_table_caches_missed(bool with_lazy)
 {
-	EACH_CACHE(c)
+	for (struct mk_table_cache *c = all; c != NULL; c = c->next)
 		if (c->plugin != NULL && (with_lazy || !is_lazy(c)) && (c->is_complete || c->is_scheduled))
 			mk_table_cache_refresh(c, NULL, MK_STR_NONE);
 }
 
 bool mk_table_caches_are_reading(void)
 {
-	EACH_CACHE(c)
+	for (struct mk_table_cache *c = all; c != NULL; c = c->next)
 		if (!is_lazy(c) && c->is_scheduled && c->failures == 0)
 			return true;
 	return false;
@@ -421,6 +425,8 @@ int mk_table_cache_add(struct mk_inst *i, const struct mk_table_cache_spec *spec
 	struct mk_store *st = mk_store_new();
 	r = read_key(*out, i, st, MK_STR_NONE);
 	mk_store_free(&st);
+	if (r < 0)
+		note_failure(*out, i);
 	/* An instance gets no messages until it runs. */
 	if (r < 0 || mk_cluster != NULL)
 		mk_table_cache_refresh(*out, NULL, MK_STR_NONE);
