@@ -10,6 +10,7 @@ from mk.server import DOMAIN
 from support import caches
 
 RELEASES = os.environ.get("MEERKAT_RELEASES", "")
+RELEASES = os.environ.get("MEERKAT_RELEASES", "")          # the folder that build.sh fills
 OLD_BUILD = os.path.join(RELEASES, "d919c7bd", "build")
 
 pytestmark = [pytest.mark.heavy, pytest.mark.simulated(only=True),

@@ -45,7 +45,7 @@ static void keep(const struct mk_value *v)
 
 static void keep_given(const struct mk_json *list)
 {
-	struct mk_value v[COLUMNS];
+	struct mk_value v[COLUMNS] = { 0 };
 
 	for (size_t k = 0; table->columns[k].name != NULL; k++)
 		v[k] = table->columns[k].type == MK_INT ? mk_int(mk_json_int(mk_json_at(list, k), 0))

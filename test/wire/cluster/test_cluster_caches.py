@@ -39,7 +39,8 @@ def w(nodes, connect):
 
 
 def reads(server, op):
-    return int(re.search(r'storage_operations_total\{.*op="%s"\} (\d+)' % op, server.ctl("metrics").stdout)[1])
+    metrics = server.ctl("metrics").stdout
+    return int(re.search(r'storage_operations_total\{.*op="%s"\} (\d+)' % op, metrics)[1])
 
 
 def test_each_declared_cache_has_a_case(nodes):
