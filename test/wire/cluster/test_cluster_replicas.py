@@ -94,6 +94,8 @@ def database_away(nodes):
         yield
     finally:
         nodes.proxies[2].refuse = False
+    # The node tries the database again only after a pause, in which the next test could not log in.
+    until(lambda: not nodes[2].alive() or nodes[2].request("account list", domain=nodes[2].domain)["ok"])
 
 
 @pytest.mark.simulated

@@ -257,6 +257,7 @@ def test_sns_partitions_fifo_topics_and_reasons(start, connect, topic, region, p
     assert "MessageDeduplicationId=%s" % form["MessageDeduplicationId"] in topic.tries[0][1].decode()
 
 
+@pytest.mark.outside("starts moto")
 @pytest.mark.heavy
 def test_sns_as_moto_has_it(start, connect):
     """A FIFO topic in China, a message that is too long, and a topic that does not exist yet."""

@@ -114,6 +114,7 @@ def node():
         n.cql("DROP KEYSPACE IF EXISTS " + name)
 
 
+@pytest.mark.outside("starts Cassandra")
 @pytest.mark.heavy
 def test_cassandra(node, closed_port, make_server, connect):
     make_keyspace(node, NAME)
@@ -145,6 +146,7 @@ def test_cassandra(node, closed_port, make_server, connect):
     assert [[j.text for j in kind] for kind in prefs] == [[ROMEO], ["tybalt@example.com"]]
 
 
+@pytest.mark.outside("starts Cassandra")
 @pytest.mark.heavy
 def test_what_cassandra_lacks_is_told(node):
     assert "has no keyspace %s_none" % NAME in refusal("%s/%s_none" % (node.url, NAME))
@@ -175,6 +177,7 @@ def fill(search, index, documents):
     assert not search.call("POST", "/%s/_bulk?filter_path=errors" % index, lines)["errors"]
 
 
+@pytest.mark.outside("starts OpenSearch")
 @pytest.mark.heavy
 def test_elasticsearch(search, closed_port, make_server, connect):
     fill(search, search.users, [
@@ -186,6 +189,7 @@ def test_elasticsearch(search, closed_port, make_server, connect):
     check_import(search.url.replace("//", "//%s," % closed_port), make_server, connect)
 
 
+@pytest.mark.outside("starts OpenSearch")
 @pytest.mark.heavy
 def test_what_elasticsearch_lacks_is_told(search):
     assert "has neither the index" in refusal(search.url)

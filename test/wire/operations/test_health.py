@@ -569,7 +569,7 @@ def test_a_server_that_is_not_running(make_server):
 
 @pytest.mark.heavy
 def test_a_lost_node_and_a_lost_database():
-    db = mk.database.of(mk.database.KIND).start()
+    db = mk.database.of(mk.database.KIND)
     with contextlib.closing(db), contextlib.closing(Nodes(2, db=db)) as nodes:
         a, b = nodes.start().servers
         assert passed(of(a, "cluster") + of(a, "storage")) == {"cluster", "storage"}
