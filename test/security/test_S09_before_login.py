@@ -102,7 +102,6 @@ def test_a_drip_feed_does_not_renew_the_time(make_server, connect):
     assert time.monotonic() - begun < 8
 
 
-@pytest.mark.simulated
 @pytest.mark.parametrize("stage", ["connected", "header", "starttls", "handshake", "tls", "auth"])
 def test_each_stage_ends_in_time(make_server, connect, stage):
     # The steps that lead to the stage must fit into that time.
@@ -189,7 +188,6 @@ def test_memory_of_those_who_wait(make_server, connect):
     a.ping()
 
 
-@pytest.mark.simulated
 def test_when_too_many_wait_the_oldest_makes_room(make_server, connect):
     """So those who fill the server with connections can't keep others out. Whoever has
     logged in is not among them."""

@@ -72,7 +72,6 @@ def test_byte_rate(make_server, connect):
     assert time.monotonic() - begun > 1.5, "400 KB at 100 KB a second, the first 100 at once"
 
 
-@pytest.mark.simulated
 def test_a_listener_has_rates_of_its_own(make_server, connect):
     """Its shaper's instead of those of limits; other listeners keep these."""
     s = make_server(start=False)

@@ -366,7 +366,6 @@ def test_expect_is_answered_by_the_refusal(s):
         h.expect_end()
 
 
-@pytest.mark.simulated
 def test_time_for_a_head_and_between(s):
     with Http(s.quick) as slow, Http(s.quick) as silent, Http(s.quick) as idle:
         assert idle.get("/health").status == 200

@@ -108,7 +108,6 @@ def test_half_a_body_is_none(h, part):
     h.expect_end()
 
 
-@pytest.mark.simulated
 def test_a_slow_body(h):
     h.send("POST /echo HTTP/1.1\r\nHost: meerkat.test\r\nContent-Length: 5\r\n\r\nhel")
     assert h.answer().status == 408

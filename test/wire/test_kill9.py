@@ -192,7 +192,6 @@ def archive(server, account):
             after = "<after>%s</after>" % got[-1][0]
 
 
-@pytest.mark.simulated
 @pytest.mark.parametrize("durability", ["async", "wal", "commit"])
 def test_acknowledged_is_in_both_archives(make_server, durability):
     """XEP-0313: nothing that was acknowledged is missing from either archive, nothing is

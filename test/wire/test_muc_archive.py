@@ -133,7 +133,6 @@ def test_pages(stage):
     assert [text(m, "body") for m in got.values()] == ["m1", "m2"]
 
 
-@pytest.mark.simulated
 def test_history_after_the_room_was_asleep(stage):
     """The room has left memory when its gauge says so; who enters gets the end of the
     archive, each with its time and its id."""

@@ -231,7 +231,6 @@ def looks(room, c):
     return seen
 
 
-@pytest.mark.simulated
 @pytest.mark.parametrize("how", ["hibernation", "stop", "kill"])
 def test_nothing_is_missed(stage, how):
     """Who comes back finds the room as it was: history, subject with its author and time, avatar,
@@ -281,7 +280,6 @@ def test_nothing_is_missed(stage, how):
     assert error(room.refused(z, "y")) == ("cancel", "conflict")
 
 
-@pytest.mark.simulated
 @pytest.mark.skipif(os.environ.get("MEERKAT_TEST_STORAGE", "sqlite") != "sqlite",
                     reason="looks into the file")
 def test_activity(stage):

@@ -246,7 +246,6 @@ def test_expired(romeo, juliet, connect):
     assert fetch(connect, juliet)[1] == []
 
 
-@pytest.mark.simulated
 def test_expires_while_it_waits(romeo, juliet, connect):
     leave(romeo, juliet, expiring(1), id_="short")
     leave(romeo, juliet, id_="long")

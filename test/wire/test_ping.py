@@ -6,8 +6,6 @@ import pytest
 
 from mk import NS, StreamClosed, StreamError, child, name, to_str
 
-pytestmark = pytest.mark.simulated
-
 PING = "<ping xmlns='urn:xmpp:ping'/>"
 
 

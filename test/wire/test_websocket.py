@@ -585,7 +585,6 @@ def test_host_meta_links(server):
                 "href": "wss://meerkat.test:443/xmpp-websocket"} in json.loads(a.body)["links"]
 
 
-@pytest.mark.simulated
 def test_auth_timeout_and_preauth_limits(make_server):
     s = make_server({"limits": {"auth_timeout": "5s", "preauth_per_address": 3}}, start=False)
     s.add_websocket()

@@ -22,7 +22,6 @@ ENDINGS = {"reset": [("reset_password", "ann", "command")],
            "removal": [("remove", "ann"), ("register", "ann")]}
 
 
-@pytest.mark.simulated
 @pytest.mark.parametrize("ending", ENDINGS)
 def test_credentials_end_while_their_plugins_are_off(ending):
     """The model tries each credential whenever something has changed for it."""
@@ -44,7 +43,6 @@ def test_credentials_end_while_their_plugins_are_off(ending):
         s.issue("ann/phone", *REVOCABLE)
 
 
-@pytest.mark.simulated
 def test_an_erasure_lifts_no_suspension():
     with Story() as s:
         s.suspend("cat")
@@ -141,7 +139,6 @@ def test_decisions_about_an_administrator(make_server):
     assert status(s, tenant, "account list", domain=DOMAIN) == 401
 
 
-@pytest.mark.simulated
 def test_a_node_without_the_plugin_admin_protects_a_new_administrator():
     with contextlib.closing(Nodes(2)) as cluster:
         one, two = cluster.servers

@@ -21,8 +21,6 @@ from support.rights_end import (
     DOMAIN, OTHER, ROOT, TRAFFIC, Stream, admins, login, of, register, reloaded, run, subscription, token,
     works)
 
-pytestmark = pytest.mark.simulated
-
 OPS, BOSS = basic("ops@" + DOMAIN, "secret-ops"), basic("boss@" + DOMAIN, "secret-boss")
 ADMINS = {"administrators": ["ops@" + DOMAIN, "chief@" + DOMAIN, "absent@" + DOMAIN],
           "domain_administrators": ["boss@" + DOMAIN, "deputy@" + DOMAIN]}

@@ -172,7 +172,6 @@ def journal_is_away(server):
     server.start()
 
 
-@pytest.mark.simulated
 def test_a_late_replay_obeys_what_happened_meanwhile(own, connect, sm):
     stage = Stage(own.start(), own.account, connect)
     a = forgetful(sm, own)
@@ -206,7 +205,6 @@ def test_a_late_replay_obeys_what_happened_meanwhile(own, connect, sm):
     assert archive(a) == ["secret"] * 5 + ["undo"]
 
 
-@pytest.mark.simulated
 def test_a_late_replay_obeys_a_purge_of_offline_storage(own, connect, sm):
     a, online = forgetful(sm, own.start()), forgetful(sm, own)
     purged, untouched = forgetful(sm, own).account, forgetful(sm, own).account
@@ -223,7 +221,6 @@ def test_a_late_replay_obeys_a_purge_of_offline_storage(own, connect, sm):
         assert delivered_at_login(connect, own, account) == ["archived", "stored"]
 
 
-@pytest.mark.simulated
 def test_a_replay_without_mam_keeps_messages_for_their_archives(own, connect, sm):
     stage = Stage(own.start(), own.account, connect)
     room = stage.room(persistentroom=1, enablelogging=1)
@@ -251,7 +248,6 @@ def test_a_replay_without_mam_keeps_messages_for_their_archives(own, connect, sm
     assert delivered_at_login(connect, own, away) == []
 
 
-@pytest.mark.simulated
 def test_nothing_is_kept_for_an_archive_that_was_turned_off_in_order(own, connect, sm):
     a, b = forgetful(sm, own.start()), forgetful(sm, own)
     send(a, b.bare, "before")
@@ -305,7 +301,6 @@ def test_a_message_that_has_waited_in_storage_is_not_older_than_the_tombstones(o
 
 # ---- lookups that fail ------------------------------------------------------------------------
 
-@pytest.mark.simulated
 def test_preferences_that_can_t_be_read_are_not_guessed(own, connect):
     own.config["storage"]["tables"] = {"archive_prefs": "weak"}
     own.config["storage"]["backends"]["weak"] = {"file": "weak.db"}
@@ -325,7 +320,6 @@ def test_preferences_that_can_t_be_read_are_not_guessed(own, connect):
     assert archive(a) == ["hello", "hello"]
 
 
-@pytest.mark.simulated
 def test_a_replay_waits_for_a_block_list_that_can_t_be_read(own, connect, sm):
     own.config["storage"]["tables"] = {"privacy_lists": "weak"}
     own.config["storage"]["backends"]["weak"] = {"file": "weak.db"}

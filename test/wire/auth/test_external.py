@@ -139,7 +139,6 @@ def test_a_line_is_one_question(serve, attempt):
     assert attempt(server, BOB) is None
 
 
-@pytest.mark.simulated
 @pytest.mark.parametrize("user,why", [("deadly", "it has ended"), ("chatty", "something else than an answer"),
                                       ("sleepy", "it does not answer in time")])
 def test_one_that_fails_harms_nobody_else(serve, attempt, user, why):
@@ -153,7 +152,6 @@ def test_one_that_fails_harms_nobody_else(serve, attempt, user, why):
     assert len(processes(server)) <= 2
 
 
-@pytest.mark.simulated
 @pytest.mark.parametrize("end,why", [("exit 3", "exited with status 3"), ("kill $$", "killed by signal 15"),
                                      ("exit 159", "forbidden system call.*SystemCallFilter")])
 def test_the_log_says_how_it_ended(serve, attempt, end, why):

@@ -3,14 +3,11 @@
 from collections.abc import Callable, Sequence
 from typing import Any
 
-import pytest
-
 from mk import Server, name, text
 from mk.contacts import befriend
 from mk.backends import metric
 from mk.sm import SmClient
 
-pytestmark = pytest.mark.simulated
 MakeServer = Callable[..., Server]
 
 

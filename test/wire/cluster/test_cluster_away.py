@@ -8,8 +8,6 @@ from mk.client import AuthFailed
 from mk.nodes import Nodes
 from support.certificates import append, named
 
-pytestmark = pytest.mark.simulated
-
 
 @pytest.fixture(scope="module")
 def nodes():

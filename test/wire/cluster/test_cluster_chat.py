@@ -123,7 +123,6 @@ def test_a_node_is_killed_and_messages_are_not_lost(connect):
         n.close()
 
 
-@pytest.mark.simulated
 def test_an_account_stays_with_the_node_that_took_it_over(connect):
     """The node that stood still disconnects its client, which logs in there again and is served by the
     new home."""
@@ -151,7 +150,6 @@ def test_an_account_stays_with_the_node_that_took_it_over(connect):
         n.close()
 
 
-@pytest.mark.simulated
 @pytest.mark.parametrize("is_archived", [False, True])
 def test_what_a_full_journal_can_not_take_is_not_lost_with_its_node(sm, connect, is_archived):
     """The node where a message came in keeps it until the other one has it on disk."""

@@ -9,8 +9,6 @@ from mk.nodes import Nodes, count_starts, until_rejoined
 from mk.otlp import Collector, spans
 from mk.process import freeze, thaw
 
-pytestmark = pytest.mark.simulated
-
 
 @pytest.fixture(scope="module")
 def collector():

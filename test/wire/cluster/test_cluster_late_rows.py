@@ -12,8 +12,6 @@ from mk.muc import Room
 from mk.nodes import Nodes, until_home, where
 from support.mam import MAM, SID, ask, form, query, rsm
 
-pytestmark = pytest.mark.simulated
-
 
 @pytest.fixture(scope="module")
 def nodes():

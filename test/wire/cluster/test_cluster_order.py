@@ -14,8 +14,6 @@ from support.cluster_plugins import ask, nodes_with_plugin, tell
 sender = support.cluster_order.sender
 stall = support.cluster_order.stall
 
-pytestmark = pytest.mark.simulated
-
 
 @pytest.fixture(scope="module")
 def nodes():

@@ -10,8 +10,6 @@ from mk.process import freeze, thaw
 from mk.xml import children
 from support.cluster_plugins import CHANGES, ask, nodes_with_plugin, tell, with_plugin
 
-pytestmark = pytest.mark.simulated
-
 
 @pytest.fixture(scope="module")
 def nodes():

@@ -9,8 +9,6 @@ from mk import name
 from mk.contacts import befriend
 from mk.nodes import Nodes
 
-pytestmark = pytest.mark.simulated
-
 
 @pytest.fixture(scope="module")
 def nodes():

@@ -31,7 +31,6 @@ def test_a_client_on_another_node_sends_and_reads_many_windows(nodes, connect):
         assert [body(recipient) for _ in texts] == texts
 
 
-@pytest.mark.simulated
 def test_a_websocket_client_on_another_node_is_not_idle_after_it_sends(connect):
     with contextlib.closing(Nodes(2)) as two:
         two[1].add_websocket(plain=True)

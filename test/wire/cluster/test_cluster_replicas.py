@@ -98,7 +98,6 @@ def database_away(nodes):
     until(lambda: not nodes[2].alive() or nodes[2].request("account list", domain=nodes[2].domain)["ok"])
 
 
-@pytest.mark.simulated
 def test_a_session_of_a_stalled_node_is_resumed(nodes, third, phone, sm, connect):
     """Nobody sees the client leave, and it gets what its replica got meanwhile."""
     c, friend = phone(2), connect(nodes[0].account(), server=nodes[0], presence="")

@@ -9,8 +9,6 @@ from support.cluster_order import sender, stall  # noqa: F401
 from support.cluster_plugins import with_plugin
 from support.cluster_rooms import collect, heard, is_removal, room_at
 
-pytestmark = pytest.mark.simulated
-
 
 @pytest.fixture(scope="module")
 def nodes():

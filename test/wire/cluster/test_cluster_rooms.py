@@ -184,7 +184,6 @@ def test_who_is_back_before_the_room_was_never_away(nodes, third, person, connec
     assert [p.get("type") for p in presences(got, "back")] == [None]
 
 
-@pytest.mark.simulated
 def test_a_room_stays_with_the_node_that_took_it_over(nodes, third, person, connect):
     """Its home stands still for so long that another node goes on with it. That home says nothing more in
     the room, and its client enters again and has everything."""
@@ -230,7 +229,6 @@ def until_listed(room, owner, affiliation, jids):
         time.sleep(0.1)
 
 
-@pytest.mark.simulated
 def test_a_temporary_room_forgets_an_account_that_was_removed_while_its_home_stalled(nodes, third, person):
     room = room_at(third)
     witch, stays, removed = person("witch", 0), nodes[0].account(), nodes[0].account()
@@ -297,7 +295,6 @@ def test_occupants_are_told_if_a_room_is_lost_with_its_replica(nodes, third, per
     assert 201 in told.pop().join(witch).codes
 
 
-@pytest.mark.simulated
 def test_a_light_room_learns_what_changed_while_its_home_stalled(nodes, third, connect):
     stage = light.Light(nodes[0], nodes[0].account, connect)
     owner, before, after = stage.people(3)

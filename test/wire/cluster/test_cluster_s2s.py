@@ -89,7 +89,6 @@ def until_wills(nodes, wanted):
         time.sleep(0.05)
 
 
-@pytest.mark.simulated
 def test_people_elsewhere_hear_of_clients_whose_node_is_lost(cluster, connect):
     """RFC 6121 4.5.2, 4.6.3: contacts and who had directed presence, once, and nobody else. First the node
     only stands still, then it is killed."""

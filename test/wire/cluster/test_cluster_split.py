@@ -10,8 +10,6 @@ from mk.muc import Room, bodies
 from mk.nodes import Nodes, count_starts, until_rejoined, until_sees, where
 from mk.split import Machines
 
-pytestmark = pytest.mark.simulated
-
 
 @pytest.fixture
 def world():

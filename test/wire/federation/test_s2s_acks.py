@@ -114,7 +114,6 @@ def test_more_is_acknowledged_than_was_sent(stage):
     assert (too_high.get("h"), too_high.get("send-count")) == ("10", "8")
 
 
-@pytest.mark.simulated
 @pytest.mark.parametrize("stage", [{"connect_timeout": "4s"}], indirect=True)
 def test_a_server_that_does_not_say_whether_it_resumes(stage):
     """It is asked again, by another connection."""

@@ -101,7 +101,6 @@ def test_what_comes_behind_our_end_of_the_stream(stage, later, command, counts):
     done.result()
 
 
-@pytest.mark.simulated
 def test_an_upgrade_waits_for_a_bidirectional_stream_that_logs_in(stage, later):
     """XEP-0288: the peer may write as soon as it has accepted the login, before we know of that."""
     s, juliet, there = stage
@@ -121,7 +120,6 @@ def test_an_upgrade_waits_for_a_bidirectional_stream_that_logs_in(stage, later):
     assert bodies(there.accept_dialback(), 1) == ["0"]
 
 
-@pytest.mark.simulated
 def test_a_stream_that_opens_during_an_upgrade_is_not_bidirectional(stage, later):
     """The old process would not read what the peer writes."""
     s, juliet, there = stage

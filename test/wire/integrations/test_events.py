@@ -150,7 +150,6 @@ def test_an_event_that_is_given_up_is_named_in_the_log(start, hook, connect):
     s.wait_log('an event was given up"? .*id=%s user=%s reason="?the answer is 413' % (id_, a.jid))
 
 
-@pytest.mark.simulated
 def test_events_that_are_always_declined_are_postponed_and_not_lost(start, hook, connect):
     """A receiver that fails on one text. Some of the later events are of another domain."""
     s = start(tell=["sent"])

@@ -345,7 +345,6 @@ def test_retry_after_holds_back_later_requests(alice, bob, web, status, flags, h
     assert fetch(bob, web.url, flags=PRIVATE | flags).code == (EAGAIN if holds_others else 0)
 
 
-@pytest.mark.simulated
 def test_the_circuit_breaker_opens_and_closes(shared, alice, web):
     # With max_active=1 the second request starts right after the first has failed.
     how = {"flags": PRIVATE | SHARED_BREAKER, "max_active": 1}

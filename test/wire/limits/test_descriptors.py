@@ -14,8 +14,6 @@ from mk.http import Http
 from mk.inbox import until
 from support.upload import get, slot, upload, with_upload
 
-pytestmark = pytest.mark.simulated
-
 ROOM = 96                              # descriptors beyond those of the idle server
 FLOOD = ROOM + 16
 

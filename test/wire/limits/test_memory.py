@@ -16,8 +16,6 @@ from mk.ws import WsClient
 from support import slow_readers
 from support.slow_readers import ARCHIVE, TYPES, SlowReader, ask_graphql, log_in, memory_uses
 
-pytestmark = pytest.mark.simulated
-
 MB = 1 << 20
 LARGE = "x" * 100000
 needs_real_sizes = pytest.mark.skipif(mk.server.is_sanitized(mk.server.BUILD),

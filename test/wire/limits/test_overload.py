@@ -2,13 +2,9 @@
 
 import select
 
-import pytest
-
 from mk import NS
 from mk.process import freeze, thaw
 from mk.tlsbind import client_hello
-
-pytestmark = pytest.mark.simulated
 
 TLS_HANDSHAKE = b"\x16"
 PING = "<iq type='get' id='%s'><ping xmlns='urn:xmpp:ping'/></iq>"

@@ -89,7 +89,6 @@ def test_names(s, alice, filename):
 
 # ---- 5 ---------------------------------------------------------------------------------
 
-@pytest.mark.simulated
 def test_purposes(s, alice):
     """Examples 7 to 9: for a message; for a profile, small; and until the client's own time."""
     upload(s, alice, b"12345", inner="<message xmlns='%s'/>" % PURPOSE)
@@ -104,7 +103,6 @@ def test_purposes(s, alice):
     assert get(s, from_).status == 404
 
 
-@pytest.mark.simulated
 @pytest.mark.parametrize("inner", ["<permanent xmlns='%s'/>", "<ephemeral xmlns='%s'/>",
                                    "<ephemeral xmlns='%s' expire-before='2017-09-10T23:08:25Z'/>"])
 def test_purposes_that_are_refused(alice, inner):
@@ -207,7 +205,6 @@ def test_addresses_can_not_be_forged(s, alice):
     assert get(s, from_.replace("meerkat.test", "second.test")).status == 404
 
 
-@pytest.mark.simulated
 def test_a_slot_ends(make_server, connect):
     s = with_upload(slot_timeout="1s").start()
     try:

@@ -9,8 +9,6 @@ from mk import Timeout, name, off
 from mk.client import is_message
 from mk.inbox import until
 
-pytestmark = pytest.mark.simulated
-
 
 def total(server, metric):
     return sum(map(int, re.findall(r"^%s\S* (\d+)$" % metric, server.ctl("metrics").stdout, re.M)))

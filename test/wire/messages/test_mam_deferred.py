@@ -117,7 +117,6 @@ def test_a_purge_leaves_the_text_to_the_recipient_and_survives_a_crash(serve, ac
     assert query(connect(b.account, server=s)).bodies == ["purged"]
 
 
-@pytest.mark.simulated
 def test_a_start_without_mam_keeps_a_delivered_message_for_its_archives(serve, acked, connect):
     s = serve()
     a, b = acked(s), acked(s)

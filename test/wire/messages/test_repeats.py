@@ -6,8 +6,6 @@ import pytest
 
 from mk import NS, name
 
-pytestmark = pytest.mark.simulated
-
 
 def texts_until(client, sender):
     """Of messages and carbon copies, up to one that the sender sends now."""

@@ -67,7 +67,6 @@ def test_an_inactive_client_is_asked_while_its_radio_is_on(pair: Callable[..., P
     client.expect("r", NS.SM)
 
 
-@pytest.mark.simulated
 def test_a_burst_right_after_a_request_waits_for_request_delay(pair: Callable[..., Pair]) -> None:
     client, sender = pair(request_every=3, request_delay="2s")
     sender.message(client.jid, "x")

@@ -5,8 +5,6 @@ import pytest
 from model import Story
 from model.cast import ADDRESS, PERSISTENT
 
-pytestmark = pytest.mark.simulated
-
 
 def test_a_crash_brings_no_error_for_a_private_message_that_was_delivered():
     """The journal still has the message for its sender's archive, and replays it to the empty room."""

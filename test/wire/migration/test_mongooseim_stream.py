@@ -712,7 +712,6 @@ def test_a_strangers_blocking_request_reaches_the_client(people):
     assert [e.get("from") for e in arrived(a, b)] == [a.jid]
 
 
-@pytest.mark.simulated
 @pytest.mark.workaround("ping.refusal")
 def test_a_refused_ping_counts_as_unanswered(make_server, connect):
     s = make_server({"host_types": {"people": {"compatibility": "mongooseim", "plugins": {

@@ -6,8 +6,6 @@ import shutil
 import socket
 import ssl
 
-import pytest
-
 from mk import certs
 
 
@@ -43,7 +41,6 @@ def serves(server, domain, folder):
         return s.getpeercert(True) == expected
 
 
-@pytest.mark.simulated
 def test_a_rotated_secret_is_loaded(make_server, connect, tmp_path):
     """Kubernetes writes a new folder, and replaces the link ..data."""
     def rotate(name, days):
@@ -63,7 +60,6 @@ def test_a_rotated_secret_is_loaded(make_server, connect, tmp_path):
     alice.ping()
 
 
-@pytest.mark.simulated
 def test_the_old_certificate_stays_until_the_new_key_is_there(make_server, tmp_path):
     old, new = (certs.make(str(tmp_path / str(days)), "rotated.test", days=days) for days in (30, 60))
     live = shutil.copytree(old, str(tmp_path / "live"))

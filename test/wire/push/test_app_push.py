@@ -467,7 +467,6 @@ def test_an_outage_is_retried_and_shown(services, private, phone, romeo):
     assert count(private, "failed") == before + 1
 
 
-@pytest.mark.simulated
 @pytest.mark.parametrize("error, seconds", [("QUOTA_EXCEEDED", 60), ("UNAVAILABLE", 10)])
 def test_google_gets_the_pause_that_its_manual_asks_for(make_server, phone, romeo, tmp_path, error, seconds):
     """Also without Retry-After. Other users go on."""
@@ -483,7 +482,6 @@ def test_google_gets_the_pause_that_its_manual_asks_for(make_server, phone, rome
     fcm.close()
 
 
-@pytest.mark.simulated
 def test_googles_pauses_do_not_make_a_call_ring_late(make_server, phone, romeo, tmp_path):
     fcm = Fcm(tmp_path)
     s = make_server(config({"fcm": {APP: fcm.settings()}}))

@@ -15,8 +15,6 @@ from mk.push import NS as PUSH
 from mk.push import SERVICE, enable, node, start_app
 from mk.sm import failed, stamp
 
-pytestmark = pytest.mark.simulated
-
 MAX_UNACKED, MAX_SPOOLED = 30, 700
 
 

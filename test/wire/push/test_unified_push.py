@@ -100,7 +100,6 @@ def test_a_message_reaches_the_phone(s, phone):
     assert waiting(s, phone) == 0
 
 
-@pytest.mark.simulated
 def test_messages_wait_for_their_phone(s, phone, connect):
     path = register(phone)
     phone.close()
@@ -211,7 +210,6 @@ def test_suspension_and_removal(s, phone):
     assert post(s, path).status == 404 and waiting(s, phone) == 0
 
 
-@pytest.mark.simulated
 def test_an_endpoint_expires(make_server, connect):
     s = with_http(make_server(config(lifetime="1s", max_endpoints=1), start=False)).start()
     c = connect(s.account(), server=s)
@@ -264,7 +262,6 @@ def test_a_password_reset_ends_an_endpoint_and_its_waiting_messages(s, connect):
     assert (post(s, register(phone)).status, post(s, old).status) == (201, 404)
 
 
-@pytest.mark.simulated
 def test_a_password_reset_ends_an_endpoint_on_all_nodes(connect):
     with contextlib.closing(nodes.Nodes(2, config())) as cluster:
         one, two = map(with_http, cluster.servers)

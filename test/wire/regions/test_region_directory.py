@@ -9,8 +9,6 @@ from mk.dqlite import eventually
 from mk.regions import Regions
 from mk.server import DOMAIN, OTHER
 
-pytestmark = pytest.mark.simulated
-
 
 @pytest.fixture(scope="module")
 def three():

@@ -127,7 +127,6 @@ def test_a_room_is_created_once_if_two_regions_try_at_the_same_moment(regions, p
     regions.delay(0)
 
 
-@pytest.mark.simulated
 @pytest.mark.parametrize("nodes", [1, pytest.param(2, marks=pytest.mark.heavy)])
 def test_stanzas_keep_their_order_while_a_new_room_is_placed(connect, nodes):
     """Nobody waits for the answer to a join. The messages are spread over all round trips of a placement."""

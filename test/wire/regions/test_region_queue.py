@@ -358,7 +358,6 @@ def test_a_backlog_counts_as_it_was_written_and_its_errors_wait(person):
             assert {e.get("id") for e in errors} == wanted
 
 
-@pytest.mark.simulated
 def test_a_queued_message_obeys_an_erasure_of_its_recipient(person):
     with Regions(2) as regions:
         alice, bob = person(regions["us"]), regions["eu"].account()

@@ -137,7 +137,6 @@ def test_read_errors_are_no_damage(make_server, connect, one_in):
     assert archive(client) == ["meanwhile"]
 
 
-@pytest.mark.simulated
 def test_rows_that_are_set_aside_return_without_a_restart(make_server, connect):
     server = with_archive(make_server, connect)
     replace(server, b"<body>text 39", b"<body>damaged")

@@ -290,7 +290,6 @@ def test_fault(db, proxy, served, fault):
     load.end(db)
 
 
-@pytest.mark.simulated
 def test_antispam_lets_strangers_write_while_the_database_is_away(db, served, connect):
     """Its default policy is `allow`: it only asks the database in order to count strangers."""
     alice, bob = (connect(served.account(), server=served, presence="") for _ in range(2))
@@ -606,7 +605,6 @@ def test_client_whose_presence_waits_for_storage_gets_what_the_others_get(db, se
         c.until(lambda e: e.get("id") == id_)
 
 
-@pytest.mark.simulated
 @pytest.mark.parametrize("is_alone", [False, True])
 def test_client_whose_presence_waits_for_storage_gets_a_chat_once(db, served, connect, is_alone):
     """Beside another client, offline storage is busy with that one. Alone, it needs no carbon copy."""
@@ -629,7 +627,6 @@ def test_client_whose_presence_waits_for_storage_gets_a_chat_once(db, served, co
     assert sum("only once" in mk.to_str(e) for e in late.barrier()) == 1
 
 
-@pytest.mark.simulated
 @pytest.mark.parametrize("resumes", [False, True])
 def test_client_that_comes_during_an_outage_gets_new_messages_at_once(db, served, connect, sm, resumes):
     """If they waited in offline storage, another device could take them."""
@@ -658,7 +655,6 @@ def test_client_that_comes_during_an_outage_gets_new_messages_at_once(db, served
     assert [e for e in c.barrier() if name(e) == "message"] == []
 
 
-@pytest.mark.simulated
 def test_what_a_replaced_session_has_not_acknowledged_waits_for_storage(db, served, connect, sm):
     account, sender = served.account(), connect(served.account(), server=served)
     for _ in range(3):
@@ -677,7 +673,6 @@ def test_what_a_replaced_session_has_not_acknowledged_waits_for_storage(db, serv
     new.until(lambda e: e.get("id") == id_)
 
 
-@pytest.mark.simulated
 def test_a_chat_for_a_connected_user_waits_for_storage(db, served, connect):
     served.ctl("plugin", "stop", "mam")        # it marks most waiting messages without asking the database
     account, sender = served.account(), connect(served.account(), server=served)
@@ -692,7 +687,6 @@ def test_a_chat_for_a_connected_user_waits_for_storage(db, served, connect):
     phone.until(lambda e: e.get("id") == id_)
 
 
-@pytest.mark.simulated
 def test_an_outage_does_not_let_antispam_fill_the_log(db, served, connect):
     alice, bob = (connect(served.account(), server=served, presence="") for _ in range(2))
     for c in alice, bob:

@@ -15,7 +15,6 @@ from model.cluster import why_not_possible
 from model.plugins import WITH_SESSIONS
 from support.filter import judge  # noqa: F401
 
-pytestmark = pytest.mark.simulated
 MODULES_TEST = os.path.join(BUILD, "modules-test")
 
 
