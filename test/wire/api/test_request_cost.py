@@ -114,6 +114,7 @@ def test_graphql_holds_the_rows_of_one_operation_at_a_time(s):
         assert [len(a["stanzas"]) for a in g.data(times(3))["stanza"].values()] == [NOTES] * 3
 
 
+@pytest.mark.real_time("measures memory")
 @pytest.mark.heavy
 def test_graphql_stops_reading(s):
     with GraphQL(s.http, (s.user.jid, s.user.password)) as g:

@@ -124,6 +124,7 @@ def take(channel, queue):
     return properties, json.loads(body)
 
 
+@pytest.mark.outside("starts RabbitMQ")
 @pytest.mark.heavy
 @pytest.mark.parametrize("wrong, reason, right", [
     ({"password": "wrong"}, "ACCESS_REFUSED", {"password": "guest"}),
@@ -141,6 +142,7 @@ def test_events_wait_until_a_wrong_setting_is_corrected(
     assert (properties.content_type, properties.delivery_mode) == ("application/json", 2)
 
 
+@pytest.mark.outside("starts RabbitMQ")
 @pytest.mark.heavy
 def test_an_address_that_is_too_long_for_a_key_holds_nobody_up(rabbit, channel, serve, connect):
     queue = listen(channel, "long")
@@ -151,6 +153,7 @@ def test_an_address_that_is_too_long_for_a_key_holds_nobody_up(rabbit, channel, 
     s.wait_log("events were refused, or too old")
 
 
+@pytest.mark.outside("starts RabbitMQ")
 @pytest.mark.heavy
 def test_an_event_that_a_full_queue_refuses_comes_later(rabbit, channel, serve, connect):
     queue = listen(channel, "full", **{"x-max-length": 1, "x-overflow": "reject-publish"})
@@ -160,6 +163,7 @@ def test_an_event_that_a_full_queue_refuses_comes_later(rabbit, channel, serve, 
     assert {take(channel, queue)[1]["user_id"] for _ in clients} == {str(c.jid) for c in clients}
 
 
+@pytest.mark.outside("starts RabbitMQ")
 @pytest.mark.heavy
 def test_an_exchange_that_was_deleted_is_made_again(rabbit, channel, serve, connect):
     queue, other = listen(channel, "deleted"), listen(channel, "kept")
@@ -173,6 +177,7 @@ def test_an_exchange_that_was_deleted_is_made_again(rabbit, channel, serve, conn
     channel.exchange_declare("deleted", passive=True)
 
 
+@pytest.mark.outside("starts RabbitMQ")
 @pytest.mark.heavy
 def test_a_message_that_is_too_large_is_given_up(rabbit, channel, serve, connect):
     queue = listen(channel, "large")
@@ -184,6 +189,7 @@ def test_a_message_that_is_too_large_is_given_up(rabbit, channel, serve, connect
     s.wait_log("an event was given up.*larger than configured max size")
 
 
+@pytest.mark.outside("starts RabbitMQ")
 @pytest.mark.heavy
 def test_a_routing_key_that_is_forbidden_is_postponed(rabbit, channel, serve, connect):
     queue = listen(channel, "guarded")
@@ -196,6 +202,7 @@ def test_a_routing_key_that_is_forbidden_is_postponed(rabbit, channel, serve, co
     s.wait_log("an event is postponed.*mallory")
 
 
+@pytest.mark.outside("starts RabbitMQ")
 @pytest.mark.heavy
 def test_a_memory_alarm_makes_no_copies(rabbit, channel, serve, connect):
     queue = listen(channel, "alarm")

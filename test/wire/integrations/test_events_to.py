@@ -109,6 +109,7 @@ def test_an_event_that_is_too_large_for_redis_holds_nobody_up(make_server, conne
     redis.close()
 
 
+@pytest.mark.outside("starts RabbitMQ")
 @pytest.mark.heavy
 def test_rabbitmq_confirms_all_also_after_it_was_away(start, connect):
     """With the exchanges and routing keys of MongooseIM."""
@@ -196,6 +197,7 @@ def test_what_is_too_large_for_nats_is_given_up(start, connect, tmp_path):
     nats.close()
 
 
+@pytest.mark.outside("starts nats-server")
 @pytest.mark.heavy
 def test_a_subject_that_nats_forbids_is_postponed(start, connect):
     nats = Nats(config="""no_auth_user: test

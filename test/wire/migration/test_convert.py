@@ -80,6 +80,7 @@ def test_what_prosody_exports(other, server, connect):
     assert a.until(lambda e: e.get("type") == "subscribe").get("from") == romeo.jid
 
 
+@pytest.mark.outside("starts another XMPP server")
 @pytest.mark.heavy
 @pytest.mark.skipif(not others.EJABBERD, reason="no ejabberd, or no unshare")
 def test_ejabberd(other, make_server, connect):
@@ -262,6 +263,7 @@ INSERT INTO privacy_list_data (id, t, value, action, ord, match_all, match_iq, m
 """
 
 
+@pytest.mark.outside("starts MariaDB")
 @pytest.mark.heavy
 @pytest.mark.skipif(not os.path.exists(EJABBERD_SQL), reason="no schema of ejabberd")
 def test_database_of_ejabberd(database, server, connect):

@@ -114,6 +114,7 @@ def test_the_configuration(server, tmp_path, name, text):
     assert " groups:" in made and ("--groups" in made) == ("groups_file" in text)
 
 
+@pytest.mark.outside("starts MariaDB")
 @pytest.mark.heavy
 @pytest.mark.skipif(not os.path.exists(EJABBERD_SQL), reason="no schema of ejabberd")
 def test_the_database_of_ejabberd(database):
@@ -126,6 +127,7 @@ def test_the_database_of_ejabberd(database):
     assert (memberships(document), left) == ({"juliet": ["The staff"], "romeo": []}, [])
 
 
+@pytest.mark.outside("starts another XMPP server")
 @pytest.mark.heavy
 @pytest.mark.skipif(not others.EJABBERD, reason="no ejabberd, or no unshare")
 def test_a_real_ejabberd(other, make_server, connect):

@@ -199,6 +199,7 @@ def test_a_file_of_sqlite(tmp_path, journal):
     assert (tmp_path / "db").read_bytes() == before
 
 
+@pytest.mark.outside("starts MariaDB")
 @pytest.mark.parametrize("kind", [PgSql, pytest.param(MySql, marks=pytest.mark.heavy)])
 def test_a_database_server(kind):
     db = kind()

@@ -285,6 +285,7 @@ def check_ejabberd(connect, server, seen, *source):
     check_garden(juliet, romeo)
 
 
+@pytest.mark.outside("starts another XMPP server")
 @pytest.mark.heavy
 @pytest.mark.skipif(not others.EJABBERD, reason="no ejabberd, or no unshare")
 def test_a_real_ejabberd(other, make_server, connect):

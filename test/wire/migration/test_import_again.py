@@ -412,6 +412,7 @@ def test_sync_makes_room_before_it_adds_items(run, verify):
     assert verify(source("acd"), "rolf@" + DOMAIN) == set()
 
 
+@pytest.mark.real_time("measures memory")
 @pytest.mark.heavy
 def test_a_comparison_does_not_keep_the_payloads_of_a_service(make_server, tmp_path):
     def peak_mb():

@@ -108,6 +108,7 @@ class Ejabberd(others.Ejabberd):
         return super().write(name, text)
 
 
+@pytest.mark.outside("starts another XMPP server")
 @pytest.mark.heavy
 @pytest.mark.skipif(not others.EJABBERD, reason="no ejabberd, or no unshare")
 def test_a_real_ejabberd(s, tmp_path, connect):

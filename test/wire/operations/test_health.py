@@ -353,6 +353,7 @@ def test_an_open_relay(site):
         site.finds("warning turn .*relays for anybody")
 
 
+@pytest.mark.real_time("uses network namespaces")
 @needs_coturn
 @pytest.mark.heavy
 def test_the_address_of_the_relay(tmp_path):
@@ -482,6 +483,7 @@ def test_whether_push_can_leave(network, connect):
     assert re.match("error .*have no way there -> enable s2s", found)
 
 
+@pytest.mark.outside("starts another XMPP server")
 @pytest.mark.heavy
 @pytest.mark.skipif(not others.PROSODY, reason="no nsd, or no prosody")
 def test_a_push_component_that_is_down_while_its_server_is_up(network, connect):

@@ -135,6 +135,7 @@ def come_again(c, at_ejabberd):
     c.available(c.caps)
 
 
+@pytest.mark.outside("starts another XMPP server")
 def test_avatars_and_keys_of_contacts(people):
     romeo, *far = people
     contacts = [(romeo, far)] + [(c, [romeo]) for c in far]

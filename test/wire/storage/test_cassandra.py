@@ -257,7 +257,7 @@ def test_large_rows_come_in_small_pages(settings, relay, make_server, online):
     assert query(a, rsm(1000, after=small[-1])).ids[0] == large[0]
     assert 1 << 20 < max(relay.sizes) < 5 << 20
     # Behind small rows, a page is too large once.
-    relay.max_size = 5 << 20
+    relay.sizes, relay.max_size = [], 3 << 20
     assert query(a, rsm(1000)).ids[:71] == small + large[:1]
     assert max(relay.sizes) > relay.max_size
 

@@ -113,6 +113,7 @@ def test_without_a_reserve_a_purge_goes_ahead_of_the_rows_that_wait(mapped, conn
     assert query(a).bodies == ["word0", "word1", "word2", "later0"]
 
 
+@pytest.mark.outside("starts dqlite")
 @pytest.mark.heavy
 def test_a_full_cluster_serves_logins_and_is_purged_from_another_node(connect):
     with contextlib.closing(Cluster({"storage": {"append_wait": "0"}}, max_size="1MB")) as cluster:
@@ -160,6 +161,7 @@ NO_ROOM = {
              "SIGNAL SQLSTATE 'HY000' SET MYSQL_ERRNO = 1114"}
 
 
+@pytest.mark.outside("starts MariaDB")
 @pytest.mark.heavy
 @pytest.mark.parametrize("kind", NO_ROOM)
 def test_a_database_server_with_a_full_disk_is_purged(make_server, connect, kind):

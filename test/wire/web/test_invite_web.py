@@ -115,6 +115,7 @@ def test_languages(s):
         assert a["content-language"] == language and words in a.body.decode()
 
 
+@pytest.mark.outside("starts a browser")
 @pytest.mark.heavy
 def test_a_browser_submits_the_form(s, connect):
     with browser.Browser() as b:

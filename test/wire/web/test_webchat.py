@@ -56,6 +56,7 @@ def test_converse_is_optional_unless_a_folder_is_named(make_server):
     assert is_installed or "webchat install" in row["advice"]
 
 
+@pytest.mark.outside("starts programs from npm")
 @pytest.mark.heavy
 @pytest.mark.parametrize("transport", ["websocket", "bosh"])
 def test_a_user_logs_in_and_chats(make_server, connect, transport, tmp_path):
