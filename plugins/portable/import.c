@@ -10,7 +10,9 @@
 
 #include <errno.h>
 #include <meerkat/document.h>
+#include <meerkat/memory.h>
 #include <meerkat/removal.h>
+#include <meerkat/status.h>
 #include <meerkat/svc/groups.h>
 #include <stdio.h>
 #include <unistd.h>
@@ -368,6 +370,24 @@ static struct piece *piece_new(struct importing *x, struct account *a)
 	return p;
 }
 
+/* Rows can be large, so their number does not bound their memory. They take a few times the bytes of their
+ * XML, and write-behind may have an eighth of the limit. */
+static void wait_for_rows(struct importing *x)
+{
+	int r = -MK_EAGAIN;
+
+	while (mk_append_queued() > ROWS)
+		usleep(2000);
+	if (x->c->is_trial || x->failed < 0 ||
+	    mk_document_used(x->doc) - x->flushed < (uint64_t)mk_memory_limit() / 64)
+		return;
+	x->flushed = mk_document_used(x->doc);
+	for (int k = 0; import_retries(r, k); k++)
+		r = mk_store_code(mk_append_flush());
+	if (r < 0)
+		x->failed = r;
+}
+
 static void piece_send(struct piece **pp, bool is_last)
 {
 	struct piece *p = *pp;
@@ -375,8 +395,7 @@ static void piece_send(struct piece **pp, bool is_last)
 
 	p->is_last = is_last;
 	x->c->progress(x->c->arg, x->begun, mk_document_used(x->doc));
-	while (mk_append_queued() > ROWS)
-		usleep(2000);
+	wait_for_rows(x);
 	pthread_mutex_lock(&x->lock);
 	while (p->a->is_at_work || x->at_work >= WAITING)
 		pthread_cond_wait(&x->done, &x->lock);
@@ -971,6 +990,16 @@ static int remember_accounts(struct importing *x)
 	return wait_for_pieces(x);
 }
 
+/* Its rows are not erased, because some may be older than this import. */
+static void report_unfinished(struct importing *x, const struct account *a)
+{
+	if (a->state != IS_NEW || x->c->is_trial || x->c->differs != NULL)
+		return;
+	mk_log(x->c->inst, MK_WARN, "a failed import may have left data under a name that is still free",
+		"name=%s", mk_jid_full(a->user));
+	x->unfinished++;
+}
+
 /* Waits until the pending accounts' data is stored, and then creates them. */
 static int settle(struct importing *x)
 {
@@ -996,6 +1025,8 @@ static int settle(struct importing *x)
 	for (uint32_t k = 0; k < x->n; k++) {
 		if (r == 0 && x->c->is_trial && !x->account[k]->is_claimed && is_wanted(x, x->account[k]))
 			count_account(x, x->account[k]);
+		if (r < 0 || x->account[k]->is_cut)
+			report_unfinished(x, x->account[k]);
 		account_free(x->account[k]);
 	}
 	x->n = 0;
@@ -1127,8 +1158,13 @@ int portable_import(struct mk_store *st, int fd, const struct portable_conf *c, 
 	if (x->n != 0 && x->failed == 0 && settle(x) < 0 && r == 0)
 		r = -MK_EIO;
 	wait_for_all(x);
-	for (uint32_t k = 0; k < x->n; k++)
+	for (uint32_t k = 0; k < x->n; k++) {
+		report_unfinished(x, x->account[k]);
 		account_free(x->account[k]);
+	}
+	if (x->unfinished != 0)
+		mk_buf_printf(error, "; the log lists names (%u) whose partial data their next owner would "
+			"get: repeat the import before anybody registers them", x->unfinished);
 	tally_end(&x->tally, c->row, c->arg);
 	gone_fini(&x->seen);
 	mk_document_free(&x->doc);

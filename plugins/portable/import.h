@@ -59,6 +59,8 @@ struct importing {
 	struct account *account[ACCOUNTS];
 	uint32_t n;
 	uint64_t begun;                /* accounts and rooms                    */
+	uint64_t flushed;              /* mk_document_used at the last flush    */
+	unsigned unfinished;           /* new names with data, after a failure  */
 	struct seen seen;
 	pthread_mutex_t lock;
 	pthread_cond_t done;
