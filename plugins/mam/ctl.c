@@ -229,18 +229,15 @@ COMMAND(messages, "mam messages", "GET /archives/{address}/messages", USERS_TOO,
 	.result = "[id, time, from, message]")
 {
 	const struct mk_jid *with = mk_cmd_arg_jid(c, "with");
-	struct mk_jid *bare = NULL;
 	struct owner o;
 	int r = owner_arg(c, st, &o);
 
 	(void)i;
 	if (r < 0)
 		return r;
-	if (with != NULL)
-		bare = mk_jid_to_bare(with);
-	r = show_messages(c, st, mk_cmd_arg_jid(c, "address"), bare, false);
-	mk_jid_unref(&bare);
-	return r;
+	if (with != NULL && !mk_jid_is_bare(with))
+		mk_cmd_warn(c, "the resource in 'with' is ignored: these are the messages of all devices");
+	return show_messages(c, st, mk_cmd_arg_jid(c, "address"), with, false);
 }
 
 struct reader { struct mk_store *st; const struct mk_jid *room, *who; int may; bool hides; };
@@ -360,6 +357,9 @@ COMMAND(purge, "mam purge", "DELETE /archives/{address}/messages", MK_CMD_FOR_DO
 		return err;
 	if (days < 0 || days > 36500)
 		return mk_cmd_fail(c, -MK_EINVAL, "the number of days must be from 0 to 36500");
+	if (with != NULL && !mk_jid_is_bare(with))
+		return mk_cmd_fail(c, -MK_EINVAL, "a purge covers all devices of a contact, so 'with' must be "
+			"an address without a resource");
 	r.before = days != 0 ? mk_uid_since(mk_wall_ms() - days * 24 * 60 * 60 * 1000) : INT64_MAX;
 	if (with != NULL)
 		r.with = mk_jid_bare(with);

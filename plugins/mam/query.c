@@ -238,8 +238,7 @@ static uint16_t read_set(struct query *q, const struct mk_elem *payload, int64_t
 	if (error != 0)
 		return error;
 	q->form_n = q->known_n;
-	q->is_count = rsm.max == 0 && !q->hides_count &&
-		(q->with == NULL || q->range.with.n != 0);
+	q->is_count = rsm.max == 0 && !q->hides_count;
 	if (rsm.max >= 0)
 		q->max = (uint32_t)(rsm.max < most ? rsm.max : most);
 	q->start = rsm.index;
@@ -644,7 +643,7 @@ static enum mk_store_status read_answer(struct mk_store *st, struct moves *moves
 	q->index = -1;
 	q->has_count = false;
 	windows_make(q, mk_iq_from(r), o);
-	if (q->is_count && q->ids == NULL) {
+	if (q->is_count && can_count(q)) {
 		struct box_range set = window_range(&q->set, &q->range);
 		s = box_count(st, o, &set, &q->count);
 		if (s == MK_STORE_OK)

@@ -191,3 +191,13 @@ def test_a_walk_ends_when_its_caller_has_left(remote):
         before = metric(remote.s, QUERIES)
     time.sleep(30)
     assert metric(remote.s, QUERIES) - before < 10
+
+
+def test_a_full_address_is_not_taken_for_the_bare_one(local):
+    site = local()
+    phone = site.fill_archive(3, 10)
+    counts = [query(site.ann, form(with_=jid) + rsm(0)).count for jid in (phone.bare, phone.jid)]
+    assert counts == [6, None]
+    refused = site.s.ctl("mam", "purge", site.ann.bare, 0, "--with", phone.jid, check=False)
+    assert "without a resource" in refused.stderr and query(site.ann).bodies.count("x" * 10) == 4
+    assert "is ignored" in site.s.ctl("mam", "messages", site.ann.bare, "--with", phone.jid).stderr
