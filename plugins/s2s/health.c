@@ -94,6 +94,15 @@ static void judge_without_answer(const struct told *t, void *result)
 		*(const char **)result = mk_arena_printf(mk_turn_arena(), FAILED "%s", t->trail[TO_IT]);
 }
 
+/* While the stream is open, an error is the peer's own, for example about a component that is down. */
+static void judge_error(const struct told *t, void *result)
+{
+	if (t->state == STATE_OPEN)
+		*(const char **)result = REACHED;
+	else
+		judge_without_answer(t, result);
+}
+
 /* A server that does not know pings has been reached all the same. */
 static bool is_from_peer(const struct mk_stanza *answer)
 {
@@ -112,7 +121,7 @@ static void on_pong(struct mk_inst *i, const struct mk_stanza *answer, void *pin
 	if (answer != NULL && is_from_peer(answer))
 		result = REACHED;
 	else
-		records_each(mk_jid_full(p->to), judge_without_answer, &result);
+		records_each(mk_jid_full(p->to), answer != NULL ? judge_error : judge_without_answer, &result);
 	mk_cluster_answer(&p->question, 0, mk_strz(result));
 	mk_jid_unref(&p->to);
 	mk_free(p);
