@@ -5,7 +5,7 @@
 
 #include "base/ban.h"
 
-#define ROWS_MAX 500
+#define ROWS_MAX 128                   /* large rows may follow small ones      */
 #define BYTES    (UINT64_C(512) << 10)
 
 uint32_t mk_page_limit(uint32_t rows, size_t bytes)
