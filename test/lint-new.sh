@@ -3,12 +3,16 @@
 # lint-new.sh - clang-tidy, flake8 and mypy on files that are younger than these checks
 #
 #     test/lint-new.sh [FILE...]
+#     test/lint-new.sh --part K/N COMMIT
 #     test/lint-new.sh --samples
 #
 # Without FILE it checks all files that git did not have at the commit `since`, and follows fewer
 # paths through each function: that takes a third of the time. The folder
 # build/ must be configured, and what is generated must be built. Ends with 1 if there is a
 # finding. .clang-tidy and test/flake8 tell what is asked for; mypy reads no tests.
+#
+# --part also checks all those files. But the static analyzer, which takes nearly all of the time, gets only
+# those that have changed since COMMIT, and the Kth of N shares of the others.
 #
 # --samples checks the tools themselves: each file of test/lint/refused must be refused, with every
 # finding that it names after "expect:".
@@ -36,6 +40,15 @@ if [ "${1-}" = --samples ]; then
 	exit $bad
 fi
 
+part=1/1 changed=
+if [ "${1-}" = --part ]; then
+	part=$2 changed=$(git diff --name-only "$3" -- '*.c') || exit 2
+	shift 3
+fi
+is_analyzed() {
+	[[ $part = 1/1 || $changed = *"$1"* ]] || (($(cksum <<<"$1" | cut -d ' ' -f 1) % ${part#*/} + 1 == ${part%/*}))
+}
+
 paths=()
 if [ $# = 0 ]; then
 	paths=(--extra-arg={-Xclang,-analyzer-config,-Xclang,max-nodes=75000})
@@ -54,10 +67,10 @@ fi
 	sed -n 's/^[A-Z]*_CFLAGS = //p' build/Makefile | tr ' ' '\n' | grep '^-I/' | sort -u
 } >build/compile_flags.txt
 
-c=() python=() sources=() tools=()
+c=() unanalyzed=() python=() sources=() tools=()
 for f; do
 	case $f in
-	*.c) c+=("$f") ;;
+	*.c) if is_analyzed "$f"; then c+=("$f"); else unanalyzed+=("$f"); fi ;;
 	*.py) python+=("$f") ;;&
 	*/test_*.py | test/sim/sample.py) ;;
 	test/lint/*.py) sources+=("$f") ;;
@@ -104,9 +117,14 @@ style() {
 	cut -c 67- <<<"$sums" | xargs -d '\n' flake8 --config test/flake8 && echo "$sums" >>"$known"
 }
 
+tidy_all() {
+	[ $# = 0 ] || unchecked "$@" | xargs -r -d '\n' -n 1 -P "$(nproc)" bash -c 'tidy "$@"' tidy "${paths[@]}"
+}
+
 bad=0
-[ ${#c[@]} = 0 ] || unchecked "${c[@]}" |
-	xargs -r -d '\n' -n 1 -P "$(nproc)" bash -c 'tidy "$@"' tidy "${paths[@]}" || bad=1
+tidy_all "${c[@]}" || bad=1
+paths=('--checks=-clang-analyzer-*')
+tidy_all "${unanalyzed[@]}" || bad=1
 [ ${#python[@]} = 0 ] || style "${python[@]}" || bad=1
 [ ${#sources[@]} = 0 ] || mypy --strict --ignore-missing-imports --cache-dir=/dev/null \
 	"${sources[@]}" || bad=1

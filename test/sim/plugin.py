@@ -23,7 +23,7 @@ from . import guard, launch
 
 # The second pytest writes each result between two ASCII record separators.
 RESULT = re.compile("\x1e(.*?)\x1e")
-SIMULATED_FOLDERS = ("wire/", "security/")
+FOLDERS = ("wire/", "security/")       # simulated by default
 REAL_TIME = ("real_time", "outside")
 _is_notice_due = False
 
@@ -88,7 +88,7 @@ def options_of(item: pytest.Item) -> Mapping[str, Any] | None:
             return dict(mark.kwargs)
         if mark.name in REAL_TIME:
             return None
-    return {} if item.nodeid.startswith(SIMULATED_FOLDERS) else None
+    return {} if item.nodeid.startswith(FOLDERS) else None
 
 
 @pytest.hookimpl(hookwrapper=True)
@@ -118,7 +118,7 @@ def pytest_collection_modifyitems(config: pytest.Config,
 
 def pytest_runtest_logreport(report: pytest.TestReport) -> None:
     global _is_notice_due
-    _is_notice_due |= "simulated" in report.keywords or report.nodeid.startswith(("model/", *SIMULATED_FOLDERS))
+    _is_notice_due |= "simulated" in report.keywords or report.nodeid.startswith(("model/", *FOLDERS))
     if not mk.sim.is_active():
         return
     if isinstance(report.longrepr, tuple):
