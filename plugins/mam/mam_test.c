@@ -86,7 +86,7 @@ static void test_preferences(void **state)
 
 	(void)state;
 	for (size_t k = 0; k < sizeof rows / sizeof *rows; k++) {
-		struct prefs p = { .is_known = true, .dflt = rows[k].dflt,
+		struct prefs p = { .dflt = rows[k].dflt,
 			.always = mk_strdup(rows[k].always != NULL ? rows[k].always : ""),
 			.never = mk_strdup(rows[k].never != NULL ? rows[k].never : "") };
 		struct mk_jid *j;

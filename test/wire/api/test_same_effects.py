@@ -83,7 +83,9 @@ def by_gateway(s, gateway, account, to, words):
                  "<forwarded xmlns='urn:xmpp:forward:0'><message xmlns='jabber:client' from='%s' to='%s' "
                  "type='chat'><body>%s</body></message></forwarded></privilege></message>" % (
                      GATEWAY, s.domain, account.jid, to, words))
-    return all(e.get("id") != "m" for e in gateway_roster(gateway, account.jid, "get"))
+    # The request goes by the domain's worker to the account's, and an error comes back the same way.
+    way = s.domain, account.jid, s.domain
+    return "m" not in [e.get("id") for stop in way for e in gateway_roster(gateway, stop, "get")]
 
 
 SENDERS = {
