@@ -358,8 +358,8 @@ COMMAND(purge, "mam purge", "DELETE /archives/{address}/messages", MK_CMD_FOR_DO
 	if (days < 0 || days > 36500)
 		return mk_cmd_fail(c, -MK_EINVAL, "the number of days must be from 0 to 36500");
 	if (with != NULL && !mk_jid_is_bare(with))
-		return mk_cmd_fail(c, -MK_EINVAL, "a purge covers all devices of a contact, so 'with' must be "
-			"an address without a resource");
+		return mk_cmd_fail(c, -MK_EINVAL, "a purge covers all devices of a contact, so 'with' must "
+			"be an address without a resource");
 	r.before = days != 0 ? mk_uid_since(mk_wall_ms() - days * 24 * 60 * 60 * 1000) : INT64_MAX;
 	if (with != NULL)
 		r.with = mk_jid_bare(with);

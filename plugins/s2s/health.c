@@ -121,7 +121,8 @@ static void on_pong(struct mk_inst *i, const struct mk_stanza *answer, void *pin
 	if (answer != NULL && is_from_peer(answer))
 		result = REACHED;
 	else
-		records_each(mk_jid_full(p->to), answer != NULL ? judge_error : judge_without_answer, &result);
+		records_each(mk_jid_full(p->to), answer != NULL ? judge_error : judge_without_answer,
+			&result);
 	mk_cluster_answer(&p->question, 0, mk_strz(result));
 	mk_jid_unref(&p->to);
 	mk_free(p);
