@@ -40,7 +40,7 @@ NOT_IN_BACKUP = {"d919c7bd": {"cluster_node", "session_ended"}}
 ELSEWHERE = postponed.TABLES | {"upload_moved"}
 # The rows that the unfinished retraction changes or merges.
 RETRACTED = {("archive_box", "rita"), ("archive_text", "rita"), ("archive_text", "ralf"),
-             ("inbox_news", "rita"), ("inbox_news", "ralf")}
+             *((table, user) for table in ("inbox_news", "inbox_owner") for user in ("rita", "ralf"))}
 SQLITE = {"storage": {"default": "sqlite", "backends": None}}
 
 RELEASES = sorted(os.listdir(os.path.join(HERE, "releases")))
