@@ -58,8 +58,10 @@ def test_without_a_simulation_tests_run_in_real_time():
     assert output.count("no simulation, so the tests run in real time: it is turned off") == 1
 
 
-def test_a_failed_seed_is_replayed(simulation):
-    first = output_of("test/model/run 3 --schedule 9 --patience 0.000001 --shrink 0", 1)
+def test_a_failed_seed_is_replayed(simulation, tmp_path):
+    """Without patience, a story fails as soon as a check has to wait. Not each one gets there."""
+    first = output_of("for k in $(seq 4 20); do test/model/run $k --schedule 9 --patience 0.000001 "
+                      "--shrink 0 >%s/out 2>&1 || break; done; cat %s/out" % (tmp_path, tmp_path), 0)
     again = output_of(re.search("replay: (.*)", first)[1], 1)
     assert word_after("trace", again) == word_after("trace", first)
     assert "step at %s s: " % re.search(r"under gdb: .* --gdb (\S+)", first)[1] in again

@@ -238,7 +238,8 @@ def test_an_object_that_is_too_large_fails_only_its_write(db, make_server, conne
 
 @mk.without("mam", why="messages would wait in the archive")
 def test_offline_messages_are_returned_before_their_object_is_too_large(db, make_server, connect):
-    s = make_server(storage(db.settings_for("a")))
+    # Riak can only read the whole object, so that is one page.
+    s = make_server(storage(db.settings_for("a")), env={"MEERKAT_CHECK_JOBS": "24"})
     absent, a = s.account(), connect(s.account(), server=s)
     db.object_max = 17 << 20
     for k in range(72):
