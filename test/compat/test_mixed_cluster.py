@@ -101,15 +101,16 @@ def test_a_rolling_upgrade_disconnects_nobody_and_ends_with_leases(cluster, rele
         return [form % (c.nick, when) for c in clients for form in ("%s in the room %s", "%s %s")]
 
     for s in w.nodes:
-        assert release != WITHOUT_LEASES or not any(LEASES_BIND in node.log() for node in w.nodes)
+        assert not any(LEASES_BIND in node.log() for node in w.nodes)
         install(s, BUILD)
         said = talk("before")
         s.ctl("upgrade")
         said += talk("after")
         time.sleep(5)
         assert [sorted(read_bodies(c)) for c in clients] == 3 * [sorted(said)]
-    for s in w.nodes:
-        s.wait_log(LEASES_BIND)
+    if release == WITHOUT_LEASES:
+        for s in w.nodes:
+            s.wait_log(LEASES_BIND)
     w.machines.link(0, False)
     until_sees(w.nodes[1], a="unreachable")
     w.nodes[0].wait_log("has no lease")

@@ -78,3 +78,11 @@ def test_the_trace_covers_the_seed_and_the_output(simulation):
 def test_a_deadlock_ends_the_simulation(simulation):
     run = launch.simulate(1, ["sleep", "infinity"])
     assert run.status == 125 and "all threads wait for ever" in run.output
+
+
+def test_a_leak_is_reported(simulation, tmp_path):
+    source = "#include <stdlib.h>\nint main(int n, char **v) { while (--n > 0) *v = malloc(9); return 0; }"
+    program = str(tmp_path / "leaky")
+    subprocess.run(["cc", "-fsanitize=address", "-xc", "-", "-o", program], input=source.encode(), check=True)
+    assert launch.simulate(1, [program]).status == 0
+    assert "detected memory leaks" in launch.simulate(1, [program, *"abcd"]).output
