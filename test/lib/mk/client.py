@@ -78,7 +78,7 @@ class Client:
         self.info = None         # what it can do, told to who asks (XEP-0030)
         self.informed = set()    # who has asked
         if hasattr(self.server, "own_clients"):
-            self.server.own_clients.add(self)
+            self.server.own_clients[self] = None
 
     def __enter__(self):
         return self

@@ -118,7 +118,7 @@ class Server:
         self.ready_socket = None
         self.locks = []
         self.accounts = []             # those that the test made
-        self.own_clients = weakref.WeakSet()
+        self.own_clients = weakref.WeakKeyDictionary()     # the order of a set would depend on addresses
         self.port, self.port_tls, self.port_plain = (self.new_port() for _ in range(3))
         self.certs = self.path("certs")
         if not os.path.exists(self.certs):

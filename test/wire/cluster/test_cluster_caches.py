@@ -48,18 +48,8 @@ def test_each_declared_cache_has_a_case(nodes):
                           nodes[0].ctl("metrics").stdout)) == set(CASES)
 
 
-@pytest.mark.parametrize("cache", CASES, ids="-".join)
-def test_a_copy_follows_the_writes_of_another_node(w, cache):
-    question = CASES[cache](w)
-    until(question, True, "at first")
-    w.writer.command("raw-rows choose", table=cache[2])
-    for how in "erase", "import", "delete", "put", "range", "append", "erase":
-        # Bans have one partition. When they are read as a whole, a node stores those that only it has.
-        w.writer.command("raw-rows write", how="delete" if (cache[1], how) == ("bans", "erase") else how)
-        until(question, how in ("import", "put", "append"), how)
-
-
 def test_changed_rows_are_read_without_their_table(w):
+    """It comes first, because later the scans of periodic jobs would be counted."""
     c = w.user()
     assert not w.is_refused(c, "first")
     owner = w.user(at=w.writer).account
@@ -73,6 +63,17 @@ def test_changed_rows_are_read_without_their_table(w):
     assert reads(w.reader, "scan") == scans
     assert 300 <= reads(w.reader, "get") - gets < 350
     assert w.is_refused(c, "nick299") and not w.is_refused(c, "nick0")
+
+
+@pytest.mark.parametrize("cache", CASES, ids="-".join)
+def test_a_copy_follows_the_writes_of_another_node(w, cache):
+    question = CASES[cache](w)
+    until(question, True, "at first")
+    w.writer.command("raw-rows choose", table=cache[2])
+    for how in "erase", "import", "delete", "put", "range", "append", "erase":
+        # Bans have one partition. When they are read as a whole, a node stores those that only it has.
+        w.writer.command("raw-rows write", how="delete" if (cache[1], how) == ("bans", "erase") else how)
+        until(question, how in ("import", "put", "append"), how)
 
 
 def test_a_right_is_gone_on_all_nodes_when_its_command_returns(w):
