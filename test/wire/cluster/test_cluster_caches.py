@@ -48,23 +48,6 @@ def test_each_declared_cache_has_a_case(nodes):
                           nodes[0].ctl("metrics").stdout)) == set(CASES)
 
 
-def test_changed_rows_are_read_without_their_table(w):
-    """It comes first, because later the scans of periodic jobs would be counted."""
-    c = w.user()
-    assert not w.is_refused(c, "first")
-    owner = w.user(at=w.writer).account
-    time.sleep(1)
-    scans, gets = reads(w.reader, "scan"), reads(w.reader, "get")
-    w.writer.command("raw-rows choose", table="muc_nick", rows=json.dumps(
-        [[DOMAIN, "nick%d" % k, owner.jid if k == 0 else "u%d@example.org" % k] for k in range(300)]))
-    w.writer.command("raw-rows write", how="import")
-    w.writer.command("account unregister", jid=owner.jid)
-    time.sleep(1)
-    assert reads(w.reader, "scan") == scans
-    assert 300 <= reads(w.reader, "get") - gets < 350
-    assert w.is_refused(c, "nick299") and not w.is_refused(c, "nick0")
-
-
 @pytest.mark.parametrize("cache", CASES, ids="-".join)
 def test_a_copy_follows_the_writes_of_another_node(w, cache):
     question = CASES[cache](w)
@@ -74,6 +57,29 @@ def test_a_copy_follows_the_writes_of_another_node(w, cache):
         # Bans have one partition. When they are read as a whole, a node stores those that only it has.
         w.writer.command("raw-rows write", how="delete" if (cache[1], how) == ("bans", "erase") else how)
         until(question, how in ("import", "put", "append"), how)
+
+
+def test_changed_rows_are_read_without_their_table(w, nodes):
+    """Only a read of the whole table would find the row that SQL has changed."""
+    c = w.user()
+    assert not w.is_refused(c, "first")
+    owner = w.user(at=w.writer).account
+    time.sleep(1)
+    w.writer.command("raw-rows choose", table="muc_nick", rows=json.dumps([[DOMAIN, "old", "u@example.org"]]))
+    w.writer.command("raw-rows write", how="import")
+    time.sleep(1)
+    nodes.db.sql("UPDATE muc_nick SET nick = 'unseen' WHERE nick = 'old'", schema=nodes.schema)
+    gets = reads(w.reader, "get")
+    w.writer.command("raw-rows choose", table="muc_nick", rows=json.dumps(
+        [[DOMAIN, "nick%d" % k, owner.jid if k == 0 else "u%d@example.org" % k] for k in range(300)]))
+    w.writer.command("raw-rows write", how="import")
+    w.writer.command("account unregister", jid=owner.jid)
+    time.sleep(1)
+    assert 300 <= reads(w.reader, "get") - gets < 350
+    assert w.is_refused(c, "nick299") and not w.is_refused(c, "nick0")
+    assert not w.is_refused(c, "unseen")
+    w.reader.command("domain refresh")
+    until(lambda: w.is_refused(c, "unseen"), True, "after a refresh")
 
 
 def test_a_right_is_gone_on_all_nodes_when_its_command_returns(w):
