@@ -186,6 +186,7 @@
  *       mk_service_each_stored; mk_cmd_goes_on, _progress, _warn, _none, _read_text.
  *       The compiler warns of the mk_on_* functions that are always refused.
  *  1.69 cursor.h. Other headers mark their additions with "1.69".
+ *  1.70 retention.h. Other headers mark their additions with "1.70".
  */
 #ifndef MK_ABI_H
 #define MK_ABI_H
@@ -195,7 +196,7 @@
 #include <stdint.h>
 
 #define MK_ABI_MAJOR     1u    /* changes when an old plugin can't run    */
-#define MK_ABI_MINOR     69u   /* grows with every addition               */
+#define MK_ABI_MINOR     70u   /* grows with every addition               */
 #ifndef MK_ABI_TARGET          /* oldest core minor the author needs      */
 #define MK_ABI_TARGET MK_ABI_MINOR
 #endif
