@@ -24,6 +24,7 @@
 #include <sys/mman.h>
 #include <time.h>
 #include <unistd.h>
+#include <meerkat/retention.h>
 #include "base/assert.h"
 #include "base/file.h"
 #include "base/guard.h"
@@ -268,14 +269,20 @@ int64_t mk_uid_time(int64_t uid)
 	return mk_uid_wall_ms(uid);
 }
 
-int64_t mk_uid_since(int64_t wall_ms)
+/* is_cautious: if ids were far ahead of the clock, and less so in the next era, the clock may have been
+ * behind. Those ids then count as made right before the next era. */
+static int64_t first_since(int64_t wall_ms, bool is_cautious)
 {
+	int64_t next_ahead_ms = INT64_MAX;
 	int64_t next_ms = INT64_MAX >> 22;     /* where the following era begins        */
 
 	for (uint32_t n = atomic_load_explicit(&state->eras, memory_order_acquire); n > 0; n--) {
 		const struct era *e = &state->era[n - 1];
 		int64_t ahead_ms = atomic_load(&e->ahead_ms);
 
+		if (is_cautious && ahead_ms > GAP_MS && ahead_ms > next_ahead_ms)
+			ahead_ms = next_ahead_ms;
+		next_ahead_ms = ahead_ms;
 		if (wall_ms >= e->first_ms - ahead_ms + EPOCH_MS && wall_ms < INT64_MAX / 2) {
 			wall_ms += ahead_ms;
 			break;
@@ -283,6 +290,14 @@ int64_t mk_uid_since(int64_t wall_ms)
 		next_ms = e->first_ms;
 	}
 	return wall_ms < next_ms + EPOCH_MS ? mk_uid_at(wall_ms) : mk_uid_at(next_ms + EPOCH_MS);
+}
+
+int64_t mk_uid_since(int64_t wall_ms) { return first_since(wall_ms, false); }
+
+int64_t mk_uid_surely_before(int64_t wall_ms)
+{
+	mk_uid();                      /* notices a clock that was just set     */
+	return first_since(wall_ms, true);
 }
 
 /* ---- the file ----------------------------------------------------------------------- */
@@ -343,6 +358,9 @@ static void state_begin(struct state *s)
 		return;                /* the next few are a little ahead       */
 	if (least > STEP_MS && gap > 0 && gap < GAP_MS)
 		return;                /* the last era goes on                  */
+	/* An era without ids, which tells first_since how long ago the last id can have been made. */
+	if (ahead_ms > GAP_MS && wall_ms > last_ms)
+		era_add(wall_ms, last_ms - wall_ms);
 	era_add(wall_ms > last_ms ? wall_ms : last_ms + 1, least <= STEP_MS ? 0 : least);
 }
 

@@ -14,7 +14,7 @@
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
-#include <meerkat/types.h>
+#include <meerkat/retention.h>
 #include "base/uid.h"
 
 #define HOUR INT64_C(3600000)
@@ -221,6 +221,25 @@ static void test_a_clock_that_says_nonsense_uses_up_no_numbers(void **state)
 	process(0, is_ahead);
 }
 
+static void give_another(void) { ids[1] = mk_uid(); }
+
+static void knows_their_ages(void)
+{
+	NEED(mk_uid_surely_before(right_now() - 101 * DAY) <= ids[0]);
+	NEED(mk_uid_surely_before(right_now() - 99 * DAY) > ids[0]);
+	NEED(mk_uid_surely_before(right_now() - HOUR) <= ids[1]);
+	NEED(mk_uid_surely_before(right_now() + HOUR) > ids[1]);
+}
+
+static void test_a_run_in_1970_makes_no_id_look_older(void **state)
+{
+	(void)state;
+	process(-100 * DAY, give_one);
+	process(-right_now(), give_another);
+	process(0, knows_their_ages);
+	process(0, knows_their_ages);
+}
+
 static void sees_one(void)
 {
 	ids[0] = mk_uid_at(right_now() + 5 * DAY) + 77;
@@ -320,6 +339,8 @@ static void test_numbers_follow_what_else_is_known(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		/* Before this process has made an id. */
+		cmocka_unit_test_setup_teardown(test_a_run_in_1970_makes_no_id_look_older, setup, teardown),
 		cmocka_unit_test(test_numbers_can_not_be_foreseen),
 		cmocka_unit_test(test_numbers_are_unique_and_grow),
 		cmocka_unit_test_setup_teardown(test_a_clock_that_was_behind_and_is_put_right,

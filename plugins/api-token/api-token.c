@@ -18,6 +18,7 @@
 #define BYTES    32
 #define CACHE    "tokens"              /* struct known, by the token's hash     */
 #define PREFIX   "token "              /* of an asker's name; the id follows    */
+#define EXPIRE_MS (60 * 60 * 1000)
 #define USED_MS  (60 * 60 * 1000)      /* between two notes of its use          */
 
 static const struct mk_column columns[] = {
@@ -336,6 +337,8 @@ static int start(struct mk_inst *i)
 		r = mk_move_table_add(&own[k]);
 	if (r == 0)
 		r = mk_cache_add(i, &cache);
+	if (r == 0)
+		r = mk_cluster_every(i, EXPIRE_MS, tokens_expire);
 	return r < 0 ? r : mk_rights_watch(i, &watcher);
 }
 

@@ -27,6 +27,10 @@ char *token_make(struct mk_arena *a, struct mk_str domain, struct token *out);
 int token_generation(struct mk_store *st, const struct mk_value *token, struct mk_value *out);
 /* Checks its owner and its maker, and returns as mk_maker_check. */
 int token_check(struct mk_store *st, const struct mk_value *token, struct mk_maker *maker_out);
+/* Whether it has expired or ended. It is then deleted, unless only the system clock says so. */
+bool token_is_over(struct mk_store *st, const struct mk_value *token);
+/* For mk_cluster_every: deletes the tokens that have expired. */
+void tokens_expire(struct mk_inst *i, struct mk_store *st);
 
 /* ---- maker.c: in jobs; 0 or -MK_E... A token is its row, or the key of that. ---- */
 extern const struct mk_table makers;

@@ -3,6 +3,9 @@
  */
 #include "api-token.h"
 
+#include <meerkat/cursor.h>
+#include <meerkat/retention.h>
+
 /* Of the account or domain in a column. If that is empty, *out stays as it is. */
 static int read_record(struct mk_store *st, const struct mk_value *column, struct mk_account_record *out)
 {
@@ -51,4 +54,26 @@ int token_check(struct mk_store *st, const struct mk_value *token, struct mk_mak
 	r = mk_maker_check(st, &user, &needs);
 	needs.rights = o.user.rank == MK_RIGHTS_SERVER ? MK_RIGHTS_SERVER : MK_RIGHTS_DOMAIN;
 	return r < 0 ? r : mk_maker_check(st, maker_out, &needs);
+}
+
+/* A deletion that fails is repeated the next time. */
+bool token_is_over(struct mk_store *st, const struct mk_value *token)
+{
+	const int64_t expires = token[EXPIRES].as.i != 0 ? token[EXPIRES].as.i : INT64_MAX;
+	struct mk_maker maker;
+
+	if (expires > mk_retention_ms() && token_check(st, token, &maker) != -MK_ENOENT)
+		return expires <= mk_wall_ms();
+	token_delete(st, token);
+	return true;
+}
+
+void tokens_expire(struct mk_inst *i, struct mk_store *st)
+{
+	struct mk_cursor all = { .table = &tokens };
+
+	(void)i;
+	MK_EACH_ROW(row, st, &all)
+		if (row->v[EXPIRES].as.i != 0 && row->v[EXPIRES].as.i <= mk_retention_ms())
+			token_delete(st, row->v);
 }

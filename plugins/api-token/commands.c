@@ -35,18 +35,6 @@ static int whose_arg(struct mk_cmd *c, struct whose *w)
 	return 0;
 }
 
-/* One that has expired or ended is of no more use to anybody. */
-static bool is_over(struct mk_store *st, const struct mk_value *v)
-{
-	struct mk_maker maker;
-
-	if ((v[EXPIRES].as.i == 0 || v[EXPIRES].as.i > mk_wall_ms()) &&
-	    token_check(st, v, &maker) != -MK_ENOENT)
-		return false;
-	token_delete(st, v);           /* if not, then the next time            */
-	return true;
-}
-
 static bool is_of(const struct whose *w, const struct mk_value *v)
 {
 	return (w->domain.n == 0 || mk_str_eq(mk_value_str(&v[DOMAIN]), w->domain)) &&
@@ -71,7 +59,8 @@ static int each(struct mk_cmd *c, struct mk_store *st, const struct whose *w,
 	struct mk_cursor all = { .table = &tokens, .domain = w->domain };
 
 	MK_EACH_ROW(row, st, &all)
-		if (is_of(w, row->v) && !is_over(st, row->v) && !is_hidden(c, row->v) && !fn(arg, row->v))
+		if (is_of(w, row->v) && !token_is_over(st, row->v) && !is_hidden(c, row->v) &&
+		    !fn(arg, row->v))
 			break;
 	return all.status == MK_STORE_OK ? 0 : away(c);
 }

@@ -59,7 +59,7 @@ void postponed_remove(struct backlog *b, struct postponed *p)
 	mk_free(p);
 }
 
-struct purge { struct backlog *backlog; int64_t oldest_ms; };
+struct purge { struct backlog *backlog; int64_t oldest_id; };
 
 /* Entries stay behind if their rows were erased with an account, or told by another node. */
 static bool purge_one(struct mk_map_node *n, void *arg)
@@ -67,7 +67,7 @@ static bool purge_one(struct mk_map_node *n, void *arg)
 	const struct purge *x = arg;
 	struct postponed *p = MK_CONTAINER(n, struct postponed, item.node);
 
-	if (p->time_ms < x->oldest_ms)
+	if (p->uid < x->oldest_id)
 		postponed_remove(x->backlog, p);
 	return true;
 }
@@ -77,17 +77,17 @@ static bool is_full(const struct backlog *b)
 	return b->postponed.count >= POSTPONED_MAX || b->postponed_bytes >= POSTPONED_BYTES;
 }
 
-struct postponed *postponed_add(struct backlog *b, const char *id, int64_t time_ms, size_t bytes,
-	int64_t oldest_ms)
+struct postponed *postponed_add(struct backlog *b, const char *id, int64_t uid, size_t bytes,
+	int64_t oldest_id)
 {
 	if (is_full(b))
-		mk_map_each(&b->postponed, purge_one, &(struct purge){ b, oldest_ms });
+		mk_map_each(&b->postponed, purge_one, &(struct purge){ b, oldest_id });
 	if (is_full(b))
 		return NULL;
 	struct postponed *p = mk_alloc(sizeof *p);
 
 	snprintf(p->id, sizeof p->id, "%s", id);
-	p->time_ms = time_ms;
+	p->uid = uid;
 	p->bytes = bytes;
 	b->postponed_bytes += bytes;
 	mk_map_add(&b->postponed, &p->item, mk_strz(p->id));

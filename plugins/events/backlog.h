@@ -19,7 +19,7 @@ struct postponed {
 	struct mk_map_item item;
 	mk_usec until;
 	uint32_t failures;
-	int64_t time_ms;
+	int64_t uid;
 	size_t bytes;
 	char id[EVENT_ID_BYTES];
 };
@@ -49,9 +49,9 @@ void backlogs_fini(struct backlogs *all);
 struct backlog *backlog_of(struct backlogs *all, const char *table);
 
 struct postponed *postponed_find(const struct backlog *b, const char *id);
-/* NULL if too many are postponed, even without those from before oldest_ms. */
-struct postponed *postponed_add(struct backlog *b, const char *id, int64_t time_ms, size_t bytes,
-	int64_t oldest_ms);
+/* NULL if too many are postponed, even without those from before oldest_id. */
+struct postponed *postponed_add(struct backlog *b, const char *id, int64_t uid, size_t bytes,
+	int64_t oldest_id);
 void postponed_remove(struct backlog *b, struct postponed *p);
 
 #endif

@@ -4,6 +4,7 @@
 #ifndef EVENTS_H
 #define EVENTS_H
 
+#include <meerkat/retention.h>
 #include <meerkat/svc/events.h>
 #include <meerkat/svc/http-client.h>
 

@@ -32,7 +32,7 @@ struct queue {
 	struct mk_events_pause *pause;
 	struct backlog *backlog;
 	mk_usec until;
-	int64_t oldest_ms;             /* older events are given up             */
+	int64_t oldest_id;             /* older events are given up             */
 	bool has_taken;                /* the system took an event              */
 	struct mk_arena *arena;        /* lasts for the turn                    */
 	const char *why;               /* of the failure that ended the turn    */
@@ -122,8 +122,8 @@ static bool postpone(const struct queue *q, struct entry *e, const char *why)
 	if (p == NULL && id_of(e) > q->backlog->overtaken)
 		return false;
 	if (p == NULL)
-		p = postponed_add(q->backlog, e->event.id, mk_uid_time(id_of(e)), e->event.json.n,
-			q->oldest_ms);
+		p = postponed_add(q->backlog, e->event.id, id_of(e), e->event.json.n,
+			q->oldest_id);
 	/* The system may be failing as a whole again: nothing is given up without new proof that it works. */
 	if (p == NULL && !q->has_taken && strcmp(q->backlog->blocker, e->event.id) != 0) {
 		q->backlog->overtaken = 0;
@@ -184,7 +184,7 @@ static bool tell_page(struct queue *q, const struct mk_rows *rows)
 	for (uint32_t k = 0; k < rows->n; k++) {
 		struct entry e = entry_of(q, rows->row[k].v);
 		const struct postponed *p = postponed_find(q->backlog, e.event.id);
-		bool is_old = mk_uid_time(id_of(&e)) < q->oldest_ms;
+		bool is_old = id_of(&e) < q->oldest_id;
 
 		/* After an outage very many can be too old: those are only counted. */
 		if (is_old && p != NULL)
@@ -272,7 +272,7 @@ static bool probe_next(const struct queue *q, struct entry *out)
 		probe_from(b, out->row);
 		if (!is_ours(q->inst, mk_strz(b->probe.domain)))
 			b->probe.id = b->probe.part = INT64_MAX;
-		else if (postponed_find(b, out->event.id) == NULL && mk_uid_time(id_of(out)) >= q->oldest_ms)
+		else if (postponed_find(b, out->event.id) == NULL && id_of(out) >= q->oldest_id)
 			return true;
 	}
 }
@@ -342,7 +342,7 @@ void events_turn(struct mk_inst *events, struct mk_inst *i, struct mk_store *st,
 	if (now < pause->until)
 		return;
 	struct queue q = { .events = events, .inst = i, .store = st, .to = to, .pause = pause,
-		.backlog = backlog, .until = now + TURN, .oldest_ms = mk_wall_ms() - c->keep,
+		.backlog = backlog, .until = now + TURN, .oldest_id = mk_retention_uid(c->keep),
 		.arena = mk_store_arena(st) };
 
 	MK_EACH_ROW(first, st, &domains) {

@@ -101,7 +101,7 @@ static int before_arg(struct mk_cmd *c, int64_t *out)
 
 	if (days < 0 || days > 36500)
 		return mk_cmd_fail(c, -MK_EINVAL, "the number of days must be from 0 to 36500");
-	*out = days != 0 ? mk_uid_since(mk_wall_ms() - days * DAY_MS) : mk_uid();
+	*out = days != 0 ? mk_retention_uid(days * DAY_MS) : mk_uid();
 	return 0;
 }
 

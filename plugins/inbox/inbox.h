@@ -11,6 +11,7 @@
 #include <meerkat/compatibility.h>
 #include <meerkat/plugin.h>
 #include <meerkat/quota.h>
+#include <meerkat/retention.h>
 #include <meerkat/svc/inbox.h>
 #include <meerkat/svc/rooms.h>
 #include <meerkat/tombstone.h>

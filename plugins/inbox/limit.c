@@ -110,7 +110,7 @@ static uint32_t expiry_of(struct mk_inst *i, struct mk_arena *a, const struct mk
 	struct mk_value *v;
 	struct mk_str xml;
 
-	if (row->v[ENTRY_MUTED].as.i < mk_wall_ms()) {
+	if (row->v[ENTRY_MUTED].as.i < mk_retention_ms()) {
 		mk_metric_add(i, EXPIRED, 1);
 		*out = (struct mk_write){ MK_WRITE_DELETE, t, row->v, MK_ANY };
 		return 1;
@@ -128,7 +128,7 @@ static uint32_t expiry_of(struct mk_inst *i, struct mk_arena *a, const struct mk
 static enum mk_store_status drop_expired(struct mk_inst *i, struct mk_store *st, const struct mk_table *t,
 	const struct mk_value *owner, int64_t retention)
 {
-	const struct mk_value before = mk_int(mk_uid_since(mk_wall_ms() - retention));
+	const struct mk_value before = mk_int(mk_retention_uid(retention));
 	struct mk_cursor c = { .table = t, .partition = owner, .before = &before };
 	enum mk_store_status s;
 
@@ -174,7 +174,7 @@ static void visit(struct mk_inst *i, struct mk_store *st, const struct walk *w, 
 {
 	struct mk_jid *account;
 
-	if (walked[w->table] != &inbox_news && mk_uid_time(v[ENTRY_ID].as.i) >= mk_wall_ms() - w->retention)
+	if (walked[w->table] != &inbox_news && v[ENTRY_ID].as.i >= mk_retention_uid(w->retention))
 		return;
 	if (mk_jid_make(mk_value_str(&v[1]), mk_value_str(&v[0]), MK_STR_NONE, &account) < 0)
 		return;

@@ -360,7 +360,7 @@ COMMAND(purge, "mam purge", "DELETE /archives/{address}/messages", MK_CMD_FOR_DO
 	if (with != NULL && !mk_jid_is_bare(with))
 		return mk_cmd_fail(c, -MK_EINVAL, "a purge covers all devices of a contact, so 'with' must "
 			"be an address without a resource");
-	r.before = days != 0 ? mk_uid_since(mk_wall_ms() - days * 24 * 60 * 60 * 1000) : INT64_MAX;
+	r.before = days != 0 ? mk_retention_uid(days * 24 * 60 * 60 * 1000) : INT64_MAX;
 	if (with != NULL)
 		r.with = mk_jid_bare(with);
 	const struct mk_jid *address = mk_cmd_arg_jid(c, "address");

@@ -261,7 +261,7 @@ void keep_step(struct mk_inst *i, struct mk_store *st)
 			return;
 		memcpy(k->limits, limits, sizeof limits);
 		k->next = 0;
-		k->before = mk_uid_since(mk_wall_ms() - c->retention);
+		k->before = mk_retention_uid(c->retention);
 	}
 	mk_reserve_begin();
 	while (k->phase < END && !walk(i, st, k, c)) {

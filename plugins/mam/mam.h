@@ -18,6 +18,7 @@
 #include <meerkat/form.h>
 #include <meerkat/plugin.h>
 #include <meerkat/quota.h>
+#include <meerkat/retention.h>
 #include <meerkat/svc/archive.h>
 #include <meerkat/tombstone.h>
 

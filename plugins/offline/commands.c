@@ -85,7 +85,7 @@ static int run_purge(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 
 struct expiry {
 	struct mk_str domain;
-	int64_t before_ms;
+	int64_t before;                /* an id; -1: by XEP-0023                */
 	uint64_t removed;
 	const struct mk_cmd_asker *asker;
 };
@@ -104,9 +104,9 @@ static bool has_expired(struct mk_store *st, const struct mk_value *v, const str
 {
 	struct mk_elem *e;
 
-	return x->before_ms != 0 ? v[COL_TIME].as.i < x->before_ms
+	return x->before >= 0 ? v[COL_UID].as.i < x->before
 		: mk_elem_read(mk_store_arena(st), mk_value_str(&v[COL_STANZA]), &e) == 0 &&
-		  is_expired(e, v[COL_TIME].as.i);
+		  is_expired(e, v[COL_UID].as.i, v[COL_TIME].as.i);
 }
 
 static enum mk_store_status remove_some(struct mk_store *st, struct expiry *x)
@@ -128,7 +128,7 @@ static int run_expire(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 {
 	const struct mk_jid *domain = mk_cmd_arg_jid(c, "domain");
 	int64_t days = mk_cmd_arg_int(c, "days", 0);
-	struct expiry x = { mk_jid_domain(domain), days != 0 ? mk_wall_ms() - days * DAY_MS : 0, 0,
+	struct expiry x = { mk_jid_domain(domain), days != 0 ? mk_retention_uid(days * DAY_MS) : -1, 0,
 		mk_cmd_asked_by(c) };
 	enum mk_store_status s;
 

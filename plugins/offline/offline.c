@@ -171,16 +171,17 @@ static struct mk_session *somebody(const struct mk_entity *e)
  * Of a message that was of use for some seconds only (XEP-0023, which clients of MongooseIM
  * still send): whether they have passed. e is a copy, in which the rest is noted.
  */
-bool is_expired(struct mk_elem *e, int64_t time)
+bool is_expired(struct mk_elem *e, int64_t uid, int64_t time)
 {
 	struct mk_elem *x = mk_elem_child(e, "x", NS_EXPIRE);
 	const char *text = x != NULL ? mk_elem_attr(x, "seconds") : NULL;
-	int64_t seconds, passed = (mk_wall_ms() - time) / 1000;
+	int64_t seconds, passed = (mk_retention_ms() - time) / 1000;
 
 	if (text == NULL || mk_parse_int(mk_strz(text), 0, INT32_MAX, &seconds) < 0)
 		return false;
+	/* The clock may have been behind when the message was stored. */
 	if (passed >= seconds)
-		return true;
+		return seconds == 0 || uid < mk_retention_uid(seconds * 1000 - 1000);
 	if (passed > 0)
 		mk_elem_set_int(x, "seconds", seconds - passed);
 	return false;
@@ -213,7 +214,7 @@ static struct mk_stanza *restore(const struct mk_elem *e, struct mk_str domain, 
 
 static void page_add(struct delivery *d, struct mk_stanza *s, int64_t uid, int64_t time, size_t bytes)
 {
-	if (s != NULL && is_expired(mk_stanza_root(s), time)) {
+	if (s != NULL && is_expired(mk_stanza_root(s), uid, time)) {
 		mk_stanza_unref(&s);
 		mk_metric_add(d->inst, EXPIRED, 1);
 	} else if (s == NULL)

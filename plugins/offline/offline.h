@@ -10,6 +10,7 @@
 #include <meerkat/auth.h>
 #include <meerkat/plugin.h>
 #include <meerkat/refusal.h>
+#include <meerkat/retention.h>
 #include <meerkat/svc/archive.h>
 #include <meerkat/svc/offline.h>
 #include <meerkat/svc/sm.h>
@@ -34,7 +35,7 @@ enum { COL_UID = 2, COL_TIME, COL_STANZA, COLUMNS };
 bool is_for_later(const struct mk_stanza *s);
 
 /* offline.c: whether a message stored at that time has a limited lifetime, which has passed. */
-bool is_expired(struct mk_elem *e, int64_t time);
+bool is_expired(struct mk_elem *e, int64_t uid, int64_t time);
 /* offline.c: whether s takes messages to the bare address. */
 bool may_get(const struct mk_session *s);
 /* offline.c: the message of ev is about to be stored. If a session could take it but for its full backlog,

@@ -19,5 +19,15 @@ MK_BEGIN_DECLS
  */
 MK_API int64_t mk_retention_ms(void);
 
+/* Ids (mk_uid) below the result were made before this time, even if the clock was wrong when they were made.
+ * mk_uid_since and mk_uid_time believe that clock, so they must not decide a deletion. */
+MK_API int64_t mk_uid_surely_before(int64_t wall_ms);
+
+/* Ids below the result are older than age_ms. */
+static inline int64_t mk_retention_uid(int64_t age_ms)
+{
+	return mk_uid_surely_before(mk_retention_ms() - age_ms);
+}
+
 MK_END_DECLS
 #endif
