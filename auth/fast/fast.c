@@ -14,6 +14,7 @@
 
 #include <meerkat/buf.h>
 #include <meerkat/compatibility.h>
+#include <meerkat/retention.h>
 #include <meerkat/svc/self-service.h>
 #include <meerkat/workaround.h>
 
@@ -437,7 +438,7 @@ static void rows_prune(struct mk_store *st, const struct mk_jid *user)
 	struct mk_range range = { .size = sizeof range, .limit = CLIENTS_MAX + 10 };
 	struct mk_rows rows;
 	const struct mk_value *oldest = NULL;
-	int64_t now = mk_wall_ms();
+	int64_t now = mk_retention_ms();
 	uint32_t left = 0;
 
 	if (mk_query(st, &fast_tokens, partition, &range, &rows) != MK_STORE_OK)

@@ -4,6 +4,7 @@
 #include "captured.h"
 #include <meerkat/auth.h>
 #include <meerkat/cursor.h>
+#include <meerkat/retention.h>
 
 static const struct mk_column columns[] = {
 	{ "domain", MK_TEXT, MK_COL_PARTITION },
@@ -127,11 +128,13 @@ enum mk_auth_answer captured_judge(struct mk_store *st, const struct conf *s,
 
 	switch (found) {
 	case MK_AUTH_YES:
-		if (!mk_str_eq(row->stamp, stamp) || (stamp.n == 0 &&
-		    (now < row->captured || now - row->captured >= s->keys_max_age))) {
+		if (!mk_str_eq(row->stamp, stamp) ||
+		    (stamp.n == 0 && mk_retention_ms() - row->captured >= s->keys_max_age)) {
 			found = MK_AUTH_NO;
 			break;
 		}
+		if (stamp.n == 0 && (now < row->captured || now - row->captured >= s->keys_max_age))
+			return MK_AUTH_NO;
 		checked.checked = now;
 		put(st, user, &checked);
 		return MK_AUTH_YES;

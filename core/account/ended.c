@@ -8,6 +8,7 @@
 #include "account/inner.h"
 
 #include <meerkat/cursor.h>
+#include <meerkat/retention.h>
 #include <meerkat/table_home.h>
 
 #include "base/cluster_ops.h"
@@ -40,7 +41,7 @@ static void clean(struct mk_store *st)
 {
 	static _Atomic int64_t cleaned;
 	int64_t now = mk_wall_ms(), last = atomic_load(&cleaned);
-	const struct mk_value scope = mk_textz("*"), before = mk_int(mk_uid_at(now - KEPT_MS));
+	const struct mk_value scope = mk_textz("*"), before = mk_int(mk_retention_uid(KEPT_MS));
 	const struct mk_range old = { .size = sizeof old, .before = &before };
 	uint64_t n;
 

@@ -101,11 +101,11 @@ static int put_head(struct writing *w)
 	return mk_backup_piece(&w->out, MK_PIECE_HEAD, w->diag);
 }
 
-static int put_files(struct writing *w)
+static int put_files(struct writing *w, const char *const *names)
 {
 	int r = 0;
 
-	for (const char *const *f = mk_backup_files; *f != NULL && r == 0; f++) {
+	for (const char *const *f = names; *f != NULL && r == 0; f++) {
 		char *path = mk_backup_path(w->conf->data_dir, *f);
 		int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
 		mk_buf_add(&w->out.piece, *f, strlen(*f) + 1);
@@ -393,7 +393,9 @@ int mk_backup_write(int fd, const struct mk_backup_conf *c, struct mk_backup_sum
 	if (r == 0)
 		r = put_head(&w);
 	if (r == 0)
-		r = put_files(&w);
+		r = put_files(&w, mk_backup_files);
+	if (r == 0)                    /* a restore merges it with the one that is there */
+		r = put_files(&w, (const char *const[]){ "clock", NULL });
 	if (r == 0)
 		r = flush_rows(&w);
 	/* The journal goes before the tables, so that a stanza stored meanwhile is duplicated rather

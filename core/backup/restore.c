@@ -18,6 +18,7 @@
 #include "store/inner.h"
 #include "base/file.h"
 #include "base/uid.h"
+#include "base/uid.h"
 #include "base/ban.h"
 
 #define BATCH_MAX   1000               /* rows written at a time                */
@@ -239,8 +240,9 @@ static void look_for_rows(void *arg, const struct mk_table_info *t)
 	struct looking *l = arg;
 	struct mk_rows rows = { 0 };
 
-	/* Each start writes account_rank from the settings. */
-	if (l->result != 0 || l->used != NULL || mk_streq(t->table->name, "account_rank"))
+	/* Each start writes these two tables. */
+	if (l->result != 0 || l->used != NULL || mk_streq(t->table->name, "account_rank") ||
+	    mk_streq(t->table->name, "retention_clock"))
 		return;
 	if (mk_scan(l->st, t->table, MK_STR_NONE, NULL, 1, &rows) != MK_STORE_OK)
 		l->result = -MK_EIO;
@@ -330,9 +332,11 @@ static int restore_file(struct restoring *x)
 	size_t n = strlen(name) + 1;
 	const char *const *f = mk_backup_files;
 
+	if (mk_streq(name, "clock"))
+		mk_uid_restore(name + n, x->r.in.piece.n - n);
 	while (*f != NULL && !mk_streq(*f, name))
 		f++;
-	if (*f == NULL)                /* of a newer server                     */
+	if (*f == NULL || x->conf->data_dir == NULL)   /* newer servers may add files */
 		return 0;
 	char *path = mk_backup_path(x->conf->data_dir, name);
 	int e = 0;
@@ -457,7 +461,7 @@ static int restore_piece(struct reading *r, int kind)
 		take_head(r);
 		return 0;
 	case MK_PIECE_FILE:
-		return x->conf->data_dir != NULL ? restore_file(x) : 0;
+		return restore_file(x);
 	case MK_PIECE_TABLE:
 		e = declare(r);
 		x->to = e == 0 ? mk_table_named(r->table.table->name) : NULL;

@@ -98,5 +98,5 @@ core_base_redact_test_LDADD = $(TEST_LIBS)
 endif
 libcore_a_SOURCES += core/base/suspect.c core/base/suspect.h
 libcore_a_SOURCES += core/base/registration.c core/base/registration.h
-libcore_a_SOURCES += core/base/retention.c
+libcore_a_SOURCES += core/base/retention.c core/base/retention.h
 pkginclude_HEADERS += core/include/meerkat/retention.h

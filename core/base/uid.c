@@ -365,6 +365,9 @@ static void state_begin(struct state *s)
 }
 
 static bool has_crashed;
+static int64_t last_run_ms;
+
+int64_t mk_uid_last_run_ms(void) { return last_run_ms; }
 
 bool mk_uid_machine_crashed(void) { return has_crashed; }
 void mk_uid_recovered(void) { state->is_recovering = false; }
@@ -396,6 +399,7 @@ int mk_uid_open(const char *path, int64_t after_wall_ms)
 	if (has_crashed)
 		number_raise(&s, (atomic_load(&s.last) >> 12) + STALE_MS);
 	number_raise(&s, after_wall_ms - EPOCH_MS);
+	last_run_ms = s.last != 0 ? (s.last >> 12) + EPOCH_MS - s.ahead_ms : 0;
 	if (atomic_load(&own.last) > atomic_load(&s.last))
 		atomic_store(&s.last, atomic_load(&own.last));
 	memcpy(s.boot, boot, sizeof boot);
@@ -419,6 +423,31 @@ int mk_uid_open(const char *path, int64_t after_wall_ms)
 	state_begin(state);
 	pthread_mutex_unlock(&lock);
 	return mapped != MAP_FAILED ? 0 : -MK_EIO;
+}
+
+static bool is_plausible(int64_t ms) { return ms >= -2 * LAST_MS && ms <= 2 * LAST_MS; }
+
+void mk_uid_restore(const void *file, size_t bytes)
+{
+	struct state s = { 0 };
+
+	memcpy(&s, file, bytes < sizeof s ? bytes : sizeof s);
+	if (s.magic != MAGIC || s.version != VERSION || s.eras == 0 || s.eras > ERAS ||
+	    s.ahead_ms < 0 || !is_plausible(s.ahead_ms))
+		return;
+	for (uint32_t k = 0; k < s.eras; k++)
+		if (!is_plausible(s.era[k].first_ms) || !is_plausible(s.era[k].ahead_ms))
+			return;
+	eras_prune(&s);
+	pthread_mutex_lock(&lock);
+	if (state->eras == 0 || state->last < s.last) {
+		memcpy(state->era, s.era, sizeof s.era);
+		state->eras = s.eras;
+		state->ahead_ms = s.ahead_ms;
+		number_raise(state, s.last >> 12);
+		state_begin(state);
+	}
+	pthread_mutex_unlock(&lock);
 }
 
 void mk_uid_close(void)

@@ -23,6 +23,10 @@ void mk_uid_heard(int64_t uid, int64_t clock_ms);
  * Main thread, before others need ids.
  */
 int  mk_uid_open(const char *path, int64_t after_wall_ms);
+/* When the last id was made that mk_uid_open has found, or 0. */
+int64_t mk_uid_last_run_ms(void);
+/* Learns the real times of a backup's ids from its copy of the file, unless they are known here. */
+void mk_uid_restore(const void *file, size_t bytes);
 /* Whether mk_uid_open found that the machine has restarted without an orderly stop of the server.
  * Then changes to mapped files that were not synced may be lost. */
 bool mk_uid_machine_crashed(void);

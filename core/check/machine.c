@@ -14,6 +14,7 @@
 #include <unistd.h>
 #include "backup/paths.h"
 #include "base/memory.h"
+#include "base/retention.h"
 #include "base/ban.h"
 
 #define FULL_BYTES   (UINT64_C(32) << 20)
@@ -68,6 +69,11 @@ static void check_clock(struct mk_check *c)
 	int64_t newest_ms = mk_uid_wall_ms(mk_uid());
 	int synchronized = clock_is_synchronized();
 
+	if (mk_retention_get().leap_ms > 0)
+		mk_check_report(c, MK_CHECK_WARNING, "clock", "retention",
+			"if the date is wrong, correct it now; otherwise nothing needs to be done",
+			"the clock has leapt, or the server was off for long, so old data is deleted by the "
+			"new date only after 24 hours of running");
 	if ((newest_ms - mk_wall_ms()) / 1000 > 60)
 		mk_check_report(c, MK_CHECK_WARNING, "clock", "system", SET_CLOCK,
 			"is behind the time of earlier messages, or of another node");

@@ -3,6 +3,7 @@
  */
 #include <meerkat/compatibility.h>
 #include <meerkat/domains.h>
+#include <meerkat/retention.h>
 #include <stdio.h>
 
 #include "domain/claim.h"
@@ -78,7 +79,7 @@ enum mk_store_status mk_expire_older(struct mk_inst *i, struct mk_store *st, con
 	int64_t age_ms)
 {
 	struct mk_expiry e = { .size = sizeof e, .wanted = is_of_type, .arg = i->type, .more = true,
-		.before = mk_uid_at(mk_wall_ms() - age_ms) };
+		.before = mk_retention_uid(age_ms) };
 	enum mk_store_status s = MK_STORE_OK;
 	struct mk_arena *key = NULL;
 

@@ -106,6 +106,19 @@ static void step(struct mk_wheel *w)
 	mk_list_move(&w->due, &w->slot[0][tick & (SLOTS - 1)]);
 }
 
+/* After a long pause: moves the hand over the ticks at which no timer is due or dealt out. */
+static void skip_idle(struct mk_wheel *w, uint64_t until)
+{
+	for (unsigned l = 0; l < LEVELS - 1; l++) {
+		uint64_t last = w->tick | ((UINT64_C(1) << 6 * (l + 1)) - 1);
+
+		for (unsigned i = 0; i < SLOTS; i++)
+			if (last >= until || !mk_list_empty(&w->slot[l][i]))
+				return;
+		w->tick = last;
+	}
+}
+
 /* False: the time is over, and timers are left. */
 static bool run_due(struct mk_wheel *w, mk_usec deadline)
 {
@@ -135,8 +148,10 @@ void mk_wheel_run(struct mk_wheel *w, mk_usec now)
 		return;
 	w->wake = 0;
 	deadline = mk_now_usec() + MK_TURN_TIMERS_USEC;
-	while (run_due(w, deadline) && w->count > 0 && w->tick < until)
+	while (run_due(w, deadline) && w->count > 0 && w->tick < until) {
+		skip_idle(w, until);
 		step(w);
+	}
 	w->wake = w->count > 0 ? next_tick(w) : 0;
 }
 

@@ -54,6 +54,7 @@
 #include "store/store.h"
 #include "stream/consumer.h"
 #include "stream/stream.h"
+#include "main/retention_clock.h"
 #include "base/ban.h"
 
 #define CLOCK_NOTICE_MS 2000
@@ -509,6 +510,7 @@ static int start_all(struct mk_patience *p, struct mk_diag *d)
 	mk_unarchived_note_plugins();
 	mk_requirements_log(c);
 	mk_monitor_start();
+	mk_retention_start();
 	mk_app.serves = true;
 	return 0;
 }

@@ -21,6 +21,7 @@
 #include "store/store.h"
 #include "route/retractions.h"
 #include "session/erased.h"
+#include "main/retention_clock.h"
 #include "base/ban.h"
 
 /* Extends the service manager's timeout for READY. An attempt may take a minute, and wait for another
@@ -133,6 +134,7 @@ int mk_app_load_domains(struct mk_patience *p, struct mk_diag *d)
 	while ((r = mk_domains_load(st)) == -MK_EAGAIN && wait_for_storage(p, what))
 		;
 	if (r == 0) {
+		mk_retention_load(st);
 		what = "suspended accounts can't be read from storage";
 		while ((r = mk_suspended_load(st)) == -MK_EAGAIN && wait_for_storage(p, what))
 			;

@@ -19,6 +19,7 @@
 #include "quarantine/poison.h"
 #include "quarantine/quarantine.h"
 #include "store/tombstone.h"
+#include "main/retention_clock.h"
 #include "base/ban.h"
 
 const struct mk_config_type *mk_type_conf(const struct mk_config *c, const char *name)
@@ -154,7 +155,7 @@ static const struct mk_table *const own[] = { &mk_domain_table, &mk_domain_certi
 	&mk_quarantine_table, &mk_poison_table, &mk_missed_table,
 	&mk_suspended_table, &mk_removed_table, &mk_removing_table, &mk_missing_keys_table,
 	&mk_generation_table, &mk_rank_table, &mk_tombstone_table,
-	&mk_postponed_retractions_table, NULL };
+	&mk_postponed_retractions_table, &mk_retention_table, NULL };
 
 void mk_app_tables_each(void (*fn)(void *arg, const struct mk_table *t, const char *plugin), void *arg)
 {

@@ -6,6 +6,7 @@
  */
 #include "route/retractions.h"
 
+#include <meerkat/retention.h>
 #include <pthread.h>
 
 #include <meerkat/svc/archive.h>
@@ -57,7 +58,7 @@ static void note_declared(void *arg, const struct mk_table_info *t) { note_table
 
 static int load_row(void *expired, struct mk_store *st, const struct mk_row *row)
 {
-	if (mk_uid_wall_ms(row->v[UID].as.i) < mk_wall_ms() - KEPT_MS)
+	if (row->v[UID].as.i < mk_retention_uid(KEPT_MS))
 		*(unsigned *)expired += mk_delete(st, &mk_postponed_retractions_table, row->v) == MK_STORE_OK;
 	for (size_t k = 0; k < SERVICES; k++)
 		services[k].postponed += mk_str_eqz(mk_value_str(&row->v[SERVICE]), services[k].name);

@@ -5,6 +5,7 @@
 
 #include <meerkat/auth.h>
 #include <meerkat/cursor.h>
+#include <meerkat/retention.h>
 #include <meerkat/table_home.h>
 #include "store/inner.h"
 #include "base/ban.h"
@@ -179,7 +180,7 @@ static struct hash expiry_subject(void) { return hash_of(EVERYBODY, "expired", M
 void mk_tombstones_expire(struct mk_store *st)
 {
 	const struct mk_value scope = mk_textz("*"), equals[COLUMNS] = { [EXPIRES] = mk_int(true) };
-	struct mk_value before[] = { mk_int(mk_uid_at(mk_wall_ms() - KEPT_MS)), mk_textz("") };
+	struct mk_value before[] = { mk_int(mk_uid_at(mk_retention_ms() - KEPT_MS)), mk_textz("") };
 	struct mk_range old = { .size = sizeof old, .before = before, .equals = equals, .limit = 1,
 		.backward = true };
 	const struct hash subject = expiry_subject();

@@ -9,6 +9,7 @@
 #include "workarounds.h"
 
 #include <meerkat/cursor.h>
+#include <meerkat/retention.h>
 #include <meerkat/svc/caps.h>
 #include <meerkat/table_home.h>
 #include <pthread.h>
@@ -512,7 +513,7 @@ static void looked(struct mk_inst *i, void *data)
 
 void ask_forget_old(struct mk_inst *i, struct mk_store *st)
 {
-	const int64_t before = mk_wall_ms() / DAY_MS - KEEP_DAYS;
+	const int64_t before = mk_retention_ms() / DAY_MS - KEEP_DAYS;
 	struct mk_cursor c = { .table = &caps_table };
 
 	(void)i;

@@ -9,6 +9,7 @@
 
 #include <meerkat/account.h>
 #include <meerkat/move.h>
+#include <meerkat/retention.h>
 #include <meerkat/rights.h>
 #include <meerkat/table_home.h>
 
@@ -70,7 +71,7 @@ static bool make_room(struct mk_store *st, const struct mk_value *row)
 	for (uint32_t k = 0; k < rows.n; k++) {
 		const struct mk_value *v = rows.row[k].v;
 
-		if (v[C_EXPIRES].as.i <= mk_wall_ms()) {
+		if (v[C_EXPIRES].as.i <= mk_retention_ms()) {
 			mk_delete(st, &table, v);      /* or else at the next login     */
 			continue;
 		}

@@ -7,6 +7,7 @@
 #include "invite.h"
 
 #include <meerkat/cursor.h>
+#include <meerkat/retention.h>
 #include <meerkat/table_home.h>
 
 #define HOUR_MS (60 * 60 * 1000)
@@ -224,7 +225,7 @@ static void expire(struct mk_inst *i, struct mk_store *st)
 
 	(void)i;
 	MK_EACH_ROW(row, st, &c)
-		if (row->v[C_EXPIRES].as.i != 0 && row->v[C_EXPIRES].as.i + DAY_MS < mk_wall_ms())
+		if (row->v[C_EXPIRES].as.i != 0 && row->v[C_EXPIRES].as.i + DAY_MS < mk_retention_ms())
 			mk_delete(st, &invite_table, row->v);
 	if (c.status == MK_STORE_OK)
 		terms_expire(st);

@@ -8,6 +8,7 @@
 
 #include <meerkat/cache.h>
 #include <meerkat/cursor.h>
+#include <meerkat/retention.h>
 #include <meerkat/rights.h>
 #include <meerkat/table_home.h>
 #include <stdio.h>
@@ -135,7 +136,7 @@ static bool read_rows(struct mk_inst *i, struct mk_store *st, const char *networ
 		copy_text(b.target.name, &v[C_NAME]);
 		copy_text(b.reason, &v[C_REASON]);
 		int is_void = !network_parse(mk_value_str(&v[C_NETWORK]), &b.target.network) ||
-			b.until <= mk_wall_ms() - REMEMBER_MS;
+			b.until <= mk_retention_ms() - REMEMBER_MS;
 		if (!is_void && table_get(table_of(i), &b.target).changed == 0 &&
 		    (is_void = is_of_removed(st, &b)) < 0)
 			return false;
@@ -198,7 +199,7 @@ bool store_sync(struct mk_store *st) { return mk_table_cache_refresh(cache, st, 
 
 static void maintain(struct mk_inst *i, struct mk_store *st)
 {
-	if (table_expire(table_of(i), mk_wall_ms()))
+	if (table_expire(table_of(i), mk_retention_ms()))
 		store_sync(st);
 }
 

@@ -11,6 +11,7 @@
 #include "room.h"
 
 #include <meerkat/removal.h>
+#include <meerkat/retention.h>
 #include <meerkat/status.h>
 #include <meerkat/table_home.h>
 
@@ -46,7 +47,7 @@ static void key_make(struct mk_value *v, const struct mk_jid *room, struct mk_st
 
 static bool has_expired(const struct muc_conf *c, const struct mk_value *row)
 {
-	return mk_wall_ms() - row[T_TIME].as.i >= c->keep_destroyed;
+	return mk_retention_ms() - row[T_TIME].as.i >= c->keep_destroyed;
 }
 
 /* Deletes the expired rows of one range. After an error, a later call deletes them. */

@@ -7,6 +7,7 @@
 #include "pubsub.h"
 
 #include <meerkat/cursor.h>
+#include <meerkat/retention.h>
 #include <meerkat/rights.h>
 
 #include "tie.h"
@@ -15,9 +16,7 @@ enum { TRIES = 8 };
 
 int64_t oldest_seq(const struct node *n)
 {
-	int64_t now = mk_wall_ms();
-
-	return n->config.expires_s >= now / 1000 ? 0 : mk_uid_at(now - n->config.expires_s * 1000);
+	return n->config.expires_s >= mk_wall_ms() / 1000 ? 0 : mk_retention_uid(n->config.expires_s * 1000);
 }
 
 struct mk_elem *item_elem(struct mk_arena *a, struct mk_elem *items, const struct node *n,

@@ -18,6 +18,7 @@
 #include <meerkat/move.h>
 #include <meerkat/removal.h>
 #include <meerkat/reconcile.h>
+#include <meerkat/retention.h>
 #include <meerkat/table_home.h>
 
 #include "pep.h"
@@ -826,7 +827,7 @@ static void sub_of(struct call *c, const struct mk_row *row, struct sub *out)
 
 static bool is_over(const struct sub *s)
 {
-	return s->expires_ms != 0 && s->expires_ms <= mk_wall_ms();
+	return s->expires_ms != 0 && s->expires_ms <= mk_retention_ms();
 }
 
 static void sub_key(struct call *c, const struct sub *s, struct mk_value *key)

@@ -12,6 +12,7 @@
 
 #include <meerkat/async.h>
 #include <meerkat/removal.h>
+#include <meerkat/retention.h>
 #include <meerkat/rights.h>
 #include <meerkat/table_home.h>
 #include <pthread.h>
@@ -322,7 +323,7 @@ static void retry(struct mk_inst *i, struct mk_store *st)
 
 /* ---- old notes ------------------------------------------------------------------------- */
 
-static int64_t id_days_ago(int days) { return mk_uid_at(mk_wall_ms() - days * DAY_MS); }
+static int64_t id_days_ago(int days) { return mk_uid_at(mk_retention_ms() - days * DAY_MS); }
 
 /* Notes last a day longer than others ask for them, because clocks differ. */
 static int expire_row(void *arg, struct mk_store *st, const struct mk_row *row)

@@ -3,6 +3,7 @@
  */
 #include "message.h"
 
+#include <meerkat/retention.h>
 #define ID_PREFIX "unified-push-"
 #define ID_OFFER  "offer-"
 #define READ_MAX  1000
@@ -93,7 +94,7 @@ int message_add(struct mk_inst *i, struct mk_store *st, const struct mk_jid *use
 	for (uint32_t k = 0; r == 0 && k < rows.n; k++) {
 		const struct message old = from_row(rows.row[k].v);
 
-		if (old.expires_ms <= mk_wall_ms())
+		if (old.expires_ms <= mk_retention_ms())
 			r = message_delete(st, user, old.id);
 		else if (old.endpoint == m->endpoint && m->topic.n != 0 && mk_str_eq(old.topic, m->topic))
 			replaced = old.id;

@@ -7,6 +7,7 @@
  */
 #include <meerkat/probe.h>
 #include <meerkat/rate.h>
+#include <meerkat/retention.h>
 #include <meerkat/rights.h>
 #include <meerkat/svc/http.h>
 #include <meerkat/url.h>
@@ -98,7 +99,7 @@ static int store_endpoint(struct mk_inst *i, struct mk_iq_req *r, struct mk_stor
 		    mk_str_eq(old->instance, e.instance)) {
 			e.id = old->id;
 			e.token = old->token;
-		} else if (old->has_ended || old->expires_ms <= mk_wall_ms()) {
+		} else if (old->has_ended || old->expires_ms <= mk_retention_ms()) {
 			err = revoke_endpoint(st, client, old->id);
 		} else {
 			used.count++;

@@ -1,7 +1,7 @@
 /* control.c - system calls of the simulator's own, by which tests cause faults (mk/sim.py) */
 #include "library.h"
 
-enum { BEGIN = 0x5100, SET_MACHINE, SET_CUT, SET_CLOCK, SET_DELAY, BREAK_DISK, REPAIR_DISK };
+enum { BEGIN = 0x5100, SET_MACHINE, SET_CUT, SET_CLOCK, SET_DELAY, BREAK_DISK, REPAIR_DISK, SKIP };
 
 #define BEGIN_STEP (10 * SECOND)
 
@@ -33,6 +33,13 @@ long control_call(struct call *c)
 		if (!is_machine(a[0]))
 			return -EINVAL;
 		world->clock_offsets[a[0]] = a[1];
+		return 0;
+	case SKIP:
+		if (a[0] < 0)
+			return -EINVAL;
+		world->now += a[0];
+		world->skipped += a[0];
+		world->limit = earlier(world->gdb_at, END_OF_TIME);
 		return 0;
 	case SET_DELAY:
 		if (a[0] <= 0 || a[0] >= PORTS || a[1] < 0)

@@ -26,7 +26,6 @@
 #include "supervisor.h"
 
 #define OUTPUT      OWN_FOLDER "/output"
-#define END_OF_TIME (BOOT + 7200 * SECOND)
 #define MAX_FILES   8192
 #define MAX_SILENCE 120                /* real seconds without a system call */
 
@@ -87,6 +86,7 @@ static void make_world(uint64_t seed)
 	world->device = s.st_dev;
 	world->real_start = time(NULL) - 600;
 	world->now = BOOT;
+	world->gdb_at = options.gdb_at;
 	world->limit = earlier(options.gdb_at, END_OF_TIME);
 	world->is_tracing = options.syscalls != NULL;
 	world->seed = seed;
@@ -157,7 +157,8 @@ static void pause_for_debugger(void)
 {
 	bool is_attached = debugger_attach(options.gdb_pid, options.gdb_script);
 
-	world->limit = is_attached ? END_OF_TIME : earlier(world->now + 5 * MS, END_OF_TIME);
+	world->gdb_at = is_attached ? NEVER : world->now + 5 * MS;
+	world->limit = earlier(world->gdb_at, END_OF_TIME);
 	world->is_at_limit = false;
 	baton_pass();
 	SYS(futex, &ME->go, FUTEX_WAKE, 1);

@@ -15,6 +15,7 @@ FOLDER = "/dev/shm/sim"
 # The monotonic clock at the start, and the calls of test/sim/control.c.
 _BOOT = 1000
 _BEGIN, _SET_MACHINE, _SET_CUT, _SET_CLOCK, _SET_DELAY, _BREAK_DISK, _REPAIR_DISK = range(0x5100, 0x5107)
+_SKIP = 0x5107
 _libc = ctypes.CDLL(None, use_errno=True)
 
 
@@ -72,6 +73,11 @@ def address(k: int) -> str:
 def set_clock(k: int, offset_seconds: float) -> None:
     """Puts the wall clock of a machine ahead, or with a negative offset behind."""
     _call(_SET_CLOCK, k, round(offset_seconds * 1e9))
+
+
+def skip(seconds: float) -> None:
+    """That time passes at once on all clocks. Each timer that was due meanwhile runs once."""
+    _call(_SKIP, round(seconds * 1e9))
 
 
 def set_cut(source: int, target: int, is_cut: bool) -> None:

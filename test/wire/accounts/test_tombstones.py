@@ -268,7 +268,9 @@ def test_a_record_that_is_older_than_the_tombstones_is_quarantined(own, connect,
             send(connect(a.account, server=own), b.bare, "undo", retracts("secret"))
             own.stop()
             mk.sim.set_clock(1, 31 * 86400)
-            own.start().command("mam purge", address=own.account().jid, days=0)
+            own.start()
+            mk.sim.skip(86400)       # until retention believes the clock
+            own.command("mam purge", address=own.account().jid, days=0)
     mk.sim.set_clock(1, 0)
     own.wait_log("older than the tombstones")
     for c in a, b:
@@ -288,7 +290,9 @@ def test_a_message_that_has_waited_in_storage_is_not_older_than_the_tombstones(o
                 send(a, other.jid, "undo%d" % days, retracts("typo%d" % days))
                 own.stop()
                 mk.sim.set_clock(1, days * 86400)
-                own.start().command("mam purge", address=own.account().jid, days=0)
+                own.start()
+                mk.sim.skip(86400)
+                own.command("mam purge", address=own.account().jid, days=0)
             received_until(forgetful(sm, own, absent), "waited")
             time.sleep(1)
             own.restart()

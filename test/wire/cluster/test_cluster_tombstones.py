@@ -149,7 +149,10 @@ def test_the_message_of_a_row_that_is_older_than_the_tombstones_is_kept(pair, co
         for k in 1, 2:
             sim.set_clock(k, 31 * 86400)
         with sim.machine(1):
-            one.start().command("mam purge", address=one.account().jid, days=0)
+            one.start()
+        sim.skip(86400)                # until retention believes the clock
+        time.sleep(5)
+        one.command("mam purge", address=one.account().jid, days=0)
         one.stop()                     # the certificates of the nodes have expired
     finally:
         thaw(stalled.pid)

@@ -7,10 +7,9 @@ import time
 import pytest
 
 import mk
-from mk import child, name, text
+from mk import child, name, sim, text
 from mk.inbox import MARKERS, change, entries, say, until, words
 from mk.light import Light
-from support.clock import FAKETIME, run
 
 PUBSUB = "http://jabber.org/protocol/pubsub"
 
@@ -125,20 +124,21 @@ def test_markers_stay_out_of_a_light_rooms_archive(s, connect):
     assert "Hello" in archived and MARKERS not in archived
 
 
-@pytest.mark.real_time("uses libfaketime")
-@pytest.mark.skipif(FAKETIME is None, reason="needs libfaketime")
+@pytest.mark.simulated(only=True)
 def test_the_inbox_follows_the_retention_of_the_archive(make_server, connect):
     s = make_server(start=False)
     if s.config["storage"]["default"] == "memory":
         pytest.skip("memory is not durable")
-    run(s, "-3d")
+    s.start()
     alice, bob, carol = (connect(s.account(), server=s, presence="") for _ in range(3))
     say(bob, alice, "a secret")
     say(carol, alice, "a muted secret")
     change(alice, carol.bare, "<mute>999999</mute>")
     s.config["host_types"]["people"]["plugins"]["mam"] = {"retention": "2d"}
     s.write_config()
-    run(s, None)
+    sim.skip(3 * 86400)
+    time.sleep(1)
+    s.restart()
     alice, dave = (connect(a, server=s, presence="") for a in (alice.account, s.account()))
     say(dave, alice, "news")
     assert words(alice) == ["news", None]
