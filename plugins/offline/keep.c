@@ -45,6 +45,8 @@ struct known_one {
 	struct used have;              /* or more than there is                 */
 	uint32_t epoch;
 	bool is_full;                  /* counted as such                       */
+	bool is_full_for_rooms;        /* likewise, for room traffic            */
+	bool has_logged;               /* that a room's message was left out    */
 };
 struct known {
 	struct known_one *one;
@@ -120,8 +122,10 @@ void keep_fewer(const struct mk_jid *account)
 {
 	struct known_one *o = known_find(account);
 
-	if (o != NULL)
+	if (o != NULL) {
 		o->until = 0;
+		o->has_logged = false;
+	}
 }
 
 void keep_account_removed(struct mk_inst *i, const struct mk_ev_account *ev)
@@ -136,6 +140,11 @@ void keep_account_removed(struct mk_inst *i, const struct mk_ev_account *ev)
 bool is_for_later(const struct mk_stanza *s)
 {
 	return mk_stanza_type(s) != MK_TYPE_HEADLINE && mk_stanza_is_durable(s);
+}
+
+static bool is_from_room(const struct mk_stanza *s, const struct mk_jid *to)
+{
+	return mk_stanza_type(s) == MK_TYPE_GROUPCHAT && is_room_traffic(mk_stanza_elem(s), to);
 }
 
 static struct mk_str stanza_text(struct mk_arena *a, const struct mk_stanza *s,
@@ -170,8 +179,7 @@ static enum mk_verdict append(struct mk_inst *i, struct mk_ev_stanza *ev, struct
 	mk_stanza_keep(ev->stanza);
 	mk_append(i, ev, &offline_message, row);
 	o->mark = mk_append_mark(&offline_message);
-	o->have.messages++;
-	o->have.bytes += mk_value_str(&row[COL_STANZA]).n;
+	used_add(&o->have, mk_value_str(&row[COL_STANZA]).n, is_from_room(ev->stanza, ev->to));
 	mk_metric_add(i, STORED, 1);
 	return MK_DONE;
 }
@@ -190,13 +198,11 @@ int keep_put(struct mk_inst *i, struct mk_store *st, const struct mk_jid *accoun
 
 /* Job: what is stored, counted up to the limit. */
 static enum mk_store_status count(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
-	uint64_t mark, struct used *have)
+	uint64_t mark, uint32_t personal, struct used *have)
 {
-	const struct offline_conf *c = mk_inst_conf(i);
-	uint32_t most = c->max_messages <= 10000 ? (uint32_t)c->max_messages : 0;
 	enum mk_store_status s = mk_append_wait(st, &offline_message, mark);
 
-	return s != MK_STORE_OK ? s : limit_measure(i, st, account, most, have);
+	return s != MK_STORE_OK ? s : limit_measure(i, st, account, personal, have);
 }
 
 /* ---- one message ----------------------------------------------------------------- */
@@ -210,6 +216,7 @@ struct question {
 	size_t bytes;                  /* of the message, if they are limited   */
 	uint32_t epoch;                /* when it was asked                     */
 	bool is_behind;                /* a delivery: there is such a user      */
+	bool is_from_room, may_wait;   /* may_wait: in the archive              */
 };
 
 static enum answer away(struct question *q, enum mk_store_status status)
@@ -223,7 +230,8 @@ static enum answer ask(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_sto
 {
 	struct mk_inst *inst;
 	const struct mk_archive_svc *svc = mk_service_get(i, "archive", 1, &inst);
-	int r = svc != NULL ? svc->wait(inst, st, ev->to, mk_stanza_uid(ev->stanza)) : -MK_ENOENT;
+	int r = svc != NULL && q->may_wait ? svc->wait(inst, st, ev->to, mk_stanza_uid(ev->stanza))
+		: -MK_ENOENT;
 	struct mk_value key[] = { mk_text(mk_jid_domain(ev->to)), mk_text(mk_jid_local(ev->to)),
 		mk_int(mk_stanza_uid(ev->stanza)) };
 	enum mk_store_status s;
@@ -243,10 +251,10 @@ static enum answer ask(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_sto
 		if (exists != MK_AUTH_YES)
 			return NO_USER;
 	}
-	s = count(i, st, ev->to, q->mark, &q->have);
+	s = count(i, st, ev->to, q->mark, !q->is_from_room, &q->have);
 	if (s != MK_STORE_OK)
 		return away(q, s);
-	if (limit_has_room(i, q->have, q->bytes))
+	if (limit_has_room(i, q->have, q->bytes, q->is_from_room))
 		return ROOM;
 	/* A message replayed from the journal may be stored already, and then needs no room. */
 	s = mk_get(st, &offline_message, key, &old);
@@ -260,10 +268,25 @@ static void look(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_store *st
 	q->answer = ask(i, ev, st, q);
 }
 
-static enum mk_verdict refuse_full(struct mk_inst *i, struct mk_ev_stanza *ev)
+/* A room ignores errors. Its message counts as accepted, so that the member's inbox and devices learn of it,
+ * and his app can fetch it from the room's archive. */
+static enum mk_verdict skip(struct mk_inst *i, const struct mk_ev_stanza *ev, struct known_one *o)
+{
+	mk_metric_add(i, SKIPPED, 1);
+	if (!o->has_logged)
+		mk_log(i, MK_NOTICE, "too many messages wait for a user, so those of rooms are left out",
+			"user=%s", mk_jid_full(ev->to));
+	o->has_logged = true;
+	return MK_DONE;
+}
+
+static enum mk_verdict refuse_full(struct mk_inst *i, struct mk_ev_stanza *ev, struct known_one *o,
+	bool is_behind)
 {
 	const struct offline_conf *c = mk_inst_conf(i);
 
+	if (mk_stanza_type(ev->stanza) == MK_TYPE_GROUPCHAT)
+		return is_behind ? MK_NEXT : skip(i, ev, o);
 	mk_metric_add(i, FULL, 1);
 	if (mk_stanza_is_refusal(ev->stanza))
 		mk_log(i, MK_WARN, "offline storage is full, so a user is not told of a refused message",
@@ -356,9 +379,10 @@ static enum mk_verdict looked(struct mk_inst *i, struct mk_ev_stanza *ev, void *
 	o = known_make(ev->to);
 	o->have = q.have;
 	o->epoch = q.epoch;
-	o->is_full = q.answer == NO_ROOM;
-	o->until = mk_now_usec() + (o->is_full ? FULL_USEC : KNOWN_USEC);
-	return o->is_full ? refuse_full(i, ev) : append(i, ev, o);
+	o->is_full_for_rooms = q.answer == NO_ROOM;
+	o->is_full = q.answer == NO_ROOM && !q.is_from_room;
+	o->until = mk_now_usec() + (q.answer == NO_ROOM ? FULL_USEC : KNOWN_USEC);
+	return q.answer == NO_ROOM ? refuse_full(i, ev, o, q.is_behind) : append(i, ev, o);
 }
 
 /* As wait_inline of the archive, also if there is none. */
@@ -376,7 +400,8 @@ static int wait_in_archive(struct mk_inst *i, const struct mk_ev_stanza *ev)
 static enum mk_verdict keep(struct mk_inst *i, struct mk_ev_stanza *ev, bool is_behind)
 {
 	struct known_one *o = known_find(ev->to);
-	int r = wait_in_archive(i, ev);
+	bool may_wait = limit_may_wait_in_archive(ev);
+	int r = may_wait ? wait_in_archive(i, ev) : -MK_ENOENT;
 	struct question *q;
 
 	if (r == 0) {
@@ -384,14 +409,17 @@ static enum mk_verdict keep(struct mk_inst *i, struct mk_ev_stanza *ev, bool is_
 		return MK_DONE;
 	}
 	size_t bytes = limit_bytes(i) != 0 ? stanza_text(mk_turn_arena(), ev->stanza, ev->to).n : 0;
+	bool from_room = is_from_room(ev->stanza, ev->to);
 	if (r == -MK_ENOENT && is_known(o)) {
-		if (limit_has_room(i, o->have, bytes))
+		if (limit_has_room(i, o->have, bytes, from_room))
 			return append(i, ev, o);
-		if (o->is_full)
-			return refuse_full(i, ev);
+		if (from_room ? o->is_full_for_rooms : o->is_full)
+			return refuse_full(i, ev, o, is_behind);
 	}
 	q = mk_alloc(sizeof *q);
 	q->bytes = bytes;
+	q->may_wait = may_wait;
+	q->is_from_room = from_room;
 	q->is_behind = is_behind;
 	q->epoch = atomic_load(&epoch);
 	q->mark = keep_mark(ev->to);
@@ -528,13 +556,18 @@ static void step_rows(struct mk_inst *i, struct mk_store *st, struct batch_one *
 	uint32_t m = 0;
 
 	for (uint32_t k = 0; k < n; k++) {
-		if (one[k].is_kept || !is_for_later(one[k].stanza) || !limit_has_room(i, then, 0))
+		if (one[k].is_kept || !is_for_later(one[k].stanza))
+			continue;
+		bool from_room = is_from_room(one[k].stanza, one[k].to);
+		if (!limit_has_room(i, then, 0, from_room))
 			continue;
 		row_make(row[m], a, one[k].stanza, one[k].to);
 		size_t bytes = mk_value_str(&row[m][COL_STANZA]).n;
-		if (!limit_has_room(i, then, bytes))
+		if (!limit_has_room(i, then, bytes, from_room))
 			continue;
-		then = (struct used){ then.messages + !ignores_count, then.bytes + bytes };
+		used_add(&then, bytes, from_room);
+		if (ignores_count)
+			then.messages = then.from_rooms = 0;
 		w[m] = (struct mk_write){ MK_WRITE_PUT, &offline_message, row[m], MK_ANY };
 		m++;
 	}
@@ -567,13 +600,14 @@ static void batch_store(struct mk_inst *i, struct mk_store *st, void *data)
 			left -= b->one[at + k].is_kept;
 		if (left == 0)
 			continue;
-		if (have.messages == UINT64_MAX && count(i, st, b->account, b->mark, &have) != MK_STORE_OK)
+		if (have.messages == UINT64_MAX &&
+		    count(i, st, b->account, b->mark, b->n - at, &have) != MK_STORE_OK)
 			return;
 		if (!checks_first && !step_tombstones(st, b, &b->one[at], n))
 			return;
 		if (b->ignores_count)
-			have.messages = 0;
-		b->had_room |= limit_has_room(i, have, 0);
+			have.messages = have.from_rooms = 0;
+		b->had_room |= limit_has_room(i, (struct used){ have.messages, have.bytes, 0 }, 0, false);
 		step_rows(i, st, &b->one[at], n, b->ignores_count, &have);
 	}
 }

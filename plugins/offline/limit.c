@@ -1,6 +1,9 @@
 /*
  * offline/limit.c - limits the messages that are stored for a user, and those that wait in the archive
  *
+ * Room traffic is stored only while the queue is below max_messages and half of its bytes. It does not count
+ * against the number of personal messages, so a queue holds at most twice max_messages.
+ *
  * max_waiting is applied at the user's home, before the archive sees the message, so a message that is
  * returned is not stored. A job counts what waits; then the worker counts along, and asks again when its
  * number is old or reaches the limit. Its number may be too high, because it does not see deliveries.
@@ -8,6 +11,7 @@
 #include <meerkat/compact.h>
 #include <meerkat/cursor.h>
 #include <meerkat/quota.h>
+#include <meerkat/svc/inbox.h>
 
 #include "offline.h"
 
@@ -28,29 +32,45 @@ uint64_t limit_bytes(const struct mk_inst *i)
 	return own != 0 && (of_backend == 0 || own < of_backend) ? own : of_backend;
 }
 
-bool limit_has_room(const struct mk_inst *i, struct used u, size_t bytes)
+bool is_room_traffic(const struct mk_elem *message, const struct mk_jid *user)
+{
+	return mk_streq(mk_elem_attr(message, "type"), "groupchat") &&
+	       mk_light_affiliation(message, user) == NULL;
+}
+
+bool limit_has_room(const struct mk_inst *i, struct used u, size_t bytes, bool is_from_room)
 {
 	const struct offline_conf *c = mk_inst_conf(i);
 	uint64_t most = limit_bytes(i);
 
-	return u.messages < (uint64_t)c->max_messages && (most == 0 || u.bytes + bytes <= most);
+	if (is_from_room)
+		return u.messages < (uint64_t)c->max_messages && (most == 0 || u.bytes + bytes <= most / 2);
+	return u.messages - u.from_rooms < (uint64_t)c->max_messages && (most == 0 || u.bytes + bytes <= most);
 }
 
 enum mk_store_status limit_measure(const struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
-	uint32_t most, struct used *out)
+	uint32_t personal, struct used *out)
 {
+	const uint64_t most = (uint64_t)((const struct offline_conf *)mk_inst_conf(i))->max_messages;
 	struct mk_value partition[] = { mk_text(mk_jid_domain(account)), mk_text(mk_jid_local(account)) };
-	struct mk_range range = { .size = sizeof range, .limit = most };
+	struct mk_range range = { .size = sizeof range, .limit = most <= 10000 ? (uint32_t)most : 0 };
 	/* Riak, which limits a partition's size, reads all rows for each page. */
 	struct mk_cursor c = { .table = &offline_message, .partition = partition, .must_finish = true,
 		.first_page = mk_partition_bytes(&offline_message) != 0 ? 10000 : 100 };
 
 	*out = (struct used){ 0 };
-	if (limit_bytes(i) == 0)
-		return mk_count_rows(st, &offline_message, partition, &range, &out->messages);
+	if (limit_bytes(i) == 0) {
+		c.status = mk_count_rows(st, &offline_message, partition, &range, &out->messages);
+		if (c.status != MK_STORE_OK || personal == 0 || out->messages + personal <= most)
+			return c.status;
+		out->messages = 0;
+	}
 	MK_EACH_ROW(row, st, &c) {
-		out->messages++;
-		out->bytes += mk_value_str(&row->v[COL_STANZA]).n;
+		struct mk_str text = mk_value_str(&row->v[COL_STANZA]);
+		struct mk_elem *e;
+
+		used_add(out, text.n, personal != 0 && mk_elem_read(mk_store_arena(st), text, &e) == 0 &&
+			is_room_traffic(e, account));
 	}
 	return c.status;
 }
@@ -59,7 +79,7 @@ static int measure_stored(struct mk_inst *i, struct mk_store *st, const struct m
 	struct mk_quota_amount *out)
 {
 	struct used u;
-	enum mk_store_status s = limit_measure(i, st, account, 0, &u);
+	enum mk_store_status s = limit_measure(i, st, account, 1, &u);
 
 	*out = (struct mk_quota_amount){ (int64_t)u.messages, limit_bytes(i) != 0 ? (int64_t)u.bytes : -1 };
 	return mk_store_failure(s);
@@ -91,7 +111,7 @@ struct place {
 	uint64_t account;              /* mk_jid_hash                           */
 	int64_t count;
 	mk_usec until;
-	bool is_full;                  /* by the job's count                    */
+	bool is_full, is_half_full;    /* by the job's count                    */
 };
 struct table { struct place *places; };
 static uint32_t table_slot;
@@ -113,8 +133,15 @@ void limit_fewer(const struct mk_jid *account)
 	const struct table *t = mk_worker_slot(table_slot);
 	struct place *p = t->places != NULL ? place_of(account) : NULL;
 
-	if (p != NULL && p->is_full)
+	if (p != NULL && p->is_half_full)
 		p->until = 0;
+}
+
+bool limit_may_wait_in_archive(const struct mk_ev_stanza *ev)
+{
+	const struct place *p = mk_stanza_type(ev->stanza) == MK_TYPE_GROUPCHAT ? place_of(ev->to) : NULL;
+
+	return p == NULL || p->account != mk_jid_hash(ev->to) || !p->is_half_full;
 }
 
 static enum mk_verdict admit(struct mk_inst *i, struct mk_ev_stanza *ev, struct place *p)
@@ -122,6 +149,8 @@ static enum mk_verdict admit(struct mk_inst *i, struct mk_ev_stanza *ev, struct 
 	const struct offline_conf *c = mk_inst_conf(i);
 	char text[MK_QUOTA_TEXT];
 
+	if (!limit_may_wait_in_archive(ev))
+		return MK_NEXT;
 	if (!p->is_full) {
 		p->count++;
 		return MK_NEXT;
@@ -148,6 +177,7 @@ static enum mk_verdict count_done(struct mk_inst *i, struct mk_ev_stanza *ev, vo
 	/* Without storage the message is let in: the journal keeps it. */
 	*p = (struct place){ .account = mk_jid_hash(ev->to), .count = count < 0 ? 0 : count };
 	p->is_full = mk_quota_fits(i, &waiting, (struct mk_quota_amount){ p->count, -1 }, 1, 0) < 0;
+	p->is_half_full = 2 * p->count >= ((const struct offline_conf *)mk_inst_conf(i))->max_waiting;
 	p->until = mk_now_usec() + (p->is_full || count < 0 ? RETRY_USEC : VALID_USEC);
 	return admit(i, ev, p);
 }
@@ -174,7 +204,8 @@ static __attribute__((noinline)) enum mk_verdict check_room(struct mk_inst *i, s
 		return MK_NEXT;
 	p = place_of(ev->to);
 	if (p->account == mk_jid_hash(ev->to) && p->until > mk_now_usec() &&
-	    (p->is_full || p->count < c->max_waiting))
+	    (mk_stanza_type(ev->stanza) == MK_TYPE_GROUPCHAT
+	     ? p->is_half_full || 2 * p->count < c->max_waiting : p->is_full || p->count < c->max_waiting))
 		return admit(i, ev, p);
 	count = mk_alloc(sizeof *count);
 	*count = -1;

@@ -36,7 +36,8 @@
 
 static const struct mk_conf_item items[] = {
 	MK_CONF_I(struct offline_conf, max_messages, "1000", "1..1000000",
-		"Messages kept for one user. Senders of more get an error."),
+		"Messages kept for one user. Senders of more get an error. Messages of MUC Light rooms do "
+		"not count against the others, and are left out once so many wait in all."),
 	MK_CONF_FIELD(struct offline_conf, max_size, int64_t, MK_CONF_SIZE, MK_CONF_RELOAD, "0", NULL,
 		"Size of all messages kept for one user. 0: as much as the storage backend allows."),
 	MK_CONF_I(struct offline_conf, max_waiting, "100000", "1..1000000000",
@@ -61,8 +62,10 @@ METRIC(m_failed, "failed_total", "Messages returned and deliveries postponed bec
 	"failed.");
 METRIC(m_expired, "expired_total", "Stored messages dropped because they had expired.");
 METRIC(m_merged, "markers_merged_total", "Stored chat markers left out because a newer one followed.");
+METRIC(m_skipped, "room_skipped_total", "Messages of MUC Light rooms that were not stored for a member, "
+	"because too many waited.");
 static const struct mk_metric *const metrics[] = { &m_stored, &m_delivered, &m_full, &m_nobody,
-	&m_failed, &m_expired, &m_merged, NULL };
+	&m_failed, &m_expired, &m_merged, &m_skipped, NULL };
 
 static const struct mk_table *const tables[] = { &offline_message, NULL };
 

@@ -25,7 +25,7 @@ struct offline_conf {
 	bool merge_markers;
 };
 
-enum { STORED, DELIVERED, FULL, NOBODY, FAILED, EXPIRED, MERGED };
+enum { STORED, DELIVERED, FULL, NOBODY, FAILED, EXPIRED, MERGED, SKIPPED };
 
 extern const struct mk_table offline_message;
 extern const struct mk_command *const offline_commands[];      /* commands.c */
@@ -72,17 +72,26 @@ void empty_forget(const struct mk_jid *account);
 int  empty_start(struct mk_inst *i);
 int  empty_load(struct mk_module *m);
 
-/* limit.c: the messages of one user in offline_message. Their bytes are 0 unless they are limited. */
-struct used { uint64_t messages, bytes; };
+/* limit.c: the messages of one user in offline_message. Their bytes are 0 unless they are limited.
+ * from_rooms: how many of them are known to be room traffic. */
+struct used { uint64_t messages, bytes, from_rooms; };
+/* Whether a room sends this to all its members alike. A change of the user's own membership is personal. */
+bool is_room_traffic(const struct mk_elem *message, const struct mk_jid *user);
+static inline void used_add(struct used *u, size_t bytes, bool is_from_room)
+{
+	*u = (struct used){ u->messages + 1, u->bytes + bytes, u->from_rooms + is_from_room };
+}
 /* Any thread: max_size, or the backend's limit if that is lower; 0: none. */
 uint64_t limit_bytes(const struct mk_inst *i);
 /* Any thread: whether one more message, of so many bytes, may be stored. */
-bool limit_has_room(const struct mk_inst *i, struct used u, size_t bytes);
-/* In jobs. Without a limit of bytes, counting ends at `most` messages (at most 10,000; 0: never). */
+bool limit_has_room(const struct mk_inst *i, struct used u, size_t bytes, bool is_from_room);
+/* In jobs: counts as exactly as it takes to decide on room traffic, and on `personal` other messages. */
 enum mk_store_status limit_measure(const struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
-	uint32_t most, struct used *out);
+	uint32_t personal, struct used *out);
 /* limit.c, on the account's worker: some of its messages were delivered. */
 void limit_fewer(const struct mk_jid *account);
+/* There too. Rooms may use half of max_waiting; then their messages count as not archived. */
+bool limit_may_wait_in_archive(const struct mk_ev_stanza *ev);
 int  limit_load(struct mk_module *m);
 int  limit_start(struct mk_inst *i);
 

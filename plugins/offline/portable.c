@@ -112,7 +112,8 @@ static int read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *use
 	struct mk_write *w;
 	uint32_t n = 0, took = 0;
 	struct used have = { 0 };
-	enum mk_store_status s = mk_portable_is_new(p) ? MK_STORE_OK : limit_measure(i, st, user, 0, &have);
+	enum mk_store_status s = mk_portable_is_new(p) ? MK_STORE_OK : limit_measure(i, st, user, UINT32_MAX,
+		&have);
 
 	for (const struct mk_elem *m = mk_elem_first(e); m != NULL; m = mk_elem_next(m))
 		n++;
@@ -126,7 +127,9 @@ static int read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *use
 			mk_portable_left(p, 1, "this is not a message with a sender");
 			continue;
 		}
-		if (have.messages >= (uint64_t)c->max_messages) {
+		bool is_from_room = is_room_traffic(m, user);
+		if ((is_from_room ? have.from_rooms : have.messages - have.from_rooms) >=
+		    (uint64_t)c->max_messages) {
 			mk_portable_left(p, 1, "too many wait for one user (max_messages)");
 			continue;
 		}
@@ -134,11 +137,11 @@ static int read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *use
 		if (mk_elem_attr(copy, "to") == NULL)
 			mk_elem_set_str(copy, "to", mk_jid_bare(user));
 		struct mk_str text = mk_elem_write(a, copy);
-		if (!limit_has_room(i, have, text.n)) {
+		if (limit_bytes(i) != 0 && have.bytes + text.n > limit_bytes(i)) {
 			mk_portable_left(p, 1, "those of one user are too large together (max_size)");
 			continue;
 		}
-		have = (struct used){ have.messages + 1, have.bytes + text.n };
+		used_add(&have, text.n, is_from_room);
 		row[took][0] = partition[0];
 		row[took][1] = partition[1];
 		row[took][COL_UID] = mk_int(mk_portable_uid(p, wall_ms,

@@ -228,6 +228,22 @@ def test_what_offline_storage_refuses_is_not_observed(own):
     assert (entry.words, entry.unread) == ("fits", 1)
 
 
+@pytest.mark.parametrize("limit", ["max_messages", "max_waiting"])
+def test_a_full_queue_keeps_no_room_message_from_push_and_inbox(own, limit):
+    w = own(offline={limit: 2})
+    alice, bob = w.person(), w.phone()
+    room = w.light_room(alice, bob)
+    bob.close()
+    for words in "a", "b":
+        alice.message(bob.bare, words)
+        w.app.published()
+    for words in "1234":
+        room.say(alice, words)
+        assert push.summary(w.app.published())["last-message-body"] == words
+    bob = w.connect(bob.account, server=w.server)
+    inbox.until(lambda: sorted(inbox.words(bob)) == ["4", "b"])
+
+
 def test_an_archive_without_offline_storage_still_wakes_the_phone(own):
     w = own(offline=mk.off("the subject of this test"))
     alice, bob = w.person(), w.phone()
