@@ -236,11 +236,11 @@ static const struct mk_conf_item type_items[] = {
 		"When a stanza is acknowledged: at once, when the journal has it, or when the "
 		"database has it."),
 	INT(struct mk_config_type, "max_resources", max_resources, LIVE, "10", "1..10000",
-		"Sessions of an account at a time."),
+		"Sessions of an account at a time. One that has lost its connection makes room for a login."),
 	WORD(struct mk_config_type, "resource_conflict", resource_conflict, LIVE, "replace",
 		"replace|refuse",
 		"What happens to a second session with the same resource: it replaces the first, "
-		"or is refused."),
+		"or is refused while the first has a connection."),
 	BOOL(struct mk_config_type, "legacy_session", legacy_session, LIVE, "yes",
 		"Stream features include <session/>, which clients of RFC 3921 need."),
 	WORD(struct mk_config_type, "compatibility", compatibility, LIVE, "none", "none|mongooseim",

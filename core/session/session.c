@@ -188,16 +188,31 @@ static bool has_memory_for_session(void)
 	       mk_memory_pressure() != MK_MEMORY_FULL;
 }
 
-/* Ends the oldest dormant session of e, if it has one. */
-static void evict_dormant(struct mk_entity *e)
+static bool is_detached(const struct mk_session *s)
 {
-	struct mk_session *oldest = NULL;
+	return mk_session_is_open(s) && (s->stream == NULL || mk_session_is_dormant(s));
+}
 
-	for (struct mk_session *s = e->sessions; s != NULL; s = s->next)
-		if (mk_session_is_open(s) && mk_session_is_dormant(s))
-			oldest = s;
-	if (oldest != NULL)
-		mk_session_close(oldest, MK_CLOSE_LOST, NULL, NULL);
+/* Ends n sessions that have no connection, the oldest first; or none, if there are fewer. Dormant ones come
+ * last: each stands for a phone that can be woken, while the others would soon expire anyway. */
+static bool evict_detached(struct mk_entity *e, int64_t n)
+{
+	for (; n > 0; n--) {
+		struct mk_session *first = NULL;
+		int64_t found = 0;
+
+		for (struct mk_session *s = e->sessions; s != NULL; s = s->next) {
+			if (!is_detached(s))
+				continue;
+			found++;
+			if (first == NULL || mk_session_is_dormant(first) || !mk_session_is_dormant(s))
+				first = s;
+		}
+		if (first == NULL || found < n)
+			return false;
+		mk_session_close(first, MK_CLOSE_LOST, NULL, NULL);
+	}
+	return true;
 }
 
 /* With MongooseIM's rules, a session that replaces s gets its messages at once. */
@@ -234,7 +249,7 @@ void mk_session_bind(struct mk_stream *st, const struct mk_jid *bare, struct mk_
 	old = mk_entity_session(e, mk_jid_resource(full));
 	if (old != NULL) {
 		err = -MK_ECONFLICT;
-		if (atomic_load(&e->domain->type->resource_conflict) != 0 && !mk_session_is_dormant(old))
+		if (atomic_load(&e->domain->type->resource_conflict) != 0 && !is_detached(old))
 			goto fail;
 		awaits_acks = successor_awaits_acks(old);
 		may_stay_silent = !mk_session_is_available(old) && !mk_backlog_awaits_acks(old);
@@ -247,9 +262,7 @@ void mk_session_bind(struct mk_stream *st, const struct mk_jid *bare, struct mk_
 	if (old == NULL && !has_memory_for_session())
 		goto fail;
 	err = -MK_ELIMIT;
-	if (e->sessions_n >= atomic_load(&e->domain->type->max_resources))
-		evict_dormant(e);
-	if (e->sessions_n >= atomic_load(&e->domain->type->max_resources))
+	if (!evict_detached(e, e->sessions_n + 1 - atomic_load(&e->domain->type->max_resources)))
 		goto fail;
 	if (e->sessions_n == 0)
 		mk_login_reads_begin(e->jid);

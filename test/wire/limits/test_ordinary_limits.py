@@ -1,0 +1,90 @@
+"""Limits that ordinary people reach stop no more than they must (plugins/LIMITS.md)."""
+
+import pytest
+
+import mk
+from mk.inbox import until
+from mk.light import Light, got
+from support.offline import fetch, leave, settle
+
+UNARCHIVED = mk.off("the archive has another limit")
+
+
+def settings(type_settings=(), **plugins):
+    return {"host_types": {"people": {"plugins": plugins, **dict(type_settings)}}}
+
+
+def bodies(stanzas):
+    return [mk.text(m, "body") for m in stanzas if mk.text(m, "body")]
+
+
+# ---- offline storage ----------------------------------------------------------------------------------------
+
+def busy_room(s, connect):
+    """Anna has written 20 messages to a room while Bert was away."""
+    light = Light(s, s.account, connect)
+    anna, bert = light.people(2)
+    room = light.room(anna, bert)
+    bert.close()
+    for k in range(20):
+        room.say(anna, str(k))
+    got(anna, room)
+    settle(anna, bert.bare)
+    return light, anna, bert.account
+
+
+@pytest.mark.parametrize("plugins", [
+    {"mam": UNARCHIVED, "offline": {"max_messages": 4}},
+    {"mam": UNARCHIVED, "offline": {"max_size": "4KB"}},
+    {"mam": {"groupchat": True}, "offline": {"max_waiting": 8, "max_messages": 1}},
+], ids=["max_messages", "max_size", "max_waiting"])
+def test_a_busy_room_leaves_space_for_private_messages(make_server, connect, plugins):
+    s = make_server(settings(**plugins))
+    _, anna, bert = busy_room(s, connect)
+    for words in "abcd":
+        assert leave(anna, bert, "<body>%s</body>" % words) == []
+    assert s.log().count("those of rooms are left out") == 1
+    came = bodies(fetch(connect, bert, server=s)[1])
+    assert came[-4:] == list("abcd") and "0" in came and "19" not in came
+
+
+def test_personal_messages_keep_their_own_limit(make_server, connect):
+    """Being added to a room is personal too."""
+    s = make_server(settings(mam=UNARCHIVED, offline={"max_messages": 3}))
+    light, anna, bert = busy_room(s, connect)
+    new = light.room(anna, bert)
+    s.restart()
+    anna = connect(anna.account, server=s)
+    assert [len(leave(anna, bert, "<body>%s</body>" % words)) for words in "abc"] == [0, 0, 1]
+    came = fetch(connect, bert, server=s)[1]
+    assert bodies(came) == list("012ab") and came[3].get("from") == new.jid
+
+
+# ---- sessions -----------------------------------------------------------------------------------------------
+
+def lose_connection(s, sm, user, resource):
+    c = sm(user, s).login(resource)
+    c.enable()
+    c.reset()
+    until(lambda: any(r["jid"] == c.jid and not r["connected"] for r in s.ctl_json("session", "list")))
+    return c
+
+
+def test_the_oldest_session_without_a_connection_makes_room(make_server, sm, connect):
+    s = make_server(settings({"max_resources": 3}))
+    user, friend = s.account(), connect(s.account(), server=s)
+    desk = connect(user, "desk", server=s)
+    first = lose_connection(s, sm, user, "first")
+    lose_connection(s, sm, user, "second")
+    assert leave(friend, first.jid, "<body>waited</body>") == []
+    new = connect(user, "new", server=s)
+    assert {r["jid"] for r in s.ctl_json("session", "list")} == {
+        friend.jid, desk.jid, new.jid, user.jid + "/second"}
+    new.send("<presence/>")
+    assert mk.text(new.until(mk.client.is_message), "body") == "waited"
+
+
+def test_a_session_without_a_connection_does_not_hold_its_resource(make_server, sm, connect):
+    s = make_server(settings({"resource_conflict": "refuse"}))
+    old = lose_connection(s, sm, s.account(), "phone")
+    assert connect(old.account, "phone", server=s).jid == old.jid
