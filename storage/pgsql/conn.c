@@ -689,6 +689,23 @@ enum mk_store_status trip_end(struct mk_backend_conn *c, enum trip_end end, trip
 	return o.status;
 }
 
+bool trip_is_answered(struct mk_backend_conn *c, mk_usec wait)
+{
+	const mk_usec until = mk_now_usec() + wait;
+
+	if (!c->lost && PQsendFlushRequest(c->h) != 1)
+		lose_pq(c);
+	flush(c);
+	c->deadline += wait;
+	while (!c->lost && PQisBusy(c->h)) {
+		if (wait_for(PQsocket(c->h), POLLIN, until) == 0)
+			return false;
+		if (PQconsumeInput(c->h) == 0)
+			lose_pq(c);
+	}
+	return true;
+}
+
 enum mk_store_status trip_refused(struct mk_backend_conn *c)
 {
 	(void)c;

@@ -255,7 +255,7 @@ enum mk_store_status op_scan_where(struct mk_backend_conn *c, const struct mk_ta
 	struct params p = { 0 };
 	struct sql_call q;
 
-	if (!call_scan(&q, t, domain, after, (int64_t)limit + 1) || !schema_index_filter(c, t, f))
+	if (!call_scan(&q, t, domain, after, (int64_t)limit + 1) || !filter_index_ensure(c, t, f))
 		return MK_STORE_NOTFOUND;
 	if (!trip_begin(c, TRIP_SCAN, 1))
 		return trip_refused(c);
@@ -263,7 +263,7 @@ enum mk_store_status op_scan_where(struct mk_backend_conn *c, const struct mk_ta
 		params_add(&p, &value, 1);
 	params_add(&p, q.v, q.n);
 	sql_begin(&c->gen, &pgsql_dialect);
-	sql_scan_where(&c->gen, t, f, domain.n != 0, after != NULL);
+	sql_scan_where(&c->gen, t, f, true, domain.n != 0, after != NULL);
 	trip_generated(c, &p);
 	enum mk_store_status status = trip_end(c, END_READS, rows_read, &x);
 	if (status == MK_STORE_OK)

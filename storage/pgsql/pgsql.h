@@ -144,6 +144,8 @@ enum trip_end {
  * isn't (but UNCERTAIN); c->failed, c->again and c->reason tell more. */
 enum mk_store_status trip_end(struct mk_backend_conn *c, enum trip_end end, trip_fn *fn,
 	void *arg);
+/* Before trip_end: whether the first statement ends within that time. */
+bool trip_is_answered(struct mk_backend_conn *c, mk_usec wait);
 /* The status of a trip that ends before anything was sent. */
 enum mk_store_status trip_refused(struct mk_backend_conn *c);
 
@@ -174,8 +176,11 @@ int schema_run(struct mk_backend_conn *c, const char *what, const char *sql, int
  * or after r < 0 closes the connection, which undoes all. r, or what went wrong. */
 int schema_begin(struct mk_backend_conn *c, struct mk_diag *d);
 int schema_end(struct mk_backend_conn *c, int r, struct mk_diag *d);
-/* Creates the index for f unless it exists. False, after a line in the log, if that fails. */
-bool schema_index_filter(struct mk_backend_conn *c, const struct mk_table *t, const struct mk_row_filter *f);
+
+/* ---- filter_index.c -------------------------------------------------------- */
+
+/* Whether the index for f can be used. If it is missing, this starts to build it, and waits briefly. */
+bool filter_index_ensure(struct mk_backend_conn *c, const struct mk_table *t, const struct mk_row_filter *f);
 
 /* ---- parts.c --------------------------------------------------------------- */
 

@@ -394,36 +394,3 @@ int schema_apply(struct mk_backend_conn *c, const struct mk_table *const *tables
 
 	return r < 0 ? r : schema_end(c, apply(c, tables, dry_run, d), d);
 }
-
-static int filter_index_create(struct mk_backend_conn *c, const struct mk_table *t,
-	const struct mk_row_filter *f)
-{
-	int r = schema_begin(c, NULL);
-
-	if (r < 0)
-		return r;
-	mk_log(c->db->inst, MK_NOTICE, "creating an index; writes wait meanwhile", "table=%s", t->name);
-	/* Writers queue behind a statement that waits for the table's lock. */
-	r = schema_run(c, "lock", "SELECT set_config('statement_timeout', '0', true), "
-		"set_config('lock_timeout', '2s', true)", 0, NULL, NULL, NULL, NULL);
-	sql_begin(&c->gen, &pgsql_dialect);
-	sql_create_filter_index(&c->gen, t, f);
-	return schema_end(c, r < 0 ? r : run_gen(c, t, NULL), NULL);
-}
-
-bool schema_index_filter(struct mk_backend_conn *c, const struct mk_table *t, const struct mk_row_filter *f)
-{
-	char found[64] = "";
-
-	if (trip_begin(c, TRIP_OTHER, 1)) {
-		sql_begin(&c->gen, &pgsql_dialect);
-		sql_filter_index_name(&c->gen, t, f);
-		trip_text(c, "SELECT to_regclass($1)", 1, (const char *[]){ c->gen.text.p });
-		if (trip_end(c, END_READS, first_field, found) == MK_STORE_OK &&
-		    (found[0] != '\0' || filter_index_create(c, t, f) == 0))
-			return true;
-	}
-	mk_log(c->db->inst, MK_WARN, "an index could not be created, so the whole table is read",
-		"table=%s reason=%s", t->name, c->reason);
-	return false;
-}

@@ -405,11 +405,11 @@ static void filter_where(struct sql_gen *g, const struct mk_table *t, const stru
 
 void sql_scan(struct sql_gen *g, const struct mk_table *t, bool has_domain, bool has_after)
 {
-	sql_scan_where(g, t, NULL, has_domain, has_after);
+	sql_scan_where(g, t, NULL, false, has_domain, has_after);
 }
 
 void sql_scan_where(struct sql_gen *g, const struct mk_table *t, const struct mk_row_filter *f,
-	bool has_domain, bool has_after)
+	bool has_index, bool has_domain, bool has_after)
 {
 	struct sql_shape s = sql_measure(t);
 	/* With the domain fixed, a key without it keeps the index usable. */
@@ -418,7 +418,7 @@ void sql_scan_where(struct sql_gen *g, const struct mk_table *t, const struct mk
 	select_row(g, t, s.columns);
 	sql_add(g, " FROM ");
 	sql_name(g, t->name, NULL);
-	if (f != NULL && g->d->names_index) {
+	if (f != NULL && has_index && g->d->names_index) {
 		sql_add(g, " INDEXED BY ");
 		sql_filter_index_name(g, t, f);
 	}
@@ -842,13 +842,17 @@ void sql_create_index(struct sql_gen *g, const struct mk_table *t, uint32_t colu
 	index_columns(g, t, &s, column);
 }
 
-void sql_create_filter_index(struct sql_gen *g, const struct mk_table *t, const struct mk_row_filter *f)
+void sql_filter_index(struct sql_gen *g, const char *schema, const struct mk_table *t,
+	const struct mk_row_filter *f)
 {
 	const uint32_t keys = sql_measure(t).keys, first = f->contains == NULL ? f->column : 0;
 
-	sql_add(g, "CREATE INDEX IF NOT EXISTS ");
 	sql_filter_index_name(g, t, f);
 	sql_add(g, " ON ");
+	if (schema != NULL) {
+		sql_name(g, schema, NULL);
+		sql_add(g, ".");
+	}
 	sql_name(g, t->name, NULL);
 	sql_add(g, " (");
 	sql_name(g, t->columns[first].name, NULL);

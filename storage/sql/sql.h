@@ -89,8 +89,9 @@ void sql_create_table(struct sql_gen *g, const struct mk_table *t);
 /* Of an INDEX (partition, column, sort) or a UNIQUE (domain, column) column. */
 void sql_create_index(struct sql_gen *g, const struct mk_table *t, uint32_t column);
 void sql_drop_index(struct sql_gen *g, const struct mk_table *t, uint32_t column);
-/* The index that sql_scan_where uses, if it does not exist; and its name, in quotes. */
-void sql_create_filter_index(struct sql_gen *g, const struct mk_table *t, const struct mk_row_filter *f);
+/* The index for sql_scan_where: what follows CREATE INDEX (schema may be NULL); and its quoted name. */
+void sql_filter_index(struct sql_gen *g, const char *schema, const struct mk_table *t,
+	const struct mk_row_filter *f);
 void sql_filter_index_name(struct sql_gen *g, const struct mk_table *t, const struct mk_row_filter *f);
 void sql_add_column(struct sql_gen *g, const struct mk_table *t, uint32_t column);
 /* "domain TEXT PARTITION, user TEXT PARTITION, n INT NULL": how a declaration
@@ -132,7 +133,7 @@ void sql_range(struct sql_gen *g, const struct mk_table *t, enum sql_what what,
 void sql_scan(struct sql_gen *g, const struct mk_table *t, bool has_domain, bool has_after);
 /* The same for the rows that f selects. Without f->contains, f->equals is a parameter before the others. */
 void sql_scan_where(struct sql_gen *g, const struct mk_table *t, const struct mk_row_filter *f,
-	bool has_domain, bool has_after);
+	bool has_index, bool has_domain, bool has_after);
 /* Parameters: the row, the version. */
 void sql_insert(struct sql_gen *g, const struct mk_table *t);
 /* Parameters: an array of each column and of versions; with append_from: none.

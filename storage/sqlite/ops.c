@@ -197,10 +197,12 @@ enum mk_store_status op_scan_where(struct mk_backend_conn *c, const struct mk_ta
 	sqlite3_stmt *stmt = NULL;
 	struct sql_call q;
 
-	if (!call_scan(&q, t, domain, after, (int64_t)limit + 1) || !schema_index_filter(c, t, f))
+	if (!call_scan(&q, t, domain, after, (int64_t)limit + 1))
 		return MK_STORE_NOTFOUND;
+	const bool has_index = filter_index_request(c, t, f);
+
 	sql_begin(&c->gen, &sqlite_dialect);
-	sql_scan_where(&c->gen, t, f, domain.n != 0, after != NULL);
+	sql_scan_where(&c->gen, t, f, has_index, domain.n != 0, after != NULL);
 	int rc = sqlite3_prepare_v2(c->h, c->gen.text.p, -1, &stmt, NULL);
 	if (rc != SQLITE_OK)
 		return status_of(c, rc);

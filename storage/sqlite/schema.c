@@ -204,29 +204,3 @@ int schema_apply(struct mk_backend_conn *c, const struct mk_table *const *tables
 	mk_arena_free(&a);
 	return r;
 }
-
-struct index_request { struct request r; const char *sql; };
-
-static enum mk_store_status index_create(struct mk_backend_conn *writer, struct request *r)
-{
-	return status_of(writer, conn_exec(writer, ((struct index_request *)r)->sql));
-}
-
-bool schema_index_filter(struct mk_backend_conn *c, const struct mk_table *t, const struct mk_row_filter *f)
-{
-	sql_begin(&c->gen, &sqlite_dialect);
-	sql_filter_index_name(&c->gen, t, f);
-	c->gen.text.p[c->gen.text.n - 1] = '\0';       /* without the quotes    */
-	if (schema_has(c, c->gen.text.p + 1))
-		return true;
-	sql_begin(&c->gen, &sqlite_dialect);
-	sql_create_filter_index(&c->gen, t, f);
-	struct index_request q = { .r.run = index_create, .sql = c->gen.text.p };
-
-	mk_log(c->db->inst, MK_NOTICE, "creating an index; writes wait meanwhile", "table=%s", t->name);
-	if (write_submit(c, &q.r) == MK_STORE_OK)
-		return true;
-	mk_log(c->db->inst, MK_WARN, "an index could not be created, so the whole table is read", "table=%s",
-		t->name);
-	return false;
-}

@@ -82,6 +82,7 @@ struct sweeper {
 };
 
 struct mk_backend_db {
+	bool was_in_use;               /* by another process when it was opened, as in an upgrade */
 	struct mk_inst *inst;
 	char *path;
 	int fd;                        /* of space.c; closing it drops SQLite's locks */
@@ -150,8 +151,13 @@ int schema_apply(struct mk_backend_conn *c, const struct mk_table *const *tables
 	bool dry_run, struct mk_diag *d);
 /* Whether the database has a table of that name. */
 bool schema_has(struct mk_backend_conn *c, const char *name);
-/* Creates the index for f unless it exists. False, after a line in the log, if that fails. */
-bool schema_index_filter(struct mk_backend_conn *c, const struct mk_table *t, const struct mk_row_filter *f);
+
+/* ---- filter_index.c -------------------------------------------------------- */
+
+/* Whether the index for f exists. If not, it is recorded for filter_indexes_build. */
+bool filter_index_request(struct mk_backend_conn *c, const struct mk_table *t, const struct mk_row_filter *f);
+/* Only while nobody else uses the database. Failures are logged. */
+void filter_indexes_build(struct mk_backend_conn *writer);
 
 /* ---- sweep.c --------------------------------------------------------------- */
 

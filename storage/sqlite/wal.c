@@ -395,6 +395,7 @@ int wal_check(struct mk_backend_db *db, struct mk_diag *d)
 		sqlite3_open_v2(db->path, &h, SQLITE_OPEN_READWRITE, NULL) == SQLITE_OK && lock_alone(h);
 	int fd = open(path, O_RDWR | O_CLOEXEC), r = 0;
 
+	db->was_in_use = fd >= 0 && !is_alone;
 	/* A killed process may have written a commit without syncing it. Its rows are visible, so a replay of
 	 * the journal would write nothing, and then retire the only durable copy. */
 	if (fd >= 0 && fdatasync(fd) < 0) {

@@ -2,9 +2,9 @@
  * meerkat/row_filter.h - finds a few rows among all partitions of a table (since 1.68)
  *
  * For rare work, such as the removal of an account that other users' rows may name. Once a search has read a
- * thousand rows, the backend may create an index for its filter, as sqlite and pgsql do. Writes wait while it
- * is built, and it stays. So the column and the word of a filter must be constants. Other backends read the
- * whole table.
+ * thousand rows, the backend may create an index for its filter, without stopping writes: pgsql does so in
+ * the background, and sqlite at the next start. The index stays, so the column and the word of a filter must
+ * be constants. Other backends read the whole table.
  */
 #ifndef MK_ROW_FILTER_H
 #define MK_ROW_FILTER_H

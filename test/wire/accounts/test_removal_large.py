@@ -2,13 +2,17 @@
 
 import contextlib
 import sqlite3
+import subprocess
+import time
 
 import pytest
 
 from mk import database, without
 from mk.backends import metric
 from mk.muc import Room
+from mk.pgbouncer import PgBouncer
 from mk.pubsub import ok
+from support.mam import until
 from support.muc_hats import HOST, command, done
 
 # table: the column that names a row's owner, and the one that names the account
@@ -87,7 +91,15 @@ def on_sqlite(make_server, connect):
 
 
 def test_on_sqlite(on_sqlite):
+    def indexes():
+        return on_sqlite.sql("SELECT count(*) FROM sqlite_master WHERE type = 'index' AND name LIKE '%.%.%'")[0]
+    jid = on_sqlite.mentioned_account("later")
     on_sqlite.check_growth()
+    on_sqlite.s.ctl("upgrade")
+    assert indexes() == 0, "nobody can write while SQLite builds an index"
+    on_sqlite.s.restart(hard=True)
+    assert indexes() == 4
+    on_sqlite.pages_to_remove(jid)
     on_sqlite.s.ctl("backup", on_sqlite.s.path("backup"))          # it reads each index, too
 
 
@@ -97,12 +109,54 @@ def test_an_index_that_cannot_be_created(on_sqlite):
     # SQLite ignores the case of names, so this one is in the way.
     on_sqlite.sql('CREATE TABLE "PRIVACY_LISTS.LISTS.ALLOW" (x)')
     on_sqlite.pages_to_remove(jid)
-    on_sqlite.s.wait_log("an index could not be created")
+    on_sqlite.s.restart().wait_log("an index could not be created")
+
+
+def on_postgresql(make_server, connect, front=None):
+    s, db, schema = make_server(PLUGINS, start=False), database.shared("pgsql"), "removal_%d" % time.time_ns()
+    s.config["storage"] = {"default": "pgsql", "backends": {"pgsql": (front or db).settings_for(schema)}}
+    return Crowd(s, connect, lambda statement: db.sql(statement, schema=schema).split(),
+                 "SELECT attname FROM pg_attribute WHERE attrelid = '%s'::regclass AND attnum > 0 "
+                 "ORDER BY attnum")
+
+
+def validity(crowd):
+    return crowd.sql("SELECT indisvalid FROM pg_index JOIN pg_class ON oid = indexrelid "
+                     "WHERE relname LIKE '%.%.%' AND pg_table_is_visible(oid)")
 
 
 def test_on_postgresql(make_server, connect):
-    s, db, schema = make_server(PLUGINS, start=False), database.shared("pgsql"), "removal_large"
-    s.config["storage"] = {"default": "pgsql", "backends": {"pgsql": db.settings_for(schema)}}
-    Crowd(s, connect, lambda statement: db.sql(statement, schema=schema).split(),
-          "SELECT attname FROM pg_attribute WHERE attrelid = '%s'::regclass AND attnum > 0 ORDER BY attnum"
-          ).check_growth()
+    on_postgresql(make_server, connect).check_growth()
+
+
+@pytest.mark.outside("starts PgBouncer")
+def test_behind_a_pooler(make_server, connect):
+    with contextlib.closing(PgBouncer(database.shared("pgsql"))) as pooler:
+        crowd = on_postgresql(make_server, connect, pooler)
+        jid = crowd.mentioned_account("first")
+        crowd.add_rows("a", 1600)
+        crowd.pages_to_remove(jid)
+        until(lambda: validity(crowd).count("t") >= 4)
+        crowd.s.stop(hang_up=True)
+
+
+@pytest.mark.parametrize("is_interrupted", [False, True])
+def test_writes_go_on_while_postgresql_builds_indexes(make_server, connect, is_interrupted):
+    """An old snapshot, such as that of a dump, keeps the builds from ending."""
+    builders = "FROM pg_stat_activity WHERE query LIKE 'CREATE INDEX%'"
+    crowd = on_postgresql(make_server, connect)
+    first, last = map(crowd.mentioned_account, ("first", "last"))
+    crowd.add_rows("a", 1600)
+    with subprocess.Popen(database.shared("pgsql").psql_words(), stdin=subprocess.PIPE,
+                          stdout=subprocess.PIPE, text=True, cwd="/") as dump:
+        print("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1;", file=dump.stdin, flush=True)
+        assert dump.stdout.readline() == "1\n"
+        crowd.pages_to_remove(first)
+        crowd.pages_to_remove(crowd.mentioned_account("second"))
+        assert validity(crowd) == 4 * ["f"] and len(crowd.sql("SELECT pid " + builders)) == 4
+        if is_interrupted:
+            crowd.sql("SELECT pg_terminate_backend(pid) " + builders)
+    until(lambda: not crowd.sql("SELECT pid " + builders))
+    assert validity(crowd) == 4 * ["f" if is_interrupted else "t"]
+    crowd.pages_to_remove(last)
+    until(lambda: validity(crowd) == 5 * ["t"])        # held messages have two partitions
