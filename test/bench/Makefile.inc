@@ -74,6 +74,7 @@ test_bench_relay_SOURCES = test/bench/relay.c
 test_bench_relay_CPPFLAGS = -D_GNU_SOURCE
 dist_man_MANS += man/meerkat-bench.1 man/meerkat-bench-scenario.5
 EXTRA_DIST += test/bench/abuse test/bench/overload test/bench/reconnect test/bench/growth test/bench/scale
+EXTRA_DIST += test/bench/year
 EXTRA_DIST += test/bench/phone_load.py test/bench/cpu_limit.py
 EXTRA_DIST += test/bench/memory_limit.py test/bench/memory_load.py
 EXTRA_DIST += test/bench/README.md test/bench/capacity test/bench/crowds.py test/bench/far test/bench/fanout test/bench/levels \

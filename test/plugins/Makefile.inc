@@ -262,6 +262,12 @@ modules_test_silent_dns_so_CPPFLAGS = $(TEST_MODULE_CPPFLAGS) -D_GNU_SOURCE
 modules_test_silent_dns_so_CFLAGS = $(PLUGIN_CFLAGS)
 modules_test_silent_dns_so_LDFLAGS = $(PLUGIN_LINK)
 
+TEST_MODULES += modules-test/passing-time.so
+modules_test_passing_time_so_SOURCES = test/plugins/passing-time.c
+modules_test_passing_time_so_CPPFLAGS = $(TEST_MODULE_CPPFLAGS) -D_GNU_SOURCE
+modules_test_passing_time_so_CFLAGS = $(PLUGIN_CFLAGS)
+modules_test_passing_time_so_LDFLAGS = $(PLUGIN_LINK)
+
 TEST_MODULES += modules-test/kill-at-call.so
 modules_test_kill_at_call_so_SOURCES = test/plugins/kill-at-call.c
 modules_test_kill_at_call_so_CPPFLAGS = $(TEST_MODULE_CPPFLAGS) -D_GNU_SOURCE
