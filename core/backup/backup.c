@@ -305,7 +305,9 @@ static enum mk_store_status scan_rows(struct writing *w, struct mk_backend_conn 
 		struct mk_arena *a = mk_arena_new();
 		struct mk_rows rows = { 0 };
 		uint64_t before = w->out.bytes + w->out.piece.n;
+		mk_page_read_into(a);
 		s = t->backend->be->scan(conn, t->table, MK_STR_NONE, after, limit, a, &rows);
+		mk_page_read_into(NULL);
 		if (s == MK_STORE_OK)
 			s = put_page(w, conn, &rows, a);
 		uint64_t bytes = w->out.bytes + w->out.piece.n - before;

@@ -120,7 +120,9 @@ static enum mk_store_status run_pass(struct copying *c, enum pass pass)
 	uint32_t limit = MK_PAGE_FIRST;
 
 	while (s == MK_STORE_OK && rows.more) {
+		mk_page_read_into(c->st->arena);
 		s = read_page(c, reads_source ? c->from : c->to, after, limit, &rows);
+		mk_page_read_into(NULL);
 		if (s != MK_STORE_OK || rows.n == 0)
 			break;
 		s = take_page(c, pass, &rows, reads_source ? c->to : c->from);

@@ -13,10 +13,8 @@
 
 /* A shorter walk is never cancelled, so ordinary requests still work during a stop. */
 #define LONG_USEC 200000
-#define FULL_BYTES (1 << 20)           /* twice what a page is meant to have    */
 
 _Thread_local struct mk_cancel mk_cancel;
-static _Thread_local struct mk_scratch *being_read;
 
 struct mk_walk {
 	union { struct mk_row row; struct mk_rows page; } item;        /* first: the loop points here */
@@ -34,12 +32,6 @@ struct mk_walk {
 	mk_usec began;                 /* of the outermost walk                 */
 	bool by_pages, must_finish;
 };
-
-bool mk_page_is_full(const struct mk_arena *a)
-{
-	return being_read != NULL && a == &being_read->arena &&
-	       mk_arena_measure(a, &being_read->meter) > FULL_BYTES;
-}
 
 /* last: the key of the last row that was read, or NULL. */
 static enum mk_store_status read_rows(struct mk_walk *w, const struct mk_value *last, uint32_t limit)
@@ -62,10 +54,10 @@ static bool read_page(struct mk_walk *w, const struct mk_value *last, uint32_t l
 {
 	if (!w->cursor->keeps_rows)
 		mk_scratch_begin(w->st, &w->of_page);
-	being_read = &w->of_page;
+	mk_page_read_into(&w->of_page.arena);
 	enum mk_store_status s = read_rows(w, last, limit);
 
-	being_read = NULL;
+	mk_page_read_into(NULL);
 	if (!w->cursor->keeps_rows)
 		mk_scratch_begin(w->st, &w->of_body);
 	w->next = 0;

@@ -3,10 +3,22 @@
  */
 #include "store/page.h"
 
+#include <meerkat/cursor.h>
+
+#include "base/arena_cache.h"
 #include "base/ban.h"
 
 #define ROWS_MAX 128                   /* large rows may follow small ones      */
 #define BYTES    (UINT64_C(512) << 10)
+
+static _Thread_local struct reading { const struct mk_arena *arena; struct mk_arena_meter meter; } reading;
+
+void mk_page_read_into(const struct mk_arena *a) { reading = (struct reading){ .arena = a }; }
+
+bool mk_page_is_full(const struct mk_arena *a)
+{
+	return a == reading.arena && mk_arena_measure(a, &reading.meter) > 2 * BYTES;
+}
 
 uint32_t mk_page_limit(uint32_t rows, size_t bytes)
 {

@@ -478,6 +478,8 @@ bool trip_is_long(const struct mk_backend_conn *c)
 /* Reads each statement's answer in turn, up to the first failure. */
 static enum mk_store_status answers_read(struct mk_backend_conn *c, bool has_deadline, trip_fn *fn, void *arg)
 {
+	/* Pages are not buffered, so rows that don't fit into them take no memory. */
+	const bool streams = c->trip == TRIP_QUERY || c->trip == TRIP_SCAN;
 	struct answer a;
 
 	if (!wait_for(mysql_get_socket(c->h), c->deadline)) {
@@ -485,7 +487,7 @@ static enum mk_store_status answers_read(struct mk_backend_conn *c, bool has_dea
 		return MK_STORE_RETRY;
 	}
 	for (int r = mysql_read_query_result(c->h) != 0; r >= 0; r = mysql_next_result(c->h)) {
-		a.rows = r == 0 ? mysql_store_result(c->h) : NULL;
+		a.rows = r != 0 ? NULL : streams ? mysql_use_result(c->h) : mysql_store_result(c->h);
 		if (r > 0 || (a.rows == NULL && mysql_field_count(c->h) != 0))
 			return failure(c);
 		if (has_deadline) {
@@ -500,7 +502,11 @@ static enum mk_store_status answers_read(struct mk_backend_conn *c, bool has_dea
 		a.count = mysql_affected_rows(c->h);
 		if (fn != NULL)
 			fn(arg, c->done, &a);
+		while (streams && a.rows != NULL && mysql_fetch_row(a.rows) != NULL)
+			continue;
 		mysql_free_result(a.rows);     /* NULL is fine                  */
+		if (streams && mysql_errno(c->h) != 0)
+			return failure(c);
 		c->done++;
 	}
 	return MK_STORE_OK;

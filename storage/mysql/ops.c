@@ -45,18 +45,14 @@ static void row_read(const struct reading *x, MYSQL_RES *rows, MYSQL_ROW row, st
 static void rows_read(void *arg, unsigned index, const struct answer *a)
 {
 	struct reading *x = arg;
+	struct mk_row *out;
+	MYSQL_ROW row;
 
 	if (index != x->at || a->rows == NULL)
 		return;
-	uint64_t n = mysql_num_rows(a->rows);
-	x->rows.more = n > x->limit;
-	x->rows.n = n > x->limit ? x->limit : (uint32_t)n;
-	if (x->rows.n == 0)
-		return;
-	struct mk_row *row = mk_arena_alloc(x->arena, x->rows.n * sizeof *row);
-	for (uint32_t i = 0; i < x->rows.n; i++)
-		row_read(x, a->rows, mysql_fetch_row(a->rows), &row[i]);
-	x->rows.row = row;
+	while ((row = mysql_fetch_row(a->rows)) != NULL)
+		if ((out = page_add(&x->rows, x->limit, x->arena)) != NULL)
+			row_read(x, a->rows, row, out);
 }
 
 enum mk_store_status op_get(struct mk_backend_conn *c, const struct mk_table *t,

@@ -583,6 +583,7 @@ struct outcome {
 	enum mk_store_status status;   /* what the server said first            */
 	unsigned done;                 /* statements that have their answer     */
 	bool synced;                   /* it said that the trip is over         */
+	bool wants_single_rows;
 	bool told;                     /* it ended the connection by a message  */
 };
 
@@ -628,6 +629,9 @@ static void failure(struct mk_backend_conn *c, const PGresult *r, struct outcome
 static void results_read(struct mk_backend_conn *c, trip_fn *fn, void *arg, struct outcome *o)
 {
 	while (!o->synced) {
+		/* libpq refuses this until the statements in front have been read. */
+		if (o->wants_single_rows && c->hidden == 0)
+			o->wants_single_rows = o->done == 0 && PQsetSingleRowMode(c->h) == 0;
 		PGresult *r = next_result(c);
 		if (r == NULL) {
 			if (c->lost || PQstatus(c->h) == CONNECTION_BAD)
@@ -635,6 +639,11 @@ static void results_read(struct mk_backend_conn *c, trip_fn *fn, void *arg, stru
 			continue;
 		}
 		switch (PQresultStatus(r)) {
+		case PGRES_SINGLE_TUPLE:
+			if (fn != NULL)
+				fn(arg, o->done, r);
+			PQclear(r);
+			continue;
 		case PGRES_COMMAND_OK:
 		case PGRES_TUPLES_OK:
 			if (c->hidden == 0 && o->done == c->sent && PQntuples(r) == 1)
@@ -658,12 +667,19 @@ static void results_read(struct mk_backend_conn *c, trip_fn *fn, void *arg, stru
 	}
 }
 
+/* Before 14.6 and 15.1, libpq keeps single-row mode on for the later statements of a pipeline. */
+static bool can_stream(void)
+{
+	return PQlibVersion() >= 140006 && PQlibVersion() != 150000;
+}
+
 enum mk_store_status trip_end(struct mk_backend_conn *c, enum trip_end end, trip_fn *fn,
 	void *arg)
 {
 	struct outcome o = { .status = MK_STORE_OK };
 	bool may_commit = false;
 
+	o.wants_single_rows = end == END_STREAMS && can_stream();
 	if (!c->lost && end == END_WRITES)
 		deadline_send(c);
 	if (!c->lost) {
@@ -689,21 +705,17 @@ enum mk_store_status trip_end(struct mk_backend_conn *c, enum trip_end end, trip
 	return o.status;
 }
 
-bool trip_is_answered(struct mk_backend_conn *c, mk_usec wait)
+enum mk_store_status trip_end_within(struct mk_backend_conn *c, mk_usec wait)
 {
-	const mk_usec until = mk_now_usec() + wait;
+	struct outcome o = { .status = MK_STORE_OK };
 
-	if (!c->lost && PQsendFlushRequest(c->h) != 1)
+	if (!c->lost && PQpipelineSync(c->h) != 1)
 		lose_pq(c);
 	flush(c);
-	c->deadline += wait;
-	while (!c->lost && PQisBusy(c->h)) {
-		if (wait_for(PQsocket(c->h), POLLIN, until) == 0)
-			return false;
-		if (PQconsumeInput(c->h) == 0)
-			lose_pq(c);
-	}
-	return true;
+	c->deadline = mk_now_usec() + wait;
+	results_read(c, NULL, NULL, &o);
+	c->lost = c->lost || !o.synced;
+	return o.synced ? o.status : MK_STORE_UNCERTAIN;
 }
 
 enum mk_store_status trip_refused(struct mk_backend_conn *c)

@@ -52,26 +52,23 @@ static enum state state_of(struct mk_backend_conn *c, const struct mk_table *t, 
  * precede it in its transaction. */
 static bool run_concurrently(struct mk_backend_conn *c, const struct mk_table *t, const char *sql)
 {
-	bool is_ok = trip_begin(c, TRIP_OTHER, 1);
+	enum mk_store_status s = MK_STORE_RETRY;
+	bool is_ready = trip_begin(c, TRIP_OTHER, 1);
 
-	if (is_ok && !c->is_pooled) {
+	if (is_ready && !c->is_pooled) {
 		trip_text(c, NO_LIMITS, 0, NULL);
-		is_ok = trip_end(c, END_READS, NULL, NULL) == MK_STORE_OK && trip_begin(c, TRIP_OTHER, 1);
+		is_ready = trip_end(c, END_READS, NULL, NULL) == MK_STORE_OK && trip_begin(c, TRIP_OTHER, 1);
 	}
-	if (is_ok) {
+	if (is_ready) {
 		c->needs_settings = false;
 		trip_text(c, sql, 0, NULL);
-		if (!trip_is_answered(c, WAIT_USEC)) {
-			c->lost = true;
-			return false;
-		}
-		is_ok = trip_end(c, END_READS, NULL, NULL) == MK_STORE_OK;
+		s = trip_end_within(c, WAIT_USEC);
 	}
-	if (!is_ok)
+	if (s != MK_STORE_OK && s != MK_STORE_UNCERTAIN)
 		mk_log(c->db->inst, MK_WARN, "an index could not be created, so the whole table is read",
 			"table=%s reason=%s", t->name, c->reason);
 	c->lost = true;                /* the next connection has its time limits again */
-	return is_ok;
+	return s == MK_STORE_OK;
 }
 
 static bool build(struct mk_backend_conn *c, const struct mk_table *t, const struct mk_row_filter *f,

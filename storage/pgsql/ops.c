@@ -90,17 +90,11 @@ static void row_read(const struct reading *x, const PGresult *res, int r, int fi
 static void rows_read(void *arg, unsigned index, const PGresult *res)
 {
 	struct reading *x = arg;
-	uint32_t n = (uint32_t)PQntuples(res);
+	struct mk_row *row;
 
 	(void)index;
-	x->rows.more = n > x->limit;
-	x->rows.n = n > x->limit ? x->limit : n;
-	if (x->rows.n == 0)
-		return;
-	struct mk_row *row = mk_arena_alloc(x->arena, x->rows.n * sizeof *row);
-	for (uint32_t i = 0; i < x->rows.n; i++)
-		row_read(x, res, (int)i, 0, &row[i]);
-	x->rows.row = row;
+	for (int r = 0; r < PQntuples(res) && (row = page_add(&x->rows, x->limit, x->arena)) != NULL; r++)
+		row_read(x, res, r, 0, row);
 }
 
 enum mk_store_status op_get(struct mk_backend_conn *c, const struct mk_table *t,
@@ -163,7 +157,7 @@ enum mk_store_status op_query(struct mk_backend_conn *c, const struct mk_table *
 	call_range(&q, t, STMT_ROWS, partition, r, r->search, (int64_t)r->limit + 1);
 	if (!trip_begin(c, TRIP_QUERY, 1) || !trip_call(c, t, &q))
 		return trip_refused(c);
-	enum mk_store_status status = trip_end(c, END_READS, rows_read, &x);
+	enum mk_store_status status = trip_end(c, END_STREAMS, rows_read, &x);
 	if (status == MK_STORE_OK)
 		*out = x.rows;
 	return status;
@@ -240,7 +234,7 @@ enum mk_store_status op_scan(struct mk_backend_conn *c, const struct mk_table *t
 	}
 	if (!trip_begin(c, TRIP_SCAN, 1) || !trip_call(c, t, &q))
 		return trip_refused(c);
-	enum mk_store_status status = trip_end(c, END_READS, rows_read, &x);
+	enum mk_store_status status = trip_end(c, END_STREAMS, rows_read, &x);
 	if (status == MK_STORE_OK)
 		*out = x.rows;
 	return status;
@@ -265,7 +259,7 @@ enum mk_store_status op_scan_where(struct mk_backend_conn *c, const struct mk_ta
 	sql_begin(&c->gen, &pgsql_dialect);
 	sql_scan_where(&c->gen, t, f, true, domain.n != 0, after != NULL);
 	trip_generated(c, &p);
-	enum mk_store_status status = trip_end(c, END_READS, rows_read, &x);
+	enum mk_store_status status = trip_end(c, END_STREAMS, rows_read, &x);
 	if (status == MK_STORE_OK)
 		*out = x.rows;
 	return status;

@@ -135,6 +135,8 @@ void trip_text(struct mk_backend_conn *c, const char *sql, int n, const char *co
 typedef void trip_fn(void *arg, unsigned index, const PGresult *r);
 enum trip_end {
 	END_READS,                     /* nothing is written: never UNCERTAIN   */
+	END_STREAMS,                   /* the same for one statement, whose rows
+	                                * may reach fn one at a time            */
 	END_WRITES,                    /* commits by itself                     */
 	END_OPEN,                      /* leaves a transaction open: what is
 	                                * lost now was not written              */
@@ -144,8 +146,8 @@ enum trip_end {
  * isn't (but UNCERTAIN); c->failed, c->again and c->reason tell more. */
 enum mk_store_status trip_end(struct mk_backend_conn *c, enum trip_end end, trip_fn *fn,
 	void *arg);
-/* Before trip_end: whether the first statement ends within that time. */
-bool trip_is_answered(struct mk_backend_conn *c, mk_usec wait);
+/* As trip_end, for a statement that may go on without us. UNCERTAIN, which is not logged: it takes longer. */
+enum mk_store_status trip_end_within(struct mk_backend_conn *c, mk_usec wait);
 /* The status of a trip that ends before anything was sent. */
 enum mk_store_status trip_refused(struct mk_backend_conn *c);
 

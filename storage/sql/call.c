@@ -3,6 +3,8 @@
  */
 #include "call.h"
 
+#include <meerkat/cursor.h>
+
 static void add(struct sql_call *q, const struct mk_value *v, uint32_t n)
 {
 	memcpy(q->v + q->n, v, n * sizeof *v);
@@ -134,4 +136,24 @@ uint32_t run_of(const struct sql_shape *s, const struct mk_value *const *keys, u
 		}
 	}
 	return k;
+}
+
+struct mk_row *page_add(struct mk_rows *page, uint32_t limit, struct mk_arena *a)
+{
+	struct mk_row *rows = (struct mk_row *)(uintptr_t)page->row;
+	const uint32_t n = page->n;
+
+	page->more = n == limit || (n != 0 && mk_page_is_full(a));
+	if (page->more)
+		return NULL;
+	/* The array is full at 8, 16, 32 ... rows. */
+	if (n == 0 || (n >= 8 && (n & (n - 1)) == 0)) {
+		const uint32_t room = n == 0 ? 8 : 2 * n;
+
+		rows = mk_arena_alloc(a, (room < limit ? room : limit) * sizeof *rows);
+		if (n != 0)
+			memcpy(rows, page->row, n * sizeof *rows);
+		page->row = rows;
+	}
+	return &rows[page->n++];
 }

@@ -40,4 +40,8 @@ void call_sum(struct sql_call *q, const struct mk_table *t, const struct mk_valu
  * number. */
 uint32_t run_of(const struct sql_shape *s, const struct mk_value *const *keys, uint32_t n);
 
+/* Room for one more row of a page that began zeroed. NULL: the page has its limit of rows, or enough bytes
+ * (mk_page_is_full), and `more` is set. */
+struct mk_row *page_add(struct mk_rows *page, uint32_t limit, struct mk_arena *a);
+
 #endif

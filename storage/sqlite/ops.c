@@ -9,8 +9,6 @@
 
 #include <stdlib.h>
 
-#include <meerkat/cursor.h>
-
 #include "../sql/fts5.h"
 
 #define RUN 4                          /* keys for which walking is tried       */
@@ -114,25 +112,17 @@ enum mk_store_status op_get_many(struct mk_backend_conn *c, const struct mk_tabl
 static enum mk_store_status rows_read(struct mk_backend_conn *c, sqlite3_stmt *stmt,
 	const struct mk_table *t, uint32_t limit, struct mk_arena *a, struct mk_rows *out)
 {
-	struct mk_row *row = NULL;
-	uint32_t n = 0, cap = 0;
+	struct mk_rows page = { 0 };
+	struct mk_row *row;
 	int rc;
 
-	while ((rc = sqlite3_step(stmt)) == SQLITE_ROW && n < limit && (n == 0 || !mk_page_is_full(a))) {
-		if (n == cap) {
-			struct mk_row *more = mk_arena_alloc(a, (cap * 2 + 8) * sizeof *row);
-			if (n > 0)
-				memcpy(more, row, n * sizeof *row);
-			row = more;
-			cap = cap * 2 + 8;
-		}
-		stmt_row(stmt, t, a, &row[n++]);
-	}
+	while ((rc = sqlite3_step(stmt)) == SQLITE_ROW && (row = page_add(&page, limit, a)) != NULL)
+		stmt_row(stmt, t, a, row);
 	enum mk_store_status status = status_of(c, rc);
 	sqlite3_reset(stmt);
 	if (status != MK_STORE_OK)
 		return status;
-	*out = (struct mk_rows){ .row = row, .n = n, .more = rc == SQLITE_ROW };
+	*out = page;
 	return MK_STORE_OK;
 }
 

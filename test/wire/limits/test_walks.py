@@ -13,6 +13,7 @@ from mk import database
 from mk.backends import metric
 from mk.pubsub import Node, items, ok
 from support.mam import RETRACT, ask, form, query, rsm, until
+from support.passing_time import take_peak
 
 QUERIES = r'storage_operations_total\{\S*"query"\S*'
 NUMBERS = "WITH RECURSIVE n(k) AS (SELECT 1 UNION ALL SELECT k + 1 FROM n WHERE k < %d) "
@@ -201,3 +202,25 @@ def test_a_full_address_is_not_taken_for_the_bare_one(local):
     refused = site.s.ctl("mam", "purge", site.ann.bare, 0, "--with", phone.jid, check=False)
     assert "without a resource" in refused.stderr and query(site.ann).bodies.count("x" * 10) == 4
     assert "is ignored" in site.s.ctl("mam", "messages", site.ann.bare, "--with", phone.jid).stderr
+
+
+@pytest.mark.real_time("measures memory")
+@pytest.mark.parametrize("kind", ["pgsql", "mysql"])
+def test_large_rows_behind_small_ones(make_server, kind):
+    s, db, schema = make_server(start=False), database.shared(kind), "walks_%d" % time.time_ns()
+    s.config["storage"] = {"default": kind, "backends": {kind: db.settings_for(schema), "sqlite": {}}}
+    s.config["limits"]["memory"] = "128MB"
+    s.start().account("ann")
+    db.sql("INSERT INTO private " + NUMBERS % 400 + "SELECT '%s', 'ann', concat('urn:', 1000 + k, ' x'), "
+           "concat('<x xmlns=''urn:', 1000 + k, '''>', "
+           "repeat('x', CASE WHEN k > 244 THEN 250000 ELSE 1 END), '</x>'), 1 FROM n" % s.domain,
+           schema=schema)
+    before = take_peak(s.pid)
+    for words in (("backup", s.path("backup")), ("account", "export", s.path("export")),
+                  ("storage", "copy", kind, "sqlite")):
+        s.ctl(*words)
+        grown = take_peak(s.pid) - before
+        print(words[:2], round(grown), "MB")
+        assert s.sanitized or grown < 25
+    with contextlib.closing(sqlite3.connect(s.path("data", "meerkat.db"))) as copy:
+        assert copy.execute("SELECT count(*) FROM private").fetchone() == (400,)
