@@ -25,6 +25,7 @@ static struct shared {
 static __typeof__(clock_gettime) *real_gettime;
 static __typeof__(pthread_cond_timedwait) *real_timedwait;
 static __typeof__(pthread_cond_clockwait) *real_clockwait;
+static __typeof__(clock_nanosleep) *real_sleep;
 
 /* Other libraries' constructors may read the clock before this one has run. */
 __attribute__((constructor)) static void set_up(void)
@@ -41,6 +42,7 @@ __attribute__((constructor)) static void set_up(void)
 	*(void **)&real_gettime = dlsym(RTLD_NEXT, "clock_gettime");
 	*(void **)&real_timedwait = dlsym(RTLD_NEXT, "pthread_cond_timedwait");
 	*(void **)&real_clockwait = dlsym(RTLD_NEXT, "pthread_cond_clockwait");
+	*(void **)&real_sleep = dlsym(RTLD_NEXT, "clock_nanosleep");
 }
 
 EXPORTED int clock_gettime(clockid_t id, struct timespec *now)
@@ -74,6 +76,13 @@ EXPORTED int pthread_cond_clockwait(pthread_cond_t *cond, pthread_mutex_t *mutex
 	const struct timespec real = in_real_time(*end);
 
 	return real_clockwait(cond, mutex, id, &real);
+}
+
+EXPORTED int clock_nanosleep(clockid_t id, int flags, const struct timespec *end, struct timespec *left)
+{
+	const struct timespec real = flags & TIMER_ABSTIME ? in_real_time(*end) : *end;
+
+	return real_sleep(id, flags, &real, left);
 }
 
 /* Event loops wake often, and so notice that their timers are due. */
