@@ -92,4 +92,8 @@ void mk_domain_has_former(void);
 /* running.c: applies the setting `compatibility` of a host type, and t->workarounds_off. */
 void mk_type_set_emulation(struct mk_host_type *t, bool emulates);
 
+/* mk_service_each_stored for a host type. */
+void mk_service_each_of_type(const struct mk_host_type *t, const char *name, unsigned version,
+	bool (*fn)(struct mk_inst *giver, const void *fns, void *arg), void *arg);
+
 #endif

@@ -115,7 +115,14 @@ void mk_service_each_stored(struct mk_str domain, const char *name, unsigned ver
 	bool (*fn)(struct mk_inst *giver, const void *fns, void *arg), void *arg)
 {
 	const struct mk_domain *dom = mk_domain_find_any(domain.p, domain.n);
-	const struct mk_dispatch *d = mk_dispatch(dom != NULL ? dom->type : mk_global_type);
+
+	mk_service_each_of_type(dom != NULL ? dom->type : mk_global_type, name, version, fn, arg);
+}
+
+void mk_service_each_of_type(const struct mk_host_type *t, const char *name, unsigned version,
+	bool (*fn)(struct mk_inst *giver, const void *fns, void *arg), void *arg)
+{
+	const struct mk_dispatch *d = mk_dispatch(t);
 	bool goes_on = true;
 
 	for (uint32_t k = 0; k < d->service_count && goes_on; k++) {

@@ -15,6 +15,7 @@
 #include "base/cluster_ops.h"
 #include "domain/domain.h"
 #include "plugin/implicit.h"
+#include "route/former_members.h"
 #include "route/retractions.h"
 #include "quarantine/poison.h"
 #include "quarantine/quarantine.h"
@@ -155,6 +156,7 @@ static const struct mk_table *const own[] = { &mk_domain_table, &mk_domain_certi
 	&mk_quarantine_table, &mk_poison_table, &mk_missed_table,
 	&mk_suspended_table, &mk_removed_table, &mk_removing_table, &mk_missing_keys_table,
 	&mk_generation_table, &mk_rank_table, &mk_tombstone_table,
+	&mk_former_members_table,
 	&mk_postponed_retractions_table, &mk_retention_table, NULL };
 
 void mk_app_tables_each(void (*fn)(void *arg, const struct mk_table *t, const char *plugin), void *arg)

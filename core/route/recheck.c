@@ -112,7 +112,7 @@ static unsigned judge(struct lookup *l, struct mk_parcel *p)
 		peer = mk_strz(mk_elem_attr(archived, "with"));
 	purged = mk_tombstones_purged(&l->tombstones, owner, peer);
 	if (mk_errand_of(p) == MK_ERRAND_REDELIVER &&
-	    since <= mk_tombstones_purged_offline(&l->tombstones, owner))
+	    since <= mk_tombstones_purged_offline(&l->tombstones, owner, peer))
 		flag = MK_RECHECK_PURGED_OFFLINE;
 	strip(&l->tombstones, owner, &p->stanza, archived);
 	if (mk_stanza_uid(p->stanza) > purged)
@@ -194,7 +194,7 @@ int mk_tombstones_apply(struct mk_store *st, const struct mk_jid *owner, struct 
 	if (since <= t.expired)
 		r = -MK_EAGAIN;
 	erased = mk_tombstones_erased(&t, bare, domain);
-	purged = mk_tombstones_purged_offline(&t, bare);
+	purged = mk_tombstones_purged_offline(&t, bare, MK_STR_NONE);
 	for (uint32_t k = 0; r == 0 && k < n; k++) {
 		if (mk_stanza_since(messages[k]) <= (erased > purged ? erased : purged))
 			mk_stanza_unref(&messages[k]);

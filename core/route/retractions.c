@@ -34,22 +34,32 @@ const struct mk_table mk_postponed_retractions_table = { .size = sizeof(struct m
 
 static struct service {
 	const char *name;              /* the names of its tables begin with it */
+	const char *purge;             /* the name in the rows of purges, which older nodes skip */
+	const struct mk_copy_holder *_Atomic holder;
 	pthread_mutex_t lock;          /* held while it catches up              */
 	_Atomic bool has_table;
 	_Atomic uint64_t postponed, done;      /* counters that differ while rows may wait */
 } services[] = {
-	[MK_IN_ARCHIVE] = { .name = "archive", .lock = PTHREAD_MUTEX_INITIALIZER },
-	[MK_IN_INBOX] = { .name = "inbox", .lock = PTHREAD_MUTEX_INITIALIZER },
-	[MK_IN_OFFLINE] = { .name = "offline", .lock = PTHREAD_MUTEX_INITIALIZER },
+	[MK_IN_ARCHIVE] = { .name = "archive", .purge = "purge-archive", .lock = PTHREAD_MUTEX_INITIALIZER },
+	[MK_IN_INBOX] = { .name = "inbox", .purge = "purge-inbox", .lock = PTHREAD_MUTEX_INITIALIZER },
+	[MK_IN_OFFLINE] = { .name = "offline", .purge = "purge-offline", .lock = PTHREAD_MUTEX_INITIALIZER },
+	[MK_IN_OTHER_COPIES] = { .name = "copies", .purge = "", .lock = PTHREAD_MUTEX_INITIALIZER },
 };
 #define SERVICES (sizeof services / sizeof *services)
+
+static bool is_for(const struct service *s, const struct mk_row *row)
+{
+	const struct mk_str name = mk_value_str(&row->v[SERVICE]);
+
+	return mk_str_eqz(name, s->name) || mk_str_eqz(name, s->purge);
+}
 
 /* ---- at the start ---------------------------------------------------------------------------- */
 
 static void note_table(void *arg, const char *table)
 {
 	(void)arg;
-	for (size_t k = 0; k < SERVICES; k++)
+	for (size_t k = 0; k < MK_IN_OTHER_COPIES; k++)
 		if (strncmp(table, services[k].name, strlen(services[k].name)) == 0)
 			services[k].has_table = true;
 }
@@ -61,7 +71,7 @@ static int load_row(void *expired, struct mk_store *st, const struct mk_row *row
 	if (row->v[UID].as.i < mk_retention_uid(KEPT_MS))
 		*(unsigned *)expired += mk_delete(st, &mk_postponed_retractions_table, row->v) == MK_STORE_OK;
 	for (size_t k = 0; k < SERVICES; k++)
-		services[k].postponed += mk_str_eqz(mk_value_str(&row->v[SERVICE]), services[k].name);
+		services[k].postponed += is_for(&services[k], row);
 	return 0;
 }
 
@@ -77,6 +87,13 @@ void mk_retractions_load(struct mk_store *st)
 		mk_log(NULL, MK_WARN,
 			"retractions have waited a year for a plugin that is off, and are dropped",
 			"retractions=%u", expired);
+}
+
+void mk_retractions_set_holder(const struct mk_copy_holder *h)
+{
+	for (size_t k = 0; k < MK_IN_OTHER_COPIES; k++)
+		if (mk_streq(h->service, services[k].name))
+			services[k].holder = h;
 }
 
 /* ---- noting ---------------------------------------------------------------------------------- */
@@ -100,18 +117,24 @@ bool mk_retraction_is_enabled(const struct mk_retraction *r)
 	return is_enabled;
 }
 
-void mk_retraction_postpone(const struct mk_ev_stanza *ev, const struct mk_retraction *r,
-	enum mk_message_store where)
+static void postpone(const struct mk_ev_stanza *ev, const struct mk_retraction *r, struct service *s,
+	const char *name)
 {
 	struct mk_arena *a = mk_arena_new();
 	const struct mk_value row[COLUMNS] = { mk_text(mk_owner_domain(r->owner)),
 		mk_text(mk_claim_domain(r->owner).n != 0 ? mk_jid_bare(r->owner) : mk_jid_local(r->owner)),
-		mk_int(r->uid), mk_textz(services[where].name), mk_text(r->author),
+		mk_int(r->uid), mk_textz(name), mk_text(r->author),
 		mk_text(r->message != NULL ? mk_elem_write(a, r->message) : MK_STR_NONE) };
 
 	mk_append(NULL, ev, &mk_postponed_retractions_table, row);
-	services[where].postponed++;
+	s->postponed++;
 	mk_arena_free(&a);
+}
+
+void mk_retraction_postpone(const struct mk_ev_stanza *ev, const struct mk_retraction *r,
+	enum mk_message_store where)
+{
+	postpone(ev, r, &services[where], services[where].name);
 }
 
 static bool note_running(struct mk_inst *giver, const void *fns, void *is_running)
@@ -147,19 +170,38 @@ void mk_retraction_note(const struct mk_ev_stanza *ev, const struct mk_retractio
 	mk_erased_note_retraction(r->owner, mk_tombstone_append_retracted(ev, owner,
 		mk_retraction_key(a, owner, r->message), mk_elem_attr(r->message, "id"), r->uid));
 	mk_arena_free(&a);
-	for (size_t k = 0; k < SERVICES; k++)
+	for (size_t k = 0; k < MK_IN_OTHER_COPIES; k++)
 		if ((!is_room || k == MK_IN_ARCHIVE) && is_off(&services[k], r->owner))
 			mk_retraction_postpone(ev, r, (enum mk_message_store)k);
+	mk_copies_retract(ev, r);
 	/* No journal record would repeat these rows. */
 	if (ev == NULL)
 		mk_append_hurry_backlog();
+}
+
+int mk_deletion_postpone(struct mk_store *st, const struct mk_deletion *d)
+{
+	const struct mk_table *t = &mk_postponed_retractions_table;
+	const struct mk_retraction purge = { .owner = d->owner, .uid = d->until, .author = d->peer };
+	bool has_rows = false;
+
+	for (struct service *s = services; s < services + MK_IN_OTHER_COPIES; s++) {
+		if (!is_off(s, d->owner))
+			continue;
+		if (d->retraction != NULL)
+			postpone(NULL, d->retraction, s, s->name);
+		else
+			postpone(NULL, &purge, s, s->purge);
+		has_rows = true;
+	}
+	return !has_rows || mk_append_wait(st, t, mk_append_mark(t)) == MK_STORE_OK ? 0 : -MK_EAGAIN;
 }
 
 int mk_tombstone_purge(struct mk_store *st, const struct mk_jid *owner, const struct mk_jid *peer,
 	int64_t until)
 {
 	const struct mk_table *t = &mk_postponed_retractions_table;
-	int r = mk_erased_mark_purged(st, owner, peer, until);
+	int r = mk_erased_mark_purged(st, owner, peer != NULL ? mk_jid_bare(peer) : MK_STR_NONE, until);
 
 	if (r < 0 || peer != NULL || !mk_archive_is_off(owner))
 		return r;
@@ -204,7 +246,18 @@ void mk_room_announcement_seen(const struct mk_jid *account, struct mk_stanza *s
 
 struct catching_up { const struct service *service; mk_retraction_fn *fn; };
 
-static enum mk_store_status carry_out(struct mk_store *st, const struct mk_value *v, mk_retraction_fn *fn)
+/* A plugin from before 1.70 has no holder, and keeps its copies. */
+static enum mk_store_status purge(struct mk_store *st, const struct mk_copy_holder *h,
+	const struct mk_retraction *r)
+{
+	const struct mk_deletion d = { .size = sizeof d, .reason = MK_DELETE_PURGED, .owner = r->owner,
+		.peer = r->author, .until = r->uid };
+
+	return h == NULL || h->remove(NULL, st, &d, &(uint64_t){ 0 }) == 0 ? MK_STORE_OK : MK_STORE_RETRY;
+}
+
+static enum mk_store_status carry_out(struct mk_store *st, const struct mk_value *v,
+	const struct catching_up *c)
 {
 	const struct mk_str user = mk_value_str(&v[USER]), text = mk_value_str(&v[STANZA]);
 	enum mk_store_status s = MK_STORE_OK;
@@ -223,8 +276,10 @@ static enum mk_store_status carry_out(struct mk_store *st, const struct mk_value
 		const struct mk_retraction r = { owner, message, v[UID].as.i, mk_value_str(&v[AUTHOR]),
 			mk_value_str(&v[DOMAIN]) };
 
-		if (!is_retraction || mk_retraction_is_enabled(&r))
-			s = fn(st, &r);
+		if (mk_str_eqz(mk_value_str(&v[SERVICE]), c->service->purge))
+			s = purge(st, c->service->holder, &r);
+		else if (!is_retraction || mk_retraction_is_enabled(&r))
+			s = c->fn(st, &r);
 	}
 	mk_jid_unref(&owner);
 	if (s > MK_STORE_NOTFOUND && s != MK_STORE_INVALID)
@@ -236,9 +291,9 @@ static int catch_up_row(void *arg, struct mk_store *st, const struct mk_row *row
 {
 	const struct catching_up *c = arg;
 
-	if (!mk_str_eqz(mk_value_str(&row->v[SERVICE]), c->service->name))
+	if (!is_for(c->service, row))
 		return 0;
-	enum mk_store_status s = carry_out(st, row->v, c->fn);
+	enum mk_store_status s = carry_out(st, row->v, c);
 	return s <= MK_STORE_NOTFOUND ? 0 : -MK_EAGAIN;
 }
 

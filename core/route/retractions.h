@@ -4,9 +4,18 @@
 #ifndef MK_ROUTE_RETRACTIONS_H
 #define MK_ROUTE_RETRACTIONS_H
 
+#include <meerkat/copies.h>
 #include "xml/retraction.h"
 
 extern const struct mk_table mk_postponed_retractions_table;
+
+/* The retractions that wait for mk_copies_catch_up. */
+#define MK_IN_OTHER_COPIES ((enum mk_message_store)(MK_IN_OFFLINE + 1))
+
+/* If h belongs to a service, it carries out the purges that this service has missed. */
+void mk_retractions_set_holder(const struct mk_copy_holder *h);
+/* In a job: stores a purge or a retraction for each service that is off. 0 or -MK_EAGAIN. */
+int mk_deletion_postpone(struct mk_store *st, const struct mk_deletion *d);
 
 /* At the start: finds out which services have stored messages, and whether retractions wait. Main thread. */
 void mk_retractions_load(struct mk_store *st);

@@ -214,8 +214,7 @@ int64_t mk_tombstone_erased_since(struct mk_store *st, const struct mk_jid *owne
 	return until >= uid ? until : 0;
 }
 
-int mk_erased_mark_purged(struct mk_store *st, const struct mk_jid *owner, const struct mk_jid *peer,
-	int64_t until)
+int mk_erased_mark_purged(struct mk_store *st, const struct mk_jid *owner, struct mk_str peer, int64_t until)
 {
 	if (until == INT64_MAX) {
 		until = mk_tombstone_now();
@@ -223,8 +222,18 @@ int mk_erased_mark_purged(struct mk_store *st, const struct mk_jid *owner, const
 	}
 	if (is_expiry_due())
 		mk_tombstones_expire(st);
-	return mk_tombstone_put_purged(st, mk_jid_bare(owner), peer != NULL ? mk_jid_bare(peer) : MK_STR_NONE,
-		until);
+	return mk_tombstone_put_purged(st, mk_jid_bare(owner), peer, until);
+}
+
+int mk_tombstone_is_purged(struct mk_store *st, const struct mk_jid *owner, struct mk_str peer, int64_t uid)
+{
+	struct mk_tombstones t = { 0 };
+	int r = mk_tombstones_read(&t, st, mk_jid_bare(owner), mk_owner_domain(owner), uid);
+
+	if (r == 0)
+		r = uid <= mk_tombstones_purged(&t, mk_jid_bare(owner), peer);
+	mk_tombstones_fini(&t);
+	return r;
 }
 
 struct offline_purge { const struct mk_jid *account; int64_t until; };
@@ -243,11 +252,18 @@ static void spare_sessions(struct mk_worker *w, void *purge)
 
 int mk_tombstone_purge_offline(struct mk_store *st, const struct mk_jid *account)
 {
-	struct offline_purge p = { account, mk_tombstone_now() };
+	return mk_tombstone_purge_offline_until(st, account, MK_STR_NONE, INT64_MAX);
+}
 
-	announce("purged", NULL, p.until);
+int mk_tombstone_purge_offline_until(struct mk_store *st, const struct mk_jid *account, struct mk_str peer,
+	int64_t until)
+{
+	struct offline_purge p = { account, until != INT64_MAX ? until : mk_tombstone_now() };
+
+	if (until == INT64_MAX)
+		announce("purged", NULL, p.until);
 	mk_workers_call(spare_sessions, &p);
 	if (is_expiry_due())
 		mk_tombstones_expire(st);
-	return mk_tombstone_put_purged_offline(st, mk_jid_bare(account), p.until);
+	return mk_tombstone_put_purged_offline(st, mk_jid_bare(account), peer, p.until);
 }

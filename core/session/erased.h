@@ -12,8 +12,7 @@
 /* Before all data of an account or a domain is erased, and its sessions end. 0 or -MK_EAGAIN. */
 int mk_erased_mark(struct mk_store *st, const struct mk_jid *who);
 /* The tombstone of mk_tombstone_purge. */
-int mk_erased_mark_purged(struct mk_store *st, const struct mk_jid *owner, const struct mk_jid *peer,
-	int64_t until);
+int mk_erased_mark_purged(struct mk_store *st, const struct mk_jid *owner, struct mk_str peer, int64_t until);
 /* The id of the last such erasure of the address or its domain; 0: none. 0 or -MK_EAGAIN. */
 int mk_erased_until(struct mk_store *st, const struct mk_jid *who, int64_t *uid_out);
 /* The domain with whose data that of an account or a room goes. */

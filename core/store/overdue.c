@@ -162,7 +162,7 @@ static bool check_row(struct check *c, struct mk_append_row *row)
 			leave_in_journal(row);
 		return true;
 	}
-	if (row->since <= mk_tombstones_purged_offline(&c->tombstones, owner)) {
+	if (row->since <= mk_tombstones_purged_offline(&c->tombstones, owner, MK_STR_NONE)) {
 		if (lists_waiting_messages(row->table))
 			return erase(c, row);
 		c->needs_repeat |= c->is_written && row->is_watched && !row->is_purged_offline;

@@ -144,9 +144,10 @@ int mk_tombstone_put_purged(struct mk_store *st, struct mk_str owner, struct mk_
 	return put(st, owner, hash_of(owner, "purged", peer), until, true);
 }
 
-int mk_tombstone_put_purged_offline(struct mk_store *st, struct mk_str owner, int64_t until)
+int mk_tombstone_put_purged_offline(struct mk_store *st, struct mk_str owner, struct mk_str peer,
+	int64_t until)
 {
-	return put(st, owner, hash_of(owner, "offline", MK_STR_NONE), until, true);
+	return put(st, owner, hash_of(owner, "offline", peer), until, true);
 }
 
 int64_t mk_tombstone_append_retracted(const struct mk_ev_stanza *ev, struct mk_str owner, const char *key,
@@ -275,9 +276,9 @@ int64_t mk_tombstones_purged(const struct mk_tombstones *t, struct mk_str owner,
 	return later(find(t, owner, "purged", MK_STR_NONE), find(t, owner, "purged", peer));
 }
 
-int64_t mk_tombstones_purged_offline(const struct mk_tombstones *t, struct mk_str owner)
+int64_t mk_tombstones_purged_offline(const struct mk_tombstones *t, struct mk_str owner, struct mk_str peer)
 {
-	return find(t, owner, "offline", MK_STR_NONE).until;
+	return later(find(t, owner, "offline", MK_STR_NONE), find(t, owner, "offline", peer));
 }
 
 struct mk_elem *mk_tombstones_strip(struct mk_tombstones *t, struct mk_arena *a, struct mk_str owner,

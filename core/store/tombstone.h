@@ -40,7 +40,8 @@ int mk_tombstones_load(struct mk_store *st);
 /* In jobs; 0 or -MK_EAGAIN. peer.n 0: the whole archive. */
 int mk_tombstone_put_erased(struct mk_store *st, struct mk_str owner, int64_t until);
 int mk_tombstone_put_purged(struct mk_store *st, struct mk_str owner, struct mk_str peer, int64_t until);
-int mk_tombstone_put_purged_offline(struct mk_store *st, struct mk_str owner, int64_t until);
+int mk_tombstone_put_purged_offline(struct mk_store *st, struct mk_str owner, struct mk_str peer,
+	int64_t until);
 /* By write-behind; any thread. ev and by_id may be NULL. Returns the highest id that it covers. */
 int64_t mk_tombstone_append_retracted(const struct mk_ev_stanza *ev, struct mk_str owner, const char *key,
 	const char *by_id, int64_t by_uid);
@@ -62,7 +63,7 @@ void mk_tombstones_fini(struct mk_tombstones *t);
 /* The highest id that is covered, or 0. */
 int64_t mk_tombstones_erased(const struct mk_tombstones *t, struct mk_str owner, struct mk_str domain);
 int64_t mk_tombstones_purged(const struct mk_tombstones *t, struct mk_str owner, struct mk_str peer);
-int64_t mk_tombstones_purged_offline(const struct mk_tombstones *t, struct mk_str owner);
+int64_t mk_tombstones_purged_offline(const struct mk_tombstones *t, struct mk_str owner, struct mk_str peer);
 /* If the message was retracted: a copy in a without content. Its corrections are then retracted, too. */
 struct mk_elem *mk_tombstones_strip(struct mk_tombstones *t, struct mk_arena *a, struct mk_str owner,
 	const struct mk_elem *message, int64_t uid);

@@ -122,6 +122,31 @@ void mk_message_keys(struct mk_arena *a, struct mk_str owner, const struct mk_el
 	keys_out[MK_KEY_MODERATED] = room != NULL ? key_of(a, "stanza", room, stanza_id) : NULL;
 }
 
+struct mk_elem *mk_retraction_outline(struct mk_arena *a, const struct mk_elem *message)
+{
+	static const char *const attributes[] = { "from", "to", "type", "id" };
+	struct mk_elem *copy = mk_elem_new(a, "message", mk_elem_xmlns(message)), *child;
+
+	for (size_t k = 0; k < sizeof attributes / sizeof *attributes; k++)
+		mk_elem_set(copy, attributes[k], mk_elem_attr(message, attributes[k]));
+	for (const struct mk_elem *c = mk_elem_first(message); c != NULL; c = mk_elem_next(c)) {
+		if (mk_elem_attr(c, "id") == NULL && !mk_elem_is(c, "x", NULL))
+			continue;
+		child = mk_elem_add(copy, mk_elem_name(c), mk_elem_xmlns(c));
+		mk_elem_set(child, "id", mk_elem_attr(c, "id"));
+		mk_elem_set(child, "by", mk_elem_attr(c, "by"));
+	}
+	return copy;
+}
+
+int64_t mk_retraction_target_uid(const struct mk_retraction *r)
+{
+	const char *xmlns = NULL, *id = mk_retraction_target(r->message, &xmlns);
+	int64_t uid = 0;
+
+	return !mk_streq(xmlns, NS_RETRACT_0) && mk_parse_int(mk_strz(id), 1, r->uid, &uid) == 0 ? uid : 0;
+}
+
 /* ---- the versions of a message --------------------------------------------------------------- */
 
 /* The newest message with an id, and the index of its first version. */

@@ -4,6 +4,7 @@
  * A stanza is kept whole, under its uid, for a time that the operator chooses. Rows are read and written in
  * jobs; a release continues at the user's home.
  */
+#include <meerkat/copies.h>
 #include <meerkat/delivery.h>
 #include <meerkat/removal.h>
 #include <meerkat/status.h>
@@ -296,11 +297,41 @@ static void expire(struct mk_inst *i, struct mk_store *st)
 	mk_expire_older(i, st, &held_table, c->keep_held);
 }
 
+/* Requests for a subscription stay. */
+static int remove_page(struct mk_store *st, const struct mk_deletion *d, const struct mk_rows *page,
+	uint64_t *n)
+{
+	for (const struct mk_row *row = page->row; row < page->row + page->n; row++) {
+		const struct mk_stored_copy c = { mk_value_str(&row->v[C_DOMAIN]),
+			mk_value_str(&row->v[C_SENDER]), row->v[C_UID].as.i, false };
+		struct mk_elem *e;
+
+		if (mk_deletion_covers(st, d, &c) <= 0 ||
+		    mk_elem_read(mk_store_arena(st), mk_value_str(&row->v[C_STANZA]), &e) < 0 ||
+		    !mk_elem_is(e, "message", NULL))
+			continue;
+		if (!d->is_dry_run && mk_delete(st, &held_table, row->v) > MK_STORE_NOTFOUND)
+			return -MK_EAGAIN;
+		++*n;
+	}
+	return 0;
+}
+
+static int remove_copies(struct mk_inst *i, struct mk_store *st, const struct mk_deletion *d, uint64_t *n)
+{
+	(void)i;
+	return mk_deletion_is_of_room(d) ? 0 : mk_deletion_each_page(st, d, &held_table, remove_page, n);
+}
+
 int held_start(struct mk_inst *i)
 {
+	static const struct mk_copy_holder holder = { sizeof holder, MK_DELETE_EXPIRED | MK_DELETE_PURGED,
+		remove_copies, NULL };
 	int r = mk_on_stanza_deliver(i, MK_PRIO_GUARD - 20, MK_M_MESSAGE, on_envelope);
 
 	if (r >= 0)
 		r = mk_quota_add(i, &held_quota);
+	if (r >= 0)
+		r = mk_copies_hold(i, &holder);
 	return r < 0 ? r : mk_cluster_every(i, HOUR_MS, expire);
 }

@@ -59,6 +59,7 @@ struct happening {
 	const char *from, *to;         /* of a message; NULL for online and offline */
 	enum mk_stanza_type type;
 	int64_t id;
+	const struct mk_elem *message; /* or NULL                               */
 	struct mk_str text, json;      /* json: once it is asked for            */
 };
 
@@ -117,6 +118,8 @@ static bool keep(struct mk_inst *giver, const void *fns, void *arg)
 	row[MK_EVENT_PART] = mk_int(part_of(h));
 	row[MK_EVENT_USER] = mk_text(mk_jid_bare(h->who));
 	row[MK_EVENT_BODY] = mk_text(h->json);
+	row[MK_EVENT_OUTLINE] = h->message == NULL ? mk_absent()
+		: mk_text(mk_elem_write(mk_turn_arena(), mk_retraction_outline(mk_turn_arena(), h->message)));
 	mk_append(h->inst, h->ev, to->table, row);
 	return true;
 }
@@ -136,6 +139,7 @@ static void on_message(struct happening *h, const struct mk_stanza *s)
 {
 	h->type = mk_stanza_type(s);
 	h->id = mk_stanza_uid(s);
+	h->message = mk_stanza_elem(s);
 	h->text = mk_elem_child_text(mk_stanza_elem(s), "body", NULL);
 	if ((h->type == MK_TYPE_CHAT || h->type == MK_TYPE_GROUPCHAT) && h->text.n != 0 && h->from != NULL)
 		happened(h);
@@ -255,7 +259,7 @@ static int start(struct mk_inst *i)
 	    (r = mk_on_session_lost(i, MK_PRIO_ROUTED, MK_M_ALL, on_lost)) < 0 ||
 	    (r = mk_on_session_open(i, MK_PRIO_COPY, on_open)) < 0 ||
 	    (r = mk_on_session_close(i, MK_PRIO_COPY, on_close)) < 0 ||
-	    (r = mk_service_offer(i, "events", 1, &svc)) < 0 ||
+	    (r = mk_service_offer(i, "events", 1, &svc)) < 0 || (r = copies_start(i)) < 0 ||
 	    (r = mk_events_begin(i, &to_url, turn)) < 0)
 		stop(i);
 	return r;

@@ -4,7 +4,7 @@
 #ifndef EVENTS_H
 #define EVENTS_H
 
-#include <meerkat/retention.h>
+#include <meerkat/copies.h>
 #include <meerkat/svc/events.h>
 #include <meerkat/svc/http-client.h>
 
@@ -28,6 +28,8 @@ enum { TOLD, FAILED, DROPPED, POSTPONED };     /* metrics                       
 /* mk_events_svc.turn (queue.c). */
 void events_turn(struct mk_inst *events, struct mk_inst *i, struct mk_store *st,
 	const struct mk_events_to *to, struct mk_events_pause *pause);
+
+int copies_start(struct mk_inst *i);
 
 /* ---- the health check (health.c) ---------------------------------------------------------- */
 

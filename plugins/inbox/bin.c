@@ -9,12 +9,9 @@
 #include <meerkat/cursor.h>
 #include <meerkat/rights.h>
 
-#define DAY_MS INT64_C(86400000)
-#define STEPS  50                      /* of mk_expire in a command             */
-
 /* Deletes one user's binned conversations whose last message is older than the id `before`. */
 static enum mk_store_status bin_empty(struct mk_inst *i, struct mk_store *st,
-	const struct mk_jid *account, int64_t before, uint64_t *n)
+	const struct mk_jid *account, int64_t before, bool is_dry_run, uint64_t *n)
 {
 	struct mk_value partition[] = { mk_text(mk_jid_domain(account)), mk_text(mk_jid_local(account)) };
 	struct mk_value end = mk_int(before);
@@ -23,8 +20,8 @@ static enum mk_store_status bin_empty(struct mk_inst *i, struct mk_store *st,
 
 	*n = 0;
 	if (s == MK_STORE_OK)
-		s = mk_delete_range(st, &inbox_bin, partition, &r, n);
-	mk_metric_add(i, REMOVED, (int64_t)*n);
+		s = (is_dry_run ? mk_count_rows : mk_delete_range)(st, &inbox_bin, partition, &r, n);
+	mk_metric_add(i, REMOVED, is_dry_run ? 0 : (int64_t)*n);
 	return s;
 }
 
@@ -33,7 +30,7 @@ static int empty_job(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st
 	struct mk_elem *e = mk_elem_new(mk_iq_arena(r), "empty-bin", NS_INBOX);
 	uint64_t n;
 
-	if (bin_empty(i, st, mk_iq_to(r), INT64_MAX, &n) != MK_STORE_OK)
+	if (bin_empty(i, st, mk_iq_to(r), INT64_MAX, false, &n) != MK_STORE_OK)
 		return -MK_EIO;
 	mk_elem_add_text(e, "num", NULL,
 		mk_strz(mk_arena_printf(mk_iq_arena(r), "%llu", (unsigned long long)n)));
@@ -56,125 +53,94 @@ void bin_clean(struct mk_inst *i, struct mk_store *st)
 	mk_expire_older(i, st, &inbox_bin, c->bin_ttl);
 }
 
-static bool is_domain(void *arg, struct mk_str domain)
-{
-	return mk_str_eq(*(const struct mk_str *)arg, domain);
-}
-
-/* arg: a host type. */
-static bool is_of_type(void *arg, struct mk_str domain)
-{
-	struct mk_jid *j;
-	bool is;
-
-	if (mk_jid_make(MK_STR_NONE, domain, MK_STR_NONE, &j) < 0)
-		return false;
-	is = mk_streq(mk_domain_type(j), arg);
-	mk_jid_unref(&j);
-	return is;
-}
-
-/* The same for all users of the wanted domains. *more is set if work remains. */
-static enum mk_store_status bins_empty(struct mk_inst *i, struct mk_store *st,
-	bool (*wanted)(void *arg, struct mk_str domain), void *arg, int64_t before, uint64_t *n, bool *more)
-{
-	struct mk_expiry e = { .size = sizeof e, .before = before, .wanted = wanted, .arg = arg,
-		.more = true };
-	enum mk_store_status s = MK_STORE_OK;
-
-	*n = 0;
-	for (int k = 0; s == MK_STORE_OK && e.more && k < STEPS; k++) {
-		s = mk_expire(st, &inbox_bin, &e);
-		*n += s == MK_STORE_OK ? e.rows : 0;
-	}
-	*more = e.more;
-	mk_metric_add(i, REMOVED, (int64_t)*n);
-	return s;
-}
-
 /* ---- for operators ---------------------------------------------------------------------- */
 
-/* Converts the argument `days` to the id before which conversations are deleted. */
-static int before_arg(struct mk_cmd *c, int64_t *out)
+struct emptying { struct mk_inst *inst; struct mk_cmd *cmd; int64_t before; bool is_dry_run; uint64_t n; };
+
+static int read_args(struct emptying *e)
 {
-	int64_t days = mk_cmd_arg_int(c, "days", 0);
+	int64_t days = mk_cmd_arg_int(e->cmd, "days", 0);
 
 	if (days < 0 || days > 36500)
-		return mk_cmd_fail(c, -MK_EINVAL, "the number of days must be from 0 to 36500");
-	*out = days != 0 ? mk_retention_uid(days * DAY_MS) : mk_uid();
+		return mk_cmd_fail(e->cmd, -MK_EINVAL, "the number of days must be from 0 to 36500");
+	e->before = days != 0 ? mk_cmd_older_than(e->cmd, days) : mk_uid();
+	e->is_dry_run = mk_cmd_is_dry_run(e->cmd);
 	return 0;
 }
 
-static int tell_removed(struct mk_cmd *c, enum mk_store_status s, uint64_t n, bool more)
+static int tell_removed(const struct emptying *e, enum mk_store_status s)
 {
 	if (s != MK_STORE_OK)
-		return mk_cmd_fail(c, -MK_EAGAIN, "storage does not answer");
-	mk_cmd_int(c, "removed", (int64_t)n);
-	mk_cmd_bool(c, "more", more);
+		return mk_cmd_fail(e->cmd, -MK_EAGAIN, "storage does not answer");
+	mk_cmd_int(e->cmd, "removed", (int64_t)e->n);
+	mk_cmd_bool(e->cmd, "more", false);
 	return 0;
 }
 
-struct emptying { struct mk_inst *inst; struct mk_cmd *cmd; int64_t before; uint64_t *n; };
-
-static int empty_if_permitted(void *arg, struct mk_store *st, const struct mk_jid *user)
+/* A delta can put the conversation of a room into the bin. */
+static enum mk_store_status merge_binned(struct mk_store *st, struct mk_str domain)
 {
-	const struct emptying *e = arg;
-	uint64_t removed = 0;
-	enum mk_store_status s = mk_account_outranks(user, mk_cmd_asked_by(e->cmd)) ? MK_STORE_OK
-		: bin_empty(e->inst, st, user, e->before, &removed);
+	struct mk_cursor c = { .table = &inbox_news, .domain = domain };
+	enum mk_store_status s = mk_append_wait(st, c.table, mk_append_mark(c.table));
 
-	*e->n += removed;
-	return mk_store_code(s);
+	MK_EACH_ROW(row, st, &c) {
+		struct mk_jid *user = row->v[NEWS_FLAGS].as.i & NEWS_IS_BINNED ? account_of(row->v) : NULL;
+
+		if (user != NULL && s == MK_STORE_OK)
+			s = settle(st, user, NULL, NULL, NULL, NULL);
+		mk_jid_unref(&user);
+	}
+	return s != MK_STORE_OK ? s : c.status;
 }
 
-/* Account by account, for an asker whom some of them may outrank. */
-static enum mk_store_status empty_permitted(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st,
-	struct mk_str domain, int64_t before, uint64_t *n)
+/* The bins of a host type, in one domain or (n 0) in all. */
+static enum mk_store_status bins_empty(struct emptying *e, struct mk_store *st, const char *type,
+	struct mk_str domain)
 {
-	struct mk_str *first;
+	const struct mk_cmd_asker *asker = mk_cmd_asked_by(e->cmd);
+	struct mk_cursor c = { .table = &inbox_bin, .domain = domain, .first_of_partitions = true };
+	enum mk_store_status s = merge_binned(st, domain);
 
-	*n = 0;
-	/* The first call fails if no source can list its accounts. */
-	return mk_account_list(st, domain, MK_STR_NONE, 1, &first) < 0 ||
-	       mk_account_each(st, domain, empty_if_permitted, &(struct emptying){ i, c, before, n }) < 0
-		? MK_STORE_RETRY : MK_STORE_OK;
+	if (s != MK_STORE_OK)
+		return s;
+	MK_EACH_ROW(oldest, st, &c) {
+		struct mk_jid *user = oldest->v[ENTRY_ID].as.i < e->before ? account_of(oldest->v) : NULL;
+		uint64_t n = 0;
+
+		if (user != NULL && mk_streq(mk_domain_type(user), type) &&
+		    (asker->domain == NULL || !mk_account_outranks(user, asker)))
+			s = bin_empty(e->inst, st, user, e->before, e->is_dry_run, &n);
+		mk_jid_unref(&user);
+		e->n += n;
+		if (s != MK_STORE_OK)
+			return s;
+	}
+	return c.status;
 }
 
 static int run_empty(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 {
 	const struct mk_jid *whose = mk_cmd_arg_jid(c, "address");
-	struct mk_str domain = mk_jid_domain(whose);
-	enum mk_store_status s;
-	bool more = false;
-	int64_t before;
-	uint64_t n;
+	struct emptying e = { .inst = i, .cmd = c };
 
-	if (before_arg(c, &before) < 0)
+	if (read_args(&e) < 0)
 		return -MK_EINVAL;
 	if (mk_domain_type(whose) == NULL)
 		return mk_cmd_fail(c, -MK_ENOENT, "%s: no such domain here", mk_jid_full(whose));
-	if (mk_jid_local(whose).n != 0 && mk_cmd_arg_account(c, "address", st) == NULL)
+	if (mk_jid_local(whose).n == 0)
+		return tell_removed(&e, bins_empty(&e, st, mk_domain_type(whose), mk_jid_domain(whose)));
+	if (mk_cmd_arg_account(c, "address", st) == NULL)
 		return -MK_ENOENT;
-	if (mk_jid_local(whose).n != 0)
-		s = bin_empty(i, st, whose, before, &n);
-	else if (mk_cmd_asked_by(c)->domain != NULL)
-		s = empty_permitted(i, c, st, domain, before, &n);
-	else
-		s = bins_empty(i, st, is_domain, &domain, before, &n, &more);
-	return tell_removed(c, s, n, more);
+	return tell_removed(&e, bin_empty(i, st, whose, e.before, e.is_dry_run, &e.n));
 }
 
 static int run_empty_all(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 {
-	enum mk_store_status s;
-	bool more = false;
-	int64_t before;
-	uint64_t n;
+	struct emptying e = { .inst = i, .cmd = c };
 
-	if (before_arg(c, &before) < 0)
+	if (read_args(&e) < 0)
 		return -MK_EINVAL;
-	s = bins_empty(i, st, is_of_type, (void *)(uintptr_t)mk_cmd_arg(c, "type"), before, &n, &more);
-	return tell_removed(c, s, n, more);
+	return tell_removed(&e, bins_empty(&e, st, mk_cmd_arg(c, "type"), MK_STR_NONE));
 }
 
 static int run_settle(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
@@ -190,10 +156,11 @@ static int run_settle(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 
 #define DAYS { "days", MK_ARG_INT, true, "only conversations without a message for so many days" }
 static const struct mk_arg args[] = {
-	{ "address", MK_ARG_JID, false, "an account, or a domain for all its accounts" }, DAYS, { 0 }
+	{ "address", MK_ARG_JID, false, "an account, or a domain for all its accounts" }, DAYS,
+	MK_ARG_DRY_RUN, { 0 }
 };
 static const struct mk_arg type_args[] = {
-	{ "type", MK_ARG_TEXT, false, "a host type" }, DAYS, { 0 }
+	{ "type", MK_ARG_TEXT, false, "a host type" }, DAYS, MK_ARG_DRY_RUN, { 0 }
 };
 static const struct mk_arg_values type_values[] = { { "type", NULL, "domain types", "type" }, { 0 } };
 static const struct mk_command command_empty = { .size = sizeof command_empty,

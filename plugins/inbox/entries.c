@@ -46,7 +46,6 @@ static const struct mk_column entry_columns[] = { OWNER,
 	{ 0 }
 };
 enum { ID = 2, WITH, BOX, IS_UNREAD, UNREAD, MUTED, MESSAGE, USEC, COLUMNS };
-_Static_assert((int)MUTED == (int)ENTRY_MUTED && (int)MESSAGE == (int)ENTRY_MESSAGE, "see inbox.h");
 const struct mk_table inbox_entry = { .size = sizeof inbox_entry, .version = 2,
 	.name = "inbox_entry", .columns = entry_columns, .flags = MK_TABLE_OWNED,
 	.needs = MK_NEEDS(MK_NEED_BATCH | MK_NEED_CONDITIONS), .group = "inbox", .feature = "inbox",
@@ -72,6 +71,14 @@ const struct mk_table inbox_owner = { .size = sizeof inbox_owner, .version = 1,
 /* ---- one conversation --------------------------------------------------------------- */
 
 static int64_t int_or_zero(const struct mk_value *v) { return v->type == MK_INT ? v->as.i : 0; }
+
+struct mk_jid *account_of(const struct mk_value *row)
+{
+	struct mk_jid *j = NULL;
+
+	mk_jid_make(mk_value_str(&row[1]), mk_value_str(&row[0]), MK_STR_NONE, &j);
+	return j;
+}
 
 static void row_read(const struct mk_value *v, struct entry *e)
 {
@@ -120,6 +127,7 @@ enum mk_store_status entry_find(struct mk_store *st, const struct mk_jid *accoun
 
 struct talk {
 	struct entry was, is;          /* message.n 0: there is no such conversation */
+	bool has_replays;
 	bool is_changed, has_left;     /* the archive                           */
 };
 
@@ -190,6 +198,7 @@ static void enter(struct work *w, struct talk *t, const struct mk_value *v)
 	if (flags & NEWS_IS_AGAIN && v[NEWS_ID].as.i <= e->id)
 		return;
 	t->is_changed = true;
+	t->has_replays |= (flags & NEWS_IS_AGAIN) != 0;
 	if (flags & NEWS_IS_CORRECTION && !is_there(e)) {
 		/* Clients show it as a new message. The user's own has NEWS_IS_RESET. */
 		e->unread = 1;
@@ -336,6 +345,9 @@ static enum mk_store_status settle_page(struct mk_store *st, const struct mk_jid
 		if (s == MK_STORE_OK)
 			enter(&w, t, news.row[k].v);
 	}
+	for (struct talk *x = w.talks; s == MK_STORE_OK && x < w.talks + w.n; x++)
+		if (is_there(&x->is) && x->is.id != x->was.id)
+			s = entry_check_purged(st, account, &x->is, x->has_replays);
 	if (s == MK_STORE_OK && wish != NULL && !news.more) {
 		s = talk_get(&w, wish->with, &t);
 		is_missing = s == MK_STORE_OK && !is_there(&t->is);
@@ -403,6 +415,43 @@ enum mk_store_status entries_import(struct mk_store *st, const struct mk_jid *ac
 		}
 	}
 	return s == MK_STORE_OK ? write_all(&w, &(struct mk_rows){ 0 }, &owner) : s;
+}
+
+static enum mk_store_status forget_once(struct mk_store *st, const struct mk_jid *account,
+	const struct mk_deletion *d, const struct mk_value *const *rows, uint32_t n, uint64_t *count)
+{
+	MK_SCRATCH(st);
+	struct work w = { st, account, mk_arena_alloc(mk_store_arena(st), n * sizeof *w.talks), 0 };
+	struct mk_row owner = { 0 };
+	enum mk_store_status s = mk_get(st, &inbox_owner, rows[0], &owner);
+	uint32_t changed = 0;
+	struct talk *t;
+
+	if (s == MK_STORE_NOTFOUND)
+		owner.v = NULL;
+	/* Each is read again after the owner's row, since it may have a new message by now. */
+	for (uint32_t k = 0; s <= MK_STORE_NOTFOUND && k < n; k++) {
+		s = talk_get(&w, mk_value_str(&rows[k][WITH]), &t);
+		if (s == MK_STORE_OK && t->is.id == rows[k][ID].as.i) {
+			t->is_changed = entry_forget(mk_store_arena(st), d, &t->is);
+			changed += t->is_changed;
+		}
+	}
+	if (s == MK_STORE_OK && changed != 0 && !d->is_dry_run)
+		s = write_all(&w, &(struct mk_rows){ 0 }, &owner);
+	if (s == MK_STORE_OK)
+		*count += changed;
+	return s;
+}
+
+enum mk_store_status entries_forget(struct mk_store *st, const struct mk_jid *account,
+	const struct mk_deletion *d, const struct mk_value *const *rows, uint32_t n, uint64_t *count)
+{
+	enum mk_store_status s = MK_STORE_CONFLICT;
+
+	for (int tries = 0; tries < TRIES && s == MK_STORE_CONFLICT; tries++)
+		s = forget_once(st, account, d, rows, n, count);
+	return s;
 }
 
 /* ---- reading -------------------------------------------------------------------------- */

@@ -443,6 +443,7 @@ static int start(struct mk_inst *i)
 	    (r = start_requests(i)) < 0 || (r = mk_service_offer(i, "inbox", 1, &svc)) < 0 ||
 	    (r = mk_service_offer(i, "room-notices", 1, &notices)) < 0 || (r = displayed_start(i)) < 0 ||
 	    (r = portable_start(i)) < 0 || (r = missed_start(i)) < 0 ||
+	    (r = mk_copies_hold(i, &inbox_holder)) < 0 ||
 	    (r = mk_cluster_handle(i, "archive", 1, on_look)) < 0 ||
 	    (r = mk_disco_feature(i, MK_DISCO_HOST | MK_DISCO_ACCOUNT, NS_INBOX)) < 0)
 		return r;

@@ -9,6 +9,7 @@
 
 #include <meerkat/auth.h>
 #include <meerkat/compatibility.h>
+#include <meerkat/copies.h>
 #include <meerkat/plugin.h>
 #include <meerkat/quota.h>
 #include <meerkat/retention.h>
@@ -76,11 +77,13 @@ bool is_marked(const struct mk_elem *message, const char *id);
 /* ---- entries.c -------------------------------------------------------------------- */
 
 extern const struct mk_table inbox_news, inbox_entry, inbox_bin, inbox_owner;
+/* Whose row it is: a reference, or NULL. */
+struct mk_jid *account_of(const struct mk_value *row);
 
 enum { NEWS_ID = 2, NEWS_WITH, NEWS_FLAGS, NEWS_UNREAD, NEWS_LAST, NEWS_READ, NEWS_MESSAGE,
 	NEWS_USEC, NEWS_COLUMNS };
 /* Of inbox_entry and inbox_bin. */
-enum { ENTRY_ID = 2, ENTRY_MUTED = 7, ENTRY_MESSAGE };
+enum { ENTRY_ID = 2 };
 /* A delta applies in this order: the deletion, the marker in NEWS_READ, then the new messages. */
 enum news_flag {
 	NEWS_IS_OVER = 1,
@@ -135,6 +138,21 @@ enum mk_store_status entry_find(struct mk_store *st, const struct mk_jid *accoun
  * *kept_out counts. CONFLICT: somebody else has changed the inbox meanwhile. */
 enum mk_store_status entries_import(struct mk_store *st, const struct mk_jid *account,
 	const struct entry *e, uint32_t n, uint32_t *kept_out);
+/* In jobs: stores the result of entry_forget for n rows, and adds those that have changed to *count. */
+enum mk_store_status entries_forget(struct mk_store *st, const struct mk_jid *account,
+	const struct mk_deletion *d, const struct mk_value *const *rows, uint32_t n, uint64_t *count);
+
+/* ---- copies.c: in jobs -------------------------------------------------------------- */
+
+extern const struct mk_copy_holder inbox_holder;
+/* Takes the last message, which d covers, out of e. False: e has not changed. */
+bool entry_forget(struct mk_arena *a, const struct mk_deletion *d, struct entry *e);
+/* Does that if a delta has given e a message that was purged meanwhile. */
+enum mk_store_status entry_check_purged(struct mk_store *st, const struct mk_jid *account, struct entry *e,
+	bool is_replayed);
+/* Applies retention to one inbox. */
+enum mk_store_status copies_expire(struct mk_inst *i, struct mk_store *st, const struct mk_value *owner,
+	int64_t until);
 
 /* ---- retract.c ---------------------------------------------------------------------- */
 
@@ -157,6 +175,7 @@ void earlier_ids_remove(struct mk_elem *message);
 
 /* In jobs, before conversations are read. */
 enum mk_store_status missed_catch_up(struct mk_store *st);
+mk_retraction_fn missed_retraction;
 int missed_start(struct mk_inst *i);
 
 /* ---- merge.c ------------------------------------------------------------------------ */

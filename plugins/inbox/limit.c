@@ -2,8 +2,8 @@
  * inbox/limit.c - conversations go when there are too many, or when the archive no longer has their time
  *
  * An inbox holds the last message of each conversation, so it follows the retention of the archive. Both
- * limits are applied when a user reads the inbox, and each hour by a walk over all inboxes. The walk also
- * enters the news of users who never read theirs. In jobs.
+ * limits are applied when a user reads the inbox, and each hour by a walk that merges the deltas of
+ * users who never read theirs. For inboxes without deltas, the archive calls copies.c. In jobs.
  */
 #include <meerkat/cursor.h>
 #include <meerkat/move.h>
@@ -17,10 +17,7 @@
 #define STEP_MS  (5 * 1000)
 #define PAUSE_MS (60 * 60 * 1000)
 
-static const struct mk_table *const walked[] = { &inbox_news, &inbox_entry, &inbox_bin };
-
 struct walk {
-	uint32_t table;                /* of walked                             */
 	char *domain, *user;           /* the last owner that is done, or NULL  */
 	mk_usec next;                  /* when the next round begins            */
 	int64_t retention;             /* of the last round                     */
@@ -91,60 +88,6 @@ static enum mk_store_status drop_surplus(struct mk_inst *i, struct mk_store *st,
 	return s;
 }
 
-/* The message without its content, or n 0 if it has none. */
-static struct mk_str emptied(struct mk_arena *a, struct mk_str xml)
-{
-	struct mk_elem *message;
-
-	if (mk_elem_read(a, xml, &message) < 0 || mk_elem_first(message) == NULL)
-		return MK_STR_NONE;
-	while (mk_elem_first(message) != NULL)
-		mk_elem_remove(message, mk_elem_first(message));
-	return mk_elem_write(a, message);
-}
-
-/* A muted conversation stays without its content, since it would not be muted if it came anew. */
-static uint32_t expiry_of(struct mk_inst *i, struct mk_arena *a, const struct mk_table *t,
-	const struct mk_row *row, struct mk_write *out)
-{
-	struct mk_value *v;
-	struct mk_str xml;
-
-	if (row->v[ENTRY_MUTED].as.i < mk_retention_ms()) {
-		mk_metric_add(i, EXPIRED, 1);
-		*out = (struct mk_write){ MK_WRITE_DELETE, t, row->v, MK_ANY };
-		return 1;
-	}
-	xml = emptied(a, mk_value_str(&row->v[ENTRY_MESSAGE]));
-	if (xml.n == 0)
-		return 0;
-	v = mk_arena_alloc(a, row->n * sizeof *v);
-	memcpy(v, row->v, row->n * sizeof *v);
-	v[ENTRY_MESSAGE] = mk_text(xml);
-	*out = (struct mk_write){ MK_WRITE_PUT, t, v, row->version };
-	return 1;
-}
-
-static enum mk_store_status drop_expired(struct mk_inst *i, struct mk_store *st, const struct mk_table *t,
-	const struct mk_value *owner, int64_t retention)
-{
-	const struct mk_value before = mk_int(mk_retention_uid(retention));
-	struct mk_cursor c = { .table = t, .partition = owner, .before = &before };
-	enum mk_store_status s;
-
-	MK_EACH_PAGE(page, st, &c) {
-		struct mk_write *w = mk_arena_alloc(mk_store_arena(st), page->n * sizeof *w);
-		uint32_t n = 0;
-
-		for (uint32_t k = 0; k < page->n; k++)
-			n += expiry_of(i, mk_store_arena(st), t, &page->row[k], &w[n]);
-		/* A conflict: the user has just changed one. The next call goes on. */
-		if (n != 0 && (s = mk_batch(st, w, n, NULL)) != MK_STORE_OK)
-			return s == MK_STORE_CONFLICT ? MK_STORE_OK : s;
-	}
-	return c.status;
-}
-
 enum mk_store_status settle_within_limits(struct mk_inst *i, struct mk_store *st,
 	const struct mk_jid *account)
 {
@@ -153,9 +96,7 @@ enum mk_store_status settle_within_limits(struct mk_inst *i, struct mk_store *st
 	enum mk_store_status s = settle(st, account, NULL, NULL, NULL, NULL);
 
 	if (s == MK_STORE_OK && retention != 0)
-		s = drop_expired(i, st, &inbox_entry, owner, retention);
-	if (s == MK_STORE_OK && retention != 0)
-		s = drop_expired(i, st, &inbox_bin, owner, retention);
+		s = copies_expire(i, st, owner, mk_retention_uid(retention) - 1);
 	return s == MK_STORE_OK ? drop_surplus(i, st, owner) : s;
 }
 
@@ -170,12 +111,10 @@ static void walk_move(struct walk *w, const struct mk_value *owner)
 }
 
 /* v: the owner's oldest row. An inbox that fails is left for the next round. */
-static void visit(struct mk_inst *i, struct mk_store *st, const struct walk *w, const struct mk_value *v)
+static void visit(struct mk_inst *i, struct mk_store *st, const struct mk_value *v)
 {
 	struct mk_jid *account;
 
-	if (walked[w->table] != &inbox_news && v[ENTRY_ID].as.i >= mk_retention_uid(w->retention))
-		return;
 	if (mk_jid_make(mk_value_str(&v[1]), mk_value_str(&v[0]), MK_STR_NONE, &account) < 0)
 		return;
 	/* Otherwise its rows are being copied or erased. */
@@ -198,15 +137,13 @@ static void step(struct mk_inst *i, struct mk_store *st)
 		MK_SCRATCH(st);
 		const struct mk_value after[] = { mk_textz(w->domain), mk_textz(w->user), mk_int(INT64_MAX) };
 
-		if (mk_scan(st, walked[w->table], MK_STR_NONE, w->domain != NULL ? after : NULL, 1, &rows) !=
+		if (mk_scan(st, &inbox_news, MK_STR_NONE, w->domain != NULL ? after : NULL, 1, &rows) !=
 		    MK_STORE_OK)
 			return;
 		if (rows.n != 0)
-			visit(i, st, w, rows.row[0].v);
+			visit(i, st, rows.row[0].v);
 		walk_move(w, rows.n != 0 ? rows.row[0].v : NULL);
-		/* Without a retention, only news can take an inbox over its limit. */
-		if (rows.n == 0 && (++w->table == sizeof walked / sizeof *walked || w->retention == 0)) {
-			w->table = 0;
+		if (rows.n == 0) {
 			w->next = mk_now_usec() + PAUSE_MS * INT64_C(1000);
 			return;
 		}

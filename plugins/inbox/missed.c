@@ -22,7 +22,7 @@ static enum mk_store_status apply(struct mk_store *st, const struct mk_retractio
 	return settle(st, r->owner, &w, &e, NULL, NULL);
 }
 
-static enum mk_store_status retract(struct mk_store *st, const struct mk_retraction *r)
+enum mk_store_status missed_retraction(struct mk_store *st, const struct mk_retraction *r)
 {
 	struct mk_elem *message = mk_elem_copy(mk_store_arena(st), r->message);
 	struct mk_elem *notice = mk_elem_child(message, "notice", MK_NS_ROOM_NOTICE);
@@ -58,7 +58,7 @@ static enum mk_store_status carry_out(struct mk_store *st, const struct mk_retra
 	struct membership m = { r->message, { .account = r->owner } };
 
 	if (mk_retraction_target(r->message, NULL) != NULL)
-		return retract(st, r);
+		return missed_retraction(st, r);
 	mk_service_each(NULL, r->domain, "inbox", 1, read_with_settings, &m);
 	return news_flags(&m.news) != 0
 		? apply(st, r, bare_attr(r->message, "from"), news_flags(&m.news), NULL) : MK_STORE_OK;
@@ -73,6 +73,7 @@ static void step(struct mk_inst *i, struct mk_store *st)
 {
 	(void)i;
 	missed_catch_up(st);
+	mk_copies_catch_up(st);
 }
 
 int missed_start(struct mk_inst *i) { return mk_every(i, EVERY_MS, step); }

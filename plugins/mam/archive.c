@@ -936,6 +936,17 @@ enum mk_store_status box_replace(struct mk_store *st, struct owner o, const stru
 	return text_put(st, e->is_shared && has_peer ? peer : own, old_id_keep(mk_store_arena(st), e, xml));
 }
 
+enum mk_store_status box_restore(struct mk_store *st, struct owner o, const struct entry *e,
+	struct mk_str text)
+{
+	const struct mk_value row[BOX_COLUMNS] = { mk_text(o.domain), mk_text(o.user), mk_int(e->id),
+		mk_text(e->with), mk_int(e->flags), mk_int((int64_t)e->xml.n), mk_text(e->xml) };
+	const struct mk_value words[] = { row[0], row[1], row[2], row[3], mk_text(text) };
+	enum mk_store_status s = text.n != 0 ? mk_put(st, &archive_text, words, MK_ANY) : MK_STORE_OK;
+
+	return s == MK_STORE_OK ? mk_put(st, &archive_box, row, MK_ANY) : s;
+}
+
 /* The recipient's row that leads to this one stands alone from now on. */
 static enum mk_store_status hand_over(struct mk_store *st, struct owner o, const struct entry *e)
 {

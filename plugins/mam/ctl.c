@@ -12,7 +12,6 @@
 #include <meerkat/svc/rooms.h>
 
 enum {
-	PURGED = 20000,                /* of a purge in a call; then more is said */
 	SAMPLE = 5000,                 /* whose sizes are added up              */
 	SHOWN_BYTES = 32 << 20,        /* of the messages in one answer         */
 	SHOWN_ALWAYS = 2 << 20,        /* whatever the memory budget says       */
@@ -274,82 +273,18 @@ COMMAND(room, "mam room", "GET /accounts/{user}/rooms/{room}/messages", USERS_TO
 		: mk_cmd_fail(c, r.may, "the room does not answer");
 }
 
-/* Those of a page that say something yet: moved to its front; how many. */
-static uint32_t unsaid(struct box_page *page)
-{
-	uint32_t n = 0;
-
-	for (uint32_t k = 0; k < page->n; k++)
-		if (page->e[k].is_shared || page->e[k].xml.n != 0)
-			page->e[n++] = page->e[k];
-	return n;
-}
-
-/* Their words go, and with them what there was to deliver. */
-static enum mk_store_status blank(struct mk_store *st, struct owner o, const struct entry *e,
-	uint32_t n)
-{
-	struct mk_arena *a = mk_store_arena(st);
-	struct mk_value (*key)[3] = mk_arena_alloc(a, n * sizeof *key);
-	struct mk_write *w = mk_arena_alloc(a, n * sizeof *w);
-	enum mk_store_status s;
-
-	for (uint32_t k = 0; k < n; k++) {
-		key[k][0] = mk_text(o.domain);
-		key[k][1] = mk_text(o.user);
-		key[k][2] = mk_int(e[k].id);
-		w[k] = (struct mk_write){ MK_WRITE_DELETE, &archive_waiting, key[k], MK_ANY };
-	}
-	s = mk_batch(st, w, n, NULL);
-	return s == MK_STORE_OK ? box_blank(st, o, e, n) : s;
-}
-
-struct purging {
-	struct mk_store *st;
-	struct owner owner;
-	bool has_peer, is_noted, more;
-	int64_t removed, last;
-	enum mk_store_status status;
-};
-
-static bool purge_part(void *arg, struct box_page *part)
-{
-	struct purging *p = arg;
-
-	if (part->n > PURGED - p->removed && !p->has_peer) {
-		part->n = (uint32_t)(PURGED - p->removed);
-		p->more = true;
-	}
-	if (p->removed >= PURGED) {
-		p->more = true;
-		return false;
-	}
-	p->last = part->e[part->n - 1].id;
-	/* An archive has no holes (XEP-0313 3.2): out of its middle only words go. */
-	uint32_t n = p->has_peer ? unsaid(part) : part->n;
-	/* A full backend takes no note, but must still delete. */
-	p->is_noted = p->has_peer || purged_note(p->st, p->owner, p->last) == MK_STORE_OK;
-	if (n != 0)
-		p->status = (p->has_peer ? blank : box_delete)(p->st, p->owner, part->e, n);
-	if (p->status != MK_STORE_OK)
-		return false;
-	report_removed(p->st, p->owner, part->e, n);
-	p->removed += n;
-	return !p->more;
-}
-
 static const struct mk_arg purge_args[] = { ADDRESS,
 	{ "days", MK_ARG_INT, false, "only messages older than this many days; 0: all" },
-	{ "with", MK_ARG_JID | MK_ARG_ANYBODY, true, "only messages exchanged with this address" }, { 0 } };
+	{ "with", MK_ARG_JID | MK_ARG_ANYBODY, true, "only messages exchanged with this address" },
+	MK_ARG_DRY_RUN, { 0 } };
 COMMAND(purge, "mam purge", "DELETE /archives/{address}/messages", MK_CMD_FOR_DOMAIN,
-	"Removes messages from an archive, the oldest first.", purge_args,
-	.result = "removed:int, more:bool")
+	"Removes messages from an archive, and their copies in the inbox, in offline storage and in waiting "
+	"events.", purge_args, .result = "removed:int, copies:int, more:bool")
 {
 	const struct mk_jid *with = mk_cmd_arg_jid(c, "with");
 	int64_t days = mk_cmd_arg_int(c, "days", -1);
-	struct box_range r = { .after = INT64_MIN };
-	enum mk_store_status s = MK_STORE_OK;
-	bool has_tombstone;
+	enum mk_store_status s;
+	struct mk_deleted n;
 	struct owner o;
 	int err = owner_arg(c, st, &o);
 
@@ -360,35 +295,23 @@ COMMAND(purge, "mam purge", "DELETE /archives/{address}/messages", MK_CMD_FOR_DO
 	if (with != NULL && !mk_jid_is_bare(with))
 		return mk_cmd_fail(c, -MK_EINVAL, "a purge covers all devices of a contact, so 'with' must "
 			"be an address without a resource");
-	r.before = days != 0 ? mk_retention_uid(days * 24 * 60 * 60 * 1000) : INT64_MAX;
-	if (with != NULL)
-		r.with = mk_jid_bare(with);
-	const struct mk_jid *address = mk_cmd_arg_jid(c, "address");
-	const int64_t until = days != 0 ? r.before - 1 : INT64_MAX;
+	const struct mk_deletion d = { .size = sizeof d, .reason = MK_DELETE_PURGED,
+		.owner = mk_cmd_arg_jid(c, "address"), .peer = with != NULL ? mk_jid_bare(with) : MK_STR_NONE,
+		.until = days != 0 ? mk_cmd_older_than(c, days) - 1 : INT64_MAX,
+		.is_dry_run = mk_cmd_is_dry_run(c) };
 	/* Our queued rows first: those of a peer may share their text. */
 	if ((s = see_appended(st, o)) != MK_STORE_OK)
 		return away(c, s);
-	has_tombstone = mk_tombstone_purge(st, address, with, until) == 0;
-	struct purging p = { .st = st, .owner = o, .has_peer = with != NULL, .is_noted = true };
-	if ((s = box_each_part(st, o, &r, purge_part, &p)) == MK_STORE_OK)
-		s = p.status;
-	if (s == MK_STORE_OK && ((!has_tombstone && mk_tombstone_purge(st, address, with, until) < 0) ||
-	    (!p.is_noted && purged_note(st, o, p.last) != MK_STORE_OK)))
-		mk_log(i, MK_WARN,
-			"a purge could not be noted, so a crash may bring its newest messages back",
-			"owner=%s", mk_jid_full(mk_cmd_arg_jid(c, "address")));
-	if (s == MK_STORE_OK && with == NULL && !p.more)
-		s = days_delete_of(st, o, r.before != INT64_MAX ? r.before : mk_uid());
-	if (s == MK_STORE_OK && with == NULL && !p.more)
-		s = runs_delete(st, o, r.before);
-	if (s == MK_STORE_OK && with == NULL && !p.more)
-		s = moved_delete(st, o, r.before);
-	mk_log(i, MK_NOTICE, "archive purged", "owner=%s messages=%lld",
-		mk_jid_full(mk_cmd_arg_jid(c, "address")), (long long)p.removed);
-	if (s != MK_STORE_OK)
-		return away(c, s);
-	mk_cmd_int(c, "removed", p.removed);
-	mk_cmd_bool(c, "more", p.more);
+	err = mk_copies_delete(st, &d, &n);
+	if (!d.is_dry_run)
+		mk_log(i, MK_NOTICE, "archive purged", "owner=%s messages=%llu copies=%llu",
+			mk_jid_full(d.owner), (unsigned long long)n.archived, (unsigned long long)n.others);
+	if (err < 0)
+		return mk_cmd_fail(c, err, "the purge is not finished, because storage does not answer or "
+			"the server stops; repeat the command");
+	mk_cmd_int(c, "removed", (int64_t)n.archived);
+	mk_cmd_int(c, "copies", (int64_t)n.others);
+	mk_cmd_bool(c, "more", false);
 	return 0;
 }
 

@@ -17,7 +17,7 @@
 #define DROPS    20000                 /* deletions in a step                   */
 #define PAUSE_MS (60 * 60 * 1000)
 
-enum phase { TEXT, BOX, RUNS, MOVED, OLD_IDS, DAYS, QUOTA, END };
+enum phase { TEXT, BOX, RUNS, MOVED, OLD_IDS, DAYS, COPIES, QUOTA, END };
 
 #define PLACE 4                        /* values of a place, at most            */
 struct keep {
@@ -228,6 +228,15 @@ static bool walk_days(struct mk_inst *i, struct mk_store *st, struct keep *k)
 	return more;
 }
 
+static void expire_copies(struct mk_inst *i, struct mk_store *st, const struct keep *k)
+{
+	const struct mk_deletion d = { .size = sizeof d, .reason = MK_DELETE_EXPIRED, .inst = i,
+		.until = k->before - 1 };
+
+	if (mk_copies_delete(st, &d, NULL) < 0)
+		mk_log(i, MK_NOTICE, "copies of expired messages are left for the next cleanup", NULL);
+}
+
 /* ---- rounds ------------------------------------------------------------------------- */
 
 /* A step of what the round is at; true: there are more. */
@@ -242,6 +251,10 @@ static bool walk(struct mk_inst *i, struct mk_store *st, struct keep *k, const s
 		return c->retention != 0 && expire(i, st, k);
 	case DAYS:
 		return c->retention != 0 && walk_days(i, st, k);
+	case COPIES:
+		if (c->retention != 0)
+			expire_copies(i, st, k);
+		break;
 	case QUOTA:
 		return (c->quota != 0 || c->quota_messages != 0) && walk_owners(i, st, k, c);
 	case END:

@@ -478,6 +478,7 @@ static void catch_up(struct mk_inst *i, struct mk_store *st)
 {
 	undecided_step(i, st);
 	retract_step(i, st);
+	mk_copies_catch_up(st);
 }
 
 static int start(struct mk_inst *i)
@@ -509,7 +510,7 @@ static int start(struct mk_inst *i)
 	    (r = bound_start(i)) < 0 || (r = prefs_start(i)) < 0 || (r = portable_start(i)) < 0 ||
 	    (r = nodes_start(i)) < 0 || (r = mk_read_at_login(&archive_cursor)) < 0 ||
 	    (r = mk_service_offer(i, "archive", 1, &svc)) < 0 || (r = archive_start(i)) < 0 ||
-	    (r = mk_quota_add(i, &archive_quota)) < 0 ||
+	    (r = mk_quota_add(i, &archive_quota)) < 0 || (r = mk_copies_hold(i, &archive_holder)) < 0 ||
 	    (r = mk_every(i, RETRACT_EVERY_MS, catch_up)) < 0 ||
 	    (r = mk_cluster_every(i, KEEP_EVERY_MS, keep_step)) < 0) {
 		mk_inst_set_data(i, NULL);

@@ -14,6 +14,7 @@
 #include <stdlib.h>
 
 #include <meerkat/claim.h>
+#include <meerkat/copies.h>
 #include <meerkat/cursor.h>
 #include <meerkat/form.h>
 #include <meerkat/plugin.h>
@@ -172,6 +173,9 @@ enum mk_store_status box_find_written(struct mk_store *st, struct owner o, const
 enum mk_store_status box_bodies(struct mk_store *st, struct owner o, struct entry *e, uint32_t n);
 enum mk_store_status box_replace(struct mk_store *st, struct owner o, const struct entry *e,
 	struct mk_str xml);
+/* Gives an entry that box_blank has emptied its message and words again. */
+enum mk_store_status box_restore(struct mk_store *st, struct owner o, const struct entry *e,
+	struct mk_str text);
 /* Search no longer finds it. */
 enum mk_store_status text_forget(struct mk_store *st, struct owner o, int64_t id);
 /* The message of an entry, parsed in a, without forged stanza ids. NULL: it is gone or damaged. */
@@ -349,6 +353,7 @@ void retract_in_room(struct mk_inst *i, const struct mk_jid *room, const struct 
 	struct mk_str author);
 /* In a job: carries out the retractions that the core has kept for this plugin. */
 enum mk_store_status retract_catch_up(struct mk_store *st);
+mk_retraction_fn retract_missed;
 bool is_tombstone(const struct mk_elem *message);
 /* Whether e's message and another one with the same peer and direction have one author. */
 bool is_same_author(struct owner o, const struct entry *e, const struct mk_elem *message,
@@ -476,6 +481,10 @@ void keep_free(struct keep **k);
 void keep_step(struct mk_inst *i, struct mk_store *st);
 /* For `account usage`. Nothing is refused: keep_step removes the oldest messages. */
 extern const struct mk_quota archive_quota;
+
+/* ---- copies.c ------------------------------------------------------------------ */
+
+extern const struct mk_copy_holder archive_holder;
 
 /* ---- ctl.c --------------------------------------------------------------------- */
 

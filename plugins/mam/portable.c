@@ -216,10 +216,11 @@ static enum mk_store_status batch_find(struct mk_store *st, struct owner o, stru
 	return s;
 }
 
-static void import_entry(struct mk_inst *i, struct mk_arena *a, const struct mk_jid *owner,
+static enum mk_store_status import_entry(struct mk_inst *i, struct mk_store *st, const struct mk_jid *owner,
 	struct incoming *m, const struct named *name, bool is_new)
 {
 	const struct mam_conf *c = mk_inst_conf(i);
+	struct mk_arena *a = mk_store_arena(st);
 	struct mk_elem *message = m->message;
 
 	/* A time that an id can't encode is stored in the message as <delay/>. */
@@ -233,7 +234,11 @@ static void import_entry(struct mk_inst *i, struct mk_arena *a, const struct mk_
 		old_id_set(message, name->text.p);
 	}
 	m->e.xml = mk_elem_write(a, message);
-	box_import(i, owner_of(owner), &m->e, c->search ? words_of(a, message) : MK_STR_NONE, is_new);
+	const struct mk_str words = c->search ? words_of(a, message) : MK_STR_NONE;
+	if (m->here != NULL)
+		return box_restore(st, owner_of(owner), &m->e, words);
+	box_import(i, owner_of(owner), &m->e, words, is_new);
+	return MK_STORE_OK;
 }
 
 /* The words of the row that has m's id. */
@@ -266,8 +271,30 @@ static int import_news(struct mk_inst *i, struct mk_store *st, const struct mk_j
 			mk_portable_left(p, 1, "they were deleted here");
 			continue;
 		} else if (!mk_portable_is_trial(p)) {
-			import_entry(i, a, user, m, &b->names[k], false);
+			s = import_entry(i, st, user, m, &b->names[k], false);
 		}
+		mk_portable_took(p, 1);
+	}
+	return mk_store_code(s);
+}
+
+/* Purged messages come back. A retraction is the decision of the author, so it stays. */
+static int import_all(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user, struct batch *b,
+	struct mk_portable *p)
+{
+	enum mk_store_status s = MK_STORE_OK;
+
+	for (uint32_t k = 0; s == MK_STORE_OK && k < b->n; k++) {
+		struct incoming *m = &b->v[k];
+		const struct mk_elem *here = m->here != NULL
+			? entry_message(mk_store_arena(st), owner_of(user), m->here) : NULL;
+
+		if (here != NULL && is_tombstone(here) && !is_tombstone(m->message)) {
+			mk_portable_left(p, 1, "they were retracted here");
+			continue;
+		}
+		if (here == NULL && !mk_portable_is_trial(p))
+			s = import_entry(i, st, user, m, &b->names[k], mk_portable_is_new(p));
 		mk_portable_took(p, 1);
 	}
 	return mk_store_code(s);
@@ -302,10 +329,7 @@ static int read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *use
 	if (r == 0 && mk_portable_is_sync(p)) {
 		r = import_news(i, st, user, &b, p);
 	} else if (r == 0) {
-		for (uint32_t k = 0; k < b.n && !mk_portable_is_trial(p); k++)
-			if (b.v[k].here == NULL)
-				import_entry(i, a, user, &b.v[k], &b.names[k], is_new);
-		mk_portable_took(p, b.n);
+		r = import_all(i, st, user, &b, p);
 	}
 	if (r == 0 && !mk_portable_is_trial(p))
 		old_ids_append(i, a, owner_of(user), b.names, b.n);

@@ -264,7 +264,7 @@ static enum mk_store_status delete_until(struct mk_store *st, struct owner o, in
 	return s == MK_STORE_OK ? moved_delete(st, o, id + 1) : s;
 }
 
-static enum mk_store_status apply_postponed(struct mk_store *st, const struct mk_retraction *r)
+enum mk_store_status retract_missed(struct mk_store *st, const struct mk_retraction *r)
 {
 	struct retraction t = { .owner = { r->domain, mk_jid_bare(r->owner) }, .account = r->owner,
 		.with = r->author, .uid = r->uid, .message = r->message };
@@ -283,7 +283,7 @@ static enum mk_store_status apply_postponed(struct mk_store *st, const struct mk
 
 enum mk_store_status retract_catch_up(struct mk_store *st)
 {
-	return mk_retractions_catch_up(st, MK_IN_ARCHIVE, apply_postponed);
+	return mk_retractions_catch_up(st, MK_IN_ARCHIVE, retract_missed);
 }
 
 /* ---- retractions that wait for storage -------------------------------------------------------- */

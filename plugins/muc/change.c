@@ -326,6 +326,9 @@ static void take_over(struct room *r, struct room_change *c)
 		config_copy(c->conf, &r->conf);
 	}
 	affils_apply(r, c);
+	for (const struct affil_change *a = c->affils; a != NULL; a = a->next)
+		if (a->was >= AFFIL_MEMBER && a->affil < AFFIL_MEMBER)
+			notices_end(r, a->jid);
 	if (c->sets_hats) {
 		hats_free(&r->hats);
 		r->hats = hats_read(c->hats);

@@ -12,6 +12,7 @@
  */
 #include "room.h"
 
+#include <meerkat/copies.h>
 #include <meerkat/svc/inbox.h>
 #include <meerkat/svc/rooms.h>
 
@@ -194,6 +195,14 @@ bool notices_recover(const struct room *r, const struct mk_ev_stanza *ev)
 		send_all(&x);
 	mk_jid_unref(&author);
 	return true;
+}
+
+void notices_end(const struct room *r, const struct mk_jid *member)
+{
+	struct mk_inst *inbox;
+
+	if (mk_service_get(r->inst, "inbox", 1, &inbox) != NULL || mk_inbox_is_off(r->jid))
+		mk_copies_member_left(r->jid, member);
 }
 
 /* At the member's home, after the guards. MK_DONE runs the hook message_accepted. */

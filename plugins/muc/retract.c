@@ -10,6 +10,7 @@
 
 #include <endian.h>
 
+#include <meerkat/copies.h>
 #include <meerkat/relay.h>
 #include <meerkat/svc/archive.h>
 
@@ -81,6 +82,15 @@ static const char *author_of(const struct mk_elem *message)
 	const struct mk_elem *e = mk_elem_child(message, "occupant-id", NS_OCCUPANT);
 
 	return e != NULL ? mk_elem_attr(e, "id") : NULL;
+}
+
+/* Only an archive needs a tombstone in storage. */
+static void note(const struct room *r, const struct mk_retraction *retraction)
+{
+	if (room_has_archive(r))
+		mk_retraction_note(NULL, retraction);
+	else
+		mk_copies_retract(NULL, retraction);
 }
 
 /* ---- by a moderator (XEP-0425 3) ----------------------------------------------------------------- */
@@ -187,9 +197,8 @@ static bool tell_all(struct room *r, const struct moderating *m)
 		mk_stanza_unref(&s);
 		return false;
 	}
-	if (room_has_archive(r))
-		mk_retraction_note(NULL, &(struct mk_retraction){ .owner = r->jid,
-			.message = mk_stanza_elem(s), .uid = mk_stanza_uid(s) });
+	note(r, &(struct mk_retraction){ .owner = r->jid, .message = mk_stanza_elem(s),
+		.uid = mk_stanza_uid(s) });
 	if (newest != 0 && newest != m->id)
 		tell_inboxes(r, m, newest);
 	notices_send(r, NULL, r->jid, s);
@@ -342,12 +351,10 @@ void message_retract(struct room *r, const struct occupant *o, const struct mk_s
 	if (mk_retraction_target(mk_stanza_elem(s), &xmlns) == NULL)
 		return;
 	history_retract(r, s);
-	if (!room_has_archive(r))
-		return;
 	const struct mk_retraction said = { .owner = r->jid, .message = mk_stanza_elem(s),
 		.uid = mk_stanza_uid(s), .author = mk_jid_bare(o->seats->jid) };
-	mk_retraction_note(NULL, &said);
-	if (!archive_is_offered(r->inst))
+	note(r, &said);
+	if (!room_has_archive(r) || !archive_is_offered(r->inst))
 		return;
 	/* The archive carries out the older forms when it gets them. */
 	if (!mk_streq(xmlns, NS_RETRACT)) {
@@ -398,10 +405,51 @@ static void removed_from_archive(struct mk_inst *i, const struct mk_jid *room, c
 	mk_free(bytes);
 }
 
+#define HISTORY "history"              /* a key is the last id, a space, and a room or nothing */
+
+static void forget_until(struct room *r, int64_t until)
+{
+	int64_t id;
+
+	while (r->history_n != 0 && (id = mk_stanza_uid(r->history[r->history_at].stanza)) <= until)
+		history_remove(r, id);
+}
+
+/* On each worker of each node. */
+static void on_forget(struct mk_inst *i, struct mk_str key)
+{
+	const char *space = key.n != 0 ? memchr(key.p, ' ', key.n) : NULL;
+	const struct mk_str id = { key.p, space != NULL ? (size_t)(space - key.p) : 0 };
+	int64_t until;
+
+	if (space == NULL || mk_parse_int(id, 0, INT64_MAX, &until) < 0)
+		return;
+	const struct mk_str room = { space + 1, key.n - id.n - 1 };
+	for (struct room *r = rooms_first(); r != NULL; r = r->next)
+		if (r->inst == i && (room.n == 0 || mk_str_eq(mk_jid_bare(r->jid), room)))
+			forget_until(r, until);
+}
+
+/* Job. A history may have messages that the archive lacks. Only the archive knows their authors. */
+static int remove_copies(struct mk_inst *i, struct mk_store *st, const struct mk_deletion *d, uint64_t *n)
+{
+	(void)n;
+	if (!d->is_dry_run && d->peer.n == 0 && (d->owner == NULL || mk_claim_is_of(i, d->owner)))
+		mk_cluster_forget(i, HISTORY, mk_strz(mk_arena_printf(mk_store_arena(st), "%lld %s",
+			(long long)d->until, d->owner != NULL ? mk_jid_full(d->owner) : "")));
+	return 0;
+}
+
 int retract_start(struct mk_inst *i)
 {
+	static const struct mk_copy_holder holder = { sizeof holder, MK_DELETE_EXPIRED | MK_DELETE_PURGED,
+		remove_copies, NULL };
 	static const struct mk_archive_watch_svc svc = { sizeof svc, removed_from_archive };
 	int err = mk_cluster_handle(i, UNARCHIVED, 1, on_unarchived);
 
+	if (err == 0)
+		err = mk_cluster_cache(i, HISTORY, on_forget);
+	if (err == 0)
+		err = mk_copies_hold(i, &holder);
 	return err < 0 ? err : mk_service_offer(i, MK_ARCHIVE_WATCH, 1, &svc);
 }

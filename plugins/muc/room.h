@@ -673,6 +673,8 @@ enum mk_verdict post_iq(struct mk_inst *i, struct room *r, struct mk_iq_req *q);
 /* ---- notice.c ------------------------------------------------------------------------ */
 
 int  notices_start(struct mk_inst *i);
+/* The account is no member any more, but its inbox may still have a message. */
+void notices_end(const struct room *r, const struct mk_jid *member);
 /* Call it before the occupants get `said`, so that a member's inbox has the message when a client sees it.
  * ev: the message that caused it, or NULL. */
 void notices_send(const struct room *r, const struct mk_ev_stanza *ev, const struct mk_jid *author,

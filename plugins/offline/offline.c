@@ -828,6 +828,7 @@ static int start(struct mk_inst *i)
 		return r;
 	if ((r = portable_start(i)) < 0 || (r = limit_start(i)) < 0 || (r = retract_start(i)) < 0 ||
 	    (r = mk_reconcile_register(i, &reconcile_ops)) < 0 || (r = empty_start(i)) < 0 ||
+	    (r = mk_copies_hold(i, &offline_holder)) < 0 ||
 	    (r = mk_job_threads_if_apart(i, tables[0], "archive")) < 0)
 		return r;
 	return mk_disco_feature(i, MK_DISCO_HOST | MK_DISCO_ACCOUNT, "msgoffline");

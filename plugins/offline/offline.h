@@ -8,6 +8,7 @@
 #define OFFLINE_H
 
 #include <meerkat/auth.h>
+#include <meerkat/copies.h>
 #include <meerkat/plugin.h>
 #include <meerkat/refusal.h>
 #include <meerkat/retention.h>
@@ -103,6 +104,9 @@ uint32_t markers_merge(struct mk_arena *a, struct mk_stanza **messages, uint32_t
 void retract_later(const struct mk_ev_stanza *ev);
 /* retract.c, in a job: before rows are read. */
 enum mk_store_status retract_catch_up(struct mk_store *st);
+mk_retraction_fn retract_stored;
 int  retract_start(struct mk_inst *i);
+
+extern const struct mk_copy_holder offline_holder;             /* copies.c */
 
 #endif

@@ -10,25 +10,7 @@
 #define ROWS     1000                  /* how far back the message is looked for */
 #define EVERY_MS 2000
 
-/* A message without its content: the addresses and ids by which a retraction finds it. */
-static struct mk_elem *outline(struct mk_arena *a, const struct mk_elem *message)
-{
-	static const char *const attributes[] = { "from", "to", "type", "id" };
-	struct mk_elem *copy = mk_elem_new(a, "message", mk_elem_xmlns(message)), *child;
-
-	for (size_t k = 0; k < sizeof attributes / sizeof *attributes; k++)
-		mk_elem_set(copy, attributes[k], mk_elem_attr(message, attributes[k]));
-	for (const struct mk_elem *c = mk_elem_first(message); c != NULL; c = mk_elem_next(c)) {
-		if (mk_elem_attr(c, "id") == NULL && !mk_elem_is(c, "x", NULL))
-			continue;
-		child = mk_elem_add(copy, mk_elem_name(c), mk_elem_xmlns(c));
-		mk_elem_set(child, "id", mk_elem_attr(c, "id"));
-		mk_elem_set(child, "by", mk_elem_attr(c, "by"));
-	}
-	return copy;
-}
-
-static enum mk_store_status carry_out(struct mk_store *st, const struct mk_retraction *r)
+enum mk_store_status retract_stored(struct mk_store *st, const struct mk_retraction *r)
 {
 	struct mk_value key[] = { mk_text(mk_jid_domain(r->owner)), mk_text(mk_jid_local(r->owner)),
 		mk_int(r->uid) };
@@ -46,7 +28,7 @@ static enum mk_store_status carry_out(struct mk_store *st, const struct mk_retra
 
 		v[--first].uid = row->v[COL_UID].as.i;
 		if (mk_elem_read(mk_store_arena(st), mk_value_str(&row->v[COL_STANZA]), &message) == 0)
-			v[first].message = outline(a, message);
+			v[first].message = mk_retraction_outline(a, message);
 		if (first == 0)
 			break;
 	}
@@ -81,7 +63,7 @@ static enum mk_verdict retract_now(struct mk_inst *i, struct mk_ev_stanza *ev, s
 	const struct mk_retraction r = retraction_of(ev);
 
 	(void)i;
-	if (mk_retraction_is_enabled(&r) && carry_out(st, &r) > MK_STORE_NOTFOUND)
+	if (mk_retraction_is_enabled(&r) && retract_stored(st, &r) > MK_STORE_NOTFOUND)
 		retract_later(ev);
 	return MK_NEXT;
 }
@@ -95,13 +77,14 @@ static enum mk_verdict on_failed(struct mk_inst *i, struct mk_ev_stanza *ev)
 
 enum mk_store_status retract_catch_up(struct mk_store *st)
 {
-	return mk_retractions_catch_up(st, MK_IN_OFFLINE, carry_out);
+	return mk_retractions_catch_up(st, MK_IN_OFFLINE, retract_stored);
 }
 
 static void step(struct mk_inst *i, struct mk_store *st)
 {
 	(void)i;
 	retract_catch_up(st);
+	mk_copies_catch_up(st);
 }
 
 int retract_start(struct mk_inst *i)

@@ -18,7 +18,7 @@ from .story import BaseStory, overlapping, settling
 Copy = collections.namedtuple("Copy", "text holder place")
 OF_AN_ACCOUNT = ["archive", "inbox", "export", "live"]
 OF_A_ROOM = ["room archive", "room history"]
-KEPT_BY = {"archive": "mam", "inbox": "inbox"}     # they carry out retractions when they start again
+KEPT_BY = {"archive": "mam", "inbox": "inbox"}     # they catch up when they start again
 BY_STANZA_ID = "urn:esl:message-retract-by-stanza-id:0"
 
 
@@ -33,6 +33,7 @@ class ErasureModel(Model):
         self.erased.update({Copy(text, holder, place): step for place in places})
 
     def _erase_from_archive(self, m, holder, step):
+        m.has_event = False      # one that still waits loses its text
         if holder in ACCOUNTS:
             self._erase(m.text, holder, ["archive"] + ["live"] * (m.text in self.waiting[holder]), step)
             m.excuse(holder)
@@ -93,6 +94,9 @@ class ErasureModel(Model):
         # In a room, only the stored original links a correction to the id that a retraction names.
         need(peer in ACCOUNTS or all(m.is_archived and Copy(m.text, peer, "room archive") not in self.erased
                                      for m in self.last_versions(device, peer)[:1]))
+        # A correction would begin a purged conversation anew, and count as a message.
+        need(not any(self.erased.get(Copy(m.text, account, "inbox")) == "purge"
+                     for m in self.last_versions(device, peer) for account in ACCOUNTS))
         m, versions = self._edit(device, peer)
         versions.append(m)
         # A correction changes no count of unread messages.
@@ -136,8 +140,24 @@ class ErasureModel(Model):
             purged = [m for m in self.messages if m.to == holder]
         need(purged)
         for m in purged:
-            if m.is_archived and not (m.to_nobody and m.to == holder):
+            if not (m.to_nobody and m.to == holder):
                 self._erase_from_archive(m, holder, "purge")
+                # The purge of a room does not reach other regions, nor private messages.
+                if holder in ACCOUNTS or not (self.regions or m.kind == "private"):
+                    for account in [holder] if holder in ACCOUNTS else ACCOUNTS:
+                        self._erase(m.text, account, ["inbox"], "purge")
+        if holder in ACCOUNTS:
+            self._purge_conversations(holder, peer)
+
+    def _purge_conversations(self, account, peer):
+        for other in [peer] if peer else list(self.accounts[account].inbox):
+            self._note(account, other, "maybe read")
+        for m in self.messages:
+            if not peer and m.kind in ("muc", "light"):
+                self._erase(m.text, account, ["inbox"], "purge")
+                m.has_event &= owner(m.sender) != account
+                if not m.is_archived:
+                    m.excuse(account)
 
     def purge_offline(self, name):
         self._need_plugin("mam")
@@ -179,7 +199,12 @@ class ErasureSteps(BaseStory):
         for holder in sorted(holders):
             for text, place in sorted(stored.of(self, holder)):
                 step = self.model.erased.get(Copy(text, holder, place))
-                if step and not (step == "retract" and KEPT_BY.get(place) in self.model.stopped):
+                if step in ("retract", "purge") and KEPT_BY.get(place) in self.model.stopped:
+                    continue
+                if (step, place) == ("purge", "inbox"):      # a replayed delta stays until it is merged
+                    ctl(self.deployment.home_server(holder), "inbox settle", user=ADDRESS[holder])
+                    step = (text, place) in stored.of(self, holder) and step
+                if step:
                     yield Failure("not erased", "%s is in the %s of %s after %s" % (
                         text, place, holder, step))
 

@@ -404,18 +404,18 @@ def test_ctl_purge(new, mam):
     ids = talk(a, b, 3) + talk(c, b, 2, "c")
     b.message(a.jid, "back")
     message(a)
-    assert mam.ctl_json("mam", "purge", b.bare, "1") == [{"removed": 0, "more": False}]
-    assert mam.ctl_json("mam", "purge", b.bare, "0", a.bare) == [{"removed": 4, "more": False}]
+    assert mam.ctl_json("mam", "purge", b.bare, "1")[0]["removed"] == 0
+    assert mam.ctl_json("mam", "purge", b.bare, "0", a.bare)[0]["removed"] == 4
     # No hole: what was said is gone, that something was said is not (XEP-0313 3.2).
     p = query(b)
     assert p.bodies == [None] * 3 + ["c0", "c1", None] and p.ids[:5] == ids
     assert [r.message is None for r in p.results] == [True] * 3 + [False, False, True]
     assert query(b, form(words="n1")).bodies == [] and query(b, form(ids=ids[0])).bodies == [None]
     assert query(a).bodies == ["n0", "n1", "n2", "back"]
-    assert mam.ctl_json("mam", "purge", b.bare, "0", a.bare) == [{"removed": 0, "more": False}]
-    assert mam.ctl_json("mam", "purge", b.bare, "0") == [{"removed": 6, "more": False}]
+    assert mam.ctl_json("mam", "purge", b.bare, "0", a.bare)[0]["removed"] == 0
+    assert mam.ctl_json("mam", "purge", b.bare, "0")[0]["removed"] == 6
     assert query(b).results == [] and query(c).bodies == ["c0", "c1"]
-    assert mam.ctl_json("mam", "purge", a.bare, "0") == [{"removed": 4, "more": False}]
+    assert mam.ctl_json("mam", "purge", a.bare, "0")[0]["removed"] == 4
     # It goes on as before.
     talk(a, b, 2)
     assert len(query(b, form(with_=a.bare)).results) == 2
@@ -430,7 +430,7 @@ def test_ctl_purge_of_what_waits(new, mam, connect):
         c.message(b.jid, "x", id_="c%d" % k)
     a.settle(b.jid)
     c.settle(b.jid)
-    assert mam.ctl_json("mam", "purge", b.jid, "0", a.bare) == [{"removed": 2, "more": False}]
+    assert mam.ctl_json("mam", "purge", b.jid, "0", a.bare)[0]["removed"] == 2
     client = connect(b, server=mam, presence="")
     got = client.settle(b.jid) + client.barrier()
     assert [e.get("id") for e in got if name(e) == "message"] == ["c0", "c1"]

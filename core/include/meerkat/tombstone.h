@@ -25,6 +25,13 @@ MK_API bool mk_ev_is_purged(const struct mk_ev_stanza *ev);
  * sessions have are not covered. A replay passes only the handlers below MK_PRIO_ROUTE, as a message that is
  * taken (mk_ev_is_taken). 0 or -MK_EAGAIN. */
 MK_API int mk_tombstone_purge_offline(struct mk_store *st, const struct mk_jid *account);
+/* Since 1.70: the same for the messages with ids up to `until` from this bare address (n 0: from anybody). */
+MK_API int mk_tombstone_purge_offline_until(struct mk_store *st, const struct mk_jid *account,
+	struct mk_str peer, int64_t until);
+/* Since 1.70, in a job: whether a purge covers the owner's message with this bare peer and this id. 1, 0 or
+ * -MK_EAGAIN. */
+MK_API int mk_tombstone_is_purged(struct mk_store *st, const struct mk_jid *owner, struct mk_str peer,
+	int64_t uid);
 /* In an mk_append_watch_fn: the row is overdue, and such a purge covers its message. */
 MK_API bool mk_appended_is_purged_offline(const struct mk_appended *row);
 /* False if this node knows without a lookup that it has missed no erasure or purge of s. Any thread. */
@@ -62,6 +69,10 @@ struct mk_retractable { const struct mk_elem *message; int64_t uid; bool is_retr
 /* Among n messages, oldest first, marks the one that r names and its other versions (XEP-0308). A message
  * may be NULL. Returns whether there was one. */
 MK_API bool mk_retraction_select(const struct mk_retraction *r, struct mk_retractable *v, uint32_t n);
+/* Since 1.70: a copy of a message with only the addresses and ids that mk_retraction_select needs. */
+MK_API struct mk_elem *mk_retraction_outline(struct mk_arena *a, const struct mk_elem *message);
+/* Since 1.70, in a room: the id of the message that r names, or 0 if r names it in another way. */
+MK_API int64_t mk_retraction_target_uid(const struct mk_retraction *r);
 /* Replaces the content of a message by <retracted/>. by_id and by_uid are of the retraction; by_id may be
  * NULL. */
 MK_API void mk_retraction_strip(struct mk_elem *message, const char *by_id, int64_t by_uid);

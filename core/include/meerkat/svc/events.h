@@ -25,18 +25,20 @@ MK_BEGIN_DECLS
  *	static const struct mk_column columns[] = MK_EVENTS_COLUMNS;
  *	static const struct mk_table waiting = MK_EVENTS_TABLE("event_waiting_mine", columns);
  */
-enum { MK_EVENT_DOMAIN, MK_EVENT_ID, MK_EVENT_PART, MK_EVENT_USER, MK_EVENT_BODY, MK_EVENT_COLUMNS };
+enum { MK_EVENT_DOMAIN, MK_EVENT_ID, MK_EVENT_PART, MK_EVENT_USER, MK_EVENT_BODY,
+	MK_EVENT_OUTLINE /* since 1.70 */, MK_EVENT_COLUMNS };
 #define MK_EVENTS_COLUMNS {                                                \
 	{ "domain", MK_TEXT, MK_COL_PARTITION },                               \
 	{ "id", MK_INT, MK_COL_SORT },         /* of the message, or new    */ \
 	{ "part", MK_INT, MK_COL_SORT },       /* tells apart what has one id */ \
 	{ "user", MK_TEXT, MK_COL_INDEX },     /* bare JID                  */ \
 	{ "body", MK_TEXT, 0 },                                                \
+	{ "outline", MK_TEXT, MK_COL_NULL },   /* mk_retraction_outline     */ \
 	{ NULL, 0, 0 } }
 static const struct mk_address mk_events_addresses[] = {
-	{ "body", MK_ADDRESS_KEPT, "an event of another account, until it is delivered" },
+	{ "body outline", MK_ADDRESS_KEPT, "an event of another account, until it is delivered" },
 	{ NULL, 0, NULL } };
-#define MK_EVENTS_TABLE(table_name, table_columns) { .size = sizeof(struct mk_table), .version = 1, \
+#define MK_EVENTS_TABLE(table_name, table_columns) { .size = sizeof(struct mk_table), .version = 2, \
 	.name = table_name, .columns = table_columns, .user = "user", .addresses = mk_events_addresses, \
 	.needs = MK_NEEDS(0), .duplicates = MK_DUPLICATES_OVERWRITE, .traits = MK_HOME_REGION }
 

@@ -1,0 +1,229 @@
+/*
+ * route/copies.c - hands a deletion to all holders of messages (meerkat/copies.h). Runs in jobs.
+ */
+#include <meerkat/claim.h>
+#include <meerkat/copies.h>
+#include <meerkat/full.h>
+#include <meerkat/svc/archive.h>
+
+#include "domain/domain.h"
+#include "plugin/inst.h"
+#include "quarantine/deletion.h"
+#include "route/former_members.h"
+#include "route/retractions.h"
+#include "session/erased.h"
+#include "base/ban.h"
+
+#define HOLDER "copy-holder"
+
+int mk_copies_hold(struct mk_inst *i, const struct mk_copy_holder *h)
+{
+	mk_retractions_set_holder(h);
+	return mk_service_offer(i, HOLDER, 1, h);
+}
+
+/* ---- what a deletion covers ------------------------------------------------------------------ */
+
+bool mk_deletion_is_of_room(const struct mk_deletion *d)
+{
+	return d->owner != NULL && mk_claim_domain(d->owner).n != 0;
+}
+
+void mk_deletion_each_service(const struct mk_deletion *d, const char *name,
+	bool (*fn)(struct mk_inst *giver, const void *fns, void *arg), void *arg)
+{
+	if (d->owner != NULL)
+		mk_service_each_stored(mk_owner_domain(d->owner), name, 1, fn, arg);
+	else
+		mk_service_each_of_type(d->inst->type, name, 1, fn, arg);
+}
+
+static bool has_expired_in(const struct mk_deletion *d, struct mk_str domain)
+{
+	struct mk_jid *j = NULL;
+	bool has = mk_jid_parse(domain, &j) == 0 && mk_streq(mk_domain_type(j), mk_inst_type(d->inst));
+
+	mk_jid_unref(&j);
+	return has;
+}
+
+static bool has_bare(struct mk_str address, struct mk_str bare)
+{
+	return (address.n == bare.n || (address.n > bare.n && address.p[bare.n] == '/')) &&
+	       memcmp(address.p, bare.p, bare.n) == 0;
+}
+
+struct author_check { struct mk_store *st; const struct mk_deletion *d; int64_t uid; int result; };
+
+/* A copy may have only a nickname. The archive still knows the author after the purge. */
+static bool check_author(struct mk_inst *archive, const void *fns, void *arg)
+{
+	struct author_check *c = arg;
+	struct mk_archive_entry e;
+	int r = ((const struct mk_archive_svc *)fns)->get(archive, c->st, c->d->owner, c->uid, &e);
+
+	c->result = r == 0 ? mk_str_eq(e.with, c->d->peer) : r == -MK_ENOENT ? 0 : -MK_EAGAIN;
+	return false;
+}
+
+int mk_deletion_covers(struct mk_store *st, const struct mk_deletion *d, const struct mk_stored_copy *c)
+{
+	struct author_check check = { st, d, c->uid, d->peer.n == 0 };
+
+	if (c->uid > d->until)
+		return 0;
+	if (d->reason == MK_DELETE_EXPIRED)
+		return has_expired_in(d, c->domain);
+	if (!mk_deletion_is_of_room(d))
+		return d->peer.n == 0 || has_bare(c->peer, d->peer);
+	if (!c->is_groupchat || !has_bare(c->peer, mk_jid_bare(d->owner)))
+		return 0;
+	if (d->peer.n != 0)
+		mk_deletion_each_service(d, "archive", check_author, &check);
+	return check.result;
+}
+
+typedef int page_fn(struct mk_store *st, const struct mk_deletion *d, const struct mk_rows *page,
+	uint64_t *n);
+
+static int each_page_of(struct mk_store *st, const struct mk_deletion *d, const struct mk_table *t,
+	const struct mk_value *account, page_fn *fn, uint64_t *n)
+{
+	const struct mk_value end = mk_int(d->until + (d->until != INT64_MAX));
+	struct mk_cursor c = { .table = t, .partition = account, .before = &end };
+	int r;
+
+	MK_EACH_PAGE(page, st, &c)
+		if ((r = fn(st, d, page, n)) < 0)
+			return r;
+	return mk_store_code(c.status);
+}
+
+int mk_deletion_each_page(struct mk_store *st, const struct mk_deletion *d, const struct mk_table *t,
+	page_fn *fn, uint64_t *n)
+{
+	struct mk_cursor accounts = { .table = t, .first_of_partitions = true };
+	int result = 0;
+
+	if (d->owner != NULL && mk_append_wait(st, t, mk_append_mark(t)) != MK_STORE_OK)
+		return -MK_EAGAIN;
+	if (d->owner != NULL && !mk_deletion_is_of_room(d))
+		return each_page_of(st, d, t, (struct mk_value[]){ mk_text(mk_jid_domain(d->owner)),
+			mk_text(mk_jid_local(d->owner)) }, fn, n);
+	MK_EACH_ROW(oldest, st, &accounts)
+		if (oldest->v[2].as.i <= d->until &&
+		    (d->owner != NULL || has_expired_in(d, mk_value_str(&oldest->v[0]))) &&
+		    each_page_of(st, d, t, oldest->v, fn, n) < 0)
+			result = -MK_EAGAIN;
+	return result < 0 ? result : mk_store_code(accounts.status);
+}
+
+/* ---- deleting -------------------------------------------------------------------------------- */
+
+struct call { struct mk_store *st; const struct mk_deletion *d; bool is_archive, has_failed; uint64_t n; };
+
+static bool call_holder(struct mk_inst *i, const void *fns, void *call)
+{
+	const struct mk_copy_holder *h = fns;
+	struct call *c = call;
+	MK_SCRATCH(c->st);
+
+	if ((h->reasons & c->d->reason) && mk_streq(h->service, "archive") == c->is_archive)
+		c->has_failed |= h->remove(i, c->st, c->d, &c->n) < 0;
+	return true;
+}
+
+static bool put_tombstones(struct mk_store *st, const struct mk_deletion *d)
+{
+	return mk_erased_mark_purged(st, d->owner, d->peer, d->until) == 0 && (mk_deletion_is_of_room(d) ||
+		mk_tombstone_purge_offline_until(st, d->owner, d->peer, d->until) == 0);
+}
+
+int mk_copies_delete(struct mk_store *st, const struct mk_deletion *d, struct mk_deleted *out)
+{
+	const bool purges = d->reason == MK_DELETE_PURGED && !d->is_dry_run;
+	struct mk_deletion so_far = *d;
+	struct call archive = { .st = st, .d = d, .is_archive = true }, others = { .st = st, .d = &so_far };
+
+	mk_reserve_begin();
+	/* Members have their homes on all nodes. One that does not answer must not prevent the purge. */
+	if (purges && mk_deletion_is_of_room(d))
+		mk_append_flush_all(NULL);
+	const bool lacks_tombstones = purges && !put_tombstones(st, d);
+	/* A message that arrives while a large archive is purged must still be delivered. */
+	if (d->until == INT64_MAX)
+		so_far.until = mk_uid();
+	/* The archive comes first, because full storage may have no room for the other writes before that. */
+	mk_deletion_each_service(d, HOLDER, call_holder, &archive);
+	if (lacks_tombstones && !put_tombstones(st, &so_far))
+		mk_log(NULL, MK_WARN, "a purge could not be noted, so a crash may bring its newest messages "
+			"back", "owner=%s", mk_jid_full(d->owner));
+	mk_deletion_each_service(d, HOLDER, call_holder, &others);
+	others.has_failed |= mk_quarantine_delete(st, &so_far, &others.n) < 0;
+	if (purges || d->reason == MK_DELETE_RETRACTED_ABSENT)
+		others.has_failed |= mk_deletion_postpone(st, &so_far) < 0;
+	mk_reserve_end();
+	if (out != NULL)
+		*out = (struct mk_deleted){ archive.n, others.n };
+	return archive.has_failed || others.has_failed ? -MK_EAGAIN : 0;
+}
+
+/* ---- retractions ----------------------------------------------------------------------------- */
+
+static int delete_retracted(struct mk_store *st, const struct mk_retraction *r, uint32_t reason)
+{
+	return mk_copies_delete(st, &(struct mk_deletion){ .size = sizeof(struct mk_deletion),
+		.reason = reason, .owner = r->owner, .until = r->uid, .retraction = r }, NULL);
+}
+
+static int retract_for_absent(struct mk_store *st, const struct mk_jid *account, const void *retraction)
+{
+	const struct mk_retraction *of_room = retraction;
+	struct mk_elem *message = mk_elem_copy(mk_store_arena(st), of_room->message);
+
+	/* It was written after the account had left, so it must not take the message's place. */
+	mk_elem_add(message, "no-store", "urn:xmpp:hints");
+	mk_elem_set_str(message, "to", mk_jid_bare(account));
+	return delete_retracted(st, &(struct mk_retraction){ .owner = account, .message = message,
+		.uid = of_room->uid, .domain = mk_jid_domain(account) }, MK_DELETE_RETRACTED_ABSENT);
+}
+
+static enum mk_store_status retract(struct mk_store *st, const struct mk_retraction *r)
+{
+	int err = delete_retracted(st, r, MK_DELETE_RETRACTED);
+
+	if (err == 0 && mk_claim_domain(r->owner).n != 0)
+		err = mk_former_members_each(st, r->owner, mk_retraction_target_uid(r), retract_for_absent,
+			r);
+	return err == 0 ? MK_STORE_OK : MK_STORE_RETRY;
+}
+
+static bool find_retracting(struct mk_inst *i, const void *fns, void *is_found)
+{
+	const struct mk_copy_holder *h = fns;
+
+	(void)i;
+	*(bool *)is_found |= (h->reasons & (MK_DELETE_RETRACTED | MK_DELETE_RETRACTED_ABSENT)) != 0;
+	return true;
+}
+
+void mk_copies_retract(const struct mk_ev_stanza *ev, const struct mk_retraction *r)
+{
+	bool has_holder = false;
+
+	/* Otherwise nobody would call mk_copies_catch_up. */
+	mk_service_each(NULL, mk_owner_domain(r->owner), HOLDER, 1, find_retracting, &has_holder);
+	if (has_holder)
+		mk_retraction_postpone(ev, r, MK_IN_OTHER_COPIES);
+}
+
+void mk_copies_catch_up(struct mk_store *st)
+{
+	static atomic_flag is_running = ATOMIC_FLAG_INIT;
+
+	if (atomic_flag_test_and_set(&is_running))
+		return;
+	mk_retractions_catch_up(st, MK_IN_OTHER_COPIES, retract);
+	mk_former_members_expire(st);
+	atomic_flag_clear(&is_running);
+}

@@ -1,0 +1,142 @@
+/*
+ * inbox/copies.c - the inbox's part of mk_copies_delete. In jobs.
+ *
+ * A conversation is removed with its last message. It only loses the content if the user has muted it, which
+ * a new one would not be, or if the purge is a room's and so not the user's own.
+ */
+#include <meerkat/move.h>
+#include <meerkat/region.h>
+#include <stdatomic.h>
+
+#include "inbox.h"
+
+/* No purge by this process covers a higher id. */
+static _Atomic int64_t purged_until;
+
+/* Returns xml itself if the message has no content. */
+static struct mk_str emptied(struct mk_arena *a, struct mk_str xml)
+{
+	struct mk_elem *message;
+
+	if (mk_elem_read(a, xml, &message) < 0 || mk_elem_first(message) == NULL)
+		return xml;
+	while (mk_elem_first(message) != NULL)
+		mk_elem_remove(message, mk_elem_first(message));
+	return mk_elem_write(a, message);
+}
+
+bool entry_forget(struct mk_arena *a, const struct mk_deletion *d, struct entry *e)
+{
+	const struct mk_str was = e->message;
+	const bool stays = mk_deletion_is_of_room(d) || e->muted >= mk_retention_ms();
+
+	e->message = stays ? emptied(a, was) : MK_STR_NONE;
+	return e->message.p != was.p;
+}
+
+static int covers(struct mk_store *st, const struct mk_deletion *d, const struct mk_value *row, int64_t id)
+{
+	const struct mk_str with = mk_value_str(&row[NEWS_WITH]);      /* the same column in all tables */
+
+	/* A private conversation in a room has the occupant's full address. */
+	return mk_deletion_covers(st, d, &(struct mk_stored_copy){ mk_value_str(&row[0]), with, id,
+		with.n != 0 && memchr(with.p, '/', with.n) == NULL });
+}
+
+static int remove_page(struct mk_store *st, const struct mk_deletion *d, const struct mk_rows *page,
+	uint64_t *removed)
+{
+	const struct mk_value **rows = mk_arena_alloc(mk_store_arena(st), page->n * sizeof *rows);
+	uint32_t n = 0;
+	int r = 0;
+
+	for (uint32_t k = 0; r >= 0 && k < page->n; k++)
+		if ((r = covers(st, d, page->row[k].v, page->row[k].v[ENTRY_ID].as.i)) > 0)
+			rows[n++] = page->row[k].v;
+	struct mk_jid *account = r >= 0 && n != 0 ? account_of(rows[0]) : NULL;
+	/* The rows of an account that moves are being copied or erased, and its next region expires them. */
+	if (account != NULL && !mk_region_is_remote(account) &&
+	    (d->reason == MK_DELETE_PURGED || !mk_account_is_moving(account)))
+		r = mk_store_code(entries_forget(st, account, d, rows, n, removed));
+	mk_jid_unref(&account);
+	return r < 0 ? r : 0;
+}
+
+static int merge_page(struct mk_store *st, const struct mk_deletion *d, const struct mk_rows *page,
+	uint64_t *removed)
+{
+	int r = 0;
+
+	(void)removed;
+	for (uint32_t k = 0; r == 0 && k < page->n; k++)
+		r = covers(st, d, page->row[k].v, page->row[k].v[NEWS_LAST].as.i);
+	struct mk_jid *account = r > 0 ? account_of(page->row[0].v) : NULL;
+	if (account != NULL)
+		r = mk_store_code(settle(st, account, NULL, NULL, NULL, NULL));
+	mk_jid_unref(&account);
+	return r < 0 ? r : 0;
+}
+
+static int remove_copies(struct mk_inst *i, struct mk_store *st, const struct mk_deletion *d, uint64_t *n)
+{
+	const uint64_t before = *n;
+	int r = 0;
+
+	if (d->retraction != NULL)
+		return mk_store_failure(missed_retraction(st, d->retraction));
+	/* limit.c merges the deltas that retention covers. */
+	if (d->reason == MK_DELETE_PURGED) {
+		r = mk_deletion_each_page(st, d, &inbox_news, merge_page, n);
+		if (!d->is_dry_run)
+			purged_until = mk_uid();
+	}
+	if (r == 0)
+		r = mk_deletion_each_page(st, d, &inbox_entry, remove_page, n);
+	if (r == 0)
+		r = mk_deletion_each_page(st, d, &inbox_bin, remove_page, n);
+	if (d->reason == MK_DELETE_EXPIRED)
+		mk_metric_add(i, EXPIRED, (int64_t)(*n - before));
+	return r;
+}
+
+const struct mk_copy_holder inbox_holder = { sizeof inbox_holder,
+	MK_DELETE_EXPIRED | MK_DELETE_PURGED | MK_DELETE_RETRACTED_ABSENT, remove_copies, "inbox" };
+
+enum mk_store_status copies_expire(struct mk_inst *i, struct mk_store *st, const struct mk_value *owner,
+	int64_t until)
+{
+	const struct mk_deletion d = { .size = sizeof d, .reason = MK_DELETE_EXPIRED, .inst = i,
+		.until = until };
+	const struct mk_value end = mk_int(until + 1);
+	struct mk_cursor c = { 0 };
+	uint64_t n = 0;
+
+	for (int k = 0; k < 2 && c.status == MK_STORE_OK; k++) {
+		c = (struct mk_cursor){ .table = k == 0 ? &inbox_entry : &inbox_bin, .partition = owner,
+			.before = &end };
+		MK_EACH_PAGE(page, st, &c)
+			if (remove_page(st, &d, page, &n) < 0)
+				return MK_STORE_RETRY;
+	}
+	mk_metric_add(i, EXPIRED, (int64_t)n);
+	return c.status;
+}
+
+enum mk_store_status entry_check_purged(struct mk_store *st, const struct mk_jid *account, struct entry *e,
+	bool is_replayed)
+{
+	struct mk_deletion d = { .size = sizeof d, .reason = MK_DELETE_PURGED, .owner = account };
+	struct mk_jid *peer = NULL;
+
+	if ((!is_replayed && e->id > purged_until) || mk_jid_parse(e->with, &peer) < 0)
+		return MK_STORE_OK;
+	int r = mk_tombstone_is_purged(st, account, mk_jid_bare(peer), e->id);
+	if (r == 0 && mk_jid_is_bare(peer) && mk_claim_domain(peer).n != 0) {
+		d.owner = peer;
+		r = mk_tombstone_is_purged(st, peer, MK_STR_NONE, e->id);
+	}
+	if (r > 0)
+		entry_forget(mk_store_arena(st), &d, e);
+	mk_jid_unref(&peer);
+	return r < 0 ? MK_STORE_RETRY : MK_STORE_OK;
+}

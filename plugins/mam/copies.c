@@ -1,0 +1,96 @@
+/*
+ * mam/copies.c - the archive's part of mk_copies_delete. In jobs.
+ *
+ * Retention is the exception: keep.c applies it in steps, and then calls the other holders.
+ */
+#include "moved.h"
+
+/* Those of a page that say something yet: moved to its front; how many. */
+static uint32_t unsaid(struct box_page *page)
+{
+	uint32_t n = 0;
+
+	for (uint32_t k = 0; k < page->n; k++)
+		if (page->e[k].is_shared || page->e[k].xml.n != 0)
+			page->e[n++] = page->e[k];
+	return n;
+}
+
+/* Their words go, and with them what there was to deliver. */
+static enum mk_store_status blank(struct mk_store *st, struct owner o, const struct entry *e,
+	uint32_t n)
+{
+	struct mk_arena *a = mk_store_arena(st);
+	struct mk_value (*key)[3] = mk_arena_alloc(a, n * sizeof *key);
+	struct mk_write *w = mk_arena_alloc(a, n * sizeof *w);
+	enum mk_store_status s;
+
+	for (uint32_t k = 0; k < n; k++) {
+		key[k][0] = mk_text(o.domain);
+		key[k][1] = mk_text(o.user);
+		key[k][2] = mk_int(e[k].id);
+		w[k] = (struct mk_write){ MK_WRITE_DELETE, &archive_waiting, key[k], MK_ANY };
+	}
+	s = mk_batch(st, w, n, NULL);
+	return s == MK_STORE_OK ? box_blank(st, o, e, n) : s;
+}
+
+struct purging {
+	struct mk_store *st;
+	const struct mk_deletion *d;
+	struct owner owner;
+	bool is_noted;
+	uint64_t *removed;
+	int64_t last;
+	enum mk_store_status status;
+};
+
+static bool purge_part(void *arg, struct box_page *part)
+{
+	struct purging *p = arg;
+	const bool has_peer = p->d->peer.n != 0;
+
+	p->last = part->e[part->n - 1].id;
+	/* An archive has no holes (XEP-0313 3.2), so messages in its middle lose only their content. */
+	uint32_t n = has_peer ? unsaid(part) : part->n;
+	if (n != 0 && !p->d->is_dry_run) {
+		/* A full backend takes no note, but must still delete. */
+		p->is_noted = has_peer || purged_note(p->st, p->owner, p->last) == MK_STORE_OK;
+		p->status = (has_peer ? blank : box_delete)(p->st, p->owner, part->e, n);
+		if (p->status != MK_STORE_OK)
+			return false;
+		report_removed(p->st, p->owner, part->e, n);
+	}
+	*p->removed += n;
+	return true;
+}
+
+static enum mk_store_status purge(struct mk_store *st, const struct mk_deletion *d, uint64_t *n)
+{
+	const struct owner o = owner_of(d->owner);
+	const struct box_range r = { .after = INT64_MIN, .before = d->until + (d->until != INT64_MAX),
+		.with = d->peer };
+	struct purging p = { .st = st, .d = d, .owner = o, .is_noted = true, .removed = n };
+	enum mk_store_status s = box_each_part(st, o, &r, purge_part, &p);
+
+	if (s == MK_STORE_OK)
+		s = p.status;
+	if (s != MK_STORE_OK || d->is_dry_run || d->peer.n != 0)
+		return s;
+	if (!p.is_noted && purged_note(st, o, p.last) != MK_STORE_OK)
+		mk_log(NULL, MK_WARN, "a purge could not be noted, so an import may bring its messages back",
+			"owner=%s", mk_jid_full(d->owner));
+	s = days_delete_of(st, o, r.before != INT64_MAX ? r.before : mk_uid());
+	if (s == MK_STORE_OK)
+		s = runs_delete(st, o, r.before);
+	return s == MK_STORE_OK ? moved_delete(st, o, r.before) : s;
+}
+
+static int remove_copies(struct mk_inst *i, struct mk_store *st, const struct mk_deletion *d, uint64_t *n)
+{
+	(void)i;
+	return mk_store_failure(d->retraction != NULL ? retract_missed(st, d->retraction) : purge(st, d, n));
+}
+
+const struct mk_copy_holder archive_holder = { sizeof archive_holder,
+	MK_DELETE_PURGED | MK_DELETE_RETRACTED_ABSENT, remove_copies, "archive" };

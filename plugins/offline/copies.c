@@ -1,0 +1,58 @@
+/*
+ * offline/copies.c - the part of offline storage in mk_copies_delete. In jobs.
+ */
+#include "offline.h"
+
+static int is_covered(struct mk_store *st, const struct mk_deletion *d, const struct mk_value *row)
+{
+	struct mk_stored_copy c = { .domain = mk_value_str(&row[0]), .uid = row[COL_UID].as.i };
+	struct mk_elem *message;
+
+	if (d->reason == MK_DELETE_PURGED &&
+	    mk_elem_read(mk_store_arena(st), mk_value_str(&row[COL_STANZA]), &message) == 0) {
+		c.peer = mk_strz(mk_elem_attr(message, "from"));
+		c.is_groupchat = mk_streq(mk_elem_attr(message, "type"), "groupchat");
+		/* A room's own notices tell the user of his membership. */
+		if (c.is_groupchat && c.peer.n != 0 && strchr(c.peer.p, '/') == NULL)
+			return 0;
+	}
+	return mk_deletion_covers(st, d, &c);
+}
+
+static int remove_page(struct mk_store *st, const struct mk_deletion *d, const struct mk_rows *page,
+	uint64_t *removed)
+{
+	struct mk_write *w = mk_arena_alloc(mk_store_arena(st), page->n * sizeof *w);
+	uint32_t n = 0;
+
+	for (uint32_t k = 0; k < page->n; k++) {
+		int r = is_covered(st, d, page->row[k].v);
+
+		if (r < 0)
+			return r;
+		if (r > 0)
+			w[n++] = (struct mk_write){ MK_WRITE_DELETE, &offline_message, page->row[k].v, 0 };
+	}
+	if (!d->is_dry_run && mk_write_each(st, w, n, NULL) != MK_STORE_OK)
+		return -MK_EAGAIN;
+	*removed += n;
+	return 0;
+}
+
+static int remove_copies(struct mk_inst *i, struct mk_store *st, const struct mk_deletion *d, uint64_t *n)
+{
+	const uint64_t before = *n;
+
+	if (d->retraction != NULL)
+		return mk_store_failure(retract_stored(st, d->retraction));
+	int r = mk_deletion_each_page(st, d, &offline_message, remove_page, n);
+	if (d->reason == MK_DELETE_EXPIRED && *n != before) {
+		mk_metric_add(i, EXPIRED, (int64_t)(*n - before));
+		mk_log(i, MK_NOTICE, "undelivered messages were older than the archive's retention",
+			"removed=%llu", (unsigned long long)(*n - before));
+	}
+	return r;
+}
+
+const struct mk_copy_holder offline_holder = { sizeof offline_holder,
+	MK_DELETE_EXPIRED | MK_DELETE_PURGED | MK_DELETE_RETRACTED_ABSENT, remove_copies, "offline" };
