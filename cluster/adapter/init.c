@@ -18,6 +18,7 @@
 #include "cluster/node/heartbeat.h"
 #include "cluster/node/id.h"
 #include "cluster/node/inner.h"
+#include "cluster/node/promise.h"
 #include "cluster/node/tunnels.h"
 #include "cluster/proxy/proxy.h"
 #include "ctl/cmd.h"
@@ -186,6 +187,8 @@ static const struct mk_cluster_ops ops = {
 	.node_table_restored = mk_node_table_restored,
 	.certificates_choose = mk_certificates_choose,
 	.certificates_commit = mk_certificates_commit,
+	.promises_start = mk_promises_start_early,
+	.promises_stop = mk_promises_stop,
 	.tunnels_open = mk_tunnels_open,
 	.tunnels_listen = mk_tunnels_listen,
 	.tunnels_dial = mk_tunnels_dial,

@@ -2,15 +2,17 @@
  * adapter/isolation.c - bounds the time for which a node accepts credentials that may have been revoked
  *
  * A node keeps passwords, tokens, suspensions and domains in memory, and learns of changes from the node that
- * made them. That memory is confirmed up to now while every other node is reachable and no catch-up is
- * pending. Otherwise it is confirmed only up to the last time that it was read from storage, which is then
- * repeated after half of cluster.max_isolation. Logins are accepted for max_isolation after the confirmation.
+ * made them. That memory is confirmed up to now, until a node is lost or a catch-up is pending. Then it has
+ * to be read from storage. Once is enough, because a lost node has no lease, and changes nothing more. Only
+ * for a node of a release without leases is the reading repeated. Logins are accepted for max_isolation after
+ * the confirmation, or after the last promise of the lost nodes (cluster/lease).
  *
  * The result is a deadline, so logins are refused in time even if storage hangs or this process stalls.
  * The state belongs to worker 0.
  */
 #include "cluster/adapter/isolation.h"
 
+#include <sys/param.h>
 #include <meerkat/server.h>
 
 #include "account/account.h"
@@ -19,6 +21,7 @@
 #include "cluster/adapter/adapter.h"
 #include "cluster/admin/admin.h"
 #include "cluster/node/id.h"
+#include "cluster/node/inner.h"
 #include "loop/job.h"
 #include "main/notify.h"
 #include "store/store.h"
@@ -26,6 +29,7 @@
 
 #define CHECKS       8                 /* within max_isolation, at least        */
 #define CHECK_MAX_MS 1000
+#define DUE_MAX_MS   15000             /* until storage is read, at most        */
 #define ROWS_MAX     2048              /* of the table of nodes; it never has as many */
 
 struct names { char **v; size_t n; };
@@ -34,11 +38,10 @@ static _Atomic int64_t limit_ms;
 static _Atomic bool has_left[MK_NODES_MAX];
 static struct {
 	struct mk_wtimer timer;
-	struct names others;           /* the nodes that storage lists, or that were up since it was read */
+	struct names others;           /* the nodes that may have served since storage was read */
 	mk_usec checked;
 	mk_usec confirmed;             /* no change before this time was missed */
 	mk_usec gap_end;               /* a change up to this time may have been missed */
-	mk_usec listed;                /* when the nodes were read from storage; 0: never */
 	bool is_running, is_listing, is_refusing;
 } here;
 
@@ -87,18 +90,15 @@ static void on_node(struct mk_inst *i, enum mk_cluster_event what, int peer)
 		add_peer(NULL, peer);
 }
 
-/* The name of a node that may be running unheard, or NULL. *is_alone_out: no peer is up. */
-static const char *missing_node(bool *is_alone_out)
+/* The name of a node that may be running unheard, or NULL. */
+static const char *missing_node(void)
 {
 	const char *missing = NULL;
 
-	*is_alone_out = true;
 	for (size_t k = 0; k < here.others.n; k++) {
 		int peer = mk_node_named(mk_strz(here.others.v[k]));
 
-		if (mk_adapter_is_up(peer))
-			*is_alone_out = false;
-		else if (peer < 0 || !atomic_load(&has_left[peer]))
+		if (!mk_adapter_is_up(peer) && (peer < 0 || !atomic_load(&has_left[peer])))
 			missing = here.others.v[k];
 	}
 	return missing;
@@ -108,7 +108,19 @@ static const char *missing_node(bool *is_alone_out)
 
 struct listing { struct mk_job job; struct names names; bool is_read; };
 
-static bool is_half_over(mk_usec since) { return mk_now_usec() - since >= atomic_load(&limit_ms) * 500; }
+static bool is_due(mk_usec since)
+{
+	int64_t half = atomic_load(&limit_ms) / 2;
+
+	return mk_now_usec() - since >= MIN(half, DUE_MAX_MS) * 1000;
+}
+
+static bool needs_no_lease(struct mk_str name)
+{
+	int peer = mk_node_named(name);
+
+	return peer >= 0 && !mk_node_knows(peer, MK_LEASES_SINCE);
+}
 
 static void read_nodes(struct mk_job *job, void *store)
 {
@@ -120,7 +132,7 @@ static void read_nodes(struct mk_job *job, void *store)
 	l->is_read = mk_query(store, &mk_node_id_table, &scope, &range, &rows) == MK_STORE_OK;
 	/* Rows with a negative number are not nodes. */
 	for (uint32_t k = 0; l->is_read && k < rows.n; k++)
-		if (rows.row[k].v[1].as.i >= 0)
+		if (rows.row[k].v[1].as.i >= 0 && needs_no_lease(mk_value_str(&rows.row[k].v[2])))
 			names_add(&l->names, mk_value_str(&rows.row[k].v[2]));
 	mk_store_job_end(store);
 }
@@ -132,12 +144,12 @@ static void on_nodes_read(struct mk_job *job)
 
 	here.is_listing = false;
 	if (l->is_read && here.is_running) {
+		if (missing_node() != NULL)
+			here.gap_end = mk_now_usec();
 		names_free(&here.others);
 		here.others = l->names;
-		here.listed = mk_now_usec();
 		mk_cluster_each(add_peer, NULL);
-		if (is_half_over(here.confirmed))
-			mk_admin_refresh_soon();
+		mk_admin_refresh_soon();
 	} else {
 		names_free(&l->names);
 	}
@@ -187,22 +199,20 @@ static void check(struct mk_wtimer *timer)
 {
 	int64_t limit = atomic_load(&limit_ms);
 	mk_usec now = mk_now_usec(), refreshed = mk_accounts_last_refresh();
-	bool is_alone;
-	const char *missing = missing_node(&is_alone);
+	mk_usec promised = mk_node_all_promised_at();
+	const char *missing = missing_node();
 
 	/* After a stall, the failure detector has not yet noticed whether the peers are still there. */
-	if (missing != NULL || (limit != 0 && here.others.n != 0 && is_half_over(here.checked)))
+	if (missing != NULL || (limit != 0 && here.others.n != 0 && is_due(here.checked)))
 		here.gap_end = now;
 	here.checked = now;
 	if (refreshed >= here.gap_end && refreshed >= mk_admin_last_missed())
 		here.confirmed = now;
 	else if (refreshed > here.confirmed)
 		here.confirmed = refreshed;
-	mk_logins_accept_until(limit != 0 ? here.confirmed + limit * 1000 : 0);
+	mk_logins_accept_until(limit != 0 ? MAX(here.confirmed, promised) + limit * 1000 : 0);
 	report(missing);
-	/* Only storage can tell a node without peers that another one has been added. */
-	if (limit != 0 &&
-	    (here.listed == 0 || is_half_over(here.confirmed) || (is_alone && is_half_over(here.listed))))
+	if (limit != 0 && is_due(here.confirmed))
 		start_listing();
 	mk_wtimer_start(timer, limit != 0 && limit / CHECKS < CHECK_MAX_MS ? limit / CHECKS : CHECK_MAX_MS,
 		check);
@@ -217,6 +227,7 @@ void mk_isolation_start(struct mk_worker *w, void *arg)
 	mk_metric_bump(metric(), 0);
 	here.is_running = true;
 	here.checked = here.confirmed = mk_now_usec();
+	mk_cluster_each(add_peer, NULL);
 	check(&here.timer);
 }
 

@@ -43,11 +43,24 @@ unsigned mk_fence_reported_by(const struct peer *p, uint64_t process)
 	return 0;
 }
 
+/* Without the database, members go on only while all of them grant. A newcomer's grant is not needed. */
+static bool is_newcomer(const struct mk_lease *l)
+{
+	int k = mk_view_named(&l->view, l->name);
+
+	return k < 0 || (l->view.member[k].flags & (MK_VIEW_JOINING | MK_VIEW_LEFT));
+}
+
 mk_usec mk_fence_wait(const struct mk_lease *l)
 {
 	const struct mk_view *v = &l->view;
+	mk_usec own = is_newcomer(l) ? l->conf.takeover_wait : v->wait;
+	mk_usec wait = later_of(own, later_of(v->wait, v->former_wait));
 
-	return v->wait != 0 && v->former_wait != 0 ? with_margin(later_of(v->wait, v->former_wait)) : 0;
+	if (own == 0 || v->wait == 0 || v->former_wait == 0)
+		return 0;
+	/* A view that this node knows to be outdated comes from a restore. */
+	return with_margin(v->epoch < l->conf.before.epoch ? earlier_of(wait, SHORT_WAIT) : wait);
 }
 
 /* ---- excluding ----------------------------------------------------------------------- */
@@ -110,16 +123,29 @@ static bool majority_excludes(const struct mk_lease *l, const struct mk_view_mem
 	       (t.ours > t.others || now - lost_at > scaled(l, UNROUTABLE_TIME));
 }
 
-/*
- * Without the database, members go on only while all of them grant. So only a member, or the next process
- * of one, can know that the others have paused.
- */
-static bool may_outwait(const struct mk_lease *l)
+bool mk_fence_is_lone_newcomer(const struct mk_lease *l)
 {
-	int k = mk_view_named(&l->view, l->name);
+	if (!is_newcomer(l))
+		return false;
+	EACH_MEMBER(m, &l->view) {
+		const struct peer *p = mk_lease_peer(l, m->process);
 
-	return k >= 0 && !(l->view.member[k].flags & (MK_VIEW_JOINING | MK_VIEW_LEFT)) &&
-	       mk_fence_wait(l) != 0;
+		if (p != NULL && !p->is_fenced && p->lost_at == 0)
+			return false;
+	}
+	return true;
+}
+
+/*
+ * A member, or the next process of one, knows that the others have paused after the wait. A newcomer only
+ * knows that they have not used a database that would have taken their writes.
+ */
+static bool may_outwait(const struct mk_lease *l, mk_usec now)
+{
+	mk_usec wait = mk_fence_wait(l);
+
+	return wait != 0 && now - l->promised_at >= wait &&
+	       (!is_newcomer(l) || l->row.last_probe - l->row.first_probe >= wait);
 }
 
 bool mk_fence_may_exclude(const struct mk_lease *l, const struct mk_view_member *m, mk_usec now)
@@ -133,7 +159,7 @@ bool mk_fence_may_exclude(const struct mk_lease *l, const struct mk_view_member 
 	if (l->row.back_at != 0 && now - l->row.back_at < scaled(l, RELINK_TIME))
 		return false;
 	t = count_accusers(l, m, now);
-	return t.ours >= t.others || (may_outwait(l) && l->paused_at != 0 &&
+	return t.ours >= t.others || (may_outwait(l, now) && l->paused_at != 0 &&
 		now - later_of(l->paused_at, l->row.unchanged_since) >= mk_fence_wait(l));
 }
 
@@ -181,9 +207,9 @@ static struct tally count_blockers(const struct mk_lease *l, const struct mk_vie
 /* True if neither the database nor a grant of all members has extended the peer's lease for long enough. */
 static bool has_outwaited(const struct mk_lease *l, const struct peer *p, mk_usec now)
 {
-	mk_usec since = later_of(later_of(p->unconfirmed_since, p->granted_at), l->started);
+	mk_usec since = later_of(p->unconfirmed_since, p->granted_at);
 
-	return may_outwait(l) && p->unconfirmed_since != 0 && now - since >= mk_fence_wait(l);
+	return may_outwait(l, now) && p->unconfirmed_since != 0 && now - since >= mk_fence_wait(l);
 }
 
 bool mk_fence_may_remove(const struct mk_lease *l, const struct mk_view_member *m, mk_usec now)

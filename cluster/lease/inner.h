@@ -4,7 +4,7 @@
  * lease.c     grants, and the end of this process's lease
  * fence.c     which members are excluded, and when their leases have certainly ended
  * row.c       reads and changes the view in the database
- * message.c   what nodes send to each other, and what an upgrade hands on
+ * message.c   what nodes send to each other, and what an upgrade or a restart hands on
  */
 #ifndef MK_CLUSTER_LEASE_INNER_H
 #define MK_CLUSTER_LEASE_INNER_H
@@ -12,11 +12,14 @@
 #include "cluster/lease/lease.h"
 
 #define MS INT64_C(1000)
-/* These four grow with the timeout factor. */
+/* These five grow with the timeout factor. */
 #define LEASE_LENGTH   (2000 * MS)
 #define ASK_INTERVAL   (250 * MS)
 #define FRESH_TIME     (1000 * MS)     /* for which a peer's message counts as its present opinion */
 #define ROW_INTERVAL   (1000 * MS)
+#define OUTAGE_TIME    (4000 * MS)     /* between two reads that succeed        */
+/* Caps takeover_wait where it need not outlast a failover of the database. */
+#define SHORT_WAIT     (30000 * MS)
 
 /* Besides the final flags of view.h, a message says this about a member. */
 enum {
@@ -34,7 +37,7 @@ struct peer {
 	mk_usec back_at;               /* when its last long silence ended; 0: it had none */
 	/* The grant that this process has given to it. */
 	mk_usec its_request;           /* by its clock                          */
-	mk_usec granted_at, promised_until;
+	mk_usec granted_at, promised_until;    /* granted_at includes earlier processes of this node */
 	/* The grant that it has given to this process. */
 	mk_usec asked_at, lease_until;
 	/* From its last message. */
@@ -46,6 +49,7 @@ struct peer {
 	mk_usec lost_at;               /* 0: it is not lost                     */
 	mk_usec gone_at;               /* when this process learnt that it is gone */
 	mk_usec unconfirmed_since;     /* the database has not extended its lease since; 0: it may still */
+	mk_usec successor_asked_at;    /* its node has since promised not to take over */
 	bool is_fenced;
 	bool has_stopped;
 };
@@ -54,6 +58,9 @@ struct mk_lease {
 	struct mk_lease_conf conf;
 	char name[MK_NODE_NAME_MAX + 1];
 	mk_usec started;
+	struct mk_lease_memory memory;
+	mk_usec promised_at;           /* not to take over                      */
+	mk_usec all_promised_at;
 	struct mk_view view;           /* with all final flags that this process knows */
 	struct peer *peers[2 * MK_NODES_MAX];
 	uint32_t peers_n;
@@ -66,18 +73,23 @@ struct mk_lease {
 	mk_usec granted_until;         /* by a majority                         */
 	mk_usec confirmed_at;          /* no minority had begun to take over by then */
 	mk_usec end;
+	mk_usec voter_since;
 	mk_usec paused_at;             /* 0: it has a lease                     */
 
 	struct {
 		struct mk_view stored, next;
 		uint64_t version;
 		bool is_known;         /* the last access has read it           */
-		bool is_busy, is_writing;
+		bool is_busy, is_writing, is_probing;
 		bool needs_touch;
+		bool is_own;           /* this process has made the last change */
 		bool needs_wait_change;
 		bool is_trusted;       /* the operator has said that no other member runs */
 		mk_usec began, read_began;     /* the present access; the last one that has read it */
 		mk_usec unchanged_since;
+		mk_usec confirmed_at;  /* it has changed since, and has kept this process */
+		mk_usec refused_at;    /* an access that began then could read it, but not write */
+		mk_usec first_probe, last_probe;       /* of an unbroken series; 0: none */
 		mk_usec back_at;       /* when an outage of the database ended; 0: it had none */
 		mk_usec next_read, next_write;
 	} row;
@@ -121,6 +133,8 @@ void mk_fence_run(struct mk_lease *l, mk_usec now);
 bool mk_fence_may_exclude(const struct mk_lease *l, const struct mk_view_member *m, mk_usec now);
 /* True if m is excluded, and a conditional write may remove it from the view. */
 bool mk_fence_may_remove(const struct mk_lease *l, const struct mk_view_member *m, mk_usec now);
+/* True if this node is not a member, and reaches none. */
+bool mk_fence_is_lone_newcomer(const struct mk_lease *l);
 /* How long a minority waits before it takes over; 0: for ever. */
 mk_usec mk_fence_wait(const struct mk_lease *l);
 

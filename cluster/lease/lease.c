@@ -8,7 +8,7 @@
 #include "base/assert.h"
 #include "base/ban.h"
 
-#define PAUSE_LIMIT (30000 * MS)       /* beyond takeover_wait; then clients should try other nodes */
+#define PAUSE_LIMIT (30000 * MS)       /* beyond SHORT_WAIT; then clients should try other nodes */
 #define FORGET_TIME (60000 * MS)       /* for a silent process that is not a member */
 
 /* ---- peers and the view -------------------------------------------------------------- */
@@ -28,6 +28,7 @@ static struct peer *add_peer(struct mk_lease *l, const char *name, uint64_t proc
 	snprintf(p->name, sizeof p->name, "%.*s", (int)sizeof p->name - 1, name);
 	p->process = process;
 	p->known_at = now;
+	p->granted_at = l->started;
 	return p;
 }
 
@@ -189,6 +190,7 @@ static void count_grants(struct mk_lease *l, mk_usec now)
 {
 	mk_usec until[MK_NODES_MAX], oldest = now;
 	size_t n = 0;
+	bool has_excluded = false;
 
 	EACH_MEMBER(m, &l->view) {
 		const struct peer *p = mk_lease_peer(l, m->process);
@@ -198,31 +200,85 @@ static void count_grants(struct mk_lease *l, mk_usec now)
 			continue;
 		until[n++] = p == NULL ? now + l->length : is_excluded ? 0 : p->lease_until;
 		if (p != NULL)
-			oldest = earlier_of(oldest, is_excluded ? 0 : p->asked_at);
+			oldest = earlier_of(oldest, is_excluded ? p->successor_asked_at : p->asked_at);
+		has_excluded |= is_excluded;
 	}
 	mk_assert(n > 0);
 	qsort(until, n, sizeof *until, latest_first);
 	l->granted_until = until[n / 2];
 	l->confirmed_at = later_of(l->confirmed_at, oldest);
+	if (has_excluded)
+		l->all_promised_at = later_of(l->all_promised_at, oldest);
+}
+
+/* How long a confirmation lasts; 0: for ever. */
+static mk_usec confirmation_time(const struct mk_view *v)
+{
+	return v->wait == 0 || v->former_wait == 0 ? v->wait + v->former_wait
+		: earlier_of(v->wait, v->former_wait);
 }
 
 static void update_end(struct mk_lease *l, mk_usec now)
 {
-	const struct mk_view *v = &l->view;
-	mk_usec wait = v->wait == 0 || v->former_wait == 0 ? v->wait + v->former_wait
-		: earlier_of(v->wait, v->former_wait);
+	mk_usec wait = confirmation_time(&l->view);
+	mk_usec pause_limit = earlier_of(mk_fence_wait(l), SHORT_WAIT) + PAUSE_LIMIT;
 
 	l->granted_until = 0;
 	if (mk_lease_is_voter(l))
 		count_grants(l, now);
+	else
+		l->voter_since = now;
 	l->end = wait != 0 ? earlier_of(l->granted_until, l->confirmed_at + wait) : l->granted_until;
 	if (now < l->end)
 		l->paused_at = 0;
 	else if (l->paused_at == 0)
 		l->paused_at = now;
-	else if (mk_lease_is_voter(l) && now - l->paused_at > mk_fence_wait(l) + PAUSE_LIMIT)
+	else if (now - later_of(l->paused_at, l->voter_since) > pause_limit)
 		l->is_over = true;
 }
+
+/* A database that is full or read-only confirms nothing, but must stay usable while the row is read. */
+mk_usec mk_lease_storage_end(const struct mk_lease *l)
+{
+	mk_usec wait = confirmation_time(&l->view);
+
+	if (wait == 0)
+		return INT64_MAX;
+	return later_of(l->row.confirmed_at + wait, l->row.refused_at + earlier_of(wait, SHORT_WAIT));
+}
+
+/* ---- promises ------------------------------------------------------------------------ */
+
+bool mk_lease_may_promise(const struct mk_lease *l, struct mk_lease_memory *out)
+{
+	*out = l->conf.before;
+	out->takeover_epoch = l->memory.takeover_epoch;
+	return !mk_lease_is_voter(l) && !l->is_over;
+}
+
+void mk_lease_note_promise(struct mk_lease *l, mk_usec at) { l->promised_at = at; }
+
+/* Only a majority asks, since a promise to anybody else would put off a takeover for nothing. */
+bool mk_lease_wants_promise(const struct mk_lease *l, const char *name, const struct mk_lease_memory *its,
+	mk_usec now)
+{
+	int k = mk_view_named(&l->view, name);
+
+	return k >= 0 && l->view.member[k].process == its->process && its->process != l->conf.process &&
+	       (l->view.member[k].flags & MK_VIEW_EXCLUDED) && its->takeover_epoch < l->view.epoch &&
+	       now < l->granted_until;
+}
+
+void mk_lease_take_promise(struct mk_lease *l, const char *name, const struct mk_lease_memory *its,
+	mk_usec asked_at)
+{
+	struct peer *p = mk_lease_peer(l, its->process);
+
+	if (p != NULL && mk_lease_wants_promise(l, name, its, asked_at))
+		p->successor_asked_at = later_of(p->successor_asked_at, asked_at);
+}
+
+mk_usec mk_lease_all_promised_at(const struct mk_lease *l) { return l->all_promised_at; }
 
 /* ---- the interface ------------------------------------------------------------------- */
 
@@ -291,6 +347,7 @@ struct mk_lease *mk_lease_new(const struct mk_lease_conf *c, mk_usec now)
 	struct mk_lease *l = mk_alloc(sizeof *l);
 
 	l->conf = *c;
+	l->memory = c->before;
 	snprintf(l->name, sizeof l->name, "%s", c->name);
 	l->conf.name = l->name;
 	l->started = l->length_since = now;

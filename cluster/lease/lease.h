@@ -14,6 +14,7 @@ struct mk_lease_memory {
 	uint64_t process;              /* the last one that became a member; 0: none did */
 	uint64_t epoch;                /* the highest that it has seen          */
 	bool has_left;
+	uint64_t takeover_epoch;       /* the last in which it tried to take over without a majority */
 };
 
 struct mk_lease_conf {
@@ -44,6 +45,13 @@ void mk_lease_rename(struct mk_lease *l, uint64_t process);
 /* The settings have changed. */
 void mk_lease_configure(struct mk_lease *l, mk_usec extra_time, mk_usec takeover_wait, mk_usec now);
 
+/* ---- for access_row ---- */
+
+/* What has to be on the disk before the access begins. */
+const struct mk_lease_memory *mk_lease_memory(const struct mk_lease *l);
+/* True if the access is also to write some other row, to show that the database takes writes. */
+bool mk_lease_needs_probe(const struct mk_lease *l);
+
 /* ---- events. Call mk_lease_run soon after each. ---- */
 
 /* A link to a process that speaks this protocol is open. */
@@ -53,6 +61,7 @@ bool mk_lease_receive(struct mk_lease *l, const char *name, uint64_t process, st
 	mk_usec now);
 struct mk_lease_row {
 	bool is_written, is_read;
+	bool is_probed;                /* see mk_lease_needs_probe              */
 	const struct mk_view *view;    /* NULL: there is no row                 */
 	uint64_t version;
 };
@@ -68,6 +77,10 @@ void mk_lease_run(struct mk_lease *l, mk_usec now);
 
 /* This process may serve before that time. */
 mk_usec mk_lease_end(const struct mk_lease *l);
+/* From that time on, newcomers may have taken over, so this process must not use the row's database. */
+mk_usec mk_lease_storage_end(const struct mk_lease *l);
+/* When the nodes of all excluded members had last promised not to take over; 0: never. */
+mk_usec mk_lease_all_promised_at(const struct mk_lease *l);
 /* True if this process was excluded, or has been paused for too long. Only a new one can be a member. */
 bool mk_lease_is_over(const struct mk_lease *l);
 /* True if it is over because the others have excluded this process. */
@@ -79,6 +92,25 @@ bool mk_lease_has_stopped(const struct mk_lease *l, uint64_t process);
 const struct mk_view *mk_lease_view(const struct mk_lease *l);
 /* Rises when the view or the result of mk_lease_is_member changes. */
 uint64_t mk_lease_changes(const struct mk_lease *l);
+
+/* ---- the promise of a node that is back, but no member yet, to begin its takeover_wait anew ---- */
+
+/* On that node. Fills in what the members need to know. Until it has a lease object, its disk tells that. */
+bool mk_lease_may_promise(const struct mk_lease *l, struct mk_lease_memory *out);
+/* Call it after a member has asked, and before the answer is sent. */
+void mk_lease_note_promise(struct mk_lease *l, mk_usec at);
+/* On a member: true if it should ask that node. */
+bool mk_lease_wants_promise(const struct mk_lease *l, const char *name, const struct mk_lease_memory *its,
+	mk_usec now);
+/* That node has answered the question of asked_at. */
+void mk_lease_take_promise(struct mk_lease *l, const char *name, const struct mk_lease_memory *its,
+	mk_usec asked_at);
+
+/* ---- restart after a long pause: the very next process, on the same clock, continues the wait ---- */
+
+void mk_lease_pack_wait(const struct mk_lease *l, struct mk_buf *b);
+/* For a lease that has not run yet. With empty or malformed bytes, its wait begins anew. */
+void mk_lease_unpack_wait(struct mk_lease *l, struct mk_str bytes, mk_usec now);
 
 /* ---- upgrade: the new program continues as the same process, on the same clock ---- */
 

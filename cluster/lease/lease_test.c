@@ -5,6 +5,8 @@
  *
  * The network delays and drops messages, but keeps their order. A storage call takes time before and after
  * it has its effect, and may have an effect although it fails.
+ *
+ * The one exception is a member that a newcomer has removed from the view. It may serve, but not use storage.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -18,6 +20,8 @@
 #define NODES   7
 #define FAULTS  14
 #define WAIT    (6 * SECOND)           /* takeover_wait, unless a fault changes it */
+#define LONG_WAIT (180 * SECOND)       /* its default, which is longer than a process stays paused */
+#define FOR_EVER  (100000 * SECOND)
 #define SEEDS   60
 
 struct packet { struct mk_list node; mk_usec due; uint64_t from; size_t n; char bytes[]; };
@@ -27,6 +31,8 @@ struct node {
 	struct mk_lease *lease;        /* NULL: no process runs                 */
 	struct mk_lease_conf conf;
 	struct mk_lease_memory disk;
+	struct mk_buf waited;          /* what a process that restarts hands on */
+	mk_usec promised_at;           /* while it waits for storage            */
 	int64_t drift_ppm;
 	mk_usec stalled_until, runs_since, starts_at;
 	bool has_database;
@@ -34,20 +40,22 @@ struct node {
 	uint64_t heard_process[NODES];
 	uint64_t shown[NODES];         /* the member that it routes to; 0: none */
 	struct mk_list inbox[NODES];
-	struct { mk_usec acts, ends; bool writes; uint64_t version; struct mk_view view;
+	struct { mk_usec acts, ends; bool writes, probes; uint64_t version; struct mk_view view;
 		struct mk_lease_row row; } call;       /* ends 0: none is running */
 };
 
 static struct {
 	uint64_t seed;
 	struct mk_dice dice;
-	mk_usec now;
+	mk_usec now, wait;
 	unsigned n;
 	struct node node[NODES];
 	bool is_cut[NODES][NODES];
 	struct mk_view row;
 	uint64_t version, processes;
 	bool is_taken_over[1024];      /* by process                            */
+	bool is_replaced[1024];        /* a newcomer has removed it             */
+	bool is_read_only;
 	unsigned restarts;
 } w;
 
@@ -98,18 +106,26 @@ static bool is_reachable(void *node, const char *name, uint64_t process)
 static void access_row(void *node, const struct mk_view *next, uint64_t version)
 {
 	struct node *n = node;
-	const struct mk_view *v = mk_lease_view(n->lease);
 	mk_usec most = mk_dice_is(&w.dice, 3) ? 2 * SECOND : 20 * MS;
 
-	if (mk_view_find(next != NULL ? next : v, n->conf.process) >= 0)
-		n->disk = (struct mk_lease_memory){ .process = n->conf.process,
-			.epoch = v->epoch > n->disk.epoch ? v->epoch : n->disk.epoch };
+	n->disk = *mk_lease_memory(n->lease);
+	n->call.probes = mk_lease_needs_probe(n->lease);
 	n->call.acts = w.now + between(1, most);
 	n->call.ends = n->call.acts + between(1, most);
 	n->call.writes = next != NULL;
 	n->call.version = version;
 	if (next != NULL)
 		n->call.view = *next;
+}
+
+static void note_replaced(const struct node *writer)
+{
+	int k = mk_view_named(&w.row, writer->name);
+
+	if (k >= 0 && !(w.row.member[k].flags & (MK_VIEW_JOINING | MK_VIEW_LEFT)))
+		return;
+	for (const struct mk_view_member *m = w.row.member; m < w.row.member + w.row.n; m++)
+		w.is_replaced[m->process] |= mk_view_find(&writer->call.view, m->process) < 0;
 }
 
 /* This goes on while the process stalls, and after it has ended. */
@@ -119,7 +135,10 @@ static void run_database(struct node *n)
 		return;
 	n->call.acts = 0;
 	n->call.row = (struct mk_lease_row){ 0 };
-	if (n->call.writes && n->call.version == w.version && (n->has_database || mk_dice_is(&w.dice, 5))) {
+	n->call.row.is_probed = n->call.probes && n->has_database && !w.is_read_only;
+	if (n->call.writes && n->call.version == w.version && !w.is_read_only &&
+	    (n->has_database || mk_dice_is(&w.dice, 5))) {
+		note_replaced(n);
 		w.row = n->call.view;
 		w.version++;
 		n->call.row.is_written = n->has_database;
@@ -140,6 +159,8 @@ static void empty_inbox(struct node *n)
 static void end_process(struct node *n, mk_usec downtime)
 {
 	mk_lease_free(&n->lease);
+	mk_buf_free(&n->waited);
+	n->promised_at = 0;
 	empty_inbox(n);
 	n->call.ends = 0;
 	n->starts_at = w.now + downtime;
@@ -151,6 +172,8 @@ static void start_process(struct node *n)
 	check(w.processes < sizeof w.is_taken_over, "processes restart without end");
 	n->conf.before = n->disk;
 	n->lease = mk_lease_new(&n->conf, clock_of(n));
+	mk_lease_unpack_wait(n->lease, (struct mk_str){ n->waited.p, n->waited.n }, clock_of(n));
+	mk_lease_note_promise(n->lease, n->promised_at);
 	n->stalled_until = 0;
 	memset(n->shown, 0, sizeof n->shown);
 	memset(n->heard_process, 0, sizeof n->heard_process);
@@ -196,9 +219,40 @@ static void take_over(struct node *n)
 	}
 }
 
+/* As node/promise.c. */
+static void offer_promise(struct node *n)
+{
+	struct mk_lease_memory m = n->disk;
+
+	if (w.now < n->starts_at || w.now < n->stalled_until || w.now % SECOND != 0 || n->call.acts != 0 ||
+	    (n->lease != NULL && !mk_lease_may_promise(n->lease, &m)))
+		return;
+	for (struct node *to = w.node; to < w.node + w.n; to++) {
+		if (to == n || to->lease == NULL || w.now < to->stalled_until ||
+		    w.is_cut[index_of(n)][index_of(to)] || w.is_cut[index_of(to)][index_of(n)] ||
+		    !mk_lease_wants_promise(to->lease, n->name, &m, clock_of(to)))
+			continue;
+		n->promised_at = clock_of(n);
+		if (n->lease != NULL)
+			mk_lease_note_promise(n->lease, n->promised_at);
+		mk_lease_take_promise(to->lease, n->name, &m, clock_of(to));
+	}
+}
+
+static void restart(struct node *n)
+{
+	struct mk_buf waited = { 0 };
+
+	mk_lease_pack_wait(n->lease, &waited);
+	end_process(n, 100 * MS);
+	n->waited = waited;
+	w.restarts++;
+}
+
 static void run_node(struct node *n)
 {
 	run_database(n);
+	offer_promise(n);
 	if (n->lease == NULL && w.now >= n->starts_at && n->has_database && n->call.acts == 0)
 		start_process(n);
 	if (n->lease == NULL || w.now < n->stalled_until)
@@ -212,18 +266,24 @@ static void run_node(struct node *n)
 	}
 	mk_lease_run(n->lease, clock_of(n));
 	take_over(n);
-	if (mk_lease_is_over(n->lease)) {
-		w.restarts++;
-		end_process(n, 100 * MS);
-	}
+	if (mk_lease_is_over(n->lease))
+		restart(n);
+}
+
+static bool may_use_storage(const struct node *n) { return clock_of(n) < mk_lease_storage_end(n->lease); }
+
+static bool is_owner(const struct node *n)
+{
+	return serves(n) && (!w.is_replaced[n->conf.process] || may_use_storage(n));
 }
 
 /* Each node that serves must leave alone the accounts of each other one that does. */
 static void check_one_owner(void)
 {
 	for (const struct node *a = w.node; a < w.node + w.n; a++)
-		for (const struct node *b = w.node; b < w.node + w.n && serves(a); b++)
-			check(!serves(b) || a == b || a->shown[index_of(b)] == b->conf.process, "two owners");
+		for (const struct node *b = w.node; b < w.node + w.n && is_owner(a); b++)
+			check(!is_owner(b) || a == b || a->shown[index_of(b)] == b->conf.process,
+				"two owners");
 }
 
 static void run_for(mk_usec time)
@@ -272,7 +332,8 @@ static void upgrade(struct node *n)
 		return;
 	mk_lease_pack(n->lease, &state);
 	end_process(n, 0);
-	n->conf.before = (struct mk_lease_memory){ .epoch = n->disk.epoch };
+	n->conf.before = n->disk;
+	n->conf.before.process = 0;
 	n->lease = mk_lease_new(&n->conf, clock_of(n));
 	check(mk_lease_unpack(n->lease, (struct mk_str){ state.p, state.n }, clock_of(n)), "a state is refused");
 	memset(n->heard_process, 0, sizeof n->heard_process);
@@ -282,7 +343,7 @@ static void upgrade(struct node *n)
 static void configure(struct node *n)
 {
 	n->conf.extra_time = between(0, 1) * between(0, 8 * SECOND);
-	n->conf.takeover_wait = between(3 * SECOND, 2 * WAIT);
+	n->conf.takeover_wait = between(3 * SECOND, 2 * w.wait);
 	if (n->lease != NULL)
 		mk_lease_configure(n->lease, n->conf.extra_time, n->conf.takeover_wait, clock_of(n));
 }
@@ -334,17 +395,18 @@ static void expect_serving(unsigned count, mk_usec within, const char *what)
 		check(w.now < until, what);
 }
 
-static void begin(uint64_t seed, unsigned nodes)
+static void begin_with(uint64_t seed, unsigned nodes, mk_usec wait)
 {
 	for (struct node *n = w.node; n < w.node + w.n; n++)
 		end_process(n, 0);
 	memset(&w, 0, sizeof w);
 	w.seed = seed;
+	w.wait = wait;
 	w.dice = (struct mk_dice){ seed };
 	w.n = nodes != 0 ? nodes : (unsigned)between(1, NODES);
 	for (struct node *n = w.node; n < w.node + NODES; n++) {
 		n->name[0] = (char)('a' + index_of(n));
-		n->conf = (struct mk_lease_conf){ .name = n->name, .timeout_factor = 1, .takeover_wait = WAIT,
+		n->conf = (struct mk_lease_conf){ .name = n->name, .timeout_factor = 1, .takeover_wait = wait,
 			.arg = n, .send = send_packet, .is_reachable = is_reachable, .access_row = access_row };
 		n->drift_ppm = between(-9000, 9000);
 		n->has_database = true;
@@ -355,17 +417,26 @@ static void begin(uint64_t seed, unsigned nodes)
 	run_for(3 * SECOND);
 }
 
-static void play_random_faults(uint64_t seed)
+static void begin(uint64_t seed, unsigned nodes) { begin_with(seed, nodes, WAIT); }
+
+/* In every third run, some nodes never come back. */
+static void play_random_faults(uint64_t seed, mk_usec wait)
 {
-	begin(seed, 0);
+	unsigned rest;
+
+	begin_with(seed, 0, wait);
 	for (int k = 0; k < FAULTS; k++) {
 		cause_fault();
-		run_for(between(0, mk_dice_is(&w.dice, 40) ? 100 * MS : mk_dice_is(&w.dice, 60) ? WAIT : 3 * WAIT));
+		run_for(between(0, mk_dice_is(&w.dice, 40) ? 100 * MS
+			: mk_dice_is(&w.dice, 60) ? wait : 3 * wait));
 	}
+	rest = seed % 3 == 0 ? (unsigned)between(1, w.n) : w.n;
+	for (unsigned k = rest; k < w.n; k++)
+		end_process(&w.node[k], FOR_EVER);
 	split(1);
 	set_database(true);
 	run_for(2 * WAIT);
-	expect_serving(w.n, 120 * SECOND, "not all nodes serve after the faults");
+	expect_serving(rest, 96 * SECOND + 4 * wait, "not all nodes serve after the faults");
 }
 
 static void cut_off(unsigned first, unsigned count)
@@ -422,13 +493,159 @@ static void lost_commits_are_written_again(uint64_t seed)
 	check(serving() == 2 && w.row.epoch > epoch, "an older view holds after the database was restored");
 }
 
+static void expect_steady(unsigned count, mk_usec time, const char *what)
+{
+	for (mk_usec until = w.now + time; w.now < until; run_for(STEP))
+		check(serving() == count, what);
+}
+
+static void a_promise_lifts_the_limit(uint64_t seed, mk_usec downtime)
+{
+	begin(seed, 3);
+	set_database(false);
+	end_process(&w.node[2], downtime);
+	run_for(downtime + 2 * SECOND);
+	expect_steady(2, 5 * WAIT, "the majority pauses although the lost node has promised");
+	cut_off(2, 1);
+	w.node[2].has_database = true;
+	expect_serving(0, WAIT + SECOND, "a promise lasts for ever");
+	expect_serving(1, 5 * WAIT, "the node never takes over after its promise");
+}
+
+static void no_promise_follows_a_takeover(uint64_t seed)
+{
+	begin(seed, 3);
+	w.node[0].has_database = w.node[1].has_database = false;
+	cut_off(2, 1);
+	for (mk_usec until = w.now + 5 * WAIT; w.row.n == 3; run_for(STEP))
+		check(w.now < until, "the minority does not take over");
+	end_process(&w.node[2], 0);
+	set_database(false);
+	split(1);
+	expect_steady(0, WAIT, "members go on that were taken over");
+}
+
+static void the_wait_outlasts_a_restart(uint64_t seed)
+{
+	unsigned rest = 1 + seed % 2;
+
+	begin_with(seed, 2 * rest + 1, LONG_WAIT);
+	for (unsigned k = rest; k < w.n; k++)
+		end_process(&w.node[k], FOR_EVER);
+	run_for(64 * SECOND);
+	check(w.restarts == rest, "a paused node keeps its clients for over a minute");
+	expect_steady(0, LONG_WAIT - 64 * SECOND, "the rest does not wait");
+	expect_serving(rest, 30 * SECOND, "the wait begins anew after a restart");
+}
+
+static void a_node_that_returns_ends_the_wait(uint64_t seed, mk_usec downtime)
+{
+	begin_with(seed, 3, LONG_WAIT);
+	end_process(&w.node[1], downtime);
+	end_process(&w.node[2], FOR_EVER);
+	run_for(downtime);
+	expect_serving(2, 25 * SECOND, "two of three nodes wait");
+}
+
+/* Adds a node that reaches no other one. */
+static struct node *add_newcomer(void)
+{
+	cut_off(w.n++, 1);
+	return &w.node[w.n - 1];
+}
+
+static void newcomers_take_over(uint64_t seed)
+{
+	begin(seed, 3);
+	add_newcomer();
+	expect_steady(3, 3 * WAIT, "a newcomer takes over from members that write the row");
+	w.is_read_only = true;
+	expect_steady(3, 3 * WAIT, "members pause while the database takes no writes");
+	w.is_read_only = false;
+	expect_steady(3, 3 * WAIT, "a newcomer counts the time in which nobody could write");
+	for (unsigned k = 0; k < 3; k++)
+		w.node[k].has_database = false;
+	w.is_cut[3][0] = w.is_cut[0][3] = false;
+	expect_steady(3, 3 * WAIT, "a newcomer takes over although it reaches a member");
+	cut_off(3, 1);
+	expect_steady(3, WAIT, "a newcomer does not wait");
+	expect_serving(4, 8 * WAIT, "a newcomer waits for ever");
+	set_database(true);
+	expect_serving(1, WAIT, "members go on after they have read the row");
+}
+
+static void without_a_wait_only_the_operator_decides(uint64_t seed)
+{
+	struct mk_buf names = { 0 };
+
+	begin_with(seed, 3, 0);
+	for (unsigned k = 0; k < 3; k++)
+		end_process(&w.node[k], FOR_EVER);
+	add_newcomer()->conf.takeover_wait = WAIT;
+	expect_steady(0, 5 * WAIT, "a newcomer takes over from members that have no time limit");
+	mk_lease_declare_off(w.node[3].lease, &names);
+	expect_serving(1, 15 * SECOND, "a newcomer ignores the operator");
+	mk_buf_free(&names);
+}
+
+/* Whatever state the faults have left the node in. */
+static void the_operator_ends_every_wait(uint64_t seed)
+{
+	struct mk_buf names = { 0 };
+
+	begin_with(seed, 0, LONG_WAIT);
+	for (int k = 0; k < FAULTS; k++) {
+		cause_fault();
+		run_for(between(0, 2 * SECOND));
+	}
+	for (unsigned k = 1; k < w.n; k++)
+		end_process(&w.node[k], FOR_EVER);
+	set_database(true);
+	for (run_for(4 * WAIT); w.node[0].lease == NULL;)
+		run_for(WAIT);
+	mk_lease_declare_off(w.node[0].lease, &names);
+	expect_serving(1, 15 * SECOND, "a node ignores the operator");
+	mk_buf_free(&names);
+}
+
+/* The database's own tools bring back a view whose processes no node remembers. */
+static void a_restored_view_has_a_short_wait(uint64_t seed)
+{
+	static struct mk_view dump;
+
+	begin_with(seed, 3, LONG_WAIT);
+	dump = w.row;
+	for (unsigned k = 0; k < 3; k++)
+		end_process(&w.node[k], 0);
+	expect_serving(3, 60 * SECOND, "a cold start waits");
+	run_for(WAIT);
+	for (unsigned k = 0; k < 3; k++)
+		end_process(&w.node[k], k == 0 ? 0 : FOR_EVER);
+	w.row = dump;
+	w.version++;
+	expect_serving(1, 45 * SECOND, "a start from a restored view takes as long as takeover_wait");
+}
+
+static void an_upgrade_brings_its_wait(uint64_t seed)
+{
+	begin(seed, 3);
+	while (w.node[0].call.acts != 0)
+		run_for(STEP);
+	w.node[0].conf.takeover_wait = LONG_WAIT;
+	upgrade(&w.node[0]);
+	check(may_use_storage(&w.node[0]), "an upgrade holds up storage");
+	run_for(3 * WAIT);
+	check(w.row.wait == LONG_WAIT && w.row.former_wait == LONG_WAIT, "the former default stays");
+}
+
 int main(int argc, char **argv)
 {
 	uint64_t first = argc > 1 ? strtoull(argv[1], NULL, 10) : 1;
 	uint64_t last = argc > 2 ? strtoull(argv[2], NULL, 10) : argc > 1 ? first : SEEDS;
 
 	for (uint64_t seed = first; seed <= last; seed++) {
-		play_random_faults(seed);
+		play_random_faults(seed, seed % 20 == 0 ? LONG_WAIT / 2 : WAIT);
+		the_operator_ends_every_wait(seed);
 		if (seed % 10 > 1)
 			continue;
 		majority_takes_over_without_database(seed, 0);
@@ -436,8 +653,17 @@ int main(int argc, char **argv)
 		one_half_goes_on(seed);
 		nobody_restarts_if_all_stall(seed);
 		lost_commits_are_written_again(seed);
+		a_promise_lifts_the_limit(seed, SECOND);
+		a_promise_lifts_the_limit(seed, 2 * WAIT);
+		no_promise_follows_a_takeover(seed);
+		the_wait_outlasts_a_restart(seed);
+		a_node_that_returns_ends_the_wait(seed, seed % 2 == 0 ? 10 * SECOND : 90 * SECOND);
+		newcomers_take_over(seed);
+		without_a_wait_only_the_operator_decides(seed);
+		a_restored_view_has_a_short_wait(seed);
+		an_upgrade_brings_its_wait(seed);
 	}
-	play_random_faults(533);       /* half of the members crash while another one joins */
+	play_random_faults(533, WAIT); /* half of the members crash while another one joins */
 	lost_commits_are_written_again(1040);  /* a node serves before its first write has returned */
 	for (struct node *n = w.node; n < w.node + w.n; n++)
 		end_process(n, 0);

@@ -1,5 +1,5 @@
 /*
- * lease/message.c - what nodes send to each other, and what an upgrade hands on
+ * lease/message.c - what nodes send to each other, and what an upgrade or a restart hands on
  *
  * There is one kind of message. It has the sender's whole opinion, so a lost one needs no repair:
  *
@@ -17,6 +17,8 @@
 
 #define TIME_MAX   (INT64_MAX / 4)
 #define LENGTH_MAX (86400000 * MS)
+#define TAG_ROW_CONFIRMED 1
+#define TAG_ROW_REFUSED   2
 
 static void add_view(struct mk_buf *b, const struct mk_view *v)
 {
@@ -198,17 +200,25 @@ void mk_lease_pack(const struct mk_lease *l, struct mk_buf *b)
 		mk_field_add_int(b, (uint64_t)p->lease_until);
 		mk_field_add_int(b, p->is_fenced);
 	}
+	mk_field_add_tagged(b, TAG_ROW_CONFIRMED, (uint64_t)l->row.confirmed_at);
+	mk_field_add_tagged(b, TAG_ROW_REFUSED, (uint64_t)l->row.refused_at);
+}
+
+/* NULL if there is no room for it. */
+static struct peer *read_peer(struct mk_lease *l, struct mk_fields *f, mk_usec now)
+{
+	struct mk_str text = mk_field_str(f, MK_NODE_NAME_MAX);
+	char name[MK_NODE_NAME_MAX + 1] = "";
+
+	if (text.n != 0)
+		memcpy(name, text.p, text.n);
+	return mk_lease_add_peer(l, name, mk_field_u64(f), now);
 }
 
 static void unpack_peer(struct mk_lease *l, struct mk_fields *f, mk_usec now)
 {
-	struct mk_str text = mk_field_str(f, MK_NODE_NAME_MAX);
-	char name[MK_NODE_NAME_MAX + 1] = "";
-	struct peer ignored, *p;
+	struct peer ignored, *p = read_peer(l, f, now);
 
-	if (text.n != 0)
-		memcpy(name, text.p, text.n);
-	p = mk_lease_add_peer(l, name, mk_field_u64(f), now);
 	p = p != NULL ? p : &ignored;
 	p->promised_until = read_time(f);
 	p->asked_at = read_time(f);
@@ -227,5 +237,54 @@ bool mk_lease_unpack(struct mk_lease *l, struct mk_str bytes, mk_usec now)
 	l->confirmed_at = read_time(&f);
 	for (uint64_t n = mk_field_int(&f, UINT16_MAX); n > 0; n--)
 		unpack_peer(l, &f, now);
+	l->row.confirmed_at = (mk_usec)mk_field_tagged(&f, TAG_ROW_CONFIRMED);
+	l->row.refused_at = (mk_usec)mk_field_tagged(&f, TAG_ROW_REFUSED);
+	if (l->row.confirmed_at == 0)          /* an older release does not tell */
+		l->row.confirmed_at = l->confirmed_at;
+	/* The new program may have another default. */
+	l->row.needs_wait_change = true;
 	return mk_fields_end(&f) == 0;
+}
+
+/* ---- restart after a long pause ------------------------------------------------------ */
+
+void mk_lease_pack_wait(const struct mk_lease *l, struct mk_buf *b)
+{
+	if (mk_lease_was_excluded(l))
+		return;
+	mk_field_add_u64(b, l->row.version);
+	mk_field_add_int(b, (uint64_t)l->row.unchanged_since);
+	mk_field_add_int(b, (uint64_t)l->row.read_began);
+	mk_field_add_int(b, (uint64_t)l->paused_at);
+	mk_field_add_int(b, l->peers_n);
+	for (uint32_t k = 0; k < l->peers_n; k++) {
+		mk_field_add_str(b, mk_strz(l->peers[k]->name));
+		mk_field_add_u64(b, l->peers[k]->process);
+		mk_field_add_int(b, (uint64_t)later_of(l->peers[k]->granted_at, l->promised_at));
+	}
+}
+
+void mk_lease_unpack_wait(struct mk_lease *l, struct mk_str bytes, mk_usec now)
+{
+	if (bytes.n == 0)
+		return;
+	struct mk_fields f = mk_fields_of(bytes);
+	uint64_t version = mk_field_u64(&f);
+	mk_usec unchanged_since = read_time(&f);
+	mk_usec read_began = read_time(&f);
+	mk_usec paused_at = read_time(&f);
+
+	for (uint64_t n = mk_field_int(&f, UINT16_MAX); n > 0 && !f.is_bad; n--) {
+		struct peer *p = read_peer(l, &f, now);
+		mk_usec granted_at = read_time(&f);
+
+		if (p != NULL && !f.is_bad)
+			p->granted_at = granted_at;
+	}
+	if (mk_fields_end(&f) < 0)
+		return;
+	l->row.version = version;
+	l->row.unchanged_since = unchanged_since;
+	l->row.read_began = read_began;
+	l->paused_at = paused_at;
 }

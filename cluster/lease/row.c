@@ -12,7 +12,6 @@
 #define RETRY_TIME (20 * MS)           /* after a write has failed its condition */
 /* Members that serve change the row more often. A copy of a running node must not act on its own. */
 #define IDLE_TIME  (ROW_INTERVAL * 5 / 2)
-#define OUTAGE_TIME (ROW_INTERVAL * 4) /* between two reads that succeed */
 
 /* ---- choosing the next view ---------------------------------------------------------- */
 
@@ -81,17 +80,21 @@ static bool remove_excluded(const struct mk_lease *l, struct mk_view *next, mk_u
 	return true;
 }
 
-/* Also stores the exclusions that were decided without the database. */
+/*
+ * Also stores the exclusions that were decided without the database. But any write makes a minority begin its
+ * wait anew, which the restart of a paused node is not worth.
+ */
 static bool exclude_lost(const struct mk_lease *l, struct mk_view *next, mk_usec now)
 {
 	bool is_changed = false;
+	bool is_waiting = mk_fence_wait(l) != 0 && now - l->row.unchanged_since > SHORT_WAIT;
 
 	for (struct mk_view_member *m = next->member; m < next->member + next->n; m++) {
 		int k = mk_view_find(&l->row.stored, m->process);
 
 		if (!(m->flags & MK_VIEW_EXCLUDED) && mk_fence_may_exclude(l, m, now))
 			m->flags |= MK_VIEW_EXCLUDED;
-		is_changed |= (m->flags & MK_VIEW_EXCLUDED) &&
+		is_changed |= (m->flags & MK_VIEW_EXCLUDED) && !(is_waiting && (m->flags & MK_VIEW_GONE)) &&
 			(k < 0 || l->row.stored.member[k].flags != m->flags);
 	}
 	return is_changed;
@@ -151,14 +154,15 @@ static bool all_are_stored_as_gone(const struct mk_lease *l)
 /* For a process outside the view: true if it may change a view whose members it does not all hear. */
 static bool may_act_alone(const struct mk_lease *l, mk_usec now)
 {
-	mk_usec idle = now - l->row.unchanged_since;
+	mk_usec idle = now - l->row.unchanged_since, wait = l->conf.takeover_wait;
 	bool is_reset = l->row.version != 0 && l->row.stored.epoch == 0;
 
-	if (l->row.is_trusted || is_reset)
+	if (l->row.is_trusted || l->row.is_own || is_reset)
 		return true;
 	/* The database has lost views. If their members serve, they write theirs again. */
 	if (l->view.epoch < l->conf.before.epoch)
-		return l->conf.takeover_wait != 0 && idle >= with_margin(l->conf.takeover_wait);
+		return wait != 0 && idle >= with_margin(earlier_of(wait, SHORT_WAIT)) &&
+		       (l->promised_at == 0 || now - l->promised_at >= with_margin(wait));
 	return all_are_stored_as_gone(l) || idle >= scaled(l, IDLE_TIME);
 }
 
@@ -174,8 +178,35 @@ static bool choose_next(struct mk_lease *l, struct mk_view *next, mk_usec now)
 	return (may_act || next->n != 0) && join(l, next, now);
 }
 
+/* ---- an access ----------------------------------------------------------------------- */
+
+/*
+ * The disk names this process before the row does, so that the next one can prove its exit. It also has the
+ * epoch by then, because the process may serve before its write returns.
+ */
+static void update_memory(struct mk_lease *l, const struct mk_view *next)
+{
+	EACH_MEMBER(m, &l->view)
+		if (mk_view_find(next, m->process) < 0 && mk_lease_is_member(l, m->process))
+			l->memory.takeover_epoch = l->view.epoch;
+	if (mk_view_find(next, l->conf.process) < 0)
+		return;
+	l->memory.process = l->conf.process;
+	l->memory.has_left = false;
+	if (l->view.epoch > l->memory.epoch)
+		l->memory.epoch = l->view.epoch;
+}
+
+const struct mk_lease_memory *mk_lease_memory(const struct mk_lease *l) { return &l->memory; }
+bool mk_lease_needs_probe(const struct mk_lease *l) { return l->row.is_probing; }
+
 void mk_row_run(struct mk_lease *l, mk_usec now)
 {
+	bool is_alone = mk_fence_is_lone_newcomer(l) && mk_fence_wait(l) != 0;
+
+	/* A few probes may fail or be slow, or a busy database would put off a takeover for ever. */
+	if (!is_alone || now - l->row.last_probe > scaled(l, OUTAGE_TIME) + mk_fence_wait(l) / 20)
+		l->row.first_probe = l->row.last_probe = 0;
 	if (l->row.is_busy)
 		return;
 	l->row.is_writing = l->row.is_known && now >= l->row.next_write && choose_next(l, &l->row.next, now);
@@ -183,6 +214,8 @@ void mk_row_run(struct mk_lease *l, mk_usec now)
 		return;
 	l->row.is_busy = true;
 	l->row.began = now;
+	l->row.is_probing = is_alone && !l->row.is_writing;
+	update_memory(l, l->row.is_writing ? &l->row.next : &l->view);
 	l->conf.access_row(l->conf.arg, l->row.is_writing ? &l->row.next : NULL, l->row.version);
 }
 
@@ -224,14 +257,17 @@ static void take_read(struct mk_lease *l, const struct mk_lease_row *row, mk_use
 	take_view(l, &l->row.stored, now, now);
 	/* The row has changed since the last read began, so no minority has waited since before that. */
 	if (is_changed && l->row.stored.epoch == l->view.epoch)
-		l->confirmed_at = later_of(l->confirmed_at, l->row.read_began);
-	if (is_changed)
+		l->row.confirmed_at = later_of(l->row.confirmed_at, l->row.read_began);
+	if (is_changed) {
 		l->row.unchanged_since = now;
+		l->row.is_own = row->is_written;
+	}
 	/* Once in a pause, so that a slow database cannot put off a takeover for ever. */
 	if (l->row.read_began != 0 && now - l->row.read_began > scaled(l, OUTAGE_TIME) &&
 	    l->row.back_at <= l->paused_at)
 		l->row.back_at = now;
-	l->row.needs_touch = !is_changed && !l->row.is_writing;
+	/* A change during a long silence is too old to confirm anything. */
+	l->row.needs_touch = (!is_changed || now >= mk_lease_storage_end(l)) && !l->row.is_writing;
 	l->row.version = row->version;
 	l->row.read_began = l->row.began;
 }
@@ -245,10 +281,17 @@ void mk_lease_stored(struct mk_lease *l, const struct mk_lease_row *row, mk_usec
 	l->row.is_known = row->is_read;
 	if (row->is_written) {
 		take_view(l, &l->row.next, l->row.unchanged_since, now);
-		l->confirmed_at = later_of(l->confirmed_at, l->row.began);
+		l->row.confirmed_at = l->row.began;
 	}
 	if (row->is_read)
 		take_read(l, row, now);
+	l->confirmed_at = later_of(l->confirmed_at, l->row.confirmed_at);
+	if (l->row.is_writing && !row->is_written && row->is_read && !has_conflict)
+		l->row.refused_at = l->row.began;
+	if (row->is_probed && row->is_read) {
+		l->row.first_probe = l->row.first_probe != 0 ? l->row.first_probe : now;
+		l->row.last_probe = now;
+	}
 	/* A short takeover_wait needs more frequent confirmations. */
 	l->row.next_read = now + (l->view.wait != 0 ? earlier_of(scaled(l, ROW_INTERVAL), l->view.wait / 5)
 		: scaled(l, ROW_INTERVAL));

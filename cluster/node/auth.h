@@ -12,7 +12,9 @@
 #include <meerkat/types.h>
 
 /* RELAY: the dialling node asks to be connected to a third node that it can't reach. TUNNEL: tunnels.h. */
-enum mk_peer_auth_kind { MK_PEER_MESH, MK_PEER_CHANNEL, MK_PEER_RELAY, MK_PEER_TUNNEL, MK_PEER_KINDS };
+enum mk_peer_auth_kind {
+	MK_PEER_MESH, MK_PEER_CHANNEL, MK_PEER_RELAY, MK_PEER_TUNNEL, MK_PEER_PROMISE, MK_PEER_KINDS
+};
 
 struct mk_peer_auth_conf {
 	const char *name;              /* of this node; its certificate must name it */

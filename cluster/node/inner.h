@@ -32,6 +32,8 @@ int mk_node_declare_off(struct mk_buf *names);
 /* If a pause of this node has just ended, the time since it began; otherwise 0. A peer that is taken over now
  * may have been silent for so much longer than usual. Any thread. */
 int64_t mk_node_ms_since_pause(void);
+/* See mk_lease_all_promised_at. Any thread. */
+mk_usec mk_node_all_promised_at(void);
 
 /* Returns the path of a file in data_dir/cluster. The caller frees it. */
 char *mk_node_path(const char *data_dir, const char *name);

@@ -16,6 +16,7 @@
 #include "loop/pause.h"
 #include "main/notify.h"
 #include "main/rejoin.h"
+#include "store/store.h"
 #include "base/ban.h"
 
 #define RUN_INTERVAL (25 * INT64_C(1000))      /* without an event              */
@@ -25,7 +26,6 @@
 
 static struct {
 	struct mk_lease_conf conf;
-	struct mk_lease_memory memory;
 	mk_usec next_run;
 	uint64_t changes, epoch;       /* as last acted on                      */
 	mk_usec paused_at;             /* or when it started                    */
@@ -37,6 +37,7 @@ static struct {
 	int handed_on;                 /* a file with the state, or -1          */
 	_Atomic uint64_t member;       /* this process, once it has been in the view */
 	_Atomic uint64_t highest_epoch;
+	_Atomic mk_usec all_promised_at;
 } here = { .handed_on = -1 };
 
 static void run_soon(void) { here.next_run = 0; }
@@ -64,19 +65,10 @@ static void on_stored(const struct mk_lease_row *row)
 	run_soon();
 }
 
-/*
- * The file names this process before the row does, so that the next one can prove its exit. It also has the
- * epoch by then, because the process may serve before its write returns.
- */
 static void access_row(void *arg, const struct mk_view *next, uint64_t version)
 {
-	const struct mk_view *v = mk_lease_view(mk_local.lease);
-
 	(void)arg;
-	if (mk_view_find(next != NULL ? next : v, here.conf.process) >= 0)
-		here.memory = (struct mk_lease_memory){ .process = here.conf.process,
-			.epoch = v->epoch > here.memory.epoch ? v->epoch : here.memory.epoch };
-	mk_lease_row_access(&here.memory, next, version, on_stored);
+	mk_lease_row_access(mk_local.lease, next, version, on_stored);
 }
 
 void mk_node_lease_linked(const char *name, uint64_t process)
@@ -200,6 +192,17 @@ static void update_binding(bool has_lease)
 	mk_node_show_all();
 }
 
+static void hand_on_wait(void)
+{
+	struct mk_buf b = { 0 };
+
+	mk_lease_pack_wait(mk_local.lease, &b);
+	mk_rejoin_hand_on((struct mk_str){ b.p, b.n });
+	mk_buf_free(&b);
+}
+
+mk_usec mk_node_all_promised_at(void) { return here.all_promised_at; }
+
 void mk_node_lease_run(void)
 {
 	struct mk_lease *l = mk_local.lease;
@@ -211,6 +214,7 @@ void mk_node_lease_run(void)
 	here.next_run = now + RUN_INTERVAL;
 	mk_lease_run(l, now);
 	if (mk_lease_is_over(l)) {
+		hand_on_wait();
 		mk_node_restart(mk_lease_was_excluded(l) ? "the other nodes have taken over from it"
 			: "it has been paused for too long");
 		return;
@@ -226,6 +230,8 @@ void mk_node_lease_run(void)
 	if (here.changes != mk_lease_changes(l) || was_serving != here.is_serving)
 		mk_node_show_all();
 	here.changes = mk_lease_changes(l);
+	here.all_promised_at = mk_lease_all_promised_at(l);
+	mk_store_use_until(mk_local.leases_bind ? mk_lease_storage_end(l) : INT64_MAX);
 	mk_pause_at(end);
 	if (!mk_local.has_served && !here.has_reported && now - here.paused_at >= LONG_PAUSE) {
 		here.has_reported = true;
@@ -248,7 +254,8 @@ void mk_node_lease_renewed(uint64_t process)
 
 unsigned mk_node_lease_prepare_leave(void)
 {
-	const struct mk_lease_memory left = { here.member, here.highest_epoch, true };
+	const struct mk_lease_memory left = { .process = here.member, .epoch = here.highest_epoch,
+		.has_left = true };
 
 	/* The others stop counting on a node that has left, so its next process must know that. */
 	return left.process != 0 && mk_lease_row_remember(&left) ? MK_VIEW_LEFT : MK_VIEW_EXITED;
@@ -262,6 +269,8 @@ void mk_node_lease_leave(unsigned flags)
 		mk_rejoin_note_pause();
 	here.leaves_as = flags;
 	/* Plugins that stop now still write their last rows. */
+	if (here.member == 0 || mk_now_usec() < mk_lease_storage_end(mk_local.lease))
+		mk_store_use_until(INT64_MAX);
 	mk_pause_at(MK_NO_LEASE_NEEDED);
 	mk_lease_give_back(mk_local.lease, flags, mk_now_usec());
 	if (here.member != 0)
@@ -310,10 +319,11 @@ static bool unpack(void)
 void mk_node_lease_start(void)
 {
 	const struct mk_config_cluster *c = mk_local.conf;
+	struct mk_lease_memory memory;
 
-	mk_lease_row_open(mk_local.data_dir, &here.memory);
+	mk_lease_row_open(mk_local.data_dir, &memory);
 	here.conf = (struct mk_lease_conf){ .name = mk_local.name, .process = mk_local.epoch,
-		.before = here.memory, .timeout_factor = mk_local.timeout_factor,
+		.before = memory, .timeout_factor = mk_local.timeout_factor,
 		.extra_time = c->failover_delay * 1000, .takeover_wait = c->takeover_wait * 1000,
 		.send = send_message, .is_reachable = is_reachable, .access_row = access_row };
 	/* After an upgrade, the file names this very process. */
@@ -321,6 +331,7 @@ void mk_node_lease_start(void)
 		here.conf.before.process = 0;
 	here.paused_at = mk_now_usec();
 	mk_local.lease = mk_lease_new(&here.conf, here.paused_at);
+	mk_lease_unpack_wait(mk_local.lease, mk_rejoin_handed_on(), here.paused_at);
 	mk_metric_bump(paused_metric(), 1);
 	mk_pause_at(0);
 	if (mk_local.is_inherited && !unpack() && mk_local.leases_bind)

@@ -2,7 +2,8 @@
  * node/lease_row.c - see lease_row.h
  *
  * The row has a thread of its own, so that it never queues behind users' jobs, which wait during a pause.
- * The file is one line: a hash of the cluster's id, the process, the epoch, and 1 if that process has left.
+ * The file has a line: a hash of the cluster's id, the process, the epoch, and 1 if that process has left.
+ * A second line, which older releases ignore, has the epoch of the last takeover.
  */
 #include "cluster/node/lease_row.h"
 
@@ -14,8 +15,9 @@
 #include "store/store.h"
 #include "base/ban.h"
 
-#define SCOPE      "*view"             /* one row; its name is the view as text */
-#define NUMBER     (-1)
+#define SCOPE      "*view"
+#define NUMBER     (-1)                /* the row whose name is the view as text */
+#define PROBE      (-2)                /* the row that newcomers write while they wait */
 #define MARK_TRIES 8                   /* other nodes may be stopping, too      */
 
 static struct {
@@ -30,22 +32,25 @@ static struct {
 
 static unsigned long long cluster_hash(void) { return mk_node_hash(MK_STR(SCOPE)); }
 
-static void read_file(struct mk_lease_memory *out)
+uint64_t mk_lease_row_recall(const char *data_dir, struct mk_lease_memory *out)
 {
 	struct mk_diag ignored = { 0 };
 	char *text = NULL, *at;
+	uint64_t hash = 0;
 
 	*out = (struct mk_lease_memory){ 0 };
-	if (mk_node_read_file(here.data_dir, MK_NODE_LEASE, &text, &(size_t){ 0 }, &ignored) == 0 &&
-	    strtoull(text, &at, 10) == cluster_hash()) {
+	if (mk_node_read_file(data_dir, MK_NODE_LEASE, &text, &(size_t){ 0 }, &ignored) == 0) {
+		hash = strtoull(text, &at, 10);
 		out->process = strtoull(at, &at, 10);
 		out->epoch = strtoull(at, &at, 10);
 		out->has_left = strtoull(at, &at, 10) != 0;
+		out->takeover_epoch = strtoull(at, NULL, 10);
 		if (*at != '\n' || out->epoch > INT64_MAX / 4)
 			*out = (struct mk_lease_memory){ 0 };
 	}
 	free(text);
 	mk_diag_fini(&ignored);
+	return hash;
 }
 
 bool mk_lease_row_remember(const struct mk_lease_memory *m)
@@ -57,9 +62,11 @@ bool mk_lease_row_remember(const struct mk_lease_memory *m)
 	pthread_mutex_lock(&here.lock);
 	/* A job that was queued before the stop must not undo its note. */
 	if (!(here.written.has_left && here.written.process == m->process) &&
-	    (m->process != here.written.process || m->epoch != here.written.epoch || m->has_left)) {
+	    (m->process != here.written.process || m->epoch != here.written.epoch || m->has_left ||
+	     m->takeover_epoch != here.written.takeover_epoch)) {
 		mk_buf_printf(&line, "%llu %llu %llu %d\n", cluster_hash(), (unsigned long long)m->process,
 			(unsigned long long)m->epoch, m->has_left);
+		mk_buf_printf(&line, "%llu\n", (unsigned long long)m->takeover_epoch);
 		r = mk_node_write_file(here.data_dir, MK_NODE_LEASE, line.p, line.n, &d);
 		here.written = *m;
 	}
@@ -86,6 +93,17 @@ static enum mk_store_status write_row(struct mk_store *st, const struct mk_view 
 	mk_reserve_end();
 	mk_buf_free(&text);
 	return s;
+}
+
+static bool takes_writes(struct mk_store *st)
+{
+	const struct mk_value row[] = { mk_textz(SCOPE), mk_int(PROBE), mk_textz(mk_local.name) };
+	enum mk_store_status s;
+
+	mk_reserve_begin();
+	s = mk_put(st, &mk_node_id_table, row, MK_ANY);
+	mk_reserve_end();
+	return s == MK_STORE_OK;
 }
 
 /* A damaged row counts as one that the database has lost. */
@@ -121,7 +139,7 @@ struct access {
 	struct mk_job job;
 	struct mk_msg msg;
 	struct mk_lease_memory memory;
-	bool writes;
+	bool writes, probes;
 	uint64_t version;
 	struct mk_view view;           /* the one to write, and then the one that was read */
 	struct mk_lease_row row;
@@ -147,6 +165,7 @@ static void run_access(struct mk_job *j, void *st)
 		write_row(st, &a->view, a->version != 0 ? a->version : MK_NEW) == MK_STORE_OK;
 	a->row = read_row(st, &a->view);
 	a->row.is_written = is_written;
+	a->row.is_probed = a->probes && a->row.is_read && takes_writes(st);
 	here.has_failed = !a->row.is_read;
 	mk_store_job_end(st);
 	a->msg.fn = end_access;
@@ -154,13 +173,14 @@ static void run_access(struct mk_job *j, void *st)
 		mk_free(a);
 }
 
-void mk_lease_row_access(const struct mk_lease_memory *memory, const struct mk_view *next, uint64_t version,
+void mk_lease_row_access(const struct mk_lease *l, const struct mk_view *next, uint64_t version,
 	void (*done)(const struct mk_lease_row *row))
 {
 	struct access *a = mk_alloc(sizeof *a);
 
 	a->job.run = run_access;
-	a->memory = *memory;
+	a->memory = *mk_lease_memory(l);
+	a->probes = mk_lease_needs_probe(l);
 	a->writes = next != NULL;
 	if (next != NULL)
 		a->view = *next;
@@ -205,7 +225,9 @@ void mk_lease_row_open(const char *data_dir, struct mk_lease_memory *out)
 {
 	here.data_dir = mk_strdup(data_dir);
 	here.pool = mk_store_pool_new("lease", 1);
-	read_file(out);
+	mk_store_set_lease_table(&mk_node_id_table);
+	if (mk_lease_row_recall(data_dir, out) != cluster_hash())
+		*out = (struct mk_lease_memory){ 0 };
 	here.written = *out;
 }
 

@@ -9,13 +9,15 @@
 
 /* Reads the file; one that is missing, damaged or from another cluster gives zeroes. Main thread. */
 void mk_lease_row_open(const char *data_dir, struct mk_lease_memory *out);
+/* Only reads the file, of whatever cluster. Returns the hash of that cluster's id. */
+uint64_t mk_lease_row_recall(const char *data_dir, struct mk_lease_memory *out);
 /* Waits for the access that is running. Main thread, after the control thread has ended. */
 void mk_lease_row_close(void);
 /*
- * As mk_lease_conf.access_row, in a job. It first writes memory to the file if that has changed. done runs
+ * As mk_lease_conf.access_row, in a job. It first writes l's memory to the file if need be. done runs
  * on the control thread, unless that has ended. Control thread.
  */
-void mk_lease_row_access(const struct mk_lease_memory *memory, const struct mk_view *next, uint64_t version,
+void mk_lease_row_access(const struct mk_lease *l, const struct mk_view *next, uint64_t version,
 	void (*done)(const struct mk_lease_row *row));
 /* Writes the file; false if that fails. Any thread that may block. */
 bool mk_lease_row_remember(const struct mk_lease_memory *memory);

@@ -13,6 +13,7 @@
 #include "base/thread.h"
 #include "cluster/node/crash.h"
 #include "cluster/node/local.h"
+#include "cluster/node/promise.h"
 #include "cluster/node/tunnels.h"
 #include "base/ban.h"
 
@@ -189,6 +190,7 @@ int mk_node_start(const struct mk_node_events *ev, struct mk_diag *d)
 	dialer.mesh = mk_local.mesh;
 	mk_local.dialer = mk_dialer_new(&dialer);
 	mk_node_lease_start();
+	mk_promises_start();
 	atomic_store(&mk_local.is_over, false);
 	atomic_store_explicit(&mk_local.homes, mk_local.tables.homes, memory_order_release);
 	/* Under the lock, because the thread's first job may post its result at once. */
@@ -236,6 +238,7 @@ void mk_node_stop(bool is_replaced)
 			mk_node_answer(MK_CONTAINER(mk_list_first(&mk_local.requests),
 				struct mk_ownership_request, node), MK_NODE_HERE);
 	}
+	mk_promises_stop();
 	mk_node_lease_stop(is_replaced);
 	mk_dialer_free(&mk_local.dialer);
 	mk_mesh_free(&mk_local.mesh);

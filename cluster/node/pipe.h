@@ -89,7 +89,7 @@ struct mk_sockets {
 	struct event *mail, *limit, *tick, *accepts;
 	int listener;
 	struct sockaddr_storage own;           /* the listening address */
-	struct side side[MK_PEER_RELAY];
+	struct side side[MK_PEER_KINDS];       /* relays and tunnels leave theirs unused */
 	const struct mk_relay_ops *relays;     /* may be NULL                   */
 	mk_tunnel_fn *on_tunnel;               /* may be NULL                   */
 	struct mk_list pipes;

@@ -180,7 +180,7 @@ int mk_sockets_new(const struct mk_peer_auth *auth, struct mk_pool *names, struc
 	mk_assert(s->mail != NULL && s->limit != NULL && s->tick != NULL);
 	event_add(s->mail, NULL);
 	event_add(s->tick, &tick);
-	for (int kind = 0; kind < MK_PEER_RELAY; kind++) {
+	for (int kind = 0; kind < MK_PEER_KINDS; kind++) {
 		struct side *side = &s->side[kind];
 
 		side->env.ops = &ops;
@@ -201,7 +201,7 @@ void mk_sockets_free(struct mk_sockets **out)
 		return;
 	MK_LIST_EACH(n, &s->pipes)
 		mk_pipe_free(MK_CONTAINER(n, struct mk_pipe, node));
-	for (int kind = 0; kind < MK_PEER_RELAY; kind++)
+	for (int kind = 0; kind < MK_PEER_KINDS; kind++)
 		event_free(s->side[kind].alarm);
 	if (s->accepts != NULL)
 		event_free(s->accepts);

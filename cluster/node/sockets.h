@@ -2,7 +2,7 @@
  * node/sockets.h - env.h implemented on TCP, TLS and libevent
  *
  * One thread runs the loop (mk_sockets_turn) and all callbacks. A connection is reported only after the other
- * side has authenticated (node/auth.h). There are two envs, one for the mesh and one for channels, each with
+ * side has authenticated (node/auth.h). The mesh, the channels and the promises each have an env with
  * its own callbacks. Connections for an env without callbacks are closed.
  */
 #ifndef MK_CLUSTER_NODE_SOCKETS_H

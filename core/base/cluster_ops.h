@@ -86,6 +86,12 @@ struct mk_cluster_ops {
 	/* The certificates of the last certificates_choose are in use now. Main thread. */
 	void (*certificates_commit)(void);
 
+	/* ---- for a node whose storage is not open yet. Called through mk_cluster_linked. ---- */
+
+	/* Lets the other nodes go on without the database. `start` ends that, too. Main thread. */
+	void (*promises_start)(const struct mk_config *c);
+	void (*promises_stop)(void);
+
 	/* ---- tunnels (meerkat/replicated.h). Called through mk_cluster_linked. ---- */
 
 	/* is_upgrade: the old process has the cluster's port. Main thread. */

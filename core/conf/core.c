@@ -367,15 +367,17 @@ static const struct mk_conf_item cluster_items[] = {
 	TIME(struct mk_config_cluster, "failover_delay", failover_delay, LIVE, "0", "0..10m",
 		"Leases last this much longer, so the others take over later from a node that is silent or "
 		"has crashed; stanzas for it wait meanwhile. For machines that stall for seconds."),
-	TIME(struct mk_config_cluster, "takeover_wait", takeover_wait, LIVE, "30s", "0|3s..24h",
-		"How long nodes without a majority wait before they take over from the others. A majority "
-		"that has lost both a node and the database pauses after the same time. 0: a minority takes "
-		"over only by 'meerkatctl cluster takeover', and a majority always goes on. The value of the "
-		"node that has last joined or changed it holds for all."),
-	TIME(struct mk_config_cluster, "max_isolation", max_isolation, LIVE, "30s", "0|2s..24h",
-		"A node that can't reach another node may miss new passwords, suspensions and revoked "
-		"tokens. It reads them from storage twice within this time. If it can't do that either, it "
-		"refuses logins and is not ready until it has caught up. 0: it neither reads nor refuses."),
+	TIME(struct mk_config_cluster, "takeover_wait", takeover_wait, LIVE, "3m", "0|3s..24h",
+		"How long nodes without a majority, and new nodes that find no member, wait before they take "
+		"over. A majority that has lost both a node and the database pauses after the same time, so "
+		"it should outlast a failover of the database. 0: only 'meerkatctl cluster takeover' ends "
+		"the wait, and a majority always goes on. The value of the node that has last joined, "
+		"upgraded or changed it holds for all."),
+	TIME(struct mk_config_cluster, "max_isolation", max_isolation, LIVE, "3m", "0|2s..24h",
+		"A node that loses another node may have missed new passwords, suspensions and revoked "
+		"tokens, so it reads them from storage. If it can't for this long, and the lost node stays "
+		"away, it refuses logins and is not ready until it has caught up. 0: it neither reads nor "
+		"refuses."),
 	{ 0 }
 };
 SCHEMA(mk_cluster_schema, struct mk_config_cluster, cluster_items);

@@ -457,6 +457,8 @@ static int start_all(struct mk_patience *p, struct mk_diag *d)
 		return r;
 	if (c->watchdog_ms != 0)
 		mk_watchdog_start(c->watchdog_ms);
+	if (c->cluster.name != NULL && !takes_over)
+		mk_cluster_linked->promises_start(c);
 	if ((r = mk_app_check_plugins(c, d)) < 0 || (r = mk_app_open_stores(c, p, d)) < 0)
 		return r;
 	if (c->cluster.name == NULL && !mk_app.is_forced &&
@@ -716,6 +718,8 @@ void mk_app_stop(void)
 		mk_cluster->admin_stop();
 	}
 	is_node = false;
+	if (mk_cluster_linked != NULL)
+		mk_cluster_linked->promises_stop();
 	if (mk_app.workers) {
 		mk_watchdog_stop();
 		mk_workers_stop();

@@ -19,13 +19,15 @@
 #include "main/notify.h"
 #include "base/ban.h"
 
-#define ORDER        "MEERKAT_REJOIN"  /* "<pid of the first process>"          */
+#define ORDER        "MEERKAT_REJOIN"  /* "<pid of the first process> <bytes in base64>" */
 #define SILENT_USEC  INT64_C(6000000)  /* longer than a join takes after a crash */
 #define POLL_MS      10
 #define CHILDREN_MAX 4096              /* bytes of their list                   */
 
 static char **arguments;
 static bool is_rejoining;
+static char *for_next;                 /* in base64, or NULL                    */
+static struct mk_str from_former;
 static char *former_children;          /* their pids as text; NULL: none or unknown */
 static _Atomic bool is_requested, is_stopping;
 
@@ -44,6 +46,13 @@ void mk_rejoin_note_pause(void)
 		exit_paused();
 }
 
+void mk_rejoin_hand_on(struct mk_str bytes)
+{
+	for_next = mk_alloc(2 * bytes.n + 4);
+	if (bytes.n != 0)
+		mk_base64_encode(for_next, bytes.p, bytes.n);
+}
+
 void mk_rejoin_request(void)
 {
 	is_requested = true;
@@ -54,15 +63,16 @@ void mk_rejoin_request(void)
 /* Not setenv: workers still run, and a library may be reading the environment. */
 static _Noreturn void execute_again(void)
 {
-	char order[48], **env;
+	struct mk_buf order = { 0 };
+	char **env;
 	size_t n = 0;
 
 	mk_notify("STATUS=Restarting to rejoin the cluster");
 	while (environ[n] != NULL)
 		n++;
 	env = memcpy(mk_alloc((n + 2) * sizeof *env), environ, n * sizeof *env);
-	snprintf(order, sizeof order, ORDER "=%d", (int)mk_takeover_first());
-	env[n] = order;
+	mk_buf_printf(&order, ORDER "=%d %s", (int)mk_takeover_first(), for_next != NULL ? for_next : "");
+	env[n] = mk_buf_z(&order);
 	execve(mk_program_path(), arguments, env);
 	mk_log(NULL, MK_ERROR, "the program can't be executed again", "program=%s reason=%s",
 		mk_program_path(), strerror(errno));
@@ -82,6 +92,16 @@ void mk_rejoin_before_stop(bool is_signalled)
 
 /* ---- the process that starts --------------------------------------------------------------- */
 
+static void read_bytes(const char *text)
+{
+	char *bytes = mk_alloc(strlen(text) + 1);
+	int n = mk_base64_decode_lines(bytes, text, strlen(text));
+
+	from_former = (struct mk_str){ bytes, n > 0 ? (size_t)n : 0 };
+}
+
+struct mk_str mk_rejoin_handed_on(void) { return from_former; }
+
 void mk_rejoin_find_order(char **argv)
 {
 	const char *order = getenv(ORDER);
@@ -92,6 +112,7 @@ void mk_rejoin_find_order(char **argv)
 		return;
 	is_rejoining = true;
 	mk_takeover_set_first((pid_t)strtol(order, NULL, 10));
+	read_bytes(order + strcspn(order, " "));
 	unsetenv(ORDER);
 	fd = open("/proc/thread-self/children", O_RDONLY | O_CLOEXEC);
 	if (fd < 0)

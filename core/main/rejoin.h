@@ -15,6 +15,10 @@ struct mk_diag;
 
 /* This process can't get a lease again, so the main thread executes the program anew. */
 void mk_rejoin_request(void);
+/* Before that request, at most once: bytes for the new program. They are copied. */
+void mk_rejoin_hand_on(struct mk_str bytes);
+/* Those bytes, in the new program; otherwise empty. */
+struct mk_str mk_rejoin_handed_on(void);
 /* The lease has ended. This ends the process if it is stopping. */
 void mk_rejoin_note_pause(void);
 

@@ -3,7 +3,8 @@
  *
  * A thread holds a connection for one call. The connection that was used last is handed out first, so that
  * surplus ones become idle, and a thread of the pool closes them. One connection within the limit is
- * reserved for write-behind, which holds up all senders if it can't write.
+ * reserved for write-behind, which holds up all senders if it can't write. A node reserves another one for
+ * its lease.
  *
  * Backends without MK_CAP_SHARED, or built before ABI 1.62, have no pool: each thread keeps a connection of
  * its own.
@@ -34,7 +35,7 @@ struct mk_conns {
 	pthread_mutex_t lock;
 	pthread_cond_t released, changed;
 	unsigned open;                 /* including those that are being opened */
-	unsigned used_by_jobs;
+	unsigned used_by_jobs, reserved;
 	unsigned recent_waits;
 	mk_usec recent_since;
 	bool is_stopping, has_logins;
@@ -106,7 +107,7 @@ static bool is_busy(struct mk_conns *p, mk_usec now)
 
 static bool may_take(const struct mk_conns *p, bool is_writer)
 {
-	return is_writer || p->used_by_jobs + 1 < p->limit;
+	return is_writer || p->used_by_jobs + p->reserved < p->limit;
 }
 
 /* Under the lock: waits until the caller may take an idle connection or open one. False: it has waited too
@@ -199,6 +200,7 @@ int mk_conns_start(struct mk_store_backend *b, unsigned limit, int64_t idle_ms)
 
 	p->backend = b;
 	p->limit = limit;
+	p->reserved = 1;
 	p->idle_usec = idle_ms * 1000;
 	mk_metric_label(&label, "backend", mk_strz(b->name));
 	p->metric_open = mk_metric_id("meerkat_storage_connections",
@@ -215,6 +217,13 @@ int mk_conns_start(struct mk_store_backend *b, unsigned limit, int64_t idle_ms)
 	}
 	b->conns = p;
 	return 0;
+}
+
+void mk_conns_reserve_for_lease(struct mk_conns *p)
+{
+	pthread_mutex_lock(&p->lock);
+	p->reserved = p->limit >= 4 ? 2 : 1;
+	pthread_mutex_unlock(&p->lock);
 }
 
 void mk_conns_stop(struct mk_store_backend *b)

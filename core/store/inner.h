@@ -241,6 +241,8 @@ enum mk_store_status mk_store_hand_over(struct mk_store *st, const struct mk_tab
 /* Sets b->conns. limit: at least 2. -MK_EIO: its thread can't be started. */
 int  mk_conns_start(struct mk_store_backend *b, unsigned limit, int64_t idle_ms);
 /* When no thread holds a connection. */
+/* Keeps one more connection from jobs, if that leaves them two. */
+void mk_conns_reserve_for_lease(struct mk_conns *p);
 void mk_conns_stop(struct mk_store_backend *b);
 /* Blocks while all are in use. -MK_ETIMEOUT: none became free. -MK_EIO: a new one can't be opened. */
 int  mk_conns_take(struct mk_conns *p, bool is_writer, struct mk_backend_conn **out);

@@ -8,6 +8,7 @@
  */
 #include "store/mapping.h"
 
+#include <poll.h>
 #include <stdlib.h>
 #include <unistd.h>
 
@@ -26,6 +27,8 @@
 #include "store/reserve.h"
 #include "base/ban.h"
 
+#define CONFIRM_MS      2000           /* that a call waits for the lease's row */
+#define CONFIRM_POLL_MS 10
 #define BREAKER_FIRST   (100 * 1000)   /* usec it stays open at first ...   */
 #define BREAKER_LONGEST (4 * 1000 * 1000)      /* ... and at most           */
 
@@ -586,6 +589,38 @@ void mk_store_ignore_pause(struct mk_store *st)
 	st->ignores_pause = st->is_writer = true;
 }
 
+static struct {
+	_Atomic(struct mk_store_backend *) backend;
+	_Atomic mk_usec end;
+} lease = { NULL, INT64_MAX };
+
+void mk_store_set_lease_table(const struct mk_table *t)
+{
+	struct mk_store_backend *b = mk_store_backend_for(t);
+
+	lease.backend = b;
+	if (b->conns != NULL)
+		mk_conns_reserve_for_lease(b->conns);
+}
+
+void mk_store_use_until(mk_usec end) { lease.end = end; }
+
+static bool is_unconfirmed(const struct mk_store_backend *b)
+{
+	return b == lease.backend && mk_now_usec() >= lease.end;
+}
+
+/* While the backend answers, the lease is about to be confirmed, as after a stall. */
+static bool await_confirmation(const struct mk_store_backend *b)
+{
+	for (int ms = 0; MK_UNLIKELY(is_unconfirmed(b)); ms += CONFIRM_POLL_MS) {
+		if (ms >= CONFIRM_MS || atomic_load(&b->open_until) != 0)
+			return false;
+		poll(NULL, 0, CONFIRM_POLL_MS);
+	}
+	return true;
+}
+
 uint16_t mk_store_error(enum mk_store_status s)
 {
 	switch (s) {
@@ -695,7 +730,8 @@ struct mk_backend_conn *mk_store_enter(struct mk_store *st, struct mk_store_back
 	int r = 0;
 
 	MK_CHECK(st, MK_STORE_MAGIC);
-	if ((!st->ignores_pause && !mk_pause_wait(INT64_MAX)) || !breaker_pass(b))
+	/* The failures of other calls must not cost the node its lease. */
+	if (!st->ignores_pause && !(mk_pause_wait(INT64_MAX) && await_confirmation(b) && breaker_pass(b)))
 		return NULL;
 	if (st->conn == NULL)
 		st->conn = mk_alloc(set.count * sizeof *st->conn);
@@ -711,6 +747,15 @@ struct mk_backend_conn *mk_store_enter(struct mk_store *st, struct mk_store_back
 		return NULL;
 	}
 	*began_out = mk_now_usec();
+	/* Getting the connection may have taken long. */
+	if (MK_UNLIKELY(*began_out >= lease.end) && b == lease.backend && !st->ignores_pause) {
+		if (b->conns != NULL) {
+			mk_conns_release(b->conns, st->is_writer, st->conn[b->index], false);
+			st->conn[b->index] = NULL;
+		}
+		atomic_store(&b->probing, false);
+		return NULL;
+	}
 	return st->conn[b->index];
 }
 

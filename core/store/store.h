@@ -59,6 +59,10 @@ struct mk_store *mk_store_new(void);
 void mk_store_free(struct mk_store **st);
 /* Calls wait while the node is paused (meerkat/lease.h), except those with the store that gets the lease. */
 void mk_store_ignore_pause(struct mk_store *st);
+/* The lease is kept in this table. Its backend reserves a connection for that. */
+void mk_store_set_lease_table(const struct mk_table *t);
+/* From that time on, all other calls to that backend fail, as another node may own its rows. Any thread. */
+void mk_store_use_until(mk_usec end);
 
 /*
  * Write-behind takes every row, so that no chain fails in its middle. When as many wait as

@@ -22,6 +22,7 @@ from support.shared_port import context, dial, handshake, header, share
 pytestmark = pytest.mark.simulated(only=True)
 
 WAIT = 5                               # takeover_wait, in seconds
+DEFAULT = None
 RESTARTS = "this node restarts to rejoin the cluster"
 
 
@@ -31,7 +32,8 @@ class World:
     def __init__(self, stack, sm, count, plugins=None, **cluster):
         self.sm, self.machines = sm, Machines(count)
         stack.callback(self.machines.close)
-        self.nodes = Nodes(count, {"cluster": {"takeover_wait": "%ds" % WAIT, **cluster},
+        cluster = {"takeover_wait": "%ds" % WAIT, **cluster}
+        self.nodes = Nodes(count, {"cluster": {k: v for k, v in cluster.items() if v is not DEFAULT},
                                    "host_types": {"people": {"plugins": plugins or {}}}},
                            db=database.shared("pgsql"), detector=True)
         self.proxies = [stack.enter_context(contextlib.closing(database.Proxy(self.nodes.db)))
@@ -50,9 +52,9 @@ class World:
             s.kill()
         self.nodes.close()
 
-    def start(self, k):
+    def start(self, k, wait=True):
         with self.machines.inside(k):
-            self.nodes[k].start()
+            self.nodes[k].start(wait=wait)
 
     def login(self, k, account=None, with_acks=True):
         with self.machines.inside(k):
@@ -504,6 +506,7 @@ def test_a_cold_start_waits_only_for_members_that_may_run(world):
     a.kill()
     b.kill()
     shutil.rmtree(c.path("data"))
+    c.config["cluster"]["takeover_wait"] = "0"
     w.start(2)
     c.wait_log("waits to become a member of the cluster.*unreachable=.?a, b")
     w.stays("", 2 * WAIT)
@@ -513,6 +516,129 @@ def test_a_cold_start_waits_only_for_members_that_may_run(world):
     began = time.monotonic()
     w.start(0)
     assert w.serving() == "a" and time.monotonic() - began < 2
+
+
+def expect_service(w, sender, recipient):
+    """On the first node, which has the sender's credentials in its cache."""
+    with Api(w.nodes[0].http) as api:
+        assert api("GET", "/ready")[0] == 200
+    w.login(0, sender.account).close()
+    send_acknowledged(sender, recipient.jid, "still here")
+    expect_chat(recipient, "still here")
+
+
+def acquainted(w):
+    time.sleep(1)
+    alice, bob = w.login(0), w.login(1)
+    expect_service(w, alice, bob)
+    return alice, bob
+
+
+def test_by_default_the_majority_outlasts_a_failover_of_the_database(world):
+    w = world(3, {"sm": {"ack_timeout": "1h"}}, takeover_wait=DEFAULT)
+    alice, bob = acquainted(w)
+    w.set_database(False, 0, 1, 2)
+    w.nodes[2].kill()
+    time.sleep(175)
+    expect_service(w, alice, bob)
+    w.until_serving("", within=6)
+    w.nodes[0].ctl("cluster", "takeover")
+    w.until_serving("ab", within=1)
+
+
+@pytest.mark.parametrize("downtime", [0, 2 * WAIT])
+def test_a_node_that_returns_without_the_database_lets_the_majority_go_on(world, downtime):
+    w = world(3, max_isolation="%ds" % WAIT)
+    alice, bob = acquainted(w)
+    w.set_database(False, 0, 1, 2)
+    w.nodes[2].kill()
+    time.sleep(downtime)
+    w.start(2, wait=False)
+    time.sleep(4 * WAIT)
+    expect_service(w, alice, bob)
+    w.machines.link(2, False)
+    time.sleep(WAIT)
+    assert not serves(w.nodes[0])
+    w.machines.link(2, True)
+    w.set_database(True, 0, 1, 2)
+    w.until_serving("abc", within=20)
+    alice.ping()
+
+
+def test_a_node_that_was_lost_long_ago_does_not_limit_logins(world):
+    w = world(3, max_isolation="4s")
+    w.nodes[2].kill()
+    time.sleep(10)
+    alice, bob = acquainted(w)
+    w.set_database(False, 0, 1)
+    time.sleep(10)
+    expect_service(w, alice, bob)
+
+
+def test_the_last_node_releases_its_clients_and_goes_on_waiting(world):
+    w = world(3, takeover_wait=DEFAULT)
+    alice = w.login(0)
+    w.nodes[1].kill()
+    w.nodes[2].kill()
+    time.sleep(63)
+    assert RESTARTS in w.nodes[0].log()
+    alice.expect_closed()
+    time.sleep(117)
+    assert w.serving() == ""
+    w.until_serving("a", within=10)
+
+
+def test_members_that_a_newcomer_has_replaced_write_nothing_and_lose_nothing(world):
+    w = world(3)
+    a, b, c = w.nodes
+    c.stop()
+    alice, bob = acquainted(w)
+    w.set_database(False, 0, 1)
+    w.machines.link(2, False)
+    w.start(2)
+    w.until_serving("abc", within=3 * WAIT)
+    bob.answers = False
+    send_acknowledged(alice, bob.bare, "on the old side")
+    sent = []
+
+    def delay_the_view(data):
+        sent.append(data)
+        time.sleep(3 if b"*view" in data else 0)
+
+    w.proxies[0].when_sent = delay_the_view
+    w.set_database(True, 0)
+    for _ in range(100):
+        with contextlib.suppress(OSError):
+            alice.send("<iq type='set' id='w'><query xmlns='jabber:iq:private'>"
+                       "<n xmlns='urn:test'>stale note</n></query></iq>")
+        time.sleep(0.1)
+    a.wait_log(RESTARTS)
+    assert sent and not any(b"stale note" in data for data in sent)
+    w.proxies[0].when_sent = lambda data: None
+    w.set_database(True, 1)
+    w.machines.link(2, True)
+    b.wait_log(RESTARTS)
+    w.until_serving("abc", within=30)
+    time.sleep(5)
+    expect_chat(w.login(2, bob.account), "on the old side")
+
+
+def test_a_takeover_does_not_wait_for_busy_connections(world):
+    """Slow calls of users, and a slow batch of archive rows, hold all connections that they can get."""
+    w = world(2)
+    a, b = w.nodes
+    a.stop()
+    a.config["storage"]["backends"]["pgsql"].update(threads=4, connections=4)
+    w.start(0)
+    w.nodes.agree()
+    clients = [w.login(0) for _ in range(6)]
+    w.proxies[0].when_sent = lambda data: time.sleep(60 if b"slow" in data else 0)
+    b.kill()
+    time.sleep(0.8)
+    clients[0].message(clients[0].jid, "slow")
+    for c in clients[1:]:
+        c.send("<iq type='get' id='r'><query xmlns='jabber:iq:private'><n xmlns='urn:slow'/></query></iq>")
+    assert seconds_until_lost(a, b) < 2.5
 
 
 def test_an_upgrade_hands_the_lease_on_during_a_split(world):

@@ -177,26 +177,27 @@ def test_a_node_that_misses_no_peer_needs_no_database(nodes, connect, has_left):
 
 @pytest.mark.heavy
 def test_a_node_with_only_the_database_finds_changes_there(connect, make_server):
-    """The two nodes have no seeds, so they never meet. Only one of them gets a lease, and the other can't
-    write. So the changes come from a single server that is forced onto their database."""
+    """A node may crash before it has told of its last changes. Here they come from a single server that is
+    forced onto the database."""
     n = Nodes(0)
-    a, b = (n.add(changes=PLUGINS, seeds=[], max_isolation="2s") for _ in range(2))
+    a, b = (n.add(changes=PLUGINS, max_isolation="2s") for _ in range(2))
     a.http = a.add_http()
     writer, forced = make_server({"storage": n.storage()}, start=False), None
     try:
         a.start()
         b.start()
+        n.meet()
         changed, suspended = a.account(), a.account()
         token = a.ctl_json("api-token", "create", "program")[0]
         until(lambda: login(connect, a, changed) == "ok" and status(a, "Bearer " + token["token"]) == 200)
         until(lambda: login(connect, a, suspended) == "ok")
-        assert "has no lease" in b.ctl("account", "suspend", suspended.jid, check=False).stderr
         writer.write_config()
         forced = subprocess.Popen([os.path.join(writer.build, "meerkatd"), "--force", "-c",
                                    writer.path("meerkat.yml")], stderr=subprocess.DEVNULL)
         until(lambda: writer.ctl("account", "password", changed.jid, "another", check=False).returncode == 0)
         writer.ctl("account", "suspend", suspended.jid)
         writer.ctl("api-token", "revoke", token["id"])
+        b.kill()
         until(lambda: login(connect, a, changed) == "not-authorized")
         until(lambda: login(connect, a, suspended) == "account-disabled")
         until(lambda: status(a, "Bearer " + token["token"]) == 401)
