@@ -17,12 +17,15 @@ from mk.relay import Relay
 from mk.server import DOMAIN, OTHER
 from mk.split import Machines
 
+from .availability import DEFAULT_WAIT
 from .cast import ADDRESS, NODES
 from .deployment import PLUGINS, OneServer, change_a_setting, request
 from .failure import Failure
 
 RESTARTS, READY = "this node restarts to rejoin the cluster", "server is ready"
-TAKEOVER_WAIT = 30       # seconds; the default
+STARTS = "this server is a node of a cluster"
+SHORT_WAIT = 30          # seconds of takeover_wait in most stories, as idle nodes take CPU time too
+PAUSE_LIMIT = 60         # then a paused node restarts
 # A loaded machine can stall a node for longer than a lease.
 REAL_TIME_PATIENCE = 3
 
@@ -34,12 +37,13 @@ CLUSTER_PLUGINS = {
 }
 
 
-def wait_for(what, condition):
-    deadline = time.monotonic() + TAKEOVER_WAIT + 2 * TIMEOUT
+def wait_for(what, condition, takeover_wait=SHORT_WAIT):
+    began = time.monotonic()
+    deadline = began + takeover_wait + 2 * TIMEOUT
     while not condition():
         if time.monotonic() > deadline:
             raise Failure("cluster", "waited in vain until " + what)
-        time.sleep(0.1)
+        time.sleep(0.1 if time.monotonic() - began < 10 else 1)
 
 
 @functools.lru_cache(None)
@@ -66,7 +70,11 @@ class ThreeNodes(OneServer):
 
     DOMAINS = []
 
-    def __init__(self, network, plugins, cluster):
+    def __init__(self, network, plugins, cluster, default_wait):
+        self.takeover_wait = DEFAULT_WAIT if default_wait else SHORT_WAIT
+        self.timeout_factor = cluster.get("patience", 1)
+        if not default_wait:
+            cluster = {**dict.fromkeys(["takeover_wait", "max_isolation"], "%ds" % SHORT_WAIT), **cluster}
         self.network, self.machines = network, Machines(len(NODES))
         super().__init__("pgsql", plugins)
         self.members, self.proxies, self.sink_relays, self.via = {}, {}, [], {}
@@ -79,7 +87,7 @@ class ThreeNodes(OneServer):
         server = self.members[name] = self._configure((DOMAIN, OTHER), "sqlite", plugins)
         server.name, server.inside = name, functools.partial(self.machines.inside, k)
         self.proxies[name] = database.Proxy(db)
-        schema = os.path.basename(self.members[NODES[0]].folder)
+        schema = self.schema = os.path.basename(self.members[NODES[0]].folder)
         server.config["storage"].update(default="pgsql", backends={
             "pgsql": {"threads": 2, **db.settings_for(schema, host=self.proxies[name].host)}})
         addresses = ["%s:5290" % self.machines.address(n) for n in range(len(NODES))]
@@ -117,11 +125,18 @@ class ThreeNodes(OneServer):
         self.until_faults_are_noticed()
         self.until_nodes_agree()
 
-    def start_nodes(self, names):
+    def members_in_database(self):
+        view = database.shared("pgsql").sql(
+            "SELECT name FROM cluster_node WHERE scope = '*view' AND number = -1", schema=self.schema)
+        return set(str(view).split()) & set(NODES)
+
+    def start_nodes(self, names, wait=True):
+        """Those that run already are left alone."""
+        names = [name for name in names if not self.members[name].alive()]
         for server in (self.members[n] for n in names):
             with server.inside():
                 server.start(wait=False)
-        for name in names:
+        for name in names if wait else ():
             self.members[name].wait_ready()
 
     # ---- waiting ------------------------------------------------------------
@@ -134,19 +149,30 @@ class ThreeNodes(OneServer):
             return False
         return answer["ok"] and not answer["rows"][0].get("not_serving")
 
-    def _has_won(self, part):
-        """Whether these nodes have taken over all others, and are ready. After a pause that is longer than
-        max_isolation, a node reads the accounts again before it accepts logins."""
-        def is_ready(name):
-            answer = request(self.members[name], "cluster status")
-            rows = answer.get("rows", [])
-            members = {row["node"] for row in rows if row["state"] in ("here", "alive", "silent")}
-            return members == set(part) and "not ready" not in answer.get("text", "")
-
+    def _members_if_ready(self, name):
+        """After a pause that is longer than max_isolation, a node reads the accounts again before it accepts
+        logins. After a start, it replays its journal before it opens its listeners."""
         try:
-            return all(map(is_ready, part))
+            answer = request(self.members[name], "cluster status")
         except OSError:
-            return False
+            return None
+        if not answer["ok"] or "not ready" in answer.get("text", ""):
+            return None
+        log = self.members[name].log()
+        if log.rfind(READY) < log.rfind(STARTS):
+            return None
+        return {row["node"] for row in answer["rows"] if row["state"] in ("here", "alive", "silent")}
+
+    def is_ready(self, name):
+        return self._members_if_ready(name) is not None
+
+    def _has_won(self, part):
+        """Whether these nodes have taken over all others, and are ready."""
+        return all(self._members_if_ready(name) == set(part) for name in part)
+
+    def first_ready(self, names):
+        wait_for("one of %s is ready" % names, lambda: any(map(self.is_ready, names)), self.takeover_wait)
+        return next(filter(self.is_ready, names))
 
     def until_faults_are_noticed(self):
         """Returns the part that goes on. If none can, it is empty, and all nodes have paused."""
@@ -154,7 +180,7 @@ class ThreeNodes(OneServer):
         if not parts:
             wait_for("all nodes pause", lambda: not any(map(self._serves, running)))
             return ()
-        wait_for("one of %s serves alone" % parts, lambda: any(map(self._has_won, parts)))
+        wait_for("one of %s serves alone" % parts, lambda: any(map(self._has_won, parts)), self.takeover_wait)
         winner = next(filter(self._has_won, parts))
         for name in running:
             if name not in winner and self._serves(name):
@@ -170,6 +196,13 @@ class ThreeNodes(OneServer):
         for name in names:
             self.restarts[name] += 1
             wait_for("%s has rejoined" % name, functools.partial(is_back, name))
+
+    def has_restarted(self, name):
+        return self.members[name].log().count(RESTARTS) > self.restarts[name]
+
+    def count_restarts(self, names=NODES):
+        for name in names:
+            self.restarts[name] = self.members[name].log().count(RESTARTS)
 
     def check_restarts(self):
         for server in self.nodes():

@@ -19,6 +19,7 @@ class Network:
 
     def repair(self):
         self.down, self.paused, self.without_database = set(), set(), set()
+        self.left, self.without_disk = set(), set()      # of the nodes that are down
         self.cuts = set()                    # (source, target): packets are lost in that direction
         self.members = set(NODES)            # the nodes that have neither stopped nor been taken over
         self.has_leases = True               # False: no part can go on, so all members wait
@@ -229,6 +230,7 @@ class ClusterModel(Model):
         self._need_another_node(node)
         need(self.database_up and not any(set(way) <= network.members for way in network.cuts))
         network.down.add(node)
+        network.left.add(node)
         network.members.remove(node)
         self._fault("drain")
 
@@ -236,7 +238,8 @@ class ClusterModel(Model):
         """A node joins only if it reaches all members."""
         network = self.network
         need(node in network.down and not network.without_database and not network.cuts)
-        network.down.remove(node)
+        for nodes in network.down, network.left, network.without_disk:
+            nodes.discard(node)
         network.members.add(node)
         self._fault("start")
 
@@ -258,12 +261,15 @@ class ClusterModel(Model):
         network.has_leases = bool(winner)
         self.database_up = network.has_storage()
         if lost:
-            self.lost_nodes += len(lost)
-            self._fault("takeover")
-            for m in self.messages:
-                m.crashed = m.may_repeat = True
-                self._may_reach_next_owner(m)
+            self.lose_processes(len(lost))
         return lost
+
+    def lose_processes(self, count):
+        self.lost_nodes += count
+        self._fault("takeover")
+        for m in self.messages:
+            m.crashed = m.may_repeat = True
+            self._may_reach_next_owner(m)
 
     def guess_takeover(self):
         """For the generator. A story asks the cluster which part has won."""
@@ -280,6 +286,7 @@ class ClusterModel(Model):
     def lose_disk(self, node):
         is_second_fault = bool(set(self.faults) - {"database"} or self.network.down)
         self.kill_node(node)
+        self.network.without_disk.add(node)
         for m in self.messages:
             m.has_event = False
         for m in self.in_flight() if is_second_fault else ():
@@ -344,12 +351,18 @@ class ClusterModel(Model):
             self.faults, self.delayed, self.lost_nodes = [], [], 0
         self.settled()
 
-    # A story takes the parts of these two steps itself, and waits for the nodes between them.
+    # A story takes the parts of these steps itself, and waits for the nodes between them.
 
     def heal(self):
         need(self.can_heal())
         self.repair()
         self.disturbance_ended()
+
+    def outage(self, restart=None):
+        network = self.network
+        is_broken = network.cuts or network.without_database
+        need(network.down or network.paused or restart != "lost" and is_broken)
+        self.heal()
 
     def check(self):
         self.need_agreement()

@@ -16,10 +16,11 @@ import time
 from mk import NS, StreamClosed, Timeout
 from mk.client import TIMEOUT
 
-from . import checks
+from . import availability, checks
 from .cast import ADDRESS, DEVICES, NODES, owner
-from .cluster import ThreeNodes
+from .cluster import PAUSE_LIMIT, ThreeNodes, wait_for
 from .cluster_model import ClusterModel
+from .cluster_outage import Outage
 from .failure import Failure
 from .model import NotNow, need
 from .outside import NodeProbe
@@ -54,9 +55,11 @@ def if_possible(step):
 
 
 class ClusterStory(BaseStory):
-    def __init__(self, session_copies=False, plugins=None, patience=TIMEOUT, cluster=None):
+    def __init__(self, session_copies=False, plugins=None, patience=TIMEOUT, cluster=None, default_wait=False):
         model, cluster = ClusterModel(), {"session_copies": session_copies, **(cluster or {})}
-        super().__init__(model, ThreeNodes(model.network, plugins or {}, cluster), patience)
+        super().__init__(model, ThreeNodes(model.network, plugins or {}, cluster, default_wait), patience)
+        self.availability = availability.Availability(self.deployment)
+        self.broken_at = self.unconfirmed_since = 0  # the last fault; the last one that cost a node
         self.push_services += map(NodeProbe, self.deployment.nodes())
         self.session_copies, self.left_out = session_copies, []
         self.is_noticed = True   # the nodes have noticed all faults so far
@@ -64,6 +67,15 @@ class ClusterStory(BaseStory):
         self.dropped = set()     # devices that a fault has disconnected, and that have not connected since
         self.stranded = []       # (device, its former connection to a node that was taken over)
         self._new_disturbance()
+
+    def __enter__(self):
+        super().__enter__()
+        try:
+            self.availability.expect_chat(NODES)
+        except BaseException:
+            self.close()
+            raise
+        return self
 
     def _new_disturbance(self):
         self.exposed = set()     # devices that may lose their connection
@@ -74,6 +86,7 @@ class ClusterStory(BaseStory):
     def close(self):
         for _, client in self.stranded:
             client.kill()
+        self.availability.forget(NODES)
         super().close()
 
     # ---- settling and checking ----------------------------------------------
@@ -117,6 +130,7 @@ class ClusterStory(BaseStory):
         deployment.until_database_is_used()
         deployment.until_nodes_agree()
         self.is_noticed = True
+        self.availability.expect_chat(self.model.network.serving(), None, availability.LINK)
         self._find_disconnected()
         self._restore_sessions()
         self._sync_all()
@@ -159,8 +173,20 @@ class ClusterStory(BaseStory):
         """A fault that no step has waited for is shorter than a lease, so only a killed node is lost."""
         if not self.model.can_heal():
             return
-        network, deployment = self.model.network, self.deployment
-        self._take_over(network.members - network.down)
+        self._take_over(self.model.network.members - self.model.network.down)
+        self._repair()
+
+    def outage(self, restart=None):
+        if not self.model.can_heal():
+            return
+        self.notice_faults(waits_for_relay=True)
+        outage = Outage(self)
+        outage.last(restart)
+        self._repair(is_all_down=not outage.serving)
+
+    def _repair(self, is_all_down=False):
+        network, deployment, since = self.model.network, self.deployment, time.monotonic()
+        needs_wait = len(network.without_disk) > 1
         down, fenced = sorted(network.down), sorted(network.fenced())
         paused, cuts = network.paused, network.cuts
         self.model.repair()
@@ -169,7 +195,11 @@ class ClusterStory(BaseStory):
             deployment.set_way(source, target, True)
         for node in sorted(paused):
             deployment.go_on(node)
-        deployment.start_nodes(down)
+        deployment.start_nodes(down, wait=False)
+        if is_all_down:
+            self.availability.expect_chat([deployment.first_ready(NODES)], since,
+                                          availability.NO_HALF if needs_wait else availability.DATABASE_BACK)
+        wait_for("%s serve" % down, lambda: all(map(deployment.is_ready, down)))
         deployment.until_rejoined(fenced)
         self._check_stranded()
         for node in down + fenced:
@@ -184,6 +214,7 @@ class ClusterStory(BaseStory):
 
     def _expose(self, nodes, keeps_sessions):
         """These nodes are gone."""
+        self.availability.forget(nodes)
         for device, home in self.homes.items():
             if nodes & {home, self.deployment.via[device]}:
                 self.exposed.add(device)
@@ -194,9 +225,31 @@ class ClusterStory(BaseStory):
         is_idle = not self.model.in_flight()
         lost = self.model.take_over(winner)
         self._expose(lost, self.has_replicas and is_idle and len(lost) == 1)
+        if lost:
+            self.unconfirmed_since = self.broken_at
         for device in self.connected():
             if self.deployment.via[device.name] in lost:
                 self._strand(device)
+
+    def lose_all_sessions(self):
+        """No process that has served is left."""
+        self.model.lose_processes(len(NODES))
+        self.availability.forget(NODES)
+        for device in self.connected():
+            with contextlib.suppress(Failure):
+                device.read_available()
+            self._drop(device)
+        for name in list(self.model.sessions):
+            self.model.session_lost(name)
+            self.dropped.add(name)
+
+    def expect_restart_of_members(self):
+        """They have been paused for too long, and will join like nodes that were taken over."""
+        network = self.model.network
+        for node in network.running():
+            if not self.deployment.has_restarted(node):
+                raise Failure("restart", "%s has not released its clients" % node)
+        network.members = set()
 
     def _strand(self, device):
         """The device gives up its connection without closing it, since a stalled node would never do so."""
@@ -207,14 +260,37 @@ class ClusterStory(BaseStory):
             device.client = None
         self._drop(device)
 
-    def notice_faults(self):
-        """Waits until one part of the cluster goes on, or all nodes have paused."""
-        if not self.is_noticed:
-            self.is_noticed = True
-            self._take_over(self.deployment.until_faults_are_noticed())
-            self.noticed_at = time.monotonic()
-            if self.model.network.has_leases:
-                self._find_disconnected()
+    def _rows_of_the_manual(self, winner):
+        """Those that tell how long it may take until this part has taken over."""
+        network = self.model.network
+        rows = [availability.DATABASE_BACK] * (not network.has_leases)
+        rows += [availability.LINK] * any(set(way) <= set(winner) for way in network.cuts)
+        if set(winner) == network.members:
+            return rows + [availability.DATABASE if network.without_database else availability.STOP]
+        if 2 * len(winner) > len(network.members):
+            is_away = network.members <= network.without_database
+            return rows + [availability.NODE_AND_DATABASE if is_away else availability.MINORITY]
+        return rows + [availability.HALF if 2 * len(winner) == len(network.members) else availability.NO_HALF]
+
+    def notice_faults(self, waits_for_relay=False):
+        """Waits until one part of the cluster goes on, or all nodes have paused. Most steps are to meet a
+        broken link before it has a relay."""
+        if self.is_noticed:
+            return
+        self.is_noticed = True
+        winner = self.deployment.until_faults_are_noticed()
+        rows = self._rows_of_the_manual(winner)
+        self._take_over(winner)
+        self.noticed_at = time.monotonic()
+        if not winner:
+            return
+        if availability.NO_HALF in rows and self.deployment.takeover_wait > PAUSE_LIMIT:
+            self.lose_all_sessions()
+            self.deployment.until_rejoined(winner)
+            self._connect_push_services(*winner)
+        if waits_for_relay or availability.LINK not in rows:
+            self.availability.expect_chat(winner, self.broken_at, *rows)
+        self._find_disconnected()
 
     def _find_disconnected(self):
         for device in (d for d in self.connected() if d.name in self.exposed):
@@ -302,11 +378,13 @@ class ClusterStory(BaseStory):
         for source, target in sorted(network.cuts - cuts):
             deployment.set_way(source, target, False)
         self.is_noticed = self.is_settled = False
+        self.broken_at = time.monotonic()
 
     def drain(self, node):
         self._break("drain", node)
         self._expose({node}, True)
         self.deployment.drain(node)
+        self.broken_at = time.monotonic()
         self.notice_faults()
 
     def kill_node(self, node):
@@ -323,6 +401,8 @@ class ClusterStory(BaseStory):
     @overlapping
     def start_node(self, node):
         self.deployment.start_nodes([node])
+        wait_for("%s serves" % node, lambda: self.deployment.is_ready(node))
+        self.broken_at = time.monotonic()
         self._connect_push_services(node)
         self.is_noticed = self.is_settled = False
 
@@ -346,7 +426,7 @@ class ClusterStory(BaseStory):
     @overlapping
     def database_back(self):
         self.deployment.database_back(NODES)
-        self.is_noticed = self.model.network.has_leases
+        self.is_noticed, self.broken_at = self.model.network.has_leases, time.monotonic()
         self.notice_faults()
         self.deployment.until_database_is_used()
 

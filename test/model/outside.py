@@ -8,6 +8,7 @@ from mk import element, name, text
 from mk.client import TIMEOUT
 from mk.component import Component
 
+from . import availability
 from .cast import PUSH_SERVICE, SECRET, name_of, owner
 from .connection import Connection
 from .failure import Failure
@@ -69,6 +70,8 @@ def read_events(sink, seen):
         got, sink.got, sink.tries = sink.got, [], []
     for _, body in got:
         event = json.loads(body)
+        if event.get("message", "").startswith(availability.TEXT):
+            continue
         if event["event"] == "sent":
             seen.sent_events.add(event["message"])
         elif event["event"] == "received":

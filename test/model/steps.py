@@ -20,8 +20,8 @@ from .model import NotNow
 from .plugins import RELOADABLE, RESTARTABLE, STOPPABLE, WITH_SESSIONS
 
 Plot = collections.namedtuple(
-    "Plot", "database steps federated cluster session_copies regions mongooseim short_writes delay",
-    defaults=[False, False, False, None, False, False, 0])
+    "Plot", "database steps federated cluster session_copies regions mongooseim short_writes delay "
+    "default_wait", defaults=[False, False, False, None, False, False, 0, False])
 
 LENGTH = 70
 PEOPLE = list(ACCOUNTS)
@@ -141,6 +141,8 @@ FAULTS |= NODE_FAULTS
 # A cluster story begins with steps that make contacts and rooms, which a fault could then get wrong.
 FIRST_STEPS, SETTING_UP = 16, {"login", "befriend", "join", "add_members", "publish", "enable_push"}
 MOST_FAULTS_AT_ONCE = 2
+# Each story has one long outage, in the place of a `heal`. What restarts during it:
+RESTARTS = [None, None, "lost", "lost", "lost", "all", "all", *NODES]
 
 
 def model_for(plot):
@@ -194,8 +196,24 @@ def rows_for(plot, rng):
 
 
 def has_room_for_a_fault(plot):
-    since_heal = itertools.takewhile(lambda step: step[0] != "heal", reversed(plot.steps))
+    since_heal = itertools.takewhile(lambda step: step[0] not in ("heal", "outage"), reversed(plot.steps))
     return sum(step[0] in NODE_FAULTS for step in since_heal) < MOST_FAULTS_AT_ONCE
+
+
+def with_outage(plot, rng, avoided):
+    """In every third story, or if no `heal` fits, the outage is one of a node and the database. It then
+    comes at the end."""
+    ends = [k for k, step in enumerate(plot.steps + [("heal",)]) if step == ("heal",)]
+    for end in rng.sample(ends, len(ends)) if rng.random() < 2 / 3 else ():
+        outage = ("outage", rng.choice(RESTARTS))
+        changed = possible(plot._replace(steps=plot.steps[:end] + [outage] + plot.steps[end + 1:]), avoided)
+        if outage in changed.steps:
+            return changed
+    messages = [step for step in plot.steps if step[0] in MESSAGES]
+    loss = rng.choice(["kill_node", "kill_node", "pause", "split"]), rng.choice(NODES)
+    steps = [("heal",), ("database_away", None), *messages[-8:-4], loss, *messages[-4:],
+             ("outage", rng.choice(RESTARTS) if loss[0] != "split" else None)]
+    return possible(plot._replace(steps=plot.steps + steps), avoided)
 
 
 def generate(seed, length=LENGTH, avoided=None, federated=False, cluster=False, regions=False):
@@ -205,7 +223,7 @@ def generate(seed, length=LENGTH, avoided=None, federated=False, cluster=False, 
     rng = random.Random(seed)
     plot = Plot("pgsql" if seed % 5 == 0 and not federated else "sqlite", [], federated)
     if cluster:
-        plot = Plot("pgsql", [], cluster=True, session_copies=seed % 2 == 0)
+        plot = Plot("pgsql", [], cluster=True, session_copies=seed % 2 == 0, default_wait=seed % 5 == 0)
     if regions:
         plot = Plot("sqlite", [], regions="home" if seed % 2 else "carried")
     if not cluster:
@@ -233,7 +251,7 @@ def generate(seed, length=LENGTH, avoided=None, federated=False, cluster=False, 
             if take(model, step, avoided):
                 plot.steps.append(step)
                 break
-    return plot
+    return with_outage(plot, rng, avoided) if cluster else plot
 
 
 def properties(plot):
@@ -245,7 +263,7 @@ def properties(plot):
 def play(plot, trace=None, **options):
     """trace: a function that is called with each step before it is taken."""
     if plot.cluster:
-        story = ClusterStory(plot.session_copies, **options)
+        story = ClusterStory(**properties(plot), **options)
     else:
         story = Story(plot.database, **properties(plot), **options)
     with story:
