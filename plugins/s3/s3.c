@@ -35,6 +35,8 @@ static const struct mk_conf_item items[] = {
 	MK_CONF_B(struct s3_conf, public_acl, "no",
 		"With upload.direct, clients must send the header field x-amz-acl: public-read. XEP-0363 "
 		"can't tell them so; prefer a policy of the bucket."),
+	MK_CONF_B(struct s3_conf, versions_expire, "no",
+		"The bucket deletes old versions by itself, so `check` need not warn of its versioning."),
 	{ 0 }
 };
 static const struct mk_conf_schema schema = MK_CONF_SCHEMA(struct s3_conf, items);
@@ -310,6 +312,18 @@ static int start(struct mk_inst *i)
 static const char *const needs[] = { MK_HTTP_CLIENT, NULL };
 static const char *const gives[] = { "svc:files/1", NULL };
 
+/* A bucket that has or had versioning answers a deletion with a delete marker, and keeps the content. Asking
+ * for its settings would need a further permission. */
+static void check_versioning(struct mk_inst *i, struct mk_check *c, const struct mk_http_client_response *res)
+{
+	const struct s3_conf *conf = mk_inst_conf(i);
+
+	if (!conf->versions_expire && mk_streq(mk_http_client_header(res, "x-amz-delete-marker"), "true"))
+		mk_check_report(c, MK_CHECK_WARNING, "s3", conf->url,
+			"add a lifecycle rule that deletes noncurrent versions, and set s3.versions_expire",
+			"the bucket is versioned, so it keeps erased and expired files");
+}
+
 /* Deleting a file that does not exist needs the bucket, and a key that may write. */
 static void check_services(struct mk_inst *i, struct mk_check *c, struct mk_store *st)
 {
@@ -327,6 +341,8 @@ static void check_services(struct mk_inst *i, struct mk_check *c, struct mk_stor
 	}
 	mk_check_service(c, ((const struct s3_conf *)mk_inst_conf(i))->url, "url, region, key, secret",
 		"no file can be stored", fault);
+	if (fault == NULL)
+		check_versioning(i, c, res);
 }
 
 static const struct mk_checks checks = { .size = sizeof checks, .services = check_services };

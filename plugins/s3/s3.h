@@ -9,7 +9,7 @@
 struct s3_conf {
 	const char *url, *region, *key, *secret, *session_token, *ca_file;
 	int64_t timeout, part_size;
-	bool public_acl;
+	bool public_acl, versions_expire;
 };
 
 /* url.c; results are in a. also: bytes that stay, beside those that may stand anywhere. */

@@ -2,9 +2,10 @@ plugin_PROGRAMS += modules/upload.so
 modules_upload_so_SOURCES = plugins/upload/commands.c plugins/upload/fault.c plugins/upload/get.c \
 	plugins/upload/import.c plugins/upload/link.c plugins/upload/link.h plugins/upload/put.c \
 	plugins/upload/health.c plugins/upload/store.c plugins/upload/upload.c plugins/upload/upload.h \
-	plugins/upload/direct.c plugins/upload/moved.c
+	plugins/upload/direct.c plugins/upload/moved.c plugins/upload/clean.c plugins/upload/owner.c \
+	plugins/upload/remove.c
 modules_upload_so_SOURCES += plugins/upload/workarounds.c plugins/upload/workarounds.h
-modules_upload_so_CPPFLAGS = $(PLUGIN_CPPFLAGS)
+modules_upload_so_CPPFLAGS = $(PLUGIN_CPPFLAGS) -D_GNU_SOURCE
 modules_upload_so_CFLAGS = $(PLUGIN_CFLAGS)
 modules_upload_so_LDFLAGS = $(PLUGIN_LINK)
 EXTRA_DIST += plugins/upload/README.md plugins/upload/link_fuzz.c plugins/upload/link_fuzz.seeds

@@ -99,16 +99,74 @@ static int run_remove(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	if (r == -MK_EINVAL)
 		return mk_cmd_fail(c, r, "this is no address of an uploaded file");
 	if (r == 0)
-		r = upload_remove(i, st, f.domain, f.id);
+		r = upload_remove(i, st, f.domain, f.id, false);
+	if (r > 0)
+		mk_cmd_warn(c, "the removal is stored, but this node can't delete the file's content now");
 	if (r == -MK_ENOENT)
 		return mk_cmd_fail(c, r, "there is no such file any more");
 	return r < 0 ? away(c) : 0;
 }
 
+static void clean(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st, struct upload_cleaning *job)
+{
+	job->cmd = c;
+	job->is_dry_run = mk_cmd_flag(c, "dry-run");
+	upload_clean(i, st, job);
+	if (job->is_bucket_foreign)
+		mk_cmd_warn(c, "the bucket is left out, because another server may own it; see `upload claim`");
+}
+
+static int unfinished(struct mk_cmd *c)
+{
+	return mk_cmd_fail(c, -MK_EAGAIN, "some files could not be examined or deleted; the log tells why");
+}
+
 static int run_clean(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 {
-	mk_cmd_int(c, "removed", upload_clean(i, st, "0123456789abcdef"));
+	struct upload_cleaning job = { 0 };
+
+	clean(i, c, st, &job);
+	if (job.error < 0)
+		return unfinished(c);
+	mk_cmd_int(c, "removed", (int64_t)job.removed);
 	return 0;
+}
+
+static void add_unknown(const struct upload_cleaning *job, const struct upload_found *f)
+{
+	char stamp[32];
+
+	if (job->removed > LIST_MAX)
+		return;
+	mk_time_format(stamp, f->written_ms);
+	mk_cmd_row(job->cmd);
+	mk_cmd_str(job->cmd, "file", f->name);
+	mk_cmd_str(job->cmd, "time", stamp);
+}
+
+static int run_remove_unknown(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+{
+	struct upload_cleaning job = { .unknown_fn = add_unknown };
+
+	clean(i, c, st, &job);
+	if (job.error < 0)
+		return unfinished(c);
+	if (job.is_bucket_shared)
+		mk_cmd_warn(c, "the bucket is left out, because it also has the files of another region");
+	if (job.removed > LIST_MAX)
+		mk_cmd_warn(c, "only %d of the %ju files are listed", LIST_MAX, (uintmax_t)job.removed);
+	if (job.removed == 0)
+		mk_cmd_none(c, "no unknown files were found");
+	return 0;
+}
+
+static int run_claim(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+{
+	int r = upload_own_bucket(i, st, UPLOAD_FORCE);
+
+	if (r == -MK_ENOENT)
+		return mk_cmd_fail(c, r, "host type %s has no bucket", mk_inst_type(i));
+	return r < 0 ? mk_cmd_fail(c, -MK_EAGAIN, "storage or the bucket does not answer") : 0;
 }
 
 /* Checks a file against the settings. Returns 0, or fails the command. */
@@ -202,10 +260,22 @@ static const struct mk_command usage = { .size = sizeof usage, .name = "upload u
 static const struct mk_command removes = { .size = sizeof removes, .name = "upload remove",
 	.rest = "DELETE /uploads",
 	.doc = "Removes an uploaded file.", .args = url_args, .run = run_remove };
+#define HOST_TYPE_ARG { "domain", MK_ARG_DOMAIN, true, "chooses the host type, with all its domains" }
+static const struct mk_arg claim_args[] = { HOST_TYPE_ARG, { 0 } };
+static const struct mk_arg clean_args[] = {
+	HOST_TYPE_ARG, { "dry-run", MK_ARG_FLAG, true, "only tell what would be removed" }, { 0 }
+};
+static const struct mk_command claims = { .size = sizeof claims, .name = "upload claim",
+	.rest = "POST /uploads/claim", .place = MK_CMD_HERE, .args = claim_args, .run = run_claim,
+	.doc = "Makes this server the one that deletes files in the bucket. Never run it on a copy." };
+static const struct mk_command removes_unknown = { .size = sizeof removes_unknown,
+	.name = "upload remove-unknown", .rest = "DELETE /uploads/unknown", .place = MK_CMD_HERE,
+	.doc = "Deletes the files in this node's folder and in the bucket that the database does not know.",
+	.args = clean_args, .run = run_remove_unknown, .result = "[file, time]" };
 static const struct mk_command cleans = { .size = sizeof cleans, .name = "upload clean",
 	.rest = "POST /uploads/clean",
 	.doc = "Removes files that have expired now. The server does so by itself, within hours.",
-	.run = run_clean, .place = MK_CMD_ALL, .result = "removed:int" };
+	.args = clean_args, .run = run_clean, .place = MK_CMD_ALL, .result = "removed:int" };
 static const struct mk_arg list_args[] = {
 	{ "domain", MK_ARG_DOMAIN, false, "the domain" },
 	{ "user", MK_ARG_JID, true, "only the files of this account" },
@@ -216,4 +286,5 @@ static const struct mk_command lists = { .size = sizeof lists, .name = "upload l
 	.rest = "GET /domains/{domain}/uploads", .place = MK_CMD_HERE,
 	.doc = "Lists uploaded files, newest first.", .args = list_args, .run = run_list,
 	.result = "[id, time, owner, name, bytes:int, complete:bool, expires, url]" };
-const struct mk_command *const upload_commands[] = { &lists, &usage, &slots, &removes, &cleans, NULL };
+const struct mk_command *const upload_commands[] = { &lists, &usage, &slots, &removes, &cleans,
+	&removes_unknown, &claims, NULL };

@@ -2,14 +2,10 @@
  * upload/direct.c - slots that lead to the store outside (the setting direct)
  *
  * The server never sees such an upload, so its row is written with the slot, and counts from then on. Its
- * name outside is direct/TOKEN/DOMAIN/NUMBER/NAME, which does not tell whose it is. Jobs only.
+ * name outside is direct/TOKEN/DOMAIN/NUMBER/NAME, from which only this server can tell whose it is.
+ * Jobs only.
  */
 #include "upload.h"
-
-#include <meerkat/cursor.h>
-#include <meerkat/svc/files.h>
-
-enum { BATCH = 100 };
 
 static const struct mk_files_svc *store(struct mk_inst *i, struct mk_inst **giver_out)
 {
@@ -25,7 +21,7 @@ int upload_direct_slot(struct mk_inst *i, struct mk_store *st, const struct uplo
 	struct mk_inst *giver;
 	const struct mk_files_svc *files = store(i, &giver);
 	int64_t seconds = (s->until_ms - mk_wall_ms() + 999) / 1000;
-	unsigned long long token[2];
+	const char *token = upload_mask_hash(a, upload_hash(a, s->user), s->domain, s->id);
 	const char *object;
 	int r;
 
@@ -33,11 +29,11 @@ int upload_direct_slot(struct mk_inst *i, struct mk_store *st, const struct uplo
 		mk_log(i, MK_ERROR, "the setting direct needs the plugin s3", NULL);
 		return -MK_EIO;
 	}
-	mk_random(token, sizeof token);
-	object = mk_arena_printf(a, UPLOAD_DIRECT "%016llx%016llx/%s/%016llx/%s", token[0], token[1],
+	object = mk_arena_printf(a, UPLOAD_DIRECT "%s/%s/%016llx/%s", token,
 		s->domain, (unsigned long long)s->id, s->name);
 	if ((r = upload_reserve(i, st, s, object)) < 0)
 		return r;
+	upload_mark_bucket(i, st);
 	*put_out = files->put_url(giver, a, object, s->type, s->size, seconds > 0 ? seconds : 1);
 	*get_out = files->url(giver, a, object);
 	mk_metric_add(i, SLOTS, 1);
@@ -55,13 +51,13 @@ const char *upload_direct_url(struct mk_inst *i, struct mk_arena *a, const struc
 int upload_direct_find(struct mk_store *st, const char *url, struct upload_file *out)
 {
 	struct mk_arena *a = mk_store_arena(st);
-	const char *p = upload_unescape(a, mk_strz(url), '+'), *domain;
-	int64_t id;
+	const char *p = upload_unescape(a, mk_strz(url), '+');
+	struct upload_found f;
 
 	/* The bucket may have the same name. */
 	for (; (p = strstr(p, UPLOAD_DIRECT)) != NULL; p++)
-		if (upload_parse_outside(a, p, &domain, &id)) {
-			int r = upload_find(st, a, domain, id, out);
+		if (upload_parse_object(a, p, &f)) {
+			int r = upload_find(st, a, f.domain, f.id, out);
 
 			return r == 0 && !mk_streq(out->object, p) ? -MK_ENOENT : r;
 		}
@@ -80,30 +76,8 @@ void upload_direct_confirm(struct mk_inst *i, struct mk_store *st, const char *d
 	r = upload_read(i, &(struct upload_bytes){ -1, f.object }, &byte, 1, 0, &n);
 	if (r == 0) {
 		upload_set_whole(st, domain, f.id);
-	} else if (r == -MK_ENOENT && upload_remove(i, st, domain, f.id) == 0) {
+	} else if (r == -MK_ENOENT && upload_delete_row(st, domain, f.id) == 0) {
 		u->files--;
 		u->bytes -= f.size;
-	}
-}
-
-void upload_direct_remove_user(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)
-{
-	struct mk_inst *giver;
-	const struct mk_files_svc *files = store(i, &giver);
-	const char *owner = mk_jid_full(user), *at = strchr(owner, '@');
-	int64_t before = INT64_MAX;
-	struct upload_file *f;
-	int n;
-	MK_SCRATCH(st);
-
-	while (files != NULL && at != NULL && (n = upload_list(st, at + 1, owner, before, BATCH, &f)) > 0) {
-		for (int k = 0; k < n; k++) {
-			/* upload_clean finds what a failure leaves. */
-			if (f[k].object != NULL && files->remove(giver, f[k].object) < 0)
-				return;
-			mk_metric_add(i, REMOVED, f[k].object != NULL);
-		}
-		before = f[n - 1].id;
-		mk_store_job_end(st);
 	}
 }

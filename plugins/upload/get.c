@@ -486,7 +486,7 @@ static void on_read(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk
 
 static void far_forget(struct mk_inst *i, struct mk_store *st, void *data)
 {
-	upload_remove_user(i, st, data);
+	upload_remove_user(i, st, data, UPLOAD_BY_NAMES);
 }
 
 static void far_forgot(struct mk_inst *i, void *data)

@@ -47,7 +47,7 @@ static void try_large_file(struct mk_inst *i, struct mk_check *c, struct upload_
 		mk_check_report(c, MK_CHECK_ERROR, "upload", slot.domain,
 			"raise the proxy's limit (client_max_body_size in nginx) to upload.max_size",
 			"a proxy refuses files of more than 1 MB, such as photos");
-	upload_remove(i, st, slot.domain, slot.id);
+	upload_remove(i, st, slot.domain, slot.id, true);
 	mk_free(content);
 }
 
@@ -70,6 +70,27 @@ static void check_newest_file(struct mk_inst *i, struct mk_check *c, const char 
 			"the newest file is missing from the upload folder");
 	}
 	upload_close(&bytes);
+}
+
+static void check_cleaning(struct mk_inst *i, struct mk_check *c)
+{
+	struct upload_own *own = mk_inst_data(i);
+	const enum upload_role role = own->role;
+	uint64_t unknown = 0;
+
+	if (role == UPLOAD_COPY)
+		mk_check_report(c, MK_CHECK_WARNING, "upload", mk_inst_type(i),
+			"if this server replaces that one, run 'meerkatctl upload claim'",
+			"the bucket belongs to another server, so expired and erased files stay in it");
+	else if (role == UPLOAD_WAITING)
+		mk_check_report(c, MK_CHECK_SKIPPED, "upload", mk_inst_type(i), NULL,
+			"after a reboot or a move, deletions in the bucket wait for up to a day");
+	for (int k = 0; k < UPLOAD_PARTS; k++)
+		unknown += own->unknown[k];
+	if (unknown != 0)
+		mk_check_report(c, MK_CHECK_WARNING, "upload", mk_inst_type(i),
+			"if this is the right database, see 'meerkatctl upload remove-unknown --dry-run'",
+			"the database does not know %ju of the stored files", (uintmax_t)unknown);
 }
 
 static void domain_health(struct mk_inst *i, struct mk_check *c, const struct mk_jid *domain,
@@ -97,7 +118,9 @@ static void domain_health(struct mk_inst *i, struct mk_check *c, const struct mk
 		r = mk_probe_http(c, "GET", get, "", content);
 	if (r.error == NULL && strstr(r.text, content) == NULL)
 		r.error = "the file comes back changed";
-	upload_remove(i, st, slot.domain, slot.id);
+	upload_remove(i, st, slot.domain, slot.id, true);
+	if (r.error == NULL && upload_own_bucket(i, st, UPLOAD_ASK) == -MK_EPERM)
+		check_cleaning(i, c);
 	origin_n = (int)(strchr(strstr(get, "://") + strlen("://"), '/') - get);
 	fault = r.status >= 500 ? upload_current_fault(i, st) : UPLOAD_WORKS;
 	name_cause(c, fault);
@@ -120,6 +143,7 @@ static void health(struct mk_inst *i, struct mk_check *c, struct mk_store *st)
 
 	if (mk_check_may_probe(c))
 		return;
+	check_cleaning(i, c);
 	if (conf->dir != NULL && access(conf->dir, F_OK) == 0)
 		mk_check_disk(c, conf->dir);
 	fault = upload_current_fault(i, st);

@@ -10,7 +10,6 @@
 #include <meerkat/carry.h>
 #include <meerkat/placement.h>
 
-#define DAY_MS (24 * INT64_C(3600000))
 #define RENEW_MS 60000
 
 enum { C_DOMAIN, C_USER, C_REGION, C_TIME, C_FILES, C_BYTES, C_DAY_FILES, C_DAY_BYTES, C_DAY_FIRST, COLUMNS };
@@ -99,7 +98,7 @@ static void add(struct upload_use *u, const struct mk_value *row)
 {
 	u->files += row[C_FILES].as.i;
 	u->bytes += row[C_BYTES].as.i;
-	if (row[C_DAY_FILES].as.i == 0 || mk_wall_ms() - row[C_TIME].as.i >= DAY_MS)
+	if (row[C_DAY_FILES].as.i == 0 || mk_wall_ms() - row[C_TIME].as.i >= UPLOAD_DAY_MS)
 		return;
 	if (u->day_files == 0 || row[C_DAY_FIRST].as.i < u->day_first_ms)
 		u->day_first_ms = row[C_DAY_FIRST].as.i;

@@ -16,10 +16,6 @@
 #define NS         "urn:xmpp:http:upload:0"
 #define NS_PURPOSE "urn:xmpp:http:upload:purpose:0"
 
-/* A user's files are looked at in so many steps, one after the other. */
-#define CLEAN_MS    (5 * 60 * 1000)
-#define CLEAN_STEPS "0123456789abcdef"
-
 static const struct mk_conf_item items[] = {
 	{ "host", MK_CONF_STRING, 0, offsetof(struct upload_conf, host), "upload.@HOST@", NULL,
 		"Address of the service; @HOST@ is the domain.", NULL },
@@ -317,30 +313,27 @@ static int check(const struct mk_conf_view *v, struct mk_diag *d)
 	return r;
 }
 
-static void on_removed(struct mk_inst *i, const struct mk_ev_account *ev, struct mk_store *st)
-{
-	upload_direct_remove_user(i, st, ev->jid);
-	upload_forget(i, ev->jid);
-}
-
-static int on_erased(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)
+static int remove_user(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user, unsigned steps)
 {
 	const char *type = mk_domain_type(user);
 	int r;
 
 	if (type != NULL && !mk_streq(type, mk_inst_type(i)))
 		return 0;
-	/* This node's files are gone when the command ends, so that the next backup lacks them. */
-	if ((r = upload_remove_user(i, st, user)) == 0)
-		on_removed(i, &(struct mk_ev_account){ user }, st);
+	r = upload_remove_user(i, st, user, steps);
+	upload_forget(i, user);
 	return r;
 }
 
-static void clean(struct mk_inst *i, struct mk_store *st)
+static int on_removed(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)
 {
-	static _Atomic unsigned step;
+	return remove_user(i, st, user, UPLOAD_BY_ROWS);
+}
 
-	upload_clean(i, st, (char[]){ CLEAN_STEPS[step++ % strlen(CLEAN_STEPS)], '\0' });
+/* This node's files are gone when the command ends, so that the next backup lacks them. */
+static int on_erased(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)
+{
+	return remove_user(i, st, user, UPLOAD_BY_ROWS | UPLOAD_BY_NAMES);
 }
 
 /* The service handles only IQ requests. */
@@ -386,6 +379,7 @@ static int start(struct mk_inst *i)
 	static const struct mk_iq request = { sizeof request, MK_IQ_GET | MK_IQ_SERVICE, NS, "request",
 		on_request, NULL };
 	static const struct mk_removal_svc erasure = { sizeof erasure, on_erased };
+	static const struct mk_removal_svc removal = { sizeof removal, on_removed };
 	int r;
 
 	if ((r = mk_claim_add(i, &claim)) < 0 ||
@@ -396,12 +390,12 @@ static int start(struct mk_inst *i)
 	    (r = mk_disco_feature(i, MK_DISCO_SERVICE, NS_PURPOSE "#profile")) < 0 ||
 	    (r = mk_disco_feature(i, MK_DISCO_SERVICE, NS_PURPOSE "#ephemeral")) < 0 ||
 	    (r = mk_disco_extend(i, MK_DISCO_SERVICE, false, disco_form)) < 0 ||
-	    (r = mk_on_account_removed_stored(i, MK_PRIO_ROUTE, on_removed)) < 0 ||
+	    (r = mk_service_offer(i, MK_REMOVAL, 1, &removal)) < 0 ||
 	    (r = mk_service_offer(i, MK_ERASURE, 1, &erasure)) < 0 ||
 	    (r = mk_quota_add(i, &upload_quota)) < 0 ||
 	    (r = mk_quota_add(i, &upload_day_quota)) < 0 ||
 	    (r = mk_job_threads(i, 4)) < 0 ||
-	    (r = mk_every(i, CLEAN_MS, clean)) < 0 ||
+	    (r = upload_clean_start(i)) < 0 ||
 	    (r = upload_put_start(i)) < 0 ||
 	    (r = upload_far_start(i)) < 0 ||
 	    (r = upload_moved_start(i)) < 0 ||
@@ -414,6 +408,9 @@ static int start(struct mk_inst *i)
 		return r;
 	}
 	own->arena = a;
+	pthread_mutex_init(&own->lock, NULL);
+	/* By the clock, so that a server that restarts often still reaches all parts. */
+	own->next_part = (unsigned)(mk_wall_ms() / UPLOAD_CLEAN_MS);
 	mk_inst_set_data(i, own);
 	upload_fault_start(i);
 	return 0;
@@ -421,15 +418,16 @@ static int start(struct mk_inst *i)
 
 static void stop(struct mk_inst *i)
 {
-	const struct upload_own *own = mk_inst_data(i);
+	struct upload_own *own = mk_inst_data(i);
 	struct mk_arena *a = own->arena;
 
 	upload_fault_stop(i);
+	pthread_mutex_destroy(&own->lock);
 	mk_arena_free(&a);
 }
 
 static const struct mk_table *const tables[] = { &upload_table, &upload_reset_table, &upload_moved_table,
-	NULL };
+	&upload_removal_table, &upload_owner_table, NULL };
 static const char *const needs[] = { "http", "?svc:files/1", NULL };
 
 MK_PLUGIN(upload, "upload", .flags = MK_PLUGIN_PER_TYPE, .version = "1.0",

@@ -4,8 +4,12 @@
 #ifndef UPLOAD_UPLOAD_H
 #define UPLOAD_UPLOAD_H
 
+#include <meerkat/cursor.h>
 #include <meerkat/quota.h>
+#include <meerkat/svc/files.h>
 #include <meerkat/svc/http.h>
+#include <pthread.h>
+#include <stdatomic.h>
 
 #include "link.h"
 
@@ -17,10 +21,33 @@ struct upload_conf {
 	bool components, affects_ready, direct;
 };
 
+#define UPLOAD_DAY_MS INT64_C(86400000)
+/* A slot lasts a day at most, and its upload gets another one. */
+#define UPLOAD_SLOT_MAX_MS (2 * UPLOAD_DAY_MS)
+/* The files are cleaned in so many parts, one at each interval. */
+#define UPLOAD_PARTS 16
+#define UPLOAD_CLEAN_MS INT64_C(300000)
+
+enum upload_role {
+	UPLOAD_UNDECIDED,
+	UPLOAD_OWNER,                  /* of the bucket                         */
+	UPLOAD_WAITING,                /* the owner has not run since this database was its own */
+	UPLOAD_COPY,                   /* the owner has run with another database */
+};
+struct upload_observed { int64_t bucket, first_row_counter, marker_counter; mk_usec marker_since; };
+
 /* The data of an instance. */
 struct upload_own {
 	struct mk_arena *arena;        /* of itself and its routes              */
 	struct upload_faults *faults;  /* fault.c                               */
+	/* owner.c */
+	pthread_mutex_t lock;          /* for observed                          */
+	struct upload_observed observed;
+	_Atomic enum upload_role role;
+	_Atomic bool has_stored;
+	/* clean.c */
+	unsigned next_part;
+	_Atomic uint64_t unknown[UPLOAD_PARTS];        /* files, at the last walk */
 };
 
 enum upload_metric { SLOTS, REFUSED, UPLOADED, UPLOADED_BYTES, FAILED, DOWNLOADED, DOWNLOADED_BYTES,
@@ -41,7 +68,7 @@ void upload_addresses(struct mk_inst *i, struct mk_arena *a, const struct upload
 /*
  * Each row describes a file stored at <dir>/DOMAIN/HASH OF THE USER/NUMBER. Nodes of a cluster can
  * share the folder; if they do not, the row tells which one has the bytes. If a plugin offers an
- * external store (svc:files), complete files go there. Only store.c knows all that.
+ * external store (svc:files), complete files go there.
  */
 extern const struct mk_table upload_table, upload_reset_table, upload_moved_table;
 
@@ -52,6 +79,37 @@ struct upload_file {
 	bool is_whole;                 /* all of it has come                    */
 };
 
+/* A file as the folder or the bucket lists it. */
+struct upload_found {
+	const char *name;              /* its path, or its name in the bucket   */
+	const char *domain, *user_hash;
+	int64_t id, written_ms;
+	bool is_part;
+};
+#define UPLOAD_OBJECT_MAX 1200         /* bytes of a name in the bucket         */
+
+/* Places; results are in a. A prefix and an object are a folder and a path in the bucket. */
+const char *upload_hash(struct mk_arena *a, const char *user);
+const char *upload_root(struct mk_inst *i, struct mk_arena *a);
+const char *upload_folder(struct mk_inst *i, struct mk_arena *a, const char *domain, const char *user);
+const char *upload_path(struct mk_inst *i, struct mk_arena *a, const char *domain, const char *user,
+	int64_t id);
+const char *upload_prefix(struct mk_arena *a, const char *domain, const char *user);
+const char *upload_object(struct mk_arena *a, const char *domain, const char *user, int64_t id);
+/* Encrypts an upload_hash for the public name of one direct file, or decrypts it. */
+const char *upload_mask_hash(struct mk_arena *a, const char *hash, const char *domain, int64_t id);
+/* False if this name in the bucket is not that of an upload. */
+bool upload_parse_object(struct mk_arena *a, const char *name, struct upload_found *out);
+/* The external store, or NULL. */
+const struct mk_files_svc *upload_bucket(struct mk_inst *i, struct mk_inst **giver_out);
+/* Logs errno, and returns -MK_EIO. */
+int upload_io_error(struct mk_inst *i, const char *what, const char *path);
+
+void upload_read_row(struct mk_arena *a, const struct mk_value *v, struct upload_file *out);
+int upload_delete_row(struct mk_store *st, const char *domain, int64_t id);
+/* The rows of n > 0 files, in the job's arena; NULL for each that has none. -MK_EIO. */
+int upload_find_many(struct mk_store *st, const struct upload_found *found, uint32_t n,
+	struct upload_file **files_out);
 /* Strings are of a. -MK_ENOENT, -MK_EIO. */
 int upload_find(struct mk_store *st, struct mk_arena *a, const char *domain, int64_t id,
 	struct upload_file *out);
@@ -71,8 +129,6 @@ int upload_create_imported(struct mk_inst *i, struct mk_store *st, const struct 
 int upload_reserve(struct mk_inst *i, struct mk_store *st, const struct upload_slot *s, const char *object);
 /* Marks a direct slot's file as complete, after it was seen in the external store. */
 void upload_set_whole(struct mk_store *st, const char *domain, int64_t id);
-/* Parses a name in the external store into the file's domain and id. False if it names no file. */
-bool upload_parse_outside(struct mk_arena *a, const char *name, const char **domain_out, int64_t *id_out);
 /* Opens a file that was begun. -MK_ENOENT, -MK_EIO. */
 int upload_reopen(struct mk_inst *i, struct mk_store *st, const struct upload_slot *s, int *fd_out);
 /* Completes an upload: the file is then on disk and readable. Closes fd. */
@@ -89,11 +145,6 @@ int upload_open(struct mk_inst *i, struct mk_arena *a, const char *domain, const
 int upload_read(struct mk_inst *i, const struct upload_bytes *b, char *p, size_t max, int64_t at,
 	size_t *n_out);
 void upload_close(struct upload_bytes *b);
-/* 0, also if it is on another node, which removes the bytes later. -MK_ENOENT. */
-int upload_remove(struct mk_inst *i, struct mk_store *st, const char *domain, int64_t id);
-/* Removes the files that this node has of a user, except those that came after the erasure or removal.
- * upload_clean finds what an error leaves. */
-int upload_remove_user(struct mk_inst *i, struct mk_store *st, const struct mk_jid *owner);
 
 struct upload_use {
 	int64_t files, day_files;
@@ -112,14 +163,57 @@ extern const struct mk_quota upload_quota, upload_day_quota, upload_component_da
 /* The quota that size more bytes would exceed, or NULL. */
 const struct mk_quota *upload_excess(struct mk_inst *i, const struct upload_use *u, int64_t size);
 
-/* Removes what has expired, and bytes that have no row any more, of users whose hash begins with one of
- * these characters. Returns the number of files removed. */
-uint32_t upload_clean(struct mk_inst *i, struct mk_store *st, const char *begins);
-
 /* Both set or clear the fault (fault.c). The first stores a small file as an upload of that user would, and
  * removes it. The second only looks at the permissions of the folder, and may also run in start(). */
 void upload_probe(struct mk_inst *i, struct mk_arena *a, const char *domain, const char *user);
 void upload_check_folder(struct mk_inst *i);
+
+/* ---- owner.c: whose bucket it is; all in jobs -------------------------------------------------- */
+
+extern const struct mk_table upload_owner_table;
+enum upload_claim {
+	UPLOAD_ASK,
+	UPLOAD_RENEW,                  /* an owner also shows that it still runs */
+	UPLOAD_FORCE,                  /* takes the bucket from any other server */
+};
+/* 0: this server may delete in the bucket. -MK_EPERM: it may not; -MK_ENOENT: it has used none. */
+int upload_own_bucket(struct mk_inst *i, struct mk_store *st, enum upload_claim how);
+/* At each upload, so that a new bucket has its owner before any backup knows a file in it. */
+void upload_mark_bucket(struct mk_inst *i, struct mk_store *st);
+/* Whether another region uses it too: 1, 0 or -MK_EIO. */
+int upload_bucket_is_shared(struct mk_inst *i, struct mk_arena *a);
+
+/* ---- remove.c: removals; all in jobs ----------------------------------------------------------- */
+
+extern const struct mk_table upload_removal_table;
+/* 0; 1: the bytes are deleted later; -MK_ENOENT. is_test: the caller has just uploaded the file itself, so
+ * the bucket's owner does not matter. */
+int upload_remove(struct mk_inst *i, struct mk_store *st, const char *domain, int64_t id, bool is_test);
+/* Stores the removal of a user's files, except those that came after the erasure, and deletes some now. */
+enum {
+	UPLOAD_BY_ROWS = 1,            /* direct files, before the core erases their rows */
+	UPLOAD_BY_NAMES = 2,           /* the others, in this node's folder and in the bucket */
+};
+int upload_remove_user(struct mk_inst *i, struct mk_store *st, const struct mk_jid *owner, unsigned steps);
+/* Whether the file, its account or its domain was removed: 1, 0 or an error. */
+int upload_is_removed(struct mk_store *st, const struct upload_found *f);
+/* After its bytes were deleted. */
+void upload_end_removal(struct mk_store *st, const struct upload_found *f);
+
+/* ---- clean.c: deletes what has expired or was removed ------------------------------------------ */
+
+struct upload_cleaning {
+	/* If set, the unknown files are deleted instead, and this is called for each. */
+	void (*unknown_fn)(const struct upload_cleaning *job, const struct upload_found *f);
+	struct mk_cmd *cmd;
+	bool is_dry_run;
+	/* Results. */
+	uint64_t removed, unknown;
+	bool is_bucket_foreign, is_bucket_shared;
+	int error;                     /* -MK_EIO: files were skipped; -MK_EAGAIN: the walk ended early */
+};
+void upload_clean(struct mk_inst *i, struct mk_store *st, struct upload_cleaning *job);
+int upload_clean_start(struct mk_inst *i);
 
 /* ---- direct.c: slots that lead to the store outside; all in jobs ------------------------------- */
 
@@ -132,8 +226,6 @@ const char *upload_direct_url(struct mk_inst *i, struct mk_arena *a, const struc
 int upload_direct_find(struct mk_store *st, const char *url, struct upload_file *out);
 /* Asks the store about u->unconfirmed. If the slot was not used, it no longer counts, also in u. */
 void upload_direct_confirm(struct mk_inst *i, struct mk_store *st, const char *domain, struct upload_use *u);
-/* Before the user's rows are erased. */
-void upload_direct_remove_user(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user);
 
 /* ---- fault.c: whether uploads fail ------------------------------------------------------------ */
 

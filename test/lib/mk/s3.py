@@ -31,7 +31,7 @@ def missing():
 
 
 class _Store:
-    """`with`; url is that of an empty bucket. files() are the names of what it has."""
+    """`with`; url is that of an empty bucket. files() are the names of the uploads in it."""
 
     def __enter__(self):
         self.folder = tempfile.mkdtemp(prefix="mk-s3-")
@@ -96,7 +96,8 @@ class _S3rver(_Store):
     def files(self):
         top = self.path("data", BUCKET)
         return sorted(os.path.relpath(os.path.join(d, f), top).replace("._S3rver_object", "")
-                      for d, _, names in os.walk(top) for f in names if f.endswith("._S3rver_object"))
+                      for d, _, names in os.walk(top) for f in names if f.endswith("._S3rver_object")
+                      and not f.startswith("owner-"))
 
 
 class _Seaweed(_Store):
@@ -143,7 +144,7 @@ class _Seaweed(_Store):
         for e in entries:
             name = e["FullPath"][len(top):]
             found += self.files(name + "/") if e["Mode"] & 1 << 31 else [name]     # Go's bit for a folder
-        return sorted(found)
+        return sorted(name for name in found if not name.startswith("upload/owner-"))
 
 
 Store = _Seaweed if WEED else _S3rver

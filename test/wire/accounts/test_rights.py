@@ -62,7 +62,7 @@ da push-remove account-features
 d register-welcome register-welcome-set register-welcome-remove
 s inbox-empty-bins
 d inbox-settle
-s upload-remove upload-clean
+s upload-remove upload-clean upload-remove-unknown upload-claim
 d bookmarks-convert blocking-reports antispam-lists antispam-read
 d pubsub-list pubsub-show pubsub-set pubsub-delete
 d invite-create invite-list invite-revoke invite-reset invite-revoke-resets invite-qr

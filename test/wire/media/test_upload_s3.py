@@ -1,6 +1,8 @@
 """XEP-0363 with the files in an S3-compatible store: a real one, on loopback."""
 
+import contextlib
 import os
+import subprocess
 import time
 
 import pytest
@@ -115,3 +117,17 @@ def test_a_file_in_parts(store, connect):
         s.ctl("upload", "remove", from_)
     finally:
         s.close()
+
+
+@pytest.mark.skipif(not s3.WEED, reason="no weed, and s3rver has no versions")
+def test_check_warns_of_versioning():
+    with s3.Store() as store, contextlib.closing(with_store(store).start()) as s:
+        assert "versioned" not in s.ctl("check", check=False).stdout
+        subprocess.run(["curl", "-fsS", "--noproxy", "*", "--aws-sigv4", "aws:amz:us-east-1:s3", "-X", "PUT",
+                        "-u", s3.KEY + ":" + s3.SECRET, "-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD",
+                        "-H", "Content-Type: application/xml", store.url + "?versioning=", "-d",
+                        "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"],
+                       check=True)
+        assert "keeps erased" in s.ctl("check", check=False).stdout
+        s.config["host_types"]["people"]["plugins"]["s3"]["versions_expire"] = True
+        assert "versioned" not in s.restart().ctl("check", check=False).stdout

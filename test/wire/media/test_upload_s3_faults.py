@@ -35,8 +35,10 @@ class Handler(BadDayHandler):
         body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
         operation = {"POST": "complete", "PUT": "part", "DELETE": "abort"}[self.command] \
             if query.get("uploadId") == "a+b/c" else "begin" if "uploads" in query else self.command.lower()
-        store.requests.append((operation, self.headers))
-        fault = store.faults[operation].pop(0) if store.faults.get(operation) else store.always
+        fault = store.always
+        if "/owner-" not in path:
+            store.requests.append((operation, self.headers))
+            fault = store.faults[operation].pop(0) if store.faults.get(operation) else fault
         if fault == "close":
             self.close_connection = True
             return
@@ -51,7 +53,7 @@ class Handler(BadDayHandler):
     do_GET = do_PUT = do_POST = do_DELETE = handle_any
 
     def perform(self, operation, path, query, body):
-        objects, parts = self.server.objects, self.server.parts
+        objects, parts = {} if "/owner-" in path else self.server.objects, self.server.parts
         if "list-type" in query:
             return 200, b"<ListBucketResult/>"
         if operation == "get":
@@ -115,7 +117,7 @@ def test_temporary_errors_are_retried(s, alice, fault):
     from_ = upload(s, alice, b"12345")
     assert get(s, from_, Range="bytes=1-1").body == b"2"
     s.ctl("upload", "remove", from_)
-    assert operations(s) == ["put", "put", "get", "get", "delete", "delete"] and not s.store.objects
+    assert operations(s) == ["put", "put", "get", "get", "get", "delete", "delete"] and not s.store.objects
 
 
 def test_retries_end(s, alice):
