@@ -18,6 +18,7 @@
 #include "backup/paths.h"
 #include "backup/row.h"
 #include "backup/tree.h"
+#include "store/inactive.h"
 #include "store/inner.h"
 #include "store/page.h"
 #include "base/ban.h"
@@ -63,6 +64,8 @@ static void put_left_out(void *arg, const char *table)
 {
 	struct writing *w = arg;
 
+	if (mk_stored_table_named(table) != NULL)
+		return;
 	mk_buf_printf(&w->out.piece, "left-out %s\n", table);
 	mk_backup_line(w->sum->left_out, sizeof w->sum->left_out, table, strlen(table));
 }
@@ -96,8 +99,10 @@ static int put_head(struct writing *w)
 	}
 	for (char *const *f = w->conf->belong; f != NULL && *f != NULL; f++)
 		mk_buf_printf(b, "belongs %s\n", *f);
+	if (mk_inactive_tables_open(NULL) < 0)
+		note_loss(w, "any tables of plugins that are off, which could not be examined");
 	mk_stores_forgotten(NULL, put_left_out, w);
-	mk_tables_each(put_needs, w);
+	mk_stored_tables_each(put_needs, w);
 	return mk_backup_piece(&w->out, MK_PIECE_HEAD, w->diag);
 }
 
@@ -408,7 +413,7 @@ int mk_backup_write(int fd, const struct mk_backup_conf *c, struct mk_backup_sum
 		r = snapshots_begin(&w);
 	w.result = r;
 	if (r == 0)
-		mk_tables_each(put_rows, &w);
+		mk_stored_tables_each(put_rows, &w);
 	snapshots_end(&w);
 	/* Files come last, so that each upload that has a row is there. */
 	if (w.result == 0 && sum.has_files)

@@ -1,9 +1,9 @@
 /*
  * backup/backup.h - all that this server keeps, as one file, and back again
  *
- * What is in it: every row of every declared table, passwords too, as of one moment; the
+ * What is in it: every row of every table, passwords too, as of one moment; the
  * stanzas that are in the journal, and not in a table yet; the files of the data folder that
- * storage doesn't hold (secret.key). What is not: tables of plugins that were not loaded, and, unless
+ * storage doesn't hold (secret.key). What is not: tables of plugins that are not installed, and, unless
  * it is asked for them, other files (backup/paths.h). It tells the names of both.
  */
 #ifndef MK_BACKUP_BACKUP_H

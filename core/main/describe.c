@@ -45,8 +45,13 @@ static int module_of(const char *name, struct mk_module **out, struct mk_diag *d
 static const struct mk_server nothing_runs = { .call = call_here, .module = module_of,
 	.config = mk_app_config, .tables = mk_app_tables_each, .is_description = true };
 
-static void load_all(void)
+void mk_app_load_installed(const struct mk_conf_list *folders)
 {
+	dirs = *folders;
+	mk_log_set_level(MK_ERROR);
+	if (mk_global_type == NULL)
+		mk_host_type_add("*");
+	mk_server = &nothing_runs;
 	for (uint32_t i = 0; i < dirs.n; i++) {
 		DIR *dir = opendir(dirs.v[i]);
 		const struct dirent *e;
@@ -127,13 +132,8 @@ int mk_app_describe(const char *conf_path)
 
 	/* A user who may not read the configuration still learns what is installed. */
 	mk_config_read(conf_path, &d, &c);
-	dirs = *mk_plugin_dirs(c != NULL ? c : &(struct mk_config){ 0 });
 	mk_diag_fini(&d);
-	mk_log_set_level(MK_ERROR);
-	if (mk_global_type == NULL)
-		mk_host_type_add("*");
-	mk_server = &nothing_runs;
-	load_all();
+	mk_app_load_installed(mk_plugin_dirs(c != NULL ? c : &(struct mk_config){ 0 }));
 	while (getline(&line, &cap, stdin) > 0) {
 		json_t *o = answer(line, conf_path);
 		json_dumpf(o, stdout, JSON_COMPACT);

@@ -192,6 +192,9 @@ char *mk_app_become_user(const struct mk_config *c);
  * types that are installed. */
 int mk_app_open_plugins(const struct mk_config *c, struct mk_diag *d);
 
+/* describe.c: loads every plugin in these folders, in a process that starts none. */
+void mk_app_load_installed(const struct mk_conf_list *folders);
+
 /* ---- setup_storage.c ---------------------------------------------------------------- */
 
 /* Reads the configuration and opens storage, unless that is done. 0, or -MK_E... with a line in d. */

@@ -18,6 +18,7 @@
 #include "main/descriptors.h"
 #include "main/diagnose.h"
 #include "main/inside.h"
+#include "main/installed_tables.h"
 #include "main/notify.h"
 #include "main/outline.h"
 #include "main/reclaim.h"
@@ -31,7 +32,7 @@ static void usage(FILE *f)
 	      "                 --diagnose | --outline [DOMAIN] | --setup DOMAIN | --unpack BACKUP]\n"
 	      "       meerkatd [-c FILE] --restore BACKUP [--force] [--rows-only] [--dry-run]\n"
 	      "                 [--socket PATH]\n"
-	      "       meerkatd --settings [PLUGIN.so] | --version | --help\n"
+	      "       meerkatd --settings [PLUGIN.so] | --tables FOLDER... | --version | --help\n"
 	      "  -c, --config FILE   configuration (" MK_SYSCONF_DIR "/meerkat.yml)\n"
 	      "  -f, --foreground    accepted; it never goes to the background\n"
 	      "      --force         start without a section 'cluster' although nodes use the database,\n"
@@ -45,6 +46,7 @@ static void usage(FILE *f)
 	      "      --unpack BACKUP  put the files of a backup in their places\n"
 	      "      --restore BACKUP  restore files and rows, for meerkatctl restore\n"
 	      "      --settings      print the settings of the core or of a plugin, for the manual\n"
+	      "      --tables        pass the tables of all plugins to a server, for its backup\n"
 	      "      --version       print the version\n", f);
 }
 
@@ -116,6 +118,7 @@ int main(int argc, char **argv)
 		{ "diagnose", no_argument, NULL, 'g' },
 		{ "outline", no_argument, NULL, 'o' },
 		{ "settings", no_argument, NULL, 's' },
+		{ "tables", no_argument, NULL, 't' },
 		{ "setup", required_argument, NULL, 'u' },
 		{ "unpack", required_argument, NULL, 'n' },
 		{ "restore", required_argument, NULL, 'r' },
@@ -134,6 +137,8 @@ int main(int argc, char **argv)
 
 	if ((r = mk_follow()) >= 0)
 		return r;
+	mk_program_see();
+	mk_installed_tables_hook = mk_installed_tables_read;
 	while ((c = getopt_long(argc, argv, "c:fh", options, NULL)) != -1)
 		switch (c) {
 		case 'c': path = restore.config = optarg; break;
@@ -145,6 +150,9 @@ int main(int argc, char **argv)
 		case 'g': diagnose = true; break;
 		case 'o': outline = true; break;
 		case 's': return mk_app_print_settings(argv[optind]);
+		case 't':
+			return mk_installed_tables_print(&(struct mk_conf_list){
+				(const char *const *)argv + optind, (uint32_t)(argc - optind) });
 		case 'u': domain = optarg; break;
 		case 'n': restore.file = optarg; restore.files_only = true; break;
 		case 'r': restore.file = optarg; break;
@@ -181,7 +189,6 @@ int main(int argc, char **argv)
 		return r < 0;
 	}
 	umask(0027);
-	mk_program_see();
 	mk_restore_find_order();
 	mk_takeover_find_order();
 	mk_rejoin_find_order(argv);

@@ -20,6 +20,7 @@
 #include "base/file.h"
 #include "base/log.h"
 #include "restore/databases.h"
+#include "store/inactive.h"
 #include "store/notes.h"
 #include "base/ban.h"
 
@@ -96,7 +97,7 @@ static int write_marker(struct filling *f, const char *path, const char *next)
 /* A restored table is no longer one side of a copy. */
 static bool is_outdated(const struct filling *f, const struct mk_note *n)
 {
-	const struct mk_table_info *t = mk_table_named(n->table);
+	const struct mk_table_info *t = mk_stored_table_named(n->table);
 
 	return n->kind != 0 && is_next(f, "finish") && t != NULL && t->backend == n->about;
 }

@@ -20,6 +20,7 @@ pkginclude_HEADERS += core/include/meerkat/cursor.h core/include/meerkat/status.
 libcore_a_SOURCES += core/store/filter.c core/store/filter.h
 pkginclude_HEADERS += core/include/meerkat/row_filter.h
 pkginclude_HEADERS += core/include/meerkat/full.h
+libcore_a_SOURCES += core/store/inactive.c core/store/inactive.h
 libcore_a_SOURCES += core/store/copy.h core/store/copy_finish.c core/store/copy_table.c core/store/notes.c \
 	core/store/notes.h
 libcore_a_SOURCES += core/store/overdue.c core/store/overdue.h core/store/tombstone.c core/store/tombstone.h

@@ -5,6 +5,7 @@
 
 #include <meerkat/full.h>
 
+#include "store/inactive.h"
 #include "store/mapping.h"
 #include "store/notes.h"
 #include "base/ban.h"
@@ -48,6 +49,9 @@ static bool is_wanted(const void *arg, const struct mk_table_info *t)
 {
 	const struct copying *c = arg;
 
+	/* A plugin that is off must not prevent the move. The command names its table. */
+	if (mk_table_named(t->table->name) == NULL && !mk_backend_can_hold(c->to, t, NULL))
+		return false;
 	return t->backend == c->from && (c->only == 0 || is_of_any(t, c->only)) && !is_of_any(t, c->except);
 }
 
@@ -139,10 +143,10 @@ static int copy_all(struct copying *c)
 	if (c->result == 0)
 		c->result = mk_copy_declare(c->to, is_wanted, c, c->diag);
 	if (mk_notes_holder(c->to) != NULL) {
-		mk_tables_each(check_target, c);
-		mk_tables_each(put_notes, c);
+		mk_stored_tables_each(check_target, c);
+		mk_stored_tables_each(put_notes, c);
 	}
-	mk_tables_each(copy_table, c);
+	mk_stored_tables_each(copy_table, c);
 	mk_arena_free(&a);
 	pthread_mutex_unlock(&one);
 	return c->result;
@@ -163,7 +167,8 @@ int mk_store_copy(const struct mk_copy *what, struct mk_diag *d)
 	}
 	if (read_features(what->only, d, &c.only) < 0 || read_features(what->except, d, &c.except) < 0)
 		return -MK_EINVAL;
-	mk_tables_each(check_table, &c);
+	c.result = mk_inactive_tables_open(d);
+	mk_stored_tables_each(check_table, &c);
 	if (c.result != 0)
 		return c.result;
 	/* Rows that still wait for write-behind belong to the copy, too. If they have no room, their

@@ -6,6 +6,7 @@
 #include "store/copy.h"
 
 #include "base/log.h"
+#include "store/inactive.h"
 #include "store/notes.h"
 #include "base/ban.h"
 
@@ -34,7 +35,7 @@ static struct mk_note *source_of(const struct finishing *f, const struct mk_note
 /* Whether the settings put the note's table into the backend that the note is about. */
 static bool is_in_use(const struct mk_note *n)
 {
-	const struct mk_table_info *t = mk_table_named(n->table);
+	const struct mk_table_info *t = mk_stored_table_named(n->table);
 
 	return t != NULL && t->backend == n->about;
 }
@@ -86,8 +87,8 @@ static int complete(struct finishing *f, struct mk_note *target, struct mk_store
 
 	if (r < 0)
 		return r;
-	r = mk_copy_table(mk_table_named(target->table), from, target->about, f->server->is_busy, &count,
-		f->diag);
+	r = mk_copy_table(mk_stored_table_named(target->table), from, target->about, f->server->is_busy,
+		&count, f->diag);
 	if (r < 0)
 		return r;
 	if (count.different != 0) {
@@ -121,7 +122,7 @@ void mk_copies_at_stop(const struct mk_copy_server *s)
 
 	mk_append_flush();
 	for (struct mk_note *n = f.notes; r == 0 && n != NULL; n = n->next) {
-		const struct mk_table_info *t = mk_table_named(n->table);
+		const struct mk_table_info *t = mk_stored_table_named(n->table);
 
 		if (n->kind == MK_NOTE_TARGET && t != NULL && t->backend != n->about && is_ours(&f, n))
 			r = complete(&f, n, t->backend);
@@ -172,10 +173,10 @@ static int put_into_use(struct finishing *f, struct mk_note *target)
 	return r;
 }
 
-/* Its plugin is off. It may be started at any time, and no later start may overwrite what it writes then. */
+/* Its plugin is not installed. It may return at any time, and no later start may overwrite its rows then. */
 static bool is_left_behind(const struct finishing *f, const struct mk_note *target)
 {
-	if (mk_table_named(target->table) != NULL)
+	if (mk_stored_table_named(target->table) != NULL)
 		return false;
 	for (const struct mk_note *n = f->notes; n != NULL; n = n->next)
 		if (n->kind == MK_NOTE_TARGET && n->id == target->id && is_in_use(n))
@@ -187,7 +188,7 @@ static int leave_behind(struct finishing *f, struct mk_note *target)
 {
 	if (target->is_final || f->server->is_forced)
 		return put_into_use(f, target);
-	mk_diag_add(f->diag, "table %s of backend %s may lack changes since 'storage copy'. Enable its "
+	mk_diag_add(f->diag, "table %s of backend %s may lack changes since 'storage copy'. Install its "
 		"plugin for this start, or accept that with 'meerkatd --force'", target->table,
 		target->about->name);
 	return -MK_ECONFLICT;

@@ -6,6 +6,7 @@
  */
 #include "store/copy.h"
 
+#include "store/inactive.h"
 #include "store/page.h"
 #include "store/turns.h"
 #include "base/ban.h"
@@ -157,7 +158,7 @@ int mk_copy_declare(struct mk_store_backend *b, mk_copy_filter *takes, const voi
 {
 	struct choice c = { .takes = takes, .arg = arg };
 
-	mk_tables_each(choose, &c);
+	mk_stored_tables_each(choose, &c);
 	int r = c.n != 0 ? b->be->db_declare(b->db, c.tables, d) : 0;
 	mk_free(c.tables);
 	return r;

@@ -6,6 +6,7 @@
 #include <meerkat/full.h>
 #include <meerkat/table_home.h>
 
+#include "store/inactive.h"
 #include "base/ban.h"
 
 enum { SCOPE, KIND, TABLE, ID, BACKEND, NODE, IS_FINAL, COLUMNS };
@@ -89,6 +90,13 @@ static enum mk_store_status read_from(struct mk_store_backend *b, struct mk_back
 	return s;
 }
 
+static bool has_copy_of_unknown_table(const struct mk_note *n)
+{
+	while (n != NULL && !(n->kind == MK_NOTE_TARGET && mk_stored_table_named(n->table) == NULL))
+		n = n->next;
+	return n != NULL;
+}
+
 int mk_notes_read(struct mk_arena *a, struct mk_note **first_out, struct mk_diag *d)
 {
 	struct mk_note *first = NULL;
@@ -107,6 +115,9 @@ int mk_notes_read(struct mk_arena *a, struct mk_note **first_out, struct mk_diag
 			r = failed(b, "read", d);
 	}
 	mk_store_free(&st);
+	/* After a failure, the table counts as one whose plugin is not installed. */
+	if (r == 0 && has_copy_of_unknown_table(first))
+		mk_inactive_tables_open(NULL);
 	if (r == 0)
 		*first_out = first;
 	return r;

@@ -29,7 +29,7 @@ struct mk_note {
 	bool is_final;                 /* both sides were equal, and no server has run since */
 };
 
-/* The notes about all configured backends, as a list in a. */
+/* The notes about all configured backends, as a list in a. It opens the inactive tables of a copy. */
 int mk_notes_read(struct mk_arena *a, struct mk_note **first_out, struct mk_diag *d);
 int mk_note_put(struct mk_note *n, struct mk_diag *d);
 int mk_note_delete(struct mk_note *n, struct mk_diag *d);

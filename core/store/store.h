@@ -124,7 +124,7 @@ int mk_store_put_rows(struct mk_store *st, const struct mk_table *t,
 int mk_stores_add_checksums(void (*done)(void *arg, const char *backend, bool is_added), void *arg,
 	struct mk_diag *d);
 /* Calls fn for each table that a backend (NULL: any) has and nobody declares, as its plugin is
- * not loaded. Such tables are in no backup and no copy. On a thread that may block. */
+ * not loaded. See also inactive.h. On a thread that may block. */
 void mk_stores_forgotten(const char *backend, void (*fn)(void *arg, const char *table), void *arg);
 /* The name of the backend that keeps t; NULL if t is not in use. Any thread. */
 const char *mk_table_backend_name(const struct mk_table *t);

@@ -146,6 +146,17 @@ def test_a_restored_backup_has_rows_in_every_table(release, unstarted, tmp_path)
     assert missing - TRANSIENT == NOT_IN_BACKUP.get(release, set())
 
 
+def test_a_new_backup_has_the_tables_of_a_cluster_and_of_plugins_that_are_off(release, make_server):
+    old, new = make_server(SQLITE, start=False), make_server(SQLITE)
+    unpack(release, "stopped", old.folder)
+    assert old.start().ctl_json("backup", old.path("backup"))[0]["left_out"] == []
+    old.stop()
+    new.ctl("restore", old.path("backup"))
+    new.stop()
+    restored = read_tables(new.folder)
+    assert {t for t, rows in read_tables(old.folder).items() if rows and not restored.get(t)} <= TRANSIENT
+
+
 @pytest.mark.parametrize("left", ["stopped", "killed"])
 def test_a_data_folder_is_served(release, unstarted, left):
     server = unstarted(SQLITE)

@@ -104,8 +104,8 @@ static void tell_cmd(struct mk_cmd *c, const struct mk_backup_sum *s)
 		mk_cmd_text(c, "The backup may contain parts of later changes, because a storage backend "
 			"can't show its tables as of one moment:\n%s", s->no_snapshot);
 	if (*s->left_out != '\0')
-		mk_cmd_text(c, "These tables are not in the backup, because the plugins that declare them "
-			"are not enabled:\n%s", s->left_out);
+		mk_cmd_text(c, "These tables are not in the backup, because their plugins were "
+			"not available:\n%s", s->left_out);
 }
 
 /* For the health checks and alerts, which count only complete backups. */

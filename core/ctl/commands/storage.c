@@ -142,7 +142,7 @@ COMMAND(storage_addresses, "storage addresses", "GET /storage/addresses",
 	return mk_server->call(addresses_main, c) ? 0 : mk_cmd_stopping(c);
 }
 
-struct copy_report { struct mk_cmd *cmd; uint64_t tables, different; };
+struct copy_report { struct mk_cmd *cmd; uint64_t tables, different; struct mk_buf names; };
 
 static void copied(void *arg, const char *table, const struct mk_copy_count *count)
 {
@@ -155,13 +155,20 @@ static void copied(void *arg, const char *table, const struct mk_copy_count *cou
 	mk_cmd_int(c, "skipped", (int64_t)count->equal);
 	mk_cmd_int(c, "deleted", (int64_t)count->deleted);
 	mk_cmd_int(c, "different", (int64_t)count->different);
+	mk_buf_printf(&report->names, " %s ", table);
 	report->tables++;
 	report->different += count->different;
 }
 static void not_copied(void *arg, const char *table)
 {
-	mk_cmd_text(arg, "Table %s is not copied, because the plugin that declares it is not enabled.\n",
-		table);
+	struct copy_report *report = arg;
+	struct mk_buf word = { 0 };
+
+	mk_buf_printf(&word, " %s ", table);
+	if (strstr(mk_buf_z(&report->names), mk_buf_z(&word)) == NULL)
+		mk_cmd_text(report->cmd, "Table %s is not copied: its plugin is not installed, or the table "
+			"does not belong in that backend.\n", table);
+	mk_buf_free(&word);
 }
 static const struct mk_arg args_copy[] = {
 	{ "from", MK_ARG_TEXT, false, "a configured backend" },
@@ -197,7 +204,8 @@ COMMAND_FOR(MK_CMD_NO_TOKEN, MK_CMD_HERE, storage_copy, "storage copy", "POST /s
 		mk_cmd_text(c, "%u rows wait for room in a full backend, and are not copied.\n",
 			mk_append_queued());
 	if (r == 0 && what.only == NULL)
-		mk_stores_forgotten(mk_cmd_arg(c, "from"), not_copied, c);
+		mk_stores_forgotten(mk_cmd_arg(c, "from"), not_copied, &report);
+	mk_buf_free(&report.names);
 	if (r < 0)
 		mk_cmd_fail(c, r, "%s", d.text.n != 0 ? mk_buf_z(&d.text) : mk_strerror(-r));
 	mk_diag_fini(&d);

@@ -10,7 +10,7 @@ from mk import database, name, text
 from mk.api import Api
 from mk.backends import until
 import support.backup
-from support.mam import query
+from support.mam import all_bodies, query
 
 # Fixtures that other files use too.
 small_disk = support.backup.small_disk
@@ -115,17 +115,33 @@ def test_chat_goes_on_while_a_backup_is_made(full, make_server, connect, tmp_pat
     connect(alice, server=new)
 
 
-def test_what_a_disabled_plugin_keeps_is_named(full, tmp_path):
-    """Its tables are in no backup, as nobody declares them."""
-    s = full()
-    file = str(tmp_path / "backup")
-    assert "not in the backup" not in s.ctl("backup", file).stdout
+def turn_off_mam(s):
     for host_type in s.config["host_types"].values():
         del host_type["plugins"]["mam"]
-    s.write_config()
+
+
+def test_the_tables_of_a_disabled_plugin_are_restored_with_their_erasures(full, make_server, connect):
+    s = full()
+    alice, _, carol = s.people
+    turn_off_mam(s)
+    s.restart().ctl("storage", "erase", alice.jid)
+    assert ctl_lines(s, "backup", s.path("backup"))["left_out"] == []
+    new = make_server(PLUGINS)
+    new.ctl("restore", s.path("backup"))
+    assert all_bodies(connect(carol, server=new)) == ["waits 0", "waits 1", "waits 2"]
+    assert all_bodies(connect(alice, server=new)) == []
+
+
+def test_the_tables_of_a_plugin_that_is_not_installed_are_named(full):
+    s = full()
+    file = s.path("backup")
+    assert "not in the backup" not in s.ctl("backup", file).stdout
+    turn_off_mam(s)
+    shutil.copytree(os.path.join(s.build, "modules"), s.path("modules"), ignore=lambda *_: ["mam.so"])
+    s.config["server"]["plugin_dirs"] = [s.path("modules")]
     s.restart()
     for words in ("backup", file), ("backup", "check", file):
-        assert "not enabled:\narchive" in s.ctl(*words).stdout
+        assert "not available:\narchive" in s.ctl(*words).stdout
         assert "archive_box" in ctl_lines(s, *words)["left_out"]
 
 

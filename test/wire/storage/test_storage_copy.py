@@ -1,5 +1,8 @@
 """`storage copy`: the new backend gets every change up to the switch, or is not used."""
 
+import copy
+import re
+
 import pytest
 
 from mk import database
@@ -100,3 +103,24 @@ def test_no_node_switches_while_another_uses_the_source(tmp_path):
         assert first_passwords(b.start()) == ["added"]
     finally:
         nodes.close()
+
+
+@pytest.mark.parametrize("kind, end", [("sqlite", "stop"), ("pgsql", "kill")])
+def test_the_tables_of_a_disabled_plugin_are_copied(copied, connect, kind, end):
+    s = copied(kind)
+    account = s.account()
+    connect(account, server=s).iq("set", "<query xmlns='jabber:iq:private'><a xmlns='b'>kept</a></query>")
+    types = copy.deepcopy(s.config["host_types"])
+    for host_type in s.config["host_types"].values():
+        for plugin in "private", "bookmarks":
+            host_type["plugins"].pop(plugin, None)
+    if end == "stop":
+        said = s.restart(hard=True).ctl("storage", "copy", "old", "new").stdout
+        assert re.search(r"^private +1 ", said, re.M) and "not copied" not in said
+    getattr(s, end)()
+    assert switch(s).ctl_json("backup", s.path("backup"))[0]["left_out"] == []
+    s.config["host_types"] = types
+    s.write_config()
+    s.ctl("reload")
+    answer = connect(account, server=s).iq("get", "<query xmlns='jabber:iq:private'><a xmlns='b'/></query>")
+    assert answer[0][0].text == "kept"
