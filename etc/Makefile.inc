@@ -4,13 +4,21 @@ dist_tmpfiles_DATA = etc/tmpfiles.d/meerkat.conf
 tmpfilesdir = $(prefix)/lib/tmpfiles.d
 dist_logrotate_DATA = etc/logrotate.d/meerkat
 logrotatedir = $(sysconfdir)/logrotate.d
-nodist_systemdsystemunit_DATA = etc/systemd/meerkat.service
+nodist_systemdsystemunit_DATA = etc/systemd/meerkat.service etc/systemd/meerkat-backup.service
+dist_systemdsystemunit_DATA = etc/systemd/meerkat-backup.timer
 
-etc/systemd/meerkat.service: $(srcdir)/etc/systemd/meerkat.service.in Makefile
+etc/systemd/meerkat.service: $(srcdir)/etc/systemd/meerkat.service.in
+etc/systemd/meerkat-backup.service: $(srcdir)/etc/systemd/meerkat-backup.service.in
+etc/systemd/meerkat.service etc/systemd/meerkat-backup.service: Makefile
 	$(AM_V_GEN)$(MKDIR_P) etc/systemd && \
 	sed -e 's|[@]sbindir@|$(sbindir)|g' -e 's|[@]bindir@|$(bindir)|g' \
 		-e 's|[@]sysconfdir@|$(sysconfdir)|g' \
-		$(srcdir)/etc/systemd/meerkat.service.in >$@
+		$(srcdir)/$@.in >$@
+
+dist_sbin_SCRIPTS = etc/meerkat-backup etc/meerkat-restore-account
+dist_man_MANS += man/meerkat-backup.8 man/meerkat-restore-account.8
+CLEANFILES += etc/systemd/meerkat-backup.service
+EXTRA_DIST += etc/systemd/meerkat-backup.service.in
 
 # Completion of meerkatctl, as it prints it itself when it is called without a path.
 nodist_bashcompletion_DATA = etc/completions/meerkatctl

@@ -62,6 +62,8 @@ BuildRequires:  libpq-devel
 Requires:       firewalld-filesystem
 Requires:       logrotate
 Requires(pre):  /usr/bin/systemd-sysusers
+Requires:       findutils
+Requires:       util-linux
 %{?systemd_requires}
 Recommends:     ca-certificates
 Suggests:       certbot
@@ -260,13 +262,13 @@ echo 'u meerkat - "Meerkat XMPP server" /var/lib/meerkat' |
     systemd-sysusers --replace=%{_sysusersdir}/meerkat.conf -
 
 %post
-%systemd_post meerkat.service
+%systemd_post meerkat.service meerkat-backup.timer
 
 %preun
-%systemd_preun meerkat.service
+%systemd_preun meerkat.service meerkat-backup.timer
 
 %postun
-%systemd_postun meerkat.service
+%systemd_postun meerkat.service meerkat-backup.timer
 
 # The new version takes over from the one that runs, and clients stay connected.
 %posttrans
@@ -296,11 +298,15 @@ fi
 %{_bindir}/meerkatctl
 %{_bindir}/meerkat-convert
 %{_sbindir}/meerkatd
+%{_sbindir}/meerkat-backup
 %{_sbindir}/meerkat-certbot
+%{_sbindir}/meerkat-restore-account
 %{_sbindir}/meerkat-pam
 %dir %{_libdir}/meerkat
 %dir %{plugindir}
 %{_unitdir}/meerkat.service
+%{_unitdir}/meerkat-backup.service
+%{_unitdir}/meerkat-backup.timer
 %{_unitdir}/meerkat-pam.service
 %{_unitdir}/meerkat-pam.socket
 %{_sysusersdir}/meerkat.conf

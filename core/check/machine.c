@@ -131,8 +131,8 @@ static int64_t modified_ms(struct mk_check *c, const char *name)
 
 static void check_backup(struct mk_check *c)
 {
-	static const char advice[] = "run 'meerkatctl backup --all FILE' regularly; if you make backups in "
-		"another way, set check.backup_age to 0";
+	static const char advice[] = "run 'meerkatctl backup --all FILE' regularly, or enable "
+		"meerkat-backup.timer; if you make backups in another way, set check.backup_age to 0";
 	int64_t due_ms = mk_wall_ms() - c->config->check.backup_age_ms;
 	int64_t made_ms = modified_ms(c, MK_BACKUP_STAMP), installed_ms = modified_ms(c, "secret.key");
 	/* In a cluster, another node may make them. */

@@ -86,6 +86,9 @@ static void print_plugins(const struct mk_config *c, const struct mk_config_doma
 static void print_all(const struct mk_config *c, const char *domain)
 {
 	print_folder("folder", c->path, true);
+	print_folder("data", c->data_dir, false);
+	for (uint32_t i = 0; i < mk_plugin_dirs(c)->n; i++)
+		print_folder("plugin_dir", mk_plugin_dirs(c)->v[i], false);
 	print_folder("writes", c->data_dir, false);
 	if (c->log.file != NULL)
 		print_folder("writes", c->log.file, true);

@@ -9,6 +9,8 @@
  * configuration yet; NULL means its first one. Keys marked * can repeat.
  *
  *	folder      that holds the configuration file
+ *	data        the data folder
+ *	plugin_dir * a folder with plugins
  *	writes *    a folder to which the server writes
  *	listener *  "PORT KIND"
  *	public *    the port of a listener that is not bound to loopback

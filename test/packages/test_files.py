@@ -48,7 +48,8 @@ def test_each_plugin_is_in_a_package_that_has_its_libraries(installed):
     others = set().union(*packages(installed).values())
     programs = files_of(installed, "usr/lib/any/meerkat/1") | files_of(installed, "usr/*bin/*")
     assert len(programs) > 50
-    for path in sorted(programs - others - {"usr/sbin/meerkat-certbot"}):
+    scripts = {"usr/sbin/meerkat-" + name for name in ("backup", "certbot", "restore-account")}
+    for path in sorted(programs - others - scripts):
         strange = {lib for lib in needs(os.path.join(installed, path))
                    if lib not in LIBRARIES and not re.search("lib(a|t|ub)san", lib)}
         assert not strange, (

@@ -169,7 +169,7 @@ static int finish(const struct setup *s)
 
 static int set_up(struct setup *s)
 {
-	int r = setup_ask_kind(s), converse;
+	int r = setup_ask_kind(s), converse, backups;
 
 	if (r != 0 || (r = setup_check_options(s)) != 0)
 		return r;
@@ -185,8 +185,9 @@ static int set_up(struct setup *s)
 	if (r != 0)
 		return r;
 	converse = offer_converse(s);
+	backups = service_offer_backups(s);
 	r = finish(s);
-	return r != 0 ? r : converse;
+	return r != 0 ? r : converse != 0 ? converse : backups;
 }
 
 static int refresh(struct setup *s)

@@ -44,6 +44,8 @@ void setup_ask(struct setup *s, const char *name, const char *question);
 int setup_ask_kind(struct setup *s);
 /* Whether to download Converse. It asks only in a run that names a kind and has a running server. */
 bool setup_wants_converse(const struct setup *s);
+/* Likewise, whether to enable the timer for backups. */
+bool setup_wants_backups(const struct setup *s);
 
 /* ---- setup_files.c ------------------------------------------------------------------------ */
 
@@ -83,6 +85,8 @@ bool service_is_managed(const struct setup *s);
 /* Lets the hardened service write to the folders that the configuration names. */
 int service_allow_folders(const struct setup *s);
 int service_start(const struct setup *s);
+/* Enables nightly backups if the operator wants them, and otherwise tells how. */
+int service_offer_backups(const struct setup *s);
 /* Makes the coturn of meerkat-turn, if it runs, read its secret and its settings again. */
 void service_restart_turn(void);
 

@@ -30,6 +30,8 @@ static const struct argument {
 	{ "email", "text", NEEDS_ACME, "where the CA can reach you" },
 	{ "webchat", "flag", OPTION, "download and install the web client Converse" },
 	{ "no-webchat", "flag", OPTION, "do not ask about that" },
+	{ "backups", "flag", OPTION, "make a backup each night, with a systemd timer" },
+	{ "no-backups", "flag", OPTION, "do not ask about that" },
 	{ "refresh", "flag", OPTION, "only update the systemd drop-in and the settings for calls" },
 	{ 0 }
 };
@@ -125,6 +127,10 @@ int setup_check_options(struct setup *s)
 		return refuse("no-acme", "contradicts --acme and --acme-directory");
 	if (setup_has_arg(s, "webchat") && setup_has_arg(s, "no-webchat"))
 		return refuse("no-webchat", "contradicts --webchat");
+	if (setup_has_arg(s, "backups") && setup_has_arg(s, "no-backups"))
+		return refuse("no-backups", "contradicts --backups");
+	if (setup_has_arg(s, "backups") && !service_is_managed(s))
+		return refuse("backups", "needs the systemd service; without it, let cron run meerkat-backup");
 	if (make_absolute(s, "acme-ca-file") != 0 || make_absolute(s, "trust-anchor") != 0)
 		return EXIT_USAGE;
 	return check_each(s);
@@ -178,22 +184,34 @@ static int ask_acme(struct setup *s)
 	return answer != NULL ? 0 : EXIT_USAGE;
 }
 
-bool setup_wants_converse(const struct setup *s)
+static bool wants(const struct setup *s, const char *yes, const char *no, const char *question)
 {
 	char *line;
 	bool is_yes;
 
-	if (setup_has_arg(s, "webchat"))
+	if (setup_has_arg(s, yes))
 		return true;
-	if (setup_has_arg(s, "no-webchat") || !setup_has_arg(s, "kind") || !s->is_running ||
-	    !isatty(STDIN_FILENO))
+	if (setup_has_arg(s, no) || !setup_has_arg(s, "kind") || !s->is_running || !isatty(STDIN_FILENO))
 		return false;
-	fputs("\nPeople can chat in a browser with the web client Converse, which is not part of Meerkat.\n"
-		"download and install it (yes or no; nothing: yes): ", stderr);
+	fprintf(stderr, "\n%s (yes or no; nothing: yes): ", question);
 	line = next_line();
 	is_yes = line != NULL && strncasecmp("yes", line, strlen(line)) == 0;
 	free(line);
 	return is_yes;
+}
+
+bool setup_wants_converse(const struct setup *s)
+{
+	return wants(s, "webchat", "no-webchat",
+		"People can chat in a browser with the web client Converse, which is not part of Meerkat.\n"
+		"download and install it");
+}
+
+bool setup_wants_backups(const struct setup *s)
+{
+	return wants(s, "backups", "no-backups",
+		"A timer can write a backup to /var/backups/meerkat each night, and keep the last seven.\n"
+		"make nightly backups");
 }
 
 int setup_ask_kind(struct setup *s)
