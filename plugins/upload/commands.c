@@ -113,7 +113,7 @@ static void clean(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st, stru
 	job->is_dry_run = mk_cmd_flag(c, "dry-run");
 	upload_clean(i, st, job);
 	if (job->is_bucket_foreign)
-		mk_cmd_warn(c, "the bucket is left out, because another server may own it; see `upload claim`");
+		mk_cmd_warn(c, "the bucket is left out, as another server may own it; see `upload claim`");
 }
 
 static int unfinished(struct mk_cmd *c)

@@ -130,7 +130,7 @@ int setup_check_options(struct setup *s)
 	if (setup_has_arg(s, "backups") && setup_has_arg(s, "no-backups"))
 		return refuse("no-backups", "contradicts --backups");
 	if (setup_has_arg(s, "backups") && !service_is_managed(s))
-		return refuse("backups", "needs the systemd service; without it, let cron run meerkat-backup");
+		return refuse("backups", "needs the systemd service; otherwise let cron run meerkat-backup");
 	if (make_absolute(s, "acme-ca-file") != 0 || make_absolute(s, "trust-anchor") != 0)
 		return EXIT_USAGE;
 	return check_each(s);

@@ -32,10 +32,17 @@ def with_store(store, s=None, key=s3.KEY, secret=s3.SECRET):
 
 
 @pytest.fixture(scope="module")
-def s(store):
+def shared(store):
     s = with_store(store).start()
     yield s
     s.close()
+
+
+@pytest.fixture
+def s(shared):
+    """The servers of this file take turns with one bucket."""
+    shared.ctl("upload", "claim")
+    return shared
 
 
 def test_files_go_there_and_back(s, store, connect):
@@ -76,7 +83,7 @@ def test_what_was_in_the_folder_stays(store, connect):
     try:
         c = connect(s.account(), server=s)
         old = upload(s, c, b"12345")
-        with_store(store, s).restart()
+        with_store(store, s).restart().ctl("upload", "claim")
         c = connect(c.account, server=s)
         new = upload(s, c, b"54321")
         assert (get(s, old).body, get(s, new).body) == (b"12345", b"54321")
@@ -111,6 +118,7 @@ def test_a_file_in_parts(store, connect):
     s.config["host_types"]["people"]["plugins"]["s3"]["part_size"] = "5MB"
     s.start()
     try:
+        s.ctl("upload", "claim")
         body = os.urandom(11 << 20)
         from_ = upload(s, connect(s.account(), server=s), body)
         assert get(s, from_).body == body
@@ -121,7 +129,12 @@ def test_a_file_in_parts(store, connect):
 
 @pytest.mark.skipif(not s3.WEED, reason="no weed, and s3rver has no versions")
 def test_check_warns_of_versioning():
-    with s3.Store() as store, contextlib.closing(with_store(store).start()) as s:
+    with s3.Store() as store, contextlib.closing(mk.Server()) as s:
+        s.domain, s.port = "localhost", s.port_plain
+        s.config.update(domains={s.domain: "people"}, listeners=s.config["listeners"][2:3],
+                        host_types={"people": {"auth": ["internal"], "plugins": {}}},
+                        check={"resolver": "127.0.0.1:%d" % s.new_port()})
+        with_store(store, s).start()
         assert "versioned" not in s.ctl("check", check=False).stdout
         subprocess.run(["curl", "-fsS", "--noproxy", "*", "--aws-sigv4", "aws:amz:us-east-1:s3", "-X", "PUT",
                         "-u", s3.KEY + ":" + s3.SECRET, "-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD",
