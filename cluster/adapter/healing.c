@@ -26,12 +26,14 @@
 enum { VERSION = 1, POLL_MS = 300, BACKLOG_MS = 600000 };
 #define QUIET_MS      mk_nodes_timeout(700)    /* until the homes have moved    */
 #define DETECTION_MS  mk_nodes_timeout(6000)   /* from a fault until a node is declared lost, at most */
+#define SILENCE_MS    mk_nodes_timeout(1000)   /* the same, at least            */
 #define ANSWER_MS     mk_nodes_timeout(3000)
 #define SETTLE_MAX_MS mk_nodes_timeout(10000)
 
 struct peer {
 	bool is_up;
 	int64_t up_ms, lost_ms;
+	int64_t reset_ms;              /* when a channel with it last began anew */
 	uint64_t epoch;                /* when it last came up; 0: it never has */
 	struct mk_missed to_report;    /* until the peer has confirmed it       */
 	uint32_t reports;              /* counts additions to to_report         */
@@ -221,14 +223,23 @@ static void report(struct peer *p, uint32_t causes, int64_t since_ms)
 
 struct received { struct mk_msg msg; int peer; struct mk_missed missed; };
 
+/*
+ * Whether this process has stalled: the peer has lost it, although it has never lost the peer. A release
+ * without leases also tells a new process of the loss of the former one, which it may notice only when they
+ * meet. But it can't lose this one that soon, nor without resetting its channels.
+ */
+static bool was_given_up(const struct peer *p, int64_t lost_ms)
+{
+	return p->is_up && lost_ms >= p->up_ms + SILENCE_MS && p->reset_ms >= p->up_ms + SILENCE_MS;
+}
+
 static void take_report(struct mk_msg *m)
 {
 	struct received *r = MK_CONTAINER(m, struct received, msg);
 	const struct peer *p = &here.peer[r->peer];
 	bool is_cut_off = r->missed.causes & MK_RECONCILE_CUT_OFF;
 
-	/* This node has stalled: the peer has lost it, although it has never lost the peer. */
-	if (is_cut_off && p->is_up && p->up_ms < r->missed.since_ms)
+	if (is_cut_off && was_given_up(p, r->missed.since_ms))
 		mk_node_give_way();
 	/* A loss from before this process started is that of an earlier one. */
 	else if (r->missed.causes != MK_RECONCILE_CUT_OFF || r->missed.since_ms >= here.started_ms)
@@ -311,6 +322,7 @@ static void take_reset(struct mk_msg *m)
 {
 	struct reset *r = MK_CONTAINER(m, struct reset, msg);
 
+	here.peer[r->peer].reset_ms = now_ms();
 	if (mk_adapter_is_up(r->peer) && mk_node_knows(r->peer, 3))
 		note_missed(MK_RECONCILE_DROPPED, now_ms());
 	else if (mk_adapter_is_up(r->peer))

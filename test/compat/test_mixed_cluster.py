@@ -183,3 +183,27 @@ def test_the_copies_of_a_light_message_have_replicas_across_versions(cluster, ol
     time.sleep(10)
     for c in members:
         w.login(1, c.account).until(lambda e: text(e, "body") == "to all")
+
+
+@pytest.mark.parametrize("release", [WITHOUT_LEASES, LAST])
+def test_a_node_that_restarts_at_once_into_this_version_stays_up(cluster, release):
+    """The others notice the end of the former process only when they meet the new one."""
+    w = cluster("abc", release)
+    c = w.nodes[2]
+    for end in c.kill, c.stop, c.kill:
+        end()
+        install(c, BUILD)
+        with w.machines.inside(2):
+            c.start()
+        time.sleep(5)
+        assert "restarts to rejoin" not in c.log()
+    w.login(2, c.account()).ping()
+
+
+def test_a_node_that_stalls_beside_nodes_without_leases_restarts_once(cluster):
+    w = cluster("ab")
+    time.sleep(2)
+    with w.nodes.lost(w.nodes[2]):
+        time.sleep(1)
+    time.sleep(10)
+    assert w.nodes[2].log().count("restarts to rejoin") == 1
