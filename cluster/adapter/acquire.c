@@ -5,7 +5,9 @@
  */
 #include "cluster/adapter/adapter.h"
 
+#include "cluster/adapter/replicas.h"
 #include "cluster/table/counts.h"
+#include "domain/domain.h"
 #include "loop/worker.h"
 #include "session/session.h"
 #include "base/ban.h"
@@ -63,7 +65,7 @@ bool mk_adapter_try_release(uint64_t account)
 	return !has_login;
 }
 
-/* ---- during a drain ------------------------------------------------------------- */
+/* ---- during a drain or a failover ----------------------------------------------- */
 
 #define POLL_MS 10
 
@@ -95,6 +97,12 @@ static void search_drop(struct mk_adapter_later *l)
 	search_end(s);
 }
 
+/* Rooms and remote domains are open already when they ask. */
+static bool awaits_failover(const struct mk_jid *who)
+{
+	return mk_session_failover_delays_login(who) && mk_domain_of(who) != NULL;
+}
+
 static void poll_home(struct mk_wtimer *t)
 {
 	struct search *s = MK_CONTAINER(t, struct search, timer);
@@ -102,7 +110,8 @@ static void poll_home(struct mk_wtimer *t)
 	bool is_open;
 	int home = mk_node_look_for(account, &is_open);
 
-	if (mk_adapter_is_leaving(account) || mk_adapter_is_expected(account)) {
+	if (mk_adapter_is_leaving(account) || mk_adapter_is_expected(account) ||
+	    awaits_failover(s->account)) {
 		mk_wtimer_start(t, POLL_MS, poll_home);
 		return;
 	}
@@ -117,7 +126,8 @@ void mk_adapter_find_home(const struct mk_jid *account, mk_home_found_fn *found,
 {
 	struct search *s;
 
-	if (MK_LIKELY(!mk_adapter_is_drained() && !mk_adapter_is_expected(mk_node_fingerprint(account)))) {
+	if (MK_LIKELY(!mk_adapter_is_drained() && !mk_adapter_is_expected(mk_node_fingerprint(account)) &&
+	              !awaits_failover(account))) {
 		mk_adapter_acquire(account, found, arg);
 		return;
 	}

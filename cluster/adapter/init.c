@@ -49,7 +49,7 @@ static void on_going_down(int peer, bool is_on_purpose)
 {
 	mk_channel_going_down(peer);
 	mk_isolation_peer_goes(peer, is_on_purpose);
-	if (mk_adapter_replicates_sessions() && !is_on_purpose)
+	if (!is_on_purpose)
 		mk_session_failover_begin(peer);
 }
 

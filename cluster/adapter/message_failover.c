@@ -18,6 +18,7 @@
 #include "base/ban.h"
 
 #define PER_TURN 100                   /* messages routed in one loop iteration */
+#define JUST_NOW_USEC 2000000
 /* In a stage byte: its other bits are added to the stage, whatever follows. */
 #define REMOVAL 0x80u
 
@@ -127,7 +128,7 @@ void mk_message_failover_forget_account(const struct mk_jid *user, int64_t until
 struct taken { struct decoded d; char xml[]; };
 static struct mk_buf taken_from[MK_NODES_MAX]; /* by all workers so far         */
 static _Atomic uint64_t lost_process[MK_NODES_MAX];
-static _Atomic bool is_replayed[MK_NODES_MAX];
+static _Atomic mk_usec replayed_at[MK_NODES_MAX];      /* 0: not since its last loss */
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 
 static void take_over(struct mk_inst *i, const struct mk_replica_item *item)
@@ -218,7 +219,7 @@ static void replay_some(struct mk_msg *m)
 		mk_worker_post(mk_self, m);
 		return;
 	}
-	atomic_store(&is_replayed[r->peer], !mk_adapter_is_up(r->peer));
+	atomic_store(&replayed_at[r->peer], mk_now_usec());
 	mk_adapter_later(&r->later, replay_free);
 	if (r->position != 0)
 		mk_journal_wait(r->position, &r->durable);
@@ -233,15 +234,21 @@ static int by_uid(const void *a, const void *b)
 	return (x > y) - (x < y);
 }
 
-bool mk_message_failover_is_done(int peer) { return atomic_load(&is_replayed[peer]); }
-
-void mk_message_failover_peer_down(int peer) { atomic_store(&lost_process[peer], mk_node_peer_epoch(peer)); }
-
-void mk_message_failover_peer_up(int peer)
+/* A peer that is up has either restarted at once, or this node has not noticed its loss yet. */
+bool mk_message_failover_is_done(int peer)
 {
-	atomic_store(&is_replayed[peer], false);
-	mk_replayed_send(peer);
+	mk_usec at = atomic_load(&replayed_at[peer]);
+
+	return at != 0 && (!mk_adapter_is_up(peer) || mk_now_usec() - at < JUST_NOW_USEC);
 }
+
+void mk_message_failover_peer_down(int peer)
+{
+	atomic_store(&replayed_at[peer], 0);
+	atomic_store(&lost_process[peer], mk_node_peer_epoch(peer));
+}
+
+void mk_message_failover_peer_up(int peer) { mk_replayed_send(peer); }
 
 static void replay(int peer)
 {
@@ -256,7 +263,7 @@ static void replay(int peer)
 	pthread_mutex_unlock(&lock);
 	n = taken.n / sizeof(struct taken *);
 	if (n == 0) {
-		atomic_store(&is_replayed[peer], !mk_adapter_is_up(peer));
+		atomic_store(&replayed_at[peer], mk_now_usec());
 		return;
 	}
 	mk_node_name(peer, name);

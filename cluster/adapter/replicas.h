@@ -28,7 +28,7 @@ void mk_message_replica_encode(struct mk_buf *b, const struct mk_stanza *s);
 struct mk_replica_set *mk_message_failover_init(struct mk_replica_ops *ops);
 void mk_message_failover_peer_up(int peer);    /* control thread                */
 void mk_message_failover_peer_down(int peer);  /* control thread                */
-/* True if the peer is lost, and this node has replayed its replicas. Any thread. */
+/* True if this node has replayed the replicas of a peer that is lost, or was just now. Any thread. */
 bool mk_message_failover_is_done(int peer);
 /* Like mk_journal_forget_account, for the replicas that this node keeps for others. Jobs only. */
 void mk_message_failover_forget_account(const struct mk_jid *user, int64_t until_ms);
@@ -57,8 +57,10 @@ void mk_session_replicas_restore(struct mk_entity *e, struct mk_str replica);
 
 /* ---- session_failover.c: the backup node's side ----------------------------------------- */
 
-/* Completes ops with the backup side, and registers the set. */
+/* Completes ops with the backup side, and registers the set. ops is NULL without session_copies. */
 struct mk_replica_set *mk_session_failover_init(struct mk_replica_ops *ops);
+/* True while messages from or to an account of a lost node may still be on their way. Workers. */
+bool mk_session_failover_delays_login(const struct mk_jid *account);
 /* The peer is about to be declared lost, and has not left on purpose. Control thread. */
 void mk_session_failover_begin(int peer);
 /* True if this node has taken the account over, but its worker has not restored it yet. Any thread. */

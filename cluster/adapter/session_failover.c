@@ -7,6 +7,9 @@
  * Messages that the lost node had not queued yet arrive from the replay of its journal and from the other
  * nodes' channels, in any order. So the accounts are held until all nodes report that they have finished
  * their failover, and a little longer. Then what has arrived is sorted by id, and delivered.
+ *
+ * The other accounts of the lost node can't log in for as long. Offline storage sorts what comes for them,
+ * and what they send next can't overtake the replay of what they have sent.
  */
 #include "cluster/adapter/replicas.h"
 
@@ -38,12 +41,16 @@ static struct mk_replica_set *set;
 static struct { pthread_mutex_t lock; struct mk_map map; _Atomic uint32_t count; } pending = {
 	.lock = PTHREAD_MUTEX_INITIALIZER };
 
+/* Losses whose messages worker 0 is gathering, or is about to. */
+static _Atomic uint32_t losses;
+
 /* If a second node is lost meanwhile, the gathering goes on for that one. */
 static _Thread_local struct {
 	struct mk_list accounts;
 	struct mk_adapter_later later;
 	struct mk_wtimer timer;
 	int peer;
+	uint32_t losses;               /* that end with this gathering          */
 	mk_usec until;
 	bool is_gathering, is_asking;
 } here;
@@ -66,6 +73,16 @@ bool mk_session_failover_is_pending(uint64_t account)
 	return is_found;
 }
 
+bool mk_session_failover_delays_login(const struct mk_jid *account)
+{
+	bool is_open;
+
+	if (MK_LIKELY(atomic_load(&losses) == 0))
+		return false;
+	mk_node_look_for(mk_node_fingerprint(account), &is_open);
+	return !is_open && mk_node_was_at(account, MK_CLUSTER_ALL);
+}
+
 static void set_pending(struct account *a, bool is_pending)
 {
 	pthread_mutex_lock(&pending.lock);
@@ -84,6 +101,8 @@ static void end_gathering(struct mk_adapter_later *l)
 	mk_list_remove(&l->node);
 	mk_wtimer_stop(&here.timer);
 	here.is_gathering = false;
+	atomic_fetch_sub(&losses, here.losses);
+	here.losses = 0;
 	while ((n = mk_list_pop(&here.accounts)) != NULL) {
 		struct account *a = MK_CONTAINER(n, struct account, held);
 
@@ -143,15 +162,14 @@ static void ask(struct mk_wtimer *t)
 		NULL);
 }
 
-static void gather(struct account *a)
+static void gather(int peer)
 {
 	if (!here.is_gathering) {
 		mk_list_init(&here.accounts);
 		mk_adapter_later(&here.later, end_gathering);
 		here.is_gathering = true;
 	}
-	mk_list_push(&here.accounts, &a->held);
-	here.peer = a->peer;
+	here.peer = peer;
 	here.until = mk_self->now + ASK_FOR_MS * INT64_C(1000);
 	mk_wtimer_start(&here.timer, ASK_EVERY_MS, ask);
 }
@@ -166,7 +184,19 @@ static void restore(struct mk_msg *m)
 	if (mk_replicas_take(set, a->jid, MK_STR_NONE, &item))
 		mk_session_replicas_restore(a->entity, item.bytes);
 	set_pending(a, false);
-	gather(a);
+	gather(a->peer);
+	mk_list_push(&here.accounts, &a->held);
+}
+
+struct notice { struct mk_msg msg; int peer; };
+
+static void gather_for_logins(struct mk_msg *m)
+{
+	struct notice *n = MK_CONTAINER(m, struct notice, msg);
+
+	here.losses++;
+	gather(n->peer);
+	mk_free(n);
 }
 
 struct loss { int peer; size_t accounts; };
@@ -194,8 +224,13 @@ static void adopt(void *loss, const struct mk_jid *about, struct mk_buf *bytes)
 void mk_session_failover_begin(int peer)
 {
 	struct loss l = { .peer = peer };
+	struct notice *n = mk_alloc(sizeof *n);
 
-	mk_replicas_each(set, peer, adopt, &l);
+	*n = (struct notice){ .msg.fn = gather_for_logins, .peer = peer };
+	atomic_fetch_add(&losses, 1);
+	mk_worker_post(mk_worker(0), &n->msg);
+	if (set != NULL)
+		mk_replicas_each(set, peer, adopt, &l);
 	if (l.accounts > 0)
 		mk_log(NULL, MK_NOTICE, "failover: sessions of a lost node wait here for their clients",
 			"accounts=%zu", l.accounts);
@@ -207,8 +242,10 @@ static void take_over(struct mk_inst *i, const struct mk_replica_item *item) { (
 
 struct mk_replica_set *mk_session_failover_init(struct mk_replica_ops *ops)
 {
-	ops->take_over = take_over;
 	mk_cluster_handle(NULL, IS_DONE, 1, on_question);
+	if (ops == NULL)
+		return NULL;
+	ops->take_over = take_over;
 	mk_map_init(&pending.map, has_same_hash);
 	set = mk_replicas_register_core(ops, mk_metric_id("meerkat_cluster_session_copies",
 		"Accounts of other nodes whose sessions have a replica here.", MK_GAUGE, NULL), NULL);

@@ -295,8 +295,7 @@ void mk_session_replicas_init(bool is_on)
 		.write = write_account };
 
 	is_enabled = is_on;
-	if (is_on)
-		set = mk_session_failover_init(&ops);
+	set = mk_session_failover_init(is_on ? &ops : NULL);
 }
 
 static bool end_account(struct mk_map_node *n, void *arg)
