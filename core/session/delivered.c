@@ -7,6 +7,7 @@
 
 #include <meerkat/delivery.h>
 
+#include "loop/pause.h"
 #include "loop/worker.h"
 #include "xml/pack.h"
 #include "base/ban.h"
@@ -25,7 +26,7 @@ enum {
 
 struct entry {
 	int64_t uid;
-	uint32_t until;                /* in seconds of the worker's clock, or PINNED */
+	uint32_t until;                /* by now_s, or PINNED                   */
 	uint8_t given;                 /* forms                                 */
 	uint8_t queued;                /* those of them that no longer wait in a job or a backlog */
 };
@@ -39,7 +40,8 @@ struct record {
 
 static _Thread_local struct mk_map records;
 
-static uint32_t now_s(void) { return (uint32_t)(mk_self->now / 1000000); }
+/* Entries don't age while the node is paused, because the replay of a takeover comes only afterwards. */
+static uint32_t now_s(void) { return (uint32_t)((mk_self->now - mk_worker_paused_usec) / 1000000); }
 static uint8_t form_of(const struct mk_stanza *s) { return s->flags & MK_STANZA_STORABLE ? STORABLE : COPY; }
 
 /* ---- records ------------------------------------------------------------------------- */
@@ -192,8 +194,10 @@ void mk_delivered_add(const struct mk_session *s, const struct mk_stanza *st, bo
 	bool is_long = is_again || (is_storable && s->entity->sessions_n > 1);
 	uint32_t seconds = is_long ? MK_DELIVERED_LONG_S : MK_DELIVERED_SHORT_S;
 
-	/* On a single server, only another session or offline storage can bring a message again. */
-	if (is_long || (is_storable && mk_cluster != NULL) || s->flags & MK_SES_COPIED)
+	/* On a single server, only another session or offline storage can bring a message again. A failover
+	 * also replays journaled ones that are not storable, such as a room's from another region. */
+	if (is_long || (mk_cluster != NULL && (is_storable || mk_stanza_is_kept(st))) ||
+	    s->flags & MK_SES_COPIED)
 		entry_get(s->jid, mk_stanza_uid(st), now_s() + seconds)->given |= form_of(st);
 }
 

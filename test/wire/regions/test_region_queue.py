@@ -5,11 +5,12 @@ import time
 
 import pytest
 
-from mk import NS, child, name, text
+from mk import NS, child, name, sim, text
 from mk.contacts import subscribe
 from mk.light import Light
 from mk.muc import Room, codes
 from mk.nodes import where
+from mk.process import freeze
 from mk.regions import Regions
 from mk.sm import SmClient, stamp
 from mk.traffic import Traffic, Verdict
@@ -415,6 +416,42 @@ def test_a_cluster_loses_the_node_that_has_the_queue(traffic, is_cut):
         for t in flows:
             t.until_sent(100)
         assert_exactly_once(flows)
+
+
+@pytest.mark.simulated(only=True)
+@pytest.mark.parametrize("is_paused", [False, pytest.param(True, marks=pytest.mark.heavy)])
+def test_a_room_message_comes_once_if_the_node_with_the_queue_is_lost(person, is_paused):
+    """Its backup node replays the backlog that it was passing on. is_paused: only after a long wait."""
+    def prepare(s):
+        if s.cluster:
+            s.config["cluster"]["takeover_wait"] = "70s"
+            sim.set_delay(int(s.config["cluster"]["address"].split(":")[1]), 0.02)
+    with Regions(2, nodes={"us": 3}, prepare=prepare) as regions:
+        nodes = regions.nodes_of("us")
+        k = "abc".index(where(nodes[0], "1@region.invalid"))
+        home, backup, third = (nodes[(k + n) % 3] for n in range(3))
+        home.cluster.set_failover_delay("0")
+        alice, bob = person(regions["eu"]), person(backup)
+        room = Room("cave@conference." + home.domain)
+        room.create(alice)
+        room.enter(bob)
+        cut(regions)
+        said = [str(k) for k in range(5)]
+        for body in said:
+            room.say(alice, body)
+        time.sleep(4)
+        regions.heal()
+        got = [text(bob.until(lambda e: text(e, "body")), "body")]
+        lost = [home] + [third] * is_paused
+        for s in lost:
+            freeze(s.pid)
+        for s in lost:
+            s.kill()
+        time.sleep(75 if is_paused else 5)
+        room.say(alice, "end")
+        while got[-1] != "end":
+            got.append(text(bob.until(lambda e: text(e, "body")), "body"))
+        assert got == said + ["end"]
 
 
 @pytest.mark.heavy
