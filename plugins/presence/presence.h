@@ -149,6 +149,7 @@ void failover_discard(struct mk_inst *i, void *state);
 void failover_begin(struct mk_inst *i, const struct mk_replica_item *item);
 /* The session continues on this node. */
 void failover_cancel(struct mk_inst *i, const struct mk_jid *client);
+int  failover_load_slots(struct mk_module *m);
 int  failover_start(struct mk_inst *i);
 void failover_worker_stop(struct mk_inst *i);
 

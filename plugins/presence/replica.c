@@ -165,8 +165,9 @@ int replica_load_slots(struct mk_module *m)
 	static const struct mk_slot s = { .size = sizeof s, .scope = MK_SLOT_SESSION,
 		.bytes = sizeof(struct item), .fini = fini,
 		.name = "will", .version = 1, .pack = pack, .unpack = unpack };
+	int r = failover_load_slots(m);
 
-	return mk_slot_register(m, &s, &slot);
+	return r < 0 ? r : mk_slot_register(m, &s, &slot);
 }
 
 int replica_start(struct mk_inst *i)

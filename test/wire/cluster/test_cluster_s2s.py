@@ -1,5 +1,6 @@
 """A cluster talks with another server: one node has the stream to it, and order holds."""
 
+import contextlib
 import re
 import time
 
@@ -135,6 +136,33 @@ def test_people_elsewhere_hear_of_clients_whose_node_is_lost(cluster, connect):
     until_told(juliet, "unavailable", contact, stranger)
     until_told(safe, "unavailable", stranger)
     assert not presences(e for got in fence(safe, juliet) for e in got)
+
+
+@pytest.mark.parametrize("event", ["upgrade", "reload", "stop"])
+def test_the_backup_node_is_interrupted_during_grace(connect, event):
+    settings = {"host_types": {"people": {"plugins": {"presence": {"grace": "15s"}}}}}
+    with contextlib.closing(Nodes(3, settings).start()) as nodes:
+        nodes.agree()
+        watchers = [connect(nodes[0].account(), server=s, presence="") for s in nodes[:2]]
+        lost = connect(nodes[0].account(), server=nodes[2], presence="")
+        for c in watchers:
+            lost.send("<presence to='%s'/>" % c.jid)
+            until_told(c, None, lost)
+        until_wills(nodes[:2], 1)
+        k = 0 if re.search(r"(?m)^meerkat_presence_wills\S* 1", nodes[0].ctl("metrics").stdout) else 1
+        backup, watcher = nodes[k], watchers[1 - k]
+        nodes[2].kill()
+        until_wills([backup], 0)
+        if event == "stop":
+            backup.stop()
+        else:
+            backup.config["server"]["workers"] += event == "upgrade"
+            backup.write_config()
+            backup.ctl(*["upgrade"] if event == "upgrade" else ["plugin", "reload", "presence"])
+            assert not presences(watcher.barrier())
+        until_told(watcher, "unavailable", lost)
+        time.sleep(1)
+        assert not presences(watcher.barrier())
 
 
 def until_told(watcher, type_, *clients):
