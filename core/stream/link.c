@@ -466,6 +466,20 @@ bool mk_link_move(struct mk_link *l, struct mk_worker *to, void (*fn)(struct mk_
 
 /* ---- to the new process of an upgrade ------------------------------------------------ */
 
+int mk_link_count_as_accepted(struct mk_link *l)
+{
+	struct mk_acceptor *c = l->acceptor == NULL ? mk_acceptor_of_kind(mk_inst_plugin(l->inst)) : NULL;
+	int r = c == NULL ? -MK_EPERM : l->conn.tls != NULL ? mk_tls_make_compact(l->conn.tls, c->tls) : 0;
+
+	if (r < 0) {
+		mk_acceptor_unref(&c);
+		return r;
+	}
+	l->acceptor = c;
+	mk_limit_enter(&l->peer, 0, 0, mk_self->now);
+	return 0;
+}
+
 bool mk_link_can_pack(const struct mk_link *l)
 {
 	return l->acceptor != NULL && !l->is_idle && !l->is_apart && mk_conn_can_pack_with_peer(&l->conn);

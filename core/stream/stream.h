@@ -492,6 +492,7 @@ void mk_links_part(void);
 /* An accepted, authenticated link without a client's stream, for the new process of an upgrade. There it is
  * not started yet, and its owner has to close it if u has failed. NULL: its socket did not come. */
 bool mk_link_can_pack(const struct mk_link *l);
+int  mk_link_count_as_accepted(struct mk_link *l);
 void mk_link_pack(const struct mk_link *l, struct mk_pack *p);
 struct mk_link *mk_link_unpack(struct mk_unpack *u);
 /* xmlstream.c: that of l, if there is one. */

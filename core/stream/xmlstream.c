@@ -732,6 +732,17 @@ void mk_xmlstream_go_home(struct mk_xmlstream *x, const struct mk_jid *bare,
 
 /* ---- to the new process of an upgrade ----------------------------------------------------------- */
 
+int mk_xmlstream_make_accepted(struct mk_xmlstream *x, const struct mk_xmlstream_ops *f, void *data)
+{
+	int r = mk_link_count_as_accepted(x->link);
+
+	if (r == 0) {
+		x->ops = f;
+		x->data = data;
+	}
+	return r;
+}
+
 bool mk_xmlstream_can_pack(const struct mk_xmlstream *x)
 {
 	/* The beginning of a skipped element is gone, so the new process could not find its end. */

@@ -162,6 +162,32 @@ bool mk_record_begin(struct mk_record *r, gnutls_session_t s)
 	return false;
 }
 
+static bool has_first_key(struct mk_record *r, int way)
+{
+	size_t n = (size_t)gnutls_cipher_get_key_size(r->cipher);
+	uint8_t key[sizeof r->way[way].key];
+	bool is_same;
+
+	expand(r, r->way[way].secret, "key", key, n);
+	is_same = mk_equal_ct(key, r->way[way].key, n);
+	explicit_bzero(key, sizeof key);
+	return is_same;
+}
+
+bool mk_record_begin_as_client(struct mk_record *r, gnutls_session_t s)
+{
+	struct mk_record_way of_client = r->way[MK_RECORD_IN];
+
+	r->way[MK_RECORD_IN] = r->way[MK_RECORD_OUT];
+	r->way[MK_RECORD_OUT] = of_client;
+	explicit_bzero(&of_client, sizeof of_client);
+	if (gnutls_record_get_max_size(s) >= MK_RECORD_PLAIN_MAX && mk_record_begin(r, s) &&
+	    has_first_key(r, MK_RECORD_IN) && has_first_key(r, MK_RECORD_OUT))
+		return true;
+	mk_record_wipe(r);
+	return false;
+}
+
 void mk_record_pack(const struct mk_record *r, struct mk_pack *p)
 {
 	mk_pack_int(p, r->cipher);

@@ -51,6 +51,9 @@ void mk_record_secret(struct mk_record *r, const char *label, const gnutls_datum
  * can be freed then. False: the session must go on by itself, as there is no TLS 1.3, or no such
  * cipher here; then r is wiped. */
 bool mk_record_begin(struct mk_record *r, gnutls_session_t s);
+/* The same for a client's session, between two records. It also fails after a KeyUpdate, whose secrets GnuTLS
+ * does not tell. The server's tickets must have been read, as a later one ends the connection. */
+bool mk_record_begin_as_client(struct mk_record *r, gnutls_session_t s);
 /* Frees the cipher handles, which are recreated on demand. Call it before another thread uses r. */
 void mk_record_rest(struct mk_record *r);
 /* Serialise and restore r, including its keys. u fails if the new process lacks the cipher. */

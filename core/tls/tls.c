@@ -557,6 +557,8 @@ static int session_new(struct mk_tls *t)
 		return r;
 	use_transport(t);
 	gnutls_handshake_set_max_packet_length(t->session, handshake_max(t));
+	if (client != NULL && client->judges_later)    /* for mk_tls_make_compact */
+		gnutls_session_set_keylog_function(t->session, on_secret);
 	return client != NULL ? mk_tls_as_client(t->session, client, t->begin->domain)
 	                      : as_server(t);
 }
@@ -715,7 +717,7 @@ static int shake(struct mk_tls *t)
 					return r;
 				send_said(t);  /* such clients may wait for the ticket  */
 			}
-			if (go_on_alone(t))
+			if (b->client == NULL && go_on_alone(t))
 				return 0;
 		} else if (r == GNUTLS_E_INTERRUPTED || (r != GNUTLS_E_AGAIN && is_nonsense(t, r))) {
 			r = 0;
@@ -1036,6 +1038,19 @@ enum mk_tls_result mk_tls_bye(struct mk_tls *t)
 }
 
 /* ---- to another process ------------------------------------------------------- */
+
+int mk_tls_make_compact(struct mk_tls *t, const struct mk_tls_config *c)
+{
+	if (!t->is_up || t->session == NULL || c == NULL || !c->compact || t->record.secret_n == 0)
+		return -MK_EPERM;
+	if (t->silent_bytes != 0 || t->is_writing || gnutls_record_check_pending(t->session) != 0)
+		return -MK_EAGAIN;
+	if (!mk_record_begin_as_client(&t->record, t->session))
+		return -MK_EPERM;
+	gnutls_deinit(t->session);
+	t->session = NULL;
+	return 0;
+}
 
 bool mk_tls_can_pack_with_peer(const struct mk_tls *t)
 {

@@ -121,6 +121,9 @@ void mk_tls_store_show(struct mk_tls_store *s);
 struct mk_tls_chain *mk_tls_peer(const struct mk_tls *t);
 /* Whether this side has connected. Until the handshake is over. */
 bool mk_tls_has_joined(const struct mk_tls *t);
+/* Lets such a client go on without GnuTLS's session, so that it can be packed. -MK_EAGAIN: a record is under
+ * way; -MK_EPERM: the connection or the settings c (may be NULL) don't allow it. */
+int  mk_tls_make_compact(struct mk_tls *t, const struct mk_tls_config *c);
 /* Of a server session that has not been fed yet, else nothing happens: a plugin will judge the peer's
  * certificates by c (a reference is taken), so the handshake checks their signatures. */
 void mk_tls_judge_by(struct mk_tls *t, const struct mk_link_tls *c);

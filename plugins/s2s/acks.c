@@ -373,6 +373,18 @@ void acks_count(struct acks *a, uint32_t handled)
 	a->acked = handled - a->n;
 }
 
+bool acks_stop_receiving(struct acks *a)
+{
+	bool owes_answer = a->answer != NULL;
+
+	if (owes_answer)
+		a->answer->acks = NULL;
+	a->answer = NULL;
+	a->is_enabled = false;
+	a->handled = a->kept = a->told = 0;
+	return owes_answer;
+}
+
 void acks_lost(struct acks *a)
 {
 	/* Before <resumed/>, all was sent by an earlier connection. */

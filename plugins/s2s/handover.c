@@ -3,8 +3,12 @@
  *
  * Such a stream can't be ended without a loss: a stanza that crosses our closing tag is never acknowledged.
  * Prosody returns it to its sender, and a room then removes the recipient. So the connection stays open.
+ *
+ * That also holds for a bidirectional stream that this server has opened, which becomes an incoming one for
+ * that. Otherwise Prosody would open a new one, on which new stanzas overtake those that it has queued.
  */
 #include "in.h"
+#include "out.h"
 
 #include <search.h>
 
@@ -15,6 +19,63 @@ bool in_can_hand_over(const struct in *n)
 
 /* Answers about dialback keys would come to this process. Without open questions, all pairs are proved. */
 bool in_is_handed_over(const struct in *n) { return n->asked_n == 0 && in_can_hand_over(n); }
+
+static void restore_pair(struct in *n, const struct mk_jid *from, const struct mk_jid *to, bool is_implied)
+{
+	struct pair *p = pairs_add(&n->pairs, from, to);
+
+	p->is_proved = true;
+	p->is_implied = is_implied;
+	record_in(p->record, 1);
+	record_begin(p->record, FROM_IT);
+	record_say(p->record, FROM_IT, "Its server at %s has proved the domain before the last upgrade, and "
+		"writes to %s.", mk_link_remote(mk_xmlstream_link(n->x)), mk_jid_full(to));
+}
+
+/* ---- streams that this server has opened --------------------------------------------- */
+
+/* An incoming stream carries our stanzas to one domain, and none of our dialback requests. */
+static int check_outgoing(const struct out *o)
+{
+	bool is_settled = o->asked == NULL && o->acks.counts == o->acks.is_enabled;
+
+	if (!o->is_bidi || o->is_zero || o->host != NULL || o->routes == NULL)
+		return -MK_EPERM;
+	for (const struct route *t = o->routes; t != NULL; t = t->beside)
+		if (t->is_guest || !t->is_open)
+			return -MK_EPERM;
+	return is_settled ? 0 : -MK_EAGAIN;
+}
+
+int in_from_out(struct out *o)
+{
+	const struct settings *c = mk_inst_conf(inst(o));
+	struct in *n = mk_alloc(sizeof *n);
+	int r = check_outgoing(o);
+
+	if (r < 0 || (r = mk_xmlstream_make_accepted(o->x, &in_stream_ops, n)) < 0) {
+		mk_free(n);
+		return r;
+	}
+	*n = (struct in){ .inst = inst(o), .x = o->x, .from = mk_jid_ref(o->remote->jid),
+		.to = mk_jid_ref(o->from), .end = &n->first, .has_logged_in = true, .is_both = true, .out = o,
+		.max_bytes = mk_xmlstream_allow(o->x, (uint32_t)c->max_stanza_in),
+		.handled = o->acks.handled, .kept = o->acks.kept };
+	mk_token(n->id, sizeof n->id, 20);
+	for (const struct route *t = o->routes; t != NULL; t = t->beside)
+		restore_pair(n, n->from, t->from, false);
+	in_adopt(n);
+	if (o->acks.is_enabled)
+		n->tally = tally_new(n->from, n->id, &n->handled);
+	if (acks_stop_receiving(&o->acks))
+		in_answer_request(n);
+	out_deactivate(o);
+	o->host = n;
+	o->is_bidi = false;
+	o->is_ready = true;
+	routes_flush(o);
+	return 0;
+}
 
 /* ---- writing ------------------------------------------------------------------------- */
 
@@ -83,18 +144,6 @@ static void unpack_header(struct in *n, struct mk_unpack *u)
 	n->max_bytes = (uint32_t)mk_unpack_int(u, 0, UINT32_MAX);
 	/* The old process has waited until all that came was safe. */
 	n->handled = n->kept = (uint32_t)mk_unpack_int(u, 0, UINT32_MAX);
-}
-
-static void restore_pair(struct in *n, const struct mk_jid *from, const struct mk_jid *to, bool is_implied)
-{
-	struct pair *p = pairs_add(&n->pairs, from, to);
-
-	p->is_proved = true;
-	p->is_implied = is_implied;
-	record_in(p->record, 1);
-	record_begin(p->record, FROM_IT);
-	record_say(p->record, FROM_IT, "Its server at %s has proved the domain before the last upgrade, and "
-		"writes to %s.", mk_link_remote(mk_xmlstream_link(n->x)), mk_jid_full(to));
 }
 
 static void unpack_pairs(struct in *n, struct mk_unpack *u)

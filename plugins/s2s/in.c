@@ -838,6 +838,8 @@ static void on_request(struct in *n)
 	mk_kept_then(n->inst, n->pairs.n == 1 ? n->pairs.first->to : NULL, is_kept, r);
 }
 
+void in_answer_request(struct in *n) { on_request(n); }
+
 static void ended_too_late(struct mk_inst *i, void *data)
 {
 	struct in *n = data;

@@ -43,6 +43,8 @@ struct in {
 extern const struct mk_xmlstream_ops in_stream_ops;
 /* n has proved a domain in the previous process: lists it on this worker, and starts its timer. */
 void in_adopt(struct in *n);
+/* Acknowledges what has come, as soon as that is safe. */
+void in_answer_request(struct in *n);
 
 /* handover.c: callbacks of in_stream_ops */
 void in_pack(struct mk_xmlstream *x, struct mk_pack *p);

@@ -112,6 +112,11 @@ void out_await_end(struct out *o);
 /* The new process of an upgrade resumes it (pack.c), or gets its connection (handover.c). */
 bool out_can_resume(const struct out *o);
 
+/* ---- handover.c ------------------------------------------------------------------------ */
+
+/* Gives the connection of o, which is ready, to a new incoming stream. Errors: mk_xmlstream_make_accepted. */
+int in_from_out(struct out *o);
+
 /* ---- out_connect.c --------------------------------------------------------------------- */
 
 void places_clear(struct out *o);

@@ -156,6 +156,8 @@ void acks_got(struct acks *a, struct mk_stanza *s);
 /* True if all received stanzas are acknowledged. Otherwise they will be as soon as they are safe, and
  * out_told is then called. */
 bool acks_tell(struct acks *a);
+/* An incoming stream counts the server's stanzas from now on. True: a request is still unanswered. */
+bool acks_stop_receiving(struct acks *a);
 /* Detaches the connection, which is closed or about to close. */
 void acks_lost(struct acks *a);
 /* The server has ended the stream over some stanza. Returns the size of the largest one that it may not

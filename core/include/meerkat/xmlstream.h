@@ -132,6 +132,12 @@ MK_API void mk_xmlstream_go_home(struct mk_xmlstream *x, const struct mk_jid *ba
  * that was accepted and is authenticated, with TLS 1.3 or without TLS, and a stream that is not ending.
  */
 MK_API bool mk_xmlstream_can_pack(const struct mk_xmlstream *x);
+/*
+ * Since 1.70: a stream that the plugin has opened counts as accepted by its listener from now on, so it can
+ * be packed. It gets other callbacks and data; don't call this from one of them. -MK_EAGAIN: try again in a
+ * moment. -MK_EPERM: there is no listener, or the TLS can't be packed, as without judges_later (transport.h).
+ */
+MK_API int mk_xmlstream_make_accepted(struct mk_xmlstream *x, const struct mk_xmlstream_ops *f, void *data);
 /* In the pack of a worker's slot (meerkat/slot.h), if mk_xmlstream_can_pack. home: the address that x went to
  * by mk_xmlstream_go_home, or NULL. x stays usable, as the upgrade may fail; parting has to return false. */
 MK_API void mk_xmlstream_pack(struct mk_xmlstream *x, const struct mk_jid *home, struct mk_pack *p);

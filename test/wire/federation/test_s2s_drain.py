@@ -114,10 +114,8 @@ def test_an_upgrade_waits_for_a_bidirectional_stream_that_logs_in(stage, later):
     c.send("<db:result from='%s' to='%s' type='valid'/>" % (THERE, HERE))
     write(c, juliet.jid, "late")
     assert bodies(juliet, 1) == ["late"]
-    read_end(c)
-    close(c)
     done.result()
-    assert bodies(there.accept_dialback(), 1) == ["0"]
+    assert bodies(c, 1) == ["0"]
 
 
 def test_a_stream_that_opens_during_an_upgrade_is_not_bidirectional(stage, later):

@@ -1,11 +1,13 @@
 """meerkatctl upgrade hands incoming streams that can't be resumed to the new process. The other server, which
 is played by the tests, notices nothing."""
 
+import concurrent.futures
 import socket
+import time
 
 import pytest
 
-from mk import NS, name, text
+from mk import NS, StreamError, name, text
 from mk.federation import DIALBACK, Played
 
 HERE, THERE = "capulet.example", "montague.example"
@@ -196,3 +198,35 @@ def test_a_new_process_without_the_plugin(stage):
     s.config["listeners"].pop()
     upgrade(s, 2)
     assert c.event()[0] == "end"
+
+
+@pytest.mark.parametrize("counts", [True, False])
+def test_a_bidirectional_stream_that_this_server_has_opened(stage, counts):
+    """If it ended, Prosody would log in anew, and write new stanzas ahead of those that it has queued."""
+    s, juliet, there = stage
+    juliet.message(ROMEO, "first")
+    c = there.accept(features="<dialback xmlns='urn:xmpp:features:dialback'/>"
+                     "<bidi xmlns='urn:xmpp:features:bidi'/>" + "<sm xmlns='%s'/>" % NS.SM * counts)
+    c.expect("bidi", "urn:xmpp:bidi")
+    c.expect("result", DIALBACK)
+    c.send("<db:result from='%s' to='%s' type='valid'/>" % (THERE, HERE))
+    if counts:
+        c.expect("enable", NS.SM)
+        c.send("<enabled xmlns='%s'/>" % NS.SM)
+    assert bodies(c, 1) == ["first"]
+    sent = 0
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        upgrades = pool.submit(lambda: [upgrade(s, workers) for workers in (2, 3)])
+        while not upgrades.done():
+            c.send(message(juliet.jid, sent) + REQUEST * counts)
+            juliet.message(ROMEO, str(sent))
+            sent += 1
+            time.sleep(0.01)
+        upgrades.result()
+    assert bodies(juliet, sent) == bodies(c, sent) == [str(k) for k in range(sent)]
+    if counts:
+        c.send("<a xmlns='%s' h='%d'/>" % (NS.SM, sent + 1) + REQUEST)
+        c.until(lambda e: name(e) == "a" and e.get("h") == str(sent))
+    c.send(message(juliet.jid, "forged", "prince@verona.example"))
+    with pytest.raises(StreamError, match="invalid-from"):
+        bodies(c, 1)

@@ -186,9 +186,10 @@ def test_an_upgrade_in_a_conversation_with_prosody(meet, modules):
 
 
 @pytest.mark.heavy
-def test_upgrades_in_a_busy_room_of_prosody(meet):
+@pytest.mark.parametrize("modules", [(), ("s2s_bidi",)], ids=["two-streams", "one-stream"])
+def test_upgrades_in_a_busy_room_of_prosody(meet, modules):
     """A message is always under way. If Prosody got one back, its room would remove Romeo."""
-    romeo, juliet, other = meet(others.Prosody, True)
+    romeo, juliet, other = meet(others.Prosody, True, *modules)
     room = "hall@conference." + other.domain
     enter(juliet, room + "/juliet")
     juliet.iq("set", "<query xmlns='http://jabber.org/protocol/muc#owner'>"
