@@ -883,16 +883,16 @@ void mk_conn_hand_over(struct mk_conn *c, struct mk_conn *to)
 
 /* ---- to another process, and from there --------------------------------------- */
 
-static int check_packing(const struct mk_conn *c)
+static int check_packing(const struct mk_conn *c, unsigned needed)
 {
 	if (trip_of(c) != NULL || c->flags & MOVING)
 		return -MK_EAGAIN;
-	return (c->flags & (STARTED | HANDSHAKE | ENDED | BROKEN | CLOSING)) == STARTED ? 0 : -MK_EPERM;
+	return (c->flags & (needed | HANDSHAKE | ENDED | BROKEN | CLOSING)) == needed ? 0 : -MK_EPERM;
 }
 
 int mk_conn_pack(const struct mk_conn *c, struct mk_pack *p)
 {
-	int r = check_packing(c);
+	int r = check_packing(c, STARTED);
 
 	if (r < 0)
 		return r;
@@ -914,7 +914,8 @@ void mk_conn_unpack(struct mk_conn *c, struct mk_unpack *u)
 
 bool mk_conn_can_pack_with_peer(const struct mk_conn *c)
 {
-	return check_packing(c) == 0 && (c->tls == NULL || mk_tls_can_pack_with_peer(c->tls));
+	/* Right after an upgrade, it has not been started yet. */
+	return check_packing(c, 0) == 0 && (c->tls == NULL || mk_tls_can_pack_with_peer(c->tls));
 }
 
 void mk_conn_pack_with_peer(const struct mk_conn *c, struct mk_pack *p)
