@@ -15,6 +15,7 @@
 #include <meerkat/placement.h>
 #include <meerkat/plugin.h>
 #include <meerkat/rights.h>
+#include <meerkat/server.h>
 #include <meerkat/svc/self-service.h>
 #include <meerkat/svc/vcard.h>
 #include <meerkat/workaround.h>
@@ -130,16 +131,20 @@ static void mac_make(const void *key, size_t key_n, struct mk_str body, char out
 	mk_hex_encode(out, mac, sizeof mac);
 }
 
-/* The key is derived from the account's number, so tokens of an older number are invalid. */
-static void token_sign(int64_t number, struct mk_str body, char out[MAC_SIZE + 1])
+/* The key is derived from the account's number, so tokens of an older number are invalid. Returns the
+ * number of valid signatures, of which the first is for a new token. */
+static unsigned token_sign(int64_t number, struct mk_str body, char out[MK_SIGNING_KEYS][MAC_SIZE + 1])
 {
 	char purpose[40];
-	uint8_t key[32];
+	uint8_t keys[MK_SIGNING_KEYS][32];
+	unsigned n;
 
 	snprintf(purpose, sizeof purpose, "auth-token %lld", (long long)number);
-	mk_server_key(purpose, key);
-	mac_make(key, sizeof key, body, out);
-	explicit_bzero(key, sizeof key);
+	n = mk_server_signing_keys(purpose, keys);
+	for (unsigned k = 0; k < n; k++)
+		mac_make(keys[k], sizeof keys[k], body, out[k]);
+	explicit_bzero(keys, sizeof keys);
+	return n;
 }
 
 static struct mk_str token_make(struct mk_inst *i, struct mk_arena *a, enum kind kind,
@@ -148,7 +153,7 @@ static struct mk_str token_make(struct mk_inst *i, struct mk_arena *a, enum kind
 	const struct conf *c = mk_inst_conf(i);
 	int64_t expiry = (mk_wall_ms() + (kind == ACCESS ? c->access : c->refresh)) / 1000 + YEAR_1970;
 	struct mk_str whose = mk_jid_bare(user);
-	char tail[64], *p;
+	char tail[64], macs[MK_SIGNING_KEYS][MAC_SIZE + 1], *p;
 	/* Fields end in a NUL; the last one before the signature's does, too. */
 	size_t head_n = strlen(kind_names[kind]) + 1, tail_n = (size_t)snprintf(tail, sizeof tail,
 		"%lld", (long long)expiry) + 1;
@@ -161,7 +166,8 @@ static struct mk_str token_make(struct mk_inst *i, struct mk_arena *a, enum kind
 	memcpy(p, kind_names[kind], head_n);
 	memcpy(p + head_n, whose.p, whose.n);
 	memcpy(p + head_n + whose.n + 1, tail, tail_n);
-	token_sign(number, (struct mk_str){ p, n - 1 }, p + n);
+	token_sign(number, (struct mk_str){ p, n - 1 }, macs);
+	memcpy(p + n, macs[0], MAC_SIZE + 1);
 	mk_metric_add(i, M_ISSUED, 1);
 	return (struct mk_str){ p, n + MAC_SIZE };
 }
@@ -216,14 +222,16 @@ static enum mk_sasl_result refused(struct mk_inst *i, struct mk_sasl *x, const c
 static const char *check_own(struct mk_store *st, const struct token *t, const struct mk_jid *user,
 	int64_t *number)
 {
-	char mac[MAC_SIZE + 1];
+	char macs[MK_SIGNING_KEYS][MAC_SIZE + 1];
+	bool is_signed = false;
 	uint64_t version;
 	enum mk_store_status s = number_get(st, user, number, &version, NULL);
 
 	if (s != MK_STORE_OK && s != MK_STORE_NOTFOUND)
 		return "temporary-auth-failure";
-	token_sign(*number, t->body, mac);
-	if (!mk_equal_ct(mac, t->mac.p, MAC_SIZE) || s != MK_STORE_OK || is_over(t))
+	for (unsigned k = token_sign(*number, t->body, macs); k-- > 0;)
+		is_signed |= mk_equal_ct(macs[k], t->mac.p, MAC_SIZE);
+	if (!is_signed || s != MK_STORE_OK || is_over(t))
 		return "not-authorized";
 	/* An external directory does not notify us of removed users. */
 	switch (mk_account_exists(st, user)) {

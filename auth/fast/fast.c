@@ -15,6 +15,7 @@
 #include <meerkat/buf.h>
 #include <meerkat/compatibility.h>
 #include <meerkat/retention.h>
+#include <meerkat/server.h>
 #include <meerkat/svc/self-service.h>
 #include <meerkat/workaround.h>
 
@@ -126,24 +127,26 @@ static void client_name(const char *id, char out[CLIENT_SIZE + 1])
 	explicit_bzero(key, sizeof key);
 }
 
-static void token_make(const struct mk_jid *user, const char *client, const uint8_t seed[SEED_LEN],
-	char out[TOKEN_SIZE])
+/* With one of the server's signing keys. Returns how many of them there are. */
+static unsigned token_make(const struct mk_jid *user, const char *client, const uint8_t seed[SEED_LEN],
+	unsigned key, char out[TOKEN_SIZE])
 {
 	struct mk_str whose = mk_jid_bare(user);
 	struct mk_arena *a = mk_arena_new();
 	size_t n = SEED_LEN + CLIENT_SIZE + whose.n;
 	char *of = mk_arena_alloc(a, n);
-	uint8_t key[32], mac[32];
+	uint8_t keys[MK_SIGNING_KEYS][32], mac[32];
+	unsigned keys_n = mk_server_signing_keys("fast token", keys);
 
 	memcpy(of, seed, SEED_LEN);
 	memcpy(of + SEED_LEN, client, CLIENT_SIZE);
 	memcpy(of + SEED_LEN + CLIENT_SIZE, whose.p, whose.n);
-	mk_server_key("fast token", key);
-	mk_hmac(MK_SHA256, key, sizeof key, of, n, mac);
+	mk_hmac(MK_SHA256, keys[key < keys_n ? key : 0], sizeof keys[0], of, n, mac);
 	out[mk_base64_encode(out, mac, sizeof mac)] = '\0';
-	explicit_bzero(key, sizeof key);
+	explicit_bzero(keys, sizeof keys);
 	explicit_bzero(mac, sizeof mac);
 	mk_arena_free(&a);
+	return keys_n;
 }
 
 /* Puts a new token into a slot, replacing the previous one. */
@@ -173,7 +176,7 @@ static void token_tell(struct mk_inst *i, struct mk_elem *e, const struct mk_val
 {
 	char token[TOKEN_SIZE], stamp[32];
 
-	token_make(user, client, place[SEED].as.b.p, token);
+	token_make(user, client, place[SEED].as.b.p, 0, token);
 	mk_time_format(stamp, place[EXPIRES].as.i);
 	mk_elem_set(e, "expiry", stamp);
 	if (mk_workaround(i, &wa_logins))         /* its name, and whole seconds       */
@@ -289,9 +292,12 @@ static bool fits(const struct login *l, const struct mk_value *place, char token
 	bool is_there = place[SEED].as.b.n == SEED_LEN && place[SEED].type == MK_BLOB;
 	uint8_t proof[64];
 
-	token_make(l->user, l->client, is_there ? place[SEED].as.b.p : none, token);
-	return sign(l, token, MK_STR("Initiator"), proof) && mk_equal_ct(proof, l->proof.p, l->proof.n) &&
-	       is_there;
+	for (unsigned k = 0, keys_n = 1; k < keys_n; k++) {
+		keys_n = token_make(l->user, l->client, is_there ? place[SEED].as.b.p : none, k, token);
+		if (sign(l, token, MK_STR("Initiator"), proof) && mk_equal_ct(proof, l->proof.p, l->proof.n))
+			return is_there;
+	}
+	return false;
 }
 
 static enum mk_sasl_result refused(const struct login *l, uint32_t metric, const char *condition)

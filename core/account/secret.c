@@ -74,6 +74,37 @@ void mk_server_key(const char *purpose, uint8_t key_out[32])
 	mk_hmac(MK_SHA256, mk_account_secret(), MK_SECRET_LEN, purpose, strlen(purpose), key_out);
 }
 
+static struct {
+	pthread_mutex_t lock;
+	_Atomic unsigned count;            /* 0: the installation's secret signs */
+	uint8_t secrets[MK_SIGNING_KEYS][MK_SECRET_LEN];
+} signing = { .lock = PTHREAD_MUTEX_INITIALIZER };
+
+void mk_server_set_signing_secrets(const uint8_t current[MK_SERVER_SECRET], const uint8_t *also_accepted)
+{
+	pthread_mutex_lock(&signing.lock);
+	memcpy(signing.secrets[0], current, MK_SECRET_LEN);
+	memcpy(signing.secrets[1], also_accepted != NULL ? also_accepted : current, MK_SECRET_LEN);
+	signing.count = also_accepted != NULL ? 2 : 1;
+	pthread_mutex_unlock(&signing.lock);
+}
+
+unsigned mk_server_signing_keys(const char *purpose, uint8_t keys_out[MK_SIGNING_KEYS][32])
+{
+	unsigned n;
+
+	if (signing.count == 0) {
+		mk_server_key(purpose, keys_out[0]);
+		return 1;
+	}
+	pthread_mutex_lock(&signing.lock);
+	n = signing.count;
+	for (unsigned k = 0; k < n; k++)
+		mk_hmac(MK_SHA256, signing.secrets[k], MK_SECRET_LEN, purpose, strlen(purpose), keys_out[k]);
+	pthread_mutex_unlock(&signing.lock);
+	return n;
+}
+
 static int secret_fault(struct mk_diag *d, const char *path, const char *what)
 {
 	mk_diag_add(d, "%s: %s: %s", path, what, strerror(errno));

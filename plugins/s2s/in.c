@@ -591,8 +591,8 @@ static void on_question(struct in *n, const struct mk_elem *e, const struct mk_j
 	const struct mk_jid *to)
 {
 	const char *id = mk_elem_attr(e, "id");
-	char room[KEY_SIZE];
-	bool is_ours;
+	char secrets[MK_SIGNING_KEYS][KEY_SIZE];
+	bool is_ours = false;
 
 	n->has_asked = true;
 	if (id == NULL) {
@@ -604,8 +604,8 @@ static void on_question(struct in *n, const struct mk_elem *e, const struct mk_j
 			"item-not-found"));
 		return;
 	}
-	is_ours = key_is(dialback_secret(n->inst, room), mk_jid_domain(from), mk_jid_domain(to), id,
-		key_of(e));
+	for (unsigned k = dialback_secrets(n->inst, secrets); k-- > 0;)
+		is_ours |= key_is(secrets[k], mk_jid_domain(from), mk_jid_domain(to), id, key_of(e));
 	mk_xmlstream_write(n->x, dialback_new("verify", mk_jid_full(to), mk_jid_full(from), id,
 		is_ours ? "valid" : "invalid"));
 }

@@ -86,9 +86,10 @@ static void ask_for(struct out *o, struct route *t)
 {
 	const struct mk_jid *to = t->remote->jid;
 	struct mk_elem *e = dialback_new("result", mk_jid_full(t->from), mk_jid_full(to), NULL, NULL);
-	char key[KEY_SIZE], room[KEY_SIZE];
+	char key[KEY_SIZE], secrets[MK_SIGNING_KEYS][KEY_SIZE];
 
-	key_make(dialback_secret(inst(o), room), mk_jid_domain(to), mk_jid_domain(t->from), o->id, key);
+	dialback_secrets(inst(o), secrets);
+	key_make(secrets[0], mk_jid_domain(to), mk_jid_domain(t->from), o->id, key);
 	mk_elem_text_add(e, mk_strz(key));
 	mk_xmlstream_write(o->x, e);
 	if (!o->has_worked && !t->is_guest && mk_jid_eq(t->from, o->from))

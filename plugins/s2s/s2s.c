@@ -45,15 +45,19 @@ const char *zero_proof(const struct mk_inst *i, const struct mk_link *l, const s
 }
 
 /* The other server may ask any node of a cluster about a key. */
-const char *dialback_secret(const struct mk_inst *i, char room[KEY_SIZE])
+unsigned dialback_secrets(const struct mk_inst *i, char out[MK_SIGNING_KEYS][KEY_SIZE])
 {
-	uint8_t key[32];
+	uint8_t keys[MK_SIGNING_KEYS][32];
+	unsigned n;
 
-	if (s2s_of(i)->secret[0] != '\0')
-		return s2s_of(i)->secret;
-	mk_server_key("dialback", key);
-	secret_make((struct mk_str){ (const char *)key, sizeof key }, room);
-	return room;
+	if (s2s_of(i)->secret[0] != '\0') {
+		memcpy(out[0], s2s_of(i)->secret, KEY_SIZE);
+		return 1;
+	}
+	n = mk_server_signing_keys("dialback", keys);
+	for (unsigned k = 0; k < n; k++)
+		secret_make((struct mk_str){ (const char *)keys[k], sizeof keys[k] }, out[k]);
+	return n;
 }
 
 struct mk_elem *dialback_new(const char *name, const char *from, const char *to, const char *id,

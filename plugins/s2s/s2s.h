@@ -9,6 +9,7 @@
 
 #include <meerkat/drain.h>
 #include <meerkat/plugin.h>
+#include <meerkat/server.h>
 #include <meerkat/svc/posh.h>
 #include <meerkat/transport.h>
 #include <meerkat/xmlstream.h>
@@ -92,9 +93,8 @@ bool posh_proves(const struct mk_inst *i, const struct mk_link *l, const struct 
 /* What authenticates the peer of l as `from` without a handshake, such as "its address"; NULL if
  * nothing does. */
 const char *zero_proof(const struct mk_inst *i, const struct mk_link *l, const struct mk_jid *from);
-/* Returns the dialback secret: the configured one, or one shared by all nodes, which is written to the
- * buffer. */
-const char *dialback_secret(const struct mk_inst *i, char room[KEY_SIZE]);
+/* The configured dialback secret, or those shared by all nodes. Returns their number; the first signs. */
+unsigned dialback_secrets(const struct mk_inst *i, char out[MK_SIGNING_KEYS][KEY_SIZE]);
 /* Builds a dialback request or answer, <db:NAME from to [id] [type]/>, in the turn's arena. */
 struct mk_elem *dialback_new(const char *name, const char *from, const char *to, const char *id,
 	const char *type);

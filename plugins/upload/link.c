@@ -135,8 +135,9 @@ static struct mk_str value_of(const char *query, const char *name)
 	return query == NULL ? MK_STR_NONE : (struct mk_str){ query + n + 1, strcspn(query + n + 1, "&") };
 }
 
-int upload_slot_read(struct mk_arena *a, const uint8_t secret[UPLOAD_SECRET], const char *path,
-	const char *query, struct upload_slot *slot_out)
+int upload_slot_read(struct mk_arena *a, const uint8_t secret[UPLOAD_SECRET],
+	const uint8_t signing[UPLOAD_SECRET], const char *path, const char *query,
+	struct upload_slot *slot_out)
 {
 	struct mk_str signature = value_of(query, "signature");
 	char right[SIGNATURE + 1];
@@ -151,7 +152,7 @@ int upload_slot_read(struct mk_arena *a, const uint8_t secret[UPLOAD_SECRET], co
 	for (const char *plus = "+ "; *plus != '\0'; plus++) {
 		s.user = upload_unescape(a, value_of(query, "user"), *plus);
 		s.type = upload_unescape(a, value_of(query, "type"), *plus);
-		slot_sign(a, secret, &s, right);
+		slot_sign(a, signing, &s, right);
 		if (mk_equal_ct(right, signature.p, SIGNATURE)) {
 			*slot_out = s;
 			return 0;

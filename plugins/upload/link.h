@@ -38,8 +38,9 @@ int upload_path_read(struct mk_arena *a, const uint8_t secret[UPLOAD_SECRET], co
 /* Write and parse a slot's query string. -MK_EPERM: it is not signed, or was for another file. */
 const char *upload_slot_write(struct mk_arena *a, const uint8_t secret[UPLOAD_SECRET],
 	const struct upload_slot *s);
-int upload_slot_read(struct mk_arena *a, const uint8_t secret[UPLOAD_SECRET], const char *path,
-	const char *query, struct upload_slot *slot_out);
+int upload_slot_read(struct mk_arena *a, const uint8_t secret[UPLOAD_SECRET],
+	const uint8_t signing[UPLOAD_SECRET] /* of upload_slot_write */, const char *path, const char *query,
+	struct upload_slot *slot_out);
 
 /* Percent-encodes text for a path segment or a query (RFC 3986 2.1). */
 const char *upload_escape(struct mk_arena *a, const char *text);

@@ -31,7 +31,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n)
 		upload_key_write(secret, domain, id, key);
 		assert(strstr(path, key) != NULL);
 	}
-	if (upload_slot_read(a, secret, path, query, &s) == 0)
+	if (upload_slot_read(a, secret, secret, path, query, &s) == 0)
 		assert(s.size > 0 && s.user != NULL && s.type != NULL);
 	if (upload_range_read(range, 1000, &from, &length) == UPLOAD_PART)
 		assert(from >= 0 && length > 0 && from + length <= 1000);

@@ -29,7 +29,7 @@ static void test_a_slot_comes_back(void **state)
 	struct upload_slot s;
 
 	(void)state;
-	assert_int_equal(upload_slot_read(a, secret, path_of(a, &slot), upload_slot_write(a, secret, &slot),
+	assert_int_equal(upload_slot_read(a, secret, secret, path_of(a, &slot), upload_slot_write(a, secret, &slot),
 		&s), 0);
 	assert_true(s.id == slot.id && s.size == slot.size && s.until_ms == 1000 && s.expires_ms == 2000);
 	assert_string_equal(s.domain, "montague.tld");
@@ -54,14 +54,14 @@ static void test_nothing_can_be_changed(void **state)
 		other[i] ^= 1;
 		if (i < named)
 			assert_true(upload_path_read(a, secret, other, &domain, &id, &name) < 0);
-		assert_true(upload_slot_read(a, secret, other, query, &s) < 0);
+		assert_true(upload_slot_read(a, secret, secret, other, query, &s) < 0);
 	}
 	for (size_t i = 0; query[i] != '\0'; i++) {
 		char *other = mk_arena_strdup(a, query);
 		other[i] ^= 1;
-		assert_true(upload_slot_read(a, secret, path, other, &s) < 0);
+		assert_true(upload_slot_read(a, secret, secret, path, other, &s) < 0);
 	}
-	assert_true(upload_slot_read(a, secret, path, "", &s) < 0);
+	assert_true(upload_slot_read(a, secret, secret, path, "", &s) < 0);
 	assert_true(upload_slot_read(a, (const uint8_t[UPLOAD_SECRET]){ 1 }, path, query, &s) < 0);
 	mk_arena_free(&a);
 }
@@ -80,7 +80,7 @@ static void test_a_slot_in_other_spellings(void **state)
 	signature = strstr(upload_slot_write(a, secret, &given), "signature=");
 	assert_string_equal(signature, "signature=91d947beff06cd4b899d7fd5ce9bc907");
 	for (size_t i = 0; i < sizeof types / sizeof *types; i++) {
-		assert_int_equal(upload_slot_read(a, secret, path_of(a, &given), mk_arena_printf(a,
+		assert_int_equal(upload_slot_read(a, secret, secret, path_of(a, &given), mk_arena_printf(a,
 			"expires=2000&%s&size=23456&type=%s&until=1000&user=%%72omeo", signature, types[i]), &s), 0);
 		assert_string_equal(s.type, given.type);
 	}

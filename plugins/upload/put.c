@@ -13,6 +13,7 @@
 #include <meerkat/fair.h>
 #include <meerkat/removal.h>
 #include <meerkat/rights.h>
+#include <meerkat/server.h>
 #include <unistd.h>
 
 struct put {
@@ -323,9 +324,13 @@ void upload_put(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *
 	const char *text = "This is no slot of this server.";
 	struct upload_slot s;
 	struct put *p;
-	int status = upload_slot_read(h->arena(r), upload_secret(), h->path(r) + strlen(UPLOAD_PATH),
-		h->query(r), &s) < 0 ? 403 : check(h, r, &s, &text);
+	uint8_t keys[MK_SIGNING_KEYS][UPLOAD_SECRET];
+	int status = 403;
 
+	for (unsigned k = mk_server_signing_keys("upload", keys); k-- > 0;)
+		if (upload_slot_read(h->arena(r), upload_secret(), keys[k], h->path(r) + strlen(UPLOAD_PATH),
+		                     h->query(r), &s) == 0)
+			status = check(h, r, &s, &text);
 	if (status != 0) {
 		mk_metric_add(i, FAILED, 1);
 		upload_refuse(h, r, status, text);

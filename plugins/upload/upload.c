@@ -10,6 +10,7 @@
 
 #include <meerkat/removal.h>
 #include <meerkat/auth.h>
+#include <meerkat/server.h>
 #include <meerkat/url.h>
 #include <stdio.h>
 
@@ -140,8 +141,11 @@ const char *upload_url(struct mk_inst *i, struct mk_arena *a, const char *domain
 void upload_addresses(struct mk_inst *i, struct mk_arena *a, const struct upload_slot *s,
 	const char **put_out, const char **get_out)
 {
+	uint8_t keys[MK_SIGNING_KEYS][UPLOAD_SECRET];
+
+	mk_server_signing_keys("upload", keys);
 	*get_out = upload_url(i, a, s->domain, s->id, s->name);
-	*put_out = mk_arena_printf(a, "%s?%s", *get_out, upload_slot_write(a, upload_secret(), s));
+	*put_out = mk_arena_printf(a, "%s?%s", *get_out, upload_slot_write(a, keys[0], s));
 	mk_metric_add(i, SLOTS, 1);
 }
 

@@ -35,6 +35,15 @@ MK_API int mk_server_count_accounts(struct mk_store *st, uint64_t *count_out);
 #define MK_SERVER_SECRET 32
 MK_API void mk_server_secret(uint8_t secret_out[MK_SERVER_SECRET]);
 MK_API void mk_server_adopt_secret(const uint8_t secret[MK_SERVER_SECRET]);
+/*
+ * Since 1.70: mk_server_key for signing credentials, whose secret an operator may change. Sign with the first
+ * key, and accept each. Returns their number. Until a change, the only one is mk_server_key's. Any thread.
+ */
+#define MK_SIGNING_KEYS 2
+MK_API unsigned mk_server_signing_keys(const char *purpose, uint8_t keys_out[MK_SIGNING_KEYS][32]);
+/* Since 1.70: the secrets of those keys, until the process ends. also_accepted may be NULL. Any thread. */
+MK_API void mk_server_set_signing_secrets(const uint8_t current[MK_SERVER_SECRET],
+	const uint8_t *also_accepted);
 MK_API const char *mk_server_version(void);
 /* The file with the certificates of the authorities that this system trusts (PEM), for who
  * connects to other servers by a library that has to be told; NULL: none was found. Any
