@@ -22,6 +22,9 @@ modules_region_so_SOURCES += plugins/region/changes.c plugins/region/changes.h p
 	plugins/region/locate.c plugins/region/locate.h plugins/region/place.c plugins/region/place.h \
 	plugins/region/placement.c plugins/region/placement.h
 
+modules_region_so_SOURCES += plugins/region/announce.c plugins/region/announce.h \
+	plugins/region/decommission.c plugins/region/decommission.h plugins/region/secret.c plugins/region/secret.h
+
 modules_region_so_SOURCES += plugins/region/carry.c plugins/region/carry.h
 modules_region_so_SOURCES += plugins/region/accept.c plugins/region/chunk.c plugins/region/chunk.h \
 	plugins/region/entry.c plugins/region/flush.c plugins/region/inbound.c plugins/region/outage.c \

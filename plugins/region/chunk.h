@@ -35,6 +35,7 @@ struct outbound {
 	uint64_t id;
 	struct conn *conn;
 	bool is_up, is_pump_due;
+	bool is_removed;               /* the region is, so the stanzas go back to their senders */
 	bool has_urgent, has_transient;        /* false: no chunk is of that kind */
 	bool has_missed, is_missed_queued;     /* BATCH_MISSED                  */
 	mk_usec down_since, next_dial;

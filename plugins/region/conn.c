@@ -205,7 +205,7 @@ static const char *check_certificate(struct conn *c)
 	if (c->is_outgoing && number != c->peer)
 		return "another region answers at its address";
 	if (generation < registry_generation(number))
-		return replaced;
+		return region_is_removed(number) ? "the region has been removed" : replaced;
 	c->peer = number;
 	c->generation = generation;
 	return NULL;
@@ -445,7 +445,8 @@ struct conn *conn_open(region_id to, const char *service, const struct conn_ops 
 
 void conn_send(struct conn *c, struct mk_str head, struct mk_str body)
 {
-	if (c->link != NULL)
+	/* Such a connection ends at its next beat, and must not learn a new secret before that. */
+	if (c->link != NULL && !is_replaced(c))
 		send_frame(c, FRAME_DATA, head, body);
 }
 

@@ -26,13 +26,16 @@ static _Atomic bool has_diverged;
 
 int64_t directory_serial(void) { return changes_serial(); }
 
-region_id directory_placed(struct mk_str host) { return homes_host(host); }
+/* The primary inherits the entries of a removed region, so the names of its accounts stay reserved. */
+static region_id or_primary(region_id r) { return region_is_removed(r) ? REGION_PRIMARY : r; }
+
+region_id directory_placed(struct mk_str host) { return or_primary(homes_host(host)); }
 
 region_id directory_entry(const struct mk_jid *user)
 {
 	uint64_t fingerprint;
 
-	return changes_fingerprint(user, &fingerprint) ? homes_account(fingerprint) : REGION_NONE;
+	return changes_fingerprint(user, &fingerprint) ? or_primary(homes_account(fingerprint)) : REGION_NONE;
 }
 
 region_id directory_room_entry(const struct mk_jid *room)
@@ -40,12 +43,12 @@ region_id directory_room_entry(const struct mk_jid *room)
 	uint64_t fingerprint;
 
 	return mk_jid_local(room).n != 0 && homes_room_count() != 0 && changes_fingerprint(room, &fingerprint)
-		? homes_room(fingerprint) : REGION_NONE;
+		? or_primary(homes_room(fingerprint)) : REGION_NONE;
 }
 
 region_id directory_domain_home(struct mk_str domain)
 {
-	region_id r = homes_host(domain);
+	region_id r = directory_placed(domain);
 
 	return r != REGION_NONE ? r : REGION_PRIMARY;
 }
@@ -65,7 +68,7 @@ region_id directory_locate(const struct mk_jid *j, enum mk_region_address kind)
 		return directory_home(j);
 	if (kind == MK_REGION_STATEFUL && (r = directory_room_entry(j)) != REGION_NONE)
 		return r;
-	r = homes_host(mk_jid_domain(j));
+	r = directory_placed(mk_jid_domain(j));
 	/* Each region answers for the domain itself, wherever that is placed. */
 	if (r != REGION_NONE && mk_domain_type(j) == NULL)
 		return r;

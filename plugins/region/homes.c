@@ -163,6 +163,8 @@ uint64_t homes_count(region_id r)
 	return n;
 }
 
+uint64_t homes_count_rooms(region_id r) { return homes_count(r | IS_ROOM); }
+
 /* ---- hosts ----------------------------------------------------------------------------- */
 
 struct host {

@@ -24,6 +24,7 @@ void homes_each_host(void (*fn)(void *arg, const char *host, region_id r), void 
 void homes_measure(uint64_t *accounts_out, uint64_t *bytes_out);
 /* The number of accounts whose entry names r. It reads all entries. */
 uint64_t homes_count(region_id r);
+uint64_t homes_count_rooms(region_id r);
 void homes_clear(void);
 
 #endif

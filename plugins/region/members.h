@@ -12,6 +12,8 @@
 region_id region_self(void);
 /* Bit N is set for region N, this one included. */
 uint64_t region_members(void);
+/* A removed region is no member, and its number is not used again. */
+bool region_is_removed(region_id r);
 /* "#N" for a region that this one has not heard of yet. */
 void region_name(region_id r, char name_out[REGION_NAME]);
 /* REGION_NONE if there is none. */

@@ -21,7 +21,7 @@ struct membership *membership_new(void)
 void membership_free(struct membership **m)
 {
 	if (*m != NULL)
-		explicit_bzero(&(*m)->own, sizeof (*m)->own);
+		explicit_bzero(*m, offsetof(struct membership, member));
 	mk_free(*m);
 	*m = NULL;
 }
@@ -156,7 +156,31 @@ static void get_pem(struct reader *r, char out[PEM_MAX])
 	copy(get_text(r, PEM_MAX - 1), out, PEM_MAX);
 }
 
-/* Each member is a string of its own, so that it can get more fields. */
+static void get_secret(struct reader *r, uint8_t out[MK_SERVER_SECRET])
+{
+	struct mk_str secret = get_bytes(r, MK_SERVER_SECRET);
+
+	memcpy(out, secret.p, secret.n);
+}
+
+static void put_signing(struct mk_buf *w, const struct signing *s)
+{
+	put_u64(w, (uint64_t)s->version);
+	put_u8(w, s->stage);
+	put_bytes(w, (struct mk_str){ (const char *)s->current, MK_SERVER_SECRET });
+	put_bytes(w, (struct mk_str){ (const char *)s->other, MK_SERVER_SECRET });
+}
+
+static void get_signing(struct reader *r, struct signing *s)
+{
+	s->version = get_stamp(r);
+	s->stage = get_u8(r);
+	r->is_bad |= s->stage > SIGNING_CHANGED;
+	get_secret(r, s->current);
+	get_secret(r, s->other);
+}
+
+/* Each member is a string of its own, so that it can get more fields. The primary's may have the secrets. */
 void membership_put_members(struct mk_buf *w, const struct membership *m)
 {
 	struct mk_buf one = { 0 };
@@ -175,9 +199,11 @@ void membership_put_members(struct mk_buf *w, const struct membership *m)
 		put_u64(&one, (uint64_t)x->version);
 		put_str(&one, mk_strz(x->name));
 		put_str(&one, mk_strz(x->addresses));
+		if (k == REGION_PRIMARY && m->signing.version != 0)
+			put_signing(&one, &m->signing);
 		put_str(w, writer_str(&one));
 	}
-	mk_buf_free(&one);
+	mk_buf_free_secret(&one);
 }
 
 static bool get_member(struct reader *r, struct membership *m)
@@ -188,8 +214,12 @@ static bool get_member(struct reader *r, struct membership *m)
 	x->generation = get_stamp(r);
 	x->version = get_stamp(r);
 	name = get_text(r, REGION_NAME - 1);
-	return name_is_valid(name) && copy(name, x->name, REGION_NAME) &&
-		addresses_format(get_text(r, ADDRESSES_MAX), x->addresses) && !r->is_bad;
+	if (!name_is_valid(name) || !copy(name, x->name, REGION_NAME) ||
+	    !addresses_format(get_text(r, ADDRESSES_MAX), x->addresses))
+		return false;
+	if (x == &m->member[REGION_PRIMARY] && r->n != 0)
+		get_signing(r, &m->signing);
+	return !r->is_bad;
 }
 
 bool membership_get_members(struct reader *r, struct membership *m)
@@ -219,7 +249,6 @@ void membership_put(struct mk_buf *w, const struct membership *m)
 bool membership_get(struct reader *r, struct membership *m)
 {
 	struct identity *own = &m->own;
-	struct mk_str secret;
 
 	if (get_u8(r) != FORMAT || !membership_get_members(r, m))
 		return false;
@@ -229,18 +258,26 @@ bool membership_get(struct reader *r, struct membership *m)
 	get_pem(r, own->ca_key);
 	get_pem(r, own->certificate);
 	get_pem(r, own->key);
-	secret = get_bytes(r, MK_SERVER_SECRET);
-	memcpy(own->secret, secret.p, secret.n);
+	get_secret(r, own->secret);
 	return !r->is_bad && m->member[own->number].generation != 0 &&
 		m->member[REGION_PRIMARY].generation != 0;
 }
 
 /* ---- the members ---------------------------------------------------------------------- */
 
+int64_t later_than(int64_t stamp)
+{
+	int64_t now = mk_wall_ms();
+
+	return now > stamp ? now : stamp + 1;
+}
+
 bool membership_merge(struct membership *into, const struct membership *from)
 {
-	bool has_changed = false;
+	bool has_changed = from->signing.version > into->signing.version;
 
+	if (has_changed)
+		into->signing = from->signing;
 	for (region_id k = 1; k <= REGION_MAX; k++) {
 		struct member *old = &into->member[k];
 		const struct member *x = &from->member[k];
@@ -257,7 +294,8 @@ bool membership_merge(struct membership *into, const struct membership *from)
 region_id membership_find(const struct membership *m, struct mk_str name)
 {
 	for (region_id k = 1; k <= REGION_MAX; k++)
-		if (m->member[k].generation != 0 && mk_str_eqz(name, m->member[k].name))
+		if (m->member[k].generation != 0 && m->member[k].generation < GENERATION_REMOVED &&
+		    mk_str_eqz(name, m->member[k].name))
 			return k;
 	return REGION_NONE;
 }

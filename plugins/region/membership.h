@@ -24,6 +24,22 @@ struct member {
 	char addresses[ADDRESSES_MAX + 1];     /* "HOST:PORT,[IPV6]:PORT" */
 };
 
+/* The generation of a removed region. Older versions keep it in their lists, but refuse its certificate. */
+#define GENERATION_REMOVED (INT64_MAX / 4)
+
+/* These numbers are stored. */
+enum signing_stage {
+	SIGNING_SETTLED,               /* there is no other secret */
+	SIGNING_ANNOUNCED,             /* the other one signs next, when all regions accept it */
+	SIGNING_CHANGED,               /* the other one has signed before */
+};
+/* The secrets for mk_server_signing_keys. */
+struct signing {
+	int64_t version;               /* as a member's; 0: the identity's secret has never been replaced */
+	uint8_t stage;
+	uint8_t current[MK_SERVER_SECRET], other[MK_SERVER_SECRET];
+};
+
 struct identity {
 	region_id number;              /* REGION_NONE: there is no identity */
 	int64_t generation;
@@ -35,6 +51,7 @@ struct identity {
 
 struct membership {
 	struct identity own;
+	struct signing signing;
 	struct member member[REGION_MAX + 1];  /* by number */
 };
 
@@ -46,13 +63,16 @@ void membership_free(struct membership **m);
 void membership_put(struct mk_buf *w, const struct membership *m);
 /* m is empty. False if the bytes are malformed. */
 bool membership_get(struct reader *r, struct membership *m);
-/* Only the members, for other regions. */
+/* Only the members and the signing secrets, for other regions. */
 void membership_put_members(struct mk_buf *w, const struct membership *m);
 bool membership_get_members(struct reader *r, struct membership *m);
 /* Copies what is newer in the members of from. True if that changed `into`. */
 bool membership_merge(struct membership *into, const struct membership *from);
 /* REGION_NONE if there is none. */
 region_id membership_find(const struct membership *m, struct mk_str name);
+
+/* The next generation or version. */
+int64_t later_than(int64_t stamp);
 
 bool name_is_valid(struct mk_str name);
 

@@ -300,6 +300,10 @@ static int learn_outcome(struct mk_store *st, struct move *m)
 {
 	struct mk_str reply;
 
+	/* The primary has inherited the entry, but the only copy is here. */
+	if (region_is_removed(m->from) && m->stage == MOVE_COPIED && m->to == region_self() &&
+	    directory_entry(m->user) == REGION_PRIMARY)
+		return directory_change(st, m->user, REGION_PRIMARY, m->to, &m->serial);
 	if (directory_home(m->user) != m->from) {
 		m->serial = directory_serial();
 		return 0;
@@ -316,7 +320,7 @@ static int learn_outcome(struct mk_store *st, struct move *m)
 static int change_directory(struct mk_store *st, struct move *m)
 {
 	struct mk_str reply;
-	int r = directory_home(m->user) != m->from ? 0
+	int r = directory_home(m->user) != m->from ? 0 : region_is_removed(m->to) ? -MK_ENOENT
 		: ask(st, m->to, "move-stage", m, MOVE_COPIED, &reply, ASK_MS);
 
 	if (r == 0 && directory_home(m->user) == m->from)

@@ -35,6 +35,11 @@ static bool is_past_grace(const struct outbound *o)
 	return !o->is_up && down_ms(o) >= region_conf()->presence_grace;
 }
 
+static bool awaits_link(const struct outbound *o)
+{
+	return !o->is_up && !(o->is_removed && mk_list_empty(&o->waiting));
+}
+
 static void publish_stats(struct peer *p)
 {
 	struct outbound *o = p->out;
@@ -75,7 +80,7 @@ void outbound_pump(struct peer *p)
 	while (o->is_up && o->is_loaded && (c = chunk_first(&o->waiting)) != NULL &&
 	       c->entries.n == c->bytes && o->sent_stanzas < WINDOW_STANZAS && o->sent_bytes < WINDOW_BYTES)
 		send_chunk(o, c);
-	if (overflow_run(p) || !o->is_up)
+	if (overflow_run(p) || awaits_link(o))
 		peer_wake(p);
 	publish_stats(p);
 }
@@ -102,7 +107,7 @@ static void pump_soon(struct peer *p)
 /* ---- giving up what can't wait ---------------------------------------------------------------------- */
 
 /* requests.c answers IQs. */
-static void return_urgent(struct outbound *o, const struct chunk *c)
+static void return_stanzas(struct outbound *o, const struct chunk *c, uint16_t error)
 {
 	struct reader r = reader_of(writer_str(&c->entries));
 	struct entry e;
@@ -111,7 +116,7 @@ static void return_urgent(struct outbound *o, const struct chunk *c)
 		struct mk_stanza *s = entry_stanza(&e);
 
 		if (s != NULL && mk_stanza_kind(s) != MK_IQ)
-			mk_send_error(s, mk_stanza_to(s), MK_ERR_REMOTE_SERVER_TIMEOUT, NULL);
+			mk_send_error(s, mk_stanza_to(s), error, NULL);
 		/* The client may be in the room all the same. */
 		o->has_missed |= s != NULL && mk_stanza_kind(s) == MK_PRESENCE;
 		mk_stanza_unref(&s);
@@ -127,7 +132,7 @@ static void give_up(struct peer *p, bool with_transient)
 		struct chunk *c = MK_CONTAINER(n, struct chunk, node);
 
 		if (c->kind == BATCH_URGENT) {
-			return_urgent(o, c);
+			return_stanzas(o, c, MK_ERR_REMOTE_SERVER_TIMEOUT);
 		} else if (c->kind == BATCH_TRANSIENT && with_transient) {
 			o->has_missed = true;
 			mk_metric_add(region_inst, METRIC_SKIPPED, c->stanzas);
@@ -138,6 +143,20 @@ static void give_up(struct peer *p, bool with_transient)
 	}
 	o->has_urgent = false;
 	o->has_transient &= !with_transient;
+}
+
+/* For a removed region. Only so many in each tick, as their senders get an error for each. */
+static void return_some(struct outbound *o)
+{
+	struct chunk *c;
+
+	for (uint32_t n = 0; n < BATCH_STANZAS_MAX && (c = chunk_first(&o->waiting)) != NULL &&
+	                     c->entries.n == c->bytes;) {
+		n += c->stanzas;
+		if (c->kind != BATCH_TRANSIENT)
+			return_stanzas(o, c, MK_ERR_SERVICE_UNAVAILABLE);
+		chunk_end(o, c, -MK_EAGAIN);
+	}
 }
 
 /* ---- the connection ------------------------------------------------------------------------------ */
@@ -214,12 +233,15 @@ bool outbound_tick(struct peer *p)
 		.closed = on_closed };
 	struct outbound *o = p->out;
 
+	o->is_removed = !o->is_up && region_is_removed(p->id);
 	if (o->conn == NULL && p->is_settled && region_is_reachable(p->id) && mk_now_usec() >= o->next_dial)
 		o->conn = conn_open(p->id, TRANSIT_SERVICE, &ops, p);
 	if ((o->has_urgent && is_cut(p)) || (o->has_transient && is_past_grace(o)))
 		give_up(p, is_past_grace(o));
+	if (o->is_removed && o->is_loaded && !p->is_stopping)
+		return_some(o);
 	outbound_pump(p);
-	return !o->is_up;
+	return awaits_link(o);
 }
 
 /* ---- queueing --------------------------------------------------------------------------------------- */

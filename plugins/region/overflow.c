@@ -247,11 +247,16 @@ static void choose_writes(struct peer *p, struct job *j)
 
 static bool lacks_entries(const struct chunk *c) { return c != NULL && c->bytes != 0 && c->entries.n == 0; }
 
+static bool needs_reads(struct outbound *o)
+{
+	return (o->is_up || o->is_removed) && lacks_entries(chunk_first(&o->waiting));
+}
+
 static void choose_reads(struct outbound *o, struct job *j)
 {
 	size_t bytes = 0;
 
-	if (!o->is_up || !lacks_entries(chunk_first(&o->waiting)))
+	if (!needs_reads(o))
 		return;
 	MK_LIST_EACH(n, &o->waiting) {
 		struct chunk *c = MK_CONTAINER(n, struct chunk, node);
@@ -270,7 +275,7 @@ static bool may_have_work(const struct peer *p)
 {
 	struct outbound *o = p->out;
 
-	if (o->obsolete_n != 0 || (o->is_up && lacks_entries(chunk_first(&o->waiting))))
+	if (o->obsolete_n != 0 || needs_reads(o))
 		return true;
 	return !mk_list_empty(&o->unstored) &&
 	       (p->is_stopping || !o->is_up || o->record_bytes > RECORD_BYTES_HIGH);

@@ -102,7 +102,7 @@ static void set_state(region_id r, const char *error)
 	snprintf(s->error, sizeof s->error, "%s", error != NULL ? error : "");
 	pthread_mutex_unlock(&lock);
 	region_name(r, name);
-	if (is_first)
+	if (is_first && !region_is_removed(r))
 		mk_log(region_inst, MK_WARN, "a region can't be reached", "region=%s reason=%s", name, error);
 	if (!has_changed)
 		return;
@@ -138,15 +138,10 @@ static void send_members(struct conn *c)
 	mk_buf_free(&w);
 }
 
-static int merge(struct membership *stored, void *heard)
-{
-	return stored->own.number != REGION_NONE && membership_merge(stored, heard);
-}
-
 static void store_members(struct mk_inst *i, struct mk_store *st, void *heard)
 {
 	(void)i;
-	registry_change(st, merge, heard);
+	registry_merge(st, heard);
 }
 
 static void stored_members(struct mk_inst *i, void *data)
@@ -327,6 +322,8 @@ void peers_update(void)
 {
 	for (region_id r = 1; is_running && r <= REGION_MAX; r++) {
 		struct peer *p = &peers[r];
+		if (region_is_removed(r))
+			p->has_places = false;
 		if (!is_peer(r))
 			continue;
 		refresh_places(p);

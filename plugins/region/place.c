@@ -24,7 +24,10 @@ static void add_row(struct mk_cmd *c, const char *address, region_id r, const ch
 	mk_cmd_bool(c, "reachable", region_is_reachable(r));
 }
 
-static void add_placed(void *c, const char *host, region_id r) { add_row(c, host, r, "placed"); }
+static void add_placed(void *c, const char *host, region_id r)
+{
+	add_row(c, host, region_is_removed(r) ? REGION_PRIMARY : r, "placed");
+}
 
 static const char *by_domain(struct mk_str domain)
 {

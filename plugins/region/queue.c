@@ -206,7 +206,7 @@ static void look(struct mk_inst *i, void *data)
 	if (atomic_load(&serving_since) == 0 || atomic_load(&is_server_stopping))
 		return;
 	for (region_id r = 1; r <= REGION_MAX; r++)
-		if (is_other(r) && !peer_is_published(r) &&
+		if ((is_other(r) || region_is_removed(r)) && !peer_is_published(r) &&
 		    mk_cluster_home(locate_entity(r)) == MK_CLUSTER_HERE)
 			send_own(locate_entity(r), "open");
 	outage_tick();

@@ -5,10 +5,12 @@
 
 #include <meerkat/check.h>
 
+#include "announce.h"
 #include "changes.h"
 #include "carry.h"
 #include "conf.h"
 #include "conn.h"
+#include "decommission.h"
 #include "directory.h"
 #include "domains.h"
 #include "locate.h"
@@ -21,6 +23,7 @@
 #include "removal.h"
 #include "replace.h"
 #include "rpc.h"
+#include "secret.h"
 #include "setup.h"
 #include "status.h"
 
@@ -55,6 +58,8 @@ static int start(struct mk_inst *i)
 	if (r == 0)
 		r = registry_start(i, peers_update);
 	place_start();
+	announce_start();
+	decommission_start();
 	if (r == 0)
 		r = directory_start(i);
 	if (r == 0)
@@ -105,7 +110,7 @@ static const struct mk_table *const tables[] = {
 static const struct mk_command *const commands[] = {
 	&setup_ca, &setup_join, &setup_address, &setup_listen, &status_command,
 	&where_command, &place_command,
-	&move_command, &replace_command,
+	&move_command, &replace_command, &decommission_command, &secret_command,
 	NULL
 };
 

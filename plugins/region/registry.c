@@ -44,6 +44,7 @@ region_id region_self(void) { return atomic_load(&self); }
 uint64_t region_members(void) { return atomic_load(&members); }
 uint64_t registry_serial(void) { return atomic_load(&serial); }
 int64_t registry_generation(region_id r) { return atomic_load(&generations[r]); }
+bool region_is_removed(region_id r) { return registry_generation(r) >= GENERATION_REMOVED; }
 
 void region_name(region_id r, char name_out[REGION_NAME])
 {
@@ -81,9 +82,10 @@ void registry_put_members(struct mk_buf *w)
 
 bool registry_lacks(const struct membership *m)
 {
-	bool lacks = false;
+	bool lacks;
 
 	pthread_mutex_lock(&lock);
+	lacks = m->signing.version > copy->signing.version;
 	for (region_id r = 1; r <= REGION_MAX; r++)
 		lacks |= m->member[r].generation > copy->member[r].generation ||
 			m->member[r].version > copy->member[r].version;
@@ -147,9 +149,12 @@ static int publish(const struct membership *m)
 		mk_server_adopt_secret(m->own.secret);
 	}
 	has_changed |= membership_merge(copy, m);
+	if (copy->signing.version != 0)
+		mk_server_set_signing_secrets(copy->signing.current,
+			copy->signing.stage != SIGNING_SETTLED ? copy->signing.other : NULL);
 	for (region_id k = 1; k <= REGION_MAX; k++) {
 		atomic_store(&generations[k], copy->member[k].generation);
-		all |= (uint64_t)(copy->member[k].generation != 0) << k;
+		all |= (uint64_t)(copy->member[k].generation != 0 && !region_is_removed(k)) << k;
 	}
 	atomic_store(&members, all);
 	atomic_store(&self, copy->own.number);
@@ -220,6 +225,16 @@ int registry_change(struct mk_store *st, int (*fn)(struct membership *m, void *a
 			return r;
 	}
 	return -MK_EAGAIN;
+}
+
+static int merge(struct membership *stored, void *heard)
+{
+	return stored->own.number != REGION_NONE && membership_merge(stored, heard);
+}
+
+int registry_merge(struct mk_store *st, struct membership *heard)
+{
+	return registry_change(st, merge, heard);
 }
 
 static int load(struct mk_inst *i, struct mk_store *st, const char *key)

@@ -25,6 +25,8 @@ int registry_read(struct mk_store *st, struct membership *m);
  * is called again if somebody else wrote meanwhile. On success this node's copy has the change.
  */
 int registry_change(struct mk_store *st, int (*fn)(struct membership *m, void *arg), void *arg);
+/* Stores what is newer in the list of another region. */
+int registry_merge(struct mk_store *st, struct membership *heard);
 
 /* Grows with each change of the copy. */
 uint64_t registry_serial(void);

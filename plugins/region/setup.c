@@ -102,13 +102,6 @@ static int run(struct setup *s, int (*fn)(struct membership *m, void *setup))
 
 /* ---- region ca ------------------------------------------------------------------------ */
 
-static int64_t later_than(int64_t stamp)
-{
-	int64_t now = mk_wall_ms();
-
-	return now > stamp ? now : stamp + 1;
-}
-
 static void set_addresses(struct member *x, const char *addresses)
 {
 	x->version = later_than(x->version);

@@ -13,7 +13,7 @@
 #define GAUGES_MS 1000
 
 #define GAUGE(name, help) { sizeof(struct mk_metric), MK_GAUGE, name, help }
-static const struct mk_metric up = GAUGE("link_up", "1 if this node reaches the region, else 0."),
+static const struct mk_metric up = GAUGE("link_up", "1 if this node reaches the region, else 0; -1: it is removed."),
 	round_trip = GAUGE("round_trip_seconds", "Time that the last heartbeat to the region took."),
 	backlog_stanzas = GAUGE("backlog_stanzas", "Stanzas that the region has not acknowledged yet."),
 	backlog_bytes = GAUGE("backlog_bytes", "Size of the stanzas that the region has not acknowledged."),
@@ -26,12 +26,15 @@ static void set_gauges(void)
 		struct queue_backlog b;
 		struct peer_state s;
 
-		if (r == region_self() || !(region_members() >> r & 1))
+		if (r == region_self() || registry_generation(r) == 0)
 			continue;
 		region_name(r, name);
+		if (region_is_removed(r) && region_by_name(mk_strz(name)) != REGION_NONE)
+			continue;
 		peers_state(r, &s);
 		queue_backlog(r, &b);
-		mk_gauge_set(region_inst, &up, "region", name, region_is_reachable(r));
+		mk_gauge_set(region_inst, &up, "region", name,
+			region_is_removed(r) ? -1 : region_is_reachable(r));
 		mk_gauge_set(region_inst, &round_trip, "region", name, s.round_trip);
 		mk_gauge_set(region_inst, &backlog_stanzas, "region", name, b.stanzas);
 		mk_gauge_set(region_inst, &backlog_bytes, "region", name, b.bytes);

@@ -152,7 +152,7 @@ def test_no_level_silences_the_audit_log(s):
 @pytest.mark.parametrize("command, args", [
     ("cluster ca", {"node": "b", "address": "127.0.0.1"}), ("cluster join", {"token": "x"}),
     ("region ca", {"region": "b", "addresses": "127.0.0.1", "dry-run": True}),
-    ("region join", {"token": "x"}),
+    ("region join", {"token": "x"}), ("region secret", {}), ("region remove", {"region": "b"}),
     ("account register", {"jid": "absent@" + DOMAIN, "password": "mine"}),
     ("account check", {"jid": "ops@" + DOMAIN, "password": "secret-ops"})])
 def test_what_needs_a_password(s, command, args):

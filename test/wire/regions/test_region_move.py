@@ -403,6 +403,22 @@ def test_a_fault_at_any_stage_leaves_one_copy(regions, wanted, victim, how):
 
 
 @pytest.mark.heavy
+@pytest.mark.parametrize("lost, left", [("us", "asia"), ("asia", "us")])
+def test_a_region_that_was_lost_during_a_move_is_removed(lost, left):
+    with (Regions(3, SQLITE, settings={"presence_grace": "1s", "room_grace": "1s"}) as regions,
+          concurrent.futures.ThreadPoolExecutor() as pool):
+        alice = regions["us"].account()
+        regions.delay(0.1)
+        pool.submit(regions["us"].ctl, "region", "move", alice.jid, "asia", check=False)
+        until(lambda: stage(regions["us"]) == COPIED, "the move does not get that far")
+        regions.kill(lost)
+        time.sleep(8)
+        regions["eu"].ctl("region", "remove", lost, "--force")
+        until(lambda: not stage(regions["eu"]) and not stage(regions[left]), "the move does not end")
+        assert can_log_in(regions[left], alice)
+
+
+@pytest.mark.heavy
 def test_moves_at_the_same_time_take_turns(regions):
     accounts = [s.account() for s in regions.servers]
     with concurrent.futures.ThreadPoolExecutor() as pool:
