@@ -13,7 +13,8 @@
 #define GAUGES_MS 1000
 
 #define GAUGE(name, help) { sizeof(struct mk_metric), MK_GAUGE, name, help }
-static const struct mk_metric up = GAUGE("link_up", "1 if this node reaches the region, else 0; -1: it is removed."),
+static const struct mk_metric up = GAUGE("link_up",
+		"1 if this node reaches the region, 0 if not, and -1 if the region has been removed."),
 	round_trip = GAUGE("round_trip_seconds", "Time that the last heartbeat to the region took."),
 	backlog_stanzas = GAUGE("backlog_stanzas", "Stanzas that the region has not acknowledged yet."),
 	backlog_bytes = GAUGE("backlog_bytes", "Size of the stanzas that the region has not acknowledged."),

@@ -29,7 +29,8 @@ static void test_a_slot_comes_back(void **state)
 	struct upload_slot s;
 
 	(void)state;
-	assert_int_equal(upload_slot_read(a, secret, secret, path_of(a, &slot), upload_slot_write(a, secret, &slot),
+	assert_int_equal(upload_slot_read(a, secret, secret, path_of(a, &slot), upload_slot_write(a, secret,
+		&slot),
 		&s), 0);
 	assert_true(s.id == slot.id && s.size == slot.size && s.until_ms == 1000 && s.expires_ms == 2000);
 	assert_string_equal(s.domain, "montague.tld");
@@ -62,7 +63,8 @@ static void test_nothing_can_be_changed(void **state)
 		assert_true(upload_slot_read(a, secret, secret, path, other, &s) < 0);
 	}
 	assert_true(upload_slot_read(a, secret, secret, path, "", &s) < 0);
-	assert_true(upload_slot_read(a, (const uint8_t[UPLOAD_SECRET]){ 1 }, path, query, &s) < 0);
+	assert_true(upload_slot_read(a, (const uint8_t[UPLOAD_SECRET]){ 1 }, secret, path, query, &s) < 0);
+	assert_true(upload_slot_read(a, secret, (const uint8_t[UPLOAD_SECRET]){ 1 }, path, query, &s) < 0);
 	mk_arena_free(&a);
 }
 

@@ -4,7 +4,9 @@ If one of these fails, a format has changed too early: see "Versions of the form
 """
 
 import contextlib
+import json
 import os
+import shutil
 import sys
 import time
 
@@ -12,11 +14,13 @@ import pytest
 
 from mk import text
 from mk.light import Light
+from support.releases import LAST, RELEASES, Cluster, install, send_acknowledged
 
-sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
-from test_mixed_cluster import LAST, RELEASES, Cluster, install, send_acknowledged  # noqa: E402
-from test_release import CONTENT, SQLITE, unpack  # noqa: E402
+HERE = os.path.dirname(os.path.abspath(__file__))
+sys.path.insert(0, HERE)
+import newer_plugins  # noqa: E402
 
+SQLITE = {"storage": {"default": "sqlite", "backends": None}}
 OLD = os.path.join(RELEASES, LAST, "build")
 
 pytestmark = [pytest.mark.heavy, pytest.mark.skipif(not RELEASES, reason="no build of an older release")]
@@ -48,8 +52,10 @@ def assert_delivered(clients):
 
 @pytest.mark.parametrize("end", ["stop", "kill"])
 def test_a_server_with_rows_in_every_table(make_server, sm, end):
-    server = CONTENT[LAST].configure(make_server(SQLITE, start=False))
-    notes = unpack(LAST, "stopped", server.folder)
+    server = newer_plugins.configure(make_server(SQLITE, start=False))
+    shutil.unpack_archive(os.path.join(HERE, "releases", LAST, "stopped.tar.xz"), server.folder)
+    with open(server.path("notes.json")) as f:
+        notes = json.load(f)
 
     def login(account):
         c = sm(account, server=server).login("phone")
@@ -65,7 +71,7 @@ def test_a_server_with_rows_in_every_table(make_server, sm, end):
     install(server, OLD)
     server.start()
     assert_delivered([login(reader.account)])
-    CONTENT[LAST].check(server, notes)
+    newer_plugins.check(server, notes)
 
 
 @pytest.mark.simulated(only=True)

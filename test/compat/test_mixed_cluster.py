@@ -1,72 +1,28 @@
 """Nodes of this version beside nodes of earlier releases (docs/cluster-upgrade.md)."""
 
 import contextlib
-import os
-import shutil
 import time
 
 import pytest
 
-from mk import StreamClosed, database, name, text
+from mk import StreamClosed, name, text
 from mk.backends import metric
 from mk.light import Light
 from mk.muc import Room
-from mk.nodes import Nodes, count_starts, until_rejoined, until_sees, where
+from mk.nodes import count_starts, until_rejoined, until_sees, where
 from mk.server import BUILD
-from mk.split import Machines
+from support.releases import LAST, RELEASES, WITHOUT_LEASES, Cluster, install, send_acknowledged
 
-RELEASES = os.environ.get("MEERKAT_RELEASES", "")          # the folder that build.sh fills
-WITHOUT_LEASES, LAST = "819628ff", "d919c7bd"
 LEASES_BIND = "all nodes support leases"
 
 pytestmark = [pytest.mark.heavy, pytest.mark.simulated(only=True),
               pytest.mark.skipif(not RELEASES, reason="no build of an older release")]
 
 
-def install(server, build):
-    """As a package does. The daemon is copied, because an upgrade starts the file that it came from."""
-    server.build = server.path("installed")
-    shutil.rmtree(server.build, ignore_errors=True)
-    os.mkdir(server.build)
-    shutil.copy(os.path.join(build, "meerkatd"), server.build)
-    for file in "meerkatctl", "modules":
-        os.symlink(os.path.join(build, file), os.path.join(server.build, file))
-    server.config["server"]["plugin_dirs"] = [os.path.join(server.build, "modules")]
-
-
-class Cluster:
-    """Three nodes, of which those with a name in `old` start with the older release."""
-
-    def __init__(self, stack, sm, old, release):
-        self.sm, self.machines = sm, stack.enter_context(contextlib.closing(Machines(3)))
-        self.nodes = stack.enter_context(contextlib.closing(
-            Nodes(3, {"cluster": {"session_copies": True}}, db=database.shared("pgsql"), detector=True)))
-        for s in self.nodes:
-            stack.callback(s.kill)
-            install(s, os.path.join(RELEASES, release, "build") if s.name in old else BUILD)
-        self.machines.start(self.nodes)
-        self.nodes.agree()
-
-    def login(self, k, account):
-        """With one resource, so that a session that waits for its resumption is replaced."""
-        with self.machines.inside(k):
-            c = self.sm(account, server=self.nodes[k]).login("phone")
-        c.enable()
-        c.available(wait=False)
-        return c
-
-
 @pytest.fixture
 def cluster(sm):
     with contextlib.ExitStack() as stack:
         yield lambda old, release=WITHOUT_LEASES: Cluster(stack, sm, old, release)
-
-
-def send_acknowledged(c, recipients, body):
-    before = c.h()
-    for to in recipients:
-        c.message(to, body)
-    c.h(at_least=before + len(recipients))
 
 
 def read_bodies(c):

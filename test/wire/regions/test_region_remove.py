@@ -46,8 +46,16 @@ def test_a_region_whose_accounts_have_moved(connect):
         assert text(connect(bob, server=us, presence="").until(lambda e: text(e, "body")), "body") == "hello"
 
 
+def register(connect, server, user):
+    c = connect(server=server).start()
+    c.send("<iq type='set' id='r'><query xmlns='jabber:iq:register'><username>%s</username>"
+           "<password>a long secret of a stranger</password></query></iq>" % user)
+    return c.expect("iq").get("type")
+
+
 def test_a_lost_region(connect):
-    with Regions(3, settings={"presence_grace": "1s", "room_grace": "8s"}) as regions:
+    changes = {"host_types": {"people": {"plugins": {"register": {"registration": True}}}}}
+    with Regions(3, changes, settings={"presence_grace": "1s", "room_grace": "8s"}) as regions:
         eu, us, asia = regions.servers
         alice, bob = (connect(s.account(), server=s, presence="") for s in (asia, us))
         alice.nick, bob.nick = "alice", "bob"
@@ -69,5 +77,5 @@ def test_a_lost_region(connect):
         assert bob.until(lambda e: e.get("id") == queued).get("type") == "error"
         regions.until_linked()
         room.create(bob)
-        assert us.ctl("account", "register", alice.bare, "a stranger's", check=False).returncode != 0
+        assert [register(connect, eu, user) for user in (alice.account.user, "other")] == ["error", "result"]
         connect(eu.account(alice.account.user), server=us).ping()
