@@ -27,7 +27,7 @@ s quarantine-list quarantine-retry quarantine-drop storage-add-checksums
 s cluster-status cluster-ca cluster-join cluster-leave cluster-forget cluster-where cluster-drain
 s cluster-takeover
 s region-ca region-join region-address region-listen region-status region-where region-place
-s region-move region-replace
+s region-move region-replace region-remove region-secret
 s graphql-run
 s console-history backups-create backups-list backups-remove plugin-values upload-list
 d account-search last-logins muc-service
