@@ -35,7 +35,7 @@ static void poll_rows(struct mk_wtimer *t)
 {
 	struct flush *f = MK_CONTAINER(t, struct flush, timer);
 
-	if (mk_append_is_past(&f->rows))
+	if (mk_append_is_stored(&f->rows))
 		answer(f, 0);
 	else if (mk_self->now >= f->until)
 		answer(f, -MK_ETIMEOUT);

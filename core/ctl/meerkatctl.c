@@ -890,7 +890,7 @@ static bool needs_no_server(const struct line *l)
 static bool works_offline(const struct line *l)
 {
 	static const char *const commands[][2] = { { "cluster", "ca" }, { "cluster", "join" },
-		{ "cluster", "recover" }, { "backups", "create" } };
+		{ "cluster", "recover" }, { "backups", "create" }, { "storage", "accept-host" } };
 
 	for (size_t k = 0; l->n > 1 && k < sizeof commands / sizeof *commands; k++)
 		if (strcmp(l->words[0], commands[k][0]) == 0 && strcmp(l->words[1], commands[k][1]) == 0)

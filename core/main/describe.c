@@ -29,6 +29,7 @@ static const char *const answered[] = { "commands", "plugin settings", "storage 
 	"storage tables", "workarounds", NULL };
 static const char *const with_storage[] = { "cluster ca", "cluster join", "cluster recover",
 	"backups create", NULL };
+static const char *const with_settings[] = { "storage accept-host", NULL };
 static struct mk_conf_list dirs;
 
 static bool call_here(void (*fn)(void *arg), void *arg)
@@ -100,6 +101,23 @@ static void run_with_storage(struct mk_cmd *call, const char *conf_path)
 	mk_diag_fini(&d);
 }
 
+static void run_with_settings(struct mk_cmd *call, const char *conf_path)
+{
+	struct mk_config *before = mk_app.config, *c = NULL;
+	struct mk_diag d = { 0 };
+	int r = mk_config_read(conf_path, &d, &c);
+
+	if (r < 0) {
+		mk_cmd_fail(call, r, "%s", mk_diag_text(&d));
+	} else {
+		mk_app.config = c;
+		call->command->run(NULL, call, NULL);
+		mk_app.config = before;
+		mk_config_free(&c);
+	}
+	mk_diag_fini(&d);
+}
+
 static json_t *answer(const char *line, const char *conf_path)
 {
 	json_t *o = json_loads(line, JSON_REJECT_DUPLICATES, NULL), *result = NULL;
@@ -109,11 +127,14 @@ static json_t *answer(const char *line, const char *conf_path)
 		for (const struct mk_command *const *c = *file; *c != NULL; c++) {
 			struct mk_cmd call;
 			if (name == NULL || strcmp((*c)->name, name) != 0 ||
-			    !(is_among(answered, name) || is_among(with_storage, name)))
+			    !(is_among(answered, name) || is_among(with_storage, name) ||
+			      is_among(with_settings, name)))
 				continue;
 			bool is_begun = mk_cmd_begin(&call, *c, json_object_get(o, "args")) == 0;
 			if (is_begun && is_among(with_storage, name))
 				run_with_storage(&call, conf_path);
+			else if (is_begun && is_among(with_settings, name))
+				run_with_settings(&call, conf_path);
 			else if (is_begun)
 				(*c)->run(NULL, &call, NULL);
 			result = mk_cmd_end(&call);

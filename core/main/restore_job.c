@@ -25,6 +25,7 @@
 #include "main/notify.h"
 #include "restore/databases.h"
 #include "restore/fill.h"
+#include "store/generation.h"
 #include "backup/row.h"
 #include "base/ban.h"
 
@@ -121,6 +122,7 @@ static int run_child(const struct mk_restore_job *job, struct mk_diag *d)
 	mk_host_type_add("*");
 	if (job->task != MK_RESTORE_SETTLE)
 		mk_databases_stage(job->plan, job->task == MK_RESTORE_PROBE);
+	mk_generation_override(job->task == MK_RESTORE_BUILD ? MK_OUTDATED_ACCEPTED : MK_OUTDATED_INSPECTED);
 	int r = mk_offline_open_config(job->config, d);
 	/* Not earlier, because a change of the user resets it. */
 	prctl(PR_SET_PDEATHSIG, SIGKILL);

@@ -30,6 +30,7 @@
 #include "store/journal.h"
 #include "store/reserve.h"
 #include "store/overdue.h"
+#include "store/postponed.h"
 #include "store/tombstone.h"
 #include "xml/stanza.h"
 #include "base/assert.h"
@@ -534,7 +535,7 @@ static bool await_batch(struct mk_store_backend *b, mk_usec began)
 
 	/* Of one that is known to be away nobody waits: its threads are few. */
 	if (atomic_load(&b->open_until) != 0 || (mk_usage_is_full(b) && !may_use_reserve(b)) ||
-	    mk_now_usec() >= began + WAIT_MAX * INT64_C(1000))
+	    atomic_load(&b->is_read_only) || mk_now_usec() >= began + WAIT_MAX * INT64_C(1000))
 		return false;
 	deadline(&slice, WAIT_SLICE);
 	pthread_cond_timedwait(&b->append_written, &b->append_lock, &slice);
@@ -569,7 +570,7 @@ enum mk_store_status mk_append_wait(struct mk_store *st, const struct mk_table *
 	uint64_t inherited = atomic_load(&info->backend->append_inherited);
 	mk_reads_ahead_wait(st, mark > inherited ? mark : inherited);
 	/* Deferred rows too: they name the tables of the old file, so no read would ask for them. */
-	enum mk_store_status s = backend_wait(info->backend, inherited, true);
+	enum mk_store_status s = backend_wait(info->backend, inherited, info->backend->deferred != NULL);
 	if (s == MK_STORE_OK)
 		s = backend_wait(info->backend, mark, false);
 	return unless_freeing(info->backend, s);
@@ -597,6 +598,8 @@ enum mk_store_status mk_append_wait_partitions(struct mk_store *st, const struct
 	uint32_t wanted = 0;
 	bool may_wait = true;
 
+	if (b->probe != NULL && !st->is_writer && mk_postponed_affects(i, keys, n))
+		return MK_STORE_RETRY;
 	if (!mk_append_defers(i) || st->is_writer)
 		return MK_STORE_OK;
 	struct mk_deferred_wait *waits = mk_arena_alloc(st->arena, n * sizeof *waits + 1);
@@ -640,6 +643,14 @@ bool mk_append_is_past(const struct mk_append_point *p)
 {
 	for (unsigned k = 0; k < backends_seen(); k++)
 		if (atomic_load(&mk_store_backend_at(k)->append_durable) < p->last[k])
+			return false;
+	return true;
+}
+
+bool mk_append_is_stored(const struct mk_append_point *p)
+{
+	for (unsigned k = 0; k < backends_seen(); k++)
+		if (atomic_load(&mk_store_backend_at(k)->append_stored) < p->last[k])
 			return false;
 	return true;
 }
@@ -869,6 +880,7 @@ struct writer {
 	/* Since the oldest row that waits for the next sweep. All rows count, also those that are written
 	 * already, because they share their blocks with deferred ones. */
 	struct { int64_t rows, bytes; mk_usec until; } deferring;
+	struct mk_postponed postponed;
 	struct peak peak;
 	bool stop;
 };
@@ -897,6 +909,8 @@ static bool has_work(const struct writer *w)
 /* When to check the deferred rows again, or to give memory back. */
 static mk_usec next_check(const struct writer *w, mk_usec now)
 {
+	if (w->postponed.rows.n != 0)
+		return w->postponed.due;
 	if (has_deferred(w))
 		return least(w->deferring.until, now + JOURNAL_USEC);
 	return w->peak.bytes != 0 ? w->peak.at + TRIM_USEC : NEVER;
@@ -1005,17 +1019,38 @@ static void batch_done(struct writer *w)
 
 	if (b->deferred != NULL && atomic_load(&deferred) != 0)
 		count_deferred(w->batch.rows, w->batch.n, -1);
+	mk_postponed_release(&w->batch);
 	rows_free(b, w->batch.rows, w->batch.n);
 	if (b->deferred != NULL)
 		mk_deferred_written(b->deferred);
 	pthread_mutex_lock(&b->append_lock);
 	if (!is_sweeping(w) && !has_deferred(w))
 		w->sweep_mark = w->handled;
-	if (!is_sweeping(w))
+	if (!is_sweeping(w) && w->postponed.rows.n == 0)
 		atomic_store(&b->append_stored, w->sweep_mark);
 	atomic_store(&b->append_durable, w->handled);
 	pthread_cond_broadcast(&b->append_written);
 	pthread_mutex_unlock(&b->append_lock);
+}
+
+/* Like deferred rows, postponed ones are no backlog for which senders are slowed down. */
+static void count_postponed(const struct writer *w, int64_t sign)
+{
+	atomic_fetch_add(&deferred, sign * w->postponed.rows.n);
+	atomic_fetch_add(&deferred_bytes, sign * w->postponed.bytes);
+}
+
+/* failures: of the attempts to write this batch. */
+static void batch_postpone(struct writer *w, struct mk_store *st, unsigned failures)
+{
+	if (w->b->probe == NULL || (failures == 0 && w->postponed.rows.n == 0))
+		return;
+	w->postponed.covers_owners |= failures > 2;
+	if (failures != 0 || w->stop)
+		w->postponed.due = 0;
+	count_postponed(w, -1);
+	w->b->append_may_be_written |= mk_postponed_exchange(&w->postponed, st, w->b, &w->batch) != 0;
+	count_postponed(w, 1);
 }
 
 /* batch_attempt, with the reserve if somebody has asked for it. */
@@ -1066,24 +1101,34 @@ static void *writer(void *arg)
 	mk_list_init(&w.taken);
 	while (!is_last) {
 		int64_t delay = APPEND_BACKOFF_MIN;
+		unsigned failures = 0;
 
 		peak_end(&w.peak);
 		await_work(&w, &gather_until);
 		batch_make(&w);
 		if (w.batch.n > 0)
 			peak_see(&w.peak);
-		is_last = w.stop && w.batch.n == 0;
 		b->append_may_be_written = false;
+		if (!gave_up)
+			batch_postpone(&w, st, 0);
+		is_last = w.stop && w.batch.n == 0 && mk_list_empty(&w.taken) && b->queue->newest == NULL;
 		while (w.batch.n > 0 && !gave_up && !writer_attempt(&w, st)) {
 			gave_up = w.stop;
 			if (!w.stop)
 				w.stop = wait_ms(b, APPEND_BACKOFF_MIN, false) ||
 					wait_ms(b, delay - APPEND_BACKOFF_MIN, atomic_load(&b->is_full));
 			delay = mk_backoff(delay, APPEND_BACKOFF_MAX, 1);
+			if (!w.stop)
+				batch_postpone(&w, st, ++failures);
 		}
 		lost += gave_up ? w.batch.n : 0;
 		batch_done(&w);
 	}
+	lost += w.postponed.rows.n;
+	count_postponed(&w, -1);
+	mk_postponed_release(&w.postponed.rows);
+	rows_free(b, w.postponed.rows.rows, w.postponed.rows.n);
+	mk_postponed_fini(&w.postponed);
 	if (lost > 0)
 		mk_log(b->inst, MK_WARN, "a backend did not answer at the end; the journal keeps "
 			"its rows for the next start",

@@ -22,7 +22,7 @@ struct mk_append_row {
 	bool is_purged_offline;        /* mk_appended_is_purged_offline         */
 	uint32_t bytes;                /* memory that waits with it             */
 	uint8_t replay;                /* enum mk_replay; NONE: it must not be deferred */
-	bool was_deferred;
+	bool was_deferred, was_postponed;
 	bool is_watched;
 	bool has_event;                /* false for example in an import        */
 	union {

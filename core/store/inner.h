@@ -11,6 +11,7 @@
 #include <stdatomic.h>
 
 #include <meerkat/append.h>
+#include <meerkat/outage.h>
 
 #include "store/append_queue.h"
 #include "store/scratch.h"
@@ -62,6 +63,9 @@ struct mk_store_backend {
 	_Atomic bool is_nearly_full;
 	_Atomic bool is_full;          /* the last append found it so           */
 	_Atomic mk_usec full_logged_at;
+	/* partial outages */
+	_Atomic bool is_read_only;     /* the last append found it so           */
+	mk_partition_probe_fn *probe;  /* or NULL                               */
 	/* breaker: any thread */
 	_Atomic uint32_t failures;     /* in a row                              */
 	_Atomic mk_usec open_until;    /* 0 = closed: calls go ahead            */

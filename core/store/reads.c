@@ -59,7 +59,7 @@ enum mk_store_status mk_reads_send(struct mk_store *st, struct mk_store_backend 
 	enum mk_store_status s = MK_STORE_OK;
 	mk_usec began;
 
-	for (uint32_t k = 0; k < n && s == MK_STORE_OK && b->deferred != NULL; k++)
+	for (uint32_t k = 0; k < n && s == MK_STORE_OK && (b->deferred != NULL || b->probe != NULL); k++)
 		s = mk_append_wait_partitions(st, mk_table_find(reads[k].table), &reads[k].key, 1);
 	struct mk_backend_conn *conn = s == MK_STORE_OK ? mk_store_enter(st, b, &began) : NULL;
 	if (conn == NULL)

@@ -82,6 +82,8 @@ bool mk_append_has_room(size_t bytes);
 struct mk_append_point { uint64_t last[MK_BACKENDS_SEEN]; };
 void mk_append_point(struct mk_append_point *out);
 bool mk_append_is_past(const struct mk_append_point *p);
+/* The same, but none of those rows is deferred or postponed. */
+bool mk_append_is_stored(const struct mk_append_point *p);
 /* What is queued now is written without waiting for more. Any thread. */
 void mk_append_hurry(void);
 /* A plugin's marks end with it, so every later mk_append_wait also waits for the rows that are queued now.

@@ -69,6 +69,12 @@ enum mk_store_status mk_usage_note(struct mk_store_backend *b, enum mk_store_op 
 {
 	if (MK_BACKEND_HAS(b->be, usage))
 		read_usage(b);
+	if (op == MK_OP_APPEND)
+		atomic_store(&b->is_read_only, s == MK_BACKEND_READ_ONLY);
+	if (s == MK_BACKEND_READ_ONLY) {
+		mk_metric_bump(b->metric_failures, 1);
+		return MK_STORE_RETRY;
+	}
 	if (s == MK_BACKEND_FULL) {
 		mk_usec now = mk_now_usec(), last = atomic_load(&b->full_logged_at);
 

@@ -406,7 +406,7 @@ static enum mk_store_status watch(struct mk_store *st, const struct mk_appended 
 	mk_usec now = mk_now_usec();
 
 	/* A long queue alone is no interruption: reading would make it longer. */
-	if (now - since > INTERRUPTED_USEC || is_retry)
+	if (now - since > INTERRUPTED_USEC || is_retry || stage == MK_APPEND_UNCERTAIN)
 		interrupted = now;
 	s = cancel_purged(st, rows, n);
 	if (s != MK_STORE_OK)

@@ -18,6 +18,7 @@
 #include "account/rights.h"
 #include "cache/cache.h"
 #include "store/copy.h"
+#include "store/generation.h"
 #include "session/erased.h"
 #include "store/store.h"
 #include "base/redact.h"
@@ -419,8 +420,31 @@ COMMAND(storage_add_checksums, "storage add-checksums", "POST /storage/checksums
 	return r;
 }
 
+static void tell_accepted(void *arg, const char *host)
+{
+	mk_cmd_row(arg);
+	mk_cmd_str(arg, "host", host);
+}
+
+COMMAND_FOR(MK_CMD_NO_TOKEN, MK_CMD_HERE, storage_accept_host, "storage accept-host",
+	"POST /storage/accept-host",
+	"Accepts a database host that the server refuses because its data is outdated. "
+	"What was stored since that host was last used is given up.", NULL, NULL, .result = "[host]")
+{
+	struct mk_diag d = { 0 };
+	int r = mk_generation_accept(mk_server->config()->data_dir, tell_accepted, c, &d);
+
+	UNUSED;
+	if (r < 0)
+		mk_cmd_fail(c, r, "%s", mk_diag_text(&d));
+	else if (r == 0)
+		mk_cmd_none(c, "no host is refused");
+	mk_diag_fini(&d);
+	return r < 0 ? r : 0;
+}
+
 const struct mk_command *const mk_commands_storage[] = {
 	&command_storage_status, &command_storage_plan, &command_storage_tables, &command_storage_addresses,
-	&command_storage_copy, &command_storage_add_checksums,
+	&command_storage_copy, &command_storage_add_checksums, &command_storage_accept_host,
 	&command_storage_export, &command_storage_erase, &command_storage_drop_domain, NULL
 };

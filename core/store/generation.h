@@ -1,0 +1,19 @@
+/*
+ * store/generation.h - the server's side of meerkat/generation.h
+ */
+#ifndef MK_STORE_GENERATION_H
+#define MK_STORE_GENERATION_H
+
+#include <meerkat/conf.h>
+#include <meerkat/generation.h>
+
+/* For the process of a restore, before it opens storage: the answer for every outdated host. */
+void mk_generation_override(enum mk_outdated answer);
+/*
+ * Accepts the hosts that the server of this data folder refuses, and calls fn with each. That server may be
+ * another process, or stopped. Returns how many there are, or -MK_EIO after a line in d.
+ */
+int mk_generation_accept(const char *data_dir, void (*fn)(void *arg, const char *host), void *arg,
+	struct mk_diag *d);
+
+#endif
