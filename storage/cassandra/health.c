@@ -2,6 +2,7 @@
  * cassandra/health.c - for `meerkatctl check`: the settings of Cassandra that keep data safe
  */
 #include "inner.h"
+#include "../remote/audit_hosts.h"
 
 #include <stdlib.h>
 
@@ -89,6 +90,17 @@ static void check_tables(struct audit *a, struct call *k)
 	}
 }
 
+static const char *try_host(struct mk_backend_db *db, struct remote_hosts *h, const struct remote_conf *conf,
+	struct mk_arena *a)
+{
+	struct cql_client *c = cql_client_new(NULL, h, conf);
+	const char *reason = cql_connect(c) < 0 ? mk_arena_strdup(a, cql_failure(c)) : NULL;
+
+	(void)db;
+	cql_client_free(&c);
+	return reason;
+}
+
 static void check_services(struct mk_inst *i, struct mk_check *check, struct mk_store *st)
 {
 	struct mk_backend_db *db = mk_inst_data(i);
@@ -98,6 +110,7 @@ static void check_services(struct mk_inst *i, struct mk_check *check, struct mk_
 	if (db == NULL || conn_open(db, &c) < 0)
 		return;
 	struct audit a = { .check = check, .plugin = "cassandra", .host = db->conf->remote.host };
+	audit_hosts(&a, db, &db->conf->remote, try_host);
 	struct call k = call_begin(c);
 	int64_t before = mk_wall_ms(), theirs = clock_of_server(&k);
 

@@ -119,6 +119,8 @@ static enum mk_store_status status_of(const struct mk_backend_conn *c, bool *aga
 	case ER_NO_REFERENCED_ROW_2:
 	case ER_ROW_IS_REFERENCED_2:
 		return MK_STORE_INVALID;
+	case ER_NO_SUCH_TABLE:
+		return c->may_lack_table ? MK_STORE_NOTFOUND : MK_STORE_RETRY;
 	case ER_DISK_FULL:
 	case ER_RECORD_FILE_FULL:
 		return MK_BACKEND_FULL;
@@ -148,8 +150,8 @@ static enum mk_store_status failure(struct mk_backend_conn *c)
 		return MK_STORE_RETRY;
 	}
 	enum mk_store_status s = status_of(c, &c->again);
-	/* A partition that is in use is dropped another time. */
-	bool is_busy = c->trip == TRIP_EXPIRE && code == ER_LOCK_WAIT_TIMEOUT;
+	/* A table that is in use is migrated, or loses its partition, another time. */
+	bool is_busy = (c->trip == TRIP_EXPIRE || c->trip == TRIP_OTHER) && code == ER_LOCK_WAIT_TIMEOUT;
 	if ((s == MK_STORE_RETRY && !c->again && !is_busy) || s == MK_BACKEND_FULL ||
 	    code == ER_NET_PACKET_TOO_LARGE)
 		complain(c, "the MySQL server refused");
@@ -241,7 +243,7 @@ static int start(struct mk_backend_conn *c, const char *host)
 }
 
 /* The properties that are read from the server. */
-struct server { int64_t packet, is_read_only, is_durable, clock_offset; };
+struct server { int64_t packet, is_read_only, is_durable, clock_offset, id; bool is_galera; };
 
 static void server_read(void *arg, unsigned index, const struct answer *a)
 {
@@ -251,14 +253,26 @@ static void server_read(void *arg, unsigned index, const struct answer *a)
 	(void)index;
 	if (a->rows == NULL || (row = mysql_fetch_row(a->rows)) == NULL)
 		return;
+	if (mk_streq(row[0], "wsrep_on")) {
+		s->is_galera = mk_streq(row[1], "ON");
+		return;
+	}
 	s->packet = row_int(row, 0);
 	/* 0 or 1; since MariaDB 12 a word: OFF, ON, NO_LOCK or NO_LOCK_NO_ADMIN. */
 	s->is_read_only = !mk_streq(row[1], "0") && !mk_streq(row[1], "OFF");
 	s->is_durable = row_int(row, 2);
 	s->clock_offset = row_int(row, 3) - mk_now_usec();
+	s->id = row_int(row, 4);
 }
 
-static int session_set(struct mk_backend_conn *c)
+/* A member of Galera applies the others' commits later, unless reads and writes ask it to catch up. */
+static int galera_set(struct mk_backend_conn *c)
+{
+	trip_text(c, "SET SESSION wsrep_sync_wait = @@wsrep_sync_wait | 7", NULL);
+	return trip_end(c, END_READS, NULL, NULL) == MK_STORE_OK ? 0 : -MK_EIO;
+}
+
+static int session_set(struct mk_backend_conn *c, struct host_state *out)
 {
 	const struct mysql_conf *conf = c->db->conf;
 	struct server server = { 0 };
@@ -273,7 +287,8 @@ static int session_set(struct mk_backend_conn *c)
 		"/*!80000 , max_execution_time = %lld */; "
 		"SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED; "
 		"SELECT @@max_allowed_packet, @@read_only, @@innodb_flush_log_at_trx_commit = 1 AND "
-		"(@@log_bin = 0 OR @@sync_binlog = 1), " SERVER_USEC, mariadb_seconds(ms),
+		"(@@log_bin = 0 OR @@sync_binlog = 1), " SERVER_USEC ", @@server_id; "
+		"SHOW VARIABLES LIKE 'wsrep_on'", mariadb_seconds(ms),
 		mariadb_seconds(ms), ms / 1000, ms % 1000, ms);
 	sql_begin(&c->gen, &mysql_dialect);
 	trip_text(c, sql, NULL);
@@ -285,6 +300,7 @@ static int session_set(struct mk_backend_conn *c)
 	c->clock_offset = server.clock_offset;
 	c->has_wrong_clock = false;
 	if (server.is_read_only) {
+		out->is_standby = true;
 		lose(c, "the server is read-only");
 		return -MK_EIO;
 	}
@@ -292,10 +308,14 @@ static int session_set(struct mk_backend_conn *c)
 		mk_log(c->db->inst, MK_WARN, "what is stored can be lost if the database's machine "
 			"fails", "host=%s needs=innodb_flush_log_at_trx_commit=1,sync_binlog=1",
 			conf->host);
+	/* All members have the same data, so a balancer that alternates between them changes no host. */
+	if (server.is_galera)
+		return galera_set(c);
+	snprintf(out->server, sizeof out->server, "%lld", (long long)server.id);
 	return 0;
 }
 
-static int conn_try(struct mk_backend_conn *c, const char *host)
+static int conn_try(struct mk_backend_conn *c, const char *host, struct host_state *out)
 {
 	c->trip = TRIP_OTHER;
 	c->sent = c->done = 0;
@@ -309,51 +329,22 @@ static int conn_try(struct mk_backend_conn *c, const char *host)
 	c->is_mariadb = strstr(mysql_get_server_info(c->h), "MariaDB") != NULL;
 	if (mysql_get_server_version(c->h) < (c->is_mariadb ? 100600 : 80000))
 		return refuse(c, "MariaDB 10.6 or MySQL 8.0 or newer is needed");
-	if (session_set(c) < 0)
+	if (session_set(c, out) < 0 || !generation_read(c, out))
 		return -MK_EIO;
 	metric_add(c, METRIC_CONNECTS);
 	return 0;
 }
 
-/* The host of that number in a list with commas; false: there are fewer. */
-static bool host_get(const char *list, unsigned number, char out[256])
+static int host_open(struct mk_backend_conn *c, const struct place *place, struct host_state *out)
 {
-	for (; number > 0; number--) {
-		list += strcspn(list, ",");
-		if (*list == '\0')
-			return false;
-		list++;
-	}
-	snprintf(out, 256, "%.*s", (int)strcspn(list, ","), list);
-	return true;
+	if (conn_try(c, place->host, out) == 0)
+		return 0;
+	disconnect(c);
+	memcpy(out->reason, c->reason, sizeof out->reason);
+	return c->refused ? -MK_EIO : -MK_EAGAIN;
 }
 
-/* Tries all hosts. A refusal is reported in preference to other errors, since it needs an operator. */
-static bool conn_any(struct mk_backend_conn *c)
-{
-	unsigned n = 0, first = atomic_load(&c->db->place);
-	char host[256], why[sizeof c->reason] = "";
-	bool refused = false;
-
-	while (host_get(c->db->conf->host, n, host))
-		n++;
-	for (unsigned i = 0; i < n; i++) {
-		unsigned at = (first + i) % n;
-		host_get(c->db->conf->host, at, host);
-		if (conn_try(c, host) == 0) {
-			atomic_store(&c->db->place, at);
-			return true;
-		}
-		disconnect(c);
-		if (*why == '\0' || (c->refused && !refused))
-			memcpy(why, c->reason, sizeof why);
-		refused |= c->refused;
-	}
-	memcpy(c->reason, why, sizeof why);
-	c->refused = refused;
-	c->lost = true;
-	return false;
-}
+const struct primary_ops conn_ops = { NULL, host_open, disconnect, generation_store };
 
 static void library_begin(void)
 {
@@ -366,8 +357,11 @@ int conn_init(struct mk_backend_conn *c, struct mk_backend_db *db)
 
 	pthread_once(&once, library_begin);
 	c->db = db;
-	if (conn_any(c))
+	c->generation = primary_connect(&db->primary, c, c->reason);
+	if (c->generation >= 0)
 		return 0;
+	c->lost = true;
+	c->refused = c->generation == -MK_EIO;
 	metric_add(c, TRIP_COUNT_ + TRIP_OTHER);
 	complain(c, "the MySQL server can't be reached");
 	return c->refused ? -MK_EIO : -MK_EAGAIN;
@@ -386,7 +380,8 @@ bool trip_begin(struct mk_backend_conn *c, enum trip kind, int factor)
 	if (c->is_open) {
 		if (c->lost)
 			return false;
-	} else if (c->h == NULL || c->lost || c->has_wrong_clock || wait_for(mysql_get_socket(c->h), 0)) {
+	} else if (c->h == NULL || c->lost || c->has_wrong_clock || c->generation < c->db->primary.number ||
+	           wait_for(mysql_get_socket(c->h), 0)) {
 		/* An idle connection that can be read was closed: the server was restarted. */
 		c->lost = true;
 		disconnect(c);
@@ -566,7 +561,7 @@ enum mk_store_status trip_end(struct mk_backend_conn *c, enum trip_end end, trip
 		c->has_begun = false;
 	if (c->db->inst != NULL && (end != END_OPEN || s != MK_STORE_OK))
 		mk_metric_observe(c->db->inst, c->trip, mk_now_usec() - c->began);
-	if (s != MK_STORE_OK && s != MK_STORE_CONFLICT)
+	if (s != MK_STORE_OK && s != MK_STORE_CONFLICT && s != MK_STORE_NOTFOUND)
 		metric_add(c, TRIP_COUNT_ + c->trip);
 	return s;
 }

@@ -39,6 +39,7 @@ static void check_services(struct mk_inst *i, struct mk_check *check, struct mk_
 		return;
 	struct audit a = { .check = check, .plugin = "mysql", .host = c.db->conf->host };
 
+	primary_audit(&c.db->primary, &c, &a);
 	if (conn_init(&c, c.db) == 0 && trip_begin(&c, TRIP_OTHER, 1)) {
 		trip_text(&c, query, NULL);
 		trip_end(&c, END_READS, compare, &a);

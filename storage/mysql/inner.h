@@ -16,6 +16,7 @@
 #include "../sql/call.h"
 #include "../../plugins/lib/mariadb/mariadb.h"
 #include "../sql/ops.h"
+#include "../sql/primary.h"
 #include "../sql/trips.h"
 
 extern const struct sql_dialect mysql_dialect;
@@ -24,7 +25,7 @@ struct mk_backend_db {
 	struct mk_inst *inst;
 	const struct mysql_conf *conf; /* borrowed: lives as long               */
 	_Atomic mk_usec complained;    /* last time a failure was logged        */
-	_Atomic unsigned place;        /* index of the host that last accepted us */
+	struct primary primary;
 	_Atomic int ahead;             /* the month whose successor has its
 	                                * partitions (parts.c)                  */
 	_Atomic bool warned;           /* that commits are not durable          */
@@ -37,6 +38,8 @@ struct mk_backend_conn {
 	size_t packet_max;             /* the longest text that it takes        */
 	mk_usec clock_offset;          /* the server's clock minus ours, or a little less */
 	bool has_wrong_clock;          /* connect again to read it              */
+	int64_t generation;            /* from primary_connect                  */
+	bool may_lack_table;           /* a missing table is NOTFOUND, and no failure */
 	/* the round trip under way, or the last one */
 	struct sql_gen gen;            /* what is to be sent                    */
 	enum trip trip;
@@ -55,9 +58,10 @@ struct mk_backend_conn {
 
 /* ---- conn.c ---------------------------------------------------------------- */
 
-/* Connects to the first host that lets us in and takes writes, the last one that did first; each has
- * connect_timeout. 0, or after a line in the log, with the reason in c->reason: -MK_EAGAIN (the server
- * is unavailable), or -MK_EIO (it refuses us, or isn't what we need). */
+extern const struct primary_ops conn_ops;
+/* Connects to the host that primary.h chooses; each has connect_timeout. 0, or after a line in the log, with
+ * the reason in c->reason: -MK_EAGAIN (the server is unavailable), or -MK_EIO (it refuses us, or isn't what
+ * we need). */
 int  conn_init(struct mk_backend_conn *c, struct mk_backend_db *db);
 void conn_fini(struct mk_backend_conn *c);
 
@@ -100,6 +104,12 @@ void trip_undo(struct mk_backend_conn *c);
 struct mk_value row_value(MYSQL_ROW row, const unsigned long *length, unsigned f, uint16_t type,
 	struct mk_arena *a);
 int64_t row_int(MYSQL_ROW row, unsigned f);
+
+/* ---- generation.c ---------------------------------------------------------- */
+
+/* For a connection that is being opened. False: c->reason says why. */
+bool generation_read(struct mk_backend_conn *c, struct host_state *out);
+bool generation_store(struct mk_backend_conn *c, const struct mk_generation *g);
 
 /* ---- schema.c -------------------------------------------------------------- */
 

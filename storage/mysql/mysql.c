@@ -7,6 +7,8 @@
  */
 #include "inner.h"
 
+#include <stdio.h>
+
 static int with_connection(struct mk_backend_db *db, const struct mk_table *const *tables,
 	bool dry_run, struct mk_diag *d)
 {
@@ -24,16 +26,35 @@ static int with_connection(struct mk_backend_db *db, const struct mk_table *cons
 	return r;
 }
 
-static int db_open(struct mk_inst *i, const void *conf, const struct mk_table *const *tables,
-	bool dry_run, struct mk_diag *d, struct mk_backend_db **db_out)
+static struct mk_backend_db *db_new(struct mk_inst *i, const struct mysql_conf *c, bool dry_run)
 {
 	struct mk_backend_db *db = mk_alloc(sizeof *db);
 
 	db->inst = i;
-	db->conf = conf;
+	db->conf = c;
+	db->primary = (struct primary){ .ops = &conn_ops, .inst = i, .conf = c, .hosts = c->host,
+		.is_dry_run = dry_run };
+	snprintf(db->primary.database, sizeof db->primary.database, "%lld %s", (long long)c->port,
+		c->database);
+	primary_init(&db->primary);
+	return db;
+}
+
+static void db_close(struct mk_backend_db *db)
+{
+	audit_detach(db->inst, db);
+	primary_fini(&db->primary);
+	mk_free(db);
+}
+
+static int db_open(struct mk_inst *i, const void *conf, const struct mk_table *const *tables,
+	bool dry_run, struct mk_diag *d, struct mk_backend_db **db_out)
+{
+	struct mk_backend_db *db = db_new(i, conf, dry_run);
+
 	int r = with_connection(db, tables, dry_run, d);
 	if (r < 0 || dry_run) {
-		mk_free(db);
+		db_close(db);
 		return r;
 	}
 	audit_attach(i, db);
@@ -45,12 +66,6 @@ static int db_declare(struct mk_backend_db *db, const struct mk_table *const *ta
 	struct mk_diag *d)
 {
 	return with_connection(db, tables, false, d);
-}
-
-static void db_close(struct mk_backend_db *db)
-{
-	audit_detach(db->inst, db);
-	mk_free(db);
 }
 
 static int conn_open(struct mk_backend_db *db, struct mk_backend_conn **out)
@@ -84,7 +99,7 @@ static int check(const struct mk_conf_view *v, struct mk_diag *d)
 		mk_conf_refuse(v, d, "database", "must name a database");
 		return -MK_EINVAL;
 	}
-	return 0;
+	return primary_check_setting(v, c->host, d);
 }
 
 static const struct mk_backend backend = {
@@ -103,8 +118,8 @@ static const struct mk_backend backend = {
 #define C struct mysql_conf
 static const struct mk_conf_item items[] = {
 	MK_CONF_FIELD(C, host, const char *, MK_CONF_STRING, 0, "/run/mysqld/mysqld.sock", NULL,
-		"Name or address of the server, or the path of its socket. Several, with commas "
-		"between them, are tried in turn until one accepts writes."),
+		"Name or address of the server, or the path of its socket. Of several, with commas "
+		"between them, the one that accepts writes and has the current data is used."),
 	MK_CONF_FIELD(C, port, int64_t, MK_CONF_INT, 0, "3306", "1..65535", "Port of the server."),
 	MK_CONF_FIELD(C, database, const char *, MK_CONF_STRING, 0, "meerkat", NULL,
 		"Name of the database. It must exist."),

@@ -109,6 +109,11 @@ int parts_ahead(struct mk_backend_conn *c, const char *table, struct mk_diag *d)
 		months_add(&g, last->from);
 		r = schema_run(c, table, g.text.p, NULL, NULL, NULL, d);
 		sql_fini(&g);
+		/* A dump uses the table. Until the next attempt, the rows go into `future`. */
+		if (r < 0 && c->code == ER_LOCK_WAIT_TIMEOUT) {
+			c->code = 0;
+			r = 0;
+		}
 	}
 	mk_arena_free(&x.arena);
 	return r;

@@ -9,6 +9,7 @@
 #include "inner.h"
 
 #include <mysqld_error.h>
+#include <poll.h>
 #include <stdio.h>
 
 /* Whole minutes: an index of a large table takes its time. */
@@ -18,9 +19,15 @@
 
 /* ---- one statement at a time ---------------------------------------------------------- */
 
+/* The last statement has not got a lock in time. schema_apply reports that. */
+static bool is_blocked(const struct mk_backend_conn *c)
+{
+	return c->code == ER_LOCK_WAIT_TIMEOUT;
+}
+
 static int told(struct mk_backend_conn *c, const char *what, struct mk_diag *d)
 {
-	if (d != NULL)
+	if (d != NULL && !is_blocked(c))
 		mk_diag_add(d, "%s: %s: %s", c->db->conf->host, what, c->reason);
 	return -MK_EIO;
 }
@@ -56,13 +63,16 @@ int schema_lock(struct mk_backend_conn *c, int wait, struct mk_diag *d)
 		snprintf(c->reason, sizeof c->reason, "another node changes the tables");
 		return told(c, "lock", d);
 	}
-	return r;
+	/* The least that MySQL allows; see MIGRATION_ATTEMPTS. */
+	return r < 0 ? r : schema_run(c, "lock", "SET @before = @@lock_wait_timeout, lock_wait_timeout = 1",
+		NULL, NULL, NULL, d);
 }
 
 void schema_unlock(struct mk_backend_conn *c)
 {
 	if (!c->lost)
-		(void)schema_run(c, "lock", "DO RELEASE_LOCK(" LOCK ")", NULL, NULL, NULL, NULL);
+		(void)schema_run(c, "lock", "SET lock_wait_timeout = @before; DO RELEASE_LOCK(" LOCK ")",
+			NULL, NULL, NULL, NULL);
 }
 
 /* ---- records ------------------------------------------------------------------------ */
@@ -212,6 +222,17 @@ static int table_apply(struct mk_backend_conn *c, const struct mk_table *t, bool
 
 /* ---- all of them -------------------------------------------------------------------- */
 
+static int generation_make(struct mk_backend_conn *c, struct mk_diag *d)
+{
+	const char *table = "meerkat_generation";
+	int64_t n = 0;
+	int r = schema_run(c, table, "SELECT COUNT(*) FROM information_schema.tables WHERE "
+		"table_schema = DATABASE() AND table_name = 'meerkat_generation'", NULL, number_read, &n, d);
+
+	return r < 0 || n != 0 ? r : schema_run(c, table, GENERATION_CREATE
+		" ENGINE=InnoDB DEFAULT CHARSET=utf8mb4", NULL, NULL, NULL, d);
+}
+
 static int apply(struct mk_backend_conn *c, const struct mk_table *const *tables,
 	bool dry_run, struct mk_diag *d)
 {
@@ -224,6 +245,8 @@ static int apply(struct mk_backend_conn *c, const struct mk_table *const *tables
 		r = schema_run(c, "meerkat_tables", "CREATE TABLE meerkat_tables (name VARCHAR(64) "
 			"NOT NULL PRIMARY KEY, version BIGINT NOT NULL, columns LONGTEXT NOT NULL) "
 			"ENGINE=InnoDB DEFAULT CHARSET=utf8mb4 COLLATE=utf8mb4_bin", NULL, NULL, NULL, d);
+	if (r == 0 && !dry_run)
+		r = generation_make(c, d);
 	struct mk_arena *a = mk_arena_new();
 	/* Report all faulty declarations, not only the first. */
 	for (; r != -MK_EIO && tables != NULL && *tables != NULL; tables++) {
@@ -235,7 +258,7 @@ static int apply(struct mk_backend_conn *c, const struct mk_table *const *tables
 	return r;
 }
 
-int schema_apply(struct mk_backend_conn *c, const struct mk_table *const *tables,
+static int attempt(struct mk_backend_conn *c, const struct mk_table *const *tables,
 	bool dry_run, struct mk_diag *d)
 {
 	/* The connection is closed afterwards. */
@@ -249,4 +272,19 @@ int schema_apply(struct mk_backend_conn *c, const struct mk_table *const *tables
 	r = apply(c, tables, false, d);
 	schema_unlock(c);
 	return r;
+}
+
+int schema_apply(struct mk_backend_conn *c, const struct mk_table *const *tables,
+	bool dry_run, struct mk_diag *d)
+{
+	for (int n = 0; n < MIGRATION_ATTEMPTS; n++) {
+		if (n > 0)
+			poll(NULL, 0, MIGRATION_PAUSE_MS);
+		c->code = 0;
+		int r = attempt(c, tables, dry_run, d);
+		if (r != -MK_EIO || !is_blocked(c))
+			return r;
+	}
+	mk_diag_add(d, MIGRATION_BLOCKED, c->db->conf->host);
+	return -MK_EAGAIN;
 }

@@ -2,7 +2,7 @@ opensearch_sources = storage/opensearch/bulk.c storage/opensearch/conn.c storage
 	storage/opensearch/inner.h storage/opensearch/opensearch.c storage/opensearch/query.c \
 	storage/opensearch/scan.c storage/opensearch/schema.c storage/opensearch/text.c \
 	storage/opensearch/errors.c storage/opensearch/refresh.c \
-	storage/opensearch/health.c $(remote_audit) \
+	storage/opensearch/health.c storage/opensearch/shards.c $(remote_audit) \
 	storage/sql/sql.c storage/sql/sql.h $(remote_http)
 
 EXTRA_DIST += storage/opensearch/README.md

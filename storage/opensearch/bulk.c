@@ -9,6 +9,7 @@
 #define REQUESTS 4                     /* in flight for one call                */
 #define REQUEST_ROWS 250               /* fewer are not worth another request   */
 #define REQUEST_BYTES (2u << 20)       /* sends all requests when one has this  */
+#define SHARD_WAIT_MS 1000             /* of an append, which all later rows wait for */
 
 struct bulk {
 	struct mk_backend_conn *conn;
@@ -88,10 +89,11 @@ static void read_answer(struct bulk *b, const struct remote_request *q, uint32_t
 static void bulk_send(struct bulk *b)
 {
 	struct mk_arena *a = mk_arena_new();
+	int64_t timeout = b->conn->db->conf->remote.timeout;
 	/* With timeout, the server stops waiting for a shard when we stop waiting for the server. */
 	const char *path = mk_arena_printf(a, "/_bulk?require_alias=true&timeout=%lldms&filter_path="
 		"error,items.*.status,items.*.error.type,items.*.error.reason",
-		(long long)b->conn->db->conf->remote.timeout);
+		(long long)(b->is_append && timeout > SHARD_WAIT_MS ? SHARD_WAIT_MS : timeout));
 	struct remote_request q[REQUESTS];
 	uint32_t n = 0, rows[REQUESTS];
 

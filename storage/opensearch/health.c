@@ -2,6 +2,7 @@
  * opensearch/health.c - for `meerkatctl check`: lost shards, and the settings of the indexes
  */
 #include "inner.h"
+#include "../remote/audit_hosts.h"
 
 static const struct audit_setting settings[] = {
 	{ "index.translog.durability", "request", "async", "a crash loses its latest writes" },
@@ -41,6 +42,21 @@ static bool check_index(void *audit, const char *name, const struct mk_json *ind
 	return true;
 }
 
+static const char *try_host(struct mk_backend_db *db, struct remote_hosts *h, const struct remote_conf *conf,
+	struct mk_arena *a)
+{
+	struct mk_backend_conn c = { db, remote_http_new(NULL, h, conf) };
+	struct remote_request q = { .method = "GET",
+		.path = mk_arena_printf(a, "/%s*/_count?terminate_after=1", db->conf->prefix) };
+
+	if (c.http == NULL)
+		return "libcurl can't be started";
+	conn_run(&c, &q, 1, false, a);
+	const char *reason = q.status != 200 ? failure_of(&q, a) : NULL;
+	remote_http_free(&c.http);
+	return reason;
+}
+
 static void check_services(struct mk_inst *i, struct mk_check *check, struct mk_store *st)
 {
 	struct mk_backend_db *db = mk_inst_data(i);
@@ -52,6 +68,7 @@ static void check_services(struct mk_inst *i, struct mk_check *check, struct mk_
 	struct mk_json *count = get(c, "_count?terminate_after=1", mk_store_arena(st));
 	const struct mk_json *shards = mk_json_get(count, "_shards");
 
+	audit_hosts(&a, db, &db->conf->remote, try_host);
 	if (mk_json_int(mk_json_get(shards, "successful"), 0) < mk_json_int(mk_json_get(shards, "total"), 0))
 		report_error(&a, "start the missing nodes; OpenSearch's _cluster/allocation/explain tells "
 			"more", "has lost a shard, so the archives in it can't be read or written");

@@ -14,6 +14,7 @@
 #include <meerkat/backend.h>
 #include <meerkat/backoff.h>
 #include <meerkat/json.h>
+#include <meerkat/outage.h>
 
 #include "../remote/audit.h"
 #include "../remote/http.h"
@@ -197,6 +198,9 @@ enum mk_store_status op_drop_domain(struct mk_backend_conn *c, const struct mk_t
 	struct mk_str domain, uint64_t *out);
 enum mk_store_status op_expire(struct mk_backend_conn *c, const struct mk_table *t, struct mk_expiry *e,
 	struct mk_arena *a);
+
+/* shards.c */
+mk_partition_probe_fn shards_probe;
 
 /* opensearch.c */
 int conn_open(struct mk_backend_db *db, struct mk_backend_conn **out);

@@ -86,6 +86,7 @@ static int db_open(struct mk_inst *i, const void *conf, const struct mk_table *c
 		return r;
 	}
 	audit_attach(i, db);
+	mk_backend_probe_partitions(conf, shards_probe);
 	*db_out = db;
 	return r;
 }

@@ -28,6 +28,7 @@
 
 #include <meerkat/server.h>
 #include <meerkat/lease.h>
+#include <meerkat/outage.h>
 
 #define FLUSH_AT (256 * 1024)          /* bytes queued until we wait for the socket */
 #define GRACE    (1000 * 1000)         /* usec: the server's own timeout comes first */
@@ -259,8 +260,8 @@ static int start(struct mk_backend_conn *c, const struct place *place)
 	SET("sslrootcert", root);
 	SET("sslcert", or_null(conf->certificate));
 	SET("sslkey", or_null(conf->private_key));
-	/* A standby would refuse what we write. */
-	SET("target_session_attrs", "read-write");
+	/* session_set recognizes a standby, which `meerkatctl check` must tell from a failure. */
+	SET("target_session_attrs", "any");
 	/* A machine that is gone is noticed. */
 	SET("tcp_user_timeout", timeout);
 	SET("keepalives_idle", "30");
@@ -335,7 +336,7 @@ static void settings_send(struct mk_backend_conn *c)
 		"set_config('jit', 'off', $4)", 4, v);
 }
 
-struct server { bool is_utf8, is_read_committed; long pid; mk_usec clock_offset; };
+struct server { bool is_utf8, is_read_committed; long pid; mk_usec clock_offset; struct host_state *host; };
 
 static mk_usec clock_offset_read(const PGresult *r, int field)
 {
@@ -353,18 +354,25 @@ static void server_read(void *arg, unsigned index, const PGresult *r)
 	s->is_read_committed = strcmp(PQgetvalue(r, 0, 1), "read committed") == 0;
 	s->pid = strtol(PQgetvalue(r, 0, 2), NULL, 10);
 	s->clock_offset = clock_offset_read(r, 3);
+	s->host->is_standby = strcmp(PQgetvalue(r, 0, 4), "on") == 0;
+	snprintf(s->host->server, sizeof s->host->server, "%s", PQgetvalue(r, 0, 5));
 }
 
 /* Looks at the server, and sets up the session if it is ours alone. */
-static int session_set(struct mk_backend_conn *c)
+static int session_set(struct mk_backend_conn *c, struct host_state *out)
 {
 	int mode = c->db->conf->pool_mode;
-	struct server s = { 0 };
+	struct server s = { .host = out };
 
 	trip_text(c, "SELECT current_setting('server_encoding'), "
-		"current_setting('default_transaction_isolation'), pg_backend_pid(), " SERVER_USEC, 0, NULL);
+		"current_setting('default_transaction_isolation'), pg_backend_pid(), " SERVER_USEC ", "
+		"current_setting('transaction_read_only'), inet_server_addr()", 0, NULL);
 	if (trip_end(c, END_READS, server_read, &s) != MK_STORE_OK)
 		return -MK_EIO;
+	if (out->is_standby) {
+		lose(c, "the server is read-only");
+		return -MK_EIO;
+	}
 	if (!s.is_utf8)
 		return refuse(c, "the database's encoding must be UTF8");
 	c->clock_offset = s.clock_offset;
@@ -387,60 +395,55 @@ static int session_set(struct mk_backend_conn *c)
 	return trip_end(c, END_READS, NULL, NULL) == MK_STORE_OK ? 0 : -MK_EIO;
 }
 
-static int conn_try(struct mk_backend_conn *c, const struct place *place)
+static int conn_try(struct mk_backend_conn *c, const struct place *place, struct host_state *out)
 {
 	c->trip = TRIP_OTHER;
 	c->sent = c->hidden = 0;
-	c->lost = c->again = c->refused = c->needs_settings = false;
+	c->lost = c->again = c->refused = c->needs_settings = c->is_pooled = false;
 	c->began = mk_now_usec();
 	c->deadline = c->began + c->db->conf->connect_timeout * 1000;
 	if (start(c, place) < 0 || connect_wait(c) < 0)
 		return -MK_EIO;
 	PQsetNoticeReceiver(c->h, ignore_notice, NULL);
+	if (PQparameterStatus(c->h, "crdb_version") != NULL)
+		return refuse(c, "this is CockroachDB, which is not supported; use PostgreSQL");
 	if (PQserverVersion(c->h) < 130000)
 		return refuse(c, "PostgreSQL 13 or newer is needed");
 	if (PQsetnonblocking(c->h, 1) != 0 || PQenterPipelineMode(c->h) != 1) {
 		lose_pq(c);
 		return -MK_EIO;
 	}
-	if (session_set(c) < 0)
+	if (session_set(c, out) < 0 || !generation_read(c, out))
 		return -MK_EIO;
 	metric_add(c, METRIC_CONNECTS);
 	return 0;
 }
 
-/* Tries all places. A refusal is what counts: nobody else mends that. */
-static bool conn_any(struct mk_backend_conn *c)
+static void disconnect(struct mk_backend_conn *c)
 {
-	unsigned first = atomic_load(&c->db->place);
-	bool refused = false;
-	char why[sizeof c->reason] = "";
-	struct places p;
-
-	places_find(&p, c->db->conf->host);
-	for (unsigned i = 0; i < p.n; i++) {
-		unsigned at = (first + i) % p.n;
-		if (conn_try(c, &p.v[at]) == 0) {
-			atomic_store(&c->db->place, at);
-			return true;
-		}
-		PQfinish(c->h);        /* NULL is fine                          */
-		c->h = NULL;
-		if (*why == '\0' || (c->refused && !refused))
-			memcpy(why, c->reason, sizeof why);
-		refused |= c->refused;
-	}
-	reason_set(c, p.n != 0 ? why : "no host is named");
-	c->refused = refused;
-	c->lost = true;
-	return false;
+	PQfinish(c->h);                /* NULL is fine                          */
+	c->h = NULL;
 }
+
+static int host_open(struct mk_backend_conn *c, const struct place *place, struct host_state *out)
+{
+	if (conn_try(c, place, out) == 0)
+		return 0;
+	disconnect(c);
+	memcpy(out->reason, c->reason, sizeof out->reason);
+	return c->refused ? -MK_EIO : -MK_EAGAIN;
+}
+
+const struct primary_ops conn_ops = { places_resolve, host_open, disconnect, generation_store };
 
 int conn_init(struct mk_backend_conn *c, struct mk_backend_db *db)
 {
 	c->db = db;
-	if (conn_any(c))
+	c->generation = primary_connect(&db->primary, c, c->reason);
+	if (c->generation >= 0)
 		return 0;
+	c->lost = true;
+	c->refused = c->generation == -MK_EIO;
 	metric_add(c, TRIP_COUNT_ + TRIP_OTHER);
 	complain(c, "PostgreSQL can't be reached", "-");
 	return c->refused ? -MK_EIO : -MK_EAGAIN;
@@ -448,8 +451,7 @@ int conn_init(struct mk_backend_conn *c, struct mk_backend_db *db)
 
 void conn_fini(struct mk_backend_conn *c)
 {
-	PQfinish(c->h);
-	c->h = NULL;
+	disconnect(c);
 	sql_fini(&c->gen);
 	for (size_t i = 0; i < sizeof c->column / sizeof *c->column; i++)
 		mk_buf_free(&c->column[i]);
@@ -459,8 +461,7 @@ void conn_fini(struct mk_backend_conn *c)
 /* Opens it again; statements are prepared anew. */
 static bool conn_again(struct mk_backend_conn *c)
 {
-	PQfinish(c->h);
-	c->h = NULL;
+	disconnect(c);
 	memset(c->stmt, 0, sizeof c->stmt);
 	c->stmts = 0;
 	return conn_init(c, c->db) == 0;
@@ -479,11 +480,13 @@ static bool is_stale(struct mk_backend_conn *c)
 
 bool trip_begin(struct mk_backend_conn *c, enum trip kind, int factor)
 {
+	if (!standby_admits(c, kind))
+		return false;
 	if (c->is_open) {
 		if (c->lost)
 			return false;
 	} else if ((c->h == NULL || c->lost || c->has_wrong_clock || c->stmts > STMT_SLOTS / 4 * 3 ||
-	            is_stale(c)) && !conn_again(c)) {
+	            c->generation < c->db->primary.number || is_stale(c)) && !conn_again(c)) {
 		return false;
 	}
 	c->trip = kind;
@@ -609,7 +612,7 @@ static void failure(struct mk_backend_conn *c, const PGresult *r, struct outcome
 	snprintf(c->state, sizeof c->state, "%s", state);
 	c->failed = o->done;
 	c->again = strcmp(state, "40001") == 0 || strcmp(state, "40P01") == 0;
-	o->status = status_of(state);
+	o->status = c->may_lack_table && strcmp(state, "42P01") == 0 ? MK_STORE_NOTFOUND : status_of(state);
 	/* The deadline has passed there but not here, so the server's clock has jumped. */
 	if (o->done == c->sent && strcmp(state, "22P02") == 0) {
 		c->again = c->has_wrong_clock = true;
@@ -620,8 +623,8 @@ static void failure(struct mk_backend_conn *c, const PGresult *r, struct outcome
 		c->lost = true;
 		o->status = MK_STORE_RETRY;
 	}
-	/* A partition that is in use is dropped another time. */
-	bool is_busy = c->trip == TRIP_EXPIRE && strcmp(state, "55P03") == 0;
+	/* A table that is in use is migrated, or loses its partition, another time. */
+	bool is_busy = (c->trip == TRIP_EXPIRE || c->trip == TRIP_OTHER) && strcmp(state, "55P03") == 0;
 	if ((o->status == MK_STORE_RETRY && !c->again && !is_busy) || o->status == MK_BACKEND_FULL)
 		complain(c, "PostgreSQL refused", state);
 }
@@ -697,10 +700,11 @@ enum mk_store_status trip_end(struct mk_backend_conn *c, enum trip_end end, trip
 		if (!o.told)
 			complain(c, "PostgreSQL was lost", "-");
 		o.status = nothing ? MK_STORE_RETRY : MK_STORE_UNCERTAIN;
+		c->db->unanswered += !nothing;
 	}
 	if (c->db->inst != NULL)
 		mk_metric_observe(c->db->inst, c->trip, mk_now_usec() - c->began);
-	if (o.status != MK_STORE_OK && o.status != MK_STORE_CONFLICT)
+	if (o.status != MK_STORE_OK && o.status != MK_STORE_CONFLICT && o.status != MK_STORE_NOTFOUND)
 		metric_add(c, TRIP_COUNT_ + c->trip);
 	return o.status;
 }
@@ -720,8 +724,12 @@ enum mk_store_status trip_end_within(struct mk_backend_conn *c, mk_usec wait)
 
 enum mk_store_status trip_refused(struct mk_backend_conn *c)
 {
-	(void)c;
-	return MK_STORE_RETRY;
+	if (!c->is_held_back)
+		return MK_STORE_RETRY;
+	reason_set(c, "earlier commits wait for a synchronous standby");
+	complain(c, "PostgreSQL takes no writes", "-");
+	metric_add(c, TRIP_COUNT_ + TRIP_WRITE);
+	return MK_BACKEND_READ_ONLY;
 }
 
 /* ---- statements -------------------------------------------------------------------- */

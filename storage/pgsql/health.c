@@ -42,8 +42,14 @@ static void check_services(struct mk_inst *i, struct mk_check *check, struct mk_
 		return;
 	struct audit a = { .check = check, .plugin = "pgsql", .host = db->conf->host };
 	struct mk_backend_conn *c = mk_arena_alloc(mk_store_arena(st), sizeof *c);
+	bool is_awaited = false;
 
-	if (conn_init(c, db) == 0 && trip_begin(c, TRIP_OTHER, 1)) {
+	c->db = db;
+	primary_audit(&db->primary, c, &a);
+	if (conn_init(c, db) == 0 && standby_is_awaited(c, &is_awaited) == MK_STORE_OK && is_awaited) {
+		mk_check_report(check, MK_CHECK_ERROR, a.plugin, a.host, "start the standby, or remove it "
+			"from synchronous_standby_names", "waits for a synchronous standby, so writes fail");
+	} else if (!c->lost && trip_begin(c, TRIP_OTHER, 1)) {
 		trip_text(c, query, 0, NULL);
 		trip_end(c, END_READS, compare, &a);
 	}

@@ -7,6 +7,8 @@
  */
 #include "pgsql.h"
 
+#include <stdio.h>
+
 static int with_connection(struct mk_backend_db *db, const struct mk_table *const *tables,
 	bool dry_run, struct mk_diag *d)
 {
@@ -24,20 +26,39 @@ static int with_connection(struct mk_backend_db *db, const struct mk_table *cons
 	return r;
 }
 
+static struct mk_backend_db *db_new(struct mk_inst *i, const struct pgsql_conf *c, bool dry_run)
+{
+	struct mk_backend_db *db = mk_alloc(sizeof *db);
+
+	db->inst = i;
+	db->conf = c;
+	db->primary = (struct primary){ .ops = &conn_ops, .inst = i, .conf = c, .hosts = c->host,
+		.is_dry_run = dry_run };
+	snprintf(db->primary.database, sizeof db->primary.database, "%lld %s %s", (long long)c->port,
+		c->database, c->schema);
+	primary_init(&db->primary);
+	return db;
+}
+
+static void db_close(struct mk_backend_db *db)
+{
+	audit_detach(db->inst, db);
+	primary_fini(&db->primary);
+	mk_free(db);
+}
+
 static int db_open(struct mk_inst *i, const void *conf, const struct mk_table *const *tables,
 	bool dry_run, struct mk_diag *d, struct mk_backend_db **db_out)
 {
-	struct mk_backend_db *db = mk_alloc(sizeof *db);
+	struct mk_backend_db *db = db_new(i, conf, dry_run);
 	int r = -MK_EVERSION;
 
-	db->inst = i;
-	db->conf = conf;
 	if (PQlibVersion() < 140000 || !PQisthreadsafe())
 		mk_diag_add(d, "this libpq (%d) is too old, or built without threads", PQlibVersion());
 	else
 		r = with_connection(db, tables, dry_run, d);
 	if (r < 0 || dry_run) {
-		mk_free(db);
+		db_close(db);
 		return r;
 	}
 	audit_attach(i, db);
@@ -49,12 +70,6 @@ static int db_declare(struct mk_backend_db *db, const struct mk_table *const *ta
 	struct mk_diag *d)
 {
 	return with_connection(db, tables, false, d);
-}
-
-static void db_close(struct mk_backend_db *db)
-{
-	audit_detach(db->inst, db);
-	mk_free(db);
 }
 
 static int conn_open(struct mk_backend_db *db, struct mk_backend_conn **out)
@@ -90,7 +105,7 @@ static int check(const struct mk_conf_view *v, struct mk_diag *d)
 		mk_conf_refuse(v, d, "host", "must name a server, or the folder of its socket");
 		return -MK_EINVAL;
 	}
-	return 0;
+	return primary_check_setting(v, c->host, d);
 }
 
 static const struct mk_backend backend = {
@@ -109,8 +124,8 @@ static const struct mk_backend backend = {
 #define C struct pgsql_conf
 static const struct mk_conf_item items[] = {
 	MK_CONF_FIELD(C, host, const char *, MK_CONF_STRING, 0, "/var/run/postgresql", NULL,
-		"Name or address of the server, or the folder of its socket. Several, with commas "
-		"between them, are tried in turn until one accepts writes."),
+		"Name or address of the server, or the folder of its socket. Of several, with commas "
+		"between them, the one that accepts writes and has the current data is used."),
 	MK_CONF_FIELD(C, port, int64_t, MK_CONF_INT, 0, "5432", "1..65535",
 		"Port of the server (of its socket, too)."),
 	MK_CONF_FIELD(C, database, const char *, MK_CONF_STRING, 0, "meerkat", NULL,

@@ -16,6 +16,7 @@
 #include "../remote/audit.h"
 #include "../sql/call.h"
 #include "../sql/ops.h"
+#include "../sql/primary.h"
 #include "../sql/trips.h"
 
 struct pgsql_conf {
@@ -38,10 +39,11 @@ struct mk_backend_db {
 	struct mk_inst *inst;
 	const struct pgsql_conf *conf; /* borrowed: lives as long               */
 	_Atomic mk_usec complained;    /* last time a failure was logged        */
-	_Atomic unsigned place;        /* that let us in last (places.c)        */
+	struct primary primary;
 	_Atomic int ahead;             /* the month whose successor has its
 	                                * partitions (parts.c)                  */
 	_Atomic bool has_logged_pooler;
+	_Atomic unsigned unanswered;   /* commits that may wait for a standby (standby.c) */
 };
 
 /* Prepared statements of a connection, by what they are made from. */
@@ -75,6 +77,8 @@ struct mk_backend_conn {
 	bool sets_isolation;           /* pooled, and the default isn't READ COMMITTED */
 	mk_usec clock_offset;          /* the server's clock minus ours, or a little less */
 	bool has_wrong_clock;          /* connect again to read it              */
+	int64_t generation;            /* from primary_connect                  */
+	bool may_lack_table;           /* a missing table is NOTFOUND, and no failure */
 	/* the round trip under way, or the last one */
 	enum trip trip;
 	mk_usec began, deadline;
@@ -84,6 +88,7 @@ struct mk_backend_conn {
 	bool lost;                     /* of no use any more                    */
 	bool refused;                  /* connecting: only a person can mend it */
 	bool is_open;                  /* inside a transaction of several trips */
+	bool is_held_back;             /* by standby_admits                     */
 	bool again;                    /* deadlock and the like: try once more  */
 	unsigned failed;               /* number of the statement that failed   */
 	char reason[256], state[8];    /* of the last failure: words, SQLSTATE  */
@@ -93,21 +98,15 @@ struct mk_backend_conn {
 
 /* ---- places.c -------------------------------------------------------------- */
 
-#define PLACES_MAX 16
-struct place {
-	char host[256];                /* a name, an address or a folder        */
-	char address[80];              /* one of the host's, or ""              */
-};
-struct places { struct place v[PLACES_MAX]; unsigned n; };
-/* hosts: with commas. Asks the system's resolver, with its time limits. */
-void places_find(struct places *p, const char *hosts);
+/* primary_ops.resolve. Asks the system's resolver, with its time limits. */
+void places_resolve(struct places *p);
 
 /* ---- conn.c ---------------------------------------------------------------- */
 
-/* Connects to the first place that lets us in and takes writes, the last one that did first;
- * each has connect_timeout. 0, or after a line in the log, with the
- * reason in c->reason: -MK_EAGAIN (the server is away), or -MK_EIO (it refuses
- * us, or isn't what we need). */
+extern const struct primary_ops conn_ops;
+/* Connects to the host that primary.h chooses; each has connect_timeout. 0, or after a line in the log, with
+ * the reason in c->reason: -MK_EAGAIN (the server is unavailable), or -MK_EIO (it refuses us, or isn't what
+ * we need). */
 int  conn_init(struct mk_backend_conn *c, struct mk_backend_db *db);
 void conn_fini(struct mk_backend_conn *c);
 
@@ -161,6 +160,19 @@ struct mk_value result_value(const PGresult *res, int r, int f, uint16_t type,
 int64_t result_int(const PGresult *res, int r, int f);
 /* Rows that the last statement wrote. */
 uint64_t result_count(const PGresult *res);
+
+/* ---- generation.c ---------------------------------------------------------- */
+
+/* For a connection that is being opened. False: c->reason says why. */
+bool generation_read(struct mk_backend_conn *c, struct host_state *out);
+bool generation_store(struct mk_backend_conn *c, const struct mk_generation *g);
+
+/* ---- standby.c ------------------------------------------------------------- */
+
+/* Whether commits of this role have long been waiting for a standby. Unless OK, *out is untouched. */
+enum mk_store_status standby_is_awaited(struct mk_backend_conn *c, bool *out);
+/* Before a round trip of this kind. False: it must not be sent. */
+bool standby_admits(struct mk_backend_conn *c, enum trip kind);
 
 /* ---- schema.c -------------------------------------------------------------- */
 

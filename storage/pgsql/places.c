@@ -10,44 +10,20 @@
 #include <netdb.h>
 #include <stdio.h>
 
-static struct place *add(struct places *p, const char *host, size_t n)
-{
-	struct place *x = &p->v[p->n];
-
-	if (p->n == PLACES_MAX || n == 0 || n >= sizeof x->host)
-		return NULL;
-	memcpy(x->host, host, n);
-	x->host[n] = '\0';
-	x->address[0] = '\0';
-	p->n++;
-	return x;
-}
-
 /* Each address of a name. A name that has none stays: libpq then says why. */
-static void add_host(struct places *p, const char *host, size_t n)
+void places_resolve(struct places *p)
 {
 	const struct addrinfo hints = { .ai_socktype = SOCK_STREAM };
 	struct addrinfo *all = NULL;
-	struct place *x = add(p, host, n);
+	struct place x = p->v[p->n - 1];
 
 	/* A folder of sockets, or an abstract socket, has no address. */
-	if (x == NULL || *host == '/' || *host == '@' ||
-	    getaddrinfo(x->host, NULL, &hints, &all) != 0)
+	if (*x.host == '/' || *x.host == '@' || getaddrinfo(x.host, NULL, &hints, &all) != 0)
 		return;
-	for (struct addrinfo *a = all; a != NULL && x != NULL; a = a->ai_next) {
-		getnameinfo(a->ai_addr, a->ai_addrlen, x->address, sizeof x->address, NULL, 0,
-			NI_NUMERICHOST);
-		if (a->ai_next != NULL)
-			x = add(p, host, n);
+	p->n--;
+	for (struct addrinfo *a = all; a != NULL && p->n < PLACES_MAX; a = a->ai_next) {
+		getnameinfo(a->ai_addr, a->ai_addrlen, x.address, sizeof x.address, NULL, 0, NI_NUMERICHOST);
+		p->v[p->n++] = x;
 	}
 	freeaddrinfo(all);
-}
-
-void places_find(struct places *p, const char *hosts)
-{
-	p->n = 0;
-	for (size_t n; *hosts != '\0'; hosts += n + (hosts[n] == ',')) {
-		n = strcspn(hosts, ",");
-		add_host(p, hosts, n);
-	}
 }

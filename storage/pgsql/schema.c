@@ -8,10 +8,14 @@
  */
 #include "pgsql.h"
 
+#include <poll.h>
 #include <stdio.h>
 
 /* Whole minutes: an index of a large table takes its time. */
 #define PATIENCE 360
+/* For the locks of tables; see MIGRATION_ATTEMPTS. */
+#define LONG_WAIT  "SET LOCAL lock_timeout = '2s'"
+#define SHORT_WAIT "SET LOCAL lock_timeout = '200ms'"
 
 /* What separates words: ASCII but letters and digits, and the most common of
  * Unicode's punctuation. A regular expression: translate() takes ten times as
@@ -102,6 +106,12 @@ const struct sql_dialect pgsql_dialect = {
 
 /* ---- one statement at a time ---------------------------------------------------------- */
 
+/* The last statement has not got a lock in time. schema_apply reports that. */
+static bool is_blocked(const struct mk_backend_conn *c)
+{
+	return strcmp(c->state, "55P03") == 0;
+}
+
 int schema_run(struct mk_backend_conn *c, const char *what, const char *sql, int n,
 	const char *const *v, trip_fn *fn, void *arg, struct mk_diag *d)
 {
@@ -110,7 +120,7 @@ int schema_run(struct mk_backend_conn *c, const char *what, const char *sql, int
 		if (trip_end(c, END_OPEN, fn, arg) == MK_STORE_OK)
 			return 0;
 	}
-	if (d != NULL)
+	if (d != NULL && !is_blocked(c))
 		mk_diag_add(d, "%s: %s: %s", c->db->conf->host, what, c->reason);
 	return -MK_EIO;
 }
@@ -244,6 +254,20 @@ static int kind_check(struct mk_backend_conn *c, const struct mk_table *t, struc
 	return -MK_EINVAL;
 }
 
+/* Blocks neither readers nor writers while it waits, and waits long enough for autovacuum to give way. */
+static int table_reserve(struct mk_backend_conn *c, const struct mk_table *t, struct mk_diag *d)
+{
+	int r = schema_run(c, t->name, LONG_WAIT, 0, NULL, NULL, NULL, d);
+
+	sql_begin(&c->gen, &pgsql_dialect);
+	sql_add(&c->gen, "LOCK TABLE ");
+	sql_name(&c->gen, t->name, NULL);
+	sql_add(&c->gen, " IN SHARE UPDATE EXCLUSIVE MODE");
+	if (r == 0)
+		r = run_gen(c, t, d);
+	return r < 0 ? r : schema_run(c, t->name, SHORT_WAIT, 0, NULL, NULL, NULL, d);
+}
+
 static int change(struct mk_backend_conn *c, const struct mk_table *t,
 	const struct sql_change *what, struct mk_diag *d)
 {
@@ -251,7 +275,7 @@ static int change(struct mk_backend_conn *c, const struct mk_table *t,
 		sql_drop_index, sql_add_column, sql_create_index };
 	const uint32_t columns[] = { what->unindex, what->add, what->index };
 	struct sql_shape s = sql_measure(t);
-	int r = 0;
+	int r = table_reserve(c, t, d);
 
 	for (unsigned k = 0; k < 3; k++)
 		for (uint32_t i = 0; r == 0 && i < s.columns; i++)
@@ -331,6 +355,15 @@ static int records_make(struct mk_backend_conn *c, struct mk_diag *d)
 	return r;
 }
 
+static int generation_make(struct mk_backend_conn *c, struct mk_diag *d)
+{
+	const char *table = "meerkat_generation";
+	char name[64] = "";
+	int r = schema_run(c, table, "SELECT to_regclass($1)", 1, &table, first_field, name, d);
+
+	return r < 0 || name[0] != '\0' ? r : schema_run(c, table, GENERATION_CREATE, 0, NULL, NULL, NULL, d);
+}
+
 /* The lock ends with the transaction. Its number is of this schema of this database
  * alone. */
 #define LOCK "pg_advisory_xact_lock(hashtext('meerkat schema'), " \
@@ -343,12 +376,14 @@ static int apply(struct mk_backend_conn *c, const struct mk_table *const *tables
 
 	if (!dry_run)
 		r = schema_run(c, "lock", "SELECT set_config('statement_timeout', '0', true), "
-			"set_config('lock_timeout', '120s', true), " LOCK, 0, NULL, NULL, NULL, d);
+			"set_config('lock_timeout', '40s', true), " LOCK, 0, NULL, NULL, NULL, d);
 	int recorded = r == 0 ? records_find(c, d) : r;
 	if (recorded < 0)
 		return recorded;
 	if (recorded == 0 && !dry_run)
 		r = records_make(c, d);
+	if (r == 0 && !dry_run)
+		r = generation_make(c, d);
 	struct mk_arena *a = mk_arena_new();
 	/* All faults of declarations are told, not only the first. */
 	for (; r != -MK_EIO && tables != NULL && *tables != NULL; tables++) {
@@ -387,10 +422,25 @@ int schema_end(struct mk_backend_conn *c, int r, struct mk_diag *d)
 	return r;
 }
 
-int schema_apply(struct mk_backend_conn *c, const struct mk_table *const *tables,
+static int attempt(struct mk_backend_conn *c, const struct mk_table *const *tables,
 	bool dry_run, struct mk_diag *d)
 {
 	int r = begin(c, dry_run ? "BEGIN READ ONLY" : "BEGIN", d);
 
 	return r < 0 ? r : schema_end(c, apply(c, tables, dry_run, d), d);
+}
+
+int schema_apply(struct mk_backend_conn *c, const struct mk_table *const *tables,
+	bool dry_run, struct mk_diag *d)
+{
+	for (int n = 0; n < MIGRATION_ATTEMPTS; n++) {
+		if (n > 0)
+			poll(NULL, 0, MIGRATION_PAUSE_MS);
+		c->state[0] = '\0';
+		int r = attempt(c, tables, dry_run, d);
+		if (r != -MK_EIO || !is_blocked(c))
+			return r;
+	}
+	mk_diag_add(d, MIGRATION_BLOCKED, c->db->conf->host);
+	return -MK_EAGAIN;
 }

@@ -59,6 +59,21 @@ static void check_failover(struct audit *a, struct mk_backend_conn *conn)
 			value_of(c, min_replicas.name, NULL, mk_check_arena(a->check)));
 }
 
+static void check_hosts(struct audit *a, const struct redis_target *t)
+{
+	char host[256];
+
+	for (const char *list = a->host; audit_next_host(a, &list, host, sizeof host);) {
+		struct redis_client c = { 0 };
+		int e = mk_strz(t->sentinel_master).n != 0 ? redis_open_sentinel(&c, t, host)
+			: redis_open_at(&c, t, host, (int)t->port);
+
+		if (e < 0 && !mk_streq(c.error, REDIS_IS_REPLICA))
+			audit_host_failed(a, host, c.error);
+		redis_close(&c);
+	}
+}
+
 static void check_services(struct mk_inst *i, struct mk_check *check, struct mk_store *st)
 {
 	struct mk_backend_conn c = { .db = mk_inst_data(i) };
@@ -67,6 +82,7 @@ static void check_services(struct mk_inst *i, struct mk_check *check, struct mk_
 		return;
 	struct audit a = { .check = check, .plugin = "redis", .host = c.db->conf->target.host };
 
+	check_hosts(&a, &c.db->conf->target);
 	if (conn_init(&c, c.db) == 0) {
 		for (size_t k = 0; k < sizeof settings / sizeof *settings; k++)
 			audit_compare(&a, &settings[k].setting, value_of(&c.client, settings[k].setting.name,

@@ -222,7 +222,7 @@ struct sentinels *sentinels_new(struct mk_inst *i, const struct redis_target *t)
 		s->target.timeout = TIMEOUT_MS;
 	s->epoch = -1;
 	pthread_mutex_init(&s->lock, NULL);
-	for (const char *list = t->host; redis_next_host(&list, next.host, sizeof next.host);) {
+	for (const char *list = t->host; host_list_next(&list, next.host, sizeof next.host);) {
 		s->all = mk_realloc(s->all, (s->n + 1) * sizeof *s->all);
 		s->all[s->n++] = next;
 	}

@@ -5,7 +5,7 @@ remote_hosts = storage/remote/conf.c storage/remote/conf.h storage/remote/hosts.
 remote_http = $(remote_hosts) storage/remote/http.c storage/remote/http.h $(libcurl_init)
 # Needs $(GNUTLS_CFLAGS) and $(GNUTLS_LIBS).
 remote_socket = storage/remote/socket.c storage/remote/socket.h
-remote_audit = storage/remote/audit.c storage/remote/audit.h
+remote_audit = storage/remote/audit.c storage/remote/audit.h storage/remote/audit_hosts.h
 
 EXTRA_DIST += storage/remote/README.md $(remote_http) $(remote_socket)
 

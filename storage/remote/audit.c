@@ -7,6 +7,8 @@
 #include <stdio.h>
 #include <strings.h>
 
+#include "../../plugins/lib/host-list/host_list.h"
+
 void audit_attach(struct mk_inst *i, struct mk_backend_db *db)
 {
 	if (i != NULL)
@@ -29,6 +31,17 @@ void audit_warn(struct audit *a, const char *advice, const char *fmt, ...)
 	va_end(ap);
 	mk_check_report(a->check, MK_CHECK_WARNING, a->plugin, a->host, advice, "%s", finding);
 	a->has_warned = true;
+}
+
+bool audit_next_host(const struct audit *a, const char **list, char *host, size_t size)
+{
+	return strchr(a->host, ',') != NULL && host_list_next(list, host, size);
+}
+
+void audit_host_failed(struct audit *a, const char *host, const char *reason)
+{
+	audit_warn(a, "start or repair that host, or correct the backend's setting `host`",
+		"its host %s fails, so it can't take over: %s", host, reason);
 }
 
 void audit_hidden(struct audit *a, const char *name)

@@ -1,8 +1,8 @@
 /*
  * remote/audit.h - for `meerkatctl check`: compares a database server's settings with what Meerkat needs
  *
- * A backend reads the values in its mk_checks.services, on a connection of its own. If the server can't be
- * reached, it reports nothing, because the core's check of the backend does.
+ * A backend reads the values in its mk_checks.services, on a connection of its own. If the only host can't
+ * be reached, it reports nothing, because the core's check of the backend does.
  */
 #ifndef REMOTE_AUDIT_H
 #define REMOTE_AUDIT_H
@@ -33,6 +33,9 @@ void audit_compare(struct audit *a, const struct audit_setting *s, const char *v
 void audit_hidden(struct audit *a, const char *name);
 void audit_warn(struct audit *a, const char *advice, const char *fmt, ...)
 	__attribute__((format(printf, 3, 4)));
+/* If a->host lists several hosts, each is to be tried. *list is a->host at first. False: none is left. */
+bool audit_next_host(const struct audit *a, const char **list, char *host, size_t size);
+void audit_host_failed(struct audit *a, const char *host, const char *reason);
 /* Reports the hidden settings, or that all is well. */
 void audit_end(struct audit *a);
 

@@ -5,6 +5,7 @@
  * tombstone outlasts Riak's default of three seconds. Later checks find that tombstone, and need not wait.
  */
 #include "inner.h"
+#include "../remote/audit_hosts.h"
 
 #include <poll.h>
 
@@ -47,6 +48,18 @@ static enum tombstone tombstone_watch(struct mk_backend_conn *c, int64_t timeout
 	return found;
 }
 
+static const char *try_host(struct mk_backend_db *db, struct remote_hosts *h, const struct remote_conf *conf,
+	struct mk_arena *a)
+{
+	struct riak_client *c = riak_client_new(NULL, h, conf);
+	struct riak_request ping = { .code = RIAK_PING, .body = MK_STR("") };
+	const char *reason = riak_run(c, &ping, 1, a) != RIAK_OK ? mk_arena_strdup(a, riak_error(c)) : NULL;
+
+	(void)db;
+	riak_client_free(&c);
+	return reason;
+}
+
 static void check_services(struct mk_inst *i, struct mk_check *check, struct mk_store *st)
 {
 	struct mk_backend_db *db = mk_inst_data(i);
@@ -57,6 +70,7 @@ static void check_services(struct mk_inst *i, struct mk_check *check, struct mk_
 	struct audit a = { .check = check, .plugin = "riak", .host = db->conf->remote.host };
 	enum tombstone found = tombstone_watch(c, mk_check_timeout_ms(check), mk_store_arena(st));
 
+	audit_hosts(&a, db, &db->conf->remote, try_host);
 	if (found == ABSENT)
 		audit_warn(&a, "set delete_mode to keep on all nodes of Riak", "forgets deletions, so after "
 			"a node's failure deleted data can return, and new data under its key can be lost");

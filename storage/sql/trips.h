@@ -30,6 +30,13 @@ enum { METRIC_CONNECTS = 2 * TRIP_COUNT_, METRIC_REPEATS, METRIC_COUNT_ };
 /* Call this before retrying a transaction: counts the retry, and waits briefly. i may be NULL. */
 void trip_pause(struct mk_inst *i, int attempt);
 
+/* All users of a table queue behind a migration that waits for its lock. So it waits only briefly, and
+ * tries again after a pause. After these attempts, a starting server repeats it for storage.start_wait. */
+#define MIGRATION_ATTEMPTS 3
+#define MIGRATION_PAUSE_MS 2000
+#define MIGRATION_BLOCKED "%s: the tables can't be migrated yet, because a long transaction, such as a " \
+	"dump, holds a lock"
+
 /* The initial values of a plugin's array of METRIC_COUNT_ + 1. */
 #define SQL_METRIC(kind, name, help) &(const struct mk_metric){ sizeof(struct mk_metric), kind, name, help }
 #define SQL_HISTOGRAM(id, name, what)                                      \

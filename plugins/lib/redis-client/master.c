@@ -108,20 +108,8 @@ int redis_open_at(struct redis_client *c, const struct redis_target *t, const ch
 	if (e == 0 && t->database != 0)
 		e = REDIS_ASK(c, NULL, "SELECT", database);
 	if (e == 0 && is_replica(c))
-		snprintf(c->error, sizeof c->error, "it is a replica");
+		snprintf(c->error, sizeof c->error, REDIS_IS_REPLICA);
 	return e == 0 && c->error[0] != '\0' ? -MK_EAGAIN : e;
-}
-
-bool redis_next_host(const char **list, char *host, size_t size)
-{
-	if (**list == '\0')
-		return false;
-	const char *p = *list + strspn(*list, " ");
-	size_t n = strcspn(p, ",");
-
-	snprintf(host, size, "%.*s", (int)n, p);
-	*list = p + n + (p[n] == ',');
-	return true;
 }
 
 int redis_open_master(struct redis_client *c, const struct redis_target *t)
@@ -129,7 +117,7 @@ int redis_open_master(struct redis_client *c, const struct redis_target *t)
 	int worst = -MK_EAGAIN;
 	char host[256];
 
-	for (const char *list = t->host; redis_next_host(&list, host, sizeof host);) {
+	for (const char *list = t->host; host_list_next(&list, host, sizeof host);) {
 		int port = (int)t->port, e = 0;
 
 		if (is_set(t->sentinel_master) && (e = redis_open_sentinel(c, t, host)) == 0)

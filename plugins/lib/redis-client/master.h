@@ -4,6 +4,7 @@
 #ifndef REDIS_MASTER_H
 #define REDIS_MASTER_H
 
+#include "../host-list/host_list.h"
 #include "client.h"
 #include "errors.h"
 
@@ -64,12 +65,11 @@ int redis_target_check(const struct mk_conf_view *v, struct mk_diag *d, const st
 int redis_open_master(struct redis_client *c, const struct redis_target *t);
 
 /* The steps of redis_open_master. They return as it does. */
-/* Copies the first host of *list, and skips it. False: there is none. */
-bool redis_next_host(const char **list, char *host, size_t size);
 int redis_open_sentinel(struct redis_client *c, const struct redis_target *t, const char *host);
 /* Asks the Sentinel that c is connected to. */
 int redis_sentinel_master(struct redis_client *c, const char *name, char *host, size_t size, int *port_out);
-/* A replica is -MK_EAGAIN. */
+/* A replica is -MK_EAGAIN, with this text in c->error. */
+#define REDIS_IS_REPLICA "it is a replica"
 int redis_open_at(struct redis_client *c, const struct redis_target *t, const char *host, int port);
 
 /* A command whose failure ends the connection. Returns as above. out may be NULL. */

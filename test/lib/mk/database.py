@@ -116,6 +116,15 @@ class Database:
         self.stop(self.crashes)
         shutil.rmtree(self.folder, ignore_errors=True)
 
+    def become_copy_of(self, other):
+        """As if this server had been the other one's standby until now, and were promoted."""
+        self.stop()
+        other.stop()
+        shutil.rmtree(self.path("data"))
+        subprocess.run(["cp", "-a", other.path("data"), self.path("data")], check=True)
+        other.start()
+        return self.start()
+
     def processes(self):
         return [self.process.pid, *descendants(self.process.pid)]
 

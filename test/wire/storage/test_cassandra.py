@@ -20,7 +20,7 @@ from mk.backends import AWAY, Ledger, check, findings, metric, refusal, until
 from mk.cassandra import owner_key
 from mk.muc import Stage
 from mk.nodes import Nodes
-from mk.server import BUILD
+from mk.server import BUILD, Ports
 from support.mam import RETRACT, all_bodies, ask, query, rsm, talk
 
 pytestmark = pytest.mark.outside("starts Cassandra")
@@ -281,6 +281,16 @@ def test_a_scan_reads_only_the_next_owners(db, settings, make_server, online):
     s.config["host_types"]["people"]["plugins"]["mam"]["quota_messages"] = 2
     s.restart()
     until(lambda: metric(s, "mam_over_quota_total") >= 1, 30)
+
+
+@heavy
+def test_check_tries_every_host(settings, make_server):
+    port, lock = Ports.take()
+    with lock:
+        absent = "127.0.0.1:%d" % port
+        s = make_server(changes({**settings, "host": settings["host"] + ", " + absent}))
+        found = findings(s, "cassandra")
+        assert found.count("its host") == 1 and "its host %s fails" % absent in found
 
 
 @heavy

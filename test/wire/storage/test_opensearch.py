@@ -15,8 +15,9 @@ import time
 
 import pytest
 
-from mk import certs, child, fence, opensearch
+from mk import certs, child, fence, opensearch, text
 from mk.backends import AWAY, Ledger, check, findings, metric, refusal, until
+from mk.nodes import Nodes
 from mk.relay import Relay
 from mk.server import BUILD, ROOT, Ports
 from support.mam import RETRACT, all_bodies, ask, form, query, rsm, talk
@@ -255,8 +256,14 @@ def test_the_flood_stage_is_reported_and_is_no_outage(db, serve, connect):
 
 
 @heavy
-def test_a_lost_shard_leaves_the_other_archives_readable(db, make_server, connect):
-    s = make_server(changes({**db.settings, "shards": 2, "timeout": "20s"}))
+@pytest.mark.parametrize("is_node", [False, True])
+def test_a_lost_shard_leaves_the_other_archives_working(db, make_server, connect, request, is_node):
+    """A node also reads archives while it writes them."""
+    settings = changes({**db.settings, "shards": 2, "timeout": "20s"})
+    if is_node:
+        nodes = Nodes(1, settings)
+        request.addfinalizer(nodes.close)
+    s = nodes.start()[0] if is_node else make_server(settings)
     index, now, owners = db.prefix + "archive_box-1", int(time.time() * 1000), {}
     while len(owners) < 2:
         c = connect(s.account(), server=s)
@@ -264,6 +271,10 @@ def test_a_lost_shard_leaves_the_other_archives_readable(db, make_server, connec
         row, = (r for r in db.rows(index) if r["user"] == c.account.user)
         (copy,), = db.call("GET", "/%s/_search_shards?routing=%.8s" % (index, row["PARTITION"]))["shards"]
         owners[copy["shard"]] = c
+
+    def say(sender, to, body):
+        owners[sender].message(owners[to].jid, body)
+        owners[to].until(lambda e: text(e, "body") == body)
     db.call("PUT", "/%s/_settings" % index, {"refresh_interval": -1})
     # A primary that has its data on a node ignores the usual rules of allocation, but not this limit.
     limit = "cluster.routing.allocation.node_initial_primaries_recoveries"
@@ -275,9 +286,27 @@ def test_a_lost_shard_leaves_the_other_archives_readable(db, make_server, connec
         assert len(query(owners[0]).ids) == 2
         assert ask(owners[1], rsm(1))[1].get("type") == "error"
         assert "error: has lost a shard" in findings(s, "opensearch")
+        say(0, 1, "to lost")
+        say(0, 0, "later")
+        until(lambda: len(ask(owners[0], rsm(10))[0]) == 4, 30)
+        # This row in the sound shard links to one in the lost shard. No reader may get past it.
+        say(1, 0, "from lost")
+        say(0, 0, "last")
+        assert ask(owners[0], rsm(1, before=""))[1].get("type") == "error"
     finally:
         db.call("PUT", "/_cluster/settings", {"transient": {limit: None}})
-    until(lambda: len(ask(owners[1], rsm(1))[0]) == 1)
+    until(lambda: metric(s, "storage_append_queued") == 0)
+    assert query(owners[1]).bodies[1:] == ["to lost", "from lost"]
+    # A node puts a late row behind the others.
+    assert query(owners[0]).bodies[4:] == (["last", "from lost"] if is_node else ["from lost", "last"])
+
+
+@heavy
+def test_check_tries_every_host(db, make_server):
+    port, lock = Ports.take()
+    with lock:
+        s = make_server(changes({**db.settings, "host": "%s , 127.0.0.1:%d" % (db.host, port)}))
+        assert re.fullmatch("warning: its host 127.0.0.1:%d fails, .*" % port, findings(s, "opensearch"))
 
 
 # ---- TLS and login ---------------------------------------------------------------------------------

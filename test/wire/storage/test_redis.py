@@ -235,6 +235,12 @@ def test_check_verifies_the_settings_of_redis(redis, make_server):
     assert re.fullmatch("skipped: does not show appendfsync, no-appendfsync-on-rewrite", findings(s, "redis"))
 
 
+def test_check_tries_every_host(redis, make_server):
+    settings, absent = redis.settings_for("hosts:"), redis.path("absent")
+    s = make_server(storage({**settings, "host": "%s , %s " % (absent, settings["host"])}))
+    assert re.findall(r"its host (\S+) fails", findings(s, "redis")) == [absent]
+
+
 @pytest.mark.parametrize("watched", [2], indirect=True)
 def test_check_verifies_what_a_failover_needs(watched, make_server):
     master, replicas, sentinel, settings = watched

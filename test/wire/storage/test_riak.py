@@ -16,7 +16,7 @@ import mk
 from mk import AuthFailed, certs, name, riak, text
 from mk.backends import findings
 from mk.nodes import Nodes
-from mk.server import BUILD, is_sanitized
+from mk.server import BUILD, Ports, is_sanitized
 from support.clock import FAKETIME
 
 FEATURES = ("accounts", "roster", "vcard", "private", "privacy", "offline")
@@ -308,6 +308,16 @@ def test_what_cannot_work_is_refused_at_the_start(db, make_server, settings, fea
     db.types[b"lww"] = riak.encode((2, 0), (3, 1))
     db.has_indexes = settings.get("prefix") != "bitcask"
     assert why in refusal(make_server(storage(db.settings_for("a", **settings), features), start=False))
+
+
+def test_check_tries_every_host(db, make_server):
+    port, lock = Ports.take()
+    with lock:
+        settings = db.settings_for("hosts")
+        absent = "127.0.0.1:%d" % port
+        s = make_server(storage({**settings, "host": settings["host"] + ", " + absent}))
+        found = findings(s, "riak")
+        assert found.count("its host") == 1 and "its host %s fails" % absent in found
 
 
 def test_check_finds_out_whether_tombstones_are_kept(db, make_server):

@@ -1,0 +1,54 @@
+/*
+ * pgsql/generation.c - reads and writes the row of meerkat_generation (sql/primary.h)
+ */
+#include "pgsql.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+/* In place of trip_begin, which may connect again. */
+static void begin(struct mk_backend_conn *c)
+{
+	c->began = mk_now_usec();
+	c->deadline = c->began + c->db->conf->connect_timeout * 1000;
+	c->sent = 0;
+	c->needs_settings = c->is_pooled;
+}
+
+static void read_row(void *arg, unsigned index, const PGresult *r)
+{
+	struct mk_generation *g = arg;
+
+	(void)index;
+	if (PQntuples(r) != 1)
+		return;
+	g->number = strtoll(PQgetvalue(r, 0, 0), NULL, 10);
+	snprintf(g->host, sizeof g->host, "%s", PQgetvalue(r, 0, 1));
+	snprintf(g->server, sizeof g->server, "%s", PQgetvalue(r, 0, 2));
+}
+
+bool generation_read(struct mk_backend_conn *c, struct host_state *out)
+{
+	begin(c);
+	c->may_lack_table = true;
+	trip_text(c, GENERATION_READ, 0, NULL);
+	enum mk_store_status s = trip_end(c, END_READS, read_row, &out->stored);
+	c->may_lack_table = false;
+	out->has_table = s == MK_STORE_OK;
+	return s <= MK_STORE_NOTFOUND;
+}
+
+bool generation_store(struct mk_backend_conn *c, const struct mk_generation *g)
+{
+	char number[24];
+	const char *v[] = { number, g->host, g->server };
+
+	snprintf(number, sizeof number, "%lld", (long long)g->number);
+	begin(c);
+	/* A primary that was just promoted may have no standby yet, and reads must not wait for one. */
+	trip_text(c, "SELECT set_config('synchronous_commit', 'local', true)", 0, NULL);
+	trip_text(c, "INSERT INTO meerkat_generation AS g VALUES (1, $1::bigint, $2, $3) ON CONFLICT (id) "
+		"DO UPDATE SET generation = GREATEST(g.generation, excluded.generation), "
+		"host = excluded.host, server = excluded.server", 3, v);
+	return trip_end(c, END_COMMITS, NULL, NULL) == MK_STORE_OK;
+}

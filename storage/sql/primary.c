@@ -1,0 +1,255 @@
+/*
+ * sql/primary.c - chooses the host that has the current data
+ *
+ * At the start, and after the current host has failed, all hosts are compared. So a node that has missed a
+ * failover, or has a new data folder, finds the right one too. No lock is held while connecting: threads
+ * that fail over together begin with the same generation, and so store the same one.
+ */
+#include "primary.h"
+
+#include "../../plugins/lib/host-list/host_list.h"
+
+/* One call of primary_connect. */
+struct choice {
+	struct primary *primary;
+	struct mk_backend_conn *conn;
+	struct mk_generation known;    /* when it began                         */
+	struct places places;
+	const struct place *best, *open;       /* NULL: none                    */
+	struct host_state state;       /* of best                               */
+	int error;
+	char reason[256];
+};
+
+int primary_check_setting(const struct mk_conf_view *v, const char *hosts, struct mk_diag *d)
+{
+	char host[257];
+	unsigned n = 0;
+
+	for (; host_list_next(&hosts, host, sizeof host); n++)
+		if (strlen(host) > 255 || (*host != '/' && strpbrk(host, HOST_LIST_SPACE) != NULL)) {
+			mk_conf_refuse(v, d, "host", "must have commas between its hosts, and at most 255 "
+				"bytes in each");
+			return -MK_EINVAL;
+		}
+	if (n > 0 && n <= PLACES_MAX)
+		return 0;
+	mk_conf_refuse(v, d, "host", "must name 1 to %d hosts", PLACES_MAX);
+	return -MK_EINVAL;
+}
+
+void primary_init(struct primary *p)
+{
+	pthread_mutex_init(&p->lock, NULL);
+	mk_generation_load(p->conf, p->database, &p->known);
+	p->number = p->known.number;
+}
+
+void primary_fini(struct primary *p) { pthread_mutex_destroy(&p->lock); }
+
+/* out is zeroed. */
+static void find_places(const struct primary *p, const char *hosts, struct places *out)
+{
+	while (out->n < PLACES_MAX && host_list_next(&hosts, out->v[out->n].host, sizeof out->v->host)) {
+		out->n++;
+		if (p->ops->resolve != NULL)
+			p->ops->resolve(out);
+	}
+}
+
+/* ---- comparing the hosts ------------------------------------------------------------------- */
+
+static void disconnect(struct choice *x)
+{
+	if (x->open != NULL)
+		x->primary->ops->close(x->conn);
+	x->open = NULL;
+}
+
+/* Of hosts with one generation, the one that was used last is the best, and then the first. */
+static int64_t rank_of(const struct choice *x, const struct place *place, const struct host_state *s)
+{
+	return 2 * s->stored.number + mk_streq(place->host, x->known.host);
+}
+
+static void try_place(struct choice *x, const struct place *place)
+{
+	struct host_state s = { 0 };
+
+	disconnect(x);
+	int r = x->primary->ops->open(x->conn, place, &s);
+	if (r < 0) {
+		/* A refusal is reported in preference to other errors, since it needs an operator. */
+		if (x->reason[0] == '\0' || (r == -MK_EIO && x->error != r)) {
+			x->error = r;
+			memcpy(x->reason, s.reason, sizeof x->reason);
+		}
+		return;
+	}
+	x->open = place;
+	if (s.stored.number < 0 || s.stored.number > INT64_MAX / 4)
+		s.stored.number = 0;
+	if (x->best == NULL || rank_of(x, place, &s) > rank_of(x, x->best, &x->state)) {
+		x->best = place;
+		x->state = s;
+	}
+}
+
+/* Leaves the connection open at x->best, if there is one. */
+static void find_best(struct choice *x, const struct place *current)
+{
+	const struct place *end = x->places.v + x->places.n, *tried = NULL;
+
+	for (const struct place *at = x->places.v; at < end && tried == NULL; at++)
+		if (mk_streq(at->host, current->host) && mk_streq(at->address, current->address))
+			try_place(x, tried = at);
+	if (x->best != NULL && x->state.stored.number >= x->known.number)
+		return;
+	for (const struct place *at = x->places.v; at < end; at++)
+		if (at != tried)
+			try_place(x, at);
+	if (x->best != NULL && x->best != x->open) {
+		const struct place *best = x->best;
+
+		x->best = NULL;
+		try_place(x, best);
+	}
+}
+
+/* ---- using the best one -------------------------------------------------------------------- */
+
+/* True if the settings name another host that had newer data. Otherwise there is nothing to wait for. */
+static bool is_superseded(const struct choice *x)
+{
+	if (x->state.stored.number >= x->known.number || mk_streq(x->best->host, x->known.host))
+		return false;
+	for (unsigned k = 0; k < x->places.n; k++)
+		if (mk_streq(x->places.v[k].host, x->known.host))
+			return true;
+	return false;
+}
+
+static bool is_same_host(const struct mk_generation *a, const struct mk_generation *b)
+{
+	return mk_streq(a->host, b->host) && mk_streq(a->server, b->server);
+}
+
+/* Returns the connection's generation. A host that can't store it, as with a full disk, is still used. */
+static int64_t adopt(struct choice *x)
+{
+	struct primary *p = x->primary;
+	struct mk_generation g = { .number = x->state.stored.number };
+	bool is_behind = g.number < x->known.number, is_stored = true;
+
+	memcpy(g.host, x->best->host, sizeof g.host);
+	memcpy(g.server, x->state.server, sizeof g.server);
+	/* Nodes may use different hosts of one database for good, so a row that names another is no change. */
+	if (is_behind || g.number == 0 ||
+	    (!is_same_host(&g, &x->known) && !is_same_host(&g, &x->state.stored))) {
+		g.number = 1 + (is_behind ? x->known.number : g.number);
+		is_stored = x->state.has_table && p->ops->store(x->conn, &g);
+	}
+	pthread_mutex_lock(&p->lock);
+	if (is_behind && p->warned_at != x->known.number) {
+		p->warned_at = x->known.number;
+		mk_log(p->inst, MK_WARN, "the database has older data than this server has seen; it was "
+			"restored, has lost commits, or is a former primary", "host=%s generation=%lld "
+			"expected=%lld", g.host, (long long)x->state.stored.number, (long long)p->warned_at);
+	}
+	if (!is_stored) {
+		g.number = x->known.number;
+	} else if (g.number > p->known.number || (g.number == p->known.number &&
+	           (p->current.host[0] == '\0' || !is_same_host(&g, &p->known)))) {
+		if (p->known.number != 0 && !mk_streq(g.host, p->known.host))
+			mk_log(p->inst, MK_NOTICE, "another database host is used from now on",
+				"host=%s before=%s", g.host, p->known.host);
+		p->known = g;
+		p->number = g.number;
+		mk_generation_save(p->conf, p->database, &g);
+	}
+	if (g.number == p->known.number)
+		p->current = *x->best;
+	pthread_mutex_unlock(&p->lock);
+	return g.number;
+}
+
+static int64_t use_best(struct choice *x)
+{
+	struct primary *p = x->primary;
+	enum mk_outdated answer = MK_OUTDATED_ACCEPTED;
+
+	if (is_superseded(x)) {
+		pthread_mutex_lock(&p->lock);
+		/* Another thread may just have used up the operator's acceptance. */
+		if (!mk_streq(p->known.host, x->best->host))
+			answer = mk_generation_outdated(p->conf, p->database, x->best->host);
+		pthread_mutex_unlock(&p->lock);
+	}
+	if (answer != MK_OUTDATED_REFUSED)
+		return answer == MK_OUTDATED_ACCEPTED && !p->is_dry_run ? adopt(x) : x->known.number;
+	snprintf(x->reason, sizeof x->reason, "%.64s has outdated data; bring back %.64s, or give up the "
+		"newer data with 'meerkatctl storage accept-host'", x->best->host, x->known.host);
+	return -MK_EAGAIN;
+}
+
+int64_t primary_connect(struct primary *p, struct mk_backend_conn *c, char reason_out[256])
+{
+	struct choice *x = mk_alloc(sizeof *x);
+
+	x->primary = p;
+	x->conn = c;
+	x->error = -MK_EAGAIN;
+	find_places(p, p->hosts, &x->places);
+	pthread_mutex_lock(&p->lock);
+	struct place current = p->current;
+	x->known = p->known;
+	pthread_mutex_unlock(&p->lock);
+	find_best(x, &current);
+	int64_t r = x->best != NULL ? use_best(x) : x->error;
+	if (r < 0) {
+		disconnect(x);
+		memcpy(reason_out, x->reason, sizeof x->reason);
+		pthread_mutex_lock(&p->lock);
+		p->current.host[0] = '\0';
+		pthread_mutex_unlock(&p->lock);
+	}
+	mk_free(x);
+	return r;
+}
+
+/* ---- meerkatctl check ---------------------------------------------------------------------- */
+
+/* One address of a name is enough, since a server may listen only for IPv4. */
+static void audit_one(struct primary *p, struct mk_backend_conn *c, struct audit *a, const char *host)
+{
+	struct places *places = mk_alloc(sizeof *places);
+	struct host_state s = { 0 };
+	int64_t expected = p->number;
+	bool answers = false;
+
+	find_places(p, host, places);
+	for (unsigned k = 0; k < places->n; k++) {
+		s = (struct host_state){ 0 };
+		bool takes_writes = p->ops->open(c, &places->v[k], &s) == 0;
+
+		answers |= takes_writes || s.is_standby;
+		if (!takes_writes)
+			continue;
+		p->ops->close(c);
+		if (s.stored.number < expected)
+			audit_warn(a, "make it a standby of the current primary; if that is lost for good, "
+				"run 'meerkatctl storage accept-host'",
+				"its host %s takes writes, but has outdated data", host);
+	}
+	if (!answers)
+		audit_host_failed(a, host, s.reason);
+	mk_free(places);
+}
+
+void primary_audit(struct primary *p, struct mk_backend_conn *c, struct audit *a)
+{
+	char host[256];
+
+	for (const char *list = p->hosts; audit_next_host(a, &list, host, sizeof host);)
+		audit_one(p, c, a, host);
+}
