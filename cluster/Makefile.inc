@@ -43,6 +43,7 @@ EXTRA_DIST += cluster/replica/README.md
 libcluster_a_SOURCES += cluster/adapter/counts.c cluster/adapter/counts.h \
 	cluster/adapter/isolation.c cluster/adapter/isolation.h
 libcluster_a_SOURCES += cluster/node/promise.c cluster/node/promise.h
+libcluster_a_SOURCES += cluster/node/proof.c cluster/node/proof.h
 libcluster_a_SOURCES += cluster/node/lease.c cluster/node/lease_row.c cluster/node/lease_row.h \
 	cluster/node/visible.c
 include cluster/lease/Makefile.inc

@@ -52,7 +52,7 @@ struct link {
 	bool is_open;
 	char name[MK_NODE_NAME_MAX + 1];
 	uint64_t epoch;
-	uint32_t serial;
+	uint32_t serial, minor;
 };
 
 struct mk_mesh {
@@ -316,6 +316,7 @@ static void open_link(struct link *l, const struct mk_who *who, uint32_t minor)
 
 	memcpy(l->name, who->name.p, who->name.n);
 	l->epoch = who->epoch;
+	l->minor = minor;
 	old = link_with(m, l->name, MK_LINK_CONTROL);
 	/* A data link requires a control link to the same process. */
 	if (l->kind == MK_LINK_DATA &&
@@ -358,6 +359,16 @@ static uint32_t own_minor(const struct mk_mesh *m)
 	return m->conf.lease_received != NULL ? MK_WIRE_MINOR : MK_LEASES_SINCE - 1;
 }
 
+static bool uses_proofs(const struct mk_mesh *m, uint32_t minor)
+{
+	return m->conf.verify != NULL && minor >= MK_PROOFS_SINCE;
+}
+
+static enum mk_refusal verify(const struct mk_mesh *m, const struct mk_who *who, uint32_t minor)
+{
+	return uses_proofs(m, minor) && who->epoch != m->epoch ? m->conf.verify(who) : MK_REFUSED_NOT;
+}
+
 static void on_hello(struct link *l, int r)
 {
 	struct mk_mesh *m = l->mesh;
@@ -373,11 +384,14 @@ static void on_hello(struct link *l, int r)
 		out->refusal = MK_REFUSED_VERSION;
 	else if (memcmp(in->cluster, m->conf.cluster, MK_CLUSTER_ID) != 0)
 		out->refusal = MK_REFUSED_CLUSTER;
-	else if (mk_str_eqz(in->who.name, m->name)) {
+	else
+		out->refusal = verify(m, &in->who, in->minor_max);
+	if (out->refusal == MK_REFUSED_NOT && mk_str_eqz(in->who.name, m->name)) {
 		out->refusal = in->who.epoch == m->epoch ? MK_REFUSED_SELF : MK_REFUSED_NAME;
 		known = m->epoch;
-	} else
+	} else if (out->refusal == MK_REFUSED_NOT) {
 		out->refusal = mk_members_judge(m->members, &in->who, &known);
+	}
 	out->type = MK_FRAME_HELLO_ACK;
 	out->minor = in->minor_max < own_minor(m) ? in->minor_max : own_minor(m);
 	out->who = mk_mesh_self(m);
@@ -399,6 +413,9 @@ static void on_refused(struct link *l, enum mk_refusal why, uint64_t known)
 
 	if (why != p->refusal && why != MK_REFUSED_SELF)
 		m->conf.refused(m->conf.arg, p->address, why);
+	/* Reading a proof takes only a moment. */
+	if (why != p->refusal && why == MK_REFUSED_UNPROVEN)
+		p->backoff = 0;
 	p->refusal = why;
 	end(l);
 	if (why == MK_REFUSED_SELF)
@@ -417,6 +434,18 @@ static void on_refused(struct link *l, enum mk_refusal why, uint64_t known)
 	}
 }
 
+/* The verdict of both sides, after a HELLO_ACK. */
+static enum mk_refusal verify_answer(const struct mk_mesh *m, const struct mk_control *in)
+{
+	enum mk_refusal ours = verify(m, &in->who, in->minor);
+
+	if (in->refusal != MK_REFUSED_CLUSTER && in->refusal != MK_REFUSED_UNPROVEN)
+		return ours;
+	if (uses_proofs(m, in->minor))
+		m->conf.doubted(in->who.epoch, in->refusal);
+	return in->refusal;
+}
+
 static void on_hello_ack(struct link *l, int r)
 {
 	struct mk_mesh *m = l->mesh;
@@ -433,7 +462,10 @@ static void on_hello_ack(struct link *l, int r)
 	}
 	memset(l->target->name, 0, sizeof(l->target->name));
 	memcpy(l->target->name, in->who.name.p, in->who.name.n);
-	if (in->refusal != MK_REFUSED_NOT)
+	enum mk_refusal doubt = verify_answer(m, in);
+	if (doubt != MK_REFUSED_NOT)
+		on_refused(l, doubt, 0);
+	else if (in->refusal != MK_REFUSED_NOT)
 		on_refused(l, in->refusal, in->known_epoch);
 	else if (in->minor < MK_WIRE_MINOR_MIN || in->minor > MK_WIRE_MINOR ||
 	         mk_str_eqz(in->who.name, m->name) ||
@@ -459,12 +491,14 @@ static void on_changed(void *arg, const struct mk_member *member, enum mk_member
 /* ---- frames ------------------------------------------------------------------ */
 
 /* The peer has links to the listed nodes: dial those that this node lacks. */
-static void on_alive(struct mk_mesh *m)
+static void on_alive(struct mk_mesh *m, uint32_t minor)
 {
 	for (uint32_t k = 0; k < m->in.list_n; k++) {
 		const struct mk_who *who = &m->in.list[k];
 		const struct target *p = target_with(m, who->name, MK_LINK_CONTROL);
 
+		if (uses_proofs(m, minor))
+			m->conf.vouched(who->epoch);
 		if (mk_str_eqz(who->name, m->name) || who->address.n == 0 ||
 		    (p == NULL && m->targets_n >= 2 * MK_NODES_MAX) ||
 		    (p != NULL && link_with(m, p->name, MK_LINK_CONTROL) != NULL))
@@ -493,7 +527,7 @@ static void on_frame(struct link *l, const struct mk_frame *f)
 			m->conf.received(m->conf.arg, l->name, &m->in);
 	} else {
 		if (r == 0 && m->in.type == MK_FRAME_ALIVE)
-			on_alive(m);
+			on_alive(m, l->minor);
 		mk_members_receive(m->members, mk_strz(l->name), r == 0 ? &m->in : NULL);
 		if (r == 0 && m->in.type == MK_FRAME_LEASE && m->conf.lease_received != NULL &&
 		    !m->conf.lease_received(m->conf.arg, l->name, l->epoch, m->in.bytes))

@@ -55,6 +55,16 @@ struct mk_mesh_conf {
 	bool (*lease_received)(void *arg, const char *name, uint64_t epoch, struct mk_str message);
 	/* True if that process may have a data link and channels. Without it, each member may. */
 	bool (*admits)(void *arg, const char *name, uint64_t epoch);
+
+	/*
+	 * All three or none; only for peers from MK_PROOFS_SINCE on. Whether that process shares the
+	 * database: MK_REFUSED_NOT, _CLUSTER or _UNPROVEN. Until it does, nothing that it says is obeyed.
+	 */
+	enum mk_refusal (*verify)(const struct mk_who *who);
+	/* A peer has a link to that process. */
+	void (*vouched)(uint64_t epoch);
+	/* That process has answered MK_REFUSED_CLUSTER or _UNPROVEN. */
+	void (*doubted)(uint64_t epoch, enum mk_refusal why);
 };
 
 struct mk_mesh;

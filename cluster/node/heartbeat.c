@@ -16,6 +16,7 @@
 #include <meerkat/log.h>
 #include "cluster/node/id.h"
 #include "cluster/node/inner.h"
+#include "cluster/node/lease_row.h"
 #include "cluster/node/pipe.h"
 #include "cluster/node/state.h"
 #include "store/shared.h"
@@ -267,6 +268,14 @@ static bool is_listening(const char *address)
 	return false;
 }
 
+/* Otherwise the former peers may be those of the machine from which this one was copied. */
+static bool had_only_older_nodes(struct mk_store *st)
+{
+	struct mk_rows ids;
+
+	return mk_lease_row_is_missing(st) && read_rows(st, "*", &ids) && ids.n != 0;
+}
+
 /* A former node still has the addresses of its peers. */
 static int probe_former_peers(const char *data_dir, struct mk_diag *d)
 {
@@ -309,7 +318,7 @@ int mk_node_check_alone(const struct mk_config *c, struct mk_diag *d)
 		return r;
 	st = mk_store_new();
 	r = watch_rows(st, d);
-	if (r == 0 && own.number == 0 && mk_stores_are_shared(NULL))
+	if (r == 0 && own.number == 0 && mk_stores_are_shared(NULL) && had_only_older_nodes(st))
 		r = probe_former_peers(c->data_dir, d);
 	mk_store_job_end(st);
 	mk_store_free(&st);

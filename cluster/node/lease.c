@@ -13,6 +13,7 @@
 #include "cluster/node/inner.h"
 #include "cluster/node/lease_row.h"
 #include "cluster/node/local.h"
+#include "cluster/node/proof.h"
 #include "loop/pause.h"
 #include "main/notify.h"
 #include "main/rejoin.h"
@@ -55,7 +56,9 @@ static bool is_reachable(void *arg, const char *name, uint64_t process)
 	const struct mk_member *m = mk_members_find(mk_mesh_members(mk_local.mesh), mk_strz(name));
 
 	(void)arg;
-	return m != NULL && m->epoch == process && mk_member_is_visible(m) && !mk_node_is_older(name);
+	if (m == NULL || m->epoch != process || !mk_member_is_visible(m))
+		return mk_proof_is_awaited_by(process);
+	return !mk_node_is_older(name);
 }
 
 static void on_stored(const struct mk_lease_row *row)

@@ -23,6 +23,9 @@ void mk_lease_row_access(const struct mk_lease *l, const struct mk_view *next, u
 bool mk_lease_row_remember(const struct mk_lease_memory *memory);
 /* Marks a process as gone in the row, in a job. The last node to stop has no peer that would. */
 void mk_lease_row_mark_gone(uint64_t process, unsigned flags);
+/* Runs another job on the row's thread, which goes on during a pause. Control thread. */
+struct mk_job;
+void mk_lease_row_submit(struct mk_job *j);
 /* After a restore, for which all nodes have stopped: empties the view. */
 enum mk_store_status mk_lease_row_reset(struct mk_store *st);
 /* True if storage answers that no node has ever written the view. Blocks. */

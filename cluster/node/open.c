@@ -13,6 +13,7 @@
 #include "cluster/node/heartbeat.h"
 #include "cluster/node/id.h"
 #include "cluster/node/local.h"
+#include "cluster/node/proof.h"
 #include "cluster/node/tunnels.h"
 #include "store/store.h"
 #include "base/ban.h"
@@ -200,6 +201,7 @@ static int open_shared(const struct mk_config *c, struct mk_diag *d)
 		r = id = mk_node_id_of(st, c->cluster.name);
 	if (r >= 0) {
 		mk_uid_set_node((unsigned)id);
+		mk_proof_open(st, id);
 		r = mk_heartbeat_start(st, &c->cluster, id);
 	}
 	mk_store_free(&st);

@@ -8,6 +8,7 @@
 #include "base/metric.h"
 #include "cluster/node/crash.h"
 #include "cluster/node/local.h"
+#include "cluster/node/proof.h"
 #include "base/ban.h"
 
 static int peer_of(void *arg, const char *name)
@@ -97,6 +98,7 @@ static void on_greeted(void *arg, const char *name, uint64_t epoch, uint32_t min
 
 	(void)arg;
 	mk_local.trouble[0] = '\0';
+	mk_proof_linked(epoch);
 	if (k >= 0)
 		mk_local.peer[k].is_older = minor < MK_LEASES_SINCE;
 	if (minor >= MK_LEASES_SINCE)
@@ -137,7 +139,7 @@ static void on_refused(void *arg, const char *address, enum mk_refusal why)
 		reasons[why] : "it gives a reason that this version does not know";
 
 	(void)arg;
-	if (why == MK_REFUSED_NOT || why == MK_REFUSED_SELF)
+	if (why == MK_REFUSED_NOT || why == MK_REFUSED_SELF || why == MK_REFUSED_UNPROVEN)
 		return;
 	mk_log(NULL, why == MK_REFUSED_EPOCH ? MK_NOTICE : MK_ERROR, "a node refuses this one",
 		"address=%s reason=%s", address, text);
@@ -212,6 +214,9 @@ void mk_node_wire_mesh(struct mk_mesh_conf *c)
 	c->greeted = on_greeted;
 	c->lease_received = on_lease;
 	c->admits = admits;
+	c->verify = mk_proof_verify;
+	c->vouched = mk_proof_vouch;
+	c->doubted = mk_proof_doubted;
 }
 
 /* ---- events of the directory and the homes -------------------------------------- */

@@ -28,6 +28,7 @@ enum mk_refusal {
 	MK_REFUSED_NAME,               /* a live process has its name */
 	MK_REFUSED_EPOCH,              /* its epoch is older than known_epoch   */
 	MK_REFUSED_FULL,               /* there are MK_NODES_MAX nodes          */
+	MK_REFUSED_UNPROVEN,           /* not known yet to share the database (node/proof.h) */
 	MK_REFUSED_LAST = 255,         /* newer nodes may have more reasons     */
 };
 

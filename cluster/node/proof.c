@@ -1,0 +1,162 @@
+/*
+ * node/proof.c - stores this process's proof that it shares the database, and verifies those of others
+ */
+#include "cluster/node/proof.h"
+
+#include <meerkat/full.h>
+#include <meerkat/log.h>
+#include "cluster/node/id.h"
+#include "cluster/node/lease_row.h"
+#include "cluster/node/local.h"
+#include "store/store.h"
+#include "base/ban.h"
+
+#define SCOPE "*process"               /* number: -1 - the node's id; name: the epoch */
+#define PROCESSES (4 * MK_NODES_MAX)
+/* These grow with the timeout factor. */
+#define MISSING_TIME INT64_C(3000000)  /* for storing a proof again that the database has lost */
+#define AWAITED_TIME INT64_C(5000000)  /* longer than the pause between two dials */
+
+struct process {
+	uint64_t epoch;
+	mk_usec used_at;
+	mk_usec missing_since;         /* 0: its proof has not been asked for   */
+	mk_usec awaits_until;
+	bool is_proven, is_foreign;
+};
+
+/* The result of one access. */
+struct proofs { mk_usec began; uint32_t n; uint64_t epoch[MK_NODE_IDS]; };
+
+static struct {
+	int64_t number;                /* of this node's row                    */
+	bool is_busy;
+	struct proofs stored;
+	struct process process[PROCESSES];
+} here;
+
+/* ---- the rows ------------------------------------------------------------------------ */
+
+static bool has_proof(const struct proofs *p, uint64_t epoch)
+{
+	for (uint32_t k = 0; k < p->n; k++)
+		if (p->epoch[k] == epoch)
+			return true;
+	return false;
+}
+
+/* Reads all proofs, and stores that of this process if it is missing. *out is untouched after a failure. */
+static void exchange(struct mk_store *st, uint64_t own, struct proofs *out)
+{
+	const struct mk_range range = { .size = sizeof range, .limit = MK_NODE_IDS };
+	const struct mk_value row[] = { mk_textz(SCOPE), mk_int(here.number),
+		mk_textz(mk_arena_printf(mk_store_arena(st), "%lld", (long long)own)) };
+	struct mk_rows rows = { 0 };
+	mk_usec began = mk_now_usec();
+	int64_t epoch;
+
+	if (mk_query(st, &mk_node_id_table, row, &range, &rows) > MK_STORE_NOTFOUND)
+		return;
+	out->began = began;
+	out->n = 0;
+	for (uint32_t k = 0; k < rows.n; k++)
+		if (mk_parse_int(mk_value_str(&rows.row[k].v[2]), INT64_MIN, INT64_MAX, &epoch) == 0)
+			out->epoch[out->n++] = (uint64_t)epoch;
+	if (has_proof(out, own))
+		return;
+	mk_reserve_begin();
+	mk_put(st, &mk_node_id_table, row, MK_ANY);
+	mk_reserve_end();
+}
+
+void mk_proof_open(struct mk_store *st, int node_id)
+{
+	here.number = -1 - node_id;
+	exchange(st, mk_local.epoch, &here.stored);
+}
+
+struct access { struct mk_job job; struct mk_msg msg; uint64_t own; struct proofs found; };
+
+static void end_access(struct mk_msg *m)
+{
+	struct access *a = MK_CONTAINER(m, struct access, msg);
+
+	if (a->found.began != 0)
+		here.stored = a->found;
+	here.is_busy = false;
+	mk_free(a);
+}
+
+static void run_access(struct mk_job *j, void *st)
+{
+	struct access *a = MK_CONTAINER(j, struct access, job);
+
+	mk_store_ignore_pause(st);
+	exchange(st, a->own, &a->found);
+	mk_store_job_end(st);
+	a->msg.fn = end_access;
+	if (!mk_node_post(&a->msg))
+		mk_free(a);
+}
+
+static void refresh(void)
+{
+	if (here.is_busy)
+		return;
+	struct access *a = mk_alloc(sizeof *a);
+
+	here.is_busy = true;
+	a->own = mk_local.epoch;
+	a->job.run = run_access;
+	mk_lease_row_submit(&a->job);
+}
+
+/* ---- other processes ----------------------------------------------------------------- */
+
+/* A new one replaces the entry that was used least recently. */
+static struct process *process_of(uint64_t epoch)
+{
+	struct process *found = here.process;
+
+	for (struct process *p = here.process; p < here.process + PROCESSES && found->epoch != epoch; p++)
+		if (p->epoch == epoch || p->used_at < found->used_at)
+			found = p;
+	if (found->epoch != epoch)
+		*found = (struct process){ .epoch = epoch };
+	found->used_at = mk_now_usec();
+	return found;
+}
+
+enum mk_refusal mk_proof_verify(const struct mk_who *who)
+{
+	struct process *p = process_of(who->epoch);
+
+	/* A member needs no database to open its links again. */
+	p->is_proven |= mk_view_find(mk_lease_view(mk_local.lease), who->epoch) >= 0 ||
+		has_proof(&here.stored, who->epoch);
+	if (p->is_proven)
+		return MK_REFUSED_NOT;
+	if (p->missing_since == 0)
+		p->missing_since = p->used_at;
+	if (!p->is_foreign && here.stored.began - p->missing_since > MISSING_TIME * mk_local.timeout_factor) {
+		p->is_foreign = true;
+		mk_log(NULL, MK_WARN, "a process with this cluster's credentials uses another database, and "
+			"is refused", "node=%.*s address=%.*s", (int)who->name.n, who->name.p,
+			(int)who->address.n, who->address.p);
+	}
+	refresh();
+	return p->is_foreign ? MK_REFUSED_CLUSTER : MK_REFUSED_UNPROVEN;
+}
+
+void mk_proof_vouch(uint64_t process) { process_of(process)->is_proven = true; }
+
+void mk_proof_doubted(uint64_t process, enum mk_refusal why)
+{
+	process_of(process)->awaits_until =
+		why == MK_REFUSED_UNPROVEN ? mk_now_usec() + AWAITED_TIME * mk_local.timeout_factor : 0;
+	refresh();
+}
+
+bool mk_proof_is_awaited_by(uint64_t process) { return mk_now_usec() < process_of(process)->awaits_until; }
+
+void mk_proof_linked(uint64_t process) { process_of(process)->awaits_until = 0; }
