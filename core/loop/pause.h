@@ -24,7 +24,5 @@ bool mk_pause_wait(mk_usec until);
 void mk_pause_never_block(void);
 /* True on a thread while it makes a write that mk_write_deadline limits. */
 extern _Thread_local bool mk_write_needs_lease;
-/* For how long this worker has been paused in all. */
-extern _Thread_local mk_usec mk_worker_paused_usec;
 
 #endif

@@ -167,14 +167,6 @@ static void wait_for_kick(struct mk_worker *w, int ms)
 		mk_mailbox_unkick(&w->mailbox);
 }
 
-_Thread_local mk_usec mk_worker_paused_usec;
-
-static void wait_paused(struct mk_worker *w, bool may_wait)
-{
-	mk_poll_wait(&w->poll, may_wait && mk_server_is_paused() ? -1 : 0);
-	mk_worker_paused_usec += mk_now_usec() - w->now;
-}
-
 /* Whether there was anything to do but events. */
 static bool turn(struct own *o, bool may_wait)
 {
@@ -191,7 +183,7 @@ static bool turn(struct own *o, bool may_wait)
 	if (MK_UNLIKELY(hears == NOTHING))
 		wait_for_kick(w, may_wait ? -1 : 0);
 	else if (MK_UNLIKELY(w->poll.is_paused))
-		wait_paused(w, may_wait);
+		mk_poll_wait(&w->poll, may_wait && mk_server_is_paused() ? -1 : 0);
 	else if (MK_UNLIKELY(delays_input))
 		wait_for_kick(w, may_wait ? 1 : 0);
 	else

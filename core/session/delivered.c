@@ -7,7 +7,6 @@
 
 #include <meerkat/delivery.h>
 
-#include "loop/pause.h"
 #include "loop/worker.h"
 #include "xml/pack.h"
 #include "base/ban.h"
@@ -26,7 +25,7 @@ enum {
 
 struct entry {
 	int64_t uid;
-	uint32_t until;                /* by now_s, or PINNED                   */
+	uint32_t until;                /* in seconds of the worker's clock, or PINNED */
 	uint8_t given;                 /* forms                                 */
 	uint8_t queued;                /* those of them that no longer wait in a job or a backlog */
 };
@@ -40,8 +39,7 @@ struct record {
 
 static _Thread_local struct mk_map records;
 
-/* Entries don't age while the node is paused, because the replay of a takeover comes only afterwards. */
-static uint32_t now_s(void) { return (uint32_t)((mk_self->now - mk_worker_paused_usec) / 1000000); }
+static uint32_t now_s(void) { return (uint32_t)(mk_self->now / 1000000); }
 static uint8_t form_of(const struct mk_stanza *s) { return s->flags & MK_STANZA_STORABLE ? STORABLE : COPY; }
 
 /* ---- records ------------------------------------------------------------------------- */

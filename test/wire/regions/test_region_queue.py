@@ -424,7 +424,7 @@ def test_a_room_message_comes_once_if_the_node_with_the_queue_is_lost(person, is
     """Its backup node replays the backlog that it was passing on. is_paused: only after a long wait."""
     def prepare(s):
         if s.cluster:
-            s.config["cluster"]["takeover_wait"] = "70s"
+            s.config["cluster"]["takeover_wait"] = "30s"
             sim.set_delay(int(s.config["cluster"]["address"].split(":")[1]), 0.02)
     with Regions(2, nodes={"us": 3}, prepare=prepare) as regions:
         nodes = regions.nodes_of("us")
@@ -447,7 +447,7 @@ def test_a_room_message_comes_once_if_the_node_with_the_queue_is_lost(person, is
             freeze(s.pid)
         for s in lost:
             s.kill()
-        time.sleep(75 if is_paused else 5)
+        time.sleep(45 if is_paused else 5)
         room.say(alice, "end")
         while got[-1] != "end":
             got.append(text(bob.until(lambda e: text(e, "body")), "body"))
