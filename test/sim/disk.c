@@ -186,6 +186,8 @@ long disk_call(struct call *c)
 		return change_file(c, a[2]);
 	case SYS_fsync: case SYS_fdatasync: case SYS_msync:
 		yield_as(STALLED, world->now + 50 * US + roll_duration(&world->disk_rng, world->max_sync));
+		while (c->nr != SYS_msync && is_hit(DISK_HANGS, a[0], ""))
+			yield_as(STALLED, world->now + 100000 * US);
 		return c->nr != SYS_msync && is_hit(DISK_ERRORS, a[0], "") ? -EIO : pass(c);
 	case SYS_openat:
 		return a[2] & O_CREAT ? create(c, a[0], (const char *)a[1]) : UNHANDLED;

@@ -24,6 +24,7 @@ class Disk(enum.IntEnum):
     READ_ERRORS = 2     # reads fail with EIO
     FULL = 3            # new files and new blocks fail with ENOSPC
     SHORT_WRITES = 4    # a write takes only a part of its bytes
+    HANGS = 5           # syncs return only after the repair
 
 
 def is_active() -> bool:
