@@ -16,7 +16,7 @@
 #include "base/ban.h"
 
 #define SERVICE "reconcile"            /* handlers are registered as services   */
-#define MOVED   "reconcile"            /* message: the entity moved before its visit */
+#define MOVED   "reconcile"            /* message: visit this entity            */
 enum {
 	VERSION = 1,
 	TICK_MS = 100,
@@ -205,18 +205,16 @@ int mk_reconcile_job(struct mk_reconcile *r, void (*work)(struct mk_inst *i, str
 	return IN_JOB;
 }
 
-/* A drain may have taken the entity to another node, together with its outdated state. */
-static void tell_new_home(const struct visit *v)
+void mk_reconcile_at_home(const struct mk_jid *entity, uint32_t causes, int64_t age_ms)
 {
 	struct mk_buf b = { 0 };
-	int64_t age_ms = mk_wall_ms() - v->event.since_ms;
 
-	if (!mk_adapter_is_drained() || !mk_cluster_is_open(v->todo.jid))
+	if (!mk_cluster_is_open(entity))
 		return;
-	mk_field_add_int(&b, v->event.causes);
+	mk_field_add_int(&b, causes);
 	mk_field_add_int(&b, (uint64_t)(age_ms > 0 ? age_ms : 0));
 	mk_cluster_tell(NULL, &(struct mk_cluster_msg){ .size = sizeof(struct mk_cluster_msg),
-		.version = VERSION, .name = MOVED, .node = MK_CLUSTER_HOME, .about = v->todo.jid,
+		.version = VERSION, .name = MOVED, .node = MK_CLUSTER_HOME, .about = entity,
 		.bytes = { b.p, b.n } });
 	mk_buf_free(&b);
 }
@@ -227,7 +225,9 @@ static void visit_begin(struct mk_parcel *p, struct mk_entity *e)
 
 	mk_parcel_free(p);
 	if (e == NULL || mk_cluster_home(e->jid) != MK_CLUSTER_HERE) {
-		tell_new_home(v);
+		/* A drain may have taken the entity to another node, together with its outdated state. */
+		if (mk_adapter_is_drained())
+			mk_reconcile_at_home(v->todo.jid, v->event.causes, mk_wall_ms() - v->event.since_ms);
 		visit_end(v);
 		return;
 	}

@@ -13,6 +13,7 @@
 
 #include <meerkat/async.h>
 #include <meerkat/compact.h>
+#include <meerkat/reconcile.h>
 
 #include "offline.h"
 #include "workarounds.h"
@@ -429,6 +430,7 @@ static enum mk_verdict keep(struct mk_inst *i, struct mk_ev_stanza *ev, bool is_
 enum mk_verdict keep_behind(struct mk_inst *i, struct mk_ev_stanza *ev)
 {
 	empty_forget(ev->to);
+	mk_reconcile_when_stored(ev->to);
 	return keep(i, ev, true);
 }
 
@@ -458,6 +460,7 @@ enum mk_verdict keep_failed(struct mk_inst *i, struct mk_ev_stanza *ev)
 		return MK_NEXT;
 	if (is_for_later(ev->stanza)) {
 		empty_forget(ev->to);
+		mk_reconcile_when_stored(ev->to);
 		deliver_later(i, ev);
 		svc = mk_service_get(i, "archive", 1, &inst);
 		if (svc == NULL || !svc->is_waiting(inst, ev->to, mk_stanza_uid(ev->stanza)))
@@ -659,6 +662,7 @@ void batch_start(struct batch *b)
 {
 	b->mark = keep_mark(b->account);
 	empty_forget(b->account);
+	mk_reconcile_when_stored(b->account);
 	mk_entity_hold(b->entity);
 	mk_job(b->inst, batch_store, batch_stored, b);
 }

@@ -548,18 +548,21 @@ static void prepare(struct mk_inst *i, struct mk_session *s)
 	mk_entity_post(i, mk_entity_jid(e), begin_soon, mk_session_ref(s), drop_session);
 }
 
-/* A node of a release without leases may have stored messages while the account was online here. */
+/* Another node may have stored messages while the account was online here. */
 static int reconcile(struct mk_inst *i, struct mk_reconcile *r)
 {
 	struct mk_session *s = somebody(r->entity);
 
+	/* A delivery that is under way may have read its last page already. */
+	if (s != NULL && delivery_of(r->entity) != NULL)
+		return -MK_EAGAIN;
 	if (s != NULL)
 		prepare(i, s);
 	return 0;
 }
 
-static const struct mk_reconcile_ops reconcile_ops = { sizeof reconcile_ops, MK_RECONCILE_CUT_OFF,
-	MK_RECONCILE_CONTENT, reconcile };
+static const struct mk_reconcile_ops reconcile_ops = { sizeof reconcile_ops,
+	MK_RECONCILE_CUT_OFF | MK_RECONCILE_STORED, MK_RECONCILE_CONTENT, reconcile };
 
 void deliver_later(struct mk_inst *i, const struct mk_ev_stanza *ev)
 {

@@ -38,6 +38,8 @@ enum mk_reconcile_cause {
 	 * unannounced. Now it can be asked again, and it raises this event, too. No message was lost. */
 	MK_RECONCILE_REGION_BACK = 32,
 	MK_RECONCILE_REGIONS = 48,
+	/* Since 1.70: another node has stored something for this account (mk_reconcile_when_stored). */
+	MK_RECONCILE_STORED = 64,
 };
 
 /* Only the server makes one. */
@@ -87,6 +89,13 @@ MK_API int64_t mk_cluster_detection_ms(void);
 MK_API int mk_reconcile_job(struct mk_reconcile *r,
 	void (*work)(struct mk_inst *i, struct mk_store *st, void *data),
 	int (*done)(struct mk_inst *i, struct mk_reconcile *r, void *data), void *data);
+
+/*
+ * Since 1.70. Call it when you store something for an account, by mk_append or in a job that holds it. If
+ * storage is slow, the account may open on another node and read too early. That node then gets
+ * MK_RECONCILE_STORED after the write. On the account's worker.
+ */
+MK_API void mk_reconcile_when_stored(const struct mk_jid *account);
 
 /* Since 1.64, for the plugin that connects regions: raises the event on this node. Any thread. */
 MK_API void mk_reconcile_raise(uint32_t causes, int64_t since_ms);
