@@ -3,7 +3,7 @@ noinst_LIBRARIES += libcluster.a
 libcluster_a_SOURCES = cluster/env.h cluster/node/health.c cluster/node/health.h \
 	cluster/directory/directory.c cluster/directory/directory.h cluster/directory/share.c \
 	cluster/directory/share.h cluster/home/home.c cluster/home/home.h \
-	cluster/adapter/late_writes.c \
+	cluster/adapter/bad_disk.c cluster/adapter/drain.h cluster/adapter/late_writes.c \
 	cluster/adapter/drain.c cluster/adapter/homes.c cluster/adapter/adapter.h cluster/adapter/move.c \
 	cluster/adapter/invalidate.c cluster/adapter/nodes.c cluster/adapter/init.c cluster/adapter/forward.c \
 	cluster/adapter/stanza_frames.c \

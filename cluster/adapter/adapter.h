@@ -116,7 +116,7 @@ void mk_adapter_move_begin(void);
 
 /* drain.c */
 extern const struct mk_command *const mk_adapter_commands[];      /* ends with NULL */
-bool mk_adapter_is_drained(void);         /* true once a drain has begun; any thread */
+bool mk_adapter_is_drained(void);         /* true during a drain; any thread */
 /* public_address: the setting, or NULL. */
 void mk_adapter_drain_begin(const char *public_address);
 /* The addresses of peers are known only during a drain. */

@@ -1,22 +1,28 @@
 /*
  * adapter/drain.c - the command `cluster drain`: moves everything to other nodes before this one stops
  *
- * Each worker moves its rooms and then its accounts, a few at a time (move.c), until the process ends.
+ * Each worker moves its rooms and then its accounts, a few at a time (move.c), until the drain ends.
  * Before that, the peers are asked for their public addresses, to which clients are redirected.
+ *
+ * If no node can take them, as when all drain at once, the sessions end, so that their messages are stored.
+ * The rooms then stay until the stop.
  */
-#include "cluster/adapter/adapter.h"
+#include "cluster/adapter/drain.h"
 
 #include <poll.h>
 #include <stdio.h>
 #include "cluster/proxy/proxy.h"
 #include "ctl/commands/commands.h"
+#include "ctl/ctl.h"
 #include "loop/worker.h"
 #include "plugin/dispatch.h"
 #include "route/nodes.h"
 #include "session/session.h"
+#include "store/store.h"
 #include "base/ban.h"
 
 #define READY_MS mk_nodes_timeout(500)         /* until all peers know that this is no default owner */
+#define ALONE_MS mk_nodes_timeout(3000)        /* for a peer that is just starting to become ready */
 #define STEP_MS  20
 #define AT_ONCE  10                    /* accounts or rooms of a worker */
 #define WORKERS  256
@@ -31,7 +37,7 @@ enum { VERSION = 1 };
 typedef char address_text[MK_NODE_ADDRESS_MAX + 1];
 static address_text own_address, addresses[MK_NODES_MAX];
 
-static _Atomic bool is_drained;
+static _Atomic bool is_drained, has_closed_accounts;
 static _Atomic bool has_more[WORKERS]; /* that worker has more to move */
 
 bool mk_adapter_is_drained(void) { return atomic_load_explicit(&is_drained, memory_order_relaxed); }
@@ -44,37 +50,59 @@ static bool is_room(const struct mk_entity *e)
 	return false;
 }
 
-struct found { bool wants_rooms; uint32_t n; struct mk_entity *entity[AT_ONCE]; };
+struct found { bool wants_rooms, has_busy; uint32_t n; struct mk_entity *entity[AT_ONCE]; };
 
 static bool collect(struct mk_entity *e, void *arg)
 {
 	struct found *f = arg;
 
+	f->has_busy |= e->held != 0 || e->queue_n != 0;
 	if (f->wants_rooms ? is_room(e) : e->sessions != NULL)
 		f->entity[f->n++] = e;
 	return f->n < AT_ONCE;
 }
 
-static struct here { struct mk_wtimer timer; bool has_begun, has_no_rooms; } *here(void)
+static struct here { struct mk_wtimer timer; mk_usec had_peer; bool has_begun, has_no_rooms; } *here(void)
 {
 	static _Thread_local struct here h;
 
 	return &h;
 }
 
+/* A node that drains is the default owner of an address only if no other node is ready to be. */
+static bool is_alone(void)
+{
+	if (mk_node_look_for(0, &(bool){ false }) != MK_NODE_HERE)
+		here()->had_peer = mk_self->now;
+	return mk_self->now - here()->had_peer >= ALONE_MS * 1000;
+}
+
 static void step(struct mk_wtimer *t)
 {
-	struct found f = { .wants_rooms = !here()->has_no_rooms };
+	const bool closes = is_alone() && mk_waiting_has(MK_WAITING_DRAINED);
+	struct found f = { .wants_rooms = !closes && !here()->has_no_rooms };
 
+	if (!mk_adapter_is_drained()) {
+		*here() = (struct here){ 0 };
+		return;
+	}
 	mk_entities_each(mk_self, collect, &f);
 	for (uint32_t k = 0; k < f.n; k++)
+		mk_entity_keep(f.entity[k]);
+	for (uint32_t k = 0; k < f.n; k++) {
 		if (f.wants_rooms)
 			mk_adapter_move_room(f.entity[k]);
+		else if (closes)
+			mk_adapter_close_account(f.entity[k]);
 		else
 			mk_adapter_move_account(f.entity[k]);
+		mk_entity_unkeep(f.entity[k]);
+	}
 	here()->has_no_rooms = f.wants_rooms == (f.n == 0);
+	if (closes)
+		atomic_store(&has_closed_accounts, true);
 	/* Proxy connections are closed last. */
-	if (!f.wants_rooms && f.n == 0) {
+	if (!f.wants_rooms && f.n == 0 && !(closes && f.has_busy)) {
 		mk_proxies_close_all("system-shutdown");
 		atomic_store(&has_more[mk_self->index], false);
 	}
@@ -85,6 +113,7 @@ static void begin(struct mk_msg *m)
 {
 	mk_free(m);
 	here()->has_begun = true;
+	here()->had_peer = mk_self->now;
 	mk_wtimer_start(&here()->timer, STEP_MS, step);
 }
 
@@ -111,6 +140,7 @@ static void on_addresses(struct mk_inst *i, const struct mk_cluster_reply *r, si
 	(void)i, (void)data;
 	if (r == NULL)
 		return;
+	memset(addresses, 0, sizeof addresses);
 	for (size_t k = 0; k < n; k++)
 		if (r[k].node >= 0 && r[k].err == 0 && r[k].bytes.n <= MK_NODE_ADDRESS_MAX &&
 		    mk_utf8_valid(r[k].bytes.p, r[k].bytes.n))
@@ -138,7 +168,7 @@ void mk_adapter_drain_begin(const char *public_address)
 	mk_cluster_handle(NULL, ADDRESS, VERSION, on_address);
 }
 
-/* ---- the command --------------------------------------------------------------------- */
+/* ---- beginning and ending ------------------------------------------------------------ */
 
 static bool is_done(void)
 {
@@ -149,9 +179,9 @@ static bool is_done(void)
 	return !is_busy;
 }
 
-static void turn_away(void *arg)
+static void turn_away(void *cause)
 {
-	(void)arg;
+	mk_waiting_set(*(enum mk_waiting *)cause, "");
 	mk_server->turn_away();
 	mk_node_retire();
 }
@@ -167,6 +197,30 @@ static void begin_all(void *arg)
 	mk_workers_call(ask_for_addresses, NULL);
 }
 
+bool mk_adapter_drain(enum mk_waiting cause)
+{
+	if (!mk_server->call(turn_away, &cause))
+		return false;
+	if (!mk_adapter_is_drained())
+		poll(NULL, 0, READY_MS);
+	return mk_server->call(begin_all, NULL);
+}
+
+static void end_disk_drain(void *arg)
+{
+	(void)arg;
+	mk_waiting_set(MK_WAITING_DISK, NULL);
+	if (mk_waiting_has(MK_WAITING_DRAINED))
+		return;
+	atomic_store(&is_drained, false);
+	mk_node_end_retirement();
+	mk_server->turn_away();
+}
+
+void mk_adapter_end_disk_drain(void) { mk_server->call(end_disk_drain, NULL); }
+
+/* ---- the command --------------------------------------------------------------------- */
+
 static bool note_peer(void *arg, int node)
 {
 	(void)node;
@@ -175,7 +229,8 @@ static bool note_peer(void *arg, int node)
 }
 
 static const struct mk_arg args_drain[] = {
-	{ "wait", MK_ARG_INT, true, "seconds until the command gives up waiting (600)" }, { 0 }
+	{ "wait", MK_ARG_INT, true, "seconds until the command gives up waiting (600)" },
+	{ "force", MK_ARG_FLAG, true, "also on the last node, which stores its sessions' messages" }, { 0 }
 };
 COMMAND(cluster_drain, "cluster drain", "POST /cluster/drain",
 	"Gives all accounts and rooms to other nodes, before this one is "
@@ -191,19 +246,21 @@ COMMAND(cluster_drain, "cluster drain", "POST /cluster/drain",
 	if (wait_s < 1 || wait_s > 86400)
 		return mk_cmd_fail(c, -MK_EINVAL, "'wait' is a number from 1 to 86400");
 	mk_cluster_each(note_peer, &has_others);
-	if (!has_others)
+	if (!has_others && !(mk_cmd_flag(c, "force") && mk_node_is_running()))
 		return mk_cmd_fail(c, -MK_ENOENT, "there is no other node that could take over");
-	if (!mk_adapter_is_drained()) {
-		if (!mk_server->call(turn_away, NULL))
+	if (!mk_adapter_drain(MK_WAITING_DRAINED))
+		return mk_cmd_fail(c, -MK_ECLOSED, "the server is stopping");
+	while (!is_done()) {
+		if (mk_ctl_is_stopping())
 			return mk_cmd_fail(c, -MK_ECLOSED, "the server is stopping");
-		poll(NULL, 0, READY_MS);
-		if (!mk_server->call(begin_all, NULL))
-			return mk_cmd_fail(c, -MK_ECLOSED, "the server is stopping");
-	}
-	while (!is_done() && mk_now_usec() < until)
+		if (mk_now_usec() >= until)
+			return mk_cmd_fail(c, -MK_ETIMEOUT,
+				"some accounts or rooms are still here; it goes on");
 		poll(NULL, 0, STEP_MS);
-	if (!is_done())
-		return mk_cmd_fail(c, -MK_ETIMEOUT, "some accounts or rooms are still here; it goes on");
+	}
+	if (atomic_load(&has_closed_accounts) && mk_append_flush() != MK_STORE_OK)
+		return mk_cmd_fail(c, -MK_EAGAIN, "storage is unavailable, so some messages are only in this "
+			"node's journal; keep its data folder");
 	m = mk_adapter_move_counts();
 	mk_cmd_row(c);
 	mk_cmd_int(c, "accounts", (int64_t)m.accounts);

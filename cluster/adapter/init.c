@@ -7,6 +7,7 @@
 
 #include "account/account.h"
 #include "cluster/adapter/counts.h"
+#include "cluster/adapter/drain.h"
 #include "cluster/adapter/isolation.h"
 #include "cluster/adapter/reconcile.h"
 #include "cluster/adapter/replicas.h"
@@ -87,6 +88,7 @@ static int mk_adapter_open(const struct mk_config *c, struct mk_diag *d)
 	mk_exchange_start(c);
 	is_open = true;
 	mk_adapter_drain_begin(c->cluster.public_address);
+	mk_bad_disk_init();
 	mk_replicas_init();
 	mk_message_replicas_init(c->cluster.copies);
 	mk_session_replicas_init(c->cluster.session_copies);
@@ -113,6 +115,7 @@ static int mk_adapter_start(struct mk_diag *d)
 	mk_workers_call(inherit_all, NULL);
 	mk_counts_start();
 	mk_workers_call(mk_isolation_start, NULL);
+	mk_workers_call(mk_bad_disk_start, NULL);
 	return mk_node_start(&events, d);
 }
 
@@ -141,6 +144,7 @@ static void mk_adapter_stop(bool is_replaced)
 	mk_heartbeat_stop(is_replaced);
 	if (is_open) {
 		mk_workers_call(mk_isolation_stop, NULL);
+		mk_workers_call(mk_bad_disk_stop, NULL);
 		mk_workers_call(mk_counts_stop, NULL);
 	}
 	mk_node_stop(is_replaced);

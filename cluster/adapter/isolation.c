@@ -23,7 +23,7 @@
 #include "cluster/node/id.h"
 #include "cluster/node/inner.h"
 #include "loop/job.h"
-#include "main/notify.h"
+#include "loop/waiting.h"
 #include "store/store.h"
 #include "base/ban.h"
 
@@ -186,7 +186,7 @@ static void report(const char *missing)
 		return;
 	here.is_refusing = is_refusing;
 	mk_metric_bump(metric(), is_refusing ? 1 : -1);
-	mk_notify(is_refusing ? "STATUS=Not ready: " MK_LOGINS_REFUSED : "STATUS=");
+	mk_waiting_set(MK_WAITING_ISOLATED, is_refusing ? "" : NULL);
 	if (is_refusing)
 		mk_log(NULL, MK_ERROR, MK_LOGINS_REFUSED, "unreachable=%s max_isolation_ms=%lld",
 			missing != NULL ? missing : "", (long long)atomic_load(&limit_ms));

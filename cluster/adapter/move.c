@@ -8,7 +8,7 @@
  * 4. Peers may still send here. This node forwards those stanzas until every worker of every node has sent
  *    MARK and all have arrived. After COMPLETE the successor sorts its queue and continues.
  */
-#include "cluster/adapter/adapter.h"
+#include "cluster/adapter/drain.h"
 
 #include <stdio.h>
 
@@ -341,6 +341,17 @@ static void prepare_account(struct mk_wtimer *t)
 }
 
 void mk_adapter_move_account(const struct mk_entity *e) { begin(e, false, prepare_account); }
+
+void mk_adapter_close_account(struct mk_entity *e)
+{
+	if (mk_adapter_is_leaving(mk_node_fingerprint(e->jid)))
+		return;
+	mk_entity_keep(e);
+	disconnect(e, MK_NODE_NONE);
+	atomic_fetch_add(&failed, e->sessions != NULL);
+	end_sessions(e, MK_CLOSE_KICKED);
+	mk_entity_unkeep(e);
+}
 
 /* ---- all other nodes ----------------------------------------------------------- */
 

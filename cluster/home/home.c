@@ -695,6 +695,8 @@ void mk_homes_retire(struct mk_homes *h)
 		change_readiness(h, false);
 }
 
+void mk_homes_end_retirement(struct mk_homes *h) { h->is_retired = false; }
+
 /* A new process is ready once it has the directory entries of all peers. */
 static void get_ready(struct mk_homes *h, mk_usec now)
 {

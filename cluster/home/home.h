@@ -86,6 +86,8 @@ void mk_homes_settled(struct mk_homes *h, uint64_t ticket);
 void mk_homes_adopt(struct mk_homes *h, uint64_t account);
 /* This node stops being a default owner. */
 void mk_homes_retire(struct mk_homes *h);
+/* It becomes one again, as a new process does. */
+void mk_homes_end_retirement(struct mk_homes *h);
 
 /* Events of the mesh. Pass each to the share first. */
 void mk_homes_changed(struct mk_homes *h, int peer, const struct mk_member *m);

@@ -13,17 +13,48 @@
 #include "cluster/node/token.h"
 #include "ctl/commands/commands.h"
 #include "loop/pause.h"
+#include "loop/waiting.h"
 #include "route/nodes.h"
 #include "backup/paths.h"
 #include "store/replicated.h"
 #include "base/ban.h"
 
 #define PORT 5290
+#define ORDER_MINUTES 5                /* for which a takeover waits for storage */
 
 static int not_a_node(struct mk_cmd *c)
 {
 	return mk_cmd_fail(c, -MK_ENOENT, "this server is no node of a cluster: its settings have no "
 		"section 'cluster'");
+}
+
+static bool is_starting_node(void)
+{
+	return mk_server_is_starting() && mk_server->config()->cluster.name != NULL;
+}
+
+/* The other nodes are unknown until storage is open. */
+static int show_starting_node(struct mk_cmd *c, struct mk_store *st)
+{
+	const char *why = mk_server_wait_reason(mk_store_arena(st));
+
+	if (why != NULL)
+		mk_cmd_text(c, "not ready: %s\n", why);
+	mk_cmd_row(c);
+	mk_cmd_str(c, "node", mk_server->config()->cluster.name);
+	mk_cmd_str(c, "address", mk_server->config()->cluster.address);
+	mk_cmd_str(c, "state", "here");
+	mk_cmd_int(c, "for_s", (mk_now_usec() - mk_server->started()) / 1000000);
+	mk_cmd_bool(c, "in_step", false);
+	return 0;
+}
+
+static int take_over_later(struct mk_cmd *c)
+{
+	mk_node_order_takeover(mk_now_usec() + ORDER_MINUTES * INT64_C(60000000));
+	mk_cmd_text(c, "this node needs its database first; if it gets it within %d minutes, it takes over "
+		"from the members that it can't reach then\n", ORDER_MINUTES);
+	return 0;
 }
 
 static const char *state_of(const struct mk_node_seen *n)
@@ -60,7 +91,7 @@ COMMAND(cluster_status, "cluster status", "GET /cluster",
 
 	UNUSED;
 	if (mk_node_look(&v) < 0)
-		return not_a_node(c);
+		return is_starting_node() ? show_starting_node(c, st) : not_a_node(c);
 	if (mk_server_is_paused())
 		mk_buf_printf(&differ, "not ready: %s%s%s\n", MK_PAUSED,
 			v.unreachable[0] != '\0' ? "; it can't reach " : "", v.unreachable);
@@ -252,7 +283,7 @@ COMMAND_FOR(MK_CMD_NO_TOKEN, MK_CMD_HERE, cluster_takeover, "cluster takeover", 
 
 	UNUSED;
 	if (mk_node_declare_off(&names) < 0)
-		return not_a_node(c);
+		return is_starting_node() ? take_over_later(c) : not_a_node(c);
 	if (names.n != 0) {
 		mk_log(NULL, MK_NOTICE, "the operator states that nodes are off", "nodes=%s",
 			mk_buf_z(&names));

@@ -15,7 +15,7 @@
 #include "cluster/node/local.h"
 #include "cluster/node/proof.h"
 #include "loop/pause.h"
-#include "main/notify.h"
+#include "loop/waiting.h"
 #include "main/rejoin.h"
 #include "store/store.h"
 #include "base/ban.h"
@@ -128,8 +128,42 @@ static void log_waiting(const char *text)
 
 	mk_node_name_unreachable_members(&names);
 	mk_log(NULL, MK_WARN, text, "epoch=%llu unreachable=%s advice=%s", (unsigned long long)here.epoch,
-		mk_buf_z(&names), "restore the network and the database; if the other nodes are off, run "
-		"'meerkatctl cluster takeover'");
+		mk_buf_z(&names), mk_waiting_advice(MK_WAITING_LEASE));
+	mk_buf_free(&names);
+}
+
+static void explain_pause(void)
+{
+	struct mk_buf names = { 0 }, why = { 0 };
+
+	if (here.is_serving) {
+		mk_waiting_set(MK_WAITING_LEASE, NULL);
+		return;
+	}
+	mk_node_name_unreachable_members(&names);
+	if (names.n != 0)
+		mk_buf_printf(&why, "it can't reach %s", mk_buf_z(&names));
+	else
+		mk_buf_addz(&why, "it waits for the database, or for the members to admit it");
+	mk_waiting_set(MK_WAITING_LEASE, mk_buf_z(&why));
+	mk_buf_free(&why);
+	mk_buf_free(&names);
+}
+
+static _Atomic mk_usec takeover_ordered_until;
+
+void mk_node_order_takeover(mk_usec until) { takeover_ordered_until = until; }
+
+/* By now the members that run have had time to open their links. */
+static void follow_order(mk_usec now)
+{
+	struct mk_buf names = { 0 };
+
+	if (mk_local.has_served || now - here.paused_at < LONG_PAUSE * here.conf.timeout_factor ||
+	    now >= atomic_exchange(&takeover_ordered_until, 0))
+		return;
+	mk_lease_declare_off(mk_local.lease, &names);
+	mk_log(NULL, MK_NOTICE, "the operator states that nodes are off", "nodes=%s", mk_buf_z(&names));
 	mk_buf_free(&names);
 }
 
@@ -149,8 +183,6 @@ static void set_serving(bool is_serving, mk_usec now)
 	/* Nodes that are gone by now may have changed accounts and domains while this one waited. */
 	if (is_serving && now - here.paused_at >= LONG_PAUSE && here.epoch != here.paused_epoch)
 		mk_admin_refresh_soon();
-	if (mk_local.has_served)
-		mk_notify(is_serving ? "STATUS=" : "STATUS=Not ready: " MK_PAUSED);
 	mk_local.has_served = true;
 }
 
@@ -236,6 +268,8 @@ void mk_node_lease_run(void)
 	here.all_promised_at = mk_lease_all_promised_at(l);
 	mk_store_use_until(mk_local.leases_bind ? mk_lease_storage_end(l) : INT64_MAX);
 	mk_pause_at(end);
+	explain_pause();
+	follow_order(now);
 	if (!mk_local.has_served && !here.has_reported && now - here.paused_at >= LONG_PAUSE) {
 		here.has_reported = true;
 		log_waiting("this node waits to become a member of the cluster");

@@ -101,6 +101,10 @@ bool mk_node_is_running(void);
 void mk_node_give_way(void);
 /* This node stops being a default owner: what is open nowhere belongs to other nodes. Any thread. */
 void mk_node_retire(void);
+/* Takes that back. */
+void mk_node_end_retirement(void);
+/* `cluster takeover` for a node that has not started yet. It is void after that time. */
+void mk_node_order_takeover(mk_usec until);
 
 /* True if the peer speaks this minor version of the wire, and also before its first channel. Any thread. */
 bool mk_node_knows(int peer, uint32_t minor);

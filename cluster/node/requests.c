@@ -134,6 +134,14 @@ static void on_retire(struct mk_msg *m)
 
 void mk_node_retire(void) { post_request(on_retire, (struct request){ 0 }); }
 
+static void on_end_retirement(struct mk_msg *m)
+{
+	mk_homes_end_retirement(mk_local.tables.homes);
+	mk_free(MK_CONTAINER(m, struct request, msg));
+}
+
+void mk_node_end_retirement(void) { post_request(on_end_retirement, (struct request){ 0 }); }
+
 void mk_node_release(uint64_t account) { post_request(on_release, (struct request){ .account = account }); }
 
 void mk_node_settled(uint64_t ticket) { post_request(on_settled, (struct request){ .account = ticket }); }

@@ -115,7 +115,5 @@ void mk_accounts_note_refresh(mk_usec began);
 mk_usec mk_accounts_last_refresh(void);
 /* Sets when mk_logins_are_refused (meerkat/server.h) becomes true; 0: never. Any thread. */
 void mk_logins_accept_until(mk_usec until);
-#define MK_LOGINS_REFUSED "this node may have missed changes to accounts, and refuses logins until it has " \
-	"read them from storage"
 
 #endif

@@ -12,6 +12,9 @@
 
 /* server.c */
 void mk_check_server(struct mk_check *c, struct mk_store *st);
+/* If the server waits, or its disk hangs, other checks would hang too. Then this reports what is known in
+ * memory, and returns true. */
+bool mk_check_blocked(struct mk_check *c);
 void mk_check_quarantine(struct mk_check *c, struct mk_store *st);
 void mk_probe_config_files(struct mk_check *c);
 

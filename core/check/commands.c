@@ -2,6 +2,7 @@
  * check/commands.c - meerkatctl check, check status, dns records
  */
 #include "check/address.h"
+#include "check/checks.h"
 #include "check/monitor.h"
 #include "check/prober.h"
 #include "ctl/commands/commands.h"
@@ -23,6 +24,17 @@ static void add_row(void *cmd, const struct mk_finding *f)
 	mk_cmd_str(cmd, "finding", f->text);
 	mk_cmd_str(cmd, "advice", f->advice);
 	mk_cmd_str(cmd, "time", when);
+}
+
+static bool is_blocked(struct mk_cmd *c)
+{
+	struct mk_check *check = mk_check_new();
+	bool has_report = mk_check_blocked(check);
+
+	for (const struct mk_finding *f = check->first; f != NULL; f = f->next)
+		add_row(c, f);
+	mk_check_free(&check);
+	return has_report;
 }
 
 static int interrupted(struct mk_cmd *c)
@@ -50,6 +62,8 @@ COMMAND(check, "check", "POST /check",
 	const struct mk_domain *domain = name != NULL ? mk_domain_of(name) : NULL;
 
 	UNUSED;
+	if (is_blocked(c))
+		return 0;
 	if (name != NULL && domain == NULL)
 		return not_enabled(c, name);
 	if (peer != NULL && (mk_claim_is_here(peer) || mk_cmd_flag(c, "local")))
@@ -64,7 +78,7 @@ COMMAND(check_status, "check status", "GET /check",
 	.result = FINDINGS)
 {
 	UNUSED;
-	return mk_monitor_status(st, add_row, c) ? 0 : interrupted(c);
+	return is_blocked(c) || mk_monitor_status(st, add_row, c) ? 0 : interrupted(c);
 }
 
 /* False: a word is not an address. */

@@ -4,16 +4,17 @@
 #include "check/checks.h"
 
 #include <meerkat/probe.h>
-#include <meerkat/server.h>
 #include "base/cluster_ops.h"
 #include "conf/listener.h"
 #include "ctl/server.h"
+#include "loop/waiting.h"
 #include "net/listen.h"
 #include "store/journal.h"
 #include "store/store.h"
 #include "base/ban.h"
 
 #define RECENT_USEC (INT64_C(600) * 1000000)
+#define STALL_MS    10000
 
 struct search { const struct mk_config_listener *listener; bool is_open; };
 
@@ -132,6 +133,17 @@ static void check_default_backend(struct mk_check *c)
 	}
 }
 
+static bool report_stall(struct mk_check *c)
+{
+	if (mk_journal_stalled_ms() < STALL_MS)
+		return false;
+	mk_check_cause(c, "disk", "");
+	mk_check_report(c, MK_CHECK_ERROR, "storage", "journal",
+		"repair the disk of the data folder; the log and 'dmesg' may have its errors",
+		"can't be synced, so messages can't be acknowledged here");
+	return true;
+}
+
 /* The journal only counts its errors, so their age is that of the run that first saw them. */
 static void check_journal(struct mk_check *c)
 {
@@ -142,7 +154,7 @@ static void check_journal(struct mk_check *c)
 	mk_journal_stats(&journal);
 	if (atomic_exchange(&errors_seen, journal.errors) != journal.errors)
 		warns_until = mk_now_usec() + RECENT_USEC;
-	if (mk_now_usec() >= warns_until)
+	if (report_stall(c) || mk_now_usec() >= warns_until)
 		return;
 	mk_check_cause(c, "disk", "");
 	mk_check_report(c, MK_CHECK_WARNING, "storage", "journal",
@@ -150,17 +162,50 @@ static void check_journal(struct mk_check *c)
 		"has had errors lately");
 }
 
+static void report_wait(struct mk_check *c, enum mk_waiting cause)
+{
+	struct mk_buf why = { 0 };
+
+	if (cause == MK_WAITING_NONE)
+		return;
+	mk_waiting_describe(cause, &why);
+	mk_check_report(c, MK_CHECK_ERROR, "server", "meerkatd", mk_waiting_advice(cause),
+		"takes no clients: %s", mk_buf_z(&why));
+	mk_buf_free(&why);
+}
+
+static void report_if_down(void *check, const char *name, const char *plugin, bool is_healthy,
+	unsigned queued, unsigned threads)
+{
+	(void)plugin, (void)queued, (void)threads;
+	if (!is_healthy)
+		report_backend(check, name, MK_STORE_IS_DOWN);
+}
+
+bool mk_check_blocked(struct mk_check *c)
+{
+	enum mk_waiting cause = mk_waiting_cause();
+
+	if (!mk_waiting_stops_work(cause) && mk_journal_blocked_ms() < STALL_MS)
+		return false;
+	mk_check_report(c, MK_CHECK_SKIPPED, "server", "checks", NULL,
+		"the other checks can't run until the errors are repaired");
+	report_wait(c, cause);
+	report_stall(c);
+	if (cause == MK_WAITING_LEASE) {
+		mk_stores_each(report_if_down, c);
+		mk_cluster->node_health(c);
+	}
+	return true;
+}
+
 void mk_check_server(struct mk_check *c, struct mk_store *st)
 {
-	const char *why;
-
 	if (!mk_server->call(check_on_main, c)) {
 		c->is_interrupted = true;
 		return;
 	}
-	if (!mk_server_is_serving(&why))
-		mk_check_report(c, MK_CHECK_ERROR, "server", "meerkatd", "see 'meerkatctl cluster status'",
-			"takes no clients: %s", why);
+	report_wait(c, mk_waiting_cause());
 	if (mk_server->is_replaced())
 		mk_check_report(c, MK_CHECK_WARNING, "server", "meerkatd", "run 'meerkatctl upgrade'",
 			"the installed program is not the one that runs");

@@ -14,17 +14,16 @@ struct mk_backup_sum;
 /*
  * Commands, for the control socket and for plugins (mk_command_run), run on a pool of their
  * own, whose threads have a struct mk_store. They use server (ctl/server.h), which must stay.
- * Main thread, with stores open; start: before instances, stop: after workers.
+ * Main thread; start: before instances, stop: after workers.
  */
 void mk_commands_start(const struct mk_server *server);
 /* After that: the domains in memory also follow the writes that no `domain` command makes. */
 void mk_domains_follow(void);
 void mk_commands_stop(void);
-/* The server refuses to serve, for this reason, which must stay. Only the commands that lead out of that are
- * run, until mk_commands_stop. Before mk_ctl_start. */
-void mk_commands_restrict(const char *reason);
-/* That reason, or NULL. Any thread. */
-const char *mk_commands_restriction(void);
+/* Runs the commands of other nodes too. After the cluster is opened. */
+void mk_commands_serve_nodes(void);
+/* Until this call, `status` fails while the server starts, since scripts repeat it to wait for the start. */
+void mk_commands_allow_status(void);
 /*
  * Listens on a unix socket (mode 0600; peers of uid 0 or our own, by SO_PEERCRED) with a
  * thread of its own. A socket that nobody answers at is replaced. 0, or after a line in d

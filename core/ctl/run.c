@@ -28,6 +28,7 @@
 #include "route/limits.h"
 #include "store/store.h"
 #include "loop/pause.h"
+#include "loop/waiting.h"
 #include "base/ban.h"
 
 #define THREADS 8                      /* commands at work at a time            */
@@ -260,36 +261,51 @@ static json_t *run_here(const struct search *s, const struct mk_caller *from, st
 
 #define PAUSE_WAIT_USEC 2000000
 
-static _Atomic(const char *) restriction;
+static _Atomic bool allows_status;
 
-void mk_commands_restrict(const char *reason) { restriction = reason; }
+void mk_commands_allow_status(void) { allows_status = true; }
 
-const char *mk_commands_restriction(void)
+/* These need neither storage nor plugins. */
+static bool works_in_any_wait(const char *name)
 {
-	return restriction == NULL && mk_server_is_paused() ? MK_PAUSED : restriction;
+	static const char *const names[] = { "stop", "commands", "metrics", "cluster status",
+		"cluster takeover" };
+
+	for (size_t k = 0; k < sizeof names / sizeof *names; k++)
+		if (mk_streq(name, names[k]))
+			return true;
+	return mk_streq(name, "status") && (allows_status || !mk_server_is_starting());
 }
 
-static bool is_restricted(const char *name)
-{
-	static const char *const allowed[] = { "status", "stop", "restart", "check-config", "commands",
-		"cluster join" };
+static void do_nothing(void *arg) { (void)arg; }
 
-	for (size_t k = 0; k < sizeof allowed / sizeof *allowed; k++)
-		if (mk_streq(name, allowed[k]))
-			return false;
-	return restriction != NULL;
+/* A short wait of the server only delays a command. Those from peers wait for as long as a pause lasts. */
+static enum mk_waiting await_server(const struct mk_caller *from)
+{
+	if (!mk_pause_wait(from->is_node ? INT64_MAX : mk_now_usec() + PAUSE_WAIT_USEC))
+		return MK_WAITING_LEASE;
+	if (from->connection < 0 || from->is_node || !mk_server_is_starting())
+		return MK_WAITING_NONE;
+	/* This returns when the start is complete, or has to wait again. */
+	mk_server->call(do_nothing, NULL);
+	return mk_waiting_cause();
 }
 
-/* A short pause of the node only delays a command. Those from peers wait for as long as it lasts. */
-static bool is_paused_for(const char *name, const struct mk_caller *from)
+/* NULL if the command can run. */
+static json_t *refuse_while_waiting(const char *name, const struct mk_caller *from)
 {
-	static const char *const allowed[] = { "status", "stop", "check-config", "commands", "metrics",
-		"cluster status", "cluster takeover" };
+	enum mk_waiting cause = works_in_any_wait(name) ? MK_WAITING_NONE : await_server(from);
+	struct mk_buf why = { 0 };
+	json_t *o;
 
-	for (size_t k = 0; k < sizeof allowed / sizeof *allowed; k++)
-		if (mk_streq(name, allowed[k]))
-			return false;
-	return !mk_pause_wait(from->is_node ? INT64_MAX : mk_now_usec() + PAUSE_WAIT_USEC);
+	if (!mk_waiting_stops_work(cause) || mk_streq(name, "check") || mk_streq(name, "check status") ||
+	    (cause == MK_WAITING_JOIN && (mk_streq(name, "restart") || mk_streq(name, "cluster join"))))
+		return NULL;
+	mk_waiting_describe(cause, &why);
+	mk_buf_printf(&why, "; %s", mk_waiting_advice(cause));
+	o = mk_cmd_refused(cause == MK_WAITING_JOIN ? "failed" : "try-again", mk_buf_z(&why));
+	mk_buf_free(&why);
+	return o;
 }
 
 static json_t *run_in_this_region(struct search *s, const struct mk_caller *from, struct mk_store *st)
@@ -324,10 +340,8 @@ json_t *mk_cmd_run(const char *name, const json_t *args, const struct mk_caller 
 	const char *why;
 	json_t *o;
 
-	if (is_restricted(name))
-		return mk_cmd_refused("failed", restriction);
-	if (is_paused_for(name, from))
-		return mk_cmd_refused("try-again", MK_PAUSED "; see 'meerkatctl cluster status'");
+	if ((o = refuse_while_waiting(name, from)) != NULL)
+		return o;
 	if ((why = find(&s)) != NULL) {
 		if (from->is_missing != NULL)
 			*from->is_missing = true;
@@ -588,15 +602,16 @@ void mk_commands_start(const struct mk_server *server)
 	mk_cmd_pool = mk_pool_new("ctl", THREADS, job_thread_init, job_thread_fini, NULL);
 	mk_cmd_regions_pool = mk_pool_new("ctl-regions", FOR_REGIONS, job_thread_init, job_thread_fini, NULL);
 	mk_region_jobs = mk_job_pool_new("region-queries", REGION_JOBS);
-	if (mk_cluster != NULL)
-		mk_cluster->admin_start(mk_pool_new("ctl-nodes", FOR_NODES, job_thread_init, job_thread_fini,
-			NULL));
 	mk_ctl_metrics();
+}
+
+void mk_commands_serve_nodes(void)
+{
+	mk_cluster->admin_start(mk_pool_new("ctl-nodes", FOR_NODES, job_thread_init, job_thread_fini, NULL));
 }
 
 void mk_commands_stop(void)
 {
-	restriction = NULL;
 	mk_pool_free(&mk_cmd_pool);
 	mk_pool_free(&mk_cmd_regions_pool);
 	mk_job_pool_free(&mk_region_jobs);

@@ -5,8 +5,8 @@ libcore_a_SOURCES += \
 	core/loop/quiesce.c core/loop/quiesce.h core/loop/timer.c core/loop/timer.h \
 	core/loop/watch.c core/loop/watch.h core/loop/watchdog.c \
 	core/loop/worker.c core/loop/worker.h
-libcore_a_SOURCES += core/loop/pause.c core/loop/pause.h
-pkginclude_HEADERS += core/include/meerkat/lease.h
+libcore_a_SOURCES += core/loop/pause.c core/loop/pause.h core/loop/waiting.c core/loop/waiting.h
+pkginclude_HEADERS += core/include/meerkat/lease.h core/include/meerkat/waiting.h
 EXTRA_DIST += core/loop/README.md
 
 if HAVE_CMOCKA

@@ -32,12 +32,14 @@
 #include "domain/domain.h"
 #include "loop/budget.h"
 #include "loop/pause.h"
+#include "loop/waiting.h"
 #include "loop/worker.h"
 #include "main/certificate_watch.h"
 #include "main/notify.h"
 #include "main/rejoin.h"
 #include "main/requirements.h"
 #include "main/slow_replay.h"
+#include "main/slow_start.h"
 #include "net/handshake.h"
 #include "net/reclaim.h"
 #include "net/ring.h"
@@ -76,28 +78,18 @@ static void look_at_backend(void *arg, const char *name, const char *plugin, boo
 
 bool mk_server_is_serving(const char **why_out)
 {
-	if (!mk_app.serves) {
-		*why_out = "starting or stopping";
+	enum mk_waiting cause = mk_waiting_cause();
+	bool serves = mk_app.serves;
+
+	/* That deadline passes a moment before it is reported. */
+	if (cause == MK_WAITING_NONE && mk_logins_are_refused())
+		cause = MK_WAITING_ISOLATED;
+	if (cause != MK_WAITING_NONE) {
+		*why_out = mk_waiting_summary(cause);
 		return false;
 	}
-	if (mk_server_is_paused()) {
-		*why_out = MK_PAUSED;
-		return false;
-	}
-	if (mk_app.turns_away) {
-		*why_out = "accounts and rooms go to other nodes";
-		return false;
-	}
-	if (mk_app.awaits_certificate) {
-		*why_out = "waiting for a certificate from another node";
-		return false;
-	}
-	if (mk_logins_are_refused()) {
-		*why_out = MK_LOGINS_REFUSED;
-		return false;
-	}
-	*why_out = "ready";
-	return true;
+	*why_out = serves ? "ready" : "starting or stopping";
+	return serves;
 }
 
 bool mk_server_is_ready(const char **why_out)
@@ -316,14 +308,12 @@ static int open_certificates(const struct mk_config *c, struct mk_diag *d)
 
 static int open_listeners(const struct mk_config *c, struct mk_diag *d)
 {
-	int r = 0;
+	int r = mk_app_probe_listeners(d);
 
-	for (size_t i = 0; r == 0 && i < c->listener_count; i++)
-		r = mk_listener_probe(c->listeners[i].address, (uint16_t)c->listeners[i].port, d);
 	if (r == 0 && !mk_takeover_is_due()) {
 		r = is_node ? mk_cluster->start(d) : 0;
 		if (r == 0 && is_node)
-			r = mk_rejoin_await_lease(d);
+			mk_rejoin_await_lease();
 		if (r == 0) {
 			mk_missed_after_plugins();
 			replay_journal();
@@ -405,29 +395,40 @@ static int go_on_as_server(struct mk_diag *d)
 	return r;
 }
 
-#define IN_USE "this server has no section 'cluster', and refuses to serve the database of a running " \
-	"cluster. Make it a node with 'meerkatctl cluster join' and restart it, or give it another " \
-	"database. 'meerkatd --force' serves anyway"
+static void log_refusal(const char *reason)
+{
+	mk_log(NULL, MK_ERROR, mk_waiting_summary(MK_WAITING_JOIN), "reason=%s advice=%s", reason,
+		mk_waiting_advice(MK_WAITING_JOIN));
+}
 
 /*
- * Nodes would not see this server's sessions, and it would not see theirs. So it starts no plugin and opens
- * no listener. It does not exit, because scripts start a new node before they run `cluster join` on it.
+ * Nodes would not see this server's sessions, and it would not see theirs. So it answers only health checks.
+ * It does not exit, because scripts start a new node before they run `cluster join` on it.
  */
 static int wait_for_join(const struct mk_config *c, struct mk_diag *d)
 {
 	int r;
 
 	if (mk_takeover_is_due()) {
-		mk_diag_add(d, IN_USE);
+		mk_diag_add(d, "%s; %s", mk_waiting_summary(MK_WAITING_JOIN),
+			mk_waiting_advice(MK_WAITING_JOIN));
 		return -MK_ECONFLICT;
 	}
-	mk_log(NULL, MK_ERROR, IN_USE, "reason=%s", mk_diag_text(d));
+	log_refusal(mk_diag_text(d));
+	mk_waiting_set(MK_WAITING_JOIN, mk_diag_text(d));
 	mk_diag_fini(d);
 	*d = (struct mk_diag){ 0 };
-	mk_commands_start(&for_ctl);
-	mk_commands_restrict(IN_USE);
-	r = mk_ctl_start(c->control_socket, d);
+	mk_slow_start_stay();
+	r = mk_app.ctl ? 0 : mk_ctl_start(c->control_socket, d);
 	mk_app.ctl = r == 0;
+	return r;
+}
+
+static int check_alone(const struct mk_config *c, struct mk_diag *d)
+{
+	mk_slow_start_enter("it checks whether nodes of a cluster use the database");
+	int r = mk_cluster_linked->node_check_alone(c, d);
+	mk_slow_start_leave();
 	return r;
 }
 
@@ -459,10 +460,14 @@ static int start_all(struct mk_patience *p, struct mk_diag *d)
 		mk_watchdog_start(c->watchdog_ms);
 	if (c->cluster.name != NULL && !takes_over)
 		mk_cluster_linked->promises_start(c);
-	if ((r = mk_app_check_plugins(c, d)) < 0 || (r = mk_app_open_stores(c, p, d)) < 0)
+	if ((r = mk_app_check_plugins(c, d)) < 0)
 		return r;
-	if (c->cluster.name == NULL && !mk_app.is_forced &&
-	    (r = mk_cluster_linked->node_check_alone(c, d)) < 0)
+	mk_commands_start(&for_ctl);
+	if (!takes_over)
+		mk_slow_start_begin();
+	if ((r = mk_app_open_stores(c, p, d)) < 0)
+		return r;
+	if (c->cluster.name == NULL && !mk_app.is_forced && (r = check_alone(c, d)) < 0)
 		return r == -MK_ECONFLICT ? wait_for_join(c, d) : r;
 	if ((r = mk_app_settle_storage(p, d)) < 0 || (r = mk_account_init(c->data_dir, d)) < 0)
 		return r;
@@ -483,12 +488,14 @@ static int start_all(struct mk_patience *p, struct mk_diag *d)
 	if (p->delay_ms != 0)
 		mk_log(NULL, MK_NOTICE, "storage answers", "waited_ms=%lld",
 			(long long)(mk_now_usec() - p->since) / 1000);
+	mk_slow_start_before_plugins();
 	if ((r = mk_missed_before_plugins(d)) < 0)
 		return r;
 	mk_missed_start();
 	mk_quarantine_start();
 	mk_poison_start();
-	mk_commands_start(&for_ctl);
+	if (is_node)
+		mk_commands_serve_nodes();
 	mk_domains_follow();
 	for (size_t i = 0; i < c->type_count; i++)
 		if ((r = mk_type_start(c, &c->types[i], d)) < 0)
@@ -532,6 +539,7 @@ int mk_app_start(const char *conf_path, struct mk_diag *d)
 	int r;
 
 	mk_calls_begin();
+	mk_waiting_init(mk_calls_fd());
 	mk_pause_never_block();
 	mk_log_set_context(log_context);
 	mk_app.started = mk_now_usec();
@@ -548,6 +556,7 @@ int mk_app_start(const char *conf_path, struct mk_diag *d)
 	if (mk_is_rejoining())
 		p.until = INT64_MAX;
 	r = start_all(&p, d);
+	mk_slow_start_end();
 	if (p.is_asked_to_stop)
 		mk_notify("STOPPING=1");
 	if (r < 0) {
@@ -575,7 +584,7 @@ static void on_hup(void)
 	struct mk_diag d = { 0 };
 
 	if (!mk_app.serves)
-		mk_log(NULL, MK_ERROR, IN_USE, NULL);
+		log_refusal("a reload does not change that");
 	else if (mk_app_reload(0, &d, NULL, NULL) < 0)
 		mk_log(NULL, MK_ERROR, "reload refused; the old settings stay", "reason=%s",
 			mk_buf_z(&d.text));
@@ -593,7 +602,7 @@ void mk_app_run(void)
 	sigaddset(&set, SIGHUP);
 	sigaddset(&set, SIGUSR1);
 	sfd = signalfd(-1, &set, SFD_CLOEXEC | SFD_NONBLOCK);
-	mk_notify(mk_app.serves ? "READY=1\nSTATUS=" : "READY=1\nSTATUS=" IN_USE);
+	mk_notify_status("READY=1\n");
 	bool quit = false;
 	mk_usec warned = mk_now_usec();        /* the start did                  */
 	while (!quit && !mk_calls_quit()) {
@@ -619,6 +628,7 @@ void mk_app_run(void)
 				quit = true;
 		}
 		mk_calls_run();
+		mk_notify_status(NULL);
 		if (!quit && mk_upgrade_look())
 			break;
 	}

@@ -94,7 +94,7 @@ const struct mk_config *mk_app_config(void);
 struct mk_tls_store *mk_app_tls(void);
 mk_usec mk_app_started(void);          /* monotonic                         */
 void mk_app_reopen_log(void);
-/* Clients are to go to other nodes: listeners for them end, and this server is not ready any more. */
+/* Closes the listeners for clients while the node drains (loop/waiting.h), or opens them after that. */
 void mk_app_turn_away(void);
 
 #endif

@@ -8,6 +8,7 @@
 
 #include "base/cluster_ops.h"
 #include "domain/domain.h"
+#include "loop/waiting.h"
 #include "tls/installed.h"
 #include "base/ban.h"
 
@@ -106,8 +107,9 @@ void mk_app_share_certificates(void)
 		return;
 	mk_cluster->certificates_commit();
 	/* A load balancer would not pass a CA's challenges to a node that is not ready. */
-	mk_app.awaits_certificate = has_tls_listener(mk_app.config) && mk_tls_store_is_empty(mk_app.tls) &&
+	bool lacks_one = has_tls_listener(mk_app.config) && mk_tls_store_is_empty(mk_app.tls) &&
 		!mk_tls_store_expects_more(mk_app.tls);
+	mk_waiting_set(MK_WAITING_CERTIFICATE, lacks_one ? "" : NULL);
 }
 
 /* Checks that TLS listeners have a certificate; n certificates exist. */

@@ -17,8 +17,6 @@ struct mk_app {
 	bool workers, stores, journal, ctl;
 	bool is_forced;                /* meerkatd --force                      */
 	_Atomic bool serves;           /* between start and stop                */
-	_Atomic bool awaits_certificate;       /* a node with TLS listeners has none yet */
-	_Atomic bool turns_away;       /* mk_app_turn_away                      */
 };
 extern struct mk_app mk_app;
 

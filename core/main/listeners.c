@@ -6,6 +6,8 @@
 #include "main/inside.h"
 
 #include <sys/stat.h>
+#include "loop/waiting.h"
+#include "main/slow_start.h"
 #include "stream/stream.h"
 #include "base/ban.h"
 
@@ -13,6 +15,7 @@ struct listening {
 	struct mk_list node;
 	struct mk_acceptor *acceptor;
 	char *key;
+	const struct mk_config_listener *early;        /* its settings, if it was opened early */
 	bool is_for_clients;
 };
 static struct mk_list all = { &all, &all };
@@ -71,7 +74,7 @@ static char *listener_key(const struct mk_config_listener *l, const struct mk_co
 }
 
 static int start_listener(const struct mk_config_listener *l, const struct mk_config *c,
-	struct mk_diag *d)
+	struct mk_tls_store *tls, struct mk_diag *d)
 {
 	struct listening *x = mk_alloc(sizeof *x);
 	struct mk_running *run = l->own != NULL ? mk_running_find(l->kind, mk_global_type) : NULL;
@@ -82,7 +85,7 @@ static int start_listener(const struct mk_config_listener *l, const struct mk_co
 		r = -MK_ENOENT;
 	}
 	if (r == 0)
-		r = mk_acceptor_start(l, c, mk_app.tls, run != NULL ? run->module : NULL,
+		r = mk_acceptor_start(l, c, tls, run != NULL ? run->module : NULL,
 			run != NULL ? run->inst : NULL, d, &x->acceptor);
 	if (r < 0) {
 		mk_free(x);
@@ -102,9 +105,47 @@ static void stop_listener(struct listening *x)
 	mk_free(x);
 }
 
+int mk_app_start_early_listener(const struct mk_config_listener *l, struct mk_tls_store *tls,
+	struct mk_diag *d)
+{
+	struct mk_config_listener alone = *l;
+	int r = mk_listener_probe(l->address, (uint16_t)l->port, d);
+
+	alone.xmpp = false;
+	if (r == 0 && (r = start_listener(&alone, mk_app.config, tls, d)) == 0)
+		MK_CONTAINER(all.prev, struct listening, node)->early = l;
+	return r;
+}
+
+int mk_app_probe_listeners(struct mk_diag *d)
+{
+	const struct mk_config *c = mk_app.config;
+	int r = 0;
+
+	for (size_t i = 0; r == 0 && i < c->listener_count; i++) {
+		bool is_open = false;
+
+		MK_LIST_EACH(n, &all)
+			is_open |= MK_CONTAINER(n, struct listening, node)->early == &c->listeners[i];
+		if (!is_open)
+			r = mk_listener_probe(c->listeners[i].address, (uint16_t)c->listeners[i].port, d);
+	}
+	return r;
+}
+
+static bool turns_away(void) { return mk_waiting_has(MK_WAITING_DRAINED) || mk_waiting_has(MK_WAITING_DISK); }
+
 void mk_app_turn_away(void)
 {
-	mk_app.turns_away = true;
+	if (!turns_away()) {
+		struct mk_diag d = { 0 };
+
+		if (mk_app_reload_listeners(mk_app.config, &d) < 0)
+			mk_log(NULL, MK_ERROR, "a listener can't be opened again", "reason=%s",
+				mk_diag_text(&d));
+		mk_diag_fini(&d);
+		return;
+	}
 	MK_LIST_EACH(n, &all) {
 		struct listening *x = MK_CONTAINER(n, struct listening, node);
 		if (x->is_for_clients)
@@ -169,8 +210,9 @@ int mk_app_start_listeners(const struct mk_config *c, struct mk_diag *d)
 	struct mk_config_listener *wanted = wanted_listeners(c, &count);
 	int r = 0;
 
+	mk_app_stop_listeners(false);  /* the early ones                        */
 	for (size_t i = 0; r == 0 && i < count; i++)
-		r = start_listener(&wanted[i], c, d);
+		r = start_listener(&wanted[i], c, mk_app.tls, d);
 	mk_free(wanted);
 	return r;
 }
@@ -193,10 +235,10 @@ int mk_app_reload_listeners(const struct mk_config *c, struct mk_diag *d)
 			stop_listener(x);
 	}
 	for (size_t i = 0; i < count; i++) {
-		bool there = mk_app.turns_away && wanted[i].own == NULL;
+		bool there = turns_away() && wanted[i].own == NULL;
 		MK_LIST_EACH(n, &all)
 			there |= strcmp(MK_CONTAINER(n, struct listening, node)->key, keys[i]) == 0;
-		if (!there && start_listener(&wanted[i], c, d) < 0)
+		if (!there && start_listener(&wanted[i], c, mk_app.tls, d) < 0)
 			r = -MK_EIO;
 		mk_free(keys[i]);
 	}

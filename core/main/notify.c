@@ -3,6 +3,7 @@
  */
 #include "main/notify.h"
 
+#include <ctype.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/socket.h>
@@ -11,6 +12,7 @@
 #include <unistd.h>
 
 #include <meerkat/types.h>
+#include "loop/waiting.h"
 #include "base/ban.h"
 
 void mk_notify(const char *state)
@@ -45,6 +47,26 @@ void mk_notify_reloading(void)
 	snprintf(text, sizeof text, "RELOADING=1\nMONOTONIC_USEC=%lld",
 		(long long)t.tv_sec * 1000000 + t.tv_nsec / 1000);
 	mk_notify(text);
+}
+
+void mk_notify_status(const char *lines)
+{
+	static struct mk_buf told;
+	enum mk_waiting cause = mk_waiting_cause();
+	struct mk_buf status = { 0 }, state = { 0 };
+
+	if (cause != MK_WAITING_NONE) {
+		mk_buf_addz(&status, cause != MK_WAITING_STORAGE ? "Not ready: " : "");
+		mk_waiting_describe(cause, &status);
+		status.p[0] = (char)toupper(status.p[0]);
+	}
+	if (lines != NULL || !mk_streq(mk_buf_z(&status), mk_buf_z(&told))) {
+		mk_buf_printf(&state, "%sSTATUS=%s", lines != NULL ? lines : "", mk_buf_z(&status));
+		mk_notify(mk_buf_z(&state));
+	}
+	mk_buf_free(&state);
+	mk_buf_free(&told);
+	told = status;
 }
 
 void mk_notify_busy(const char *status)

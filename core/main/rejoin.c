@@ -13,14 +13,13 @@
 #include <unistd.h>
 
 #include "base/log.h"
-#include "ctl/ctl.h"
 #include "loop/pause.h"
 #include "main/inside.h"
 #include "main/notify.h"
+#include "main/slow_start.h"
 #include "base/ban.h"
 
 #define ORDER        "MEERKAT_REJOIN"  /* "<pid of the first process> <bytes in base64>" */
-#define SILENT_USEC  INT64_C(6000000)  /* longer than a join takes after a crash */
 #define POLL_MS      10
 #define CHILDREN_MAX 4096              /* bytes of their list                   */
 
@@ -151,10 +150,8 @@ static bool wait_for_stop_signal(void)
 	return sig == SIGTERM || sig == SIGINT;
 }
 
-int mk_rejoin_await_lease(struct mk_diag *d)
+void mk_rejoin_await_lease(void)
 {
-	mk_usec silent_until = mk_now_usec() + SILENT_USEC;
-
 	while (mk_server_is_paused()) {
 		struct pollfd first = { mk_takeover_first_fd(), POLLIN, 0 };
 
@@ -162,17 +159,8 @@ int mk_rejoin_await_lease(struct mk_diag *d)
 			exit_paused();
 		if (mk_calls_quit())
 			mk_rejoin_before_stop(false);
-		if (!mk_app.ctl && mk_now_usec() >= silent_until) {
-			int r = mk_ctl_start(mk_app.config->control_socket, d);
-
-			if (r < 0)
-				return r;
-			mk_app.ctl = true;
-			mk_notify("READY=1\nSTATUS=Not ready: " MK_PAUSED);
-		}
 		if (mk_server_is_paused())
-			mk_calls_run();
+			mk_slow_start_poll();
 	}
 	reap_former_children();
-	return 0;
 }

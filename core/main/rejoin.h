@@ -9,8 +9,6 @@
 
 #include <meerkat/types.h>
 
-struct mk_diag;
-
 /* ---- for the cluster; any thread ---- */
 
 /* This process can't get a lease again, so the main thread executes the program anew. */
@@ -28,9 +26,8 @@ void mk_rejoin_note_pause(void);
 void mk_rejoin_find_order(char **argv);
 /* True if this program was executed for a rejoin. Nobody would start it again if it gave up. */
 bool mk_is_rejoining(void);
-/* Returns when the node has its first lease. If that takes long, it opens the control socket meanwhile.
- * 0, or -MK_E... with a line in d. */
-int  mk_rejoin_await_lease(struct mk_diag *d);
+/* Returns when the node has its first lease. */
+void mk_rejoin_await_lease(void);
 /* Before an orderly stop. Does not return if a rejoin was requested, or if the node is paused. is_signalled:
  * the process is to end in any case. */
 void mk_rejoin_before_stop(bool is_signalled);

@@ -15,6 +15,7 @@
 #include "base/log.h"
 #include "domain/domain.h"
 #include "main/notify.h"
+#include "main/slow_start.h"
 #include "store/copy.h"
 #include "store/replicated.h"
 #include "main/diagnose.h"
@@ -23,18 +24,6 @@
 #include "session/erased.h"
 #include "main/retention_clock.h"
 #include "base/ban.h"
-
-/* Extends the service manager's timeout for READY. An attempt may take a minute, and wait for another
- * node's migration. */
-static void tell_manager(const char *why)
-{
-	struct mk_buf b = { 0 };
-
-	mk_buf_printf(&b, "EXTEND_TIMEOUT_USEC=240000000\nSTATUS=Waiting for storage: %.*s",
-		(int)strcspn(why, "\n"), why);
-	mk_notify(mk_buf_z(&b));
-	mk_buf_free(&b);
-}
 
 /* Waits before the next attempt to open storage, which failed because of why. False: give up. */
 static bool wait_for_storage(struct mk_patience *p, const char *why)
@@ -48,7 +37,7 @@ static bool wait_for_storage(struct mk_patience *p, const char *why)
 	if (p->delay_ms == 0)
 		mk_log(NULL, MK_WARN, "waiting for storage", "reason=%.*s",
 			(int)strcspn(why, "\n"), why);
-	tell_manager(why);
+	mk_slow_start_retry(why);
 	mk_start_error_save(mk_app_config()->data_dir, why);
 	p->delay_ms = mk_backoff_next(100, 4000, p->delay_ms);
 	int64_t ms = mk_jitter(p->delay_ms);
@@ -65,8 +54,8 @@ static bool wait_for_storage(struct mk_patience *p, const char *why)
 		if (sig == SIGUSR1)
 			mk_app_reopen_log();
 	} while (sig == SIGUSR1 || (sig < 0 && errno == EINTR));
-	p->is_asked_to_stop = sig > 0;
-	return sig < 0;
+	p->is_asked_to_stop = sig > 0 || mk_calls_quit();
+	return !p->is_asked_to_stop;
 }
 
 static int stores_open_when_there(const struct mk_config *c,
@@ -107,11 +96,13 @@ int mk_app_settle_storage(struct mk_patience *p, struct mk_diag *d)
 	struct mk_diag why = { 0 };
 	int r;
 
+	mk_slow_start_enter("it completes a restore or a storage copy");
 	do {
 		mk_diag_fini(&why);
 		if ((r = mk_restore_fill(&why)) == 0)
 			r = mk_copies_at_start(&server, &why);
 	} while (r == -MK_EAGAIN && wait_for_storage(p, mk_diag_text(&why)));
+	mk_slow_start_leave();
 	if (r < 0 && !p->is_asked_to_stop && why.text.n != 0)
 		mk_diag_add(d, "%.*s", (int)why.text.n - 1, mk_buf_z(&why.text));
 	mk_diag_fini(&why);
@@ -131,6 +122,7 @@ int mk_app_load_domains(struct mk_patience *p, struct mk_diag *d)
 	struct mk_store *st = mk_store_new();
 	int r;
 
+	mk_slow_start_enter("it reads domains and accounts from storage");
 	while ((r = mk_domains_load(st)) == -MK_EAGAIN && wait_for_storage(p, what))
 		;
 	if (r == 0) {
@@ -156,6 +148,7 @@ int mk_app_load_domains(struct mk_patience *p, struct mk_diag *d)
 		mk_log(NULL, MK_WARN, "tombstones can't be read from storage", NULL);
 	if (r == 0)
 		mk_retractions_load(st);
+	mk_slow_start_leave();
 	mk_erased_note_missed();
 	mk_store_free(&st);
 	if (r < 0 && !p->is_asked_to_stop)
@@ -194,8 +187,10 @@ int mk_app_open_stores(const struct mk_config *c, struct mk_patience *p, struct 
 			                                                  : c->jobs) };
 	}
 	mk_replicated_prepare(c, mk_takeover_is_due());
+	mk_slow_start_enter("it connects to storage, and brings the tables up to date");
 	if (r == 0)
 		r = stores_open_when_there(c, b, tables, p, d);
+	mk_slow_start_leave();
 	mk_replicated_prepare(NULL, false);
 	mk_app.stores = r == 0;
 	mk_free(b);

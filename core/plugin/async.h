@@ -19,5 +19,8 @@ void mk_insts_set_deadline(mk_usec deadline);
 bool mk_inst_is_overdue(const void *inst);
 /* Ends the pauses of mk_job_retried on this worker; i NULL: of all instances. */
 void mk_retries_hurry(struct mk_inst *i);
+/* Instances that start from now on run their jobs there, because storage has no pools yet. NULL ends that.
+ * Main thread. */
+void mk_insts_use_pool(struct mk_pool *pool);
 
 #endif

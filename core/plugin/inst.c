@@ -430,6 +430,10 @@ static uint32_t metric_id(const struct mk_plugin *p, const struct mk_metric *m, 
 	return id;
 }
 
+static struct mk_pool *pool_of_new;
+
+void mk_insts_use_pool(struct mk_pool *pool) { pool_of_new = pool; }
+
 static struct mk_inst *inst_new(struct mk_module *m, struct mk_host_type *t)
 {
 	struct mk_inst *i = mk_alloc(sizeof *i);
@@ -444,7 +448,7 @@ static struct mk_inst *inst_new(struct mk_module *m, struct mk_host_type *t)
 	i->type = t;
 	for (size_t x = 0; x < sizeof lists / sizeof *lists; x++)
 		mk_list_init(lists[x]);
-	i->pool = mk_store_pool(m->plugin->tables);
+	i->pool = pool_of_new != NULL ? pool_of_new : mk_store_pool(m->plugin->tables);
 	for (; m->plugin->metrics != NULL && m->plugin->metrics[n] != NULL; n++)
 		;
 	i->metric_ids = mk_alloc((n + 1) * sizeof *i->metric_ids);

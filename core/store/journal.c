@@ -743,10 +743,24 @@ void mk_journal_save_suspects(struct log *l)
 
 /* ---- waiting -------------------------------------------------------------------- */
 
+static _Atomic bool skips_syncs;
+
+void mk_journal_skip_syncs(bool skips)
+{
+	atomic_store(&skips_syncs, skips);
+	for (unsigned i = 0; i < j->workers; i++)
+		mk_journal_post(&j->logs[i]);
+}
+
+static int64_t synced_or_skipped(struct log *l)
+{
+	return atomic_load(MK_UNLIKELY(atomic_load(&skips_syncs)) ? &l->written : &l->synced);
+}
+
 /* The newest position that counts as durable. l's worker. */
 static int64_t durable(struct log *l)
 {
-	int64_t synced = atomic_load(&l->synced);
+	int64_t synced = synced_or_skipped(l);
 
 	if (MK_UNLIKELY(l->held_from != 0) && l->held_from <= synced && !atomic_load(&j->is_frozen))
 		return l->held_from - 1;
@@ -818,7 +832,7 @@ void mk_journal_hold(int64_t position)
 	before = l->held_from;
 	l->held_from = position;
 	release_before(position);
-	if (before != 0 && before != position && before <= atomic_load(&l->synced) &&
+	if (before != 0 && before != position && before <= synced_or_skipped(l) &&
 	    !atomic_load(&j->is_frozen))
 		end_waits(l);
 }

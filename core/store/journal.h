@@ -130,6 +130,13 @@ struct mk_journal_release { struct mk_task task; int64_t position; };
 bool mk_journal_wait_for_release(struct mk_journal_release *r);
 /* t does not run, if it waits so, or is about to run. The same worker. */
 void mk_journal_unwait(struct mk_task *t);
+/* For how long the journal's thread has been in one call to the disk, or 0. Any thread. */
+int64_t mk_journal_blocked_ms(void);
+/* The same, or for how long its syncs have been failing, if that is longer. */
+int64_t mk_journal_stalled_ms(void);
+/* While it is on, a written record counts as durable unless mk_journal_hold holds it. It is for a node that
+ * hands its accounts over because its disk has failed. Not for workers. */
+void mk_journal_skip_syncs(bool skips);
 struct mk_journal_stats { uint64_t records, live, bytes, segments, syncs, errors; };
 /* Any thread. */
 void mk_journal_stats(struct mk_journal_stats *out);

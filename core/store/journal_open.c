@@ -161,6 +161,9 @@ static void stats_on_read(void *arg)
 	mk_journal_stats(&st);
 	mk_metric_set(j->metric_live, (int64_t)st.live);
 	mk_metric_set(j->metric_bytes, (int64_t)st.bytes);
+	mk_metric_set(mk_metric_id("meerkat_journal_stalled_seconds",
+		"Time for which syncs of the journal have been hanging or failing", MK_GAUGE, NULL),
+		mk_journal_stalled_ms() * 1000);
 }
 
 static void metrics_make(void)

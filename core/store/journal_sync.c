@@ -17,6 +17,21 @@
 
 static struct mk_journal *const j = &mk_journal;
 
+/* ---- stalls ---------------------------------------------------------------------- */
+
+static _Atomic mk_usec busy_since, failing_since;      /* 0: it is not */
+
+static int64_t ms_since(mk_usec then) { return then != 0 ? (mk_now_usec() - then) / 1000 : 0; }
+
+int64_t mk_journal_blocked_ms(void) { return ms_since(atomic_load(&busy_since)); }
+
+int64_t mk_journal_stalled_ms(void)
+{
+	mk_usec since = atomic_load(&failing_since);
+
+	return since != 0 ? ms_since(since) : mk_journal_blocked_ms();
+}
+
 /* ---- a round of syncs ------------------------------------------------------------ */
 
 static void suspect(struct mk_segment *g, int error)
@@ -93,6 +108,8 @@ void mk_journal_sync_round(void)
 	}
 	if (all_ok)
 		mk_journal_replaced_advance();
+	if (all_ok || atomic_load(&failing_since) == 0)
+		atomic_store(&failing_since, all_ok ? 0 : began);
 	atomic_store(&j->round_end, mk_now_usec());
 	mk_metric_see(j->metric_usec, atomic_load(&j->round_end) - began);
 	/* The first failure is acted on at once; a disk that goes on failing gets
@@ -307,13 +324,17 @@ void *mk_journal_sync_main(void *arg)
 			late_at = 0;
 			pthread_mutex_unlock(&j->lock);
 			pthread_mutex_lock(&j->round);
+			atomic_store(&busy_since, now);
 			mk_journal_sync_round();
+			atomic_store(&busy_since, 0);
 			pthread_mutex_unlock(&j->round);
 			pthread_mutex_lock(&j->lock);
 		} else if (atomic_load(&j->wants_house) || more || (house_at != 0 && now >= house_at)) {
 			pthread_mutex_unlock(&j->lock);
 			pthread_mutex_lock(&j->round);
+			atomic_store(&busy_since, now);
 			more = keep_house();
+			atomic_store(&busy_since, 0);
 			house_at = has_trouble() ? mk_now_usec() + RETRY_USEC : 0;
 			pthread_mutex_unlock(&j->round);
 			pthread_mutex_lock(&j->lock);

@@ -12,7 +12,7 @@ x-node: &node
   depends_on:
     database: { condition: service_healthy }
   pre_stop:
-    - command: [ meerkatctl, cluster, drain ]
+    - command: [ meerkatctl, cluster, drain, --force ]
   stop_grace_period: 2m
   restart: unless-stopped
   read_only: true

@@ -103,7 +103,7 @@ spec:
           lifecycle:
             preStop:
               exec:
-                command: [ meerkatctl, cluster, drain ]
+                command: [ meerkatctl, cluster, drain, --force ]
           resources:
             requests: { cpu: 250m, memory: 256Mi }
           securityContext:

@@ -14,6 +14,15 @@ groups:
           summary: "{{ $labels.instance }} does not answer."
           description: "On that machine, `systemctl status meerkat` and `journalctl -u meerkat` tell why."
 
+      # Without the reason, which changes while a node restarts to rejoin. A drain is the operator's own doing.
+      - alert: MeerkatWaits
+        expr: max by (instance) (max_over_time(meerkat_waiting{reason!="drained"}[1m])) == 1
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} runs, but takes no clients."
+          description: "`meerkatctl check` tells what it waits for, and what to do."
+
       - alert: MeerkatRestarts
         expr: changes(process_start_time_seconds[1h]) > 2 and on (instance) meerkat_build_info
         labels: { severity: critical }
@@ -69,6 +78,13 @@ groups:
           description: "Look at the disk of the data folder: is it full, does the kernel report errors?"
 
       # The counter can be above 0 from the start, which increase() would not see.
+      - alert: MeerkatJournalStalls
+        expr: meerkat_journal_stalled_seconds > 30
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} can't sync its journal, so it can't acknowledge messages."
+          description: "Repair the disk of the data folder. `dmesg` may have its errors."
+
       - alert: MeerkatDatabaseDamaged
         expr: meerkat_sqlite_damage_total > 0
         labels: { severity: critical }

@@ -24,7 +24,10 @@ tests:
       - { series: 'meerkat_turn_seconds_bucket{instance="a", le="0.001"}', values: '0+100x60' }
       - { series: 'meerkat_turn_seconds_bucket{instance="a", le="+Inf"}', values: '0+100x60' }
       - { series: 'meerkat_check_findings{instance="a", status="error"}', values: '0x45 1x4 0x10' }
+      - { series: 'meerkat_waiting{instance="a", reason="drained"}', values: '1x60' }
+      - { series: 'meerkat_waiting{instance="a", reason="lease"}', values: '0x48 1 0x10' }
     alert_rule_test:
+      - { eval_time: 50m, alertname: MeerkatWaits }
       - { eval_time: 50m, alertname: MeerkatCheckFails }
       - { eval_time: 50m, alertname: MeerkatDown }
       - { eval_time: 50m, alertname: MeerkatRestarts }
@@ -69,6 +72,9 @@ tests:
       - { series: 'meerkat_job_wait_seconds_bucket{instance="a", pool="sqlite", le="+Inf"}', values: '0+9x60' }
       - { series: 'meerkat_check_findings{instance="a", status="error"}', values: '1x60' }
       - { series: 'meerkat_check_findings{instance="a", status="warning"}', values: '2x60' }
+      - { series: 'meerkat_waiting{instance="a", reason="lease"}', values: '0x48 1 1 0x10' }
+      - { series: 'meerkat_waiting{instance="a", reason="storage"}', values: '0x50 1x10' }
+      - { series: 'meerkat_journal_stalled_seconds{instance="a"}', values: '0x50 60+60x10' }
     alert_rule_test:
       - eval_time: 50m
         alertname: MeerkatDown
@@ -89,6 +95,8 @@ tests:
         eval_time: 52m
         exp_samples:
           - { labels: '{alertname="MeerkatDown"}', value: 1 }
+          - { labels: '{alertname="MeerkatWaits"}', value: 1 }
+          - { labels: '{alertname="MeerkatJournalStalls"}', value: 1 }
           - { labels: '{alertname="MeerkatRestarts"}', value: 1 }
           - { labels: '{alertname="MeerkatCheckFails"}', value: 1 }
           - { labels: '{alertname="MeerkatCheckWarns"}', value: 1 }

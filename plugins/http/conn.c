@@ -10,6 +10,8 @@
 
 #include <meerkat/fair.h>
 #include <meerkat/lease.h>
+#include <meerkat/pool.h>
+#include <meerkat/waiting.h>
 #include <meerkat/memory.h>
 #include <stdio.h>
 
@@ -367,7 +369,11 @@ static void serve(struct conn *c, int status)
 	} else {
 		r->status = 0;
 		r->in_job = true;
-		mk_job_for(r->giver, r->account, job_run, job_done, r);
+		/* The metrics have their own thread, because all others may be waiting for storage. */
+		if (r->giver == c->inst && mk_streq(r->route->name, "metrics"))
+			mk_job_in(c->inst, mk_inst_data(c->inst), job_run, job_done, r);
+		else
+			mk_job_for(r->giver, r->account, job_run, job_done, r);
 	}
 }
 
@@ -508,6 +514,10 @@ static bool read_head(struct conn *c)
 	}
 	if (n == 0)
 		return false;
+	if (mk_server_is_starting() && !is_health_check(c)) {
+		refuse(c, 503);
+		return false;
+	}
 	if (mk_server_is_paused() && !is_health_check(c)) {
 		c->awaits_lease = true;
 		mk_timer_stop(&c->timer);
@@ -524,6 +534,9 @@ static bool read_head(struct conn *c)
 	status = http_proxy_enter(c->conf, c->req);
 	if (status == 0)
 		status = http_route(c->inst, c->conf, c->req);
+	/* Credentials that are in storage can't be checked now. */
+	if (status == HTTP_WAITS && (mk_server_is_starting() || mk_server_is_paused()))
+		status = 503;
 	if (status != HTTP_WAITS)
 		return go_on(c, status);
 	suspend(c);

@@ -7,7 +7,9 @@
  */
 #include "http.h"
 
+#include <meerkat/pool.h>
 #include <meerkat/server.h>
+#include <meerkat/waiting.h>
 
 #include "../lib/totp/totp.h"
 #include "workarounds.h"
@@ -129,7 +131,7 @@ static const struct mk_metric forward_failed = { sizeof forward_failed, MK_COUNT
 static const struct mk_metric *const metrics[] = { [M_REQUESTS] = &requests, [M_BAD] = &bad,
 	[M_FORWARDED] = &forwarded, [M_FORWARD_FAILED] = &forward_failed, NULL };
 
-static const char *const gives[] = { "svc:http/1", NULL };
+static const char *const gives[] = { "svc:http/1", MK_GIVES_HEALTH_CHECKS, NULL };
 
 static int start(struct mk_inst *i)
 {
@@ -145,11 +147,17 @@ static int start(struct mk_inst *i)
 		r = http_session_start(i);
 	if (r == 0)
 		r = totp_start(i);
-	return r < 0 ? r : mk_service_offer(i, "http-routes", 1, &http_own_routes);
+	if (r == 0)
+		r = mk_service_offer(i, "http-routes", 1, &http_own_routes);
+	if (r == 0)
+		mk_inst_set_data(i, mk_job_pool_new("metrics", 1));
+	return r;
 }
+
+static void stop(struct mk_inst *i) { mk_job_pool_free(&(struct mk_job_pool *){ mk_inst_data(i) }); }
 
 MK_PLUGIN(http, "http", .flags = MK_PLUGIN_GLOBAL, .version = "1.0",
 	.summary = "HTTP/1.1: metrics, health, host-meta, and other plugins' routes",
 	.workarounds = workarounds,
-	.license = "BSD-2-Clause", .gives = gives, .metrics = metrics, .start = start,
+	.license = "BSD-2-Clause", .gives = gives, .metrics = metrics, .start = start, .stop = stop,
 	.tables = http_tables, .transport = &transport)

@@ -209,6 +209,7 @@ void http_relay_hang_up(const struct mk_http_req *r);
 
 /* ---- ready.c: the route /ready ------------------------------------------------------------- */
 
+void http_on_health(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r);
 void http_on_ready(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r);
 int  http_ready_start(struct mk_inst *i);
 

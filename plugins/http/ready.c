@@ -1,5 +1,5 @@
 /*
- * http/ready.c - /ready, and the faults that other plugins report to it (struct mk_http_ready_svc)
+ * http/ready.c - /health, /ready, and the faults that other plugins report (struct mk_http_ready_svc)
  *
  * All nodes share the database, so they lose it together. If all then said that they are not ready, a
  * balancer would also turn away clients that can resume. A node without storage is therefore not ready only
@@ -13,6 +13,7 @@
 #include <meerkat/cluster.h>
 #include <meerkat/list.h>
 #include <meerkat/server.h>
+#include <meerkat/waiting.h>
 #include <pthread.h>
 #include <stdatomic.h>
 
@@ -137,6 +138,23 @@ static void ask_others(struct mk_inst *i, const struct mk_http *h, struct mk_htt
 	mk_cluster_ask(i, &m, ANSWER_MS, on_replies, q);
 }
 
+/* Names of nodes and errors of the database are only for those who may read the metrics. */
+static const char *explain(const struct mk_http_req *r, const char *summary)
+{
+	const char *reason = r->is_trusted ? mk_server_wait_reason(r->arena) : NULL;
+
+	return reason != NULL ? reason : summary;
+}
+
+void http_on_health(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r)
+{
+	const char *why;
+
+	(void)i;
+	answer(h, r, 200, mk_server_is_serving(&why) ? "alive"
+		: mk_arena_printf(r->arena, "alive, but not ready: %s", explain(r, why)));
+}
+
 void http_on_ready(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r)
 {
 	const char *why, *fault;
@@ -146,7 +164,7 @@ void http_on_ready(struct mk_inst *i, const struct mk_http *h, struct mk_http_re
 		fault = plugin_fault();
 		answer(h, r, fault != NULL ? 503 : 200, fault != NULL ? fault : why);
 	} else if (h->param(r, "storage") != NULL || !mk_server_is_serving(&why)) {
-		answer(h, r, 503, why);
+		answer(h, r, 503, explain(r, why));
 	} else {
 		ask_others(i, h, r);
 	}

@@ -280,15 +280,6 @@ const struct mk_http_page_link *http_pages(struct mk_http_req *r)
 
 /* ---- health ------------------------------------------------------------------------------ */
 
-static void on_health(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r)
-{
-	(void)i;
-	h->set(r, "Content-Type", "text/plain; charset=utf-8");
-	h->set(r, "Cache-Control", "no-store");
-	h->write(r, MK_STR("alive\n"));
-	h->answer(r);
-}
-
 static void on_metrics(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r,
 	struct mk_store *st)
 {
@@ -441,7 +432,7 @@ static const struct mk_http_route own[] = {
 	/* With matches() and MK_HTTP_YIELDS it comes last, even after a site of the plugin static. */
 	{ .methods = MK_HTTP_GET, .name = "home", .path = "/", .flags = MK_HTTP_YIELDS | MK_HTTP_CATCH_ALL,
 	  .matches = http_is_home, .fn = http_on_home },
-	{ .methods = MK_HTTP_GET, .name = "health", .path = "/health", .fn = on_health },
+	{ .methods = MK_HTTP_GET, .name = "health", .path = "/health", .fn = http_on_health },
 	{ .methods = MK_HTTP_GET, .name = "ready", .path = "/ready", .fn = http_on_ready },
 	{ .methods = MK_HTTP_GET, .name = "metrics", .path = "/metrics", .auth = MK_HTTP_NEAR,
 	  .stored_fn = on_metrics },

@@ -90,13 +90,24 @@ static int run_on_server(int argc, char **argv)
 	return r;
 }
 
+/* A server that waits for its database has a control socket, too. */
+static bool serves(void)
+{
+	json_t *answer = ask("status", json_object());
+	const json_t *row = json_array_get(json_object_get(answer, "rows"), 0);
+	bool is_serving = row != NULL && json_object_get(row, "not_serving") == NULL;
+
+	json_decref(answer);
+	return is_serving;
+}
+
 /* Until connect_server returns `wanted`. */
 static int wait_for(const char *path, int wanted)
 {
 	for (int ms = 0; ms < WAIT_MS; ms += PAUSE_MS) {
 		int r = connect_server(path, true);
 
-		if (r == wanted)
+		if (r == wanted && (r != 0 || serves()))
 			return 0;
 		if (r == EXIT_FAILED)
 			return connect_server(path, false);    /* prints the reason */

@@ -10,6 +10,7 @@
 #include "base/version.h"
 #include "ctl/ctl.h"
 #include "domain/domain.h"
+#include "loop/waiting.h"
 #include "loop/worker.h"
 #include "store/journal.h"
 #include "store/store.h"
@@ -24,9 +25,10 @@ static void later_main(void *arg) { mk_server->later(one_later, arg); }
 
 COMMAND(status, "status", "GET /status", "Tells whether the server runs, since when, and whether it needs a "
 	"restart.",
-	NULL, .result = "version, pid:int, uptime_s:int, config, waits_for_restart, not_serving")
+	NULL, .result = "version, pid:int, uptime_s:int, config, waits_for_restart, not_serving, not_ready")
 {
-	struct mk_buf later = { 0 };
+	struct mk_buf later = { 0 }, why = { 0 };
+	enum mk_waiting cause;
 
 	UNUSED;
 	mk_server->call(later_main, &later);      /* not while it is stopping      */
@@ -35,8 +37,11 @@ COMMAND(status, "status", "GET /status", "Tells whether the server runs, since w
 	mk_cmd_int(c, "uptime_s", (mk_now_usec() - mk_server->started()) / 1000000);
 	mk_cmd_str(c, "config", mk_server->config()->path);
 	mk_cmd_str(c, "waits_for_restart", later.n != 0 ? mk_buf_z(&later) : NULL);
-	if (mk_commands_restriction() != NULL)
-		mk_cmd_str(c, "not_serving", mk_commands_restriction());
+	if ((cause = mk_waiting_cause()) != MK_WAITING_NONE) {
+		mk_waiting_describe(cause, &why);
+		mk_cmd_str(c, mk_waiting_stops_work(cause) ? "not_serving" : "not_ready", mk_buf_z(&why));
+	}
+	mk_buf_free(&why);
 	mk_buf_free(&later);
 	return 0;
 }
@@ -237,9 +242,20 @@ static int do_forecast(struct mk_cmd *c, struct mk_diag *d)
 	return r;
 }
 
+/* The settings must take effect even if the upgrade is refused, and may be what lifts the refusal. A failure
+ * does not stop the upgrade, because the new program may know settings that this one does not. */
+static void reload_before_upgrade(void *diag)
+{
+	struct mk_diag why = { 0 };
+
+	if (mk_server->reload(0, &why, NULL, NULL) < 0)
+		mk_diag_add(diag, "the reload has failed: %s", mk_diag_text(&why));
+	mk_diag_fini(&why);
+}
+
 static const struct mk_arg args_upgrade[] = {
 	{ "wait", MK_ARG_INT, true, "seconds that the new program may take to start (60)" },
-	{ "or-reload", MK_ARG_FLAG, true, "only reload the configuration if the program is still the same" },
+	{ "or-reload", MK_ARG_FLAG, true, "reload the configuration, and upgrade if the program is new" },
 	{ "dry-run", MK_ARG_FLAG, true, "only tell how many clients would be disconnected, and why" },
 	{ "strict", MK_ARG_FLAG, true, "refuse if a client would be disconnected or a room lost" },
 	{ 0 }
@@ -261,6 +277,8 @@ COMMAND(upgrade, "upgrade", "POST /upgrade",
 		return mk_cmd_fail(c, -MK_EINVAL, "'wait' is a number from 1 to 3600");
 	if (mk_cmd_flag(c, "dry-run"))
 		return mk_cmd_on_main(c, do_forecast);
+	if (mk_cmd_flag(c, "or-reload"))
+		mk_server->call(reload_before_upgrade, &d);
 	answer_to = mk_cmd_take_over(c);
 	r = mk_server->upgrade(answer_to, wait_s * 1000, mk_cmd_flag(c, "strict"), &d);
 	if (r < 0) {

@@ -246,7 +246,8 @@ class Server:
         self.ready_socket.settimeout(0.05)
         while time.monotonic() < deadline:
             try:
-                if b"READY=1" in self.ready_socket.recv(4096):
+                state = self.ready_socket.recv(4096)
+                if b"READY=1" in state and b"STATUS=Waiting for storage" not in state:
                     return
             except socket.timeout:
                 pass

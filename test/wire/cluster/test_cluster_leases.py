@@ -88,7 +88,8 @@ class World:
 
 def serves(server):
     try:
-        return server.alive() and "no lease" not in str(server.request("status"))
+        rows = server.request("status").get("rows", []) if server.alive() else []
+        return any("not_serving" not in row for row in rows)
     except (OSError, ValueError):      # it is restarting
         return False
 

@@ -495,7 +495,7 @@ def test_a_server_that_boots_before_its_database(db, make_server):
     s.wait_log("waiting for storage")
     hear(s, "STATUS=Waiting")
     db.start()
-    hear(s, "READY=1")
+    s.wait_ready()
     s.wait_log("storage answers")
     with SmClient(s, s.account()) as c:
         c.login()
@@ -526,7 +526,7 @@ def test_nothing_is_lost_by_a_start_without_the_database(db, make_server):
     s.start(wait=False)
     hear(s, "STATUS=Waiting")
     db.start()
-    hear(s, "READY=1")
+    s.wait_ready()
     with SmClient(s, b) as d:
         d.login()
         d.enable()

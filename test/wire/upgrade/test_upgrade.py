@@ -188,6 +188,19 @@ def test_the_same_program_is_only_reloaded_if_asked_so(installed):
     upgrade(s, "--or-reload")
 
 
+@pytest.mark.real_time("measures memory")
+def test_a_reload_applies_the_settings_although_the_upgrade_is_refused(installed):
+    s = installed({"limits": {"memory": "8MB"}})
+    install(s.program)
+    for limit in 8, 9:
+        s.config["limits"]["memory"] = "%dMB" % limit
+        s.write_config()
+        assert "the memory limit is %d MB" % limit in s.ctl("upgrade", "--or-reload", check=False).stderr
+    s.config["limits"]["memory"] = "4GB"
+    s.write_config()
+    upgrade(s, "--or-reload")
+
+
 def test_what_is_only_in_memory_is_not_thrown_away(installed):
     s = installed({"storage": {"default": "memory"}})
     r = s.ctl("upgrade", check=False)

@@ -1,0 +1,268 @@
+"""A server that waits says why; a node with a bad disk, a drain of all nodes, and rows that come late."""
+
+import contextlib
+import signal
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from mk import database, name, sim, text
+from mk.http import Http
+from mk.nodes import Nodes, until_home, where
+
+pytestmark = pytest.mark.simulated(only=True)
+
+
+def until(test, seconds=60):
+    deadline = time.monotonic() + seconds
+    while not test():
+        assert time.monotonic() < deadline
+        time.sleep(0.5)
+
+
+def get(server, path, **fields):
+    with Http(server.http) as h:
+        a = h.get(path, **fields)
+    return a.status, a.body.decode()
+
+
+def is_ready(server):
+    try:
+        return get(server, "/ready")[0] == 200
+    except ConnectionError:
+        return False
+
+
+def hear(server, *parts):
+    """Until the service manager gets a message with these parts."""
+    server.ready_socket.settimeout(30)
+    for _ in range(40):
+        state = server.ready_socket.recv(4096).decode()
+        if all(part in state for part in parts):
+            return
+    pytest.fail(state)
+
+
+def errors(server):
+    rows = server.command("check", local=True)["rows"]
+    return " ".join(r["finding"] for r in rows if r["status"] == "error")
+
+
+def assert_says(server, reason, detail):
+    for path, status in ("/health", 200), ("/ready", 503):
+        own, public = get(server, path), get(server, path, X_Forwarded_For="192.0.2.1")
+        assert own[0] == public[0] == status
+        assert detail in own[1] and detail not in public[1] and reason in public[1]
+    assert 'meerkat_waiting{reason="%s"} 1' % reason in get(server, "/metrics")[1]
+    assert get(server, "/metrics", X_Forwarded_For="192.0.2.1")[0] == 403
+    assert detail in errors(server)
+    assert detail in str(server.request("status"))
+    assert detail in server.request("account count")["error"]
+
+
+def behind_proxy(stack, server, db, schema):
+    server.proxy = stack.enter_context(contextlib.closing(database.Proxy(db)))
+    server.config["storage"] = {"default": "pgsql", "backends": {"pgsql": {
+        "threads": 2, **db.settings_for(schema, host=server.proxy.host)}}}
+    server.http = server.add_http()
+    return server
+
+
+def cut_database(server):
+    server.proxy.refuse = True
+    server.proxy.cut()
+
+
+@pytest.fixture
+def single(make_server):
+    with contextlib.ExitStack() as stack:
+        s = behind_proxy(stack, make_server(start=False), database.shared("pgsql"), "waiting")
+        yield s
+        s.stop()
+
+
+@pytest.fixture
+def cluster():
+    def make(count, detector=False, **plugins):
+        nodes = Nodes(count, {"host_types": {"people": {"plugins": plugins}}}, db=database.shared("pgsql"),
+                      detector=detector)
+        for s in nodes:
+            behind_proxy(stack, s, nodes.db, nodes.schema)
+        stack.callback(nodes.close)
+        for s in nodes:
+            stack.callback(sim.repair_disk, s.path("data"))
+        nodes.start().agree()
+        return nodes
+
+    with contextlib.ExitStack() as stack:
+        yield make
+
+
+def login(sm, server, account=None):
+    c = sm(account or server.account(), server=server).login(presence="")
+    c.enable()
+    return c
+
+
+def next_body(c):
+    return text(c.until(lambda e: name(e) == "message"), "body")
+
+
+def test_a_server_without_its_database_says_so(single, connect):
+    s = single
+    secure = s.add_http(tls="direct", xmpp=True)
+    cut_database(s)
+    hear(s.start(wait=False), "READY=1", "STATUS=Waiting for storage", s.proxy.host)
+    assert_says(s, "storage", s.proxy.host)
+    assert s.ctl("check", check=False).returncode == 1
+    with Http(secure, s.cafile, s.domain) as h:
+        assert h.get("/health").status == 200
+        assert h.get("/").status == 503
+    assert get(s, "/metrics", X_Forwarded_For="192.0.2.1", Authorization="Bearer unknown")[0] in (401, 503)
+    s.proxy.refuse = False
+    s.wait_ready()
+    assert get(s, "/health") == (200, "alive\n") and get(s, "/ready") == (200, "ready\n")
+    assert 'meerkat_waiting{reason="storage"} 0' in get(s, "/metrics")[1]
+    connect(s.account(), server=s).ping()
+
+
+def test_a_server_that_waits_obeys_the_command_to_stop(single):
+    cut_database(single)
+    hear(single.start(wait=False), "READY=1")
+    single.ctl("stop")
+    assert single.process.wait(10) == 0
+
+
+def test_a_start_that_hangs_in_one_call_says_so(make_server):
+    s = make_server({"storage": {"default": "sqlite", "backends": {"sqlite": {}}}}, start=False)
+    s.http = s.add_http()
+    sim.break_disk(s.path("data", "meerkat.db-wal"), sim.Disk.HANGS)
+    try:
+        hear(s.start(wait=False), "EXTEND_TIMEOUT_USEC", "connects to storage")
+        assert_says(s, "start", "connects to storage")
+        assert not s.request("status")["ok"]
+    finally:
+        sim.repair_disk(s.path("data"))
+    s.wait_ready()
+    assert is_ready(s)
+
+
+def test_a_node_without_a_lease_names_the_missing_nodes(cluster):
+    a, b, c = cluster(3, detector=True)
+    b.kill()
+    c.kill()
+    hear(a, "STATUS=Not ready", "can't reach")
+    time.sleep(3)
+    assert_says(a, "lease", "can't reach")
+    a.kill()
+    a.start()
+    assert_says(a, "lease", "can't reach")
+    assert "b, c" in errors(a) or "c, b" in errors(a)
+
+    a.kill()
+    cut_database(a)
+    hear(a.start(wait=False), "READY=1")
+    assert "waiting for storage" in a.ctl("cluster", "status").stdout
+    assert "needs its database first" in a.ctl("cluster", "takeover").stdout
+    a.proxy.refuse = False
+    a.wait_log("server is ready", 20)
+    assert is_ready(a)
+
+
+@pytest.mark.parametrize("fault", [sim.Disk.HANGS, pytest.param(sim.Disk.ERRORS, marks=pytest.mark.heavy)])
+def test_a_node_with_a_bad_disk_hands_its_users_over_until_the_repair(cluster, sm, fault):
+    a, b = nodes = cluster(2)
+    anna, ben = login(sm, b), login(sm, a)
+    sim.break_disk(b.path("data"), fault)
+    anna.message(ben.bare, "from the bad node")
+    anna.request()
+    assert next_body(ben) == "from the bad node"
+    ben.message(anna.bare, "to the bad node")
+    until(lambda: not is_ready(b), 30)
+    assert "can't be synced" in errors(b) and "journal" in b.command("status")["rows"][0]["not_ready"]
+    until_home(a, anna.bare, "a")
+    ben.h(at_least=1)
+    ben.message(anna.bare, "after")
+    back = sm(anna.account, server=a).authenticate()
+    assert name(back.resume_of(anna)) == "resumed"
+    assert [next_body(back), next_body(back)] == ["to the bad node", "after"]
+    ben.h(at_least=2)
+
+    sim.repair_disk(b.path("data"))
+    until(lambda: is_ready(b))
+    nodes.agree()
+    carl = login(sm, b)
+    carl.message(ben.bare, "repaired")
+    carl.h(at_least=1)
+    assert where(a, carl.bare) == "b" and "synced" not in errors(b)
+
+
+def test_a_node_with_a_bad_disk_stays_ready_unless_another_is_healthy(cluster, sm):
+    a, b = cluster(2)
+    anna = login(sm, b)
+    for s in a, b:                     # the journal of a is idle, and notices nothing
+        sim.break_disk(s.path("data"), sim.Disk.HANGS)
+    anna.message(anna.jid, "note")
+    anna.request()
+    time.sleep(30)
+    assert is_ready(b) and "can't be synced" in errors(b)
+    assert float(get(b, "/metrics")[1].split("\nmeerkat_journal_stalled_seconds ")[1].split()[0]) > 25
+    sim.repair_disk(a.path("data"))
+    until(lambda: not is_ready(b), 15)
+    until_home(a, anna.bare, "a")
+    a.stop()
+    until(lambda: is_ready(b), 15)
+
+
+@pytest.mark.parametrize("at_once", [True, pytest.param(False, marks=pytest.mark.heavy)])
+def test_a_drain_of_all_nodes_leaves_the_messages_in_the_database(cluster, sm, at_once):
+    nodes = cluster(3, muc={})
+    clients = [login(sm, s) for s in nodes]
+    clients[0].send("<presence to='room@conference.%s/me'><x xmlns='http://jabber.org/protocol/muc'/>"
+                    "</presence>" % nodes[0].domain)
+    clients[0].until(lambda e: e.get("type") == "groupchat")
+    for c in clients:
+        c.answers = False
+    for k, c in enumerate(clients):
+        before = c.h()
+        c.message(clients[k - 1].bare, "waits")
+        c.h(at_least=before + 1)
+    if at_once:
+        with ThreadPoolExecutor() as pool:
+            list(pool.map(lambda s: s.command("cluster drain", wait=15), nodes))
+        for s in nodes:
+            s.process.send_signal(signal.SIGTERM)
+    for s in nodes:
+        if not at_once:
+            s.command("cluster drain", wait=15, force=True)
+        s.stop(20)
+    new = nodes.add()
+    new.config["storage"] = nodes[0].config["storage"]
+    new.start()
+    for c in clients:
+        again = sm(c.account, server=new).login()
+        again.send("<presence/>")
+        assert next_body(again) == "waits"
+
+
+@pytest.mark.parametrize("mam", [{}, pytest.param(None, marks=pytest.mark.heavy)], ids=["mam", "offline"])
+def test_a_message_that_is_stored_after_the_login_is_delivered(cluster, sm, mam):
+    a, b = cluster(2, mam=mam)
+    ben = next(x for x in (a.account() for _ in range(50)) if where(a, x.jid) == "b")
+    anna = login(sm, a)
+    anna.message(ben.jid, "early")
+    time.sleep(2)
+    cut_database(b)
+    anna.message(ben.jid, "late")
+    anna.h(at_least=2)
+    time.sleep(6)
+    c = sm(ben, server=a).login()
+    c.send("<presence/>")
+    assert next_body(c) == "early"
+    time.sleep(2)
+    b.proxy.refuse = False
+    assert next_body(c) == "late"
+    time.sleep(3)
+    anna.message(ben.jid, "once")
+    assert next_body(c) == "once"
