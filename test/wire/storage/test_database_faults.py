@@ -509,8 +509,9 @@ def test_nothing_is_lost_by_a_start_without_the_database(db, make_server):
     a, b = s.account(), s.account()
     c, d = SmClient(s, a), SmClient(s, b)
     c.login()
-    c.enable()
     d.login()
+    mk.fence(c, d)                     # messages are refused while the block lists are not read yet
+    c.enable()
     d.enable()
     db.stop()
     c.send("".join("<message to='%s' type='chat' id='n-%d'><body>x</body></message>" % (b.jid, i)
