@@ -9,6 +9,7 @@
  * A preceding line lists addresses in meerkatd's own code, latest first, for `addr2line -fe
  * meerkatd`: the running instruction, and addresses found on the stack, some of which are stale.
  */
+#include <errno.h>
 #include <execinfo.h>
 #include <signal.h>
 #include <stdatomic.h>
@@ -162,17 +163,23 @@ static void places(const siginfo_t *info, const ucontext_t *u, char *out)
 	*out = '\0';
 }
 
-static _Atomic(void (*)(const char *plugin)) listener;
+static _Atomic(void (*)(const char *plugin, bool is_machine)) listener;
 
-void mk_crash_notify(void (*fn)(const char *plugin)) { atomic_store(&listener, fn); }
+void mk_crash_notify(void (*fn)(const char *plugin, bool is_machine)) { atomic_store(&listener, fn); }
+
+/* errno also tells of a library or plugin that aborts, or follows NULL, after its own allocation failed. */
+static bool is_fault_of_machine(int number, const siginfo_t *info)
+{
+	return errno == ENOMEM || (number == SIGBUS && info->si_code != BUS_ADRALN);
+}
 
 /* The handler stays on until here, or the crash of a second thread would end the process too early. */
-static void notify_and_end(int number, const siginfo_t *info, const char *plugin)
+static void notify_and_end(int number, const siginfo_t *info, const char *plugin, bool is_machine)
 {
-	void (*fn)(const char *) = atomic_load(&listener);
+	void (*fn)(const char *, bool) = atomic_load(&listener);
 
 	if (fn != NULL && (info->si_code > 0 || info->si_pid == getpid()))
-		fn(plugin != NULL ? plugin : "none");
+		fn(plugin != NULL ? plugin : "none", is_machine);
 	signal(number, SIG_DFL);
 	raise(number);
 }
@@ -180,12 +187,15 @@ static void notify_and_end(int number, const siginfo_t *info, const char *plugin
 /* A sanitizer leaves abort() to us, but would object to a scan of the stack. */
 static void on_abort(int number, siginfo_t *info, void *context)
 {
+	const bool is_machine = is_fault_of_machine(number, info);
+
 	(void)context;
-	notify_and_end(number, info, who_aborted());
+	notify_and_end(number, info, who_aborted(), is_machine);
 }
 
 static void on_crash(int number, siginfo_t *info, void *context)
 {
+	const bool is_machine = is_fault_of_machine(number, info);
 	char where[(PLACES_MAX + 2) * PLACE_CHARS + 1];
 	const char *name = "?", *plugin = number == SIGABRT ? who_aborted() : who(info, context);
 
@@ -194,7 +204,7 @@ static void on_crash(int number, siginfo_t *info, void *context)
 			name = signals[i].name;
 	places(info, context, where);
 	mk_log_crash(name, plugin != NULL ? plugin : "none", where);
-	notify_and_end(number, info, plugin);
+	notify_and_end(number, info, plugin, is_machine);
 }
 
 void mk_crash_watch(void)

@@ -7,6 +7,7 @@
  * A job wakes the thread that has slept for the shortest time. That one has warm caches, in the processor
  * and in its database connection, and under a light load the others need no memory for theirs.
  */
+#include <errno.h>
 #include <meerkat/log.h>
 #include "base/arena_cache.h"
 #include "base/assert.h"
@@ -148,7 +149,8 @@ static bool enqueue(struct mk_pool *p, struct mk_list *job)
 	if (p->queued <= p->idle || p->started == p->max || p->is_closing)
 		return true;
 	if (mk_thread_start(&p->thread[p->started].id, p->name, job_thread, &p->thread[p->started]) != 0) {
-		/* Without a first one nothing would ever be done. */
+		/* Without a first one nothing would ever be done. No message is to blame (base/crash.c). */
+		errno = ENOMEM;
 		mk_assert(p->started > 0);
 		return false;
 	}

@@ -98,6 +98,17 @@ static bool is_repeated(const struct mk_crash *c)
 	return false;
 }
 
+/* A lack of memory or a bad disk hits whichever message is at hand. But a message that exhausts the memory
+ * each time must not keep the server down. */
+static bool is_third_crash(const struct mk_crash *c)
+{
+	int before = 0;
+
+	for (const struct mk_crash *old = file.crash; old < file.crash + KEPT; old++)
+		before += old->message == c->message;
+	return before >= 2;
+}
+
 static void report_to_peers(void)
 {
 	atomic_store(&to_report, file.crash);
@@ -106,7 +117,7 @@ static void report_to_peers(void)
 	poll(NULL, 0, FLUSH_MS);
 }
 
-static void on_crash(const char *plugin)
+static void on_crash(const char *plugin, bool is_machine)
 {
 	static atomic_flag has_begun = ATOMIC_FLAG_INIT;
 	struct mk_crash c = { .message = mk_suspect_now(), .time_ms = mk_wall_ms() };
@@ -117,7 +128,8 @@ static void on_crash(const char *plugin)
 	}
 	memcpy(c.plugin, plugin, strnlen(plugin, sizeof c.plugin - 1));
 	/* In a cluster, failover would make the second attempt on another node. */
-	c.blocks = c.message != 0 && (mk_cluster != NULL || is_repeated(&c));
+	c.blocks = c.message != 0 &&
+		(is_machine ? is_third_crash(&c) : mk_cluster != NULL || is_repeated(&c));
 	/* A job may also work for other messages than the one that started it. */
 	c.is_unclear = !c.blocks &&
 		(mk_now_usec() - started < EARLY_USEC || (c.message != 0 && mk_suspect.stanza == NULL));
@@ -130,7 +142,8 @@ static void on_crash(const char *plugin)
 	if (c.blocks && mk_cluster != NULL)
 		report_to_peers();
 	/* Last, because a damaged message may crash this thread again. */
-	save_message(&c);
+	if (c.blocks || !is_machine)
+		save_message(&c);
 }
 
 const struct mk_crash *mk_crash_to_report(void) { return atomic_load(&to_report); }

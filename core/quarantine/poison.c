@@ -92,8 +92,8 @@ static enum mk_verdict gate(struct mk_event *e)
 	pthread_mutex_unlock(&lock);
 	if (found.message == 0 || mk_wall_ms() - found.time_ms > KEEP_MS)
 		return MK_NEXT;
-	/* Nothing is acknowledged yet, so the sender can be told instead. */
-	if (e->hook == MK_HOOK_stanza_in) {
+	/* Nothing is acknowledged yet, so the sender can be told instead. A retry goes back. */
+	if (e->hook == MK_HOOK_stanza_in && !mk_ev_is_replay(&e->ev)) {
 		mk_log(NULL, MK_WARN, "a message that has crashed the server is refused",
 			"plugin=%s from=%s to=%s", found.plugin, mk_jid_full(e->ev.from),
 			mk_jid_full(e->ev.to));

@@ -208,19 +208,23 @@ void mk_quarantine_add_unarchived(struct mk_stanza *s, const struct mk_jid *to, 
 	mk_pool_submit(pool, &a->job);
 }
 
+static const char *crash_reason(enum mk_hook hook)
+{
+	return hook == MK_HOOK_stanza_in || hook == MK_HOOK_s2s_in ? MK_QUARANTINE_UNCHECKED : "crash";
+}
+
 void mk_quarantine_add_poison(struct mk_stanza *s, const struct mk_jid *to, enum mk_hook hook,
 	const char *plugin)
 {
-	add(s, to, hook, "crash", plugin, mk_message_fingerprint(s));
+	add(s, to, hook, crash_reason(hook), plugin, mk_message_fingerprint(s));
 }
 
 int mk_quarantine_store_saved(struct mk_store *st, const struct mk_stanza *s, const struct mk_jid *to,
 	enum mk_hook hook, const char *plugin, uint64_t fingerprint)
 {
-	const bool is_unchecked = hook == MK_HOOK_stanza_in || hook == MK_HOOK_s2s_in;
 	/* The crash has lost the sender's archive row too, so a retry begins where a replay would. */
 	struct addition *a = addition_new(mk_store_arena(st), s, to, MK_HOOK_stanza_recovered,
-		is_unchecked ? "crash in the sender's checks" : "crash", plugin, fingerprint);
+		crash_reason(hook), plugin, fingerprint);
 
 	a->result = store(st, a->row);
 	log_result(a);

@@ -7,6 +7,8 @@
 #include "plugin/dispatch.h"
 
 #define MK_QUARANTINE_MAX 10000
+/* The reason of a message that has not passed stanza_in or s2s_in. It is stored. */
+#define MK_QUARANTINE_UNCHECKED "crash in the sender's checks"
 
 enum mk_quarantine_column {
 	MK_QUARANTINE_SCOPE, MK_QUARANTINE_ID, MK_QUARANTINE_SENDER, MK_QUARANTINE_RECIPIENT,

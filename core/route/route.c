@@ -27,6 +27,7 @@
 #include "session/event.h"
 #include "quarantine/quarantine.h"
 #include "session/sender.h"
+#include "route/unchecked.h"
 #include "base/ban.h"
 
 static void recover(struct mk_parcel *p, struct mk_entity *e);
@@ -466,7 +467,12 @@ static void recover(struct mk_parcel *p, struct mk_entity *e)
 		return;
 	if (has_ended(p, MK_HOOK_stanza_recovered))
 		d = NULL;
-	else if (s->type != MK_TYPE_GROUPCHAT && mk_may_be_retraction(s))
+	if (d != NULL && mk_is_unchecked(s)) {
+		mk_unchecked_send(p, d);
+		atomic_fetch_sub(&recovering, 1);
+		return;
+	}
+	if (d != NULL && s->type != MK_TYPE_GROUPCHAT && mk_may_be_retraction(s))
 		mk_retraction_seen(p->to, s);
 	mk_event_init(&ev, MK_HOOK_stanza_recovered, recover_then, p);
 	ev.ev = (struct mk_ev_stanza){ .stanza = s, .entity = e, .from = s->from,
@@ -483,7 +489,7 @@ void mk_recover(struct mk_stanza *s)
 {
 	/* Clients' have a full 'from'; without 'to' they are to the account. For bare ones, see sender.h. */
 	bool is_clients = s->from != NULL && s->from->local_n != 0 &&
-		(!mk_jid_is_bare(s->from) || mk_has_bare_sender(s)) &&
+		(!mk_jid_is_bare(s->from) || mk_has_bare_sender(s) || mk_is_unchecked(s)) &&
 		mk_domain_of(s->from) != NULL && !mk_region_is_remote(s->from);
 	struct mk_jid *account;
 

@@ -2,13 +2,16 @@
  * test/plugins/fragile.c - aborts at the place that a message's body names
  *
  * "in", "deliver" and "out" are hooks. "job", "timer" and "thread" are started by stanza_deliver. "kill"
- * ends the process there as `kill -9` would.
+ * ends the process there as `kill -9` would. "memory" runs out of memory in stanza_in, and "disk"
+ * reads a mapped file there that has no such page.
  */
 #define _POSIX_C_SOURCE 200809L
 #include <meerkat/plugin.h>
 #include <pthread.h>
 #include <signal.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <sys/mman.h>
 
 static bool says(const struct mk_ev_stanza *ev, const char *place)
 {
@@ -43,6 +46,10 @@ static void *in_thread(void *ev)
 static enum mk_verdict on_in(struct mk_inst *i, struct mk_ev_stanza *ev)
 {
 	(void)i;
+	if (says(ev, "memory"))
+		mk_free(mk_alloc(SIZE_MAX / 4));
+	if (says(ev, "disk"))
+		return crash_if(*(volatile char *)mmap(NULL, 1, PROT_READ, MAP_SHARED, fileno(tmpfile()), 0));
 	return crash_if(says(ev, "in"));
 }
 

@@ -10,6 +10,7 @@
 #include "quarantine/quarantine.h"
 #include "store/journal.h"
 #include "store/store.h"
+#include "route/unchecked.h"
 #include "base/ban.h"
 
 #define SYNC_MS 10000
@@ -64,7 +65,7 @@ static int drop_row(void *selection, struct mk_store *st, const struct mk_row *r
 	struct selection *x = selection;
 
 	x->count++;
-	return delete_row(x->cmd, st, row);
+	return mk_cmd_flag(x->cmd, "dry-run") ? 0 : delete_row(x->cmd, st, row);
 }
 
 struct record { struct mk_task task; struct mk_stanza *stanza; int64_t position; _Atomic bool is_synced; };
@@ -100,6 +101,8 @@ static bool write_to_journal(struct mk_stanza *s)
 static int retry_row(void *selection, struct mk_store *st, const struct mk_row *row)
 {
 	const uint64_t fingerprint = (uint64_t)row->v[MK_QUARANTINE_FINGERPRINT].as.i;
+	const bool is_unchecked =
+		mk_str_eqz(mk_value_str(&row->v[MK_QUARANTINE_REASON]), MK_QUARANTINE_UNCHECKED);
 	struct selection *x = selection;
 	int r = mk_quarantine_is_erased(st, row->v);
 	struct mk_stanza *s;
@@ -110,6 +113,8 @@ static int retry_row(void *selection, struct mk_store *st, const struct mk_row *
 		return no_storage(x->cmd);
 	s = mk_quarantine_parse(mk_value_str(&row->v[MK_QUARANTINE_STANZA]), row->v[MK_QUARANTINE_UID].as.i,
 		(uint8_t)row->v[MK_QUARANTINE_STAGE].as.i);
+	if (s != NULL && is_unchecked)
+		mk_unchecked_mark(&s);
 	if (s == NULL || s->to == NULL) {
 		mk_stanza_unref(&s);
 		return mk_cmd_fail(x->cmd, -MK_EINVAL, "a message is damaged, and can only be dropped");
@@ -120,7 +125,8 @@ static int retry_row(void *selection, struct mk_store *st, const struct mk_row *
 	}
 	/* It is routed after an error too, since the row may be gone all the same. */
 	r = drop_row(x, st, row);
-	if (s->type == MK_TYPE_GROUPCHAT && fingerprint != 0)  /* mk_recover leaves these to their room */
+	/* mk_recover would leave these to their room. */
+	if (s->type == MK_TYPE_GROUPCHAT && fingerprint != 0 && !is_unchecked)
 		mk_route_replayed(s, s->to);
 	else
 		mk_recover(s);
@@ -149,9 +155,10 @@ static int each_selected(struct mk_cmd *c, struct mk_store *st,
 	return r == -MK_EIO ? no_storage(c) : r;
 }
 
-static const struct mk_arg args[] = {
-	{ "id", MK_ARG_TEXT, false, "an id from 'quarantine list', or 'all'" }, { 0 }
-};
+#define ID_ARG { "id", MK_ARG_TEXT, false, "an id from 'quarantine list', or 'all'" }
+static const struct mk_arg args[] = { ID_ARG, { 0 } };
+static const struct mk_arg drop_args[] = { ID_ARG,
+	{ "dry-run", MK_ARG_FLAG, true, "only count them" }, { 0 } };
 static const struct mk_arg_values values[] = { { "id", NULL, "quarantine list", "id" }, { 0 } };
 
 COMMAND_OF(quarantine_retry, "quarantine retry", "POST /quarantine/{id}/retry",
@@ -163,7 +170,8 @@ COMMAND_OF(quarantine_retry, "quarantine retry", "POST /quarantine/{id}/retry",
 }
 
 COMMAND_OF(quarantine_drop, "quarantine drop", "DELETE /quarantine/{id}",
-	"Deletes a quarantined message. Its sender is not told.", args, values, .result = "messages:int")
+	"Deletes a quarantined message. Its sender is not told.", drop_args, values,
+	.result = "messages:int")
 {
 	UNUSED;
 	return each_selected(c, st, drop_row);

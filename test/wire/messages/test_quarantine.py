@@ -10,6 +10,7 @@ import pytest
 
 import mk
 from mk.backends import until
+from mk.blocking import block
 from mk.client import TIMEOUT
 from mk.muc import Room
 from mk.nodes import Nodes, until_sees
@@ -106,8 +107,41 @@ def test_a_message_that_is_in_no_journal_is_quarantined(s, connect, place):
     s.ctl("plugin", "stop", "fragile")
     s.command("quarantine retry", id=row["id"])
     b = connect(bob, server=s, presence="")
-    assert "<" * 1000 in b.until(lambda e: mk.text(e, "body") == place).itertext()
+    came = b.until(lambda e: mk.text(e, "body") == place)
+    assert "<" * 1000 in came.itertext() and "meerkat-unchecked" not in came.attrib
     assert [len(s.ctl_json("mam", "messages", who.jid)) for who in (ann, bob)] == [1, 1]
+
+
+def crash_on(s, connect, sender, to, words, by=signal.SIGABRT):
+    if s.sanitized and words != "in":
+        pytest.skip("sanitizers have handlers of their own")
+    connect(sender, server=s).message(to.jid, words, id_="same")
+    dies(s, by)
+    s.start()
+
+
+@pytest.mark.parametrize("fault,by", [("memory", signal.SIGABRT), ("disk", signal.SIGBUS)])
+def test_a_fault_of_the_machine_is_blamed_on_a_message_only_the_third_time(s, connect, fault, by):
+    ann, bob = s.start().account(), s.account()
+    for blamed in 0, 0, 1:
+        crash_on(s, connect, ann, bob, fault, by)
+        assert len(quarantined(s)) == blamed
+
+
+def test_a_retry_applies_the_rules_that_the_crash_has_cut_short(s, connect):
+    ann, bob = s.start().account(), s.account()
+    crash_on(s, connect, ann, bob, "in")
+    s.ctl("quarantine", "retry", "all", check=False)
+    dies(s)
+    start_after(s, 0)
+    s.ctl("plugin", "stop", "fragile")
+    a, b = (connect(who, server=s, presence="") for who in (ann, bob))
+    block(a, bob.jid)
+    assert s.ctl_json("quarantine", "drop", "all", "--dry-run") == [{"messages": 1}]
+    assert s.ctl_json("quarantine", "retry", "all") == [{"messages": 1}]
+    s.wait_log("the sender's rules refuse a message from the quarantine")
+    b.expect_nothing()
+    assert s.ctl_json("mam", "messages", ann.jid) == []
 
 
 def test_a_room_message_is_quarantined(s, connect):
