@@ -114,10 +114,13 @@ static int drop_full(struct mk_inst *i, struct mk_store *st, const struct mk_jid
 {
 	for (uint32_t k = changes->n; k-- > 0;) {
 		int err = changes->v[k].was == AFF_NONE ? check_rooms(i, st, room, changes->v[k].jid) : 0;
-		if (err == -MK_ELIMIT)
+		if (err == -MK_ELIMIT) {
+			mk_log(i, MK_NOTICE, "a user is in too many rooms, and is not added to another",
+				"user=%s room=%s", mk_jid_full(changes->v[k].jid), mk_jid_full(room));
 			affs_remove(changes, k);
-		else if (err < 0)
+		} else if (err < 0) {
 			return err;
+		}
 	}
 	return 0;
 }

@@ -152,6 +152,21 @@ struct message *history_find(const struct room *r, int64_t id, int64_t source)
 	return NULL;
 }
 
+#define HISTORY_BYTES (6 << 20)
+#define LARGE_BYTES   (64 << 10)
+
+/* How many of the newest messages fit into so many bytes. */
+static uint32_t history_within(const struct room *r, size_t most)
+{
+	size_t bytes = 0;
+	uint32_t n = 0;
+
+	while (n < r->history_n &&
+	       (bytes += mk_stanza_bytes(history_at(r, r->history_n - 1 - n)->stanza)) <= most)
+		n++;
+	return n;
+}
+
 void history_add(struct room *r, struct mk_stanza *s, int64_t time_ms, int64_t source)
 {
 	uint32_t most = history_most(r), k;
@@ -164,6 +179,8 @@ void history_add(struct room *r, struct mk_stanza *s, int64_t time_ms, int64_t s
 	if (r->history_n >= most && id < mk_stanza_uid(history_at(r, 0)->stanza))
 		return;
 	history_trim(r, most - 1);
+	if (mk_stanza_bytes(s) > LARGE_BYTES)
+		history_trim(r, history_within(r, HISTORY_BYTES));
 	if (r->history_n == r->history_size) {
 		uint32_t size = r->history_size * 2 + 4;
 		struct message *v = mk_alloc(size * sizeof *v);

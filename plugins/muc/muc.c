@@ -85,7 +85,7 @@ static const struct mk_conf_item items[] = {
 	MK_CONF_B(struct muc_conf, tells_affiliations, "yes",
 		"A user whose affiliation changes gets a message about it, if the user is not in "
 		"the room."),
-	MK_CONF_BYTES(struct muc_conf, max_message, "64KB", "0|256..",
+	MK_CONF_BYTES(struct muc_conf, max_message, "256KB", "0|256..",
 		"Largest message that a room accepts. 0: no limit."),
 	MK_CONF_BYTES(struct muc_conf, max_presence, "4KB", "0|256..",
 		"Largest presence that a room accepts. 0: no limit."),
@@ -117,7 +117,7 @@ static const struct mk_conf_item items[] = {
 		"New rooms are protected, so their creators need a password that password_url accepts, too."),
 	MK_CONF_BYTES(struct muc_conf, max_reason, "1KB", "1..64KB",
 		"Longest reason of a ban, a kick or an invitation."),
-	MK_CONF_BYTES(struct muc_conf, max_vcard, "64KB", "1KB..1MB",
+	MK_CONF_BYTES(struct muc_conf, max_vcard, "256KB", "1KB..1MB",
 		"Largest vCard of a room. It contains the avatar."),
 	{ 0 }
 };

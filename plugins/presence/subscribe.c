@@ -198,6 +198,18 @@ static void deliver(struct mk_inst *i, struct mk_ev_stanza *ev, const struct mk_
 			mk_ev_deliver(ev, s);
 }
 
+/* Once a minute, because strangers cause it. */
+static void log_dropped(struct mk_inst *i, const struct mk_jid *user)
+{
+	static _Atomic mk_usec quiet_until;
+
+	if (mk_now_usec() < quiet_until)
+		return;
+	quiet_until = mk_now_usec() + 60 * INT64_C(1000000);
+	mk_log(i, MK_NOTICE, "too many subscription requests wait for a user, so new ones are dropped",
+		"user=%s", mk_jid_full(user));
+}
+
 static enum mk_verdict in_done(struct mk_inst *i, struct mk_ev_stanza *ev, void *data)
 {
 	struct sub *s = data;
@@ -208,6 +220,7 @@ static enum mk_verdict in_done(struct mk_inst *i, struct mk_ev_stanza *ev, void 
 	if (s->err == -MK_ELIMIT) {
 		/* Too many wait: as if the user had not seen it. */
 		mk_metric_add(i, REQUESTS_REFUSED, 1);
+		log_dropped(i, user);
 		v = MK_DROP;
 		goto end;
 	}

@@ -15,7 +15,7 @@ struct push_conf {
 	int when, count, detached, calls;
 	bool inactive, rooms, sender, body, standby;
 	const char *text;
-	int64_t max_devices, max_errors, retries;
+	int64_t max_devices, max_errors, retries, max_room_members;
 };
 enum { WHEN_DEVICE, WHEN_ACCOUNT };
 enum { DETACHED_ALL, DETACHED_OWN, DETACHED_NONE };

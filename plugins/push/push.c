@@ -29,7 +29,7 @@
 
 #include <meerkat/workaround.h>
 
-#define ROOM_MAX   1000                /* members of a room, each of whom costs a look at the devices */
+#define WARN_USEC (3600 * INT64_C(1000000))
 
 static struct mk_workaround wa_all_devices = MK_WORKAROUND("push.all-devices", 0,
 	"Messages that the last client leaves unacknowledged notify all devices, also at a logout.");
@@ -54,6 +54,9 @@ static const struct mk_conf_item items[] = {
 	MK_CONF_B(struct push_conf, rooms, "yes",
 		"Members of a room of this server are notified of what is said there while they are not in "
 		"it."),
+	MK_CONF_I(struct push_conf, max_room_members, "1000", "1..1000000",
+		"The largest room whose absent members are notified. Each message looks up the devices of "
+		"all of them."),
 	MK_CONF_B(struct push_conf, sender, "no", "The app server is told who sent the message."),
 	MK_CONF_B(struct push_conf, body, "no", "The app server is told what the message says."),
 	MK_CONF_STR(struct push_conf, text, "New message", "What it is told instead. Empty: nothing."),
@@ -423,9 +426,20 @@ static enum mk_verdict on_request(struct mk_inst *i, struct mk_ev_stanza *ev)
 static enum mk_room_audience wants_notices(struct mk_inst *i, const struct mk_stanza *s, uint32_t members)
 {
 	const struct push_conf *c = mk_inst_conf(i);
+	static _Atomic mk_usec quiet_until;
 
-	return c->rooms && members <= ROOM_MAX && push_is_notable(s)
-		? MK_ROOM_ABSENT_MEMBERS : MK_ROOM_NOBODY;
+	if (!c->rooms || !push_is_notable(s))
+		return MK_ROOM_NOBODY;
+	if (members <= c->max_room_members)
+		return MK_ROOM_ABSENT_MEMBERS;
+	if (mk_now_usec() >= quiet_until && mk_stanza_from(s) != NULL) {
+		const struct mk_str room = mk_jid_bare(mk_stanza_from(s));
+
+		quiet_until = mk_now_usec() + WARN_USEC;
+		mk_log(i, MK_NOTICE, "a room exceeds max_room_members, so absent members are not notified",
+			"room=%.*s members=%u", (int)room.n, room.p, members);
+	}
+	return MK_ROOM_NOBODY;
 }
 
 /* A room also sends the notices that other plugins have asked for. */

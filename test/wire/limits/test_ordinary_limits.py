@@ -5,6 +5,7 @@ import pytest
 import mk
 from mk.inbox import until
 from mk.light import Light, got
+from mk.muc import Room
 from support.offline import fetch, leave, settle
 
 UNARCHIVED = mk.off("the archive has another limit")
@@ -18,7 +19,7 @@ def bodies(stanzas):
     return [mk.text(m, "body") for m in stanzas if mk.text(m, "body")]
 
 
-# ---- offline storage ----------------------------------------------------------------------------------------
+# ---- offline storage ------------------------------------------------------------------------------------
 
 def busy_room(s, connect):
     """Anna has written 20 messages to a room while Bert was away."""
@@ -60,7 +61,7 @@ def test_personal_messages_keep_their_own_limit(make_server, connect):
     assert bodies(came) == list("012ab") and came[3].get("from") == new.jid
 
 
-# ---- sessions -----------------------------------------------------------------------------------------------
+# ---- sessions -------------------------------------------------------------------------------------------
 
 def lose_connection(s, sm, user, resource):
     c = sm(user, s).login(resource)
@@ -88,3 +89,33 @@ def test_a_session_without_a_connection_does_not_hold_its_resource(make_server, 
     s = make_server(settings({"resource_conflict": "refuse"}))
     old = lose_connection(s, sm, s.account(), "phone")
     assert connect(old.account, "phone", server=s).jid == old.jid
+
+
+# ---- rooms ----------------------------------------------------------------------------------------------
+
+def test_a_room_takes_what_a_client_may_send_and_bounds_its_history(make_server, connect):
+    s = make_server(settings(muc={"new_history": 100}))
+    anna, room = connect(s.account(), server=s), Room("all@conference." + s.domain)
+    room.create(anna, "anna")
+    picture = "<vCard xmlns='vcard-temp'><PHOTO><TYPE>image/png</TYPE><BINVAL>%s</BINVAL></PHOTO></vCard>"
+    assert anna.iq("set", picture % ("A" * 250000), to=room.jid).get("type") == "result"
+    for _ in range(30):
+        sent = anna.message(room.jid, "x" * 250000, "groupchat")
+        assert anna.until(lambda e: e.get("id") == sent).get("type") == "groupchat"
+    assert 10 < s.ctl_json("muc", "info", room.jid)[0]["history"] < 30
+
+
+def test_the_log_tells_of_limits_that_answer_nobody(make_server, connect):
+    s = make_server(settings(push={"max_room_members": 1}, roster={"max_requests": 0},
+                             **{"muc-light": {"rooms_per_user": 1}}))
+    light, room = Light(s, s.account, connect), Room("all@conference." + s.domain)
+    anna, bert = light.people(2)
+    light.room(bert)
+    light.room(anna, bert.account)
+    s.wait_log("is in too many rooms.*" + bert.bare)
+    anna.send("<presence type='subscribe' to='%s'/>" % bert.bare)
+    s.wait_log("too many subscription requests.*" + bert.bare)
+    room.create(anna, "anna")
+    s.ctl("muc", "affiliation", room.jid, bert.bare, "member")
+    room.say(anna, "Hello")
+    s.wait_log("exceeds max_room_members.*" + room.jid)
