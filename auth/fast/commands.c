@@ -6,7 +6,8 @@
 #define USER { "user", MK_ARG_JID, false, "the address of an account" }
 static const struct mk_arg list_args[] = { USER, { 0 } };
 static const struct mk_arg revoke_args[] = { USER,
-	{ "client", MK_ARG_TEXT, true, "only this one, as `fast list` names it" }, { 0 } };
+	{ "client", MK_ARG_TEXT, true, "only this one, as `fast list` names it" },
+	{ "dry-run", MK_ARG_FLAG, true, "only count them" }, { 0 } };
 
 static int away(struct mk_cmd *c)
 {
@@ -70,10 +71,15 @@ static int run_revoke(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	if (client != NULL) {
 		struct mk_value key[] = { mk_text(mk_jid_domain(user)), mk_text(mk_jid_local(user)),
 			mk_textz(client) };
-		s = mk_delete(st, &fast_tokens, key);
+		s = mk_cmd_flag(c, "dry-run") ? mk_get(st, &fast_tokens, key, &(struct mk_row){ 0 })
+			: mk_delete(st, &fast_tokens, key);
 		if (s == MK_STORE_NOTFOUND)
 			return mk_cmd_fail(c, -MK_ENOENT, "%s has no such client", mk_jid_full(user));
 		n = s == MK_STORE_OK;
+	} else if (mk_cmd_flag(c, "dry-run")) {
+		const struct mk_value owner[] = { mk_text(mk_jid_domain(user)), mk_text(mk_jid_local(user)) };
+		const struct mk_range all = { .size = sizeof all };
+		s = mk_count_rows(st, &fast_tokens, owner, &all, &n);
 	} else {
 		s = fast_revoke(i, st, user, &n);
 	}

@@ -12,6 +12,7 @@
 #include <meerkat/cursor.h>
 #include <meerkat/export.h>
 #include <meerkat/jid.h>
+#include <meerkat/table_home.h>
 
 #include "store/erase.h"
 #include "store/filter.h"
@@ -503,6 +504,58 @@ int mk_store_drop_domain(struct mk_store *st, struct mk_str domain, uint64_t *ro
 	if (rows_out != NULL)
 		*rows_out = w.rows;
 	return w.result;
+}
+
+/* ---- what an erasure would find -------------------------------------------------------- */
+
+struct counting {
+	struct work work;
+	enum mk_erasure kind;
+	void (*fn)(void *arg, const char *table, uint64_t rows);
+	void *arg;
+};
+
+static int count_row(void *work, const struct mk_table *t, const struct mk_row *row)
+{
+	(void)t, (void)row;
+	((struct work *)work)->rows++;
+	return 0;
+}
+
+static void count_erased(void *counting, const struct mk_table_info *t)
+{
+	struct counting *x = counting;
+	struct work *w = &x->work;
+	struct mk_cursor all = { .table = t->table, .domain = w->domain };
+	const uint64_t spared = x->kind == MK_ERASURE_DOMAIN ? MK_TRAIT_SURVIVES_DROP
+		: x->kind == MK_ERASURE_DATA ? MK_TRAIT_SURVIVES_ERASE : 0;
+
+	if (w->result != 0 || (mk_table_traits(t->table) & spared))
+		return;
+	w->rows = 0;
+	if (x->kind == MK_ERASURE_DOMAIN) {
+		MK_EACH_PAGE(page, w->st, &all)
+			w->rows += page->n;
+		w->result = walked(&all);
+	} else if (t->table->flags & MK_TABLE_OWNED) {
+		export_owned(w, t);
+	} else {
+		export_named(w, t);
+	}
+	if (w->rows != 0)
+		x->fn(x->arg, t->table->name, w->rows);
+}
+
+int mk_store_count_erasure(struct mk_store *st, const struct mk_jid *who, enum mk_erasure kind,
+	void (*fn)(void *arg, const char *table, uint64_t rows), void *arg)
+{
+	struct counting x = { { .st = st, .domain = mk_jid_domain(who), .user = mk_jid_local(who),
+		.bare = mk_jid_bare(who), .fn = count_row, .arg = &x.work }, kind, fn, arg };
+
+	/* Full storage takes no queued rows, and that is just when an operator asks. */
+	(void)mk_append_flush_all(kind != MK_ERASURE_DOMAIN ? who : NULL);
+	mk_tables_each(count_erased, &x);
+	return x.work.result;
 }
 
 /* ---- single tables and rows ------------------------------------------------------------ */

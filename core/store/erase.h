@@ -29,6 +29,10 @@ int mk_store_erase_row(struct mk_store *st, const struct mk_table *t, const stru
 int mk_store_sweep(struct mk_store *st, const struct mk_table *t, const struct mk_jid *user, bool in_texts,
 	uint64_t *rows);
 
+/* Tells for each table how many rows such an erasure would find under the address itself. */
+int mk_store_count_erasure(struct mk_store *st, const struct mk_jid *who, enum mk_erasure kind,
+	void (*fn)(void *arg, const char *table, uint64_t rows), void *arg);
+
 /* mk_stores_forgotten for all backends, but it reports errors. fn must not use storage. */
 int mk_store_each_undeclared(struct mk_store *st, void (*fn)(void *arg, const char *table), void *arg);
 /* It only grows. Any thread. */

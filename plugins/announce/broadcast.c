@@ -313,7 +313,7 @@ static int run_remove(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 
 		if (v[B_STATE].as.i == RUNNING || !is_among(ids, v[B_ID].as.i))
 			continue;
-		if (mk_delete(st, &broadcast_table, v) != MK_STORE_OK)
+		if (!mk_cmd_flag(c, "dry-run") && mk_delete(st, &broadcast_table, v) != MK_STORE_OK)
 			return away(c);
 		mk_cmd_row(c);
 		mk_cmd_int(c, "id", v[B_ID].as.i);
@@ -331,7 +331,8 @@ static const struct mk_arg begin_args[] = { DOMAIN,
 static const struct mk_arg list_args[] = { DOMAIN, { "id", MK_ARG_INT, true, "only this one" }, { 0 } };
 static const struct mk_arg end_args[] = { DOMAIN, { "id", MK_ARG_INT, false, "which one" }, { 0 } };
 static const struct mk_arg remove_args[] = { DOMAIN,
-	{ "ids", MK_ARG_TEXT, true, "only these: 1,2" }, { 0 } };
+	{ "ids", MK_ARG_TEXT, true, "only these: 1,2" },
+	{ "dry-run", MK_ARG_FLAG, true, "only list them" }, { 0 } };
 
 #define COMMAND_AT(where, id, words, route, text, ...)                         \
 	const struct mk_command broadcast_##id = { .size = sizeof(struct mk_command), .name = (words), \

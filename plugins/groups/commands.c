@@ -108,6 +108,11 @@ static int run_delete(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 
 	if (r < 0)
 		return r;
+	if (mk_cmd_flag(c, "dry-run")) {
+		mk_cmd_int(c, "members", g.members.n);
+		mk_cmd_int(c, "rooms", g.rooms.n);
+		return 0;
+	}
 	for (uint32_t k = 0; r == 0 && k < g.rooms.n; k++)
 		r = group_set_room(i, st, g.id, g.rooms.v[k], false);
 	if (r == 0)
@@ -248,6 +253,8 @@ static const struct mk_arg retitle_args[] = { DOMAIN_ARG, GROUP_ARG,
 static const struct mk_arg list_args[] = { DOMAIN_ARG,
 	{ "member", MK_ARG_JID, true, "only the groups of this account" }, { 0 } };
 static const struct mk_arg group_args[] = { DOMAIN_ARG, GROUP_ARG, { 0 } };
+static const struct mk_arg delete_args[] = { DOMAIN_ARG, GROUP_ARG,
+	{ "dry-run", MK_ARG_FLAG, true, "only count its members and rooms" }, { 0 } };
 static const struct mk_arg member_args[] = { DOMAIN_ARG, GROUP_ARG,
 	{ "jid", MK_ARG_JID, false, "an account or a room of that domain" }, { 0 } };
 
@@ -257,8 +264,8 @@ static const struct mk_arg member_args[] = { DOMAIN_ARG, GROUP_ARG,
 const struct mk_command *const groups_commands[] = {
 	COMMAND(create, .rest = "POST /domains/{domain}/groups", .args = create_args,
 		.doc = "Creates a group, whose members are each other's contacts."),
-	COMMAND(delete, .rest = "DELETE /domains/{domain}/groups/{group}", .args = group_args,
-		.doc = "Deletes a group. Its accounts and rooms stay."),
+	COMMAND(delete, .rest = "DELETE /domains/{domain}/groups/{group}", .args = delete_args,
+		.doc = "Deletes a group. Its accounts and rooms stay.", .result = "members:int, rooms:int"),
 	COMMAND(retitle, .rest = "PATCH /domains/{domain}/groups/{group}", .args = retitle_args,
 		.doc = "Changes the title of a group."),
 	COMMAND(list, .rest = "GET /domains/{domain}/groups", .args = list_args,

@@ -397,7 +397,7 @@ static void revoke_if_reset(const struct invite *v, void *arg)
 	struct terms t;
 	int r = v->flags & INVITE_RESET ? read_terms(w->cmd, w->st, v, &t) : -MK_ENOENT;
 
-	if (r == 0)
+	if (r == 0 && !mk_cmd_flag(w->cmd, "dry-run"))
 		r = invite_delete(w->st, v->domain, v->token);
 	if (r == 0) {
 		mk_cmd_row(w->cmd);
@@ -452,6 +452,8 @@ static const struct mk_arg qr_args[] = {
 };
 static const struct mk_arg_values qr_values[] = { { "format", "dark|light|svg", NULL, NULL }, { 0 } };
 static const struct mk_arg list_args[] = { { "domain", MK_ARG_DOMAIN, false, "whose" }, { 0 } };
+static const struct mk_arg resets_args[] = { { "domain", MK_ARG_DOMAIN, false, "whose" },
+	{ "dry-run", MK_ARG_FLAG, true, "only list them" }, { 0 } };
 static const struct mk_arg revoke_args[] = {
 	{ "domain", MK_ARG_DOMAIN, false, "whose" },
 	{ "token", MK_ARG_TEXT, false, "as 'invite list' shows it" }, { 0 }
@@ -477,7 +479,7 @@ static const struct mk_command command_reset = { .size = sizeof command_reset, .
 static const struct mk_command command_revoke_resets = { .size = sizeof command_revoke_resets,
 	.name = "invite revoke-resets", .rest = "DELETE /domains/{domain}/password-resets",
 	.who = MK_CMD_FOR_DOMAIN, .place = MK_CMD_HERE | MK_CMD_EVERY_REGION,
-	.doc = "Ends all password reset links of a domain.", .args = list_args, .run = run_revoke_resets,
+	.doc = "Ends all password reset links of a domain.", .args = resets_args, .run = run_revoke_resets,
 	.result = "[username]" };
 static const struct mk_command command_qr = { .size = sizeof command_qr, .name = "invite qr",
 	.rest = "GET /domains/{domain}/invitations/{token}/qr", .who = MK_CMD_FOR_DOMAIN,

@@ -98,10 +98,12 @@ static int run_lift(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 		if (b->until <= mk_wall_ms() || network_is_ipv4(banned) != network_is_ipv4(&network))
 			continue;
 		if (network_contains(&network, banned)) {
+			lifted++;
+			if (mk_cmd_flag(c, "dry-run"))
+				continue;
 			struct ban ended = ban_lift(i, &b->target);
 
 			is_stored = is_stored && store_put(i, st, &ended);
-			lifted++;
 		} else if (network_contains(banned, &network)) {
 			wider = b;
 		}
@@ -119,7 +121,8 @@ static int run_lift(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 static const struct mk_arg add_args[] = { ADDRESS,
 	{ "minutes", MK_ARG_INT, true, "how long (until it is lifted)" },
 	{ "reason", MK_ARG_TEXT, true, "a note for `login-bans list`" }, { 0 } };
-static const struct mk_arg lift_args[] = { ADDRESS, { 0 } };
+static const struct mk_arg lift_args[] = { ADDRESS,
+	{ "dry-run", MK_ARG_FLAG, true, "only count them" }, { 0 } };
 
 static const struct mk_command list = { .size = sizeof list, .name = "login-bans list",
 	.doc = "Lists the IP addresses that may not log in.", .run = run_list, .place = MK_CMD_HERE,

@@ -431,12 +431,15 @@ COMMAND(create, "muc-light create", "POST /light-rooms", "Creates a room.", crea
 	return wanted(i, c, st, &w);
 }
 
+static const struct mk_arg destroy_args[] = { ROOM_ARG,
+	{ "dry-run", MK_ARG_FLAG, true, "only show the room" }, { 0 } };
 COMMAND(destroy, "muc-light destroy", "DELETE /light-rooms/{room}",
-	"Destroys a room and removes its data.", room_args)
+	"Destroys a room and removes its data.", destroy_args,
+	.result = "room, name, members:int, version:int, subject")
 {
 	struct wish w = wish_of(c, DESTROY);
 
-	return wanted(i, c, st, &w);
+	return mk_cmd_flag(c, "dry-run") ? run_info(i, c, st) : wanted(i, c, st, &w);
 }
 
 /* ---- in the name of a member ------------------------------------------------------------------ */

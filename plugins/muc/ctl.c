@@ -469,11 +469,12 @@ COMMAND_AT(MK_CMD_THIS_REGION, list, "muc list", "GET /domains/{domain}/rooms",
 }
 
 static const struct mk_arg room_args[] = { ROOM_ARG, { 0 } };
+#define INFO "room, name, description, subject, occupants:int, clients:int, affiliations:int, " \
+	"history:int, persistent:bool, public:bool, members_only:bool, moderated:bool, " \
+	"password:bool, shows_addresses:bool, archived:bool, locked:bool"
 COMMAND(info, "muc info", "GET /rooms/{room}",
 	"Shows a room: its settings, and the number of its occupants.", room_args,
-	.result = "room, name, description, subject, occupants:int, clients:int, affiliations:int, "
-		"history:int, persistent:bool, public:bool, members_only:bool, moderated:bool, "
-		"password:bool, shows_addresses:bool, archived:bool, locked:bool")
+	.result = INFO)
 {
 	static const struct { const char *name; enum { TEXT, NUMBER, BOOL } kind; } keys[] = {
 		{ "name", TEXT }, { "description", TEXT }, { "subject", TEXT }, { "occupants", NUMBER },
@@ -779,8 +780,9 @@ COMMAND(create, "muc create", "POST /rooms", "Creates a persistent room.", creat
 static const struct mk_arg destroy_args[] = { ROOM_ARG,
 	{ "reason", MK_ARG_TEXT, true, "why" },
 	{ "alternative", MK_ARG_JID | MK_ARG_ANYBODY, true, "a room that the occupants can go to instead" },
-	{ 0 } };
-COMMAND(destroy, "muc destroy", "DELETE /rooms/{room}", "Destroys a room and removes its data.", destroy_args)
+	{ "dry-run", MK_ARG_FLAG, true, "only show the room" }, { 0 } };
+COMMAND(destroy, "muc destroy", "DELETE /rooms/{room}", "Destroys a room and removes its data.", destroy_args,
+	.result = INFO)
 {
 	struct mk_elem *query = mk_elem_new(mk_store_arena(st), "query", NS_MUC_OWNER);
 	struct mk_elem *d = mk_elem_add(query, "destroy", NULL);
@@ -788,6 +790,8 @@ COMMAND(destroy, "muc destroy", "DELETE /rooms/{room}", "Destroys a room and rem
 	const char *reason = mk_cmd_arg(c, "reason");
 	const struct mk_elem *e;
 
+	if (mk_cmd_flag(c, "dry-run"))
+		return run_info(i, c, st);
 	if (alternative != NULL)
 		mk_elem_set(d, "jid", mk_jid_full(alternative));
 	if (reason != NULL && *reason != '\0')

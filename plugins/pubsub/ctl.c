@@ -88,9 +88,15 @@ static int run_set(struct mk_inst *i, struct mk_cmd *cmd, struct mk_store *st)
 
 static int run_delete(struct mk_inst *i, struct mk_cmd *cmd, struct mk_store *st)
 {
+	struct node n;
 	struct call c;
 	int err = begin(i, cmd, st, &c);
 
+	if (err == 0 && mk_cmd_flag(cmd, "dry-run")) {
+		if ((err = node_find(&c, mk_cmd_arg(cmd, "node"), &n)) == 0)
+			mk_cmd_int(cmd, "items", n.items);
+		return tell(cmd, &c, err);
+	}
 	return err < 0 ? err : tell(cmd, &c, node_delete(&c, mk_cmd_arg(cmd, "node"), NULL));
 }
 
@@ -98,6 +104,8 @@ static int run_delete(struct mk_inst *i, struct mk_cmd *cmd, struct mk_store *st
 #define NODE { "node", MK_ARG_TEXT, false, "the name of the node" }
 static const struct mk_arg at_address[] = { ADDRESS, { 0 } };
 static const struct mk_arg at_node[] = { ADDRESS, NODE, { 0 } };
+static const struct mk_arg for_delete[] = { ADDRESS, NODE,
+	{ "dry-run", MK_ARG_FLAG, true, "only count its items" }, { 0 } };
 static const struct mk_arg for_set[] = { ADDRESS, NODE,
 	{ "option", MK_ARG_TEXT, false, "as 'pubsub show' names it" },
 	{ "value", MK_ARG_TEXT, false, "its new value" }, { 0 } };
@@ -115,5 +123,6 @@ static const struct mk_command set = { .size = sizeof set, .name = "pubsub set",
 	.args = for_set, .run = run_set };
 static const struct mk_command delete = { .size = sizeof delete, .name = "pubsub delete",
 	.rest = "DELETE /pubsub/{address}/nodes", .who = MK_CMD_FOR_DOMAIN,
-	.doc = "Deletes a node and its items.", .args = at_node, .run = run_delete };
+	.doc = "Deletes a node and its items.", .args = for_delete, .run = run_delete,
+	.result = "items:int" };
 const struct mk_command *const pubsub_commands[] = { &list, &show, &set, &delete, NULL };

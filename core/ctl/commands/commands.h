@@ -53,6 +53,9 @@ int  mk_cmd_limit(struct mk_cmd *c);
  * of rows to *rows_out. */
 int  mk_cmd_drop_domain(struct mk_store *st, struct mk_str domain, uint64_t *rows_out);
 
+/* For `dry-run`: counts the rows of an account or a domain, as "rows:int, tables". A failure is told. */
+int  mk_cmd_show_rows(struct mk_cmd *c, struct mk_store *st, const struct mk_jid *owner);
+
 /* Tells the watchers (meerkat/domains.h) how these domains are now. names: separated by white space. 0, or a
  * failure that is told to c. */
 int  mk_cmd_report_domains(struct mk_cmd *c, struct mk_store *st, const char *names);

@@ -740,13 +740,29 @@ static int domain_remove(struct mk_cmd *c, struct mk_store *st)
 	mk_cmd_int(c, "rows", (int64_t)rows);
 	return 0;
 }
+
+static int show_removal(struct mk_cmd *c, struct mk_store *st)
+{
+	struct mk_domain *d;
+	int r = dynamic_domain(c, &d);
+
+	if (r == 0 && mk_cmd_flag(c, "keep-data"))
+		mk_cmd_int(c, "rows", 0);
+	else if (r == 0)
+		r = mk_cmd_show_rows(c, st, d->jid);
+	return r;
+}
+
 static const struct mk_arg args_domain_remove[] = {
 	{ "domain", MK_ARG_DOMAIN, false, "the domain" },
-	{ "keep-data", MK_ARG_FLAG, true, "leave its accounts and their data in storage" }, { 0 }
+	{ "keep-data", MK_ARG_FLAG, true, "leave its accounts and their data in storage" },
+	{ "dry-run", MK_ARG_FLAG, true, "only count its rows in each table" }, { 0 }
 };
 COMMAND(domain_remove, "domain remove", "DELETE /domains/{domain}",
-	"Removes a domain and all of its data.", args_domain_remove, .result = "rows:int")
+	"Removes a domain and all of its data.", args_domain_remove, .result = "rows:int, tables")
 {
+	if (mk_cmd_flag(c, "dry-run"))
+		return show_removal(c, st);
 	/* First disable the domain, so that no node uses it any more. */
 	int r = domain_enable_locked(c, st, false);
 

@@ -22,6 +22,7 @@
 #include "session/erased.h"
 #include "store/store.h"
 #include "base/redact.h"
+#include "store/erase.h"
 #include "base/ban.h"
 
 static void one_backend(void *arg, const char *name, const char *plugin, bool healthy,
@@ -309,12 +310,43 @@ COMMAND_FOR(MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT, MK_CMD_HERE, storage_export,
 		mk_cmd_none(c, "nothing is stored");
 	return r < 0 ? mk_cmd_fail(c, r, "storage does not answer") : 0;
 }
+
+struct row_counts { uint64_t rows; struct mk_buf tables; };
+
+static void add_count(void *counts, const char *table, uint64_t rows)
+{
+	struct row_counts *n = counts;
+
+	mk_buf_printf(&n->tables, "%s%s %llu", n->rows != 0 ? ", " : "", table, (unsigned long long)rows);
+	n->rows += rows;
+}
+
+static int show_rows(struct mk_cmd *c, struct mk_store *st, const struct mk_jid *owner, enum mk_erasure kind)
+{
+	struct row_counts n = { 0 };
+	int r = mk_store_count_erasure(st, owner, kind, add_count, &n);
+
+	if (r == 0) {
+		mk_cmd_int(c, "rows", (int64_t)n.rows);
+		mk_cmd_str(c, "tables", mk_buf_z(&n.tables));
+	}
+	mk_buf_free(&n.tables);
+	return r < 0 ? mk_cmd_fail(c, r, "storage does not answer") : 0;
+}
+
+int mk_cmd_show_rows(struct mk_cmd *c, struct mk_store *st, const struct mk_jid *owner)
+{
+	return show_rows(c, st, owner, mk_jid_local(owner).n != 0 ? MK_ERASURE_REMOVAL : MK_ERASURE_DOMAIN);
+}
+
+static const struct mk_arg erase_args[] = { { "jid", MK_ARG_JID, false, "the account's bare JID" },
+	{ "dry-run", MK_ARG_FLAG, true, "only count its rows in each table" }, { 0 } };
 COMMAND_FOR(MK_CMD_FOR_DOMAIN, MK_CMD_HOME | MK_CMD_HOME_THEN_ALL, storage_erase, "storage erase",
 	"DELETE /accounts/{jid}/data",
 	"Ends a user's sessions and subscriptions, and erases the user's data and uploads. The account "
 	"stays, with its password, certificates, second factor, rights, suspension, bans and groups. Other "
 	"users and rooms keep the messages that they have received.",
-	mk_args_account, NULL, .result = "rows:int")
+	erase_args, NULL, .result = "rows:int, tables")
 {
 	const struct mk_jid *j = mk_cmd_arg_jid(c, "jid");
 	uint64_t rows = 0;
@@ -325,6 +357,8 @@ COMMAND_FOR(MK_CMD_FOR_DOMAIN, MK_CMD_HOME | MK_CMD_HOME_THEN_ALL, storage_erase
 		return mk_cmd_fail(c, -MK_EJID, "expected user@domain: %s", mk_jid_full(j));
 	if (mk_cmd_asked_by(c)->is_token && mk_account_rank(j) != MK_RIGHTS_NONE)
 		return mk_cmd_fail(c, -MK_EPERM, MK_CMD_NEEDS_PASSWORD);
+	if (mk_cmd_flag(c, "dry-run"))
+		return show_rows(c, st, j, MK_ERASURE_DATA);
 	if (mk_erased_mark(st, j) < 0)
 		return mk_cmd_fail(c, -MK_EAGAIN, "storage does not answer");
 	mk_kick(c, st, j, "erased by an administrator");
@@ -374,10 +408,12 @@ int mk_cmd_drop_domain(struct mk_store *st, struct mk_str domain, uint64_t *rows
 	return r;
 }
 
+static const struct mk_arg drop_args[] = { { "domain", MK_ARG_DOMAIN, false, "the domain" },
+	{ "dry-run", MK_ARG_FLAG, true, "only count its rows in each table" }, { 0 } };
 /* A served domain is refused: its sessions and rooms would continue without their data. */
 COMMAND(storage_drop_domain, "storage drop-domain", "DELETE /domains/{domain}/data",
-	"Erases all data of a domain that is disabled or was removed.", mk_args_domain,
-	.result = "rows:int")
+	"Erases all data of a domain that is disabled or was removed.", drop_args,
+	.result = "rows:int, tables")
 {
 	const struct mk_jid *d = mk_cmd_arg_jid(c, "domain");
 	uint64_t rows = 0;
@@ -387,6 +423,8 @@ COMMAND(storage_drop_domain, "storage drop-domain", "DELETE /domains/{domain}/da
 	if (mk_domain_of(d) != NULL)
 		return mk_cmd_fail(c, -MK_ECONFLICT, "%s is being served: disable or remove it first",
 			mk_jid_full(d));
+	if (mk_cmd_flag(c, "dry-run"))
+		return mk_cmd_show_rows(c, st, d);
 	r = mk_rights_revoke(st, d, MK_CHANGE_REMOVED);
 	if (r == 0)
 		r = mk_cmd_drop_domain(st, mk_jid_domain(d), &rows);

@@ -175,6 +175,8 @@ def test_operators_see_and_revoke_clients(device, server, connect):
     assert [(r["software"], r["device"], r["mechanism"]) for r in rows] == [
         ("AwesomeXMPP", "Kiva's Phone", "HT-SHA-256-NONE")] * 2
     assert not any(d.id in str(rows) or d.token in str(rows) for d in (device, other))
+    for which, n in ([rows[1]["client"]], 1), ([], 2):
+        assert server.ctl_json("fast", "revoke", device.account.jid, *which, "--dry-run") == [{"revoked": n}]
     server.ctl("fast", "revoke", device.account.jid, rows[0]["client"])
     worked = []
     for d in (device, other):
