@@ -12,6 +12,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 #include <cmocka.h>
+#include "account/activity.h"
 #include "store/cursor.h"
 #include <meerkat/full.h>
 #include <meerkat/workaround.h>
@@ -87,6 +88,10 @@ int mk_removal_notify(struct mk_store *st, const struct mk_jid *user)
 void mk_removal_notify_end(struct mk_store *st, const struct mk_jid *user) { (void)st, (void)user; }
 int mk_region_reserve(struct mk_store *st, const struct mk_jid *user) { (void)st, (void)user; return 0; }
 int mk_record_create(struct mk_store *st, const struct mk_jid *user) { (void)st, (void)user; return 0; }
+void mk_activity_created(struct mk_store *st, const struct mk_source_account *a, uint32_t n, bool is_import)
+{
+	(void)st, (void)a, (void)n, (void)is_import;
+}
 void mk_record_forget(const struct mk_jid *user) { (void)user; }
 int mk_record_change(struct mk_store *st, const struct mk_jid *user, enum mk_record_change change)
 {

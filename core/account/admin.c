@@ -9,6 +9,7 @@
 #include <meerkat/full.h>
 #include <meerkat/password.h>
 
+#include "account/activity.h"
 #include "account/erase.h"
 #include "account/record.h"
 #include "account/removal.h"
@@ -86,8 +87,10 @@ static int store_password(struct mk_store *st, const struct mk_jid *user, struct
 	}
 	/* Also after a failure: it may have been written. */
 	mk_account_changed(user);
-	if (r >= 0 && create)
+	if (r >= 0 && create) {
+		mk_activity_created(st, &(struct mk_source_account){ .user = user }, 1, false);
 		mk_account_notify(d, MK_HOOK_account_created, st, user);
+	}
 	if (prepared.p != password.p)
 		explicit_bzero((char *)prepared.p, prepared.n);
 	if (r == -MK_ENOENT && !can)

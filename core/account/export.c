@@ -3,6 +3,7 @@
  */
 #include "account/inner.h"
 
+#include "account/activity.h"
 #include "account/record.h"
 #include "domain/claim.h"
 #include "base/ban.h"
@@ -65,6 +66,8 @@ int mk_account_add_many(struct mk_store *st, struct mk_source_account *accounts,
 	for (uint32_t k = 0; k < n; k++)
 		mk_account_changed(accounts[k].user);
 	/* Callers pass replace only for accounts that exist. */
+	if (r >= 0 && !replace)
+		mk_activity_created(st, accounts, n, true);
 	for (uint32_t k = 0; r >= 0 && !replace && k < n; k++)
 		if (accounts[k].result == 0)
 			mk_account_notify(d, MK_HOOK_account_created, st, accounts[k].user);

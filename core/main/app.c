@@ -17,6 +17,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "account/activity.h"
 #include "account/record.h"
 #include "base/cluster_ops.h"
 #include "base/cpus.h"
@@ -496,6 +497,7 @@ static int start_all(struct mk_patience *p, struct mk_diag *d)
 	mk_poison_start();
 	if (is_node)
 		mk_commands_serve_nodes();
+	mk_activity_start();
 	mk_domains_follow();
 	for (size_t i = 0; i < c->type_count; i++)
 		if ((r = mk_type_start(c, &c->types[i], d)) < 0)
@@ -704,6 +706,8 @@ void mk_app_stop(void)
 	if (mk_app.ctl)
 		mk_ctl_stop();
 	mk_app_stop_listeners(drains);
+	if (mk_app.workers)
+		mk_activity_stop();
 	if (drains) {
 		mk_usec begin = mk_now_usec();
 		mk_drain_flush(mk_app.config->shutdown_ms * 2 / 5);
@@ -745,6 +749,7 @@ void mk_app_stop(void)
 			mk_app_complete_copies();
 		mk_stores_close();
 	}
+	mk_activity_free();
 	mk_uid_close();
 	mk_app_stop_backends();
 	if (mk_app.tls != NULL)

@@ -19,6 +19,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "account/activity.h"
 #include "base/cluster_ops.h"
 #include "base/log.h"
 #include "base/map.h"
@@ -482,6 +483,7 @@ static const char *hand_over(struct mk_buf *text)
 	mk_notify_reloading();
 	mk_calls_refuse();
 	mk_monitor_interrupt();
+	mk_activity_hurry();
 	if (mk_app.ctl)
 		mk_ctl_stop();
 	mk_app.ctl = false;

@@ -4,6 +4,7 @@
  * The stanza goes the way of a client's: through the chain stanza_in, into the journal, and to routing. At
  * the sender's home.
  */
+#include <meerkat/activity.h>
 #include <meerkat/auth.h>
 #include <meerkat/send.h>
 
@@ -117,6 +118,8 @@ static void send_as(struct mk_inst *i, struct mk_stanza **sp, const struct mk_ji
 		mk_stanza_unref(&s);
 		end(x, MK_ERR_SERVICE_UNAVAILABLE, NULL);
 	} else {
+		if (s->kind == MK_MESSAGE && e->sessions == NULL)
+			mk_account_used(e->jid);
 		mk_event_init(&ev, MK_HOOK_stanza_in, sent_then, x);
 		ev.ev = (struct mk_ev_stanza){ .stanza = s, .session = ses, .entity = e, .from = x->from,
 			.to = s->to != NULL ? s->to : e->jid, .match = s->match };

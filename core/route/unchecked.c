@@ -37,8 +37,8 @@ void mk_unchecked_mark(struct mk_stanza **s)
 
 bool mk_is_unchecked(const struct mk_stanza *s)
 {
-	return s->kind == MK_MESSAGE && s->from != NULL && s->to != NULL && mk_stage_of(s) == MK_STAGE_ROUTED &&
-	       mk_elem_attr(mk_stanza_elem(s), ATTRIBUTE) != NULL;
+	return s->kind == MK_MESSAGE && s->from != NULL && s->to != NULL &&
+		mk_stage_of(s) == MK_STAGE_ROUTED && mk_elem_attr(mk_stanza_elem(s), ATTRIBUTE) != NULL;
 }
 
 /* The parcel holds the marked message, and so its journal record, until the checked one has its own. */
@@ -57,8 +57,8 @@ static void checked(struct mk_event *e, enum mk_verdict v)
 		mk_bounce_event(e, e->ev.to);
 	}
 	if (v == MK_FAIL || v == MK_DROP)
-		mk_log(NULL, MK_NOTICE, "the sender's rules refuse a message from the quarantine", "from=%s to=%s",
-			mk_jid_full(e->ev.from), mk_jid_full(e->ev.to));
+		mk_log(NULL, MK_NOTICE, "the sender's rules refuse a message from the quarantine",
+			"from=%s to=%s", mk_jid_full(e->ev.from), mk_jid_full(e->ev.to));
 	mk_stanza_unref(&s);
 	mk_parcel_free(p);
 }
@@ -76,7 +76,10 @@ void mk_unchecked_send(struct mk_parcel *p, const struct mk_domain *d)
 
 	mk_entity_keep(e);
 	mk_event_init(&ev, MK_HOOK_stanza_in, checked, p);
-	ev.ev = (struct mk_ev_stanza){ .stanza = s, .entity = e, .from = p->stanza->from, .to = p->stanza->to,
+	ev.ev = (struct mk_ev_stanza){ .stanza = s,
+		.entity = e,
+		.from = p->stanza->from,
+		.to = p->stanza->to,
 		.match = s->match };
 	mk_event_run(&ev, mk_dispatch(d->type));
 	mk_entity_unkeep(e);

@@ -7,6 +7,7 @@
  * in the exchange's arena, which is wiped, and in that of its element, as is
  * (stream.c).
  */
+#include <meerkat/activity.h>
 #include <meerkat/move.h>
 #include <meerkat/auth.h>
 #include <meerkat/certificates.h>
@@ -812,6 +813,8 @@ static bool admit(struct mk_stream *st, struct mk_sasl *x)
 	/* Whose the stream is: set here, once, and by nobody else (S-06). */
 	mk_assert(st->jid == NULL);
 	st->jid = mk_jid_ref(x->user);
+	if (x->mech == NULL || !(x->mech->flags & MK_MECH_ANONYMOUS))
+		mk_account_used(x->user);
 	hand_notes(st, x->notes);
 	return true;
 }

@@ -7,6 +7,7 @@
  */
 #include "api-token.h"
 
+#include <meerkat/activity.h>
 #include <meerkat/buf.h>
 #include <meerkat/move.h>
 #include <meerkat/cache.h>
@@ -164,6 +165,9 @@ static bool is_good(const struct known *k)
 
 static void tell(const struct known *k, struct mk_arena *a, struct mk_cmd_asker *out)
 {
+	/* The token would end with either account. */
+	mk_account_used(k->user);
+	mk_account_used(k->maker);
 	*out = (struct mk_cmd_asker){ .size = sizeof *out, .is_token = true, .only_reads = k->only_reads,
 		.domain = k->domain != NULL ? mk_jid_ref(k->domain) : NULL,
 		.account = k->user != NULL ? mk_jid_ref(k->user) : NULL,

@@ -8,6 +8,7 @@
  */
 #include "http.h"
 
+#include <meerkat/activity.h>
 #include <meerkat/list.h>
 #include <meerkat/rights.h>
 
@@ -174,6 +175,8 @@ static void check_storage(struct mk_inst *i, struct mk_store *st, void *data)
 	(void)i;
 	l->answer = l->kind == LISTENER_ADMIN ? MK_AUTH_YES
 		: l->kind == ACCOUNT ? mk_account_plain(st, l->jid, secret_of(l)) : ask_plugins(l, st);
+	if (l->kind == ACCOUNT && l->answer == MK_AUTH_YES)
+		mk_account_used(l->jid);
 }
 
 /* That region does not report its changes, so they count at the next check, within a minute. */

@@ -8,6 +8,7 @@
  */
 #include "http.h"
 
+#include <meerkat/activity.h>
 #include <meerkat/descriptors.h>
 #include <meerkat/login.h>
 #include <meerkat/server.h>
@@ -277,6 +278,9 @@ void http_check_here(struct mk_inst *i, struct mk_store *st, struct http_who *w)
 		w->known = MK_AUTH_LATER;
 	if (w->known == MK_AUTH_YES && w->account != NULL && (w->is_domains || w->needs_code))
 		w->known = look_for_code_of(i, w, st);
+	/* The request may have come to another region. */
+	if (w->known == MK_AUTH_YES && !w->is_domains)
+		mk_account_used(w->account);
 }
 
 static struct http_who who_of(struct mk_inst *i, struct mk_http_req *r)
@@ -489,6 +493,8 @@ int http_authorize(struct mk_inst *i, const struct settings *s, struct mk_http_r
 		mk_link_authenticated(l);
 		mk_link_set_consumer(l, r->account);
 		mk_login_succeeded(r->asker.address, scheme_of(r), r->name);
+		if (!r->is_domains)
+			mk_account_used(r->account);
 	}
 	return !is_for_admin || is_whole_admin(r) ? 0 : 403;
 }

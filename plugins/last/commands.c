@@ -3,13 +3,17 @@
  */
 #include "last.h"
 
+#include <meerkat/activity.h>
 #include <meerkat/cluster.h>
 #include <meerkat/account.h>
 #include <meerkat/cursor.h>
+#include <meerkat/retention.h>
 #include <meerkat/rights.h>
+#include <poll.h>
 #include <stdlib.h>
 
 #define DAY_MS INT64_C(86400000)
+#define OTHER_NODES_MS 2000            /* until they have stored a use          */
 #define NEVER  INT64_MIN               /* as a time: nothing is recorded        */
 
 static int away(struct mk_cmd *c)
@@ -140,14 +144,6 @@ static int run_count(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	return 0;
 }
 
-static void show_row(void *arg, struct mk_arena *a, const struct mk_value *v)
-{
-	struct mk_cmd *c = arg;
-
-	mk_cmd_row(c);
-	show(c, a, mk_value_str(&v[C_USER]), v[C_TIME].as.i, mk_value_str(&v[C_STATUS]));
-}
-
 /* ---- accounts that nobody uses ---------------------------------------------------------------- */
 
 struct old { struct old *next; struct mk_jid *user; int64_t time_ms; bool is_online; };
@@ -158,7 +154,66 @@ struct search {
 	const struct mk_cmd_asker *asker;
 	struct mk_inst *inst;
 	struct mk_arena *arena;
+	struct mk_cmd *cmd;
+	struct mk_store *st;
+	int64_t when, unknown;         /* unknown: accounts without a record    */
+	bool removes, has_failed;
 };
+
+static int search_begin(struct search *s, struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+{
+	/* After a leap of the clock, a time that a script has computed is as wrong as ours. */
+	const int64_t wall_ms = mk_wall_ms(), leap_ms = wall_ms - mk_retention_ms();
+	int r;
+
+	*s = (struct search){ .left = INT64_MAX, .domain = mk_cmd_arg(c, "domain"),
+		.asker = mk_cmd_asked_by(c), .inst = i, .arena = mk_store_arena(st), .cmd = c, .st = st };
+	r = when_arg(c, &s->when);
+	if (r == 0 && leap_ms > 0) {
+		s->when -= leap_ms;
+		mk_cmd_warn(c, "the clock has leapt ahead, so ages count up to its former time");
+	}
+	return r;
+}
+
+static int search_end(const struct search *s, int r)
+{
+	if (s->unknown != 0)
+		mk_cmd_warn(s->cmd, "accounts whose use is not recorded yet are left out: %lld",
+			(long long)s->unknown);
+	return r == 0 && s->has_failed ? away(s->cmd) : r;
+}
+
+/* Whether the account's record shows that nobody has used it since s->when. A logout time from before its
+ * creation was set on purpose, and so gives the account's age. */
+static bool is_unused(struct search *s, const struct mk_jid *user, int64_t logout_ms)
+{
+	struct mk_account_activity a = { .size = sizeof a };
+	int r = s->has_failed ? -MK_EAGAIN : mk_account_activity(s->st, user, &a);
+
+	s->has_failed = r == -MK_EAGAIN;
+	s->unknown += r == -MK_ENOENT;
+	/* Its age counts from now. The core finds only the accounts that a source can list. */
+	if (r == -MK_ENOENT && s->removes && mk_account_exists(s->st, user) == MK_AUTH_YES)
+		mk_account_used(user);
+	if (r < 0)
+		return false;
+	if (a.used_ms != 0)
+		return a.used_ms + MK_ACTIVITY_LAG_MS <= s->when;
+	return logout_ms != NEVER || a.created_ms < s->when || mk_cmd_flag(s->cmd, "new");
+}
+
+static void show_if_unused(void *search, struct mk_arena *a, const struct mk_value *v)
+{
+	struct search *s = search;
+	struct mk_jid *user = NULL;
+
+	if (mk_jid_parse(mk_value_str(&v[C_USER]), &user) == 0 && is_unused(s, user, v[C_TIME].as.i)) {
+		mk_cmd_row(s->cmd);
+		show(s->cmd, a, mk_jid_bare(user), v[C_TIME].as.i, mk_value_str(&v[C_STATUS]));
+	}
+	mk_jid_unref(&user);
+}
 
 /* As with `account unregister`, a token removes no administrator. */
 static bool is_protected(const struct mk_jid *user, const struct mk_cmd_asker *asker)
@@ -172,16 +227,14 @@ static void add_user(struct search *s, struct mk_jid *user, int64_t time_ms)
 {
 	struct old *o;
 
-	if (s->left <= 0)
-		s->left = -1;          /* there are more                        */
-	if (s->left < 0 || is_protected(user, s->asker)) {
+	/* A negative s->left says that there are more. */
+	if (s->left < 0 || is_protected(user, s->asker) || !is_unused(s, user, time_ms) || --s->left < 0) {
 		mk_jid_unref(&user);
 		return;
 	}
 	o = mk_arena_alloc(s->arena, sizeof *o);
 	*o = (struct old){ .next = s->first, .user = user, .time_ms = time_ms };
 	s->first = o;
-	s->left--;
 }
 
 static void add_old(void *arg, struct mk_arena *a, const struct mk_value *v)
@@ -249,6 +302,8 @@ static void find_online(struct mk_inst *i, struct mk_arena *a, const struct sear
 	mk_cluster_name(MK_CLUSTER_HERE, node);
 	for (size_t k = 0; node[0] != '\0' && k < x.n; k++)
 		x.v[k]->is_online |= mk_cluster_is_open(x.v[k]->user);
+	if (node[0] != '\0' && x.n != 0 && s->removes)
+		poll(NULL, 0, OTHER_NODES_MS);
 }
 
 /* A very recent logout may not be in the table yet. */
@@ -286,14 +341,12 @@ static int list_one(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st, co
 	return 0;
 }
 
-/* Calls fn for at most `limit` old accounts, except those that are online. */
-static int each_unused(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st, int64_t when, int64_t limit,
-	int (*fn)(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st, const struct old *o))
+/* Lists or removes at most s.left old accounts, except those that are online. */
+static int each_unused(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st, struct search s)
 {
-	struct search s = { NULL, limit, mk_cmd_arg(c, "domain"), mk_cmd_asked_by(c), i, mk_store_arena(st) };
 	int r = 0;
 
-	if (each(st, s.domain, when, true, add_old, &s) < 0 ||
+	if (each(st, s.domain, s.when, true, add_old, &s) < 0 ||
 	    (mk_cmd_flag(c, "unused") && mk_account_each(st, mk_strz(s.domain), add_unrecorded, &s) < 0))
 		r = away(c);
 	else
@@ -303,35 +356,38 @@ static int each_unused(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st,
 	for (struct old *o = s.first; o != NULL; o = o->next) {
 		MK_SCRATCH(st);
 
-		if (r == 0 && !o->is_online)
-			r = fn(i, c, st, o);
+		/* Removals take a while, and its user may have come back meanwhile. */
+		if (r == 0 && !o->is_online && (!s.removes || is_unused(&s, o->user, o->time_ms)))
+			r = s.removes ? remove_one(i, c, st, o) : list_one(i, c, st, o);
 		mk_jid_unref(&o->user);
 	}
-	return r;
+	return search_end(&s, r);
 }
 
 static int run_old(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 {
-	int64_t when;
-	int r = when_arg(c, &when);
+	struct search s;
+	int r = search_begin(&s, i, c, st);
 
 	if (r < 0)
 		return r;
 	if (mk_cmd_flag(c, "unused"))
-		return each_unused(i, c, st, when, INT64_MAX, list_one);
-	return each(st, mk_cmd_arg(c, "domain"), when, true, show_row, c) < 0 ? away(c) : 0;
+		return each_unused(i, c, st, s);
+	return search_end(&s, each(st, s.domain, s.when, true, show_if_unused, &s) < 0 ? away(c) : 0);
 }
 
 static int run_remove(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 {
-	int64_t when, limit = mk_cmd_arg_int(c, "limit", 1000);
-	int r = when_arg(c, &when);
+	struct search s;
+	int r = search_begin(&s, i, c, st);
 
 	if (r < 0)
 		return r;
-	if (limit < 1)
+	s.left = mk_cmd_arg_int(c, "limit", 1000);
+	s.removes = !mk_cmd_flag(c, "dry-run");
+	if (s.left < 1)
 		return mk_cmd_fail(c, -MK_EINVAL, "the limit must be from 1 on");
-	return each_unused(i, c, st, when, limit, remove_one);
+	return each_unused(i, c, st, s);
 }
 
 static const struct mk_arg user[] = { { "user", MK_ARG_JID, false, "the bare JID of the account" },
@@ -359,25 +415,28 @@ static const struct mk_command count = { .size = sizeof count, .name = "last cou
 	.rest = "GET /domains/{domain}/last/count", .who = MK_CMD_FOR_DOMAIN,
 	.doc = "Counts the users of a domain who went offline within so many days.", .args = domain_days,
 	.run = run_count, .result = "users:int" };
+#define NEW_ARG { "new", MK_ARG_FLAG, true, "with --unused: also new accounts that were never used" }
 static const struct mk_arg old_args[] = { { "domain", MK_ARG_DOMAIN, false, "a domain" },
 	{ "days", MK_ARG_INT, true, "how many days back" },
 	{ "time", MK_ARG_TEXT, true, "or the time itself, such as 2026-11-24T09:15:00Z" },
-	{ "unused", MK_ARG_FLAG, true, "also accounts without a recorded time, and nobody who is online" },
-	{ 0 } };
+	{ "unused", MK_ARG_FLAG, true, "also accounts without a logout time, and nobody who is online" },
+	NEW_ARG, { 0 } };
 static const struct mk_command old = { .size = sizeof old, .name = "last old",
 	.rest = "GET /domains/{domain}/last/old", .who = MK_CMD_FOR_DOMAIN,
-	.doc = "Lists the users of a domain who went offline last more than so many days ago. "
-		"They may be online now.",
+	.doc = "Lists the users of a domain who went offline last more than so many days ago, and have "
+		"not used their accounts in any way since.",
 	.args = old_args, .run = run_old, .result = "[user, time, status]" };
 static const struct mk_arg remove_args[] = { { "domain", MK_ARG_DOMAIN, false, "a domain" },
 	{ "days", MK_ARG_INT, true, "how many days back" },
 	{ "time", MK_ARG_TEXT, true, "or the time itself, such as 2026-11-24T09:15:00Z" },
 	{ "limit", MK_ARG_INT, true, "at most so many (1000)" },
-	{ "unused", MK_ARG_FLAG, true, "also accounts without a recorded time" }, { 0 } };
+	{ "unused", MK_ARG_FLAG, true, "also accounts without a logout time" }, NEW_ARG,
+	{ "dry-run", MK_ARG_FLAG, true, "only list them" }, { 0 } };
 static const struct mk_command remove_old = { .size = sizeof remove_old, .name = "last remove-old",
 	.rest = "DELETE /domains/{domain}/last/old", .who = MK_CMD_FOR_DOMAIN,
 	.doc = "Removes the accounts of users who went offline last more than so many days ago, with all "
-		"their data. Who is online stays.", .args = remove_args, .run = run_remove,
+		"their data. An account that was used in any way since then stays.",
+	.args = remove_args, .run = run_remove,
 	.result = "[user, time, status]" };
 const struct mk_command *const last_commands[] = { &get, &login, &last_logins_command, &set, &count, &old,
 	&remove_old, NULL };

@@ -3,6 +3,7 @@
  */
 #include "message.h"
 
+#include <meerkat/activity.h>
 #include <meerkat/auth.h>
 #include <meerkat/carry.h>
 #include <meerkat/region.h>
@@ -74,6 +75,10 @@ static int run_send(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 		return r;
 	s = message_of(c, from);
 	r = mk_send_checked(i, st, &s, &why);
+	/* The sender need not be an account. */
+	struct mk_account_activity known = { .size = sizeof known };
+	if (mk_jid_local(from).n != 0 && mk_account_activity(st, from, &known) == 0)
+		mk_account_used(from);
 	mk_jid_unref(&from);
 	return outcome(c, r, why);
 }

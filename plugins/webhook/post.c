@@ -6,6 +6,7 @@
  */
 #include "webhook.h"
 
+#include <meerkat/activity.h>
 #include <meerkat/carry.h>
 #include <meerkat/rate.h>
 
@@ -58,10 +59,18 @@ static void find_webhook(struct mk_inst *i, struct mk_store *st, void *data)
 		if (v[C_HASH].as.b.n != HASH_BYTES || !mk_equal_ct(v[C_HASH].as.b.p, p->bytes, HASH_BYTES))
 			continue;
 		r = store_check_maker(st, v);
-		if (r == 0)
-			p->name = mk_strndup(v[C_NAME].as.b.p, v[C_NAME].as.b.n);
-		else if (r == -MK_EAGAIN)
+		if (r == -MK_EAGAIN)
 			p->error = r;
+		if (r != 0)
+			continue;
+		p->name = mk_strndup(v[C_NAME].as.b.p, v[C_NAME].as.b.n);
+		/* The webhook would end with its maker's account. */
+		const struct mk_maker maker = store_maker(st, v);
+		struct mk_jid *account = NULL;
+
+		if (!maker.is_token && mk_jid_parsez(maker.name, &account) == 0)
+			mk_account_used(account);
+		mk_jid_unref(&account);
 	}
 }
 

@@ -3,6 +3,7 @@
  */
 #include "ctl/commands/commands.h"
 
+#include <meerkat/activity.h>
 #include <meerkat/account.h>
 #include <meerkat/auth.h>
 #include <meerkat/carry.h>
@@ -143,8 +144,11 @@ OWNER_COMMAND(account_password, "account password", "PUT /accounts/{jid}/passwor
 		return c->err;
 	return set_password(c, st, false);
 }
+
+static const struct mk_arg args_unregister[] = { { "jid", MK_ARG_JID, false, "the account's bare JID" },
+	{ "dry-run", MK_ARG_FLAG, true, "only count its rows in each table" }, { 0 } };
 OWNER_COMMAND(account_unregister, "account unregister", "DELETE /accounts/{jid}",
-	"Removes an account, its data and its sessions.", mk_args_account)
+	"Removes an account, its data and its sessions.", args_unregister, .result = "rows:int, tables")
 {
 	const struct mk_jid *j;
 	int r = account_jid(c, &j);
@@ -152,6 +156,8 @@ OWNER_COMMAND(account_unregister, "account unregister", "DELETE /accounts/{jid}"
 	UNUSED;
 	if (r == 0)
 		r = check_self_service(c, MK_SELF_REMOVAL);
+	if (r == 0 && mk_cmd_flag(c, "dry-run"))
+		return mk_cmd_show_rows(c, st, j);
 	if (r == 0 && (r = mk_account_remove(st, j)) < 0)
 		mk_cmd_fail(c, r, "%s: %s", mk_jid_full(j),
 			r == -MK_ENOENT ? "not registered"
@@ -186,6 +192,9 @@ ACCOUNT_COMMAND(account_check, "account check", "GET /accounts/{jid}",
 		return mk_cmd_fail(c, password != NULL ? -MK_EAUTH : -MK_ENOENT, "%s: %s",
 			mk_jid_full(j), password != NULL ? "wrong password, or no such account"
 			                                 : "no such account");
+	/* Another service may log its users in this way. */
+	if (password != NULL)
+		mk_account_used(j);
 	mk_cmd_str(c, "jid", mk_jid_full(j));
 	mk_cmd_bool(c, "exists", true);
 	if (mk_account_is_suspended(j))
