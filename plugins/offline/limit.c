@@ -45,7 +45,8 @@ bool limit_has_room(const struct mk_inst *i, struct used u, size_t bytes, bool i
 
 	if (is_from_room)
 		return u.messages < (uint64_t)c->max_messages && (most == 0 || u.bytes + bytes <= most / 2);
-	return u.messages - u.from_rooms < (uint64_t)c->max_messages && (most == 0 || u.bytes + bytes <= most);
+	return u.messages - u.from_rooms < (uint64_t)c->max_messages &&
+	       (most == 0 || u.bytes + bytes <= most);
 }
 
 enum mk_store_status limit_measure(const struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,

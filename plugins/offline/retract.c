@@ -7,7 +7,7 @@
 
 #include "offline.h"
 
-#define ROWS     1000                  /* how far back the message is looked for */
+#define ROWS     2000                  /* how far back the message is looked for */
 #define EVERY_MS 2000
 
 enum mk_store_status retract_stored(struct mk_store *st, const struct mk_retraction *r)
