@@ -4,6 +4,7 @@
 #include "quarantine/poison.h"
 
 #include <meerkat/cache.h>
+#include <meerkat/retention.h>
 #include <meerkat/table_home.h>
 
 #include <endian.h>
@@ -90,7 +91,7 @@ static enum mk_verdict gate(struct mk_event *e)
 	if ((p = find(message)) != NULL)
 		found = *p;
 	pthread_mutex_unlock(&lock);
-	if (found.message == 0 || mk_wall_ms() - found.time_ms > KEEP_MS)
+	if (found.message == 0 || mk_retention_ms() - found.time_ms > KEEP_MS)
 		return MK_NEXT;
 	/* Nothing is acknowledged yet, so the sender can be told instead. A retry goes back. */
 	if (e->hook == MK_HOOK_stanza_in && !mk_ev_is_replay(&e->ev)) {
@@ -140,7 +141,7 @@ static int store_new(struct mk_store *st)
 	return 0;
 }
 
-static bool has_expired(const struct mk_row *r) { return mk_wall_ms() - r->v[CRASHED].as.i > KEEP_MS; }
+static bool has_expired(const struct mk_row *r) { return mk_retention_ms() - r->v[CRASHED].as.i > KEEP_MS; }
 
 static int synchronize(struct mk_inst *i, struct mk_store *st, const char *key)
 {
