@@ -116,14 +116,16 @@ def test_a_use_is_written_once_a_day_and_not_after_a_removal(s, connect):
 
 
 def test_a_use_on_another_node_counts_at_once():
-    nodes = Nodes(2)
+    nodes = Nodes(2, {"host_types": {"people": {"plugins": {"http-api": {"accounts": True}}}}})
     try:
+        nodes[1].http = nodes[1].add_http()
         nodes.start()
         used, unused = nodes[0].account(), nodes[0].account()
         for a in used, unused:
             nodes[0].ctl("last", "set", a.jid, "2001-01-01T00:00:00Z")
-        nodes[1].client(used).login().close()
-        time.sleep(0.5)
+        nodes[1].restart()             # it would put off the first use of an account that it has created
+        nodes.agree()
+        assert works(nodes[1], login(used))
         assert old(nodes[0]) == {unused.jid}
     finally:
         nodes.close()
