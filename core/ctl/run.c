@@ -269,7 +269,7 @@ void mk_commands_allow_status(void) { allows_status = true; }
 static bool works_in_any_wait(const char *name)
 {
 	static const char *const names[] = { "stop", "commands", "metrics", "cluster status",
-		"cluster takeover" };
+		"cluster takeover", "storage accept-host" };
 
 	for (size_t k = 0; k < sizeof names / sizeof *names; k++)
 		if (mk_streq(name, names[k]))

@@ -1,8 +1,8 @@
 /*
  * store/postponed.h - appended rows that wait for an unavailable partition, while later rows go ahead
  *
- * They still count as queued, and pin their journal records. A partition that lacks one can't be read, because
- * a reader would go past the gap for good. They obey tombstones (overdue.h). On the thread that writes.
+ * They still count as queued, and pin their journal records. A partition that lacks one can't be read,
+ * because a reader would go past the gap for good. They obey tombstones (overdue.h). On the writing thread.
  */
 #ifndef MK_STORE_POSTPONED_H
 #define MK_STORE_POSTPONED_H

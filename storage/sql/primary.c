@@ -143,7 +143,7 @@ static int64_t adopt(struct choice *x)
 
 	memcpy(g.host, x->best->host, sizeof g.host);
 	memcpy(g.server, x->state.server, sizeof g.server);
-	/* Nodes may use different hosts of one database for good, so a row that names another is no change. */
+	/* Nodes may use different hosts of one database for good, so the row alone shows no change. */
 	if (is_behind || g.number == 0 ||
 	    (!is_same_host(&g, &x->known) && !is_same_host(&g, &x->state.stored))) {
 		g.number = 1 + (is_behind ? x->known.number : g.number);

@@ -54,6 +54,7 @@ def test_a_staging_copy_and_production_leave_each_other_alone(nodes, copy):
     a, b, c = nodes[:3]
     until_rejoined(copy.start(), 0)
     copy.restart().restart()           # its epochs are now above those of production
+    assert count_starts(b) == 1
     b.stop()
     time.sleep(WAIT)
     assert states(copy) == {"b": "here"}
