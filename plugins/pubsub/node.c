@@ -234,20 +234,10 @@ static int drop_surplus(struct call *c, struct node *n)
 	return err;
 }
 
-/* Ties each subscriber to the node, after all its subscriptions have become temporary. */
-static int tie_subscribers(struct call *c, const char *node)
+static int tie_subscriber(struct call *c, const struct sub *s, void *arg)
 {
-	const char *after = NULL;
-	struct sub *subs;
-	uint32_t count = 0;
-	int err;
-
-	do {
-		err = subs_read(c, node, &after, PAGE, &subs, &count);
-		for (uint32_t k = 0; err == 0 && k < count; k++)
-			err = tie(c, node, subs[k].jid);
-	} while (err == 0 && after != NULL);
-	return err;
+	(void)arg;
+	return tie(c, s->node, s->jid);
 }
 
 int node_configure(struct call *c, const char *name, const struct wish *w)
@@ -284,7 +274,7 @@ int node_configure(struct call *c, const char *name, const struct wish *w)
 	if (n.config.access != before.access)
 		tell_access_watchers(c, name);
 	if (n.config.is_temporary && !before.is_temporary)
-		err = tie_subscribers(c, name);
+		err = subs_each(c, name, tie_subscriber, NULL);
 	return err == 0 ? children_move(c, name, &moves) : err;
 }
 

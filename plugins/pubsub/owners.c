@@ -324,6 +324,25 @@ static int refuse_ownerless(struct call *c, const struct node *n, const struct a
 	return refuse(c, MK_ERR_NOT_ACCEPTABLE, NULL, NULL);
 }
 
+/* A node that has too many already may still change or remove them. */
+static bool is_too_many(struct call *c, const struct affiliate *all, uint32_t n,
+	const struct affiliate *changes, uint32_t changes_n)
+{
+	const struct pubsub_conf *conf = mk_inst_conf(c->inst);
+	int64_t then = n;
+
+	if (then + changes_n <= conf->max_affiliations)
+		return false;
+	for (uint32_t k = 0; k < changes_n; k++) {
+		uint32_t at = 0;
+
+		while (at < n && strcmp(all[at].jid, changes[k].jid) != 0)
+			at++;
+		then += (changes[k].affil != AFFIL_NONE) - (at < n);
+	}
+	return then > n && then > conf->max_affiliations;
+}
+
 int affiliates_set(struct call *c, const struct mk_elem *e, struct mk_elem *answer)
 {
 	struct affiliate *changes = mk_arena_alloc(c->arena, (MOST_CHANGES + 1) * sizeof *changes);
@@ -346,6 +365,8 @@ int affiliates_set(struct call *c, const struct mk_elem *e, struct mk_elem *answ
 			return refuse(c, MK_ERR_NOT_ACCEPTABLE, NULL, NULL);
 	if (!c->at.is_account && !keeps_an_owner(all, there, changes, count))
 		return refuse_ownerless(c, &n, all, there);
+	if (is_too_many(c, all, there, changes, count))
+		return refuse(c, MK_ERR_RESOURCE_CONSTRAINT, NULL, NULL);
 	for (uint32_t k = 0; err == 0 && k < count; k++)
 		err = change_affil(c, &n, &changes[k]);
 	return err;

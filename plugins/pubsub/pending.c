@@ -31,27 +31,23 @@ static int choose(struct call *c, const struct mk_adhoc *h, struct mk_adhoc_call
 	return 0;
 }
 
+static int ask_if_pending(struct call *c, const struct sub *sub, void *node)
+{
+	if (sub->is_pending) {
+		struct mk_stanza *s = approval_new(c, node, sub);
+
+		mk_send_to(s, c->by);
+		mk_stanza_unref(&s);
+	}
+	return 0;
+}
+
 static int ask_again(struct call *c, const char *name)
 {
-	const char *after = NULL;
-	struct mk_stanza *s;
 	struct node n;
-	struct sub *subs;
-	uint32_t count = 0;
 	int err = node_own(c, name, &n);
 
-	do {
-		if (err == 0)
-			err = subs_read(c, name, &after, PAGE, &subs, &count);
-		for (uint32_t k = 0; err == 0 && k < count; k++) {
-			if (!subs[k].is_pending)
-				continue;
-			s = approval_new(c, &n, &subs[k]);
-			mk_send_to(s, c->by);
-			mk_stanza_unref(&s);
-		}
-	} while (err == 0 && after != NULL);
-	return err;
+	return err == 0 ? subs_each(c, name, ask_if_pending, &n) : err;
 }
 
 static int run(struct mk_inst *i, const struct mk_adhoc *h, struct mk_adhoc_call *a, struct mk_store *st)

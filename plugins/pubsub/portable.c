@@ -6,6 +6,7 @@
  */
 #include "pubsub.h"
 
+#include <meerkat/cursor.h>
 #include <meerkat/svc/portable.h>
 
 enum { TRIES = 8, NODES = 100, ITEMS = 100 };
@@ -39,13 +40,25 @@ static struct mk_elem *about(struct call *c, const char *name, const char *xmlns
 	return e;
 }
 
+struct subscribers { struct mk_portable *p; const struct node *node; bool is_open; };
+
+static int put_subscription(struct call *c, const struct sub *s, void *subscribers)
+{
+	struct subscribers *to = subscribers;
+	struct mk_elem *list = about(c, "subscriptions", NS_OWNER, to->node);
+
+	if (!to->is_open)
+		mk_portable_open(to->p, list);
+	to->is_open = true;
+	mk_portable_put(to->p, sub_elem(list, s, s->is_pending ? "pending" : "subscribed"));
+	return 0;
+}
+
 static int put_people(struct call *c, const struct node *n, struct mk_portable *p)
 {
 	struct mk_elem *all = about(c, "affiliations", NS_OWNER, n);
-	struct mk_elem *subs = about(c, "subscriptions", NS_OWNER, n);
-	const char *after = NULL;
+	struct subscribers subs = { p, n, false };
 	struct affiliate *a;
-	struct sub *s;
 	uint32_t count = 0;
 	int err = affils_read(c, n->name, NULL, &a, &count);
 
@@ -54,16 +67,12 @@ static int put_people(struct call *c, const struct node *n, struct mk_portable *
 		mk_elem_set(e, "jid", a[k].jid);
 		mk_elem_set(e, "affiliation", affil_name(a[k].affil));
 	}
-	do {
-		if (err == 0)
-			err = subs_read(c, n->name, &after, PAGE, &s, &count);
-		for (uint32_t k = 0; err == 0 && k < count; k++)
-			sub_elem(subs, &s[k], s[k].is_pending ? "pending" : "subscribed");
-	} while (err == 0 && after != NULL);
 	if (err == 0 && mk_elem_first(all) != NULL)
 		mk_portable_put(p, all);
-	if (err == 0 && mk_elem_first(subs) != NULL)
-		mk_portable_put(p, subs);
+	if (err == 0)
+		err = subs_each(c, n->name, put_subscription, &subs);
+	if (subs.is_open)
+		mk_portable_close(p);
 	return err;
 }
 
@@ -86,7 +95,11 @@ static int write_configs(struct call *c, struct standing *at, struct mk_portable
 			continue;
 		config_fields(mk_form_add(e, "form", FORM_CONFIG), &nodes[k].config, false);
 		mk_portable_put(p, e);
-		err = put_people(c, &nodes[k], p);
+		MK_SCRATCH(c->st);
+		struct call one = *c;
+
+		one.arena = mk_store_arena(c->st);
+		err = put_people(&one, &nodes[k], p);
 	}
 	if (err == 0 && !more)
 		mk_portable_close(p);

@@ -44,6 +44,8 @@ static const struct mk_conf_item items[] = {
 		"It does not apply to admins."),
 	MK_CONF_I(struct pubsub_conf, max_subscriptions, "1000", "1..10000",
 		"Subscriptions that a user may have at the service, or at one account."),
+	MK_CONF_I(struct pubsub_conf, max_affiliations, "20000", "1..1000000",
+		"Affiliations that the owners of a node may give it."),
 	MK_CONF_I(struct pubsub_conf, max_subscribers, "0", "0..1000000",
 		"A node with so many subscriptions refuses requests for more. 0: no limit."),
 	MK_CONF_I(struct pubsub_conf, cached, "10000", "1..10000000",

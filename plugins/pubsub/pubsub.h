@@ -24,7 +24,7 @@ struct pubsub_conf {
 	struct mk_conf_list admins;
 	struct mk_conf_list node_defaults, account_defaults;    /* OPTION=VALUE */
 	int64_t max_nodes, max_items, max_payload, quota, service_quota;
-	int64_t max_subscriptions, max_subscribers, cached, presence_check;
+	int64_t max_subscriptions, max_subscribers, max_affiliations, cached, presence_check;
 };
 enum create { CREATE_ANYBODY, CREATE_USERS, CREATE_ADMINS };
 enum pep { PEP_YES, PEP_NO, PEP_OLD };
@@ -242,6 +242,10 @@ int sub_delete(struct call *c, const struct sub *s);
  * NULL for the first page, and set to NULL after the last. */
 int subs_read(struct call *c, const char *node, const char **after, uint32_t limit, struct sub **out,
 	uint32_t *n_out);
+/* Calls fn for each subscription of a node, until it returns an error. What it allocates in c->arena lasts
+ * for that call. */
+int subs_each(struct call *c, const char *node, int (*fn)(struct call *c, const struct sub *s, void *arg),
+	void *arg);
 /* Counts a node's subscriptions, up to limit. */
 int subs_count(struct call *c, const char *node, uint32_t limit, uint64_t *n_out);
 /* Reads a user's subscriptions to a node or, if node is NULL, to all nodes of c->at. */

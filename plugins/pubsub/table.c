@@ -966,6 +966,29 @@ int subs_read(struct call *c, const char *node, const char **after, uint32_t lim
 	return err == 0 && *after != NULL ? subs_further(c, node, last, out, n_out) : err;
 }
 
+int subs_each(struct call *c, const char *node, int (*fn)(struct call *c, const struct sub *s, void *arg),
+	void *arg)
+{
+	const struct mk_value domain = mk_text(c->at.domain);
+	struct mk_arena *callers = c->arena;
+	struct bounds b;
+	struct mk_cursor rows = { .table = &sub_table, .partition = &domain, .after = b.after,
+		.before = b.before, .must_finish = true };
+	int err = 0;
+
+	bounds_of(c, node, NULL, &b);
+	MK_EACH_ROW(row, c->st, &rows) {
+		struct sub s;
+
+		c->arena = mk_store_arena(c->st);
+		sub_of(c, row, &s);
+		if (is_of(c, row, node) && !is_over(&s) && (err = fn(c, &s, arg)) != 0)
+			break;
+	}
+	c->arena = callers;
+	return err != 0 ? err : status(c, rows.status);
+}
+
 int subs_of(struct call *c, const char *node, struct mk_str user, struct sub **out, uint32_t *n_out)
 {
 	const struct mk_value equals[S_COLUMNS] = { [S_USER] = mk_text(user) };

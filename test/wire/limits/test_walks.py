@@ -11,7 +11,7 @@ import pytest
 import mk
 from mk import database
 from mk.backends import metric
-from mk.pubsub import Node, items, ok
+from mk.pubsub import Node, items, ok, refused as is_refused
 from support.mam import RETRACT, ask, form, query, rsm, until
 from support.passing_time import take_peak
 
@@ -224,3 +224,24 @@ def test_large_rows_behind_small_ones(make_server, kind):
         assert s.sanitized or grown < 25
     with contextlib.closing(sqlite3.connect(s.path("data", "meerkat.db"))) as copy:
         assert copy.execute("SELECT count(*) FROM private").fetchone() == (400,)
+
+
+def test_a_node_with_many_subscribers(local):
+    site = local()
+    node = Node(site.ann.bare, "news")
+    ok(node.create(site.ann, access_model="open"))
+    ok(node.subscribe(site.login(site.bobs)))
+    jid = "'u' || k || '@%s'" % site.s.domain
+    site.multiply("pubsub_subscription", 8000, jid=jid, user=jid)
+    assert site.s.ctl("account", "export", "-").stdout.count("<subscription ") == 8001
+
+
+def test_the_affiliations_of_a_node_have_a_limit(local):
+    """They are read as a whole."""
+    site = local(pubsub={"max_affiliations": 2})
+    node, bob, cy = Node(site.ann.bare, "news"), site.login(site.bobs), site.login(site.s.account())
+    ok(node.create(site.ann))
+    ok(node.affiliate(site.ann, bob=(bob, "member")))
+    is_refused(node.affiliate(site.ann, cy=(cy, "member")), "resource-constraint")
+    ok(node.affiliate(site.ann, bob=(bob, "publisher")))
+    ok(node.affiliate(site.ann, bob=(bob, "none"), cy=(cy, "member")))
