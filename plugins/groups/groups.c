@@ -4,6 +4,7 @@
  * A group of everybody has a row for each member, like any other. An account joins it when it is created,
  * or else at its next login: a directory does not announce its new accounts.
  */
+#include <meerkat/cursor.h>
 #include <meerkat/check.h>
 #include <meerkat/region.h>
 #include <meerkat/rights.h>
@@ -191,6 +192,7 @@ static bool cancel_with(struct mk_inst *giver, const void *fns, void *cancelling
 	if (roster->size <= offsetof(struct mk_roster_svc, cancel))
 		return true;
 	for (uint32_t k = 0; k < x->group.members.n && x->result == 0; k++) {
+		MK_SCRATCH(x->st);
 		struct mk_jid *member = NULL;
 
 		if (mk_jid_parsez(x->group.members.v[k], &member) == 0 && !mk_region_is_remote(member))

@@ -175,6 +175,7 @@ static int give_all(const struct update *u, struct addresses rooms)
 	int r = 0;
 
 	for (uint32_t k = 0; k < rooms.n; k++) {
+		MK_SCRATCH(u->st);
 		struct mk_jid *room = NULL;
 
 		if (mk_jid_parsez(rooms.v[k], &room) == 0)
@@ -214,6 +215,7 @@ static int update_users(struct mk_inst *i, struct mk_store *st, struct addresses
 	int result = 0;
 
 	for (uint32_t k = 0; k < users.n; k++) {
+		MK_SCRATCH(st);
 		struct mk_jid *user = NULL;
 		int r = mk_jid_parsez(users.v[k], &user) == 0 ? update_user(i, st, user, destroyed) : 0;
 

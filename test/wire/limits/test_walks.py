@@ -245,3 +245,17 @@ def test_the_affiliations_of_a_node_have_a_limit(local):
     is_refused(node.affiliate(site.ann, cy=(cy, "member")), "resource-constraint")
     ok(node.affiliate(site.ann, bob=(bob, "publisher")))
     ok(node.affiliate(site.ann, bob=(bob, "none"), cy=(cy, "member")))
+
+
+def test_a_room_for_a_large_group(local):
+    site = local()
+    group, room = {"domain": site.s.domain, "group": "staff"}, "hall@conference." + site.s.domain
+    site.s.command("group create", **group)
+    site.s.command("group add", **group, jid=site.bobs.jid)
+    site.s.command("muc create", room=room, owner=site.ann.bare)
+    site.s.stop(hang_up=True)
+    jid = "'u' || k || '@%s'" % site.s.domain
+    site.multiply("account", 200, "user = 'bob'", user="'u' || k")
+    site.multiply("group_member", 200, address=jid, account=jid)
+    site.s.start().command("group add", **group, jid=room)
+    assert site.sql("SELECT count(*) FROM muc_affiliation") == [202]
