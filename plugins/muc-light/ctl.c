@@ -8,6 +8,7 @@
 #include "workarounds.h"
 
 #include <meerkat/carry.h>
+#include <meerkat/cursor.h>
 #include <meerkat/rights.h>
 #include <strings.h>
 
@@ -75,6 +76,7 @@ static int leave_rooms(struct mk_inst *i, struct mk_store *st, const struct mk_j
 		return 0;
 	err = rooms_of(st, service, user, &rooms, &n);
 	for (uint32_t k = 0; err == 0 && k < n; k++) {
+		MK_SCRATCH(st);
 		struct wish w = { .what = AFFILIATE, .is_account_removal = true };
 		if (mk_jid_parse(rooms[k], &room) < 0)
 			continue;
