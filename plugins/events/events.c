@@ -8,6 +8,7 @@
  */
 #include "events.h"
 
+#include <meerkat/retention.h>
 #include <meerkat/svc/rooms.h>
 #include <meerkat/svc/sm.h>
 #include <stddef.h>
@@ -135,13 +136,23 @@ static void happened(struct happening *h)
 		}
 }
 
+/* A quiet room's history would be queued at each join, only to be reported as given up. */
+static bool is_old_history(const struct happening *h)
+{
+	const struct settings *c = mk_inst_conf(h->inst);
+
+	return h->type == MK_TYPE_GROUPCHAT && mk_elem_child(h->message, "delay", "urn:xmpp:delay") != NULL &&
+	       h->id < mk_retention_uid(c->keep);
+}
+
 static void on_message(struct happening *h, const struct mk_stanza *s)
 {
 	h->type = mk_stanza_type(s);
 	h->id = mk_stanza_uid(s);
 	h->message = mk_stanza_elem(s);
 	h->text = mk_elem_child_text(mk_stanza_elem(s), "body", NULL);
-	if ((h->type == MK_TYPE_CHAT || h->type == MK_TYPE_GROUPCHAT) && h->text.n != 0 && h->from != NULL)
+	if ((h->type == MK_TYPE_CHAT || h->type == MK_TYPE_GROUPCHAT) && h->text.n != 0 && h->from != NULL &&
+	    !is_old_history(h))
 		happened(h);
 }
 
