@@ -20,6 +20,7 @@
 #include "plugin/workaround.h"
 #include "session/erased.h"
 #include "session/session.h"
+#include "store/erase.h"
 #include "store/store.h"
 #include "base/ban.h"
 
@@ -252,7 +253,9 @@ int mk_account_erase_all(struct mk_store *st, struct mk_str domain, uint64_t *ro
 		if (n > 0 && mk_jid_make(users[0], domain, MK_STR_NONE, &user) == 0) {
 			uint64_t rows = 0;
 
+			mk_store_erases_domain = true;
 			r = erase_everywhere(d, st, user, &rows);
+			mk_store_erases_domain = false;
 			*rows_out += rows;
 		}
 		mk_jid_unref(&user);

@@ -282,6 +282,8 @@ int mk_export_each_row(const struct mk_export *e, const struct mk_table *t, cons
 		.before = r->before, .equals = r->equals }, fn);
 }
 
+_Thread_local bool mk_store_erases_domain;
+
 /* The row that leads to this one, if there is one, from now on stands alone. */
 static enum mk_store_status hand_over(struct work *w, const struct mk_table_info *t,
 	const struct mk_table_link *l, const struct mk_row *row)
@@ -290,7 +292,7 @@ static enum mk_store_status hand_over(struct work *w, const struct mk_table_info
 	enum mk_store_status s = MK_STORE_CONFLICT;
 	struct mk_row other;
 
-	if (!l->back(row->v, key))
+	if (!l->back(row->v, key) || (mk_store_erases_domain && mk_values_equal(key, row->v, 1)))
 		return MK_STORE_OK;
 	for (int tries = 0; tries < 5 && s == MK_STORE_CONFLICT; tries++) {
 		s = mk_get(w->st, t->table, key, &other);

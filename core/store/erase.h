@@ -41,4 +41,7 @@ unsigned mk_stores_table_count(void);
 /* A trait of the core's own: the rows are the domain itself, and stay when its data is dropped. */
 #define MK_TRAIT_SURVIVES_DROP (UINT64_C(1) << 63)
 
+/* Set while this thread erases all accounts of a domain. Their rows then hand nothing over to each other. */
+extern _Thread_local bool mk_store_erases_domain;
+
 #endif

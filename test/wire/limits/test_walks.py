@@ -11,6 +11,7 @@ import pytest
 import mk
 from mk import database
 from mk.backends import metric
+from mk.muc import Room
 from mk.pubsub import Node, items, ok, refused as is_refused
 from support.mam import RETRACT, ask, form, query, rsm, until
 from support.passing_time import take_peak
@@ -259,3 +260,40 @@ def test_a_room_for_a_large_group(local):
     site.multiply("group_member", 200, address=jid, account=jid)
     site.s.start().command("group add", **group, jid=room)
     assert site.sql("SELECT count(*) FROM muc_affiliation") == [202]
+
+
+def test_the_removal_of_a_member_of_many_rooms(local):
+    site = local()
+    site.s.command("muc-light create", room="team@muclight." + site.s.domain, owner=site.bobs.jid)
+    for table in "muc_light_room", "muc_light_occupant":
+        site.multiply(table, 150, room="k || room")
+    site.s.command("account unregister", jid=site.bobs.jid)
+    assert site.sql("SELECT count(*) FROM muc_light_occupant") == [0]
+
+
+def test_the_removal_of_a_domain_copies_no_messages(local):
+    """The removal of one account gives each recipient a copy of the text that they have shared."""
+    site, writes = local(), r'storage_operations_total\{\S*"write"\S*'
+    site.fill_archive(500, 10)
+    site.s.command("domain add", domain="gone.test", type="people")
+    for user in "bob", "zoe":
+        site.s.account(user, "gone.test")
+    site.multiply("archive_box", 1, domain="'gone.test'", user="replace(user, 'ann', 'zoe')",
+                  peer="CASE user WHEN 'ann' THEN 'bob' ELSE 'zoe' END || '@gone.test'")
+    before = metric(site.s, writes)
+    site.s.command("domain remove", domain="gone.test")
+    assert metric(site.s, writes) - before < 250
+    assert site.sql("SELECT DISTINCT domain FROM archive_box") == [site.s.domain]
+
+
+def test_old_history_is_no_lost_event(local):
+    site = local()
+    room = Room("hall@conference." + site.s.domain)
+    room.create(site.ann, "ann", persistentroom="1")
+    room.said(site.ann, "Long ago")
+    site.s.stop(hang_up=True)
+    site.sql("UPDATE archive_box SET id = id - %d" % (7 * 86400000 << 22))
+    site.s.start()
+    assert room.join(site.login(site.bobs), "bob").history
+    time.sleep(5)
+    assert "too old" not in site.s.log()
