@@ -2,29 +2,41 @@
 
 import copy
 
+from .aging import EXPIRING
 from .cast import ACCOUNTS, ADDRESS, DEVICES
-from .credentials import ENDED, UNKNOWN, CredentialModel
+from .credentials import ENDED, UNKNOWN
 from .device import Device
-from .erasure import OF_A_ROOM, OF_AN_ACCOUNT, ErasureModel, ErasureSteps
+from .erasure import OF_A_ROOM, OF_AN_ACCOUNT, ErasureSteps
+from .files import FileModel
 from .model import need
 from .story import settling
 
 
-class BackupModel(CredentialModel, ErasureModel):
+class BackupModel(FileModel):
     saved = None                 # the model's attributes at the last backup
 
     def backup(self, device=None, to=None):
         """Another server or region would keep its newer half of each relation."""
-        need(self.database_up and not self.stopped and not self.federated and not self.regions)
+        self._need_whole_site()
         m = device and self.chat(device, to)
         self.saved = copy.deepcopy({key: value for key, value in vars(self).items()
-                                    if key not in ("saved", "epoch", "counter", "protocol")})
+                                    if key not in ("saved", "epoch", "counter", "protocol", "has_aged",
+                                                   "was_ahead")})
         return m
 
     def restore(self):
         need(self.saved and self.database_up and not self.stopped)
         newer, credentials = self.messages[len(self.saved["messages"]):], self.credentials
+        files, day = self.files, self.day
         vars(self).update(self.saved)
+        self._credentials_age(EXPIRING if day != self.saved.get("day", 0) else ["oauth"] * self.has_aged)
+        for m in self.messages if self.was_ahead else ():
+            m.uncertain_days += day - m.day
+        # A backup has the rows of files, but not their contents.
+        for content, file in files.items():
+            if file != self.files.get(content):
+                file.exists = None
+        self.files, self.day = files, day
         self.saved = None
         self.kill()              # the backup has the journal, which is replayed
         for m in newer:

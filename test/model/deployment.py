@@ -37,7 +37,7 @@ PLUGINS = {
 def certificate():
     folder = tempfile.mkdtemp(prefix="mk-model-")
     atexit.register(shutil.rmtree, folder, ignore_errors=True)
-    return certs.make(folder, DOMAIN, OTHER, "*." + DOMAIN, "*." + OTHER)
+    return certs.make(folder, DOMAIN, OTHER, "*." + DOMAIN, "*." + OTHER, days=3650)
 
 
 def request(server, command, /, **args):

@@ -54,6 +54,12 @@ class ErasureModel(Model):
     def _leave_light_room(self, account, room):
         super()._leave_light_room(account, room)
         self.editable.pop((account, room), None)
+        for m in self.messages if not self.light[room] else ():
+            m.is_archived &= m.to != room
+
+    def _stop_editing(self, m):
+        histories = self.editable[owner(m.sender), m.to]
+        histories[:] = [versions for versions in histories if m not in versions]
 
     def login(self, device, *args, **kw):
         super().login(device, *args, **kw)
@@ -106,7 +112,7 @@ class ErasureModel(Model):
 
     def retract(self, device, peer):
         m, versions = self._edit(device, peer)
-        self.editable[owner(device), peer].pop()
+        self._stop_editing(versions[0])
         m.pushes.clear()         # a retraction wakes nobody
         for version in versions:
             version.live.clear()         # a session that resumes gets it without content

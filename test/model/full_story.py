@@ -1,7 +1,10 @@
 """The model and the story with all groups of steps: for one server, federation and regions."""
 
 from mk.client import TIMEOUT
+from support.bucket import Bucket
 
+from . import tight as tight_limits
+from .aging import RETENTION_DAYS
 from .backup import BackupModel, BackupSteps
 from .deployment import OneServer
 from .erasure import ErasureModel, ErasureSteps
@@ -11,28 +14,39 @@ from .machine import MachineModel, MachineSteps
 from .plugins import PluginModel, PluginSteps
 from .profiles import ProfileModel, ProfileSteps
 from .regions import ThreeRegions
+from .second_site import SecondSiteModel, SecondSiteSteps
+from .tight import TightSteps
 
 PLUGINS = {
     "http-api": {"accounts": True},
     "invite": {"page": "https://@HOST@/invite/"},
-    "mam": {"search": True},
+    "mam": {"search": True, "retention": "%dd" % RETENTION_DAYS},
     "register": {"without_tls": True},
 }
 
 
-class FullModel(BackupModel, MachineModel, InvitationModel, ProfileModel, ErasureModel, PluginModel):
-    pass
+class FullModel(BackupModel, MachineModel, InvitationModel, ProfileModel, ErasureModel, PluginModel,
+                SecondSiteModel):
+    def __init__(self, *args, tight=False):
+        super().__init__(*args)
+        self.tight = tight
 
 
-class Story(BackupSteps, MachineSteps, InvitationSteps, ProfileSteps, ErasureSteps, PluginSteps):
+class Story(BackupSteps, MachineSteps, InvitationSteps, ProfileSteps, SecondSiteSteps, ErasureSteps,
+            PluginSteps, TightSteps):
     """database: sqlite or pgsql. plugins: see OneServer. patience: the deadline of checks, in seconds.
     federated: each domain has a server of its own. regions: three regions; "home", clients connect to
     their own, or "carried", laptops connect to another one. mongooseim: `compatibility: mongooseim`.
-    short_writes, delay: see MachineSteps."""
+    short_writes, delay: see MachineSteps. tight: tiny limits. bucket: uploads go to S3."""
 
     def __init__(self, database="sqlite", plugins=None, patience=TIMEOUT, federated=False, regions=None,
-                 mongooseim=False, short_writes=False, delay=0):
+                 mongooseim=False, short_writes=False, delay=0, tight=False, bucket=False):
         plugins = {**PLUGINS, **(plugins or {})}
+        for name, limits in tight_limits.PLUGINS.items() if tight else ():
+            plugins[name] = {**plugins.get(name, {}), **limits}
+        if bucket:
+            self.bucket = Bucket()
+            plugins["s3"] = self.bucket.settings
         if regions:
             deployment = ThreeRegions(plugins, regions == "carried")
         else:
@@ -40,4 +54,4 @@ class Story(BackupSteps, MachineSteps, InvitationSteps, ProfileSteps, ErasureSte
         for server in deployment.nodes() if mongooseim else ():
             server.config["host_types"]["people"]["compatibility"] = "mongooseim"
         self.short_writes, self.delay = short_writes, delay
-        super().__init__(FullModel(database, federated, regions, mongooseim), deployment, patience)
+        super().__init__(FullModel(database, federated, regions, mongooseim, tight=tight), deployment, patience)

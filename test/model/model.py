@@ -35,6 +35,9 @@ class Message:
     may_wake: set = field(default_factory=set)    # devices with push, when it was sent or later
     forbidden: set = field(default_factory=set)   # accounts that must never see it
     gone: set = field(default_factory=set)        # removed accounts: their next owner must never see it
+    day: int = 0
+    uncertain_days: int = 0      # retention may come that much later
+    may_have_expired: bool = False
     is_archived: bool = True
     has_event: bool = True       # the event stream must report it as sent
     to_nobody: bool = False      # no account had the address
@@ -161,6 +164,10 @@ class Model:
 
     def _need_plugin(self, name):
         need(name not in self.stopped and self.database_up)
+
+    def _need_whole_site(self):
+        """One server, with its database and all plugins."""
+        need(self.database_up and not self.stopped and not self.federated and not self.regions)
 
     def _end_session(self, device, clean=False):
         session = self.sessions.pop(device, None)

@@ -7,6 +7,7 @@ import collections
 import itertools
 import random
 
+from mk import sim
 from mk.server import DOMAIN, OTHER
 
 from . import known_faults
@@ -21,7 +22,7 @@ from .plugins import RELOADABLE, RESTARTABLE, STOPPABLE, WITH_SESSIONS
 
 Plot = collections.namedtuple(
     "Plot", "database steps federated cluster session_copies regions mongooseim short_writes delay "
-    "default_wait", defaults=[False, False, False, None, False, False, 0, False])
+    "default_wait tight bucket", defaults=[False, False, False, None, False, False, 0, False, False, False])
 
 LENGTH = 70
 PEOPLE = list(ACCOUNTS)
@@ -104,6 +105,16 @@ OPERATIONS = [
     ("whisper", 10, DEVICES, MUC_ROOMS, PEOPLE, WAIT),
     ("unblock", 3, DEVICES, BLOCKABLE),
 ]
+# Only for one server.
+AGING = [
+    ("pass_weeks", 3, [1, 3, 7, 7, 14], ["running", "running", "off"]),
+    ("wrong_clock", 1.5, [365, 365, 40, -3, -50 * 365], ["running", "boot"]),
+    ("share", 5, DEVICES),
+    ("burst", 8, DEVICES, PEOPLE + ROOMS),
+    ("export_and_import", 1),
+    ("start_copy", 1.2, ["backup", "folder"], [False, True]),
+]
+NEED_SIMULATION = {"pass_weeks", "wrong_clock", "start_copy"}
 # These mostly pick one account of each seed, so that they meet each other's results.
 ON_ONE_ACCOUNT = {"issue", "reset_password", "change_password", "set_profile", "erase", "invite", "suspend",
                   "remove"}
@@ -148,7 +159,7 @@ RESTARTS = [None, None, "lost", "lost", "lost", "all", "all", *NODES]
 def model_for(plot):
     if plot.cluster:
         return ClusterModel()
-    return FullModel(plot.database, plot.federated, plot.regions, plot.mongooseim)
+    return FullModel(plot.database, plot.federated, plot.regions, plot.mongooseim, tight=plot.tight)
 
 
 def take(model, step, avoided):
@@ -191,7 +202,7 @@ def rows_for(plot, rng):
     if plot.cluster:
         replaced = {row[0] for row in IN_A_CLUSTER} | {"restart", "kill"}
         return IN_A_CLUSTER + [row for row in STEPS if row[0] not in replaced]
-    account, rows = rng.choice(PEOPLE), STEPS + OPERATIONS
+    account, rows = rng.choice(PEOPLE), STEPS + OPERATIONS + AGING * (not plot.federated and not plot.regions)
     return [preferring(account, across_servers(row) if plot.federated else row) for row in rows]
 
 
@@ -229,6 +240,8 @@ def generate(seed, length=LENGTH, avoided=None, federated=False, cluster=False, 
     if not cluster:
         plot = plot._replace(mongooseim=rng.random() < 0.2, short_writes=rng.random() < 0.15,
                              delay=rng.choice([0.002, 0.03]) if rng.random() < 0.15 else 0)
+    if not (cluster or regions or federated):
+        plot = plot._replace(tight=seed % 4 == 3, bucket=seed % 3 == 0)
     model = model_for(plot)
     # Each seed stresses some kinds of steps and neglects others, which finds more than an even mix.
     table = [(row, row[1] * (1 if row[0] == "login" else rng.choice([0.3, 1, 1, 2])))
@@ -262,6 +275,8 @@ def properties(plot):
 
 def play(plot, trace=None, **options):
     """trace: a function that is called with each step before it is taken."""
+    if not sim.is_active() and any(step[0] in NEED_SIMULATION for step in plot.steps):
+        plot = possible(plot._replace(steps=[s for s in plot.steps if s[0] not in NEED_SIMULATION]), ())
     if plot.cluster:
         story = ClusterStory(**properties(plot), **options)
     else:

@@ -167,7 +167,7 @@ def test_a_seed_gives_the_same_plot_in_every_process():
 
 def test_the_seeds_of_the_test_run_take_every_kind_of_step():
     taken = {step[0] for seed in SEEDS for step in steps.generate(seed).steps}
-    assert taken == {row[0] for row in steps.STEPS + steps.OPERATIONS}
+    assert taken == {row[0] for row in steps.STEPS + steps.OPERATIONS + steps.AGING}
 
 
 def test_shrinking_keeps_what_the_failure_needs_and_its_preconditions():
