@@ -21,6 +21,7 @@
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <sys/mman.h>
 #include <time.h>
 #include <unistd.h>
@@ -130,6 +131,9 @@ static void era_add(int64_t first_ms, int64_t ahead_ms)
 	atomic_store(&state->ahead_ms, ahead_ms);
 }
 
+/* The last era_correct, which is undone if the clock goes back by as much. */
+static struct { uint32_t era; int64_t step_ms; } corrected;
+
 /* With the lock: the clock went forward by step_ms during an era whose ids are ahead. So
  * the clock had been behind, and is better now. */
 static void era_correct(int64_t wall_ms, int64_t step_ms)
@@ -137,8 +141,11 @@ static void era_correct(int64_t wall_ms, int64_t step_ms)
 	uint32_t n = atomic_load(&state->eras);
 	int64_t ahead_ms = atomic_load(&state->ahead_ms) - step_ms;
 
-	if (n > 0)
+	if (n > 0) {
 		atomic_fetch_sub(&state->era[n - 1].ahead_ms, step_ms);
+		corrected.era = n - 1;
+		corrected.step_ms = step_ms;
+	}
 	if (ahead_ms >= 0)
 		atomic_store(&state->ahead_ms, ahead_ms);
 	else
@@ -157,6 +164,9 @@ static void look_at_clock(void)
 	ahead_ms = atomic_load(&state->ahead_ms);
 	last_ms = atomic_load(&state->last) >> 12;
 	if (wall_ms + ahead_ms < last_ms - STEP_MS) {
+		if (llabs(step_ms + corrected.step_ms) < STEP_MS)
+			atomic_fetch_add(&state->era[corrected.era].ahead_ms, corrected.step_ms);
+		corrected.step_ms = 0;
 		era_add(last_ms + 1, last_ms + 1 - wall_ms);
 		atomic_store(&clock_base_ms, base);
 	} else if (ahead_ms > 0 && step_ms > STEP_MS) {

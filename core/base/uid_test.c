@@ -202,6 +202,23 @@ static void test_a_clock_that_was_ahead_and_is_put_right(void **state)
 	process(0, is_right);
 }
 
+static void leaps_and_returns(void)
+{
+	give_one();
+	off = 10 * DAY;
+	mk_uid();
+	off = 0;
+	mk_uid();
+	NEED(is_about(mk_uid_time(ids[0]), right_now()));
+}
+
+static void test_a_leap_that_is_taken_back_changes_no_earlier_time(void **state)
+{
+	(void)state;
+	process(30 * DAY, give_one);
+	process(0, leaps_and_returns);
+}
+
 static void is_ahead(void)
 {
 	int64_t id = mk_uid();
@@ -343,6 +360,8 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_a_run_in_1970_makes_no_id_look_older, setup, teardown),
 		cmocka_unit_test(test_numbers_can_not_be_foreseen),
 		cmocka_unit_test(test_numbers_are_unique_and_grow),
+		cmocka_unit_test_setup_teardown(test_a_leap_that_is_taken_back_changes_no_earlier_time,
+			setup, teardown),
 		cmocka_unit_test_setup_teardown(test_a_clock_that_was_behind_and_is_put_right,
 			setup, teardown),
 		cmocka_unit_test_setup_teardown(test_a_clock_that_was_ahead_and_is_put_right,
