@@ -114,16 +114,26 @@ static int write_marker(const struct view *v, const char *name)
 	return r;
 }
 
-/* A server without uploads claims no bucket, and writes no row that would make a restore need --force. */
-static bool has_had_files(struct mk_store *st)
+static bool has_rows(struct mk_store *st, const struct mk_table *t)
 {
-	const struct mk_table *const tables[] = { &upload_table, &upload_removal_table };
 	struct mk_rows rows;
 
-	for (int k = 0; k < 2; k++)
-		if (mk_scan(st, tables[k], MK_STR_NONE, NULL, 1, &rows) != MK_STORE_OK || rows.n != 0)
-			return true;
-	return false;
+	return mk_scan(st, t, MK_STR_NONE, NULL, 1, &rows) != MK_STORE_OK || rows.n != 0;
+}
+
+static bool has_objects(struct mk_store *st, const struct view *v, const char *prefix)
+{
+	struct mk_files_entry *e;
+	uint32_t n;
+
+	return v->files->list(v->giver, mk_store_arena(st), prefix, "", &e, &n) == 0 && n != 0;
+}
+
+/* A server without uploads claims no bucket, and writes no row that would make a restore need --force. */
+static bool has_had_files(struct mk_store *st, const struct view *v)
+{
+	return has_rows(st, &upload_table) || (has_rows(st, &upload_removal_table) &&
+		(has_objects(st, v, "upload/") || has_objects(st, v, UPLOAD_DIRECT)));
 }
 
 /* Reads the marker before the row, so that the owner's row is never behind. -MK_ENOENT: no bucket. */
@@ -235,7 +245,7 @@ int upload_own_bucket(struct mk_inst *i, struct mk_store *st, enum upload_claim 
 	struct view v;
 	int r = read_view(i, st, &v);
 
-	if (r == 0 && how != UPLOAD_FORCE && v.version == MK_NEW && !has_had_files(st))
+	if (r == 0 && how != UPLOAD_FORCE && v.version == MK_NEW && !has_had_files(st, &v))
 		r = -MK_ENOENT;
 	if (r == -MK_ENOENT)
 		set_role(i, UPLOAD_UNDECIDED);

@@ -90,6 +90,14 @@ def test_an_empty_database_leaves_files_to_the_command(site, share):
     assert not os.path.exists(unknown) and get(s, known).body == b"bert" and "not know" not in findings(s)
 
 
+def test_a_copy_does_not_claim_a_bucket_that_is_still_empty(bucket, site, share):
+    real, copy = site(bucket).start(), site(bucket).start()
+    copy.ctl("account", "unregister", copy.account().jid)
+    clean(copy)
+    real.ctl("upload", "remove", share(real, "anna"))
+    assert bucket.contents() == []
+
+
 @pytest.mark.parametrize("how", ["backup", "folder"])
 def test_a_copy_deletes_nothing_in_the_bucket(bucket, site, share, how):
     real, copy = site(bucket, keep="2s").start(), site(bucket)
