@@ -87,7 +87,7 @@ def test_the_former_primary_is_used_once_it_has_caught_up(site):
     assert "its host %s fails" % site.hosts[1] in findings(site.server, KIND)
 
 
-@pytest.mark.parametrize("restarts", [False, True])
+@pytest.mark.parametrize("restarts", [False, True, "long ago"])
 def test_a_command_accepts_the_former_primary(site, restarts):
     s = site.server
     assert site.hosts[0] not in site.ctl("storage", "accept-host")
@@ -95,6 +95,8 @@ def test_a_command_accepts_the_former_primary(site, restarts):
     if restarts:
         s.stop()
         s.start(wait=False).wait_log(OUTDATED)
+        if restarts == "long ago":     # it has opened its control socket
+            until(lambda: OUTDATED in s.ctl("status", check=False).stdout, 30)
     else:
         until(lambda: not s.request("account list", domain=s.domain)["ok"] and OUTDATED in s.log(), 30)
     assert site.hosts[0] in site.ctl("storage", "accept-host")
