@@ -56,6 +56,7 @@ static struct {
 	bool is_taken_over[1024];      /* by process                            */
 	bool is_replaced[1024];        /* a newcomer has removed it             */
 	bool is_read_only;
+	bool promises_pass_cuts;       /* as when members refuse links, because they lack the database */
 	unsigned restarts;
 } w;
 
@@ -224,12 +225,14 @@ static void offer_promise(struct node *n)
 {
 	struct mk_lease_memory m = n->disk;
 
-	if (w.now < n->starts_at || w.now < n->stalled_until || w.now % SECOND != 0 || n->call.acts != 0 ||
+	if (w.now < n->starts_at || w.now < n->stalled_until || w.now % SECOND != 0 ||
 	    (n->lease != NULL && !mk_lease_may_promise(n->lease, &m)))
 		return;
 	for (struct node *to = w.node; to < w.node + w.n; to++) {
+		bool is_cut = w.is_cut[index_of(n)][index_of(to)] || w.is_cut[index_of(to)][index_of(n)];
+
 		if (to == n || to->lease == NULL || w.now < to->stalled_until ||
-		    w.is_cut[index_of(n)][index_of(to)] || w.is_cut[index_of(to)][index_of(n)] ||
+		    (is_cut && !w.promises_pass_cuts) ||
 		    !mk_lease_wants_promise(to->lease, n->name, &m, clock_of(to)))
 			continue;
 		n->promised_at = clock_of(n);
@@ -425,6 +428,7 @@ static void play_random_faults(uint64_t seed, mk_usec wait)
 	unsigned rest;
 
 	begin_with(seed, 0, wait);
+	w.promises_pass_cuts = seed % 4 == 2;
 	for (int k = 0; k < FAULTS; k++) {
 		cause_fault();
 		run_for(between(0, mk_dice_is(&w.dice, 40) ? 100 * MS
@@ -508,6 +512,9 @@ static void a_promise_lifts_the_limit(uint64_t seed, mk_usec downtime)
 	expect_steady(2, 5 * WAIT, "the majority pauses although the lost node has promised");
 	cut_off(2, 1);
 	w.node[2].has_database = true;
+	w.promises_pass_cuts = true;
+	expect_steady(2, 3 * WAIT, "a node takes over while it promises not to");
+	w.promises_pass_cuts = false;
 	expect_serving(0, WAIT + SECOND, "a promise lasts for ever");
 	expect_serving(1, 5 * WAIT, "the node never takes over after its promise");
 }

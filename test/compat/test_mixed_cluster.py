@@ -163,3 +163,20 @@ def test_a_node_that_stalls_beside_nodes_without_leases_restarts_once(cluster):
         time.sleep(1)
     time.sleep(10)
     assert w.nodes[2].log().count("restarts to rejoin") == 1
+
+
+def test_an_older_node_waits_as_long_as_an_upgraded_one(cluster):
+    """Its own default of takeover_wait is 30 s, but an upgraded majority goes on for 3 minutes."""
+    def is_paused(server):
+        return "no lease" in str(server.request("status"))
+
+    a, b, c = cluster("abc", LAST).nodes
+    install(a, BUILD)
+    a.ctl("upgrade")
+    time.sleep(3)
+    a.kill()
+    b.kill()
+    time.sleep(180)
+    assert is_paused(c)
+    time.sleep(10)
+    assert not is_paused(c)

@@ -55,7 +55,8 @@ def if_possible(step):
 
 
 class ClusterStory(BaseStory):
-    def __init__(self, session_copies=False, plugins=None, patience=TIMEOUT, cluster=None, default_wait=False):
+    def __init__(self, session_copies=False, plugins=None, patience=TIMEOUT, cluster=None,
+                 default_wait=False):
         model, cluster = ClusterModel(), {"session_copies": session_copies, **(cluster or {})}
         super().__init__(model, ThreeNodes(model.network, plugins or {}, cluster, default_wait), patience)
         self.availability = availability.Availability(self.deployment)

@@ -9,6 +9,7 @@ from model import ClusterStory
 from model.cast import MUC_ROOMS
 from model.cluster import why_not_possible
 from model.device import PEP_NODE
+from model.failure import Failure
 from model.story import PUBSUB
 
 pytestmark = [pytest.mark.simulated,
@@ -93,6 +94,7 @@ def test_both_sides_of_a_split_can_be_upgraded(parts):
         else:
             s.split_all()
         s.deployment.request("upgrade", "b")         # refused if its lease ends first
+        s.broken_at = time.monotonic()               # nobody has tried to chat during the command
         s.login("bob/phone", "legacy", True, "a")
         s.chat("ann/phone", "bob", "settle")
         s.befriend("ann/phone", "bob/phone")
@@ -269,6 +271,7 @@ def test_contacts_follow_a_restored_session_whose_roster_is_unreadable(ends):
         time.sleep(12)           # for the takeover, `grace`, and the wait for an answer
         if ends:
             time.sleep(10)
+            s.broken_at = time.monotonic()           # nobody has tried to chat meanwhile
             s.notice_faults()
             s.model.session_lost("bob/phone")
         s.heal()
@@ -363,3 +366,25 @@ def test_a_pep_event_that_is_lost_with_a_node_is_sent_again():
         s.kill_node("b")
         s.deployment.set_way("b", "c", True)
         s.check()
+
+
+@pytest.mark.simulated(only=True)
+def test_a_story_fails_if_a_takeover_is_slower_than_the_manual_says():
+    with pytest.raises(Failure, match="but the manual has 3 s"):
+        with ClusterStory(cluster={"failover_delay": "5s"}) as s:
+            s.kill_node("c")
+            s.check()
+
+
+@pytest.mark.heavy
+@pytest.mark.parametrize("restart", [None, "lost", "all"])
+def test_a_long_outage_of_a_node_and_the_database_loses_no_message(restart):
+    with ClusterStory() as s:
+        for device, node in ("ann/phone", "c"), ("bob/phone", "a"), ("cat/phone", "b"):
+            s.login(device, "bind2", True, node)
+        s.chat("ann/phone", "bob", "settle")
+        s.database_away()
+        s.chat("ann/phone", "bob", "ack")
+        s.kill_node("c")
+        s.outage(restart)
+    assert "msg-2" in texts_at(s, "bob/phone")
