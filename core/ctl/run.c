@@ -274,7 +274,9 @@ static bool works_in_any_wait(const char *name)
 	for (size_t k = 0; k < sizeof names / sizeof *names; k++)
 		if (mk_streq(name, names[k]))
 			return true;
-	return mk_streq(name, "status") && (allows_status || !mk_server_is_starting());
+	/* Scripts repeat `status` until it succeeds, and then expect storage to work. */
+	return mk_streq(name, "status") &&
+		(!mk_server_is_starting() || (allows_status && mk_waiting_cause() != MK_WAITING_STORAGE));
 }
 
 static void do_nothing(void *arg) { (void)arg; }

@@ -186,7 +186,7 @@
  *       mk_service_each_stored; mk_cmd_goes_on, _progress, _warn, _none, _read_text.
  *       The compiler warns of the mk_on_* functions that are always refused.
  *  1.69 cursor.h. Other headers mark their additions with "1.69".
- *  1.70 retention.h. Other headers mark their additions with "1.70".
+ *  1.70 activity.h, copies.h, retention.h. Other headers mark their additions with "1.70".
  */
 #ifndef MK_ABI_H
 #define MK_ABI_H

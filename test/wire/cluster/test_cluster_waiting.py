@@ -58,6 +58,7 @@ def assert_says(server, reason, detail):
     assert get(server, "/metrics", X_Forwarded_For="192.0.2.1")[0] == 403
     assert detail in errors(server)
     assert detail in str(server.request("status"))
+    assert reason != "storage" or not server.request("status")["ok"]
     assert detail in server.request("account count")["error"]
 
 
