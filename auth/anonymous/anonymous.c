@@ -2,7 +2,7 @@
  * anonymous.c - SASL ANONYMOUS (RFC 4505, XEP-0175): a user for one session
  *
  * Gives out names nobody can guess, and sees to it that what was stored for one
- * goes when its session ends. It has no accounts and keeps nothing itself. The
+ * goes when its session ends (guests.c). It has no accounts. The
  * core offers it only where a host type's `mechanisms` names it.
  */
 #include <stdio.h>
@@ -10,6 +10,8 @@
 #include <meerkat/auth.h>
 #include <meerkat/iq.h>
 #include <meerkat/plugin.h>
+
+#include "guests.h"
 
 #define PREFIX "anonymous-"
 #define TOKEN_BYTES 20         /* exactly 32 characters                     */
@@ -48,22 +50,41 @@ static enum mk_sasl_result step(struct mk_inst *i, struct mk_sasl *x, struct mk_
 	return MK_SASL_OK;
 }
 
+static void arrive(struct mk_inst *i, struct mk_store *st, void *entity)
+{
+	const struct mk_jid *user = mk_entity_jid(entity);
+
+	if (mk_account_exists(st, user) != MK_AUTH_YES)
+		guest_arrived(i, st, user);
+}
+
+static void arrived(struct mk_inst *i, void *entity)
+{
+	(void)i;
+	mk_entity_release(entity);
+}
+
+/* Not a stored handler, which would cost the logins of accounts a job. */
+static void session_open(struct mk_inst *i, const struct mk_ev_session *ev)
+{
+	if (!is_ours(mk_session_jid(ev->session)))
+		return;
+	mk_entity_hold(ev->entity);
+	mk_job(i, arrive, arrived, ev->entity);
+}
+
 /* XEP-0175 3: what other plugins stored for the user ends with the session. */
 static void session_close(struct mk_inst *i, const struct mk_ev_session *ev, struct mk_store *st)
 {
 	const struct mk_jid *full = mk_session_jid(ev->session);
 	struct mk_jid *user;
 
-	if (!is_ours(full))
+	if (!is_ours(full) || ev->reason == MK_CLOSE_MOVED)
 		return;
 	user = mk_jid_to_bare(full);
 	/* MK_AUTH_LATER: a source is away; it could be a real account. */
-	if (mk_account_exists(st, user) == MK_AUTH_UNKNOWN) {
-		int r = mk_account_remove(st, user);
-		if (r < 0 && r != -MK_ENOENT)
-			mk_log(i, MK_WARN, "the data of an anonymous user could not be removed",
-				"user=%s error=%s", mk_jid_full(user), mk_strerror(-r));
-	}
+	if (mk_account_exists(st, user) == MK_AUTH_UNKNOWN)
+		guest_left(i, st, user);
 	mk_jid_unref(&user);
 }
 
@@ -97,12 +118,18 @@ static const struct mk_metric
 	logins = { sizeof(struct mk_metric), MK_COUNTER, "logins_total", "Anonymous logins." };
 static const struct mk_metric *const metrics[] = { [M_LOGINS] = &logins, NULL };
 
+static const struct mk_table *const tables[] = { &guests, NULL };
+
 static int start(struct mk_inst *i)
 {
 	int r = mk_mech_add(i, &mech);
 
 	if (r == 0)
 		r = mk_on_session_close_stored(i, MK_PRIO_LAST, session_close);
+	if (r == 0)
+		r = mk_on_session_open(i, MK_PRIO_LAST, session_open);
+	if (r == 0)
+		r = guests_start(i);
 	if (r == 0)
 		r = mk_disco_extend(i, MK_DISCO_ACCOUNT, false, disco);
 	return r;
@@ -113,5 +140,6 @@ MK_PLUGIN(anonymous, "anonymous",
 	.summary = "Logins without an account, for one session (SASL ANONYMOUS, XEP-0175)",
 	.license = "BSD-2-Clause",
 	.flags = MK_PLUGIN_PER_TYPE,
+	.tables = tables,
 	.metrics = metrics,
 	.start = start)

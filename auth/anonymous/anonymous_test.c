@@ -7,6 +7,7 @@
 #include <cmocka.h>
 
 #include "../../plugins/lib/sasl-mock/fake.h"
+#include "guests.h"
 
 mk_plugin_entry_fn mk_plugin_entry_anonymous;
 
@@ -22,6 +23,8 @@ int mk_hook_add(struct mk_inst *i, uint16_t hook, int prio, uint32_t match, mk_a
 	(void)i;
 	(void)prio;
 	(void)match;
+	if (hook == MK_HOOK_session_open)
+		return 0;
 	assert_int_equal(hook, 6);
 	assert_int_equal(run, MK_STORED);
 	on_close = (mk_session_close_stored_fn *)fn;
@@ -49,11 +52,27 @@ enum mk_auth_answer mk_account_exists(struct mk_store *st, const struct mk_jid *
 	return account_answer;
 }
 
-int mk_account_remove(struct mk_store *st, const struct mk_jid *user)
+const struct mk_table guests;
+int guests_start(struct mk_inst *i) { (void)i; return 0; }
+
+void guest_left(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)
 {
-	(void)st;
+	(void)i, (void)st;
 	snprintf(removed, sizeof removed, "%s", mk_jid_full(user));
-	return -MK_ENOENT;
+}
+
+/* No session opens here. */
+void guest_arrived(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)
+{
+	(void)i, (void)st, (void)user;
+}
+const struct mk_jid *mk_entity_jid(const struct mk_entity *e) { (void)e; return NULL; }
+void mk_entity_hold(struct mk_entity *e) { (void)e; }
+void mk_entity_release(struct mk_entity *e) { (void)e; }
+void mk_job(struct mk_inst *i, void (*fn)(struct mk_inst *, struct mk_store *, void *),
+	void (*done)(struct mk_inst *, void *), void *data)
+{
+	(void)i, (void)fn, (void)done, (void)data;
 }
 
 static int setup(void **state)
@@ -116,6 +135,17 @@ static void test_what_was_stored_goes_with_the_session(void **state)
 	assert_string_equal(removed, NAME "@example.org");
 }
 
+static void test_a_session_that_moves_keeps_its_data(void **state)
+{
+	(void)state;
+	removed[0] = '\0';
+	account_answer = MK_AUTH_UNKNOWN;
+	assert_int_equal(mk_jid_parsez(NAME "@example.org/r", &session_jid), 0);
+	on_close(NULL, &(struct mk_ev_session){ .reason = MK_CLOSE_MOVED }, NULL);
+	mk_jid_unref(&session_jid);
+	assert_string_equal(removed, "");
+}
+
 static void test_accounts_are_left_alone(void **state)
 {
 	(void)state;
@@ -164,6 +194,7 @@ int main(void)
 		cmocka_unit_test(test_names_differ_and_trace_is_ignored),
 		cmocka_unit_test(test_it_is_offered_only_where_asked_for),
 		cmocka_unit_test(test_what_was_stored_goes_with_the_session),
+		cmocka_unit_test(test_a_session_that_moves_keeps_its_data),
 		cmocka_unit_test(test_accounts_are_left_alone),
 		cmocka_unit_test(test_its_account_says_it_is_anonymous),
 	};

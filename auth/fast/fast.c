@@ -14,6 +14,7 @@
 
 #include <meerkat/buf.h>
 #include <meerkat/compatibility.h>
+#include <meerkat/cursor.h>
 #include <meerkat/retention.h>
 #include <meerkat/server.h>
 #include <meerkat/svc/self-service.h>
@@ -38,6 +39,8 @@ static const struct mk_conf_item items[] = {
 	{ 0 }
 };
 static const struct mk_conf_schema schema = MK_CONF_SCHEMA(struct conf, items);
+
+#define EXPIRE_MS (6 * 60 * 60 * 1000)
 
 enum { M_ISSUED, M_LOGINS, M_FAILED, M_MALFORMED, M_EXPIRED, M_REPLAYED, M_REVOKED };
 #define METRIC(id, name, help) static const struct mk_metric id = \
@@ -437,6 +440,24 @@ static struct mk_value text_or_absent(const char *z)
 	return z != NULL ? mk_textz(z) : mk_absent();
 }
 
+static bool has_expired(const struct mk_value *row)
+{
+	/* Absent columns read as 0. */
+	return row[CURRENT + EXPIRES].as.i <= mk_retention_ms() &&
+	       row[NEXT + EXPIRES].as.i <= mk_retention_ms();
+}
+
+/* For accounts that never log in again. */
+static void expire(struct mk_inst *i, struct mk_store *st)
+{
+	struct mk_cursor all = { .table = &fast_tokens };
+
+	(void)i;
+	MK_EACH_ROW(row, st, &all)
+		if (has_expired(row->v))
+			mk_delete(st, &fast_tokens, row->v);
+}
+
 /* Deletes expired rows, and surplus ones if the account has too many clients. */
 static void rows_prune(struct mk_store *st, const struct mk_jid *user)
 {
@@ -444,15 +465,13 @@ static void rows_prune(struct mk_store *st, const struct mk_jid *user)
 	struct mk_range range = { .size = sizeof range, .limit = CLIENTS_MAX + 10 };
 	struct mk_rows rows;
 	const struct mk_value *oldest = NULL;
-	int64_t now = mk_retention_ms();
 	uint32_t left = 0;
 
 	if (mk_query(st, &fast_tokens, partition, &range, &rows) != MK_STORE_OK)
 		return;
 	for (uint32_t k = 0; k < rows.n; k++) {
 		const struct mk_value *v = rows.row[k].v;
-		/* Absent columns read as 0. */
-		if (v[CURRENT + EXPIRES].as.i <= now && v[NEXT + EXPIRES].as.i <= now) {
+		if (has_expired(v)) {
 			mk_delete(st, &fast_tokens, v);
 			continue;
 		}
@@ -582,6 +601,8 @@ static int start(struct mk_inst *i)
 		r = mk_inline_handle(i, &fast);
 	if (r == 0)
 		r = mk_inline_handle(i, &request);
+	if (r == 0)
+		r = mk_cluster_every(i, EXPIRE_MS, expire);
 	return r < 0 ? r : mk_on_password_changed_stored(i, MK_PRIO_ROUTE, on_password);
 }
 

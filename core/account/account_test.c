@@ -103,6 +103,7 @@ int64_t mk_tombstone_now(void) { return mk_uid(); }
 int64_t mk_fastest_clock_ms(void) { return mk_wall_ms(); }
 static int begin_result, unfinished;
 int mk_removal_begin(struct mk_store *st, const struct mk_jid *u) { (void)st, (void)u; return begin_result; }
+int mk_import_abandon(struct mk_store *st, const struct mk_jid *user) { (void)st, (void)user; return 0; }
 int mk_removal_end(struct mk_store *st, const struct mk_jid *user) { (void)st, (void)user; return 0; }
 int mk_removal_is_unfinished(struct mk_store *st, const struct mk_jid *user)
 {

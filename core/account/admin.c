@@ -42,7 +42,7 @@ void mk_account_notify(const struct mk_dispatch *d, enum mk_hook hook, struct mk
 
 /* The part of it that the credential sources do. */
 static int store_password(struct mk_store *st, const struct mk_jid *user, struct mk_str password,
-	bool create)
+	bool create, bool is_imported)
 {
 	const struct mk_dispatch *d = mk_dispatch_of_user(user);
 	struct mk_claim_at claim;
@@ -67,6 +67,8 @@ static int store_password(struct mk_store *st, const struct mk_jid *user, struct
 		case MK_AUTH_LATER: return -MK_EAGAIN;
 		default: return -MK_EEXIST;
 		}
+		if (!is_imported && (reserved = mk_import_abandon(st, user)) < 0)
+			return reserved;
 		if (mk_removal_finish(st, user) < 0)
 			return -MK_EAGAIN;
 		reserved = mk_region_reserve(st, user);
@@ -129,7 +131,7 @@ int mk_account_change_password(struct mk_store *st, const struct mk_jid *user, s
 	unsigned ends)
 {
 	mk_reserve_begin();            /* a stolen password must end, also when storage is full */
-	int r = store_password(st, user, password, false);
+	int r = store_password(st, user, password, false, false);
 	if (r >= 0)
 		r = mk_account_end_logins(st, user, ends);
 	mk_reserve_end();
@@ -139,8 +141,13 @@ int mk_account_change_password(struct mk_store *st, const struct mk_jid *user, s
 int mk_account_set_password(struct mk_store *st, const struct mk_jid *user,
 	struct mk_str password, bool create)
 {
-	return create ? store_password(st, user, password, true)
+	return create ? store_password(st, user, password, true, false)
 		: mk_account_change_password(st, user, password, MK_ENDS_ACCOUNT_GRANTS);
+}
+
+int mk_account_add_imported(struct mk_store *st, const struct mk_jid *user, struct mk_str password)
+{
+	return store_password(st, user, password, true, true);
 }
 
 int mk_account_reset_password(struct mk_store *st, const struct mk_jid *user, struct mk_str password)

@@ -4,6 +4,7 @@
  * Runs in jobs.
  */
 #include <meerkat/removal.h>
+#include <meerkat/retention.h>
 #include <meerkat/rights.h>
 #include <meerkat/row_filter.h>
 #include <meerkat/slot.h>
@@ -14,6 +15,7 @@
 #include "account/record.h"
 #include "domain/domain.h"
 #include "store/store.h"
+#include "store/tombstone.h"
 #include "base/ban.h"
 
 /* ---- names that were removed ----------------------------------------------------------------- */
@@ -90,6 +92,16 @@ int mk_account_removed_since(struct mk_store *st, const struct mk_jid *account, 
 	return r < 0 ? r : removed > since;
 }
 
+int mk_removal_forget(struct mk_store *st, const struct mk_jid *user)
+{
+	char text[45];
+	const struct mk_value key[] = { mk_textz("*"), name_of(user, text) };
+
+	if (mk_delete(st, &mk_removed_table, key) > MK_STORE_NOTFOUND)
+		return -MK_EAGAIN;
+	return mk_tombstones_delete(st, mk_jid_bare(user));
+}
+
 /* A tracked room has a row, whose time is at first older than any grant. */
 int mk_removal_track(struct mk_store *st, const struct mk_jid *room)
 {
@@ -130,9 +142,10 @@ int mk_removal_end(struct mk_store *st, const struct mk_jid *user)
 {
 	char text[45];
 	const struct mk_value key[] = { mk_textz("*"), name_of(user, text) };
-	enum mk_store_status s = mk_delete(st, &mk_removing_table, key);
 
-	return s == MK_STORE_OK || s == MK_STORE_NOTFOUND ? 0 : -MK_EAGAIN;
+	if (mk_import_note(st, user, MK_IMPORT_DONE) < 0)
+		return -MK_EAGAIN;
+	return mk_delete(st, &mk_removing_table, key) <= MK_STORE_NOTFOUND ? 0 : -MK_EAGAIN;
 }
 
 int mk_removal_is_unfinished(struct mk_store *st, const struct mk_jid *user)
@@ -143,6 +156,45 @@ int mk_removal_is_unfinished(struct mk_store *st, const struct mk_jid *user)
 	enum mk_store_status s = mk_get(st, &mk_removing_table, key, &row);
 
 	return s == MK_STORE_OK ? 1 : s == MK_STORE_NOTFOUND ? 0 : -MK_EAGAIN;
+}
+
+/* ---- imports that are not finished: rows of the same table, under another key ---------------- */
+
+#define IMPORT    "import "
+#define IMPORT_MS INT64_C(3600000)
+
+static struct mk_value import_name_of(struct mk_store *st, const struct mk_jid *user)
+{
+	char text[45];
+	const struct mk_value name = name_of(user, text);
+
+	return mk_textz(mk_arena_printf(mk_store_arena(st), IMPORT "%.*s", (int)name.as.b.n, text));
+}
+
+int mk_import_note(struct mk_store *st, const struct mk_jid *user, enum mk_import_state state)
+{
+	const struct mk_value row[] = { mk_textz("*"), import_name_of(st, user),
+		mk_int(state == MK_IMPORT_RUNNING ? mk_uid() : -1) };
+	enum mk_store_status s = state == MK_IMPORT_DONE ? mk_delete(st, &mk_removing_table, row)
+		: mk_put(st, &mk_removing_table, row, MK_ANY);
+
+	return s <= MK_STORE_NOTFOUND ? 0 : -MK_EAGAIN;
+}
+
+int mk_import_abandon(struct mk_store *st, const struct mk_jid *user)
+{
+	const struct mk_value key[] = { mk_textz("*"), import_name_of(st, user) };
+	struct mk_row row;
+	enum mk_store_status s = mk_get(st, &mk_removing_table, key, &row);
+
+	if (s != MK_STORE_OK)
+		return s == MK_STORE_NOTFOUND ? 0 : -MK_EAGAIN;
+	if (row.v[REMOVED].as.i >= mk_retention_uid(IMPORT_MS)) {
+		mk_log(NULL, MK_NOTICE, "a name can't be registered, because an import may still be at work",
+			"user=%s", mk_jid_full(user));
+		return -MK_EEXIST;
+	}
+	return mk_removal_begin(st, user);
 }
 
 /* ---- telling plugins ------------------------------------------------------------------------- */

@@ -24,5 +24,8 @@ bool mk_removal_parse(const struct mk_row *row, uint8_t hash_out[32], int64_t *u
 extern const struct mk_table mk_removing_table;
 int mk_removal_begin(struct mk_store *st, const struct mk_jid *user);
 int mk_removal_end(struct mk_store *st, const struct mk_jid *user);
+/* Before a free name is registered: begins its removal if an import has left data. -MK_EEXIST: the import may
+ * still run. */
+int mk_import_abandon(struct mk_store *st, const struct mk_jid *user);
 
 #endif

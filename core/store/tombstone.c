@@ -150,6 +150,15 @@ int mk_tombstone_put_purged_offline(struct mk_store *st, struct mk_str owner, st
 	return put(st, owner, hash_of(owner, "offline", peer), until, true);
 }
 
+int mk_tombstones_delete(struct mk_store *st, struct mk_str owner)
+{
+	const struct hash name = owner_hash(owner);
+	const struct mk_value scope = mk_textz("*"), equals[COLUMNS] = { [OWNER] = mk_textz(name.text) };
+	const struct mk_range own = { .size = sizeof own, .equals = equals };
+
+	return mk_delete_range(st, &mk_tombstone_table, &scope, &own, NULL) == MK_STORE_OK ? 0 : -MK_EAGAIN;
+}
+
 int64_t mk_tombstone_append_retracted(const struct mk_ev_stanza *ev, struct mk_str owner, const char *key,
 	const char *by_id, int64_t by_uid)
 {

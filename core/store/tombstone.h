@@ -42,6 +42,7 @@ int mk_tombstone_put_erased(struct mk_store *st, struct mk_str owner, int64_t un
 int mk_tombstone_put_purged(struct mk_store *st, struct mk_str owner, struct mk_str peer, int64_t until);
 int mk_tombstone_put_purged_offline(struct mk_store *st, struct mk_str owner, struct mk_str peer,
 	int64_t until);
+int mk_tombstones_delete(struct mk_store *st, struct mk_str owner);
 /* By write-behind; any thread. ev and by_id may be NULL. Returns the highest id that it covers. */
 int64_t mk_tombstone_append_retracted(const struct mk_ev_stanza *ev, struct mk_str owner, const char *key,
 	const char *by_id, int64_t by_uid);

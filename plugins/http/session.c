@@ -9,6 +9,7 @@
 
 #include <meerkat/account.h>
 #include <meerkat/move.h>
+#include <meerkat/cursor.h>
 #include <meerkat/retention.h>
 #include <meerkat/rights.h>
 #include <meerkat/table_home.h>
@@ -17,6 +18,7 @@
 #define SESSIONS_MAX 50                /* of one user; then the oldest ends     */
 #define SECRET_BYTES 32
 #define SECRET_TEXT  (8 * SECRET_BYTES / 5 + 2)
+#define EXPIRE_MS    (60 * 60 * 1000)
 #define MAC_BYTES    32
 
 /* A domain's own password has the user "". A listener's administrator has the domain "", too. */
@@ -202,11 +204,23 @@ static int on_revoke(struct mk_inst *i, struct mk_store *st, const struct mk_rig
 	return mk_delete_range(st, &table, &domain, &range, &n) <= MK_STORE_NOTFOUND ? 0 : -MK_EAGAIN;
 }
 
+static void expire(struct mk_inst *i, struct mk_store *st)
+{
+	struct mk_cursor all = { .table = &table };
+
+	(void)i;
+	MK_EACH_ROW(row, st, &all)
+		if (row->v[C_EXPIRES].as.i <= mk_retention_ms())
+			mk_delete(st, &table, row->v);
+}
+
 int http_session_start(struct mk_inst *i)
 {
 	static const struct mk_rights_watcher watcher = { sizeof watcher, NULL, on_revoke };
 	static const struct mk_move_table own = { sizeof own, &table, "user", false, NULL };
 	int r = mk_move_table_add(&own);
 
+	if (r == 0)
+		r = mk_cluster_every(i, EXPIRE_MS, expire);
 	return r < 0 ? r : mk_rights_watch(i, &watcher);
 }

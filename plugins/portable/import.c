@@ -22,6 +22,7 @@
 #define ROWS        60000              /* in the queue of write-behind: others need it, too */
 #define TRIES       40
 #define TRY_USEC    250000
+#define NOTE_USEC   (60 * 1000000)     /* then mk_import_note is renewed        */
 #define NS_PROSODY  "http://prosody.im/protocol/extended-xep0227"
 #define NS_XINCLUDE "http://www.w3.org/2001/XInclude"
 
@@ -314,6 +315,22 @@ static int finish(struct storing *t)
 	return t->result;
 }
 
+/* Before data of a new account is stored, so that nobody else gets it with the name. */
+static int note_running(struct storing *t)
+{
+	struct account *a = t->a;
+	int r = -MK_EAGAIN;
+
+	if (a->state != IS_NEW || a->is_claimed || t->x->c->is_trial || !is_wanted(t->x, a) ||
+	    (a->has_note && mk_now_usec() - a->noted < NOTE_USEC))
+		return 0;
+	a->has_note = true;
+	a->noted = mk_now_usec();
+	for (int k = 0; import_retries(r, k); k++)
+		r = mk_import_note(t->st, a->user, MK_IMPORT_RUNNING);
+	return r;
+}
+
 static void piece_run(struct mk_inst *i, struct mk_store *st, void *piece)
 {
 	struct piece *p = piece;
@@ -323,6 +340,8 @@ static void piece_run(struct mk_inst *i, struct mk_store *st, void *piece)
 	(void)i;
 	if (x->failed == 0 && p->a->state == NOT_ASKED)
 		t.result = begin(&t);
+	if (t.result == 0 && x->failed == 0 && mk_elem_first(p->all) != NULL)
+		t.result = note_running(&t);
 	if (!p->a->is_claimed)
 		suspension_take(p->all, &p->a->suspended);
 	if (is_wanted(x, p->a) && t.result == 0 && x->failed == 0)
@@ -730,10 +749,11 @@ static const char *stored(const struct importing *x, const struct account *a)
 		: x->c->is_trial ? "would be stored" : "stored";
 }
 
-static void count_account(struct importing *x, const struct account *a)
+static void count_account(struct importing *x, struct account *a)
 {
 	bool has_none = a->state == IS_NEW && a->keys_n == 0 && a->password == NULL;
 
+	a->is_made = true;
 	tally_add(&x->tally, "accounts", stored(x, a), 1, NULL);
 	if (a->has_name_as_password && a->keys_n == 0)
 		tally_add(&x->tally, "passwords", "left out: they are the account's name, which Openfire "
@@ -784,7 +804,7 @@ static int password_run(struct importing *x, struct mk_store *st, struct account
 		if (k != 0)
 			usleep(TRY_USEC);
 		r = a->state == IS_HERE ? import_replace_password(st, x, a)
-			: mk_account_set_password(st, a->user, mk_strz(a->password), true);
+			: mk_account_add_imported(st, a->user, mk_strz(a->password));
 		mk_store_job_end(st);
 	}
 	a->has_new_baseline = r == 0;
@@ -990,14 +1010,30 @@ static int remember_accounts(struct importing *x)
 	return wait_for_pieces(x);
 }
 
-/* Its rows are not erased, because some may be older than this import. */
-static void report_unfinished(struct importing *x, const struct account *a)
+/* If this fails, the note that the import runs stays, and ends by itself. */
+static int end_note_run(struct importing *x, struct mk_store *st, struct account *a)
 {
-	if (a->state != IS_NEW || x->c->is_trial || x->c->differs != NULL)
-		return;
-	mk_log(x->c->inst, MK_WARN, "a failed import may have left data under a name that is still free",
-		"name=%s", mk_jid_full(a->user));
-	x->unfinished++;
+	const bool exists = a->is_made || (!x->cannot_note && mk_account_exists(st, a->user) == MK_AUTH_YES);
+
+	if (!exists)
+		mk_log(x->c->inst, MK_WARN, "an import has left data under a free name; a repeated import "
+			"completes it, and a registration erases it", "name=%s", mk_jid_full(a->user));
+	if (!x->cannot_note && mk_import_note(st, a->user, exists ? MK_IMPORT_DONE : MK_IMPORT_FAILED) < 0)
+		x->cannot_note = true;
+	return 0;
+}
+
+/* Rooms need no note: whoever creates one erases what its name has. */
+static void release_accounts(struct importing *x)
+{
+	wait_for_all(x);
+	x->cannot_note = false;
+	for (uint32_t k = 0; k < x->n; k++)
+		if (x->account[k]->has_note)
+			submit(x, x->account[k], end_note_run);
+	wait_for_all(x);
+	while (x->n > 0)
+		account_free(x->account[--x->n]);
 }
 
 /* Waits until the pending accounts' data is stored, and then creates them. */
@@ -1022,14 +1058,10 @@ static int settle(struct importing *x)
 		r = wait_for_pieces(x);
 	if (r == 0)
 		r = remember_accounts(x);
-	for (uint32_t k = 0; k < x->n; k++) {
+	for (uint32_t k = 0; k < x->n; k++)
 		if (r == 0 && x->c->is_trial && !x->account[k]->is_claimed && is_wanted(x, x->account[k]))
 			count_account(x, x->account[k]);
-		if (r < 0 || x->account[k]->is_cut)
-			report_unfinished(x, x->account[k]);
-		account_free(x->account[k]);
-	}
-	x->n = 0;
+	release_accounts(x);
 	if (r == 0 && !mk_cmd_goes_on(x->c->cmd)) {
 		explain(x->error, CANCELLED);
 		r = -MK_ECLOSED;
@@ -1157,14 +1189,7 @@ int portable_import(struct mk_store *st, int fd, const struct portable_conf *c, 
 	/* The accounts before the point of failure are complete. */
 	if (x->n != 0 && x->failed == 0 && settle(x) < 0 && r == 0)
 		r = -MK_EIO;
-	wait_for_all(x);
-	for (uint32_t k = 0; k < x->n; k++) {
-		report_unfinished(x, x->account[k]);
-		account_free(x->account[k]);
-	}
-	if (x->unfinished != 0)
-		mk_buf_printf(error, "; the log lists names (%u) whose partial data their next owner would "
-			"get: repeat the import before anybody registers them", x->unfinished);
+	release_accounts(x);
 	tally_end(&x->tally, c->row, c->arg);
 	gone_fini(&x->seen);
 	mk_document_free(&x->doc);

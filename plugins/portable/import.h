@@ -46,6 +46,8 @@ struct account {
 	struct baseline baseline;   /* from then on                          */
 	bool has_new_baseline;         /* which is still to be written          */
 	bool has_other_password;       /* than the account that is here         */
+	bool has_note, is_made;        /* mk_import_note                        */
+	mk_usec noted;
 	bool has_changes;              /* with --sync                           */
 };
 
@@ -60,7 +62,7 @@ struct importing {
 	uint32_t n;
 	uint64_t begun;                /* accounts and rooms                    */
 	uint64_t flushed;              /* mk_document_used at the last flush    */
-	unsigned unfinished;           /* new names with data, after a failure  */
+	_Atomic bool cannot_note;      /* storage has failed in release_accounts */
 	struct seen seen;
 	pthread_mutex_t lock;
 	pthread_cond_t done;

@@ -74,6 +74,19 @@ MK_API int mk_removal_finish(struct mk_store *st, const struct mk_jid *user);
 /* Another region has removed the account: erases the rights and rows that its name has here, as a removal
  * does. Its domain may be gone. 0, or an error, after which it can be repeated. */
 MK_API int mk_removal_repeat(struct mk_store *st, const struct mk_jid *user);
+/* Since 1.70, for a random name that is never given out again, at least 30 days after its removal: deletes
+ * the records of that removal. 0 or -MK_EAGAIN. */
+MK_API int mk_removal_forget(struct mk_store *st, const struct mk_jid *user);
+
+/*
+ * Since 1.70, in jobs; 0 or -MK_EAGAIN. An import stores an account's data before it creates the account. For
+ * an hour after RUNNING, the name can't be registered. Later, and after FAILED, a registration first erases
+ * the data. mk_account_add_many and mk_account_add_imported keep it.
+ */
+enum mk_import_state { MK_IMPORT_RUNNING, MK_IMPORT_FAILED, MK_IMPORT_DONE };
+MK_API int mk_import_note(struct mk_store *st, const struct mk_jid *user, enum mk_import_state state);
+/* As mk_account_set_password with `create`. */
+MK_API int mk_account_add_imported(struct mk_store *st, const struct mk_jid *user, struct mk_str password);
 
 /*
  * Since 1.66, in jobs; 0 or -MK_EAGAIN. A plugin that stores a grant for a room may be off when the room is

@@ -1,10 +1,14 @@
 """The import of one large archive."""
 
+import os
 import pathlib
 import re
+import threading
+import time
 
 import pytest
 
+from mk import sim
 from mk.server import DOMAIN
 
 START = ("<server-data xmlns='urn:xmpp:pie:0'><host jid='%s'><user name='ann' password='secret-ann'>"
@@ -36,9 +40,41 @@ def test_large_messages_stay_within_the_memory_limit(make_server):
     assert s.ctl_json("mam", "info", "ann@" + DOMAIN)[0]["messages"] == 3000
 
 
-def test_a_failed_import_warns_of_what_it_has_left(make_server):
+def archived(server):
+    return server.ctl_json("mam", "info", "ann@" + DOMAIN)[0]["messages"]
+
+
+def test_a_failed_import_can_be_repeated(make_server):
     s = make_server()
-    assert "repeat the import before anybody registers" in run_import(s, 50, end="").stderr
-    s.wait_log("a failed import may have left data.*name=ann@")
+    assert run_import(s, 50, end="").returncode != 0
+    s.wait_log("an import has left data.*name=ann@")
     assert run_import(s, 50).returncode == 0
-    assert s.ctl_json("mam", "info", "ann@" + DOMAIN)[0]["messages"] == 50
+    assert archived(s) == 50
+
+
+def test_the_next_owner_of_the_name_gets_nothing_of_a_failed_import(make_server):
+    s = make_server()
+    assert run_import(s, 50, end="").returncode != 0
+    s.account("ann")
+    assert archived(s) == 0
+
+
+@pytest.mark.simulated(only=True)
+def test_a_name_is_reserved_for_an_import_that_may_still_run(make_server):
+    s = make_server({"storage": {"default": "sqlite"}})
+    os.mkfifo(s.path("pipe"))
+    importing = threading.Thread(target=lambda: s.ctl("account", "import", s.path("pipe"), check=False))
+    with open(s.path("pipe"), "r+b", buffering=0) as pipe:
+        importing.start()
+        pipe.write(START.encode())
+        for k in range(200):
+            pipe.write((RESULT % (k, DOMAIN, "word " * 600)).encode())
+        time.sleep(5)
+        assert "word" in str(s.command("storage export", jid="ann@" + DOMAIN))
+        assert not s.request("account register", jid="ann@" + DOMAIN, password="a long secret")["ok"]
+        s.kill()
+    importing.join()
+    s.start()
+    sim.skip(3700)
+    s.account("ann")
+    assert archived(s) == 0
