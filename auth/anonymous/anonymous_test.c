@@ -23,7 +23,7 @@ int mk_hook_add(struct mk_inst *i, uint16_t hook, int prio, uint32_t match, mk_a
 	(void)i;
 	(void)prio;
 	(void)match;
-	if (hook == MK_HOOK_session_open)
+	if (run != MK_STORED)
 		return 0;
 	assert_int_equal(hook, 6);
 	assert_int_equal(run, MK_STORED);

@@ -32,7 +32,7 @@ bool mk_deletion_is_of_room(const struct mk_deletion *d)
 void mk_deletion_each_service(const struct mk_deletion *d, const char *name,
 	bool (*fn)(struct mk_inst *giver, const void *fns, void *arg), void *arg)
 {
-	if (d->owner != NULL)
+	if (d->inst == NULL)
 		mk_service_each_stored(mk_owner_domain(d->owner), name, 1, fn, arg);
 	else
 		mk_service_each_of_type(d->inst->type, name, 1, fn, arg);

@@ -30,7 +30,7 @@ enum mk_deletion_reason {
 struct mk_deletion {
 	uint32_t size, reason;
 	const struct mk_jid *owner;    /* an account or a room; NULL for EXPIRED */
-	struct mk_inst *inst;          /* EXPIRED: any instance of the host type */
+	struct mk_inst *inst;          /* EXPIRED: any instance of the host type; otherwise NULL */
 	/* PURGED: only messages exchanged with this bare address, or in a room written by it. n 0: all. */
 	struct mk_str peer;
 	int64_t until;                 /* the highest id; INT64_MAX: up to now  */

@@ -7,6 +7,8 @@ import time
 import pytest
 
 from mk import sim
+from mk.api import Api, basic
+from mk.fast import Device
 from mk.server import ANON
 
 pytestmark = pytest.mark.simulated(only=True)
@@ -18,6 +20,7 @@ VCARD = "<vCard xmlns='vcard-temp'><FN>Erika</FN></vCard>"
 def s(make_server):
     server = make_server(start=False)
     server.config["storage"] = {"default": "sqlite", "backends": {"sqlite": {"file": server.path("main.db")}}}
+    server.http = server.add_http(admin_user="root", admin_password="secret")
     return server.start()
 
 
@@ -43,14 +46,16 @@ def guest(server, connect):
 
 def test_expired_credentials(s, connect):
     for days in 1, 100:
-        s.command("token create", name="test", days=days)
+        s.ctl("api-token", "create", "test", "--days", days)
     account = s.account()
-    CREDS
+    Device(connect, account, server=s).password()
+    with Api(s.http, basic("root", "secret")) as api:
+        assert api("POST", "/api/v1/login", {})[0] == 200
     tables = "api_token", "fast_token", "http_session"
     assert rows(s, *tables) == [2, 1, 1]
     wait(3700)
     assert rows(s, *tables) == [2, 1, 1]
-    wait(2 * DAY)
+    wait(22 * DAY)
     assert rows(s, *tables) == [1, 0, 0]
 
 

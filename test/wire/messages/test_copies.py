@@ -10,12 +10,13 @@ from mk import element, inbox, sim
 from mk.hook import Hook
 from mk.light import Light
 from mk.muc import Stage, bodies
+from mk.server import STRANGE
 from support.mam import MAM, form, query
 from support.tombstones import (
-    UNARCHIVED, archive, corrects, delivered_at_login, forgetful, retracts, say, send, stopped)
+    UNARCHIVED, archive, corrects, delivered_at_login, forgetful, quarantined, retracts, say, send, stopped)
 
 pytestmark = pytest.mark.simulated(only=True)
-DAY = 86400
+DAY = 86400                      # the tests share a clock, and certificates that last 30 days
 OFF = pytest.mark.parametrize("off", [[], ["inbox", "offline"]], ids=["running", "stopped"])
 
 
@@ -33,7 +34,7 @@ def s(make_server, hook):
     return make_server({
         "storage": {"default": "sqlite"},
         "host_types": {"people": {"plugins": {
-            "mam": {"search": True, "retention": "10d"}, "muc": {"message_rate": 0, "hibernate": "30d"},
+            "mam": {"search": True, "retention": "3d"}, "muc": {"message_rate": 0, "hibernate": "30d"},
             "inbox": {"groupchat": ["muc", "muclight"], "aff_changes": False, "remove_on_kicked": False},
             "events": {"url": hook.url, "keep": "100d"}}}}})
 
@@ -110,7 +111,7 @@ def test_retention(s, user, connect):
         say(a, room.jid, "secret")
     send(a, b.jid, "secret", UNARCHIVED)
     a.close()
-    wait(9 * DAY)
+    wait(2 * DAY)
     assert places(s, b.jid, "secret") == {"inbox", "offline", "event"}
     c = user()
     assert bodies(rooms[0].join(c, "c").history) == ["secret"]
@@ -179,6 +180,38 @@ def test_a_replay_does_not_undo_a_command(s, user, connect, sm, command):
     time.sleep(3)
     assert ("inbox" in places(s, b.bare, "secret")) == (command == "offline expire")
     assert delivered_at_login(connect, s, b.account) == ["stays"]
+
+
+def test_quarantined_messages(s, user, sm):
+    a, peers = forgetful(sm, s), [s.account().jid for _ in range(3)]
+    for peer in peers:
+        send(a, peer, "secret")
+    s.kill()
+    plugins = s.config["host_types"]["people"]["plugins"]
+    mam = plugins.pop("mam")
+    s.start()
+    time.sleep(3)
+    plugins["mam"] = mam
+    s.restart()
+    assert len(quarantined(s)) == 6      # a copy for each archive
+    s.ctl("mam", "purge", peers[0], 0)
+    send(user(a.account), peers[1], "undo", retracts("secret"))
+    time.sleep(3)
+    assert [peer in str(quarantined(s)) for peer in peers] == [False, False, True]
+    wait(4 * DAY)
+    assert not quarantined(s)
+
+
+def test_held_messages(s, user):
+    s.config["host_types"]["people"]["plugins"]["antispam"] = {"messages": "hold"}
+    s.restart()
+    a, peers = user(s.account(domain=STRANGE)), [s.account().jid for _ in range(2)]
+    for peer in peers:
+        send(a, peer, "secret")
+    s.ctl("mam", "purge", peers[0], 0)
+    assert [places(s, peer, "secret") for peer in peers] == [set(), {"antispam"}]
+    wait(4 * DAY)
+    assert places(s, peers[1], "secret") == set()
 
 
 def test_a_dry_run_counts_and_removes_nothing(s, user):
