@@ -234,3 +234,16 @@ enum mk_store_status stmt_run(struct mk_backend_conn *c, sqlite3_stmt *s)
 	sqlite3_reset(s);
 	return status;
 }
+
+enum mk_store_status stmt_run_once(struct mk_backend_conn *c, const char *sql, const struct mk_value *v,
+	uint32_t n)
+{
+	sqlite3_stmt *s = NULL;
+	enum mk_store_status status;
+
+	if (sqlite3_prepare_v2(c->h, sql, -1, &s, NULL) == SQLITE_OK)
+		stmt_bind(s, 1, v, n);
+	status = stmt_run(c, s);
+	sqlite3_finalize(s);
+	return status;
+}

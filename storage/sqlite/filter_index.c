@@ -8,11 +8,15 @@
 
 #define WANTED "meerkat_wanted_indexes"
 
-struct record_request { struct request r; char *sql; };
+struct record_request { struct request r; struct mk_value row[2]; };
 
 static enum mk_store_status record(struct mk_backend_conn *writer, struct request *r)
 {
-	return status_of(writer, conn_exec(writer, ((struct record_request *)r)->sql));
+	enum mk_store_status s = stmt_run_once(writer, "CREATE TABLE IF NOT EXISTS " WANTED
+		" (definition TEXT NOT NULL PRIMARY KEY, name TEXT NOT NULL) WITHOUT ROWID", NULL, 0);
+
+	return s != MK_STORE_OK ? s : stmt_run_once(writer, "INSERT OR IGNORE INTO " WANTED " VALUES (?, ?)",
+		((struct record_request *)r)->row, 2);
 }
 
 bool filter_index_request(struct mk_backend_conn *c, const struct mk_table *t, const struct mk_row_filter *f)
@@ -26,11 +30,9 @@ bool filter_index_request(struct mk_backend_conn *c, const struct mk_table *t, c
 		return true;
 	sql_begin(&c->gen, &sqlite_dialect);
 	sql_filter_index(&c->gen, NULL, t, f);
-	q.sql = sqlite3_mprintf("CREATE TABLE IF NOT EXISTS " WANTED " (definition TEXT NOT NULL PRIMARY KEY, "
-		"name TEXT NOT NULL) WITHOUT ROWID; INSERT OR IGNORE INTO " WANTED " VALUES (%Q, %Q)",
-		c->gen.text.p, t->name);
+	q.row[0] = mk_textz(c->gen.text.p);
+	q.row[1] = mk_textz(t->name);
 	(void)write_submit(c, &q.r);   /* after a failure, the next search records it */
-	sqlite3_free(q.sql);
 	return false;
 }
 
@@ -46,14 +48,14 @@ void filter_indexes_build(struct mk_backend_conn *writer)
 	if (conn_exec(writer, "DROP TABLE " WANTED) != SQLITE_OK)
 		rows = 0;
 	for (char **row = cells + 2; rows-- > 0; row += 2) {
-		char *sql = sqlite3_mprintf("CREATE INDEX IF NOT EXISTS %s", row[0]);
-
+		sql_begin(&writer->gen, &sqlite_dialect);
+		sql_add(&writer->gen, "CREATE INDEX IF NOT EXISTS ");
+		sql_add(&writer->gen, row[0]);
 		mk_log(writer->db->inst, MK_NOTICE, "creating an index", "table=%s", row[1]);
-		if (conn_exec(writer, sql) != SQLITE_OK)
+		if (conn_exec(writer, writer->gen.text.p) != SQLITE_OK)
 			mk_log(writer->db->inst, MK_WARN,
 				"an index could not be created, so the whole table is read",
 				"table=%s reason=%s", row[1], sqlite3_errmsg(writer->h));
-		sqlite3_free(sql);
 	}
 	sqlite3_free_table(cells);
 }

@@ -125,6 +125,9 @@ void stmt_row(sqlite3_stmt *s, const struct mk_table *t, struct mk_arena *a,
 	struct mk_row *out);
 /* Steps a statement that gives no rows and resets it. */
 enum mk_store_status stmt_run(struct mk_backend_conn *c, sqlite3_stmt *s);
+/* The same for a statement that is needed too seldom to be kept. */
+enum mk_store_status stmt_run_once(struct mk_backend_conn *c, const char *sql, const struct mk_value *v,
+	uint32_t n);
 /* For the result of a failed call; logs what has no better answer. */
 enum mk_store_status status_of(struct mk_backend_conn *c, int rc);
 

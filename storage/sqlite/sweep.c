@@ -24,20 +24,6 @@ struct sweep_request {
 	int64_t erasure;               /* its mark at the beginning             */
 };
 
-/* Runs a statement that is needed too seldom to be kept. */
-static enum mk_store_status run_once(struct mk_backend_conn *c, const char *sql, const struct mk_value *v,
-	uint32_t n)
-{
-	sqlite3_stmt *s = NULL;
-	enum mk_store_status status;
-
-	if (sqlite3_prepare_v2(c->h, sql, -1, &s, NULL) == SQLITE_OK)
-		stmt_bind(s, 1, v, n);
-	status = stmt_run(c, s);
-	sqlite3_finalize(s);
-	return status;
-}
-
 static enum mk_store_status merge(struct mk_backend_conn *c, const char *table, int pages)
 {
 	struct mk_value v = mk_int(pages);
@@ -48,7 +34,7 @@ static enum mk_store_status merge(struct mk_backend_conn *c, const char *table, 
 	sql_add(&c->gen, " (");
 	sql_name(&c->gen, table, ".fts");
 	sql_add(&c->gen, ", rank) VALUES ('merge', ?)");
-	return run_once(c, c->gen.text.p, &v, 1);
+	return stmt_run_once(c, c->gen.text.p, &v, 1);
 }
 
 /* The table that was marked first. Its mark is made anew with each erasure, so all get their turn. */
@@ -95,7 +81,7 @@ static enum mk_store_status step(struct mk_backend_conn *c, struct request *r)
 		s = merge(c, q->name, is_first ? -STEP_PAGES : STEP_PAGES);
 	if (s != MK_STORE_OK || (unsigned)sqlite3_total_changes(c->h) - before >= 2)
 		return s;
-	s = run_once(c, "DELETE FROM meerkat_sweeps WHERE name = ? AND erasure = ?",
+	s = stmt_run_once(c, "DELETE FROM meerkat_sweeps WHERE name = ? AND erasure = ?",
 		(struct mk_value[]){ mk_textz(q->name), mk_int(q->erasure) }, 2);
 	forget(q);
 	return s;
@@ -186,7 +172,7 @@ static void wake(struct mk_backend_db *db, bool is_marked)
 
 enum mk_store_status sweep_mark(struct mk_backend_conn *c, const struct mk_table *t)
 {
-	enum mk_store_status s = run_once(c, "CREATE TABLE IF NOT EXISTS meerkat_sweeps "
+	enum mk_store_status s = stmt_run_once(c, "CREATE TABLE IF NOT EXISTS meerkat_sweeps "
 		"(name TEXT NOT NULL PRIMARY KEY, erasure INTEGER NOT NULL) WITHOUT ROWID", NULL, 0);
 
 	if (s != MK_STORE_OK)
@@ -195,7 +181,7 @@ enum mk_store_status sweep_mark(struct mk_backend_conn *c, const struct mk_table
 	sql_add(&c->gen, "REPLACE INTO meerkat_sweeps SELECT ?, ? FROM ");
 	sql_name(&c->gen, t->name, ".fts_idx");
 	sql_add(&c->gen, " LIMIT 1");
-	s = run_once(c, c->gen.text.p, (struct mk_value[]){ mk_textz(t->name), mk_int(mk_uid()) }, 2);
+	s = stmt_run_once(c, c->gen.text.p, (struct mk_value[]){ mk_textz(t->name), mk_int(mk_uid()) }, 2);
 	/* An index without segments gets no mark. The first step stands in line behind this transaction. */
 	if (s == MK_STORE_OK && sqlite3_changes(c->h) != 0)
 		wake(c->db, true);

@@ -92,7 +92,7 @@ def on_sqlite(make_server, connect):
 
 def test_on_sqlite(on_sqlite):
     def indexes():
-        return on_sqlite.sql("SELECT count(*) FROM sqlite_master WHERE type = 'index' AND name LIKE '%.%.%'")[0]
+        return len(on_sqlite.sql("SELECT 1 FROM sqlite_master WHERE type = 'index' AND name LIKE '%.%.%'"))
     jid = on_sqlite.mentioned_account("later")
     on_sqlite.check_growth()
     on_sqlite.s.ctl("upgrade")
