@@ -9,7 +9,8 @@
 
 int month_at(int64_t wall_ms)
 {
-	time_t s = (time_t)(wall_ms / 1000);
+	const int64_t first_ms = mk_uid_wall_ms(0);    /* a clock may start in 1970 */
+	time_t s = (time_t)((wall_ms > first_ms ? wall_ms : first_ms) / 1000);
 	struct tm tm;
 
 	gmtime_r(&s, &tm);

@@ -11,7 +11,7 @@ from .failure import Failure
 
 # Tables whose rows may expire, by the beginnings of their names. A new table must keep its rows.
 MESSAGES = ("archive", "inbox", "offline")
-EXPIRING = (*MESSAGES, "event_", "fast_", "former_member", "http_session", "invite",
+EXPIRING = (*MESSAGES, "antispam_held", "event_", "fast_", "former_member", "http_session", "invite",
             "retraction_postponed", "sm_", "upload")
 
 

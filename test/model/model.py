@@ -208,6 +208,7 @@ class Model:
         self._send_last_items(device)
         for m in self.in_flight():
             m.pushes.discard(device)
+            m.may_repeat_in_session |= self.mongooseim and m.to == owner(device)     # before its presence
         self.database_up = True
 
     def logout(self, device):

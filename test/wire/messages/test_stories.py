@@ -409,3 +409,9 @@ def test_an_erasure_ends_the_subscriptions_that_a_group_hides(case):
             s.block("bob/phone", "ann")
         s.erase("ann")
         s.delete_group("family")
+
+
+@pytest.mark.simulated(only=True)
+def test_postgresql_is_used_with_a_clock_before_the_first_id():
+    with Story("pgsql") as s:
+        s.wrong_clock(-50 * 365, "boot")
