@@ -1,5 +1,5 @@
 mysql_sources = storage/mysql/conn.c storage/mysql/dialect.c storage/mysql/inner.h storage/mysql/mysql.c \
-	storage/mysql/ops.c storage/mysql/parts.c storage/mysql/schema.c \
+	storage/mysql/ops.c storage/mysql/parts.c storage/mysql/schema.c storage/mysql/standby.c \
 	plugins/lib/mariadb/mariadb.c plugins/lib/mariadb/mariadb.h \
 	storage/sql/call.c storage/sql/call.h storage/sql/months.c storage/sql/months.h \
 	storage/mysql/health.c storage/mysql/generation.c storage/sql/primary.c storage/sql/primary.h $(remote_audit) \

@@ -29,6 +29,7 @@
 
 #include <meerkat/server.h>
 #include <meerkat/lease.h>
+#include <meerkat/outage.h>
 
 #define GRACE      (1000 * 1000)       /* usec: the server's own timeout comes first */
 #define TEXT_LONG  (2 << 20)           /* bytes that are collected before they are sent */
@@ -377,6 +378,8 @@ void conn_fini(struct mk_backend_conn *c)
 
 bool trip_begin(struct mk_backend_conn *c, enum trip kind, int factor)
 {
+	if (!standby_admits(c, kind))
+		return false;
 	if (c->is_open) {
 		if (c->lost)
 			return false;
@@ -396,6 +399,17 @@ bool trip_begin(struct mk_backend_conn *c, enum trip kind, int factor)
 	c->again = false;
 	sql_begin(&c->gen, &mysql_dialect);
 	return true;
+}
+
+enum mk_store_status trip_refused(struct mk_backend_conn *c)
+{
+	if (!c->is_held_back)
+		return MK_STORE_RETRY;
+	c->code = 0;
+	reason_set(c, "earlier commits wait for a synchronous standby");
+	complain(c, "the MySQL server takes no writes");
+	metric_add(c, TRIP_COUNT_ + TRIP_WRITE);
+	return MK_BACKEND_READ_ONLY;
 }
 
 void trip_next(struct mk_backend_conn *c, const struct mk_value *v)
@@ -550,6 +564,7 @@ enum mk_store_status trip_end(struct mk_backend_conn *c, enum trip_end end, trip
 	if (c->lost) {
 		complain(c, "the MySQL server was lost");
 		s = is_sent && commits ? MK_STORE_UNCERTAIN : MK_STORE_RETRY;
+		c->db->unanswered += s == MK_STORE_UNCERTAIN;
 	} else if (s != MK_STORE_OK) {
 		/* The outcome of a failed COMMIT is unknown, unless it failed by a conflict with
 		 * another transaction. */

@@ -38,9 +38,13 @@ static void check_services(struct mk_inst *i, struct mk_check *check, struct mk_
 	if (c.db == NULL)
 		return;
 	struct audit a = { .check = check, .plugin = "mysql", .host = c.db->conf->host };
+	bool is_awaited = false;
 
 	primary_audit(&c.db->primary, &c, &a);
-	if (conn_init(&c, c.db) == 0 && trip_begin(&c, TRIP_OTHER, 1)) {
+	if (conn_init(&c, c.db) == 0 && standby_is_awaited(&c, &is_awaited) == MK_STORE_OK && is_awaited) {
+		mk_check_report(check, MK_CHECK_ERROR, a.plugin, a.host, "start the replica, or turn off "
+			"semi-synchronous replication", "waits for a synchronous standby, so writes fail");
+	} else if (!c.lost && trip_begin(&c, TRIP_OTHER, 1)) {
 		trip_text(&c, query, NULL);
 		trip_end(&c, END_READS, compare, &a);
 	}

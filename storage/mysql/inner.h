@@ -28,6 +28,7 @@ struct mk_backend_db {
 	struct primary primary;
 	_Atomic int ahead;             /* the month whose successor has its
 	                                * partitions (parts.c)                  */
+	_Atomic unsigned unanswered;   /* commits that may wait for a replica (standby.c) */
 	_Atomic bool warned;           /* that commits are not durable          */
 };
 
@@ -50,6 +51,7 @@ struct mk_backend_conn {
 	bool lost;                     /* of no use any more                    */
 	bool refused;                  /* connecting failed, and needs an operator */
 	bool is_open;                  /* inside a transaction of several trips */
+	bool is_held_back;             /* by standby_admits                     */
 	bool again;                    /* deadlock and the like: try once more  */
 	unsigned failed;               /* number of the statement that failed   */
 	unsigned code;                 /* of the last failure                   */
@@ -71,6 +73,8 @@ void conn_fini(struct mk_backend_conn *c);
  * is_open). False: the backend is unavailable (RETRY); c->reason says why.
  */
 bool trip_begin(struct mk_backend_conn *c, enum trip kind, int factor);
+/* The status of a write whose trip_begin has failed. */
+enum mk_store_status trip_refused(struct mk_backend_conn *c);
 /* What follows is one transaction, until trip_end(END_COMMITS) or trip_undo. */
 void trip_open(struct mk_backend_conn *c);
 /* Adds a statement; `?` stands for the next of v. */
@@ -110,6 +114,13 @@ int64_t row_int(MYSQL_ROW row, unsigned f);
 /* For a connection that is being opened. False: c->reason says why. */
 bool generation_read(struct mk_backend_conn *c, struct host_state *out);
 bool generation_store(struct mk_backend_conn *c, const struct mk_generation *g);
+
+/* ---- standby.c ------------------------------------------------------------- */
+
+/* Whether commits of this user have long been waiting for a standby. Unless OK, *out is untouched. */
+enum mk_store_status standby_is_awaited(struct mk_backend_conn *c, bool *out);
+/* Before a round trip of this kind. False: it must not be sent. */
+bool standby_admits(struct mk_backend_conn *c, enum trip kind);
 
 /* ---- schema.c -------------------------------------------------------------- */
 

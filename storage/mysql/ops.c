@@ -288,7 +288,7 @@ static enum mk_store_status write_once(struct mk_backend_conn *c, const struct m
 	bool judged = false;
 
 	if (!trip_begin(c, TRIP_WRITE, 1))
-		return MK_STORE_RETRY;
+		return trip_refused(c);
 	for (uint32_t i = 0; n > 1 && i < n; i++)
 		judged = judged || has_condition(&w[i]);
 	enum mk_store_status s = write_send(c, &x, judged);
@@ -376,7 +376,7 @@ static enum mk_store_status append_once(struct mk_backend_conn *c, const struct 
 	uint32_t n)
 {
 	if (!trip_begin(c, TRIP_APPEND, 1))
-		return MK_STORE_RETRY;
+		return trip_refused(c);
 	trip_open(c);
 	for (uint32_t i = 0; i < n; i++) {
 		if (i != 0 && (w[i].table == w[i - 1].table || was_seen(w, i)))
@@ -412,7 +412,7 @@ static enum mk_store_status take_once(struct mk_backend_conn *c, const struct mk
 	enum mk_store_status s;
 
 	if (!trip_begin(c, TRIP_TAKE, 1))
-		return MK_STORE_RETRY;
+		return trip_refused(c);
 	trip_open(c);
 	trip_call(c, t, q);
 	sql_add(&c->gen, " FOR UPDATE");
@@ -469,10 +469,9 @@ enum mk_store_status op_delete_range(struct mk_backend_conn *c, const struct mk_
 	call_range(&q, t, STMT_ERASE, partition, r, r->search, r->limit);
 	do {
 		n = 0;
-		s = MK_STORE_RETRY;
 		/* Without a limit, this may delete a million rows. */
 		if (!trip_begin(c, TRIP_ERASE, r->limit == 0 ? PATIENCE : 1))
-			break;
+			return trip_refused(c);
 		trip_call(c, t, &q);
 		if (r->limit == 0) {
 			sql_add(&c->gen, " AND ");
@@ -496,7 +495,7 @@ enum mk_store_status op_drop_domain(struct mk_backend_conn *c, const struct mk_t
 	do {
 		n = 0;
 		if (!trip_begin(c, TRIP_DROP, 1))
-			return MK_STORE_RETRY;
+			return trip_refused(c);
 		trip_next(c, v);
 		sql_drop_some(&c->gen, t);
 		enum mk_store_status s = trip_end(c, END_WRITES, written, &n);
@@ -525,9 +524,8 @@ enum mk_store_status op_add(struct mk_backend_conn *c, const struct mk_table *t,
 
 	call_sum(&q, t, key, column, n);
 	do {
-		status = MK_STORE_RETRY;
 		if (!trip_begin(c, TRIP_ADD, 1))
-			break;
+			return trip_refused(c);
 		trip_open(c);
 		trip_call(c, t, &q);
 		/* Nobody else changes the row before the COMMIT. */

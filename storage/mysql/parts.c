@@ -175,7 +175,7 @@ static enum mk_store_status part_judge(struct mk_backend_conn *c, const struct m
 	for (const char *op = ">="; e->wanted != NULL; op = ">") {
 		const struct mk_value last = mk_textz(x.z);
 		if (!trip_begin(c, TRIP_EXPIRE, 1))
-			return MK_STORE_RETRY;
+			return trip_refused(c);
 		snprintf(sql, sizeof sql, "SELECT `%s` FROM `%s` PARTITION (`%s`) WHERE `%s` %s ? "
 			"ORDER BY `%s` LIMIT 1", column, t->name, p->name, column, op, column);
 		trip_text(c, sql, &last);
@@ -201,7 +201,7 @@ static enum mk_store_status part_drop(struct mk_backend_conn *c, const struct mk
 	char sql[200];
 
 	if (!trip_begin(c, TRIP_EXPIRE, 1))
-		return MK_STORE_RETRY;
+		return trip_refused(c);
 	trip_text(c, "SET @wait = @@lock_wait_timeout, lock_wait_timeout = 1", NULL);
 	snprintf(sql, sizeof sql, "LOCK TABLES `%s` WRITE", t->name);
 	trip_text(c, sql, NULL);
@@ -295,7 +295,7 @@ static enum mk_store_status owners_find(struct mk_backend_conn *c, int64_t below
 		q.v[q.n++] = after[i];
 	q.v[q.n++] = mk_int(OWNERS);
 	if (!trip_begin(c, TRIP_EXPIRE, 1))
-		return MK_STORE_RETRY;
+		return trip_refused(c);
 	trip_call(c, x->table, &q);
 	return trip_end(c, END_READS, owners_read, x);
 }
@@ -327,7 +327,7 @@ static enum mk_store_status owners_expire(struct mk_backend_conn *c, struct owne
 		memcpy(x->v, v, x->n * sizeof *v);
 		x->rows = x->left = 0;
 		if (!trip_begin(c, TRIP_EXPIRE, 1))
-			return MK_STORE_RETRY;
+			return trip_refused(c);
 		trip_open(c);
 		for (uint32_t i = 0; i < x->n; i++) {
 			call_range(&q, x->table, STMT_ERASE, v[i], &r, NULL, (int64_t)x->limit);
@@ -349,7 +349,7 @@ enum mk_store_status op_expire(struct mk_backend_conn *c, const struct mk_table 
 	uint64_t rows = 0;
 
 	if (!trip_begin(c, TRIP_EXPIRE, 1))
-		return MK_STORE_RETRY;
+		return trip_refused(c);
 	trip_text(c, PARTS, &name);
 	s = trip_end(c, END_READS, parts_read, &parts);
 	bool is_cut = parts.n != 0;

@@ -22,19 +22,13 @@ enum mk_store_status standby_is_awaited(struct mk_backend_conn *c, bool *out)
 	return trip_end(c, END_READS, read_flag, out);
 }
 
-static bool only_reads(enum trip kind)
-{
-	return kind == TRIP_GET || kind == TRIP_QUERY || kind == TRIP_COUNT || kind == TRIP_SCAN ||
-		kind == TRIP_OTHER;
-}
-
 bool standby_admits(struct mk_backend_conn *c, enum trip kind)
 {
 	unsigned unanswered = c->db->unanswered;
 	bool is_awaited = false;
 
 	c->is_held_back = false;
-	if (unanswered == 0 || c->is_open || only_reads(kind))
+	if (unanswered == 0 || c->is_open || !trip_may_write(kind))
 		return true;
 	/* A role that may not read the view must still be able to write. */
 	if (standby_is_awaited(c, &is_awaited) != MK_STORE_OK && c->lost)

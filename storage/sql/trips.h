@@ -26,6 +26,12 @@ enum trip { SQL_TRIPS(SQL_TRIP_ENUM) TRIP_COUNT_ };
 /* Metrics: a histogram and a counter of failures per kind, then these. */
 enum { METRIC_CONNECTS = 2 * TRIP_COUNT_, METRIC_REPEATS, METRIC_COUNT_ };
 
+static inline bool trip_may_write(enum trip kind)
+{
+	return kind != TRIP_GET && kind != TRIP_QUERY && kind != TRIP_COUNT && kind != TRIP_SCAN &&
+		kind != TRIP_OTHER;
+}
+
 #define ATTEMPTS 9                     /* of a transaction that met a deadlock  */
 /* Call this before retrying a transaction: counts the retry, and waits briefly. i may be NULL. */
 void trip_pause(struct mk_inst *i, int attempt);

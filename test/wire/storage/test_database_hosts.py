@@ -155,21 +155,32 @@ def test_a_migration_behind_a_dump_holds_up_nobody(make_server):
     assert db.sql(record, schema=schema) == table + "|" + columns
 
 
-def test_writes_leave_no_connections_behind_while_the_standby_is_away(make_server, connect):
-    with contextlib.closing(database.of("pgsql")) as db:
+def await_standby(db, awaits):
+    """There is none, so commits then wait."""
+    if db.kind == "mysql":
+        db.sql("SET GLOBAL rpl_semi_sync_master_enabled = %d" % awaits)
+        return
+    name = "away" if awaits else ""
+    db.sql("ALTER SYSTEM SET synchronous_standby_names = '%s'" % name)
+    db.stop()
+    db.start()
+
+
+@pytest.mark.parametrize("kind, settings", [("pgsql", []), pytest.param(
+    "mysql", ["log-bin=log", "rpl-semi-sync-master-timeout=3600000"],
+    marks=pytest.mark.outside("starts MariaDB"))])
+def test_writes_leave_no_connections_behind_while_the_standby_is_away(make_server, connect, kind, settings):
+    with contextlib.closing(database.of(kind, settings=settings)) as db:
         s = make_server(storage(db.settings_for("waits", statement_timeout="1s")))
         ann = s.account()
-        db.sql("ALTER SYSTEM SET synchronous_standby_names = 'away'")
-        db.stop()
-        db.start()
+        await_standby(db, True)
         for k in range(20):
             jid = "user%d@%s" % (k, s.domain)
             assert not s.request("account register", jid=jid, password="a long secret")["ok"]
         assert db.connections() <= 12
         connect(ann, server=s)
-        assert "error: waits for a synchronous standby" in findings(s, "pgsql")
-        db.sql("ALTER SYSTEM RESET synchronous_standby_names")
-        db.sql("SELECT pg_reload_conf()")
+        assert "error: waits for a synchronous standby" in findings(s, kind)
+        await_standby(db, False)
         register(s)
         s.stop(hang_up=True)
 
