@@ -1,0 +1,1 @@
+"""A site with a year of data, and all that operators and clients can ask of it."""

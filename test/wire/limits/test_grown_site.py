@@ -1,0 +1,86 @@
+"""On a grown site, each request, periodic job and command stays within limits.memory while others chat.
+
+MEERKAT_GROWN_SEED chooses another site. With -s, pytest shows the memory and time of each step.
+"""
+
+import os
+import time
+
+import pytest
+
+from mk import certs, database
+from support.grown import commands, queries
+from support.grown.site import PLUGINS, Site
+from support.grown.watch import LIMIT_MB, Watch, can_write
+from support.mam import query, rsm, until
+from support.passing_time import DAY, PassingTime
+
+pytestmark = [pytest.mark.real_time("measures memory"), pytest.mark.parametrize("kind", ["sqlite", "pgsql"])]
+
+
+def run_periodic_jobs(site, watch, clock):
+    """After ten days every timer has been due, and retention has five days of messages to delete."""
+    def has_expired_rows():
+        day = site.first_ms // 1000 // DAY + 3
+        return site.sql("SELECT 1 FROM archive_days WHERE day < %d LIMIT 1" % day)
+
+    def let_jobs_take_steps():
+        for _ in range(20 + site.accounts // 25):
+            clock.advance(300)
+            time.sleep(0.02)
+            watch.exchange(a, b)
+            watch.exchange(b, a)
+
+    assert has_expired_rows()
+    a, b = watch.bystanders()
+    with watch.step("periodic jobs"), a, b:
+        clock.advance(10 * DAY)
+        for _ in range(50):
+            let_jobs_take_steps()
+            if not has_expired_rows():
+                break
+        assert not has_expired_rows()
+        let_jobs_take_steps()          # quotas follow retention
+        until(lambda: can_write(a))    # a leap of the clock may have made a storage call time out
+
+
+def check_site(make_server, kind, divisor):
+    s = make_server({"limits": {"memory": "%dMB" % LIMIT_MB}, "server": {"jobs": None},
+                     "host_types": {"people": {"plugins": PLUGINS}}}, start=False)
+    if s.sanitized:
+        pytest.skip("a sanitizer changes the size of the process")
+    clock = PassingTime(s)
+    certs.recycle(s.path("added"), "added.test")
+    site = Site(s, database.shared(kind) if kind == "pgsql" else None,
+                int(os.environ.get("MEERKAT_GROWN_SEED", "1")), divisor)
+    site.generate()
+    watch = Watch(site)
+    run_periodic_jobs(site, watch, clock)
+    table = commands.Commands(site, watch)
+    with watch.chatting():
+        ann, bob = queries.run(site, watch), site.login("bob")
+        table.run(commands.FIRST)
+        table.run(table.others())
+        ann.kill()
+        bob.kill()
+    with watch.chatting(), site.login("ann"):
+        table.run(commands.LAST)
+    table.run(commands.ALONE)
+    with site.login("ann") as ann:
+        assert query(ann, rsm(0)).count > 0.8 * site.archived
+    s.ctl("stop")
+    assert s.process.wait(60) == 0
+    s.start()
+    with watch.chatting():
+        table.run(commands.COPY)
+    s.kill()
+    assert not watch.faults, "\n".join(watch.faults)
+
+
+def test_a_small_site(make_server, kind):
+    check_site(make_server, kind, 200)
+
+
+@pytest.mark.heavy
+def test_grown_to_full_size(make_server, kind):
+    check_site(make_server, kind, 1)
