@@ -1,6 +1,6 @@
 libcore_a_SOURCES += core/net/address.h core/net/conn.h core/net/connect.h core/net/handshake.h \
 	core/net/limit.h core/net/listen.h core/net/out.h core/net/proxy.h core/net/ring.h \
-	core/net/shaper.h \
+	core/net/keepalive.h core/net/shaper.h \
 	core/net/address.c core/net/conn.c core/net/connect.c core/net/handshake.c core/net/limit.c \
 	core/net/listen.c core/net/out.c core/net/proxy.c core/net/ring.c core/net/shaper.c
 libcore_a_SOURCES += core/net/consumers.c core/net/consumers.h core/net/descriptors.c core/net/descriptors.h \

@@ -12,6 +12,7 @@
 #include "net/connect.h"
 #include "net/consumers.h"
 #include "net/descriptors.h"
+#include "net/keepalive.h"
 #include "base/ban.h"
 
 #define HEAD_START_MS 250
@@ -68,6 +69,7 @@ static bool begin(struct attempt *a)
 	a->watch.fd = fd;
 	mk_socket_track(&a->watch);
 	a->reach->open++;
+	mk_socket_keepalive(fd, MK_KEEPALIVE_IDLE_S);
 	if (setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on) == 0 &&
 	    (connect(fd, (const struct sockaddr *)&a->to, a->to_n) == 0 || errno == EINPROGRESS) &&
 	    mk_watch_set(&a->watch, MK_WATCH_OUT) == 0)

@@ -18,6 +18,7 @@
 #include "base/metric.h"
 #include "net/address.h"
 #include "net/descriptors.h"
+#include "net/keepalive.h"
 #include "net/limit.h"
 #include "net/listen.h"
 #include "net/proxy.h"
@@ -639,6 +640,7 @@ int mk_listener_start(const struct mk_listener_conf *conf, struct mk_diag *d,
 				(unsigned)l->port, strerror(-lane->watch.fd));
 			goto fail;
 		}
+		mk_socket_keepalive(lane->watch.fd, MK_KEEPALIVE_IDLE_S);
 		if (conf->accepts_in_pause)
 			lane->watch.heard_in = MK_HEARD_ALWAYS;
 		/* Port 0: the kernel picks one for the first, then all have it. */

@@ -13,6 +13,7 @@
 #include "base/metric.h"
 #include "net/connect.h"
 #include "loop/worker.h"
+#include "net/keepalive.h"
 #include "net/limit.h"
 #include "stream/alpn.h"
 #include "tls/client.h"
@@ -684,6 +685,12 @@ void mk_link_authenticated(struct mk_link *l)
 		return;
 	no_longer_idle(l);
 	mk_limit_waited(&l->peer);
+}
+
+void mk_link_set_keepalive(struct mk_link *l, uint16_t idle_s)
+{
+	MK_CHECK(l, MK_LINK_MAGIC);
+	mk_socket_keepalive(l->conn.watch.fd, idle_s);
 }
 
 void mk_link_set_limits(struct mk_link *l, uint32_t output_bytes)

@@ -92,7 +92,7 @@ static const struct mk_conf_item items[] = {
 		"Sites whose scripts may connect (https://web.example.org); empty is any."),
 	MK_CONF_LST(struct settings, host_types, "*", NULL,
 		"Host types whose clients may use BOSH; * is all. Others get host-unknown."),
-	MK_CONF_MS(struct settings, max_wait, "60s", "1s..1h",
+	MK_CONF_MS(struct settings, max_wait, "45s", "1s..1h",
 		"A request is answered after this time at the latest. A client may ask for a shorter one."),
 	MK_CONF_MS(struct settings, inactivity, "30s", "1s..1h",
 		"A session ends if its client sends no request for so long."),

@@ -13,6 +13,7 @@
 
 #include <string.h>
 
+#define KEEPALIVE_S 15                 /* a dead connection keeps its successor out */
 #define NS_STANZAS "urn:ietf:params:xml:ns:xmpp-stanzas"
 #define TIME_TO_PROVE 30000            /* ms                                    */
 #define WINDOW 131072u                 /* bytes that wait in the connection at most, so that
@@ -457,6 +458,7 @@ bool conn_may_prove(struct conn *c, const char *mechanism, bool is_right)
 	c->is_proved = true;
 	mk_timer_stop(&c->late);
 	mk_link_authenticated(l);
+	mk_link_set_keepalive(l, KEEPALIVE_S);
 	mk_link_set_consumer(l, c->host);
 	mk_metric_add(c->inst, M_OPEN, 1);
 	mk_metric_add(c->inst, M_ACCEPTED, 1);

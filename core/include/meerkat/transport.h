@@ -148,6 +148,8 @@ MK_API uint16_t mk_link_port(const struct mk_link *l);
  * does nothing.
  */
 MK_API void mk_link_authenticated(struct mk_link *l);
+/* Since 1.70. TCP keepalive begins after this silence, of 1 to 32767 seconds, instead of nine minutes. */
+MK_API void mk_link_set_keepalive(struct mk_link *l, uint16_t idle_s);
 /* Since 1.64, for a link to a trusted peer: output_bytes replaces limits.output, and limits.byte_rate no
  * longer applies. A shaper of its listener still does. */
 MK_API void mk_link_set_limits(struct mk_link *l, uint32_t output_bytes);

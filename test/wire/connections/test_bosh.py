@@ -85,7 +85,7 @@ def test_7_2_session_creation_response(server):
     a = begin(server)
     assert a["content-type"] == "text/xml; charset=utf-8"
     body = read(a)
-    want = dict(wait="60", inactivity="30", requests="2", hold="1", ack="1573741820",
+    want = dict(wait="45", inactivity="30", requests="2", hold="1", ack="1573741820",
                 maxpause="120", ver="1.6")
     want["from"] = "meerkat.test"
     assert want.items() <= dict(body.attrib).items(), body.attrib
@@ -106,7 +106,7 @@ def test_7_2_no_more_than_was_asked_for(server):
     assert (body.get("wait"), body.get("hold"), body.get("requests")) == ("5", "1", "2")
     assert body.get("ver") == "1.9"
     body = read(begin(server, wait=100000, ver="2.0", ack=None))
-    assert body.get("wait") == "60" and body.get("ver") == "1.11" and body.get("ack") is None
+    assert body.get("wait") == "45" and body.get("ver") == "1.11" and body.get("ack") is None
 
 
 def test_7_1_the_type_of_all_answers(server):
