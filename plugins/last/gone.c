@@ -279,7 +279,8 @@ void gone_forget(struct mk_inst *i, const struct mk_jid *user)
 	pthread_mutex_unlock(&g->lock);
 }
 
-void gone_add(struct mk_inst *i, const struct mk_jid *user, struct mk_str status, bool was_ended)
+void gone_add(struct mk_inst *i, const struct mk_jid *user, int64_t time_ms, struct mk_str status,
+	bool was_ended)
 {
 	struct gone *g = mk_inst_data(i);
 	struct list *l = &g->waiting;
@@ -289,7 +290,7 @@ void gone_add(struct mk_inst *i, const struct mk_jid *user, struct mk_str status
 	status = cut(status);
 	o = mk_alloc(sizeof *o + status.n + 1);
 	o->user = mk_jid_ref(user);
-	o->time_ms = mk_wall_ms();
+	o->time_ms = time_ms;
 	o->was_ended = was_ended;
 	o->n = (uint32_t)status.n;
 	if (status.n != 0)

@@ -1,8 +1,8 @@
 /*
  * last - Last Activity (XEP-0012): when somebody was here last, and how long the server has been running
  *
- * When the last available client of an account goes offline, the time is stored. Nothing is done
- * before that. Anybody who may see a user's presence may ask. What clients tell of their activity
+ * When the last available client of an account goes offline or loses its connection, the time is
+ * stored. Anybody who may see a user's presence may ask. What clients tell of their activity
  * in presence (XEP-0256) goes to contacts as it is.
  */
 #include "last.h"
@@ -13,6 +13,7 @@
 #include <meerkat/svc/roster.h>
 
 #define NS "jabber:iq:last"
+#define STORE_LOSS_MS 60000            /* a quicker resumption costs no write   */
 
 static const struct mk_metric m_answered = { sizeof m_answered, MK_COUNTER, "answered_total",
 	"Questions that were answered." };
@@ -27,30 +28,118 @@ static mk_usec started;                /* when this process loaded the plugin   
 
 /* ---- who goes ------------------------------------------------------------------------------- */
 
+/* A session has this while it waits for its client. Its end then says nothing about the user. */
+struct lost {
+	int64_t time_ms;
+	struct mk_timer *timer;        /* while that time is still to be stored */
+};
+static uint32_t lost_slot;
+
+static struct lost *lost_of(const struct mk_session *s) { return mk_session_slot_peek(s, lost_slot); }
+
 static bool is_here(const struct mk_entity *e, const struct mk_session *but)
 {
 	struct mk_session *s = e != NULL ? mk_entity_sessions(e) : NULL;
 
 	for (; s != NULL; s = mk_session_next(s))
-		if (s != but && mk_session_is_open(s) && mk_session_is_available(s))
+		if (s != but && mk_session_is_open(s) && mk_session_is_available(s) && lost_of(s) == NULL)
 			return true;
 	return false;
+}
+
+/* An account has at most one. */
+static struct lost *unstored_loss(const struct mk_entity *e)
+{
+	for (struct mk_session *s = e != NULL ? mk_entity_sessions(e) : NULL; s != NULL;
+	     s = mk_session_next(s))
+		if (lost_of(s) != NULL && lost_of(s)->timer != NULL)
+			return lost_of(s);
+	return NULL;
+}
+
+/* Whether the user goes with s. An earlier loss then no longer counts. */
+static bool leave(const struct mk_entity *e, const struct mk_session *s)
+{
+	struct lost *earlier = unstored_loss(e);
+
+	if (is_here(e, s))
+		return false;
+	if (earlier != NULL)
+		mk_timer_stop(&earlier->timer);
+	return true;
 }
 
 static enum mk_verdict on_in(struct mk_inst *i, struct mk_ev_stanza *ev)
 {
 	if (mk_stanza_type(ev->stanza) == MK_TYPE_UNAVAILABLE && mk_stanza_to(ev->stanza) == NULL &&
-	    mk_session_is_reachable(ev->session) && !is_here(ev->entity, ev->session))
-		gone_add(i, mk_entity_jid(ev->entity),
+	    mk_session_is_reachable(ev->session) && leave(ev->entity, ev->session))
+		gone_add(i, mk_entity_jid(ev->entity), mk_wall_ms(),
 			mk_elem_child_text(mk_stanza_elem(ev->stanza), "status", NULL), false);
 	return MK_NEXT;
 }
 
 static void on_close(struct mk_inst *i, const struct mk_ev_session *ev)
 {
+	const struct lost *l = lost_of(ev->session);
+
 	if (ev->reason != MK_CLOSE_MOVED && mk_session_is_available(ev->session) &&
-	    !is_here(ev->entity, ev->session))
-		gone_add(i, mk_entity_jid(ev->entity), MK_STR_NONE, ev->reason == MK_CLOSE_KICKED);
+	    (l == NULL || l->timer != NULL) && leave(ev->entity, ev->session))
+		gone_add(i, mk_entity_jid(ev->entity), l != NULL ? l->time_ms : mk_wall_ms(), MK_STR_NONE,
+			ev->reason == MK_CLOSE_KICKED);
+}
+
+static void store_loss(struct mk_inst *i, void *session)
+{
+	struct lost *l = lost_of(session);
+
+	l->timer = NULL;
+	gone_add(i, mk_entity_jid(mk_session_entity(session)), l->time_ms, MK_STR_NONE, false);
+}
+
+static enum mk_verdict on_lost(struct mk_inst *i, struct mk_ev_session *ev)
+{
+	struct lost *l;
+
+	if (!mk_session_is_available(ev->session) || lost_of(ev->session) != NULL)
+		return MK_NEXT;
+	l = mk_session_slot(ev->session, lost_slot);
+	l->time_ms = mk_wall_ms();
+	if (leave(ev->entity, ev->session))
+		l->timer = mk_timer_start(i, STORE_LOSS_MS, store_loss, ev->session);
+	return MK_NEXT;
+}
+
+static void on_resumed(struct mk_inst *i, const struct mk_ev_session *ev)
+{
+	(void)i;
+	mk_session_slot_clear(ev->session, lost_slot);
+}
+
+static void lost_fini(void *data)
+{
+	mk_timer_stop(&((struct lost *)data)->timer);
+}
+
+static int lost_pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_session *s,
+	const void *data, struct mk_pack *p)
+{
+	const struct lost *l = data;
+
+	(void)i, (void)e, (void)s;
+	mk_pack_int(p, l->timer != NULL ? l->time_ms : 0);
+	return 0;
+}
+
+static int lost_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *s, void *data,
+	struct mk_unpack *u, uint32_t version)
+{
+	struct lost *l = data;
+
+	(void)e, (void)version;
+	l->time_ms = mk_unpack_int(u, 0, INT64_MAX);
+	if (l->time_ms != 0)
+		l->timer = mk_timer_start(i, STORE_LOSS_MS, store_loss, s);
+	return 0;
 }
 
 static void on_removed(struct mk_inst *i, const struct mk_ev_account *ev)
@@ -116,8 +205,7 @@ static void refuse(struct mk_inst *i, struct mk_iq_req *r)
 	mk_iq_error(r, MK_ERR_FORBIDDEN, NULL);
 }
 
-static char here;                      /* *mk_iq_data: a client is available    */
-
+/* *mk_iq_data is the time of absence, if the sessions tell it. */
 static int look(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 {
 	struct mk_jid *user = mk_jid_to_bare(mk_iq_to(r));
@@ -127,8 +215,8 @@ static int look(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 
 	if (err == 0) {
 		refuse(i, r);
-	} else if (err > 0 && *mk_iq_data(r) == &here) {
-		answer(i, r, 0, MK_STR_NONE);
+	} else if (err > 0 && *mk_iq_data(r) != NULL) {
+		answer(i, r, *(int64_t *)*mk_iq_data(r), MK_STR_NONE);
 		err = 0;
 	} else if (err > 0) {
 		err = gone_get(i, st, user, &time_ms, &status);
@@ -146,16 +234,22 @@ static enum mk_verdict on_account(struct mk_inst *i, struct mk_iq_req *r)
 	const struct mk_entity *e = mk_entity_find(mk_iq_to(r));
 	int may = may_ask(i, e, mk_iq_to(r), mk_iq_from(r));
 	bool is = is_here(e, NULL);
+	const struct lost *l = unstored_loss(e);
+	int64_t *absent_ms = NULL;
 
 	if (may == 0) {
 		refuse(i, r);
 		return MK_DONE;
 	}
-	if (may > 0 && is) {
-		answer(i, r, 0, MK_STR_NONE);
+	if (is || l != NULL) {
+		absent_ms = mk_arena_alloc(mk_iq_arena(r), sizeof *absent_ms);
+		*absent_ms = is ? 0 : mk_wall_ms() - l->time_ms;
+	}
+	if (may > 0 && absent_ms != NULL) {
+		answer(i, r, *absent_ms, MK_STR_NONE);
 		return MK_DONE;
 	}
-	*mk_iq_data(r) = is ? &here : NULL;
+	*mk_iq_data(r) = absent_ms;
 	return mk_iq_job(r, look);
 }
 
@@ -199,9 +293,12 @@ static enum mk_verdict on_deliver(struct mk_inst *i, struct mk_ev_stanza *ev)
 
 static int load(struct mk_module *m)
 {
-	(void)m;
+	static const struct mk_slot slot = { .size = sizeof slot, .scope = MK_SLOT_SESSION,
+		.bytes = sizeof(struct lost), .fini = lost_fini, .name = "lost", .version = 1,
+		.pack = lost_pack, .unpack = lost_unpack };
+
 	started = mk_now_usec();
-	return 0;
+	return mk_slot_register(m, &slot, &lost_slot);
 }
 
 static void stop(struct mk_inst *i)
@@ -274,6 +371,8 @@ static int start(struct mk_inst *i)
 	    (r = mk_iq_handle(i, &iqs[0])) < 0 || (r = mk_iq_handle(i, &iqs[1])) < 0 ||
 	    (r = mk_on_stanza_in(i, MK_PRIO_COPY, MK_M_PRESENCE, on_in)) < 0 ||
 	    (r = mk_on_session_close(i, MK_PRIO_COPY, on_close)) < 0 ||
+	    (r = mk_on_session_lost(i, MK_PRIO_COPY, MK_M_ALL, on_lost)) < 0 ||
+	    (r = mk_on_session_resumed(i, MK_PRIO_COPY, on_resumed)) < 0 ||
 	    (r = mk_move_table_add(&own)) < 0 ||
 	    (r = mk_on_account_removed(i, MK_PRIO_COPY, on_removed)) < 0 ||
 	    (r = mk_on_stanza_deliver(i, MK_PRIO_GUARD + 10, MK_M_IQ, on_deliver)) < 0 ||

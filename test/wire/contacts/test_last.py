@@ -148,3 +148,31 @@ def test_nothing_is_left_of_an_account(s, connect):
     while not s.ctl_json("storage", "export", other.jid):
         pass
     assert s.ctl_json("storage", "export", account.jid) == []
+
+
+@pytest.mark.simulated(only=True)
+@pytest.mark.parametrize("away", [30, 100])
+@pytest.mark.parametrize("then", ["nothing", "resumption", "desk"])
+def test_a_lost_connection_counts_and_not_the_end_of_its_session(make_server, sm, connect, then, away):
+    s = make_server({"host_types": {"people": {"plugins": {"last": {}}}}})
+    phone = sm(s.account(), s).login()
+    phone.enable()
+    phone.available()
+    asker = connect(phone.account, server=s)
+    phone.reset()
+    time.sleep(1)
+    mk.sim.skip(away)
+    assert away <= seconds(ask(asker)) < away + 5
+    if then == "resumption":
+        back = sm(phone.account, s).authenticate()
+        assert name(back.resume_of(phone)) == "resumed"
+        back.ping()
+        assert seconds(ask(asker)) == 0
+        back.reset()
+    elif then == "desk":
+        connect(phone.account, server=s, presence="").close()
+    time.sleep(1)
+    mk.sim.skip(400)
+    time.sleep(2)
+    assert len(s.ctl_json("session", "list")) == 1
+    assert 400 <= seconds(ask(asker)) - (away if then == "nothing" else 0) < 410
