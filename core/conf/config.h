@@ -39,7 +39,7 @@ struct mk_config_type {                /* host_types: NAME:                 */
 	size_t plugin_count;
 	int durability;                /* enum mk_durability: async|wal|commit  */
 	int64_t max_resources;
-	int resource_conflict;         /* 0 replace the older, 1 refuse the newer */
+	int resource_conflict;         /* replace|refuse|replace_oldest         */
 	bool legacy_session;           /* <session/> is a stream feature        */
 	int compatibility;             /* 0 none, 1 mongooseim                  */
 	struct mk_conf_list workarounds_off;

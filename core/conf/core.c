@@ -143,7 +143,8 @@ static const struct mk_conf_item limits_items[] = {
 	TIME(C, "write_timeout", limits.write_timeout_ms, LIVE, "30s", "100ms..1h",
 		"A client is disconnected if it reads nothing for this long while output waits for it."),
 	TIME(C, "keepalive", limits.keepalive_ms, LIVE, "0", "0|1s..1d",
-		"The server sends white space to a client after this silence. 0: never."),
+		"The server sends white space to a client this often, for proxies that cut quiet "
+		"connections. 0: never. TCP keepalive is always on."),
 	TIME(C, "idle_timeout", limits.idle_timeout_ms, LIVE, "0", "0|1s..7d",
 		"A client that has sent nothing for this long is disconnected. 0: never."),
 	SIZE(C, "turn_bytes", limits.turn_bytes, LIVE, "64KB", "1KB..64KB",
@@ -238,9 +239,10 @@ static const struct mk_conf_item type_items[] = {
 	INT(struct mk_config_type, "max_resources", max_resources, LIVE, "10", "1..10000",
 		"Sessions of an account at a time. One that has lost its connection makes room for a login."),
 	WORD(struct mk_config_type, "resource_conflict", resource_conflict, LIVE, "replace",
-		"replace|refuse",
+		"replace|refuse|replace_oldest",
 		"What happens to a second session with the same resource: it replaces the first, "
-		"or is refused while the first has a connection."),
+		"or is refused while the first has a connection. replace_oldest: like replace, and a login "
+		"above max_resources ends the oldest session."),
 	BOOL(struct mk_config_type, "legacy_session", legacy_session, LIVE, "yes",
 		"Stream features include <session/>, which clients of RFC 3921 need."),
 	WORD(struct mk_config_type, "compatibility", compatibility, LIVE, "none", "none|mongooseim",

@@ -215,6 +215,33 @@ static bool evict_detached(struct mk_entity *e, int64_t n)
 	return true;
 }
 
+enum { CONFLICT_REPLACE, CONFLICT_REFUSE, CONFLICT_REPLACE_OLDEST };
+
+/* Whether e may have another session, after ending those that have to give way. */
+static bool make_room(struct mk_entity *e)
+{
+	int64_t most = atomic_load(&e->domain->type->max_resources);
+
+	if (atomic_load(&e->domain->type->resource_conflict) != CONFLICT_REPLACE_OLDEST)
+		return evict_detached(e, e->sessions_n + 1 - most);
+	for (;;) {
+		struct mk_session *oldest = NULL;
+		int64_t n = 0;
+
+		for (struct mk_session *s = e->sessions; s != NULL; s = s->next) {
+			if (s->flags & MK_SES_CLOSING)
+				continue;
+			n++;
+			if (oldest == NULL || s->since_ms <= oldest->since_ms)
+				oldest = s;
+		}
+		if (oldest == NULL || n < most)
+			return true;
+		if (!evict_detached(e, 1))
+			mk_session_end(oldest, "conflict", "Another device has logged in.");
+	}
+}
+
 /* With MongooseIM's rules, a session that replaces s gets its messages at once. */
 static bool successor_awaits_acks(const struct mk_session *s)
 {
@@ -249,7 +276,7 @@ void mk_session_bind(struct mk_stream *st, const struct mk_jid *bare, struct mk_
 	old = mk_entity_session(e, mk_jid_resource(full));
 	if (old != NULL) {
 		err = -MK_ECONFLICT;
-		if (atomic_load(&e->domain->type->resource_conflict) != 0 && !is_detached(old))
+		if (atomic_load(&e->domain->type->resource_conflict) == CONFLICT_REFUSE && !is_detached(old))
 			goto fail;
 		awaits_acks = successor_awaits_acks(old);
 		may_stay_silent = !mk_session_is_available(old) && !mk_backlog_awaits_acks(old);
@@ -262,7 +289,7 @@ void mk_session_bind(struct mk_stream *st, const struct mk_jid *bare, struct mk_
 	if (old == NULL && !has_memory_for_session())
 		goto fail;
 	err = -MK_ELIMIT;
-	if (!evict_detached(e, e->sessions_n + 1 - atomic_load(&e->domain->type->max_resources)))
+	if (!make_room(e))
 		goto fail;
 	if (e->sessions_n == 0)
 		mk_login_reads_begin(e->jid);

@@ -119,3 +119,20 @@ def test_the_log_tells_of_limits_that_answer_nobody(make_server, connect):
     s.ctl("muc", "affiliation", room.jid, bert.bare, "member")
     room.say(anna, "Hello")
     s.wait_log("exceeds max_room_members.*" + room.jid)
+
+
+@pytest.mark.parametrize("most", [1, 2])
+def test_the_newest_login_wins(make_server, sm, connect, most):
+    s = make_server(settings({"max_resources": most, "resource_conflict": "replace_oldest"}))
+    user, friend = s.account(), connect(s.account(), server=s)
+    old = sm(user, s).login("old")
+    old.enable()
+    old.answers = False
+    friend.message(old.jid, "unacknowledged")
+    old.until(mk.client.is_message)
+    new = [connect(user, "new%d" % k, server=s) for k in range(most)]
+    old.expect_stream_error("conflict")
+    assert {r["jid"] for r in s.ctl_json("session", "list")} == {c.jid for c in [friend, *new]}
+    assert mk.name(sm(user, s).authenticate().resume_of(old)) == "failed"
+    new[-1].send("<presence/>")
+    assert mk.text(new[-1].until(mk.client.is_message), "body") == "unacknowledged"
