@@ -8,6 +8,7 @@
 #include <meerkat/hash.h>
 
 #include "peers.h"
+#include "publish.h"
 
 #define CACHE   "calls"
 #define SHARED  "call"                 /* the message to other nodes            */
@@ -62,8 +63,10 @@ static struct call *find(const struct mk_inst *i, const struct mk_jid *user, con
 	return e != NULL && mk_cache_get(i, CACHE, key_of(user, e), &value) ? value : NULL;
 }
 
-static bool can_ring(const struct mk_stanza *s, const struct mk_elem *propose)
+/* With rules, a proposal need not name its media. */
+static bool can_ring(const struct mk_inst *i, const struct mk_stanza *s, const struct mk_elem *propose)
 {
+	const struct push_conf *c = mk_inst_conf(i);
 	const struct mk_elem *delay = mk_elem_child(mk_stanza_elem(s), "delay", "urn:xmpp:delay");
 	const struct mk_elem *e = mk_elem_first(propose);
 	int64_t sent = mk_stanza_time(s), stamp;
@@ -73,7 +76,7 @@ static bool can_ring(const struct mk_stanza *s, const struct mk_elem *propose)
 		sent = stamp;
 	while (e != NULL && call_medium(e) == NULL)
 		e = mk_elem_next(e);
-	return e != NULL && mk_wall_ms() - sent < RING_MS;
+	return (e != NULL || c->rules.n != 0) && mk_wall_ms() - sent < RING_MS;
 }
 
 static void add(struct mk_inst *i, struct mk_str key, const struct mk_jid *caller)
@@ -97,7 +100,7 @@ enum call_step call_received(struct mk_inst *i, const struct mk_jid *user, const
 	c = find(i, user, s);
 	if (c != NULL && !mk_jid_bare_eq(c->caller, from))
 		return CALL_NONE;
-	if (mk_elem_is(e, "propose", NULL) && can_ring(s, e)) {
+	if (mk_elem_is(e, "propose", NULL) && can_ring(i, s, e)) {
 		if (c == NULL)
 			add(i, key_of(user, e), from);
 		return CALL_PROPOSED;
@@ -129,7 +132,7 @@ bool call_is_ringing(const struct mk_inst *i, const struct mk_jid *user, const s
 	const struct call *c = find(i, user, s);
 
 	return c != NULL && !c->is_over && mk_elem_is(call_element(s), "propose", NULL) &&
-	       mk_jid_bare_eq(c->caller, mk_stanza_from(s)) && can_ring(s, call_element(s));
+	       mk_jid_bare_eq(c->caller, mk_stanza_from(s)) && can_ring(i, s, call_element(s));
 }
 
 const struct mk_jid *call_caller(const struct mk_inst *i, const struct mk_jid *user,

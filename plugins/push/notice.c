@@ -110,6 +110,13 @@ bool push_is_notable(const struct mk_stanza *s)
 	       (push_is_encrypted(e) && !is_key_transport(e));
 }
 
+bool push_is_eligible(const struct mk_stanza *s)
+{
+	return mk_stanza_type(s) != MK_TYPE_ERROR && !is_history(s) && !is_room_status(s) &&
+	       (mk_elem_child(mk_stanza_elem(s), "body", NULL) != NULL ||
+	        mk_stanza_child(s, "propose", "urn:xmpp:jingle-message:0") != NULL);
+}
+
 bool push_has_store_hint(const struct mk_stanza *s)
 {
 	return mk_stanza_type(s) != MK_TYPE_ERROR && mk_stanza_child(s, "store", NS_HINTS) != NULL &&

@@ -49,6 +49,16 @@ static void write_call_data(struct mk_elem *x, const struct payload *p)
 	mk_form_add_field(x, "jingle-session-id", NULL, NULL, mk_elem_attr(call, "id"));
 }
 
+static void write_jmi(struct mk_elem *notification, const struct payload *p)
+{
+	struct mk_elem *x = mk_form_add(notification, "submit", NS_SUMMARY);
+
+	mk_form_add_field(x, "type", NULL, NULL, "jmi");
+	mk_form_add_field(x, "jmi-sid", NULL, NULL, mk_elem_attr(call_element(p->message), "id"));
+	if (p->shows_sender)
+		mk_form_add_field(x, "jmi-from", NULL, NULL, mk_jid_full(p->caller));
+}
+
 static void write_summary(struct mk_elem *notification, const struct payload *p)
 {
 	struct mk_elem *x = mk_form_add(notification, "submit", NS_SUMMARY), *f;
@@ -228,7 +238,9 @@ void payload_write(struct mk_elem *notification, const struct mk_elem *enable, c
 {
 	bool is_call = p->step != CALL_NONE && payload_is_voip(enable);
 
-	if (!write_encrypted(notification, enable, p, is_call))
+	if (p->is_jmi && !payload_is_encrypted(enable))
+		write_jmi(notification, p);
+	else if (!write_encrypted(notification, enable, p, is_call))
 		write_summary(notification, p);
 	if (is_call)
 		write_jingle(notification, p);

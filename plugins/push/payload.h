@@ -21,6 +21,7 @@ struct payload {
 	enum call_step step;
 	const struct mk_jid *caller;   /* if step is not CALL_NONE              */
 	bool is_call_data;             /* by `calls: hints`; step is CALL_NONE  */
+	bool is_jmi;                   /* a proposal, by a rule's action `jingle` */
 	/* the operator's settings */
 	bool shows_sender, shows_body;
 	const char *text;              /* may be NULL                           */

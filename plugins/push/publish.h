@@ -16,6 +16,7 @@ struct push_conf {
 	bool inactive, rooms, sender, body, standby;
 	const char *text;
 	int64_t max_devices, max_errors, retries, max_room_members;
+	struct mk_conf_map rules;
 };
 enum { WHEN_DEVICE, WHEN_ACCOUNT };
 enum { DETACHED_ALL, DETACHED_OWN, DETACHED_NONE };

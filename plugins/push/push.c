@@ -25,6 +25,7 @@
 #include "notice.h"
 #include "publish.h"
 #include "retry.h"
+#include "rules.h"
 #include "sender.h"
 
 #include <meerkat/workaround.h>
@@ -51,6 +52,9 @@ static const struct mk_conf_item items[] = {
 	MK_CONF_B(struct push_conf, inactive, "yes",
 		"A device that is connected, but has said that nobody looks at it (XEP-0352), is notified, "
 		"too."),
+	MK_CONF_ENTRIES(struct push_conf, rules, &rule_schema,
+		"Named rules that choose messages in the place of when, detached, calls and inactive. The "
+		"first that matches decides for all devices. If none matches, nobody is notified."),
 	MK_CONF_B(struct push_conf, rooms, "yes",
 		"Members of a room of this server are notified of what is said there while they are not in "
 		"it."),
@@ -88,13 +92,24 @@ static const struct mk_metric m_abandoned = { sizeof m_abandoned, MK_COUNTER, "a
 static const struct mk_metric *const metrics[] = { [SENT] = &m_sent, [FAILED] = &m_failed,
 	[DISABLED] = &m_disabled, [ABANDONED] = &m_abandoned, NULL };
 
+static bool has_rules(const struct mk_inst *i)
+{
+	return ((const struct push_conf *)mk_inst_conf(i))->rules.n != 0;
+}
+
+static bool is_notable(const struct mk_inst *i, const struct mk_stanza *s)
+{
+	return has_rules(i) ? push_is_eligible(s) : push_is_notable(s);
+}
+
 /* ---- who sees a message ------------------------------------------------------------------------ */
 
 static bool is_inactive(struct mk_inst *i, const struct mk_session *s)
 {
 	const struct push_conf *c = mk_inst_conf(i);
 	struct mk_inst *giver;
-	const struct mk_csi_svc *csi = c->inactive ? mk_service_get(i, "csi", 1, &giver) : NULL;
+	const struct mk_csi_svc *csi = c->inactive || has_rules(i) ? mk_service_get(i, "csi", 1, &giver)
+		: NULL;
 
 	return csi != NULL && csi->is_inactive(giver, s);
 }
@@ -162,7 +177,7 @@ static int detached_mode(const struct mk_inst *i)
 {
 	const struct push_conf *c = mk_inst_conf(i);
 
-	return c->when == WHEN_ACCOUNT ? c->detached : DETACHED_ALL;
+	return c->when == WHEN_ACCOUNT && !has_rules(i) ? c->detached : DETACHED_ALL;
 }
 
 /* Whether the setting `calls: hints` applies to s. */
@@ -170,14 +185,14 @@ static bool is_call_data(const struct mk_inst *i, const struct mk_stanza *s)
 {
 	const struct push_conf *c = mk_inst_conf(i);
 
-	return c->calls == CALLS_HINTS && call_element(s) != NULL &&
+	return c->calls == CALLS_HINTS && !has_rules(i) && call_element(s) != NULL &&
 	       mk_elem_child(mk_stanza_elem(s), "body", NULL) == NULL;
 }
 
 /* Which devices are told. A client's own device is the one that it has enabled last. */
-enum scope { UNSEEN, OF_CLIENT, OWN, UNSEEN_BUT_OWN };
+enum scope { UNSEEN, OF_CLIENT, OWN, UNSEEN_BUT_OWN, ALL };
 struct audience { enum scope scope; const char *client; };
-static const struct audience unseen = { UNSEEN, NULL };
+static const struct audience unseen = { UNSEEN, NULL }, all_devices = { ALL, NULL };
 
 static struct audience audience_of(const struct mk_session *s, enum scope scope)
 {
@@ -211,6 +226,8 @@ static bool is_in_audience(struct mk_inst *i, const struct notice *n, const stru
 {
 	const struct audience *a = &n->audience;
 
+	if (a->scope == ALL)
+		return true;
 	if (a->scope == OF_CLIENT)
 		return strcmp(a->client, d->client) == 0;
 	if (a->scope == OWN)
@@ -271,8 +288,12 @@ static void notify(struct mk_inst *i, const struct notice *n, const struct devic
 	struct batch *b;
 
 	/* It may have ended while a job read the devices. */
-	if (p.step == CALL_PROPOSED && !call_is_ringing(i, n->user, n->message))
+	if (p.step == CALL_PROPOSED && !call_is_ringing(i, n->user, n->message)) {
+		if (has_rules(i))
+			return;
 		p.step = CALL_NONE;
+	}
+	p.is_jmi = p.step == CALL_PROPOSED && has_rules(i);
 	b = batch_new(n->message, all->n, p.step != CALL_NONE);
 	for (uint32_t k = 0; k < all->n && mk_account_is_active(n->user); k++) {
 		const struct device *d = &all->v[k];
@@ -382,6 +403,54 @@ static void tell(struct mk_inst *i, const struct devices *known, const struct mk
 	mk_job_retried(i, read_devices, has_read, x);
 }
 
+/* ---- the operator's rules ------------------------------------------------------------------------ */
+
+static enum rule_event user_state(struct mk_inst *i, const struct mk_jid *user)
+{
+	struct seen seen = who_sees(i, user);
+	enum rule_event state = seen.n == 0 ? USER_OFFLINE : seen.active_n != 0 ? USER_ACTIVE : USER_INACTIVE;
+
+	seen_free(&seen);
+	return state;
+}
+
+/* waits: s is in the queue of a session without a connection. */
+static enum rule_action action_for(struct mk_inst *i, const struct mk_jid *user, const struct mk_stanza *s,
+	bool waits)
+{
+	const struct push_conf *c = mk_inst_conf(i);
+	enum rule_action action = rules_apply(&c->rules, s, user_state(i, user));
+
+	return action == RULE_SKIP && waits ? rules_apply(&c->rules, s, UNACKNOWLEDGED) : action;
+}
+
+static bool has_detached_recipient(const struct mk_jid *to)
+{
+	const struct mk_entity *e = mk_entity_find(to);
+
+	for (const struct mk_session *s = e != NULL ? mk_entity_sessions(e) : NULL; s != NULL;
+	     s = mk_session_next(s))
+		if (mk_session_is_open(s) && mk_session_stream(s) == NULL &&
+		    (mk_jid_is_bare(to) ? mk_session_is_available(s) : mk_jid_eq(to, mk_session_jid(s))))
+			return true;
+	return false;
+}
+
+/* Tells of a message that has just come. */
+static void tell_arrival(struct mk_inst *i, const struct devices *known, const struct mk_jid *to,
+	const struct mk_stanza *s, enum call_step step)
+{
+	enum rule_action action;
+
+	if (!has_rules(i)) {
+		tell(i, known, to, s, unseen, 1, step);
+		return;
+	}
+	action = action_for(i, to, s, has_detached_recipient(to));
+	if (action == RULE_MESSAGE || (action == RULE_JINGLE && step == CALL_PROPOSED))
+		tell(i, known, to, s, all_devices, 1, action == RULE_JINGLE ? step : CALL_NONE);
+}
+
 /* ---- messages ------------------------------------------------------------------------------------ */
 
 /* Whether s is worth a notification, and was not written by the user. e may be NULL. */
@@ -391,7 +460,7 @@ static bool is_new(const struct mk_inst *i, const struct mk_entity *e, const str
 	const struct mk_jid *from = mk_stanza_from(s);
 
 	if (from == NULL || mk_jid_bare_eq(from, user) ||
-	    !(is_call_data(i, s) ? push_has_store_hint(s) : push_is_notable(s)))
+	    !(is_call_data(i, s) ? push_has_store_hint(s) : is_notable(i, s)))
 		return false;
 	if (mk_stanza_type(s) != MK_TYPE_GROUPCHAT)
 		return true;
@@ -405,9 +474,10 @@ static enum mk_verdict on_sent(struct mk_inst *i, struct mk_ev_stanza *ev)
 	if (ev->session == NULL)
 		return MK_NEXT;
 	if (mk_stanza_type(ev->stanza) == MK_TYPE_GROUPCHAT) {
-		if (push_is_notable(ev->stanza))
+		if (is_notable(i, ev->stanza))
 			known_note_sent(ev->entity, ev->to, ev->stanza);
-	} else if (!is_call_data(i, ev->stanza) && call_sent(i, ev->from, ev->stanza) == CALL_ANSWERED) {
+	} else if (!is_call_data(i, ev->stanza) && call_sent(i, ev->from, ev->stanza) == CALL_ANSWERED &&
+	           !has_rules(i)) {
 		tell(i, known_find(i, ev->entity, ev->from), ev->from, ev->stanza, unseen, 1, CALL_ANSWERED);
 	}
 	return MK_NEXT;
@@ -428,7 +498,7 @@ static enum mk_room_audience wants_notices(struct mk_inst *i, const struct mk_st
 	const struct push_conf *c = mk_inst_conf(i);
 	static _Atomic mk_usec quiet_until;
 
-	if (!c->rooms || !push_is_notable(s))
+	if (!c->rooms || !is_notable(i, s))
 		return MK_ROOM_NOBODY;
 	if (members <= c->max_room_members)
 		return MK_ROOM_ABSENT_MEMBERS;
@@ -459,8 +529,9 @@ static void each_unacked(struct mk_inst *i, const struct mk_session *session,
 	struct mk_inst *giver;
 	const struct mk_sm_svc *sm = mk_service_get(i, "sm", 1, &giver);
 
-	/* An inactive client's device was told of each. */
-	if (sm != NULL && sm->size > offsetof(struct mk_sm_svc, unacked) && !is_inactive(i, session))
+	/* An inactive client's device was told of each, unless rules decide. */
+	if (sm != NULL && sm->size > offsetof(struct mk_sm_svc, unacked) &&
+	    (has_rules(i) || !is_inactive(i, session)))
 		sm->unacked(giver, session, fn, arg);
 }
 
@@ -520,7 +591,7 @@ static void on_accepted(struct mk_inst *i, const struct mk_ev_stanza *ev)
 		return;
 	role = mk_room_notice_of(ev);
 	if (role == MK_ROOM_NOTICE_NONE ? !defer(i, ev, known) : is_wanted_notice(i, ev->stanza, role))
-		tell(i, known, ev->to, ev->stanza, unseen, 1, step);
+		tell_arrival(i, known, ev->to, ev->stanza, step);
 }
 
 /* ---- messages that are meant for this plugin ------------------------------------------------------- */
@@ -539,8 +610,8 @@ static enum mk_verdict wake_member(struct mk_inst *i, const struct mk_ev_stanza 
 		is_known = push_names_room(all->v[k].enable, ev->from);
 	if (!is_known || all->n == 0)
 		return MK_NEXT;
-	if (push_is_notable(ev->stanza))
-		tell(i, all, ev->to, ev->stanza, unseen, 1, CALL_NONE);
+	if (is_notable(i, ev->stanza))
+		tell_arrival(i, all, ev->to, ev->stanza, CALL_NONE);
 	return MK_DROP;
 }
 
@@ -609,6 +680,24 @@ static void tell_unacked(const struct lost *l, const struct mk_stanza *s, enum s
 		1, CALL_NONE);
 }
 
+/* What the rules chose while the client was connected is not told again. */
+static void count_by_rules(struct lost *l, const struct mk_stanza *s)
+{
+	const struct push_conf *c = mk_inst_conf(l->inst);
+	const struct mk_jid *user = mk_entity_jid(l->ev->entity);
+	bool was_active = !is_inactive(l->inst, l->ev->session) || user_state(l->inst, user) == USER_ACTIVE;
+	enum rule_action action = action_for(l->inst, user, s, true);
+
+	if (rules_apply(&c->rules, s, was_active ? USER_ACTIVE : USER_INACTIVE) != RULE_SKIP)
+		return;
+	if (action == RULE_JINGLE && call_is_ringing(l->inst, user, s))
+		l->call = s;
+	if (action == RULE_MESSAGE) {
+		l->last = s;
+		l->n++;
+	}
+}
+
 static void count_lost(const struct mk_stanza *s, void *arg)
 {
 	struct lost *l = arg;
@@ -616,6 +705,10 @@ static void count_lost(const struct mk_stanza *s, void *arg)
 	if (mk_stanza_kind(s) != MK_MESSAGE ||
 	    !is_new(l->inst, l->ev->entity, mk_session_jid(l->ev->session), s))
 		return;
+	if (has_rules(l->inst)) {
+		count_by_rules(l, s);
+		return;
+	}
 	if (is_call_data(l->inst, s) || call_is_ringing(l->inst, mk_session_jid(l->ev->session), s)) {
 		l->call = s;
 		return;
@@ -665,28 +758,14 @@ static void tell_expired(const struct mk_stanza *s, void *arg)
 		tell_unacked(l, s, was_own_told ? UNSEEN_BUT_OWN : UNSEEN);
 }
 
-/* MongooseIM also tells what a client leaves unacknowledged when it logs out. */
-static void on_close(struct mk_inst *i, const struct mk_ev_session *ev)
-{
-	struct lost l = { .inst = i, .ev = ev };
-
-	if (ev->reason == MK_CLOSE_BY_CLIENT && tells_all_devices(i, mk_entity_jid(ev->entity)))
-		each_unacked(i, ev->session, tell_returned, &l);
-	if (detached_mode(i) != DETACHED_ALL &&
-	    (ev->reason == MK_CLOSE_LOST || ev->reason == MK_CLOSE_KICKED))
-		each_unacked(i, ev->session, tell_expired, &l);
-}
-
-static enum mk_verdict on_lost(struct mk_inst *i, struct mk_ev_session *ev)
+static void tell_lost(struct mk_inst *i, const struct mk_ev_session *ev)
 {
 	const struct mk_jid *jid = mk_session_jid(ev->session);
 	struct lost l = { .inst = i, .ev = ev };
-	struct audience a = unseen;
+	struct audience a = has_rules(i) ? all_devices : unseen;
 
-	if (ev->reason == MK_CLOSE_SHUTDOWN)
-		return MK_NEXT;
 	each_unacked(i, ev->session, count_lost, &l);
-	if (tells_all_devices(i, mk_entity_jid(ev->entity)))
+	if (has_rules(i) || tells_all_devices(i, mk_entity_jid(ev->entity)))
 		jid = mk_entity_jid(ev->entity);
 	else
 		a = audience_of(ev->session, OF_CLIENT);
@@ -694,6 +773,28 @@ static enum mk_verdict on_lost(struct mk_inst *i, struct mk_ev_session *ev)
 		tell(i, known_find(i, ev->entity, jid), jid, l.call, a, 1, CALL_PROPOSED);
 	if (l.n != 0)
 		tell(i, known_find(i, ev->entity, jid), jid, l.last, a, l.n, CALL_NONE);
+}
+
+/* MongooseIM also tells what a client leaves unacknowledged when it logs out. */
+static void on_close(struct mk_inst *i, const struct mk_ev_session *ev)
+{
+	struct lost l = { .inst = i, .ev = ev };
+
+	if (ev->reason == MK_CLOSE_BY_CLIENT && tells_all_devices(i, mk_entity_jid(ev->entity))) {
+		if (has_rules(i))
+			tell_lost(i, ev);
+		else
+			each_unacked(i, ev->session, tell_returned, &l);
+	}
+	if (detached_mode(i) != DETACHED_ALL &&
+	    (ev->reason == MK_CLOSE_LOST || ev->reason == MK_CLOSE_KICKED))
+		each_unacked(i, ev->session, tell_expired, &l);
+}
+
+static enum mk_verdict on_lost(struct mk_inst *i, struct mk_ev_session *ev)
+{
+	if (ev->reason != MK_CLOSE_SHUTDOWN)
+		tell_lost(i, ev);
 	return MK_NEXT;
 }
 
@@ -791,7 +892,7 @@ static void on_said(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk
 	if (m->about == NULL || (known != NULL && known->n == 0) ||
 	    mk_elem_read(mk_turn_arena(), m->bytes, &x) < 0 || mk_stanza_from_elem(x, &s) < 0)
 		return;
-	tell(i, known, m->about, s, unseen, 1, CALL_NONE);
+	tell_arrival(i, known, m->about, s, CALL_NONE);
 	mk_stanza_unref(&s);
 }
 

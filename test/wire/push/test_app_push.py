@@ -714,3 +714,11 @@ def test_in_a_cluster(services, phone, romeo, connect):
         assert "was removed" in why(cluster[0], p)
     finally:
         cluster.close()
+
+
+def test_a_call_that_a_rule_chooses(services, make_server, phone, romeo):
+    s = make_server(config(all_apps(services, calls="jmi"), sender=True, rules={"a": {"action": "jingle"}}))
+    p, c = phone(s, topic=RELAYED + ".voip"), romeo(s)
+    c.send("<message type='chat' to='%s'><propose xmlns='%s' id='c'/><store xmlns='urn:xmpp:hints'/>"
+           "</message>" % (p.jid, CALL))
+    assert services.relay.take(p.token).json["data"] == {"type": "jmi", "jmi-sid": "c", "jmi-from": c.jid}
