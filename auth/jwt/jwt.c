@@ -13,6 +13,7 @@
 #include <meerkat/plugin.h>
 #include <meerkat/backoff.h>
 #include <meerkat/svc/http-client.h>
+#include <meerkat/workaround.h>
 
 #include "../../plugins/lib/credentials/claims.h"
 #include "token.h"
@@ -337,6 +338,17 @@ static enum mk_auth_answer exists(struct mk_inst *i, struct mk_store *st, const 
 	return ((const struct conf *)mk_inst_conf(i))->users == EVERYBODY ? MK_AUTH_YES : MK_AUTH_UNKNOWN;
 }
 
+static struct mk_workaround wa_removal = MK_WORKAROUND("jwt.removal", 0,
+	"An account can be removed. That erases its data, but the issuer still decides who can log in.");
+static struct mk_workaround *const workarounds[] = { &wa_removal, NULL };
+
+static int remove_user(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)
+{
+	if (exists(i, st, user) != MK_AUTH_YES)
+		return -MK_ENOENT;
+	return mk_workaround(i, &wa_removal) ? 1 : -MK_EPERM;
+}
+
 static bool has_scram(struct mk_inst *i, enum mk_hash h) { (void)i, (void)h; return false; }
 
 static unsigned threads(struct mk_inst *i)
@@ -346,7 +358,7 @@ static unsigned threads(struct mk_inst *i)
 
 static const struct mk_source source = { .size = sizeof source, .name = "jwt", .exists = exists,
 	.plain_typed = plain, .token = token, .has_scram = has_scram, .threads = threads,
-	.password_max = MK_TOKEN_MAX, .flags = MK_SOURCE_LIGHT };
+	.remove = remove_user, .password_max = MK_TOKEN_MAX, .flags = MK_SOURCE_LIGHT };
 
 /* ---- the plugin -------------------------------------------------------------------------- */
 
@@ -465,6 +477,7 @@ MK_PLUGIN(jwt, "jwt",
 	.metrics = metrics,
 	.check = check,
 	.needs = needs,
+	.workarounds = workarounds,
 	.start = start,
 	.reload = reload,
 	.stop = stop,

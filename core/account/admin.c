@@ -180,6 +180,8 @@ int mk_account_add_keys(struct mk_store *st, const struct mk_jid *user,
 static int remove_from_source(const struct mk_dispatch *d, struct mk_store *st,
 	const struct mk_jid *user)
 {
+	bool is_known = false;
+
 	MK_EACH_SOURCE(i, d) {
 		const struct mk_source *s = d->sources[i].s;
 		struct mk_inst *inst = d->sources[i].inst;
@@ -194,10 +196,11 @@ static int remove_from_source(const struct mk_dispatch *d, struct mk_store *st,
 			                                                           : -MK_EPERM;
 		}
 		mk_source_leave(inst);
-		if (r != -MK_ENOENT)
+		is_known |= r > 0;
+		if (r <= 0 && r != -MK_ENOENT)
 			return r;
 	}
-	return -MK_ENOENT;
+	return is_known ? 0 : -MK_ENOENT;
 }
 
 /* Erases the account's data, and the rights of its name in all domains. d is NULL if its domain is gone. */

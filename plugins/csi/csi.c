@@ -29,7 +29,7 @@ static const struct mk_conf_item items[] = {
 	MK_CONF_B(struct csi_conf, chat_states, "yes", "Chat states wait."),
 	MK_CONF_B(struct csi_conf, events, "yes", "Notifications of PubSub nodes wait."),
 	MK_CONF_I(struct csi_conf, max, "100", "0..1000",
-		"When more stanzas than this wait, all are sent."),
+		"When more stanzas than this wait, all are sent. 0: nothing waits."),
 	{ 0 }
 };
 static const struct mk_conf_schema schema = MK_CONF_SCHEMA(struct csi_conf, items);
@@ -178,7 +178,7 @@ static enum mk_verdict on_out(struct mk_inst *i, struct mk_ev_stanza *ev)
 	if (ev->match == MK_M_MESSAGE && mk_session_stream(ev->session) != NULL &&
 	    mk_workaround(i, &wa_hold_messages) && csi_kind(ev->stanza) == CSI_NOW)
 		kind = CSI_MESSAGE;
-	if (kind == CSI_NOW && c->n == 0)
+	if ((kind == CSI_NOW || conf->max == 0) && c->n == 0)
 		return MK_NEXT;
 	if (kind == CSI_NOW) {
 		/* It goes the same way as the others, or it would overtake those that enter the backlog. */

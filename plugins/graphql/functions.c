@@ -110,6 +110,16 @@ static struct mk_json *attr(struct mk_arena *a, const struct mk_json *v)
 	return is != NULL ? mk_json_new_text(mk_strz(is)) : mk_json_new_null();
 }
 
+static bool has_value(struct mk_arena *a, const struct mk_json *row, const char *key,
+	const struct mk_json *value)
+{
+	const struct mk_json *own = mk_json_get(row, key);
+
+	if (mk_json_text(value, NULL) != NULL)
+		return mk_streq(mk_json_text(own, NULL), mk_json_text(value, NULL));
+	return own != NULL && mk_str_eq(mk_json_write(a, own), mk_json_write(a, value));
+}
+
 /* [key, value, rows]: those that have it; null: all. */
 static struct mk_json *only(struct mk_arena *a, const struct mk_json *v)
 {
@@ -117,10 +127,8 @@ static struct mk_json *only(struct mk_arena *a, const struct mk_json *v)
 	const char *key = mk_json_text(mk_json_at(v, 0), "");
 	struct mk_json *all = mk_json_array();
 
-	(void)a;
 	for (size_t k = 0; k < mk_json_count(rows); k++)
-		if (json_is_null(is) || mk_streq(mk_json_text(mk_json_get(mk_json_at(rows, k), key), NULL),
-		    mk_json_text(is, "")))
+		if (json_is_null(is) || has_value(a, mk_json_at(rows, k), key, is))
 			mk_json_put(all, NULL, json_copy(mk_json_at(rows, k)));
 	return all;
 }
@@ -141,8 +149,7 @@ static struct mk_json *column(struct mk_arena *a, const struct mk_json *v)
 	for (size_t k = 0; k < mk_json_count(rows); k++) {
 		const struct mk_json *row = mk_json_at(rows, k);
 
-		if (key == NULL || (mk_json_get(row, key) != NULL &&
-		    mk_str_eq(mk_json_write(a, mk_json_get(row, key)), mk_json_write(a, is))))
+		if (key == NULL || has_value(a, row, key, is))
 			mk_json_put(all, NULL, json_copy(mk_json_get(row, name)));
 	}
 	if (mk_json_count(all) == 0) {

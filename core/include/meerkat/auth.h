@@ -118,6 +118,8 @@ struct mk_source {
 	/* Creates (create) or changes; -MK_EEXIST, -MK_ENOENT, -MK_EIO. */
 	int (*set_password)(struct mk_inst *, struct mk_store *,
 		const struct mk_jid *user, struct mk_str password, bool create);
+	/* Since 1.70 it may return 1: the account may go, but this source stores nothing of it. Later sources
+	 * are then asked too. */
 	int (*remove)(struct mk_inst *, struct mk_store *, const struct mk_jid *user);
 	/* Users of a domain after a name, in order; rows in the job's arena. */
 	int (*list)(struct mk_inst *, struct mk_store *, struct mk_str domain,

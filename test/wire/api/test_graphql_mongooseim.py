@@ -552,3 +552,13 @@ def test_light_rooms_that_are_not_logged(lean, connect):
     lean.ask("muc_light.sendMessageToRoom", room=room, from_=owner, body="hi")
     ben.until(lambda e: mk.text(e, "body") == "hi")
     assert lean.ask("muc_light.getRoomMessages", "stanzas { sender }", room=room) == {"stanzas": []}
+
+
+def test_the_last_activity_of_somebody_who_is_online(s, root, people, connect):
+    anna, ben = people(2)
+    ben.ask("last.setLast", "status", status="Out")
+    c = connect(ben, server=s)
+    assert root("last.getLast", "status", user=ben.jid) == {"status": "Out"}
+    c.available()
+    for ask in root, anna.ask:
+        assert ask("last.getLast", "status", user=ben.jid) == {"status": "Online"}

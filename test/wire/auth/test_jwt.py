@@ -270,3 +270,14 @@ def test_settings_that_can_not_work(make_server, tmp_path):
         server.write_config()
         r = server.ctl("reload", "--dry-run", check=False)
         assert r.returncode != 0 and why in r.stdout + r.stderr, (settings, r)
+
+
+@pytest.mark.workaround("jwt.removal")
+def test_removal_erases_the_data(make_server):
+    s = make_server({"host_types": {"people": {
+        "auth": ["jwt"], "compatibility": "mongooseim",
+        "plugins": {"last": {}, "jwt": {"algorithm": "HS256", "secret": SECRET}}}}})
+    alice = "alice@" + DOMAIN
+    s.command("last set", user=alice, time="2025-01-02T03:04:05Z")
+    s.command("account unregister", jid=alice)
+    assert s.command("last login", user=alice)["time"] == "never"

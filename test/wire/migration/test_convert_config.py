@@ -315,6 +315,29 @@ def test_mongooseims_defaults(config):
              "max_messages: 1000000", "ping: { interval: 9s, timeout: 32s }").lacks("csi").passes_check()
 
 
+@pytest.mark.parametrize("modules, most", [
+    ("mod_csi = {}", 20), ("mod_csi.buffer = {}", 20), ("mod_csi.buffer.max_size = 7", 7),
+    ("mod_csi = {}\nmod_event_pusher.push.rules = []", 0)])
+def test_mongooseims_csi_buffer(config, modules, most):
+    made = config("mongooseim.toml", HOSTS + "[modules]\n" + modules)
+    made.has("csi: { max: %d }" % most, "resource_conflict: replace_oldest").passes_check()
+    assert ("mod_csi" in made.stderr) == (modules == "mod_csi = {}")
+
+
+def test_mongooseims_push_rules(config):
+    made = config("mongooseim.toml", HOSTS + """[modules.mod_event_pusher.push]
+rules = [
+  { conditions = [{ jingle = true, type = "chat" }, { moon = "full" }], action = "push", content = "jingle" },
+  { conditions = [{ client_state = "active" }, { body = "empty" }], action = "skip" },
+  { action = "push", content = "message" } ]
+""").reports(SUPPLY, "rule-1-2").passes_check()
+    only, = yaml.safe_load(made.stdout)["host_types"].values()
+    assert list(only["plugins"]["push"]["rules"].values()) == [
+        {"jingle": "present", "type": "chat", "action": "jingle"},
+        {"client_state": "active", "action": "skip"}, {"body": "empty", "action": "skip"},
+        {"action": "message"}]
+
+
 def test_tls_early_data(config):
     made = config("mongooseim.toml", HOSTS + """[[listen.c2s]]
   port = 5223

@@ -29,7 +29,6 @@ static const char of_ejabberd_modules[] =
 	"mod_version: { show_os: true }\n";
 
 static const char of_mongooseim_modules[] =
-	"mod_csi: { buffer_max: 20 }\n"
 	"mod_muc: { max_users: 200, history_size: 20 }\n"
 	"mod_ping: { ping_interval: 60, ping_req_timeout: 32 }\n"
 	"mod_roster: { versioning: false }\n"

@@ -332,7 +332,10 @@ static void take_logins(struct host *h, struct node *options)
 		sessions != NULL ? add_text(NULL, "max_user_sessions", sessions) : NULL);
 	if (is_among(peek_text(get(options, "resource_conflict")), "closeold acceptnew closenew"))
 		set(h->type, "resource_conflict",
-			is(text(get(options, "resource_conflict")), "closenew") ? "refuse" : "replace");
+			is(text(get(options, "resource_conflict")), "closenew") ? "refuse"
+			: "replace_oldest");
+	if (sessions != NULL)
+		set(h->type, "resource_conflict", "replace_oldest");
 }
 
 static bool has_web_admin(const struct node *n)

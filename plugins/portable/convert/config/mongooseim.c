@@ -1,5 +1,5 @@
 /*
- * config/mongooseim.c - host types, logins and federation of a mongooseim.toml (versions 4 to 6.8)
+ * config/mongooseim.c - host types, logins and federation of a mongooseim.toml (versions 4 to 6.11)
  */
 #include "mongooseim.h"
 
@@ -223,6 +223,7 @@ static void take_logins(struct host *h, struct node *options)
 	take_option(h->type, &(struct option)RANGE(NULL, "max_resources", AS_NUMBER, 1, 10000, "10000"),
 		mongooseim_limit(options, "max_user_sessions"));
 	set(h->type, "max_resources", "100");
+	set(h->type, "resource_conflict", "replace_oldest");
 }
 
 /* ---- federation ------------------------------------------------------------------------------- */

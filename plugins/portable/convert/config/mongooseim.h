@@ -34,6 +34,7 @@ void mongooseim_take_databases(struct host *h, struct node *options);
 /* ---- mongooseim_push.c: readers of modules ---- */
 
 void mongooseim_read_event_pusher(struct host *h, struct node *module);
+void mongooseim_read_csi(struct host *h, struct node *module);
 void mongooseim_read_mongoosepush(struct host *h, struct node *module);
 
 #endif

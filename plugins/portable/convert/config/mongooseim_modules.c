@@ -441,7 +441,7 @@ static const struct module modules[] = {
 	{ "mod_caps", .ours = "caps",
 		OPTIONS(RANGE("iq_response_timeout", "timeout", AS_MILLISECONDS, 100, 300 * SECOND, NULL)) },
 	{ "mod_carboncopy", .ours = "carbons" },
-	{ "mod_csi", .ours = "csi", OPTIONS(RANGE("buffer_max", "max", AS_NUMBER, 0, 1000, "1000")) },
+	{ "mod_csi", .read = mongooseim_read_csi },
 	{ "mod_disco", .read = read_disco },
 	{ "mod_domain_isolation", .ours = "isolation" },
 	{ "mod_event_pusher", .read = mongooseim_read_event_pusher },

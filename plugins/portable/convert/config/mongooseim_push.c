@@ -1,5 +1,5 @@
 /*
- * config/mongooseim_push.c - push notifications and events of a mongooseim.toml
+ * config/mongooseim_push.c - push notifications, client states and events of a mongooseim.toml
  */
 #include <meerkat/url.h>
 #include <string.h>
@@ -9,8 +9,90 @@
 
 #define RULES "mod_event_pusher_push_plugin_"
 
-/* A module of the operator's own stays in the report. */
+static struct node *rules_of(const struct node *modules)
+{
+	return peek(peek(peek(modules, "mod_event_pusher"), "push"), "rules");
+}
+
+/* The file does not name its version, but these options give it away. */
+static bool is_since_6_9(const struct node *modules)
+{
+	return rules_of(modules) != NULL || peek(peek(modules, "mod_csi"), "buffer") != NULL ||
+	       peek(peek(modules, "mod_push_service_mongoosepush"), "async_sender") != NULL;
+}
+
+void mongooseim_read_csi(struct host *h, struct node *module)
+{
+	struct node *csi = plugin(h, "csi"), *buffer = get(module, "buffer");
+
+	take_options(csi, OPTIONS(RANGE("buffer_max", "max", AS_NUMBER, 0, 1000, "1000"),
+		RANGE("buffer.max_size", "max", AS_NUMBER, 0, 1000, "1000")), module);
+	if (peek(csi, "max") == NULL && !is_since_6_9(module->parent))
+		note(CHANGED, "mod_csi buffers as it did up to 6.8; for a later version, set `max: 0` in the "
+			"plugin csi, and `inactive: true` in push");
+	set(csi, "max", buffer == NULL && is_since_6_9(module->parent) ? "0" : "20");
+}
+
+/* Our word for the value of a condition; NULL if it is unknown. */
+static const char *condition_value(const struct node *n)
+{
+	static const struct { const char *key, *words; } known[] = { { "event", "msg unack_msg" },
+		{ "type", "chat groupchat" }, { "body", "absent empty non_empty" },
+		{ "hint", "store no_store" }, { "user_status", "online offline" },
+		{ "client_state", "active inactive" } };
+	const char *value = peek_text(n);
+
+	if (is(n->key, "jingle"))
+		return is(value, "true") ? "present" : is(value, "false") ? "absent" : NULL;
+	for (size_t k = 0; k < COUNT(known); k++)
+		if (is(n->key, known[k].key) && is_among(value, known[k].words))
+			return value;
+	return NULL;
+}
+
+/* Without a condition that we don't know, the rule would match too much. */
+static void add_rule(struct node *push, const char *name, struct node *conditions, const char *action)
+{
+	bool is_known = is_among(action, "skip message jingle");
+	struct node *rule;
+
+	EACH(n, conditions)
+		is_known &= condition_value(n) != NULL;
+	if (!is_known) {
+		note(SUPPLY, "%s in `rules` of the plugin push; it has an unknown condition or content",
+			name);
+		return;
+	}
+	rule = child(child(push, "rules", MAP), name, MAP);
+	EACH(n, conditions)
+		set(rule, n->key, condition_value(n));
+	set(rule, "action", action);
+	take(conditions);
+}
+
+/* Each alternative of a rule becomes a rule. */
 static void take_rules(struct node *push, struct node *rules)
+{
+	int position = 0;
+
+	EACH(rule, rules) {
+		const char *action = text(get(rule, "action"));
+		int alternative = 0;
+
+		if (is(action, "push"))
+			action = text(get(rule, "content"));
+		position++;
+		if (peek(rule, "conditions") == NULL)
+			add_rule(push, format("rule-%d", position), NULL, action);
+		EACH(conditions, get(rule, "conditions"))
+			add_rule(push, format("rule-%d-%d", position, ++alternative), conditions, action);
+	}
+	if (peek(push, "rules") == NULL)
+		add_rule(push, "nothing", NULL, "skip");
+}
+
+/* A module of the operator's own stays in the report. */
+static void take_plugin_module(struct node *push, struct node *rules)
 {
 	const char *name = rules != NULL ? peek_text(rules) : RULES "defaults";
 	const char *detached = is(name, RULES "defaults") ? "none" : "own";
@@ -32,10 +114,13 @@ static void take_push(struct host *h, struct node *theirs)
 	set(push, "sender", "true");
 	set(push, "body", "true");
 	set(push, "when", "account");
-	set(push, "inactive", "false");
+	set(push, "inactive", is_since_6_9(theirs->parent->parent) ? "true" : "false");
 	if (peek(theirs->parent->parent, "mod_inbox") != NULL)
 		set(push, "count", "unread");
-	take_rules(push, get(theirs, "plugin_module"));
+	if (peek(theirs, "rules") != NULL)
+		take_rules(push, get(theirs, "rules"));
+	else
+		take_plugin_module(push, get(theirs, "plugin_module"));
 }
 
 /* Meerkat has one address for events, and can't run a callback module. Other handlers stay in the report. */
@@ -121,5 +206,10 @@ void mongooseim_read_mongoosepush(struct host *h, struct node *module)
 		set(app, "verify", "false");
 	take_options(settings,
 		OPTIONS(RANGE("max_http_connections", "max_requests", AS_NUMBER, 1, 1024, NULL)), module);
+	if (take(get(module, "async_sender")))
+		note(CHANGED, "%s.async_sender: each notification is sent at once, and no message waits "
+			"for it", module->key);
+	if (rules_of(module->parent) != NULL)
+		set(settings, "calls", "jmi");
 	take_push_hosts(settings, module->parent);
 }
