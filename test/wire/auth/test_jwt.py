@@ -278,6 +278,7 @@ def test_removal_erases_the_data(make_server):
         "auth": ["jwt"], "compatibility": "mongooseim",
         "plugins": {"last": {}, "jwt": {"algorithm": "HS256", "secret": SECRET}}}}})
     alice = "alice@" + DOMAIN
-    s.command("last set", user=alice, time="2025-01-02T03:04:05Z")
-    s.command("account unregister", jid=alice)
-    assert s.command("last login", user=alice)["time"] == "never"
+    s.ctl("last", "set", alice, "2025-01-02T03:04:05Z")
+    assert "2025" in s.ctl("last", "login", alice).stdout
+    s.ctl("account", "unregister", alice)
+    assert "never" in s.ctl("last", "login", alice).stdout
