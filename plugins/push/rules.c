@@ -4,7 +4,7 @@
 #include "rules.h"
 
 #define NS_HINTS "urn:xmpp:hints"
-#define NS_CALL  "urn:xmpp:jingle-message:0"
+#define NS_CALL "urn:xmpp:jingle-message:0"
 
 /* A condition is the position of its word in the setting's list. */
 struct rule {
@@ -39,13 +39,14 @@ static bool matches(const struct rule *r, const struct mk_stanza *s, enum rule_e
 	bool is_call = mk_elem_child(e, NULL, NS_CALL) != NULL;
 
 	return HOLDS(r->event, event != UNACKNOWLEDGED, event == UNACKNOWLEDGED) &&
-	       HOLDS(r->type, mk_stanza_type(s) == MK_TYPE_CHAT, mk_stanza_type(s) == MK_TYPE_GROUPCHAT) &&
-	       HOLDS(r->body, body == NULL, body != NULL && !has_text, has_text) &&
-	       HOLDS(r->hint, mk_elem_child(e, "store", NS_HINTS) != NULL,
-		       mk_elem_child(e, "no-store", NS_HINTS) != NULL) &&
-	       HOLDS(r->jingle, is_call, !is_call) &&
-	       HOLDS(r->user_status, event == USER_ACTIVE || event == USER_INACTIVE, event == USER_OFFLINE) &&
-	       HOLDS(r->client_state, event == USER_ACTIVE, event == USER_INACTIVE);
+		HOLDS(r->type, mk_stanza_type(s) == MK_TYPE_CHAT, mk_stanza_type(s) == MK_TYPE_GROUPCHAT) &&
+		HOLDS(r->body, body == NULL, body != NULL && !has_text, has_text) &&
+		HOLDS(r->hint, mk_elem_child(e, "store", NS_HINTS) != NULL,
+			mk_elem_child(e, "no-store", NS_HINTS) != NULL) &&
+		HOLDS(r->jingle, is_call, !is_call) &&
+		HOLDS(r->user_status, event == USER_ACTIVE || event == USER_INACTIVE,
+			event == USER_OFFLINE) &&
+		HOLDS(r->client_state, event == USER_ACTIVE, event == USER_INACTIVE);
 }
 
 static bool has_content(const struct mk_elem *message, enum rule_action action)
