@@ -7,6 +7,7 @@
  */
 #include "json.h"
 #include "operation.h"
+#include "../lib/extra-fields/extra_fields.h"
 
 #include <meerkat/running.h>
 #include <strings.h>
@@ -19,6 +20,7 @@ struct rest {
 	struct { struct mk_str name; const char *value; } parameter[PARAMETERS];       /* of the path */
 	size_t n;
 	struct mk_json *body, *variables;      /* until the operation starts    */
+	const char *used;              /* the names that were looked up in body */
 	bool wants_no_rows;
 };
 
@@ -44,6 +46,8 @@ static void respond_with(struct rest *r, int status, const char *type, struct mk
 	const struct mk_http *h = r->x->http;
 	struct mk_http_req *req = r->x->req;
 
+	if (status < 300)
+		extra_fields_warn(h, req, r->body, r->used);
 	mk_json_free(&r->body);
 	mk_json_free(&r->variables);
 	h->status(req, status);
@@ -229,11 +233,12 @@ static void messages(struct rest *r, const struct mk_json *result)
 
 /* ---- arguments ---------------------------------------------------------------------------- */
 
-static const char *given_text(const struct rest *r, const char *name)
+static const char *given_text(struct rest *r, const char *name)
 {
 	for (size_t k = 0; k < r->n; k++)
 		if (mk_str_eqz(r->parameter[k].name, name))
 			return r->parameter[k].value;
+	r->used = mk_arena_printf(r->x->r.arena, "%s %s", name, r->used);
 	return mk_json_text(mk_json_get(r->body, name), NULL);
 }
 
@@ -511,6 +516,7 @@ void admin_rest(struct run *x, bool is_administrator)
 	uint32_t method = x->http->method(x->req) == MK_HTTP_HEAD ? GET : x->http->method(x->req);
 
 	r->x = x;
+	r->used = "";
 	if (!is_administrator) {
 		fail(r, 403, "This API is for administrators");
 		return;

@@ -11,6 +11,7 @@
  */
 #include "http-api.h"
 #include "workarounds.h"
+#include "../lib/extra-fields/extra_fields.h"
 
 #include <stdio.h>
 
@@ -206,6 +207,8 @@ static void change(struct mk_inst *i, struct work *w, uint32_t method, const str
 	const struct mk_json *enabled = mk_json_get(body, "enabled");
 	const char *type = mk_json_text(mk_json_get(body, "host_type"), NULL);
 
+	extra_fields_warn(w->c.http, w->c.r, body, method == MK_HTTP_PATCH ? "enabled"
+		: method == MK_HTTP_PUT ? "host_type" : "host_type request");
 	w->success = w->is_mongooseim && method == MK_HTTP_DELETE &&
 		mk_json_bool(mk_json_get(body, "request"), false) ? 202 : 204;
 	if (method == MK_HTTP_PATCH && mk_json_type_of(enabled) != MK_JSON_BOOL) {

@@ -230,6 +230,14 @@ static bool take_field(void *arg, const char *name, const struct mk_json *v)
 	return t->why == NULL;
 }
 
+static bool has_only_texts(const struct mk_json *array)
+{
+	for (size_t k = 0; k < mk_json_count(array); k++)
+		if (mk_json_type_of(mk_json_at(array, k)) != MK_JSON_TEXT)
+			return false;
+	return true;
+}
+
 static bool take_member(void *arg, const char *key, const struct mk_json *value)
 {
 	struct taking *t = arg;
@@ -243,6 +251,8 @@ static bool take_member(void *arg, const char *key, const struct mk_json *value)
 		mk_json_each(value, take_field, t);
 		mk_json_put(t->x->args, key, copy_of(t->x->c.arena, t->lines));
 		mk_json_free(&t->lines);
+	} else if (mk_json_type_of(value) == MK_JSON_ARRAY && !has_only_texts(value)) {
+		t->why = mk_arena_printf(t->x->c.arena, "the array '%s' may contain only texts", key);
 	} else if (mk_json_type_of(value) != MK_JSON_NULL) {
 		copy = copy_of(t->x->c.arena, value);
 		if (copy != NULL)

@@ -1,5 +1,6 @@
 # Source files that several plugins are compiled with.
 EXTRA_DIST += plugins/lib/README.md plugins/lib/mariadb/README.md plugins/lib/sasl-mock/README.md
+EXTRA_DIST += plugins/lib/extra-fields/README.md plugins/lib/extra-fields/extra_fields.h
 EXTRA_DIST += plugins/lib/host-list/README.md plugins/lib/host-list/host_list.h
 
 include plugins/lib/as-account/Makefile.inc

@@ -154,7 +154,18 @@ static struct room *read_room(struct mk_cmd *c, struct mk_store *st, int *err)
 	return r;
 }
 
-struct json_fields { struct mk_elem *to; const char *bad; };
+/* `muc-light info` prints roomname as name. */
+static const char *field_named(const struct mk_inst *i, const char *name)
+{
+	const struct light_conf *conf = mk_inst_conf(i);
+
+	for (uint32_t k = 0; k < conf->fields.n; k++)
+		if (mk_streq(conf->fields.v[k].name, name))
+			return name;
+	return mk_streq(name, "name") ? "roomname" : name;
+}
+
+struct json_fields { const struct mk_inst *inst; struct mk_elem *to; const char *bad; };
 
 static bool add_json_field(void *arg, const char *key, const struct mk_json *value)
 {
@@ -165,15 +176,15 @@ static bool add_json_field(void *arg, const char *key, const struct mk_json *val
 	if (*key == '\0' || type == MK_JSON_NULL || type == MK_JSON_ARRAY || type == MK_JSON_OBJECT)
 		f->bad = key;
 	else
-		mk_elem_add_text(f->to, key, NULL,
+		mk_elem_add_text(f->to, field_named(f->inst, key), NULL,
 			type == MK_JSON_TEXT ? mk_strz(mk_json_text(value, "")) : mk_json_write(a, value));
 	mk_arena_free(&a);
 	return f->bad == NULL;
 }
 
-static int add_json_fields(struct mk_cmd *c, struct mk_elem *e, const char *text)
+static int add_json_fields(const struct mk_inst *i, struct mk_cmd *c, struct mk_elem *e, const char *text)
 {
-	struct json_fields f = { e, NULL };
+	struct json_fields f = { i, e, NULL };
 	struct mk_json *all = NULL;
 	int err = 0;
 
@@ -188,14 +199,14 @@ static int add_json_fields(struct mk_cmd *c, struct mk_elem *e, const char *text
 
 /* Lines of FIELD=VALUE or a JSON object,
  * as an element of the store's arena; NULL: there are none, or *err is set. */
-static struct mk_elem *read_fields(struct mk_cmd *c, struct mk_store *st, int *err)
+static struct mk_elem *read_fields(const struct mk_inst *i, struct mk_cmd *c, struct mk_store *st, int *err)
 {
 	const char *words = mk_cmd_arg(c, "fields");
 	struct mk_elem *e = mk_elem_new(mk_store_arena(st), "configuration", NS_CONFIG);
 
 	*err = 0;
 	if (words != NULL && *words == '{') {
-		*err = add_json_fields(c, e, words);
+		*err = add_json_fields(i, c, e, words);
 		words = NULL;
 	}
 	while (words != NULL && *words != '\0') {
@@ -205,7 +216,7 @@ static struct mk_elem *read_fields(struct mk_cmd *c, struct mk_store *st, int *e
 				(int)n, words);
 			return NULL;
 		}
-		mk_elem_add_text(e, mk_arena_strndup(mk_store_arena(st), words, name), NULL,
+		mk_elem_add_text(e, field_named(i, mk_arena_strndup(mk_store_arena(st), words, name)), NULL,
 			(struct mk_str){ words + name + 1, n - name - 1 });
 		words += n + (words[n] == '\n');
 	}
@@ -391,7 +402,7 @@ COMMAND(config, "muc-light config", "GET /light-rooms/{room}/config; PATCH /ligh
 	struct mk_elem *all;
 	struct room *r;
 	int err;
-	const struct mk_elem *fields = read_fields(c, st, &err);
+	const struct mk_elem *fields = read_fields(i, c, st, &err);
 
 	if (err < 0)
 		return err;
@@ -423,7 +434,7 @@ COMMAND(create, "muc-light create", "POST /light-rooms", "Creates a room.", crea
 {
 	struct wish w;
 	int err;
-	const struct mk_elem *fields = read_fields(c, st, &err);
+	const struct mk_elem *fields = read_fields(i, c, st, &err);
 
 	if (err < 0)
 		return err;
@@ -532,7 +543,7 @@ MEMBER_COMMAND(configure, "muc-light configure", "PATCH /accounts/{user}/light-r
 	if (r == NULL)
 		return err;
 	room_unref(&r);
-	fields = read_fields(c, st, &err);
+	fields = read_fields(i, c, st, &err);
 	if (fields == NULL)
 		return err;
 	w = wish_of(c, CONFIGURE);

@@ -8,6 +8,7 @@
  * waits for the answer; what they share is freed by who lets go of it last.
  */
 #include "admin.h"
+#include "ctl_fields.h"
 #include "members.h"
 #include "placement.h"
 
@@ -616,98 +617,21 @@ COMMAND(role, "muc role", "PUT /rooms/{room}/occupants/{nick}/role",
 		mk_cmd_arg(c, "role"), NULL });
 }
 
-/* "moderatedroom" -> "muc#roomconfig_moderatedroom" */
-static const char *var_of(struct mk_arena *a, struct mk_str name)
-{
-	if (memchr(name.p, '#', name.n) != NULL)
-		return mk_arena_strndup(a, name.p, name.n);
-	if (mk_str_eqz(name, "maxhistoryfetch"))
-		return "muc#maxhistoryfetch";
-	if (mk_str_eqz(name, "members_by_default") || mk_str_eqz(name, "public_list") ||
-	    mk_str_eqz(name, "allow_query_users") || mk_str_eqz(name, "allow_private_messages"))
-		return mk_arena_strndup(a, name.p, name.n);
-	return mk_arena_printf(a, "muc#roomconfig_%.*s", (int)name.n, name.p);
-}
-
-struct json_fields { struct mk_arena *arena; struct mk_elem *form; const char *bad; };
-
-static bool add_json_value(struct mk_arena *a, struct mk_elem *field, const struct mk_json *v)
-{
-	enum mk_json_type type = mk_json_type_of(v);
-
-	if (type == MK_JSON_NULL || type == MK_JSON_ARRAY || type == MK_JSON_OBJECT)
-		return false;
-	mk_form_add_value(field, type == MK_JSON_TEXT ? mk_strz(mk_json_text(v, "")) : mk_json_write(a, v));
-	return true;
-}
-
-static bool add_json_field(void *arg, const char *key, const struct mk_json *v)
-{
-	struct json_fields *f = arg;
-	struct mk_elem *field = mk_form_add_field(f->form, var_of(f->arena, mk_strz(key)), NULL, NULL, NULL);
-	bool is_list = mk_json_type_of(v) == MK_JSON_ARRAY;
-
-	for (size_t k = 0; k < (is_list ? mk_json_count(v) : 1); k++)
-		if (!add_json_value(f->arena, field, is_list ? mk_json_at(v, k) : v))
-			f->bad = key;
-	return f->bad == NULL;
-}
-
-static int add_json_fields(struct mk_cmd *c, struct mk_arena *a, struct mk_elem *x, const char *text)
-{
-	struct json_fields f = { a, x, NULL };
-	struct mk_json *all = NULL;
-	int err = 0;
-
-	if (mk_json_read(mk_strz(text), NULL, &all) < 0)
-		return mk_cmd_fail(c, -MK_EINVAL, "the fields begin with '{', but are no JSON object");
-	mk_json_each(all, add_json_field, &f);
-	if (f.bad != NULL)
-		err = mk_cmd_fail(c, -MK_EINVAL, "the field '%s' needs a text, number or boolean, or a list "
-			"of them", f.bad);
-	mk_json_free(&all);
-	return err;
-}
-
-/* A JSON object or lines of FIELD=VALUE, as a form; a field that comes again has several values. */
-static int add_fields(struct mk_cmd *c, struct mk_arena *a, struct mk_elem *x, const char *words)
-{
-	struct mk_elem *field = NULL;
-	const char *before = "";
-
-	if (*words == '{')
-		return add_json_fields(c, a, x, words);
-	while (*words != '\0') {
-		size_t n = strcspn(words, "\n");
-		const char *is = memchr(words, '=', n), *var;
-		if (is == NULL || is == words)
-			return mk_cmd_fail(c, -MK_EINVAL, "'%.*s' must have the form FIELD=VALUE",
-				(int)n, words);
-		var = var_of(a, (struct mk_str){ words, (size_t)(is - words) });
-		if (field == NULL || !mk_streq(var, before))
-			field = mk_form_add_field(x, var, NULL, NULL, NULL);
-		mk_elem_add_text(field, "value", MK_NS_FORM,
-			(struct mk_str){ is + 1, (size_t)(words + n - is - 1) });
-		before = var;
-		words += n + (words[n] == '\n');
-	}
-	return 0;
-}
-
 static int configure(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st, const char *words)
 {
 	struct mk_elem *query = mk_elem_new(mk_store_arena(st), "query", NS_MUC_OWNER);
 	struct mk_elem *x = mk_form_add(query, "submit", FORM_CONFIG);
+	const struct config_limits limits = muc_limits(i);
 	const struct mk_elem *e;
 	int err;
 
-	err = add_fields(c, mk_store_arena(st), x, words);
+	err = fields_read(c, mk_store_arena(st), &limits, words, x);
 	return err < 0 ? err : ask(i, c, st, true, query, &e);
 }
 
 static const struct mk_arg config_args[] = { ROOM_ARG,
-	{ "fields", MK_ARG_WORDS, true, "FIELD=VALUE to set, with the field names of the room's "
-	  "form: moderatedroom=1; or a JSON object" }, { 0 } };
+	{ "fields", MK_ARG_WORDS, true, "FIELD=VALUE to set, with the names that this command or "
+	  "muc info shows: moderatedroom=1; or a JSON object" }, { 0 } };
 COMMAND(config, "muc config", "GET /rooms/{room}/config; PATCH /rooms/{room}/config",
 	"Shows the configuration of a room, or changes it.", config_args, .result = "[field, value, label]")
 {
@@ -765,16 +689,19 @@ static const struct mk_arg create_args[] = { ROOM_ARG,
 COMMAND(create, "muc create", "POST /rooms", "Creates a persistent room.", create_args)
 {
 	struct mk_elem *create = question(st, "create");
+	struct mk_elem *query = mk_elem_new(mk_store_arena(st), "query", NS_MUC_OWNER);
+	struct mk_elem *x = mk_form_add(query, "submit", FORM_CONFIG);
+	const struct config_limits limits = muc_limits(i);
 	const char *words = mk_cmd_arg(c, "fields");
 	const struct mk_elem *e;
 	int err;
 
-	if (words != NULL && (err = add_fields(c, mk_store_arena(st),
-			mk_elem_new(mk_store_arena(st), "x", MK_NS_FORM), words)) < 0)
+	if (words != NULL && ((err = fields_read(c, mk_store_arena(st), &limits, words, x)) < 0 ||
+	                      (err = fields_check_new(c, &limits, x)) < 0))
 		return err;            /* before anything is made                   */
 	mk_elem_set(create, "owner", mk_jid_full(mk_cmd_arg_jid(c, "owner")));
 	err = ask(i, c, st, true, create, &e);
-	return err < 0 || words == NULL || *words == '\0' ? err : configure(i, c, st, words);
+	return err < 0 || words == NULL || *words == '\0' ? err : ask(i, c, st, true, query, &e);
 }
 
 static const struct mk_arg destroy_args[] = { ROOM_ARG,

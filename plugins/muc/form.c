@@ -107,11 +107,39 @@ static const struct field fields[] = {
 /* MongooseIM's boolean for allowpm. */
 #define VAR_PRIVATE "allow_private_messages"
 
+static const char *lacking(unsigned needs, const struct config_limits *l)
+{
+	if ((needs & NEEDS_ARCHIVE) && !l->has_archive)
+		return "the plugin mam";
+	if ((needs & NEEDS_PUBLIC_LIST) && !l->has_public_list)
+		return "the workaround muc.public-list";
+	return (needs & NEEDS_EXTRA_FIELDS) && !l->has_extra_fields ? "the workaround muc.form" : NULL;
+}
+
 static bool is_offered(const struct field *f, const struct config_limits *l)
 {
-	return (l->has_archive || !(f->flags & NEEDS_ARCHIVE)) &&
-	       (l->has_public_list || !(f->flags & NEEDS_PUBLIC_LIST)) &&
-	       (l->has_extra_fields || !(f->flags & NEEDS_EXTRA_FIELDS));
+	return lacking(f->flags, l) == NULL;
+}
+
+static bool is_named(const char *var, const char *name)
+{
+	const char *prefix = strstr(var, ROOM("")) == var ? ROOM("") : "muc#";
+
+	return mk_streq(var, name) || (strstr(var, prefix) == var && mk_streq(var + strlen(prefix), name));
+}
+
+struct form_field form_find(const char *name, const struct config_limits *l)
+{
+	for (const struct field *f = fields; f < fields + FIELDS; f++)
+		if (is_named(f->var, name))
+			return (struct form_field){ f->var, lacking(f->flags, l),
+				.is_bool = f->kind == BOOL || f->kind == PROTECTED,
+				.is_list = f->kind == ROLES };
+	if (is_named(VAR_PRIVATE, name))
+		return (struct form_field){ VAR_PRIVATE, lacking(NEEDS_EXTRA_FIELDS, l), .is_bool = true };
+	if (is_named(VAR_ADMINS, name))
+		return (struct form_field){ VAR_ADMINS, .is_list = true };
+	return (struct form_field){ is_named(VAR_OWNERS, name) ? VAR_OWNERS : NULL, .is_list = true };
 }
 
 static char **text_of(const struct config *c, const struct field *f)

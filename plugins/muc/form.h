@@ -73,6 +73,14 @@ struct config_limits {
 	bool has_password_url;         /* a protected room needs no password of its own */
 };
 
+struct form_field {
+	const char *var;               /* NULL: there is no such field          */
+	const char *lacks;             /* what it needs to take effect, or NULL */
+	bool is_bool, is_list;
+};
+/* name may leave out "muc#roomconfig_" or "muc#". */
+struct form_field form_find(const char *name, const struct config_limits *l);
+
 /* A list of addresses in a form (roomadmins, roomowners); in the arena. */
 struct form_jids {
 	bool is_given;

@@ -76,13 +76,27 @@ static int run_show(struct mk_inst *i, struct mk_cmd *cmd, struct mk_store *st)
 	return 0;
 }
 
+static bool is_option(struct mk_arena *a, const char *name)
+{
+	const struct mk_str value = MK_STR("");
+	struct config scratch;
+
+	config_init(&scratch, false);
+	return config_set(&scratch, a, mk_strz(name), &value, 1) != -MK_ENOENT;
+}
+
 static int run_set(struct mk_inst *i, struct mk_cmd *cmd, struct mk_store *st)
 {
-	const struct mk_pubsub_option option = { mk_cmd_arg(cmd, "option"), mk_cmd_arg(cmd, "value") };
+	const char *name = mk_cmd_arg(cmd, "option");
+	size_t prefix = strstr(name, "pubsub#") == name ? strlen("pubsub#") : 0;
+	const struct mk_pubsub_option option = { name + prefix, mk_cmd_arg(cmd, "value") };
 	const struct wish w = { .options = &option, .n = 1 };
 	struct call c;
 	int err = begin(i, cmd, st, &c);
 
+	if (err == 0 && !is_option(c.arena, option.name))
+		return mk_cmd_fail(cmd, -MK_EINVAL, "a node has no option '%s'; 'pubsub show' lists them",
+			name);
 	return err < 0 ? err : tell(cmd, &c, node_configure(&c, mk_cmd_arg(cmd, "node"), &w));
 }
 
