@@ -961,6 +961,6 @@ Component "socks.a.test" "proxy65"
   proxy65_acl = { "%s" }"""
     config("prosody.cfg.lua", source % ("", "ann@a.test")).has(
         "path: /files, folder: /srv, hosts: [ a.test ]", "path: /conversejs", "kind: proxy65, port: 5000",
-        "allow: [ ann@a.test ], host: socks.@HOST@").passes_check()
+        "allow: [ ann@a.test ], host: socks.@HOST@, address: socks.a.test").passes_check()
     made = config("prosody.cfg.lua", source % ('"http_authentication"', "ann@a.test/desk"))
     made.lacks("static", "proxy65").reports(CLOSED, "http_files", "proxy65")

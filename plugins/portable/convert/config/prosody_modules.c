@@ -541,8 +541,11 @@ void prosody_take_component(const char *name, struct node *section)
 		h = h->next;
 	if (is(peek_text(module), "proxy65") && take(module)) {
 		read_proxy65(h, section);
-		if (peek(result.plugins, "proxy65") != NULL)
-			set_service_address(h, plugin(h, "proxy65"), name);
+		if (peek(result.plugins, "proxy65") == NULL)
+			return;
+		set_service_address(h, plugin(h, "proxy65"), name);
+		/* Without proxy65_address, Prosody sends clients to the component's name. */
+		set(plugin(h, "proxy65"), "address", name);
 		return;
 	}
 	if (m == components + COUNT(components) || peek(peek(h->plugins, m->ours), "host") != NULL ||
