@@ -19,6 +19,7 @@
 #include "conf/value.h"
 #include "base/redact.h"
 #include "conf/staged.h"
+#include "conf/syntax.h"
 #include "base/ban.h"
 
 #define SECRET_MAX 65536               /* bytes of a secret's file          */
@@ -88,6 +89,11 @@ const char *mk_conf_path(const struct mk_node *n, const char *text,
 static const char *kind_text(const struct mk_node *n)
 {
 	return n->kind == MK_NODE_LIST ? "a list" : n->kind == MK_NODE_MAP ? "a section" : "a word";
+}
+
+static bool has_words(const struct mk_conf_item *it)
+{
+	return it->range != NULL && !mk_conf_has_syntax(it);
 }
 
 /* "a, b, c" of "a|b|c". */
@@ -279,7 +285,7 @@ static int set_text(struct fill *f, const struct mk_conf_item *it, const struct 
 {
 	const char *z;
 
-	if (it->type == MK_CONF_STRING && it->range != NULL && mk_conf_word(it->range, text) < 0)
+	if (it->type == MK_CONF_STRING && has_words(it) && mk_conf_word(it->range, text) < 0)
 		return not_a_word(f, it, n, text);
 	if (it->type == MK_CONF_ADDR && *text != '\0' &&
 	    !mk_conf_is_addr(text, !mk_streq(it->range, "address"))) {
@@ -294,7 +300,7 @@ static int set_text(struct fill *f, const struct mk_conf_item *it, const struct 
 		if (z == text)
 			z = mk_arena_strdup(f->arena, text);
 	} else {
-		z = mk_arena_strdup(f->arena, text);
+		z = mk_conf_normal(it, text, f->arena);
 	}
 	memcpy(field, &z, sizeof z);
 	return 0;
@@ -442,6 +448,8 @@ static int set_list(struct fill *f, const struct mk_conf_item *it, const struct 
 		v[count] = mk_arena_strndup(f->arena, w.p, w.n);
 		if (w.n == 0)
 			r = refuse(f, it, c, "an entry of the list is empty");
+		else if (mk_conf_has_syntax(it))
+			v[count] = mk_conf_normal(it, v[count], f->arena);
 		else if (it->range != NULL && mk_conf_word(it->range, v[count]) < 0)
 			r = not_a_word(f, it, c, v[count]);
 		count++;
@@ -480,7 +488,7 @@ static int set_map(struct fill *f, const struct mk_conf_item *it, const struct m
 		const char *where = mk_arena_printf(f->arena, "%s.%s.%s", f->where, it->key, c->key);
 		if (mk_conf_fill(s, c, where, f->arena, f->d, values) < 0)
 			r = -MK_EINVAL;
-		*v = (struct mk_conf_entry){ mk_arena_strdup(f->arena, c->key), values };
+		*v = (struct mk_conf_entry){ mk_conf_normal(it, c->key, f->arena), values };
 	}
 	if (r == 0)
 		memcpy(field, &m, sizeof m);
@@ -595,7 +603,7 @@ int mk_conf_fill_also(const struct mk_conf_schema *schema, const char *const *al
 			bool words = it->type == MK_CONF_ENUM || it->type == MK_CONF_STRING;
 			bool range = it->type == MK_CONF_INT || it->type == MK_CONF_DURATION ||
 				it->type == MK_CONF_SIZE;
-			r = refuse(&f, it, node, "is required (%s%s%s)", words && it->range != NULL
+			r = refuse(&f, it, node, "is required (%s%s%s)", words && has_words(it)
 			           ? listed(it->range, arena) : mk_conf_type_text(it->type),
 			           range && it->range != NULL ? ", " : "",
 			           range && it->range != NULL ? it->range : "");

@@ -76,6 +76,43 @@ const struct mk_node *mk_node_find(const struct mk_node *const *sorted, size_t n
 
 /* ---- messages ---------------------------------------------------------------- */
 
+const struct mk_lookalike *mk_lookalike(const char *p, size_t n)
+{
+	static const struct mk_lookalike all[] = {
+		{ "\xc2\xa0", "a no-break space (U+00A0); type an ordinary one", true },
+		{ "\xe2\x80\xaf", "a narrow no-break space (U+202F); type an ordinary one", true },
+		{ "\xe2\x80\x8b", "an invisible space (U+200B); delete it", true },
+		{ "\xe2\x80\x82", "a wide space (U+2002); type an ordinary one", true },
+		{ "\xe2\x80\x83", "a wide space (U+2003); type an ordinary one", true },
+		{ "\xe3\x80\x80", "a wide space (U+3000); type an ordinary one", true },
+		{ "\xe2\x80\x93", "a dash (U+2013); type '-'", false },
+		{ "\xe2\x80\x94", "a dash (U+2014); type '-'", false },
+		{ "\xef\xbc\x9a", "a wide colon (U+FF1A); type ':'", false },
+		{ "\xe2\x80\x9c", "a typographic quote (U+201C); type '\"'", false },
+		{ "\xe2\x80\x9d", "a typographic quote (U+201D); type '\"'", false },
+		{ "\xe2\x80\x9e", "a typographic quote (U+201E); type '\"'", false },
+		{ "\xe2\x80\x98", "a typographic quote (U+2018); type \"'\"", false },
+		{ "\xe2\x80\x99", "a typographic quote (U+2019); type \"'\"", false },
+	};
+
+	if (n == 0 || (unsigned char)*p < 0x80)
+		return NULL;
+	for (size_t i = 0; i < sizeof all / sizeof *all; i++)
+		if (strlen(all[i].bytes) <= n && memcmp(p, all[i].bytes, strlen(all[i].bytes)) == 0)
+			return &all[i];
+	return NULL;
+}
+
+const char *mk_lookalike_in(struct mk_str text)
+{
+	for (size_t i = 0; i < text.n; i++) {
+		const struct mk_lookalike *l = mk_lookalike(text.p + i, text.n - i);
+		if (l != NULL)
+			return l->what;
+	}
+	return NULL;
+}
+
 static bool begin(struct mk_diag *d)
 {
 	if (d == NULL)
@@ -125,7 +162,14 @@ void mk_diag_vsetting(struct mk_diag *d, const struct mk_node *n, const char *wh
 	place(d, n);
 	mk_buf_printf(&d->text, "setting '%s%s%s': ", where,
 	              *where != '\0' && key != NULL ? "." : "", key != NULL ? key : "");
+	size_t from = d->text.n;
 	mk_buf_vprintf(&d->text, fmt, ap);
+	/* The value that the message quotes would look right. */
+	const char *lookalike = mk_lookalike_in((struct mk_str){ d->text.p + from, d->text.n - from });
+	if (lookalike == NULL && n != NULL && n->kind == MK_NODE_SCALAR && !n->is_secret)
+		lookalike = mk_lookalike_in(mk_strz(n->text));
+	if (lookalike != NULL)
+		mk_buf_printf(&d->text, " (it contains %s)", lookalike);
 	mk_buf_addc(&d->text, '\n');
 }
 

@@ -54,4 +54,11 @@ void mk_diag_fini(struct mk_diag *d);
  * NULL. */
 const char *mk_nearest(const char *w, const char *const *words);
 
+/* Characters that look right, and come from web pages and word processors. */
+struct mk_lookalike { const char *bytes, *what; bool is_space; };
+/* The one at p, or NULL. */
+const struct mk_lookalike *mk_lookalike(const char *p, size_t n);
+/* The description of the first one in text, or NULL. */
+const char *mk_lookalike_in(struct mk_str text);
+
 #endif

@@ -8,6 +8,7 @@
 
 #include <meerkat/jid.h>
 #include "base/redact.h"
+#include "conf/syntax.h"
 #include "base/ban.h"
 
 struct unit { const char *name; int64_t size; };
@@ -77,17 +78,26 @@ static bool looks_secret(const char *key, const char *text)
 		(mk_streq(key, "program") && strpbrk(text, " \t") != NULL);
 }
 
-struct search { const char *plugin, *key, *text; bool is_secret, is_written; };
+static bool is_spelling_of(const struct mk_conf_item *it, const char *written, const char *value)
+{
+	struct mk_arena *a = mk_arena_new();
+	bool is_same = mk_streq(mk_conf_normal(it, written, a), value);
+
+	mk_arena_free(&a);
+	return is_same;
+}
+
+struct search { const struct mk_conf_item *item; const char *plugin, *text; bool is_secret, is_written; };
 enum depth { OUTSIDE, IN_PLUGIN, IN_SETTING };
 
 /* Looks at each place where the configuration has this setting of the plugin. */
 static void search_tree(struct search *x, const struct mk_node *n, enum depth depth)
 {
-	if (depth != IN_SETTING && mk_streq(n->key, depth == OUTSIDE ? x->plugin : x->key))
+	if (depth != IN_SETTING && mk_streq(n->key, depth == OUTSIDE ? x->plugin : x->item->key))
 		depth = depth == OUTSIDE ? IN_PLUGIN : IN_SETTING;
 	if (depth == IN_SETTING && n->kind == MK_NODE_SCALAR) {
 		x->is_secret |= n->is_secret;
-		x->is_written |= mk_streq(n->text, x->text);
+		x->is_written |= is_spelling_of(x->item, n->text, x->text);
 	}
 	for (const struct mk_node *child = n->first; child != NULL; child = child->next)
 		search_tree(x, child, depth);
@@ -95,7 +105,7 @@ static void search_tree(struct search *x, const struct mk_node *n, enum depth de
 
 static bool may_be_secret(const struct mk_conf_shower *s, const struct mk_conf_item *it, const char *text)
 {
-	struct search x = { .plugin = s->plugin, .key = it->key, .text = text };
+	struct search x = { .plugin = s->plugin, .item = it, .text = text };
 
 	if (it->type == MK_CONF_SECRET)
 		return true;

@@ -62,36 +62,6 @@ static yaml_mark_t mark_of(const struct reader *r, size_t offset)
 	return m;
 }
 
-/* Characters that look right, and come from web pages and word processors. */
-struct lookalike { const char *bytes, *what; bool is_space; };
-
-static const struct lookalike *lookalike(const char *p, size_t n)
-{
-	static const struct lookalike all[] = {
-		{ "\xc2\xa0", "a no-break space (U+00A0); type an ordinary one", true },
-		{ "\xe2\x80\xaf", "a narrow no-break space (U+202F); type an ordinary one", true },
-		{ "\xe2\x80\x8b", "an invisible space (U+200B); delete it", true },
-		{ "\xe2\x80\x82", "a wide space (U+2002); type an ordinary one", true },
-		{ "\xe2\x80\x83", "a wide space (U+2003); type an ordinary one", true },
-		{ "\xe3\x80\x80", "a wide space (U+3000); type an ordinary one", true },
-		{ "\xe2\x80\x93", "a dash (U+2013); type '-'", false },
-		{ "\xe2\x80\x94", "a dash (U+2014); type '-'", false },
-		{ "\xef\xbc\x9a", "a wide colon (U+FF1A); type ':'", false },
-		{ "\xe2\x80\x9c", "a typographic quote (U+201C); type '\"'", false },
-		{ "\xe2\x80\x9d", "a typographic quote (U+201D); type '\"'", false },
-		{ "\xe2\x80\x9e", "a typographic quote (U+201E); type '\"'", false },
-		{ "\xe2\x80\x98", "a typographic quote (U+2018); type \"'\"", false },
-		{ "\xe2\x80\x99", "a typographic quote (U+2019); type \"'\"", false },
-	};
-
-	if (n == 0 || (unsigned char)*p < 0x80)
-		return NULL;
-	for (size_t i = 0; i < sizeof all / sizeof *all; i++)
-		if (strlen(all[i].bytes) <= n && memcmp(p, all[i].bytes, strlen(all[i].bytes)) == 0)
-			return &all[i];
-	return NULL;
-}
-
 /*
  * Without quotes, a name never holds a look-alike. A value may, as it may be a text for
  * people; but not where YAML would skip a space or end a name.
@@ -106,7 +76,7 @@ static void lookalikes_refused(struct reader *r, const struct mk_node *n,
 	if (e->data.scalar.style != YAML_PLAIN_SCALAR_STYLE)
 		return;
 	for (size_t i = 0; i < len; i++) {
-		const struct lookalike *l = lookalike(text + i, len - i);
+		const struct mk_lookalike *l = mk_lookalike(text + i, len - i);
 		if (l != NULL && (is_key || i == 0 || (l->is_space && (text[i - 1] == ':' ||
 		    i + strlen(l->bytes) == len)))) {
 			mk_diag_at(r->d, &at, "here is %s", l->what);
@@ -117,17 +87,18 @@ static void lookalikes_refused(struct reader *r, const struct mk_node *n,
 	}
 }
 
-/* The last look-alike before m, if it is near: libyaml may notice it a line later. */
+/* The last look-alike before m, if it is near: libyaml may notice it a line later, or at the next key. */
 static const char *hint_of_lookalike(const struct reader *r, yaml_mark_t m)
 {
 	const char *p = r->text.p, *end = p + r->text.n;
-	const struct lookalike *found = NULL;
+	const struct mk_lookalike *found = NULL;
 	size_t line = 0, column = 0, at_line = 0, at_column = 0;
 	bool in_comment = false;
 
 	for (; p < end && line <= m.line; p++) {
-		const struct lookalike *l = in_comment ? NULL : lookalike(p, (size_t)(end - p));
-		if (l != NULL && line + 1 >= m.line) {
+		const struct mk_lookalike *l = in_comment ? NULL : mk_lookalike(p, (size_t)(end - p));
+		if (l != NULL && (line + 1 >= m.line ||
+		    (r->yaml.error == YAML_SCANNER_ERROR && line == r->yaml.context_mark.line))) {
 			found = l;
 			at_line = line;
 			at_column = column;

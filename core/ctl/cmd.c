@@ -265,7 +265,9 @@ json_t *mk_cmd_end(struct mk_cmd *c)
 
 const char *mk_cmd_arg(const struct mk_cmd *c, const char *name)
 {
-	return json_string_value(json_object_get(c->args, name));
+	const struct mk_jid *j = mk_cmd_arg_jid(c, name);
+
+	return j != NULL ? mk_jid_full(j) : json_string_value(json_object_get(c->args, name));
 }
 
 int64_t mk_cmd_arg_int(const struct mk_cmd *c, const char *name, int64_t dflt)

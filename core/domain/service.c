@@ -12,6 +12,7 @@
 #include "plugin/workaround.h"
 #include "store/cursor.h"
 #include "store/inner.h"
+#include "jid/prep.h"
 #include "base/ban.h"
 
 const char *mk_domain_type(const struct mk_jid *j)
@@ -97,10 +98,20 @@ enum mk_store_status mk_expire_older(struct mk_inst *i, struct mk_store *st, con
 	return s;
 }
 
+/* The name may come from an HTTP request, in its xn-- form. */
+static const struct mk_domain *domain_in_any_spelling(struct mk_str name)
+{
+	const struct mk_domain *d = mk_domain_find(name.p, name.n);
+	char normal[MK_JID_PART_MAX];
+	int n = d == NULL ? mk_prep_domain(name, normal) : 0;
+
+	return n > 0 ? mk_domain_find(normal, (size_t)n) : d;
+}
+
 void mk_service_each(struct mk_inst *i, struct mk_str domain, const char *name,
 	unsigned version, bool (*fn)(struct mk_inst *giver, const void *fns, void *arg), void *arg)
 {
-	const struct mk_domain *dom = domain.n != 0 ? mk_domain_find(domain.p, domain.n) : NULL;
+	const struct mk_domain *dom = domain.n != 0 ? domain_in_any_spelling(domain) : NULL;
 	const struct mk_dispatch *d = mk_dispatch(dom != NULL ? dom->type : mk_global_type);
 
 	(void)i;

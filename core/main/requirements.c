@@ -3,13 +3,17 @@
  */
 #include "main/requirements.h"
 
+#include <meerkat/transport.h>
 #include "base/memory.h"
 #include "check/address.h"
+#include "conf/core.h"
 #include "conf/fill.h"
 #include "conf/ignored.h"
 #include "conf/listener.h"
+#include "conf/syntax.h"
 #include "main/inside.h"
 #include "plugin/implicit.h"
+#include "stream/stream.h"
 #include "base/ban.h"
 
 struct mk_requirements {
@@ -147,6 +151,36 @@ static const char *first_type_with(const struct mk_config *c, const char *plugin
 	return c->types[t].name;
 }
 
+static void report_fault(void *arg, const struct mk_node *at, const char *text, const char *advice)
+{
+	struct mk_check *report = arg;
+
+	mk_check_report(report, MK_CHECK_WARNING, "config",
+		mk_arena_printf(report->arena, "%s:%d", at->file, at->line), advice, "%s", text);
+}
+
+static void check_syntax(const struct mk_conf_schema *schema, const void *values, const struct mk_node *node,
+	const char *where, struct mk_check *report)
+{
+	const struct mk_conf_faults faults = { report_fault, report, report->arena };
+
+	if (schema != NULL)
+		mk_conf_find_faults(&faults, schema, values, node, where);
+}
+
+static void check_listener(const struct mk_config_listener *l, struct mk_check *report)
+{
+	const struct mk_module *m = l->own != NULL ? mk_module_find(l->kind) : NULL;
+	const struct mk_transport *t = m != NULL ? mk_plugin_transport(m->plugin) : NULL;
+
+	if (t == NULL || t->conf == NULL)
+		return;
+	void *values = mk_arena_alloc(report->arena, t->conf->struct_size);
+
+	if (mk_conf_fill(t->conf, l->own, l->kind, report->arena, NULL, values) == 0)
+		check_syntax(t->conf, values, l->own, "listeners[]", report);
+}
+
 static void check_plugin(const struct mk_config *c, const char *type, const struct mk_module *m,
 	struct mk_check *report)
 {
@@ -157,16 +191,18 @@ static void check_plugin(const struct mk_config *c, const char *type, const stru
 	struct mk_arena *arena;
 	void *conf = NULL;
 
-	if (checks == NULL || checks->requirements == NULL ||
-	    (is_global(p) && !mk_streq(type, first_type_with(c, p->name))))
+	if (is_global(p) && !mk_streq(type, first_type_with(c, p->name)))
 		return;
 	settings = mk_plugin_settings(c, m, type, &r.type);
 	r.node = mk_node_get(mk_node_get(mk_type_conf(c, r.type)->node, "plugins"), p->name);
 	arena = mk_arena_new();
 	if (p->conf != NULL)
 		conf = mk_arena_alloc(arena, p->conf->struct_size);
-	if (p->conf == NULL || mk_conf_fill(p->conf, settings, p->name, arena, NULL, conf) == 0)
-		checks->requirements(&r, conf);
+	if (p->conf == NULL || mk_conf_fill(p->conf, settings, p->name, arena, NULL, conf) == 0) {
+		check_syntax(p->conf, conf, settings, p->name, report);
+		if (checks != NULL && checks->requirements != NULL)
+			checks->requirements(&r, conf);
+	}
 	mk_arena_free(&arena);
 }
 
@@ -245,6 +281,10 @@ void mk_requirements_report(const struct mk_config *c, struct mk_check *report)
 	check_memory_limit(c, report);
 	check_always_on(c, report);
 	check_plugins(c, report);
+	for (size_t k = 0; k < c->listener_count; k++)
+		check_listener(&c->listeners[k], report);
+	check_syntax(&mk_cluster_schema, &c->cluster, mk_node_get(c->root, "cluster"), "cluster", report);
+	check_syntax(&mk_check_schema, c, mk_node_get(c->root, "check"), "check", report);
 	mk_config_each_ignored(c, report_ignored, report);
 }
 

@@ -27,7 +27,7 @@ static const struct mk_conf_item items[] = {
 	MK_CONF_LST(S, names, NULL, NULL,
 		"Names besides the domains and their services: chat.example.org, or www.@HOST@ for each "
 		"domain. Wildcards need dns-01."),
-	MK_CONF_LST(S, exclude, NULL, NULL,
+	MK_CONF_LST(S, exclude, NULL, MK_SYNTAX_HOST_PATTERN,
 		"Domains and services that get no certificate from the CA: example.org, *.example.org, "
 		"pubsub.@HOST@."),
 	MK_CONF_B(S, reuse_key, "yes",

@@ -19,9 +19,9 @@
 struct admin_conf { struct mk_conf_list administrators, domain_administrators; };
 
 static const struct mk_conf_item items[] = {
-	MK_CONF_LST(struct admin_conf, administrators, NULL, NULL,
+	MK_CONF_LST(struct admin_conf, administrators, NULL, MK_SYNTAX_ADDRESS,
 		"Bare JIDs of accounts that may do everything on this server."),
-	MK_CONF_LST(struct admin_conf, domain_administrators, NULL, NULL,
+	MK_CONF_LST(struct admin_conf, domain_administrators, NULL, MK_SYNTAX_ADDRESS,
 		"Bare JIDs of accounts that administer their own domain."),
 	{ 0 }
 };

@@ -26,7 +26,7 @@ static const struct mk_conf_item items[] = {
 		"What becomes of messages from strangers."),
 	MK_CONF_E(struct antispam_conf, requests, "allow", POLICIES,
 		"What becomes of strangers' requests to see a user's presence."),
-	MK_CONF_LST(struct antispam_conf, blocked, NULL, NULL,
+	MK_CONF_LST(struct antispam_conf, blocked, NULL, MK_SYNTAX_ADDRESS,
 		"Domains and addresses from which no user gets anything."),
 	MK_CONF_I(struct antispam_conf, rate, "20", "0..100000",
 		"Messages and requests that one stranger may send in a minute to all users; 0 = any number."),
@@ -39,7 +39,7 @@ static const struct mk_conf_item items[] = {
 		"How many of these lists must have a stranger, or his domain, to keep him out."),
 	MK_CONF_FIELD(struct antispam_conf, subscriber, const struct mk_jid *, MK_CONF_JID, 0, NULL, NULL,
 		"An address of this server that no user has. It subscribes to these lists."),
-	MK_CONF_LST(struct antispam_conf, rooms, NULL, NULL,
+	MK_CONF_LST(struct antispam_conf, rooms, NULL, MK_SYNTAX_ADDRESS,
 		"Rooms that nobody enters who is blocked, or on these lists: conference.example.org, "
 		"lobby@conference.example.org, or all."),
 	{ 0 }
@@ -439,17 +439,13 @@ static int check_lists(const struct mk_conf_view *v, struct mk_diag *d, const st
 	return 0;
 }
 
-/* Entries are compared as strings, so they must be in canonical form. */
 static int check_addresses(const struct mk_conf_view *v, struct mk_diag *d, const char *key,
 	const struct mk_conf_list *l)
 {
 	for (uint32_t k = 0; k < l->n; k++) {
 		struct mk_jid *j = NULL;
-		bool is_prepared = mk_jid_parsez(l->v[k], &j) == 0 && mk_jid_is_bare(j) &&
-		                   strcmp(mk_jid_full(j), l->v[k]) == 0;
-		if (!is_prepared) {
-			mk_conf_refuse(v, d, key, "\"%s\" is not a domain or an address%s%s", l->v[k],
-				j != NULL ? "; write " : "", j != NULL ? mk_jid_full(j) : "");
+		if (mk_jid_parsez(l->v[k], &j) < 0 || !mk_jid_is_bare(j)) {
+			mk_conf_refuse(v, d, key, "\"%s\" is not a domain or an address", l->v[k]);
 			mk_jid_unref(&j);
 			return -MK_EINVAL;
 		}

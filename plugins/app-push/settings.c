@@ -52,7 +52,7 @@ static const struct mk_conf_schema entry_schemas[WAYS] = { MK_CONF_SCHEMA(struct
 	NULL, doc, &entry_schemas[way] }
 
 static const struct mk_conf_item items[] = {
-	MK_CONF_LST(struct settings, hosts, "pubsub.@HOST@, push.@HOST@", NULL,
+	MK_CONF_LST(struct settings, hosts, "pubsub.@HOST@, push.@HOST@", MK_SYNTAX_DOMAIN,
 		"The addresses that apps name when they enable push; @HOST@ is the user's domain. They need "
 		"not exist, and other plugins may have them."),
 	APPS("apns", WAY_APNS, "Apps that Apple notifies, by their bundle ids."),
@@ -79,9 +79,8 @@ static bool is_host(const char *text)
 		return true;
 	if (strchr(text, '@') != NULL || mk_jid_parsez(text, &j) < 0)
 		return false;
-	bool is_prepared = strcmp(mk_jid_full(j), text) == 0;
 	mk_jid_unref(&j);
-	return is_prepared;
+	return true;
 }
 
 /* NULL, or the rest of a sentence that begins with the URL. */
@@ -138,7 +137,7 @@ int settings_check(const struct mk_conf_view *v, struct mk_diag *d)
 	for (uint32_t k = 0; k < c->hosts.n; k++) {
 		if (is_host(c->hosts.v[k]))
 			continue;
-		mk_conf_refuse(v, d, "hosts", "%s: expected a domain in lower case, or LABEL.@HOST@",
+		mk_conf_refuse(v, d, "hosts", "%s: expected a domain, or LABEL.@HOST@",
 			c->hosts.v[k]);
 		r = -MK_EINVAL;
 	}

@@ -12,7 +12,7 @@
 
 struct defaults_conf { struct mk_conf_list defaults; };
 static const struct mk_conf_item items[] = {
-	MK_CONF_LST(struct defaults_conf, defaults, NULL, NULL,
+	MK_CONF_LST(struct defaults_conf, defaults, NULL, MK_SYNTAX_ADDRESS,
 		"Rooms for which each account gets a bookmark with autojoin, once. " HOST " at the end "
 		"stands for the account's domain."),
 	{ 0 }

@@ -88,7 +88,7 @@ static void on_lost(struct mk_inst *i, const struct mk_http *h, struct mk_http_r
 static const struct mk_conf_item items[] = {
 	MK_CONF_FIELD(struct settings, path, const char *, MK_CONF_STRING, 0, "/http-bind", NULL,
 		"Path for requests, on each http listener whose routes include bosh."),
-	MK_CONF_LST(struct settings, origins, "", NULL,
+	MK_CONF_LST(struct settings, origins, "", MK_SYNTAX_ORIGIN,
 		"Sites whose scripts may connect (https://web.example.org); empty is any."),
 	MK_CONF_LST(struct settings, host_types, "*", NULL,
 		"Host types whose clients may use BOSH; * is all. Others get host-unknown."),

@@ -6,12 +6,13 @@
  */
 #include "client-api.h"
 #include "workarounds.h"
+#include "../lib/extra-fields/extra_fields.h"
 
 #include <meerkat/check.h>
 #include <strings.h>
 
 static const struct mk_conf_item items[] = {
-	MK_CONF_STR(struct client_conf, rooms, "muclight.@HOST@",
+	MK_CONF_STR_AS(struct client_conf, rooms, "muclight.@HOST@", MK_SYNTAX_DOMAIN,
 		"Address of the service for rooms (plugin muc-light); @HOST@ is the account's domain."),
 	SSE_MAX_STREAMS(struct client_conf),
 	{ 0 }
@@ -154,27 +155,27 @@ struct resource {
 	const char *path;              /* {} stands for a segment               */
 	uint32_t method;
 	enum what what;                /* is the first {}                       */
-	bool needs_body;
+	const char *fields;            /* of its body; NULL: it has none        */
 	void (*fn)(struct ask *a);
 };
 static const struct resource resources[] = {
-	{ "messages", MK_HTTP_POST, NOBODY, true, messages_send },
-	{ "messages", MK_HTTP_GET, NOBODY, false, messages_list },
-	{ "messages/{}", MK_HTTP_GET, PERSON, false, messages_list },
-	{ "rooms", MK_HTTP_POST, NOBODY, true, rooms_create },
-	{ "rooms", MK_HTTP_GET, NOBODY, false, rooms_list },
-	{ "rooms/{}", MK_HTTP_GET, ROOM, false, room_show },
-	{ "rooms/{}", MK_HTTP_PUT, ROOM, true, room_create },
-	{ "rooms/{}/config", MK_HTTP_PUT, ROOM, true, room_config },
-	{ "rooms/{}/users", MK_HTTP_POST, ROOM, true, room_add },
-	{ "rooms/{}/users/{}", MK_HTTP_DELETE, ROOM, false, room_remove },
-	{ "rooms/{}/messages", MK_HTTP_POST, ROOM, true, room_say },
-	{ "rooms/{}/messages", MK_HTTP_GET, ROOM, false, room_messages },
-	{ "contacts", MK_HTTP_GET, NOBODY, false, contacts_list },
-	{ "contacts", MK_HTTP_POST, NOBODY, true, contacts_add },
-	{ "contacts", MK_HTTP_DELETE, NOBODY, true, contacts_remove },
-	{ "contacts/{}", MK_HTTP_PUT, PERSON, true, contact_change },
-	{ "contacts/{}", MK_HTTP_DELETE, PERSON, false, contact_remove },
+	{ "messages", MK_HTTP_POST, NOBODY, "to body", messages_send },
+	{ "messages", MK_HTTP_GET, NOBODY, NULL, messages_list },
+	{ "messages/{}", MK_HTTP_GET, PERSON, NULL, messages_list },
+	{ "rooms", MK_HTTP_POST, NOBODY, "name subject", rooms_create },
+	{ "rooms", MK_HTTP_GET, NOBODY, NULL, rooms_list },
+	{ "rooms/{}", MK_HTTP_GET, ROOM, NULL, room_show },
+	{ "rooms/{}", MK_HTTP_PUT, ROOM, "name subject", room_create },
+	{ "rooms/{}/config", MK_HTTP_PUT, ROOM, "name subject", room_config },
+	{ "rooms/{}/users", MK_HTTP_POST, ROOM, "user", room_add },
+	{ "rooms/{}/users/{}", MK_HTTP_DELETE, ROOM, NULL, room_remove },
+	{ "rooms/{}/messages", MK_HTTP_POST, ROOM, "body chat_marker markable", room_say },
+	{ "rooms/{}/messages", MK_HTTP_GET, ROOM, NULL, room_messages },
+	{ "contacts", MK_HTTP_GET, NOBODY, NULL, contacts_list },
+	{ "contacts", MK_HTTP_POST, NOBODY, "jid", contacts_add },
+	{ "contacts", MK_HTTP_DELETE, NOBODY, "to_delete", contacts_remove },
+	{ "contacts/{}", MK_HTTP_PUT, PERSON, "action", contact_change },
+	{ "contacts/{}", MK_HTTP_DELETE, PERSON, NULL, contact_remove },
 };
 /* MongooseIM has these, but only to refuse them. */
 static const struct { const char *path; uint32_t method; int status; const char *why; } incomplete[] = {
@@ -248,14 +249,15 @@ static void run(struct ask *a, const struct resource *r, const struct mk_str seg
 		say_text(a, 400, a->is_mongooseim ? "The path has no valid room id" : "invalid_room_id");
 	} else if (r->what == ROOM && a->is_mongooseim && !mk_claim_is_here(a->other)) {
 		say_text(a, 404, "This domain has no service for MUC Light");
-	} else if (r->needs_body && r->method == MK_HTTP_POST &&
+	} else if (r->fields != NULL && r->method == MK_HTTP_POST &&
 	           (type == NULL || strncasecmp(type, "application/json", 16) != 0)) {
 		/* Against CSRF: browsers send this type cross-site only after a preflight request. */
 		say_text(a, 415, "The request must be of type application/json");
-	} else if (r->needs_body && (mk_json_read(body, NULL, &a->body) < 0 ||
+	} else if (r->fields != NULL && (mk_json_read(body, NULL, &a->body) < 0 ||
 	           mk_json_type_of(a->body) != MK_JSON_OBJECT)) {
 		say_text(a, 400, "The body must be a JSON object");
 	} else {
+		extra_fields_warn(a->http, a->req, a->body, r->fields);
 		r->fn(a);
 	}
 }

@@ -36,7 +36,7 @@ static const struct mk_conf_item host_items[] = {
 static const struct mk_conf_schema host_schema = MK_CONF_SCHEMA(struct host_settings, host_items);
 
 static const struct mk_conf_item items[] = {
-	MK_CONF_ENTRIES(struct settings, components, &host_schema,
+	MK_CONF_ENTRIES_AS(struct settings, components, &host_schema, MK_SYNTAX_DOMAIN,
 		"Settings for single components, by their addresses."),
 	MK_CONF_FIELD(struct settings, secret, const char *, MK_CONF_SECRET, MK_CONF_RELOAD, NULL, NULL,
 		"Who knows it may connect as any component; without, only those of components may."),

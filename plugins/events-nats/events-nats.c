@@ -18,7 +18,7 @@ struct settings {
 	bool tls;
 };
 static const struct mk_conf_item items[] = {
-	MK_CONF_STR(struct settings, host, "127.0.0.1",
+	MK_CONF_STR_AS(struct settings, host, "127.0.0.1", MK_SYNTAX_HOST,
 		"The server's address or name; with TLS the name that its certificate has."),
 	MK_CONF_I(struct settings, port, "4222", "1..65535", "Its port."),
 	MK_CONF_B(struct settings, tls, "no",

@@ -19,7 +19,8 @@ struct settings {
 #define TO(key_, kind, fl, dflt_, range_, doc_) \
 	{ #key_, kind, fl, (uint32_t)offsetof(struct settings, to.key_), dflt_, range_, doc_, NULL }
 static const struct mk_conf_item items[] = {
-	TO(host, MK_CONF_STRING, MK_CONF_RELOAD, "127.0.0.1", NULL, "The server's name or address."),
+	TO(host, MK_CONF_STRING, MK_CONF_RELOAD, "127.0.0.1", MK_SYNTAX_HOST,
+		"The server's name or address."),
 	TO(port, MK_CONF_INT, MK_CONF_RELOAD, "5672", "1..65535", "Its port; 5671 with TLS."),
 	{ "tls", MK_CONF_BOOL, MK_CONF_RELOAD, (uint32_t)offsetof(struct settings, to.is_tls), "no", NULL,
 		"Whether the connection is encrypted. Else others may read messages on their way.", NULL },

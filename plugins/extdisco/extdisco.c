@@ -28,7 +28,7 @@ static const struct mk_conf_item service_items[] = {
 	MK_CONF_FIELD(struct service, type, const char *, MK_CONF_STRING, MK_CONF_RELOAD | MK_CONF_REQUIRED,
 		NULL, NULL, "What it is: stun, turn, stuns, turns, ftp ..."),
 	MK_CONF_FIELD(struct service, host, const char *, MK_CONF_STRING, MK_CONF_RELOAD | MK_CONF_REQUIRED,
-		NULL, NULL, "Its name in DNS, or its address."),
+		NULL, MK_SYNTAX_HOST, "Its name in DNS, or its address."),
 	MK_CONF_I(struct service, port, "0", "0..65535", "Its port. 0: the usual one."),
 	MK_CONF_FIELD(struct service, transport, const char *, MK_CONF_STRING, MK_CONF_RELOAD, NULL,
 		"udp|tcp", "udp or tcp."),

@@ -29,7 +29,7 @@ static const struct mk_conf_item items[] = {
 	MK_CONF_STR(struct settings, proxy, DIRECT,
 		"The HTTP proxy for outgoing requests, such as http://proxy.example.org:3128, or none."),
 	CREDENTIALS(struct settings),
-	MK_CONF_LST(struct settings, no_proxy, NULL, NULL,
+	MK_CONF_LST(struct settings, no_proxy, NULL, MK_SYNTAX_HOST_PATTERN,
 		"Hosts that are reached without a proxy, as URLs name them: s3.example.org, *.example.org, "
 		"192.0.2.1. localhost, 127.0.0.1 and [::1] always are."),
 	MK_CONF_ENTRIES(struct settings, plugins, &choice_schema,
@@ -108,6 +108,7 @@ static bool matches(const char *pattern, struct mk_str host)
 	bool is_wildcard = *pattern == '*';
 	size_t n = strlen(pattern + is_wildcard);
 
+	host.n -= host.n != 0 && host.p[host.n - 1] == '.';
 	return (is_wildcard ? host.n > n : host.n == n) &&
 		strncasecmp(host.p + host.n - n, pattern + is_wildcard, n) == 0;
 }

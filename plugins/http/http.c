@@ -43,7 +43,7 @@ static const struct mk_conf_item items[] = {
 		"What this listener is called outside, if a proxy does TLS: https://chat.example.org"),
 	ITEM(server_header, const char *, MK_CONF_STRING, NULL, NULL,
 		"Value of the header field Server. Not set: answers have none."),
-	ITEM(cors_origins, struct mk_conf_list, MK_CONF_LIST, "", NULL,
+	ITEM(cors_origins, struct mk_conf_list, MK_CONF_LIST, "", MK_SYNTAX_ORIGIN,
 		"Sites whose scripts may read answers (https://web.example.org), or *."),
 	ITEM(header_timeout, int64_t, MK_CONF_DURATION, "10s", "100ms..10m",
 		"Time within which the head of a request must arrive."),

@@ -12,7 +12,7 @@
 static const struct mk_conf_item items[] = {
 	MK_CONF_B(struct invites_conf, accounts, "no",
 		"Lets people whom a user has invited make an account, too."),
-	MK_CONF_LST(struct invites_conf, operators, NULL, NULL,
+	MK_CONF_LST(struct invites_conf, operators, NULL, MK_SYNTAX_ADDRESS,
 		"Addresses of users who may invite people to an account with a name of their choice."),
 	MK_CONF_MS(struct invites_conf, keep, "7d", "1s..3650d", "How long an invitation is valid."),
 	MK_CONF_MS(struct invites_conf, keep_reset, "1d", "1s..30d",
@@ -122,7 +122,6 @@ void invite_wipe(struct mk_str secret)
 
 /* ---- the plugin ----------------------------------------------------------------------------------- */
 
-/* Operators are compared as strings, so they must be in canonical form. */
 static int check(const struct mk_conf_view *v, struct mk_diag *d)
 {
 	const struct invites_conf *c = mk_conf_view_values(v);
@@ -131,7 +130,7 @@ static int check(const struct mk_conf_view *v, struct mk_diag *d)
 	for (uint32_t k = 0; k < c->operators.n; k++) {
 		struct mk_jid *j = NULL;
 		if (mk_jid_parsez(c->operators.v[k], &j) < 0 || !mk_jid_is_bare(j) ||
-		    mk_jid_local(j).n == 0 || strcmp(mk_jid_full(j), c->operators.v[k]) != 0) {
+		    mk_jid_local(j).n == 0) {
 			mk_conf_refuse(v, d, "operators", "'%s' is not the address of a user",
 				c->operators.v[k]);
 			r = -MK_EINVAL;

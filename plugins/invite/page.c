@@ -37,16 +37,30 @@ static const char *field(const struct page *p, const char *name)
 	return value != NULL ? value : "";
 }
 
+/* Browsers send an international domain in its xn-- form. */
+static const char *normal_domain(struct mk_arena *a, struct mk_str name)
+{
+	struct mk_jid *j = NULL;
+
+	if (mk_jid_make(MK_STR_NONE, name, MK_STR_NONE, &j) == 0)
+		name = mk_jid_domain(j);
+	const char *domain = mk_arena_strndup(a, name.p, name.n);
+
+	mk_jid_unref(&j);
+	return domain;
+}
+
 /* Phones add a space after a word, and people type their whole address. */
 static int parse_user(const struct page *p, struct mk_jid **out)
 {
 	struct mk_str name = mk_strz(p->username + strspn(p->username, " "));
-	const char *suffix = mk_arena_printf(p->arena, "@%s", p->domain);
+	const char *at = strchr(name.p, '@');
 
 	while (name.n != 0 && name.p[name.n - 1] == ' ')
 		name.n--;
-	if (name.n > strlen(suffix) && memcmp(name.p + name.n - strlen(suffix), suffix, strlen(suffix)) == 0)
-		name.n -= strlen(suffix);
+	if (at != NULL && mk_streq(p->domain,
+	    normal_domain(p->arena, (struct mk_str){ at + 1, (size_t)(name.p + name.n - at - 1) })))
+		name.n = (size_t)(at - name.p);
 	return name.n != 0 ? mk_jid_make(name, mk_strz(p->domain), MK_STR_NONE, out) : -MK_EJID;
 }
 
@@ -145,7 +159,8 @@ static void on_page(struct mk_inst *i, const struct mk_http *h, struct mk_http_r
 	x->token = slash != NULL ? slash + 1 : rest;
 	x->page = (struct page){ .html = html_for(h, r), .arena = a,
 		.pages = h->size > offsetof(struct mk_http, pages) ? h->pages(r) : NULL,
-		.domain = slash != NULL ? mk_arena_strndup(a, rest, (size_t)(slash - rest)) : h->host(r) };
+		.domain = normal_domain(a, slash != NULL ? (struct mk_str){ rest, (size_t)(slash - rest) }
+			: mk_strz(h->host(r))) };
 	x->page.texts = invite_texts[x->page.html.language];
 	read_form(i, x);
 	if (mk_region_others() != 0)

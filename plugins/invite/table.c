@@ -6,6 +6,7 @@
  */
 #include "invite.h"
 
+#include <meerkat/url.h>
 #include <meerkat/cursor.h>
 #include <meerkat/retention.h>
 #include <meerkat/table_home.h>
@@ -259,14 +260,10 @@ const char *invite_uri(struct mk_arena *a, const struct invite *v)
 const char *invite_page_url(const struct mk_inst *i, struct mk_arena *a, const struct invite *v)
 {
 	const struct invites_conf *c = mk_inst_conf(i);
-	const char *host = c->page != NULL ? strstr(c->page, "@HOST@") : NULL;
 
 	if (c->page == NULL || *c->page == '\0')
 		return NULL;
-	if (host == NULL)
-		return mk_arena_printf(a, "%s%s", c->page, v->token);
-	return mk_arena_printf(a, "%.*s%.*s%s%s", (int)(host - c->page), c->page, (int)v->domain.n,
-		v->domain.p, host + strlen("@HOST@"), v->token);
+	return mk_arena_printf(a, "%s%s", mk_url_for_domain(a, c->page, v->domain), v->token);
 }
 
 const char *invite_link(const struct mk_inst *i, struct mk_arena *a, const struct invite *v)

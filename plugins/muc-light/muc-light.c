@@ -11,7 +11,7 @@
 #include <meerkat/svc/rooms.h>
 
 static const struct mk_conf_item items[] = {
-	{ "host", MK_CONF_STRING, 0, offsetof(struct light_conf, host), "muclight.@HOST@", NULL,
+	{ "host", MK_CONF_STRING, 0, offsetof(struct light_conf, host), "muclight.@HOST@", MK_SYNTAX_DOMAIN,
 		"Address of the service; @HOST@ is the domain. Existing rooms keep the address at "
 		"which they were created.", NULL },
 	MK_CONF_STR(struct light_conf, name, "MUC Light", "Name of the service."),

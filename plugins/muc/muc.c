@@ -20,14 +20,14 @@
 #include <meerkat/rate.h>
 
 static const struct mk_conf_item items[] = {
-	{ "host", MK_CONF_STRING, 0, offsetof(struct muc_conf, host), "conference.@HOST@", NULL,
+	{ "host", MK_CONF_STRING, 0, offsetof(struct muc_conf, host), "conference.@HOST@", MK_SYNTAX_DOMAIN,
 		"Address of the service; @HOST@ is the domain. Existing rooms keep the address at "
 		"which they were created.", NULL },
 	MK_CONF_STR(struct muc_conf, name, "Chatrooms", "Name of the service."),
 	MK_CONF_E(struct muc_conf, create, "anybody", "anybody|admins|nobody|users|host_type",
 		"Who may create a room. users: admins, and users of this server. host_type: admins, and "
 		"users of this host type."),
-	MK_CONF_LST(struct muc_conf, admins, NULL, NULL,
+	MK_CONF_LST(struct muc_conf, admins, NULL, MK_SYNTAX_ADDRESS,
 		"Bare JIDs of users who are owners of every room."),
 	MK_CONF_B(struct muc_conf, is_locked, "yes",
 		"A new room is locked until its creator has configured it or accepted the "

@@ -108,7 +108,7 @@ static const struct mk_conf_item items[] = {
 		"Whether answers are checked. The resolver has to pass signatures on."),
 	ITEM(trust_anchor, const char *, MK_CONF_FILE, NULL, NULL,
 		"Where DNSSEC begins: a file with DS or DNSKEY records; without, the system's for the root."),
-	ITEM(unsigned_zones, struct mk_conf_list, MK_CONF_LIST, NULL, NULL,
+	ITEM(unsigned_zones, struct mk_conf_list, MK_CONF_LIST, NULL, MK_SYNTAX_HOST,
 		"Private zones that DNSSEC does not check, besides internal, test, home.arpa and the like."),
 	ITEM(timeout, int64_t, MK_CONF_DURATION, "10s", "100ms..2m", "Time to find a server."),
 	ITEM(max_lookups, int64_t, MK_CONF_INT, "200", "1..10000",

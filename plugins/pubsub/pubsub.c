@@ -10,7 +10,7 @@
 #include "tie.h"
 
 static const struct mk_conf_item items[] = {
-	{ "host", MK_CONF_STRING, 0, offsetof(struct pubsub_conf, host), "pubsub.@HOST@", NULL,
+	{ "host", MK_CONF_STRING, 0, offsetof(struct pubsub_conf, host), "pubsub.@HOST@", MK_SYNTAX_DOMAIN,
 		"Address of the service; @HOST@ is the domain.", NULL },
 	MK_CONF_STR(struct pubsub_conf, name, "Publish-Subscribe", "Name of the service."),
 	MK_CONF_E(struct pubsub_conf, create, "users", "anybody|users|admins",
@@ -25,7 +25,7 @@ static const struct mk_conf_item items[] = {
 	MK_CONF_FIELD(struct pubsub_conf, push_nodes, int, MK_CONF_ENUM, 0, "no", "no|yes|default",
 		"Whether the service has nodes of the type push, whose items app-push sends to a device. "
 		"default: a node that is created without a type is one, too."),
-	MK_CONF_LST(struct pubsub_conf, admins, NULL, NULL,
+	MK_CONF_LST(struct pubsub_conf, admins, NULL, MK_SYNTAX_ADDRESS,
 		"Bare JIDs of users who are owners of every node of the service."),
 	MK_CONF_LST(struct pubsub_conf, node_defaults, NULL, NULL,
 		"Configuration of new nodes of the service, each as OPTION=VALUE: access_model=whitelist, "

@@ -7,7 +7,8 @@
 static const struct mk_conf_item items[] = {
 	MK_CONF_MS(S, timeout, "5s", "1s..10m",
 		"Silence after which a connection with another region counts as cut."),
-	MK_CONF_STR(S, redirect, NULL, "HOST:PORT to which this region's clients are sent after they have "
+	MK_CONF_STR_AS(S, redirect, NULL, MK_SYNTAX_HOST_PORT,
+		"HOST:PORT to which this region's clients are sent after they have "
 		"logged in through another region. Without it they stay connected there."),
 	MK_CONF_BYTES(S, queue, "256MB", "64KB..",
 		"Messages that may wait for one other region. Beyond that, their senders get an error."),

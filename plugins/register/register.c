@@ -74,7 +74,7 @@ static const struct mk_conf_item items[] = {
 		"What the client shows to the person who registers."),
 	MK_CONF_STR(struct register_conf, redirect_url, NULL,
 		"A web page where people register. Clients are sent there instead."),
-	MK_CONF_LST(struct register_conf, watchers, NULL, NULL,
+	MK_CONF_LST(struct register_conf, watchers, NULL, MK_SYNTAX_ADDRESS,
 		"Addresses that get a message about each new account."),
 	MK_CONF_STR(struct register_conf, welcome, NULL, "A message that each new user gets."),
 	MK_CONF_STR(struct register_conf, welcome_subject, NULL, "The subject of that message."),

@@ -34,17 +34,18 @@ const struct mk_conf_schema listener_schema = MK_CONF_SCHEMA(struct listener_set
 struct type_settings { bool federate; struct mk_conf_list allow, deny; };
 static const struct mk_conf_item type_items[] = {
 	MK_CONF_B(struct type_settings, federate, "yes", "Whether its domains talk with others at all."),
-	MK_CONF_LST(struct type_settings, allow, NULL, NULL, "Only these; empty: all."),
-	MK_CONF_LST(struct type_settings, deny, NULL, NULL, "Not these."),
+	MK_CONF_LST(struct type_settings, allow, NULL, MK_SYNTAX_DOMAIN_PATTERN, "Only these; empty: all."),
+	MK_CONF_LST(struct type_settings, deny, NULL, MK_SYNTAX_DOMAIN_PATTERN, "Not these."),
 	{ 0 }
 };
 static const struct mk_conf_schema type_schema = MK_CONF_SCHEMA(struct type_settings, type_items);
 
 #define S struct settings
 static const struct mk_conf_item items[] = {
-	MK_CONF_LST(S, allow, NULL, NULL,
+	MK_CONF_LST(S, allow, NULL, MK_SYNTAX_DOMAIN_PATTERN,
 		"Domains to talk with, example.net or *.example.net; empty: all."),
-	MK_CONF_LST(S, deny, NULL, NULL, "Domains not to talk with, even if they are allowed."),
+	MK_CONF_LST(S, deny, NULL, MK_SYNTAX_DOMAIN_PATTERN,
+		"Domains not to talk with, even if they are allowed."),
 	MK_CONF_E(S, require, "dialback", WORDS,
 		"What another server has to prove its domain by: a certificate; at least dialback, over "
 		"TLS; none: dialback without TLS will do."),
@@ -68,7 +69,8 @@ static const struct mk_conf_item items[] = {
 	MK_CONF_MS(S, idle_timeout, "10m", "1s..1d", "Streams that nobody uses end after this time."),
 	MK_CONF_MS(S, ping, "2m", "1s..1h",
 		"White space is sent on each stream so often: a connection that is gone is found out."),
-	MK_CONF_ENTRIES(S, domains, &domain_schema, "Settings for single domains."),
+	MK_CONF_ENTRIES_AS(S, domains, &domain_schema, MK_SYNTAX_DOMAIN_PATTERN,
+		"Settings for single domains."),
 	MK_CONF_ENTRIES(S, host_types, &type_schema, "Whom the domains of a host type talk with."),
 	{ 0 }
 };

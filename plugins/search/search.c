@@ -21,7 +21,8 @@ static struct mk_workaround wa_form = MK_WORKAROUND("search.form", 0,
 static struct mk_workaround *const workarounds[] = { &wa_paging, &wa_form, NULL };
 
 static const struct mk_conf_item items[] = {
-	MK_CONF_FIELD(struct search_conf, host, const char *, MK_CONF_STRING, 0, "vjud.@HOST@", NULL,
+	MK_CONF_FIELD(struct search_conf, host, const char *, MK_CONF_STRING, 0, "vjud.@HOST@",
+		MK_SYNTAX_DOMAIN,
 		"The address of the service. @HOST@ stands for the domain."),
 	MK_CONF_FIELD(struct search_conf, name, const char *, MK_CONF_STRING, 0, "User Search", NULL,
 		"What clients call it."),

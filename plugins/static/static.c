@@ -22,7 +22,7 @@ static const struct mk_conf_item site_items[] = {
 	MK_CONF_FIELD(struct site, folder, const char *, MK_CONF_FILE, MK_CONF_RELOAD | MK_CONF_REQUIRED,
 		NULL, NULL, "Folder whose files everybody may read."),
 	MK_CONF_STR(struct site, index, "index.html", "File that is served for a folder. Empty: none."),
-	MK_CONF_LST(struct site, hosts, "", NULL, "Host names of the site, in ASCII. Empty: all."),
+	MK_CONF_LST(struct site, hosts, "", MK_SYNTAX_HOST, "Host names of the site. Empty: all."),
 	MK_CONF_MS(struct site, max_age, "5m", "0..365d", "How long browsers use a file without asking."),
 	{ 0 }
 };
@@ -35,10 +35,17 @@ static const struct mk_conf_schema schema = MK_CONF_SCHEMA(struct settings, item
 
 static size_t prefix_length(const struct site *s) { return mk_streq(s->path, "/") ? 0 : strlen(s->path); }
 
+static struct mk_str without_dot(const char *host)
+{
+	size_t n = strlen(host);
+
+	return (struct mk_str){ host, n - (n != 0 && host[n - 1] == '.') };
+}
+
 static bool has_host(const struct site *s, const char *host)
 {
 	for (uint32_t k = 0; k < s->hosts.n; k++)
-		if (strcasecmp(s->hosts.v[k], host) == 0)
+		if (mk_str_eq(without_dot(s->hosts.v[k]), without_dot(host)))
 			return true;
 	return s->hosts.n == 0;
 }
@@ -101,7 +108,7 @@ static const char *site_error(const struct settings *c, uint32_t at)
 	if (s->index != NULL && strchr(s->index, '/') != NULL)
 		return "index: expected a file name without a slash";
 	for (uint32_t k = 0; k < at; k++)
-		if (collide(s, c->sites.v[k].values))
+		if (s->hosts.n == 0 && collide(s, c->sites.v[k].values))
 			return "another site has the same path and host";
 	return NULL;
 }
@@ -122,10 +129,22 @@ static int check(const struct mk_conf_view *v, struct mk_diag *d)
 	return r;
 }
 
+/* Only a warning, since earlier versions took two spellings of a host for two hosts. */
+static void warn_of_collisions(struct mk_requirements *r, const struct mk_conf_map *sites)
+{
+	for (uint32_t at = 0; at < sites->n; at++)
+		for (uint32_t k = 0; k < at; k++)
+			if (collide(sites->v[at].values, sites->v[k].values))
+				mk_require_warn(r, "sites", "name each host in only one of them",
+					"the sites '%s' and '%s' have the same path and host",
+					sites->v[k].name, sites->v[at].name);
+}
+
 static void requirements(struct mk_requirements *r, const void *conf)
 {
 	if (((const struct settings *)conf)->sites.n != 0)
 		mk_require_route(r, "static", "no file is served");
+	warn_of_collisions(r, &((const struct settings *)conf)->sites);
 }
 
 static void health(struct mk_inst *i, struct mk_check *run, struct mk_store *st)

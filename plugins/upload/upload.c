@@ -18,7 +18,7 @@
 #define NS_PURPOSE "urn:xmpp:http:upload:purpose:0"
 
 static const struct mk_conf_item items[] = {
-	{ "host", MK_CONF_STRING, 0, offsetof(struct upload_conf, host), "upload.@HOST@", NULL,
+	{ "host", MK_CONF_STRING, 0, offsetof(struct upload_conf, host), "upload.@HOST@", MK_SYNTAX_DOMAIN,
 		"Address of the service; @HOST@ is the domain.", NULL },
 	MK_CONF_STR(struct upload_conf, name, "HTTP File Upload", "Name of the service."),
 	MK_CONF_STR(struct upload_conf, url, "https://@HOST@:5281",

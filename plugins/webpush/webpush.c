@@ -29,7 +29,7 @@ struct webpush_conf {
 	bool unsafe_private_addresses;
 };
 static const struct mk_conf_item items[] = {
-	{ "host", MK_CONF_STRING, 0, offsetof(struct webpush_conf, host), "push.@HOST@", NULL,
+	{ "host", MK_CONF_STRING, 0, offsetof(struct webpush_conf, host), "push.@HOST@", MK_SYNTAX_DOMAIN,
 		"Address of the service; @HOST@ is the domain.", NULL },
 	{ "name", MK_CONF_STRING, 0, offsetof(struct webpush_conf, name), "Web Push", NULL,
 		"Name of the service.", NULL },

@@ -464,7 +464,7 @@ static void on_request(struct mk_inst *i, const struct mk_http *h, struct mk_htt
 static const struct mk_conf_item items[] = {
 	MK_CONF_FIELD(struct settings, path, const char *, MK_CONF_STRING, 0, "/xmpp-websocket", NULL,
 		"Path of the WebSocket, on each http listener whose routes include websocket."),
-	MK_CONF_LST(struct settings, origins, "", NULL,
+	MK_CONF_LST(struct settings, origins, "", MK_SYNTAX_ORIGIN,
 		"Sites whose scripts may connect (https://web.example.org); empty is any."),
 	MK_CONF_MS(struct settings, ping, "45s", "0|1s..1d",
 		"A logged-in client gets a ping this often, so that proxies keep its connection. 0: never."),

@@ -94,7 +94,7 @@ struct mk_command {
 	const char *result;
 };
 
-/* Arguments by name; NULL, 0 or false when left out. JIDs are parsed. */
+/* Arguments by name; NULL, 0 or false when left out. JIDs and domains are normalised, also as text. */
 MK_API const char *mk_cmd_arg(const struct mk_cmd *c, const char *name);
 MK_API int64_t mk_cmd_arg_int(const struct mk_cmd *c, const char *name, int64_t dflt);
 MK_API const struct mk_jid *mk_cmd_arg_jid(const struct mk_cmd *c, const char *name);

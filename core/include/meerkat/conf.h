@@ -92,6 +92,25 @@ struct mk_conf_schema {
 #define MK_CONF_SCHEMA(S, it)                                              \
 	{ sizeof(struct mk_conf_schema), sizeof(struct mk_conf_item), sizeof(S), it }
 
+/*
+ * Since 1.70: as the range of a string, a list or a map, these say what its value, its entries or their names
+ * are. The plugin gets them in one spelling, without spaces around them. An invalid one arrives as it was
+ * written, and the operator gets a warning; check() may refuse it.
+ */
+/* As in a struct mk_jid. A domain or an address may end in @HOST@. */
+#define MK_SYNTAX_DOMAIN         "syntax:domain"
+#define MK_SYNTAX_DOMAIN_PATTERN "syntax:domain-pattern"       /* also *.DOMAIN and *        */
+#define MK_SYNTAX_ADDRESS        "syntax:address"
+/* As in DNS and HTTP: ASCII in lower case, or an IP address. The first two keep a final dot. */
+#define MK_SYNTAX_HOST           "syntax:host"
+#define MK_SYNTAX_HOST_PORT      "syntax:host-port"            /* the port is optional       */
+#define MK_SYNTAX_HOST_PATTERN   "syntax:host-pattern"         /* also *.HOST, * and @HOST@  */
+#define MK_SYNTAX_ORIGIN         "syntax:origin"               /* https://HOST[:PORT], or *  */
+#define MK_CONF_STR_AS(S, f, d, syntax, doc)                               \
+	MK_CONF_FIELD(S, f, const char *, MK_CONF_STRING, MK_CONF_RELOAD, d, syntax, doc)
+#define MK_CONF_ENTRIES_AS(S, f, schema, syntax, doc)                      \
+	{ #f, MK_CONF_MAP, MK_CONF_RELOAD, (uint32_t)offsetof(S, f), NULL, syntax, doc, schema }
+
 /* For check(): the struct as it would be, and a way to refuse it. */
 MK_API const void *mk_conf_view_values(const struct mk_conf_view *v);
 /* key NULL = the plugin's section as a whole. The message gets file, line and

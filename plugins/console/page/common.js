@@ -58,12 +58,15 @@ let chosen = null;                             // the domain, for all views
 async function chooseDomain({ me, refresh }) {
 	const page = await get("/domains", { limit: DOMAIN_CHOICES });
 	const all = page.items.filter((d) => d.enabled).map((d) => d.domain);
+	// A link's hostname has the xn-- form, as that of the location does.
+	const ascii = (d) => Object.assign(document.createElement("a"), { href: "//" + d }).hostname;
+	const servesThisPage = (domain) => ("." + location.hostname).endsWith("." + ascii(domain));
 	const choose = (domain) => {
 		chosen = domain;
 		refresh();
 	};
 	if (chosen === null || !(page.next || all.includes(chosen)))
-		chosen = me.name.split("@")[1] ?? all.find((d) => ("." + location.hostname).endsWith("." + d)) ?? all[0] ?? null;
+		chosen = me.name.split("@")[1] ?? all.find(servesThisPage) ?? all[0] ?? null;
 	return [chosen, page.next ? field(t("domain"), { value: chosen, change: (event) => choose(event.target.value.trim()) })
 		: all.length > 1 && choice(t("domain"), all.map((d) => [d, d]), chosen, choose)];
 }

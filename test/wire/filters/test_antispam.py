@@ -272,7 +272,7 @@ def test_blocked_for_all(people, connect):
     assert bodies(settled(a, b)[1]) == ["Good morrow"]
 
 
-@pytest.mark.parametrize("wrong", ["Second.Test", "a@b/c", "@"])
+@pytest.mark.parametrize("wrong", ["second test", "a@b/c", "@"])
 def test_settings(make_server, wrong):
     s = make_server({"host_types": {"people": {"plugins": {"antispam": {"blocked": [wrong]}}}}},
                     start=False)
