@@ -14,6 +14,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 #include "base/file.h"
+#include "conf/fill.h"
+#include "conf/syntax.h"
+#include "domain/claim.h"
 #include "jid/prep.h"
 #include "tls/issue.h"
 #include "base/ban.h"
@@ -167,16 +170,47 @@ static int make_certificate(const struct mk_config *c, const char *folder, const
 	return r;
 }
 
+/* A plugin's service is at the LABEL.@HOST@ of its setting `host`. */
+static void print_service(const struct mk_config_plugin *p, const char *domain, struct mk_arena *a)
+{
+	const struct mk_module *m = mk_module_find(p->name);
+	const struct mk_conf_schema *schema = m != NULL ? m->plugin->conf : NULL;
+	const struct mk_conf_item *item = schema != NULL ? mk_conf_item(schema, "host") : NULL;
+	const struct mk_node *given = mk_node_get(p->node, "host");
+	const char *host = item == NULL ? NULL : given != NULL ? given->text : item->dflt;
+	char label[254];
+
+	if (host == NULL)
+		return;
+	host = mk_conf_normal(item, host, a);
+	if (mk_domain_ascii((struct mk_str){ host, mk_claim_label(host) }, label) > 0)
+		printf(" -d %s.%s", label, domain);
+}
+
+static void print_certbot(const struct mk_config *c, const char *path, const char *type, const char *domain)
+{
+	const struct mk_config_type *t = mk_type_conf(c, type);
+
+	printf("%s: made, a self-signed certificate. Clients will ask whether to trust it.\n"
+		"  One that all trust, from Let's Encrypt, once DNS leads each of these names here:\n"
+		"  certbot certonly --standalone -d %s", path, domain);
+	for (size_t k = 0; k < t->plugin_count; k++)
+		print_service(&t->plugins[k], domain, c->arena);
+	printf(" --deploy-hook meerkat-certbot\n");
+}
+
 /* Creates a certificate if the configured folder is missing or empty. */
 static int add_certificate(const struct mk_config *c, const char *domain, struct mk_diag *d)
 {
 	const struct mk_config_domain *dom = mk_config_domain(c, domain);
 	const char *path = dom != NULL ? dom->certificate : NULL;
-	char *parent;
+	char *parent, ascii[254];
 	int r;
 
 	if (path == NULL || (access(path, F_OK) == 0 && !is_empty(path)))
 		return 0;
+	if (mk_domain_ascii(mk_strz(domain), ascii) > 0)
+		domain = ascii;
 	parent = mk_strdup(path);
 	r = make_folder(dirname(parent), d);
 	mk_free(parent);
@@ -189,10 +223,7 @@ static int add_certificate(const struct mk_config *c, const char *domain, struct
 	if (r == 0 && mk_app_has_certificate_plugin(c))
 		printf("%s: made, a self-signed certificate until the CA has issued one\n", path);
 	else if (r == 0)
-		printf("%s: made, a self-signed certificate. Clients will ask whether to trust it.\n"
-			"  One that all trust, from Let's Encrypt:\n"
-			"  certbot certonly --standalone -d %s --deploy-hook meerkat-certbot\n",
-			path, domain);
+		print_certbot(c, path, dom->type, domain);
 	return r;
 }
 

@@ -105,3 +105,10 @@ def test_a_refused_certificate_is_told(s):
     done = renew(s, renewed, s.domain)
     assert done.returncode == 1
     assert "still uses the old certificate" in done.stderr and folder in done.stderr
+
+
+def test_the_folder_of_an_international_domain(s):
+    folder, name = folder_of(s, "müller.test"), "xn--mller-kva.test"
+    s.write_config()
+    assert renew(s, lineage(s, name), name).returncode == 0
+    assert sorted(os.listdir(folder)) == ["fullchain.pem", "privkey.pem"]

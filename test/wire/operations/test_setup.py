@@ -121,3 +121,12 @@ def test_it_asks_at_a_terminal(s):
 def test_refusals(s, words, status, complaint):
     assert complaint in s.setup(*words, status=status)
     assert not os.path.exists(s.path("conf.d"))
+
+
+def test_certificates_name_the_services_as_dns_does(s):
+    name = "xn--mller-kva.test"
+    said = s.setup("müller.test", "alice", status=NO_SERVER)
+    assert {name, "conference." + name, "pubsub." + name} <= set(re.findall(r" -d (\S+)", said))
+    folder = re.search(r"(\S+): made, a self-signed", said)[1]
+    assert "DNS:%s, DNS:*.%s\n" % (name, name) in subprocess.check_output(
+        ["openssl", "x509", "-noout", "-ext", "subjectAltName", "-in", folder + "/fullchain.pem"], text=True)
