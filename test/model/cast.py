@@ -1,6 +1,6 @@
 """The accounts, devices and rooms of every story, and their addresses."""
 
-from mk.server import DOMAIN, OTHER
+from mk.server import DOMAIN, IS_INTERNATIONAL, OTHER
 
 ACCOUNTS = {"ann": DOMAIN, "bob": DOMAIN, "cat": DOMAIN, "dan": OTHER}
 DEVICES = ["%s/%s" % (a, d) for a in ACCOUNTS for d in ("phone", "laptop")]
@@ -23,9 +23,14 @@ GROUPS = ["family", "friends"]
 SECRET = "secret"
 PUSH_SERVICE = "push.client.example"
 
-ADDRESS = {a: "%s@%s" % (a, domain) for a, domain in ACCOUNTS.items()}
-ADDRESS.update({r: "%s@conference.%s" % (r, DOMAIN) for r in MUC_ROOMS})
-ADDRESS.update({r: "%s@muclight.%s" % (r, DOMAIN) for r in LIGHT_ROOMS})
+# The part of an address before the @.
+LOCAL = {name: name for name in [*ACCOUNTS, *MUC_ROOMS, *LIGHT_ROOMS]}
+if IS_INTERNATIONAL:
+    LOCAL.update(ann="анна", bob="βοβ", cat="猫", dan="דן", club="клуб", porch="玄関", team="ομάδα")
+
+ADDRESS = {a: "%s@%s" % (LOCAL[a], domain) for a, domain in ACCOUNTS.items()}
+ADDRESS.update({r: "%s@conference.%s" % (LOCAL[r], DOMAIN) for r in MUC_ROOMS})
+ADDRESS.update({r: "%s@muclight.%s" % (LOCAL[r], DOMAIN) for r in LIGHT_ROOMS})
 _NAMES = {address: name for name, address in ADDRESS.items()}
 
 

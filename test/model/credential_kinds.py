@@ -13,7 +13,7 @@ from mk.api import Api, basic
 from mk.fast import FAST
 from mk.scram import b64
 
-from .cast import ACCOUNTS, ADDRESS
+from .cast import ACCOUNTS, ADDRESS, LOCAL
 from .deployment import ctl
 from .failure import Failure
 
@@ -38,6 +38,7 @@ class Kind:
 
     def __init__(self, story, account, label):
         self.model, self.name, self.label, self.jid = story.model, account, label, ADDRESS[account]
+        self.user = LOCAL[account]
         self.domain, self.server = ACCOUNTS[account], story.deployment.home_server(account)
 
     @property
@@ -46,7 +47,7 @@ class Kind:
 
     @contextlib.contextmanager
     def stream(self, tls=False, certificate=None):
-        with Client(self.server, Account(self.name, self.domain, self.password)) as client:
+        with Client(self.server, Account(self.user, self.domain, self.password)) as client:
             client.certificate = certificate
             if tls:
                 client.start()
@@ -101,7 +102,7 @@ class FastToken(Kind):
             self.token = child(client.sasl2("PLAIN", request, self.agent), "token", FAST).get("token")
 
     def works(self):
-        proof = self.name.encode() + b"\0" + hmac.digest(self.token.encode(), b"Initiator", "sha256")
+        proof = self.user.encode() + b"\0" + hmac.digest(self.token.encode(), b"Initiator", "sha256")
         inner = element("initial-response", None, b64(proof)) + self.agent + element("fast", FAST)
         with self.stream(tls=True) as client:
             client.send(element("authenticate", NS.SASL2, inner, mechanism=self.mechanism))
@@ -183,7 +184,7 @@ class Link(Kind):
 
     def submit(self):
         """Sends its form with the model's password. Yields a Failure if that is refused."""
-        form = urllib.parse.urlencode(dict(username=self.name, password=self.password, repeat=self.password))
+        form = urllib.parse.urlencode(dict(username=self.user, password=self.password, repeat=self.password))
         status, _ = self.http(None, "POST", "/invite/%s/%s" % (self.domain, self.token), form.encode(),
                               Content_Type="application/x-www-form-urlencoded")
         if status != 200:

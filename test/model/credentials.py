@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 from mk import element
 
-from .cast import ACCOUNTS, devices_of, owner
+from .cast import ACCOUNTS, LOCAL, devices_of, owner
 from .credential_kinds import KINDS, REVOCABLE, TOKENS, scram_credentials
 from .failure import Failure
 from .model import Model, need
@@ -166,9 +166,9 @@ class CredentialSteps(BaseStory):
     def _import_password(self, account, password, as_keys):
         server = self.deployment.home_server(account)
         if as_keys:
-            user = "<user name='%s'>%s</user>" % (account, scram_credentials(password))
+            user = "<user name='%s'>%s</user>" % (LOCAL[account], scram_credentials(password))
         else:
-            user = "<user name='%s' password='%s'/>" % (account, password)
+            user = "<user name='%s' password='%s'/>" % (LOCAL[account], password)
         host = element("host", None, user, jid=ACCOUNTS[account])
         pathlib.Path(server.path("import.xml")).write_text(element("server-data", "urn:xmpp:pie:0", host))
         server.ctl("account", "import", server.path("import.xml"), "--update")
@@ -190,5 +190,6 @@ class CredentialSteps(BaseStory):
     @overlapping
     def change_password(self, name):
         me = owner(name)
-        fields = element("username", None, me) + element("password", None, self.model.accounts[me].password)
+        fields = element("username", None, LOCAL[me])
+        fields += element("password", None, self.model.accounts[me].password)
         self.devices[name].result("set", element("query", "jabber:iq:register", fields))

@@ -9,7 +9,7 @@ from mk import NS, Account, AuthFailed, Client, StreamClosed, child, element, na
 from mk.blocking import BLOCKING, condition
 from mk.client import TIMEOUT
 
-from .cast import ACCOUNTS, ADDRESS, LIGHT_ROOMS, MUC_ROOMS, SECRET, name_of, owner
+from .cast import ACCOUNTS, ADDRESS, LIGHT_ROOMS, LOCAL, MUC_ROOMS, SECRET, name_of, owner
 from .connection import Connection
 from .failure import Failure
 
@@ -58,7 +58,7 @@ class Device(Connection):
     # ---- logging in and out ---------------------------------------------------
 
     def _connect(self, node):
-        self.client = Client(node, Account(self.account, ACCOUNTS[self.account], self.password))
+        self.client = Client(node, Account(LOCAL[self.account], ACCOUNTS[self.account], self.password))
         with node.inside():
             if self.uses_tls:
                 self.client.connect_tls()

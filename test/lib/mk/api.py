@@ -4,8 +4,11 @@ import base64
 import hmac
 import json
 import struct
+import urllib.parse
 
+from .certs import dns_name
 from .http import Http
+from .server import DOMAIN
 
 
 def basic(user, password):
@@ -38,8 +41,9 @@ class Api:
         if body is not None:
             headers.setdefault("Content_Type", "application/json")
         fields = "".join("%s: %s\r\n" % (k.replace("_", "-"), v) for k, v in headers.items())
-        self.http.send("%s %s HTTP/1.1\r\nHost: meerkat.test\r\nContent-Length: %d\r\n%s\r\n" % (
-            method, path, len(text), fields))
+        path = "".join(c if c.isascii() else urllib.parse.quote(c) for c in path)
+        self.http.send("%s %s HTTP/1.1\r\nHost: %s\r\nContent-Length: %d\r\n%s\r\n" % (
+            method, path, dns_name(DOMAIN), len(text), fields))
         self.http.send(text)
         return self.http.answer(method == "HEAD")
 

@@ -11,10 +11,16 @@ _places = itertools.cycle(range(16))
 _recycled = {}
 
 
+def dns_name(name):
+    """As DNS, certificates and HTTP have it."""
+    return name if name.isascii() else name.encode("idna").decode()
+
+
 def make(folder, *names, days=30, issuer=None):
     """fullchain.pem and privkey.pem in folder; returns the folder. issuer: the folder of the one that
     signs it."""
     os.makedirs(folder, exist_ok=True)
+    names = [dns_name(n) for n in names]
     san = ",".join(("IP:" if re.fullmatch(r"[0-9.]+", n) else "DNS:") + n for n in names)
     subprocess.run(
         ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt",

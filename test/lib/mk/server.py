@@ -36,6 +36,10 @@ START_TIMEOUT = float(os.environ.get("MEERKAT_START_TIMEOUT", "60"))
 DOMAIN = "meerkat.test"
 # The same host type; another one; one where anybody may log in as nobody.
 OTHER, STRANGE, ANON = "second.test", "strange.test", "anon.test"
+# With MEERKAT_TEST_INTERNATIONAL=1, the first two domains and generated user names are not Latin.
+IS_INTERNATIONAL = os.environ.get("MEERKAT_TEST_INTERNATIONAL") == "1"
+if IS_INTERNATIONAL:
+    DOMAIN, OTHER = "сурикат.test", "第二.test"
 
 # What a sanitizer, or a failed promise of the server's own, leaves in the log.
 BAD_LINES = re.compile(
@@ -456,7 +460,8 @@ class Server:
 
     def account(self, user=None, domain=None, password=None):
         """Registers an account: by default a user that nobody else has."""
-        user = user or "user%05d" % next(_users)       # in this order in lists, too
+        prefix = "гость" if IS_INTERNATIONAL else "user"
+        user = user or "%s%05d" % (prefix, next(_users))     # in this order in lists, too
         a = Account(user, domain or self.domain, password or "secret-" + user)
         self.command("account register", jid=a.jid, password=a.password)
         self.accounts.append(a)

@@ -63,7 +63,7 @@ def test_a_user_logs_in_and_chats(make_server, connect, transport, tmp_path):
     if missing():
         pytest.skip("not installed: " + missing())
     s = start(make_server, "direct", websocket={} if transport == "websocket" else mk.off("BOSH is tested"),
-              webchat={"folder": str(tmp_path), "domain": "meerkat.test"})
+              webchat={"folder": str(tmp_path), "domain": mk.server.DOMAIN})
     s.ctl("webchat", "install", npm.pack(mk.server.BUILD, "converse.js", VERSION), "--folder", str(tmp_path))
     alice, bob = s.account(), connect(s.account(), server=s, presence="")
     with Browser() as b:
@@ -76,7 +76,10 @@ def test_a_user_logs_in_and_chats(make_server, connect, transport, tmp_path):
         b.until("!!document.querySelector('converse-roster')")
         # OMEMO's library loads under the page's security policy.
         until(lambda: "prekeys" in mk.to_str(bob.iq("get", BUNDLES, to=alice.jid)), 90)
-        b.run("location.hash = 'converse/chat?jid=' + arguments[0]", bob.bare)
+        # Converse does not decode a non-Latin address in the URL, so the chat is opened by a click.
+        bob.message(alice.jid, "Are you there?")
+        b.until("[...document.querySelectorAll('.open-chat')].some(a => a.outerHTML.includes(%r) && "
+                "!a.click())" % bob.bare)
         b.until("!!document.querySelector('.chat-textarea')")
         b.run("const t = document.querySelector('.chat-textarea'); t.value = 'Hello'; t.form.requestSubmit()")
         bob.message(bob.until(lambda e: text(e, "body") == "Hello").get("from"), "Welcome aboard")
