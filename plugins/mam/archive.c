@@ -16,6 +16,7 @@
 #include <meerkat/export.h>
 #include <meerkat/reads.h>
 #include <meerkat/status.h>
+#include <meerkat/words.h>
 #include <stdatomic.h>
 
 #include "moved.h"
@@ -453,10 +454,11 @@ struct mk_str words_of(struct mk_arena *a, const struct mk_elem *message)
 	for (struct mk_elem *c = mk_elem_first(message); c != NULL; c = mk_elem_next(c))
 		if (mk_elem_is(c, "body", "jabber:client") || mk_elem_is(c, "subject", "jabber:client")) {
 			struct mk_str t = mk_elem_text(c);
-			words = mk_arena_printf(a, "%s%s%.*s", words, *words != '\0' ? "\n" : "",
-				(int)t.n, t.p);
+			if (t.n != 0)
+				words = *words == '\0' ? mk_str_copy(a, t).p
+					: mk_arena_printf(a, "%s\n%.*s", words, (int)t.n, t.p);
 		}
-	return mk_strz(words);
+	return mk_words_to_store(a, mk_strz(words));
 }
 
 /* ---- reading -------------------------------------------------------------------------- */

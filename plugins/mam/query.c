@@ -11,9 +11,11 @@
 #include "workarounds.h"
 
 #include <pthread.h>
+#include <stdio.h>
 
 #include <meerkat/backlog.h>
 #include <meerkat/hash.h>
+#include <meerkat/words.h>
 
 #define PAGE_BYTES  (256u << 10)
 #define OPEN_MAX    10                 /* pages under way of one session        */
@@ -131,8 +133,14 @@ static uint16_t read_with(struct query *q, struct mk_str value, struct mk_arena 
 
 static uint16_t read_time(struct query *q, struct mk_str value, bool is_start)
 {
+	char stamp[32];
 	int64_t ms;
 
+	/* The legacy form of XEP-0082, which is in UTC. */
+	if (value.n == strlen("CCYYMMDDThh:mm:ss") && value.p[8] == 'T') {
+		snprintf(stamp, sizeof stamp, "%.4s-%.2s-%.11sZ", value.p, value.p + 4, value.p + 6);
+		value = mk_strz(stamp);
+	}
 	if (mk_time_parse(value, &ms) < 0)
 		return MK_ERR_BAD_REQUEST;
 	if (is_start)
@@ -175,7 +183,7 @@ static uint16_t read_more(struct query *q, const char *var, struct mk_str value)
 static bool is_search(const char *var)
 {
 	return mk_streq(var, VAR_FULLTEXT) || mk_streq(var, "full-text-search") ||
-	       mk_streq(var, "fulltext");
+	       mk_streq(var, "fulltext") || mk_streq(var, "withtext");
 }
 
 static uint16_t read_field(struct query *q, const struct mk_elem *field, struct mk_arena *a,
@@ -206,7 +214,7 @@ static uint16_t read_field(struct query *q, const struct mk_elem *field, struct 
 	if (is_search(var) && has_search) {
 		/* XEP-0431 2.2: if it is not empty. */
 		if (value.n != 0)
-			q->range.search = mk_arena_strndup(a, value.p, value.n);
+			q->range.search = mk_words_to_find(a, value).p;
 		return 0;
 	}
 	return read_more(q, var, value);
@@ -221,7 +229,7 @@ static uint16_t read_form(struct query *q, const struct mk_elem *payload, struct
 
 	if (x == NULL)
 		return 0;
-	if (!mk_streq(mk_elem_attr(x, "type"), "submit"))
+	if (!mk_streq(mk_elem_attr(x, "type"), "submit") && !mk_streq(mk_elem_attr(x, "type"), "form"))
 		return MK_ERR_BAD_REQUEST;
 	for (struct mk_elem *f = mk_elem_first(x); f != NULL && error == 0; f = mk_elem_next(f))
 		if (mk_elem_is(f, "field", MK_NS_FORM))
@@ -892,8 +900,10 @@ static void answer_form(struct mk_iq_req *r, bool has_search)
 	mk_elem_set(validate, "datatype", "xs:string");
 	mk_elem_add(validate, "open", NULL);
 	mk_form_add_field(x, "include-groupchat", "boolean", NULL, NULL);
-	if (has_search)
+	if (has_search) {
 		mk_form_add_field(x, VAR_FULLTEXT, "text-single", NULL, NULL);
+		mk_form_add_field(x, "withtext", "text-single", NULL, NULL);   /* ejabberd's name */
+	}
 	mk_iq_result(r, query);
 }
 

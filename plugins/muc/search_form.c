@@ -4,6 +4,7 @@
 #include "search.h"
 
 #include <meerkat/error.h>
+#include <meerkat/words.h>
 
 #define NS_BASE  "urn:xmpp:channel-search:0"
 #define NS_ERROR NS_BASE ":error"
@@ -46,34 +47,6 @@ struct mk_elem *search_form(struct mk_arena *a, const char *xmlns)
 
 /* ---- matching ---------------------------------------------------------------------------- */
 
-/* Writes one non-ASCII character as Nodeprep folds it, if that takes at most twice its bytes. */
-static char *fold_character(char *to, struct mk_str c)
-{
-	struct mk_jid *j = NULL;
-
-	if (mk_jid_make(c, MK_STR("x"), MK_STR_NONE, &j) == 0 && mk_jid_local(j).n != 0 &&
-	    mk_jid_local(j).n <= 2 * c.n)
-		c = mk_jid_local(j);
-	memcpy(to, c.p, c.n);
-	mk_jid_unref(&j);
-	return to + c.n;
-}
-
-static char *fold(struct mk_arena *a, struct mk_str s)
-{
-	char *text = mk_arena_alloc(a, 2 * s.n + 1), *to = text;
-
-	for (size_t k = 0, n; k < s.n; k += n) {
-		for (n = 1; k + n < s.n && (s.p[k + n] & 0xc0) == 0x80;)
-			n++;
-		if (n > 1)
-			to = fold_character(to, (struct mk_str){ s.p + k, n });
-		else
-			*to++ = (char)(s.p[k] >= 'A' && s.p[k] <= 'Z' ? s.p[k] | 0x20 : s.p[k]);
-	}
-	return text;
-}
-
 bool search_matches(const struct search_query *s, const struct channel *c, struct mk_arena *scratch)
 {
 	const char *text;
@@ -82,8 +55,8 @@ bool search_matches(const struct search_query *s, const struct channel *c, struc
 		return false;
 	if (s->words == 0)
 		return true;
-	text = fold(scratch, mk_strz(mk_arena_printf(scratch, "%s %s %s", s->in_name ? c->name : "",
-		s->in_description ? c->description : "", s->in_address ? c->address : "")));
+	text = mk_words_fold(scratch, mk_strz(mk_arena_printf(scratch, "%s %s %s", s->in_name ? c->name : "",
+		s->in_description ? c->description : "", s->in_address ? c->address : ""))).p;
 	for (uint32_t k = 0; k < s->words; k++)
 		if (strstr(text, s->word[k]) == NULL)
 			return false;
@@ -146,7 +119,8 @@ static bool read_words(struct mk_arena *a, struct mk_str text, struct search_que
 
 	if (text.n > QUERY_BYTES)
 		return false;
-	for (char *w = strtok_r(fold(a, text), separators, &rest); w != NULL;
+	text = mk_words_fold(a, text);
+	for (char *w = strtok_r(mk_arena_strndup(a, text.p, text.n), separators, &rest); w != NULL;
 	     w = strtok_r(NULL, separators, &rest)) {
 		if (s->words == SEARCH_WORDS)
 			return false;

@@ -4,6 +4,7 @@
 #include "vcard.h"
 
 #include <meerkat/buf.h>
+#include <meerkat/words.h>
 
 /* Where a field is: an element, or one in it. */
 static const struct { enum mk_vcard_field field; const char *outer, *inner; } places[] = {
@@ -41,7 +42,7 @@ struct mk_str fields_join(struct mk_arena *a, const struct mk_jid *user, const s
 			out[at++] = v[f].p[k] == '\n' ? ' ' : v[f].p[k];
 		out[at++] = '\n';
 	}
-	return (struct mk_str){ out, at };
+	return mk_words_to_store(a, (struct mk_str){ out, at });
 }
 
 void fields_split(struct mk_str lines, struct mk_str out[MK_VCARD_FIELD_COUNT])
@@ -61,8 +62,6 @@ static bool is_letter(char c)
 	       (c >= 'A' && c <= 'Z');
 }
 
-static char lower(char c) { return c >= 'A' && c <= 'Z' ? (char)(c + 32) : c; }
-
 /* Returns the next word, and advances *text past it. Empty at the end. */
 static struct mk_str word(struct mk_str *text)
 {
@@ -80,27 +79,28 @@ static struct mk_str word(struct mk_str *text)
 	return w;
 }
 
-/* Differences in non-ASCII letters are ignored: storage has already compared those. */
-static bool begins(struct mk_str w, struct mk_str with)
-{
-	if (w.n < with.n)
-		return false;
-	for (size_t k = 0; k < with.n; k++)
-		if (lower(w.p[k]) != lower(with.p[k]) && (unsigned char)with.p[k] < 0x80)
-			return false;
-	return true;
-}
-
-bool fields_match(struct mk_str text, struct mk_str asked)
+static bool has_words(struct mk_str text, struct mk_str asked)
 {
 	for (struct mk_str a = word(&asked); a.n != 0; a = word(&asked)) {
 		struct mk_str left = text, w = word(&left);
-		while (w.n != 0 && !begins(w, a))
+		while (w.n != 0 && (w.n < a.n || memcmp(w.p, a.p, a.n) != 0))
 			w = word(&left);
 		if (w.n == 0)
 			return false;
 	}
 	return true;
+}
+
+bool fields_match(struct mk_str text, struct mk_str asked)
+{
+	if (asked.n == 0)
+		return true;
+	struct mk_arena *a = mk_arena_new();
+	bool is_found = has_words(mk_words_to_store(a, mk_words_fold(a, text)),
+		mk_words_to_find(a, mk_words_fold(a, asked)));
+
+	mk_arena_free(&a);
+	return is_found;
 }
 
 bool fields_photo(const struct mk_elem *vcard, char out[41])

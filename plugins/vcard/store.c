@@ -6,6 +6,7 @@
  */
 #include "vcard.h"
 
+#include <meerkat/words.h>
 #include <meerkat/cursor.h>
 #include <meerkat/svc/blocking.h>
 #include <meerkat/removal.h>
@@ -145,7 +146,7 @@ static const char *words(struct mk_arena *a, const struct mk_vcard_search *s)
 			s->field[f].n != 0 ? s->field[f].p : "");
 		any |= !fields_match(MK_STR_NONE, s->field[f]);
 	}
-	return any ? all : NULL;
+	return any ? mk_words_to_find(a, mk_strz(all)).p : NULL;
 }
 
 static bool matches(const struct mk_vcard_person *p, const struct mk_vcard_search *s)

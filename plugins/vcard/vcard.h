@@ -19,7 +19,7 @@ enum { READ, STORED, TOLD };
 
 /* ---- fields.c; any thread --------------------------------------------------------------- */
 
-/* The text of the fields, one a line, in the order of enum mk_vcard_field. */
+/* The text of the fields, one a line, in the order of enum mk_vcard_field. Search terms may follow. */
 struct mk_str fields_join(struct mk_arena *a, const struct mk_jid *user, const struct mk_elem *vcard);
 void fields_split(struct mk_str lines, struct mk_str out[MK_VCARD_FIELD_COUNT]);
 /* Whether each word of asked begins a word of text. */

@@ -176,7 +176,7 @@ def test_form_fields(new):
         "FORM_TYPE": "hidden", "with": "jid-single", "start": "text-single",
         "end": "text-single", "before-id": "text-single", "after-id": "text-single",
         "ids": "list-multi", "include-groupchat": "boolean",
-        "{%s}fulltext" % FULLTEXT: "text-single"}
+        "{%s}fulltext" % FULLTEXT: "text-single", "withtext": "text-single"}
     validate = child(fields["ids"], "validate", "http://jabber.org/protocol/xdata-validate")
     assert validate.get("datatype") == "xs:string" and len(validate) == 1
     assert not [f for f in fields.values() if child(f, "required", DATA) is not None]
@@ -188,7 +188,7 @@ def test_unknown_field(new):
     refused(a, form(**{"{http://example.com/}stanza-content": "x"}), "feature-not-implemented")
     refused(a, "<x xmlns='%s' type='submit'><field var='FORM_TYPE'><value>other</value></field>"
             "</x>" % DATA, "bad-request")
-    refused(a, "<x xmlns='%s' type='form'/>" % DATA, "bad-request")
+    refused(a, "<x xmlns='%s' type='cancel'/>" % DATA, "bad-request")
 
 
 # ---- 4.3: paging --------------------------------------------------------------------

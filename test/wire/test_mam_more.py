@@ -501,7 +501,7 @@ def test_more_fields(new):
     p = query(b, form(simple="true") + rsm(2))
     assert p.bodies == ["n0", "n1"] and p.count is None and not p.complete
     assert query(b, form(**{"flip-page": "true"}) + rsm(2)).bodies == ["n1", "n0"]
-    for var in "full-text-search", "fulltext":
+    for var in "full-text-search", "fulltext", "withtext":
         assert query(b, form(**{var: "N3"})).bodies == ["n3"]
         assert len(query(b, form(**{var: "N"})).bodies) == 5, "beginnings of words"
 

@@ -1,7 +1,7 @@
 /*
- * meerkat/words.h - free text search in one row, for backends that have no index for it
+ * meerkat/words.h - helpers for free text search
  *
- * Since 1.64. Only ASCII letters match in either case. Pure functions; any thread.
+ * Since 1.64. Pure functions; any thread.
  */
 #ifndef MK_WORDS_H
 #define MK_WORDS_H
@@ -35,7 +35,8 @@ static inline bool mk_has_word_(struct mk_str text, struct mk_str word)
 	return false;
 }
 
-/* words: mk_range.search, as a backend gets it. */
+/* Searches one row, for backends that have no index. Only ASCII letters match in either case.
+ * words: mk_range.search, as a backend gets it. */
 static inline bool mk_row_has_words(const struct mk_table *t, const struct mk_value *row, const char *words)
 {
 	while (*words != '\0') {
@@ -51,6 +52,15 @@ static inline bool mk_row_has_words(const struct mk_table *t, const struct mk_va
 	}
 	return true;
 }
+
+/* Since 1.70: the value for a column with MK_COL_SEARCH. It is text, followed by about 64 KB at most of terms
+ * by which words are found without their accents, and in scripts without spaces. In a, or text itself. */
+MK_API struct mk_str mk_words_to_store(struct mk_arena *a, struct mk_str text);
+/* Since 1.70: mk_range.search for such a column; NUL-terminated. In scripts without spaces, the first ten
+ * characters of each word count. */
+MK_API struct mk_str mk_words_to_find(struct mk_arena *a, struct mk_str query);
+/* Since 1.70: text in lower case and without accents, for comparisons in memory; NUL-terminated. */
+MK_API struct mk_str mk_words_fold(struct mk_arena *a, struct mk_str text);
 
 MK_END_DECLS
 #endif
