@@ -63,7 +63,7 @@ static bool is_done(const struct work *w, const struct mk_cmd_told *told)
 	else if (strcmp(told->code, "jid") == 0)
 		say(w, 400, "That is not a domain name");
 	else
-		say(w, api_status(told->code), told->error);
+		say(w, api_status(told->code, told->error), told->error);
 	return false;
 }
 

@@ -13,6 +13,7 @@
 #include "workarounds.h"
 
 #include <meerkat/check.h>
+#include <meerkat/svc/self-service.h>
 #include <strings.h>
 
 #define PATH "/api/"
@@ -38,12 +39,15 @@ struct call *call_new(const struct mk_http *h, struct mk_http_req *r)
 	return c;
 }
 
-int api_status(const char *code)
+int api_status(const char *code, const char *error)
 {
 	static const struct { const char *code; int status; } codes[] = { { "invalid", 400 },
 		{ "jid", 400 }, { "not-found", 404 }, { "exists", 409 }, { "conflict", 409 },
 		{ "auth", 403 }, { "not-allowed", 403 }, { "limit", 413 }, { "try-again", 503 } };
 
+	/* The code `limit` is also that of sizes. */
+	if (mk_streq(error, MK_SELF_TOO_MANY_CHANGES))
+		return 429;
 	for (size_t k = 0; k < sizeof codes / sizeof *codes; k++)
 		if (strcmp(code, codes[k].code) == 0)
 			return codes[k].status;
@@ -112,7 +116,7 @@ static void on_told(struct mk_inst *i, const struct mk_cmd_told *told, void *dat
 		api_answer_rows(i, c, mk_strz(mk_arena_printf(c->arena, "%.*s,\"rows\":", (int)head.n - 1,
 			head.p)), told, MK_STR("}"));
 	else
-		api_answer(c, told->code == NULL ? 200 : api_status(told->code), API_JSON, head);
+		api_answer(c, told->code == NULL ? 200 : api_status(told->code, told->error), API_JSON, head);
 }
 
 static void refuse(const struct call *c, int status, const char *why)

@@ -17,8 +17,8 @@ struct call {
 	struct mk_arena *arena;
 };
 struct call *call_new(const struct mk_http *h, struct mk_http_req *r);
-/* Maps a failed command's error code to an HTTP status. */
-int api_status(const char *code);
+/* Maps a failed command's error code and text to an HTTP status. */
+int api_status(const char *code, const char *error);
 /* Sends the response. type is NULL if there is no body. */
 void api_answer(const struct call *c, int status, const char *type, struct mk_str body);
 /* Whether a body, if there is one, is JSON, and no other site's page can have sent it (S-13). */

@@ -5,9 +5,9 @@
 
 static void refuse(const struct mk_http *h, struct mk_http_req *r, const char *code, const char *detail)
 {
-	h->status(r, api_status(code));
+	h->status(r, api_status(code, detail));
 	h->set(r, "Content-Type", API_PROBLEM);
-	h->write(r, api_problem(h->arena(r), api_status(code), code, detail));
+	h->write(r, api_problem(h->arena(r), api_status(code, detail), code, detail));
 }
 
 static void log_in(const struct mk_http *h, struct mk_http_req *r, struct mk_store *st)

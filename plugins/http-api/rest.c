@@ -30,7 +30,7 @@ static const char *title_of(int status)
 		{ 403, "Forbidden" }, { 404, "Not Found" }, { 405, "Method Not Allowed" },
 		{ 409, "Conflict" },
 		{ 413, "Content Too Large" }, { 415, "Unsupported Media Type" },
-		{ 503, "Service Unavailable" } };
+		{ 429, "Too Many Requests" }, { 503, "Service Unavailable" } };
 
 	for (size_t k = 0; k < sizeof titles / sizeof *titles; k++)
 		if (titles[k].status == status)
@@ -388,7 +388,7 @@ static void on_told(struct mk_inst *i, const struct mk_cmd_told *told, void *dat
 	if (told == NULL) {
 		problem(&x->c, 503, "try-again", "the server is stopping");
 	} else if (told->code != NULL) {
-		problem(&x->c, api_status(told->code), told->code, told->error);
+		problem(&x->c, api_status(told->code, told->error), told->code, told->error);
 	} else if (api_has_rows(told)) {
 		answer_rows(i, x, told, next_of(x, told));
 	} else if (told->text != NULL || told->warning != NULL) {

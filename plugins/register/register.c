@@ -28,7 +28,6 @@
 #include "workarounds.h"
 
 #define NAME_IS_TAKEN "the username is taken or reserved"
-#define TOO_MANY_CHANGES "too many password changes; try again later"
 
 #define NS         "jabber:iq:register"
 #define NS_FEATURE "http://jabber.org/features/iq-register"
@@ -663,7 +662,7 @@ static enum mk_verdict on_change(struct mk_inst *i, struct mk_iq_req *r)
 	if (error != 0)
 		return fail(r, error, text);
 	if (!count_change(i, mk_iq_from(r)))
-		return fail(r, MK_ERR_RESOURCE_CONSTRAINT, TOO_MANY_CHANGES);
+		return fail(r, MK_ERR_RESOURCE_CONSTRAINT, MK_SELF_TOO_MANY_CHANGES);
 	return mk_iq_job(r, change);
 }
 
@@ -716,7 +715,7 @@ static const char *self_service_refusal(struct mk_inst *i, const struct mk_self_
 	const char *text = NULL;
 
 	if (r->action == MK_SELF_PASSWORD_COUNT)
-		return count_change(i, r->account) ? NULL : TOO_MANY_CHANGES;
+		return count_change(i, r->account) ? NULL : MK_SELF_TOO_MANY_CHANGES;
 	if ((r->action == MK_SELF_PASSWORD_CHANGE && !c->password_change) ||
 	    (r->action == MK_SELF_REMOVAL && !c->removal))
 		return MK_SELF_SERVICE_IS_OFF;

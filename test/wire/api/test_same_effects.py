@@ -363,4 +363,6 @@ def test_password_changes_count_together(s, connect):
     own = login_of(anna.account)
     assert [by_xmpp(), by_http(own), by_graphql()] == [True] * 3
     assert [by_xmpp(), by_http(own), by_graphql()] == [False] * 3
+    with Api(s.http, basic(*own)) as api:
+        assert api("PUT", "/api/v1/accounts/%s/password" % anna.bare, {"password": password})[0] == 429
     assert by_http(ROOT)

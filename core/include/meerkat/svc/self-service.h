@@ -42,6 +42,8 @@ struct mk_self_service_svc {
 };
 
 #define MK_SELF_SERVICE_IS_OFF "on this server only administrators may do that"
+/* Since 1.70: the refusal of MK_SELF_PASSWORD_COUNT. */
+#define MK_SELF_TOO_MANY_CHANGES "too many password changes; try again later"
 
 struct mk_self_service_walk_ { const struct mk_self_service_request *request; const char *refusal; };
 static inline bool mk_self_service_ask_(struct mk_inst *giver, const void *fns, void *arg)
