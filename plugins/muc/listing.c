@@ -658,6 +658,7 @@ static const struct mk_elem *lenient_set(struct mk_arena *a, const struct mk_ele
 
 enum mk_verdict service_items(struct mk_inst *i, struct mk_iq_req *q, struct mk_elem *query)
 {
+	const struct muc_conf *conf = mk_inst_conf(i);
 	uint32_t most = mk_workaround(i, &wa_discovery) ? MONGOOSEIM_PAGE : PAGE;
 	struct asked_page *ap = mk_arena_alloc(mk_iq_arena(q), sizeof *ap);
 	struct mk_rsm *p = &ap->page;
@@ -668,12 +669,14 @@ enum mk_verdict service_items(struct mk_inst *i, struct mk_iq_req *q, struct mk_
 	if (mk_rsm_read(mk_workaround(i, &wa_discovery) ? lenient_set(mk_iq_arena(q), mk_iq_payload(q))
 	                                          : mk_iq_payload(q), p) != 0)
 		return MK_FAIL;
+	ap->is_operators = mk_jid_eq(mk_iq_from(q), mk_iq_to(q));
+	if (conf->rooms_per_page != 0 && !ap->is_operators)
+		most = (uint32_t)conf->rooms_per_page;
 	if (p->max >= 0 && p->max < most)
 		most = (uint32_t)p->max;
 	/* Nobody has so many rooms. */
 	if (p->index > INT32_MAX)
 		p->index = INT32_MAX;
-	ap->is_operators = mk_jid_eq(mk_iq_from(q), mk_iq_to(q));
 	ap->wanted = (struct wanted){ .domain = mk_claim_domain(mk_iq_to(q)),
 		.after = whole_address(q, p->after), .before = whole_address(q, p->before),
 		.backward = p->backward, .hidden_too = ap->is_operators,

@@ -64,6 +64,9 @@ static const struct mk_conf_item items[] = {
 		"0: none, or 200 with compatibility: mongooseim."),
 	MK_CONF_I(struct muc_conf, max_rooms, "1000", "0..1000000",
 		"Persistent rooms that one user may own. 0: no limit."),
+	MK_CONF_I(struct muc_conf, rooms_per_page, "0", "0..5000",
+		"Largest number of rooms in one answer. Clients that do not page see no more. "
+		"0: 100, or 1000 with compatibility: mongooseim."),
 	MK_CONF_I(struct muc_conf, max_affiliations, "20000", "1..1000000",
 		"Largest number of affiliations of a room (members, admins, owners and outcasts)."),
 	MK_CONF_I(struct muc_conf, history, "100", "0..10000",

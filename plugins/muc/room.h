@@ -100,6 +100,7 @@ struct muc_conf {
 	int64_t max_users;             /* most that a room may be set to        */
 	int64_t new_max_users;         /* of new rooms; 0 = automatic           */
 	int64_t max_rooms;             /* that one user may own; 0 = any number */
+	int64_t rooms_per_page;        /* 0 = automatic                         */
 	int64_t max_affiliations;      /* of one room                           */
 	int64_t history, new_history;  /* messages that a room keeps: most; new */
 	int64_t hibernate;             /* ms without occupants                  */

@@ -37,6 +37,7 @@ static void read_muc(struct host *h, struct node *module)
 	if (muc == NULL)
 		return;
 	take_options(muc, OPTIONS(RANGE("max_users", "max_users", AS_NUMBER, 1, 1000000, NULL),
+		RANGE("max_rooms_discoitems", "rooms_per_page", AS_NUMBER, 1, 5000, "5000"),
 		RANGE("history_size", "history", AS_NUMBER, 0, 10000, NULL),
 		RANGE("history_size", "new_history", AS_NUMBER, 0, 10000, NULL),
 		RANGE("max_room_name", "max_name", AS_NUMBER, 1, 4096, "4096"),
