@@ -805,10 +805,18 @@ static bool tell_watcher(struct mk_inst *giver, const void *fns, void *arg)
 {
 	const struct mk_pubsub_watch_svc *w = fns;
 	const struct news *n = arg;
+	const struct call *c = n->c;
+	const struct mk_jid *by = c->by != NULL ? c->by : c->at.jid;
+	struct mk_jid *full = NULL;
 
-	if (w->wants(giver, n->c->at.jid, n->node))
-		w->changed(giver, n->c->st, n->what, n->c->at.jid, n->node, n->item,
-			n->c->by != NULL ? n->c->by : n->c->at.jid);
+	if (!w->wants(giver, c->at.jid, n->node))
+		return true;
+	/* A gateway asks from the account's bare address, which watchers would take for a plugin's copy. */
+	if (c->request != NULL && c->by != NULL && mk_jid_eq(by, c->at.jid) &&
+	    mk_jid_make(mk_jid_local(by), mk_jid_domain(by), MK_STR("delegate"), &full) == 0)
+		by = full;
+	w->changed(giver, c->st, n->what, c->at.jid, n->node, n->item, by);
+	mk_jid_unref(&full);
 	return true;
 }
 

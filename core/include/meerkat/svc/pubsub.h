@@ -98,7 +98,8 @@ struct mk_pubsub_watch_svc {
 	uint32_t size;
 	/* Whether changed is to be called for a node. Any thread. */
 	bool (*wants)(struct mk_inst *i, const struct mk_jid *service, const char *node);
-	/* by: who did it, a full JID; or the service, if it was a plugin or a rule of the node. */
+	/* by: who did it, a full JID; or the service, if it was a plugin or a rule of the node.
+	 * A request in the account's name, such as a gateway's, has the resource "delegate". */
 	void (*changed)(struct mk_inst *i, struct mk_store *st, enum mk_pubsub_event what,
 		const struct mk_jid *service, const char *node, const struct mk_pubsub_item *item,
 		const struct mk_jid *by);
