@@ -72,7 +72,7 @@ static enum mk_sasl_result check(struct mk_inst *i, struct mk_sasl *x, const str
 		mk_sasl_note(x, "invalid-name",
 			mk_arena_strndup(mk_sasl_arena(x), m->authcid.p, m->authcid.n));
 		r = refused(i, x, M_FAILED, "not-authorized");
-	} else if (!authzid_ok(m->authzid, user)) {
+	} else if (!mk_str_eq(m->authzid, m->authcid) && !authzid_ok(m->authzid, user)) {
 		r = refused(i, x, M_FAILED, "invalid-authzid");
 	} else if (st == NULL) {
 		r = mk_account_plain_cached(user, m->password) ? accept(i, x, user) : MK_SASL_JOB;

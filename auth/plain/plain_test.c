@@ -87,7 +87,7 @@ static void test_what_must_be_refused_is(void **state)
 		{ S("\0tim\0\xc2\xad"), no }, { S("\0tim\0\xd8\xa7" "1"), no }, { S("\0tim\0x\n"), no },
 		/* Somebody else's identity (S-06). */
 		{ S("kurt@example.org\0tim\0tanstaaftanstaaf"), other },
-		{ S("tim\0tim\0tanstaaftanstaaf"), other },
+		{ S("kurt\0tim\0tanstaaftanstaaf"), other },
 		{ S("tim@example.com\0tim\0tanstaaftanstaaf"), other },
 		{ S("tim@example.org/r\0tim\0tanstaaftanstaaf"), other },
 		{ S("example.org\0tim\0tanstaaftanstaaf"), other },

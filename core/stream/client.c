@@ -62,13 +62,14 @@ void mk_client_opened(struct mk_stream *st, const struct mk_stream_header *h)
 		mk_stream_fail(st, "not-authorized", NULL);
 		return;
 	}
-	/* 'from' must be the authenticated user or, before authentication, a user of this domain
-	 * (XEP-0388 2.1). */
+	/* A user in 'from' must be of this domain (XEP-0388 2.1). Anything else is ignored, as it grants
+	 * nothing: Net::XMPP writes its host name there. */
 	if (h->from != NULL) {
 		struct mk_jid *from = NULL;
-		bool is_jid = mk_jid_parsez(h->from, &from) == 0;
-		bool ok = st->jid != NULL ? is_jid && mk_jid_bare_eq(from, st->jid)
-			: !is_jid || mk_str_eq(mk_jid_domain(from), mk_jid_domain(d->jid));
+		bool ok = mk_jid_parsez(h->from, &from) < 0 || from->local_n == 0 ||
+			(st->jid != NULL && mk_stream_workaround_at(st, MK_WA_STRICT_STREAMS)
+				? mk_jid_bare_eq(from, st->jid)
+				: mk_str_eq(mk_jid_domain(from), mk_jid_domain(d->jid)));
 		if (from != NULL)
 			mk_jid_unref(&from);
 		if (!ok) {

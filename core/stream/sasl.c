@@ -1040,6 +1040,9 @@ static int decode(const struct mk_elem *e, bool equals_sign, struct mk_str *out)
 	char *b;
 	int n;
 
+	/* Many encoders end their output with a line break. */
+	while (t.n != 0 && t.p[t.n - 1] == '\n')
+		t.n--;
 	if (equals_sign && mk_str_eqz(t, "=")) {
 		*out = (struct mk_str){ "", 0 };
 		return 0;

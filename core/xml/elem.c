@@ -52,6 +52,13 @@ const char *mk_elem_attr(const struct mk_elem *e, const char *name)
 	return NULL;
 }
 
+const char *mk_elem_attr_nonempty(const struct mk_elem *e, const char *name)
+{
+	const char *value = mk_elem_attr(e, name);
+
+	return value != NULL && *value != '\0' ? value : NULL;
+}
+
 void mk_elem_each_attr(const struct mk_elem *e,
 	void (*fn)(void *arg, const char *name, const char *xmlns, const char *value), void *arg)
 {

@@ -24,7 +24,7 @@ static bool read_number(const struct mk_elem *set, const char *name, int64_t *ou
 {
 	const struct mk_elem *e = part(set, name);
 
-	return e == NULL || mk_parse_int(mk_elem_text(e), 0, INT64_MAX, out) == 0;
+	return e == NULL || mk_elem_text(e).n == 0 || mk_parse_int(mk_elem_text(e), 0, INT64_MAX, out) == 0;
 }
 
 uint16_t mk_rsm_read(const struct mk_elem *parent, struct mk_rsm *r)

@@ -120,6 +120,10 @@ static uint16_t read_items(struct change *c)
 		n++;
 	c->jid = v = mk_arena_alloc(c->arena, (n + 1) * sizeof *v);
 	for (item = mk_elem_first(c->request); item != NULL; item = mk_elem_next(item)) {
+		/* Extensions are skipped only beside an item, because an empty <unblock/> means everybody. */
+		if (!mk_streq(mk_elem_name(item), "item") && !mk_streq(mk_elem_xmlns(item), NS_BLOCKING) &&
+		    mk_elem_child(c->request, "item", NS_BLOCKING) != NULL)
+			continue;
 		if (!mk_elem_is(item, "item", NS_BLOCKING) || mk_elem_attr(item, "jid") == NULL)
 			return MK_ERR_BAD_REQUEST;
 		if (mk_jid_parsez(mk_elem_attr(item, "jid"), &jid) < 0)

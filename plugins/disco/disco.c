@@ -166,18 +166,18 @@ static void refuse(struct mk_inst *i, struct mk_iq_req *r)
 
 	mk_metric_add(i, REFUSED, 1);
 	if (mk_streq(mk_elem_xmlns(mk_iq_payload(r)), NS_INFO) ||
-	    (mk_elem_attr(mk_iq_payload(r), "node") != NULL && mk_workaround(i, &wa_answers))) {
+	    (mk_elem_attr_nonempty(mk_iq_payload(r), "node") != NULL && mk_workaround(i, &wa_answers))) {
 		mk_iq_error(r, MK_ERR_SERVICE_UNAVAILABLE, NULL);
 		return;
 	}
 	q = mk_elem_new(mk_iq_arena(r), "query", NS_ITEMS);
-	mk_elem_set(q, "node", mk_elem_attr(mk_iq_payload(r), "node"));
+	mk_elem_set(q, "node", mk_elem_attr_nonempty(mk_iq_payload(r), "node"));
 	mk_iq_result(r, q);
 }
 
 static struct mk_elem *query(struct mk_inst *i, struct mk_iq_req *r, uint32_t where)
 {
-	const char *node = mk_elem_attr(mk_iq_payload(r), "node");
+	const char *node = mk_elem_attr_nonempty(mk_iq_payload(r), "node");
 	const char *xmlns = mk_elem_xmlns(mk_iq_payload(r));
 	struct mk_elem *q = mk_elem_new(mk_iq_arena(r), "query", xmlns);
 

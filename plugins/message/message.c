@@ -86,6 +86,19 @@ static bool counts_as_chat(const struct mk_ev_stanza *ev)
 	return ev->from != NULL && !mk_jid_is_bare(ev->from) && mk_domain_workaround(ev->to, &wa_as_chat);
 }
 
+/* Clients send these without a type to the full address that a message came from, often much later. */
+static bool is_response(const struct mk_elem *message)
+{
+	static const struct { const char *name, *xmlns; } kinds[] = { { "received", "urn:xmpp:receipts" },
+		{ "received", "urn:xmpp:chat-markers:0" }, { "displayed", "urn:xmpp:chat-markers:0" },
+		{ "acknowledged", "urn:xmpp:chat-markers:0" }, { "reactions", "urn:xmpp:reactions:0" } };
+
+	for (size_t k = 0; k < sizeof kinds / sizeof *kinds; k++)
+		if (mk_elem_child(message, kinds[k].name, kinds[k].xmlns) != NULL)
+			return true;
+	return false;
+}
+
 /* RFC 6121 8.5.2, 8.5.3.2.1: whether a message is refused if no session has its address. */
 static inline bool needs_session(const struct mk_ev_stanza *ev, enum mk_stanza_type type)
 {
@@ -100,7 +113,7 @@ static inline bool needs_session(const struct mk_ev_stanza *ev, enum mk_stanza_t
 		/* Normal: meant for that resource alone. One that was accepted before its session or the
 		 * server ended must not get lost. */
 		return !mk_jid_is_bare(ev->to) && !mk_ev_is_redelivery(ev) && !mk_ev_is_replay(ev) &&
-		       !counts_as_chat(ev);
+		       !counts_as_chat(ev) && !is_response(mk_stanza_elem(ev->stanza));
 	}
 }
 

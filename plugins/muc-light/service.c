@@ -94,7 +94,8 @@ static int items(struct mk_inst *i, struct mk_iq_req *q, struct mk_store *st)
 enum mk_verdict service_disco(struct mk_inst *i, struct mk_iq_req *q)
 {
 	const struct light_conf *c = mk_inst_conf(i);
-	const char *xmlns = mk_elem_xmlns(mk_iq_payload(q)), *node = mk_elem_attr(mk_iq_payload(q), "node");
+	const char *xmlns = mk_elem_xmlns(mk_iq_payload(q));
+	const char *node = mk_elem_attr_nonempty(mk_iq_payload(q), "node");
 	struct mk_elem *query = mk_elem_new(mk_iq_arena(q), "query", xmlns);
 
 	/* The server's list of services names this node. */
@@ -119,7 +120,7 @@ enum mk_verdict room_disco(struct mk_inst *i, struct room *r, struct mk_iq_req *
 	struct mk_str name;
 
 	if (r == NULL || affs_find(&r->occupants, mk_iq_from(q)) == NULL ||
-	    mk_elem_attr(mk_iq_payload(q), "node") != NULL) {
+	    mk_elem_attr_nonempty(mk_iq_payload(q), "node") != NULL) {
 		mk_iq_error(q, MK_ERR_ITEM_NOT_FOUND, NULL);
 		return MK_DONE;
 	}

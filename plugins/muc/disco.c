@@ -68,8 +68,8 @@ enum mk_verdict service_disco(struct mk_inst *i, struct mk_iq_req *q)
 	bool is_items = mk_streq(mk_elem_xmlns(payload), NS_ITEMS);
 	struct mk_elem *query = mk_elem_new(mk_iq_arena(q), "query", mk_elem_xmlns(payload));
 
-	if (mk_elem_attr(payload, "node") != NULL) {
-		mk_iq_error(q, no_node(is_items, mk_elem_attr(payload, "node")), NULL);
+	if (mk_elem_attr_nonempty(payload, "node") != NULL) {
+		mk_iq_error(q, no_node(is_items, mk_elem_attr_nonempty(payload, "node")), NULL);
 		return MK_DONE;
 	}
 	if (!is_items) {
@@ -252,7 +252,7 @@ static int service_nick(struct mk_inst *i, struct mk_iq_req *q, struct mk_store 
 enum mk_verdict room_disco(struct mk_inst *i, struct room *r, struct mk_iq_req *q)
 {
 	const struct mk_elem *payload = mk_iq_payload(q);
-	const char *node = mk_elem_attr(payload, "node");
+	const char *node = mk_elem_attr_nonempty(payload, "node");
 	bool is_items = mk_streq(mk_elem_xmlns(payload), NS_ITEMS);
 	struct mk_elem *query = mk_elem_new(mk_iq_arena(q), "query", mk_elem_xmlns(payload));
 	struct mk_rsm page = { .size = sizeof page };

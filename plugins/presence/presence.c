@@ -249,11 +249,14 @@ static void become_unavailable(struct mk_inst *i, struct mk_session *s, struct m
 static bool read_priority(const struct mk_stanza *s, int *out)
 {
 	const struct mk_elem *e = mk_elem_child(mk_stanza_elem(s), "priority", "jabber:client");
+	struct mk_str text = e != NULL ? mk_elem_text(e) : MK_STR_NONE;
 	int64_t n = 0;
 
-	if (e != NULL && mk_parse_int(mk_elem_text(e), -128, 127, &n) < 0)
+	if (text.n > 1 && *text.p == '+')
+		text = (struct mk_str){ text.p + 1, text.n - 1 };
+	if (text.n != 0 && mk_parse_int(text, INT64_MIN, INT64_MAX, &n) < 0)
 		return false;
-	*out = (int)n;
+	*out = n < -128 ? -128 : n > 127 ? 127 : (int)n;
 	return true;
 }
 

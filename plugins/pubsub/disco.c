@@ -225,7 +225,7 @@ static int add_info(struct call *c, const struct node *n, struct mk_elem *query)
 
 static int add_all(struct call *c, struct mk_elem *query)
 {
-	const char *name = mk_elem_attr(query, "node");
+	const char *name = mk_elem_attr_nonempty(query, "node");
 	bool items = mk_streq(mk_elem_xmlns(query), NS_ITEMS), is_seen;
 	struct node n;
 	int err;
@@ -268,7 +268,8 @@ static int service_work(struct mk_inst *i, struct mk_iq_req *r, struct mk_store 
 
 static enum mk_verdict on_service(struct mk_inst *i, struct mk_iq_req *r)
 {
-	const char *xmlns = mk_elem_xmlns(mk_iq_payload(r)), *node = mk_elem_attr(mk_iq_payload(r), "node");
+	const char *xmlns = mk_elem_xmlns(mk_iq_payload(r));
+	const char *node = mk_elem_attr_nonempty(mk_iq_payload(r), "node");
 	struct mk_elem *query = mk_elem_new(mk_iq_arena(r), "query", xmlns);
 
 	mk_elem_set(query, "node", node);
@@ -351,7 +352,7 @@ static bool ask_others(struct mk_inst *giver, const void *fns, void *arg)
 	const struct question *q = arg;
 	const struct mk_elem *query = mk_elem_first(mk_stanza_elem(q->request));
 
-	if (d->knows(giver, q->account, mk_elem_attr(query, "node"),
+	if (d->knows(giver, q->account, mk_elem_attr_nonempty(query, "node"),
 	    mk_streq(mk_elem_xmlns(query), NS_ITEMS), mk_stanza_from(q->request)))
 		((struct question *)arg)->account = NULL;
 	return false;
@@ -362,7 +363,7 @@ static bool on_account(struct mk_inst *i, struct mk_stanza *s, const struct mk_j
 {
 	const struct mk_elem *query = mk_elem_first(mk_stanza_elem(s));
 	bool items = mk_elem_is(query, "query", NS_ITEMS);
-	const char *node = mk_elem_attr(query, "node");
+	const char *node = mk_elem_attr_nonempty(query, "node");
 	struct question look = { .request = s, .account = (struct mk_jid *)(uintptr_t)to }, *q;
 
 	if (mk_jid_local(to).n == 0 || mk_stanza_type(s) != MK_TYPE_GET || mk_stanza_from(s) == NULL ||

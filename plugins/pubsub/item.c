@@ -53,8 +53,7 @@ static int check(struct call *c, const struct node *n, const struct publication 
 		return refuse(c, MK_ERR_BAD_REQUEST, "item-forbidden", NULL);
 	if (p->payload == NULL && config->has_payloads)
 		return refuse(c, MK_ERR_BAD_REQUEST, "payload-required", NULL);
-	if (p->payload != NULL && (mk_elem_next(p->payload) != NULL || (config->payload_type != NULL &&
-	    !mk_streq(mk_elem_xmlns(p->payload), config->payload_type))))
+	if (p->payload != NULL && mk_elem_next(p->payload) != NULL)
 		return refuse(c, MK_ERR_BAD_REQUEST, "invalid-payload", NULL);
 	if (p->id != NULL && (*p->id == '\0' || strlen(p->id) > LONGEST_NAME))
 		return refuse(c, MK_ERR_NOT_ACCEPTABLE, NULL, NULL);

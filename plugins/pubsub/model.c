@@ -20,7 +20,7 @@ static const struct option options[] = {
 	OPTION("description", IS_TEXT, true, description, NULL, "Description"),
 	OPTION("language", IS_TEXT, true, language, NULL, "Language"),
 	OPTION("contact", IS_TEXTS, true, contacts, NULL, "Who answers questions"),
-	OPTION("type", IS_TEXT, true, payload_type, NULL, "Namespace of the payloads"),
+	OPTION("type", IS_TEXT, true, payload_type, NULL, "What the node is for"),
 	OPTION("node_type", IS_WORD, false, node_type, "leaf|collection", "Kind of node"),
 	OPTION("collection", IS_TEXTS, false, collections, NULL, "Collections that the node is in"),
 	OPTION(OF_COLLECTIONS "association_policy", IS_WORD, false, adders, "owners|whitelist|all",

@@ -151,7 +151,7 @@ static void answer_subscribed(struct call *c, struct mk_elem *answer, const stru
 
 int subscribe(struct call *c, const struct mk_elem *e, struct mk_elem *answer)
 {
-	const struct mk_elem *options = mk_elem_next(e);
+	const struct mk_elem *options = request_options(c, e);
 	struct mk_jid *subscriber;
 	struct mk_stanza *request;
 	const char *jid = NULL;

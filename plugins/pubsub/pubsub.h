@@ -103,6 +103,8 @@ extern const struct mk_quota nodes_quota, service_nodes_quota, items_quota, serv
 
 /* request.c: the seq of the item that XEP-0059 names; id.n 0 leaves *seq_out as it is. */
 int place_of_id(struct call *c, const char *node, struct mk_str id, int64_t *seq_out);
+/* The element with the options of the request e, or NULL. Extensions are skipped. */
+const struct mk_elem *request_options(const struct call *c, const struct mk_elem *e);
 
 /* ---- removed.c, reconcile.c ---- */
 

@@ -23,13 +23,24 @@ static size_t item_bytes(const struct item *item)
 
 /* ---- nodes ------------------------------------------------------------------------------- */
 
+const struct mk_elem *request_options(const struct call *c, const struct mk_elem *e)
+{
+	/* One with a form is never skipped: it may be meant to restrict access. */
+	do
+		e = mk_elem_next(e);
+	while (e != NULL && mk_form_find(e, NULL) == NULL && mk_elem_attr(e, "node") == NULL &&
+	       !mk_elem_is(e, "options", NS_PUBSUB) && !mk_workaround(c->inst, &wa_errors));
+	return e;
+}
+
 /* The form of this type in e. is_needed: there must be one. */
 static int form_in(struct call *c, const struct mk_elem *e, const char *type, bool is_needed,
 	const struct mk_elem **out)
 {
 	const struct mk_elem *x = e != NULL ? mk_form_find(e, NULL) : NULL;
 
-	if (x == NULL ? is_needed : !mk_form_is(x, type))
+	if (x == NULL ? is_needed : !mk_form_is(x, type) &&
+	    (mk_form_field(x, "FORM_TYPE") != NULL || mk_workaround(c->inst, &wa_errors)))
 		return refuse(c, MK_ERR_BAD_REQUEST, NULL, NULL);
 	if (x != NULL && mk_workaround(c->inst, &wa_errors) && !mk_streq(mk_elem_attr(x, "type"), "submit"))
 		return refuse(c, MK_ERR_BAD_REQUEST, NULL, NULL);
@@ -40,7 +51,7 @@ static int form_in(struct call *c, const struct mk_elem *e, const char *type, bo
 static int create(struct call *c, const struct mk_elem *e, struct mk_elem *answer)
 {
 	const char *name = mk_elem_attr(e, "node");
-	const struct mk_elem *configure = mk_elem_next(e);
+	const struct mk_elem *configure = request_options(c, e);
 	struct wish w = { .is_push = push_is_wanted(c, e) };
 	char token[40];
 	int err;
@@ -180,7 +191,7 @@ static int purge_set(struct call *c, const struct mk_elem *e, struct mk_elem *an
 
 static int publish_set(struct call *c, const struct mk_elem *e, struct mk_elem *answer)
 {
-	const struct mk_elem *item = mk_elem_first(e), *options = mk_elem_next(e);
+	const struct mk_elem *item = mk_elem_first(e), *options = request_options(c, e);
 	struct publication p = { .node = mk_elem_attr(e, "node"), .has_item = item != NULL,
 		.publisher = mk_jid_full(c->by) };
 	const char *id = NULL;
@@ -191,7 +202,7 @@ static int publish_set(struct call *c, const struct mk_elem *e, struct mk_elem *
 	if (options != NULL && mk_elem_next(options) != NULL && mk_workaround(c->inst, &wa_errors))
 		return refuse(c, MK_ERR_BAD_REQUEST, NULL, NULL);
 	if (item != NULL) {
-		p.id = mk_elem_attr(item, "id");
+		p.id = mk_elem_attr_nonempty(item, "id");
 		p.payload = mk_elem_first(item);
 	}
 	if (options != NULL)
@@ -233,7 +244,6 @@ struct wanted {
 	struct span span;
 	bool is_paged;
 	bool is_newest_first;          /* in the answer, as MongooseIM's service has it */
-	bool is_capped;                /* max_items asks for more than an answer has */
 };
 
 int place_of_id(struct call *c, const char *node, struct mk_str id, int64_t *seq_out)
@@ -253,20 +263,23 @@ static int read_wanted(struct call *c, const struct node *n, const struct mk_ele
 {
 	struct mk_rsm rsm = { .size = sizeof rsm };
 	const char *max = mk_elem_attr(e, "max_items");
+	bool is_strict = mk_workaround(c->inst, &wa_errors);
 	int64_t most = MOST_ITEMS;
 	int err;
 
 	*w = (struct wanted){ .first = mk_elem_child(e, "item", NS_PUBSUB) };
-	if ((max != NULL && mk_parse_int(mk_strz(max), 1, INT64_MAX, &most) < 0) ||
-	    (max != NULL && w->first != NULL))
+	if (w->first != NULL && mk_elem_attr(w->first, "id") == NULL && mk_elem_next(w->first) == NULL &&
+	    !is_strict)
+		w->first = NULL;
+	if (max != NULL && (mk_parse_int(mk_strz(max), is_strict ? 1 : 0, INT64_MAX, &most) < 0 ||
+	    (is_strict && w->first != NULL)))
 		return refuse(c, MK_ERR_BAD_REQUEST, NULL, NULL);
 	err = mk_rsm_read(c->request, &rsm);
 	if (err != 0)
 		return refuse(c, (uint16_t)err, NULL, NULL);
-	if (rsm.index >= 0)
+	if (rsm.index > 0)
 		return refuse(c, MK_ERR_FEATURE_NOT_IMPLEMENTED, NULL, NULL);
-	w->is_paged = rsm.is_given;
-	w->is_capped = most > MOST_ITEMS || (max == NULL && mk_workaround(c->inst, &wa_items));
+	w->is_paged = rsm.is_given || most == 0;
 	if (rsm.max >= 0 && rsm.max < most)
 		most = rsm.max;
 	w->is_newest_first = mk_workaround(c->inst, &wa_items) && !c->at.is_account && !rsm.is_given;
@@ -322,7 +335,7 @@ static int add_page(struct call *c, const struct node *n, const struct wanted *w
 	for (uint32_t k = 0; k < fits; k++)
 		item_elem(c->answers, items, n,
 			&v[w->span.backward && !w->is_newest_first ? fits - 1 - k : k], true);
-	if (w->is_paged || fits < count || (more && (!w->span.backward || w->is_capped))) {
+	if (w->is_paged || fits < count || more) {
 		struct mk_str first = fits > 0 ? mk_strz(v[0].id) : MK_STR_NONE;
 		struct mk_str last = fits > 0 ? mk_strz(v[fits - 1].id) : MK_STR_NONE;
 		mk_rsm_write(answer, w->span.backward ? last : first, w->span.backward ? first : last,

@@ -436,8 +436,8 @@ def test_contacts_whose_server_cannot_be_reached(make_server, connect):
 # ---- 4.7: syntax ----------------------------------------------------------------------------------
 
 @pytest.mark.parametrize("priority,good", [
-    ("127", True), ("-128", True), ("0", True), ("-0", None), ("128", False), ("-129", False),
-    ("1.0", False), ("", False), ("ten", False), ("9" * 40, False)])
+    ("127", True), ("-128", True), ("0", True), ("-0", None), ("128", True), ("-129", True), ("+5", True),
+    ("1.0", False), ("", True), ("ten", False), ("9" * 40, False)])
 def test_priority(account, connect, priority, good):
     """4.7.2.3"""
     c = connect(account())

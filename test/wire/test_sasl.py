@@ -103,7 +103,7 @@ def test_plain_authzid_is_oneself(c, own):
 
 
 @pytest.mark.parametrize("authzid", [
-    "somebody@meerkat.test", "meerkat.test", "%(user)s@second.test", "%(user)s",
+    "somebody@meerkat.test", "meerkat.test", "%(user)s@second.test", "somebody",
     "%(user)s@meerkat.test/resource", "@", "admin@meerkat.test",
 ])
 def test_plain_authzid_of_another(c, account, authzid):

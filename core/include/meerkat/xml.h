@@ -23,6 +23,8 @@ MK_API const char *mk_elem_xmlns(const struct mk_elem *e);     /* never NULL */
 MK_API bool mk_elem_is(const struct mk_elem *e, const char *name, const char *xmlns);
 /* An attribute without namespace, or xml:lang by the name "xml:lang"; NULL if absent. */
 MK_API const char *mk_elem_attr(const struct mk_elem *e, const char *name);
+/* Since 1.70: the same, but NULL for an empty value, too. */
+MK_API const char *mk_elem_attr_nonempty(const struct mk_elem *e, const char *name);
 /* Since 1.18: an attribute of a namespace, whatever its prefix; NULL if absent. */
 MK_API const char *mk_elem_attr_ns(const struct mk_elem *e, const char *name, const char *xmlns);
 /* Since 1.68: calls fn for each attribute, in order. xmlns is NULL for those that mk_elem_attr finds. */

@@ -425,7 +425,7 @@ def test_presence_of_users(s, component, connect):
     c.is_(p, "presence", to=PUBSUB)
     assert text(p, "show", ACCEPT) == "chat"
     late = connect(s.account(), server=s)
-    late.send("<presence><priority>1000</priority></presence>")          # which is refused
+    late.send("<presence><priority>high</priority></presence>")          # which is refused
     late.until(lambda e: e.get("type") == "error")
     late.send("<presence id='presence1'><status>Staying on the balcony</status></presence>")
     p = c.until(lambda e: e.get("from") == late.jid)

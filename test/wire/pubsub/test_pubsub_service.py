@@ -2,6 +2,7 @@
 
 import pytest
 
+import mk
 from mk import NS, child, to_str
 from mk.pubsub import ENTRY, OWNER, PUBSUB, Node, fields, items, ok, refused
 
@@ -71,8 +72,7 @@ def test_configure(pubsub, hamlet, francisco):
     assert node.config(hamlet)["title"] == ["New"]
     refused(node.configure(francisco, title="Mine"), "forbidden")
     refused(node.configure(hamlet, max_items="many"), "not-acceptable")
-    refused(node.do(hamlet, "configure", inside="<x xmlns='jabber:x:data' type='submit'/>",
-                    xmlns=OWNER), "bad-request")
+    refused(node.do(hamlet, "configure", inside=mk.pubsub.form("other", {}), xmlns=OWNER), "bad-request")
     refused(Node(pubsub.service, "").do(hamlet, "configure", type_="get", xmlns=OWNER),
             "bad-request", "nodeid-required")
     refused(pubsub.node().do(hamlet, "configure", type_="get", xmlns=OWNER), "item-not-found")
@@ -157,8 +157,10 @@ def test_what_a_node_does_not_take(pubsub, hamlet, francisco):
     refused(node.publish(hamlet, "1", ""), "bad-request", "payload-required")
     refused(node.do(hamlet, "publish"), "bad-request", "item-required")
     refused(Node(pubsub.service, "").publish(hamlet, "1"), "bad-request", "nodeid-required")
-    ok(node.configure(hamlet, type="urn:mk:other"))
-    refused(node.publish(hamlet, "1"), "bad-request", "invalid-payload")
+
+
+def test_the_type_of_a_node_is_not_the_namespace_of_its_payloads(pubsub, hamlet):
+    ok(pubsub.node(hamlet, type="urn:xmpp:pubsub-social-feed:1").publish(hamlet, "1"))
 
 
 def test_transient_notifications(pubsub, hamlet, francisco):
@@ -260,8 +262,8 @@ def test_retrieve_items(pubsub, hamlet, francisco):
     assert ids(after=rsm % "<before/>") == "de"
     assert ids(after=rsm % "<before>d</before>") == "bc"
     refused(node.items(francisco, after=rsm % "<after>no</after>"), "item-not-found")
-    refused(node.items(francisco, "max_items='0'"), "bad-request")
-    refused(node.items(francisco, "max_items='1'", "<item id='a'/>"), "bad-request")
+    refused(node.items(francisco, "max_items='-1'"), "bad-request")
+    assert items(ok(node.items(francisco, "max_items='1'", "<item id='a'/>"))) == [("a", "a")]
     refused(pubsub.node().items(francisco), "item-not-found")
 
 
