@@ -5,6 +5,7 @@
 
 #define READ   200                     /* entries in a step                     */
 #define STEPS  25                      /* for one page                          */
+#define TIES   1000                    /* beyond the limit, with the same time  */
 
 /* ---- sending ------------------------------------------------------------------------------ */
 
@@ -31,12 +32,13 @@ struct listing {
 	struct mk_jid *owner, *with;           /* refs                                  */
 	int64_t before, limit;
 	message_json_fn *make;
-	struct mk_json *item[PAGE];            /* the newest first                      */
+	struct mk_json *item[PAGE + TIES];     /* the newest first                      */
+	int64_t oldest_ms;                     /* the time of the last item             */
 	uint32_t n;
 	int err;
 };
 /* One batch of archive entries, oldest first. */
-struct step { struct listing *l; struct mk_json *json[READ]; int64_t oldest; uint32_t n; };
+struct step { struct listing *l; struct mk_json *json[READ]; int64_t id[READ], oldest; uint32_t n; };
 
 static void keep(void *arg, const struct mk_archive_entry *entry)
 {
@@ -46,8 +48,16 @@ static void keep(void *arg, const struct mk_archive_entry *entry)
 
 	if (s->oldest == 0)
 		s->oldest = entry->id;
-	if (o != NULL)
+	if (o != NULL) {
+		s->id[s->n] = entry->id;
 		s->json[s->n++] = o;
+	}
+}
+
+/* The next page begins before the time of the oldest message, so a page must not end within a time. */
+static bool has_room(const struct listing *l, int64_t id)
+{
+	return l->n < l->limit || (l->n != 0 && l->n < l->limit + TIES && mk_uid_time(id) == l->oldest_ms);
 }
 
 /* In a job. Entries without visible content don't count towards the page. */
@@ -60,15 +70,17 @@ static void read_archive(struct mk_inst *i, struct mk_store *st, void *data)
 	int n = READ;
 
 	l->err = svc == NULL ? -MK_ENOENT : 0;
-	for (int k = 0; k < STEPS && n == READ && l->err == 0 && l->n < l->limit; k++) {
+	for (int k = 0; k < STEPS && n == READ && l->err == 0 && has_room(l, l->before); k++) {
 		*s = (struct step){ .l = l };
 		n = svc->range(giver, st, l->owner, &(struct mk_archive_range){
 			.size = sizeof(struct mk_archive_range), .before = l->before, .with = l->with,
 			.limit = READ }, keep, s);
 		l->err = n < 0 ? n : 0;
 		l->before = s->oldest;
-		for (; s->n > 0 && l->n < l->limit; s->n--)
+		for (; s->n > 0 && has_room(l, s->id[s->n - 1]); s->n--) {
 			l->item[l->n++] = s->json[s->n - 1];
+			l->oldest_ms = mk_uid_time(s->id[s->n - 1]);
+		}
 		while (s->n > 0)
 			mk_json_free(&s->json[--s->n]);
 	}

@@ -472,12 +472,15 @@ static struct mk_json *seconds(struct mk_arena *a, const struct mk_json *v)
 		: mk_json_new_int(ms / 1000);
 }
 
-/* [time, flag]: with the flag, the next millisecond, so that `before` includes the time itself. */
+/* [time, flag]: with the flag, the next millisecond, so that `before` includes the time itself.
+ * No time becomes the latest one, so that the archive ends the first page as it ends the others. */
 static struct mk_json *through(struct mk_arena *a, const struct mk_json *v)
 {
 	char stamp[32];
 	int64_t ms;
 
+	if (json_is_null(mk_json_at(v, 0)))
+		return mk_json_new_text(MK_STR("9999-12-31T00:00:00Z"));
 	if (json_is_null(mk_json_at(v, 1)) || mk_time_parse(mk_strz(json_text(a, mk_json_at(v, 0))), &ms) < 0)
 		return json_copy(mk_json_at(v, 0));
 	mk_time_format(stamp, ms + 1);

@@ -15,6 +15,7 @@ enum {
 	SAMPLE = 5000,                 /* whose sizes are added up              */
 	SHOWN_BYTES = 32 << 20,        /* of the messages in one answer         */
 	SHOWN_ALWAYS = 2 << 20,        /* whatever the memory budget says       */
+	SHOWN_TIES = 1000,             /* beyond the limit, with the same time  */
 	SHOWN_OVERHEAD = 500,          /* what a row takes beside its message   */
 };
 
@@ -137,6 +138,7 @@ struct showing {
 	struct mk_arena *arena;
 	struct shown *oldest;
 	int64_t left;                  /* -1: there are more                    */
+	int ties;                      /* how many may follow beyond the limit  */
 	size_t bytes;
 	int err;
 };
@@ -176,7 +178,10 @@ static bool add_shown(void *arg, const struct entry *e)
 {
 	struct showing *x = arg;
 
-	if (x->left-- == 0)
+	/* The next page by time begins before the oldest message's, so a page must not end within a time. */
+	if (x->left == 0 && x->ties > 0 && mk_uid_time(e->id) == mk_uid_time(x->oldest->entry.id))
+		x->ties--;
+	else if (x->left-- == 0)
 		return false;
 	struct shown *s = mk_arena_alloc(x->arena, sizeof *s);
 	*s = (struct shown){ x->oldest, entry_copy(x->arena, e) };
@@ -198,7 +203,8 @@ static int show_messages(struct mk_cmd *c, struct mk_store *st, const struct mk_
 {
 	struct box_range r = { .after = INT64_MIN, .with = with != NULL ? mk_jid_bare(with) : MK_STR_NONE,
 		.backward = true, .needs_texts = true };
-	struct showing x = { .cmd = c, .left = mk_cmd_arg_int(c, "limit", 50) };
+	struct showing x = { .cmd = c, .left = mk_cmd_arg_int(c, "limit", 50),
+		.ties = mk_cmd_arg(c, "before") != NULL && mk_cmd_arg(c, "after") == NULL ? SHOWN_TIES : 0 };
 
 	if (x.left < 1)
 		return mk_cmd_fail(c, -MK_EINVAL, "'limit' is a number from 1 on");
@@ -218,7 +224,8 @@ static int show_messages(struct mk_cmd *c, struct mk_store *st, const struct mk_
 }
 
 #define BEFORE { "before", MK_ARG_TEXT, true, "only those before a time, such as 2026-11-24T09:15:00Z" }
-#define LIMIT { "limit", MK_ARG_INT, true, "at most so many, the newest (50)" }
+#define LIMIT { "limit", MK_ARG_INT, true, \
+	"so many, the newest (50); with before, also all that have the time of the oldest one" }
 #define AFTER { "after", MK_ARG_TEXT, true, "go on behind a page: the id of its oldest message" }
 static const struct mk_arg messages_args[] = { ADDRESS,
 	{ "with", MK_ARG_JID | MK_ARG_ANYBODY, true, "only messages exchanged with this address" },

@@ -1,6 +1,7 @@
 """For apps: MongooseIM's client REST API (its suite rest_client_SUITE), and streams of events."""
 
 import json
+import time
 
 import mk
 import pytest
@@ -44,6 +45,7 @@ def test_messages(s, people, connect):
     # The answer to a POST does not say that the message has arrived.
     laptop = connect(alice, server=s, presence="")
     for sender, body in (kate, "one"), (bob, "two"):
+        time.sleep(0.002)  # a page has all messages of a millisecond
         sender.api("POST", "/api/messages", {"to": alice.jid, "body": body})
         laptop.until(lambda e: text(e, "body") == body)
     status, all_ = alice.api("GET", "/api/messages/")

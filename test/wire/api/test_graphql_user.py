@@ -1,5 +1,7 @@
 """What accounts do by MongooseIM's GraphQL API, in its schema for users."""
 
+import time
+
 import mk
 import pytest
 from mk import child, text
@@ -43,6 +45,7 @@ def test_messages(s, people, connect):
                          t=bob.jid, b="a < b & 'c'")["stanza"]["sendMessage"]["id"]
     m = phone.expect("message")
     assert (m.get("id"), m.get("from"), text(m, "body")) == (id_, alice.jid, "a < b & 'c'")
+    time.sleep(0.002)  # a page has all messages of a millisecond
     stanza = "<message to='%s' id='x1' type='chat' from='%s'><body>two</body></message>"
     send = "mutation S($s: XmlElement) { stanza { sendStanza(stanza: $s) { id } } }"
     assert alice.api.error(send, s=stanza % (bob.jid, "eve@" + s.domain)) == (200, "invalid_sender")
@@ -95,6 +98,7 @@ def test_light_rooms(s, people, connect):
                        "participants { jid affiliation } } } }", r=r)["muc_light"]
     assert got["listRooms"] == [r] and got["getRoomConfig"]["name"] == "Tea <3"
     assert {"jid": bob.jid, "affiliation": "MEMBER"} in got["getRoomConfig"]["participants"]
+    time.sleep(0.002)  # a page has all messages of a millisecond
     alice.api.data('mutation S($r: BareJID!) { muc_light { sendMessageToRoom(room: $r, body: "hello") } '
                    '}', r=r)
     while True:

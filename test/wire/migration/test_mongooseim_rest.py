@@ -2,6 +2,7 @@
 
 import json
 import os
+import time
 import urllib.parse
 
 import mk
@@ -109,6 +110,7 @@ def test_admin_messages_and_contacts(s, admin, connect):
     phone = connect(b, server=s, presence="")
     assert admin("POST", "/api/messages", {"caller": a.jid, "to": b.jid, "body": "one"}) == (204, "")
     phone.until(lambda m: text(m, "body") == "one")
+    time.sleep(0.002)  # a page has all messages of a millisecond
     stanza = "<message from='%s' to='%s' type='chat' id='m2'><body>two</body></message>" % (a.jid, b.jid)
     assert admin("POST", "/api/stanzas", {"stanza": stanza}) == (204, "")
     phone.until(lambda m: text(m, "body") == "two")
