@@ -37,10 +37,11 @@ def check(lists, write):
 
     whole = {name: sum(pages(read), []) for name, read in lists.items()}
     seen = {name: [] for name in lists}
-    for parts in itertools.zip_longest(*map(pages, lists.values()), fillvalue=[]):
+    for k, parts in enumerate(itertools.zip_longest(*map(pages, lists.values()), fillvalue=[])):
         for name, part in zip(lists, parts):
             seen[name] += part
-        write()
+        if k < 4:  # or a list that grows at its end would never end
+            write()
     for name, items in seen.items():
         assert len(set(items)) == len(items) and set(items) >= set(whole[name]), name
     return {name: len(items) for name, items in whole.items()}
@@ -80,7 +81,7 @@ def test_pages_by_cursor(s, connect):
     service, rooms = "pubsub." + s.domain, "conference." + s.domain
     feed = Node(service, "feed")
     ok(feed.create(owner, max_items=50))
-    names = iter("mdtgqazbycxewfvhuisjrkplon")
+    names = iter("mdtgqazbn")
 
     def write():
         name = next(names)
