@@ -81,6 +81,9 @@ class AgingModel(CredentialModel, ErasureModel):
 class AgingSteps(ErasureSteps):
     def _let_pass(self, seconds):
         """The connected devices answer what the server asks, so that they do not time out."""
+        for device in self.devices.values():
+            if not device.client:
+                device.close()           # no silent connection outlasts the kernel's keepalive
         time.sleep(JOBS)
         self._acknowledge_everything()
         sim.skip(seconds)

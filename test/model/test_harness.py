@@ -112,7 +112,7 @@ def test_each_kind_of_credential_fails_if_it_outlives_its_end():
 @pytest.mark.simulated
 @pytest.mark.parametrize("failure, command, story", [
     ("msg-1 is in the archive of bob", "mam purge", [CHAT, ("purge", "bob")]),
-    ("msg-1 is in the room archive of club", "mam purge",
+    ("msg-1 is in the inbox of ann after purge", "mam purge",
      [("join", "ann/phone", "club"), ("say", "ann/phone", "club"), ("purge", "club")]),
     ("msg-1 reached bob/phone .* live", "offline purge", [CHAT, ("purge_offline", "bob"), BOB, ("check",)]),
     ("profile-1 is in the export of ann", "storage erase",
