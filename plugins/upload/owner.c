@@ -187,6 +187,19 @@ static int raise_counter(struct mk_store *st, struct view *v, bool takes_over)
 	return mk_region_here() != 0 ? write_marker(v, MARKER "0") : 0;
 }
 
+static bool is_behind(const struct view *v)
+{
+	return v->row[COUNTER].as.i < v->marker.counter;
+}
+
+static bool is_owner_silent(const struct view *v)
+{
+	if (!is_behind(v) && v->marker.folder == v->here.folder)
+		return true;
+	return v->row[SEEN].as.i == v->marker.counter &&
+		mk_retention_ms() - v->row[SINCE].as.i >= (is_behind(v) ? RESTORED_MS : MOVED_MS);
+}
+
 /* Adds the view to what this instance has observed, and returns a copy of that. */
 static struct upload_observed observe(struct upload_own *own, const struct view *v)
 {
@@ -195,17 +208,14 @@ static struct upload_observed observe(struct upload_own *own, const struct view 
 	pthread_mutex_lock(&own->lock);
 	if (o->bucket != v->row[BUCKET].as.i)
 		*o = (struct upload_observed){ v->row[BUCKET].as.i, v->row[COUNTER].as.i, -1, 0 };
-	if (o->marker_counter != v->marker.counter)
-		o->marker_since = mk_now_usec();
+	if (!is_owner_silent(v))
+		o->silent_since = 0;
+	else if (o->silent_since == 0 || o->marker_counter != v->marker.counter)
+		o->silent_since = mk_now_usec();
 	o->marker_counter = v->marker.counter;
 	copy = *o;
 	pthread_mutex_unlock(&own->lock);
 	return copy;
-}
-
-static bool is_behind(const struct view *v)
-{
-	return v->row[COUNTER].as.i < v->marker.counter;
 }
 
 /* This server has written the marker, or a node that shares its database has while this one was running. */
@@ -216,14 +226,10 @@ static bool is_owner(const struct view *v, const struct upload_observed *o)
 			(!is_behind(v) && v->marker.counter > o->first_row_counter));
 }
 
-static bool has_owner_left(const struct view *v, const struct upload_observed *o)
+/* The owner gets some more rounds, because the silence may have been an outage that both have had. */
+static bool has_owner_left(const struct upload_observed *o)
 {
-	if (mk_now_usec() - o->marker_since < REBOOTED_USEC)
-		return false;
-	if (!is_behind(v) && v->marker.folder == v->here.folder)
-		return true;
-	return v->row[SEEN].as.i == v->marker.counter &&
-		mk_retention_ms() - v->row[SINCE].as.i >= (is_behind(v) ? RESTORED_MS : MOVED_MS);
+	return o->silent_since != 0 && mk_now_usec() - o->silent_since >= REBOOTED_USEC;
 }
 
 static void set_role(struct mk_inst *i, enum upload_role role)
@@ -256,7 +262,7 @@ int upload_own_bucket(struct mk_inst *i, struct mk_store *st, enum upload_claim 
 		/* After a failure the next call repeats it. */
 		if (how != UPLOAD_ASK || is_behind(&v))
 			raise_counter(st, &v, false);
-	} else if (how == UPLOAD_FORCE || !v.has_marker || has_owner_left(&v, &o)) {
+	} else if (how == UPLOAD_FORCE || !v.has_marker || has_owner_left(&o)) {
 		if (raise_counter(st, &v, true) < 0)
 			return -MK_EIO;
 	} else {

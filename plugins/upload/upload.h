@@ -34,7 +34,7 @@ enum upload_role {
 	UPLOAD_WAITING,                /* the owner has not run since this database was its own */
 	UPLOAD_COPY,                   /* the owner has run with another database */
 };
-struct upload_observed { int64_t bucket, first_row_counter, marker_counter; mk_usec marker_since; };
+struct upload_observed { int64_t bucket, first_row_counter, marker_counter; mk_usec silent_since; };
 
 /* The data of an instance. */
 struct upload_own {
