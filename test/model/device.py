@@ -231,8 +231,8 @@ class Device(Connection):
         self.synced.discard(archive)
         self.page, after = [], None if from_start else self.last_id.get(archive)
         while True:
-            answer = self.iq("set", "<query xmlns='%s'><set xmlns='%s'><max>7</max>%s</set></query>" % (
-                MAM, RSM, "<after>%s</after>" % after if after else ""), ADDRESS[archive])
+            page = element("set", RSM, "<max>7</max>" + ("<after>%s</after>" % after if after else ""))
+            answer = self.iq("set", element("query", MAM, page, queryid=str(self.logins)), ADDRESS[archive])
             if answer.get("type") == "error":
                 # A crash may lose a message that nobody was promised, and a room may be a new one.
                 if not after or condition(answer) != "item-not-found":
@@ -254,7 +254,7 @@ class Device(Connection):
             element("field", None, element("value", None, value), var=var)
             for var, value in (("FORM_TYPE", MAM), ("{urn:xmpp:fulltext:0}fulltext", body)))
         before = self.results
-        self.result("set", element("query", MAM, form))
+        self.result("set", element("query", MAM, form, queryid=str(self.logins)))
         return body in self.page or self.results - before > len(self.page)
 
     def read_inbox(self):
@@ -318,6 +318,8 @@ class Device(Connection):
             if (el.get("id") or "").startswith("msg-"):
                 self.seen.bounced[el.get("id")] = condition(el)
         elif child(el, "result", MAM) is not None:
+            if child(el, "result").get("queryid") != str(self.logins):
+                return           # MongooseIM's rules pass on what an earlier session has left unacknowledged
             archive, body = peer or self.account, inner is not None and text(inner, "body")
             self.results += 1
             if body:
