@@ -11,10 +11,10 @@
 #include <meerkat/cursor.h>
 #include <meerkat/log.h>
 #include <meerkat/region.h>
+#include <meerkat/retention.h>
 #include <pthread.h>
 
 #include "base/map.h"
-#include "base/retention.h"
 #include "store/store.h"
 #include "base/ban.h"
 
@@ -38,14 +38,6 @@ const struct mk_table mk_activity_table = { .size = sizeof mk_activity_table,
 	.flags = MK_TABLE_OWNED | MK_TABLE_SECRET,
 	.needs = MK_NEEDS(0),
 	.traits = MK_TRAIT_SURVIVES_ERASE };
-
-/* A clock that was set back must not make a use look old. */
-int64_t mk_activity_now(void)
-{
-	const int64_t wall_ms = mk_wall_ms(), kept_ms = mk_retention_get().time_ms;
-
-	return wall_ms > kept_ms ? wall_ms : kept_ms;
-}
 
 /* ---- rows ------------------------------------------------------------------------------------ */
 
@@ -232,7 +224,7 @@ void mk_activity_flush(void)
 
 static bool enqueue(const struct mk_jid *account)
 {
-	const int64_t time_ms = mk_activity_now(), uid = mk_uid();
+	const int64_t time_ms = mk_retention_start_ms(), uid = mk_uid();
 
 	pthread_mutex_lock(&lock);
 	struct entry *e = find(account);
@@ -288,7 +280,7 @@ void mk_account_used(const struct mk_jid *account)
 void mk_activity_created(struct mk_store *st, const struct mk_source_account *accounts, uint32_t n,
 	bool is_import)
 {
-	const int64_t now_ms = mk_activity_now();
+	const int64_t now_ms = mk_retention_start_ms();
 
 	for (uint32_t k = 0; k < n;) {
 		MK_SCRATCH(st);

@@ -32,8 +32,6 @@ struct mk_use {
 };
 enum mk_use_mode { MK_USE_ALWAYS, MK_USE_IF_KNOWN, MK_USE_IF_UNKNOWN };
 
-/* The time of a use that happens now. */
-int64_t mk_activity_now(void);
 /* In a job: stores up to MK_ACTIVITY_BATCH uses of different accounts. 0 or -MK_EAGAIN. */
 int mk_activity_store(struct mk_store *st, const struct mk_use *uses, uint32_t n, enum mk_use_mode mode);
 /* Has the queued uses written soon. Any thread. */

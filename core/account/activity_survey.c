@@ -8,6 +8,7 @@
 #include "account/activity.h"
 
 #include <meerkat/move.h>
+#include <meerkat/retention.h>
 
 #include "session/session.h"
 #include "store/store.h"
@@ -67,7 +68,7 @@ static void add_online(struct mk_worker *w, void *uses)
 /* A guest has a session, but must get no row. */
 static void record_sessions(struct mk_store *st)
 {
-	struct uses u = { .time_ms = mk_activity_now(), .uid = mk_uid() };
+	struct uses u = { .time_ms = mk_retention_start_ms(), .uid = mk_uid() };
 
 	if (u.time_ms / MK_ACTIVITY_DAY_MS == sessions_day || gives_up)
 		return;
@@ -87,7 +88,8 @@ static int add_listed(void *uses, struct mk_store *st, const struct mk_jid *acco
 /* The first listing stands for the start, which it does not delay. */
 static void record_unknown(struct mk_store *st)
 {
-	struct uses u = { .time_ms = started_ms != 0 ? started_ms : mk_activity_now(), .uid = mk_uid() };
+	struct uses u = { .time_ms = started_ms != 0 ? started_ms : mk_retention_start_ms(),
+		.uid = mk_uid() };
 
 	if (mk_now_usec() < next_listing || gives_up)
 		return;
@@ -128,7 +130,7 @@ static void submit(struct mk_wtimer *t)
 
 void mk_activity_survey_start(void)
 {
-	started_ms = mk_activity_now();
+	started_ms = mk_retention_start_ms();
 	mk_wtimer_start(&timer, PERIOD_MS, submit);
 }
 

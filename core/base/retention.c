@@ -68,3 +68,10 @@ int64_t mk_retention_ms(void)
 
 	return own_ms < wall_ms ? own_ms : wall_ms;
 }
+
+int64_t mk_retention_start_ms(void)
+{
+	const int64_t own_ms = mk_retention_get().time_ms, wall_ms = mk_wall_ms();
+
+	return own_ms > wall_ms ? own_ms : wall_ms;
+}

@@ -521,7 +521,7 @@ static int start_all(struct mk_patience *p, struct mk_diag *d)
 	mk_unarchived_note_plugins();
 	mk_requirements_log(c);
 	mk_monitor_start();
-	mk_retention_start();
+	mk_retention_keep();
 	mk_app.serves = true;
 	return 0;
 }

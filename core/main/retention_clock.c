@@ -118,4 +118,4 @@ static void begin(struct mk_worker *w, void *arg)
 		tick(NULL);
 }
 
-void mk_retention_start(void) { mk_workers_call(begin, NULL); }
+void mk_retention_keep(void) { mk_workers_call(begin, NULL); }

@@ -13,6 +13,6 @@ extern const struct mk_table mk_retention_table;
 /* Before anything expires. Without a stored time, the clock goes on from the last message id. */
 void mk_retention_load(struct mk_store *st);
 /* Stores the clock from time to time, and logs its leaps, until the workers stop. */
-void mk_retention_start(void);
+void mk_retention_keep(void);
 
 #endif

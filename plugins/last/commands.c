@@ -6,6 +6,7 @@
 #include <meerkat/activity.h>
 #include <meerkat/cluster.h>
 #include <meerkat/account.h>
+#include <meerkat/copies.h>
 #include <meerkat/cursor.h>
 #include <meerkat/retention.h>
 #include <meerkat/rights.h>
@@ -384,7 +385,7 @@ static int run_remove(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	if (r < 0)
 		return r;
 	s.left = mk_cmd_arg_int(c, "limit", 1000);
-	s.removes = !mk_cmd_flag(c, "dry-run");
+	s.removes = !mk_cmd_is_dry_run(c);
 	if (s.left < 1)
 		return mk_cmd_fail(c, -MK_EINVAL, "the limit must be from 1 on");
 	return each_unused(i, c, st, s);

@@ -122,7 +122,7 @@ int tombstone_write(struct mk_inst *i, struct mk_store *st, const struct mk_jid 
 	for (int k = 0; k < 2; k++) {
 		key_make(rows[k], room, k == 0 ? MK_STR_NONE : mk_jid_bare(by));
 		rows[k][T_USER] = rows[k][T_JID];
-		rows[k][T_TIME] = mk_int(mk_wall_ms());
+		rows[k][T_TIME] = mk_int(mk_retention_start_ms());
 		rows[k][T_VENUE] = mk_textz(k == 0 ? venue : NULL);
 		rows[k][T_REASON] = mk_textz(k == 0 ? reason : NULL);
 		w[k] = (struct mk_write){ MK_WRITE_PUT, &tombstone_table, rows[k], MK_ANY };

@@ -4,6 +4,7 @@
 #include "upload.h"
 #include "workarounds.h"
 
+#include <meerkat/copies.h>
 #include <meerkat/rights.h>
 
 #define LIST_MAX 1000
@@ -110,7 +111,7 @@ static int run_remove(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 static void clean(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st, struct upload_cleaning *job)
 {
 	job->cmd = c;
-	job->is_dry_run = mk_cmd_flag(c, "dry-run");
+	job->is_dry_run = mk_cmd_is_dry_run(c);
 	upload_clean(i, st, job);
 	if (job->is_bucket_foreign)
 		mk_cmd_warn(c, "the bucket is left out, as another server may own it; see `upload claim`");
@@ -205,7 +206,7 @@ static int run_slot(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 		.user = user.n != 0 ? mk_arena_strndup(a, user.p, user.n) : "",
 		.name = upload_name_clean(a, mk_cmd_arg(c, "filename")), .type = type_arg(i, c),
 		.size = size, .until_ms = now + timeout * 1000,
-		.expires_ms = conf->keep != 0 ? now + conf->keep : 0 };
+		.expires_ms = conf->keep != 0 ? mk_retention_start_ms() + conf->keep : 0 };
 	struct upload_use use;
 	int r = check_file(c, conf, size, s.type);
 

@@ -12,6 +12,7 @@
 #include <errno.h>
 #include <meerkat/auth.h>
 #include <meerkat/domains.h>
+#include <meerkat/retention.h>
 #include <meerkat/svc/portable.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -130,7 +131,7 @@ static bool parse_chunk(struct mk_inst *i, struct mk_arena *a, const struct mk_j
 	c->slot = (struct upload_slot){ .id = id_of(path), .domain = mk_arena_strndup(a, domain.p, domain.n),
 		.user = mk_arena_strndup(a, local.p, local.n), .name = name_of(a, path), .size = size,
 		.type = type != NULL && upload_type_ok(type) ? type : "application/octet-stream",
-		.expires_ms = conf->keep != 0 ? mk_wall_ms() + conf->keep : 0 };
+		.expires_ms = conf->keep != 0 ? mk_retention_start_ms() + conf->keep : 0 };
 	return true;
 }
 

@@ -10,6 +10,7 @@
 
 #include <meerkat/removal.h>
 #include <meerkat/auth.h>
+#include <meerkat/retention.h>
 #include <meerkat/server.h>
 #include <meerkat/url.h>
 #include <stdio.h>
@@ -110,7 +111,7 @@ static bool purpose(const struct upload_conf *c, const struct mk_elem *request, 
 	int64_t now = mk_wall_ms(), before;
 
 	*max_out = c->max_size;
-	*expires_out = c->keep != 0 ? now + c->keep : 0;
+	*expires_out = c->keep != 0 ? mk_retention_start_ms() + c->keep : 0;
 	if (e == NULL || mk_elem_is(e, "message", NULL))
 		return true;
 	if (mk_elem_is(e, "profile", NULL) && c->max_profile != 0) {

@@ -7,6 +7,7 @@
 #include <meerkat/account.h>
 #include <meerkat/auth.h>
 #include <meerkat/carry.h>
+#include <meerkat/copies.h>
 #include <meerkat/server.h>
 #include <meerkat/svc/registration.h>
 #include <meerkat/svc/self-service.h>
@@ -156,7 +157,7 @@ OWNER_COMMAND(account_unregister, "account unregister", "DELETE /accounts/{jid}"
 	UNUSED;
 	if (r == 0)
 		r = check_self_service(c, MK_SELF_REMOVAL);
-	if (r == 0 && mk_cmd_flag(c, "dry-run"))
+	if (r == 0 && mk_cmd_is_dry_run(c))
 		return mk_cmd_show_rows(c, st, j);
 	if (r == 0 && (r = mk_account_remove(st, j)) < 0)
 		mk_cmd_fail(c, r, "%s: %s", mk_jid_full(j),

@@ -15,9 +15,12 @@ MK_BEGIN_DECLS
  * a long gap between two runs, it goes on from its old time, and catches up after 24 hours of running. So a
  * clock that is wrong for less than a day deletes nothing early.
  *
- * Use mk_wall_ms() for the times that you store, and to refuse an expired credential.
+ * Use mk_wall_ms() to refuse an expired credential.
  */
 MK_API int64_t mk_retention_ms(void);
+/* The time to store for something whose age begins now. It is later than mk_wall_ms() while the system clock
+ * is behind, so that correcting that clock makes nothing old. */
+MK_API int64_t mk_retention_start_ms(void);
 
 /* Ids (mk_uid) below the result were made before this time, even if the clock was wrong when they were made.
  * mk_uid_since and mk_uid_time believe that clock, so they must not decide a deletion. */

@@ -246,3 +246,29 @@ def test_regions_share_a_bucket(bucket, site, share):
         for user in "anna", "bert":
             us.ctl("account", "unregister", "%s@%s" % (user, us.domain))
         until(lambda: bucket.contents() == [])
+
+
+@waits
+def test_a_long_outage_of_the_bucket_does_not_give_it_to_a_copy(bucket, site, share):
+    real, copy = site(bucket).start(), site(bucket).start()
+    share(real, "anna")
+    real.ctl("backup", real.path("backup"))
+    copy.ctl("restore", "--force", real.path("backup"))
+    copy.ctl("storage", "erase", "anna@" + copy.domain)
+    bucket.refuses = True
+    mk.sim.skip(8 * 86400)
+    time.sleep(5)
+    bucket.refuses = False
+    assert clean(copy) == 0 and bucket.contents() == [b"anna"]
+
+
+@waits
+def test_a_file_outlasts_the_correction_of_a_clock_that_was_behind(site, share):
+    with mk.sim.machine(1):
+        s = site().start()
+    mk.sim.set_clock(1, -40 * 86400)
+    try:
+        link = share(s, "anna")
+    finally:
+        mk.sim.set_clock(1, 0)
+    assert clean(s) == 0 and get(s, link).body == b"anna"
