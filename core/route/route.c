@@ -13,6 +13,7 @@
 #include "route/nodes.h"
 #include "route/recheck.h"
 #include "route/retractions.h"
+#include "route/room_backlog.h"
 #include "route/shared.h"
 #include "route/stage.h"
 #include "route/unarchived.h"
@@ -306,6 +307,19 @@ void mk_route_again(struct mk_parcel *p)
 	send_parcel(p->kind, mk_stanza_ref(p->stanza), p->to, p->hops);
 	mk_handled = NULL;
 	mk_parcel_free(p);
+}
+
+void mk_route_ahead(struct mk_parcel *p)
+{
+	struct mk_parcel *again = address_parcel(p->kind, mk_stanza_ref(p->stanza), p->to, 0);
+
+	mk_parcel_free(p);
+	if (again == NULL)
+		return;
+	/* Only an open entity has a queue to go ahead in. */
+	if (again->dest.away == NULL && again->dest.worker == mk_self)
+		mk_entity_get(mk_parcel_entity(again));
+	mk_parcel_give_back(again);
 }
 
 /* ---- clients ----------------------------------------------------------------------- */
@@ -640,6 +654,8 @@ static void deliver_then(struct mk_event *e, enum mk_verdict v)
 		await_storage(p);      /* it was acknowledged, and its sender may be gone */
 		return;
 	}
+	if (is_storage_failure(e, v) && mk_room_backlog_add(p))
+		return;
 	if (v == MK_FAIL)
 		refused(e, p);
 	if (!is_storage_failure(e, v))
@@ -733,6 +749,8 @@ static void deliver(struct mk_parcel *p, struct mk_entity *e)
 		mk_parcel_free(p);
 		return;
 	}
+	if (s->type == MK_TYPE_GROUPCHAT && mk_jid_is_bare(p->to) && mk_room_backlog_follow(p))
+		return;
 	struct mk_event ev;
 	mk_event_init(&ev, MK_HOOK_stanza_deliver, deliver_then, p);
 	ev.ev = (struct mk_ev_stanza){ .stanza = s, .entity = e, .from = s->from, .to = p->to,
@@ -779,6 +797,7 @@ void mk_routes_worker_fini(void)
 	mk_hold_fini();
 	mk_erased_worker_fini();
 	mk_claimed_worker_fini();
+	mk_room_backlog_worker_fini();
 	mk_nodes_worker_fini();
 	mk_iq_worker_fini();
 }

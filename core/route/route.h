@@ -69,6 +69,8 @@ void mk_claimed(struct mk_parcel *p, const struct mk_claim_at *at, struct mk_ent
 void mk_claimed_for_region(struct mk_parcel *p);
 /* Routes p again in a second, because storage is unavailable. Takes p. */
 void mk_route_postpone(struct mk_parcel *p);
+/* Routes p again, ahead of the newer stanzas for its recipient on this worker. Takes p. */
+void mk_route_ahead(struct mk_parcel *p);
 void mk_claimed_worker_fini(void);
 /* The entity that the claim names for s, to the service itself; a reference, or NULL. */
 struct mk_jid *mk_claimed_entity(const struct mk_claim_at *at, const struct mk_stanza *s,

@@ -1,5 +1,7 @@
 """Faults that the model-based test has found (test/model/README.md), each as a short story."""
 
+import time
+
 import pytest
 
 from model import Story
@@ -415,3 +417,27 @@ def test_an_erasure_ends_the_subscriptions_that_a_group_hides(case):
 def test_postgresql_is_used_with_a_clock_before_the_first_id():
     with Story("pgsql") as s:
         s.wrong_clock(-50 * 365, "boot")
+
+
+@pytest.mark.parametrize("room, end", [
+    ("team", "database_back"), (PERSISTENT, "database_back"), ("team", "kill")])
+def test_a_room_message_waits_for_a_block_list_that_cannot_be_read(room, end):
+    with Story("pgsql") as s:
+        s.login("ann/phone")
+        s.login("bob/phone")
+        if room == PERSISTENT:
+            s.join("ann/phone", room)
+        else:
+            s.add_members("ann/phone", room, "bob")
+        s.block("bob/phone", "cat")
+        s.logout("bob/phone")
+        s.upgrade()     # empties the cache of block lists
+        s.devices["ann/phone"].read_archive(room)     # loads the room
+        time.sleep(1)
+        s.database_away()
+        for _ in range(3):
+            s.say("ann/phone", room, "ack")
+            time.sleep(1.5)
+        getattr(s, end)()
+        time.sleep(3)
+    assert not s.seen.bounced

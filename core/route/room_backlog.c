@@ -1,0 +1,132 @@
+/*
+ * route/room_backlog.c - queues a room's messages for a member while storage fails (room_backlog.h)
+ *
+ * Each second, all of an account's messages are routed again, because its home may have changed. If the first
+ * fails again, the others follow it into the new queue, so an attempt costs one job for each account.
+ */
+#include "route/room_backlog.h"
+
+#include <meerkat/map.h>
+#include <meerkat/svc/rooms.h>
+#include "base/log.h"
+#include "loop/worker.h"
+#include "route/route.h"
+#include "base/ban.h"
+
+#define AGAIN_MS     1000
+#define ACCOUNT_MAX  (MK_QUEUE_OTHERS / 2)      /* they are in the entity's queue during an attempt */
+#define WORKER_BYTES (32u << 20)
+#define FULL         "a member misses a room's message, because too many wait for storage"
+
+struct backlog {
+	struct mk_map_item item;       /* the key is borrowed from the first parcel */
+	struct mk_list node, parcels;
+	struct mk_wtimer timer;
+	uint32_t n;
+	size_t bytes;
+};
+static _Thread_local struct {
+	struct mk_map by_account;
+	struct mk_list list;
+	size_t bytes;
+} all;
+
+static struct backlog *find(const struct mk_jid *account)
+{
+	return MK_MAP_GET(&all.by_account, mk_jid_bare(account), struct backlog, item);
+}
+
+static void backlog_end(struct backlog *b, void (*take)(struct mk_parcel *p))
+{
+	struct mk_list *n;
+
+	mk_map_remove(&all.by_account, &b->item.node);
+	if (all.by_account.count == 0)
+		mk_map_fini(&all.by_account);
+	mk_list_remove(&b->node);
+	mk_wtimer_stop(&b->timer);
+	all.bytes -= b->bytes;
+	while ((n = mk_list_pop(&b->parcels)) != NULL)
+		take(MK_CONTAINER(n, struct mk_parcel, task.node));
+	mk_free(b);
+}
+
+static void try_again(struct mk_wtimer *t)
+{
+	backlog_end(MK_CONTAINER(t, struct backlog, timer), mk_route_ahead);
+}
+
+static struct backlog *backlog_new(const struct mk_jid *account)
+{
+	struct backlog *b = mk_alloc(sizeof *b);
+
+	if (all.list.next == NULL)
+		mk_list_init(&all.list);
+	mk_list_push(&all.list, &b->node);
+	mk_list_init(&b->parcels);
+	mk_map_add(&all.by_account, &b->item, mk_jid_bare(account));
+	mk_wtimer_start(&b->timer, AGAIN_MS, try_again);
+	return b;
+}
+
+static bool is_for_member(const struct mk_parcel *p)
+{
+	const struct mk_ev_stanza ev = { .stanza = p->stanza, .from = p->stanza->from, .to = p->to };
+
+	return p->stanza->type == MK_TYPE_GROUPCHAT && mk_errand_of(p) == MK_ERRAND_DELIVER &&
+		(mk_stanza_storable(p->stanza) || mk_room_notice_of(&ev) != MK_ROOM_NOTICE_NONE);
+}
+
+/* b may be NULL. Those that have waited before were counted then, and keep their place. */
+static bool has_space(const struct backlog *b, const struct mk_parcel *p)
+{
+	return p->is_given_back || (all.bytes < WORKER_BYTES && (b == NULL || b->n < ACCOUNT_MAX));
+}
+
+static void append(struct backlog *b, struct mk_parcel *p)
+{
+	size_t bytes = sizeof *p + mk_stanza_bytes(p->stanza);
+
+	mk_stanza_keep(p->stanza);
+	/* The journal has it, so neither the author nor another node's channel has to wait. */
+	if (p->ticket != NULL) {
+		mk_stanza_ticket_done(p->ticket);
+		mk_stanza_unref(&p->ticket);
+	}
+	mk_list_push(&b->parcels, &p->task.node);
+	b->n++;
+	b->bytes += bytes;
+	all.bytes += bytes;
+}
+
+bool mk_room_backlog_add(struct mk_parcel *p)
+{
+	static _Thread_local struct mk_log_crowd refusals;
+	struct backlog *b = find(p->to);
+
+	if (!is_for_member(p))
+		return false;
+	if (!has_space(b, p)) {
+		if (mk_log_may(&refusals, MK_WARN, FULL))
+			mk_log(NULL, MK_WARN, FULL, "user=%s", mk_jid_full(p->to));
+		return false;
+	}
+	append(b != NULL ? b : backlog_new(p->to), p);
+	return true;
+}
+
+bool mk_room_backlog_follow(struct mk_parcel *p)
+{
+	struct backlog *b = all.bytes != 0 ? find(p->to) : NULL;
+
+	if (b == NULL || !is_for_member(p) || !has_space(b, p))
+		return false;
+	append(b, p);
+	return true;
+}
+
+void mk_room_backlog_worker_fini(void)
+{
+	while (all.bytes != 0)
+		backlog_end(MK_CONTAINER(all.list.next, struct backlog, node), mk_parcel_free);
+}
