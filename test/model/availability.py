@@ -45,12 +45,18 @@ class Availability:
     def __init__(self, deployment: Any) -> None:
         self.deployment = deployment
         self.users: dict[str, Any] = {}
+        self.lost: set[str] = set()      # the addresses of former users
         self.numbers = itertools.count(1)
 
     def forget(self, nodes: Iterable[str]) -> None:
         """Their processes have ended, or will."""
         for node in sorted(self.users.keys() & set(nodes)):
+            self.lost.add(self.users[node].jid)
             self.users.pop(node).kill()
+
+    def _is_refusal(self, stanza: Any) -> bool:
+        """An earlier message comes back if its recipient's node was lost before it confirmed the delivery."""
+        return stanza.get("type") == "error" and stanza.get("from") not in self.lost
 
     def _log_in(self, node: str) -> None:
         server = self.deployment.members[node]
@@ -65,7 +71,7 @@ class Availability:
         for sender, recipient in zip(users, users[1:] + users[:1]):
             sender.message(recipient.jid, body, more="<no-store xmlns='urn:xmpp:hints'/>")
         for user in users:
-            got = user.until(lambda e: text(e, "body") == body or e.get("type") == "error")
+            got = user.until(lambda e: text(e, "body") == body or self._is_refusal(e))
             if got.get("type") == "error":
                 raise Failure("unavailable", "%s got %s" % (user.jid, to_str(got)))
 

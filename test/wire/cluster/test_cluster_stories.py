@@ -6,6 +6,7 @@ import pytest
 
 from mk import sim
 from model import ClusterStory
+from model.availability import TEXT
 from model.cast import MUC_ROOMS
 from model.cluster import why_not_possible
 from model.device import PEP_NODE
@@ -388,3 +389,12 @@ def test_a_long_outage_of_a_node_and_the_database_loses_no_message(restart):
         s.kill_node("c")
         s.outage(restart)
     assert "msg-2" in texts_at(s, "bob/phone")
+
+
+@pytest.mark.heavy
+def test_chat_counts_as_working_although_a_message_to_a_lost_node_comes_back():
+    with ClusterStory() as s:
+        users = s.availability.users
+        s.pause("c")
+        users["a"].message(users["c"].jid, TEXT + "0", more="<no-store xmlns='urn:xmpp:hints'/>")
+        s.check()
