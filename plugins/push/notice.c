@@ -56,6 +56,11 @@ static bool is_key_transport(const struct mk_elem *message)
 	return header != NULL && mk_elem_first(header) != NULL && mk_elem_child(e, "payload", NULL) == NULL;
 }
 
+bool push_has_encrypted_text(const struct mk_elem *message)
+{
+	return push_is_encrypted(message) && !is_key_transport(message);
+}
+
 /* To a room (XEP-0249, XEP-0045 7.8.2) or a call (XEP-0482). A MUC Light room tells a new member its
  * version, and the other members the previous version, too. */
 static bool is_invitation(const struct mk_elem *message)
@@ -107,7 +112,7 @@ bool push_is_notable(const struct mk_stanza *s)
 	    is_room_status(s))
 		return false;
 	return mk_elem_child_text(e, "body", NULL).n != 0 || is_invitation(e) ||
-	       (push_is_encrypted(e) && !is_key_transport(e));
+	       push_has_encrypted_text(e);
 }
 
 bool push_is_eligible(const struct mk_stanza *s)

@@ -17,6 +17,7 @@ bool push_is_eligible(const struct mk_stanza *s);
 bool push_has_store_hint(const struct mk_stanza *s);
 /* Whether a message is encrypted end to end. */
 bool push_is_encrypted(const struct mk_elem *message);
+bool push_has_encrypted_text(const struct mk_elem *message);
 /* Whether what is set for the chat (or NULL) and the filters in <enable/> let it through: muted chats,
  * and rooms in which only a mention counts. account: whose it is. */
 bool push_passes(const struct mk_elem *enable, const struct chat *chat, const struct mk_stanza *s,

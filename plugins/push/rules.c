@@ -3,6 +3,8 @@
  */
 #include "rules.h"
 
+#include "notice.h"
+
 #define NS_HINTS "urn:xmpp:hints"
 #define NS_CALL "urn:xmpp:jingle-message:0"
 
@@ -24,7 +26,7 @@ static const struct mk_conf_item items[] = {
 	MK_CONF_E(struct rule, client_state, "any", "any|active|inactive",
 		"Whether one of these clients is active, or all are inactive (XEP-0352)."),
 	MK_CONF_E(struct rule, action, "message", "skip|message|jingle",
-		"message: notifies, if it has a body. jingle: rings, if it proposes a call."),
+		"message: notifies, if it has a body or is encrypted. jingle: rings for a proposed call."),
 	{ 0 }
 };
 const struct mk_conf_schema rule_schema = MK_CONF_SCHEMA(struct rule, items);
@@ -51,8 +53,9 @@ static bool matches(const struct rule *r, const struct mk_stanza *s, enum rule_e
 
 static bool has_content(const struct mk_elem *message, enum rule_action action)
 {
-	return action == RULE_JINGLE ? mk_elem_child(message, "propose", NS_CALL) != NULL
-				     : mk_elem_child(message, "body", NULL) != NULL;
+	if (action == RULE_JINGLE)
+		return mk_elem_child(message, "propose", NS_CALL) != NULL;
+	return mk_elem_child(message, "body", NULL) != NULL || push_has_encrypted_text(message);
 }
 
 enum rule_action rules_apply(const struct mk_conf_map *rules, const struct mk_stanza *s,
