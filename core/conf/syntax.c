@@ -67,13 +67,13 @@ static const char *domain_pattern(struct mk_arena *a, const char *text)
 	return or_wildcard(a, text, plain_domain);
 }
 
-/* "*" is a valid user name, but whoever writes it means a wildcard. */
+/* "*" is valid in a user name, but whoever writes it means a wildcard. */
 static const char *plain_address(struct mk_arena *a, const char *text)
 {
 	const char *normal = NULL;
 	struct mk_jid *j = NULL;
 
-	if (mk_jid_parsez(text, &j) == 0 && !mk_str_eqz(mk_jid_local(j), "*"))
+	if (mk_jid_parsez(text, &j) == 0 && strcspn(mk_jid_full(j), "*") >= mk_jid_local(j).n)
 		normal = mk_arena_strdup(a, mk_jid_full(j));
 	mk_jid_unref(&j);
 	return normal;

@@ -592,6 +592,10 @@ COMMAND(affiliation, "muc affiliation", "GET /rooms/{room}/affiliations; PUT /ro
 	if (!affil_parse(to, &a))
 		return mk_cmd_fail(c, -MK_EINVAL, "an affiliation must be owner, admin, member, "
 			"none or outcast");
+	if (strchr(mk_jid_full(jid), '*') != NULL)
+		mk_cmd_warn(c, "'*' is no wildcard here; to cover all users of a domain, name the domain");
+	else if (strpbrk(mk_jid_full(jid), "@.") == NULL && mk_domain_type(jid) == NULL)
+		mk_cmd_warn(c, "'%s' was taken as a domain; a user's address has an @", mk_jid_full(jid));
 	return administrate(i, c, st,
 		(const char *const []){ "jid", mk_jid_full(jid), "affiliation", to, NULL });
 }

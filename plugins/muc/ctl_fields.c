@@ -6,6 +6,8 @@
  */
 #include "ctl_fields.h"
 
+#include <strings.h>
+
 struct reader {
 	struct mk_cmd *cmd;
 	struct mk_arena *arena;
@@ -17,9 +19,12 @@ struct reader {
 /* "1", "0", or NULL if value is no boolean. Tables of meerkatctl say yes and no. */
 static const char *as_bool(const char *value)
 {
-	if (mk_streq(value, "1") || mk_streq(value, "true") || mk_streq(value, "yes"))
-		return "1";
-	return mk_streq(value, "0") || mk_streq(value, "false") || mk_streq(value, "no") ? "0" : NULL;
+	static const char *const words[] = { "0", "1", "false", "true", "no", "yes", "off", "on" };
+
+	for (size_t k = 0; k < sizeof words / sizeof *words; k++)
+		if (strcasecmp(value, words[k]) == 0)
+			return words[k % 2];
+	return NULL;
 }
 
 /* Translates the names that `muc info` prints, and where necessary their values. */
@@ -99,6 +104,19 @@ static int read_json(struct reader *r, const char *text)
 	return r->err;
 }
 
+/* Quotes around two settings make the second one a part of the first one's value. */
+static void warn_of_further_settings(const struct reader *r, const char *name, const char *value)
+{
+	for (const char *at = value; (at = strchr(at, ' ')) != NULL;) {
+		size_t n = strcspn(++at, " =");
+		const char *word = mk_arena_strndup(r->arena, at, n), *any = "";
+
+		if (at[n] == '=' && form_find(translate(word, &any), r->limits).var != NULL)
+			mk_cmd_warn(r->cmd, "'%s' was not set, because it is inside the value of '%s'", word,
+				name);
+	}
+}
+
 int fields_read(struct mk_cmd *c, struct mk_arena *a, const struct config_limits *l, const char *words,
 	struct mk_elem *x)
 {
@@ -114,6 +132,7 @@ int fields_read(struct mk_cmd *c, struct mk_arena *a, const struct config_limits
 			return mk_cmd_fail(c, -MK_EINVAL, "'%s' must have the form FIELD=VALUE", line);
 		*equals = '\0';
 		add_value(&r, line, equals + 1);
+		warn_of_further_settings(&r, line, equals + 1);
 		words += n + (words[n] == '\n');
 	}
 	return r.err;

@@ -71,3 +71,13 @@ def test_the_apis_of_mongooseim_name_what_they_ignore(s, extra):
             a = api.ask(method, path, {**body, **extra})
         assert a.status < 300, path
         assert a.get("warning") == ('299 - "Ignored fields: private, a??b"' if extra else None), path
+
+
+def test_what_would_leave_a_room_open_gets_a_warning(s):
+    room = "warned" + ROOMS
+    created = s.ctl("muc", "create", room, OWNER, "name=A members_only=1", "password=Off")
+    assert "members_only" in created.stderr
+    assert s.command("muc info", room=room)["rows"][0]["password"] is False
+    for banned, warning in ("*@junk.test", "no wildcard"), ("eve", "as a domain"):
+        assert warning in s.ctl("muc", "affiliation", room, banned, "outcast").stderr
+    assert s.ctl("muc", "affiliation", room, "junk.test", "outcast").stderr == ""

@@ -123,10 +123,10 @@ def test_a_server_starts_with_entries_that_match_nothing_and_names_them(make_ser
     bad = ["spam.test junk.test", "*@spam.test", "https://spam.test", ".spam.test", "spam.test\u00a0"]
     site = {"folder": "/nonexistent"}
     s = make_server({"host_types": {"people": {"plugins": {
-        "s2s": {"allow": bad, "domains": {NAME: {}, ASCII: {}}}, "antispam": {"blocked": ["*@junk.test"]},
+        "s2s": {"allow": bad, "domains": {NAME: {}, ASCII: {}}}, "antispam": {"blocked": ["a*@junk.test"]},
         "static": {"sites": {"a": {**site, "hosts": [NAME]}, "b": {**site, "hosts": [ASCII]}}}}}}})
     findings = [row for row in s.request("check", local=True)["rows"] if row["status"] == "warning"]
-    for text in *bad, "*@junk.test", "no-break space", "another spelling", "same path and host":
+    for text in *bad, "a*@junk.test", "no-break space", "another spelling", "same path and host":
         assert text in json.dumps(findings, ensure_ascii=False) and text in s.log()
     # An empty list would allow everybody.
     assert ", ".join(bad) in [row.get("value") for row in s.request("plugin values", name="s2s")["rows"]]
