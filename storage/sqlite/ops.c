@@ -240,14 +240,29 @@ static enum mk_store_status delete_key(struct mk_backend_conn *c, const struct m
 	return status;
 }
 
+/* Whether w deletes a row of a search index, or empties it. */
+static bool deletes_words(const struct mk_write *w)
+{
+	for (uint32_t k = 0; w->table->columns[k].name != NULL; k++)
+		if ((w->table->columns[k].flags & MK_COL_SEARCH) &&
+		    (w->op != MK_WRITE_PUT || mk_value_str(&w->row[k]).n == 0))
+			return true;
+	return false;
+}
+
 static enum mk_store_status write_run(struct mk_backend_conn *c, struct request *r)
 {
 	struct write_request *q = (struct write_request *)r;
+	const struct mk_table *marked = NULL;
 	enum mk_store_status s = MK_STORE_OK;
 
 	for (uint32_t i = 0; i < q->n; i++) {
 		s = q->w[i].op == MK_WRITE_PUT ? put(c, &q->w[i])
 		                               : delete_key(c, q->w[i].table, q->w[i].row);
+		if (s == MK_STORE_OK && q->w[i].table != marked && deletes_words(&q->w[i])) {
+			marked = q->w[i].table;
+			s = sweep_mark_delayed(c, marked);
+		}
 		if (s == MK_STORE_NOTFOUND && q->n > 1)
 			s = MK_STORE_OK;
 		if (s != MK_STORE_OK) {
@@ -261,7 +276,7 @@ static enum mk_store_status write_run(struct mk_backend_conn *c, struct request 
 enum mk_store_status op_write(struct mk_backend_conn *c, const struct mk_write *w,
 	uint32_t n, uint32_t *failed_out)
 {
-	struct write_request q = { .r.run = write_run, .r.one_statement = n == 1,
+	struct write_request q = { .r.run = write_run, .r.one_statement = n == 1 && !deletes_words(w),
 		.r.is_repeatable = true, .r.reserve = MK_RESERVE_ALL, .w = w, .n = n };
 
 	for (uint32_t i = 0; i < n; i++)
@@ -308,11 +323,10 @@ enum mk_store_status op_take(struct mk_backend_conn *c, const struct mk_table *t
 	return s;
 }
 
-/* Whether q erases all of somebody's rows in a table with a search index. What expires is left to FTS5. */
-static bool leaves_words(const struct range_request *q)
+/* Whether q erases all of somebody's rows. */
+static bool erases_all(const struct range_request *q)
 {
-	return sql_measure(q->t).has_search &&
-	       (q->range == NULL || (q->range->after == NULL && q->range->before == NULL));
+	return q->range == NULL || (q->range->after == NULL && q->range->before == NULL);
 }
 
 /* Of a range or, without one, of a domain; at most q->limit rows unless that is 0. */
@@ -332,7 +346,9 @@ static enum mk_store_status erase_run(struct mk_backend_conn *c, struct request 
 	if (s == MK_STORE_OK && words == NULL && (q->limit == 0 || q->count < q->limit))
 		s = set_aside_delete(c, q->t, &e);
 	mk_free(words);
-	return s == MK_STORE_OK && leaves_words(q) ? sweep_mark(c, q->t) : s;
+	if (s != MK_STORE_OK || !sql_measure(q->t).has_search)
+		return s;
+	return erases_all(q) ? sweep_mark(c, q->t) : q->count != 0 ? sweep_mark_delayed(c, q->t) : s;
 }
 
 /* A deletion writes the pages that it frees. If a full disk has no room for that, it is made in parts. */
@@ -341,7 +357,7 @@ static enum mk_store_status erase(struct mk_backend_conn *c, struct range_reques
 	uint32_t most = q->range != NULL ? q->range->limit : 0;
 	uint64_t count = 0;
 
-	q->r = (struct request){ .run = erase_run, .one_statement = !leaves_words(q),
+	q->r = (struct request){ .run = erase_run, .one_statement = !sql_measure(q->t).has_search,
 		.reserve = MK_RESERVE_ALL };
 	for (q->limit = most;;) {
 		enum mk_store_status s = write_submit(c, &q->r);

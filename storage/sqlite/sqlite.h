@@ -171,6 +171,8 @@ void sweep_go_on(struct mk_backend_db *db);
 void sweep_fini(struct mk_backend_db *db);
 /* On the writer: rows of t, which has a search index, were erased. */
 enum mk_store_status sweep_mark(struct mk_backend_conn *c, const struct mk_table *t);
+/* The same, but the merge begins a day after the first such call. */
+enum mk_store_status sweep_mark_delayed(struct mk_backend_conn *c, const struct mk_table *t);
 /* After a commit, which may have freed pages. */
 void sweep_written(struct mk_backend_db *db);
 

@@ -6,6 +6,9 @@
  * the same transaction, and a thread merges that index in small steps. Each erasure gives the mark
  * a new id, so one that comes during a sweep leads to another.
  *
+ * Other deletions are frequent, and a merge rewrites the whole index. So the first one leaves a delayed mark,
+ * which has the name "TABLE.delayed" and the time. After a day, that becomes an ordinary mark.
+ *
  * The same thread runs the steps of shrink.c.
  */
 #include "sqlite.h"
@@ -17,11 +20,14 @@
 #define SHRINK_REST_FACTOR 4
 #define RETRY_USEC   (10 * 1000000)
 #define LOOK_USEC    1000000           /* between two looks for free pages      */
+#define DELAY_MS     86400000
+#define DELAYED_LOOK_USEC (3600 * INT64_C(1000000))
 
 struct sweep_request {
 	struct request r;
 	char *name;                    /* of the table; NULL: none is begun     */
 	int64_t erasure;               /* its mark at the beginning             */
+	bool has_delayed;              /* such marks were left at the last look */
 };
 
 static enum mk_store_status merge(struct mk_backend_conn *c, const char *table, int pages)
@@ -56,6 +62,32 @@ static enum mk_store_status choose(struct mk_backend_conn *c, struct sweep_reque
 	return rc == SQLITE_DONE ? MK_STORE_NOTFOUND : status_of(c, rc);
 }
 
+static bool may_have_delayed(struct mk_backend_conn *c)
+{
+	sqlite3_stmt *s = NULL;
+
+	if (!schema_has(c, "meerkat_sweeps"))
+		return false;
+	int rc = sqlite3_prepare_v2(c->h, "SELECT 1 FROM meerkat_sweeps WHERE name GLOB '*.delayed'", -1, &s,
+		NULL);
+	rc = rc == SQLITE_OK ? sqlite3_step(s) : rc;
+	sqlite3_finalize(s);
+	return rc != SQLITE_DONE;
+}
+
+/* Like choose, with the delayed marks that are due. One from the far future was made by a wrong clock. */
+static enum mk_store_status choose_due(struct mk_backend_conn *c, struct sweep_request *q)
+{
+	enum mk_store_status s = MK_STORE_OK;
+
+	q->has_delayed = may_have_delayed(c);
+	if (q->has_delayed)
+		s = stmt_run_once(c, "UPDATE OR REPLACE meerkat_sweeps SET name = replace(name, '.delayed', "
+			"'') WHERE name GLOB '*.delayed' AND abs(erasure - ?) >= ?",
+			(struct mk_value[]){ mk_int(mk_wall_ms()), mk_int(DELAY_MS) }, 2);
+	return s == MK_STORE_OK ? choose(c, q) : s;
+}
+
 static void forget(struct sweep_request *q)
 {
 	mk_free(q->name);
@@ -74,7 +106,7 @@ static enum mk_store_status step(struct mk_backend_conn *c, struct request *r)
 	if (r->met_full || r->met_damage)
 		forget(q);
 	bool is_first = q->name == NULL;
-	enum mk_store_status s = is_first ? choose(c, q) : MK_STORE_OK;
+	enum mk_store_status s = is_first ? choose_due(c, q) : MK_STORE_OK;
 	unsigned before = (unsigned)sqlite3_total_changes(c->h);
 
 	if (s == MK_STORE_OK)
@@ -87,8 +119,7 @@ static enum mk_store_status step(struct mk_backend_conn *c, struct request *r)
 	return s;
 }
 
-/* Under the lock. gives_way: a mark ends the rest. */
-static void rest(struct sweeper *w, mk_usec usec, bool gives_way)
+static struct timespec time_after(mk_usec usec)
 {
 	struct timespec until;
 
@@ -96,6 +127,14 @@ static void rest(struct sweeper *w, mk_usec usec, bool gives_way)
 	usec += until.tv_nsec / 1000;
 	until.tv_sec += usec / 1000000;
 	until.tv_nsec = usec % 1000000 * 1000;
+	return until;
+}
+
+/* Under the lock. gives_way: a mark ends the rest. */
+static void rest(struct sweeper *w, mk_usec usec, bool gives_way)
+{
+	const struct timespec until = time_after(usec);
+
 	while (!w->is_stopped && !(gives_way && w->is_due) &&
 	       pthread_cond_timedwait(&w->wake, &w->lock, &until) == 0)
 		;
@@ -129,11 +168,21 @@ static void *sweep(void *arg)
 	struct mk_backend_db *db = arg;
 	struct sweeper *w = &db->sweeper;
 	struct sweep_request q = { .r.run = step };
+	mk_usec next_look = 0;
 
 	pthread_mutex_lock(&w->lock);
 	while (!w->is_stopped) {
+		const mk_usec left = next_look - mk_now_usec();
+
+		w->is_due |= q.has_delayed && left <= 0;
 		if (!w->is_due && w->was_written) {
 			shrink(db);
+			continue;
+		}
+		if (!w->is_due && q.has_delayed) {
+			const struct timespec until = time_after(left);
+
+			pthread_cond_timedwait(&w->wake, &w->lock, &until);
 			continue;
 		}
 		if (!w->is_due) {
@@ -145,6 +194,7 @@ static void *sweep(void *arg)
 		mk_usec began = mk_now_usec();
 		enum mk_store_status s = write_submit_alone(db, &q.r);
 		mk_usec pause = (mk_now_usec() - began) * REST_FACTOR;
+		next_look = began + DELAYED_LOOK_USEC;
 		bool has_failed = s != MK_STORE_OK && s != MK_STORE_NOTFOUND;
 		if (has_failed)
 			forget(&q);
@@ -170,10 +220,27 @@ static void wake(struct mk_backend_db *db, bool is_marked)
 	pthread_mutex_unlock(&w->lock);
 }
 
+static enum mk_store_status create_marks(struct mk_backend_conn *c)
+{
+	return stmt_run_once(c, "CREATE TABLE IF NOT EXISTS meerkat_sweeps "
+		"(name TEXT NOT NULL PRIMARY KEY, erasure INTEGER NOT NULL) WITHOUT ROWID", NULL, 0);
+}
+
+enum mk_store_status sweep_mark_delayed(struct mk_backend_conn *c, const struct mk_table *t)
+{
+	enum mk_store_status s = create_marks(c);
+
+	if (s == MK_STORE_OK)
+		s = stmt_run_once(c, "INSERT OR IGNORE INTO meerkat_sweeps VALUES (? || '.delayed', ?)",
+			(struct mk_value[]){ mk_textz(t->name), mk_int(mk_wall_ms()) }, 2);
+	if (s == MK_STORE_OK && sqlite3_changes(c->h) != 0)
+		wake(c->db, true);
+	return s;
+}
+
 enum mk_store_status sweep_mark(struct mk_backend_conn *c, const struct mk_table *t)
 {
-	enum mk_store_status s = stmt_run_once(c, "CREATE TABLE IF NOT EXISTS meerkat_sweeps "
-		"(name TEXT NOT NULL PRIMARY KEY, erasure INTEGER NOT NULL) WITHOUT ROWID", NULL, 0);
+	enum mk_store_status s = create_marks(c);
 
 	if (s != MK_STORE_OK)
 		return s;
@@ -209,7 +276,7 @@ void sweep_go_on(struct mk_backend_db *db)
 {
 	struct sweep_request q = { 0 };
 
-	if (choose(&db->writer, &q) == MK_STORE_OK)
+	if (choose(&db->writer, &q) == MK_STORE_OK || may_have_delayed(&db->writer))
 		wake(db, true);
 	forget(&q);
 	sweep_written(db);
