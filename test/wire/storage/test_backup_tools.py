@@ -88,7 +88,7 @@ def test_one_account_is_restored_beside_the_running_server(s, connect):
     for account in anna, cleo:
         assert not s.request("account check", jid=account.jid)["ok"]
         done = restore(account.jid)
-        assert done.returncode == 0, done.stderr
+        assert done.returncode == 0 and "not in the file" not in done.stderr, done.stderr
         s.command("account check", jid=account.jid, password=account.password)
     a = connect(anna, server=s)
     assert list(a.roster()) == ["friend@else.where"]
