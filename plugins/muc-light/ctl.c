@@ -447,8 +447,8 @@ COMMAND(create, "muc-light create", "POST /light-rooms", "Creates a room.", crea
 static const struct mk_arg destroy_args[] = { ROOM_ARG,
 	{ "dry-run", MK_ARG_FLAG, true, "only show the room" }, { 0 } };
 COMMAND(destroy, "muc-light destroy", "DELETE /light-rooms/{room}",
-	"Destroys a room and removes its data.", destroy_args,
-	.result = "room, name, members:int, version:int, subject")
+	"Destroys a room and its archive. Members keep their copies of its messages until 'mam purge'.",
+	destroy_args, .result = "room, name, members:int, version:int, subject")
 {
 	struct wish w = wish_of(c, DESTROY);
 

@@ -712,8 +712,9 @@ static const struct mk_arg destroy_args[] = { ROOM_ARG,
 	{ "reason", MK_ARG_TEXT, true, "why" },
 	{ "alternative", MK_ARG_JID | MK_ARG_ANYBODY, true, "a room that the occupants can go to instead" },
 	{ "dry-run", MK_ARG_FLAG, true, "only show the room" }, { 0 } };
-COMMAND(destroy, "muc destroy", "DELETE /rooms/{room}", "Destroys a room and removes its data.", destroy_args,
-	.result = INFO)
+COMMAND(destroy, "muc destroy", "DELETE /rooms/{room}",
+	"Destroys a room and its archive. Members keep their copies of its messages until 'mam purge'.",
+	destroy_args, .result = INFO)
 {
 	struct mk_elem *query = mk_elem_new(mk_store_arena(st), "query", NS_MUC_OWNER);
 	struct mk_elem *d = mk_elem_add(query, "destroy", NULL);
