@@ -314,3 +314,74 @@ struct mk_elem *mk_tombstones_strip(struct mk_tombstones *t, struct mk_arena *a,
 	mk_retraction_strip(stripped, found.by_id, found.until);
 	return stripped;
 }
+
+/* ---- imports --------------------------------------------------------------------------------- */
+
+struct selection { struct mk_tombstones t; struct mk_arena *arena; struct mk_map rooms, by_id; };
+struct selected { struct mk_map_item item; struct mk_retractable *message; };
+
+static void select_if_retracted(struct selection *s, struct mk_str owner, struct mk_retractable *m)
+{
+	const char *keys[MK_KEYS];
+	int64_t until = 0;
+	int k = MK_KEYS - 1;
+
+	if (s->t.by_subject.count == 0)
+		return;
+	mk_message_keys(s->arena, owner, m->message, m->uid, keys);
+	while (keys[k] == NULL || (until = find(&s->t, owner, "retracted", mk_strz(keys[k])).until) == 0 ||
+	       until < m->uid)
+		if (k-- == 0)
+			return;
+	m->is_retracted = true;
+	const struct mk_str id = mk_strz(keys[MK_KEY_ID]);
+	if (k != MK_KEY_ID) {
+		/* Its corrections name this id. */
+		const struct hash subject = hash_of(owner, "retracted", id);
+
+		add(&s->t, mk_strz(subject.text), until, MK_STR_NONE);
+		return;
+	}
+	/* Some clients repeat their ids, and a retraction means the newest message. */
+	struct selected *last = MK_MAP_GET(&s->by_id, id, struct selected, item);
+	if (last != NULL) {
+		last->message->is_retracted = false;
+	} else {
+		last = mk_arena_alloc(s->arena, sizeof *last);
+		mk_map_add(&s->by_id, &last->item, id);
+	}
+	last->message = m;
+}
+
+int mk_tombstones_select_retracted(struct mk_store *st, const struct mk_jid *owner, struct mk_retractable *v,
+	uint32_t n)
+{
+	struct selection s = { .arena = mk_arena_new() };
+	bool ok = mk_append_wait(st, &mk_tombstone_table, atomic_load(&append_mark)) == MK_STORE_OK &&
+		read_owner(&s.t, st, mk_jid_bare(owner), 0);
+
+	for (struct mk_retractable *m = v; ok && m < v + n; m++) {
+		m->is_retracted = false;
+		if (m->message == NULL || mk_retraction_target(m->message, NULL) != NULL)
+			continue;
+		select_if_retracted(&s, mk_jid_bare(owner), m);
+		/* Only the room has a tombstone if the account was no member at the time. */
+		const char *from = mk_elem_attr(m->message, "from");
+		const struct mk_str room = { from, from != NULL ? strcspn(from, "/") : 0 };
+		if (m->is_retracted || room.n == 0 || mk_str_eq(room, mk_jid_bare(owner)) ||
+		    !mk_streq(mk_elem_attr(m->message, "type"), "groupchat"))
+			continue;
+		if (MK_MAP_GET(&s.rooms, room, struct selected, item) == NULL) {
+			struct selected *known = mk_arena_alloc(s.arena, sizeof *known);
+
+			mk_map_add(&s.rooms, &known->item, room);
+			ok = read_owner(&s.t, st, room, 0);
+		}
+		select_if_retracted(&s, room, m);
+	}
+	mk_map_fini(&s.rooms);
+	mk_map_fini(&s.by_id);
+	mk_tombstones_fini(&s.t);
+	mk_arena_free(&s.arena);
+	return ok ? 0 : -MK_EAGAIN;
+}

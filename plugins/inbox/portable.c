@@ -76,7 +76,8 @@ static int64_t id_of(struct mk_str with, int64_t ms)
 }
 
 /* false: it is no conversation. */
-static bool read_entry(struct mk_arena *a, const struct mk_elem *result, struct entry *e)
+static bool read_entry(struct mk_arena *a, const struct mk_elem *result, struct entry *e,
+	struct mk_retractable *last)
 {
 	const struct mk_elem *forwarded = mk_elem_child(result, "forwarded", NS_FORWARD);
 	const struct mk_elem *message = forwarded != NULL ? mk_elem_child(forwarded, "message", NULL) : NULL;
@@ -95,8 +96,25 @@ static bool read_entry(struct mk_arena *a, const struct mk_elem *result, struct 
 	/* A time in the future would hide the messages that come until then. */
 	e->id = id_of(e->with, ms < mk_wall_ms() ? ms : mk_wall_ms() - 1);
 	e->message = mk_elem_write(a, message);
+	*last = (struct mk_retractable){ .message = message, .uid = mk_uid_at(ms) };
 	mk_jid_unref(&with);
 	return true;
+}
+
+/* A conversation whose last message was retracted here is imported without that text. */
+static int strip_retracted(struct mk_store *st, const struct mk_jid *user, struct entry *e,
+	struct mk_retractable *last, uint32_t n)
+{
+	int r = mk_tombstones_select_retracted(st, user, last, n);
+
+	for (uint32_t k = 0; r == 0 && k < n; k++)
+		if (last[k].is_retracted) {
+			struct mk_elem *message = mk_elem_copy(mk_store_arena(st), last[k].message);
+
+			mk_retraction_strip(message, NULL, e[k].id);
+			e[k].message = mk_elem_write(mk_store_arena(st), message);
+		}
+	return r;
 }
 
 static int read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
@@ -110,14 +128,17 @@ static int read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *use
 
 	(void)i;
 	while (s == MK_STORE_OK && e != NULL) {
+		struct mk_retractable last[PAGE];
 		uint32_t n = 0, kept = 0;
 
 		for (; e != NULL && n < PAGE; e = mk_elem_next(e)) {
-			if (read_entry(mk_store_arena(st), e, &page[n]))
+			if (read_entry(mk_store_arena(st), e, &page[n], &last[n]))
 				n++;
 			else
 				mk_portable_left(p, 1, "they lack an address, a box, a time or a message");
 		}
+		if (n != 0 && strip_retracted(st, user, page, last, n) < 0)
+			return -MK_EAGAIN;
 		if (n != 0 && !is_trial)
 			s = entries_import(st, user, page, n, &kept);
 		mk_portable_took(p, n - kept);

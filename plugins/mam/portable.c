@@ -97,6 +97,7 @@ struct incoming {
 	struct mk_elem *message;
 	int64_t wall_ms;
 	const struct entry *here;      /* the row with its id, or NULL          */
+	bool is_retracted;             /* here, but not in the document         */
 };
 
 /* The messages of one element, and their ids. */
@@ -216,6 +217,18 @@ static enum mk_store_status batch_find(struct mk_store *st, struct owner o, stru
 	return s;
 }
 
+static int batch_mark_retracted(struct mk_store *st, const struct mk_jid *owner, struct batch *b)
+{
+	struct mk_retractable *v = mk_arena_alloc(mk_store_arena(st), (b->n + 1) * sizeof *v);
+
+	for (uint32_t k = 0; k < b->n; k++)
+		v[k] = (struct mk_retractable){ .message = b->v[k].message, .uid = b->names[k].id };
+	int r = mk_tombstones_select_retracted(st, owner, v, b->n);
+	for (uint32_t k = 0; k < b->n; k++)
+		b->v[k].is_retracted = v[k].is_retracted && !is_tombstone(v[k].message);
+	return r;
+}
+
 static enum mk_store_status import_entry(struct mk_inst *i, struct mk_store *st, const struct mk_jid *owner,
 	struct incoming *m, const struct named *name, bool is_new)
 {
@@ -266,7 +279,7 @@ static int import_news(struct mk_inst *i, struct mk_store *st, const struct mk_j
 				continue;
 			if (!mk_portable_is_trial(p))
 				s = box_replace(st, o, m->here, mk_elem_write(a, m->message));
-		} else if (b->names[k].is_found || b->names[k].id <= purged) {
+		} else if (b->names[k].is_found || b->names[k].id <= purged || m->is_retracted) {
 			b->names[k].is_found = true;
 			mk_portable_left(p, 1, "they were deleted here");
 			continue;
@@ -289,7 +302,7 @@ static int import_all(struct mk_inst *i, struct mk_store *st, const struct mk_ji
 		const struct mk_elem *here = m->here != NULL
 			? entry_message(mk_store_arena(st), owner_of(user), m->here) : NULL;
 
-		if (here != NULL && is_tombstone(here) && !is_tombstone(m->message)) {
+		if (here != NULL ? is_tombstone(here) && !is_tombstone(m->message) : m->is_retracted) {
 			mk_portable_left(p, 1, "they were retracted here");
 			continue;
 		}
@@ -326,6 +339,8 @@ static int read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *use
 	bool is_new = mk_portable_is_new(p);
 	int r = is_new ? 0 : mk_store_code(batch_find(st, owner_of(user), &b));
 
+	if (r == 0)
+		r = batch_mark_retracted(st, user, &b);
 	if (r == 0 && mk_portable_is_sync(p)) {
 		r = import_news(i, st, user, &b, p);
 	} else if (r == 0) {

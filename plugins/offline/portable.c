@@ -102,6 +102,21 @@ static void take_delay(struct mk_elem *message, const struct mk_jid *user, int64
 	}
 }
 
+/* The n children of e, with the retracted ones marked. NULL: storage does not answer. */
+static const struct mk_retractable *check_retracted(struct mk_store *st, const struct mk_jid *user,
+	const struct mk_elem *e, uint32_t n)
+{
+	struct mk_retractable *v = mk_arena_alloc(mk_store_arena(st), (n + 1) * sizeof *v), *next = v;
+
+	for (const struct mk_elem *m = mk_elem_first(e); m != NULL; m = mk_elem_next(m)) {
+		int64_t wall_ms = mk_wall_ms();
+
+		mk_delay_find(m, MK_STR_NONE, &wall_ms);
+		*next++ = (struct mk_retractable){ .message = m, .uid = mk_uid_at(wall_ms) };
+	}
+	return mk_tombstones_select_retracted(st, user, v, n) == 0 ? v : NULL;
+}
+
 static int read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user, const struct mk_elem *e,
 	struct mk_portable *p)
 {
@@ -119,12 +134,20 @@ static int read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *use
 		n++;
 	row = mk_arena_alloc(a, (n + 1) * sizeof *row);
 	w = mk_arena_alloc(a, (n + 1) * sizeof *w);
-	for (const struct mk_elem *m = mk_elem_first(e); m != NULL; m = mk_elem_next(m)) {
+	const struct mk_retractable *checked = check_retracted(st, user, e, n);
+	if (checked == NULL)
+		return -MK_EAGAIN;
+	for (uint32_t k = 0; k < n; k++) {
+		const struct mk_elem *m = checked[k].message;
 		struct mk_elem *copy = mk_elem_copy(a, m);
 		const char *id = mk_elem_attr(m, "id"), *from = mk_elem_attr(m, "from");
 		int64_t wall_ms;
 		if (!mk_elem_is(m, "message", "jabber:client") || from == NULL) {
 			mk_portable_left(p, 1, "this is not a message with a sender");
+			continue;
+		}
+		if (checked[k].is_retracted) {
+			mk_portable_left(p, 1, "they were retracted here");
 			continue;
 		}
 		bool is_from_room = is_room_traffic(m, user);

@@ -69,6 +69,10 @@ struct mk_retractable { const struct mk_elem *message; int64_t uid; bool is_retr
 /* Among n messages, oldest first, marks the one that r names and its other versions (XEP-0308). A message
  * may be NULL. Returns whether there was one. */
 MK_API bool mk_retraction_select(const struct mk_retraction *r, struct mk_retractable *v, uint32_t n);
+/* Since 1.70, in a job: among n messages that are imported for the owner, oldest first, marks those that were
+ * retracted here. A message may be NULL. If its id is lost, uid is mk_uid_at of its time. 0 or -MK_EAGAIN. */
+MK_API int mk_tombstones_select_retracted(struct mk_store *st, const struct mk_jid *owner,
+	struct mk_retractable *v, uint32_t n);
 /* Since 1.70: a copy of a message with only the addresses and ids that mk_retraction_select needs. */
 MK_API struct mk_elem *mk_retraction_outline(struct mk_arena *a, const struct mk_elem *message);
 /* Since 1.70, in a room: the id of the message that r names, or 0 if r names it in another way. */

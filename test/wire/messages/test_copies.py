@@ -1,7 +1,9 @@
 """Retention, a purge and a retraction reach every copy of a text, and no other (docs/messages.md)."""
 
+import contextlib
 import json
 import shutil
+import sqlite3
 import time
 
 import pytest
@@ -239,6 +241,69 @@ def test_an_import_restores_purged_messages_but_not_retracted_ones(s, user):
     a = user(a.account)
     assert archive(a) == ["contract", "undo"] and "retracted here" in report
     assert query(a, form(words="contract")).bodies == ["contract"]
+
+
+@pytest.mark.parametrize("removed", ["never", "afterwards", "between"])
+def test_an_import_brings_back_no_copy_of_a_retracted_message(s, user, connect, removed):
+    a, b = user(), s.account()
+    room = room_of("light", s, connect, a, b)
+    a.send("<message type='chat' to='%s' id='secret'><body>same id</body></message>" % b.jid)
+    send(a, b.jid, "secret")
+    send(a, b.jid, "secret2", corrects("secret"))
+    say(a, room.jid, "stays")
+    id_ = say(a, room.jid, "secret3")
+    time.sleep(1)
+    s.ctl("account", "export", s.path("b.xml"), "--address", b.jid)
+    send(a, b.jid, "undo", retracts("secret"))
+    if removed == "between":
+        s.ctl("account", "unregister", b.jid)
+    say(a, room.jid, "undo", retracts(id_))
+    time.sleep(3)
+    if removed == "afterwards":
+        s.ctl("account", "unregister", b.jid)
+    assert "retracted here" in s.ctl("account", "import", s.path("b.xml"), "--update", check=False).stdout
+    assert [places(s, b.jid, body) for body in ("secret", "secret2", "secret3")] == [set()] * 3
+    assert "archive" in places(s, b.jid, "same id")
+    assert set(delivered_at_login(connect, s, b)) - {"undo", "", None} == {"same id", "stays"}
+
+
+@pytest.mark.parametrize("kind, command", [("muc", "muc"), ("light", "muc-light")])
+def test_the_copies_of_a_destroyed_room_stay_until_a_purge(s, user, connect, kind, command):
+    a, b = user(), s.account()
+    room = room_of(kind, s, connect, a, b)
+    say(a, room.jid, "secret")
+    time.sleep(1)
+    s.ctl(command, "destroy", room.jid)
+    assert ("offline" if kind == "light" else "inbox") in places(s, b.jid, "secret")
+    s.ctl("mam", "purge", room.jid, 0)
+    assert places(s, b.jid, "secret") == places(s, a.bare, "secret") == set()
+
+
+@pytest.mark.parametrize("how", ["purge", "retraction", "retention"])
+def test_deleted_words_leave_the_search_index_after_a_day(s, user, how):
+    def is_indexed():
+        s.stop()
+        with contextlib.closing(sqlite3.connect(s.path("data", "meerkat.db"))) as db:
+            blocks = db.execute('SELECT block FROM "archive_text.fts_data"').fetchall()
+        s.start()
+        return any(b"quagga" in block for block, in blocks)
+    if how == "retention":
+        s.config["host_types"]["people"]["plugins"]["mam"]["retention"] = "1d"
+        s.restart()
+    a, b = user(), s.account()
+    send(a, b.jid, "zquagga")
+    assert query(a, form(words="zquagga")).bodies == ["zquagga"]
+    if how == "retraction":
+        send(a, b.jid, "undo", retracts("zquagga"))
+    a.close()
+    if how == "purge":
+        for jid in a.bare, b.jid:
+            s.ctl("mam", "purge", jid, 0)
+    wait(2 * DAY if how == "retention" else 7200)
+    if how == "purge":
+        assert is_indexed()
+    wait(DAY + 3600)
+    assert not is_indexed()
 
 
 @pytest.mark.heavy
