@@ -99,6 +99,7 @@ int mk_record_change(struct mk_store *st, const struct mk_jid *user, enum mk_rec
 	return 0;
 }
 int mk_erased_mark(struct mk_store *st, const struct mk_jid *who) { (void)st, (void)who; return 0; }
+_Thread_local bool mk_store_erases_domain;
 int64_t mk_tombstone_now(void) { return mk_uid(); }
 int64_t mk_fastest_clock_ms(void) { return mk_wall_ms(); }
 static int begin_result, unfinished;
