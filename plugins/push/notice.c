@@ -119,6 +119,7 @@ bool push_is_eligible(const struct mk_stanza *s)
 {
 	return mk_stanza_type(s) != MK_TYPE_ERROR && !is_history(s) && !is_room_status(s) &&
 	       (mk_elem_child(mk_stanza_elem(s), "body", NULL) != NULL ||
+	        push_has_encrypted_text(mk_stanza_elem(s)) ||
 	        mk_stanza_child(s, "propose", "urn:xmpp:jingle-message:0") != NULL);
 }
 

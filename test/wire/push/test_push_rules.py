@@ -90,7 +90,7 @@ def test_an_unacknowledged_message_notifies_once(app, romeo, phone, state):
 def test_an_encrypted_message_needs_no_body(app, romeo, phone):
     phone.send("<inactive xmlns='urn:xmpp:csi:0'/>")
     phone.ping()
-    for inner in "<header/>", "<header/><payload>AA==</payload>":
+    for inner in "<header><keys/></header>", "<header><keys/></header><payload>AA==</payload>":
         send(romeo, phone, "<encrypted xmlns='urn:xmpp:omemo:2'>%s</encrypted>" % inner)
     assert app.published() is not None
     app.has_nothing(romeo)
