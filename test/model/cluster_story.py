@@ -372,6 +372,9 @@ class ClusterStory(BaseStory):
     def _break(self, step, *args):
         """Takes the step in the model, and cuts what it has cut there."""
         network, deployment = self.model.network, self.deployment
+        # Until the last failover has ended, a second fault and a lost disk may take both copies of a message.
+        if self.model.lost_nodes and step != "drain" and (step == "lose_disk" or network.without_disk):
+            time.sleep(max(0, self.noticed_at + FAILOVER_SECONDS - time.monotonic()))
         homes = {d: deployment.home_of(owner(d), deployment.node_for(d).name) for d in self.model.sessions}
         has_replicas, cuts = self._every_session_has_a_replica(), set(network.cuts)
         getattr(self.model, step)(*args)
@@ -393,9 +396,6 @@ class ClusterStory(BaseStory):
         self.deployment.kill_node(node)
 
     def lose_disk(self, node):
-        # Until the last failover has ended, settled messages may exist only as this node's replicas.
-        if self.model.lost_nodes:
-            time.sleep(max(0, self.noticed_at + FAILOVER_SECONDS - time.monotonic()))
         self._break("lose_disk", node)
         self.deployment.lose_disk(node)
 

@@ -398,3 +398,13 @@ def test_chat_counts_as_working_although_a_message_to_a_lost_node_comes_back():
         s.pause("c")
         users["a"].message(users["c"].jid, TEXT + "0", more="<no-store xmlns='urn:xmpp:hints'/>")
         s.check()
+
+
+@pytest.mark.heavy
+def test_a_message_survives_a_lost_disk_and_then_the_node_that_has_replayed_it():
+    with ClusterStory() as s:
+        s.login("bob/phone", "bind2", True, "c")
+        s.login("cat/phone", "bind2", True, "c")
+        s.chat("cat/phone", "bob", "ack")
+        s.lose_disk("c")
+        s.kill_node("a")
