@@ -298,7 +298,6 @@ int mk_type_reload(const struct mk_config *c, const struct mk_config_type *ct, s
 	r = renew(c, t, d);
 	one = mk_type_start(c, ct, d);
 	mk_dispatch_build(t, d);
-	mk_account_forget_all();
 	return one < 0 ? one : r;
 }
 

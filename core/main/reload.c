@@ -5,6 +5,7 @@
  */
 #include "main/inside.h"
 
+#include "account/account.h"
 #include "account/rights.h"
 #include "base/cluster_ops.h"
 #include "base/log.h"
@@ -105,12 +106,14 @@ struct lines {
 	void (*fn)(void *arg, const char *setting, const char *from, const char *to,
 	           const char *need);
 	void *arg;
+	bool has_changes;
 };
 static void one_line(void *arg, const char *setting, const char *from, const char *to,
 	const char *need)
 {
-	const struct lines *l = arg;
+	struct lines *l = arg;
 
+	l->has_changes = true;
 	if (strcmp(need, "restart") == 0)
 		mk_later_add(setting, from, to);
 	if (l->fn != NULL)
@@ -137,13 +140,30 @@ static void renewed(void *arg, const char *domain, int64_t from_s, int64_t to_s)
 	mk_buf_free(&to);
 }
 
+static void note_outage(void *is_down, const char *name, const char *plugin, bool healthy, unsigned queued,
+	unsigned threads)
+{
+	(void)name, (void)plugin, (void)queued, (void)threads;
+	*(bool *)is_down |= !healthy;
+}
+
+/* During an outage, nobody could log in without the cache. So only changed settings empty it then. */
+static void forget_logins(bool has_changes)
+{
+	bool is_down = false;
+
+	mk_stores_each(note_outage, &is_down);
+	if (has_changes || !is_down)
+		mk_account_forget_all();
+}
+
 int mk_app_reload(unsigned how, struct mk_diag *d,
 	void (*line)(void *arg, const char *setting, const char *from, const char *to,
 	             const char *need), void *arg)
 {
 	struct mk_config *c = NULL, *old = mk_app.config;
 	struct mk_tls_change *certificates = NULL;
-	struct lines lines = { line, arg };
+	struct lines lines = { line, arg, false };
 	int r, failed = 0;
 
 	if ((r = mk_config_read(old->path, d, &c)) < 0)
@@ -194,6 +214,7 @@ int mk_app_reload(unsigned how, struct mk_diag *d,
 	for (size_t i = 0; i < c->type_count; i++)
 		if ((r = mk_type_reload(c, &c->types[i], d)) < 0)
 			failed = r;
+	forget_logins(lines.has_changes);
 	reload_domains(old, c);
 	for (size_t i = 0; i < old->type_count; i++)
 		if (mk_type_conf(c, old->types[i].name) == NULL)
