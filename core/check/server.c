@@ -33,6 +33,12 @@ static void check_listener(struct mk_check *c, const struct mk_config_listener *
 	struct search s = { .listener = l };
 
 	mk_listeners_each(match_socket, &s);
+	if (!s.is_open && l->own == NULL &&
+	    (mk_waiting_has(MK_WAITING_DRAINED) || mk_waiting_has(MK_WAITING_DISK))) {
+		mk_check_report(c, MK_CHECK_SKIPPED, "listener", subject, NULL,
+			"is closed, because this node is drained");
+		return;
+	}
 	if (!s.is_open) {
 		mk_check_cause(c, "port", mk_arena_printf(c->arena, "%d", (int)l->port));
 		if (mk_check_port_fails(c, l))
