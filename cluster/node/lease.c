@@ -21,6 +21,7 @@
 #include "base/ban.h"
 
 #define RUN_INTERVAL (25 * INT64_C(1000))      /* without an event              */
+#define SHORT_PAUSE  INT64_C(1000000)          /* longer than most joins        */
 #define LONG_PAUSE   INT64_C(5000000)          /* longer than a join or a takeover by a half */
 #define PAUSE_MEMORY INT64_C(12000000)         /* a takeover so soon after a pause may be part of it */
 #define STATE_MAX    (1 << 20)                 /* bytes that an upgrade hands on */
@@ -142,7 +143,8 @@ static void explain_pause(void)
 	}
 	mk_node_name_unreachable_members(&names);
 	if (names.n != 0)
-		mk_buf_printf(&why, "it can't reach %s", mk_buf_z(&names));
+		mk_buf_printf(&why, "it can't reach %s%s", mk_buf_z(&names),
+			mk_lease_row_has_failed() ? ", or the database" : "");
 	else
 		mk_buf_addz(&why, "it waits for the database, or for the members to admit it");
 	mk_waiting_set(MK_WAITING_LEASE, mk_buf_z(&why));
@@ -269,6 +271,7 @@ void mk_node_lease_run(void)
 	mk_store_use_until(mk_local.leases_bind ? mk_lease_storage_end(l) : INT64_MAX);
 	mk_pause_at(end);
 	explain_pause();
+	mk_proof_compare_hosts(!here.is_serving && now - here.paused_at >= SHORT_PAUSE, now);
 	follow_order(now);
 	if (!mk_local.has_served && !here.has_reported && now - here.paused_at >= LONG_PAUSE) {
 		here.has_reported = true;
@@ -379,6 +382,8 @@ uint64_t mk_node_previous_process(void) { return here.conf.before.process; }
 
 void mk_node_lease_stop(bool is_replaced)
 {
+	if (!is_replaced)
+		mk_proof_close();
 	if (mk_local.lease == NULL)
 		return;
 	if (is_replaced) {

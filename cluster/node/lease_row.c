@@ -189,6 +189,8 @@ void mk_lease_row_access(const struct mk_lease *l, const struct mk_view *next, u
 	mk_pool_submit(here.pool, &a->job);
 }
 
+bool mk_lease_row_has_failed(void) { return here.has_failed; }
+
 void mk_lease_row_submit(struct mk_job *j) { mk_pool_submit(here.pool, j); }
 
 struct mark { struct mk_job job; uint64_t process; unsigned flags; struct mk_view view; };

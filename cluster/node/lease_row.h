@@ -19,6 +19,8 @@ void mk_lease_row_close(void);
  */
 void mk_lease_row_access(const struct mk_lease *l, const struct mk_view *next, uint64_t version,
 	void (*done)(const struct mk_lease_row *row));
+/* True if the last access could not read the row. Any thread. */
+bool mk_lease_row_has_failed(void);
 /* Writes the file; false if that fails. Any thread that may block. */
 bool mk_lease_row_remember(const struct mk_lease_memory *memory);
 /* Marks a process as gone in the row, in a job. The last node to stop has no peer that would. */

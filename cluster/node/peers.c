@@ -11,6 +11,8 @@
 #include "cluster/node/proof.h"
 #include "base/ban.h"
 
+static bool has_had_peer;
+
 static int peer_of(void *arg, const char *name)
 {
 	(void)arg;
@@ -98,6 +100,7 @@ static void on_greeted(void *arg, const char *name, uint64_t epoch, uint32_t min
 
 	(void)arg;
 	mk_local.trouble[0] = '\0';
+	has_had_peer = true;
 	mk_proof_linked(epoch);
 	if (k >= 0)
 		mk_local.peer[k].is_older = minor < MK_LEASES_SINCE;
@@ -141,6 +144,11 @@ static void on_refused(void *arg, const char *address, enum mk_refusal why)
 	(void)arg;
 	if (why == MK_REFUSED_NOT || why == MK_REFUSED_SELF || why == MK_REFUSED_UNPROVEN)
 		return;
+	/* This node has shared its storage with others, so its own settings are right. */
+	if (why == MK_REFUSED_CLUSTER && has_had_peer && mk_local.has_served) {
+		mk_log(NULL, MK_WARN, "another node can't join", "address=%s reason=%s", address, text);
+		return;
+	}
 	mk_log(NULL, why == MK_REFUSED_EPOCH ? MK_NOTICE : MK_ERROR, "a node refuses this one",
 		"address=%s reason=%s", address, text);
 	if (why != MK_REFUSED_EPOCH)

@@ -8,6 +8,7 @@
 #include "cluster/node/id.h"
 #include "cluster/node/lease_row.h"
 #include "cluster/node/local.h"
+#include "store/generation.h"
 #include "store/store.h"
 #include "base/ban.h"
 
@@ -16,12 +17,14 @@
 /* These grow with the timeout factor. */
 #define MISSING_TIME INT64_C(3000000)  /* for storing a proof again that the database has lost */
 #define AWAITED_TIME INT64_C(5000000)  /* longer than the pause between two dials */
+#define COMPARE_TIME INT64_C(2000000)  /* between two comparisons of the database's hosts */
 
 struct process {
 	uint64_t epoch;
 	mk_usec used_at;
 	mk_usec missing_since;         /* 0: its proof has not been asked for   */
 	mk_usec awaits_until;
+	mk_usec refuses_since;         /* 0: it does not refuse this process    */
 	bool is_proven, is_foreign;
 };
 
@@ -34,6 +37,15 @@ static struct {
 	struct proofs stored;
 	struct process process[PROCESSES];
 } here;
+
+static struct {
+	struct mk_pool *pool;          /* NULL: each database has one host      */
+	struct mk_job job;
+	struct mk_msg msg;
+	mk_usec began, next;
+	mk_usec compared_at;           /* when the last complete comparison began */
+	bool is_wanted, is_behind;
+} hosts;
 
 /* ---- the rows ------------------------------------------------------------------------ */
 
@@ -73,6 +85,15 @@ void mk_proof_open(struct mk_store *st, int node_id)
 {
 	here.number = -1 - node_id;
 	exchange(st, mk_local.epoch, &here.stored);
+	/* A host that does not answer must not hold up the thread of the lease. */
+	if (hosts.pool == NULL && mk_generation_is_watched())
+		hosts.pool = mk_store_pool_new("hosts", 1);
+}
+
+void mk_proof_close(void)
+{
+	if (hosts.pool != NULL)
+		mk_pool_free(&hosts.pool);
 }
 
 struct access { struct mk_job job; struct mk_msg msg; uint64_t own; struct proofs found; };
@@ -109,6 +130,36 @@ static void refresh(void)
 	a->own = mk_local.epoch;
 	a->job.run = run_access;
 	mk_lease_row_submit(&a->job);
+}
+
+/* ---- whether this process uses a former primary -------------------------------------- */
+
+static void end_comparison(struct mk_msg *m)
+{
+	(void)m;
+	if (hosts.is_behind)
+		mk_node_restart("another host of the database has newer data");
+	hosts.compared_at = hosts.began;
+	hosts.next = mk_now_usec() + COMPARE_TIME * mk_local.timeout_factor;
+}
+
+static void run_comparison(struct mk_job *j, void *st)
+{
+	(void)j, (void)st;
+	hosts.is_behind = mk_generation_is_behind();
+	hosts.msg = (struct mk_msg){ .fn = end_comparison };
+	mk_node_post(&hosts.msg);
+}
+
+void mk_proof_compare_hosts(bool is_waiting, mk_usec now)
+{
+	if (hosts.pool == NULL || now < hosts.next || !(is_waiting || hosts.is_wanted))
+		return;
+	hosts.is_wanted = false;
+	hosts.began = now;
+	hosts.next = INT64_MAX;
+	hosts.job = (struct mk_job){ .run = run_comparison };
+	mk_pool_submit(hosts.pool, &hosts.job);
 }
 
 /* ---- other processes ----------------------------------------------------------------- */
@@ -152,11 +203,23 @@ void mk_proof_vouch(uint64_t process) { process_of(process)->is_proven = true; }
 
 void mk_proof_doubted(uint64_t process, enum mk_refusal why)
 {
-	process_of(process)->awaits_until =
+	struct process *p = process_of(process);
+
+	if (why == MK_REFUSED_CLUSTER && hosts.pool != NULL) {
+		hosts.is_wanted = true;
+		if (p->refuses_since == 0)
+			p->refuses_since = p->used_at;
+	}
+	p->awaits_until =
 		why == MK_REFUSED_UNPROVEN ? mk_now_usec() + AWAITED_TIME * mk_local.timeout_factor : 0;
 	refresh();
 }
 
-bool mk_proof_is_awaited_by(uint64_t process) { return mk_now_usec() < process_of(process)->awaits_until; }
+bool mk_proof_is_awaited_by(uint64_t process)
+{
+	const struct process *p = process_of(process);
+
+	return mk_now_usec() < p->awaits_until || hosts.compared_at < p->refuses_since;
+}
 
 void mk_proof_linked(uint64_t process) { process_of(process)->awaits_until = 0; }

@@ -14,13 +14,21 @@
 /* Stores this process's proof, and reads those of the others. Main thread, before the control thread runs.
  * After a failure, that is repeated when it is needed. */
 void mk_proof_open(struct mk_store *st, int node_id);
+/* Main thread, after the control thread has ended. */
+void mk_proof_close(void);
+/*
+ * Call it often. While this node waits for a lease, and after a refusal, it compares the database's hosts in
+ * the background. It restarts a node that uses a former primary.
+ */
+void mk_proof_compare_hosts(bool is_waiting, mk_usec now);
 /* As mk_mesh_conf.verify. Reads the database in the background if it lacks the proof. */
 enum mk_refusal mk_proof_verify(const struct mk_who *who);
 /* A peer has verified that process. So a node can join while some members have lost the database. */
 void mk_proof_vouch(uint64_t process);
 /* That process has not found the proof of this one, which is therefore stored again. */
 void mk_proof_doubted(uint64_t process, enum mk_refusal why);
-/* True if that process has just answered that it can't tell yet. It runs, and must not count as lost. */
+/* True if that process has just answered that it can't tell yet, or if the hosts have not been compared
+ * since it refused this one. It runs, and must not count as lost. */
 bool mk_proof_is_awaited_by(uint64_t process);
 /* A link to that process is open, so the failure detector decides about it from now on. */
 void mk_proof_linked(uint64_t process);

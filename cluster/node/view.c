@@ -2,6 +2,7 @@
  * node/view.c - copies the state of the cluster for commands and other threads that may block
  */
 #include <stdio.h>
+#include "cluster/node/lease_row.h"
 #include "cluster/node/local.h"
 #include "base/ban.h"
 
@@ -67,7 +68,8 @@ static void look(void *view)
 	if (!atomic_load(&mk_local.is_over))
 		mk_node_lease_run();
 	mk_node_name_unreachable_members(&names);
-	snprintf(v->unreachable, sizeof(v->unreachable), "%s", mk_buf_z(&names));
+	snprintf(v->unreachable, sizeof(v->unreachable), "%s%s", mk_buf_z(&names),
+		names.n != 0 && mk_lease_row_has_failed() ? ", or the database" : "");
 	mk_buf_free(&names);
 	v->node = mk_alloc((MK_NODES_MAX + 1) * sizeof(*v->node));
 	snprintf(v->trouble, sizeof(v->trouble), "%s", mk_local.trouble);

@@ -144,3 +144,50 @@ int mk_generation_accept(const char *data_dir, void (*fn)(void *arg, const char 
 	mk_arena_free(&a);
 	return n;
 }
+
+/* ---- comparing the hosts again ------------------------------------------------------------- */
+
+static struct watch { struct watch *next; void *db; bool (*is_behind)(void *db); } *watches;
+static pthread_mutex_t watch_lock = PTHREAD_MUTEX_INITIALIZER;
+
+void mk_generation_watch(void *db, bool (*is_behind)(void *db))
+{
+	struct watch *w = mk_alloc(sizeof *w);
+
+	pthread_mutex_lock(&watch_lock);
+	*w = (struct watch){ watches, db, is_behind };
+	watches = w;
+	pthread_mutex_unlock(&watch_lock);
+}
+
+void mk_generation_unwatch(void *db)
+{
+	struct watch **at = &watches, *w;
+
+	pthread_mutex_lock(&watch_lock);
+	while ((w = *at) != NULL && w->db != db)
+		at = &w->next;
+	if (w != NULL)
+		*at = w->next;
+	pthread_mutex_unlock(&watch_lock);
+	mk_free(w);
+}
+
+bool mk_generation_is_watched(void)
+{
+	pthread_mutex_lock(&watch_lock);
+	bool is_watched = watches != NULL;
+	pthread_mutex_unlock(&watch_lock);
+	return is_watched;
+}
+
+bool mk_generation_is_behind(void)
+{
+	bool is_behind = false;
+
+	pthread_mutex_lock(&watch_lock);
+	for (const struct watch *w = watches; w != NULL && !is_behind; w = w->next)
+		is_behind = w->is_behind(w->db);
+	pthread_mutex_unlock(&watch_lock);
+	return is_behind;
+}

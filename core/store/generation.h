@@ -15,5 +15,9 @@ void mk_generation_override(enum mk_outdated answer);
  */
 int mk_generation_accept(const char *data_dir, void (*fn)(void *arg, const char *host), void *arg,
 	struct mk_diag *d);
+/* True if a backend has called mk_generation_watch. */
+bool mk_generation_is_watched(void);
+/* Has those backends compare their hosts. True if one of them uses an outdated host. Blocks. */
+bool mk_generation_is_behind(void);
 
 #endif

@@ -40,8 +40,20 @@ static struct mk_backend_db *db_new(struct mk_inst *i, const struct mysql_conf *
 	return db;
 }
 
+static bool is_behind(void *db)
+{
+	struct mk_backend_conn *c = mk_alloc(sizeof *c);
+
+	c->db = db;
+	bool answer = primary_is_behind(&c->db->primary, c);
+	conn_fini(c);
+	mk_free(c);
+	return answer;
+}
+
 static void db_close(struct mk_backend_db *db)
 {
+	mk_generation_unwatch(db);
 	audit_detach(db->inst, db);
 	primary_fini(&db->primary);
 	mk_free(db);
@@ -58,6 +70,8 @@ static int db_open(struct mk_inst *i, const void *conf, const struct mk_table *c
 		return r;
 	}
 	audit_attach(i, db);
+	if (strchr(db->conf->host, ',') != NULL)
+		mk_generation_watch(db, is_behind);
 	*db_out = db;
 	return r;
 }

@@ -217,6 +217,36 @@ int64_t primary_connect(struct primary *p, struct mk_backend_conn *c, char reaso
 	return r;
 }
 
+/*
+ * The current host is read last, since the hosts may share their data, and the number may just be rising.
+ * If it fails, this is an ordinary failover, which primary_connect follows.
+ */
+bool primary_is_behind(struct primary *p, struct mk_backend_conn *c)
+{
+	struct choice *x = mk_alloc(sizeof *x);
+	bool is_behind = false;
+
+	x->primary = p;
+	x->conn = c;
+	pthread_mutex_lock(&p->lock);
+	struct place current = p->current;
+	pthread_mutex_unlock(&p->lock);
+	if (current.host[0] != '\0')
+		find_places(p, p->hosts, &x->places);
+	for (unsigned k = 0; k < x->places.n; k++)
+		if (!mk_streq(x->places.v[k].host, current.host))
+			try_place(x, &x->places.v[k]);
+	int64_t highest = x->state.stored.number;
+	if (highest > p->number) {
+		x->best = NULL;
+		try_place(x, &current);
+		is_behind = x->best != NULL && x->state.stored.number < highest;
+	}
+	disconnect(x);
+	mk_free(x);
+	return is_behind;
+}
+
 /* ---- meerkatctl check ---------------------------------------------------------------------- */
 
 /* One address of a name is enough, since a server may listen only for IPv4. */

@@ -88,3 +88,77 @@ def test_a_newcomer_does_not_take_over_from_members_that_cannot_verify_it(nodes)
     until_rejoined(d, 0)
     nodes.meet()
     assert [count_starts(s) for s in nodes] == [1] * 4
+
+
+@pytest.fixture
+def failed_over(request):
+    """The last node has missed a failover, and its `proxy` before the new primary is closed."""
+    with contextlib.ExitStack() as stack:
+        old, new = (stack.enter_context(contextlib.closing(database.of("pgsql"))) for _ in range(2))
+        proxies = [stack.enter_context(contextlib.closing(database.Proxy(new))) for _ in range(request.param)]
+        made = stack.enter_context(contextlib.closing(
+            Nodes(request.param, {"cluster": {"takeover_wait": "%ds" % (3 * WAIT)}}, db=old, detector=True)))
+        for s, proxy in zip(made, proxies):
+            s.proxy, proxy.refuse = proxy, True
+            use(s, old.settings_for(made.schema, host="%s, %s" % (old.socket_in(old.folder)[1], proxy.host)))
+        made.start()
+        new.become_copy_of(old)
+        old.stop()
+        made[-1].kill()
+        set_database(True, *made[:-1])
+        time.sleep(2 * WAIT)
+        made.late = made[0].account()
+        old.start()
+        yield made
+
+
+@pytest.mark.parametrize("failed_over", [2, 3], indirect=True)
+def test_a_node_on_the_former_primary_joins_when_the_new_one_is_back(failed_over):
+    *members, last = failed_over
+    set_database(False, *members)
+    last.start(wait=False)
+    time.sleep(4)
+    set_database(True, last, *members)
+    until_rejoined(last, 1)
+    assert last.request("account check", jid=failed_over.late.jid)["ok"]
+    failed_over.meet()
+    assert count_starts(last) == 2 and all(count_starts(s) == 1 for s in members)
+
+
+@pytest.mark.parametrize("failed_over", [3], indirect=True)
+def test_a_node_that_serves_alone_leaves_the_former_primary(failed_over):
+    a, b, c = failed_over
+    until_rejoined(c.start(wait=False), 1)
+    assert "refuses this" not in a.log() + a.ctl("cluster", "status").stdout
+    set_database(True, c)
+    until_rejoined(c, 2)
+    failed_over.meet()
+    assert c.request("account check", jid=failed_over.late.jid)["ok"]
+    assert count_starts(a) == count_starts(b) == 1
+
+
+def test_a_reload_without_the_database_keeps_cached_logins(nodes, connect):
+    a = nodes[0]
+    time.sleep(2 * WAIT)
+    ann = a.account()
+    connect(ann, server=a)
+    set_database(False, *nodes)
+    time.sleep(3)
+    a.ctl("reload")
+    connect(ann, server=a)
+    set_database(True, *nodes)
+
+
+def test_a_paused_majority_names_the_database_too(nodes):
+    a, _, c = nodes
+    set_database(False, *nodes)
+    c.kill()
+    time.sleep(WAIT + 3)
+    for command in (["status"], ["cluster", "status"]):
+        assert "it can't reach c, or the database" in a.ctl(*command, check=False).stdout
+
+
+def test_the_closed_port_of_a_drained_node_is_no_error(nodes):
+    nodes[0].ctl("cluster", "drain")
+    said = nodes[0].ctl("check", "--local", check=False).stdout
+    assert "go to other nodes" in said and "but not open" not in said
