@@ -96,7 +96,7 @@ def test_a_command_accepts_the_former_primary(site, restarts):
         s.stop()
         s.start(wait=False).wait_log(OUTDATED)
         if restarts == "long ago":     # it has opened its control socket
-            until(lambda: OUTDATED in s.ctl("status", check=False).stdout, 30)
+            until(lambda: OUTDATED in s.ctl("status", check=False).stderr, 30)
     else:
         until(lambda: not s.request("account list", domain=s.domain)["ok"] and OUTDATED in s.log(), 30)
     assert site.hosts[0] in site.ctl("storage", "accept-host")
