@@ -18,7 +18,6 @@
 #include "store/inner.h"
 #include "base/file.h"
 #include "base/uid.h"
-#include "base/uid.h"
 #include "base/ban.h"
 
 #define BATCH_MAX   1000               /* rows written at a time                */
