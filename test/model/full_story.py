@@ -54,4 +54,5 @@ class Story(BackupSteps, MachineSteps, InvitationSteps, ProfileSteps, SecondSite
         for server in deployment.nodes() if mongooseim else ():
             server.config["host_types"]["people"]["compatibility"] = "mongooseim"
         self.short_writes, self.delay = short_writes, delay
-        super().__init__(FullModel(database, federated, regions, mongooseim, tight=tight), deployment, patience)
+        model = FullModel(database, federated, regions, mongooseim, tight=tight)
+        super().__init__(model, deployment, patience)

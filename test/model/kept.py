@@ -19,7 +19,8 @@ def missing_messages(story):
     """Each promised message is in the archives of both parties, or in that of its room."""
     model, wanted = story.model, collections.defaultdict(list)
     for m in checks.promised(story):
-        if not m.is_archived or m.kind == "private" or m.to == TEMPORARY or m.may_bounce or m.may_have_expired:
+        is_kept = m.is_archived and m.kind != "private" and m.to != TEMPORARY
+        if not is_kept or m.may_bounce or m.may_have_expired:
             continue
         for holder in [owner(m.sender), *m.recipients] if m.kind == "chat" else [m.to]:
             if Copy(m.text, holder, "archive" if holder in ACCOUNTS else "room archive") not in model.erased:
