@@ -35,7 +35,8 @@ OWN_SESSION = "its state comes from one session's own stanzas, which no other no
 CACHE = "it has only caches, which the core empties when nodes meet again"
 # Plugins that keep state and need not reconcile it, and why.
 EXEMPT = {
-    **dict.fromkeys(("adhoc", "carbons", "csi", "extdisco", "ping", "sm", "unified-push"), OWN_SESSION),
+    **dict.fromkeys(("adhoc", "carbons", "csi", "extdisco", "last", "ping", "sm", "unified-push"),
+                    OWN_SESSION),
     **dict.fromkeys(("antispam", "api-token", "mam", "posh", "push", "vcard"), CACHE),
     **dict.fromkeys(("client-api", "graphql"), "nodes tell each other their event streams when they meet"),
     **dict.fromkeys(("acme", "admin", "groups", "login-bans"), "the core has its table cache read again"),
