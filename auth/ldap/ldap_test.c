@@ -11,6 +11,7 @@
 
 #include <meerkat/cursor.h>
 
+#include "base/retention.h"
 #include "captured.h"
 #include "conf.h"
 #include "../../plugins/lib/ldap-client/name.h"
@@ -383,6 +384,9 @@ static void test_keys_age_where_the_entry_tells_nothing(void **state)
 	now_ms += s.keys_max_age / 2;
 	assert_int_equal(judge(&s, MK_AUTH_YES, ""), MK_AUTH_YES);
 	now_ms += s.keys_max_age / 2;
+	assert_int_equal(judge(&s, MK_AUTH_YES, ""), MK_AUTH_NO);
+	assert_true(row.is_there);     /* the clock may only have leapt         */
+	mk_retention_set((struct mk_retention){ .time_ms = now_ms });
 	assert_int_equal(judge(&s, MK_AUTH_YES, ""), MK_AUTH_NO);
 	assert_false(row.is_there);
 }

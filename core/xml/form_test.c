@@ -117,7 +117,7 @@ static const struct row {
 	{ SET "<before>z</before></set>", MK_ERR_ITEM_NOT_FOUND, 0, 0 },
 	{ SET "<max>-1</max></set>", MK_ERR_BAD_REQUEST, 0, 0 },
 	{ SET "<max>many</max></set>", MK_ERR_BAD_REQUEST, 0, 0 },
-	{ SET "<index/></set>", MK_ERR_BAD_REQUEST, 0, 0 },
+	{ SET "<index/></set>", 0, 0, 5 },
 	{ SET "<index>1</index><after>c</after></set>", MK_ERR_BAD_REQUEST, 0, 0 },
 	{ "<set><max>3</max><after>c</after></set>", 0, 3, 6 },
 	{ "<set xmlns='urn:other'><max>3</max></set>", 0, 0, 5 },

@@ -141,7 +141,9 @@ def test_a_stanza_in_several_queues_is_charged_once(limited):
 def test_unread_answers_stop_long_answers_but_not_short_ones(limited):
     s = limited(backlog_total="2MB")
     account = s.account()
-    flood(s, account, 15)
+    flood(s, account, 14)
+    time.sleep(0.01)             # a page does not end within a millisecond
+    flood(s, account, 1)
     answers = [ask_graphql(s, ARCHIVE, account) for _ in range(4)]
     assert (answers[0][0], answers[-1][0]) == (200, 503)
     assert waiting(s) < 4 * MB
