@@ -101,9 +101,12 @@ class ErasureModel(Model):
         need(peer in ACCOUNTS or all(m.is_archived and Copy(m.text, peer, "room archive") not in self.erased
                                      for m in self.last_versions(device, peer)[:1]))
         # A correction would begin a purged conversation anew, and count as a message.
-        need(not any(self.erased.get(Copy(m.text, account, "inbox")) == "purge"
-                     for m in self.last_versions(device, peer) for account in ACCOUNTS))
+        purged = {account for m in self.last_versions(device, peer) for account in ACCOUNTS
+                  if self.erased.get(Copy(m.text, account, "inbox")) == "purge"}
+        need(purged <= {owner(device)})
         m, versions = self._edit(device, peer)
+        for account in purged:
+            self._note(account, peer, "maybe read")
         versions.append(m)
         # A correction changes no count of unread messages.
         for history in (h for account in self.accounts.values() for h in account.inbox.values()):
