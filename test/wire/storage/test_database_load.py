@@ -104,7 +104,7 @@ def test_messages_in_order_make_no_other_rows(nodes, node, connect):
 
 
 def test_connections_grow_to_the_limit_and_shrink_to_two(nodes, node, connect):
-    """One connection within the limit is left for write-behind."""
+    """One connection within the limit is left for write-behind, and one for the lease."""
     clients = [connect(node.account("slow%d" % k), server=node) for k in range(8)]
     sender, recipient = (connect(node.account(), server=node, presence="") for _ in range(2))
     for a, b in (sender, recipient), (recipient, sender):
@@ -121,11 +121,11 @@ def test_connections_grow_to_the_limit_and_shrink_to_two(nodes, node, connect):
     try:
         for c in clients:
             c.send("<iq type='get' id='ends'><metadata xmlns='%s'/></iq>" % MAM)
-        until(lambda: len(held) >= CONNECTIONS - 1)
+        until(lambda: len(held) >= CONNECTIONS - 2)
         sender.message(recipient.jid, "written meanwhile")
         until(lambda: nodes.db.sql("SELECT count(*) FROM archive_box WHERE stanza LIKE '%meanwhile%'",
                                    schema=nodes.schema) != "0")
-        assert len(held) == CONNECTIONS - 1
+        assert len(held) == CONNECTIONS - 2
     finally:
         go_on.set()
     for c in clients:
