@@ -4,4 +4,4 @@
 #include "base/cluster_ops.h"
 
 const struct mk_cluster_ops *mk_cluster_linked;
-const struct mk_cluster_ops *mk_cluster;
+const struct mk_cluster_ops *_Atomic mk_cluster;

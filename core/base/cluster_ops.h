@@ -260,6 +260,6 @@ struct mk_cluster_ops {
 /* The operations, if cluster/ is linked to this program. Set before main(). */
 extern const struct mk_cluster_ops *mk_cluster_linked;
 /* The same if the settings have a section `cluster`, else NULL. Set once, just before open. */
-extern const struct mk_cluster_ops *mk_cluster;
+extern const struct mk_cluster_ops *_Atomic mk_cluster;
 
 #endif
