@@ -5,6 +5,7 @@ libcore_a_SOURCES += core/account/deadline.c core/account/removal.c core/account
 libcore_a_SOURCES += core/account/each.c
 libcore_a_SOURCES += core/account/activity.c core/account/activity.h core/account/activity_survey.c
 pkginclude_HEADERS += core/include/meerkat/activity.h
+pkginclude_HEADERS += core/include/meerkat/credential.h core/include/meerkat/person.h
 libcore_a_SOURCES += core/account/maker.c core/account/maker.h
 pkginclude_HEADERS += core/include/meerkat/maker.h
 libcore_a_SOURCES += core/account/missing_keys.c core/account/missing_keys.h

@@ -102,6 +102,8 @@ struct mk_source_account {
 	int result;                    /* 0, or -MK_EEXIST: it was here, and stays as it is */
 };
 
+struct mk_person;              /* meerkat/person.h                         */
+
 /* All in jobs. user is a bare JID. A function that is NULL is not offered. */
 struct mk_source {
 	uint32_t size;
@@ -173,11 +175,16 @@ struct mk_source {
 	 * replace: those that are here get the new keys. -MK_EAGAIN, -MK_EIO. */
 	int (*add_accounts)(struct mk_inst *, struct mk_store *, struct mk_source_account *accounts,
 		uint32_t n, bool replace);
+	/* 1.70: fills in the present state of n people of one domain (meerkat/person.h). Returns 0, or
+	 * -MK_EAGAIN during an outage. */
+	int (*states)(struct mk_inst *, struct mk_store *, struct mk_person *const *people, uint32_t n);
 };
 enum mk_source_flag {
 	/* To check a password takes no time worth speaking of, and as much for users who do not
 	 * exist: no password is hashed to hide that, and limits.password_hashes does not count. */
 	MK_SOURCE_LIGHT = 1,
+	/* Since 1.70: its accounts change only through this server, so nobody leaves unnoticed. */
+	MK_SOURCE_INTERNAL = 2,
 };
 #define MK_TOKEN_MAX 65536     /* bytes; limits.preauth_stanza is lower by default */
 #define MK_SCRAM_ITERATIONS 10000

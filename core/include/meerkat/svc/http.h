@@ -178,6 +178,13 @@ struct mk_http {
 	struct mk_jid *(*domain)(const struct mk_http_req *r);
 	/* The pages that r's listener serves for its Host, in their order; as long as r. NULL: none. */
 	const struct mk_http_page_link *(*pages)(struct mk_http_req *r);
+	/* ---- since 1.70; in stored_fn ---- */
+	/*
+	 * session_open for an account that the caller has authenticated in another way. A limited session may
+	 * do only what a chat client may. -MK_EPERM: the account can't log in; -MK_EAGAIN.
+	 */
+	int (*session_open_for)(struct mk_http_req *r, struct mk_store *st, const struct mk_jid *account,
+		bool is_limited, const char **secret_out);
 };
 #define MK_HTTP_CATEGORIES "account|blocklist|broadcast|cets|checkAuth|domain|externalServices|gdpr|" \
 	"httpUpload|inbox|last|metric|mnesia|muc|muc_light|offline|private|roster|server|session|stanza|" \
