@@ -13,6 +13,7 @@ http.py     HTTP/1.1 as bytes on a socket
 ws.py       XMPP over WebSocket, frame by frame
 bosh.py     XMPP over HTTP requests (BOSH)
 browser.py  chromium, driven; strophe.js, xmpp.js
+axe.py, keyboard.py  a page's accessibility, and its use by keys alone
 certs.py    certificates by the openssl command
 federation.py  servers that talk with each other, and one that a test plays itself
 others.py   Prosody, on loopback

@@ -137,6 +137,14 @@ class Browser:
         return self.call("POST", self.session + "/execute/sync", {"script": script,
                                                                   "args": list(args)})
 
+    def emulate(self, width, height, scheme="light"):
+        for cmd, params in (
+                ("setDeviceMetricsOverride",
+                 {"width": width, "height": height, "deviceScaleFactor": 1, "mobile": False}),
+                ("setEmulatedMedia", {"features": [{"name": "prefers-color-scheme", "value": scheme}]})):
+            self.call("POST", self.session + "/goog/cdp/execute",
+                      {"cmd": "Emulation." + cmd, "params": params})
+
     def console(self):
         return self.call("POST", self.session + "/se/log", {"type": "browser"})
 

@@ -57,14 +57,6 @@ class Console(browser.Browser):
         self.submit("dialog", **values)
         self.until("!(window.seen = document.querySelector('dialog form')?.innerText) && " + IS_DRAWN)
 
-    def emulate(self, width, height, scheme="light"):
-        for cmd, params in (
-                ("setDeviceMetricsOverride",
-                 {"width": width, "height": height, "deviceScaleFactor": 1, "mobile": False}),
-                ("setEmulatedMedia", {"features": [{"name": "prefers-color-scheme", "value": scheme}]})):
-            self.call("POST", self.session + "/goog/cdp/execute",
-                      {"cmd": "Emulation." + cmd, "params": params})
-
     def off_screen(self):
         return self.run("""return [...document.querySelectorAll('header *, main *, dialog *')].filter((e) =>
             e.getBoundingClientRect().right > innerWidth).map((e) => e.outerHTML.slice(0, 80))""")
