@@ -14,6 +14,7 @@
 #include "base/metric.h"
 #include "cluster/wire/field.h"
 #include "route/route.h"
+#include "session/delivered.h"
 #include "store/journal.h"
 #include "base/ban.h"
 
@@ -244,6 +245,7 @@ bool mk_message_failover_is_done(int peer)
 
 void mk_message_failover_peer_down(int peer)
 {
+	mk_delivered_node_lost();
 	atomic_store(&replayed_at[peer], 0);
 	atomic_store(&lost_process[peer], mk_node_peer_epoch(peer));
 }

@@ -8,6 +8,7 @@
 #include <meerkat/delivery.h>
 
 #include "loop/worker.h"
+#include "store/store.h"
 #include "xml/pack.h"
 #include "base/ban.h"
 
@@ -42,6 +43,25 @@ static _Thread_local struct mk_map records;
 static uint32_t now_s(void) { return (uint32_t)(mk_self->now / 1000000); }
 static uint8_t form_of(const struct mk_stanza *s) { return s->flags & MK_STANZA_STORABLE ? STORABLE : COPY; }
 
+/* ---- expiry -------------------------------------------------------------------------- */
+
+static _Atomic uint32_t node_lost_s;
+
+void mk_delivered_node_lost(void) { node_lost_s = (uint32_t)(mk_now_usec() / 1000000); }
+
+/* Until when the entry stays, given the faults that are known now. */
+static uint32_t expiry_of(struct entry *e, uint32_t now)
+{
+	uint32_t lost = node_lost_s, outage;
+
+	if (lost != 0 && e->until >= lost && e->until - lost <= 2 * MK_DELIVERED_SHORT_S)
+		e->until = lost + MK_DELIVERED_LONG_S;
+	if (e->until >= now || now - e->until > MK_DELIVERED_OUTAGE_S)
+		return e->until;
+	outage = (uint32_t)(mk_stores_outage_at() / 1000000);
+	return outage != 0 ? outage + MK_DELIVERED_SHORT_S : e->until;
+}
+
 /* ---- records ------------------------------------------------------------------------- */
 
 /* The lowest bits have chosen the worker. */
@@ -74,10 +94,12 @@ static uint32_t prune(struct record *r)
 	uint32_t now = now_s(), n = 0, latest = 0;
 
 	for (uint32_t k = r->n > MK_DELIVERED_KEPT ? r->n - MK_DELIVERED_KEPT : 0; k < r->n; k++) {
-		if (r->v[k].until < now)
+		uint32_t until = expiry_of(&r->v[k], now);
+
+		if (until < now)
 			continue;
-		if (r->v[k].until > latest && r->v[k].until != PINNED)
-			latest = r->v[k].until;
+		if (until > latest && until != PINNED)
+			latest = until;
 		r->v[n++] = r->v[k];
 	}
 	r->n = n;
@@ -264,13 +286,14 @@ bool mk_delivered_pack(const struct mk_session *s, struct mk_pack *p)
 	int64_t last = 0;
 
 	for (uint32_t k = p->is_copy && n > REPLICA_MAX ? n - REPLICA_MAX : 0; k < n; k++) {
-		const struct entry *e = &r->v[k];
+		struct entry *e = &r->v[k];
+		uint32_t until = expiry_of(e, now);
 		uint8_t given = p->is_copy ? e->queued : e->given;
 
-		if (given == 0 || e->until < now || e->uid <= 0)
+		if (given == 0 || until < now || e->uid <= 0)
 			continue;
 		mk_pack_int(p, e->uid - last);
-		mk_pack_int(p, e->until == PINNED ? -1 : (int64_t)e->until - now);
+		mk_pack_int(p, until == PINNED ? -1 : (int64_t)until - now);
 		mk_pack_int(p, given | e->queued << 3);
 		last = e->uid;
 	}

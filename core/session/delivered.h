@@ -17,6 +17,8 @@
  * account gives it back only when that one can no longer be resumed. */
 #define MK_DELIVERED_SHORT_S 60
 #define MK_DELIVERED_LONG_S  900
+/* A replay waits for storage, so an entry stays up to this much longer during an outage. */
+#define MK_DELIVERED_OUTAGE_S 3600
 /* A record keeps at least so many messages, those with the highest uids, and at most twice as many. */
 #define MK_DELIVERED_KEPT    16384
 
@@ -34,6 +36,9 @@ void mk_delivered_queued(const struct mk_session *s, const struct mk_stanza *st)
 void mk_delivered_undo(const struct mk_session *s, const struct mk_stanza *st);
 /* s ends. */
 void mk_delivered_end(const struct mk_session *s);
+
+/* A node is lost. Its messages may be replayed late, so recent entries stay for the long time. Any thread. */
+void mk_delivered_node_lost(void);
 
 /* False: it has written an empty record. */
 bool mk_delivered_pack(const struct mk_session *s, struct mk_pack *p);

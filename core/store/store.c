@@ -690,6 +690,10 @@ static bool failure_count(struct mk_store_backend *b, uint64_t owner)
 	return n + 1 == MK_BREAKER_AFTER;
 }
 
+static _Atomic mk_usec outage_at;
+
+mk_usec mk_stores_outage_at(void) { return atomic_load(&outage_at); }
+
 static void breaker_note(struct mk_store_backend *b, bool failed, uint64_t owner)
 {
 	if (MK_LIKELY(!failed && atomic_load_explicit(&b->failures, memory_order_relaxed) == 0))
@@ -716,6 +720,7 @@ static void breaker_note(struct mk_store_backend *b, bool failed, uint64_t owner
 		atomic_store(&b->open_until, now + b->breaker_delay / 2 +
 			(mk_usec)(dice % (uint32_t)(b->breaker_delay / 2)));
 		atomic_store(&b->probing, false);
+		atomic_store(&outage_at, now);
 		if (until == 0) {
 			mk_metric_bump(b->metric_open, 1);
 			mk_log(b->inst, MK_ERROR, "a storage backend does not answer", "backend=%s", b->name);

@@ -137,6 +137,8 @@ void mk_stores_each(void (*fn)(void *arg, const char *name, const char *plugin,
 /* Has those that are not healthy asked whether they are back, as often as they may be
  * tried: without calls nobody else would find out. Any thread. */
 void mk_stores_ask(void);
+/* When a backend that is not healthy last failed an attempt, or 0. Any thread. */
+mk_usec mk_stores_outage_at(void);
 /* Asks each backend now. Jobs only. */
 enum mk_store_health { MK_STORE_IS_WELL, MK_STORE_IS_NEARLY_FULL, MK_STORE_IS_FULL, MK_STORE_IS_DOWN };
 void mk_stores_ping(struct mk_store *st, void (*fn)(void *arg, const char *name, enum mk_store_health health),

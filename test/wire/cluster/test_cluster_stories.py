@@ -408,3 +408,19 @@ def test_a_message_survives_a_lost_disk_and_then_the_node_that_has_replayed_it()
         s.chat("cat/phone", "bob", "ack")
         s.lose_disk("c")
         s.kill_node("a")
+
+
+@pytest.mark.heavy
+@pytest.mark.parametrize("lost", "abc")
+def test_a_replay_that_has_waited_for_the_database_repeats_nothing_in_a_session(lost):
+    with ClusterStory() as s:
+        s.login("cat/phone", "legacy", True, "b")
+        s.login("dan/phone", "bind2", True, "a")
+        s.add_members("dan/phone", "team", "bob", "cat")
+        s.say("cat/phone", "team", "ack")
+        s.heal()
+        s.database_away()
+        s.say("cat/phone", "team", None)
+        s.pause(lost)
+        s.say("cat/phone", "team", "ack")
+        s.outage("lost")
