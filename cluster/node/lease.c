@@ -142,7 +142,10 @@ static void explain_pause(void)
 		return;
 	}
 	mk_node_name_unreachable_members(&names);
-	if (names.n != 0)
+	if (mk_proof_suspects_host())
+		mk_buf_addz(&why, "it may use a former primary: other nodes refuse it, and a host of the "
+			"database does not answer");
+	else if (names.n != 0)
 		mk_buf_printf(&why, "it can't reach %s%s", mk_buf_z(&names),
 			mk_lease_row_has_failed() ? ", or the database" : "");
 	else
@@ -164,6 +167,7 @@ static void follow_order(mk_usec now)
 	if (mk_local.has_served || now - here.paused_at < LONG_PAUSE * here.conf.timeout_factor ||
 	    now >= atomic_exchange(&takeover_ordered_until, 0))
 		return;
+	mk_proof_trust_host();
 	mk_lease_declare_off(mk_local.lease, &names);
 	mk_log(NULL, MK_NOTICE, "the operator states that nodes are off", "nodes=%s", mk_buf_z(&names));
 	mk_buf_free(&names);

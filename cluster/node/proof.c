@@ -44,7 +44,8 @@ static struct {
 	struct mk_msg msg;
 	mk_usec began, next;
 	mk_usec compared_at;           /* when the last complete comparison began */
-	bool is_wanted, is_behind;
+	enum mk_host_comparison result;        /* written by the job            */
+	bool is_wanted, is_unsure, was_refused, is_trusted;
 } hosts;
 
 /* ---- the rows ------------------------------------------------------------------------ */
@@ -137,7 +138,8 @@ static void refresh(void)
 static void end_comparison(struct mk_msg *m)
 {
 	(void)m;
-	if (hosts.is_behind)
+	hosts.is_unsure = hosts.result == MK_HOST_UNSURE;
+	if (hosts.result == MK_HOST_BEHIND)
 		mk_node_restart("another host of the database has newer data");
 	hosts.compared_at = hosts.began;
 	hosts.next = mk_now_usec() + COMPARE_TIME * mk_local.timeout_factor;
@@ -146,7 +148,7 @@ static void end_comparison(struct mk_msg *m)
 static void run_comparison(struct mk_job *j, void *st)
 {
 	(void)j, (void)st;
-	hosts.is_behind = mk_generation_is_behind();
+	hosts.result = mk_generation_compare();
 	hosts.msg = (struct mk_msg){ .fn = end_comparison };
 	mk_node_post(&hosts.msg);
 }
@@ -161,6 +163,13 @@ void mk_proof_compare_hosts(bool is_waiting, mk_usec now)
 	hosts.job = (struct mk_job){ .run = run_comparison };
 	mk_pool_submit(hosts.pool, &hosts.job);
 }
+
+bool mk_proof_suspects_host(void)
+{
+	return hosts.was_refused && hosts.is_unsure && !hosts.is_trusted && !mk_local.has_served;
+}
+
+void mk_proof_trust_host(void) { hosts.is_trusted = true; }
 
 /* ---- other processes ----------------------------------------------------------------- */
 
@@ -206,7 +215,7 @@ void mk_proof_doubted(uint64_t process, enum mk_refusal why)
 	struct process *p = process_of(process);
 
 	if (why == MK_REFUSED_CLUSTER && hosts.pool != NULL) {
-		hosts.is_wanted = true;
+		hosts.is_wanted = hosts.was_refused = true;
 		if (p->refuses_since == 0)
 			p->refuses_since = p->used_at;
 	}
@@ -219,7 +228,8 @@ bool mk_proof_is_awaited_by(uint64_t process)
 {
 	const struct process *p = process_of(process);
 
-	return mk_now_usec() < p->awaits_until || hosts.compared_at < p->refuses_since;
+	return mk_now_usec() < p->awaits_until || hosts.compared_at < p->refuses_since ||
+	       mk_proof_suspects_host();
 }
 
 void mk_proof_linked(uint64_t process) { process_of(process)->awaits_until = 0; }

@@ -21,6 +21,10 @@ void mk_proof_close(void);
  * the background. It restarts a node that uses a former primary.
  */
 void mk_proof_compare_hosts(bool is_waiting, mk_usec now);
+/* True while this node must not begin to serve alone: other nodes have refused it, and their data may be on a
+ * host that it can't reach. mk_proof_trust_host ends that, for `cluster takeover`. */
+bool mk_proof_suspects_host(void);
+void mk_proof_trust_host(void);
 /* As mk_mesh_conf.verify. Reads the database in the background if it lacks the proof. */
 enum mk_refusal mk_proof_verify(const struct mk_who *who);
 /* A peer has verified that process. So a node can join while some members have lost the database. */
@@ -28,7 +32,8 @@ void mk_proof_vouch(uint64_t process);
 /* That process has not found the proof of this one, which is therefore stored again. */
 void mk_proof_doubted(uint64_t process, enum mk_refusal why);
 /* True if that process has just answered that it can't tell yet, or if the hosts have not been compared
- * since it refused this one. It runs, and must not count as lost. */
+ * since it refused this one. It runs, and must not count as lost. Nor must any process while
+ * mk_proof_suspects_host. */
 bool mk_proof_is_awaited_by(uint64_t process);
 /* A link to that process is open, so the failure detector decides about it from now on. */
 void mk_proof_linked(uint64_t process);

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include "cluster/node/lease_row.h"
 #include "cluster/node/local.h"
+#include "cluster/node/proof.h"
 #include "base/ban.h"
 
 struct call {
@@ -96,7 +97,11 @@ int mk_node_check_directory(void)
 	return r;
 }
 
-static void declare_off(void *names) { mk_lease_declare_off(mk_local.lease, names); }
+static void declare_off(void *names)
+{
+	mk_proof_trust_host();
+	mk_lease_declare_off(mk_local.lease, names);
+}
 
 int mk_node_declare_off(struct mk_buf *names) { return call_control_thread(declare_off, names); }
 

@@ -147,15 +147,15 @@ int mk_generation_accept(const char *data_dir, void (*fn)(void *arg, const char 
 
 /* ---- comparing the hosts again ------------------------------------------------------------- */
 
-static struct watch { struct watch *next; void *db; bool (*is_behind)(void *db); } *watches;
+static struct watch { struct watch *next; void *db; enum mk_host_comparison (*compare)(void *db); } *watches;
 static pthread_mutex_t watch_lock = PTHREAD_MUTEX_INITIALIZER;
 
-void mk_generation_watch(void *db, bool (*is_behind)(void *db))
+void mk_generation_watch(void *db, enum mk_host_comparison (*compare)(void *db))
 {
 	struct watch *w = mk_alloc(sizeof *w);
 
 	pthread_mutex_lock(&watch_lock);
-	*w = (struct watch){ watches, db, is_behind };
+	*w = (struct watch){ watches, db, compare };
 	watches = w;
 	pthread_mutex_unlock(&watch_lock);
 }
@@ -181,13 +181,17 @@ bool mk_generation_is_watched(void)
 	return is_watched;
 }
 
-bool mk_generation_is_behind(void)
+enum mk_host_comparison mk_generation_compare(void)
 {
-	bool is_behind = false;
+	enum mk_host_comparison worst = MK_HOST_CURRENT;
 
 	pthread_mutex_lock(&watch_lock);
-	for (const struct watch *w = watches; w != NULL && !is_behind; w = w->next)
-		is_behind = w->is_behind(w->db);
+	for (const struct watch *w = watches; w != NULL && worst != MK_HOST_BEHIND; w = w->next) {
+		enum mk_host_comparison result = w->compare(w->db);
+
+		if (result > worst)
+			worst = result;
+	}
 	pthread_mutex_unlock(&watch_lock);
-	return is_behind;
+	return worst;
 }

@@ -17,7 +17,7 @@ int mk_generation_accept(const char *data_dir, void (*fn)(void *arg, const char 
 	struct mk_diag *d);
 /* True if a backend has called mk_generation_watch. */
 bool mk_generation_is_watched(void);
-/* Has those backends compare their hosts. True if one of them uses an outdated host. Blocks. */
-bool mk_generation_is_behind(void);
+/* Has those backends compare their hosts, and returns the worst result. Blocks. */
+enum mk_host_comparison mk_generation_compare(void);
 
 #endif

@@ -40,12 +40,12 @@ static struct mk_backend_db *db_new(struct mk_inst *i, const struct pgsql_conf *
 	return db;
 }
 
-static bool is_behind(void *db)
+static enum mk_host_comparison compare_hosts(void *db)
 {
 	struct mk_backend_conn *c = mk_alloc(sizeof *c);
 
 	c->db = db;
-	bool answer = primary_is_behind(&c->db->primary, c);
+	enum mk_host_comparison answer = primary_compare(&c->db->primary, c);
 	conn_fini(c);
 	mk_free(c);
 	return answer;
@@ -75,7 +75,7 @@ static int db_open(struct mk_inst *i, const void *conf, const struct mk_table *c
 	}
 	audit_attach(i, db);
 	if (strchr(db->conf->host, ',') != NULL)
-		mk_generation_watch(db, is_behind);
+		mk_generation_watch(db, compare_hosts);
 	*db_out = db;
 	return r;
 }

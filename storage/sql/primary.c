@@ -72,7 +72,8 @@ static int64_t rank_of(const struct choice *x, const struct place *place, const 
 	return 2 * s->stored.number + mk_streq(place->host, x->known.host);
 }
 
-static void try_place(struct choice *x, const struct place *place)
+/* True if it answers, as a primary or as a standby. */
+static bool try_place(struct choice *x, const struct place *place)
 {
 	struct host_state s = { 0 };
 
@@ -84,7 +85,7 @@ static void try_place(struct choice *x, const struct place *place)
 			x->error = r;
 			memcpy(x->reason, s.reason, sizeof x->reason);
 		}
-		return;
+		return s.is_standby;
 	}
 	x->open = place;
 	if (s.stored.number < 0 || s.stored.number > INT64_MAX / 4)
@@ -93,6 +94,7 @@ static void try_place(struct choice *x, const struct place *place)
 		x->best = place;
 		x->state = s;
 	}
+	return true;
 }
 
 /* Leaves the connection open at x->best, if there is one. */
@@ -221,10 +223,10 @@ int64_t primary_connect(struct primary *p, struct mk_backend_conn *c, char reaso
  * The current host is read last, since the hosts may share their data, and the number may just be rising.
  * If it fails, this is an ordinary failover, which primary_connect follows.
  */
-bool primary_is_behind(struct primary *p, struct mk_backend_conn *c)
+enum mk_host_comparison primary_compare(struct primary *p, struct mk_backend_conn *c)
 {
 	struct choice *x = mk_alloc(sizeof *x);
-	bool is_behind = false;
+	enum mk_host_comparison result = MK_HOST_CURRENT;
 
 	x->primary = p;
 	x->conn = c;
@@ -233,18 +235,26 @@ bool primary_is_behind(struct primary *p, struct mk_backend_conn *c)
 	pthread_mutex_unlock(&p->lock);
 	if (current.host[0] != '\0')
 		find_places(p, p->hosts, &x->places);
-	for (unsigned k = 0; k < x->places.n; k++)
-		if (!mk_streq(x->places.v[k].host, current.host))
-			try_place(x, &x->places.v[k]);
+	for (unsigned k = 0; k < x->places.n;) {
+		const char *host = x->places.v[k].host;
+		bool answers = false;
+
+		/* One address of a name is enough. */
+		for (; k < x->places.n && mk_streq(x->places.v[k].host, host); k++)
+			answers |= mk_streq(host, current.host) || try_place(x, &x->places.v[k]);
+		if (!answers)
+			result = MK_HOST_UNSURE;
+	}
 	int64_t highest = x->state.stored.number;
 	if (highest > p->number) {
 		x->best = NULL;
 		try_place(x, &current);
-		is_behind = x->best != NULL && x->state.stored.number < highest;
+		if (x->best != NULL && x->state.stored.number < highest)
+			result = MK_HOST_BEHIND;
 	}
 	disconnect(x);
 	mk_free(x);
-	return is_behind;
+	return result;
 }
 
 /* ---- meerkatctl check ---------------------------------------------------------------------- */

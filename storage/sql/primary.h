@@ -68,7 +68,7 @@ void primary_fini(struct primary *p);
 /* Opens c, and returns its generation. Otherwise an error as from primary_ops.open, with a reason. */
 int64_t primary_connect(struct primary *p, struct mk_backend_conn *c, char reason_out[256]);
 /* For mk_generation_watch. c is closed before and afterwards. */
-bool primary_is_behind(struct primary *p, struct mk_backend_conn *c);
+enum mk_host_comparison primary_compare(struct primary *p, struct mk_backend_conn *c);
 /* For `meerkatctl check`: tries each of several hosts with c, which is closed before and afterwards. */
 void primary_audit(struct primary *p, struct mk_backend_conn *c, struct audit *a);
 

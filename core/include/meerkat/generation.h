@@ -34,11 +34,16 @@ enum mk_outdated {
 /* Asks what to do if the best host that answers has a lower generation than the saved one. */
 MK_API enum mk_outdated mk_generation_outdated(const void *conf, const char *database, const char *host);
 
+enum mk_host_comparison {
+	MK_HOST_CURRENT,
+	MK_HOST_UNSURE,                /* another host does not answer          */
+	MK_HOST_BEHIND,                /* another host has a higher generation  */
+};
 /*
- * For a database with several hosts. is_behind(db) tells whether another host has a higher generation than
- * the one in use; a node of a cluster then restarts. It runs on a thread of its own, and may block.
+ * For a database with several hosts. compare(db) judges the host in use; a node of a cluster restarts if that
+ * is behind. It runs on a thread of its own, and may block.
  */
-MK_API void mk_generation_watch(void *db, bool (*is_behind)(void *db));
+MK_API void mk_generation_watch(void *db, enum mk_host_comparison (*compare)(void *db));
 /* Waits for a call that is running. db need not be watched. */
 MK_API void mk_generation_unwatch(void *db);
 

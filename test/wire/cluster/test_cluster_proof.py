@@ -2,6 +2,7 @@
 
 import contextlib
 import shutil
+import signal
 import time
 
 import pytest
@@ -126,9 +127,20 @@ def test_a_node_on_the_former_primary_joins_when_the_new_one_is_back(failed_over
 
 
 @pytest.mark.parametrize("failed_over", [3], indirect=True)
-def test_a_node_that_serves_alone_leaves_the_former_primary(failed_over):
+def test_a_node_serves_from_the_former_primary_only_by_command_and_then_leaves_it(failed_over):
     a, b, c = failed_over
-    until_rejoined(c.start(wait=False), 1)
+    c.start(wait=False)
+    time.sleep(10 * WAIT)
+    assert count_starts(c) == 1
+    assert "former primary" in c.ctl("status", check=False).stdout
+    for s in a, b:
+        s.process.send_signal(signal.SIGSTOP)
+    time.sleep(WAIT)
+    c.ctl("cluster", "takeover")
+    until_rejoined(c, 1)
+    for s in a, b:
+        s.process.send_signal(signal.SIGCONT)
+    time.sleep(WAIT)
     assert "refuses this" not in a.log() + a.ctl("cluster", "status").stdout
     set_database(True, c)
     until_rejoined(c, 2)
