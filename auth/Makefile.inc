@@ -4,6 +4,7 @@ EXTRA_DIST += auth/README.md
 include auth/anonymous/Makefile.inc
 include auth/auth-token/Makefile.inc
 include auth/certificates/Makefile.inc
+include auth/device-passwords/Makefile.inc
 include auth/external/Makefile.inc
 include auth/fast/Makefile.inc
 include auth/http-users/Makefile.inc

@@ -6,12 +6,14 @@
  * the account. SASL calls all of them X-OAUTH.
  *
  * Tokens are signed, not stored. A row for each account has a number that goes into the signature;
- * a new number ends all tokens. Everything runs in jobs.
+ * a new number ends all tokens. A token from a session with a further password ends with its id
+ * (meerkat/credential.h), which goes into the key too, so that older nodes refuse it. All runs in jobs.
  */
 #include <stdio.h>
 
 #include <meerkat/account.h>
 #include <meerkat/buf.h>
+#include <meerkat/credential.h>
 #include <meerkat/placement.h>
 #include <meerkat/plugin.h>
 #include <meerkat/rights.h>
@@ -133,13 +135,18 @@ static void mac_make(const void *key, size_t key_n, struct mk_str body, char out
 
 /* The key is derived from the account's number, so tokens of an older number are invalid. Returns the
  * number of valid signatures, of which the first is for a new token. */
-static unsigned token_sign(int64_t number, struct mk_str body, char out[MK_SIGNING_KEYS][MAC_SIZE + 1])
+static unsigned token_sign(int64_t number, int64_t credential, struct mk_str body,
+	char out[MK_SIGNING_KEYS][MAC_SIZE + 1])
 {
-	char purpose[40];
+	char purpose[64];
 	uint8_t keys[MK_SIGNING_KEYS][32];
 	unsigned n;
 
-	snprintf(purpose, sizeof purpose, "auth-token %lld", (long long)number);
+	if (credential == 0)
+		snprintf(purpose, sizeof purpose, "auth-token %lld", (long long)number);
+	else
+		snprintf(purpose, sizeof purpose, "auth-token %lld %lld", (long long)number,
+			(long long)credential);
 	n = mk_server_signing_keys(purpose, keys);
 	for (unsigned k = 0; k < n; k++)
 		mac_make(keys[k], sizeof keys[k], body, out[k]);
@@ -148,7 +155,7 @@ static unsigned token_sign(int64_t number, struct mk_str body, char out[MK_SIGNI
 }
 
 static struct mk_str token_make(struct mk_inst *i, struct mk_arena *a, enum kind kind,
-	const struct mk_jid *user, int64_t number)
+	const struct mk_jid *user, int64_t number, int64_t credential)
 {
 	const struct conf *c = mk_inst_conf(i);
 	int64_t expiry = (mk_wall_ms() + (kind == ACCESS ? c->access : c->refresh)) / 1000 + YEAR_1970;
@@ -161,12 +168,15 @@ static struct mk_str token_make(struct mk_inst *i, struct mk_arena *a, enum kind
 	if (kind == REFRESH)
 		tail_n += (size_t)snprintf(tail + tail_n, sizeof tail - tail_n, "%lld",
 			(long long)number) + 1;
+	if (credential != 0)
+		tail_n += (size_t)snprintf(tail + tail_n, sizeof tail - tail_n, "%lld",
+			(long long)credential) + 1;
 	size_t n = head_n + whose.n + 1 + tail_n;
 	p = mk_arena_alloc(a, n + MAC_SIZE + 1);
 	memcpy(p, kind_names[kind], head_n);
 	memcpy(p + head_n, whose.p, whose.n);
 	memcpy(p + head_n + whose.n + 1, tail, tail_n);
-	token_sign(number, (struct mk_str){ p, n - 1 }, macs);
+	token_sign(number, credential, (struct mk_str){ p, n - 1 }, macs);
 	memcpy(p + n, macs[0], MAC_SIZE + 1);
 	mk_metric_add(i, M_ISSUED, 1);
 	return (struct mk_str){ p, n + MAC_SIZE };
@@ -200,6 +210,18 @@ static bool token_read(struct mk_str data, struct token *t)
 	return false;
 }
 
+static int64_t credential_of(const struct token *t)
+{
+	struct mk_str left = t->rest, field;
+	int64_t id;
+
+	if (t->kind == REFRESH)
+		field_next(&left, &field);
+	if (t->kind == PROVISION || !field_next(&left, &field))
+		return 0;
+	return mk_parse_int(field, 1, INT64_MAX, &id) == 0 ? id : 0;
+}
+
 static bool is_over(const struct token *t)
 {
 	int64_t expiry;
@@ -229,7 +251,7 @@ static const char *check_own(struct mk_store *st, const struct token *t, const s
 
 	if (s != MK_STORE_OK && s != MK_STORE_NOTFOUND)
 		return "temporary-auth-failure";
-	for (unsigned k = token_sign(*number, t->body, macs); k-- > 0;)
+	for (unsigned k = token_sign(*number, credential_of(t), t->body, macs); k-- > 0;)
 		is_signed |= mk_equal_ct(macs[k], t->mac.p, MAC_SIZE);
 	if (!is_signed || s != MK_STORE_OK || is_over(t))
 		return "not-authorized";
@@ -309,12 +331,16 @@ static enum mk_sasl_result let_in(struct mk_inst *i, struct mk_sasl *x, struct m
 	mk_sasl_claim(x, user);
 	const char *why = t->kind == PROVISION ? check_provision(i, st, t, user)
 	                                       : check_own(st, t, user, &number);
+	enum mk_auth_answer a = why == NULL ? mk_sasl_credential_grant(x, st, user, credential_of(t))
+		: MK_AUTH_YES;
+	if (a != MK_AUTH_YES)
+		why = a == MK_AUTH_LATER ? "temporary-auth-failure" : "not-authorized";
 	if (why == NULL && mk_sasl_user(x, user) < 0)
 		why = "not-authorized";
 	if (why != NULL)
 		return refused(i, x, why);
 	if (t->kind == REFRESH)
-		mk_sasl_say(x, token_make(i, mk_sasl_arena(x), ACCESS, user, number));
+		mk_sasl_say(x, token_make(i, mk_sasl_arena(x), ACCESS, user, number, credential_of(t)));
 	mk_metric_add(i, M_LOGINS, 1);
 	return MK_SASL_OK;
 }
@@ -357,14 +383,14 @@ static struct mk_str encoded(struct mk_arena *a, struct mk_str token)
 
 /* Both kinds, in base64. */
 static enum mk_store_status tokens_give(struct mk_inst *i, struct mk_store *st,
-	const struct mk_jid *user, struct mk_str out[2])
+	const struct mk_jid *user, int64_t credential, struct mk_str out[2])
 {
 	struct mk_arena *a = mk_store_arena(st);
 	int64_t number;
 	enum mk_store_status s = number_make(st, user, false, &number);
 
 	for (enum kind k = ACCESS; s == MK_STORE_OK && k <= REFRESH; k++)
-		out[k] = encoded(a, token_make(i, a, k, user, number));
+		out[k] = encoded(a, token_make(i, a, k, user, number, credential));
 	return s;
 }
 
@@ -372,7 +398,7 @@ static int on_query(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 {
 	struct mk_jid *user = mk_jid_to_bare(mk_iq_from(r));
 	struct mk_str token[2];
-	enum mk_store_status s = tokens_give(i, st, user, token);
+	enum mk_store_status s = tokens_give(i, st, user, mk_iq_credential(r), token);
 
 	mk_jid_unref(&user);
 	if (s != MK_STORE_OK)
@@ -414,7 +440,7 @@ static int run_request(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 		return mk_cmd_fail(c, -MK_EPERM, "administrators of a domain may not do that");
 	if (user == NULL)
 		return -MK_ENOENT;
-	if (tokens_give(i, st, user, token) != MK_STORE_OK)
+	if (tokens_give(i, st, user, 0, token) != MK_STORE_OK)
 		return mk_cmd_fail(c, -MK_EAGAIN, "storage does not answer");
 	mk_cmd_str(c, "access", token[ACCESS].p);
 	mk_cmd_str(c, "refresh", token[REFRESH].p);

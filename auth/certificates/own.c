@@ -9,6 +9,7 @@
 
 #include <meerkat/async.h>
 #include <meerkat/account.h>
+#include <meerkat/credential.h>
 #include <meerkat/rights.h>
 
 #define CERTIFICATES_MAX 50            /* of an account                     */
@@ -391,6 +392,8 @@ static bool may_change(struct mk_iq_req *r)
 
 	if (shown != NULL && !shown->may_manage)
 		mk_iq_error(r, MK_ERR_FORBIDDEN, "This certificate may not manage certificates.");
+	else if (mk_iq_credential(r) != 0)
+		mk_iq_error(r, MK_ERR_FORBIDDEN, MK_CREDENTIAL_FORBIDDEN);
 	else if (st == NULL || !mk_stream_is_encrypted(st))
 		mk_iq_error(r, MK_ERR_POLICY_VIOLATION, "This needs a connection with TLS.");
 	else

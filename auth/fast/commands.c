@@ -46,7 +46,7 @@ static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	for (uint32_t k = 0; s == MK_STORE_OK && k < rows.n; k++) {
 		const struct mk_value *v = rows.row[k].v;
 		const struct mk_value *newest = &v[v[NEXT + SEED].type != 0 ? NEXT : CURRENT];
-		if (fast_has_ended(v, &record))
+		if (fast_has_ended(v, &record) || mk_credential_check(st, user, v[CREDENTIAL].as.i) == 0)
 			continue;
 		mk_cmd_row(c);
 		mk_cmd_str(c, "client", text_of(st, &v[CLIENT]));
@@ -55,6 +55,7 @@ static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 		mk_cmd_str(c, "mechanism", text_of(st, &newest[MECHANISM]));
 		tell_time(c, "used", v[USED].as.i);
 		tell_time(c, "expires", newest[EXPIRES].as.i);
+		mk_cmd_credential(c, v[CREDENTIAL].as.i);
 	}
 	return 0;
 }
@@ -92,7 +93,7 @@ static int run_revoke(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 static const struct mk_command list = { .size = sizeof list, .name = "fast list",
 	.rest = "GET /accounts/{user}/clients", .who = MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT,
 	.doc = "Lists the clients of an account that log in by a token.", .args = list_args,
-	.run = run_list, .result = "[client, software, device, mechanism, used, expires]" };
+	.run = run_list, .result = "[client, software, device, mechanism, used, expires, credential]" };
 static const struct mk_command revoke = { .size = sizeof revoke, .name = "fast revoke",
 	.rest = "DELETE /accounts/{user}/clients", .who = MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT,
 	.doc = "Revokes the tokens of an account, so that its clients need the password again.",

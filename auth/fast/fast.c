@@ -71,9 +71,10 @@ static const struct mk_column columns[] = {
 	TOKEN_COLUMNS(""),
 	TOKEN_COLUMNS("next_"),
 	{ "generation", MK_INT, MK_COL_NULL }, /* meerkat/account.h; since version 2    */
+	{ "credential", MK_INT, MK_COL_NULL }, /* meerkat/credential.h; since version 3 */
 	{ 0 }
 };
-const struct mk_table fast_tokens = { .size = sizeof fast_tokens, .version = 2,
+const struct mk_table fast_tokens = { .size = sizeof fast_tokens, .version = 3,
 	.name = "fast_token", .columns = columns, .flags = MK_TABLE_OWNED | MK_TABLE_SECRET,
 	.needs = MK_NEEDS(MK_NEED_CONDITIONS),
 	.addresses = MK_ADDRESSES(
@@ -130,16 +131,18 @@ static void client_name(const char *id, char out[CLIENT_SIZE + 1])
 	explicit_bzero(key, sizeof key);
 }
 
-/* With one of the server's signing keys. Returns how many of them there are. */
+/* With one of the server's signing keys. Returns how many of them there are. A credential has keys of
+ * its own, so that an older node, which would not check it, refuses the token. */
 static unsigned token_make(const struct mk_jid *user, const char *client, const uint8_t seed[SEED_LEN],
-	unsigned key, char out[TOKEN_SIZE])
+	int64_t credential, unsigned key, char out[TOKEN_SIZE])
 {
 	struct mk_str whose = mk_jid_bare(user);
 	struct mk_arena *a = mk_arena_new();
 	size_t n = SEED_LEN + CLIENT_SIZE + whose.n;
 	char *of = mk_arena_alloc(a, n);
 	uint8_t keys[MK_SIGNING_KEYS][32], mac[32];
-	unsigned keys_n = mk_server_signing_keys("fast token", keys);
+	unsigned keys_n = mk_server_signing_keys(credential == 0 ? "fast token"
+		: mk_arena_printf(a, "fast token %lld", (long long)credential), keys);
 
 	memcpy(of, seed, SEED_LEN);
 	memcpy(of + SEED_LEN, client, CLIENT_SIZE);
@@ -175,11 +178,11 @@ static void place_clear(struct mk_value *place)
 
 /* <token/> of what is in a place. */
 static void token_tell(struct mk_inst *i, struct mk_elem *e, const struct mk_value *place,
-	const struct mk_jid *user, const char *client)
+	const struct mk_jid *user, const char *client, int64_t credential)
 {
 	char token[TOKEN_SIZE], stamp[32];
 
-	token_make(user, client, place[SEED].as.b.p, 0, token);
+	token_make(user, client, place[SEED].as.b.p, credential, 0, token);
 	mk_time_format(stamp, place[EXPIRES].as.i);
 	mk_elem_set(e, "expiry", stamp);
 	if (mk_workaround(i, &wa_logins))         /* its name, and whole seconds       */
@@ -289,14 +292,16 @@ static bool sign(const struct login *l, const char *token, struct mk_str word, u
 }
 
 /* Checks the client's proof against this token slot. An empty slot takes the same time (S-08). */
-static bool fits(const struct login *l, const struct mk_value *place, char token[TOKEN_SIZE])
+static bool fits(const struct login *l, const struct mk_value *place, int64_t credential,
+	char token[TOKEN_SIZE])
 {
 	static const uint8_t none[SEED_LEN];
 	bool is_there = place[SEED].as.b.n == SEED_LEN && place[SEED].type == MK_BLOB;
 	uint8_t proof[64];
 
 	for (unsigned k = 0, keys_n = 1; k < keys_n; k++) {
-		keys_n = token_make(l->user, l->client, is_there ? place[SEED].as.b.p : none, k, token);
+		keys_n = token_make(l->user, l->client, is_there ? place[SEED].as.b.p : none, credential, k,
+			token);
 		if (sign(l, token, MK_STR("Initiator"), proof) && mk_equal_ct(proof, l->proof.p, l->proof.n))
 			return is_there;
 	}
@@ -347,7 +352,8 @@ static enum mk_sasl_result let_in(const struct login *l, const struct mk_value v
 		return refused(l, M_FAILED, "not-authorized");
 	mk_sasl_say(l->x, (struct mk_str){ (char *)proof, l->proof.n });
 	if (told)
-		token_tell(l->i, mk_sasl_answer(l->x, "token", NS_FAST), &v[NEXT], l->user, l->client);
+		token_tell(l->i, mk_sasl_answer(l->x, "token", NS_FAST), &v[NEXT], l->user, l->client,
+			v[CREDENTIAL].as.i);
 	mk_metric_add(l->i, M_LOGINS, 1);
 	return MK_SASL_OK;
 }
@@ -365,7 +371,8 @@ static enum mk_sasl_result login(const struct login *l, struct mk_store *st)
 		s = row_read(st, l->user, l->client, v, &version);
 		if (s != MK_STORE_OK)
 			break;
-		bool is_next = fits(l, &v[NEXT], next), is_current = fits(l, &v[CURRENT], current);
+		bool is_next = fits(l, &v[NEXT], v[CREDENTIAL].as.i, next);
+		bool is_current = fits(l, &v[CURRENT], v[CREDENTIAL].as.i, current);
 		const struct mk_value *place = &v[is_next ? NEXT : CURRENT];
 		if ((!is_next && !is_current) ||
 		    !mk_str_eqz(mk_value_str(&place[MECHANISM]), kinds[l->kind].mech.name))
@@ -379,6 +386,8 @@ static enum mk_sasl_result login(const struct login *l, struct mk_store *st)
 		}
 		/* An external directory does not notify us of removed users. */
 		enum mk_auth_answer exists = mk_account_exists(st, l->user);
+		if (exists == MK_AUTH_YES)
+			exists = mk_sasl_credential_grant(l->x, st, l->user, v[CREDENTIAL].as.i);
 		if (exists != MK_AUTH_YES)
 			return refused(l, M_FAILED, exists == MK_AUTH_LATER ? "temporary-auth-failure"
 			                                                    : "not-authorized");
@@ -431,6 +440,7 @@ struct issue {
 	char client[CLIENT_SIZE + 1];
 	int kind;
 	const char *software, *device; /* or NULL                               */
+	int64_t credential;
 	struct mk_value place[PLACE];
 	bool is_made;
 };
@@ -494,6 +504,9 @@ static void issue_work(struct mk_inst *i, struct mk_store *st, void *data)
 		s = row_read(st, q->user, q->client, v, &version);
 		if (s != MK_STORE_OK)
 			break;
+		if (v[CREDENTIAL].as.i != q->credential)
+			place_clear(&v[CURRENT]);
+		v[CREDENTIAL] = mk_credential_value(q->credential);
 		v[SOFTWARE] = text_or_absent(q->software);
 		v[DEVICE] = text_or_absent(q->device);
 		v[USED] = mk_int(mk_wall_ms());
@@ -514,7 +527,8 @@ static void issue_done(struct mk_inst *i, struct mk_elem *reply, void *data)
 	struct mk_arena *a = q->arena;
 
 	if (reply != NULL && q->is_made)
-		token_tell(i, mk_elem_add(reply, "token", NS_FAST), q->place, q->user, q->client);
+		token_tell(i, mk_elem_add(reply, "token", NS_FAST), q->place, q->user, q->client,
+			q->credential);
 	mk_jid_unref(&q->user);
 	mk_arena_free(&a);
 }
@@ -545,6 +559,7 @@ static void on_request(struct mk_inst *i, struct mk_stream *st, const struct mk_
 	q->arena = a;
 	q->user = mk_jid_ref(mk_stream_jid(st));
 	q->kind = kind;
+	q->credential = mk_stream_credential(st);
 	q->software = named(a, agent, "software");
 	q->device = named(a, agent, "device");
 	client_name(id, q->client);
@@ -593,7 +608,8 @@ static int start(struct mk_inst *i)
 	static const struct mk_inline_request request = { .size = sizeof request,
 		.where = MK_INLINE_SASL2 | MK_INLINE_SILENT, .xmlns = NS_FAST, .name = "request-token",
 		.fn = on_request };
-	int r = 0;
+	static const struct mk_credential_grants grants = { sizeof grants, CREDENTIAL, &fast_tokens };
+	int r = mk_service_offer(i, "credential-grants", 1, &grants);
 
 	for (size_t k = 0; k < KINDS && r == 0; k++)
 		r = mk_mech_add(i, &kinds[k].mech);

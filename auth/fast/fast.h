@@ -7,6 +7,7 @@
 #include <stdio.h>
 
 #include <meerkat/account.h>
+#include <meerkat/credential.h>
 #include <meerkat/plugin.h>
 
 #define NS_FAST     "urn:xmpp:fast:0"
@@ -19,7 +20,7 @@ extern const struct mk_table fast_tokens;
 /* The columns of one token. A row has two such groups, starting at CURRENT and at NEXT. */
 enum { SEED, MECHANISM, MADE, EXPIRES, COUNT, PLACE };
 enum { CLIENT = 2, SOFTWARE, DEVICE, USED, CURRENT, NEXT = CURRENT + PLACE, GENERATION = NEXT + PLACE,
-	COLUMNS };
+	CREDENTIAL, COLUMNS };
 
 /* Whether the tokens of a row have ended with a password, or with the account. */
 bool fast_has_ended(const struct mk_value *row, const struct mk_account_record *record);

@@ -7,6 +7,7 @@
  */
 #include <stdatomic.h>
 
+#include <meerkat/credential.h>
 #include <meerkat/move.h>
 #include <meerkat/auth.h>
 #include <meerkat/plugin.h>
@@ -127,8 +128,11 @@ static int set_password(struct mk_inst *i, struct mk_store *st, const struct mk_
 			return mk_store_code(s);
 	}
 	v[COL_CREATED] = create ? mk_int(mk_wall_ms()) : row.v[COL_CREATED];
-	v[COL_KEYS] = mk_blob(blob, mk_scram_keys_make(atomic_load(&set->hashes),
-		atomic_load(&set->iterations), password, blob));
+	r = create ? (int)mk_scram_keys_make(set->hashes, set->iterations, password, blob)
+		: mk_scram_keys_make_for(st, user, set->hashes, set->iterations, password, blob);
+	if (r < 0)
+		return r;
+	v[COL_KEYS] = mk_blob(blob, (size_t)r);
 	s = mk_put(st, &account, v, create ? MK_NEW : row.version);
 	explicit_bzero(blob, sizeof blob);
 	if (s == MK_STORE_CONFLICT)    /* or: changed, or removed, meanwhile    */

@@ -3,6 +3,7 @@
  */
 #include "captured.h"
 #include <meerkat/auth.h>
+#include <meerkat/credential.h>
 #include <meerkat/cursor.h>
 #include <meerkat/retention.h>
 
@@ -105,9 +106,13 @@ bool captured_learn(struct mk_inst *i, struct mk_store *st, const struct conf *s
 
 	if (r != MK_STORE_OK && r != MK_STORE_NOTFOUND)
 		return false;
-	if (is_new)
-		row.keys = (struct mk_str){ (char *)keys, mk_scram_keys_make(mk_scram_hashes(&s->hashes),
-			(unsigned)s->iterations, password, keys) };
+	if (is_new) {
+		int n = mk_scram_keys_make_for(st, user, mk_scram_hashes(&s->hashes), (unsigned)s->iterations,
+			password, keys);
+		if (n < 0)
+			return false;
+		row.keys = (struct mk_str){ (char *)keys, (size_t)n };
+	}
 	row.captured = row.checked = mk_wall_ms();
 	row.type = mk_strz(mk_inst_type(i));
 	row.stamp = stamp;

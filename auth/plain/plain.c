@@ -6,6 +6,7 @@
  * in a job (S-08). The core offers it under TLS only.
  */
 #include <meerkat/auth.h>
+#include <meerkat/credential.h>
 #include <meerkat/plugin.h>
 
 enum { M_LOGINS, M_FAILED, M_MALFORMED };
@@ -77,7 +78,9 @@ static enum mk_sasl_result check(struct mk_inst *i, struct mk_sasl *x, const str
 	} else if (st == NULL) {
 		r = mk_account_plain_cached(user, m->password) ? accept(i, x, user) : MK_SASL_JOB;
 	} else {
-		switch (mk_account_plain(st, user, m->password)) {
+		switch (mk_credential_is_password(m->password)
+			? mk_sasl_credential_plain(x, st, user, m->password)
+			: mk_account_plain(st, user, m->password)) {
 		case MK_AUTH_YES:
 			r = accept(i, x, user);
 			break;

@@ -5,8 +5,10 @@
  * on the stream's worker; only keys that are not in the core's cache are fetched
  * in a job. A user who does not exist, or has no keys of this hash, is led through
  * the same steps with made-up keys and fails at the end (S-08).
+ * A proof that does not fit the account's own keys is tried against its further passwords, in a job.
  */
 #include <meerkat/auth.h>
+#include <meerkat/credential.h>
 #include <meerkat/plugin.h>
 #include <meerkat/workaround.h>
 
@@ -375,57 +377,54 @@ static int user_of(const struct mk_sasl *x, const struct exchange *e, struct mk_
 		mk_sasl_domain(x), MK_STR_NONE, out);
 }
 
-static enum mk_sasl_result step_stored(struct mk_inst *i, struct mk_sasl *x, struct mk_str data,
-	struct mk_store *st)
+static enum mk_sasl_result fetch_keys(struct mk_inst *i, struct mk_sasl *x, struct mk_store *st)
 {
 	struct exchange *e = mk_sasl_state(x);
 	struct mk_jid *user = NULL;
 
-	(void)data;
 	if (e->phase != WANTS_KEYS || user_of(x, e, &user) < 0)
 		return malformed(i, x);
 	enum mk_auth_answer answer = mk_account_scram_long(st, user, e->hash, &e->known);
-	if (answer == MK_AUTH_UNKNOWN || answer == MK_AUTH_NO) {
-		mk_scram_fake(user, e->hash, &e->known.keys);
-		memcpy(e->known.salt, e->known.keys.salt, e->known.keys.salt_n);
-	}
+	bool is_unknown = e->known.keys.is_fake && mk_workaround(i, &wa_unknown_name) &&
+		!mk_credentials_exist(st, user);
 	mk_jid_unref(&user);
 	if (answer == MK_AUTH_ELSEWHERE)
 		return MK_SASL_JOB;
 	if (answer == MK_AUTH_LATER)
 		return refused(i, x, "temporary-auth-failure");
-	if (e->known.keys.is_fake && mk_workaround(i, &wa_unknown_name))
+	if (is_unknown)
 		return refused(i, x, "not-authorized");
 	return challenge(x, e);
 }
 
 /* ---- the last step --------------------------------------------------------------------- */
 
+struct proof { enum mk_hash hash; struct mk_str said; const uint8_t *client; uint8_t server[64]; };
+
 /* Whether the proof fits, and what we prove in turn (RFC 5802 3). */
-static bool verify(struct exchange *e, struct mk_arena *a, const struct final *f,
-	const uint8_t *proof, uint8_t *server_signature)
+static bool verify(void *proof, const struct mk_scram_keys *k)
 {
-	size_t n = mk_hash_len(e->hash), said_n = e->said.n + f->without_proof.n;
-	char *said = mk_arena_alloc(a, said_n);
+	struct proof *p = proof;
+	size_t n = mk_hash_len(p->hash);
 	uint8_t key[64], stored[64];
 
-	put(put(said, e->said), f->without_proof);
-	mk_hmac(e->hash, e->known.keys.stored_key, n, said, said_n, key);
+	mk_hmac(p->hash, k->stored_key, n, p->said.p, p->said.n, key);
 	for (size_t b = 0; b < n; b++)
-		key[b] ^= proof[b];
-	mk_hash_digest(e->hash, key, n, stored);
-	mk_hmac(e->hash, e->known.keys.server_key, n, said, said_n, server_signature);
-	bool ok = mk_equal_ct(stored, e->known.keys.stored_key, n);
+		key[b] ^= p->client[b];
+	mk_hash_digest(p->hash, key, n, stored);
 	explicit_bzero(key, sizeof key);
-	return ok && !e->known.keys.is_fake;
+	if (!mk_equal_ct(stored, k->stored_key, n) || k->is_fake)
+		return false;
+	mk_hmac(p->hash, k->server_key, n, p->said.p, p->said.n, p->server);
+	return true;
 }
 
+/* st NULL: with the account's own keys; otherwise with those of its further passwords. */
 static enum mk_sasl_result final(struct mk_inst *i, struct mk_sasl *x, struct exchange *e,
-	struct mk_str data)
+	struct mk_str data, struct mk_store *st)
 {
 	struct mk_arena *a = mk_sasl_arena(x);
 	size_t n = mk_hash_len(e->hash);
-	uint8_t signature[64];
 	struct mk_jid *user = NULL;
 	struct final f;
 
@@ -436,7 +435,10 @@ static enum mk_sasl_result final(struct mk_inst *i, struct mk_sasl *x, struct ex
 	if (mk_base64_decode(proof, f.proof.p, f.proof.n) != (int)n ||
 	    mk_base64_decode(binding, f.binding.p, f.binding.n) < 0)
 		return mk_workaround(i, &wa_bad_proof) ? refused(i, x, "not-authorized") : malformed(i, x);
-	bool ok = verify(e, a, &f, proof, signature);
+	char *said = mk_arena_alloc(a, e->said.n + f.without_proof.n);
+	struct proof p = { e->hash, { said, e->said.n + f.without_proof.n }, proof, { 0 } };
+	put(put(said, e->said), f.without_proof);
+	bool ok = st == NULL && verify(&p, &e->known.keys);
 	explicit_bzero(&e->known, sizeof e->known);
 	const char *mismatch = !mk_str_eq(f.nonce, e->nonce) ? "wrong nonce"
 	                     : !mk_str_eq(f.binding, e->binding) ? "wrong channel binding" : NULL;
@@ -444,13 +446,17 @@ static enum mk_sasl_result final(struct mk_inst *i, struct mk_sasl *x, struct ex
 		protocol_error(x, mismatch);
 		return refused(i, x, "not-authorized");
 	}
-	if (!ok || user_of(x, e, &user) < 0)
+	if (!ok && st == NULL)
+		return mk_credentials_are_enabled(mk_sasl_domain(x)) ? MK_SASL_JOB
+			: refused(i, x, "not-authorized");
+	if (user_of(x, e, &user) < 0)
 		return refused(i, x, "not-authorized");
-	int r = mk_sasl_user(x, user);
+	enum mk_auth_answer r = ok ? MK_AUTH_YES : mk_sasl_credential_scram(x, st, user, e->hash, verify, &p);
+	ok = r == MK_AUTH_YES && mk_sasl_user(x, user) == 0;
 	mk_jid_unref(&user);
-	if (r < 0)
-		return refused(i, x, "not-authorized");
-	struct mk_str v = encoded(a, signature, n);
+	if (!ok)
+		return refused(i, x, r == MK_AUTH_LATER ? "temporary-auth-failure" : "not-authorized");
+	struct mk_str v = encoded(a, p.server, n);
 	char *say = mk_arena_alloc(a, 2 + v.n);
 	put(put(say, MK_STR("v=")), v);
 	mk_sasl_say(x, (struct mk_str){ say, 2 + v.n });
@@ -458,6 +464,14 @@ static enum mk_sasl_result final(struct mk_inst *i, struct mk_sasl *x, struct ex
 	if (e->is_plus)
 		mk_metric_add(i, M_BOUND, 1);
 	return MK_SASL_OK;
+}
+
+static enum mk_sasl_result step_stored(struct mk_inst *i, struct mk_sasl *x, struct mk_str data,
+	struct mk_store *st)
+{
+	struct exchange *e = mk_sasl_state(x);
+
+	return e->phase == WANTS_FINAL ? final(i, x, e, data, st) : fetch_keys(i, x, st);
 }
 
 static enum mk_sasl_result step(struct mk_inst *i, struct mk_sasl *x, struct mk_str data,
@@ -468,7 +482,7 @@ static enum mk_sasl_result step(struct mk_inst *i, struct mk_sasl *x, struct mk_
 	e->hash = (uint8_t)h;
 	e->is_plus = plus;
 	if (e->phase == WANTS_FINAL)
-		return final(i, x, e, data);
+		return final(i, x, e, data, NULL);
 	if (e->phase == WANTS_FIRST && has_data)
 		return first(i, x, e, data);
 	if (e->phase == WANTS_FIRST) {

@@ -2,6 +2,7 @@ libcore_a_SOURCES += core/account/account.c core/account/account.h core/account/
 	core/account/login.c core/account/quota.c core/account/quota.h \
 	core/account/export.c core/account/invalidate.c core/account/secret.c core/account/source.c core/account/suspend.c
 libcore_a_SOURCES += core/account/deadline.c core/account/removal.c core/account/removal.h
+libcore_a_SOURCES += core/account/credential.c core/account/credential.h core/account/credential_keys.c
 libcore_a_SOURCES += core/account/each.c
 libcore_a_SOURCES += core/account/activity.c core/account/activity.h core/account/activity_survey.c
 pkginclude_HEADERS += core/include/meerkat/activity.h

@@ -8,6 +8,7 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
+#include "account/credential.h"
 #include "base/assert.h"
 #include "base/metric.h"
 #include "jid/jid.h"
@@ -175,15 +176,18 @@ enum mk_auth_answer mk_account_scram_long(struct mk_store *st, const struct mk_j
 	}
 	if (a == MK_AUTH_YES) {
 		k.keys.is_fake = 0;
-		*out = k;
 	} else if (a == MK_AUTH_UNKNOWN || a == MK_AUTH_NO) {
 		mk_scram_fake(user, h, &k.keys);
 		memcpy(k.salt, k.keys.salt, sizeof k.keys.salt);
 		k.keys.is_fake = (uint8_t)a;
+		/* They keep their salts when the settings, the sources or the server's secret change. */
+		if (mk_credentials_salt(st, user, &k) < 0)
+			a = MK_AUTH_LATER;
 	}
 	mk_account_hears(a);
 	if (a != MK_AUTH_LATER) {
 		uint8_t packed[MK_PACKED_MAX];
+		*out = k;
 		mk_login_cache_put_keys(user, h, k.keys.is_fake, packed, mk_keys_pack(&k, packed), ticket);
 		explicit_bzero(packed, sizeof packed);
 	}
@@ -312,14 +316,16 @@ static void add_missing_keys(struct mk_inst *i, const struct mk_source *s, struc
 		return;
 	for (size_t x = 0; x < HASHES; x++) {
 		enum mk_hash h = by_preference[x];
-		uint8_t salt[16];
+		uint8_t made[MK_SCRAM_KEYS_MAX];
 
 		if (!s->has_scram(i, h) || mk_scram_keys_find_long(value, h, &k) != 0)
 			continue;
-		mk_random(salt, sizeof salt);
-		mk_scram_derive(h, password, salt, sizeof salt,
-			s->iterations != NULL ? s->iterations(i, h) : MK_SCRAM_ITERATIONS, &k.keys);
-		int r = s->add_keys(i, st, user, &k.keys);
+		int r = mk_scram_keys_make_for(st, user, 1u << h,
+			s->iterations != NULL ? s->iterations(i, h) : MK_SCRAM_ITERATIONS, password, made);
+		if (r > 0)
+			r = mk_scram_keys_find((struct mk_str){ (char *)made, (size_t)r }, h, &k.keys) == 1
+				? s->add_keys(i, st, user, &k.keys) : -MK_EINVAL;
+		explicit_bzero(made, sizeof made);
 		if (r == 0)
 			mk_account_changed(user);
 		else if (r != -MK_EEXIST)      /* the next login tries again */
@@ -415,7 +421,7 @@ enum mk_auth_answer mk_account_plain(struct mk_store *st, const struct mk_jid *u
 	bool hashed = false, counted;
 	struct password p;
 
-	if (d == NULL || !has_right_size(d, password))
+	if (d == NULL || !has_right_size(d, password) || mk_credential_is_password(password))
 		return MK_AUTH_UNKNOWN;
 	if (mk_account_plain_cached(user, password))
 		return MK_AUTH_YES;

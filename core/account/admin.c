@@ -10,6 +10,7 @@
 #include <meerkat/password.h>
 
 #include "account/activity.h"
+#include "account/credential.h"
 #include "account/erase.h"
 #include "account/record.h"
 #include "account/removal.h"
@@ -58,7 +59,8 @@ static int store_password(struct mk_store *st, const struct mk_jid *user, struct
 		return -MK_EPERM;
 	if (create && mk_claim_any(user, &claim))
 		return -MK_EEXIST;
-	if (mk_saslprep(mk_store_arena(st), password, &prepared) < 0 || prepared.n == 0)
+	if (mk_saslprep(mk_store_arena(st), password, &prepared) < 0 || prepared.n == 0 ||
+	    mk_credential_is_password(prepared))
 		return -MK_EINVAL;
 	if (create) {
 		/* One user in two sources would have two passwords. */
@@ -131,7 +133,9 @@ int mk_account_change_password(struct mk_store *st, const struct mk_jid *user, s
 	unsigned ends)
 {
 	mk_reserve_begin();            /* a stolen password must end, also when storage is full */
+	mk_credentials_will_end(ends);
 	int r = store_password(st, user, password, false, false);
+	mk_credentials_will_end(0);
 	if (r >= 0)
 		r = mk_account_end_logins(st, user, ends);
 	mk_reserve_end();

@@ -13,6 +13,7 @@
 #include "domain/domain.h"
 #include "loop/worker.h"
 #include "plugin/inst.h"
+#include "session/credential.h"
 #include "base/ban.h"
 
 #define SERVICE MK_RIGHTS_WATCHER
@@ -84,13 +85,14 @@ static void on_worker(struct mk_worker *w, void *change)
 {
 	(void)w;
 	call_watchers(NULL, change);
+	mk_credentials_recheck(((const struct mk_rights_change *)change)->who);
 }
 
 static void notify_workers(const struct mk_jid *who, enum mk_change_reason reason)
 {
 	struct mk_rights_change c = { sizeof c, reason, who };
 
-	if (atomic_load(&watched) != NULL)
+	if (mk_worker_count != 0)
 		mk_workers_call(on_worker, &c);
 }
 
@@ -101,6 +103,7 @@ static void on_received(struct mk_msg *m)
 	struct received *x = MK_CONTAINER(m, struct received, msg);
 
 	call_watchers(NULL, &(struct mk_rights_change){ sizeof(struct mk_rights_change), x->reason, x->who });
+	mk_credentials_recheck(x->who);
 	mk_jid_unref(&x->who);
 	mk_free(x);
 }

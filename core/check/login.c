@@ -3,6 +3,7 @@
  */
 #include "check/checks.h"
 
+#include "account/credential.h"
 #include "check/settings.h"
 #include "plugin/dispatch.h"
 #include "base/ban.h"
@@ -15,7 +16,7 @@ static bool has_keys(const struct mk_dispatch *d, enum mk_hash hash)
 		if (d->sources[k].s->has_scram != NULL &&
 		    d->sources[k].s->has_scram(d->sources[k].inst, hash))
 			return true;
-	return false;
+	return (MK_CREDENTIAL_HASHES >> hash & 1) && mk_credentials_offer_scram(d);
 }
 
 /* A proxy may do the TLS of an HTTP listener. */
@@ -97,29 +98,28 @@ static void check_mechanisms(struct mk_check *c, const struct mk_config_type *t,
 		mk_check_report(c, MK_CHECK_OK, "login", t->name, NULL, "offers %s", usable);
 }
 
-/* Mechanisms are offered before the user is known, so one source's SCRAM is offered to all users. */
-static void check_source_has_keys(struct mk_check *c, const struct mk_dispatch *d, const struct mk_source *s,
-	struct mk_inst *i)
+static bool offers_scram(const struct mk_check *c, const struct mk_dispatch *d)
 {
-	bool offers_scram = false;
+	for (uint32_t k = 0; k < d->mech_count; k++)
+		if ((d->mechs[k].m->flags & MK_MECH_SCRAM) && is_usable(c, d, d->mechs[k].m))
+			return true;
+	return false;
+}
 
-	if ((s->size > offsetof(struct mk_source, token) && s->token != NULL) || (s->plain == NULL &&
-	    (s->size <= offsetof(struct mk_source, plain_typed) || s->plain_typed == NULL)))
+static void check_source_has_keys(struct mk_check *c, const struct mk_config_type *t,
+	const struct mk_dispatch *d, uint32_t index)
+{
+	const bool has_devices = mk_credentials_are_for_apps(d);
+	const char *advice = has_devices ? NULL : "enable the plugin device-passwords";
+
+	if (!mk_source_needs_plain(d, index) || (has_devices && offers_scram(c, d)))
 		return;
-	for (uint32_t k = 0; k < d->mech_count; k++) {
-		const struct mk_mech *m = d->mechs[k].m;
-
-		if (!(m->flags & MK_MECH_SCRAM) || !is_usable(c, d, m))
-			continue;
-		if (s->has_scram != NULL && s->has_scram(i, (enum mk_hash)m->hash))
-			return;
-		offers_scram = true;
-	}
-	if (offers_scram && mk_list_empty(&i->mechs))
-		mk_check_report(c, MK_CHECK_WARNING, "login", s->name, mk_arena_printf(c->arena,
-			"set host_types.%s.mechanisms to [ PLAIN ]", mk_inst_type(i)),
-			"has no SCRAM keys, but SCRAM is offered for another source; so its users can't "
-			"log in with an app that does not fall back to PLAIN, such as Converse");
+	if (has_devices || (t->mechanisms.n != 0 && !offers_scram(c, d)))
+		advice = add_name(c, advice, mk_arena_printf(c->arena, "remove host_types.%s.mechanisms",
+			t->name));
+	mk_check_report(c, MK_CHECK_WARNING, "login", d->sources[index].s->name, advice,
+		"its users can log in only with PLAIN, which has no channel binding; the apps Conversations "
+		"and Monal refuse that by default");
 }
 
 /* A plugin with mechanisms of its own is of use without its source. */
@@ -141,7 +141,7 @@ void mk_check_login_settings(struct mk_check *c, const struct mk_config_type *se
 
 	check_mechanisms(c, settings, d);
 	for (uint32_t k = 0; k < d->source_count; k++)
-		check_source_has_keys(c, d, d->sources[k].s, d->sources[k].inst);
+		check_source_has_keys(c, settings, d, k);
 	for (uint32_t k = 0; k < d->inst_count; k++)
 		check_source_is_used(c, d, d->insts[k]);
 }

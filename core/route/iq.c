@@ -17,6 +17,7 @@
 #include "plugin/async.h"
 #include "plugin/orphan.h"
 #include "plugin/workaround.h"
+#include "session/credential.h"
 #include "session/order.h"
 #include "store/store.h"
 #include "base/ban.h"
@@ -33,6 +34,7 @@ struct mk_iq_req {
 	struct mk_jid *to;             /* ref                                   */
 	struct mk_jid *at;             /* of the entity that it is for: ref or NULL */
 	struct mk_session *session;    /* ref or NULL                           */
+	int64_t credential;            /* of that session                       */
 	struct mk_entity *held;        /* or NULL                               */
 	struct mk_inst *inst;          /* entered while in a job                */
 	const struct mk_iq *handler;
@@ -268,6 +270,7 @@ bool mk_iq_is_set(const struct mk_iq_req *r) { return r->stanza->type == MK_TYPE
 const struct mk_jid *mk_iq_from(const struct mk_iq_req *r) { return r->stanza->from; }
 const struct mk_jid *mk_iq_to(const struct mk_iq_req *r) { return r->to; }
 struct mk_session *mk_iq_session(const struct mk_iq_req *r) { return r->session; }
+int64_t mk_iq_credential(const struct mk_iq_req *r) { return r->credential; }
 struct mk_entity *mk_iq_entity(const struct mk_iq_req *r)
 {
 	return r->at != NULL ? mk_entity_find(r->at) : NULL;
@@ -436,6 +439,7 @@ static void handle(struct mk_stanza *s, const struct mk_jid *to, const struct mk
 	r->to = kind == MK_IQ_HOST && s->to == NULL ? mk_jid_to_domain(to) : mk_jid_ref(to);
 	r->at = at != NULL ? mk_jid_ref(at) : NULL;
 	r->session = ses != NULL ? mk_session_ref(ses) : NULL;
+	r->credential = mk_session_credential(ses);
 	r->inst = h->inst;
 	r->handler = h->iq;
 	mk_list_push(&here.requests, &r->node);

@@ -12,6 +12,7 @@
 #include "loop/job.h"
 #include "session/backlog.h"
 #include "session/commit.h"
+#include "session/credential.h"
 #include "session/delivered.h"
 #include "session/parcel.h"
 #include "session/tables.h"
@@ -46,6 +47,7 @@ void mk_sessions_worker_fini(struct mk_worker *w)
 	mk_commits_worker_fini(w);
 	mk_backlogs_worker_fini();
 	mk_delivered_worker_fini();
+	mk_credentials_worker_fini();
 	mk_map_fini(&t->entities);
 	mk_free(t);
 	w->core = NULL;

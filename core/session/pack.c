@@ -12,6 +12,7 @@
 #include "loop/worker.h"
 #include "session/backlog.h"
 #include "session/busy.h"
+#include "session/credential.h"
 #include "session/delivered.h"
 #include "store/journal.h"
 #include "base/ban.h"
@@ -70,6 +71,20 @@ static int pack_slot(const struct mk_entity *e, const struct mk_session *s, uint
 	return r;
 }
 
+/* It has the form of a slot, which older versions skip. No plugin can have this name. */
+#define CREDENTIAL MK_STR(":credential")
+
+static void pack_credential(const struct mk_session *s, struct mk_pack *p)
+{
+	size_t part = mk_pack_part(p);
+
+	mk_pack_str(p, CREDENTIAL);
+	mk_pack_str(p, MK_STR("id"));
+	mk_pack_int(p, 1);
+	mk_pack_int(p, mk_session_credential(s));
+	mk_pack_part_end(p, part);
+}
+
 /* Packs the slots of s, or those of e if s is NULL. m NULL: of all plugins. */
 static int pack_slots(const struct mk_module *m, const struct mk_entity *e, const struct mk_session *s,
 	struct mk_pack *p, bool *has_any)
@@ -82,6 +97,8 @@ static int pack_slots(const struct mk_module *m, const struct mk_entity *e, cons
 		if (r != 0 && !p->is_forced)
 			return r;
 	}
+	if (m == NULL && mk_session_credential(s) != 0)
+		pack_credential(s, p);
 	*has_any |= p->n != start;
 	mk_pack_part_end(p, mk_pack_part(p));          /* an empty one is the end */
 	return 0;
@@ -374,6 +391,10 @@ static bool unpack_slot(struct mk_entity *e, struct mk_session *s, struct mk_unp
 	const struct mk_slot *how;
 	int slot = find_slot(s != NULL ? MK_SLOT_SESSION : MK_SLOT_ENTITY, plugin, name, &how), r;
 
+	if (s != NULL && mk_str_eq(plugin, CREDENTIAL)) {
+		mk_session_set_credential(s, mk_unpack_int(u, 1, INT64_MAX));
+		s->flags |= u->has_failed ? MK_SES_DAMAGED : 0;
+	}
 	if (i == NULL || slot < 0 || u->has_failed)
 		return true;
 	clear(e, s, (uint32_t)slot);
@@ -567,6 +588,7 @@ static bool go_on(struct mk_session *s, void *arg)
 
 	(void)arg;
 	s->flags &= (uint16_t)~(MK_SES_DAMAGED | MK_SES_ORPHAN);
+	mk_credential_recheck(s->jid, mk_session_credential(s));       /* it may have ended on the way */
 	if (flags & MK_SES_DAMAGED) {
 		mk_session_close(s, MK_CLOSE_KICKED, "system-shutdown", NULL);
 	} else if (flags & MK_SES_ORPHAN) {

@@ -19,6 +19,7 @@
 #include "session/backlog.h"
 #include "session/busy.h"
 #include "session/commit.h"
+#include "session/credential.h"
 #include "session/delivered.h"
 #include "session/event.h"
 #include "session/order.h"
@@ -98,6 +99,7 @@ struct mk_session *mk_session_ref(struct mk_session *s)
 
 static __attribute__((noinline)) void end(struct mk_session *s)
 {
+	mk_session_set_credential(s, 0);
 	mk_backlog_end(s, false);
 	mk_slots_end(&s->slots, MK_SLOT_SESSION);
 	if (s->acks != NULL) {

@@ -17,6 +17,7 @@
 
 #include <stdlib.h>
 
+#include "account/credential.h"
 #include "base/log.h"
 #include "base/metric.h"
 #include "loop/worker.h"
@@ -24,6 +25,7 @@
 #include "account/missing_keys.h"
 #include "domain/region.h"
 #include "plugin/workaround.h"
+#include "session/credential.h"
 #include "store/store.h"
 #include "stream/carry.h"
 #include "tls/peer.h"
@@ -38,7 +40,7 @@ static bool any_scram(const struct mk_dispatch *d, enum mk_hash h)
 		if (d->sources[i].s->has_scram != NULL &&
 		    d->sources[i].s->has_scram(d->sources[i].inst, h))
 			return true;
-	return false;
+	return (MK_CREDENTIAL_HASHES >> h & 1) && mk_credentials_offer_scram(d);
 }
 
 bool mk_origin_may_use_certificate(const char *origin, const char *host, const struct mk_conf_list *sites)
@@ -148,10 +150,25 @@ static bool is_withheld(const struct mk_stream *st, const struct mk_dispatch *d,
 	return false;
 }
 
+/* Clients in browsers try only the strongest mechanism, and have no channel binding to lose. So they see no
+ * SCRAM if that would lock out the users of a source. */
+static bool browser_needs_plain(const struct mk_stream *st, const struct mk_dispatch *d)
+{
+	bool is_needed = false;
+
+	for (uint32_t i = 0; i < d->source_count; i++)
+		is_needed |= mk_source_needs_plain(d, i);
+	for (uint32_t i = 0; is_needed && i < d->mech_count; i++)
+		if (strcmp(d->mechs[i].m->name, "PLAIN") == 0)
+			return offered(st, d, d->mechs[i].m);
+	return false;
+}
+
 /* Whether it stands among the mechanisms that a client can choose at first. */
 static bool is_listed(const struct mk_stream *st, const struct mk_dispatch *d, const struct mk_mech *m)
 {
-	return !(m->flags & MK_MECH_INLINE) && offered(st, d, m) && !is_withheld(st, d, m);
+	return !(m->flags & MK_MECH_INLINE) && offered(st, d, m) && !is_withheld(st, d, m) &&
+	       !(mk_stream_is_framed(st) && (m->flags & MK_MECH_SCRAM) && browser_needs_plain(st, d));
 }
 
 static bool offers_binding(const struct mk_stream *st, const struct mk_dispatch *d)
@@ -686,11 +703,12 @@ void mk_sasl_add_answers(struct mk_stream *st, struct mk_elem *success)
 	}
 }
 
-/* Suspended while the stream moved here, where nobody could find it to end it. */
+/* Suspended or revoked while the stream moved here, where nobody could find it to end it. */
 static bool is_too_late(struct mk_stream *st)
 {
 	bool is_moving = mk_account_is_moving(st->jid);
 
+	mk_credential_recheck(st->jid, mk_stream_credential(st));
 	if (!is_moving && !mk_account_is_suspended(st->jid))
 		return false;
 	mk_stream_fail(st, is_moving ? "reset" : "not-authorized", NULL);
@@ -861,7 +879,7 @@ static bool finished(struct mk_stream *st, enum mk_sasl_result r)
 			if (!ok)
 				return false;
 		}
-		x->has_password = x->mech->flags & MK_MECH_SCRAM;
+		x->has_password = (x->mech->flags & MK_MECH_SCRAM) && noted(x, MK_NOTE_CREDENTIAL) == NULL;
 		mk_login_succeeded(mk_stream_remote(st), x->mech->name, claimed_name(x));
 		return admit(st, x);
 	case MK_SASL_FAIL:

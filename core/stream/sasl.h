@@ -7,6 +7,8 @@
 #include "account/account.h"
 #include "stream/stream.h"
 
+#define MK_NOTE_CREDENTIAL "credential-id"     /* credential.c; it goes between nodes */
+
 struct mk_sasl {
 	struct mk_stream *stream;      /* NULL: gone                            */
 	struct mk_arena *arena;        /* it lives in it                        */

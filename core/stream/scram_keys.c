@@ -13,6 +13,7 @@
 #include <stdlib.h>
 
 #include "account/account.h"
+#include "account/credential.h"
 #include "base/log.h"
 #include "loop/worker.h"
 #include "base/ban.h"
@@ -78,6 +79,18 @@ void mk_upgrade_drop(struct mk_stream *st)
 		upgrade_free(u);
 }
 
+static void choose_salt(struct mk_store *store, struct mk_upgrade *u, enum mk_hash h)
+{
+	struct mk_scram_long k = { 0 };
+
+	/* As many iterations as a new password of this source gets. */
+	mk_scram_fake(u->user, h, &k.keys);
+	k.keys.is_fake = 0;
+	mk_random(k.keys.salt, k.keys.salt_n);
+	if (mk_credentials_salt(store, u->user, &k) >= 0 && k.keys.salt_n <= sizeof k.keys.salt)
+		u->keys = k.keys;
+}
+
 static void job_run(struct mk_inst *i, struct mk_store *store, void *data)
 {
 	struct mk_upgrade *u = data;
@@ -94,7 +107,7 @@ static void job_run(struct mk_inst *i, struct mk_store *store, void *data)
 			continue;
 		u->wanted &= ~(1u << h);
 		if (mk_account_scram(store, u->user, (enum mk_hash)h, &has) == MK_AUTH_NO)
-			u->keys.hash = (uint8_t)h;
+			choose_salt(store, u, (enum mk_hash)h);
 	}
 	explicit_bzero(&has, sizeof has);
 }
@@ -182,14 +195,8 @@ bool mk_upgrade_begin(struct mk_stream *st)
 static void say_salt(struct mk_stream *st, struct mk_upgrade *u)
 {
 	struct mk_elem *e = mk_elem_new(&mk_self->turn, "task-data", MK_NS_SASL2), *salt;
-	char text[32];
-	struct mk_scram_keys like;
+	char text[48];
 
-	/* As many iterations as a new password of this source gets. */
-	mk_scram_fake(u->user, u->keys.hash, &like);
-	u->keys.iterations = like.iterations;
-	u->keys.salt_n = 16;
-	mk_random(u->keys.salt, u->keys.salt_n);
 	size_t n = mk_base64_encode(text, u->keys.salt, u->keys.salt_n);
 	salt = mk_elem_add_text(e, "salt", NS_SCRAM, (struct mk_str){ text, n });
 	mk_elem_set_int(salt, "iterations", u->keys.iterations);

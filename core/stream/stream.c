@@ -19,6 +19,7 @@
 #include <meerkat/move.h>
 #include "account/account.h"
 #include "session/backlog.h"
+#include "session/credential.h"
 #include "session/tables.h"
 #include "store/store.h"
 #include "stream/carry.h"
@@ -58,6 +59,15 @@ static void account_ends(const struct mk_jid *user)
 			mk_stream_fail(st, "host-gone", NULL);
 		else if (mk_jid_bare_eq(st->jid, user))
 			mk_stream_fail(st, mk_account_is_moving(user) ? "reset" : "not-authorized", NULL);
+	}
+}
+
+static void credential_logins(mk_credential_login_fn *fn, const void *arg)
+{
+	MK_LIST_EACH(n, &loose) {
+		struct mk_stream *st = MK_CONTAINER(n, struct mk_login, list)->stream;
+		if (mk_stream_credential(st) != 0 && !fn(st->jid, mk_stream_credential(st), arg))
+			mk_stream_fail(st, "not-authorized", MK_CREDENTIAL_ENDED);
 	}
 }
 
@@ -103,6 +113,7 @@ void mk_limits_set(const struct mk_config_limits *l)
 	mk_stanza_limits_set(l->stanza_bytes, l->elements, l->depth, l->attrs);
 	if (mk_stream_metrics.open == 0) {                /* before there are workers      */
 		mk_account_ends = account_ends;
+		mk_credential_logins = credential_logins;
 		mk_transport = &transport;
 		mk_failures_init();
 		mk_stream_metrics.open = mk_metric_id("meerkat_streams_open", "Client streams open now.",
@@ -461,6 +472,7 @@ void mk_stream_redirect_uri(struct mk_stream *st, const char *uri)
 static void transport_carry(struct mk_stream *st, struct mk_session *s)
 {
 	mk_assert(st->session == NULL && st->phase != MK_PHASE_CLOSED);
+	mk_session_set_credential(s, mk_stream_credential(st));
 	st->session = mk_session_ref(s);
 }
 
@@ -598,7 +610,7 @@ int mk_stream_attach(struct mk_stream *st, struct mk_session *s)
 	MK_CHECK(s, MK_SESSION_MAGIC);
 	if (st->jid == NULL || st->session != NULL || st->phase == MK_PHASE_CLOSED ||
 	    !(s->flags & MK_SES_OPEN) ||
-	    !mk_jid_bare_eq(st->jid, s->jid))
+	    !mk_jid_bare_eq(st->jid, s->jid) || mk_stream_credential(st) != mk_session_credential(s))
 		return -MK_EPERM;
 	if (old != NULL) {
 		s->stream = NULL;

@@ -7,6 +7,7 @@
  */
 #include <stdio.h>
 
+#include <meerkat/credential.h>
 #include <meerkat/form.h>
 #include <meerkat/svc/adhoc.h>
 #include <meerkat/workaround.h>
@@ -175,11 +176,26 @@ struct walk {
 	bool (*fn)(struct walk *w, struct mk_inst *giver, const struct mk_adhoc_command *k, bool may);
 	const char *node;              /* that is looked for                    */
 	void *arg;
+	int64_t credential;            /* of the asker's session                */
 };
 
 static struct mk_str domain_of(const struct walk *w)
 {
 	return w->where == MK_ADHOC_SERVICE ? mk_claim_domain(w->about) : mk_jid_domain(w->about);
+}
+
+static int64_t credential_of(const struct mk_jid *asker)
+{
+	const struct mk_entity *e = mk_entity_find(asker);
+	const struct mk_session *s = e != NULL ? mk_entity_session(e, mk_jid_resource(asker)) : NULL;
+
+	return s != NULL ? mk_session_credential(s) : 0;
+}
+
+static bool needs_own_password(const struct walk *w, const struct mk_adhoc_command *k)
+{
+	return w->credential != 0 && w->where == MK_ADHOC_HOST && k->may != NULL &&
+		!(k->where & MK_ADHOC_ANY_LOGIN);
 }
 
 static bool walk_table(struct mk_inst *giver, const void *fns, void *arg)
@@ -199,7 +215,7 @@ static bool walk_table(struct mk_inst *giver, const void *fns, void *arg)
 		memcpy(&k, (const char *)v->v + (size_t)n * v->command_size,
 			v->command_size < sizeof k ? v->command_size : sizeof k);
 		if ((k.where & w->where) && !w->fn(w, giver, &k,
-			is_theirs && (k.may == NULL || k.may(giver, w->asker))))
+			is_theirs && !needs_own_password(w, &k) && (k.may == NULL || k.may(giver, w->asker))))
 			return false;
 	}
 	return true;
@@ -270,7 +286,8 @@ static bool tell_one(struct walk *w, struct mk_inst *giver, const struct mk_adho
 static void items(struct mk_inst *i, uint32_t where, const struct mk_jid *about, const char *node,
 	const struct mk_jid *asker, struct mk_elem *query)
 {
-	struct walk w = { .where = where, .about = about, .asker = asker, .fn = list_one, .arg = query };
+	struct walk w = { .where = where, .about = about, .asker = asker, .fn = list_one, .arg = query,
+		.credential = credential_of(asker) };
 	const struct adhoc_conf *c = mk_inst_conf(i);
 
 	if (mk_streq(node, NS))
@@ -285,7 +302,7 @@ static void info(struct mk_inst *i, uint32_t where, const struct mk_jid *about, 
 	const struct mk_jid *asker, struct mk_elem *query)
 {
 	struct walk w = { .where = where, .about = about, .asker = asker, .fn = tell_one, .arg = query,
-		.node = node };
+		.node = node, .credential = credential_of(asker) };
 
 	if (mk_streq(node, NS)) {
 		identity(query, "command-list", "Commands");
@@ -365,6 +382,8 @@ static bool run_it(struct walk *w, struct mk_inst *giver, const struct mk_adhoc_
 	if (!mk_streq(k->node, w->node))
 		return true;
 	c->error = may ? MK_ERR_NONE : MK_ERR_FORBIDDEN;
+	if (needs_own_password(w, k))
+		c->text = MK_CREDENTIAL_FORBIDDEN;
 	if (may)
 		c->err = k->run(giver, &calls, c, c->store);
 	return false;
@@ -374,7 +393,7 @@ static int work(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 {
 	struct mk_adhoc_call *c = *mk_iq_data(r);
 	struct walk w = { .where = c->where, .about = mk_iq_to(r), .asker = mk_iq_from(r), .fn = run_it,
-		.node = c->run->node, .arg = c };
+		.node = c->run->node, .arg = c, .credential = mk_iq_credential(r) };
 
 	c->store = st;
 	c->error = MK_ERR_ITEM_NOT_FOUND;

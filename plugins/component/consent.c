@@ -392,8 +392,8 @@ int consent_start(struct mk_inst *i)
 {
 	static const struct mk_iq request = { sizeof request, MK_IQ_GET | MK_IQ_HOST, NS_DELEGATION, "query",
 		on_request, NULL };
-	static const struct mk_adhoc_command command[] = { { .where = MK_ADHOC_HOST, .node = CONFIGURE,
-		.name = "Who answers for you", .may = may_configure, .run = configure } };
+	static const struct mk_adhoc_command command[] = { { .where = MK_ADHOC_HOST | MK_ADHOC_ANY_LOGIN,
+		.node = CONFIGURE, .name = "Who answers for you", .may = may_configure, .run = configure } };
 	static const struct mk_adhoc_commands commands = MK_ADHOC_COMMANDS(command);
 	int r = mk_iq_handle(i, &request);
 

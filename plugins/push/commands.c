@@ -35,6 +35,7 @@ static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 		mk_cmd_secret(c, "node", all->v[n].node);
 		mk_cmd_str(c, "client", all->v[n].client);
 		mk_cmd_int(c, "errors", all->v[n].errors);
+		mk_cmd_credential(c, all->v[n].credential);
 	}
 	devices_free(&all);
 	return 0;
@@ -184,7 +185,7 @@ static const struct mk_arg args[] = {
 static const struct mk_command list = { .size = sizeof list, .name = "push list",
 	.rest = "GET /accounts/{user}/push", .who = MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT,
 	.doc = "Lists the devices that get notifications for an account, and their errors in a row.",
-	.args = args, .run = run_list, .result = "[service, node, client, errors:int]" };
+	.args = args, .run = run_list, .result = "[service, node, client, errors:int, credential]" };
 static const struct mk_command why = { .size = sizeof why, .name = "push why",
 	.rest = "GET /accounts/{user}/push/why", .who = MK_CMD_FOR_DOMAIN,
 	.doc = "Explains for each device of an account whether it is notified, and how its last notification "

@@ -9,7 +9,8 @@
 #define DEVICES_READ 1000
 #define ENABLE_MAX   16384             /* bytes of the element                  */
 
-enum { D_DOMAIN, D_USER, D_SERVICE, D_NODE, D_CLIENT, D_ENABLE, D_SINCE, D_ERRORS, D_GENERATION, D_COLUMNS };
+enum { D_DOMAIN, D_USER, D_SERVICE, D_NODE, D_CLIENT, D_ENABLE, D_SINCE, D_ERRORS, D_GENERATION,
+	D_CREDENTIAL, D_COLUMNS };
 static const struct mk_column columns[] = {
 	{ "domain", MK_TEXT, MK_COL_PARTITION },
 	{ "user", MK_TEXT, MK_COL_PARTITION },
@@ -20,15 +21,17 @@ static const struct mk_column columns[] = {
 	{ "since", MK_INT, 0 },                    /* ms since 1970             */
 	{ "errors", MK_INT, 0 },
 	{ "generation", MK_INT, MK_COL_NULL },     /* meerkat/account.h; since version 2 */
+	{ "credential", MK_INT, MK_COL_NULL },     /* meerkat/credential.h; since version 3 */
 	{ 0 }
 };
 /* The table is secret: publish options may hold a secret from the app server. */
 const struct mk_table device_table = {
-	.size = sizeof device_table, .version = 2, .name = "push_device", .columns = columns,
+	.size = sizeof device_table, .version = 3, .name = "push_device", .columns = columns,
 	.flags = MK_TABLE_OWNED | MK_TABLE_SECRET,
 	.needs = MK_NEEDS(MK_NEED_CONDITIONS),
 	.addresses = MK_ADDRESSES({ "service node client enable", MK_ADDRESS_NONE, NULL }),
 };
+const struct mk_credential_grants device_grants = { sizeof device_grants, D_CREDENTIAL, &device_table };
 
 static const char *copy(struct mk_arena *a, const struct mk_value *v)
 {
@@ -104,28 +107,55 @@ static enum mk_store_status read_all(struct mk_store *st, const struct mk_jid *u
 	return MK_STORE_OK;
 }
 
+/* The same without those whose credential is not valid now. */
+static enum mk_store_status read_usable(struct mk_store *st, const struct mk_jid *user, struct mk_rows *rows,
+	bool *is_partial_out)
+{
+	enum mk_store_status s = read_all(st, user, rows);
+	struct mk_row *usable;
+	uint32_t n = 0;
+
+	if (s != MK_STORE_OK || rows->n == 0)
+		return s;
+	usable = mk_arena_alloc(mk_store_arena(st), rows->n * sizeof *usable);
+	for (uint32_t k = 0; k < rows->n; k++) {
+		int r = mk_credential_check(st, user, rows->row[k].v[D_CREDENTIAL].as.i);
+
+		if (r < 0)
+			return MK_STORE_RETRY;
+		if (r == 1)
+			usable[n++] = rows->row[k];
+	}
+	*is_partial_out = n != rows->n;
+	*rows = (struct mk_rows){ usable, n, false };
+	return MK_STORE_OK;
+}
+
 int devices_load(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user, struct devices **out)
 {
 	struct mk_arena *a;
 	struct devices *d;
 	struct mk_rows rows;
+	bool is_partial = false;
 
-	if (read_all(st, user, &rows) != MK_STORE_OK)
+	if (read_usable(st, user, &rows, &is_partial) != MK_STORE_OK)
 		return -MK_EIO;
-	if (rows.n == 0) {
+	if (rows.n == 0 && !is_partial) {
 		*out = mk_alloc(sizeof **out);
 		return 0;
 	}
 	a = mk_arena_new();
 	d = mk_arena_alloc(a, sizeof *d);
 	d->arena = a;
+	d->is_partial = is_partial;
 	d->v = mk_arena_alloc(a, rows.n * sizeof *d->v + 1);
 	for (uint32_t n = 0; n < rows.n; n++) {
 		const struct mk_value *v = rows.row[n].v;
 		struct mk_elem *enable;
 		if (mk_elem_read(a, mk_value_str(&v[D_ENABLE]), &enable) == 0)
 			d->v[d->n++] = (struct device){ copy(a, &v[D_SERVICE]), copy(a, &v[D_NODE]),
-				copy(a, &v[D_CLIENT]), enable, v[D_ERRORS].as.i, v[D_SINCE].as.i };
+				copy(a, &v[D_CLIENT]), enable, v[D_ERRORS].as.i, v[D_SINCE].as.i,
+				v[D_CREDENTIAL].as.i };
 	}
 	if (d->n != 0 && chats_load(i, st, a, user, &d->chats) < 0) {
 		devices_free(&d);
@@ -139,7 +169,7 @@ int device_exists(struct mk_store *st, const struct mk_jid *client)
 {
 	struct mk_rows rows;
 
-	if (read_all(st, client, &rows) != MK_STORE_OK)
+	if (read_usable(st, client, &rows, &(bool){ false }) != MK_STORE_OK)
 		return -MK_EIO;
 	for (uint32_t n = 0; n < rows.n; n++)
 		if (mk_str_eq(mk_value_str(&rows.row[n].v[D_CLIENT]), mk_jid_resource(client)))
@@ -167,7 +197,7 @@ int device_has_room(struct mk_store *st, const struct mk_jid *user, const struct
 
 static bool has_same_request(const struct mk_value *stored, const struct mk_value *row)
 {
-	return stored[D_ERRORS].as.i == 0 &&
+	return stored[D_ERRORS].as.i == 0 && stored[D_CREDENTIAL].as.i == row[D_CREDENTIAL].as.i &&
 	       mk_str_eq(mk_value_str(&stored[D_CLIENT]), mk_value_str(&row[D_CLIENT])) &&
 	       mk_str_eq(mk_value_str(&stored[D_ENABLE]), mk_value_str(&row[D_ENABLE]));
 }
@@ -185,6 +215,7 @@ int device_enable(struct mk_store *st, const struct mk_jid *user, const struct d
 	if (mk_account_record(st, user, &record) < 0 || read_all(st, user, &rows) != MK_STORE_OK)
 		return -MK_EIO;
 	row[D_GENERATION] = mk_int(record.generation);
+	row[D_CREDENTIAL] = mk_credential_value(d->credential);
 	for (uint32_t n = 0; n < rows.n; n++) {
 		if (is_of(rows.row[n].v, d->service, d->node)) {
 			is_new = false;

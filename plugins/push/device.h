@@ -5,6 +5,7 @@
 #define PUSH_DEVICE_H
 
 #include <meerkat/command.h>
+#include <meerkat/credential.h>
 
 #include "chats.h"
 
@@ -14,15 +15,18 @@ struct device {
 	const struct mk_elem *enable;  /* the client's request                  */
 	int64_t errors;                /* in a row                              */
 	int64_t since_ms;              /* when it was last enabled, or imported */
+	int64_t credential;            /* of the session that enabled it        */
 };
 struct devices {
 	struct mk_arena *arena;        /* holds all this; NULL if storage has no device */
 	uint32_t n;
+	bool is_partial;               /* some wait for their credential's plugin */
 	struct device *v;
 	struct chats chats;            /* of the user; read if he has a device  */
 };
 
 extern const struct mk_table device_table;
+extern const struct mk_credential_grants device_grants;
 
 void devices_free(struct devices **d);
 /* Sets service, node and enable of d from an <enable/> (XEP-0357 5). NULL, or what is wrong with it. */

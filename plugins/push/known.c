@@ -7,7 +7,7 @@
 #define SENT    64                     /* messages to rooms that are remembered */
 
 struct sent { uint32_t hash[SENT]; uint32_t next; };
-struct here { struct devices *devices; struct sent *sent; };   /* both may be NULL */
+struct here { struct devices *devices; struct sent *sent; bool is_partial; };  /* both may be NULL */
 static uint32_t entity_slot;
 
 static void here_fini(void *data)
@@ -56,7 +56,7 @@ const struct devices *known_find(const struct mk_inst *i, const struct mk_entity
 
 	if (h != NULL && h->devices != NULL)
 		return h->devices;
-	if (e != NULL && mk_entity_sessions(e) != NULL)
+	if (e != NULL && mk_entity_sessions(e) != NULL && (h == NULL || !h->is_partial))
 		return NULL;
 	return mk_cache_get(i, CACHE, mk_jid_bare(user), &cached) ? cached : NULL;
 }
@@ -77,8 +77,11 @@ void known_keep(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *use
 	/* A change reaches only the instance of the user's own host type. */
 	if (state != known_state(i, user) || !mk_streq(mk_domain_type(user), mk_inst_type(i)))
 		return;
-	if (e != NULL && mk_entity_sessions(e) != NULL) {
-		struct here *h = mk_entity_slot(e, entity_slot);
+	struct here *h = e != NULL && mk_entity_sessions(e) != NULL ? mk_entity_slot(e, entity_slot) : NULL;
+	/* No write tells when a partial list is out of date, so it goes into the cache, where it expires. */
+	if (h != NULL)
+		h->is_partial = (*d)->is_partial;
+	if (h != NULL && !h->is_partial) {
 		devices_free(&h->devices);
 		h->devices = *d;
 		if ((*d)->n == 0)

@@ -856,6 +856,7 @@ static enum mk_verdict on_enable(struct mk_inst *i, struct mk_iq_req *r)
 	if (wrong != NULL || !sender_check(i, mk_iq_to(r), x, a, &wrong))
 		return refuse(r, wrong);
 	x->client = mk_arena_strndup(a, client.n != 0 ? client.p : "", client.n);
+	x->credential = mk_iq_credential(r);
 	*mk_iq_data(r) = x;
 	return mk_iq_job_then(r, enable, changed);
 }
@@ -976,6 +977,7 @@ static int start(struct mk_inst *i)
 	    (r = calls_start(i)) < 0 ||
 	    (r = retry_start(i)) < 0 ||
 	    (r = device_import_start(i)) < 0 ||
+	    (r = mk_service_offer(i, "credential-grants", 1, &device_grants)) < 0 ||
 	    (r = mk_quota_add(i, &quota)) < 0 ||
 	    (r = mk_iq_handle(i, &enables)) < 0 ||
 	    (r = mk_iq_handle(i, &disables)) < 0 ||

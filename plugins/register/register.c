@@ -9,6 +9,7 @@
  */
 #include <meerkat/account.h>
 #include <meerkat/auth.h>
+#include <meerkat/credential.h>
 #include <meerkat/plugin.h>
 #include <meerkat/rate.h>
 #include <meerkat/removal.h>
@@ -678,6 +679,8 @@ static enum mk_verdict on_iq(struct mk_inst *i, struct mk_iq_req *r)
 		return fail(r, MK_ERR_SERVICE_UNAVAILABLE, NULL);
 	if (!mk_iq_is_set(r))
 		return mk_iq_job(r, tell);
+	if (mk_iq_credential(r) != 0)
+		return fail(r, MK_ERR_FORBIDDEN, MK_CREDENTIAL_FORBIDDEN);
 	remove = mk_elem_child(q, "remove", NS);
 	if (remove == NULL)
 		return on_change(i, r);

@@ -14,7 +14,8 @@
 #define PAD   32                       /* hides the length of most names        */
 #define READ_MAX 1000
 
-enum { E_DOMAIN, E_USER, E_ID, E_APPLICATION, E_INSTANCE, E_CLIENT, E_TOKEN, E_EXPIRES, E_COLUMNS };
+enum { E_DOMAIN, E_USER, E_ID, E_APPLICATION, E_INSTANCE, E_CLIENT, E_TOKEN, E_EXPIRES, E_CREDENTIAL,
+	E_COLUMNS };
 static const struct mk_column columns[] = {
 	{ "domain", MK_TEXT, MK_COL_PARTITION },
 	{ "user", MK_TEXT, MK_COL_PARTITION },
@@ -24,13 +25,15 @@ static const struct mk_column columns[] = {
 	{ "client", MK_TEXT, 0 },
 	{ "token", MK_TEXT, 0 },
 	{ "expires", MK_INT, 0 },                  /* ms since 1970             */
+	{ "credential", MK_INT, MK_COL_NULL },     /* meerkat/credential.h; since version 2 */
 	{ 0 }
 };
 const struct mk_table endpoint_table = {
-	.size = sizeof endpoint_table, .version = 1, .name = "unified_push_endpoint", .columns = columns,
+	.size = sizeof endpoint_table, .version = 2, .name = "unified_push_endpoint", .columns = columns,
 	.flags = MK_TABLE_OWNED | MK_TABLE_SECRET, .needs = MK_NEEDS(0),
 	.addresses = MK_ADDRESSES({ "application instance client token", MK_ADDRESS_NONE, NULL }),
 };
+const struct mk_credential_grants endpoint_grants = { sizeof endpoint_grants, E_CREDENTIAL, &endpoint_table };
 
 /* ---- tokens: nonce, then AES-256-GCM of the id and the padded name, bound to the domain ----- */
 
@@ -95,7 +98,7 @@ static struct endpoint from_row(const struct mk_value *v, const struct mk_accoun
 {
 	return (struct endpoint){ v[E_ID].as.i, mk_value_str(&v[E_APPLICATION]), mk_value_str(&v[E_INSTANCE]),
 		mk_value_str(&v[E_CLIENT]), mk_value_str(&v[E_TOKEN]), v[E_EXPIRES].as.i,
-		v[E_ID].as.i < record->reset };
+		v[E_ID].as.i < record->reset, v[E_CREDENTIAL].as.i };
 }
 
 int endpoints_read(struct mk_store *st, const struct mk_jid *user, struct endpoints *out)
@@ -123,7 +126,7 @@ int endpoint_write(struct mk_store *st, const struct mk_jid *user, struct endpoi
 	}
 	const struct mk_value row[E_COLUMNS] = { mk_text(mk_jid_domain(user)), mk_text(mk_jid_local(user)),
 		mk_int(e->id), mk_text(e->application), mk_text(e->instance), mk_text(e->client),
-		mk_text(e->token), mk_int(e->expires_ms) };
+		mk_text(e->token), mk_int(e->expires_ms), mk_credential_value(e->credential) };
 
 	return e->token.n != 0 && mk_put(st, &endpoint_table, row, MK_ANY) == MK_STORE_OK ? 0 : -MK_EIO;
 }
@@ -156,7 +159,9 @@ int endpoint_find(struct mk_store *st, struct mk_str domain, struct mk_str token
 	int r = mk_account_record(st, *user_out, &record);
 
 	*out = from_row(row.v, &record);
-	if (r == 0 && !out->has_ended && out->expires_ms > mk_wall_ms())
+	if (r == 0)
+		r = mk_credential_check(st, *user_out, out->credential);
+	if (r == 1 && !out->has_ended && out->expires_ms > mk_wall_ms())
 		return 0;
 	mk_jid_unref(user_out);
 	return r < 0 ? -MK_EIO : -MK_ENOENT;

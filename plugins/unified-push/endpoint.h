@@ -7,6 +7,7 @@
 #ifndef UNIFIED_PUSH_ENDPOINT_H
 #define UNIFIED_PUSH_ENDPOINT_H
 
+#include <meerkat/credential.h>
 #include <meerkat/plugin.h>
 
 /* The texts are in the job's arena, or the caller's. */
@@ -17,10 +18,12 @@ struct endpoint {
 	struct mk_str token;
 	int64_t expires_ms;
 	bool has_ended;                /* by a password reset, or with its account */
+	int64_t credential;            /* of the session that registered it last */
 };
 struct endpoints { struct endpoint *v; uint32_t n; };
 
 extern const struct mk_table endpoint_table;
+extern const struct mk_credential_grants endpoint_grants;
 
 /* These return 0 or -MK_EIO. user may be a full address. Expired and ended endpoints are included. */
 int endpoints_read(struct mk_store *st, const struct mk_jid *user, struct endpoints *out);

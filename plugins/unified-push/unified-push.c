@@ -87,7 +87,8 @@ static int store_endpoint(struct mk_inst *i, struct mk_iq_req *r, struct mk_stor
 	const struct mk_jid *client = mk_iq_from(r);
 	struct endpoint e = { .application = mk_strz(mk_elem_attr(mk_iq_payload(r), "application")),
 		.instance = mk_strz(mk_elem_attr(mk_iq_payload(r), "instance")),
-		.client = mk_jid_resource(client), .expires_ms = mk_wall_ms() + c->lifetime };
+		.client = mk_jid_resource(client), .expires_ms = mk_wall_ms() + c->lifetime,
+		.credential = mk_iq_credential(r) };
 	struct mk_quota_amount used = { 0, -1 };
 	struct endpoints all;
 	int err = endpoints_read(st, client, &all);
@@ -317,6 +318,7 @@ static int start(struct mk_inst *i)
 	    (r = mk_on_stanza_in(i, MK_PRIO_COPY, MK_M_PRESENCE, on_presence)) < 0 ||
 	    (r = mk_on_stanza_in(i, MK_PRIO_COPY, MK_M_ANSWER, on_answer)) < 0 ||
 	    (r = phone_start(i)) < 0 ||
+	    (r = mk_service_offer(i, "credential-grants", 1, &endpoint_grants)) < 0 ||
 	    (r = mk_cluster_every(i, 60 * MINUTE_MS, expire)) < 0 ||
 	    (r = mk_service_offer(i, "http-routes", 1, &routes)) < 0)
 		return r;

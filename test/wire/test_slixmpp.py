@@ -1,9 +1,12 @@
 """Two clients that share nothing with us: slixmpp, as people use it; with python-omemo for OMEMO."""
 
 import asyncio
+import importlib
 import ssl
 
 import pytest
+
+from support import device_passwords
 
 slixmpp = pytest.importorskip("slixmpp", reason="slixmpp is not installed")
 
@@ -432,3 +435,33 @@ def test_a_file_through_the_socks5_proxy(make_server):
         return got
 
     assert asyncio.run(transfer()) == content
+
+
+@pytest.mark.parametrize("mechanism", ["SCRAM-SHA-1", "SCRAM-SHA-256-PLUS"])
+def test_a_device_password(play, make_server, monkeypatch, mechanism):
+    """slixmpp knows only the binding tls-unique, which TLS 1.3 lacks, so it is given another or none."""
+    s = make_server(device_passwords.config())
+    phone = device_passwords.add(s, s.account())
+    with s.client() as c:
+        c.start()
+        binding = c.binding("tls-server-end-point") if mechanism.endswith("-PLUS") else b""
+    scram = importlib.import_module("slixmpp.util.sasl.mechanisms").SCRAM
+    first_message = scram.process_1
+
+    def with_binding(self, challenge):
+        self.credentials["channel_binding"] = binding
+        first_message(self, challenge)
+        self.gs2_header = self.gs2_header.replace(b"tls-unique", b"tls-server-end-point")
+        return self.gs2_header + self.client_first_message_bare
+    monkeypatch.setattr(scram, "process_1", with_binding)
+
+    async def story(_):
+        app = Client(s, phone)
+        app["feature_mechanisms"].use_mech = mechanism
+        await app.go()
+        assert app["feature_mechanisms"].mech.name == mechanism
+        app.send_message(mto=app.boundjid, mbody="a note", mtype="chat")
+        assert (await app.next_message())["body"] == "a note"
+        device_passwords.revoke(s, phone)
+        await asyncio.wait_for(app.ended.wait(), TIMEOUT)
+    play(story)

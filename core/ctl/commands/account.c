@@ -263,9 +263,9 @@ static bool has_feature(const struct mk_jid *account, const char *field, struct 
 COMMAND_FOR(MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT, MK_CMD_HERE, account_features, "account features",
 	"GET /accounts/{jid}/features", "Shows what a user can manage over HTTP, as on the account page.",
 	args_usage, NULL, .result = "jid, password_change:bool, removal:bool, fast:bool, push:bool, "
-		"api_tokens:bool, auth_tokens:bool")
+		"api_tokens:bool, auth_tokens:bool, device_passwords:bool")
 {
-	static const char *const fields[] = { "fast", "push", "api_tokens", "auth_tokens" };
+	static const char *const fields[] = { "fast", "push", "api_tokens", "auth_tokens", "device_passwords" };
 	const struct mk_jid *j = mk_cmd_arg_account(c, "jid", st);
 
 	UNUSED;

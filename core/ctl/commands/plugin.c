@@ -6,6 +6,7 @@
 #include <meerkat/transport.h>
 #include <stdio.h>
 
+#include "account/rights.h"
 #include "base/cluster_ops.h"
 #include "conf/show.h"
 #include "domain/domain.h"
@@ -97,7 +98,10 @@ COMMAND_OF(plugin_stop, "plugin stop", "POST /plugins/{name}/stop",
 	values_plugin)
 {
 	UNUSED;
-	return mk_cmd_on_main(c, do_stop);
+	int r = mk_cmd_on_main(c, do_stop);
+
+	mk_rights_check_all();         /* as after a reload that removes it     */
+	return r;
 }
 COMMAND_OF(plugin_reload, "plugin reload", "POST /plugins/{name}/reload",
 	"Loads a plugin's file again. Sessions and rooms keep their state.",

@@ -3,11 +3,14 @@
  */
 #include "ctl/commands/commands.h"
 
+#include <stdio.h>
+
 #include "account/account.h"
 #include "base/cluster_ops.h"
 #include "domain/domain.h"
 #include "loop/worker.h"
 #include "plugin/workaround.h"
+#include "session/credential.h"
 #include "session/session.h"
 #include "stream/stream.h"
 #include "base/ban.h"
@@ -51,6 +54,16 @@ static bool wanted(const struct session_list *l, const struct mk_session *s)
 	                                                  : mk_jid_eq(s->jid, l->jid));
 }
 
+void mk_cmd_credential(struct mk_cmd *c, int64_t id)
+{
+	char text[24];
+
+	if (id == 0)
+		return;
+	snprintf(text, sizeof text, "%lld", (long long)id);
+	mk_cmd_str(c, "credential", text);
+}
+
 static bool list_one(struct mk_session *s, void *arg)
 {
 	struct session_list *l = arg;
@@ -79,6 +92,7 @@ static bool list_one(struct mk_session *s, void *arg)
 			? (mk_now_usec() - s->stream->last_in) / 1000000 : 0);
 		mk_cmd_bool(l->c, "acknowledgements", s->flags & MK_SES_ACKS);
 		mk_cmd_int(l->c, "worker", mk_self->index);
+		mk_cmd_credential(l->c, mk_session_credential(s));
 	}
 	l->n++;
 	return true;
@@ -214,7 +228,7 @@ USER_COMMAND(session_info, "session info", "GET /sessions/details",
 	"Shows all details of a user's sessions.",
 	args_session,
 	.result = "[jid, since, available:bool, priority:int, address, connected:bool, encrypted:bool, "
-		"port:int, tls, idle_s:int, acknowledgements:bool, worker:int]")
+		"port:int, tls, idle_s:int, acknowledgements:bool, worker:int, credential]")
 {
 	struct session_list l = { .c = c, .jid = mk_cmd_arg_jid(c, "jid"), .details = true };
 

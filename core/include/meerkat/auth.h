@@ -205,6 +205,7 @@ MK_API enum mk_auth_answer mk_account_exists(struct mk_store *st,
 	const struct mk_jid *user);
 MK_API enum mk_auth_answer mk_account_scram(struct mk_store *st,
 	const struct mk_jid *user, enum mk_hash h, struct mk_scram_keys *out);
+/* Since 1.70, after MK_AUTH_NO or _UNKNOWN, *out has fake keys with the salt that the challenge needs. */
 MK_API enum mk_auth_answer mk_account_scram_long(struct mk_store *st,
 	const struct mk_jid *user, enum mk_hash h, struct mk_scram_long *out);
 /* Returning users are checked against a verifier in memory first. Users who do

@@ -265,7 +265,7 @@ MK_API void mk_job_kept(struct mk_inst *i, const struct mk_session *s,
  * Attaches a stream (AUTHED, of the same bare JID and home) to a session that
  * lost its own; one it still has is closed with <conflict/>. session_resumed
  * runs after the calling handler returned and its answer was written.
- * -MK_EPERM if the bare JIDs differ or the session is over.
+ * -MK_EPERM if the bare JIDs or the credentials (credential.h) differ, or the session is over.
  */
 MK_API int mk_stream_attach(struct mk_stream *st, struct mk_session *s);
 /* Gives a stanza that a session was to get back to routing, as if that

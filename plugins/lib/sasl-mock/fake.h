@@ -9,6 +9,7 @@
 #define AUTH_FAKE_H
 
 #include <meerkat/auth.h>
+#include <meerkat/credential.h>
 #include <meerkat/workaround.h>
 #include <meerkat/plugin.h>
 
@@ -162,8 +163,11 @@ enum mk_auth_answer mk_account_scram_long(struct mk_store *st, const struct mk_j
 	}
 	if (fake_is_away)
 		return MK_AUTH_LATER;
-	if (u == NULL)
+	if (u == NULL) {
+		mk_scram_fake(user, h, &out->keys);
+		memcpy(out->salt, out->keys.salt, out->keys.salt_n);
 		return MK_AUTH_UNKNOWN;
+	}
 	fake_keys(u, h, out);
 	return MK_AUTH_YES;
 }
@@ -222,6 +226,26 @@ int mk_account_plain_cached(const struct mk_jid *user, struct mk_str password)
 	struct fake_user *u = fake_find(user);
 
 	return u != NULL && u->is_cached && fake_is_right(u, password);
+}
+
+/* Nobody has further passwords. */
+bool mk_credential_is_password(struct mk_str password) { (void)password; return false; }
+bool mk_credentials_are_enabled(struct mk_str domain) { (void)domain; return false; }
+bool mk_credentials_exist(struct mk_store *st, const struct mk_jid *u) { (void)st, (void)u; return false; }
+
+enum mk_auth_answer mk_sasl_credential_plain(struct mk_sasl *x, struct mk_store *st,
+	const struct mk_jid *user, struct mk_str password)
+{
+	(void)x, (void)st, (void)user, (void)password;
+	return MK_AUTH_NO;
+}
+
+enum mk_auth_answer mk_sasl_credential_scram(struct mk_sasl *x, struct mk_store *st,
+	const struct mk_jid *user, enum mk_hash h, bool (*fits)(void *arg, const struct mk_scram_keys *keys),
+	void *arg)
+{
+	(void)x, (void)st, (void)user, (void)h, (void)fits, (void)arg;
+	return MK_AUTH_NO;
 }
 
 #endif

@@ -50,6 +50,7 @@ NOT_RUN = {
     "opensearch": "MEERKAT_TEST_STORAGE chooses the backend",
     "riak": "MEERKAT_TEST_STORAGE chooses the backend",
     "region": "needs other regions",
+    "device-passwords": "offers SCRAM where the tests of outside sources expect only PLAIN",
 }
 
 BASIC = ("blocking", "carbons", "disco", "fast", "message", "muc", "offline", "ping", "presence", "roster",

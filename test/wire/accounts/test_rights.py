@@ -40,7 +40,8 @@ s admin-password-remove
 do api-token-create
 da api-token-list api-token-revoke
 da fast-list fast-revoke auth-token-revoke
-do auth-token-request
+do auth-token-request device-password-create
+da device-password-list device-password-revoke
 da roster-list roster-remove
 d roster-add roster-subscription
 d muc-list muc-info muc-occupants muc-config muc-affiliation muc-kick muc-role muc-create muc-destroy
@@ -79,7 +80,7 @@ ADHOC = "http://jabber.org/protocol/commands"
 @pytest.fixture(scope="module")
 def s():
     plugins = {"http-api": {"accounts": True}, "admin": {"domain_administrators": ["anna@" + OWN]},
-               "region": {}}
+               "region": {}, "device-passwords": {}}
     server = mk.Server({"host_types": {"people": {"plugins": plugins}}})
     server.http = server.add_http(admin_user="root", admin_password="geheim")
     server.start()

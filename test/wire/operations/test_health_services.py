@@ -116,9 +116,11 @@ def web():
 def test_scram_is_offered_to_users_who_have_no_keys(s, web):
     web.answer = 200, "false"
     use(s, {"http-users": {"url": web.url}}, auth=["http-users", "internal"])
-    finds(s, "^warning login http-users: .*Converse.* -> .*PLAIN")
-    use(s, mechanisms=["PLAIN"])
+    finds(s, "^warning login http-users: .*Conversations.* -> enable the plugin device-passwords$")
+    use(s, {"device-passwords": {}})
     assert problems(s) == []
+    use(s, mechanisms=["PLAIN"])
+    finds(s, "^warning login http-users: .* -> remove host_types.people.mechanisms$")
 
 
 def test_without_the_plugin_probe_the_checks_say_what_they_leave_out(s):
