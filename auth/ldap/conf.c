@@ -8,6 +8,7 @@
 #include "../../plugins/lib/ldap-client/template.h"
 #include <meerkat/auth.h>
 
+#define DEFAULT_FILTER "(uid=%u)"
 #define STR(f, dflt, doc) MK_CONF_STR(struct conf, f, dflt, doc)
 
 static const struct mk_conf_item items[] = {
@@ -17,12 +18,13 @@ static const struct mk_conf_item items[] = {
 		"tries the password on user_dn at once."),
 	STR(base, NULL, "DN below which users are searched."),
 	MK_CONF_E(struct conf, scope, "subtree", "subtree|one", "How deep below base."),
-	STR(filter, "(uid=%u)", "Filter that finds a user's entry. %u is the user's name, %d the "
+	STR(filter, DEFAULT_FILTER, "Filter that finds a user's entry. %u is the user's name, %d the "
 		"domain."),
 	STR(user_attribute, "uid",
 		"Attribute that must contain the user's name if the entry has it, so that nobody "
 		"gets two addresses. \"\": no such check."),
-	STR(user_dn, NULL, "With method bind: the user's DN, with %u and %d."),
+	STR(user_dn, NULL, "With method bind: the user's DN, with %u and %d. For Active Directory also "
+		"%u@domain or DOMAIN\\%u."),
 	MK_CONF_LST(struct conf, groups, NULL, NULL,
 		"DNs of groups, as a YAML list. If there are any, a user must be a member of one "
 		"of them."),
@@ -64,10 +66,50 @@ struct dir_conf ldap_conf_dir(const struct conf *c)
 		.connections = c->connections };
 }
 
+static bool binds_by_name(const struct conf *c)
+{
+	return c->method == BY_BIND && dir_is_logon_name(or_empty(c->user_dn));
+}
+
+bool ldap_conf_searches(const struct conf *c)
+{
+	return c->method == BY_SEARCH ||
+		(binds_by_name(c) && *or_empty(c->bind_dn) != '\0' && *or_empty(c->base) != '\0');
+}
+
+static const char *filter_of_name(struct mk_arena *a, const char *name)
+{
+	const char *backslash = strchr(name, '\\');
+
+	return mk_arena_printf(a, "(&(objectCategory=person)(%s=%s))",
+		backslash != NULL ? "sAMAccountName" : "userPrincipalName",
+		backslash != NULL ? backslash + 1 : name);
+}
+
+const char *ldap_conf_filter(struct mk_arena *a, const struct conf *c)
+{
+	return binds_by_name(c) && strcmp(c->filter, DEFAULT_FILTER) == 0 ? filter_of_name(a, c->user_dn)
+	                                                                  : c->filter;
+}
+
 struct checking { const struct mk_conf_view *v; struct mk_diag *d; bool is_wrong; };
 
 #define REFUSE(c, key, ...) \
 	do { mk_conf_refuse((c)->v, (c)->d, key, __VA_ARGS__); (c)->is_wrong = true; } while (0)
+
+static void check_logon_name(struct checking *c, const struct conf *s)
+{
+	struct mk_arena *a = mk_arena_new();
+	const char *filter = filter_of_name(a, s->user_dn), *why;
+
+	if (!tmpl_filter_ok(filter, "ud", &why))
+		REFUSE(c, "user_dn", "%s", why);
+	else if (!tmpl_has(filter, 'u'))
+		REFUSE(c, "user_dn", "%%u is missing: all users would have the same name");
+	if (s->groups.n != 0 && !ldap_conf_searches(s))
+		REFUSE(c, "groups", "bind_dn and base are needed to find a user's groups");
+	mk_arena_free(&a);
+}
 
 static void check_user(struct checking *c, const struct conf *s)
 {
@@ -82,6 +124,8 @@ static void check_user(struct checking *c, const struct conf *s)
 	if (s->method == BY_SEARCH) {
 		if (*or_empty(s->base) == '\0')
 			REFUSE(c, "base", "is needed to search users");
+	} else if (binds_by_name(s)) {
+		check_logon_name(c, s);
 	} else if (!tmpl_dn_ok(or_empty(s->user_dn), &why)) {
 		REFUSE(c, "user_dn", "%s", why);
 	} else if (!tmpl_has(s->user_dn, 'u')) {

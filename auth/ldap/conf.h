@@ -30,6 +30,11 @@ extern const struct mk_conf_schema ldap_schema;
 /* The plugin's check(). */
 int ldap_conf_check(const struct mk_conf_view *v, struct mk_diag *d);
 struct dir_conf ldap_conf_dir(const struct conf *c);
+/* Whether users' entries are found by the filter. That includes method bind with a user_dn such as
+ * %u@example.org, which tells nothing of the entry, if there are a bind_dn and a base to search with. */
+bool ldap_conf_searches(const struct conf *c);
+/* The filter that is in effect: such a user_dn implies one. */
+const char *ldap_conf_filter(struct mk_arena *a, const struct conf *c);
 
 /* Text of a setting that may be missing. */
 static inline const char *or_empty(const char *z) { return z != NULL ? z : ""; }

@@ -121,8 +121,7 @@ static enum mk_auth_answer plain(struct mk_inst *i, struct mk_store *st,
 	q.password.typed = typed;
 	q.password.prepared = prepared;
 	q.password.differs = prepared.n != 0 && !mk_str_eq(typed, prepared);
-	a = q.s->method == BY_BIND ? plain_by_bind(&q, user, &who)
-	                           : plain_by_search(&q, user, &who);
+	a = ldap_conf_searches(q.s) ? plain_by_search(&q, user, &who) : plain_by_bind(&q, user, &who);
 	if (a == MK_AUTH_YES) {
 		mk_metric_add(i, M_LOGINS, 1);
 		/* SCRAM's clients prepare; what can't be is left to PLAIN. */
@@ -389,10 +388,11 @@ static void check_services(struct mk_inst *i, struct mk_check *c, struct mk_stor
 	const struct conf *s = mk_inst_conf(i);
 	const struct dir_conf conf = ldap_conf_dir(s);
 	const struct tmpl_values anybody = { .domain = mk_jid_domain(mk_check_user(c)) };
-	const struct dir_search users = { s->base, tmpl_filter(mk_store_arena(st), s->filter, &anybody),
+	struct mk_arena *a = mk_store_arena(st);
+	const struct dir_search users = { s->base, tmpl_filter(a, ldap_conf_filter(a, s), &anybody),
 		s->scope == ONE_LEVEL ? LDAP_SCOPE_ONELEVEL : LDAP_SCOPE_SUBTREE, no_attributes, 1 };
 
-	dir_health(c, mk_inst_data(i), &conf, s->method == BY_SEARCH ? &users : NULL,
+	dir_health(c, mk_inst_data(i), &conf, ldap_conf_searches(s) ? &users : NULL,
 		"its users can't log in");
 }
 

@@ -101,6 +101,27 @@ void mk_cursor_close(void *item) { (void)item; }
 static const struct tmpl_values juliet_values = { MK_STR("juliet"), MK_STR("example.org"),
 	MK_STR("uid=juliet,dc=example,dc=org") };
 
+static void test_the_user_is_found_in_a_value(void **state)
+{
+	static const struct { const char *filter, *value, *user; } cases[] = {
+		{ "(mail=%u)", "a@example.org", "a@example.org" },
+		{ "(uid=%u@x)", "a@x", "a@x" },
+		{ "(&(o=5%%u)(MAIL=%u@%d))", "Anna@EXAMPLE.org", "Anna" },
+		{ "(mail=%u@%d)", "a@example.org.evil", "" },
+		{ "(mail=%u@%d)", "@example.org", "" },
+		{ "(|(mail=%u@x)(mail=smtp:%u\\40y))", "SMTP:a@y", "a" },
+		{ "(mail=%u@*)", "a@b", "a" },
+		{ "(mail=%u*)", "anna", "anna" },
+	};
+
+	(void)state;
+	for (size_t k = 0; k < sizeof cases / sizeof *cases; k++) {
+		struct mk_str user = tmpl_user_in(cases[k].filter, "mail", MK_STR("example.org"),
+			mk_strz(cases[k].value));
+		assert_string_equal(mk_arena_strndup(arena, user.p, user.n), cases[k].user);
+	}
+}
+
 static void test_filters_are_filled(void **state)
 {
 	static const struct { const char *text, *user, *filled; } cases[] = {
@@ -461,6 +482,7 @@ static int after(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		TEST(test_the_user_is_found_in_a_value),
 		TEST(test_filters_are_filled),
 		TEST(test_filters_that_are_none_are_refused),
 		TEST(test_dns_hold_names_as_values),

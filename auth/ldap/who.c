@@ -13,10 +13,11 @@
 #include "../../plugins/lib/ldap-client/template.h"
 
 #define GROUPS_MAX 1000        /* looked at for one user                    */
+#define SID_MAX    68          /* bytes                                     */
 
 /* What tells that a password was changed (ppolicy, Active Directory, 389), or else that
  * something was; entryCSN is finer than a second. */
-enum { A_NAME, A_PASSWORD, A_ENTRY = A_PASSWORD + 4, A_COUNT = A_ENTRY + 3 };
+enum { A_NAME, A_SID, A_PRIMARY, A_PASSWORD, A_ENTRY = A_PASSWORD + 4, A_COUNT = A_ENTRY + 3 };
 static const char *const changes[] = { "pwdChangedTime", "pwdLastSet", "passwordExpirationTime",
 	"pwdUpdateTime", "entryCSN", "modifyTimestamp", "whenChanged" };
 
@@ -55,11 +56,14 @@ static bool name_ok(struct dir_call *c, const struct conf *s, const struct dir_e
 
 	if (*or_empty(s->user_attribute) == '\0' || names->n == 0)
 		return true;
-	for (unsigned i = 0; i < names->n; i++)
-		if (is_name_of(names->v[i], user)) {
-			*name_out = names->v[i];
+	for (unsigned i = 0; i < names->n; i++) {
+		struct mk_str name = !ldap_conf_searches(s) ? names->v[i] : tmpl_user_in(
+			ldap_conf_filter(c->arena, s), s->user_attribute, mk_jid_domain(user), names->v[i]);
+		if (is_name_of(name, user)) {
+			*name_out = name;
 			return true;
 		}
+	}
 	mk_log(dir_inst(c->dir), MK_INFO,
 		"the directory returned an entry with another name than the user's",
 		"user=%s dn=%s attribute=%s", mk_jid_full(user), e->dn, s->user_attribute);
@@ -71,7 +75,11 @@ static const char *dn_of_name(struct dir_call *c, const struct conf *s, const st
 {
 	struct tmpl_values v = { name, mk_jid_domain(user), MK_STR_NONE };
 
-	return tmpl_dn(c->arena, s->user_dn, &v);
+	if (!dir_is_logon_name(s->user_dn))
+		return tmpl_dn(c->arena, s->user_dn, &v);
+	/* Such names have no escapes, and a user must not choose the domain. */
+	const char *text = tmpl_text(c->arena, s->user_dn, &v);
+	return dir_is_logon_name(text) ? text : "";
 }
 
 const char *who_dn(struct dir_call *c, const struct conf *s, const struct mk_jid *user)
@@ -140,9 +148,48 @@ static enum mk_auth_answer add_groups_of(struct dir_call *c, const struct conf *
 	return MK_AUTH_YES;
 }
 
+static const char *sid_filter(struct mk_arena *a, struct mk_str sid)
+{
+	const char *text = "(objectSid=";
+
+	for (size_t i = 0; i < sid.n && i < SID_MAX; i++)
+		text = mk_arena_printf(a, "%s\\%02x", text, (unsigned char)sid.p[i]);
+	return mk_arena_printf(a, "%s)", text);
+}
+
+static const char *domain_of(const char *dn)
+{
+	for (const char *p = dn; *p != '\0'; p++)
+		if (strncasecmp(p, ",dc=", 4) == 0)
+			return p + 1;
+	return dn;
+}
+
+/* YES: the primary group is one of those demanded. Otherwise it is added, since it may be in one. */
+static enum mk_auth_answer try_primary(struct dir_call *c, const struct conf *s, struct mk_str sid,
+	struct dns *all)
+{
+	/* It is in the user's domain, but seldom below base. */
+	struct dir_search q = { domain_of(all->v[0]), sid_filter(c->arena, sid),
+		LDAP_SCOPE_SUBTREE, no_attrs, 1 };
+	struct dir_entry *e;
+	unsigned n;
+
+	for (uint32_t g = 0; g < s->groups.n; g++) {
+		enum mk_auth_answer a = any(c, s->groups.v[g], q.filter);
+		if (a != MK_AUTH_UNKNOWN)
+			return a;
+	}
+	if (dir_search(c, &q, &e, &n) != DIR_OK)
+		return MK_AUTH_LATER;
+	if (n == 1)
+		dns_add(all, e->dn);
+	return MK_AUTH_UNKNOWN;
+}
+
 /* Level by level: the user, the groups that has, the groups these are in ... */
 static enum mk_auth_answer belongs(struct dir_call *c, const struct conf *s, const char *dn,
-	struct mk_str name, struct mk_str domain)
+	struct mk_str name, struct mk_str domain, struct mk_str primary)
 {
 	struct dns *all = mk_arena_alloc(c->arena, sizeof *all);
 	struct tmpl_values v = { name, domain, MK_STR_NONE };
@@ -160,6 +207,11 @@ static enum mk_auth_answer belongs(struct dir_call *c, const struct conf *s, con
 				if (a != MK_AUTH_UNKNOWN)
 					return a;
 			}
+		}
+		if (level == 0 && primary.n != 0) {
+			enum mk_auth_answer a = try_primary(c, s, primary, all);
+			if (a != MK_AUTH_UNKNOWN)
+				return a;
 		}
 		/* A filter of names only says nothing of groups in groups. */
 		if (level >= s->group_nesting || (s->group_by == GROUP_BY_SEARCH &&
@@ -194,11 +246,11 @@ static const char *name_attribute(const struct conf *s)
 static const char *filter_of(struct dir_call *c, const struct conf *s, struct mk_str domain,
 	const struct mk_str *names, unsigned n)
 {
-	const char *all = "";
+	const char *all = "", *filter = ldap_conf_filter(c->arena, s);
 
 	for (unsigned i = 0; i < n; i++) {
 		struct tmpl_values v = { names[i], domain, MK_STR_NONE };
-		all = mk_arena_printf(c->arena, "%s%s", all, tmpl_filter(c->arena, s->filter, &v));
+		all = mk_arena_printf(c->arena, "%s%s", all, tmpl_filter(c->arena, filter, &v));
 	}
 	return n > 1 ? mk_arena_printf(c->arena, "(|%s)", all) : all;
 }
@@ -210,12 +262,13 @@ struct found { struct dir_entry *entry; unsigned n, name; };     /* name: which 
 static enum dir_answer entry_find(struct dir_call *c, const struct conf *s,
 	const struct mk_jid *user, const struct mk_str *names, unsigned names_n, struct found *out)
 {
-	const char *attrs[A_COUNT + 1] = { [A_NAME] = name_attribute(s) };
+	const char *attrs[A_COUNT + 1] = { [A_NAME] = name_attribute(s), [A_SID] = "objectSid",
+		[A_PRIMARY] = "primaryGroupID" };
 	struct dir_search q = { .base = s->base, .scope = scope_of(s), .attrs = attrs, .limit = 1 };
 	enum dir_answer a = DIR_OK;
 
 	memcpy(attrs + A_PASSWORD, changes, sizeof changes);
-	if (s->method == BY_SEARCH) {
+	if (ldap_conf_searches(s)) {
 		for (unsigned n = names_n; a == DIR_OK; n = 1) {
 			q.filter = filter_of(c, s, mk_jid_domain(user), names, n);
 			a = dir_search(c, &q, &out->entry, &out->n);
@@ -224,6 +277,8 @@ static enum dir_answer entry_find(struct dir_call *c, const struct conf *s,
 		}
 		return a;
 	}
+	if (dir_is_logon_name(s->user_dn))     /* the entry is not shown to us  */
+		return DIR_OK;
 	q.scope = LDAP_SCOPE_BASE;
 	q.filter = "(objectClass=*)";
 	for (unsigned i = 0; i < names_n && a == DIR_OK && out->n == 0; i++) {
@@ -255,26 +310,37 @@ enum mk_auth_answer who_find(struct dir_call *c, const struct conf *s,
 	out->dn = f.entry->dn;
 	out->is_respelled = f.name != 0;
 	out->stamp = stamp(c, f.entry->values);
-	return belongs(c, s, f.entry->dn, name, mk_jid_domain(user));
+	return belongs(c, s, f.entry->dn, name, mk_jid_domain(user),
+		dir_primary_group(c->arena, &f.entry->values[A_SID], &f.entry->values[A_PRIMARY]));
 }
 
-struct naming { void (*each)(void *arg, struct mk_str name); void *arg; };
+struct naming {
+	void (*each)(void *arg, struct mk_str name);
+	void *arg;
+	struct mk_str domain;
+	const char *filter, *attrs[NAME_ATTRIBUTES + 1];
+};
 
 static void each_name(void *arg, const struct dir_entry *e)
 {
 	const struct naming *n = arg;
+	struct mk_arena *a = mk_arena_new();
+	struct dir_values names = names_of_entry(a, n->filter, n->domain, n->attrs, e->values);
 
-	for (unsigned i = 0; i < e->values[0].n; i++)
-		n->each(n->arg, e->values[0].v[i]);
+	for (unsigned i = 0; i < names.n; i++)
+		n->each(n->arg, names.v[i]);
+	mk_arena_free(&a);
 }
 
 enum mk_auth_answer who_each(struct dir_call *c, const struct conf *s, struct mk_str domain,
 	void (*each)(void *arg, struct mk_str name), void *arg)
 {
-	const char *attrs[] = { name_attribute(s), NULL };
+	struct naming n = { each, arg, domain, ldap_conf_filter(c->arena, s), { 0 } };
 	struct tmpl_values v = { .domain = domain };
-	struct dir_search q = { s->base, tmpl_filter(c->arena, s->filter, &v), scope_of(s), attrs, 1 };
-	struct naming n = { each, arg };
+	struct dir_search q = { s->base, tmpl_filter(c->arena, n.filter, &v), scope_of(s), n.attrs, 1 };
 
+	if (!ldap_conf_searches(s) && dir_is_logon_name(s->user_dn))
+		return MK_AUTH_YES;    /* nothing is shown to us                */
+	name_attributes(c->arena, n.filter, s->user_attribute, n.attrs);
 	return dir_walk(c, &q, each_name, &n) == DIR_OK ? MK_AUTH_YES : MK_AUTH_LATER;
 }

@@ -6,10 +6,19 @@
  */
 #include "read.h"
 
+#include <stdlib.h>
+#include <strings.h>
+
+#include <meerkat/buf.h>
+
 #include "../lib/ldap-client/name.h"
 #include "../lib/ldap-client/template.h"
 
 #define MEMBERS_MAX 8                  /* attributes                            */
+#define ALL_GROUPS \
+	"(|(objectClass=groupOfNames)(objectClass=groupOfUniqueNames)(objectClass=posixGroup)" \
+	"(objectClass=group))"
+#define FIRST_OWN_GROUP 1000           /* Active Directory's built-in groups have lower numbers */
 
 enum { OWN, ALL };
 static const struct mk_conf_item items[] = {
@@ -17,12 +26,15 @@ static const struct mk_conf_item items[] = {
 	MK_CONF_FIELD(struct conf, base, const char *, MK_CONF_STRING, MK_CONF_RELOAD | MK_CONF_REQUIRED,
 		NULL, NULL, "DN below which people are searched."),
 	MK_CONF_STR(struct conf, user_filter, NULL,
-		"Filter for people. Not set: all who have user_attribute."),
+		"Filter for people. Not set: all who have user_attribute. If the name is only a part of that "
+		"attribute, mark it with %u: (userPrincipalName=%u@example.org)."),
 	MK_CONF_STR(struct conf, user_attribute, "uid", "Attribute with the name that people log in with."),
 	MK_CONF_STR(struct conf, user_name, "cn", "Attribute with the name that others see."),
 	MK_CONF_STR(struct conf, group_base, NULL, "DN below which groups are searched. Not set: base."),
-	MK_CONF_STR(struct conf, group_filter, "(|(objectClass=groupOfNames)(objectClass=groupOfUniqueNames)"
-		"(objectClass=posixGroup)(objectClass=group))", "Filter for groups."),
+	MK_CONF_STR(struct conf, group_filter, ALL_GROUPS,
+		"Filter for groups. \"\": only those of group_attribute."),
+	MK_CONF_STR(struct conf, group_attribute, NULL,
+		"Attribute of people, such as department. Those with the same value form a group."),
 	MK_CONF_STR(struct conf, group_name, "cn", "Attribute with the name of a group, as rosters show it."),
 	MK_CONF_LST(struct conf, members, "member, uniqueMember, memberUid", NULL,
 		"Attributes with the members of a group: DNs of people or of other groups, or names that "
@@ -57,7 +69,7 @@ int read_check(const struct mk_conf_view *v, struct mk_diag *d)
 	const char *why;
 
 	for (int k = 0; k < 2; k++) {
-		if (!is_empty(filters[k].text) && !tmpl_filter_ok(filters[k].text, "", &why)) {
+		if (!is_empty(filters[k].text) && !tmpl_filter_ok(filters[k].text, k == 0 ? "u" : "", &why)) {
 			mk_conf_refuse(v, d, filters[k].key, "%s", why);
 			ok = false;
 		}
@@ -117,36 +129,136 @@ static const char *first(struct mk_arena *a, const struct dir_values *v)
 		? mk_arena_strndup(a, v->v[0].p, v->v[0].n) : NULL;
 }
 
+/* Memberships that people's own entries tell. */
+struct membership { const char *group, *person; };
+struct memberships { struct membership *v; size_t n, room; };
+
+struct reading {
+	const struct conf *conf;
+	struct people *people;
+	struct memberships by_attribute;       /* group: its name               */
+	struct memberships primary;            /* group: its SID, in hex        */
+};
+enum { P_LOGIN, P_NAME, P_SID, P_PRIMARY, P_GROUPS };
+enum { G_NAME, G_SID, G_MEMBERS };
+
+static void membership_add(struct memberships *m, const char *group, const char *person)
+{
+	if (group == NULL)
+		return;
+	if (m->n == m->room) {
+		m->room = 2 * m->room + 64;
+		m->v = mk_realloc(m->v, m->room * sizeof *m->v);
+	}
+	m->v[m->n++] = (struct membership){ group, person };
+}
+
+static int by_group(const void *pa, const void *pb)
+{
+	const struct membership *a = pa, *b = pb;
+	int r = strcasecmp(a->group, b->group);
+
+	return r != 0 ? r : strcmp(a->group, b->group);
+}
+
+static void memberships_sort(struct memberships *m)
+{
+	if (m->n != 0)
+		qsort(m->v, m->n, sizeof *m->v, by_group);
+}
+
+/* The members of a group in sorted memberships, with room for so many more. */
+static struct people_member *members_of(struct mk_arena *a, const struct memberships *m, const char *group,
+	uint32_t more, uint32_t *n_out)
+{
+	struct people_member *members;
+	size_t low = 0;
+	uint32_t n = 0;
+
+	for (size_t high = m->n; low < high; ) {
+		size_t middle = low + (high - low) / 2;
+		if (strcasecmp(m->v[middle].group, group) < 0)
+			low = middle + 1;
+		else
+			high = middle;
+	}
+	while (low + n < m->n && strcasecmp(m->v[low + n].group, group) == 0)
+		n++;
+	members = mk_arena_alloc(a, ((size_t)n + more + 1) * sizeof *members);
+	for (uint32_t k = 0; k < n; k++)
+		members[k] = (struct people_member){ m->v[low + k].person, true };
+	*n_out = n;
+	return members;
+}
+
+static const char *hex_of(struct mk_arena *a, struct mk_str bytes)
+{
+	char *text = mk_arena_alloc(a, 2 * bytes.n + 1);
+
+	mk_hex_encode(text, bytes.p, bytes.n);
+	return text;
+}
+
+static void note_groups(struct reading *r, const struct dir_values *v, const char *id)
+{
+	struct mk_arena *a = people_arena(r->people);
+	struct mk_str sid = dir_primary_group(a, &v[P_SID], &v[P_PRIMARY]);
+
+	/* Domain Users would make everybody a contact of everybody, so the operator has to choose it. */
+	if (sid.n != 0 && (!mk_streq(r->conf->group_filter, ALL_GROUPS) ||
+	    strtoul(v[P_PRIMARY].v[0].p, NULL, 10) >= FIRST_OWN_GROUP))
+		membership_add(&r->primary, hex_of(a, sid), id);
+	for (unsigned k = 0; !is_empty(r->conf->group_attribute) && k < v[P_GROUPS].n; k++)
+		membership_add(&r->by_attribute, first(a, &(struct dir_values){ &v[P_GROUPS].v[k], 1 }), id);
+}
+
+static void add_attribute_groups(struct reading *r)
+{
+	struct mk_arena *a = people_arena(r->people);
+	uint32_t n = 0;
+
+	memberships_sort(&r->by_attribute);
+	for (size_t k = 0; k < r->by_attribute.n; k += n) {
+		const char *name = r->by_attribute.v[k].group;
+		const struct people_member *members = members_of(a, &r->by_attribute, name, 0, &n);
+
+		/* No DN begins with '='. */
+		people_group(r->people, mk_arena_printf(a, "=%s", name), name, members, n);
+	}
+}
+
 static void on_person(void *arg, const struct dir_entry *e)
 {
-	struct people *p = arg;
+	struct reading *r = arg;
+	struct people *p = r->people;
 	struct mk_arena *a = people_arena(p);
-	const char *id = id_of(a, e->dn);
+	const char *id = id_of(a, e->dn), *filter = r->conf->user_filter != NULL ? r->conf->user_filter : "";
 
-	for (unsigned k = 0; id != NULL && k < e->values[0].n; k++) {
-		const char *local = local_of(a, e->values[0].v[k]);
+	for (unsigned k = 0; id != NULL && k < e->values[P_LOGIN].n; k++) {
+		const char *local = local_of(a,
+			tmpl_user_in(filter, r->conf->user_attribute, MK_STR_NONE, e->values[P_LOGIN].v[k]));
 		if (local == NULL)
 			continue;
-		people_add(p, id, local, first(a, &e->values[1]));
+		people_add(p, id, local, first(a, &e->values[P_NAME]));
+		note_groups(r, e->values, id);
 		return;
 	}
 }
 
-struct groups { struct people *people; uint32_t members; };    /* attributes    */
-
 static void on_group(void *arg, const struct dir_entry *e)
 {
-	const struct groups *g = arg;
-	struct people *p = g->people;
+	const struct reading *r = arg;
+	struct people *p = r->people;
 	struct mk_arena *a = people_arena(p);
-	const char *id = id_of(a, e->dn), *name = first(a, &e->values[0]);
+	const char *id = id_of(a, e->dn), *name = first(a, &e->values[G_NAME]);
+	const char *sid = e->values[G_SID].n != 0 ? hex_of(a, e->values[G_SID].v[0]) : "";
 	struct people_member *members;
 	uint32_t n = 0, room = 0;
 
-	for (unsigned k = 1; k <= g->members; k++)
+	for (unsigned k = G_MEMBERS; k < G_MEMBERS + r->conf->members.n; k++)
 		room += e->values[k].n;
-	members = mk_arena_alloc(a, (room + 1) * sizeof *members);
-	for (unsigned k = 1; k <= g->members; k++)
+	members = members_of(a, &r->primary, sid, room, &n);
+	for (unsigned k = G_MEMBERS; k < G_MEMBERS + r->conf->members.n; k++)
 		for (unsigned m = 0; m < e->values[k].n; m++) {
 			struct mk_str text = e->values[k].v[m];
 			const char *dn = id_of(a, text.p);
@@ -182,24 +294,29 @@ struct people *read_people(struct mk_inst *i, struct dir *d, struct mk_arena *a)
 	const struct conf *c = mk_inst_conf(i);
 	const struct dir_conf of_dir = dir_of(c);
 	const struct tmpl_values none = { MK_STR_NONE, MK_STR_NONE, MK_STR_NONE };
-	const char *of_user[] = { c->user_attribute, c->user_name, NULL }, *of_group[MEMBERS_MAX + 2] = { 0 };
+	const char *of_user[] = { c->user_attribute, c->user_name, "objectSid", "primaryGroupID",
+		is_empty(c->group_attribute) ? NULL : c->group_attribute, NULL };
+	const char *of_group[G_MEMBERS + MEMBERS_MAX + 1] = { c->group_name, "objectSid" };
 	struct dir_search users = { .base = c->base, .scope = LDAP_SCOPE_SUBTREE, .attrs = of_user,
 		.limit = 1, .filter = user_filter(a, c) };
 	struct dir_search groups = { .base = is_empty(c->group_base) ? c->base : c->group_base,
 		.scope = LDAP_SCOPE_SUBTREE, .attrs = of_group, .limit = 1,
 		.filter = tmpl_filter(a, c->group_filter, &none) };
 	struct people *p = people_new();
-	struct groups to = { p, c->members.n };
+	struct reading r = { .conf = c, .people = p };
 	struct dir_call call;
 	enum dir_answer answer;
 
-	of_group[0] = c->group_name;
 	for (uint32_t k = 0; k < c->members.n; k++)
-		of_group[k + 1] = c->members.v[k];
+		of_group[G_MEMBERS + k] = c->members.v[k];
 	dir_begin(&call, d, &of_dir, a);
-	answer = dir_walk(&call, &users, on_person, p);
-	if (answer == DIR_OK)
-		answer = dir_walk(&call, &groups, on_group, &to);
+	answer = dir_walk(&call, &users, on_person, &r);
+	memberships_sort(&r.primary);
+	if (answer == DIR_OK && !is_empty(c->group_filter))
+		answer = dir_walk(&call, &groups, on_group, &r);
+	add_attribute_groups(&r);
+	mk_free(r.primary.v);
+	mk_free(r.by_attribute.v);
 	if (answer != DIR_OK) {
 		people_unref(&p);
 		return NULL;

@@ -12,7 +12,7 @@ struct conf {
 	bool starttls, verify;
 	const char *ca_file, *bind_dn, *bind_password;
 	const char *base, *user_filter, *user_attribute, *user_name;
-	const char *group_base, *group_filter, *group_name;
+	const char *group_base, *group_filter, *group_name, *group_attribute;
 	struct mk_conf_list members;
 	int sees;
 	int64_t max_members, refresh, timeout;

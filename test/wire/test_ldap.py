@@ -805,3 +805,13 @@ def test_settings_that_can_not_work_are_told(directory, make_server, changes, li
     with pytest.raises(AssertionError) as e:
         s.start()
     assert line in str(e.value)
+
+
+@pytest.mark.parametrize("url", ["url", "url_tls"])
+def test_an_untrusted_certificate_is_named_as_the_reason(directory, serve, attempt, url):
+    d = directory()
+    settings = d.settings(servers=[getattr(d, url)])
+    del settings["ca_file"]
+    s = serve(settings)
+    assert attempt(s, ALICE) == "temporary-auth-failure"
+    s.wait_log("certificate may be untrusted")

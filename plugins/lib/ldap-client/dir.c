@@ -11,6 +11,7 @@
 #include <poll.h>
 #include <pthread.h>
 #include <stdlib.h>
+#include <strings.h>
 
 #include <meerkat/auth.h>
 #include <meerkat/backoff.h>
@@ -18,6 +19,8 @@
 
 #define IDLE_USEC   INT64_C(60000000)      /* then a connection is closed       */
 #define PAGE        500                    /* entries                           */
+#define RANGE       ";range="
+#define VALUES_MAX  1000000                /* of an attribute that comes in ranges */
 /* How long a server that failed is left alone: doubled with each failure. */
 #define AVOID_FIRST_MS 1000
 #define AVOID_MAX_MS   10000
@@ -34,6 +37,8 @@ struct conn {
 	enum kind kind;
 	bool is_fresh;                 /* of this call                          */
 	bool is_late;                  /* the server let until pass             */
+	bool has_received;             /* any bytes, even of a TLS handshake    */
+	bool has_sent_request;
 };
 enum say { SAY_REFERRAL, SAY_BASE, SAY_REFUSED, SAY_COUNT };
 
@@ -97,6 +102,7 @@ static ber_slen_t wait_read(Sockbuf_IO_Desc *d, void *to, ber_len_t n)
 	do
 		done = wait_for(d, POLLIN) ? LBER_SBIOD_READ_NEXT(d, to, n) : -1;
 	while (is_not_ready(done));
+	((struct conn *)d->sbiod_pvt)->has_received |= done > 0;
 	return done;
 }
 static ber_slen_t wait_write(Sockbuf_IO_Desc *d, void *from, ber_len_t n)
@@ -124,6 +130,7 @@ static ber_slen_t wipe_write(Sockbuf_IO_Desc *d, void *from, ber_len_t n)
 {
 	ber_slen_t done = LBER_SBIOD_WRITE_NEXT(d, from, n);
 
+	((struct conn *)d->sbiod_pvt)->has_sent_request = true;
 	if (done > 0)
 		explicit_bzero(from, (size_t)done);
 	return done;
@@ -136,7 +143,7 @@ static bool add_layers(struct conn *x)
 
 	return ldap_get_option(x->ld, LDAP_OPT_SOCKBUF, &sb) == LDAP_OPT_SUCCESS && sb != NULL &&
 		ber_sockbuf_add_io(sb, &waiting, LEVEL_WAITING, x) == 0 &&
-		ber_sockbuf_add_io(sb, &wiping, LBER_SBIOD_LEVEL_APPLICATION, NULL) == 0;
+		ber_sockbuf_add_io(sb, &wiping, LBER_SBIOD_LEVEL_APPLICATION, x) == 0;
 }
 
 /* ---- the directory ------------------------------------------------------------------ */
@@ -224,6 +231,7 @@ void dir_begin(struct dir_call *c, struct dir *d, const struct dir_conf *conf,
 	c->until = mk_now_usec() + 2000 * conf->timeout;
 	c->server = -1;
 	c->fault = NULL;
+	c->is_cancelled = false;
 	pthread_mutex_lock(&d->lock);
 	if (d->key != c->key) {        /* other servers, from now on            */
 		d->key = c->key;
@@ -311,6 +319,10 @@ static const char *reason(struct dir_call *c, int rc)
 
 	if (c->conn->is_late)
 		return "it accepted the connection, but stays silent";
+	/* With ldaps://, the library reports a failed handshake as a server that it can't contact. */
+	if (c->conn->has_received && (rc == LDAP_CONNECT_ERROR || !c->conn->has_sent_request))
+		return "TLS fails; its certificate may be untrusted, expired or for another name "
+			"(ca_file names a private CA)";
 	ldap_get_option(ld, LDAP_OPT_DIAGNOSTIC_MESSAGE, &more);
 	text = more != NULL && *more != '\0'
 		? mk_arena_printf(c->arena, "%s (%s)", ldap_err2string(rc), more)
@@ -405,9 +417,7 @@ static struct conn *conn_open(struct dir_call *c, int server, enum kind kind)
 		goto fail;
 	if (uses_tls(conf, url) && strncmp(url, "ldap://", 7) == 0) {
 		rc = ldap_start_tls_s(x->ld, NULL, NULL);
-		if (rc == LDAP_CONNECT_ERROR && !x->is_late)
-			c->fault = "TLS fails; its certificate may be untrusted, expired or for another name";
-		else if (rc == LDAP_PROTOCOL_ERROR)
+		if (rc == LDAP_PROTOCOL_ERROR)
 			c->fault = "it does not offer StartTLS";
 		why = rc != LDAP_SUCCESS ? reason(c, rc) : why;
 	}
@@ -552,29 +562,6 @@ static struct mk_str copied(struct mk_arena *a, const struct berval *b)
 	return (struct mk_str){ mk_arena_strndup(a, b->bv_val, b->bv_len), b->bv_len };
 }
 
-static void entry_read(struct mk_arena *a, LDAP *ld, LDAPMessage *m, const char *const *attrs,
-	struct dir_entry *out)
-{
-	unsigned n = 0;
-	char *dn = ldap_get_dn(ld, m);
-
-	out->dn = mk_arena_strdup(a, dn != NULL ? dn : "");
-	ldap_memfree(dn);
-	while (attrs[n] != NULL)
-		n++;
-	out->values = mk_arena_alloc(a, (n + 1) * sizeof *out->values);
-	for (unsigned i = 0; i < n; i++) {
-		struct berval **v = ldap_get_values_len(ld, m, attrs[i]);
-		struct dir_values *to = &out->values[i];
-		if (v == NULL)
-			continue;
-		to->v = mk_arena_alloc(a, ((size_t)ldap_count_values_len(v) + 1) * sizeof *to->v);
-		for (; v[to->n] != NULL; to->n++)
-			to->v[to->n] = copied(a, v[to->n]);
-		ldap_value_free_len(v);
-	}
-}
-
 static int search_once(struct dir_call *c, LDAP *ld, const struct dir_search *s,
 	LDAPControl *control, int limit, LDAPMessage **result)
 {
@@ -585,6 +572,96 @@ static int search_once(struct dir_call *c, LDAP *ld, const struct dir_search *s,
 	count(c->dir, DIR_M_SEARCHES);
 	return ldap_search_ext_s(ld, s->base, s->scope, s->filter, attrs, 0,
 		control != NULL ? controls : NULL, NULL, NULL, limit, result);
+}
+
+/* Appends the values of an attribute. *room is the capacity of to->v. */
+static void values_add(struct mk_arena *a, LDAP *ld, LDAPMessage *m, const char *attr, struct dir_values *to,
+	size_t *room)
+{
+	struct berval **v = ldap_get_values_len(ld, m, attr);
+
+	if (v == NULL)
+		return;
+	size_t needed = to->n + (size_t)ldap_count_values_len(v) + 1;
+	if (needed > *room) {
+		*room = needed + to->n;
+		struct mk_str *more = mk_arena_alloc(a, *room * sizeof *more);
+		to->v = to->n != 0 ? memcpy(more, to->v, to->n * sizeof *more) : more;
+	}
+	for (size_t k = 0; v[k] != NULL; k++)
+		to->v[to->n++] = copied(a, v[k]);
+	ldap_value_free_len(v);
+}
+
+/* The name under which m has a range of attr, such as "member;range=0-1499"; or NULL. attr NULL: of any. */
+static const char *range_of(struct mk_arena *a, LDAP *ld, LDAPMessage *m, const char *attr)
+{
+	BerElement *at = NULL;
+	const char *found = NULL;
+
+	for (char *z = ldap_first_attribute(ld, m, &at); z != NULL; z = ldap_next_attribute(ld, m, at)) {
+		size_t n = strcspn(z, ";");
+		if (strncasecmp(z + n, RANGE, strlen(RANGE)) == 0 &&
+		    (attr == NULL || (strcspn(attr, ";") == n && strncasecmp(attr, z, n) == 0)))
+			found = mk_arena_strdup(a, z);
+		ldap_memfree(z);
+	}
+	ber_free(at, 0);
+	return found;
+}
+
+/* Active Directory sends 1,500 values at a time. Fetches those after `range`; the last one ends with '*'. */
+static int ranges_add(struct dir_call *c, struct mk_arena *a, const char *dn, const char *range,
+	struct dir_values *to, size_t *room)
+{
+	LDAP *ld = c->conn->ld;
+	int rc = LDAP_SUCCESS;
+
+	while (rc == LDAP_SUCCESS && range != NULL && strchr(range, '*') == NULL) {
+		unsigned had = to->n;
+		int n = (int)strcspn(range, ";");
+		const char *next = mk_arena_printf(a, "%.*s" RANGE "%u-*", n, range, had);
+		const char *attrs[] = { next, NULL };
+		const struct dir_search rest = { dn, "(objectClass=*)", LDAP_SCOPE_BASE, attrs, 1 };
+		LDAPMessage *result = NULL, *m;
+
+		rc = time_left(c) ? search_once(c, ld, &rest, NULL, 0, &result) : LDAP_TIMEOUT;
+		m = rc == LDAP_SUCCESS ? ldap_first_entry(ld, result) : NULL;
+		range = m != NULL ? range_of(a, ld, m, next) : NULL;
+		if (range != NULL)
+			values_add(a, ld, m, range, to, room);
+		ldap_msgfree(result);
+		if (to->n == had)
+			break;
+		if (to->n > VALUES_MAX)
+			rc = LDAP_RESULTS_TOO_LARGE;
+	}
+	/* An entry that has just been removed must not look like a missing base. */
+	return rc == LDAP_SUCCESS || is_gone(rc) ? rc : LDAP_OTHER;
+}
+
+static int entry_read(struct dir_call *c, struct mk_arena *a, LDAPMessage *m, const char *const *attrs,
+	struct dir_entry *out)
+{
+	LDAP *ld = c->conn->ld;
+	bool has_ranges = range_of(a, ld, m, NULL) != NULL;
+	char *dn = ldap_get_dn(ld, m);
+	int rc = LDAP_SUCCESS;
+	unsigned n = 0;
+
+	out->dn = mk_arena_strdup(a, dn != NULL ? dn : "");
+	ldap_memfree(dn);
+	while (attrs[n] != NULL)
+		n++;
+	out->values = mk_arena_alloc(a, (n + 1) * sizeof *out->values);
+	for (unsigned i = 0; i < n && rc == LDAP_SUCCESS; i++) {
+		const char *range = has_ranges ? range_of(a, ld, m, attrs[i]) : NULL;
+		size_t room = 0;
+
+		values_add(a, ld, m, range != NULL ? range : attrs[i], &out->values[i], &room);
+		rc = ranges_add(c, a, out->dn, range, &out->values[i], &room);
+	}
+	return rc;
 }
 
 struct searching { const struct dir_search *s; struct dir_entry *entries; unsigned n; };
@@ -600,8 +677,12 @@ static int search(struct dir_call *c, LDAP *ld, void *arg)
 	q->n = 0;
 	for (LDAPMessage *m = result != NULL ? ldap_first_entry(ld, result) : NULL;
 	     m != NULL && q->n <= limit; m = ldap_next_entry(ld, m)) {
-		if (q->n < limit)
-			entry_read(c->arena, ld, m, q->s->attrs, &q->entries[q->n]);
+		int failure = q->n < limit ? entry_read(c, c->arena, m, q->s->attrs, &q->entries[q->n])
+		                           : LDAP_SUCCESS;
+		if (failure != LDAP_SUCCESS) {
+			rc = failure;
+			break;
+		}
 		q->n++;
 	}
 	ldap_msgfree(result);
@@ -684,9 +765,12 @@ static int walk(struct dir_call *c, LDAP *ld, void *arg)
 			rc = search_once(c, ld, q->s, &page, 0, &result);
 		ber_memfree(page.ldctl_value.bv_val);
 		for (LDAPMessage *m = result != NULL ? ldap_first_entry(ld, result) : NULL;
-		     m != NULL; m = ldap_next_entry(ld, m)) {
+		     m != NULL && rc == LDAP_SUCCESS && !c->is_cancelled; m = ldap_next_entry(ld, m)) {
 			struct dir_entry e;
-			entry_read(of_page, ld, m, q->s->attrs, &e);
+			c->until = mk_now_usec() + 2000 * c->conf->timeout;
+			rc = entry_read(c, of_page, m, q->s->attrs, &e);
+			if (rc != LDAP_SUCCESS)
+				break;
 			q->each(q->arg, &e);
 			has_begun = true;
 		}
@@ -694,7 +778,7 @@ static int walk(struct dir_call *c, LDAP *ld, void *arg)
 		if (rc == LDAP_SUCCESS && result != NULL)
 			page_end(ld, result, &cookie);
 		ldap_msgfree(result);
-	} while (rc == LDAP_SUCCESS && cookie.bv_len != 0);
+	} while (rc == LDAP_SUCCESS && cookie.bv_len != 0 && !c->is_cancelled);
 	ber_memfree(cookie.bv_val);
 	/* Not to be begun anew: the caller has some of them already. */
 	return has_begun && is_gone(rc) ? LDAP_OTHER : rc;
@@ -706,11 +790,26 @@ enum dir_answer dir_walk(struct dir_call *c, const struct dir_search *s,
 	struct walking q = { s, each, arg };
 	int rc;
 
-	if (!ask(c, SERVICE, walk, &q, &rc))
+	if (!ask(c, SERVICE, walk, &q, &rc) || c->is_cancelled)
 		return DIR_AWAY;
 	/* The whole, or nothing. */
 	return rc == LDAP_SIZELIMIT_EXCEEDED ? refused(c, rc, "a list of all entries")
 	                                     : search_answer(c, s, rc);
+}
+
+/* A SID ends with the number of its owner within the domain, in four bytes, the lowest first. */
+struct mk_str dir_primary_group(struct mk_arena *a, const struct dir_values *sid,
+	const struct dir_values *group_id)
+{
+	if (sid->n != 1 || group_id->n != 1 || sid->v[0].n < 12)
+		return MK_STR_NONE;
+	unsigned long number = strtoul(group_id->v[0].p, NULL, 10);
+	size_t n = sid->v[0].n;
+	char *group = memcpy(mk_arena_alloc(a, n + 1), sid->v[0].p, n);
+
+	for (unsigned k = 0; k < 4; k++)
+		group[n - 4 + k] = (char)(number >> 8 * k);
+	return (struct mk_str){ group, n };
 }
 
 /* ---- passwords ------------------------------------------------------------------------------- */

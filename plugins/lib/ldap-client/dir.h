@@ -38,8 +38,8 @@ struct dir_conf {
 		"those of the system."),                                   \
 	MK_CONF_B(S, verify, "yes",                                        \
 		"Whether a server's certificate must be valid for the host in its address."), \
-	MK_CONF_STR(S, bind_dn, NULL, "DN that Meerkat logs in as to search. Not set: it searches " \
-		"anonymously."),                                           \
+	MK_CONF_STR(S, bind_dn, NULL, "DN that Meerkat logs in as to search; for Active Directory " \
+		"also name@domain or DOMAIN\\name. Not set: it searches anonymously."), \
 	MK_CONF_FIELD(S, bind_password, const char *, MK_CONF_SECRET, MK_CONF_RELOAD, \
 		NULL, NULL, "Password of bind_dn.")
 
@@ -47,6 +47,8 @@ struct dir_conf {
 bool dir_conf_check(const struct mk_conf_view *v, struct mk_diag *d, const struct dir_conf *c);
 /* Whether text is a DN of at least so many parts. */
 bool dir_is_dn(const char *text, unsigned parts);
+/* Whether text is name@domain or DOMAIN\name, which Active Directory takes for a bind. */
+bool dir_is_logon_name(const char *text);
 
 enum dir_answer {
 	DIR_OK = 0,
@@ -73,13 +75,14 @@ struct dir_call {
 	int server;                    /* the last that answered, or -1         */
 	struct conn *conn;             /* that is asked now                     */
 	const char *fault;             /* the first one, for dir_health; or NULL */
+	bool is_cancelled;             /* set during dir_walk: it ends with DIR_AWAY */
 };
 /* The deadline is twice conf->timeout from now. */
 void dir_begin(struct dir_call *c, struct dir *d, const struct dir_conf *conf,
 	struct mk_arena *arena);
 
 /* An entry: its DN, and values of the attributes that were asked for, in their
- * order; arena memory. */
+ * order; arena memory. Values that the server sends in ranges are complete. */
 struct dir_values { struct mk_str *v; unsigned n; };
 struct dir_entry { const char *dn; struct dir_values *values; };
 
@@ -100,6 +103,11 @@ enum dir_answer dir_walk(struct dir_call *c, const struct dir_search *s,
 /* Whether password is dn's. An empty one, or an empty DN, is DIR_NO before anything
  * is sent: a directory takes that for an anonymous bind (RFC 4513 5.1.2). */
 enum dir_answer dir_check(struct dir_call *c, const char *dn, struct mk_str password);
+
+/* The objectSid of a person's primary group, which Active Directory lists neither in member nor in memberOf,
+ * from her objectSid and primaryGroupID. Empty if she has none. */
+struct mk_str dir_primary_group(struct mk_arena *a, const struct dir_values *sid,
+	const struct dir_values *group_id);
 
 /* For mk_checks.services: tries each server on a new connection. users must find an entry; with NULL, it is
  * enough that the server answers. */

@@ -3,6 +3,10 @@
  */
 #include "name.h"
 
+#include <strings.h>
+
+#include "template.h"
+
 /* XEP-0106 4.1: what a localpart can't hold, and the sign that escapes. */
 static const char escaped_chars[] = " \"&'/:<>@\\";
 static const char digits[] = "0123456789abcdef";
@@ -87,4 +91,29 @@ unsigned name_spellings(struct mk_arena *a, struct mk_str name, struct mk_str ou
 
 	spell(&s, name, 0);
 	return s.n;
+}
+
+void name_attributes(struct mk_arena *a, const char *filter, const char *user_attribute,
+	const char *out[NAME_ATTRIBUTES])
+{
+	const char *compared = tmpl_user_attribute(a, filter);
+
+	if (compared == NULL || *compared == '\0')
+		compared = "uid";
+	out[0] = user_attribute != NULL && *user_attribute != '\0' ? user_attribute : compared;
+	/* With "uid" last, a filter on what no entry shows, such as anr, still finds names. */
+	out[1] = strcasecmp(out[0], compared) != 0 ? compared : "uid";
+}
+
+struct dir_values names_of_entry(struct mk_arena *a, const char *filter, struct mk_str domain,
+	const char *const attrs[NAME_ATTRIBUTES], const struct dir_values values[NAME_ATTRIBUTES])
+{
+	unsigned from = values[0].n != 0 ? 0 : 1;
+	struct dir_values names = { mk_arena_alloc(a, (values[from].n + 1) * sizeof *names.v), 0 };
+
+	for (unsigned k = 0; k < values[from].n; k++) {
+		names.v[names.n] = tmpl_user_in(filter, attrs[from], domain, values[from].v[k]);
+		names.n += names.v[names.n].n != 0;
+	}
+	return names;
 }

@@ -24,6 +24,14 @@ bool dir_is_dn(const char *text, unsigned parts)
 	return n >= parts;
 }
 
+bool dir_is_logon_name(const char *text)
+{
+	const char *sign = strpbrk(text, "@\\");
+
+	return sign != NULL && sign != text && sign[1] != '\0' && strpbrk(sign + 1, "@\\") == NULL &&
+		strpbrk(text, "=,()*") == NULL;
+}
+
 static bool server_ok(const struct mk_conf_view *v, struct mk_diag *d, const char *url)
 {
 	LDAPURLDesc *u = NULL;
@@ -55,8 +63,8 @@ bool dir_conf_check(const struct mk_conf_view *v, struct mk_diag *d, const struc
 		mk_conf_refuse(v, d, "servers", "from 1 to %d are possible", DIR_SERVERS_MAX);
 	for (uint32_t i = 0; i < c->servers.n; i++)
 		ok &= server_ok(v, d, c->servers.v[i]);
-	if (!is_empty(c->bind_dn) && !dir_is_dn(c->bind_dn, 1)) {
-		mk_conf_refuse(v, d, "bind_dn", "'%.100s' is no DN", c->bind_dn);
+	if (!is_empty(c->bind_dn) && !dir_is_dn(c->bind_dn, 1) && !dir_is_logon_name(c->bind_dn)) {
+		mk_conf_refuse(v, d, "bind_dn", "'%.100s' is no DN, name@domain or DOMAIN\\name", c->bind_dn);
 		ok = false;
 	}
 	if (is_empty(c->bind_dn) != is_empty(c->bind_password)) {

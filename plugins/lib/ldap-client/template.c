@@ -4,6 +4,8 @@
 #include "template.h"
 
 #include <ldap.h>
+#include <stdlib.h>
+#include <strings.h>
 
 #define DEPTH_MAX 32
 
@@ -235,4 +237,96 @@ char *tmpl_filter(struct mk_arena *a, const char *text, const struct tmpl_values
 char *tmpl_dn(struct mk_arena *a, const char *text, const struct tmpl_values *v)
 {
 	return fill(a, text, v, is_plain_in_dn);
+}
+
+static bool is_plain_in_text(unsigned char c) { return c != 0; }
+
+char *tmpl_text(struct mk_arena *a, const char *text, const struct tmpl_values *v)
+{
+	return fill(a, text, v, is_plain_in_text);
+}
+
+/* ---- from a value back to the user -------------------------------------------------- */
+
+/* Of an item (attribute=before%uafter). */
+struct user_item { struct mk_str attribute; const char *before, *after; };
+
+/* Finds the next one from *at on. */
+static bool user_item_next(const char **at, struct user_item *out)
+{
+	for (const char *p = *at; (p = strchr(p, '(')) != NULL; ) {
+		p++;
+		out->attribute = (struct mk_str){ p, strcspn(p, ":~<>=()") };
+		p += strcspn(p, "=()");
+		if (*p != '=')
+			continue;
+		for (out->before = ++p; *p != ')'; p++)
+			if (*p == '%' && *++p == 'u') {
+				*at = out->after = p + 1;
+				return true;
+			}
+	}
+	return false;
+}
+
+/* How many bytes of text a pattern matches, up to its %u or its end; -1: it does not match. A '*' takes
+ * the rest. */
+static ptrdiff_t matched(const char *p, struct mk_str domain, const char *text, size_t n)
+{
+	size_t at = 0;
+
+	for (; *p != ')' && strncmp(p, "%u", 2) != 0; p++) {
+		char c = *p;
+		struct mk_str part = { &c, 1 };
+
+		if (*p == '*')
+			return (ptrdiff_t)n;
+		if (*p == '\\') {
+			c = (char)strtol((const char[]){ p[1], p[2], '\0' }, NULL, 16);
+			p += 2;
+		} else if (*p == '%' && *++p == 'd') {
+			part = domain;
+		}
+		if (n - at < part.n || strncasecmp(text + at, part.p, part.n) != 0)
+			return -1;
+		at += part.n;
+	}
+	return (ptrdiff_t)at;
+}
+
+const char *tmpl_user_attribute(struct mk_arena *a, const char *filter)
+{
+	struct user_item item;
+
+	return user_item_next(&filter, &item) ? mk_arena_strndup(a, item.attribute.p, item.attribute.n)
+	                                      : NULL;
+}
+
+struct mk_str tmpl_user_in(const char *filter, const char *attribute, struct mk_str domain,
+	struct mk_str value)
+{
+	struct mk_str user = MK_STR_NONE;
+	struct user_item item;
+	bool is_compared = false;
+
+	while (user_item_next(&filter, &item)) {
+		/* Beside a wildcard, a name has no certain beginning or end. */
+		if (item.attribute.n != strlen(attribute) ||
+		    strncasecmp(item.attribute.p, attribute, item.attribute.n) != 0 ||
+		    memchr(item.before, '*', (size_t)(item.after - item.before) + 1) != NULL)
+			continue;
+		is_compared = true;
+		ptrdiff_t from = matched(item.before, domain, value.p, value.n);
+		if (from < 0)
+			continue;
+		/* (attribute=%u) admits the whole value, whatever other items say. */
+		if (from == 0 && *item.after == ')')
+			return value;
+		for (size_t to = (size_t)from + 1; user.n == 0 && to <= value.n; to++) {
+			size_t left = value.n - to;
+			if (matched(item.after, domain, value.p + to, left) == (ptrdiff_t)left)
+				user = (struct mk_str){ value.p + from, to - (size_t)from };
+		}
+	}
+	return is_compared ? user : value;
 }

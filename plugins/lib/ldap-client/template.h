@@ -24,5 +24,17 @@ bool tmpl_has(const char *text, char placeholder);
  * and RFC 4514 2.4. */
 char *tmpl_filter(struct mk_arena *a, const char *text, const struct tmpl_values *v);
 char *tmpl_dn(struct mk_arena *a, const char *text, const struct tmpl_values *v);
+/* For a name that is no DN: nothing is escaped. */
+char *tmpl_text(struct mk_arena *a, const char *text, const struct tmpl_values *v);
+
+/* The first attribute that a filter compares with %u, or NULL. */
+const char *tmpl_user_attribute(struct mk_arena *a, const char *filter);
+/*
+ * The part of an attribute's value for which %u stands: "anna" of "anna@example.org", if the filter has
+ * (userPrincipalName=%u@%d). Empty if the value does not fit; all of it if the filter does not compare this
+ * attribute with %u.
+ */
+struct mk_str tmpl_user_in(const char *filter, const char *attribute, struct mk_str domain,
+	struct mk_str value);
 
 #endif
