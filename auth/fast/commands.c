@@ -91,7 +91,8 @@ static int run_revoke(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 }
 
 static const struct mk_command list = { .size = sizeof list, .name = "fast list",
-	.rest = "GET /accounts/{user}/clients", .who = MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT,
+	.rest = "GET /accounts/{user}/clients",
+	.who = MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT | MK_CMD_FOR_LIMITED,
 	.doc = "Lists the clients of an account that log in by a token.", .args = list_args,
 	.run = run_list, .result = "[client, software, device, mechanism, used, expires, credential]" };
 static const struct mk_command revoke = { .size = sizeof revoke, .name = "fast revoke",

@@ -183,10 +183,23 @@ static const char *refusal_by_kind(const struct mk_command *c, const json_t *arg
 		: "only administrators may do that";
 }
 
+/* Pages ask for the password after MK_CMD_NOT_FOR_LIMITED, so that is said only where it would help. */
+static const char *refusal_of_limited(const struct mk_command *c, const json_t *args,
+	const struct mk_cmd_asker *asker)
+{
+	const struct mk_cmd_asker owner = { .size = sizeof owner, .account = asker->account };
+	const char *why = refusal_by_kind(c, args, &owner);
+
+	if (why != NULL || (asker->account != NULL && (mk_cmd_who(c) & MK_CMD_FOR_LIMITED)))
+		return why;
+	return MK_CMD_NOT_FOR_LIMITED;
+}
+
 const char *mk_cmd_refusal(const struct mk_command *c, const json_t *args,
 	const struct mk_cmd_asker *asker)
 {
-	const char *why = refusal_by_kind(c, args, asker);
+	const char *why = mk_streq(asker->commands, MK_CMD_LIMITED) ? refusal_of_limited(c, args, asker)
+		: refusal_by_kind(c, args, asker);
 
 	return why != NULL ? why : refusal_by_account(c, args, asker);
 }

@@ -1,6 +1,6 @@
 account_page_files = index.html account.js app.js devices.js usage.js texts/en.js texts/de.js
 plugin_PROGRAMS += modules/account-page.so
-modules_account_page_so_SOURCES = plugins/account-page/account-page.c $(web_page_sources)
+modules_account_page_so_SOURCES = plugins/account-page/account-page.c $(web_page_sources) $(shared_login_sources)
 nodist_modules_account_page_so_SOURCES = plugins/account-page/page.c
 modules_account_page_so_CPPFLAGS = $(PLUGIN_CPPFLAGS) $(web_page_cppflags)
 modules_account_page_so_CFLAGS = $(PLUGIN_CFLAGS)

@@ -3,6 +3,7 @@
  *
  * The page in page/ runs commands through http-api, as the user who logs in.
  */
+#include "../lib/web-page/shared-login.h"
 #include "../lib/web-page/web-page.h"
 
 #include <meerkat/check.h>
@@ -43,11 +44,12 @@ static const struct mk_http_page_text page_texts[] = {
 	{ "fr", "Votre compte", "Mot de passe, appareils et données" },
 	{ 0 }
 };
-static const struct mk_http_page page = { .size = sizeof page, .order = 50, .texts = page_texts };
+static const struct mk_http_page page = { .size = sizeof page, .order = PAGE_ORDER_ACCOUNT, .texts = page_texts };
 
 static int start(struct mk_inst *i)
 {
-	static const struct mk_http_route route[] = { WEB_PAGE_ROUTES("account", "/account", &page) };
+	static const struct mk_http_route route[] = { WEB_PAGE_ROUTES("account", "/account", &page),
+		SHARED_LOGIN_ROUTES("account", "/account/session") };
 	static const struct mk_http_routes routes = MK_HTTP_ROUTES(route);
 	static const struct mk_self_service_svc self_service = { sizeof self_service, refusal };
 	int r = mk_service_offer(i, MK_SELF_SERVICE, 1, &self_service);

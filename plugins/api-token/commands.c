@@ -268,7 +268,7 @@ static const struct mk_command create = { .size = sizeof create, .name = "api-to
 static const struct mk_command list = { .size = sizeof list, .name = "api-token list",
 	.doc = "Lists the tokens that are valid, and when they were used last.", .args = list_args,
 	.run = run_list, .place = MK_CMD_HERE, .rest = "GET /tokens",
-	.who = MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT,
+	.who = MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT | MK_CMD_FOR_LIMITED,
 	.result = "[id, name, domain, user, read_only:bool, commands, made, expires, used, maker]" };
 static const struct mk_command revoke = { .size = sizeof revoke, .name = "api-token revoke",
 	.doc = "Ends a token at once.", .args = revoke_args, .run = run_revoke, .place = MK_CMD_HERE,

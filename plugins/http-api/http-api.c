@@ -157,7 +157,8 @@ static void on_request(struct mk_inst *i, const struct mk_http *h, struct mk_htt
 
 #define ROUTES(who) {                                                          \
 	{ .methods = MK_HTTP_GET | MK_HTTP_POST | MK_HTTP_PUT | MK_HTTP_PATCH | MK_HTTP_DELETE, \
-	  .flags = MK_HTTP_PROBLEMS | MK_HTTP_WHOLE_BODY | MK_HTTP_SESSIONS, .name = "api", \
+	  .flags = MK_HTTP_PROBLEMS | MK_HTTP_WHOLE_BODY | MK_HTTP_SESSIONS | MK_HTTP_LIMITED_SESSIONS, \
+	  .name = "api", \
 	  .path = API_V1 "/", .auth = (who), .body_max = 1 << 20, .fn = on_rest, .stream = &api_stream }, \
 	{ .methods = MK_HTTP_POST | MK_HTTP_DELETE, \
 	  .flags = MK_HTTP_PROBLEMS | MK_HTTP_SESSIONS | MK_HTTP_SHORT_NAMES, \

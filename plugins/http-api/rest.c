@@ -388,7 +388,9 @@ static void on_told(struct mk_inst *i, const struct mk_cmd_told *told, void *dat
 	if (told == NULL) {
 		problem(&x->c, 503, "try-again", "the server is stopping");
 	} else if (told->code != NULL) {
-		problem(&x->c, api_status(told->code, told->error), told->code, told->error);
+		problem(&x->c, api_status(told->code, told->error),
+			mk_streq(told->error, MK_CMD_NOT_FOR_LIMITED) ? "password-needed" : told->code,
+			told->error);
 	} else if (api_has_rows(told)) {
 		answer_rows(i, x, told, next_of(x, told));
 	} else if (told->text != NULL || told->warning != NULL) {

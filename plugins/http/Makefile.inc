@@ -2,7 +2,7 @@ http_sources = $(totp_sources) plugins/http/conn.c plugins/http/forwarded.c plug
 	plugins/http/handler.c plugins/http/http.c plugins/http/http.h plugins/http/parse.c plugins/http/parse.h \
 	plugins/http/proxy.c plugins/http/ready.c plugins/http/request.c plugins/http/routes.c plugins/http/session.c \
 	plugins/http/admit.c plugins/http/recheck.c plugins/http/regions.c plugins/http/relay.c plugins/http/who.c \
-	plugins/http/home.c plugins/http/redirect.c
+	plugins/http/home.c plugins/http/redirect.c plugins/http/limited.c
 
 plugin_PROGRAMS += modules/http.so
 modules_http_so_SOURCES = $(http_sources) $(html_page_sources)

@@ -47,6 +47,8 @@ struct mk_http_req {
 	bool is_bearer, is_session, is_known, is_admin;
 	const char *admin_digest;      /* of the listener's credentials, if name is its administrator */
 	bool has_ended_session;
+	bool is_limited;               /* its session is                        */
+	bool is_recent;                /* its session still counts as the password itself */
 	bool lacks_code;               /* the password was right                */
 	bool lacks_account;            /* no source knows the user              */
 	bool is_domains;               /* the password was that of account's domain */
@@ -149,6 +151,8 @@ struct http_who {
 	struct mk_str secret;
 	const char *code;              /* the second factor, or NULL            */
 	bool needs_code;               /* if the account, or the domain, has one */
+	bool is_limited;               /* secret is a limited session's         */
+	bool is_user;                  /* it can't be the password of a domain  */
 	/* the result; as in struct mk_http_req */
 	enum mk_auth_answer known;
 	bool is_domains, lacks_code, lacks_account;
@@ -162,10 +166,31 @@ void http_check_here(struct mk_inst *i, struct mk_store *st, struct http_who *w)
 extern const struct mk_table *const http_tables[];
 int http_session_start(struct mk_inst *i);
 int http_session_open(struct mk_http_req *r, struct mk_store *st, const char **secret_out);
+int http_session_open_for(struct mk_http_req *r, struct mk_store *st, const struct mk_jid *account,
+	bool is_limited, const char **secret_out);
 int http_session_close(struct mk_http_req *r, struct mk_store *st);
-/* MK_AUTH_YES, _NO or _LATER. Sets *is_domains_out if a domain's password has opened it. */
-enum mk_auth_answer http_session_check(struct mk_inst *i, struct mk_store *st, const struct mk_http_req *r,
+/* MK_AUTH_YES, _NO or _LATER. Sets *is_domains_out if a domain's password has opened it, and
+ * r->is_recent. */
+enum mk_auth_answer http_session_check(struct mk_inst *i, struct mk_store *st, struct mk_http_req *r,
 	bool *is_domains_out);
+/* The same answers: whether the account can log in, and has these rights. */
+enum mk_auth_answer http_session_check_account(struct mk_store *st, const struct mk_jid *account,
+	int64_t rights);
+/* What storage has in place of a secret. */
+struct mk_value http_session_id(struct mk_arena *a, const char *name, const char *admin,
+	struct mk_str secret);
+bool http_session_is_limited(struct mk_str secret);
+
+/* ---- limited.c: the sessions that the web chat can read. Errors are -MK_EAGAIN. ---------------- */
+
+extern const struct mk_table http_limited_table;
+int http_limited_open(struct mk_store *st, const struct mk_jid *account, struct mk_str secret,
+	int64_t generation);
+int http_limited_close(struct mk_store *st, const struct mk_jid *account, struct mk_str secret);
+enum mk_auth_answer http_limited_check(struct mk_store *st, const struct mk_jid *account,
+	struct mk_str secret);
+int http_limited_revoke(struct mk_store *st, const struct mk_jid *account);
+void http_limited_expire(struct mk_store *st);
 
 /* ---- regions.c: passwords and tokens of other regions ---------------------------------------- */
 

@@ -9,7 +9,7 @@
 #include <meerkat/rights.h>
 #include <meerkat/server.h>
 
-enum { TOKEN = 't', PASSWORD = 'p', PASSWORD_AND_CODE = 'c' };
+enum { TOKEN = 't', PASSWORD = 'p', PASSWORD_AND_CODE = 'c', LIMITED_SESSION = 'l' };
 
 /* ---- the region that is asked --------------------------------------------------------- */
 
@@ -78,6 +78,7 @@ static int on_question(struct mk_inst *i, struct mk_store *st, struct mk_str dom
 	w.account = account;
 	w.code = *code != '\0' ? code : NULL;
 	w.needs_code = *name == PASSWORD_AND_CODE;
+	w.is_user = w.is_limited = *name == LIMITED_SESSION;
 	/* Plugins expect a token to end with a zero byte. */
 	w.secret.p = mk_arena_strndup(w.arena, question.p, question.n);
 	check(i, st, &w);
@@ -154,7 +155,8 @@ void http_check_in(struct mk_inst *i, struct mk_store *st, unsigned region, stru
 	struct mk_str answer;
 	int r;
 
-	question[0] = (char)(w->account == NULL ? TOKEN : w->needs_code ? PASSWORD_AND_CODE : PASSWORD);
+	question[0] = (char)(w->account == NULL ? TOKEN : w->is_limited ? LIMITED_SESSION
+		: w->needs_code ? PASSWORD_AND_CODE : PASSWORD);
 	at = stpcpy(stpcpy(question + 1, name) + 1, code) + 1;
 	memcpy(at, w->secret.p, w->secret.n);
 	r = mk_region_query(i, st, region, MK_STR(""), (struct mk_str){ question, n }, &answer);

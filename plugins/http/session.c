@@ -20,6 +20,10 @@
 #define SECRET_TEXT  (8 * SECRET_BYTES / 5 + 2)
 #define EXPIRE_MS    (60 * 60 * 1000)
 #define MAC_BYTES    32
+#define RECENT_MS    INT64_C(300000)
+/* The secrets of session_open_for begin with their kind, which the HMAC covers. */
+#define LIMITED "limited."
+#define FULL    "full."
 
 /* A domain's own password has the user "". A listener's administrator has the domain "", too. */
 enum { C_DOMAIN, C_ID, C_USER, C_RIGHTS, C_EXPIRES, C_GENERATION, COLUMNS };
@@ -36,19 +40,31 @@ static const struct mk_table table = { .size = sizeof table, .version = 2, .name
 	.columns = columns, .flags = MK_TABLE_SECRET, .user = "user", .needs = MK_NEEDS(0),
 	.traits = MK_HOME_ACCOUNT,
 	.addresses = MK_ADDRESSES({ "user", MK_ADDRESS_HOME, NULL }, { "id", MK_ADDRESS_NONE, NULL }) };
-const struct mk_table *const http_tables[] = { &table, NULL };
+const struct mk_table *const http_tables[] = { &table, &http_limited_table, NULL };
 
-/* The id covers a listener's admin_password and admin_code, so that the session ends when they change. */
-static struct mk_value id_of(const struct mk_http_req *r, struct mk_str secret)
+static bool has_prefix(struct mk_str secret, const char *prefix)
 {
-	const char *admin = r->admin_digest != NULL ? r->admin_digest : "";
-	const char *text = mk_arena_printf(r->arena, "%s:%s", r->name, admin);
-	char *id = mk_arena_alloc(r->arena, (size_t)2 * MAC_BYTES);
+	return secret.n >= strlen(prefix) && memcmp(secret.p, prefix, strlen(prefix)) == 0;
+}
+
+bool http_session_is_limited(struct mk_str secret) { return has_prefix(secret, LIMITED); }
+
+struct mk_value http_session_id(struct mk_arena *a, const char *name, const char *admin,
+	struct mk_str secret)
+{
+	const char *text = mk_arena_printf(a, "%s:%s", name, admin);
+	char *id = mk_arena_alloc(a, (size_t)2 * MAC_BYTES);
 	uint8_t mac[64];
 
 	mk_hmac(MK_SHA256, secret.p, secret.n, text, strlen(text), mac);
 	mk_base64_encode(id, mac, MAC_BYTES);
 	return mk_textz(id);
+}
+
+/* The id covers a listener's admin_password and admin_code, so that the session ends when they change. */
+static struct mk_value id_of(const struct mk_http_req *r, struct mk_str secret)
+{
+	return http_session_id(r->arena, r->name, r->admin_digest != NULL ? r->admin_digest : "", secret);
 }
 
 static struct mk_value domain_of(const struct mk_http_req *r)
@@ -90,7 +106,7 @@ int http_session_open(struct mk_http_req *r, struct mk_store *st, const char **s
 	const struct mk_jid *owner = r->account != NULL ? r->account : r->asker.domain;
 	struct mk_account_record record = { .size = sizeof record };
 
-	if (!r->is_known || r->is_bearer || r->is_session)
+	if (!r->is_known || r->is_bearer || r->is_session || (r->route->flags & MK_HTTP_AS_USER))
 		return -MK_EPERM;
 	/* Only the account's own region learns of a new password. */
 	if (r->region != 0 || (owner != NULL && mk_account_record(st, owner, &record) < 0))
@@ -111,10 +127,55 @@ int http_session_open(struct mk_http_req *r, struct mk_store *st, const char **s
 	return 0;
 }
 
+/* Whether r has a password of the account that was replaced after it had been checked. */
+static bool has_outdated_password(const struct mk_http_req *r, struct mk_store *st,
+	const struct mk_jid *account, const struct mk_account_record *record)
+{
+	return r->account != NULL && !r->is_session && !r->is_bearer && mk_jid_eq(r->account, account) &&
+		record->credentials >= mk_uid_since(mk_wall_ms() - RECENT_MS) &&
+		mk_account_plain(st, account, r->secret) != MK_AUTH_YES;
+}
+
+static int open_full(struct mk_store *st, const struct mk_jid *account, struct mk_str secret,
+	int64_t generation)
+{
+	const struct mk_value row[COLUMNS] = { mk_text(mk_jid_domain(account)),
+		http_session_id(mk_store_arena(st), mk_jid_full(account), "", secret),
+		mk_text(mk_jid_bare(account)), mk_int(mk_account_rights(account)),
+		mk_int(mk_wall_ms() + LIFETIME_MS), mk_int(generation) };
+
+	return make_room(st, row) && mk_put(st, &table, row, MK_ANY) == MK_STORE_OK ? 0 : -MK_EAGAIN;
+}
+
+int http_session_open_for(struct mk_http_req *r, struct mk_store *st, const struct mk_jid *account,
+	bool is_limited, const char **secret_out)
+{
+	char *secret = mk_arena_alloc(r->arena, sizeof LIMITED + SECRET_TEXT);
+	struct mk_account_record record = { .size = sizeof record };
+
+	if (mk_jid_local(account).n == 0 || !mk_jid_is_bare(account))
+		return -MK_EPERM;
+	if (mk_region_is_remote(account))
+		return -MK_EAGAIN;
+	const enum mk_auth_answer a = http_session_check_account(st, account, MK_RIGHTS_NONE);
+
+	if (a != MK_AUTH_YES)
+		return a == MK_AUTH_LATER ? -MK_EAGAIN : -MK_EPERM;
+	if (mk_account_record(st, account, &record) < 0 || has_outdated_password(r, st, account, &record))
+		return -MK_EAGAIN;
+	mk_token(stpcpy(secret, is_limited ? LIMITED : FULL), SECRET_TEXT, SECRET_BYTES);
+	if ((is_limited ? http_limited_open : open_full)(st, account, mk_strz(secret), record.generation) < 0)
+		return -MK_EAGAIN;
+	*secret_out = secret;
+	return 0;
+}
+
 int http_session_close(struct mk_http_req *r, struct mk_store *st)
 {
 	if (!r->is_session)
 		return -MK_EPERM;
+	if (r->is_limited)
+		return http_limited_close(st, r->account, r->secret);
 	const struct mk_value key[] = { domain_of(r), id_of(r, r->secret) };
 	return mk_delete(st, &table, key) <= MK_STORE_NOTFOUND ? 0 : -MK_EAGAIN;
 }
@@ -122,7 +183,8 @@ int http_session_close(struct mk_http_req *r, struct mk_store *st)
 /* ---- checking ------------------------------------------------------------------------------ */
 
 /* A directory removes accounts without telling the server. */
-static enum mk_auth_answer check_account(struct mk_store *st, const struct mk_jid *account, int64_t rights)
+enum mk_auth_answer http_session_check_account(struct mk_store *st, const struct mk_jid *account,
+	int64_t rights)
 {
 	enum mk_auth_answer a = mk_account_is_active(account) && mk_account_rights(account) >= rights
 		? mk_account_exists(st, account) : MK_AUTH_NO;
@@ -159,13 +221,13 @@ static bool check_setter(struct mk_inst *giver, const void *fns, void *arg)
 		return true;
 	x->answer = a->password_setter(giver, x->st, x->name, &setter) < 0 ? MK_AUTH_LATER : MK_AUTH_YES;
 	if (setter != NULL)
-		x->answer = check_account(x->st, setter, mk_str_eq(mk_jid_domain(setter),
+		x->answer = http_session_check_account(x->st, setter, mk_str_eq(mk_jid_domain(setter),
 			mk_jid_domain(x->name)) ? MK_RIGHTS_DOMAIN : MK_RIGHTS_SERVER);
 	mk_jid_unref(&setter);
 	return false;
 }
 
-enum mk_auth_answer http_session_check(struct mk_inst *i, struct mk_store *st, const struct mk_http_req *r,
+enum mk_auth_answer http_session_check(struct mk_inst *i, struct mk_store *st, struct mk_http_req *r,
 	bool *is_domains_out)
 {
 	const struct mk_value key[] = { domain_of(r), id_of(r, r->secret) };
@@ -179,12 +241,14 @@ enum mk_auth_answer http_session_check(struct mk_inst *i, struct mk_store *st, c
 		return MK_AUTH_NO;
 	if (r->account == NULL)
 		return MK_AUTH_YES;
+	r->is_recent = has_prefix(r->secret, FULL) &&
+		mk_wall_ms() < row.v[C_EXPIRES].as.i - LIFETIME_MS + RECENT_MS;
 	const enum mk_auth_answer is_current = check_generation(st, r->account, row.v);
 
 	if (is_current != MK_AUTH_YES)
 		return is_current;
 	if (row.v[C_USER].as.b.n != 0)
-		return check_account(st, r->account, row.v[C_RIGHTS].as.i);
+		return http_session_check_account(st, r->account, row.v[C_RIGHTS].as.i);
 	*is_domains_out = true;
 	mk_service_each(i, mk_jid_domain(r->account), "administrators", 1, check_setter, &x);
 	return x.answer;
@@ -201,6 +265,8 @@ static int on_revoke(struct mk_inst *i, struct mk_store *st, const struct mk_rig
 	uint64_t n;
 
 	(void)i;
+	if (is_account && http_limited_revoke(st, c->who) < 0)
+		return -MK_EAGAIN;
 	return mk_delete_range(st, &table, &domain, &range, &n) <= MK_STORE_NOTFOUND ? 0 : -MK_EAGAIN;
 }
 
@@ -212,6 +278,7 @@ static void expire(struct mk_inst *i, struct mk_store *st)
 	MK_EACH_ROW(row, st, &all)
 		if (row->v[C_EXPIRES].as.i <= mk_retention_ms())
 			mk_delete(st, &table, row->v);
+	http_limited_expire(st);
 }
 
 int http_session_start(struct mk_inst *i)

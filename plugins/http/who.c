@@ -113,6 +113,18 @@ static bool administers(struct mk_inst *i, const struct mk_jid *account)
 	return x.rights != MK_RIGHTS_NONE;
 }
 
+/* As in XMPP: a password that others could read is not taken. */
+static bool takes_passwords(const struct mk_http_req *r)
+{
+	return mk_link_is_encrypted(http_conn_link(r->conn)) || r->has_trusted_peer;
+}
+
+/* Whether the caller counts as a plain user, whatever the account administers. */
+static bool is_user(const struct mk_http_req *r)
+{
+	return r->is_limited || (r->route->flags & MK_HTTP_AS_USER);
+}
+
 static enum mk_auth_answer look_for_account(struct mk_inst *i, struct mk_http_req *r, struct mk_str user)
 {
 	if (mk_jid_parse(user, &r->account) < 0)
@@ -120,13 +132,12 @@ static enum mk_auth_answer look_for_account(struct mk_inst *i, struct mk_http_re
 	if (mk_jid_local(r->account).n == 0 || !mk_jid_is_bare(r->account) ||
 	    mk_domain_type(r->account) == NULL)
 		return MK_AUTH_NO;
-	/* As in XMPP: a password that others could read is not taken. */
-	if (!mk_link_is_encrypted(http_conn_link(r->conn)) && !r->has_trusted_peer)
+	if (!takes_passwords(r))
 		return MK_AUTH_UNKNOWN;
 	if (mk_logins_are_refused())
 		return MK_AUTH_LATER;
 	if (r->is_session)
-		return mk_region_is_remote(r->account) ? MK_AUTH_NO : MK_AUTH_ELSEWHERE;
+		return mk_region_is_remote(r->account) && !r->is_limited ? MK_AUTH_NO : MK_AUTH_ELSEWHERE;
 	/* An administrator may need a second factor, which takes a storage lookup. */
 	return mk_account_plain_cached(r->account, r->secret) == 1 && !administers(i, r->account) &&
 		!mk_region_is_remote(r->account) ? MK_AUTH_YES : MK_AUTH_ELSEWHERE;
@@ -205,20 +216,25 @@ static enum mk_auth_answer look(struct mk_inst *i, struct mk_http_req *r, const 
 
 	if (http_functions.header_count(r, "Authorization") != 1)
 		return MK_AUTH_NO;
-	if (strncasecmp(given, "Bearer ", 7) == 0) {
+	if (strncasecmp(given, "Bearer ", 7) == 0 && !is_user(r)) {
 		r->is_bearer = true;
 		r->secret = mk_strz(mk_arena_strdup(r->arena, given + 7));
 		return mk_logins_are_refused() ? MK_AUTH_LATER : look_for_known_token(i, r);
 	}
-	r->is_session = (r->route->flags & MK_HTTP_SESSIONS) && strncasecmp(given, "Session ", 8) == 0;
+	r->is_session = (r->route->flags & (MK_HTTP_SESSIONS | MK_HTTP_LIMITED_SESSIONS)) &&
+		strncasecmp(given, "Session ", 8) == 0;
 	if ((!r->is_session && strncasecmp(given, "Basic ", 6) != 0) ||
 	    !read_basic(r, given + strcspn(given, " ") + 1, &user))
 		return MK_AUTH_NO;
 	r->name = mk_arena_strndup(r->arena, user.p, user.n);
+	r->is_limited = r->is_session && http_session_is_limited(r->secret);
+	if (r->is_session &&
+	    !(r->route->flags & (r->is_limited ? MK_HTTP_LIMITED_SESSIONS : MK_HTTP_SESSIONS)))
+		return MK_AUTH_NO;
 	is_short = (r->route->flags & MK_HTTP_SHORT_NAMES) && strchr(r->name, '@') == NULL;
 	/* A connection that was open at a reload does not keep the old password. */
 	s = mk_link_conf_now(http_conn_link(r->conn));
-	if (s != NULL && s->admin_user != NULL) {
+	if (s != NULL && s->admin_user != NULL && !is_user(r)) {
 		/* Always compare both, so that timing does not reveal whether the user name is right. */
 		bool user_fits = same_secret(user, s->admin_user);
 		bool password_fits = same_secret(r->secret, s->admin_password);
@@ -263,7 +279,8 @@ static enum mk_auth_answer check_password(struct mk_store *st, struct http_who *
 
 void http_check_here(struct mk_inst *i, struct mk_store *st, struct http_who *w)
 {
-	enum mk_auth_answer as_domain = w->account != NULL ? check_domain_password(i, w, st) : MK_AUTH_NO;
+	enum mk_auth_answer as_domain = w->account != NULL && !w->is_user ? check_domain_password(i, w, st)
+		: MK_AUTH_NO;
 
 	if (w->account == NULL)
 		w->known = look_for_token(i, w, st);
@@ -271,6 +288,8 @@ void http_check_here(struct mk_inst *i, struct mk_store *st, struct http_who *w)
 		w->known = MK_AUTH_YES;
 	else if (mk_region_is_remote(w->account))
 		w->known = MK_AUTH_UNKNOWN;
+	else if (w->is_limited)
+		w->known = http_limited_check(st, w->account, w->secret);
 	else
 		w->known = mk_account_plain_cached(w->account, w->secret) == 1 ? MK_AUTH_YES
 			: check_password(st, w);
@@ -290,7 +309,9 @@ static struct http_who who_of(struct mk_inst *i, struct mk_http_req *r)
 	if (!r->is_bearer && r->account != NULL) {
 		w.account = r->account;
 		w.code = http_functions.header(r, "Meerkat-Code");
-		w.needs_code = administers(i, r->account);
+		w.is_limited = r->is_limited;
+		w.is_user = is_user(r);
+		w.needs_code = !w.is_user && administers(i, r->account);
 	}
 	return w;
 }
@@ -300,7 +321,7 @@ static void ask_storage(struct mk_inst *i, struct mk_store *st, void *data)
 	struct mk_http_req *r = data;
 	struct http_who w = who_of(i, r);
 
-	if (!r->is_session) {
+	if (!r->is_session || r->is_limited) {
 		http_check_here(i, st, &w);
 	} else {
 		w.known = http_session_check(i, st, r, &w.is_domains);
@@ -323,6 +344,8 @@ static void ask_regions(struct mk_inst *i, struct mk_store *st, void *data)
 		w.needs_code &= !(r->route->flags & MK_HTTP_AT_HOME);
 		r->region = mk_region_of(r->account);
 		http_check_in(i, st, r->region, &w);
+		if (w.is_domains && w.is_user)
+			w.known = MK_AUTH_NO;
 	}
 	take_result(r, &w);
 }
@@ -379,11 +402,14 @@ static void find_rights(struct mk_inst *i, struct mk_http_req *r)
 		return;
 	}
 	r->asker.name = mk_jid_full(r->account);
-	mk_service_each(i, mk_jid_domain(r->account), "administrators", 1, ask_rights, r);
+	if (r->is_limited)
+		r->asker.commands = MK_CMD_LIMITED;
+	if (!is_user(r))
+		mk_service_each(i, mk_jid_domain(r->account), "administrators", 1, ask_rights, r);
 	if (!r->is_admin)
 		r->asker.account = mk_jid_ref(r->account);
 	/* A tab that a user has left open must not be enough to take or remove her account. */
-	r->asker.is_token = r->is_session && !r->is_admin;
+	r->asker.is_token = r->is_session && !r->is_admin && !r->is_recent;
 }
 
 /* The check for routes that are only for the server's administrator. */
@@ -446,6 +472,8 @@ int http_authorize(struct mk_inst *i, const struct settings *s, struct mk_http_r
 	if (is_for_admin && s->admin_user == NULL &&
 	    (given == NULL || strncasecmp(given, "Bearer ", 7) != 0))
 		return 403;
+	if (given == NULL && is_user(r) && !takes_passwords(r))
+		return 403;
 	if (given == NULL)
 		return r->route->flags & MK_HTTP_GUESTS ? 0 : challenge(r);
 	if (r->known == 0) {
@@ -475,7 +503,7 @@ int http_authorize(struct mk_inst *i, const struct settings *s, struct mk_http_r
 		return challenge(r);
 	}
 	/* A page whose session has ended is not guessing, so its address must not be slowed or banned. */
-	if (r->has_ended_session)
+	if (r->has_ended_session || (r->is_limited && r->known == MK_AUTH_NO))
 		return challenge(r);
 	if (r->known != MK_AUTH_YES || (r->account != NULL && !r->is_domains &&
 	    mk_account_is_suspended(r->account))) {

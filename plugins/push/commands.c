@@ -183,7 +183,8 @@ static const struct mk_arg args[] = {
 	{ "user", MK_ARG_JID, false, "the bare JID of the account" }, { 0 }
 };
 static const struct mk_command list = { .size = sizeof list, .name = "push list",
-	.rest = "GET /accounts/{user}/push", .who = MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT,
+	.rest = "GET /accounts/{user}/push",
+	.who = MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT | MK_CMD_FOR_LIMITED,
 	.doc = "Lists the devices that get notifications for an account, and their errors in a row.",
 	.args = args, .run = run_list, .result = "[service, node, client, errors:int, credential]" };
 static const struct mk_command why = { .size = sizeof why, .name = "push why",

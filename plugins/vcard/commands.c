@@ -69,10 +69,12 @@ static const struct mk_arg user[] = { USER_ARG, { 0 } };
 static const struct mk_arg user_vcard[] = { USER_ARG,
 	{ "vcard", MK_ARG_TEXT, false, "the element <vCard xmlns='vcard-temp'>" }, { 0 } };
 static const struct mk_command get = { .size = sizeof get, .name = "vcard get",
-	.rest = "GET /accounts/{user}/vcard", .who = MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT,
+	.rest = "GET /accounts/{user}/vcard",
+	.who = MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT | MK_CMD_FOR_LIMITED,
 	.doc = "Shows the vCard of a user or a domain.", .args = user, .run = run_get };
 static const struct mk_command set = { .size = sizeof set, .name = "vcard set",
-	.rest = "PUT /accounts/{user}/vcard", .who = MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT,
+	.rest = "PUT /accounts/{user}/vcard",
+	.who = MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT | MK_CMD_FOR_LIMITED,
 	.doc = "Replaces the vCard of a user or a domain.", .args = user_vcard, .run = run_set };
 static const struct mk_command remove_ = { .size = sizeof remove_, .name = "vcard remove",
 	.rest = "DELETE /accounts/{user}/vcard", .who = MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT,

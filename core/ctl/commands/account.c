@@ -213,7 +213,8 @@ static void add_amount(struct mk_cmd *c, const char *key, int64_t n)
 }
 
 static const struct mk_arg args_usage[] = { { "jid", MK_ARG_JID, false, "the account's bare JID" }, { 0 } };
-COMMAND_FOR(MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT, MK_CMD_HOME, account_usage, "account usage",
+COMMAND_FOR(MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT | MK_CMD_FOR_LIMITED, MK_CMD_HOME,
+	account_usage, "account usage",
 	"GET /accounts/{jid}/usage", "Shows what an account has stored, and its limits.", args_usage, NULL,
 	.result = "[plugin, quota, count:int, max_count:int, bytes:int, max_bytes:int]")
 {
@@ -260,7 +261,8 @@ static bool has_feature(const struct mk_jid *account, const char *field, struct 
 	return false;
 }
 
-COMMAND_FOR(MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT, MK_CMD_HERE, account_features, "account features",
+COMMAND_FOR(MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT | MK_CMD_FOR_LIMITED, MK_CMD_HERE,
+	account_features, "account features",
 	"GET /accounts/{jid}/features", "Shows what a user can manage over HTTP, as on the account page.",
 	args_usage, NULL, .result = "jid, password_change:bool, removal:bool, fast:bool, push:bool, "
 		"api_tokens:bool, auth_tokens:bool, device_passwords:bool")

@@ -224,9 +224,10 @@ DOMAIN_COMMAND(MK_CMD_ALL, session_count, "session count", "GET /sessions/count"
 static const struct mk_arg args_session[] = {
 	{ "jid", MK_ARG_JID, false, "a full JID, or a bare one for all of its sessions" }, { 0 }
 };
-USER_COMMAND(session_info, "session info", "GET /sessions/details",
+COMMAND_FOR(MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT | MK_CMD_FOR_LIMITED, MK_CMD_HOME,
+	session_info, "session info", "GET /sessions/details",
 	"Shows all details of a user's sessions.",
-	args_session,
+	args_session, NULL,
 	.result = "[jid, since, available:bool, priority:int, address, connected:bool, encrypted:bool, "
 		"port:int, tls, idle_s:int, acknowledgements:bool, worker:int, credential]")
 {

@@ -69,6 +69,14 @@ enum mk_cmd_who {
 	/* Nobody with a token, not even administrators of the whole server. */
 	MK_CMD_NO_TOKEN = 16,
 };
+/*
+ * Since 1.70, beside MK_CMD_FOR_ACCOUNT or MK_CMD_FOR_ALL: also a limited web session (svc/http.h). Scripts
+ * in the web chat can read that, so the command must not delete data or touch passwords and tokens.
+ */
+#define MK_CMD_FOR_LIMITED 0x100u
+/* Since 1.70: mk_cmd_asker.commands of such a session, and the error for the account's other commands. */
+#define MK_CMD_LIMITED "(limited)"
+#define MK_CMD_NOT_FOR_LIMITED "that needs the password or the provider again"
 struct mk_command {
 	uint32_t size;
 	const char *name;              /* words: "account register"             */

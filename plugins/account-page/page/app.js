@@ -2,11 +2,13 @@
 
 import { start } from "./lib/frame.js";
 import { get, part } from "./lib/server.js";
+import { sharedLogin } from "./lib/shared-login.js";
 import { account } from "./account.js";
 import { devices } from "./devices.js";
 import { usage } from "./usage.js";
 
 start({
+	login: sharedLogin,
 	languages: ["en", "de"],
 	async identify(name) {
 		const { jid, ...features } = await get(`/accounts/${part(name)}/features`);

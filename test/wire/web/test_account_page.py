@@ -39,7 +39,7 @@ def rows(s, command, account):
 class Page(browser.Browser):
     def enter(self, s, account):
         self.open("http://%s:%d/account/lib/icon.svg" % (s.domain, s.http))
-        self.run("sessionStorage.clear()")
+        self.run("localStorage.clear()")
         self.open("http://%s:%d/account" % (s.domain, s.http))
         self.submit(name=account.user, password=account.password)
         self.until("!!document.querySelector('#sessions')")
@@ -52,6 +52,12 @@ class Page(browser.Browser):
         self.run("for (const [k, v] of arguments[0]) document.forms[0].elements[k].value = v",
                  list(values.items()))
         self.click("form button")
+
+    def confirm(self, password):
+        """Answers the dialog that asks for the password again."""
+        self.says("Confirm that it is you")
+        self.run("const f = [...document.forms].pop(); f.current.value = arguments[0]; f.requestSubmit()",
+                 password)
 
     def says(self, text):
         self.until("document.body.innerText.includes(%r)" % text)
@@ -101,6 +107,8 @@ def test_devices_and_tokens_are_revoked(s, connect, page):
     for section in ("logins", "push", "tokens", "sessions"):
         page.click("#%s button" % section)
         page.submit()
+        if section == "logins":
+            page.confirm(alice.password)
         page.until("!document.querySelector('dialog, #%s button')" % section)
     phone.expect_stream_error("policy-violation")
     assert [rows(s, command, alice) for command in ("fast list", "push list", "api-token list")] == [[]] * 3
@@ -120,6 +128,7 @@ def test_usage_and_export(s, connect, page, tmp_path):
     page.says("1 of ")
     page.devtools("Browser.setDownloadBehavior", behavior="allow", downloadPath=str(tmp_path))
     page.click("main button.main")
+    page.confirm(alice.password)
     file, deadline = tmp_path / (alice.jid + ".json"), time.monotonic() + browser.TIMEOUT
     while not (file.exists() and file.stat().st_size):
         assert time.monotonic() < deadline
@@ -153,10 +162,11 @@ def test_removal_needs_the_password(s, page):
     page.enter(s, alice)
     page.go("account", "Account")
     page.click("main button.danger")
-    page.submit(current="wrong")
-    page.says("The current password is wrong.")
+    page.submit()
+    page.confirm("wrong")
+    page.says("The password is wrong.")
     assert s.request("account check", jid=alice.jid)["ok"]
-    page.submit(current=alice.password)
+    page.confirm(alice.password)
     page.says("Your account has been removed.")
     assert s.request("account check", jid=alice.jid)["code"] == "not-found"
 

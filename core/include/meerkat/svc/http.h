@@ -56,6 +56,11 @@ enum mk_http_route_flag {
 	                                * http.unknown-paths, other methods get 404 there, not 405 */
 	MK_HTTP_SHORT_NAMES = 16384,   /* since 1.68: a user name without '@', other than admin_user, is an
 	                                * account of domain()                   */
+	/* Since 1.70: lets in a limited session (session_open_for). Not for event streams. */
+	MK_HTTP_LIMITED_SESSIONS = 32768,
+	/* Since 1.70: only accounts log in, as to XMPP: without a second factor, an administrator's rights
+	 * or a token. Where a password would be refused for want of TLS, guests get 403 too. */
+	MK_HTTP_AS_USER = 65536,
 };
 
 /* Since 1.68: a page for people, to which the home page links. All of it is static, and plain text. */
@@ -181,10 +186,18 @@ struct mk_http {
 	/* ---- since 1.70; in stored_fn ---- */
 	/*
 	 * session_open for an account that the caller has authenticated in another way. A limited session may
-	 * do only what a chat client may. -MK_EPERM: the account can't log in; -MK_EAGAIN.
+	 * do only what a chat client may (MK_CMD_FOR_LIMITED), and lasts 30 days. In its first five minutes,
+	 * a full one may also do what needs the password itself. NAME is the account's bare address.
+	 * -MK_EPERM: the account can't log in; -MK_EAGAIN, also if it is in another region.
 	 */
 	int (*session_open_for)(struct mk_http_req *r, struct mk_store *st, const struct mk_jid *account,
 		bool is_limited, const char **secret_out);
+	/*
+	 * A password for XMPP that ends with the limited session of r. It stays the same, unless is_renewed.
+	 * *password_out lasts until the job ends. -MK_EPERM: r has no such session; -MK_EAGAIN.
+	 */
+	int (*session_password)(struct mk_http_req *r, struct mk_store *st, bool is_renewed,
+		const char **password_out);
 };
 #define MK_HTTP_CATEGORIES "account|blocklist|broadcast|cets|checkAuth|domain|externalServices|gdpr|" \
 	"httpUpload|inbox|last|metric|mnesia|muc|muc_light|offline|private|roster|server|session|stanza|" \

@@ -2,7 +2,7 @@
 
 import { button, bytes, confirmation, duration, el, facts, newPassword, number, row, t, table, when }
 	from "../lib/parts.js";
-import { ask, get, list, maybe, part, resume } from "../lib/server.js";
+import { ask, get, list, maybe, part } from "../lib/server.js";
 import { change, dialogButton, go, mark, note, optional } from "../common.js";
 import { logLines, newestLines, readLine } from "../log-lines.js";
 import { createResetLink } from "./invitations.js";

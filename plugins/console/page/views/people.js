@@ -1,7 +1,7 @@
 // The accounts of a domain, and who is logged in.
 
 import { el, explain, newPassword, pagedTable, row, t, when } from "../lib/parts.js";
-import { ask, get, list, login, maybe, part } from "../lib/server.js";
+import { ask, get, list, maybe, part } from "../lib/server.js";
 import { PAGE, addressField, dialogButton, forDomain, fullAddress, go, link, mark, search } from "../common.js";
 import { drawAccount, resourceOf } from "./account.js";
 

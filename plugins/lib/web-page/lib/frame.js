@@ -1,11 +1,14 @@
 // The frame of a page: the login form, the navigation, and the view that the address names ("#/people/alice").
 
-import { button, el, explain, field, loadTexts, reporting, t } from "./parts.js";
-import { forgetLogin, login, logout, resume } from "./server.js";
+import { forgetProof } from "./ask-again.js";
+import { loginForm } from "./login-form.js";
+import { button, el, explain, loadTexts, reporting, t } from "./parts.js";
+import { useLogin } from "./server.js";
+import { tabLogin } from "./tab-login.js";
 
 const header = el("header", {}), main = el("main", { id: "main", tabindex: "-1" });
 const nav = el("nav", { hidden: true });
-let page, me = null;
+let page, login, me = null, links = {};
 let generation = 0;                            // counts the views that were shown
 
 // Repeats fn while the view is shown and the tab is visible.
@@ -22,12 +25,14 @@ function repeat(mine, ms, fn) {
 const brand = (href) =>
 	el("a", { class: "brand", href }, el("img", { src: "lib/icon.svg", alt: "", width: 24, height: 24 }), "Meerkat");
 
+const logoutButton = () => button(t("logout"), () => login.close().finally(showLogin), "small");
+
 function drawFrame(names, current) {
 	const menu = el("button", { id: "menu", class: "small", hidden: names.length < 2, "aria-expanded": "false",
 		click: () => menu.setAttribute("aria-expanded", nav.classList.toggle("open")) }, t("menu"));
 
 	header.replaceChildren(brand("#/"), el("span", { id: "who" }, me.name),
-		button(t("logout"), () => logout().finally(showLogin), "small"), menu);
+		links.chat ? el("a", { href: links.chat }, t("chat")) : "", logoutButton(), menu);
 	nav.hidden = names.length < 2;
 	nav.classList.remove("open");
 	nav.replaceChildren(...names.map((name) =>
@@ -62,48 +67,41 @@ async function show(isNew) {
 	}
 }
 
+async function enter(isNew = true) {
+	[me, links] = await Promise.all([page.identify(login.name()), login.pages()]);
+	show(isNew);
+}
+
+// A failure of this page must not log the chat out.
+function showFailure(problem) {
+	header.replaceChildren(brand("/"), el("span", { id: "who" }, login.name()), logoutButton());
+	main.replaceChildren(el("h1", {}, t("failed")),
+		el("p", { role: "alert" }, problem.status === 401 ? t("unavailable") : explain(problem)),
+		button(t("again"), () => location.reload()));
+}
+
 // Forgets the login, and shows the form with a message, if there is one.
 export function showLogin(message, kind = "bad") {
-	const error = el("p", { class: kind, role: "alert" }, message);
-	const digits = field(t("code"), { name: "code", autocomplete: "one-time-code", inputmode: "numeric" });
-	const form = el("form", { class: "stack sheet", submit: async (event) => {
-		event.preventDefault();
-		const { name, password, code } = Object.fromEntries(new FormData(form));
-		error.textContent = "";
-		error.className = "bad";
-		try {
-			const user = await login(name.trim(), password, code.replace(/\s/g, ""));
-			me = await page.identify(user);
-			show(true);
-		} catch (problem) {
-			await reporting(logout);
-			if (problem.code === "code-needed")
-				digits.hidden = false;
-			else
-				error.textContent = problem.status === 401 && code ? t("wrong_code") : explain(problem);
-			form.elements[digits.hidden ? "password" : "code"].focus();
-		}
-	} }, field(t("name"), { name: "name", autocomplete: "username", required: true, autocapitalize: "none",
-		spellcheck: "false" }),
-	field(t("password"), { name: "password", type: "password", autocomplete: "current-password", required: true }),
-	digits, error, el("button", { class: "main" }, t("login")));
-
-	forgetLogin();
+	login.forget();
+	forgetProof();
 	me = null;
 	generation++;
 	header.replaceChildren(brand("/"));
-	nav.hidden = digits.hidden = true;
+	nav.hidden = true;
 	document.querySelectorAll("dialog").forEach((d) => d.close());
 	document.title = t("login") + " – Meerkat";
 	main.removeAttribute("aria-busy");
-	main.replaceChildren(el("div", { class: "login" }, el("h1", {}, t("login_title")), form,
+	main.replaceChildren(el("div", { class: "login" }, el("h1", {}, t("login_title")),
+		loginForm(login, enter, message, kind),
 		el("p", { class: "weak" }, t("login_help"))));
-	form.elements.name.focus();
+	main.querySelector("[name=name]").focus();
 }
 
 // Runs a page. Its texts have "login_title", "login_help", and "page_NAME" for each view.
 //
 // languages        those that have a file in texts/
+// login            optional: sharedLogin, in place of a full session for this tab
+// message()        optional: a text for the first login form
 // identify(name)   asks the server about the user, and gives `me`: {name, ...}. Throws to refuse the login.
 // views(me)        {NAME: {draw}}; the first is the default. draw({me, rest, every, refresh}) gives a title and
 //                  elements. rest has the further segments of the address; every(ms, fn) repeats an async function.
@@ -118,15 +116,21 @@ export async function start(description) {
 	addEventListener("hashchange", () => show(true));
 	addEventListener("unauthorized", () => me !== null && showLogin(t("login_ended")));
 
-	const name = resume();
-	if (name === undefined) {
-		showLogin();
+	login = page.login ?? tabLogin;
+	useLogin(login);
+	login.resume(() => location.reload());
+	if (login.name() === null) {
+		showLogin(page.message?.());
 		return;
 	}
 	try {
-		me = await page.identify(name);
-		show(false);
+		await enter(false);
 	} catch (problem) {
-		showLogin(problem.status === 401 ? t("login_ended") : explain(problem));
+		if (problem.status === 401 && await login.hasEnded())
+			showLogin(t("login_ended"));
+		else if (login !== tabLogin)
+			showFailure(problem);
+		else
+			showLogin(explain(problem));
 	}
 }

@@ -172,6 +172,7 @@ export function modal(title, content) {
 		content(() => box.close()));
 	document.body.append(box);
 	box.showModal();
+	return box;
 }
 
 // A form in a dialog, which closes when the action has succeeded.

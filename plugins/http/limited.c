@@ -1,0 +1,139 @@
+/*
+ * http/limited.c - the limited sessions that the web chat and the account page share
+ *
+ * They have a table of their own, so a node of an older version can't take one for a full session. Storage
+ * has only an HMAC of the secret. Everything here runs in jobs.
+ */
+#include "http.h"
+
+#include <meerkat/account.h>
+#include <meerkat/cursor.h>
+#include <meerkat/retention.h>
+
+#define LIFETIME_MS  (30 * INT64_C(86400000))
+#define SESSIONS_MAX 20                /* of one account; then the oldest ends */
+
+enum { C_DOMAIN, C_USER, C_ID, C_EXPIRES, C_GENERATION, C_CREDENTIAL, C_KEYS, C_PASSWORD, COLUMNS };
+static const struct mk_column columns[] = {
+	[C_DOMAIN] = { "domain", MK_TEXT, MK_COL_PARTITION },
+	[C_USER] = { "user", MK_TEXT, MK_COL_PARTITION },
+	[C_ID] = { "id", MK_TEXT, MK_COL_SORT },
+	[C_EXPIRES] = { "expires", MK_INT, 0 },        /* ms since 1970 */
+	[C_GENERATION] = { "generation", MK_INT, 0 },
+	/* The password for XMPP, once the chat has asked for one. */
+	[C_CREDENTIAL] = { "credential", MK_INT, MK_COL_NULL },
+	[C_KEYS] = { "scram_keys", MK_BLOB, MK_COL_NULL },
+	[C_PASSWORD] = { "sealed", MK_BLOB, MK_COL_NULL },
+	{ 0 }
+};
+const struct mk_table http_limited_table = { .size = sizeof http_limited_table, .version = 1,
+	.name = "http_session_limited", .columns = columns, .flags = MK_TABLE_OWNED | MK_TABLE_SECRET,
+	.needs = MK_NEEDS(MK_NEED_HOME_CONDITIONS),
+	.addresses = MK_ADDRESSES({ "id scram_keys sealed", MK_ADDRESS_NONE, NULL }) };
+static const struct mk_table *const table = &http_limited_table;
+
+#define OWNER(account) mk_text(mk_jid_domain(account)), mk_text(mk_jid_local(account))
+
+static enum mk_store_status get(struct mk_store *st, const struct mk_jid *account, struct mk_str secret,
+	struct mk_row *out)
+{
+	const struct mk_value key[] = { OWNER(account), http_session_id(mk_store_arena(st), "", "", secret) };
+
+	return mk_get(st, table, key, out);
+}
+
+static int get_all(struct mk_store *st, const struct mk_jid *account, struct mk_rows *out)
+{
+	const struct mk_value owner[] = { OWNER(account) };
+	const struct mk_range range = { .size = sizeof range, .limit = 4 * SESSIONS_MAX };
+
+	*out = (struct mk_rows){ 0 };
+	return mk_query(st, table, owner, &range, out) <= MK_STORE_NOTFOUND ? 0 : -MK_EAGAIN;
+}
+
+static bool is_valid(const struct mk_value *row, const struct mk_account_record *record)
+{
+	return row[C_EXPIRES].as.i > mk_wall_ms() && row[C_GENERATION].as.i >= record->credentials &&
+		row[C_GENERATION].as.i >= record->suspension;
+}
+
+static int end(struct mk_store *st, const struct mk_value *row)
+{
+	return mk_delete(st, table, row) <= MK_STORE_NOTFOUND ? 0 : -MK_EAGAIN;
+}
+
+/* Parallel logins can exceed the limit, so more than one session may have to end. */
+static int make_room(struct mk_store *st, const struct mk_jid *account)
+{
+	struct mk_rows rows;
+	int r = get_all(st, account, &rows);
+
+	for (uint32_t k = 0; k < rows.n && r == 0; k++) {
+		const int64_t expires = rows.row[k].v[C_EXPIRES].as.i;
+		uint32_t newer = 0;
+
+		for (uint32_t m = 0; m < rows.n; m++)
+			newer += rows.row[m].v[C_EXPIRES].as.i + (m > k) > expires;
+		if (newer >= SESSIONS_MAX - 1)
+			r = end(st, rows.row[k].v);
+	}
+	return r;
+}
+
+int http_limited_open(struct mk_store *st, const struct mk_jid *account, struct mk_str secret,
+	int64_t generation)
+{
+	const struct mk_value row[COLUMNS] = { OWNER(account),
+		http_session_id(mk_store_arena(st), "", "", secret), mk_int(mk_wall_ms() + LIFETIME_MS),
+		mk_int(generation) };
+
+	return make_room(st, account) == 0 && mk_put(st, table, row, MK_ANY) == MK_STORE_OK ? 0 : -MK_EAGAIN;
+}
+
+int http_limited_close(struct mk_store *st, const struct mk_jid *account, struct mk_str secret)
+{
+	struct mk_row row;
+	const enum mk_store_status s = get(st, account, secret, &row);
+
+	if (s != MK_STORE_OK)
+		return s == MK_STORE_NOTFOUND ? 0 : -MK_EAGAIN;
+	return end(st, row.v);
+}
+
+enum mk_auth_answer http_limited_check(struct mk_store *st, const struct mk_jid *account,
+	struct mk_str secret)
+{
+	struct mk_account_record record = { .size = sizeof record };
+	struct mk_row row;
+	const enum mk_store_status s = get(st, account, secret, &row);
+
+	if (s != MK_STORE_OK)
+		return s == MK_STORE_NOTFOUND ? MK_AUTH_NO : MK_AUTH_LATER;
+	/* This comes first, because a directory's answer can change the record. */
+	const enum mk_auth_answer a = http_session_check_account(st, account, MK_RIGHTS_NONE);
+
+	if (a != MK_AUTH_YES)
+		return a;
+	if (mk_account_record(st, account, &record) < 0)
+		return MK_AUTH_LATER;
+	return is_valid(row.v, &record) ? MK_AUTH_YES : MK_AUTH_NO;
+}
+
+int http_limited_revoke(struct mk_store *st, const struct mk_jid *account)
+{
+	struct mk_rows rows;
+	int r = get_all(st, account, &rows);
+
+	for (uint32_t k = 0; k < rows.n && r == 0; k++)
+		r = end(st, rows.row[k].v);
+	return r;
+}
+
+void http_limited_expire(struct mk_store *st)
+{
+	struct mk_cursor all = { .table = table };
+
+	MK_EACH_ROW(row, st, &all)
+		if (row->v[C_EXPIRES].as.i <= mk_retention_ms())
+			end(st, row->v);
+}

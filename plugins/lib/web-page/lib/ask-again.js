@@ -1,0 +1,97 @@
+// Asks a user who is logged in for the password or the provider again. The proof stays in this page's memory.
+
+import { button, el, form, modal, t } from "./parts.js";
+import { providerButtons } from "./providers.js";
+import { Problem, byPassword, bySession, secondFactor } from "./request.js";
+
+// The server takes a provider's session for the password for five minutes.
+const PROOF_MS = 4 * 60 * 1000;
+
+let proof = null, timer, queue = Promise.resolve();
+
+export function forgetProof() {
+	clearTimeout(timer);
+	proof = null;
+}
+
+// Timers stop while a computer sleeps, so the clock is checked as well.
+function keep(name, authorization) {
+	forgetProof();
+	proof = { name, authorization, until: Date.now() + PROOF_MS };
+	timer = setTimeout(forgetProof, PROOF_MS);
+}
+
+export const acceptProof = (login) => keep(login.name, bySession(login));
+
+// A dialog that gives the result of attempt(value). It stays open while the server refuses the value.
+const prompt = ({ text, input, wrong, attempt, more }) => new Promise((resolve, reject) =>
+	modal(t("confirm_title"), (close) => {
+		async function settle(result) {
+			try {
+				resolve(await result);
+			} catch (problem) {
+				if (problem.status === 401)
+					throw new Problem(400, problem.code, wrong);
+				reject(problem);
+			}
+			close();
+		}
+		return [el("p", {}, text), more?.(settle) ?? null, form({ fields: [input], submit: t("confirm"),
+			action: (values) => settle(attempt(values[input[0]])) }, button(t("cancel"), close))];
+	}).addEventListener("close", () => reject(new Problem(400, "cancelled", t("cancelled")))));
+
+// Gives the result of send(), after asking for an administrator's second factor if the server needs it.
+export async function withCode(send) {
+	try {
+		return await send();
+	} catch (problem) {
+		if (problem.code !== "code-needed")
+			throw problem;
+	}
+	return prompt({ text: t("confirm_code"), wrong: t("confirm_wrong_code"),
+		input: ["code", t("code"), { autocomplete: "one-time-code", inputmode: "numeric" }],
+		async attempt(digits) {
+			const code = secondFactor.code = digits.replace(/\s/g, "");
+			try {
+				return await send();
+			} finally {
+				if (secondFactor.code === code)
+					secondFactor.code = null;
+			}
+		} });
+}
+
+function askForProof(name, send) {
+	async function attempt(authorization) {
+		const result = await withCode(() => send(authorization));
+
+		keep(name, authorization);
+		return result;
+	}
+	return prompt({ text: t("confirm_help", { name }), wrong: t("confirm_wrong"),
+		input: ["current", t("password"),
+			{ type: "password", autocomplete: "current-password", autofocus: true }],
+		attempt: (password) => attempt(byPassword(name, password)),
+		more: (settle) => providerButtons({ kind: "again", name,
+			done: (login) => settle(attempt(bySession({ name, session: login.session }))) }) });
+}
+
+// Gives the result of send(authorization) with a recent proof of `name`. Parallel requests share one dialog.
+export function withProof(name, send) {
+	const result = queue.then(async () => {
+		if (proof?.name === name && Date.now() < proof.until) {
+			const { authorization } = proof;
+			try {
+				return await withCode(() => send(authorization));
+			} catch (problem) {
+				if (problem.status !== 401)
+					throw problem;
+				forgetProof();
+			}
+		}
+		return askForProof(name, send);
+	});
+
+	queue = Promise.allSettled([result]);
+	return result;
+}

@@ -1,0 +1,66 @@
+// The console's login: a full session, which belongs to one tab and survives a reload.
+//
+// The chat can read the sessionStorage of a tab in which it is opened later. So that has only a pad, and the
+// encrypted session is in the state of this page's history entries, which other pages can't read.
+
+import { byPassword, bySession, request, secondFactor } from "./request.js";
+import { applyPad, padFor, parse, storage } from "./storage.js";
+
+const KEY = "meerkat " + location.pathname, ROUTE = "/api/v1/login";
+
+let authorization = null, name = null, sealed = null;
+
+function accept(login) {
+	const text = JSON.stringify({ name: login.name, session: login.session, grant: secondFactor.code });
+	const pad = padFor(text);
+
+	[name, authorization, sealed] = [login.name, bySession(login), applyPad(text, pad)];
+	storage("sessionStorage")?.setItem(KEY, pad);
+	history.replaceState(sealed, "");
+}
+
+function forget() {
+	storage("sessionStorage")?.removeItem(KEY);
+	authorization = name = sealed = secondFactor.code = null;
+}
+
+export const tabLogin = {
+	kind: "full",
+	name: () => name,
+	authorization: () => authorization,
+	accept,
+	forget,
+	hasEnded: async () => true,
+	pages: async () => ({}),
+
+	// If the server can't store a session, the password stays in memory instead.
+	async open(typed, password) {
+		const answer = await request("POST", ROUTE, byPassword(typed, password));
+
+		name = typed.includes("@") ? typed : answer.name ?? typed;
+		if (answer.session)
+			accept({ name, session: answer.session });
+		else
+			authorization = byPassword(name, password);
+	},
+
+	resume() {
+		const pad = storage("sessionStorage")?.getItem(KEY);
+		const login = pad && typeof history.state === "string" && parse(applyPad(history.state, pad));
+
+		addEventListener("hashchange", () => history.replaceState(sealed, ""));
+		if (!login?.session)
+			return;
+		[name, authorization, sealed] = [login.name, bySession(login), history.state];
+		secondFactor.code = login.grant;
+	},
+
+	async close() {
+		try {
+			if (sealed !== null)
+				await request("DELETE", ROUTE, authorization);
+		} finally {
+			forget();
+		}
+	},
+};
