@@ -6,6 +6,7 @@ dist_manual_DATA += docs/README.md
 dist_manual_DATA += docs/abuse.md
 dist_manual_DATA += docs/accounts.md
 dist_manual_DATA += docs/apis.md
+dist_manual_DATA += docs/device-passwords.md
 dist_manual_DATA += docs/authentication.md
 dist_manual_DATA += docs/backup.md
 dist_manual_DATA += docs/calls.md

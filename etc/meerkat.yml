@@ -105,6 +105,7 @@ host_types:
       # amp:                          # senders' rules for messages that can't be delivered at once
       # sic:                          # tells clients their own IP address
       # register:                     # accounts made by clients
+      # device-passwords:             # a password for each device, which can be revoked alone
       # auth-token:                   # tokens for clients that come from MongooseIM
       # events: { url: "https://example.org/hook" }      # tells another system what happens
       # graphql:                      # MongooseIM's GraphQL API; needs a listener of kind http

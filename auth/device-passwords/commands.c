@@ -125,7 +125,8 @@ static const struct mk_command create = { .size = sizeof create, .name = "device
 	.doc = "Makes a password for one device of an account, and shows it once.",
 	.args = create_args, .run = run_create, .result = "id, name, password" };
 static const struct mk_command list = { .size = sizeof list, .name = "device-password list",
-	.rest = "GET /accounts/{user}/device-passwords", .who = MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT,
+	.rest = "GET /accounts/{user}/device-passwords",
+	.who = MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT | MK_CMD_FOR_LIMITED,
 	.doc = "Lists the devices of an account that have a password of their own.",
 	.args = list_args, .run = run_list, .result = "[id, name, created, used]" };
 static const struct mk_command revoke = { .size = sizeof revoke, .name = "device-password revoke",

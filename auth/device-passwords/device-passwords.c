@@ -147,7 +147,7 @@ static uint32_t flags(struct mk_inst *i)
 {
 	const struct conf *c = mk_inst_conf(i);
 
-	return MK_CREDENTIALS_OFFER_SCRAM | (c->outlive_password ? MK_CREDENTIALS_OUTLIVE_PASSWORD : 0);
+	return MK_CREDENTIALS_FOR_APPS | (c->outlive_password ? MK_CREDENTIALS_OUTLIVE_PASSWORD : 0);
 }
 
 /* A removal erases the rows anyway. */

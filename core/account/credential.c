@@ -50,7 +50,7 @@ static bool has_any_keys(const struct mk_dispatch *d, uint32_t index)
 
 bool mk_credentials_are_for_apps(const struct mk_dispatch *d)
 {
-	return has_service(d, MK_CREDENTIALS_OFFER_SCRAM);
+	return has_service(d, MK_CREDENTIALS_FOR_APPS);
 }
 
 /* Apps choose the strongest hash, so a further one would lock out the passwords that have keys. */
@@ -126,6 +126,13 @@ int mk_credential_find(struct mk_store *st, const struct mk_jid *user, struct mk
 int mk_credential_check(struct mk_store *st, const struct mk_jid *user, int64_t id)
 {
 	return id == 0 ? 1 : mk_credential_find(st, user, &(struct mk_credential_search){ .id = id });
+}
+
+int mk_credential_is_of_app(struct mk_store *st, const struct mk_jid *user, int64_t id)
+{
+	struct mk_credential_search s = { .id = id, .flags = MK_CREDENTIALS_FOR_APPS };
+
+	return id == 0 ? 1 : mk_credential_find(st, user, &s);
 }
 
 /* ---- ending one ------------------------------------------------------------------------------ */

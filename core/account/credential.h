@@ -25,7 +25,7 @@ struct mk_credential_search {
 /* Returns 1 if the account has such a credential, 0, or -MK_EAGAIN. */
 int mk_credential_find(struct mk_store *st, const struct mk_jid *user, struct mk_credential_search *s);
 
-/* Whether a plugin has MK_CREDENTIALS_OFFER_SCRAM. */
+/* Whether a plugin has MK_CREDENTIALS_FOR_APPS. */
 bool mk_credentials_are_for_apps(const struct mk_dispatch *d);
 /* Whether SCRAM with MK_CREDENTIAL_HASHES is offered for credentials alone, as no source has any keys. */
 bool mk_credentials_offer_scram(const struct mk_dispatch *d);

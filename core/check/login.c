@@ -114,6 +114,8 @@ static void check_source_has_keys(struct mk_check *c, const struct mk_config_typ
 
 	if (!mk_source_needs_plain(d, index) || (has_devices && offers_scram(c, d)))
 		return;
+	if (!has_mechanism(d, "PLAIN") && !offers_scram(c, d))
+		return;                /* no password works: see check_mechanisms */
 	if (has_devices || (t->mechanisms.n != 0 && !offers_scram(c, d)))
 		advice = add_name(c, advice, mk_arena_printf(c->arena, "remove host_types.%s.mechanisms",
 			t->name));

@@ -194,8 +194,8 @@ static int64_t credential_of(const struct mk_jid *asker)
 
 static bool needs_own_password(const struct walk *w, const struct mk_adhoc_command *k)
 {
-	return w->credential != 0 && w->where == MK_ADHOC_HOST && k->may != NULL &&
-		!(k->where & MK_ADHOC_ANY_LOGIN);
+	return w->credential != 0 && (k->where & ~(uint32_t)MK_ADHOC_DELETES) == MK_ADHOC_HOST &&
+		k->may != NULL;
 }
 
 static bool walk_table(struct mk_inst *giver, const void *fns, void *arg)
@@ -381,8 +381,16 @@ static bool run_it(struct walk *w, struct mk_inst *giver, const struct mk_adhoc_
 
 	if (!mk_streq(k->node, w->node))
 		return true;
+	int is_app = k->where & MK_ADHOC_DELETES ? mk_credential_is_of_app(c->store, w->asker, w->credential)
+		: 1;
+	if (is_app < 0) {
+		c->error = MK_ERR_NONE;
+		c->err = is_app;
+		return false;
+	}
+	may = may && is_app;
 	c->error = may ? MK_ERR_NONE : MK_ERR_FORBIDDEN;
-	if (needs_own_password(w, k))
+	if (needs_own_password(w, k) || !is_app)
 		c->text = MK_CREDENTIAL_FORBIDDEN;
 	if (may)
 		c->err = k->run(giver, &calls, c, c->store);

@@ -24,7 +24,7 @@ struct mk_credential {
 
 enum mk_credentials_flag {
 	/* Users type them into apps, so SCRAM is offered even if no source has keys. */
-	MK_CREDENTIALS_OFFER_SCRAM = 1,
+	MK_CREDENTIALS_FOR_APPS = 1,
 	/* They stay valid when the user changes her password, which therefore keeps its salts. */
 	MK_CREDENTIALS_OUTLIVE_PASSWORD = 2,
 };
@@ -69,6 +69,8 @@ MK_API void mk_cmd_credential(struct mk_cmd *c, int64_t id);
 /* Returns 1 if id is 0 or valid, 0 if not, or -MK_EAGAIN. After 0, refuse the grant but keep it: the
  * credential's plugin may only be off. A resource of user is ignored. */
 MK_API int mk_credential_check(struct mk_store *st, const struct mk_jid *user, int64_t id);
+/* The same, but 0 if its plugin lacks MK_CREDENTIALS_FOR_APPS, as for the password of the web chat. */
+MK_API int mk_credential_is_of_app(struct mk_store *st, const struct mk_jid *user, int64_t id);
 
 /* "credential-grants/1": mk_credential_end deletes the rows that have its id in this column. */
 struct mk_credential_grants {

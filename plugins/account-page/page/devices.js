@@ -2,6 +2,7 @@
 
 import { button, dialog, el, row, t, table, tell, when } from "./lib/parts.js";
 import { ask, list, maybe, part } from "./lib/server.js";
+import { addDevice, passwordSection } from "./device-passwords.js";
 
 const resourceOf = (session) => session.jid.slice(session.jid.indexOf("/") + 1);
 const time = (stamp) => stamp ? when(stamp) : t("never");
@@ -10,7 +11,7 @@ const time = (stamp) => stamp ? when(stamp) : t("never");
 const endSessions = (jid) => maybe(ask("DELETE", "/sessions", { jid, reason: t("ended_here") }));
 
 // Each has the texts NAME, NAME_verb and NAME_question. The first column names the row.
-const sections = (me) => [{
+const sections = (me, has) => [me.features.device_passwords && passwordSection(me, has), {
 	name: "sessions",
 	load: () => maybe(list("/sessions/details", { jid: me.name }), []),
 	columns: [[t("app"), resourceOf, "wide"], [t("address"), (s) => s.connected ? s.address : t("waiting")],
@@ -35,6 +36,9 @@ const sections = (me) => [{
 	remove: (k) => ask("DELETE", "/tokens/" + part(k.id), { user: me.name }),
 }].filter(Boolean);
 
+// It keeps the ids of removed devices, whose sessions end a moment later.
+const deviceIds = new Set();
+
 export const devices = {
 	async draw({ me, refresh }) {
 		const removal = (section, name, remove) => button(t(section + "_verb"), () => dialog({
@@ -45,14 +49,21 @@ export const devices = {
 				await refresh();
 			},
 		}), "small danger");
-		const draw = async ({ name, load, columns, remove }) => el("section", { id: name }, table(t(name),
+		const items = {};
+		const all = sections(me, (name, device) => items[name]?.some((item) => item.credential === device.id));
+		await Promise.all(all.map(async ({ name, load }) => items[name] = await load()));
+		items.passwords?.forEach((device) => deviceIds.add(device.id));
+		// A device's row stands for its sessions, saved logins and push registrations.
+		const hasOwnRow = (item) => !deviceIds.has(item.credential);
+		const draw = ({ name, columns, remove }) => el("section", { id: name }, table(t(name),
 			[...columns, ["", (item) => removal(name, columns[0][1](item), () => remove(item)), "act"]],
-			await load()));
+			items[name].filter(hasOwnRow)));
 
 		return [t("page_devices"),
-			el("p", {}, t("lost_device"), " ", me.features.password_change
+			items.passwords ? [el("p", {}, t("device_help")), addDevice(me, refresh)]
+			: el("p", {}, t("lost_device"), " ", me.features.password_change
 				? el("a", { href: "#/account" }, t("change_password")) : t("ask_administrator")),
-			await Promise.all(sections(me).map(draw)),
+			all.map(draw),
 			me.features.auth_tokens && row(removal("refresh", "", () => ask("DELETE", me.path + "/auth-tokens")))];
 	},
 };

@@ -151,7 +151,7 @@ def test_each_plugin_with_an_outside_service_is_checked():
 @pytest.mark.parametrize("name", sorted(set(BROKEN) & set(BUILT)))
 def test_a_service_that_is_not_there(s, name):
     needs = {"events": {"events": {}}, "app": {"push": {}}, "muc": {"http-client": {}}}
-    use(s, {**needs.get(name.split("-")[0], {}), name: BROKEN[name]},
+    use(s, {**needs.get(name.split("-")[0], {}), name: BROKEN[name], "device-passwords": {}},
         auth=[name if name in SOURCES else "internal"])
     finds(s, r"^error %s .*: fails, so .*: \S.* -> .*settings of %s" % (name, name))
 
@@ -162,7 +162,8 @@ def test_a_service_that_is_not_there(s, name):
     ("s3", "url", "")] if case[0] in BUILT])
 def test_a_service_that_refuses_the_credentials(s, web, name, key, right):
     web.answer = 401, ""
-    use(s, {name: {**BROKEN[name], key: web.url}}, auth=[name if name in SOURCES else "internal"])
+    use(s, {name: {**BROKEN[name], key: web.url}, "device-passwords": {}},
+        auth=[name if name in SOURCES else "internal"])
     finds(s, "^error %s .*status 401" % name)
     web.answer = 200, right
     assert problems(s) == []
@@ -202,7 +203,7 @@ def test_a_directory(s):
         finds(s, "^warning login ldap: .*not named in 'auth'")
         use(s, {"ldap": d.settings(capture_keys=False)}, auth=["ldap"], mechanisms=["SCRAM-SHA-1"])
         finds(s, "^error login .*nobody can log in.*choose from PLAIN$")
-        use(s, mechanisms=[])
+        use(s, {"device-passwords": {}}, mechanisms=[])
         d.stop()
         finds(s, "^error ldap")
         d.start()

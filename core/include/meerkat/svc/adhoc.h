@@ -40,9 +40,11 @@ enum mk_adhoc_where {
 	                                * have a name (claim.h): for the domain's users;
 	                                * since 1.11                            */
 };
-/* Since 1.70, a command at the domain that has `may` counts as an administrator's, and is closed to sessions
- * with a further password (meerkat/credential.h). This bit in `where` opens it to them. */
+/* Since 1.70, a command with `may` that is only at the domain counts as an administrator's, and is closed to
+ * sessions with a further password (meerkat/credential.h). This bit in `where` opens it to them. */
 #define MK_ADHOC_ANY_LOGIN 0x100
+/* Since 1.70, in `where`: it deletes data, so the web chat's password, which scripts can read, won't do. */
+#define MK_ADHOC_DELETES 0x200
 enum mk_adhoc_action { MK_ADHOC_NEXT = 1, MK_ADHOC_COMPLETE = 2 };
 enum mk_adhoc_note { MK_ADHOC_INFO, MK_ADHOC_WARN, MK_ADHOC_ERROR };
 
