@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <cmocka.h>
 
+#include <meerkat/credential.h>
 #include <meerkat/move.h>
 #include <meerkat/auth.h>
 #include <meerkat/plugin.h>
@@ -28,6 +29,12 @@ static const void *conf;
 static bool was_refused;
 
 struct mk_arena *mk_store_arena(struct mk_store *st) { (void)st; return arena; }
+int mk_scram_keys_make_for(struct mk_store *st, const struct mk_jid *whose, uint32_t hashes,
+	unsigned iterations, struct mk_str password, uint8_t out[MK_SCRAM_KEYS_MAX])
+{
+	(void)st, (void)whose;
+	return (int)mk_scram_keys_make(hashes, iterations, password, out);
+}
 int mk_source_add(struct mk_inst *i, const struct mk_source *s) { (void)i; source = s; return 0; }
 int mk_move_table_add(const struct mk_move_table *t) { (void)t; return 0; }
 void mk_inst_set_data(struct mk_inst *i, void *d) { (void)i; data = d; }

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <cmocka.h>
 
+#include <meerkat/credential.h>
 #include <meerkat/cursor.h>
 
 #include "base/retention.h"
@@ -84,6 +85,12 @@ enum mk_store_status mk_delete(struct mk_store *st, const struct mk_table *t,
 }
 
 struct mk_arena *mk_store_arena(struct mk_store *st) { (void)st; return arena; }
+int mk_scram_keys_make_for(struct mk_store *st, const struct mk_jid *whose, uint32_t hashes,
+	unsigned iterations, struct mk_str password, uint8_t out[MK_SCRAM_KEYS_MAX])
+{
+	(void)st, (void)whose;
+	return (int)mk_scram_keys_make(hashes, iterations, password, out);
+}
 const void *mk_cursor_open(struct mk_store *st, struct mk_cursor *c, size_t size, bool by_pages)
 {
 	static struct mk_row only;

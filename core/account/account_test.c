@@ -13,6 +13,8 @@
 #include <unistd.h>
 #include <cmocka.h>
 #include "account/activity.h"
+#include "account/credential.h"
+#include "account/missing_keys.h"
 #include "store/cursor.h"
 #include <meerkat/full.h>
 #include <meerkat/workaround.h>
@@ -75,6 +77,12 @@ struct mk_domain *mk_domain_of(const struct mk_jid *j)
 
 bool mk_domain_workaround_at(const struct mk_jid *j, size_t index) { (void)j, (void)index; return false; }
 struct mk_arena *mk_store_arena(struct mk_store *st) { (void)st; return arena; }
+uint32_t mk_hashes_kept(struct mk_str name) { (void)name; return 0; }
+int mk_credential_find(struct mk_store *st, const struct mk_jid *user, struct mk_credential_search *s)
+{
+	(void)st, (void)user, (void)s;
+	return 0;
+}
 
 void mk_journal_forget_account(const struct mk_jid *user, int64_t until_ms) { (void)user, (void)until_ms; }
 

@@ -30,7 +30,6 @@ def test_a_device_has_one_row_and_one_button(connect):
         keyboard.write(b, ann.password + keyboard.ENTER)
         phone = mk.Account(ann.user, ann.domain, b.until("document.querySelector('dialog code')?.innerText"))
         axe.check(b)
-        shot(b, 1)
         keyboard.press(b, "Close")
 
         Device(connect, phone, server=s).password()
@@ -40,11 +39,9 @@ def test_a_device_has_one_row_and_one_button(connect):
         b.until("document.body.innerText.includes('Logged in now')")
         shown, = b.run("return [...document.querySelectorAll('tbody tr')].map(r => r.innerText)")
         assert MARKUP in shown and b.run("return document.documentElement.scrollWidth") <= 360
-        shot(b, 2)
         keyboard.press(b, "Remove")
         b.until("!!document.querySelector('dialog')")
         keyboard.press(b, "Remove")
         c.expect_stream_error("not-authorized")
         b.until("!document.querySelector('dialog, tbody tr')")
         assert attempt(s, phone) == "not-authorized" and rows(s, "push list", ann) == []
-def shot(b, n): open("/tmp/w/devices-%d.png" % n, "wb").write(__import__("base64").b64decode(b.call("GET", b.session + "/screenshot")))
