@@ -14,6 +14,7 @@
 #include <meerkat/account.h>
 #include <meerkat/buf.h>
 #include <meerkat/credential.h>
+#include <meerkat/person.h>
 #include <meerkat/placement.h>
 #include <meerkat/plugin.h>
 #include <meerkat/rights.h>
@@ -28,10 +29,11 @@
 #define YEAR_1970    INT64_C(62167219200)
 #define TRIES        5
 
-struct conf { int64_t access, refresh; const char *provision_secret; };
+struct conf { int64_t access, refresh, max_login_age; const char *provision_secret; };
 static const struct mk_conf_item items[] = {
 	MK_CONF_MS(struct conf, access, "1h", "1s..365d", "How long an access token is valid."),
 	MK_CONF_MS(struct conf, refresh, "25d", "1s..3650d", "How long a refresh token is valid."),
+	MK_CONF_MAX_LOGIN_AGE(struct conf),
 	MK_CONF_FIELD(struct conf, provision_secret, const char *, MK_CONF_SECRET, 0, NULL, NULL,
 		"The secret in common with whoever signs provision tokens, which make accounts. Without "
 		"it there are none."),
@@ -335,6 +337,13 @@ static enum mk_sasl_result let_in(struct mk_inst *i, struct mk_sasl *x, struct m
 		: MK_AUTH_YES;
 	if (a != MK_AUTH_YES)
 		why = a == MK_AUTH_LATER ? "temporary-auth-failure" : "not-authorized";
+	if (why == NULL && t->kind != PROVISION) {
+		const struct conf *c = mk_inst_conf(i);
+
+		mk_sasl_note(x, MK_NOTE_SAVED_LOGIN, "yes");
+		if (mk_login_is_too_old(mk_person_last_login(st, user), c->max_login_age))
+			why = "credentials-expired";
+	}
 	if (why == NULL && mk_sasl_user(x, user) < 0)
 		why = "not-authorized";
 	if (why != NULL)

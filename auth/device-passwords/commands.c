@@ -3,6 +3,8 @@
  */
 #include "device-passwords.h"
 
+#include <meerkat/person.h>
+
 #define NAME_BYTES 100
 
 static int storage_failed(struct mk_cmd *c) { return mk_cmd_fail(c, -MK_EAGAIN, "storage does not answer"); }
@@ -43,6 +45,8 @@ static int run_create(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 		return -MK_ENOENT;
 	if (!is_valid_name(name))
 		return mk_cmd_fail(c, -MK_EINVAL, "the name needs 1 to %d bytes on one line", NAME_BYTES);
+	if (!mk_person_check(st, user))
+		return mk_cmd_fail(c, -MK_EPERM, "this person is locked or replaced in the directory");
 	if (mk_account_record(st, user, &record) < 0 || devices_prune(i, st, user) < 0 ||
 	    mk_credential_make(st, user, &made, &password) < 0)
 		return mk_cmd_fail(c, -MK_EAGAIN, "storage or a credential source does not answer");

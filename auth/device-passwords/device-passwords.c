@@ -5,6 +5,7 @@
  */
 #include "device-passwords.h"
 
+#include <meerkat/person.h>
 #include <meerkat/rights.h>
 #include <meerkat/svc/self-service.h>
 #include <stdlib.h>
@@ -12,12 +13,13 @@
 #define HOUR_MS  INT64_C(3600000)
 #define READ_MAX 1000
 
-struct conf { int64_t max_devices; bool outlive_password; };
+struct conf { int64_t max_devices, max_login_age; bool outlive_password; };
 static const struct mk_conf_item items[] = {
 	MK_CONF_I(struct conf, max_devices, "20", "1..100", "Device passwords that an account can have."),
 	MK_CONF_B(struct conf, outlive_password, "no",
 		"Device passwords stay valid when the user changes the account's password, or it changes in "
 		"the directory. A reset on this server still ends them."),
+	MK_CONF_MAX_LOGIN_AGE(struct conf),
 	{ 0 }
 };
 static const struct mk_conf_schema schema = MK_CONF_SCHEMA(struct conf, items);
@@ -117,10 +119,13 @@ int devices_prune(struct mk_inst *i, struct mk_store *st, const struct mk_jid *u
 static int list(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 	struct mk_credential **list_out)
 {
+	const struct conf *c = mk_inst_conf(i);
 	struct mk_rows rows;
 
 	if (devices_read(i, st, user, &rows) < 0)
 		return -MK_EAGAIN;
+	if (rows.n != 0 && mk_login_is_too_old(mk_person_last_login(st, user), c->max_login_age))
+		rows.n = 0;
 	*list_out = mk_arena_alloc(mk_store_arena(st), (rows.n + 1) * sizeof **list_out);
 	for (uint32_t k = 0; k < rows.n; k++) {
 		const struct mk_value *v = rows.row[k].v;

@@ -15,6 +15,7 @@
 #include <meerkat/buf.h>
 #include <meerkat/compatibility.h>
 #include <meerkat/cursor.h>
+#include <meerkat/person.h>
 #include <meerkat/retention.h>
 #include <meerkat/server.h>
 #include <meerkat/svc/self-service.h>
@@ -22,6 +23,7 @@
 
 #define TOKEN_SIZE   48                /* base64 of 32 bytes, and its end       */
 #define HOUR_MS      INT64_C(3600000)
+#define NOTE_CHAIN   "fast-chain"      /* REAL_LOGIN of the token that was used */
 #define TRIES        5                 /* when a row changes meanwhile          */
 #define CLIENTS_MAX  100               /* rows per account; the oldest is evicted */
 
@@ -36,6 +38,7 @@ static const struct mk_conf_item items[] = {
 		"password."),
 	MK_CONF_MS(struct conf, rotation, "1d", "0..365d",
 		"Age from which a token is replaced when it is used."),
+	MK_CONF_MAX_LOGIN_AGE(struct conf),
 	{ 0 }
 };
 static const struct mk_conf_schema schema = MK_CONF_SCHEMA(struct conf, items);
@@ -72,6 +75,7 @@ static const struct mk_column columns[] = {
 	TOKEN_COLUMNS("next_"),
 	{ "generation", MK_INT, MK_COL_NULL }, /* meerkat/account.h; since version 2    */
 	{ "credential", MK_INT, MK_COL_NULL }, /* meerkat/credential.h; since version 3 */
+	{ "real_login", MK_INT, MK_COL_NULL }, /* MK_NOTE_REAL_LOGIN, or 0; likewise    */
 	{ 0 }
 };
 const struct mk_table fast_tokens = { .size = sizeof fast_tokens, .version = 3,
@@ -350,12 +354,28 @@ static enum mk_sasl_result let_in(const struct login *l, const struct mk_value v
 
 	if (!sign(l, token, MK_STR("Responder"), proof) || mk_sasl_user(l->x, l->user) < 0)
 		return refused(l, M_FAILED, "not-authorized");
+	if (l->wants_token)
+		mk_sasl_note(l->x, NOTE_CHAIN,
+			mk_arena_printf(mk_sasl_arena(l->x), "%lld", (long long)v[REAL_LOGIN].as.i));
 	mk_sasl_say(l->x, (struct mk_str){ (char *)proof, l->proof.n });
 	if (told)
 		token_tell(l->i, mk_sasl_answer(l->x, "token", NS_FAST), &v[NEXT], l->user, l->client,
 			v[CREDENTIAL].as.i);
 	mk_metric_add(l->i, M_LOGINS, 1);
 	return MK_SASL_OK;
+}
+
+/* Whether the chain of tokens has outlived the login that began it (meerkat/person.h). For a row of an older
+ * version, that time begins now; row_use stores it. */
+static bool chain_has_ended(const struct login *l, struct mk_store *st, struct mk_value v[COLUMNS])
+{
+	const struct conf *c = mk_inst_conf(l->i);
+
+	if (v[REAL_LOGIN].type != MK_INT) {
+		v[REAL_LOGIN] = mk_int(mk_person_last_login(st, l->user));
+		v[USED] = mk_int(0);
+	}
+	return mk_login_is_too_old(v[REAL_LOGIN].as.i, c->max_login_age);
 }
 
 static enum mk_sasl_result login(const struct login *l, struct mk_store *st)
@@ -391,6 +411,11 @@ static enum mk_sasl_result login(const struct login *l, struct mk_store *st)
 		if (exists != MK_AUTH_YES)
 			return refused(l, M_FAILED, exists == MK_AUTH_LATER ? "temporary-auth-failure"
 			                                                    : "not-authorized");
+		if (chain_has_ended(l, st, v)) {
+			mk_sasl_note(l->x, "failure-reason", "the last real login is older than max_login_age");
+			return refused(l, M_EXPIRED,
+				mk_workaround(l->i, &wa_logins) ? "not-authorized" : "credentials-expired");
+		}
 		s = row_use(l, st, v, version, is_next, &told);
 		if (s == MK_STORE_OK)
 			return let_in(l, v, is_next ? next : current, told);
@@ -440,7 +465,7 @@ struct issue {
 	char client[CLIENT_SIZE + 1];
 	int kind;
 	const char *software, *device; /* or NULL                               */
-	int64_t credential;
+	int64_t credential, real_login;
 	struct mk_value place[PLACE];
 	bool is_made;
 };
@@ -507,6 +532,7 @@ static void issue_work(struct mk_inst *i, struct mk_store *st, void *data)
 		if (v[CREDENTIAL].as.i != q->credential)
 			place_clear(&v[CURRENT]);
 		v[CREDENTIAL] = mk_credential_value(q->credential);
+		v[REAL_LOGIN] = mk_int(q->real_login);
 		v[SOFTWARE] = text_or_absent(q->software);
 		v[DEVICE] = text_or_absent(q->device);
 		v[USED] = mk_int(mk_wall_ms());
@@ -541,6 +567,17 @@ static const char *named(struct mk_arena *a, const struct mk_elem *agent, const 
 	return s.n != 0 && s.n <= 256 ? mk_arena_strndup(a, s.p, s.n) : NULL;
 }
 
+/* A token that was obtained with a token continues its chain. */
+static int64_t real_login_of(const struct mk_stream *st)
+{
+	const char *note = mk_stream_noted(st, NOTE_CHAIN);
+	int64_t ms;
+
+	if (note == NULL)
+		note = mk_stream_noted(st, MK_NOTE_REAL_LOGIN);
+	return note != NULL && mk_parse_int(mk_strz(note), 0, INT64_MAX, &ms) == 0 ? ms : 0;
+}
+
 static void on_request(struct mk_inst *i, struct mk_stream *st, const struct mk_elem *request,
 	struct mk_elem *reply)
 {
@@ -560,6 +597,7 @@ static void on_request(struct mk_inst *i, struct mk_stream *st, const struct mk_
 	q->user = mk_jid_ref(mk_stream_jid(st));
 	q->kind = kind;
 	q->credential = mk_stream_credential(st);
+	q->real_login = real_login_of(st);
 	q->software = named(a, agent, "software");
 	q->device = named(a, agent, "device");
 	client_name(id, q->client);

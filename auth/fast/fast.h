@@ -14,13 +14,13 @@
 #define SEED_LEN    16
 #define CLIENT_SIZE 32                 /* characters of a client's name in rows */
 
-struct conf { int64_t lifetime, rotation; };
+struct conf { int64_t lifetime, rotation, max_login_age; };
 
 extern const struct mk_table fast_tokens;
 /* The columns of one token. A row has two such groups, starting at CURRENT and at NEXT. */
 enum { SEED, MECHANISM, MADE, EXPIRES, COUNT, PLACE };
 enum { CLIENT = 2, SOFTWARE, DEVICE, USED, CURRENT, NEXT = CURRENT + PLACE, GENERATION = NEXT + PLACE,
-	CREDENTIAL, COLUMNS };
+	CREDENTIAL, REAL_LOGIN, COLUMNS };
 
 /* Whether the tokens of a row have ended with a password, or with the account. */
 bool fast_has_ended(const struct mk_value *row, const struct mk_account_record *record);

@@ -260,7 +260,7 @@ static const struct mk_source source = {
 	.size = sizeof source, .name = "internal", .exists = exists, .keys = keys,
 	.set_password = set_password, .remove = remove_account, .list = list, .count = count,
 	.has_scram = has_scram, .iterations = iterations, .add_keys = add_keys,
-	.add_accounts = add_accounts,
+	.add_accounts = add_accounts, .flags = MK_SOURCE_INTERNAL,
 };
 
 /* ---- the plugin ------------------------------------------------------------------------- */

@@ -17,6 +17,8 @@
 #include "../../plugins/lib/ldap-client/dir.h"
 #include "../../plugins/lib/ldap-client/name.h"
 #include "../../plugins/lib/ldap-client/template.h"
+#include "members.h"
+#include "states.h"
 #include "who.h"
 
 #define SWEEP_MOST INT64_C(3600000)        /* ms between two sweeps             */
@@ -303,7 +305,7 @@ static unsigned threads(struct mk_inst *i)
 static const struct mk_source source = {
 	.size = sizeof source, .name = "ldap", .exists = exists, .scram = scram,
 	.plain_typed = plain, .list = list, .count = count, .has_scram = has_scram, .iterations = iterations,
-	.threads = threads,
+	.threads = threads, .states = ldap_states,
 };
 
 struct sweeping { struct mk_inst *inst; struct mk_store *st; int looked_at; };
@@ -361,6 +363,7 @@ static void stop(struct mk_inst *i)
 {
 	struct dir *d = mk_inst_data(i);
 
+	members_keep(NULL);
 	dir_free(&d);
 }
 

@@ -11,6 +11,7 @@
 
 #include "../../plugins/lib/ldap-client/name.h"
 #include "../../plugins/lib/ldap-client/template.h"
+#include "states.h"
 
 #define GROUPS_MAX 1000        /* looked at for one user                    */
 #define SID_MAX    68          /* bytes                                     */
@@ -262,12 +263,13 @@ struct found { struct dir_entry *entry; unsigned n, name; };     /* name: which 
 static enum dir_answer entry_find(struct dir_call *c, const struct conf *s,
 	const struct mk_jid *user, const struct mk_str *names, unsigned names_n, struct found *out)
 {
-	const char *attrs[A_COUNT + 1] = { [A_NAME] = name_attribute(s), [A_SID] = "objectSid",
-		[A_PRIMARY] = "primaryGroupID" };
+	const char *attrs[A_COUNT + STATE_ATTRIBUTES + 1] = { [A_NAME] = name_attribute(s),
+		[A_SID] = "objectSid", [A_PRIMARY] = "primaryGroupID" };
 	struct dir_search q = { .base = s->base, .scope = scope_of(s), .attrs = attrs, .limit = 1 };
 	enum dir_answer a = DIR_OK;
 
 	memcpy(attrs + A_PASSWORD, changes, sizeof changes);
+	memcpy(attrs + A_COUNT, state_attributes, sizeof state_attributes);
 	if (ldap_conf_searches(s)) {
 		for (unsigned n = names_n; a == DIR_OK; n = 1) {
 			q.filter = filter_of(c, s, mk_jid_domain(user), names, n);
@@ -308,6 +310,7 @@ enum mk_auth_answer who_find(struct dir_call *c, const struct conf *s,
 	if (f.n == 0 || !name_ok(c, s, f.entry, user, &name))
 		return MK_AUTH_UNKNOWN;
 	out->dn = f.entry->dn;
+	out->state = f.entry->values + A_COUNT;
 	out->is_respelled = f.name != 0;
 	out->stamp = stamp(c, f.entry->values);
 	return belongs(c, s, f.entry->dn, name, mk_jid_domain(user),

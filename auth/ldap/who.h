@@ -14,6 +14,7 @@ struct who {
 	const char *dn;
 	/* What changes when the password does, or the entry; n 0: not shown to us. */
 	struct mk_str stamp;
+	const struct dir_values *state;        /* of state_attributes (states.h) */
 	bool is_respelled;             /* dn is not who_dn's (name_spellings)   */
 };
 

@@ -10,6 +10,8 @@ pkginclude_HEADERS += core/include/meerkat/credential.h core/include/meerkat/per
 libcore_a_SOURCES += core/account/maker.c core/account/maker.h
 pkginclude_HEADERS += core/include/meerkat/maker.h
 libcore_a_SOURCES += core/account/missing_keys.c core/account/missing_keys.h
+libcore_a_SOURCES += core/account/person.c core/account/person.h core/account/person_ask.c \
+	core/account/person_login.c core/account/person_round.c
 libcore_a_SOURCES += core/account/rights.c core/account/rights.h
 pkginclude_HEADERS += core/include/meerkat/removal.h core/include/meerkat/rights.h
 libcore_a_SOURCES += core/account/record.c core/account/record.h core/account/record_cache.c \

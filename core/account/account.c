@@ -9,6 +9,7 @@
 #include <stdatomic.h>
 
 #include "account/credential.h"
+#include "account/person.h"
 #include "base/assert.h"
 #include "base/metric.h"
 #include "jid/jid.h"
@@ -97,6 +98,8 @@ enum mk_auth_answer mk_account_exists_in(const struct mk_dispatch *d, struct mk_
 			return MK_AUTH_LATER;
 		a = d->sources[i].s->exists(inst, st, user);
 		mk_source_leave(inst);
+		if (a == MK_AUTH_YES)
+			mk_person_found(d, d->sources[i].s, user, ticket);
 		if (a == MK_AUTH_YES && inst->has_own_pool)
 			mk_login_cache_put(user, MK_CACHED_EXISTS, false, "y", 1, ticket);
 	}
@@ -159,6 +162,7 @@ enum mk_auth_answer mk_account_scram_long(struct mk_store *st, const struct mk_j
 	const struct mk_dispatch *d = mk_dispatch_of_user(user);
 	enum mk_auth_answer a = MK_AUTH_UNKNOWN;
 	uint64_t ticket = mk_login_cache_ticket(user);
+	const struct mk_source *finder = NULL;
 	struct mk_scram_long k = { 0 };
 	bool moved;
 
@@ -173,6 +177,8 @@ enum mk_auth_answer mk_account_scram_long(struct mk_store *st, const struct mk_j
 			return a;
 		a = ask_scram(d->sources[i].inst, d->sources[i].s, st, user, h, &k);
 		mk_source_leave(d->sources[i].inst);
+		if (a == MK_AUTH_YES)
+			finder = d->sources[i].s;
 	}
 	if (a == MK_AUTH_YES) {
 		k.keys.is_fake = 0;
@@ -191,6 +197,8 @@ enum mk_auth_answer mk_account_scram_long(struct mk_store *st, const struct mk_j
 		mk_login_cache_put_keys(user, h, k.keys.is_fake, packed, mk_keys_pack(&k, packed), ticket);
 		explicit_bzero(packed, sizeof packed);
 	}
+	if (finder != NULL)
+		mk_person_found(d, finder, user, ticket);
 	explicit_bzero(&k, sizeof k);
 	return a;
 }
@@ -451,6 +459,8 @@ enum mk_auth_answer mk_account_plain(struct mk_store *st, const struct mk_jid *u
 		mk_source_leave(inst);
 		if (a == MK_AUTH_YES && (s->plain != NULL || takes_typed(s)) && has_keys(s))
 			mk_login_cache_forget_keys(user, &ticket);
+		if (a == MK_AUTH_YES)
+			a = mk_person_accepted(d, s, st, user, ticket);
 	}
 	password_wipe(&p);
 	if ((a == MK_AUTH_UNKNOWN || a == MK_AUTH_NO) && !hashed && counted)

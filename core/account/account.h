@@ -101,6 +101,10 @@ int mk_account_change_password(struct mk_store *st, const struct mk_jid *user, s
 /* Revokes what `ends` names, after a new password has been stored. */
 int mk_account_end_logins(struct mk_store *st, const struct mk_jid *user, unsigned ends);
 
+/* mk_account_remove, which also succeeds for a person whom an outside source has locked, deleted or replaced.
+ * Jobs only. */
+int mk_account_unregister(struct mk_store *st, const struct mk_jid *user);
+
 /* Before a disabled domain's data is dropped: takes from each account that can be listed its data and its
  * rights in other domains, and adds the rows to *rows_out. It empties the job's arena. Jobs only. */
 int mk_account_erase_all(struct mk_store *st, struct mk_str domain, uint64_t *rows_out);

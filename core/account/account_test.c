@@ -27,6 +27,7 @@
 #include "jid/jid.h"
 #include "account/account.h"
 #include "account/erase.h"
+#include "account/person.h"
 #include "account/record.h"
 #include "account/removal.h"
 #include "session/erased.h"
@@ -100,6 +101,26 @@ void mk_activity_created(struct mk_store *st, const struct mk_source_account *a,
 {
 	(void)st, (void)a, (void)n, (void)is_import;
 }
+void mk_person_found(const struct mk_dispatch *d, const struct mk_source *s, const struct mk_jid *user,
+	uint64_t ticket)
+{
+	(void)d, (void)s, (void)user, (void)ticket;
+}
+enum mk_auth_answer mk_person_accepted(const struct mk_dispatch *d, const struct mk_source *s,
+	struct mk_store *st, const struct mk_jid *user, uint64_t ticket)
+{
+	(void)d, (void)s, (void)st, (void)user, (void)ticket;
+	return MK_AUTH_YES;
+}
+int mk_person_update(struct mk_store *st, const struct mk_jid *user, unsigned flags,
+	struct mk_person_result *out)
+{
+	(void)st, (void)user, (void)flags;
+	*out = (struct mk_person_result){ 0 };
+	return 0;
+}
+const struct mk_dispatch *mk_person_dispatch(const struct mk_jid *user) { (void)user; return NULL; }
+bool mk_person_is_recorded(struct mk_store *st, const struct mk_jid *u) { (void)st, (void)u; return false; }
 void mk_record_forget(const struct mk_jid *user) { (void)user; }
 int mk_record_change(struct mk_store *st, const struct mk_jid *user, enum mk_record_change change)
 {

@@ -12,6 +12,7 @@
 #include "account/activity.h"
 #include "account/credential.h"
 #include "account/erase.h"
+#include "account/person.h"
 #include "account/record.h"
 #include "account/removal.h"
 #include "account/rights.h"
@@ -279,7 +280,9 @@ int mk_account_erase_all(struct mk_store *st, struct mk_str domain, uint64_t *ro
 	return r < 0 ? r : n == -MK_EPERM ? 0 : n;
 }
 
-static int remove_account(struct mk_store *st, const struct mk_jid *user, struct mk_stanza *last)
+/* data_only: the sources keep their entry. rows_out may be NULL. */
+static int remove_account(struct mk_store *st, const struct mk_jid *user, struct mk_stanza *last,
+	bool data_only, uint64_t *rows_out)
 {
 	const struct mk_dispatch *d = user->local_n != 0
 		? mk_dispatch_of_domain(mk_jid_domain(user)) : NULL;
@@ -292,7 +295,7 @@ static int remove_account(struct mk_store *st, const struct mk_jid *user, struct
 	was_unfinished = mk_removal_is_unfinished(st, user);
 	if (was_unfinished < 0 || (!was_unfinished && mk_removal_begin(st, user) < 0))
 		return -MK_EAGAIN;
-	r = remove_from_source(d, st, user);
+	r = data_only ? 0 : remove_from_source(d, st, user);
 	mk_account_changed(user);
 	if (r == -MK_EPERM && !was_unfinished)
 		mk_removal_end(st, user);
@@ -318,15 +321,36 @@ static int remove_account(struct mk_store *st, const struct mk_jid *user, struct
 	if (mk_removal_end(st, user) < 0 || noted < 0)
 		return -MK_EAGAIN;
 	mk_removal_notify_end(st, user);
+	if (rows_out != NULL)
+		*rows_out = rows;
 	return was_unfinished ? 0 : r;
 }
 
 int mk_account_remove_saying(struct mk_store *st, const struct mk_jid *user, struct mk_stanza *last)
 {
 	mk_reserve_begin();
-	int r = remove_account(st, user, last);
+	int r = remove_account(st, user, last, false, NULL);
 	mk_reserve_end();
 	return r;
+}
+
+int mk_account_unregister(struct mk_store *st, const struct mk_jid *user)
+{
+	struct mk_person_result owner;
+	uint64_t rows = 0;
+
+	if (mk_person_dispatch(user) == NULL)
+		return mk_account_remove(st, user);
+	if (mk_person_update(st, user, MK_UPDATE_NOTHING, &owner) < 0 && !owner.is_known)
+		return -MK_EAGAIN;
+	mk_reserve_begin();
+	/* The entry of a replaced person belongs to her successor. */
+	int r = remove_account(st, user, NULL, owner.standing == MK_STANDING_REPLACED, &rows);
+	if (r == -MK_EPERM && (owner.standing == MK_STANDING_LOCKED ||
+	    owner.standing == MK_STANDING_MISSING || mk_removal_is_unfinished(st, user) > 0))
+		r = remove_account(st, user, NULL, true, &rows);
+	mk_reserve_end();
+	return r == -MK_ENOENT && rows != 0 ? 0 : r;
 }
 
 int mk_account_remove(struct mk_store *st, const struct mk_jid *user)

@@ -12,9 +12,11 @@ const uint8_t *mk_secret_of_verifiers(void);   /* of this process           */
 
 /*
  * account/cache.c. Any thread. The kinds of entries are the values of enum mk_hash (SCRAM
- * keys) and these two.
+ * keys) and these.
  */
 #define MK_CACHED_VERIFIER 0
+#define MK_CACHED_PERSON   240         /* her source still has her (person_login.c) */
+#define MK_CACHED_OUTSIDE_PASSWORD 241 /* an outside source has opened this internal account */
 #define MK_CACHED_EXISTS   255         /* only that there is such a user    */
 /* Copies at most `room` bytes of the entry to out. Returns their number, or 0 on a miss. */
 size_t mk_login_cache_get(const struct mk_jid *u, unsigned kind, void *out, size_t room);

@@ -6,6 +6,7 @@
  */
 #include "account/maker.h"
 
+#include <meerkat/person.h>
 #include <meerkat/region.h>
 #include <meerkat/rights.h>
 
@@ -49,10 +50,11 @@ static int check_account(struct check *x, const struct mk_jid *account)
 {
 	const enum mk_rights needed = rights_needed(x, account);
 	enum mk_auth_answer exists;
+	const bool is_present = mk_person_check(x->st, account);
 	int r = check_record(x, account);
 
-	if (r < 0)
-		return r;
+	if (r < 0 || !is_present)
+		return r < 0 ? r : -MK_EPERM;
 	if (mk_account_rights(account) < needed)
 		return mk_account_rank(account) < needed ? -MK_EPERM : -MK_EAGAIN;
 	/* A directory removes accounts without telling the server. */

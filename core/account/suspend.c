@@ -10,6 +10,7 @@
 
 #include <meerkat/status.h>
 
+#include "account/person.h"
 #include "account/record.h"
 #include "account/rights.h"
 #include "base/cluster_ops.h"
@@ -155,11 +156,11 @@ int mk_suspended_put(struct mk_store *st, const struct mk_jid *user, const char 
 
 int mk_account_suspend(struct mk_store *st, const struct mk_jid *user, const char *reason)
 {
-	switch (mk_account_exists(st, user)) {
-	case MK_AUTH_YES: case MK_AUTH_NO: break;
-	case MK_AUTH_UNKNOWN: return -MK_ENOENT;
-	default: return -MK_EAGAIN;
-	}
+	const enum mk_auth_answer a = mk_account_exists(st, user);
+
+	/* Her directory may have deleted her, or be unavailable. */
+	if (a != MK_AUTH_YES && a != MK_AUTH_NO && !mk_person_is_recorded(st, user))
+		return a == MK_AUTH_UNKNOWN ? -MK_ENOENT : -MK_EAGAIN;
 	mk_reserve_begin();
 	int r = mk_suspended_put(st, user, reason);
 	mk_reserve_end();

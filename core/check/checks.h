@@ -27,6 +27,9 @@ void mk_check_administrators(struct mk_check *c, struct mk_store *st);
 /* services.c: the outside services of c->inst, which serves that domain. */
 void mk_probe_services(struct mk_check *c, const struct mk_domain *domain, struct mk_store *st);
 
+/* people.c */
+void mk_check_people(struct mk_check *c, struct mk_store *st);
+
 /* boot.c */
 void mk_check_boot(struct mk_check *c);
 

@@ -217,6 +217,7 @@ void mk_check_server(struct mk_check *c, struct mk_store *st)
 			"the installed program is not the one that runs");
 	mk_stores_ping(st, report_backend, c);
 	mk_check_quarantine(c, st);
+	mk_check_people(c, st);
 	check_journal(c);
 	check_default_backend(c);
 	if (mk_cluster != NULL)

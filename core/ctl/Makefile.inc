@@ -3,7 +3,7 @@ pkginclude_HEADERS += core/include/meerkat/domains.h
 libcore_a_SOURCES += core/ctl/cmd.c core/ctl/cmd.h core/ctl/ctl.c core/ctl/ctl.h core/ctl/json.c core/ctl/metrics.c \
 	core/ctl/page.c core/ctl/result.c core/ctl/spool.c core/ctl/rights.c core/ctl/run.c core/ctl/server.h \
 	core/ctl/commands/commands.c core/ctl/commands/commands.h core/ctl/commands/account.c \
-	core/ctl/commands/certificate.c core/ctl/commands/descriptors.c \
+	core/ctl/commands/certificate.c core/ctl/commands/descriptors.c core/ctl/commands/person.c \
 	core/ctl/commands/domain.c core/ctl/commands/log.c \
 	core/ctl/commands/plugin.c core/ctl/commands/server.c core/ctl/commands/session.c \
 	core/ctl/commands/backup.c core/ctl/commands/backups.c core/ctl/commands/storage.c core/ctl/commands/top.c

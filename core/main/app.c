@@ -18,6 +18,7 @@
 #include <unistd.h>
 
 #include "account/activity.h"
+#include "account/person.h"
 #include "account/record.h"
 #include "base/cluster_ops.h"
 #include "base/cpus.h"
@@ -498,6 +499,7 @@ static int start_all(struct mk_patience *p, struct mk_diag *d)
 	if (is_node)
 		mk_commands_serve_nodes();
 	mk_activity_start();
+	mk_people_start();
 	mk_domains_follow();
 	for (size_t i = 0; i < c->type_count; i++)
 		if ((r = mk_type_start(c, &c->types[i], d)) < 0)
@@ -708,6 +710,7 @@ void mk_app_stop(void)
 	mk_app_stop_listeners(drains);
 	if (mk_app.workers)
 		mk_activity_stop();
+	mk_people_stop();
 	if (drains) {
 		mk_usec begin = mk_now_usec();
 		mk_drain_flush(mk_app.config->shutdown_ms * 2 / 5);
@@ -747,6 +750,7 @@ void mk_app_stop(void)
 	if (mk_app.stores) {
 		if (drains)
 			mk_app_complete_copies();
+		mk_people_free();
 		mk_stores_close();
 	}
 	mk_activity_free();

@@ -11,6 +11,7 @@
 #include "account/account.h"
 #include "account/missed.h"
 #include "account/missing_keys.h"
+#include "account/person.h"
 #include "account/record.h"
 #include "account/removal.h"
 #include "base/cluster_ops.h"
@@ -156,7 +157,7 @@ static const struct mk_table **tables_add(const struct mk_table **to, size_t *n,
 static const struct mk_table *const own[] = { &mk_domain_table, &mk_domain_certificate_table,
 	&mk_quarantine_table, &mk_poison_table, &mk_missed_table,
 	&mk_suspended_table, &mk_removed_table, &mk_removing_table, &mk_missing_keys_table,
-	&mk_generation_table, &mk_activity_table,
+	&mk_generation_table, &mk_activity_table, &mk_person_table, &mk_person_doubt_table,
 	&mk_rank_table, &mk_tombstone_table,
 	&mk_former_members_table,
 	&mk_postponed_retractions_table, &mk_retention_table, NULL };

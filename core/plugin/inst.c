@@ -274,6 +274,16 @@ int mk_job_threads(struct mk_inst *i, unsigned threads)
 	return 0;
 }
 
+_Atomic bool mk_has_outside_sources;
+void (*mk_on_first_outside_source)(void);
+
+/* The built-in source of an older release lacks the flag. */
+bool mk_source_is_internal(const struct mk_source *s)
+{
+	return (s->size > offsetof(struct mk_source, flags) && (s->flags & MK_SOURCE_INTERNAL)) ||
+		strcmp(s->name, "internal") == 0;
+}
+
 int mk_source_add(struct mk_inst *i, const struct mk_source *s)
 {
 	if (!mk_inst_may_register(i))
@@ -283,6 +293,9 @@ int mk_source_add(struct mk_inst *i, const struct mk_source *s)
 	struct mk_reg_source *r = mk_alloc(sizeof *r);
 	r->source = s;
 	mk_list_push(&i->sources, &r->node);
+	if (!mk_source_is_internal(s) && !atomic_exchange(&mk_has_outside_sources, true) &&
+	    mk_on_first_outside_source != NULL)
+		mk_on_first_outside_source();
 	unsigned threads = s->size > offsetof(struct mk_source, threads) && s->threads != NULL
 		? s->threads(i) : 0;
 	if (threads > 0 && !i->has_own_pool)

@@ -55,6 +55,10 @@ struct mk_reg_service { struct mk_list node; const char *name; unsigned version;
 struct mk_reg_step { struct mk_list node; mk_step_wants_fn *wants; mk_step_fn *fn; };
 struct mk_reg_mech { struct mk_list node; const struct mk_mech *mech; };
 struct mk_reg_source { struct mk_list node; const struct mk_source *source; };
+bool mk_source_is_internal(const struct mk_source *s);
+/* Whether any other source was ever added. The function, if set, is called then, on the main thread. */
+extern _Atomic bool mk_has_outside_sources;
+extern void (*mk_on_first_outside_source)(void);
 /* The beginning of a cache of cache/cache.c. */
 struct mk_reg_cache { struct mk_list node; void (*fini)(struct mk_reg_cache *c); };
 struct mk_reg_every;                   /* plugin/timer.c                    */

@@ -23,6 +23,7 @@
 #include "loop/worker.h"
 #include "account/account.h"
 #include "account/missing_keys.h"
+#include "account/person.h"
 #include "domain/region.h"
 #include "plugin/workaround.h"
 #include "session/credential.h"
@@ -924,6 +925,48 @@ static void note_answer(struct mk_sasl *x)
 		x->heard = a;
 }
 
+/* After the mechanism's success: checks that the account's owner has not left, and sets x->result. Without a
+ * store it returns false if that takes a job. */
+static bool check_person(struct mk_sasl *x, struct mk_store *store)
+{
+	struct mk_person_login l = { .user = x->user, .mech = x->mech,
+		.is_saved = (x->mech->flags & MK_MECH_INLINE) || noted(x, MK_NOTE_SAVED_LOGIN) != NULL ||
+			noted(x, MK_NOTE_CREDENTIAL) != NULL };
+
+	if (!mk_person_admit(store, &l))
+		return false;
+	x->result = l.condition != NULL ? mk_sasl_fail(x, l.condition) : MK_SASL_OK;
+	if (l.condition != NULL)
+		mk_sasl_note(x, "failure-reason", l.reason);
+	else if (l.login_ms != 0)
+		mk_sasl_note(x, MK_NOTE_REAL_LOGIN, mk_arena_printf(x->arena, "%lld", (long long)l.login_ms));
+	return true;
+}
+
+static void person_run(struct mk_job *j, void *thread_data)
+{
+	check_person(MK_CONTAINER(j, struct mk_sasl, job), thread_data);
+	mk_store_job_end(thread_data);
+}
+
+static void job_done(struct mk_job *j);
+
+/* True if a job for check_person has started, on the source's threads. */
+static bool awaits_person(struct mk_sasl *x, enum mk_sasl_result r)
+{
+	if (!mk_has_outside_sources || r != MK_SASL_OK || x->job.run == person_run ||
+	    (x->mech->flags & MK_MECH_ANONYMOUS) || check_person(x, NULL))
+		return false;
+	struct mk_inst *source = mk_outside_source(mk_dispatch(x->stream->domain->type));
+
+	x->move.inst = source != NULL && mk_inst_enter(source) ? source : NULL;
+	x->in_job = true;
+	x->job.run = person_run;
+	x->job.done = job_done;
+	mk_pool_submit((x->move.inst != NULL ? source : x->inst)->pool, &x->job);
+	return true;
+}
+
 static void job_run(struct mk_job *j, void *thread_data)
 {
 	struct mk_sasl *x = MK_CONTAINER(j, struct mk_sasl, job);
@@ -958,6 +1001,8 @@ static void job_done(struct mk_job *j)
 		exchange_free(x);
 		return;
 	}
+	if (awaits_person(x, x->result))
+		return;
 	st->busy++;
 	if (finished(st, x->result)) {
 		st->busy--;
@@ -984,7 +1029,9 @@ static void step(struct mk_stream *st, struct mk_str data, bool has_data)
 	enum mk_sasl_result r = x->mech->step(x->inst, x, x->data, has_data);
 	note_answer(x);
 	if (r != MK_SASL_JOB || x->mech->step_stored == NULL) {
-		if (finished(st, r))
+		if (awaits_person(x, r))
+			mk_stream_block(st);
+		else if (finished(st, r))
 			go_home(st);   /* within a data callback: the move waits for its end */
 		return;
 	}

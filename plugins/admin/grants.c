@@ -10,6 +10,7 @@
 #include <meerkat/cache.h>
 #include <meerkat/carry.h>
 #include <meerkat/maker.h>
+#include <meerkat/person.h>
 #include <meerkat/removal.h>
 #include <meerkat/rights.h>
 #include <meerkat/svc/invites.h>
@@ -154,6 +155,7 @@ static int store(struct mk_inst *i, struct mk_store *st, const struct mk_jid *ac
 
 static int grant(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account)
 {
+	mk_person_follow(st, account); /* records whose name it is, also before her first login */
 	return store(i, st, account, true);
 }
 

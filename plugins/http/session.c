@@ -10,6 +10,7 @@
 #include <meerkat/account.h>
 #include <meerkat/move.h>
 #include <meerkat/cursor.h>
+#include <meerkat/person.h>
 #include <meerkat/retention.h>
 #include <meerkat/rights.h>
 #include <meerkat/table_home.h>
@@ -186,8 +187,8 @@ int http_session_close(struct mk_http_req *r, struct mk_store *st)
 enum mk_auth_answer http_session_check_account(struct mk_store *st, const struct mk_jid *account,
 	int64_t rights)
 {
-	enum mk_auth_answer a = mk_account_is_active(account) && mk_account_rights(account) >= rights
-		? mk_account_exists(st, account) : MK_AUTH_NO;
+	enum mk_auth_answer a = mk_person_check(st, account) && mk_account_is_active(account) &&
+		mk_account_rights(account) >= rights ? mk_account_exists(st, account) : MK_AUTH_NO;
 
 	return a == MK_AUTH_YES || a == MK_AUTH_LATER ? a : MK_AUTH_NO;
 }
@@ -243,12 +244,16 @@ enum mk_auth_answer http_session_check(struct mk_inst *i, struct mk_store *st, s
 		return MK_AUTH_YES;
 	r->is_recent = has_prefix(r->secret, FULL) &&
 		mk_wall_ms() < row.v[C_EXPIRES].as.i - LIFETIME_MS + RECENT_MS;
+	/* The account comes first, because a directory's answer can change the generation. */
+	const bool is_accounts = row.v[C_USER].as.b.n != 0;
+	const enum mk_auth_answer of_account = is_accounts
+		? http_session_check_account(st, r->account, row.v[C_RIGHTS].as.i) : MK_AUTH_YES;
 	const enum mk_auth_answer is_current = check_generation(st, r->account, row.v);
 
 	if (is_current != MK_AUTH_YES)
 		return is_current;
-	if (row.v[C_USER].as.b.n != 0)
-		return http_session_check_account(st, r->account, row.v[C_RIGHTS].as.i);
+	if (is_accounts)
+		return of_account;
 	*is_domains_out = true;
 	mk_service_each(i, mk_jid_domain(r->account), "administrators", 1, check_setter, &x);
 	return x.answer;

@@ -1,6 +1,7 @@
 #include "device.h"
 
 #include <meerkat/account.h>
+#include <meerkat/person.h>
 #include <meerkat/cache.h>
 #include <meerkat/status.h>
 
@@ -92,6 +93,7 @@ static enum mk_store_status read_all(struct mk_store *st, const struct mk_jid *u
 
 	if (s != MK_STORE_OK || rows->n == 0)
 		return s;
+	mk_person_follow(st, user);
 	if (mk_account_record(st, user, &record) < 0)
 		return MK_STORE_RETRY;
 	valid = mk_arena_alloc(mk_store_arena(st), rows->n * sizeof *valid);

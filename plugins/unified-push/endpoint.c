@@ -5,6 +5,7 @@
 
 #include <gnutls/crypto.h>
 #include <meerkat/account.h>
+#include <meerkat/person.h>
 
 #include "../lib/base64url/base64url.h"
 
@@ -156,6 +157,7 @@ int endpoint_find(struct mk_store *st, struct mk_str domain, struct mk_str token
 		return s == MK_STORE_NOTFOUND ? -MK_ENOENT : -MK_EIO;
 	if (mk_jid_make(name, domain, MK_STR_NONE, user_out) < 0)
 		return -MK_ENOENT;
+	mk_person_follow(st, *user_out);
 	int r = mk_account_record(st, *user_out, &record);
 
 	*out = from_row(row.v, &record);

@@ -11,3 +11,4 @@ EXTRA_DIST += test/model/README.md test/model/run test/model/__init__.py test/mo
 	test/model/test_known_faults.py test/model/test_model.py
 EXTRA_DIST += test/model/aging.py test/model/files.py test/model/kept.py \
 	test/model/second_site.py test/model/tight.py
+EXTRA_DIST += test/model/directory.py test/model/test_directory.py

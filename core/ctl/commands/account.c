@@ -13,6 +13,7 @@
 #include <meerkat/svc/self-service.h>
 #include "domain/domain.h"
 #include "account/account.h"
+#include "account/person.h"
 #include "account/quota.h"
 #include "account/rights.h"
 #include "plugin/dispatch.h"
@@ -159,9 +160,11 @@ OWNER_COMMAND(account_unregister, "account unregister", "DELETE /accounts/{jid}"
 		r = check_self_service(c, MK_SELF_REMOVAL);
 	if (r == 0 && mk_cmd_is_dry_run(c))
 		return mk_cmd_show_rows(c, st, j);
-	if (r == 0 && (r = mk_account_remove(st, j)) < 0)
+	if (r == 0 && (r = mk_account_unregister(st, j)) < 0)
 		mk_cmd_fail(c, r, "%s: %s", mk_jid_full(j),
 			r == -MK_ENOENT ? "not registered"
+			: r == -MK_EPERM ? "its credential source does not permit the removal, so nothing "
+				"was erased. Delete the person there first, or use 'storage erase'"
 			: r == -MK_EIO ? "the account is removed, but some of its data is left, because "
 				"storage does not answer. Repeat this command; until then the name can't be "
 				"used"
@@ -461,6 +464,24 @@ ACCOUNT_COMMAND(account_suspend, "account suspend", "PUT /accounts/{jid}/suspens
 	return r < 0 ? r : suspend_failed(c, mk_account_suspend(st, j, mk_cmd_arg(c, "reason")), j,
 		"no such account");
 }
+
+/* A source would renew its own suspension within minutes, so it is asked instead. */
+static int resume(struct mk_cmd *c, struct mk_store *st, const struct mk_jid *j)
+{
+	const enum mk_standing by = mk_person_suspension(j);
+	const bool is_sources = by != MK_STANDING_PRESENT && by != MK_STANDING_UNDECIDED;
+	struct mk_person_result owner;
+	int r = is_sources ? 0 : mk_account_resume(st, j);
+
+	if (r == 0 && mk_person_update(st, j, 0, &owner) < 0 && is_sources)
+		r = -MK_EAGAIN;
+	if (r < 0 || !mk_account_is_suspended(j))
+		return suspend_failed(c, r, j, "it is not suspended");
+	return mk_cmd_fail(c, -MK_ECONFLICT, "%s stays suspended: %s", mk_jid_full(j),
+		owner.standing == MK_STANDING_LOCKED ? "the credential source has locked this person"
+		: "the credential source no longer has this person. If the name's present owner is the same "
+		  "person, run 'account confirm'");
+}
 ACCOUNT_COMMAND(account_resume, "account resume", "DELETE /accounts/{jid}/suspension",
 	"Lets a suspended account log in again.", mk_args_account)
 {
@@ -468,7 +489,7 @@ ACCOUNT_COMMAND(account_resume, "account resume", "DELETE /accounts/{jid}/suspen
 	int r = account_jid(c, &j);
 
 	UNUSED;
-	return r < 0 ? r : suspend_failed(c, mk_account_resume(st, j), j, "it is not suspended");
+	return r < 0 ? r : resume(c, st, j);
 }
 
 struct suspended_list { struct mk_cmd *c; const struct mk_jid *domain; };

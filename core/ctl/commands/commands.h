@@ -30,6 +30,7 @@
 #define UNUSED (void)i, (void)c, (void)st
 
 /* The commands of each file; NULL-terminated. */
+extern const struct mk_command *const mk_commands_person[];
 extern const struct mk_command *const mk_commands_server[], *const mk_commands_log[],
 	*const mk_commands_certificate[], *const mk_commands_account[],
 	*const mk_commands_session[], *const mk_commands_domain[], *const mk_commands_descriptors[],

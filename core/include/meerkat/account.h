@@ -12,7 +12,7 @@
  *	is_valid = row[GENERATION].as.i >= record.credentials;          to check one
  *
  * The events of rights.h remain useful to close what is open, and to delete rows early. The record exists for
- * accounts of every credential source, but it can't know of changes that are made in an outside directory.
+ * accounts of every credential source, and person.h brings the changes of an outside directory into it.
  */
 #ifndef MK_ACCOUNT_H
 #define MK_ACCOUNT_H

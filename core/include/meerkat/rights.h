@@ -10,7 +10,7 @@
  *
  * A plugin that is off misses these reports, so check stored grants against the account's record (account.h).
  *
- * The server can't report what changes outside it, such as a password in an LDAP directory. So check
+ * Not every outside source tells of a lock or a new password (person.h). So check
  * long-lived rights again from time to time, too. The plugin http does both for event streams.
  */
 #ifndef MK_RIGHTS_H

@@ -41,6 +41,7 @@ suffix "{base}"
 rootdn "{admin}"
 rootpw {admin_password}
 directory {folder}/db
+{database}
 overlay memberof
 memberof-dangling ignore
 access to attrs=userPassword by anonymous auth by * none
@@ -107,7 +108,7 @@ class Slapd:
     names: those of its certificate (an address: libldap takes the host's own name
     for "localhost"); none: it has no TLS."""
 
-    def __init__(self, *entries, names=("127.0.0.1",), anonymous="auth", more=""):
+    def __init__(self, *entries, names=("127.0.0.1",), anonymous="auth", more="", database=""):
         self.folder = tempfile.mkdtemp(prefix="mk-slapd-")
         self.process = None
         (self.port, a), (self.port_tls, b) = Ports.take(), Ports.take()
@@ -121,7 +122,7 @@ class Slapd:
         values = dict(schema=SCHEMA, modules=MODULES, folder=self.folder, base=BASE,
                       admin=ADMIN, admin_password=ADMIN_PASSWORD, service=SERVICE,
                       service_password=SERVICE_PASSWORD, people=PEOPLE, groups=GROUPS,
-                      anonymous=anonymous, more=more,
+                      anonymous=anonymous, more=more, database=database,
                       tls=TLS.format(folder=self.folder) if self.has_tls else "")
         with open(self.path("slapd.conf"), "w") as f:
             f.write(CONFIG.format(**values))

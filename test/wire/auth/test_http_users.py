@@ -136,12 +136,23 @@ def attempt(connect):
     return login
 
 
+def test_a_later_login_takes_one_request(service, serve, attempt):
+    s = service()
+    server = serve(s)
+    assert attempt(server, ALICE) is None
+    server.restart()
+    s.calls.clear()
+    assert attempt(server, ALICE) is None
+    assert s.calls == [("check_password", "alice", DOMAIN)]
+
+
 def test_login(service, serve, connect, attempt):
     s = service()
     server = serve(s)
     a = connect(ALICE, server=server, mechanism="PLAIN", presence="")
     assert a.bare == ALICE.jid
-    assert s.calls == [("check_password", "alice", DOMAIN)]
+    # Only her very first login asks whether the service shows her, so that her deletion can be noticed.
+    assert s.calls == [("check_password", "alice", DOMAIN), ("user_exists", "alice", DOMAIN)]
     assert attempt(server, ALICE, password="wrong") == "not-authorized"
     assert attempt(server, Account("nobody", DOMAIN, "alice-secret")) == "not-authorized"
     assert attempt(server, ALICE) is None

@@ -87,6 +87,8 @@ LAST = f"""
     account password
     account suspend
     account resume
+    account confirm
+    domain confirm {DOMAIN} --leavers
     offline expire {DOMAIN} --days 0
     mam purge
     pubsub delete {NEWS.at} news

@@ -1,0 +1,146 @@
+/*
+ * account/person_ask.c - asks the credential sources about the owners of accounts. Runs in jobs.
+ *
+ * Sources that tell states come first, because others, such as jwt, may claim every name. A person stays with
+ * the source that told her state, so that a namesake in a later source can't hide that she has left.
+ */
+#include "account/inner.h"
+#include "account/person.h"
+#include "store/cursor.h"
+#include "base/ban.h"
+
+#define FAILURES_MAX 3 /* in a row; then the source counts as unavailable for this batch */
+
+_Thread_local bool mk_people_may_wait;
+
+struct mk_inst *mk_outside_source(const struct mk_dispatch *d)
+{
+	struct mk_inst *found = NULL;
+
+	for (uint32_t k = 0; d != NULL && k < d->source_count; k++)
+		if (!mk_source_is_internal(d->sources[k].s) && (found == NULL || !found->has_own_pool))
+			found = d->sources[k].inst;
+	return found;
+}
+
+const struct mk_source *mk_source_named(const struct mk_dispatch *d, struct mk_str name)
+{
+	for (uint32_t k = 0; d != NULL && k < d->source_count; k++)
+		if (mk_str_eqz(name, d->sources[k].s->name))
+			return d->sources[k].s;
+	return NULL;
+}
+
+static bool enter(struct mk_inst *i)
+{
+	if (mk_is_cancelled())
+		return false;
+	return mk_people_may_wait ? mk_inst_enter(i) : mk_source_enter(i, MK_ASKS_OTHER) == MK_AUTH_YES;
+}
+
+static void leave(struct mk_inst *i)
+{
+	if (mk_people_may_wait)
+		mk_inst_leave(i);
+	else
+		mk_source_leave(i);
+}
+
+struct batch {
+	const struct mk_dispatch *d;
+	struct mk_store *st;
+	struct mk_lookup *all;
+	uint32_t n;
+};
+
+static bool is_open(const struct mk_lookup *l)
+{
+	return l->source == NULL && !l->is_missing && !l->has_failed;
+}
+
+static void take_state(struct mk_lookup *l, const struct mk_source *s, const struct mk_person *p)
+{
+	l->is_locked |= p->state == MK_PERSON_LOCKED;
+	if (!is_open(l))
+		return;
+	if (p->state == MK_PERSON_GONE) {
+		l->is_missing = mk_str_eqz(l->record.source, s->name);
+	} else {
+		l->source = s;
+		l->person = *p;
+	}
+}
+
+static void ask_states(const struct batch *b, struct mk_inst *i, const struct mk_source *s)
+{
+	struct mk_person *people = mk_arena_alloc(mk_store_arena(b->st), b->n * sizeof *people);
+	struct mk_person **asked = mk_arena_alloc(mk_store_arena(b->st), b->n * sizeof *asked);
+	uint32_t n = 0;
+	int r = -MK_EAGAIN;
+
+	for (uint32_t k = 0; k < b->n; k++) {
+		if (b->all[k].source != NULL && mk_source_is_internal(b->all[k].source))
+			continue;
+		people[k] = (struct mk_person){ .size = sizeof *people, .user = b->all[k].person.user };
+		asked[n++] = &people[k];
+	}
+	if (n != 0 && enter(i)) {
+		r = s->states(i, b->st, asked, n);
+		leave(i);
+	}
+	for (uint32_t k = 0; k < n; k++) {
+		struct mk_lookup *l = &b->all[asked[k] - people];
+
+		if (r < 0)
+			l->has_failed = true;
+		else
+			take_state(l, s, asked[k]);
+	}
+}
+
+static void ask_existence(const struct batch *b, struct mk_inst *i, const struct mk_source *s)
+{
+	unsigned failures = 0;
+
+	for (struct mk_lookup *l = b->all; l < b->all + b->n; l++) {
+		MK_SCRATCH(b->st);
+		enum mk_auth_answer a = MK_AUTH_LATER;
+
+		if (!is_open(l) || mk_source_has_states(mk_source_named(b->d, l->record.source)))
+			continue;
+		if (l->has_logged_in && mk_str_eqz(l->record.source, s->name)) {
+			a = MK_AUTH_YES;
+		} else if (failures < FAILURES_MAX && enter(i)) {
+			a = s->exists(i, b->st, l->person.user);
+			leave(i);
+		}
+		l->has_failed = a == MK_AUTH_LATER;
+		failures = l->has_failed ? failures + 1 : 0;
+		if (a == MK_AUTH_YES || a == MK_AUTH_NO) {
+			l->source = s;
+			l->person.state = mk_source_is_internal(s) ? MK_PERSON_ACTIVE : MK_PERSON_UNKNOWN;
+		}
+	}
+}
+
+void mk_people_ask(const struct mk_dispatch *d, struct mk_store *st, struct mk_lookup *all, uint32_t n)
+{
+	const struct batch b = { d, st, all, n };
+	uint32_t first = 0;
+
+	/* The accounts of a leading internal source are no directory's business. */
+	for (; first < d->source_count && mk_source_is_internal(d->sources[first].s); first++)
+		ask_existence(&b, d->sources[first].inst, d->sources[first].s);
+	for (uint32_t k = first; k < d->source_count; k++)
+		if (mk_source_has_states(d->sources[k].s))
+			ask_states(&b, d->sources[k].inst, d->sources[k].s);
+	for (uint32_t k = first; k < d->source_count; k++)
+		if (!mk_source_has_states(d->sources[k].s))
+			ask_existence(&b, d->sources[k].inst, d->sources[k].s);
+	for (struct mk_lookup *l = all; l < all + n; l++) {
+		if (l->record.source.n == 0)
+			continue;
+		l->lacks_source = mk_source_named(d, l->record.source) == NULL;
+		l->is_missing |= is_open(l) && !l->lacks_source;
+	}
+}
