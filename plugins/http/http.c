@@ -146,6 +146,8 @@ static int start(struct mk_inst *i)
 	if (r == 0)
 		r = http_session_start(i);
 	if (r == 0)
+		r = http_limited_start(i);
+	if (r == 0)
 		r = totp_start(i);
 	if (r == 0)
 		r = mk_service_offer(i, "http-routes", 1, &http_own_routes);

@@ -189,6 +189,9 @@ int http_limited_open(struct mk_store *st, const struct mk_jid *account, struct 
 int http_limited_close(struct mk_store *st, const struct mk_jid *account, struct mk_str secret);
 enum mk_auth_answer http_limited_check(struct mk_store *st, const struct mk_jid *account,
 	struct mk_str secret);
+int http_limited_start(struct mk_inst *i);
+int http_limited_password(struct mk_http_req *r, struct mk_store *st, bool is_renewed,
+	const char **password_out);
 int http_limited_revoke(struct mk_store *st, const struct mk_jid *account);
 void http_limited_expire(struct mk_store *st);
 

@@ -7,11 +7,13 @@
 #include "http.h"
 
 #include <meerkat/account.h>
+#include <meerkat/credential.h>
 #include <meerkat/cursor.h>
 #include <meerkat/retention.h>
 
 #define LIFETIME_MS  (30 * INT64_C(86400000))
 #define SESSIONS_MAX 20                /* of one account; then the oldest ends */
+#define PAD_BYTES    64
 
 enum { C_DOMAIN, C_USER, C_ID, C_EXPIRES, C_GENERATION, C_CREDENTIAL, C_KEYS, C_PASSWORD, COLUMNS };
 static const struct mk_column columns[] = {
@@ -20,8 +22,8 @@ static const struct mk_column columns[] = {
 	[C_ID] = { "id", MK_TEXT, MK_COL_SORT },
 	[C_EXPIRES] = { "expires", MK_INT, 0 },        /* ms since 1970 */
 	[C_GENERATION] = { "generation", MK_INT, 0 },
+	[C_CREDENTIAL] = { "credential", MK_INT, 0 },
 	/* The password for XMPP, once the chat has asked for one. */
-	[C_CREDENTIAL] = { "credential", MK_INT, MK_COL_NULL },
 	[C_KEYS] = { "scram_keys", MK_BLOB, MK_COL_NULL },
 	[C_PASSWORD] = { "sealed", MK_BLOB, MK_COL_NULL },
 	{ 0 }
@@ -59,7 +61,15 @@ static bool is_valid(const struct mk_value *row, const struct mk_account_record 
 
 static int end(struct mk_store *st, const struct mk_value *row)
 {
-	return mk_delete(st, table, row) <= MK_STORE_NOTFOUND ? 0 : -MK_EAGAIN;
+	struct mk_jid *account = NULL;
+
+	if (mk_delete(st, table, row) > MK_STORE_NOTFOUND)
+		return -MK_EAGAIN;
+	/* Grants that this fails to delete are refused all the same. */
+	if (mk_jid_make(mk_value_str(&row[C_USER]), mk_value_str(&row[C_DOMAIN]), MK_STR_NONE, &account) == 0)
+		mk_credential_end(st, account, row[C_CREDENTIAL].as.i);
+	mk_jid_unref(&account);
+	return 0;
 }
 
 /* Parallel logins can exceed the limit, so more than one session may have to end. */
@@ -85,7 +95,7 @@ int http_limited_open(struct mk_store *st, const struct mk_jid *account, struct 
 {
 	const struct mk_value row[COLUMNS] = { OWNER(account),
 		http_session_id(mk_store_arena(st), "", "", secret), mk_int(mk_wall_ms() + LIFETIME_MS),
-		mk_int(generation) };
+		mk_int(generation), mk_int(mk_uid()) };
 
 	return make_room(st, account) == 0 && mk_put(st, table, row, MK_ANY) == MK_STORE_OK ? 0 : -MK_EAGAIN;
 }
@@ -136,4 +146,89 @@ void http_limited_expire(struct mk_store *st)
 	MK_EACH_ROW(row, st, &all)
 		if (row->v[C_EXPIRES].as.i <= mk_retention_ms())
 			end(st, row->v);
+}
+
+/* ---- the password for XMPP ------------------------------------------------------------------- */
+
+/*
+ * Encrypts or decrypts the password, so that each tab of a session gets the same one, and storage alone does
+ * not reveal it. The keys differ for each password, so no pad is used twice.
+ */
+static struct mk_str apply_pad(struct mk_store *st, struct mk_str secret, struct mk_str keys,
+	struct mk_str text)
+{
+	uint8_t *out = mk_arena_alloc(mk_store_arena(st), PAD_BYTES + 1);
+	const size_t n = text.n < PAD_BYTES ? text.n : PAD_BYTES;
+
+	mk_hmac(MK_SHA512, secret.p, secret.n, keys.p, keys.n, out);
+	for (size_t k = 0; k < n; k++)
+		out[k] ^= (uint8_t)text.p[k];
+	out[n] = '\0';
+	return (struct mk_str){ (const char *)out, n };
+}
+
+/* The write is conditional, so it can't bring back a session that has just ended. */
+static int renew_password(const struct mk_http_req *r, struct mk_store *st, const struct mk_row *old,
+	const char **password_out)
+{
+	struct mk_value row[COLUMNS];
+	struct mk_credential made;
+	const char *password;
+
+	if (mk_credential_make(st, r->account, &made, &password) < 0)
+		return -MK_EAGAIN;
+	const struct mk_str sealed = apply_pad(st, r->secret, made.keys, mk_strz(password));
+
+	memcpy(row, old->v, sizeof row);
+	row[C_KEYS] = mk_blob(made.keys.p, made.keys.n);
+	row[C_PASSWORD] = mk_blob(sealed.p, sealed.n);
+	if (mk_put(st, table, row, old->version) != MK_STORE_OK)
+		return -MK_EAGAIN;
+	*password_out = password;
+	return 0;
+}
+
+int http_limited_password(struct mk_http_req *r, struct mk_store *st, bool is_renewed,
+	const char **password_out)
+{
+	struct mk_row row;
+	const enum mk_store_status s = r->is_known && r->is_limited ? get(st, r->account, r->secret, &row)
+		: MK_STORE_NOTFOUND;
+
+	if (s != MK_STORE_OK)
+		return s == MK_STORE_NOTFOUND ? -MK_EPERM : -MK_EAGAIN;
+	if (is_renewed || row.v[C_KEYS].type != MK_BLOB)
+		return renew_password(r, st, &row, password_out);
+	const struct mk_str keys = mk_value_str(&row.v[C_KEYS]);
+
+	*password_out = apply_pad(st, r->secret, keys, mk_value_str(&row.v[C_PASSWORD])).p;
+	return 0;
+}
+
+static int list_credentials(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+	struct mk_credential **list_out)
+{
+	struct mk_account_record record = { .size = sizeof record };
+	struct mk_rows rows;
+	int n = 0;
+
+	(void)i;
+	if (get_all(st, user, &rows) < 0 || (rows.n != 0 && mk_account_record(st, user, &record) < 0))
+		return -MK_EAGAIN;
+	*list_out = mk_arena_alloc(mk_store_arena(st), (rows.n + 1) * sizeof **list_out);
+	for (uint32_t k = 0; k < rows.n; k++) {
+		const struct mk_value *v = rows.row[k].v;
+
+		if (v[C_KEYS].type != MK_BLOB || !is_valid(v, &record))
+			continue;
+		(*list_out)[n++] = (struct mk_credential){ v[C_CREDENTIAL].as.i, mk_value_str(&v[C_KEYS]) };
+	}
+	return n;
+}
+
+int http_limited_start(struct mk_inst *i)
+{
+	static const struct mk_credentials_svc svc = { .size = sizeof svc, .list = list_credentials };
+
+	return mk_service_offer(i, MK_HTTP_CREDENTIALS, 1, &svc);
 }

@@ -255,7 +255,7 @@ const struct mk_http http_functions = {
 	.asker = get_asker, .account = get_account, .param = get_param, .next_on = http_next_on,
 	.forward = http_forward, .is_encrypted = http_is_encrypted, .authenticated = http_authenticated,
 	.session_open = http_session_open, .session_close = http_session_close,
-	.session_open_for = http_session_open_for,
+	.session_open_for = http_session_open_for, .session_password = http_limited_password,
 	.form = get_form, .allows = http_allows, .domain = http_domain, .pages = http_pages,
 };
 

@@ -1,7 +1,7 @@
 /*
  * invite/html.c - the markup of an invitation's page
  *
- * It has no script and loads nothing from elsewhere, because the token is in its address.
+ * It works without scripts, and loads nothing from elsewhere, because the token is in its address.
  */
 #include "../lib/qr/qr.h"
 #include "page.h"
@@ -41,8 +41,12 @@ static void add_form(const struct page *p, const struct invite *v)
 		"autocomplete=\"new-password\" required></label>\n",
 		p->texts[T_PASSWORD], filled(p, T_PASSWORD_HINT, shortest), shortest);
 	ADD(p, "<label>%s<input name=\"repeat\" type=\"password\" autocomplete=\"new-password\" required>"
-		"</label>\n<button class=\"main\">%s</button></form>\n",
-		p->texts[T_REPEAT], p->texts[v->flags & INVITE_RESET ? T_SAVE : T_CREATE]);
+		"</label>\n", p->texts[T_REPEAT]);
+	if (p->login_page != NULL)
+		ADD(p, "<label class=\"check\"><input name=\"stay\" type=\"checkbox\"%s>%s</label>\n",
+			p->stays_logged_in ? " checked" : "", p->texts[T_STAY]);
+	ADD(p, "<button class=\"main\">%s</button></form>\n",
+		p->texts[v->flags & INVITE_RESET ? T_SAVE : T_CREATE]);
 }
 
 void html_form(const struct page *p, const struct invite *v, const char *error)
@@ -67,6 +71,11 @@ void html_invitation(const struct page *p, const struct invite *v)
 	ADD(p, "<p>%s</p>\n", filled(p, v->flags & INVITE_CONTACT ? T_BY_USER : T_BY_DOMAIN, v->inviter));
 	if (v->flags & INVITE_ADMIN)
 		ADD(p, "<p>%s</p>\n", p->texts[T_ADMIN]);
+	if (p->has_form && p->chat != NULL) {
+		ADD(p, "<div id=\"form\">");
+		add_form(p, v);
+		ADD(p, "</div><p>%s</p>\n", p->texts[T_OR_APP]);
+	}
 	html_add_apps(&p->html);
 	ADD(p, "<h2>%s</h2>\n", p->texts[T_OPEN]);
 	if (p->has_form)
@@ -74,16 +83,33 @@ void html_invitation(const struct page *p, const struct invite *v)
 	ADD(p, "<a class=\"go\" href=\"%s\">%s</a>\n",
 		html_escape(&p->html, invite_uri(p->arena, v)), p->texts[T_ACCEPT]);
 	add_qr(p);
-	if (p->has_form) {
+	if (p->has_form && p->chat == NULL) {
 		ADD(p, "<h2 id=\"form\">%s</h2>\n", p->texts[T_REGISTER_HERE]);
 		add_form(p, v);
 	}
 	html_end(&p->html);
 }
 
-void html_done(const struct page *p, const struct invite *v, const struct mk_jid *user)
+/* An administrator stays for the link to the console, and a reset for its confirmation. */
+static void add_login(const struct page *p, const struct invite *v, const struct mk_jid *user,
+	const char *session)
 {
-	begin(p, v->flags & INVITE_RESET ? T_SAVED : T_CREATED);
+	const bool opens_chat = p->chat != NULL && !(v->flags & (INVITE_ADMIN | INVITE_RESET));
+
+	ADD(p, "<script type=\"module\" id=\"login\" src=\"%slib/invited.js\" data-name=\"%s\" "
+		"data-session=\"%s\" data-stay=\"%s\" data-chat=\"%s\"></script>\n",
+		html_escape(&p->html, p->login_page), html_escape(&p->html, mk_jid_full(user)), session,
+		p->stays_logged_in ? "yes" : "", opens_chat ? html_escape(&p->html, p->chat) : "");
+}
+
+void html_done(const struct page *p, const struct invite *v, const struct mk_jid *user, const char *session)
+{
+	struct html head = p->html;
+
+	head.has_script = session != NULL;
+	html_begin(&head, p->texts[v->flags & INVITE_RESET ? T_SAVED : T_CREATED]);
+	if (session != NULL)
+		add_login(p, v, user, session);
 	ADD(p, "<p>%s</p>\n", filled(p, T_LOG_IN, mk_jid_full(user)));
 	html_add_pages(&p->html, p->pages, (v->flags & INVITE_ADMIN) != 0);
 	if (!(v->flags & INVITE_RESET))

@@ -7,6 +7,7 @@
 #include <meerkat/carry.h>
 #include <meerkat/fair.h>
 
+#include "../lib/web-page/shared-login.h"
 #include "page.h"
 
 #define PATH "/invite/"
@@ -64,6 +65,18 @@ static int parse_user(const struct page *p, struct mk_jid **out)
 	return name.n != 0 ? mk_jid_make(name, mk_strz(p->domain), MK_STR_NONE, out) : -MK_EJID;
 }
 
+/* NULL: the user has to log in. Another site must not put its own account into a visitor's browser. */
+static const char *open_session(const struct page *p, struct mk_store *st, const struct mk_jid *user)
+{
+	const struct mk_http *h = p->html.http;
+	const char *site = h->header(p->html.req, "Sec-Fetch-Site"), *secret = NULL;
+
+	if (p->login_page != NULL && (site == NULL || mk_streq(site, "same-origin")) &&
+	    h->size > offsetof(struct mk_http, session_open_for))
+		h->session_open_for(p->html.req, st, user, true, &secret);
+	return secret;
+}
+
 static void submit(struct mk_inst *i, struct mk_store *st, const struct visit *x, const struct invite *v,
 	unsigned region)
 {
@@ -85,7 +98,7 @@ static void submit(struct mk_inst *i, struct mk_store *st, const struct visit *x
 	if ((size_t)r >= sizeof refusals / sizeof *refusals)
 		r = MK_REGISTRATION_REFUSED;
 	if (r == MK_REGISTRATION_OK) {
-		html_done(p, v, s.user);
+		html_done(p, v, s.user, open_session(p, st, s.user));
 	} else {
 		p->html.http->status(p->html.req, refusals[r].status);
 		html_form(p, v, p->texts[refusals[r].text]);
@@ -145,6 +158,7 @@ static void read_form(struct mk_inst *i, struct visit *x)
 		p->password_min = rules->password_min(giver);
 	}
 	p->username = field(p, "username");
+	p->stays_logged_in = p->html.http->method(p->html.req) != MK_HTTP_POST || *field(p, "stay") != '\0';
 	x->password = field(p, "password");
 	x->repeat = field(p, "repeat");
 }
@@ -162,6 +176,9 @@ static void on_page(struct mk_inst *i, const struct mk_http *h, struct mk_http_r
 		.domain = normal_domain(a, slash != NULL ? (struct mk_str){ rest, (size_t)(slash - rest) }
 			: mk_strz(h->host(r))) };
 	x->page.texts = invite_texts[x->page.html.language];
+	x->page.chat = shared_login_page(x->page.pages, PAGE_ORDER_CHAT);
+	x->page.login_page = x->page.chat != NULL ? x->page.chat
+		: shared_login_page(x->page.pages, PAGE_ORDER_ACCOUNT);
 	read_form(i, x);
 	if (mk_region_others() != 0)
 		mk_region_job(i, look_up, looked_up, x);

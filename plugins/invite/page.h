@@ -16,14 +16,17 @@ struct page {
 	const char *domain;
 	const char *link;              /* for the QR code                       */
 	const char *username;          /* for the form                          */
-	bool has_form;
+	/* The path of the web chat, and of a page with the shared login; or NULL. */
+	const char *chat, *login_page;
+	bool has_form, stays_logged_in;
 	int64_t password_min;
 };
 
 void html_invitation(const struct page *p, const struct invite *v);
 /* For a reset link, and after input that was refused. error is one of p->texts, or NULL. */
 void html_form(const struct page *p, const struct invite *v, const char *error);
-void html_done(const struct page *p, const struct invite *v, const struct mk_jid *user);
+/* session: the secret of a limited one, or NULL. */
+void html_done(const struct page *p, const struct invite *v, const struct mk_jid *user, const char *session);
 /* Also sets the status. -MK_ENOENT: the link is not valid. */
 void html_failure(const struct page *p, int err);
 

@@ -10,6 +10,9 @@
 
 #include "../lib/html-page/html-page.h"
 #include "../lib/static-file/static-file.h"
+#include "../lib/web-page/shared-login.h"
+#include "../lib/web-page/web-page.h"
+#include "password.h"
 
 #define INSTALL "meerkatctl webchat install"
 #define DEFAULT_FOLDER "/usr/local/lib/node_modules/converse.js/dist"
@@ -42,28 +45,20 @@ static const char policy[] = "default-src 'self'; script-src 'self' 'wasm-unsafe
 	"media-src 'self' https: blob:; connect-src 'self' https: wss: data: blob:; object-src 'none'; "
 	"base-uri 'none'; form-action 'self'; frame-ancestors 'self'";
 
-/* Converse derives the URL of its OMEMO library from the src of its own script element. */
+/*
+ * Converse derives the URL of its OMEMO library from the src of its own script element. This page must not
+ * get the Cross-Origin-Opener-Policy of the other pages, or it could reach their windows.
+ */
 static const char client_page[] =
 	"<!DOCTYPE html>\n<html lang=\"en\">\n<meta charset=\"utf-8\">\n<title>Chat</title>\n"
 	"<meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\n"
 	"<link rel=\"icon\" href=\"data:,\">\n"
 	"<link rel=\"stylesheet\" href=\"dist/converse.min.css\">\n"
-	"<script type=\"module\" src=\"dist/converse.min.js\"></script>\n"
+	"<link rel=\"stylesheet\" href=\"chat.css\">\n"
+	"<script type=\"module\" async src=\"dist/converse.min.js\"></script>\n"
 	"<script type=\"module\" src=\"start.js\"></script>\n"
 	"<body class=\"converse-fullscreen\"><noscript>The chat needs JavaScript.</noscript></body>\n"
 	"</html>\n";
-
-/* The login page's footer loads images from conversejs.org. It has no setting, but Converse keeps an element
- * that is already defined. */
-static const char start_script[] =
-	"import converse from './dist/converse.min.js';\n"
-	"const config = await (await fetch('config.json')).json();\n"
-	"for (const key of ['assets_path', 'sounds_path', 'bosh_service_url', 'websocket_url'])\n"
-	"  config[key] &&= new URL(config[key], location).href;\n"
-	"config.websocket_url &&= config.websocket_url.replace(/^http/, 'ws');\n"
-	"if (!customElements.get('converse-footer'))\n"
-	"  customElements.define('converse-footer', class extends HTMLElement {});\n"
-	"converse.initialize(config);\n";
 
 static bool is_installed(const struct settings *c, struct mk_store *st)
 {
@@ -79,7 +74,7 @@ static void find_converse(struct mk_inst *i, struct mk_store *st, void *data)
 
 static void send_notice(const struct page_request *p)
 {
-	const struct html notice = { p->http, p->req, LANGUAGE_EN };
+	const struct html notice = { .http = p->http, .req = p->req, .language = LANGUAGE_EN };
 
 	p->http->status(p->req, 503);
 	html_begin(&notice, "The web client is not installed yet");
@@ -143,7 +138,8 @@ static bool put_option(void *config, const char *key, const struct mk_json *valu
 	return true;
 }
 
-static const char *config_text(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r)
+static const char *config_text(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r,
+	bool has_shared_login)
 {
 	const struct settings *c = mk_inst_conf(i);
 	struct mk_arena *a = h->arena(r);
@@ -151,6 +147,7 @@ static const char *config_text(struct mk_inst *i, const struct mk_http *h, struc
 	struct mk_json *config = mk_json_object(), *options = NULL;
 	struct mk_str text;
 
+	mk_json_put(config, "shared_login", mk_json_new_bool(has_shared_login));
 	put_text(config, "view_mode", "fullscreen");
 	put_text(config, "assets_path", "." ASSETS);
 	put_text(config, "sounds_path", "." ASSETS "sounds/");
@@ -174,6 +171,11 @@ static const char *config_text(struct mk_inst *i, const struct mk_http *h, struc
 
 /* ---- routes ----------------------------------------------------------------------------- */
 
+static void send_config(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r, bool is_known)
+{
+	static_file_serve_text(h, r, ".json", config_text(i, h, r, is_known));
+}
+
 static void on_generated(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r)
 {
 	const struct settings *c = mk_inst_conf(i);
@@ -186,12 +188,12 @@ static void on_generated(struct mk_inst *i, const struct mk_http *h, struct mk_h
 
 		*p = (struct page_request){ .http = h, .req = r };
 		mk_job(i, find_converse, send_page, p);
-	} else if (mk_streq(name, "/start.js")) {
-		static_file_serve_text(h, r, name, start_script);
+	} else if (mk_streq(name, "/login")) {
+		web_page_send(h, r, "login.html");
 	} else if (mk_streq(name, "/config.json")) {
-		static_file_serve_text(h, r, name, config_text(i, h, r));
+		password_ask_nodes(i, h, r, send_config);
 	} else {
-		static_file_not_found(h, r);
+		web_page_send(h, r, name + 1);
 	}
 }
 
@@ -204,7 +206,7 @@ static void on_asset(struct mk_inst *i, const struct mk_http *h, struct mk_http_
 		.name = h->path(r) + strlen(c->path) + strlen(ASSETS) });
 }
 
-struct webchat { struct mk_arena *arena; struct mk_http_route route[3]; struct mk_http_routes routes; };
+struct webchat { struct mk_arena *arena; struct mk_http_route route[6]; struct mk_http_routes routes; };
 
 static void stop(struct mk_inst *i)
 {
@@ -220,7 +222,7 @@ static const struct mk_http_page_text page_texts[] = {
 	{ "fr", "Discuter dans le navigateur", "Rien à installer" },
 	{ 0 }
 };
-static const struct mk_http_page page = { .size = sizeof page, .order = 10, .texts = page_texts };
+static const struct mk_http_page page = { .size = sizeof page, .order = PAGE_ORDER_CHAT, .texts = page_texts };
 
 static int start(struct mk_inst *i)
 {
@@ -230,6 +232,10 @@ static int start(struct mk_inst *i)
 	int r;
 
 	*w = (struct webchat){ .arena = a, .routes = MK_HTTP_ROUTES(w->route), .route = {
+		SHARED_LOGIN_ROUTES("webchat", mk_arena_printf(a, "%s/session", c->path)),
+		{ .methods = MK_HTTP_POST, .name = "webchat", .auth = MK_HTTP_ACCOUNT, .body_max = 1024,
+		  .path = mk_arena_printf(a, "%s/password", c->path),
+		  .flags = SHARED_LOGIN_FLAGS | MK_HTTP_AT_HOME, .fn = password_serve },
 		{ .methods = MK_HTTP_GET, .name = "webchat",
 		  .path = mk_arena_strdup(a, c->path), .fn = on_generated },
 		{ .methods = MK_HTTP_GET, .name = "webchat",
@@ -239,7 +245,9 @@ static int start(struct mk_inst *i)
 		  .path = mk_arena_printf(a, "%s" ASSETS, c->path),
 		  .flags = MK_HTTP_WHOLE_BODY, .fn = on_asset, .stream = &static_file_stream } } };
 	mk_inst_set_data(i, w);
-	r = mk_service_offer(i, "http-routes", 1, &w->routes);
+	r = password_start(i);
+	if (r == 0)
+		r = mk_service_offer(i, "http-routes", 1, &w->routes);
 	if (r < 0)
 		stop(i);
 	return r;

@@ -52,8 +52,8 @@ class Visitor(Console):
     def log_in(self, home: str, user: str, password: str) -> None:
         self.emulate(900, 560)
         self.follow(home, "chat")
-        self.act("#converse-login [name=jid]", "value", user)
-        self.act("#converse-login [name=password]", "value", password + ENTER)
+        self.act(".login [name=name]", "value", user)
+        self.act(".login [name=password]", "value", password + ENTER)
         self.until("!!document.querySelector('converse-muc .chat-textarea')")
 
     def write(self, chat: str, text: str) -> None:

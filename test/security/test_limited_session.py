@@ -5,13 +5,15 @@ import contextlib
 import pytest
 
 import mk
-from mk.api import basic
-from support.web_login import by_session, call, log_in
+from mk.api import Api, basic
+from support.web_login import by_session, call, chat_account, log_in
 
 
 @pytest.fixture(scope="module")
 def s():
-    server = mk.Server({"host_types": {"people": {"plugins": {"http-api": {"accounts": True}}}}})
+    server = mk.Server({"host_types": {"people": {"plugins": {
+        "http-api": {"accounts": True}, "register": {"without_tls": True}, "webchat": {},
+        "device-passwords": mk.off("the chat does not need it")}}}})
     server.http = server.add_http(admin_user="root", admin_password="geheim")
     with contextlib.closing(server.start()):
         yield server
@@ -69,3 +71,88 @@ def test_the_oldest_of_too_many_ends(s):
     alice = s.account()
     sessions = [log_in(s, alice) for _ in range(21)]
     assert [is_open(s, session) for session in sessions] == [False] + [True] * 20
+
+
+def is_refused(s, connect, account, **how):
+    try:
+        connect(account, server=s, **how)
+    except mk.AuthFailed:
+        return True
+    return False
+
+
+def test_a_logout_ends_the_chat_and_nothing_else(s, connect):
+    alice = s.account()
+    session, other = log_in(s, alice, "/chat"), log_in(s, alice)
+    chat = chat_account(s, session)
+    assert chat_account(s, session).password == chat.password != alice.password
+    tab, *others = (connect(a, server=s) for a in (chat, chat_account(s, other), alice))
+    renewed = chat_account(s, session, "?renew=1")
+    second_tab = connect(renewed, server=s)
+    assert is_refused(s, connect, chat)
+    assert call(s, session, "DELETE", "/account/session")[0] == 200
+    for c in tab, second_tab:
+        c.expect_stream_error("not-authorized")
+    assert is_refused(s, connect, renewed) and not is_open(s, session) and is_open(s, other)
+    mk.fence(*others)
+
+
+def test_the_password_of_the_chat_gives_no_more_than_its_session(s, connect):
+    boss = s.account()
+    s.command("admin grant", jid=boss.jid)
+    chat = chat_account(s, log_in(s, boss))
+    for path in "/api/v1/login", "/chat/session":
+        assert call(s, basic(boss.jid, chat.password), "POST", path, {})[0] == 401
+    c = connect(chat, server=s)
+    add_user = ("<command xmlns='http://jabber.org/protocol/commands' "
+                "node='http://jabber.org/protocol/admin#add-user'/>")
+    assert connect(boss, server=s).iq("set", add_user, to=s.domain).get("type") == "result"
+    for request in (add_user, "<query xmlns='jabber:iq:register'><remove/></query>",
+                    "<query xmlns='jabber:iq:register'><username>%s</username>"
+                    "<password>another long one</password></query>" % boss.user):
+        assert "forbidden" in mk.to_str(c.iq("set", request, to=s.domain))
+
+
+@pytest.mark.parametrize("change", ["password", "suspend", "unregister"])
+def test_it_ends_with_the_rights_of_the_account(s, connect, change):
+    alice = s.account()
+    session = log_in(s, alice)
+    chat = chat_account(s, session)
+    if change == "password":
+        tab = connect(chat, server=s)
+        call(s, basic(alice.jid, alice.password), "PUT", "/api/v1/accounts/%s/password" % alice.jid,
+             {"password": "another long one"})
+        tab.expect_stream_error("not-authorized")
+    elif change == "suspend":
+        s.command("account suspend", jid=alice.jid)
+        s.command("account resume", jid=alice.jid)
+    else:
+        s.command("account unregister", jid=alice.jid)
+        s.account(alice.user)
+    assert not is_open(s, session) and is_refused(s, connect, chat)
+
+
+@pytest.mark.parametrize("site", ["same-origin", "cross-site"])
+def test_only_our_own_form_of_an_invitation_logs_a_browser_in(s, site):
+    token = s.command("invite create", domain=s.domain)["rows"][0]["token"]
+    with Api(s.http) as api:
+        page = api.ask("POST", "/invite/" + token, Sec_Fetch_Site=site,
+                       body=b"username=%s&password=a+long+one&repeat=a+long+one" % site.encode())
+    assert page.status == 200 and (b"data-session" in page.body) == (site == "same-origin")
+
+
+@pytest.mark.simulated(only=True)
+def test_the_chat_alone_has_a_login_for_30_days(make_server, connect):
+    off = {name: mk.off("a site with only the chat") for name in ("http-api", "account-page", "console")}
+    s = make_server({"host_types": {"people": {"plugins": {**off, "webchat": {}}}}}, start=False)
+    s.config["listeners"][0]["tls"] = "none"           # the certificate would expire
+    s.http, untrusted = s.add_http(routes=["webchat", "websocket"]), s.add_http(trusted=["192.0.2.1"])
+    session = log_in(s, s.start().account(), "/chat")
+    chat = chat_account(s, session)
+    with Api(untrusted) as api:
+        assert api("GET", "/chat/session")[0] == 403
+    mk.sim.skip(29 * 86400)
+    assert call(s, session, "GET", "/chat/session") == (200, {"chat": "/chat/"})
+    assert not is_refused(s, connect, chat, tls=None)
+    mk.sim.skip(2 * 86400)
+    assert call(s, session, "GET", "/chat/session")[0] == 401 and is_refused(s, connect, chat, tls=None)

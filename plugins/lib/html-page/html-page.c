@@ -9,8 +9,8 @@
 
 #include "../web-page/web-page.h"
 
-/* Indexes of web_page_files, in the order of Makefile.inc. */
-enum { STYLE, ICON };
+#define POLICY "default-src 'none'; style-src 'unsafe-inline'; img-src data:; frame-ancestors 'none'; " \
+	"form-action 'self'; base-uri 'none'"
 
 static const struct app {
 	const char *name, *systems;
@@ -36,7 +36,7 @@ static const struct { const char *install, *more_apps; } texts[LANGUAGE_COUNT] =
 
 struct html html_for(const struct mk_http *h, struct mk_http_req *r)
 {
-	return (struct html){ h, r, language_for(h->header(r, "Accept-Language")) };
+	return (struct html){ h, r, language_for(h->header(r, "Accept-Language")), false };
 }
 
 const char *html_escape(const struct html *p, const char *text)
@@ -54,7 +54,7 @@ const char *html_escape(const struct html *p, const char *text)
 
 static const char *icon_url(struct mk_arena *a)
 {
-	const struct web_page_file *icon = &web_page_files[ICON];
+	const struct web_page_file *icon = web_page_find("lib/icon.svg");
 	char *text = mk_arena_alloc(a, 2 * icon->n);
 
 	mk_base64_encode(text, icon->bytes, icon->n);
@@ -65,16 +65,17 @@ void html_begin(const struct html *p, const char *title)
 {
 	static const char *const fields[][2] = {
 		{ "Content-Type", "text/html; charset=utf-8" },
-		{ "Content-Security-Policy", "default-src 'none'; style-src 'unsafe-inline'; "
-			"img-src data:; frame-ancestors 'none'; form-action 'self'; base-uri 'none'" },
+		{ "Cross-Origin-Opener-Policy", "same-origin" },
 		{ "Referrer-Policy", "no-referrer" }, { "X-Content-Type-Options", "nosniff" },
 		{ "Cache-Control", "no-store" }, { "X-Robots-Tag", "noindex" } };
-	const struct web_page_file *style = &web_page_files[STYLE];
+	const struct web_page_file *style = web_page_find("lib/style.css");
 	const char *icon = icon_url(p->http->arena(p->req));
 
 	title = html_escape(p, title);
 	for (size_t k = 0; k < sizeof fields / sizeof *fields; k++)
 		p->http->set(p->req, fields[k][0], fields[k][1]);
+	p->http->set(p->req, "Content-Security-Policy",
+		p->has_script ? POLICY "; script-src 'self'; connect-src 'self'" : POLICY);
 	p->http->set(p->req, "Content-Language", language_tags[p->language]);
 	HTML_ADD(p, "<!DOCTYPE html>\n<html lang=\"%s\"><head><meta charset=\"utf-8\">"
 		"<meta name=\"viewport\" content=\"width=device-width, initial-scale=1\"><title>%s</title>"

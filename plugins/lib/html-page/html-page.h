@@ -1,5 +1,5 @@
 /*
- * html-page/html-page.h - writes a page without scripts, in the look of all pages
+ * html-page/html-page.h - writes a page that needs no script, in the look of all pages
  *
  * None of these sends the answer.
  */
@@ -14,6 +14,7 @@ struct html {
 	const struct mk_http *http;
 	struct mk_http_req *req;
 	enum language language;
+	bool has_script;               /* html_begin allows this site's script files */
 };
 
 /* In the visitor's language. */

@@ -28,7 +28,8 @@ void shared_login_write(const struct mk_http *h, struct mk_http_req *r, int err,
 		put_text(o, "detail", "this login does not allow that");
 	} else if (err < 0) {
 		h->status(r, 503);
-		put_text(o, "detail", "storage or the credential source does not answer; try again later");
+		put_text(o, "detail", err == -MK_EVERSION ? "not all nodes of the cluster support this login"
+			: "storage or the credential source does not answer; try again later");
 	} else {
 		put_text(o, "name", mk_jid_full(h->account(r)));
 		put_text(o, key, secret);

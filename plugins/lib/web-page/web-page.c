@@ -7,24 +7,11 @@
 #define POLICY "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; " \
 	"connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 
-static const struct web_page_file *find(const char *name)
+void web_page_send(const struct mk_http *h, struct mk_http_req *r, const char *name)
 {
-	const struct web_page_file *f = web_page_files;
-
-	if (*name == '\0')
-		name = "index.html";
-	while (f->name != NULL && strcmp(f->name, name) != 0)
-		f++;
-	return f->name != NULL ? f : NULL;
-}
-
-void web_page_serve(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r)
-{
-	const char *slash = strchr(h->path(r) + 1, '/');
-	const struct web_page_file *f = slash != NULL ? find(slash + 1) : NULL;
+	const struct web_page_file *f = web_page_find(name);
 	const char *known = h->header(r, "If-None-Match");
 
-	(void)i;
 	if (f == NULL) {
 		h->status(r, 404);
 		h->answer(r);
@@ -41,6 +28,14 @@ void web_page_serve(struct mk_inst *i, const struct mk_http *h, struct mk_http_r
 	else
 		h->write(r, (struct mk_str){ (const char *)f->bytes, f->n });
 	h->answer(r);
+}
+
+void web_page_serve(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r)
+{
+	const char *slash = strchr(h->path(r) + 1, '/');
+
+	(void)i;
+	web_page_send(h, r, slash == NULL ? "" : slash[1] != '\0' ? slash + 1 : "index.html");
 }
 
 void web_page_redirect(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r)

@@ -15,6 +15,17 @@ struct web_page_file {
 /* Generated. Ends with name == NULL. */
 extern const struct web_page_file web_page_files[];
 
+static inline const struct web_page_file *web_page_find(const char *name)
+{
+	const struct web_page_file *f = web_page_files;
+
+	while (f->name != NULL && strcmp(f->name, name) != 0)
+		f++;
+	return f->name != NULL ? f : NULL;
+}
+
+/* Answers with that file, or with 404. */
+void web_page_send(const struct mk_http *h, struct mk_http_req *r, const char *name);
 void web_page_serve(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r);
 void web_page_redirect(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r);
 

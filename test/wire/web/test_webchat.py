@@ -68,11 +68,11 @@ def test_a_user_logs_in_and_chats(make_server, connect, transport, tmp_path):
     alice, bob = s.account(), connect(s.account(), server=s, presence="")
     with Browser() as b:
         b.open("https://127.0.0.1:%d/chat" % s.http)
-        b.until("!!document.querySelector('#converse-login [name=password]')")
+        b.until("!!document.querySelector('main [name=password]')")
         assert b.run("return [...document.images].map(i => i.src)"
                      ".filter(u => u.startsWith('http') && !u.startsWith(location.origin))") == []
-        b.run("const f = document.querySelector('#converse-login');"
-              "[f.jid.value, f.password.value] = arguments; f.requestSubmit()", alice.user, alice.password)
+        b.run("const f = document.querySelector('main form');"
+              "[f.elements.name.value, f.password.value] = arguments; f.requestSubmit()", alice.user, alice.password)
         b.until("!!document.querySelector('converse-roster')")
         # OMEMO's library loads under the page's security policy.
         until(lambda: "prekeys" in mk.to_str(bob.iq("get", BUNDLES, to=alice.jid)), 90)

@@ -199,6 +199,9 @@ struct mk_http {
 	int (*session_password)(struct mk_http_req *r, struct mk_store *st, bool is_renewed,
 		const char **password_out);
 };
+/* Since 1.70: this service of the http plugin is a struct mk_credentials_svc (credential.h) that lists those
+ * passwords. They work only while a plugin passes it on as "credentials", so other sites pay nothing. */
+#define MK_HTTP_CREDENTIALS "http-credentials"
 #define MK_HTTP_CATEGORIES "account|blocklist|broadcast|cets|checkAuth|domain|externalServices|gdpr|" \
 	"httpUpload|inbox|last|metric|mnesia|muc|muc_light|offline|private|roster|server|session|stanza|" \
 	"stat|token|vcard"

@@ -1,0 +1,126 @@
+// Connects Converse to the shared login, and draws the bar above it.
+
+import { button, el, loadTexts, t } from "./lib/parts.js";
+import { request } from "./lib/request.js";
+import { sharedLogin } from "./lib/shared-login.js";
+
+const LOGOUT_MS = 2000, RETRY_MAX_MS = 30000, REFUSED_MAX_MS = 600000;
+
+const notice = el("p", { id: "site-notice", role: "status" });
+const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
+const never = new Promise(() => {});
+let isLeaving = false;
+let refusals = 0;                              // of XMPP logins, in a row
+
+// Goes to the login form. reason is the key of a text for it.
+function leave(reason) {
+	isLeaving = true;
+	sessionStorage.clear();                // On a shared computer, Converse has its messages there.
+	location.replace(reason ? "login?" + reason : "login");
+}
+
+function logOut() {
+	if (!isLeaving)
+		sharedLogin.close().then(() => leave(), () => leave("logout_failed"));
+	isLeaving = true;
+}
+
+const directLink = () => el("a", { href: "./?direct" }, t("direct"));
+// Another tab, so that the chat stays connected.
+const accountLink = (href) => el("a", { href, target: "_blank", rel: "noopener" }, t("account"));
+const showTrouble = () => notice.replaceChildren(t("no_connection"), " ", directLink());
+
+// Runs before each connection, so an ended login never looks like a guessed password to the server.
+async function credentials() {
+	if (refusals > 1) {
+		showTrouble();
+		await sleep(Math.min(1000 * 2 ** refusals, REFUSED_MAX_MS));
+	}
+	for (let wait = 1000; !isLeaving; wait = Math.min(2 * wait, RETRY_MAX_MS)) {
+		try {
+			// A password stops working if the account's keys get another salt.
+			const { name, password } = await request("POST",
+				refusals > 0 ? "password?renew=1" : "password", sharedLogin.authorization());
+			return { jid: name, password };
+		} catch (problem) {
+			if (problem.status === 401 && !isLeaving) {
+				sharedLogin.forget();
+				leave("login_ended");
+			} else if (wait > 2000) {
+				showTrouble();
+			}
+		}
+		await sleep(wait);
+	}
+	return never;
+}
+
+// Converse's own form has stored keys that are as good as the account's password, and outlast a logout.
+async function forgetSavedKeys(store) {
+	for (const key of await store.keys())
+		if (key.includes("converse.scram-keys-"))
+			await store.removeItem(key);
+}
+
+function replaceElement(name, content) {
+	if (!customElements.get(name))
+		customElements.define(name, class extends HTMLElement {
+			connectedCallback() {
+				this.replaceChildren(el("p", { class: "site-note" }, content()));
+			}
+		});
+}
+
+function drawBar(api, pages) {
+	const onLogout = () => Promise.race([api.user.logout(), sleep(LOGOUT_MS)]).finally(logOut);
+
+	document.body.classList.add("has-bar");
+	document.body.prepend(el("header", { id: "site-bar" }, el("span", { id: "who" }, sharedLogin.name()),
+		pages.account && accountLink(pages.account), button(t("logout"), onLogout)), notice);
+}
+
+// Changes config, and adds a plugin to Converse.
+async function adapt(converse, config, pages) {
+	const { AUTHFAIL, CONNECTED } = converse.env.Strophe.Status;
+
+	await loadTexts(["en", "de"]);
+	// No password is typed into this page.
+	replaceElement("converse-login-form",
+		() => [t("not_connected"), " ", el("a", { href: "./" }, t("again"))]);
+	replaceElement("converse-change-password-form",
+		() => [t("password_elsewhere"), " ", pages.account ? accountLink(pages.account) : directLink()]);
+	// The hook answers first. Converse reconnects after a refusal only if it has a credentials_url.
+	Object.assign(config, { jid: sharedLogin.name(), auto_login: true, credentials_url: "password",
+		reuse_scram_keys: false, whitelisted_plugins: [...config.whitelisted_plugins ?? [], "meerkat"] });
+	converse.plugins.add("meerkat", { initialize() {
+		const { api, state, storage } = this._converse;
+
+		state.config.save({ trusted: !sharedLogin.isTemporary() });
+		state.connfeedback.on("change:connection_status", (_, status) => {
+			refusals = status === CONNECTED ? 0 : refusals + (status === AUTHFAIL);
+			if (status === CONNECTED)
+				notice.replaceChildren();
+		});
+		api.listen.on("beforeAttemptNonPreboundSession", async (_, attempt) => {
+			await forgetSavedKeys(storage.persistent).catch(console.warn);
+			return { ...attempt, credentials: await credentials() };
+		});
+		api.listen.on("logout", logOut);
+		drawBar(api, pages);
+	} });
+}
+
+// Prepares Converse, or goes to the login form.
+export async function useSharedLogin(loadConverse, config) {
+	// 403: this listener takes no passwords by HTTP, so Converse keeps its own form.
+	const pages = await sharedLogin.pages().catch((problem) => problem.status === 403 ? null : {});
+
+	if (pages === null)
+		return;
+	sharedLogin.resume(leave);
+	if (sharedLogin.name() === null) {
+		location.replace("login" + location.hash);
+		await never;
+	}
+	await adapt(await loadConverse(), config, pages);
+}

@@ -1,0 +1,12 @@
+// Deutsch
+export default {
+	account: "Ihr Konto",
+	direct: "Nur beim Chat anmelden",
+	login_help: "Melden Sie sich mit Ihrem Benutzernamen oder Ihrer ganzen Chat-Adresse an.",
+	login_title: "Chat",
+	logout_failed: "Dieser Browser ist abgemeldet, aber der Server konnte das nicht bestätigen.",
+	name: "Benutzername",
+	no_connection: "Der Chat bekommt keine Verbindung und versucht es weiter.",
+	not_connected: "Der Chat ist nicht verbunden.",
+	password_elsewhere: "Ihr Passwort können Sie hier ändern:",
+};

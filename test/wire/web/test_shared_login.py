@@ -1,0 +1,75 @@
+"""The login of the web chat with a directory, across regions, and beside a node of the last release."""
+
+import contextlib
+import os
+
+import pytest
+
+import mk
+from mk import database, slapd
+from mk.nodes import Nodes
+from mk.regions import Regions
+from mk.server import BUILD
+from support.releases import LAST, RELEASES, install
+from support.web_login import call, chat_account, log_in
+
+
+def add_pages(server):
+    server.config["host_types"]["people"]["plugins"].update({"webchat": {}, "http-api": {"accounts": True}})
+    server.http = server.add_http()
+
+
+@pytest.mark.skipif(not slapd.PROGRAM, reason="no slapd, or no ldap-utils")
+@pytest.mark.parametrize("auth", [["ldap"], ["internal", "ldap"]])
+def test_an_account_of_a_directory_gets_each_mechanism_that_is_offered(make_server, connect, auth):
+    with contextlib.closing(slapd.Slapd(slapd.person("alice", "alice-secret"))) as directory:
+        s = make_server({"host_types": {"people": {"auth": auth, "plugins": {
+            "ldap": directory.start().settings(capture_keys=False),
+            "device-passwords": mk.off("the chat does not need it")}}}}, start=False)
+        add_pages(s)
+        chat = chat_account(s.start(), log_in(s, mk.Account("alice", s.domain, "alice-secret")))
+        offered = {e.text for e in connect(server=s).start().features.findall(".//{*}mechanisms/*")}
+        offered &= {"PLAIN", "SCRAM-SHA-1", "SCRAM-SHA-256", "SCRAM-SHA-512"}
+        assert ("SCRAM-SHA-1" if "internal" in auth else "PLAIN") in offered
+        for mechanism in sorted(offered):
+            c = connect(server=s).start()
+            c.account = chat
+            c.plain() if mechanism == "PLAIN" else c.scram(mechanism)
+
+
+def test_an_account_of_another_region(connect):
+    with Regions(2, prepare=add_pages) as regions:
+        eu, alice = regions["eu"], regions["us"].account()
+        session, own = log_in(eu, alice), "/api/v1/accounts/" + alice.jid
+        assert [call(eu, session, "GET", own + path)[0] for path in ("/usage", "/data")] == [200, 403]
+        tab = connect(chat_account(eu, session), server=eu)
+        assert call(eu, session, "DELETE", "/chat/session")[0] == 200
+        tab.expect_stream_error("not-authorized")
+        assert call(eu, session, "GET", "/chat/session")[0] == 401
+
+
+@pytest.mark.heavy
+@pytest.mark.skipif(not RELEASES, reason="no build of an older release")
+def test_a_node_of_the_last_release_gets_neither_the_session_nor_its_password(connect):
+    with contextlib.closing(Nodes(2, {}, db=database.shared("pgsql"))) as nodes:
+        new, old = nodes
+        install(old, os.path.join(RELEASES, LAST, "build"))
+        for s in nodes:
+            add_pages(s)
+        nodes.start()
+        nodes.agree()
+        for home in nodes:
+            alice = home.account()
+            phone = connect(alice, server=home)
+            session, path = log_in(new, alice), "/api/v1/accounts/%s/usage" % alice.jid
+            assert [call(s, session, "GET", path)[0] for s in nodes] == [200, 401]
+            assert call(new, session, "POST", "/chat/password")[0] == 503
+            phone.barrier()
+        assert call(new, None, "GET", "/chat/config.json")[1]["shared_login"] is False
+        install(old, BUILD)
+        old.restart()
+        nodes.agree()
+        assert call(new, None, "GET", "/chat/config.json")[1]["shared_login"] is True
+        tab = connect(chat_account(new, session), server=old)
+        assert call(new, session, "DELETE", "/chat/session")[0] == 200
+        tab.expect_stream_error("not-authorized")
