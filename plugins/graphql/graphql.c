@@ -426,6 +426,8 @@ static int start(struct mk_inst *i)
 		r = as_account_start(i);
 	if (r == 0)
 		r = sse_start(i);
+	if (r == 0)
+		r = static_file_start(i);
 	if (r == 0 && ((const struct settings *)mk_inst_conf(i))->traffic)
 		r = traffic_start(i);
 	if (r == 0)

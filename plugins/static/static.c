@@ -169,8 +169,9 @@ static int start(struct mk_inst *i)
 		.flags = MK_HTTP_WHOLE_BODY, .matches = matches, .fn = on_request,
 		.stream = &static_file_stream } };
 	static const struct mk_http_routes routes = MK_HTTP_ROUTES(route);
+	int r = static_file_start(i);
 
-	return mk_service_offer(i, "http-routes", 1, &routes);
+	return r < 0 ? r : mk_service_offer(i, "http-routes", 1, &routes);
 }
 
 static const char *const needs[] = { "http", NULL };

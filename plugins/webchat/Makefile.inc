@@ -5,7 +5,8 @@ modules_webchat_so_SOURCES += plugins/webchat/password.c plugins/webchat/passwor
 	$(shared_login_sources)
 nodist_modules_webchat_so_SOURCES = plugins/webchat/page.c
 modules_webchat_so_CPPFLAGS = $(PLUGIN_CPPFLAGS) $(web_page_cppflags) -D_GNU_SOURCE
-modules_webchat_so_CFLAGS = $(PLUGIN_CFLAGS)
+modules_webchat_so_CFLAGS = $(PLUGIN_CFLAGS) $(ZLIB_CFLAGS)
+modules_webchat_so_LDADD = $(ZLIB_LIBS)
 modules_webchat_so_LDFLAGS = $(PLUGIN_LINK)
 EXTRA_DIST += plugins/webchat/README.md $(webchat_files:%=plugins/webchat/page/%)
 CLEANFILES += plugins/webchat/page.c

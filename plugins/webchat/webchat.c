@@ -248,6 +248,8 @@ static int start(struct mk_inst *i)
 	r = password_start(i);
 	if (r == 0)
 		r = mk_service_offer(i, "http-routes", 1, &w->routes);
+	if (r == 0)
+		r = static_file_start(i);
 	if (r < 0)
 		stop(i);
 	return r;

@@ -14,6 +14,9 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "compressed.h"
+#include "encoding.h"
+
 enum { CHUNK = 64 * 1024 };
 #define HTTP_DATE "%a, %d %b %Y %H:%M:%S GMT"
 #define UTF8 "; charset=utf-8"
@@ -26,16 +29,17 @@ struct transfer {
 	const struct mk_http *http;
 	struct mk_http_req *req;
 	struct static_file file;
-	bool is_index, in_job, is_lost;
+	bool is_index, wants_gzip, in_job, is_lost;
 	/* written by jobs */
 	int status, fd;
 	struct stat stat;
+	struct compressed *copy;       /* sent in place of the file, or NULL    */
 	char *chunk;
 	ssize_t chunk_bytes;
 	off_t offset;
 };
 
-static const char *media_type(const char *name)
+const char *static_file_media_type(const char *name)
 {
 	static const struct { const char *extension, *type; } types[] = {
 		{ "html", "text/html" UTF8 }, { "htm", "text/html" UTF8 }, { "css", "text/css" UTF8 },
@@ -59,10 +63,23 @@ static const char *media_type(const char *name)
 	return "application/octet-stream";
 }
 
+static bool is_compressible(const char *name)
+{
+	static const char *const parts[] = { "text/", "json", "xml", "wasm", "font/ttf", "font/otf" };
+	const char *type = static_file_media_type(name);
+
+	for (size_t k = 0; k < sizeof parts / sizeof *parts; k++)
+		if (strstr(type, parts[k]) != NULL)
+			return true;
+	return false;
+}
+
+int static_file_start(struct mk_inst *i) { return compressed_start(i); }
+
 void static_file_serve_text(const struct mk_http *h, struct mk_http_req *r, const char *name,
 	const char *text)
 {
-	h->set(r, "Content-Type", media_type(name));
+	h->set(r, "Content-Type", static_file_media_type(name));
 	h->set(r, "Cache-Control", "no-store");
 	h->write(r, mk_strz(text));
 	h->answer(r);
@@ -135,6 +152,8 @@ static void open_file(struct mk_inst *i, struct mk_store *st, void *data)
 		bool needs_slash = S_ISDIR(t->stat.st_mode) && f->index != NULL && !t->is_index;
 
 		t->status = S_ISREG(t->stat.st_mode) ? 200 : needs_slash ? 301 : 404;
+		if (t->status == 200 && t->wants_gzip)
+			t->copy = compressed_get(i, t->fd, &t->stat);
 	} else if (t->fd == -ENOENT || t->fd == -ENOTDIR || t->fd == -ELOOP || t->fd == -ENAMETOOLONG) {
 		t->status = 404;
 	} else if (t->fd == -EACCES) {
@@ -145,11 +164,22 @@ static void open_file(struct mk_inst *i, struct mk_store *st, void *data)
 	}
 }
 
+static off_t length_of(const struct transfer *t)
+{
+	return t->copy != NULL ? (off_t)t->copy->n : t->stat.st_size;
+}
+
+/* A copy takes the same way as a file, so that the worker serves others between two chunks. */
 static void read_chunk(struct mk_inst *i, struct mk_store *st, void *data)
 {
 	struct transfer *t = data;
 
 	(void)st;
+	if (t->copy != NULL) {
+		t->chunk_bytes = length_of(t) - t->offset < CHUNK ? length_of(t) - t->offset : CHUNK;
+		memcpy(t->chunk, t->copy->bytes + t->offset, (size_t)t->chunk_bytes);
+		return;
+	}
 	t->chunk_bytes = pread(t->fd, t->chunk, CHUNK, t->offset);
 	if (t->chunk_bytes <= 0)
 		mk_log(i, MK_WARN, "cannot read a static file", "file=%s error=%s", t->file.name,
@@ -163,6 +193,7 @@ static void finish(struct transfer *t)
 	if (t->fd >= 0)
 		close(t->fd);
 	mk_free(t->chunk);
+	compressed_unref(t->copy);
 	if (t->status == 404)
 		static_file_not_found(t->http, t->req);
 	else if (t->status == 301)
@@ -193,7 +224,7 @@ static void send_chunk(struct mk_inst *i, void *data)
 	}
 	is_writable = t->http->send(t->req, (struct mk_str){ t->chunk, (size_t)t->chunk_bytes });
 	t->offset += t->chunk_bytes;
-	if (t->offset >= t->stat.st_size)
+	if (t->offset >= length_of(t))
 		finish(t);
 	else if (is_writable)
 		request_chunk(t);
@@ -222,7 +253,8 @@ static int set_validators(const struct transfer *t)
 	/* ctime, because archives and package managers give different versions the same mtime. */
 	snprintf(etag, sizeof etag, "\"%llx-%lx-%llx\"", (unsigned long long)t->stat.st_ctime,
 		(unsigned long)t->stat.st_ctim.tv_nsec, (unsigned long long)t->stat.st_size);
-	h->set(t->req, "ETag", etag);
+	/* A weak tag holds for both encodings, so a client keeps the one that it has. */
+	h->set(t->req, "ETag", t->wants_gzip ? mk_arena_printf(h->arena(t->req), "W/%s", etag) : etag);
 	if (gmtime_r(&t->stat.st_mtime, &tm) != NULL && strftime(date, sizeof date, HTTP_DATE, &tm) != 0)
 		h->set(t->req, "Last-Modified", date);
 	h->set(t->req, "Cache-Control",
@@ -241,8 +273,10 @@ static void send_head(struct mk_inst *i, void *data)
 		t->status = set_validators(t);
 	h->status(t->req, t->status);
 	if (t->status == 200) {
-		h->set(t->req, "Content-Type", media_type(t->file.name));
-		h->begin(t->req, t->stat.st_size);
+		h->set(t->req, "Content-Type", static_file_media_type(t->file.name));
+		if (t->copy != NULL)
+			h->set(t->req, "Content-Encoding", "gzip");
+		h->begin(t->req, length_of(t));
 	}
 	if (t->status != 200 || t->is_lost || t->stat.st_size == 0 || h->method(t->req) == MK_HTTP_HEAD) {
 		finish(t);
@@ -297,6 +331,7 @@ void static_file_serve(struct mk_inst *i, const struct mk_http *h, struct mk_htt
 		.folder = f->folder != NULL ? mk_arena_strdup(a, f->folder) : NULL,
 		.index = f->index != NULL ? mk_arena_strdup(a, f->index) : NULL,
 		.name = mk_arena_printf(a, "%s%s", f->name, t->is_index ? f->index : "") };
+	t->wants_gzip = is_compressible(t->file.name) && negotiate_gzip(h, r);
 	*h->own(r) = t;
 	mk_job(i, open_file, send_head, t);
 }

@@ -2,7 +2,7 @@
  * static-file/static-file.h - answers a GET or HEAD request with a file
  *
  * Call these on the request's worker, from a route whose stream is static_file_stream. Each of them
- * takes the request. Jobs open and read the file; a response holds one descriptor and 64 KB.
+ * takes the request. Jobs open, read and compress the file; a response holds one descriptor and 64 KB.
  */
 #ifndef STATIC_FILE_H
 #define STATIC_FILE_H
@@ -19,6 +19,11 @@ struct static_file {
 };
 
 extern const struct mk_http_stream static_file_stream;
+
+/* From start() of a plugin that calls static_file_serve. */
+int static_file_start(struct mk_inst *i);
+/* By the extension of the name. Any thread. */
+const char *static_file_media_type(const char *name);
 
 /* f and its strings are copied. */
 void static_file_serve(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r,
