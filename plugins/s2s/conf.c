@@ -247,5 +247,6 @@ bool may_talk(const struct mk_inst *i, const struct mk_jid *ours, struct mk_str 
 {
 	const struct settings *c = mk_inst_conf(i);
 
-	return settings_allow(i, c->host_types.n != 0 ? type_of(ours) : NULL, domain);
+	return settings_allow(i, c->host_types.n != 0 ? type_of(ours) : NULL, domain) &&
+	       blocked_by(domain).n == 0;
 }

@@ -106,7 +106,12 @@ static void one_story(const struct told *t, void *arg)
 static void tell_policy(struct mk_inst *i, struct mk_cmd *c, struct mk_str domain)
 {
 	const char *type = NULL;
+	struct mk_str entry = blocked_by(domain);
 
+	if (entry.n != 0)
+		mk_cmd_text(c, "An administrator has blocked it.\n"
+			"What to do: \"meerkatctl s2s unblock %.*s\" lifts the block.\n",
+			(int)entry.n, entry.p);
 	if (!settings_allow(i, NULL, domain)) {
 		mk_cmd_text(c, "The settings forbid to talk with it (allow, deny).\n"
 			"What to do: change these settings of the plugin s2s, and run \"meerkatctl "
@@ -164,4 +169,5 @@ static const struct mk_command reset = { .size = sizeof reset, .name = "s2s rese
 	.doc = "Ends the streams to another domain, empties the DNS cache, and lets it be tried again "
 		"at once.",
 	.args = args, .run = do_reset, .values = values, .place = MK_CMD_HOME, .rest = "POST /s2s/reset" };
-const struct mk_command *const commands[] = { &list, &why, &reset, NULL };
+const struct mk_command *const commands[] = { &list, &why, &reset, &command_block, &command_unblock,
+	&command_blocked, NULL };

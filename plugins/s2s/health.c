@@ -50,7 +50,7 @@ static bool add_peer(struct peers *all, const char *domain, bool is_named)
 		if (mk_streq(all->v[k].domain, domain))
 			return false;
 	if (all->n == PEERS_MAX || all->from == NULL ||
-	    !settings_allow(all->inst, mk_domain_type(all->from), mk_strz(domain)))
+	    !may_talk(all->inst, all->from, mk_strz(domain)))
 		return false;
 	all->v[all->n++] = (struct peer){ mk_arena_strdup(mk_check_arena(all->check), domain), NULL,
 		is_named };
@@ -324,7 +324,7 @@ void s2s_health(struct mk_inst *i, struct mk_check *c, struct mk_store *st)
 		try_peers(&all);
 	else if (named != NULL)
 		mk_check_report(c, MK_CHECK_ERROR, "federation", named,
-			"change allow, deny or host_types in the settings of s2s",
+			"change allow, deny or host_types in the settings of s2s, or see `s2s blocked`",
 			"is forbidden by this server's settings");
 	else if (all.from != NULL)
 		mk_check_report(c, MK_CHECK_SKIPPED, "federation", "outgoing port 5269",

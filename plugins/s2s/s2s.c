@@ -135,6 +135,8 @@ static int start(struct mk_inst *i)
 	if (r == 0)
 		r = s2s_health_start(i);
 	if (r == 0)
+		r = blocked_start(i);
+	if (r == 0)
 		r = mk_claim_open(i, &elsewhere);
 	if (r < 0) {
 		mk_link_tls_free(&s->tls);
@@ -198,6 +200,6 @@ static const struct mk_checks checks = { .size = sizeof checks, .requirements = 
 
 MK_PLUGIN(s2s, "s2s", .flags = MK_PLUGIN_GLOBAL, .version = "1.0",
 	.summary = "Talks with other servers", .license = "BSD-2-Clause", .needs = needs, .conf = &schema,
-	.workarounds = workarounds,
+	.workarounds = workarounds, .tables = blocked_tables,
 	.check = settings_check, .transport = &transport, .metrics = metrics, .commands = commands,
 	.load = load, .start = start, .stop = stop, .checks = &checks)

@@ -67,6 +67,14 @@ bool settings_allow(const struct mk_inst *i, const char *type, struct mk_str dom
 bool settings_federates(const struct mk_inst *i, const char *type);
 const char *settings_type(const struct mk_inst *i, uint32_t k);
 
+/* ---- the stored list of blocked servers (blocked.c) ---------------------------------- */
+
+extern const struct mk_table *const blocked_tables[];
+extern const struct mk_command command_block, command_unblock, command_blocked;
+int blocked_start(struct mk_inst *i);
+/* The entry that blocks a domain: that domain or one above it, as a part of it. n 0: none. Any thread. */
+struct mk_str blocked_by(struct mk_str domain);
+
 /* ---- dialback keys (key.c) ----------------------------------------------------------- */
 
 #define KEY_SIZE 65

@@ -218,6 +218,14 @@ def ban(w):
     return w.shows(w.word + ".", "login-bans list")
 
 
+@case("s2s", "blocked", "s2s_blocked")
+def blocked_server(w):
+    domain = next(d for d in ("%s-%d.test" % (w.word, k) for k in numbers)
+                  if w.reader.command("cluster where", jid=d)["text"].strip() == w.reader.name)
+    w.writer.command("s2s block", domain=domain)
+    return lambda: "has blocked it" in w.reader.command("s2s why", domain=domain)["text"]
+
+
 @case("muc", "nicks", "muc_nick")
 def nick(w):
     other = w.user()
