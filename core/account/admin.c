@@ -42,6 +42,35 @@ void mk_account_notify(const struct mk_dispatch *d, enum mk_hook hook, struct mk
 	}
 }
 
+/* MongooseIM has no accounts on an anonymous domain. */
+static bool is_for_guests(const struct mk_dispatch *d, const struct mk_jid *user)
+{
+	return d->mech_count == 1 && mk_streq(d->mechs[0].m->name, "ANONYMOUS") &&
+		mk_domain_workaround_at(user, MK_WA_ANONYMOUS_DOMAINS);
+}
+
+int mk_account_could_create(struct mk_store *st, const struct mk_jid *user, struct mk_str password)
+{
+	const struct mk_dispatch *d = mk_dispatch_of_user(user);
+	struct mk_claim_at claim;
+	struct mk_str prepared;
+	enum mk_auth_answer exists;
+
+	if (d == NULL)
+		return -MK_ENOENT;
+	if (mk_saslprep(mk_store_arena(st), password, &prepared) < 0 || prepared.n == 0)
+		return -MK_EINVAL;
+	if (prepared.p != password.p)
+		explicit_bzero((char *)prepared.p, prepared.n);
+	exists = mk_claim_any(user, &claim) ? MK_AUTH_YES : mk_account_exists_in(d, st, user);
+	if (exists != MK_AUTH_UNKNOWN)
+		return exists == MK_AUTH_LATER ? -MK_EAGAIN : -MK_EEXIST;
+	for (uint32_t i = 0; i < d->source_count; i++)
+		if (d->sources[i].s->set_password != NULL && !is_for_guests(d, user))
+			return 0;
+	return -MK_EPERM;
+}
+
 /* The part of it that the credential sources do. */
 static int store_password(struct mk_store *st, const struct mk_jid *user, struct mk_str password,
 	bool create, bool is_imported)
@@ -54,9 +83,7 @@ static int store_password(struct mk_store *st, const struct mk_jid *user, struct
 
 	if (d == NULL)
 		return -MK_ENOENT;
-	/* MongooseIM has no accounts on an anonymous domain. */
-	if (create && d->mech_count == 1 && mk_streq(d->mechs[0].m->name, "ANONYMOUS") &&
-	    mk_domain_workaround_at(user, MK_WA_ANONYMOUS_DOMAINS))
+	if (create && is_for_guests(d, user))
 		return -MK_EPERM;
 	if (create && mk_claim_any(user, &claim))
 		return -MK_EEXIST;

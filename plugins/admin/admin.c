@@ -9,6 +9,7 @@
 #include <inttypes.h>
 #include <meerkat/account.h>
 #include <meerkat/async.h>
+#include <meerkat/carry.h>
 #include <meerkat/start.h>
 #include <meerkat/svc/logins.h>
 #include <stdio.h>
@@ -129,6 +130,35 @@ const struct mk_jid *admin_of(struct mk_inst *i, const struct mk_adhoc *h, struc
 
 	return is_in(&conf->administrators, h->from(c)) || admin_is_granted(h->from(c)) ? NULL : h->to(c);
 }
+
+static void list_configured(struct mk_cmd *c, const struct mk_conf_list *l, const char *rights)
+{
+	for (uint32_t k = 0; k < l->n; k++) {
+		const char *at = strchr(l->v[k], '@');
+
+		if (at == NULL || !mk_streq(at + 1, mk_cmd_arg(c, "domain")))
+			continue;
+		mk_cmd_row(c);
+		mk_cmd_str(c, "jid", l->v[k]);
+		mk_cmd_str(c, "rights", rights);
+	}
+}
+
+static int run_configured(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+{
+	const struct admin_conf *conf = mk_inst_conf(i);
+
+	(void)st;
+	list_configured(c, &conf->administrators, "server");
+	list_configured(c, &conf->domain_administrators, "domain");
+	return 0;
+}
+
+static const struct mk_arg configured_args[] = { { "domain", MK_ARG_DOMAIN, false, "their domain" }, { 0 } };
+const struct mk_command admin_command_configured = { .size = sizeof admin_command_configured,
+	.name = "admin configured", .rest = "GET /domains/{domain}/administrators",
+	.place = MK_CMD_HERE | MK_CMD_THIS_REGION, .args = configured_args, .run = run_configured,
+	.doc = "Lists the administrators that the configuration names.", .result = "[jid, rights]" };
 
 /* ---- what answers become --------------------------------------------------------------------- */
 

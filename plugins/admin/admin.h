@@ -38,6 +38,9 @@ int admin_password_remove(struct mk_store *st, const struct mk_jid *domain);
 extern const struct mk_table *const admin_tables[];
 extern const struct mk_command *const admin_commands[];
 
+/* admin.c */
+extern const struct mk_command admin_command_configured;
+
 /* setter.c: in jobs; 0 or -MK_EAGAIN */
 extern const struct mk_table admin_setter_table;
 /* account NULL: the password rests on no account. */
@@ -52,7 +55,8 @@ int admin_setter_revoke(struct mk_inst *i, struct mk_store *st, const struct mk_
 enum mk_auth_answer admin_code(struct mk_inst *i, struct mk_store *st, struct mk_arena *a,
 	const struct mk_jid *who, const char *code, const char **grant_out);
 extern const struct mk_table admin_code_table;
-extern const struct mk_command admin_command_code, admin_command_code_remove;
+extern const struct mk_command admin_command_code, admin_command_code_prepare, admin_command_code_status,
+	admin_command_code_remove;
 int  admin_code_start(struct mk_inst *i);
 void admin_code_stop(struct mk_inst *i);
 /* True: this session has to give a code first, and the call has failed. */

@@ -12,9 +12,11 @@
 #include <meerkat/rights.h>
 #include <pthread.h>
 
+#include "../lib/qr/qr.h"
 #include "../lib/totp/totp.h"
 
 #define TRIES 20                       /* codes that an account may enter in a minute */
+#define SECRET_MAX 128                 /* letters of a prepared secret          */
 #define CALLS 256                      /* sessions that have given a code; the oldest goes */
 
 static const struct mk_column columns[] = {
@@ -187,32 +189,92 @@ int run_code(struct mk_inst *i, const struct mk_adhoc *h, struct mk_adhoc_call *
 
 static int away(struct mk_cmd *c) { return mk_cmd_fail(c, -MK_EAGAIN, "storage does not answer"); }
 
-static int run_make(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+static int check_address(struct mk_cmd *c, const struct mk_jid *who)
 {
-	const struct mk_jid *who = mk_cmd_arg_jid(c, "jid");
-	struct mk_arena *a = mk_store_arena(st);
-	const char *secret = totp_new(a);
-	const struct mk_value row[] = { mk_text(mk_jid_domain(who)), mk_text(mk_jid_local(who)),
-		mk_textz(secret) };
-	char *name;
-
-	(void)i;
 	if (mk_jid_local(who).n == 0 || !mk_jid_is_bare(who))
 		return mk_cmd_fail(c, -MK_EJID, "expected user@domain: %s", mk_jid_full(who));
 	if (mk_domain_type(who) == NULL)
 		return mk_cmd_fail(c, -MK_ENOENT, "this server does not serve %.*s",
 			(int)mk_jid_domain(who).n, mk_jid_domain(who).p);
+	return 0;
+}
+
+/* The URI that apps read from a QR code, "otpauth://totp/Meerkat:NAME?...". The name is only for display. */
+static const char *url_of(struct mk_arena *a, const struct mk_jid *who, const char *secret)
+{
+	char *name = mk_arena_strdup(a, mk_jid_full(who));
+
+	for (char *p = name; (p = strpbrk(p, "%?#&+")) != NULL; )
+		*p = '_';
+	return mk_arena_printf(a, "otpauth://totp/Meerkat:%s?secret=%s&issuer=Meerkat", name, secret);
+}
+
+static int run_prepare(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+{
+	const struct mk_jid *who = mk_cmd_arg_jid(c, "jid");
+	struct mk_arena *a = mk_store_arena(st);
+	const char *secret = totp_new(a), *url = url_of(a, who, secret);
+	int r = check_address(c, who);
+
+	(void)i;
+	if (r < 0)
+		return r;
+	mk_cmd_str(c, "secret", secret);
+	mk_cmd_str(c, "url", url);
+	if (mk_cmd_flag(c, "svg"))
+		mk_cmd_str(c, "svg", qr_draw(a, url, QR_SVG));
+	return 0;
+}
+
+/* A prepared secret counts only once the app has shown that it works, so that nobody locks himself out. */
+static int check_prepared(struct mk_inst *i, struct mk_cmd *c, struct mk_arena *a, const char **grant_out)
+{
+	const char *secret = mk_cmd_arg(c, "secret"), *code = mk_cmd_arg(c, "code");
+
+	if (secret == NULL && code == NULL)
+		return 0;
+	if (secret == NULL || code == NULL || strlen(secret) > SECRET_MAX || totp_key(a, secret).n == 0)
+		return mk_cmd_fail(c, -MK_EINVAL, "expected the secret of 'admin code-prepare', and a code");
+	if (!totp_check(a, secret, mk_cmd_arg(c, "jid"), code, grant_out) || *grant_out == NULL)
+		return mk_cmd_fail(c, -MK_EINVAL, "the code is wrong or was used already; "
+			"check the clocks of the phone and the server");
+	totp_share_use(i, code);
+	return 0;
+}
+
+static int run_make(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+{
+	const struct mk_jid *who = mk_cmd_arg_jid(c, "jid");
+	struct mk_arena *a = mk_store_arena(st);
+	const char *prepared = mk_cmd_arg(c, "secret"), *grant = NULL;
+	const char *secret = prepared != NULL ? prepared : totp_new(a);
+	const struct mk_value row[] = { mk_text(mk_jid_domain(who)), mk_text(mk_jid_local(who)),
+		mk_textz(secret) };
+	int r = check_address(c, who);
+
+	if (r == 0)
+		r = check_prepared(i, c, a, &grant);
+	if (r < 0)
+		return r;
 	if (mk_put(st, &admin_code_table, row, MK_ANY) != MK_STORE_OK)
 		return away(c);
 	mk_rights_changed(who, MK_CHANGE_CREDENTIALS);
 	mk_cmd_str(c, "secret", secret);
-	/* The URI that apps read from a QR code, "otpauth://totp/Meerkat:NAME?...". The name is only
-	 * for display. */
-	name = mk_arena_strdup(a, mk_jid_full(who));
-	for (char *p = name; (p = strpbrk(p, "%?#&+")) != NULL; )
-		*p = '_';
-	mk_cmd_str(c, "url", mk_arena_printf(a, "otpauth://totp/Meerkat:%s?secret=%s&issuer=Meerkat", name,
-		secret));
+	mk_cmd_str(c, "url", url_of(a, who, secret));
+	if (grant != NULL)
+		mk_cmd_str(c, "grant", grant);
+	return 0;
+}
+
+static int run_status(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+{
+	const char *secret;
+	enum mk_auth_answer has = secret_of(st, mk_cmd_arg_jid(c, "jid"), &secret);
+
+	(void)i;
+	if (has == MK_AUTH_LATER)
+		return away(c);
+	mk_cmd_bool(c, "enabled", has == MK_AUTH_YES);
 	return 0;
 }
 
@@ -228,13 +290,27 @@ static int run_remove(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	return s == MK_STORE_OK ? 0 : away(c);
 }
 
-static const struct mk_arg args[] = {
-	{ "jid", MK_ARG_JID, false, "the account, or admin@DOMAIN for the password of a domain" }, { 0 } };
+#define JID_ARG { "jid", MK_ARG_JID, false, "the account, or admin@DOMAIN for the password of a domain" }
+static const struct mk_arg args[] = { JID_ARG, { 0 } };
+static const struct mk_arg make_args[] = { JID_ARG,
+	{ "secret", MK_ARG_TEXT | MK_ARG_PRIVATE, true, "that of 'admin code-prepare'; default: a new one" },
+	{ "code", MK_ARG_TEXT | MK_ARG_PRIVATE, true, "what the app shows for that secret" }, { 0 } };
+static const struct mk_arg prepare_args[] = { JID_ARG,
+	{ "svg", MK_ARG_FLAG, true, "also give the URL as a QR code in SVG" }, { 0 } };
 const struct mk_command admin_command_code = { .size = sizeof admin_command_code, .name = "admin code",
 	.rest = "PUT /accounts/{jid}/admin-code", .who = MK_CMD_FOR_DOMAIN | MK_CMD_NO_TOKEN,
 	.doc = "Makes a secret for an authenticator app. From then on whoever administers something with "
 		"this password needs a code, too.",
-	.args = args, .run = run_make, .result = "secret, url" };
+	.args = make_args, .run = run_make, .result = "secret, url, grant" };
+const struct mk_command admin_command_code_prepare = { .size = sizeof admin_command_code_prepare,
+	.name = "admin code-prepare", .rest = "POST /accounts/{jid}/admin-code/prepare",
+	.who = MK_CMD_FOR_DOMAIN | MK_CMD_NO_TOKEN,
+	.doc = "Makes a secret for an authenticator app, which counts only after 'admin code' has got it.",
+	.args = prepare_args, .run = run_prepare, .result = "secret, url, svg" };
+const struct mk_command admin_command_code_status = { .size = sizeof admin_command_code_status,
+	.name = "admin code-status", .rest = "GET /accounts/{jid}/admin-code", .who = MK_CMD_FOR_DOMAIN,
+	.doc = "Tells whether an administrator has a second factor.",
+	.args = args, .run = run_status, .result = "enabled:bool" };
 const struct mk_command admin_command_code_remove = { .size = sizeof admin_command_code_remove,
 	.name = "admin code-remove", .rest = "DELETE /accounts/{jid}/admin-code",
 	.who = MK_CMD_FOR_DOMAIN | MK_CMD_NO_TOKEN,

@@ -135,5 +135,6 @@ static const struct mk_command command_remove = { .size = sizeof command_remove,
 	.name = "admin password-remove", .rest = "DELETE /domains/{domain}/admin-password",
 	.doc = "Removes the password of admin@DOMAIN.", .args = remove_args, .run = run_remove };
 const struct mk_command *const admin_commands[] = { &command_set, &command_remove, &admin_command_code,
-	&admin_command_code_remove,
+	&admin_command_code_prepare, &admin_command_code_status, &admin_command_code_remove,
+	&admin_command_configured,
 	&admin_command_grant, &admin_command_revoke, &admin_command_grants, NULL };

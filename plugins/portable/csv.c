@@ -3,12 +3,14 @@
  *
  * meerkatctl opens the file. Over HTTP it is a file of the server's, and only a name with the extension .csv
  * is opened: what can't be read as an account may be told, and that must never be somebody's key.
+ * The console sends the table itself instead, for one domain.
  */
 #include "portable.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <meerkat/backend.h>
+#include <meerkat/rights.h>
 #include <stdio.h>
 #include <string.h>
 #include <strings.h>
@@ -19,6 +21,7 @@
 
 #define ENDING ".csv"
 #define MOST   (64u << 20)             /* bytes of a file                       */
+#define MOST_TEXT (512u << 10)         /* bytes of a table that is an argument  */
 
 enum { USER, DOMAIN, PASSWORD, ADDRESS, FIELDS };
 
@@ -26,6 +29,12 @@ enum { USER, DOMAIN, PASSWORD, ADDRESS, FIELDS };
 struct layout {
 	int column[FIELDS];            /* -1: the table has none                */
 	unsigned columns;              /* 0: no header was found                */
+};
+struct run {
+	struct mk_cmd *cmd;
+	struct mk_store *st;
+	const char *domain;            /* of all accounts; NULL: any            */
+	struct mk_json *previewed;     /* in a dry run: its keys are the new addresses so far */
 };
 struct outcome {
 	const char *result;            /* a code for programs; NULL: storage has failed */
@@ -99,7 +108,8 @@ static const char *check_cells(const struct csv_record *r, const struct layout *
 		: "expected user@domain,password or user,domain,password";
 }
 
-static const char *take_address(const struct csv_record *r, const struct layout *l, struct mk_jid **out)
+static const char *take_address(const struct csv_record *r, const struct layout *l,
+	const char *default_domain, struct mk_jid **out)
 {
 	const char *user = r->cell[l->column[USER]].text.p;
 	const char *domain = l->column[DOMAIN] >= 0 ? r->cell[l->column[DOMAIN]].text.p : NULL;
@@ -107,6 +117,8 @@ static const char *take_address(const struct csv_record *r, const struct layout 
 
 	if (*user == '\0')
 		return "the user name is empty";
+	if (domain == NULL && strchr(user, '@') == NULL)
+		domain = default_domain;
 	if (domain != NULL ? *domain == '\0' : strchr(user, '@') == NULL)
 		return "the domain is missing; write user@domain, or fill a column named domain";
 	if (domain != NULL && strchr(user, '@') != NULL)
@@ -129,14 +141,32 @@ static const char *note_on_spaces(const struct csv_cell *password)
 	return "";
 }
 
-static struct outcome create(struct mk_store *st, const struct mk_jid *jid,
-	const struct csv_cell *password)
+static int preview(const struct run *x, const struct mk_jid *jid, struct mk_str password)
 {
+	int r = mk_account_could_create(x->st, jid, password);
+
+	if (r < 0)
+		return r;
+	if (mk_json_get(x->previewed, mk_jid_full(jid)) != NULL)
+		return -MK_EEXIST;
+	mk_json_put(x->previewed, mk_jid_full(jid), mk_json_new_bool(true));
+	return 0;
+}
+
+static struct outcome create(const struct run *x, const struct mk_jid *jid, const struct csv_cell *password)
+{
+	const bool is_dry_run = x->previewed != NULL;
+
+	if (x->domain != NULL && !mk_str_eqz(mk_jid_domain(jid), x->domain))
+		return (struct outcome){ "not-allowed", "the address is in another domain" };
+	if (x->domain != NULL && mk_account_outranks(jid, mk_cmd_asked_by(x->cmd)))
+		return (struct outcome){ "not-allowed", "the address has more rights than you" };
 	if (password->text.n == 0)
 		return (struct outcome){ "empty-password", "the password is empty" };
-	switch (mk_account_set_password(st, jid, password->text, true)) {
+	switch (is_dry_run ? preview(x, jid, password->text)
+		: mk_account_set_password(x->st, jid, password->text, true)) {
 	case 0:
-		return (struct outcome){ "created", note_on_spaces(password) };
+		return (struct outcome){ is_dry_run ? "new" : "created", note_on_spaces(password) };
 	case -MK_EEXIST:
 		return (struct outcome){ "exists", "its password was not changed" };
 	case -MK_EAGAIN:
@@ -152,7 +182,7 @@ static struct outcome create(struct mk_store *st, const struct mk_jid *jid,
 }
 
 /* Sets *jid_out if the record has a valid address. */
-static struct outcome import(struct mk_store *st, const struct csv_record *r, const struct layout *header,
+static struct outcome import(const struct run *x, const struct csv_record *r, const struct layout *header,
 	struct mk_jid **jid_out)
 {
 	struct layout l = header->columns != 0 ? *header : layout_without_header(r);
@@ -160,9 +190,9 @@ static struct outcome import(struct mk_store *st, const struct csv_record *r, co
 
 	if (fault != NULL)
 		return (struct outcome){ "invalid-record", fault };
-	if ((fault = take_address(r, &l, jid_out)) != NULL)
+	if ((fault = take_address(r, &l, x->domain, jid_out)) != NULL)
 		return (struct outcome){ "invalid-jid", fault };
-	return create(st, *jid_out, &r->cell[l.column[PASSWORD]]);
+	return create(x, *jid_out, &r->cell[l.column[PASSWORD]]);
 }
 
 /* In a wrong line any field may be the password. So only an address of one of our domains is told. */
@@ -189,8 +219,9 @@ static void warn_of_unread_columns(struct mk_cmd *c, const struct layout *header
 			header->columns - used, header->columns - used == 1 ? "column was" : "columns were");
 }
 
-static int add_all(struct mk_cmd *c, struct mk_store *st, char *text)
+static int add_all(const struct run *x, char *text)
 {
+	struct mk_cmd *c = x->cmd;
 	struct csv table = csv_open(text);
 	struct csv_record r;
 	struct layout header = { 0 };
@@ -204,7 +235,7 @@ static int add_all(struct mk_cmd *c, struct mk_store *st, char *text)
 
 		if (may_be_header && header.columns == 0 && take_header(&r, &header))
 			continue;
-		o = import(st, &r, &header, &jid);
+		o = import(x, &r, &header, &jid);
 		may_be_header &= jid == NULL;          /* a title may stand above it    */
 		is_empty = false;
 		if (o.result == NULL || !mk_cmd_goes_on(c)) {
@@ -216,12 +247,13 @@ static int add_all(struct mk_cmd *c, struct mk_store *st, char *text)
 			tell(c, &r, jid, o);
 		}
 		mk_jid_unref(&jid);
-		mk_store_job_end(st);
+		mk_store_job_end(x->st);
 	}
 	warn_of_unread_columns(c, &header);
 	if (is_empty)
 		mk_cmd_none(c, "there are no accounts in it");
-	mk_log(NULL, MK_NOTICE, "accounts were imported", "accounts=%lld", (long long)made);
+	if (x->previewed == NULL)
+		mk_log(NULL, MK_NOTICE, "accounts were imported", "accounts=%lld", (long long)made);
 	csv_close(&table);
 	return e;
 }
@@ -282,7 +314,7 @@ static int run_import_csv(struct mk_inst *i, struct mk_cmd *c, struct mk_store *
 	if (strlen(mk_buf_z(&text)) != text.n)
 		r = mk_cmd_fail(c, -MK_EINVAL, "that is no text");
 	else
-		r = add_all(c, st, text.p);
+		r = add_all(&(struct run){ .cmd = c, .st = st }, text.p);
 	explicit_bzero(text.p, text.n);
 	mk_buf_free(&text);
 	return r;
@@ -292,4 +324,40 @@ const struct mk_command csv_command = { .size = sizeof(struct mk_command), .name
 	.doc = "Creates accounts from lines JID,PASSWORD or USER,DOMAIN,PASSWORD. Existing ones stay as "
 		"they are.",
 	.args = args_csv, .run = run_import_csv, .place = MK_CMD_HERE, .rest = "POST /accounts/import-csv",
+	.result = "[user, result, reason]" };
+
+static int run_import_text(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+{
+	struct run x = { .cmd = c, .st = st, .domain = mk_cmd_arg(c, "domain") };
+	const char *table = mk_cmd_arg(c, "table");
+	struct mk_buf text = { 0 };
+	int r;
+
+	(void)i;
+	if (mk_domain_type(mk_cmd_arg_jid(c, "domain")) == NULL)
+		return mk_cmd_fail(c, -MK_ENOENT, "this server does not serve %s", x.domain);
+	if (strlen(table) > MOST_TEXT)
+		return mk_cmd_fail(c, -MK_ELIMIT, "the table is larger than %u KB", MOST_TEXT >> 10);
+	if (strncmp(table, "\xef\xbb\xbf", 3) == 0)    /* a byte order mark     */
+		table += 3;
+	if (mk_cmd_flag(c, "dry-run"))
+		x.previewed = mk_json_object();
+	mk_buf_add_secret(&text, table, strlen(table) + 1);
+	r = add_all(&x, text.p);
+	mk_buf_free_secret(&text);
+	mk_json_free(&x.previewed);
+	return r;
+}
+
+static const struct mk_arg args_text[] = {
+	{ "domain", MK_ARG_DOMAIN, false, "the domain of the accounts" },
+	{ "table", MK_ARG_SECRET, false, "the content of a CSV file; below a header, names need no domain" },
+	{ "dry-run", MK_ARG_FLAG, true, "only tell what would become of each line" },
+	{ 0 }
+};
+const struct mk_command csv_text_command = { .size = sizeof(struct mk_command),
+	.name = "account import-table",
+	.doc = "Creates accounts of one domain as 'account import-csv' does, from text instead of a file.",
+	.args = args_text, .run = run_import_text, .place = MK_CMD_HERE,
+	.who = MK_CMD_FOR_DOMAIN | MK_CMD_NO_TOKEN, .rest = "POST /domains/{domain}/accounts/import",
 	.result = "[user, result, reason]" };

@@ -216,7 +216,7 @@ static void stop(struct mk_inst *i)
 }
 
 static const struct mk_command *const commands[] = { &export_command, &import_command, &verify_command,
-	&csv_command, NULL };
+	&csv_command, &csv_text_command, NULL };
 static const struct mk_table *const tables[] = { &baseline_table, NULL };
 
 MK_PLUGIN(portable, "portable", .flags = MK_PLUGIN_GLOBAL, .version = "1.0", .license = "BSD-2-Clause",

@@ -12,7 +12,7 @@
 #include <meerkat/svc/portable.h>
 
 extern const struct mk_table baseline_table;
-extern const struct mk_command csv_command;
+extern const struct mk_command csv_command, csv_text_command;
 
 /* One line of the summary, such as how many contacts were stored, or left out, and why. */
 typedef void portable_row_fn(void *arg, const char *what, uint64_t n, const char *result,

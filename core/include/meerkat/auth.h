@@ -230,6 +230,9 @@ MK_API enum mk_auth_answer mk_account_certificate(struct mk_store *st, const str
  * is enabled; -MK_EPERM: no source can; -MK_EAGAIN, -MK_EIO. */
 MK_API int mk_account_set_password(struct mk_store *st, const struct mk_jid *user,
 	struct mk_str password, bool create);
+/* Since 1.70: 0 if that could create the account now, or else its error. It writes nothing, so it does not
+ * learn of a name that another region has reserved. */
+MK_API int mk_account_could_create(struct mk_store *st, const struct mk_jid *user, struct mk_str password);
 /* Login ends first, then the account's sessions; then account_removed runs (its
  * rows are still there to read), then its tables are erased. The latter also
  * for a user whom no source knows (-MK_ENOENT then), so that it can be repeated

@@ -31,11 +31,11 @@ s region-move region-replace region-remove region-secret
 s graphql-run
 s console-history backups-create backups-list backups-remove plugin-values upload-list
 d account-search last-logins muc-service
-s s2s-list s2s-reset s2s-why
+s s2s-list s2s-reset s2s-why s2s-block s2s-unblock s2s-blocked
 s login-bans-list login-bans-add login-bans-lift firewall-rules
 d webhook-create webhook-list webhook-revoke
 s cluster-recover cluster-metrics cluster-tables account-import-csv account-verify account-scram-keys
-d admin-password admin-code admin-code-remove
+d admin-password admin-code admin-code-remove admin-code-prepare admin-code-status account-import-table
 s admin-password-remove
 do api-token-create
 da api-token-list api-token-revoke
@@ -68,7 +68,7 @@ d bookmarks-convert blocking-reports antispam-lists antispam-read
 d pubsub-list pubsub-show pubsub-set pubsub-delete
 d invite-create invite-list invite-revoke invite-reset invite-revoke-resets invite-qr
 d group-create group-delete group-retitle group-list group-show group-add group-remove
-s admin-grant admin-revoke admin-grants
+s admin-grant admin-revoke admin-grants admin-configured
 d announce-online announce-all announce-motd announce-motd-set announce-motd-remove
 d announce-broadcast announce-broadcasts announce-broadcast-end announce-broadcast-remove
 """
