@@ -116,6 +116,7 @@ host_types:
       # console:                      # administration at /console/
       # account-page:                 # each user's own page at /account/
       # webchat:                      # Converse at /chat/
+      # branding: { name: Example Chat }      # your name, logo and contact on these pages
       # static:                       # serves folders of files
       # webhook:                      # other programs post to rooms
       # firewall:                     # rules that drop, bounce, limit or log stanzas

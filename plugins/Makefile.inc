@@ -15,6 +15,7 @@ include plugins/avatar/Makefile.inc
 include plugins/bookmarks/Makefile.inc
 include plugins/blocking/Makefile.inc
 include plugins/bosh/Makefile.inc
+include plugins/branding/Makefile.inc
 include plugins/caps/Makefile.inc
 include plugins/carbons/Makefile.inc
 include plugins/client-api/Makefile.inc

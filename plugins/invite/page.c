@@ -175,6 +175,8 @@ static void on_page(struct mk_inst *i, const struct mk_http *h, struct mk_http_r
 		.pages = h->size > offsetof(struct mk_http, pages) ? h->pages(r) : NULL,
 		.domain = normal_domain(a, slash != NULL ? (struct mk_str){ rest, (size_t)(slash - rest) }
 			: mk_strz(h->host(r))) };
+	if (slash != NULL)
+		x->page.html.branding = mk_branding_of(a, mk_strz(x->page.domain));
 	x->page.texts = invite_texts[x->page.html.language];
 	x->page.chat = shared_login_page(x->page.pages, PAGE_ORDER_CHAT);
 	x->page.login_page = x->page.chat != NULL ? x->page.chat

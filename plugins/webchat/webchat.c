@@ -74,8 +74,9 @@ static void find_converse(struct mk_inst *i, struct mk_store *st, void *data)
 
 static void send_notice(const struct page_request *p)
 {
-	const struct html notice = { .http = p->http, .req = p->req, .language = LANGUAGE_EN };
+	struct html notice = html_for(p->http, p->req);
 
+	notice.language = LANGUAGE_EN;
 	p->http->status(p->req, 503);
 	html_begin(&notice, "The web client is not installed yet");
 	HTML_ADD(&notice, "<p>You can use any XMPP app with your account in the meantime.</p>\n"

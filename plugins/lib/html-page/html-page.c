@@ -9,8 +9,8 @@
 
 #include "../web-page/web-page.h"
 
-#define POLICY "default-src 'none'; style-src 'unsafe-inline'; img-src data:; frame-ancestors 'none'; " \
-	"form-action 'self'; base-uri 'none'"
+#define POLICY "default-src 'none'; style-src 'unsafe-inline'; img-src 'self' data:; " \
+	"frame-ancestors 'none'; form-action 'self'; base-uri 'none'"
 
 static const struct app {
 	const char *name, *systems;
@@ -27,16 +27,24 @@ static const struct app {
 	{ "Dino", "Linux", "X11", { { "dino.im", "https://dino.im/" } } },
 };
 
-static const struct { const char *install, *more_apps; } texts[LANGUAGE_COUNT] = {
-	[LANGUAGE_EN] = { "Install an app", "More apps" },
-	[LANGUAGE_DE] = { "App installieren", "Weitere Apps" },
-	[LANGUAGE_ES] = { "Instala una aplicación", "Más aplicaciones" },
-	[LANGUAGE_FR] = { "Installez une application", "Autres applications" },
+static const struct { const char *install, *more_apps, *contact, *terms, *privacy; } texts[LANGUAGE_COUNT] = {
+	[LANGUAGE_EN] = { "Install an app", "More apps", "Contact:", "Terms of use", "Privacy notice" },
+	[LANGUAGE_DE] = { "App installieren", "Weitere Apps", "Kontakt:", "Nutzungsbedingungen",
+		"Datenschutz" },
+	[LANGUAGE_ES] = { "Instala una aplicación", "Más aplicaciones", "Contacto:", "Condiciones de uso",
+		"Privacidad" },
+	[LANGUAGE_FR] = { "Installez une application", "Autres applications", "Contact :",
+		"Conditions d’utilisation", "Confidentialité" },
 };
 
 struct html html_for(const struct mk_http *h, struct mk_http_req *r)
 {
-	return (struct html){ h, r, language_for(h->header(r, "Accept-Language")), false };
+	struct mk_jid *domain = h->size > offsetof(struct mk_http, domain) ? h->domain(r) : NULL;
+	struct html p = { .http = h, .req = r, .language = language_for(h->header(r, "Accept-Language")) };
+
+	p.branding = mk_branding_of(h->arena(r), domain != NULL ? mk_jid_domain(domain) : MK_STR(""));
+	mk_jid_unref(&domain);
+	return p;
 }
 
 const char *html_escape(const struct html *p, const char *text)
@@ -69,7 +77,9 @@ void html_begin(const struct html *p, const char *title)
 		{ "Referrer-Policy", "no-referrer" }, { "X-Content-Type-Options", "nosniff" },
 		{ "Cache-Control", "no-store" }, { "X-Robots-Tag", "noindex" } };
 	const struct web_page_file *style = web_page_find("lib/style.css");
-	const char *icon = icon_url(p->http->arena(p->req));
+	const char *icon = p->branding.logo_url != NULL ? html_escape(p, p->branding.logo_url)
+		: icon_url(p->http->arena(p->req));
+	const char *name = p->branding.name != NULL ? html_escape(p, p->branding.name) : "Meerkat";
 
 	title = html_escape(p, title);
 	for (size_t k = 0; k < sizeof fields / sizeof *fields; k++)
@@ -82,11 +92,41 @@ void html_begin(const struct html *p, const char *title)
 		"<link rel=\"icon\" href=\"%s\"><style>%.*s</style></head>\n",
 		language_tags[p->language], title, icon, (int)style->n, (const char *)style->bytes);
 	HTML_ADD(p, "<body><header><a class=\"brand\" href=\"/\">"
-		"<img src=\"%s\" alt=\"\" width=\"24\" height=\"24\">Meerkat</a></header>\n"
-		"<main class=\"narrow\">\n<h1>%s</h1>\n", icon, title);
+		"<img src=\"%s\" alt=\"\" height=\"24\"><span>%s</span></a></header>\n"
+		"<main class=\"narrow\">\n<h1>%s</h1>\n", icon, name, title);
 }
 
-void html_end(const struct html *p) { HTML_ADD(p, "</main></body></html>\n"); }
+static void add_link(const struct html *p, const char *url, const char *text)
+{
+	if (url != NULL)
+		HTML_ADD(p, "<a target=\"_blank\" href=\"%s\">%s</a>", html_escape(p, url),
+			html_escape(p, text));
+}
+
+static void add_footer(const struct html *p)
+{
+	const struct mk_branding *b = &p->branding;
+
+	if (b->contact == NULL && b->terms_url == NULL && b->privacy_url == NULL)
+		return;
+	HTML_ADD(p, "<footer>");
+	if (b->contact != NULL) {
+		HTML_ADD(p, "<span>%s %s", texts[p->language].contact,
+			b->contact_url == NULL ? html_escape(p, b->contact) : "");
+		add_link(p, b->contact_url, b->contact);
+		HTML_ADD(p, "</span>");
+	}
+	add_link(p, b->terms_url, texts[p->language].terms);
+	add_link(p, b->privacy_url, texts[p->language].privacy);
+	HTML_ADD(p, "</footer>");
+}
+
+void html_end(const struct html *p)
+{
+	HTML_ADD(p, "</main>");
+	add_footer(p);
+	HTML_ADD(p, "</body></html>\n");
+}
 
 static const struct mk_http_page_text *text_of(const struct html *p, const struct mk_http_page *page)
 {

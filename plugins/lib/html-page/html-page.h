@@ -6,6 +6,7 @@
 #ifndef HTML_PAGE_H
 #define HTML_PAGE_H
 
+#include <meerkat/svc/branding.h>
 #include <meerkat/svc/http.h>
 
 #include "language.h"
@@ -15,9 +16,10 @@ struct html {
 	struct mk_http_req *req;
 	enum language language;
 	bool has_script;               /* html_begin allows this site's script files */
+	struct mk_branding branding;
 };
 
-/* In the visitor's language. */
+/* In the visitor's language, and with the branding of the host name's domain. Not in jobs. */
 struct html html_for(const struct mk_http *h, struct mk_http_req *r);
 /* For use as text, or as the value of a quoted attribute. */
 const char *html_escape(const struct html *p, const char *text);

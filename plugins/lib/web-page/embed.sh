@@ -4,13 +4,18 @@
 # follows the last "page/".
 
 set -e
+array() {
+	echo "static const unsigned char $1[] = {"
+	od -An -v -tu1 | sed 's/  */,/g;s/^,//;s/$/,/'
+	echo '};'
+}
+gzip </dev/null >/dev/null             # its failure in a pipe would go unnoticed
 echo '#include "web-page.h"'
 n=0
 for file; do
 	n=$((n + 1))
-	echo "static const unsigned char file_$n[] = {"
-	od -An -v -tu1 "$file" | sed 's/  */,/g;s/^,//;s/$/,/'
-	echo '};'
+	array "file_$n" <"$file"
+	gzip -9n <"$file" | array "gzip_$n"
 done
 echo 'const struct web_page_file web_page_files[] = {'
 n=0
@@ -25,6 +30,6 @@ for file; do
 	*) echo "$0: $file has an unknown type" >&2; exit 1 ;;
 	esac
 	tag=$(cksum <"$file" | tr ' ' -)
-	echo "{ \"$name\", \"$type\", \"\\\"$tag\\\"\", file_$n, sizeof file_$n },"
+	echo "{ \"$name\", \"$type\", \"\\\"$tag\\\"\", file_$n, sizeof file_$n, gzip_$n, sizeof gzip_$n },"
 done
 echo '{ 0 } };'

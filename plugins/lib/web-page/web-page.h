@@ -11,6 +11,8 @@ struct web_page_file {
 	const char *etag;
 	const unsigned char *bytes;
 	size_t n;
+	const unsigned char *gzip;     /* the same, compressed                  */
+	size_t gzip_n;
 };
 /* Generated. Ends with name == NULL. */
 extern const struct web_page_file web_page_files[];
@@ -28,6 +30,8 @@ static inline const struct web_page_file *web_page_find(const char *name)
 void web_page_send(const struct mk_http *h, struct mk_http_req *r, const char *name);
 void web_page_serve(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r);
 void web_page_redirect(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r);
+/* Answers with the name, logo and links of the domain (branding.c). */
+void web_page_send_branding(const struct mk_http *h, struct mk_http_req *r);
 
 /* Two struct mk_http_route. folder has one segment: "/console". */
 #define WEB_PAGE_ROUTES(route_name, folder, description) \

@@ -1,5 +1,6 @@
 // Connects Converse to the shared login, and draws the bar above it.
 
+import { brand, foldedFooter, loadBranding } from "./lib/branding.js";
 import { button, el, loadTexts, t } from "./lib/parts.js";
 import { request } from "./lib/request.js";
 import { sharedLogin } from "./lib/shared-login.js";
@@ -75,7 +76,8 @@ function drawBar(api, pages) {
 	const onLogout = () => Promise.race([api.user.logout(), sleep(LOGOUT_MS)]).finally(logOut);
 
 	document.body.classList.add("has-bar");
-	document.body.prepend(el("header", { id: "site-bar" }, el("span", { id: "who" }, sharedLogin.name()),
+	document.body.prepend(el("header", { id: "site-bar" }, brand(),
+		el("span", { id: "who" }, sharedLogin.name()), foldedFooter(),
 		pages.account && accountLink(pages.account), button(t("logout"), onLogout)), notice);
 }
 
@@ -84,6 +86,7 @@ async function adapt(converse, config, pages) {
 	const { AUTHFAIL, CONNECTED } = converse.env.Strophe.Status;
 
 	await loadTexts(["en", "de"]);
+	await loadBranding(sharedLogin.name());
 	// No password is typed into this page.
 	replaceElement("converse-login-form",
 		() => [t("not_connected"), " ", el("a", { href: "./" }, t("again"))]);

@@ -21,7 +21,12 @@ async function loadConverse() {
 
 	// Its footer loads images from conversejs.org. Converse keeps an element that is already defined.
 	if (!customElements.get("converse-footer"))
-		customElements.define("converse-footer", class extends HTMLElement {});
+		customElements.define("converse-footer", class extends HTMLElement {
+			async connectedCallback() {
+				if (document.getElementById("site-bar") === null)
+					this.replaceChildren(await (await import("./lib/branding.js")).loginNote());
+			}
+		});
 	return converse;
 }
 

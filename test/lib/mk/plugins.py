@@ -39,6 +39,7 @@ NOT_RUN = {
     "dqlite": "MEERKAT_TEST_STORAGE chooses the backend",
     "sessions-redis": "needs a Redis server",
     "webchat": "needs Converse",
+    "branding": "does nothing without settings, and the builds of older releases lack it",
     **dict.fromkeys(("filter", "http-users", "jwt", "oauthbearer", "otel", "s3"), "needs a web service"),
     "acme": "needs a CA",
     "app-push": "needs a push service",

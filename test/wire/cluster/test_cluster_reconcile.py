@@ -38,6 +38,7 @@ EXEMPT = {
     **dict.fromkeys(("adhoc", "carbons", "csi", "extdisco", "last", "ping", "sm", "unified-push"),
                     OWN_SESSION),
     **dict.fromkeys(("antispam", "api-token", "mam", "posh", "push", "vcard"), CACHE),
+    **dict.fromkeys(("branding", "static", "webchat"), "it caches only files of its own node"),
     **dict.fromkeys(("client-api", "graphql"), "nodes tell each other their event streams when they meet"),
     **dict.fromkeys(("acme", "admin", "groups", "login-bans"), "the core has its table cache read again"),
     "announce": "its cache callbacks read the message of the day and running broadcasts again",

@@ -29,7 +29,8 @@ def get(s, path, accepted="gzip, br", **more):
         return h.get(path, Accept_Encoding=accepted, **more)
 
 
-@pytest.mark.parametrize("path", ["/files/converse.min.js", "/chat/dist/converse.min.js"])
+@pytest.mark.parametrize("path", ["/files/converse.min.js", "/chat/dist/converse.min.js",
+                                  "/console/lib/style.css"])
 def test_text_is_compressed(s, path):
     plain = get(s, path, "identity")
     for accepted in "gzip", "br;q=0, GZIP ; q=0.5", "gzip,br;q=0":

@@ -1,7 +1,9 @@
 // The frame of a page: the login form, the navigation, and the view that the address names ("#/people/alice").
 
 import { forgetProof } from "./ask-again.js";
+import { brand, footer, forgotPassword, loadBranding, siteName } from "./branding.js";
 import { loginForm } from "./login-form.js";
+import { menuLinks } from "./menu.js";
 import { button, el, explain, loadTexts, reporting, t } from "./parts.js";
 import { useLogin } from "./server.js";
 import { tabLogin } from "./tab-login.js";
@@ -22,12 +24,10 @@ function repeat(mine, ms, fn) {
 	}, ms);
 }
 
-const brand = (href) =>
-	el("a", { class: "brand", href }, el("img", { src: "lib/icon.svg", alt: "", width: 24, height: 24 }), "Meerkat");
-
 const logoutButton = () => button(t("logout"), () => login.close().finally(showLogin), "small");
 
-function drawFrame(names, current) {
+function drawFrame(views, current) {
+	const names = Object.keys(views);
 	const menu = el("button", { id: "menu", class: "small", hidden: names.length < 2, "aria-expanded": "false",
 		click: () => menu.setAttribute("aria-expanded", nav.classList.toggle("open")) }, t("menu"));
 
@@ -35,8 +35,7 @@ function drawFrame(names, current) {
 		links.chat ? el("a", { href: links.chat }, t("chat")) : "", logoutButton(), menu);
 	nav.hidden = names.length < 2;
 	nav.classList.remove("open");
-	nav.replaceChildren(...names.map((name) =>
-		el("a", { href: "#/" + name, "aria-current": name === current ? "page" : null }, t("page_" + name))));
+	nav.replaceChildren(...menuLinks(views, current));
 }
 
 async function show(isNew) {
@@ -47,7 +46,7 @@ async function show(isNew) {
 	const mine = ++generation;
 	let title, parts;
 
-	drawFrame(names, name);
+	drawFrame(views, name);
 	main.setAttribute("aria-busy", "true");
 	try {
 		[title, ...parts] = await views[name].draw({ me, rest: name === wanted ? path.map(decodeURIComponent) : [],
@@ -59,7 +58,7 @@ async function show(isNew) {
 	if (mine !== generation)
 		return;
 	main.removeAttribute("aria-busy");
-	document.title = title + " – Meerkat";
+	document.title = title + " – " + siteName();
 	main.replaceChildren(el("h1", {}, title), ...parts.flat(Infinity).filter(Boolean));
 	if (isNew) {
 		main.focus();
@@ -68,7 +67,7 @@ async function show(isNew) {
 }
 
 async function enter(isNew = true) {
-	[me, links] = await Promise.all([page.identify(login.name()), login.pages()]);
+	[me, links] = await Promise.all([page.identify(login.name()), login.pages(), loadBranding(login.name())]);
 	show(isNew);
 }
 
@@ -89,10 +88,10 @@ export function showLogin(message, kind = "bad") {
 	header.replaceChildren(brand("/"));
 	nav.hidden = true;
 	document.querySelectorAll("dialog").forEach((d) => d.close());
-	document.title = t("login") + " – Meerkat";
+	document.title = t("login") + " – " + siteName();
 	main.removeAttribute("aria-busy");
 	main.replaceChildren(el("div", { class: "login" }, el("h1", {}, t("login_title")),
-		loginForm(login, enter, message, kind),
+		loginForm(login, enter, message, kind), forgotPassword(),
 		el("p", { class: "weak" }, t("login_help"))));
 	main.querySelector("[name=name]").focus();
 }
@@ -103,16 +102,17 @@ export function showLogin(message, kind = "bad") {
 // login            optional: sharedLogin, in place of a full session for this tab
 // message()        optional: a text for the first login form
 // identify(name)   asks the server about the user, and gives `me`: {name, ...}. Throws to refuse the login.
-// views(me)        {NAME: {draw}}; the first is the default. draw({me, rest, every, refresh}) gives a title and
+// views(me)        {NAME: {draw, group}}; the first is the default. draw({me, rest, every, refresh}) gives a title and
 //                  elements. rest has the further segments of the address; every(ms, fn) repeats an async function.
 export async function start(description) {
 	page = description;
 	await loadTexts(page.languages);
+	await loadBranding();
 	nav.setAttribute("aria-label", t("pages"));
 	document.body.append(el("a", { class: "skip", href: "#main", click: (event) => {
 		event.preventDefault();        // The address names a view.
 		main.focus();
-	} }, t("skip")), header, el("div", { class: "frame" }, nav, main), el("div", { id: "news", role: "status" }));
+	} }, t("skip")), header, el("div", { class: "frame" }, nav, main), footer, el("div", { id: "news", role: "status" }));
 	addEventListener("hashchange", () => show(true));
 	addEventListener("unauthorized", () => me !== null && showLogin(t("login_ended")));
 

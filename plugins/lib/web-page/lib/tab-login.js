@@ -8,20 +8,21 @@ import { applyPad, padFor, parse, storage } from "./storage.js";
 
 const KEY = "meerkat " + location.pathname, ROUTE = "/api/v1/login";
 
-let authorization = null, name = null, sealed = null;
+let authorization = null, name = null, sealed = null, accepted = null;
 
 function accept(login) {
 	const text = JSON.stringify({ name: login.name, session: login.session, grant: secondFactor.code });
 	const pad = padFor(text);
 
 	[name, authorization, sealed] = [login.name, bySession(login), applyPad(text, pad)];
+	accepted = login;
 	storage("sessionStorage")?.setItem(KEY, pad);
 	history.replaceState(sealed, "");
 }
 
 function forget() {
 	storage("sessionStorage")?.removeItem(KEY);
-	authorization = name = sealed = secondFactor.code = null;
+	authorization = name = sealed = accepted = secondFactor.code = null;
 }
 
 export const tabLogin = {
@@ -53,6 +54,14 @@ export const tabLogin = {
 			return;
 		[name, authorization, sealed] = [login.name, bySession(login), history.state];
 		secondFactor.code = login.grant;
+		accepted = login;
+	},
+
+	// After a new second factor: the grant for its first code keeps this tab logged in.
+	useGrant(grant) {
+		secondFactor.code = grant;
+		if (accepted !== null)
+			accept(accepted);
 	},
 
 	async close() {
