@@ -1,5 +1,5 @@
-console_views = account announcements backups bans certificates domains groups health invitations log \
-	nodes people reports room rooms servers settings uploads webhooks
+console_views = account administrators announcements backups bans blocked certificates domains groups health \
+	import invitations log nodes people reports room rooms second-factor servers settings uploads webhooks
 console_page = index.html app.js checks.js common.js console.css log-lines.js plot.js texts/en.js texts/de.js \
 	$(console_views:%=views/%.js)
 plugin_PROGRAMS += modules/console.so

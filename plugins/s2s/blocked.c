@@ -103,7 +103,7 @@ static int run_unblock(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	const char *server = mk_cmd_arg(c, "domain");
 	const struct mk_value key[] = { mk_textz(SCOPE), mk_textz(server) };
 	enum mk_store_status s = mk_delete(st, &table, key);
-	struct mk_str above = blocked_by(mk_strz(server));
+	struct mk_str above = blocked_by(mk_jid_domain(mk_cmd_arg_jid(c, "domain")));
 
 	if (s > MK_STORE_NOTFOUND)
 		return storage_failed(c);

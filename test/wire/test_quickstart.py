@@ -62,6 +62,9 @@ def test_one_address_leads_to_the_pages_also_if_the_download_fails(run, tmp_path
     for jid, password in q.accounts().items():
         with Api(port, basic(jid, password)) as api:
             assert (api.ask("GET", "/api/v1/status").status == 200) == jid.startswith("alice")
+            if jid.startswith("alice"):
+                running = {c["plugin"] for c in api("GET", "/api/v1/commands")[1]["items"]}
+    assert {"announce", "login-bans", "webhook"} <= running and "s2s" not in running
     p = subprocess.run([BUILD + "/meerkatctl", "-s", tmp_path / "r/meerkat.sock", "check", "--json"],
                        capture_output=True, text=True, timeout=120)
     found = {(row["check"], row["status"]) for row in json.loads(p.stdout)}

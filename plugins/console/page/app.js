@@ -8,8 +8,13 @@ import { start } from "./lib/frame.js";
 import { el, t } from "./lib/parts.js";
 import { Problem, get, list, maybe, part } from "./lib/server.js";
 
-const NAMES = ["health", "people", "invitations", "groups", "rooms", "announcements", "reports", "uploads", "webhooks",
-	"bans", "servers", "domains", "certificates", "backups", "nodes", "settings", "log"];
+const MENU = {
+	overview: ["health", "log"],
+	accounts: ["people", "invitations", "import", "groups", "administrators"],
+	chat: ["rooms", "announcements", "uploads", "webhooks"],
+	protection: ["reports", "bans", "servers"],
+	server: ["domains", "certificates", "backups", "nodes", "settings"],
+};
 let views;                                     // loaded after the login, so that its form comes quickly
 
 const runningPlugins = async () => new Set((await list("/commands")).map((command) => command.plugin));
@@ -19,7 +24,8 @@ async function identify(name) {
 	const domain = await maybe(get("/status")) ? null : name.slice(name.indexOf("@") + 1);
 	if (domain !== null && !await maybe(get("/domains/" + part(domain))))
 		throw new Problem(403, "not-allowed", t("no_administrator"));
-	views = await Promise.all(NAMES.map(async (view) => [view, await import(`./views/${view}.js`)]));
+	views = await Promise.all(Object.entries(MENU).flatMap(([group, names]) =>
+		names.map(async (view) => [view, { group, ...await import(`./views/${view}.js`) }])));
 	return { name, domain, plugins: await runningPlugins() };
 }
 
@@ -34,9 +40,13 @@ async function drawOrExplain(name, { plugin, draw }, ctx) {
 		el("p", { class: "weak" }, t("plugin_manual", { plugin }))];
 }
 
+const isOff = (me, view) => Boolean(view.plugin) && !me.plugins.has(view.plugin);
+
 // An administrator of a domain can't enable a plugin, so he does not see its view.
-const isOffered = (me, view) => me.domain === null || (view.forDomains && (!view.plugin || me.plugins.has(view.plugin)));
+const isOffered = (me, view) => me.domain === null || (view.forDomains && !isOff(me, view));
 
 start({ languages: ["en", "de"], identify,
 	views: (me) => Object.fromEntries(views.filter(([, view]) => isOffered(me, view))
-		.map(([name, view]) => [name, { draw: (ctx) => drawOrExplain(name, view, ctx) }])) });
+		.sort(([, a], [, b]) => isOff(me, a) - isOff(me, b))
+		.map(([name, view]) => [name, { group: isOff(me, view) ? "off" : view.group,
+			draw: (ctx) => drawOrExplain(name, view, ctx) }])) });

@@ -24,12 +24,18 @@ export const filled = (values) => Object.fromEntries(Object.entries(values).filt
 export const nodeColumn = (rows) => rows.some((r) => r.node) ? [[t("node"), (r) => r.node]] : [];
 
 // Sends a request that changes something, reports it, and draws the view again.
-export async function change(ctx, method, path, args) {
-	const answer = await ask(method, path, args);
+export async function change(ctx, method, path, args, options) {
+	const answer = await ask(method, path, args, options);
 	tell(answer?.warning ?? t("done"));
 	ctx.refresh();
 	return answer;
 }
+
+// The same, after asking for the password or the provider again.
+export const changeRights = (ctx, method, path, args) => change(ctx, method, path, args, { again: true });
+
+// As an image, SVG can run no script.
+export const qrImage = (svg) => el("img", { class: "qr", alt: t("qr_code"), src: "data:image/svg+xml," + part(svg) });
 
 // A button that opens a dialog of the same title.
 export const dialogButton = (title, description, kind) => button(title, () => dialog({ title, ...description }), kind);

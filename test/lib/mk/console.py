@@ -57,6 +57,10 @@ class Console(browser.Browser):
         self.submit("dialog", **values)
         self.until("!(window.seen = document.querySelector('dialog form')?.innerText) && " + IS_DRAWN)
 
+    def confirm(self, password):
+        """Answers the dialog that asks for the password again."""
+        self.submit("dialog:has([name=current])", current=password)
+
     def off_screen(self):
         return self.run("""return [...document.querySelectorAll('header *, main *, dialog *')].filter((e) =>
             e.getBoundingClientRect().right > innerWidth).map((e) => e.outerHTML.slice(0, 80))""")

@@ -121,7 +121,10 @@ def test_a_wrong_password_is_seen_at_once_and_mended(s, console, connect):
     console.go("people/carl@" + DOMAIN)
     console.says("There is no such account.")
     for title, word in ("Add an account", "the first one"), ("Set a password", "the second one"):
-        console.dialog(title, password=word)
+        console.press(title)
+        console.submit("dialog", password=word)
+        if title == "Set a password":
+            console.confirm("geheim")
         console.says("This account can log in.")
         if word == "the first one":
             with pytest.raises(mk.AuthFailed):

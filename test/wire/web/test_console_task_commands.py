@@ -1,6 +1,7 @@
 """The commands behind the console's pages for administrators and for the import from CSV."""
 
 import contextlib
+import pathlib
 import time
 
 import pytest
@@ -22,6 +23,12 @@ def s():
     with contextlib.closing(server.start()):
         server.ctl("account", "register", ANNA, "pw")
         yield server
+
+
+def test_each_kind_of_stored_data_has_a_plain_name(s):
+    texts = pathlib.Path(mk.server.ROOT, "plugins/lib/web-page/lib/texts/en.js").read_text("utf-8")
+    kinds = ['"%(plugin)s: %(quota)s"' % row for row in s.ctl_json("account", "usage", ANNA)]
+    assert len(kinds) > 15 and [kind for kind in kinds if kind not in texts] == []
 
 
 def test_the_configured_administrators(s):

@@ -70,7 +70,7 @@ def test_all_languages_have_the_same_texts():
         for path in glob.glob(os.path.join(PLUGINS, folder, "texts", "*.js")):
             with open(path) as f:
                 found.append({key: set(re.findall(r"{\w+}", text))
-                              for key, text in re.findall(r"\t(\w+): (.*)", f.read())})
+                              for key, text in re.findall(r'\t(\w+|".+?"): (.*)', f.read())})
         assert len(found) > 1 and all(texts == found[0] for texts in found)
 
 
@@ -121,6 +121,7 @@ def test_accounts(s, console, connect):
     console.visit("people/johanna@" + DOMAIN)
     console.says("127.0.0.1, port")
     console.press("Make a password reset link")
+    console.confirm(PASSWORD)
     console.says("/invite/")
 
 

@@ -3,7 +3,7 @@
 import { button, bytes, confirmation, duration, el, facts, newPassword, number, row, t, table, when }
 	from "../lib/parts.js";
 import { ask, get, list, maybe, part } from "../lib/server.js";
-import { change, dialogButton, go, mark, note, optional } from "../common.js";
+import { change, changeRights, dialogButton, go, mark, note, optional } from "../common.js";
 import { logLines, newestLines, readLine } from "../log-lines.js";
 import { createResetLink } from "./invitations.js";
 
@@ -45,7 +45,7 @@ button(t("end"), () => change(ctx, "DELETE", "/sessions", { jid: s.jid }), "smal
 function usageTable(usage) {
 	const share = (used, limit, format) => used !== null &&
 		(limit === null ? format(used) : t("share", { used: format(used), limit: format(limit) }));
-	return table(null, [[t("kind"), (u) => `${u.plugin}: ${u.quota}`], [t("count"), (u) => share(u.count, u.max_count, number)],
+	return table(null, [[t("kind"), (u) => t(`${u.plugin}: ${u.quota}`)], [t("count"), (u) => share(u.count, u.max_count, number)],
 		[t("size"), (u) => share(u.bytes, u.max_bytes, bytes)]], usage.filter((u) => u.count > 0 || u.bytes > 0));
 }
 
@@ -54,7 +54,7 @@ const actions = (ctx, jid, at, isSuspended) => row(
 		: dialogButton(t("suspend"), { text: t("suspend_help"), fields: [["reason", t("reason"), optional]], kind: "danger",
 			action: (v) => change(ctx, "PUT", at + "/suspension", v) }),
 	dialogButton(t("set_password"), { text: jid, fields: [newPassword()],
-		action: (v) => change(ctx, "PUT", at + "/password", v) }),
+		action: (v) => changeRights(ctx, "PUT", at + "/password", v) }),
 	ctx.me.plugins.has("invite") && button(t("reset_link"), () => createResetLink(jid)),
 	dialogButton(t("remove_account"), { text: t("remove_help", { name: jid }), fields: [confirmation(jid)], kind: "danger",
 		action: async () => {
@@ -80,12 +80,12 @@ export async function drawAccount(ctx, typed) {
 		maybe(list("/certificates"), []), maybe(list("/sessions/details", { jid }), []),
 		account && maybe(get(at + "/offline")), account && maybe(list(at + "/usage"))]);
 	const suspension = suspensions.find((s) => s.jid === jid), certificate = certificates.find((c) => c.domain === host);
-	const summary = el("ul", { class: "notices" }), log = el("ul", { class: "log" });
+	const summary = el("ul", { class: "notices", "aria-live": "polite" }), log = el("ul", { class: "log" });
 	const update = async () => {
 		const lines = isServerAdmin ? (await newestLines({ about: jid, limit: 200 })).map((l) => readLine(l.line)) : [];
 		const [kind, text] = verdict(jid, { account, domain, suspension, certificate, sessions, lines });
 		if (summary.textContent !== text)      // so that it is read aloud only when it is new
-			summary.replaceChildren(el("li", { class: kind, role: "status" }, text));
+			summary.replaceChildren(el("li", { class: kind }, text));
 		log.replaceChildren(...lines.length > 0 ? logLines(lines) : [el("li", { class: "weak" }, t("none"))]);
 	};
 

@@ -1,25 +1,25 @@
 // Invitations and password reset links, with their QR codes.
 
-import { button, el, explain, number, row, t, table, when } from "../lib/parts.js";
+import { button, explain, number, row, t, table, when } from "../lib/parts.js";
 import { ask, get, list, maybe, part } from "../lib/server.js";
-import { addressField, change, dialogButton, filled, forDomain, fullAddress, note, optional, removeButton, showLink }
-	from "../common.js";
+import { addressField, change, dialogButton, filled, forDomain, fullAddress, note, optional, qrImage, removeButton,
+	showLink } from "../common.js";
 
 export const forDomains = true, plugin = "invite";
 
 const pathOf = (domain, { token }) => `/domains/${part(domain)}/invitations/${part(token)}`;
 
 async function show(domain, invitation) {
-	// As an image, SVG can run no script. Without a code the link is still of use.
+	// Without a code the link is still of use.
 	const code = await get(pathOf(domain, invitation) + "/qr", { format: "svg" }).then(
-		({ text }) => el("img", { class: "qr", alt: t("qr_code"), src: "data:image/svg+xml," + part(text) }),
+		({ text }) => qrImage(text),
 		(problem) => note(explain(problem)));
 	showLink(t("invitation_" + invitation.kind), invitation.page || invitation.uri, code,
 		invitation.expires && note(t("valid_until", { time: when(invitation.expires) })));
 }
 
 export async function createResetLink(jid) {
-	const { items: [made] } = await ask("POST", `/accounts/${part(jid)}/password-reset`);
+	const { items: [made] } = await ask("POST", `/accounts/${part(jid)}/password-reset`, {}, { again: true });
 	await show(jid.split("@")[1], made);
 }
 
@@ -32,7 +32,8 @@ export const inviteButton = (ctx, domain, groups, chosen) => dialogButton(t("inv
 		["days", t("valid_days"), { type: "number", min: 0, placeholder: t("default"), ...optional }],
 		ctx.me.domain === null && ["admin", t("as_administrator"), { type: "checkbox" }]],
 	action: async (values) => {
-		const { items: [made] } = await change(ctx, "POST", `/domains/${part(domain)}/invitations`, filled(values));
+		const { items: [made] } = await change(ctx, "POST", `/domains/${part(domain)}/invitations`, filled(values),
+			{ again: values.admin });
 		await show(domain, made);
 	} }, "main");
 
@@ -42,7 +43,7 @@ export const draw = (ctx) => forDomain(ctx, t("page_invitations"), async (domain
 		dialogButton(t("reset_link"), { fields: [addressField("name", t("account"), { placeholder: "alice@" + domain })],
 			action: ({ name }) => createResetLink(fullAddress(name, domain)).then(ctx.refresh) })),
 	table(null, [[t("kind"), (v) => t("invitation_" + v.kind)], [t("name"), (v) => v.username, "wide"],
-		[t("group"), (v) => v.group], [t("from"), (v) => v.inviter !== domain && v.inviter],
+		[t("group"), (v) => v.group, "wide"], [t("from"), (v) => v.inviter !== domain && v.inviter, "wide"],
 		[t("uses"), (v) => number(v.uses), "number"], [t("expires"), (v) => v.expires ? when(v.expires) : t("never")],
 		[t("created_by"), (v) => v.maker, "wide"],
 		["", (v) => [button(t("show"), () => show(domain, v), "small"),

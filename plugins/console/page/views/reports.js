@@ -3,13 +3,29 @@
 import { pagedTable, t, when } from "../lib/parts.js";
 import { get } from "../lib/server.js";
 import { PAGE, forDomain, link, mark, note, search } from "../common.js";
+import { blockButton, isBlocked, loadBlocked } from "./blocked.js";
 
 export const forDomains = true, plugin = "blocking";
 
-export const draw = (ctx) => forDomain(ctx, t("page_reports"), async (domain, path) => [note(t("reports_help")),
-	await search(t("reported_address"), (about) => pagedTable(null, [
+const reasonOf = (report) => report.reason?.replace("urn:xmpp:reporting:", "");
+
+function blockAction(ctx, blocked, ownDomain, report) {
+	const domain = report.about.split("/")[0].split("@").pop();
+
+	if (blocked === null || domain === ownDomain)
+		return null;
+	return isBlocked(blocked, domain) ? mark("weak", t("server_blocked"))
+		: blockButton(ctx, t("block_its_server"), { domain, reason: reasonOf(report) }, "small danger");
+}
+
+export const draw = (ctx) => forDomain(ctx, t("page_reports"), async (domain, path) => {
+	const blocked = await loadBlocked(ctx);
+
+	return [note(t("reports_help")), await search(t("reported_address"), (about) => pagedTable(null, [
 		[t("reported_address"), (r) => r.about.endsWith("@" + domain) ? link("people", r.about) : r.about, "wide"],
 		[t("reporter"), (r) => link("people", r.reporter), "wide"], [t("time"), (r) => when(r.time)],
-		[t("reason"), (r) => r.reason?.replace("urn:xmpp:reporting:", "")],
-		[t("text"), (r) => [mark("lines", r.text), r.messages && note(t("message_ids", r))], "wide"]],
-	(after) => get(path + "/reports", { about, after, limit: PAGE }), t("no_reports")))]);
+		[t("reason"), reasonOf],
+		[t("text"), (r) => [mark("lines", r.text), r.messages && note(t("message_ids", r))], "wide"],
+		["", (r) => blockAction(ctx, blocked, domain, r), "act"]],
+	(after) => get(path + "/reports", { about, after, limit: PAGE }), t("no_reports")))];
+});
