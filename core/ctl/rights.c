@@ -10,6 +10,7 @@
 #include <meerkat/claim.h>
 #include <meerkat/jid.h>
 #include <meerkat/rights.h>
+#include <meerkat/svc/room-owners.h>
 #include "domain/domain.h"
 #include "base/ban.h"
 
@@ -83,7 +84,8 @@ static bool is_theirs(const struct mk_command *c, const json_t *args, const stru
 		if (!mk_arg_is_address(a) || (a->type & MK_ARG_ANYBODY) || text == NULL ||
 		    mk_jid_parsez(text, &j) < 0)
 			continue;
-		if (is_of(j, asker))
+		if (is_of(j, asker) || (asker->account != NULL && (mk_cmd_who(c) & MK_CMD_FOR_ROOM_OWNER) &&
+		    mk_claim_domain(j).n != 0))
 			is = true;
 		else
 			is_foreign = !is || is_here(j);

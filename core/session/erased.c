@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include <meerkat/copies.h>
 #include <meerkat/claim.h>
 #include <meerkat/cluster.h>
 #include "base/cluster_ops.h"
@@ -214,12 +215,18 @@ int64_t mk_tombstone_erased_since(struct mk_store *st, const struct mk_jid *owne
 	return until >= uid ? until : 0;
 }
 
+int64_t mk_deletion_now(void)
+{
+	int64_t until = mk_tombstone_now();
+
+	announce("purged", NULL, until);
+	return until;
+}
+
 int mk_erased_mark_purged(struct mk_store *st, const struct mk_jid *owner, struct mk_str peer, int64_t until)
 {
-	if (until == INT64_MAX) {
-		until = mk_tombstone_now();
-		announce("purged", NULL, until);
-	}
+	if (until == INT64_MAX)
+		until = mk_deletion_now();
 	if (is_expiry_due())
 		mk_tombstones_expire(st);
 	return mk_tombstone_put_purged(st, mk_jid_bare(owner), peer, until);
@@ -258,10 +265,8 @@ int mk_tombstone_purge_offline(struct mk_store *st, const struct mk_jid *account
 int mk_tombstone_purge_offline_until(struct mk_store *st, const struct mk_jid *account, struct mk_str peer,
 	int64_t until)
 {
-	struct offline_purge p = { account, until != INT64_MAX ? until : mk_tombstone_now() };
+	struct offline_purge p = { account, until != INT64_MAX ? until : mk_deletion_now() };
 
-	if (until == INT64_MAX)
-		announce("purged", NULL, p.until);
 	mk_workers_call(spare_sessions, &p);
 	if (is_expiry_due())
 		mk_tombstones_expire(st);

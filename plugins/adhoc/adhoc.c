@@ -73,6 +73,7 @@ struct mk_adhoc_call {
 	const char *ask;               /* a command of the server to run first  */
 	struct mk_jid *ask_domain;     /* ref, or NULL                          */
 	struct mk_json *ask_args;
+	bool asks_as_user;
 	struct told *told, **told_end;
 };
 
@@ -150,7 +151,24 @@ static int call_ask(struct mk_adhoc_call *c, const struct mk_jid *domain, const 
 	c->ask = mk_arena_strdup(mk_iq_arena(c->r), command);
 	c->ask_domain = domain != NULL ? mk_jid_ref(domain) : NULL;
 	c->ask_args = args;
+	c->asks_as_user = false;
 	return 0;
+}
+
+static int call_ask_as_user(struct mk_adhoc_call *c, const char *command, struct mk_json *args)
+{
+	/* A request to a service does not tell its session's credential. */
+	int r = c->where == MK_ADHOC_SERVICE ? 0
+		: mk_credential_is_of_app(c->store, mk_iq_from(c->r), mk_iq_credential(c->r));
+
+	if (r != 1) {
+		mk_json_free(&args);
+		return r < 0 ? r : call_fail(c, MK_ERR_FORBIDDEN,
+			"This login may not do that. Use the account page, or an app.");
+	}
+	r = call_ask(c, NULL, command, args);
+	c->asks_as_user = true;
+	return r;
 }
 
 static const struct mk_json *call_told(const struct mk_adhoc_call *c, uint32_t n)
@@ -165,7 +183,8 @@ static const struct mk_json *call_told(const struct mk_adhoc_call *c, uint32_t n
 static const struct mk_adhoc calls = { .size = sizeof calls, .from = call_from, .to = call_to,
 	.arena = call_arena, .stage = call_stage, .is_last = call_is_last, .value = call_value,
 	.form = call_form, .field = mk_form_add_field, .go_on = call_go_on, .note = call_note,
-	.command = call_command, .fail = call_fail, .ask = call_ask, .told = call_told };
+	.command = call_command, .fail = call_fail, .ask = call_ask, .told = call_told,
+	.ask_as_user = call_ask_as_user };
 
 /* ---- whose commands there are ------------------------------------------------------------------ */
 
@@ -445,6 +464,14 @@ static struct mk_json *answer_of(const struct mk_cmd_told *told)
 	return o;
 }
 
+static uint16_t error_of(const char *code)
+{
+	return mk_streq(code, "not-allowed") ? MK_ERR_FORBIDDEN
+		: mk_streq(code, "invalid") ? MK_ERR_BAD_REQUEST
+		: mk_streq(code, "not-found") ? MK_ERR_ITEM_NOT_FOUND
+		: mk_streq(code, "limit") ? MK_ERR_RESOURCE_CONSTRAINT : MK_ERR_INTERNAL_SERVER_ERROR;
+}
+
 /* The command goes on in another job. */
 static void on_told(struct mk_inst *i, const struct mk_cmd_told *told, void *data)
 {
@@ -452,12 +479,16 @@ static void on_told(struct mk_inst *i, const struct mk_cmd_told *told, void *dat
 	struct mk_arena *a = mk_iq_arena(c->r);
 	struct told *t = mk_arena_alloc(a, sizeof *t);
 
-	(void)i;
 	if (told == NULL) {
 		struct mk_iq_req *r = c->r;
 
 		give_back(c);
 		mk_iq_error(r, MK_ERR_SERVICE_UNAVAILABLE, NULL);
+		return;
+	}
+	if (c->asks_as_user && told->code != NULL) {
+		call_fail(c, error_of(told->code), told->error);
+		done(i, c->r, 0);
 		return;
 	}
 	t->answer = answer_of(told);
@@ -472,14 +503,16 @@ static void ask(struct mk_inst *i, struct mk_adhoc_call *c)
 	static const struct mk_cmd_bounds bounds = { .size = sizeof bounds, .memory = 4 << 20 };
 	const char *command = c->ask;
 	struct mk_jid *domain = c->ask_domain;
+	struct mk_jid *account = c->asks_as_user ? mk_jid_to_bare(mk_iq_from(c->r)) : NULL;
 
 	c->ask = NULL;
 	c->ask_domain = NULL;
 	mk_command_ask_within(i,
 		&(struct mk_cmd_asker){ .size = sizeof(struct mk_cmd_asker), .domain = domain,
-		.name = mk_jid_full(mk_iq_from(c->r)) },
+		.account = account, .name = mk_jid_full(mk_iq_from(c->r)) },
 		&bounds, command, c->ask_args, on_told, c);
 	mk_jid_unref(&domain);
+	mk_jid_unref(&account);
 }
 
 static void done(struct mk_inst *i, struct mk_iq_req *r, int err)

@@ -91,11 +91,7 @@ static int create(struct mk_inst *i, const struct mk_adhoc *h, struct mk_adhoc_c
 static int run_invite(struct mk_inst *i, const struct mk_adhoc *h, struct mk_adhoc_call *c,
 	struct mk_store *st)
 {
-	const struct invites_conf *conf = mk_inst_conf(i);
-	struct mk_str inviter = mk_jid_bare(h->from(c));
-	struct invite v = { .domain = mk_jid_domain(h->from(c)), .username = "", .uses = 1,
-		.inviter = mk_arena_strndup(h->arena(c), inviter.p, inviter.n), .expires = expiry(i),
-		.flags = INVITE_BY_USER | INVITE_CONTACT | (conf->accounts ? INVITE_ACCOUNT : 0) };
+	struct invite v = invite_of_user(i, h->arena(c), h->from(c));
 
 	return create(i, h, c, st, &v);
 }
@@ -486,4 +482,5 @@ static const struct mk_command command_qr = { .size = sizeof command_qr, .name =
 	.place = MK_CMD_HERE | MK_CMD_THIS_REGION, .doc = "Shows an invitation or a reset link as a QR code.",
 	.args = qr_args, .values = qr_values, .run = run_qr };
 const struct mk_command *const invite_commands[] = { &command_create, &command_list, &command_revoke,
-	&command_reset, &command_revoke_resets, &command_qr, NULL };
+	&command_reset, &command_revoke_resets, &command_qr, &own_create_command, &own_list_command,
+	&own_revoke_command, NULL };

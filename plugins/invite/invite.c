@@ -158,6 +158,8 @@ static int start(struct mk_inst *i)
 		r = regions_start(i);
 	if (r >= 0)
 		r = commands_start(i);
+	if (r == 0)
+		r = own_start(i);
 	return r < 0 ? r : page_start(i);
 }
 

@@ -79,6 +79,8 @@ int invite_delete_resets(struct mk_store *st, const struct mk_jid *user);
 int invite_keeps(struct mk_store *st, const struct mk_jid *user, const char *token);
 int invite_each(struct mk_store *st, struct mk_str domain,
 	void (*fn)(const struct invite *v, void *arg), void *arg);
+int invite_each_of(struct mk_store *st, const struct mk_jid *inviter,
+	void (*fn)(const struct invite *v, void *arg), void *arg);
 int invite_start(struct mk_inst *i);
 
 /* The invitation's links, allocated in a. */
@@ -146,6 +148,13 @@ int invite_find_elsewhere(struct mk_inst *i, struct mk_store *st, struct mk_str 
 enum mk_registration_result invite_submit_elsewhere(struct mk_inst *i, struct mk_store *st, unsigned region,
 	const struct submission *s);
 int regions_start(struct mk_inst *i);
+
+/* ---- own.c ------------------------------------------------------------------------------------ */
+
+extern const struct mk_command own_create_command, own_list_command, own_revoke_command;
+/* The invitation that a user may make, for invite_create. It borrows from user. */
+struct invite invite_of_user(struct mk_inst *i, struct mk_arena *a, const struct mk_jid *user);
+int own_start(struct mk_inst *i);
 
 /* ---- commands.c, page.c -------------------------------------------------------------------------- */
 

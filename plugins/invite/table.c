@@ -115,11 +115,11 @@ int invite_keeps(struct mk_store *st, const struct mk_jid *user, const char *tok
 	return n > 0 ? 1 : n;
 }
 
-int invite_each(struct mk_store *st, struct mk_str domain,
+static int each(struct mk_store *st, struct mk_str domain, const struct mk_value *equals,
 	void (*fn)(const struct invite *v, void *arg), void *arg)
 {
 	struct mk_value partition = mk_text(domain);
-	struct mk_cursor c = { .table = &invite_table, .partition = &partition };
+	struct mk_cursor c = { .table = &invite_table, .partition = &partition, .equals = equals };
 
 	MK_EACH_ROW(row, st, &c) {
 		struct invite v;
@@ -127,6 +127,20 @@ int invite_each(struct mk_store *st, struct mk_str domain,
 		fn(&v, arg);
 	}
 	return mk_store_code(c.status);
+}
+
+int invite_each(struct mk_store *st, struct mk_str domain,
+	void (*fn)(const struct invite *v, void *arg), void *arg)
+{
+	return each(st, domain, NULL, fn, arg);
+}
+
+int invite_each_of(struct mk_store *st, const struct mk_jid *inviter,
+	void (*fn)(const struct invite *v, void *arg), void *arg)
+{
+	const struct mk_value equals[C_COUNT] = { [C_INVITER] = mk_text(mk_jid_bare(inviter)) };
+
+	return each(st, mk_jid_domain(inviter), equals, fn, arg);
 }
 
 /* ---- changing --------------------------------------------------------------------------------- */

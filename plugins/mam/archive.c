@@ -24,6 +24,7 @@
 #define DAY_MS    INT64_C(86400000)
 #define DAYS_STEP 1000
 #define PART_BYTES (512 << 10)         /* of texts that are removed at a time   */
+#define HAND_OVER_MAX 250              /* rows of a recipient in one write      */
 #define FIRST_MAX  128                 /* rows of a walk's first page           */
 #define FOUND_MAX  32                  /* rows of unknown size in one read      */
 #define TEXT_BYTES (512 << 10)         /* of the shared texts in one read       */
@@ -770,6 +771,34 @@ enum mk_store_status days_delete_of(struct mk_store *st, struct owner o, int64_t
 	return c.status;
 }
 
+enum mk_store_status days_delete_with(struct mk_store *st, struct owner o, struct mk_str peer, int64_t before)
+{
+	const struct box_range r = { .after = INT64_MIN, .before = before, .with = peer };
+	enum mk_store_status s;
+	struct days days;
+
+	MK_EACH_PAGE(page, st, days_of(&days, o, &r))
+		if ((s = days_erase(st, page, &(uint32_t){ 0 }, day_of(before), true)) != MK_STORE_OK)
+			return s;
+	count_forget();
+	return days.cursor.status;
+}
+
+enum mk_store_status days_next_peer(struct mk_store *st, struct owner o, struct mk_str after,
+	struct mk_str *peer_out)
+{
+	const struct mk_value partition[] = { mk_text(o.domain), mk_text(o.user) };
+	const struct mk_value last[] = { mk_text(after), mk_int(INT64_MAX) };
+	const struct mk_range next = { .size = sizeof next, .after = last, .limit = 1 };
+	struct mk_rows rows;
+	enum mk_store_status s = mk_query(st, &archive_days, partition, &next, &rows);
+
+	if (s != MK_STORE_OK || rows.n == 0)
+		return s != MK_STORE_OK ? s : MK_STORE_NOTFOUND;
+	*peer_out = mk_value_str(&rows.row[0].v[2]);
+	return s;
+}
+
 enum mk_store_status days_delete(struct mk_store *st, int64_t before,
 	bool (*wanted)(void *arg, struct mk_str domain), void *arg, const struct mk_value **after,
 	bool *more)
@@ -944,30 +973,69 @@ enum mk_store_status box_restore(struct mk_store *st, struct owner o, const stru
 	const struct mk_value row[BOX_COLUMNS] = { mk_text(o.domain), mk_text(o.user), mk_int(e->id),
 		mk_text(e->with), mk_int(e->flags), mk_int((int64_t)e->xml.n), mk_text(e->xml) };
 	const struct mk_value words[] = { row[0], row[1], row[2], row[3], mk_text(text) };
+	const struct mk_value day[] = { row[0], row[1], row[BOX_PEER], mk_int(day_of(e->id)) };
 	enum mk_store_status s = text.n != 0 ? mk_put(st, &archive_text, words, MK_ANY) : MK_STORE_OK;
 
+	if (s == MK_STORE_OK)
+		s = mk_put(st, &archive_days, day, MK_ANY);
 	return s == MK_STORE_OK ? mk_put(st, &archive_box, row, MK_ANY) : s;
 }
 
-/* The recipient's row that leads to this one stands alone from now on. */
-static enum mk_store_status hand_over(struct mk_store *st, struct owner o, const struct entry *e)
+static int by_peer(const void *a, const void *b)
 {
-	enum mk_store_status s = MK_STORE_CONFLICT;
-	struct mk_value key[3], v[BOX_COLUMNS];
-	struct mk_row row;
+	const struct entry *x = a, *y = b;
+	int order = x->with.n != y->with.n ? (x->with.n < y->with.n ? -1 : 1)
+		: memcmp(x->with.p, y->with.p, x->with.n);
 
-	if (e->is_shared || !(e->flags & BOX_OUT) || e->xml.n == 0 ||
-	    !peer_key(mk_text(o.domain), e->with, e->id, key))
-		return MK_STORE_OK;
-	for (int tries = 0; tries < 5 && s == MK_STORE_CONFLICT; tries++) {
-		s = mk_get(st, &archive_box, key, &row);
-		if (s == MK_STORE_NOTFOUND || (s == MK_STORE_OK && row.v[BOX_STANZA].type != 0))
-			return MK_STORE_OK;
-		if (s != MK_STORE_OK)
-			return s;
-		memcpy(v, row.v, sizeof v);
-		v[BOX_STANZA] = mk_text(e->xml);
-		s = mk_put(st, &archive_box, v, row.version);
+	return order != 0 ? order : (x->id > y->id) - (x->id < y->id);
+}
+
+/* For entries that were all sent to this account. */
+static enum mk_store_status hand_over_to(struct mk_store *st, struct owner peer, const struct entry *e,
+	uint32_t n)
+{
+	MK_SCRATCH(st);
+	struct mk_arena *a = mk_store_arena(st);
+	struct mk_value (*v)[BOX_COLUMNS] = mk_arena_alloc(a, n * sizeof *v);
+	struct mk_write *w = mk_arena_alloc(a, n * sizeof *w);
+	int64_t *ids = mk_arena_alloc(a, n * sizeof *ids);
+	struct mk_row *rows;
+	uint32_t m = 0;
+
+	for (uint32_t k = 0; k < n; k++)
+		ids[k] = e[k].id;
+	enum mk_store_status s = rows_get(st, peer, ids, n, &rows);
+	for (uint32_t k = 0; s == MK_STORE_OK && k < n; k++) {
+		if (rows[k].v == NULL || rows[k].v[BOX_STANZA].type != 0)
+			continue;
+		memcpy(v[k], rows[k].v, sizeof *v);
+		v[k][BOX_STANZA] = mk_text(e[k].xml);
+		w[m++] = (struct mk_write){ MK_WRITE_PUT, &archive_box, v[k], rows[k].version };
+	}
+	return m != 0 ? mk_write_each(st, w, m, NULL) : s;
+}
+
+/* The recipients' rows that lead to these stand alone from now on. */
+static enum mk_store_status hand_over(struct mk_store *st, struct owner o, const struct entry *e, uint32_t n)
+{
+	struct entry *sent = mk_arena_alloc(mk_store_arena(st), n * sizeof *sent);
+	enum mk_store_status s = MK_STORE_OK;
+	struct mk_value key[3];
+	uint32_t m = 0;
+
+	for (uint32_t k = 0; k < n; k++)
+		if (!e[k].is_shared && (e[k].flags & BOX_OUT) && e[k].xml.n != 0)
+			sent[m++] = e[k];
+	qsort(sent, m, sizeof *sent, by_peer);
+	for (uint32_t from = 0, end = 0; from < m && s == MK_STORE_OK; from = end) {
+		while (end < m && end - from < HAND_OVER_MAX && mk_str_eq(sent[end].with, sent[from].with))
+			end++;
+		if (!peer_key(mk_text(o.domain), sent[from].with, 0, key))
+			continue;
+		s = MK_STORE_CONFLICT;
+		for (int tries = 0; tries < 5 && s == MK_STORE_CONFLICT; tries++)
+			s = hand_over_to(st, (struct owner){ o.domain, mk_value_str(&key[1]) }, sent + from,
+				end - from);
 	}
 	return s;
 }
@@ -986,8 +1054,8 @@ static enum mk_store_status delete_part(struct mk_store *st, struct owner o, con
 		s = mk_delete_range(st, &archive_text, partition, &oldest, NULL);
 	if (s == MK_STORE_OK)
 		s = old_ids_delete(st, o, end.as.i);
-	for (uint32_t k = 0; s == MK_STORE_OK && k < n; k++)
-		s = hand_over(st, o, &e[k]);
+	if (s == MK_STORE_OK)
+		s = hand_over(st, o, e, n);
 	return s == MK_STORE_OK ? mk_delete_range(st, &archive_box, partition, &oldest, NULL) : s;
 }
 
@@ -999,11 +1067,12 @@ static enum mk_store_status blank_part(struct mk_store *st, struct owner o, cons
 	struct mk_write *w = mk_arena_alloc(a, n * sizeof *w + 1);
 	enum mk_store_status s = texts_empty(st, o, e, n);
 
+	if (s == MK_STORE_OK)
+		s = hand_over(st, o, e, n);
 	for (uint32_t k = 0; s == MK_STORE_OK && k < n; k++) {
 		struct mk_value v[] = { mk_text(o.domain), mk_text(o.user), mk_int(e[k].id),
 			mk_text(e[k].with), mk_int(e[k].flags & ~BOX_WAITS), mk_int(0), mk_text(MK_STR("")) };
 		memcpy(row[k], v, sizeof v);
-		s = hand_over(st, o, &e[k]);
 		w[k] = (struct mk_write){ MK_WRITE_PUT, &archive_box, row[k], MK_ANY };
 	}
 	return s == MK_STORE_OK ? mk_write_each(st, w, n, NULL) : s;

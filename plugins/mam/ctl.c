@@ -6,6 +6,7 @@
  */
 #include <meerkat/auth.h>
 
+#include "history.h"
 #include "moved.h"
 
 #include <meerkat/memory.h>
@@ -37,7 +38,7 @@ static int away(struct mk_cmd *c, enum mk_store_status s)
 }
 
 /* Whose archive is meant; one that is nobody's is a mistake. 0, or told. */
-static int owner_arg(struct mk_cmd *c, struct mk_store *st, struct owner *o)
+int owner_arg(struct mk_cmd *c, struct mk_store *st, struct owner *o)
 {
 	const struct mk_jid *j = mk_cmd_arg_jid(c, "address");
 	bool is_room = mk_claim_domain(j).n != 0;
@@ -323,4 +324,5 @@ COMMAND(purge, "mam purge", "DELETE /archives/{address}/messages", MK_CMD_FOR_DO
 }
 
 const struct mk_command *const mam_commands[] = { &command_info, &command_preferences,
-	&command_messages, &command_room, &command_purge, NULL };
+	&command_messages, &command_room, &command_purge, &command_conversations, &command_owned,
+	&command_delete, &command_deletions, &command_retention, &command_keep, NULL };

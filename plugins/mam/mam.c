@@ -11,12 +11,14 @@
  * what the user wants kept (prefs.c), or whether it exists, is not in memory, and
  * for retractions.
  */
+#include <meerkat/check.h>
 #include <meerkat/compact.h>
 #include <meerkat/auth.h>
 #include <meerkat/delivery.h>
 #include <meerkat/reads.h>
 #include <meerkat/rights.h>
 
+#include "history.h"
 #include "moved.h"
 #include "workarounds.h"
 
@@ -34,6 +36,9 @@ static const struct mk_conf_item items[] = {
 		"Bytes of messages kept for one user. The oldest are removed. 0: no limit."),
 	MK_CONF_I(struct mam_conf, quota_messages, "0", "0..",
 		"Messages kept for one user. The oldest are removed. 0: no limit."),
+	MK_CONF_B(struct mam_conf, user_deletion, "no",
+		"Users may delete their history and uploaded files, and set a shorter retention. Owners may "
+		"do so for the history of their rooms."),
 	MK_CONF_B(struct mam_conf, preferences, "yes",
 		"Users may choose whose messages are kept (XEP-0441)."),
 	{ "default", MK_CONF_ENUM, MK_CONF_RELOAD, offsetof(struct mam_conf, dflt), "always",
@@ -72,7 +77,8 @@ static const struct mk_metric *const metrics[] = { &m_stored, &m_queries, &m_res
 
 static const struct mk_table *const tables[] = { &archive_box, &archive_days,
 	&archive_text, &archive_prefs, &archive_cursor, &archive_waiting, &archive_runs, &archive_moved,
-	&archive_retracting, &archive_purged, &archive_old_ids, &archive_writers, &archive_undecided, NULL };
+	&archive_retracting, &archive_purged, &archive_old_ids, &archive_writers, &archive_undecided,
+	&archive_deletions, &archive_retention, NULL };
 
 /* ---- what is archived ------------------------------------------------------------- */
 
@@ -389,6 +395,7 @@ static void on_removed(struct mk_inst *i, const struct mk_ev_account *ev)
 	/* An archive that has come from another region has ids and cursors up to now (meerkat/move.h). */
 	order_note(ev->jid, mk_uid());
 	waits_pass(ev->jid, mk_uid());
+	deletions_expect(i);
 }
 
 /* `storage erase` deletes rows without a removal. */
@@ -511,6 +518,7 @@ static int start(struct mk_inst *i)
 	    (r = nodes_start(i)) < 0 || (r = mk_read_at_login(&archive_cursor)) < 0 ||
 	    (r = mk_service_offer(i, "archive", 1, &svc)) < 0 || (r = archive_start(i)) < 0 ||
 	    (r = mk_quota_add(i, &archive_quota)) < 0 || (r = mk_copies_hold(i, &archive_holder)) < 0 ||
+	    (r = deletions_start(i)) < 0 || (r = history_menu_start(i)) < 0 ||
 	    (r = mk_every(i, RETRACT_EVERY_MS, catch_up)) < 0 ||
 	    (r = mk_cluster_every(i, KEEP_EVERY_MS, keep_step)) < 0) {
 		mk_inst_set_data(i, NULL);
@@ -535,11 +543,13 @@ static void stop(struct mk_inst *i)
 
 static const char *const needs[] = { "stanza-id", "?svc:roster/1", NULL };
 static const char *const gives[] = { "svc:archive/1", NULL };
+static const struct mk_outline_item outline[] = { { "user_deletion", MK_OUTLINE_KEY, "mam" }, { 0 } };
+static const struct mk_checks checks = { .size = sizeof checks, .outline = outline };
 
 MK_PLUGIN(mam, "mam", .flags = MK_PLUGIN_PER_TYPE, .version = "1.0", .license = "BSD-2-Clause",
 	.summary = "Archives messages, so that clients can read them again (XEP-0313).",
 	.needs = needs, .gives = gives,
 	.conf = &schema, .tables = tables, .metrics = metrics, .commands = mam_commands,
 	.workarounds = workarounds,
-	.check = check, .load = load,
+	.check = check, .checks = &checks, .load = load,
 	.start = start, .stop = stop)

@@ -5,7 +5,7 @@
  * delivered, order.c keeps ids ascending, query.c speaks the protocol, bound.c greets who binds by
  * Bind 2, prefs.c knows whose messages are kept, keep.c lets old ones go, retract.c takes back what its
  * author retracts, ctl.c has commands for operators, portable.c reads and writes whole archives, mam.c
- * is the plugin. moved.h has what only a cluster needs.
+ * is the plugin. moved.h has what only a cluster needs, history.h what users delete themselves.
  */
 #ifndef MAM_H
 #define MAM_H
@@ -41,7 +41,7 @@ struct mam_conf {
 	int64_t quota;                 /* bytes of a user's archive; 0 = any    */
 	int64_t quota_messages;        /* 0 = any                               */
 	int dflt;                      /* enum prefs_default                    */
-	bool preferences, search, groupchat, markers, retraction, counts;
+	bool preferences, search, groupchat, markers, retraction, counts, user_deletion;
 };
 
 enum mam_metric { STORED, QUERIES, RESULTS, EXPIRED, OVER_QUOTA, RETRACTED, REFUSED, OVERTAKEN };
@@ -190,6 +190,12 @@ enum mk_store_status days_delete(struct mk_store *st, int64_t before,
 	bool *more);
 /* One owner's. */
 enum mk_store_status days_delete_of(struct mk_store *st, struct owner o, int64_t before);
+/* One owner's with one peer. */
+enum mk_store_status days_delete_with(struct mk_store *st, struct owner o, struct mk_str peer,
+	int64_t before);
+/* The first peer after this one with whom the owner may have entries, or NOTFOUND. */
+enum mk_store_status days_next_peer(struct mk_store *st, struct owner o, struct mk_str after,
+	struct mk_str *peer_out);
 /* Deletes the owner's oldest entries, which e has in their order.
  * What others need of them they take over. */
 enum mk_store_status box_delete(struct mk_store *st, struct owner o, const struct entry *e,
@@ -489,6 +495,8 @@ extern const struct mk_copy_holder archive_holder;
 /* ---- ctl.c --------------------------------------------------------------------- */
 
 extern const struct mk_command *const mam_commands[];
+/* The archive that the argument `address` names. 0, or the command has failed. */
+int owner_arg(struct mk_cmd *c, struct mk_store *st, struct owner *o);
 
 /* ---- portable.c ---------------------------------------------------------------- */
 
@@ -496,6 +504,12 @@ int portable_start(struct mk_inst *i);
 
 /* ---- mam.c --------------------------------------------------------------------- */
 
-struct mam { struct keep *keep; struct waits *waits; };
+struct mam {
+	struct keep *keep;
+	struct waits *waits;
+	/* deletions.c; the times belong to its job */
+	_Atomic bool has_deletions;
+	mk_usec deletions_due, retention_due, sweep_due;
+};
 
 #endif

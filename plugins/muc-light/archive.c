@@ -8,6 +8,7 @@
 #include "workarounds.h"
 
 #include <meerkat/svc/archive.h>
+#include <meerkat/svc/room-owners.h>
 #include <meerkat/svc/rooms.h>
 #include <meerkat/tombstone.h>
 
@@ -127,9 +128,26 @@ static int each_room(struct mk_inst *i, struct mk_store *st, const struct mk_jid
 	return err;
 }
 
+static int is_owner(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
+	const struct mk_jid *user)
+{
+	struct room *r = NULL;
+	int result = room_read(st, room, &r, NULL);
+
+	(void)i;
+	if (r == NULL)
+		return result;
+	const struct occupant *who = affs_find(&r->occupants, user);
+	result = who != NULL && who->is == AFF_OWNER;
+	room_unref(&r);
+	return result;
+}
+
 int archive_start(struct mk_inst *i)
 {
 	static const struct mk_room_readers_svc svc = { sizeof svc, may_read, each_room };
+	static const struct mk_room_owners_svc owners = { sizeof owners, is_owner, rooms_each_owned };
+	int r = mk_service_offer(i, MK_ROOM_OWNERS, 1, &owners);
 
-	return mk_service_offer(i, "room-readers", 1, &svc);
+	return r < 0 ? r : mk_service_offer(i, "room-readers", 1, &svc);
 }

@@ -84,6 +84,8 @@ int rooms_count(struct mk_store *st, const struct mk_jid *room, const struct mk_
 /* The addresses of the user's rooms, sorted, in the store's arena. */
 int rooms_of(struct mk_store *st, const struct mk_jid *service, const struct mk_jid *user,
 	struct mk_str **out, uint32_t *n_out);
+int rooms_each_owned(struct mk_store *st, const struct mk_jid *user,
+	void (*fn)(void *arg, struct mk_str room), void *arg);
 /* The addresses of at most limit rooms of the service, starting after `after` (empty: from the first). */
 int rooms_all(struct mk_store *st, const struct mk_jid *service, struct mk_str after, uint32_t limit,
 	struct mk_str **out, uint32_t *n_out);

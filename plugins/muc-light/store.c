@@ -203,6 +203,18 @@ int rooms_of(struct mk_store *st, const struct mk_jid *service, const struct mk_
 	return mk_store_code(c.status);
 }
 
+int rooms_each_owned(struct mk_store *st, const struct mk_jid *user,
+	void (*fn)(void *arg, struct mk_str room), void *arg)
+{
+	const struct mk_value domain = mk_text(mk_jid_domain(user));
+	struct mk_cursor c = { .table = &occupant_table, .partition = &domain, .equals = of_user(st, user) };
+
+	MK_EACH_ROW(row, st, &c)
+		if (row->v[O_AFFILIATION].as.i == AFF_OWNER)
+			fn(arg, mk_value_str(&row->v[O_ROOM]));
+	return mk_store_code(c.status);
+}
+
 int rooms_count_all(struct mk_store *st, const struct mk_jid *service, uint64_t *out)
 {
 	struct mk_value domain = mk_text(mk_claim_domain(service));

@@ -590,6 +590,8 @@ int  store_count(struct mk_store *st, struct mk_str domain, struct mk_str before
 /* Persistent rooms that jid (bare) owns; in a job. */
 int  store_owned(struct mk_store *st, const struct mk_jid *room, const struct mk_jid *jid,
 	uint64_t *out);
+int  store_each_owned(struct mk_store *st, const struct mk_jid *user,
+	void (*fn)(void *arg, struct mk_str room), void *arg);
 /* From now on, rooms in memory forget the affiliations of accounts that are removed. */
 int  removal_start(struct mk_inst *i);
 /* affiliation.c. It may remove occupants; room_check is the caller's. */

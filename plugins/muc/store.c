@@ -648,6 +648,19 @@ int store_owned(struct mk_store *st, const struct mk_jid *room, const struct mk_
 	return mk_store_failure(s);
 }
 
+int store_each_owned(struct mk_store *st, const struct mk_jid *user,
+	void (*fn)(void *arg, struct mk_str room), void *arg)
+{
+	const struct mk_value domain = mk_text(mk_jid_domain(user));
+	const struct mk_value equals[A_COLUMNS] = { [A_USER] = mk_text(mk_jid_bare(user)) };
+	struct mk_cursor c = { .table = &affil_table, .partition = &domain, .equals = equals };
+
+	MK_EACH_ROW(row, st, &c)
+		if (row->v[A_AFFILIATION].as.i == AFFIL_OWNER)
+			fn(arg, mk_value_str(&row->v[A_ROOM]));
+	return mk_store_code(c.status);
+}
+
 /* ---- an account that is no more ------------------------------------------------------ */
 
 #define REMOVED      "removed"         /* message to the home of a stored room  */

@@ -10,6 +10,7 @@
 #include <meerkat/auth.h>
 #include <meerkat/rights.h>
 #include <meerkat/send.h>
+#include <meerkat/svc/room-owners.h>
 #include <meerkat/svc/rooms.h>
 
 /* ---- at the room's home ---------------------------------------------------------------- */
@@ -91,6 +92,12 @@ static uint16_t show_reader(struct room *r, const struct mk_jid *who, struct vie
 	return may ? 0 : MK_ERR_FORBIDDEN;
 }
 
+static uint16_t show_owner(struct room *r, const struct mk_jid *who, struct view *v)
+{
+	(void)v;
+	return room_affil(r, who) == AFFIL_OWNER ? 0 : MK_ERR_FORBIDDEN;
+}
+
 static uint16_t show_seat(struct room *r, const struct mk_jid *who, struct view *v)
 {
 	const struct seat *s = seat_of(r, who);
@@ -127,6 +134,7 @@ static const struct {
 	{ "members", show_members, "the room does not show its members to this user" },
 	{ "reader", show_reader, "a user who may not enter the room can't read its messages" },
 	{ "invitation", show_invitation, NULL },
+	{ "owner", show_owner, NULL },
 	{ "listed", show_listed, NULL },
 	{ "seat", show_seat, "this user is not in the room" },
 };
@@ -191,15 +199,15 @@ static struct mk_elem *question(struct mk_store *st, const char *name, const str
 	return e;
 }
 
-/* svc/rooms.h */
-static int may_read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
+/* Whether the room shows this view to the user: 1, 0, -MK_ENOENT or -MK_EAGAIN. */
+static int may_view(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room, const char *view,
 	const struct mk_jid *who, bool *hides_out)
 {
 	const struct mk_elem *answer, *e;
 
 	if (!mk_claim_is_of(i, room) || mk_jid_local(room).n == 0)
 		return -MK_ENOENT;
-	answer = operator_question(i, st, room, false, question(st, "reader", who));
+	answer = operator_question(i, st, room, false, question(st, view, who));
 	if (answer == NULL)
 		return -MK_EAGAIN;
 	if (!mk_streq(mk_elem_attr(answer, "type"), "error")) {
@@ -211,11 +219,28 @@ static int may_read(struct mk_inst *i, struct mk_store *st, const struct mk_jid 
 		: e != NULL && mk_elem_child(e, "item-not-found", NULL) != NULL ? -MK_ENOENT : -MK_EAGAIN;
 }
 
+/* svc/rooms.h */
+static int may_read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
+	const struct mk_jid *who, bool *hides_out)
+{
+	return may_view(i, st, room, "reader", who, hides_out);
+}
+
+static int is_owner(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
+	const struct mk_jid *user)
+{
+	int r = may_view(i, st, room, "owner", user, &(bool){ false });
+
+	return r == -MK_ENOENT ? 0 : r;
+}
+
 int visit_start(struct mk_inst *i)
 {
 	static const struct mk_room_readers_svc svc = { .size = sizeof svc, .may_read = may_read };
+	static const struct mk_room_owners_svc owners = { sizeof owners, is_owner, store_each_owned };
+	int r = mk_service_offer(i, MK_ROOM_OWNERS, 1, &owners);
 
-	return mk_service_offer(i, "room-readers", 1, &svc);
+	return r < 0 ? r : mk_service_offer(i, "room-readers", 1, &svc);
 }
 
 /* Asks a local room about the command's user. */

@@ -288,4 +288,4 @@ static const struct mk_command lists = { .size = sizeof lists, .name = "upload l
 	.doc = "Lists uploaded files, newest first.", .args = list_args, .run = run_list,
 	.result = "[id, time, owner, name, bytes:int, complete:bool, expires, url]" };
 const struct mk_command *const upload_commands[] = { &lists, &usage, &slots, &removes, &cleans,
-	&removes_unknown, &claims, NULL };
+	&removes_unknown, &claims, &upload_files_command, &upload_delete_command, NULL };

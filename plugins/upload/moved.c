@@ -8,6 +8,7 @@
 #include "upload.h"
 
 #include <meerkat/carry.h>
+#include <meerkat/cursor.h>
 #include <meerkat/placement.h>
 
 #define RENEW_MS 60000
@@ -66,9 +67,11 @@ static int answer(struct mk_inst *i, struct mk_store *st, struct mk_str domain, 
 {
 	struct mk_value row[COLUMNS];
 	struct mk_json *o;
-	int r = user.n != 0 && mk_utf8_valid(user.p, user.n) ? count_here(st, domain, user, row) : -MK_EINVAL;
 
-	(void)i;
+	/* A request of files.c has quotes, which no local part has. */
+	if (user.n != 0 && memchr(user.p, '"', user.n) != NULL)
+		return upload_files_answer(i, st, domain, user, answer_out);
+	int r = user.n != 0 && mk_utf8_valid(user.p, user.n) ? count_here(st, domain, user, row) : -MK_EINVAL;
 	if (r < 0)
 		return r;
 	o = mk_json_object();
@@ -114,6 +117,8 @@ int upload_used(struct mk_inst *i, struct mk_store *st, const char *domain, cons
 	struct mk_rows rows;
 	int r = upload_used_here(st, domain, user, out);
 
+	if (r == 0)
+		r = upload_add_deleted(st, owner, out);
 	if (r < 0 || mk_region_others() == 0)
 		return r;
 	if (mk_query(st, &upload_moved_table, owner, &all, &rows) != MK_STORE_OK)
@@ -129,6 +134,18 @@ int upload_used(struct mk_inst *i, struct mk_store *st, const char *domain, cons
 		add(out, row);
 	}
 	return 0;
+}
+
+int upload_former_regions(struct mk_store *st, const struct mk_jid *user, uint64_t *regions)
+{
+	const struct mk_value owner[] = { mk_text(mk_jid_domain(user)), mk_text(mk_jid_local(user)) };
+	struct mk_cursor c = { .table = &upload_moved_table, .partition = owner };
+
+	if (mk_region_others() == 0)
+		return 0;
+	MK_EACH_ROW(row, st, &c)
+		*regions |= mk_region_others() & UINT64_C(1) << (row->v[C_REGION].as.i & MK_REGION_MAX);
+	return mk_store_code(c.status);
 }
 
 int upload_moved_start(struct mk_inst *i)

@@ -133,7 +133,9 @@ int upload_remove(struct mk_inst *i, struct mk_store *st, const char *domain, in
 	if (r < 0)
 		return r;
 	const bool is_gone = delete_bytes(i, st, &f, is_test);
-	if (!is_gone && (r = store_file_removal(st, &f)) < 0)
+	/* The bucket takes the file again for as long as its slot lasts. */
+	const bool may_return = f.object != NULL && !is_test && f.id >= mk_retention_uid(UPLOAD_SLOT_MAX_MS);
+	if ((!is_gone || may_return) && (r = store_file_removal(st, &f)) < 0)
 		return r;
 	r = upload_delete_row(st, domain, id);
 	return r < 0 ? r : !is_gone;

@@ -437,7 +437,9 @@ static int create(struct mk_inst *i, struct mk_store *st, const struct upload_sl
 
 int upload_create(struct mk_inst *i, struct mk_store *st, const struct upload_slot *s, int *fd_out)
 {
-	return create(i, st, s, false, fd_out);
+	int r = upload_check_deleted(st, s);
+
+	return r < 0 ? r : create(i, st, s, false, fd_out);
 }
 
 int upload_create_imported(struct mk_inst *i, struct mk_store *st, const struct upload_slot *s, int *fd_out)

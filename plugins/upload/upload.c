@@ -8,6 +8,7 @@
 #include "upload.h"
 #include "workarounds.h"
 
+#include <meerkat/svc/self-service.h>
 #include <meerkat/removal.h>
 #include <meerkat/auth.h>
 #include <meerkat/retention.h>
@@ -404,6 +405,7 @@ static int start(struct mk_inst *i)
 	    (r = upload_put_start(i)) < 0 ||
 	    (r = upload_far_start(i)) < 0 ||
 	    (r = upload_moved_start(i)) < 0 ||
+	    (r = upload_menu_start(i)) < 0 ||
 	    (r = upload_import_start(i)) < 0)
 		return r;
 	struct mk_arena *a = mk_arena_new();
@@ -432,12 +434,13 @@ static void stop(struct mk_inst *i)
 }
 
 static const struct mk_table *const tables[] = { &upload_table, &upload_reset_table, &upload_moved_table,
-	&upload_removal_table, &upload_owner_table, NULL };
+	&upload_removal_table, &upload_owner_table, &upload_deleted_table, NULL };
+static const char *const gives[] = { MK_GIVES_ACCOUNT_FEATURE("files"), NULL };
 static const char *const needs[] = { "http", "?svc:files/1", NULL };
 
 MK_PLUGIN(upload, "upload", .flags = MK_PLUGIN_PER_TYPE, .version = "1.0",
 	.summary = "Files for messages and profiles, over HTTP (XEP-0363).", .license = "BSD-2-Clause",
-	.needs = needs, .conf = &schema, .tables = tables, .metrics = metrics,
+	.needs = needs, .gives = gives, .conf = &schema, .tables = tables, .metrics = metrics,
 	.workarounds = workarounds,
 	.commands = upload_commands, .check = check, .start = start, .stop = stop,
 	.checks = &upload_checks)

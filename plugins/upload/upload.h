@@ -158,6 +158,8 @@ int upload_used_here(struct mk_store *st, const char *domain, const char *user, 
 /* moved.c: the same with the files in the account's former regions, which it may ask. */
 int upload_used(struct mk_inst *i, struct mk_store *st, const char *domain, const char *user,
 	struct upload_use *out);
+/* Sets bit N for each other region N in which the account has files. */
+int upload_former_regions(struct mk_store *st, const struct mk_jid *user, uint64_t *regions);
 int upload_moved_start(struct mk_inst *i);
 extern const struct mk_quota upload_quota, upload_day_quota, upload_component_day_quota;
 /* The quota that size more bytes would exceed, or NULL. */
@@ -167,6 +169,20 @@ const struct mk_quota *upload_excess(struct mk_inst *i, const struct upload_use 
  * removes it. The second only looks at the permissions of the folder, and may also run in start(). */
 void upload_probe(struct mk_inst *i, struct mk_arena *a, const char *domain, const char *user);
 void upload_check_folder(struct mk_inst *i);
+
+/* ---- files.c, deleted.c, menu.c: users delete their own files ---------------------------------- */
+
+extern const struct mk_command upload_files_command, upload_delete_command;
+/* As mk_region_answers.answer. */
+int upload_files_answer(struct mk_inst *i, struct mk_store *st, struct mk_str domain, struct mk_str request,
+	struct mk_str *answer_out);
+extern const struct mk_table upload_deleted_table;
+int upload_note_deleted(struct mk_store *st, const struct mk_jid *user, int64_t id, int64_t size);
+/* -MK_EEXIST: the slot was used, and its file deleted. */
+int upload_check_deleted(struct mk_store *st, const struct upload_slot *s);
+/* Adds the deleted files of the last 24 hours. owner: the domain and the user. */
+int upload_add_deleted(struct mk_store *st, const struct mk_value *owner, struct upload_use *use);
+int upload_menu_start(struct mk_inst *i);
 
 /* ---- owner.c: whose bucket it is; all in jobs -------------------------------------------------- */
 

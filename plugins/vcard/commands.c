@@ -4,6 +4,9 @@
 #include "vcard.h"
 
 #include <meerkat/send.h>
+#include <meerkat/svc/pubsub.h>
+
+#define NS_NICK "http://jabber.org/protocol/nick"
 
 static int away(struct mk_cmd *c)
 {
@@ -38,6 +41,24 @@ static int run_get(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	return 0;
 }
 
+/* Most apps show this name (XEP-0172). It is read back, because a directory may have overruled it. */
+static int publish_nickname(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)
+{
+	struct mk_inst *giver;
+	const struct mk_pubsub_svc *svc = mk_service_get(i, "pubsub", 1, &giver);
+	struct mk_elem *vcard, *nick = mk_elem_new(mk_store_arena(st), "nick", NS_NICK);
+	const struct mk_pubsub_item item = { .size = sizeof item, .id = "current", .payload = nick };
+	int r = store_get(i, st, user, &vcard);
+
+	if (r < 0 || svc == NULL)
+		return r;
+	const struct mk_elem *name = mk_elem_child(vcard, "FN", NS_VCARD);
+	if (name != NULL)
+		mk_elem_text_add(nick, mk_elem_text(name));
+	return svc->publish(giver, st, user, NS_NICK, &item, &(struct mk_pubsub_option){ "max_items", "1" }, 1,
+		NULL);
+}
+
 static int run_set(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 {
 	const struct mk_jid *user = whose(c, st);
@@ -52,7 +73,12 @@ static int run_set(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	excess = mk_exceeded_limit(vcard);
 	if (excess != NULL)
 		return mk_cmd_fail(c, -MK_ELIMIT, "the vCard is refused: %s", excess);
-	return store_set(i, st, user, vcard, false) < 0 ? away(c) : 0;
+	if (mk_cmd_flag(c, "publish-name") && mk_jid_local(user).n == 0)
+		return mk_cmd_fail(c, -MK_EINVAL, "only an account has a nickname");
+	if (store_set(i, st, user, vcard, false) < 0)
+		return away(c);
+	int r = mk_cmd_flag(c, "publish-name") ? publish_nickname(i, st, user) : 0;
+	return r < 0 ? mk_cmd_fail(c, r, "the vCard is stored, but the name could not be published") : 0;
 }
 
 static int run_remove(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
@@ -67,7 +93,8 @@ static int run_remove(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 #define USER_ARG { "user", MK_ARG_JID, false, "the bare JID of the account, or a domain" }
 static const struct mk_arg user[] = { USER_ARG, { 0 } };
 static const struct mk_arg user_vcard[] = { USER_ARG,
-	{ "vcard", MK_ARG_TEXT, false, "the element <vCard xmlns='vcard-temp'>" }, { 0 } };
+	{ "vcard", MK_ARG_TEXT, false, "the element <vCard xmlns='vcard-temp'>" },
+	{ "publish-name", MK_ARG_FLAG, true, "also send its full name to contacts, as the nickname" }, { 0 } };
 static const struct mk_command get = { .size = sizeof get, .name = "vcard get",
 	.rest = "GET /accounts/{user}/vcard",
 	.who = MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT | MK_CMD_FOR_LIMITED,

@@ -4,6 +4,8 @@
  * Requests run at the home of the account they are about. An account without a vCard and a
  * nonexistent one give the same error.
  */
+#include <meerkat/svc/self-service.h>
+
 #include "vcard.h"
 
 #include <meerkat/move.h>
@@ -179,7 +181,7 @@ static int start(struct mk_inst *i)
 }
 
 static const char *const needs[] = { "?svc:presence/1", NULL };
-static const char *const gives[] = { "svc:vcard/1", NULL };
+static const char *const gives[] = { "svc:vcard/1", MK_GIVES_ACCOUNT_FEATURE("profile"), NULL };
 
 MK_PLUGIN(vcard, "vcard", .flags = MK_PLUGIN_PER_TYPE, .version = "1.0", .license = "BSD-2-Clause",
 	.summary = "Keeps people's vCards, and tells contacts of new pictures (XEP-0054, XEP-0153).",

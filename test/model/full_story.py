@@ -5,10 +5,11 @@ from support.bucket import Bucket
 
 from . import tight as tight_limits
 from .aging import RETENTION_DAYS
-from .backup import BackupModel, BackupSteps
+from .backup import BackupSteps
 from .deployment import OneServer
 from .erasure import ErasureModel, ErasureSteps
 from .federation import TwoServers
+from .history import HistoryModel, HistorySteps
 from .invitations import InvitationModel, InvitationSteps
 from .machine import MachineModel, MachineSteps
 from .plugins import PluginModel, PluginSteps
@@ -20,20 +21,20 @@ from .tight import TightSteps
 PLUGINS = {
     "http-api": {"accounts": True},
     "invite": {"page": "https://@HOST@/invite/"},
-    "mam": {"search": True, "retention": "%dd" % RETENTION_DAYS},
+    "mam": {"search": True, "retention": "%dd" % RETENTION_DAYS, "user_deletion": True},
     "register": {"without_tls": True},
 }
 
 
-class FullModel(BackupModel, MachineModel, InvitationModel, ProfileModel, ErasureModel, PluginModel,
+class FullModel(HistoryModel, MachineModel, InvitationModel, ProfileModel, ErasureModel, PluginModel,
                 SecondSiteModel):
     def __init__(self, *args, tight=False):
         super().__init__(*args)
         self.tight = tight
 
 
-class Story(BackupSteps, MachineSteps, InvitationSteps, ProfileSteps, SecondSiteSteps, ErasureSteps,
-            PluginSteps, TightSteps):
+class Story(BackupSteps, MachineSteps, InvitationSteps, ProfileSteps, SecondSiteSteps, HistorySteps,
+            ErasureSteps, PluginSteps, TightSteps):
     """database: sqlite or pgsql. plugins: see OneServer. patience: the deadline of checks, in seconds.
     federated: each domain has a server of its own. regions: three regions; "home", clients connect to
     their own, or "carried", laptops connect to another one. mongooseim: `compatibility: mongooseim`.

@@ -119,7 +119,9 @@ def test_each_kind_of_credential_fails_if_it_outlives_its_end():
      [("set_profile", "ann/phone"), ("logout", "ann/phone"), ("erase", "ann")]),
     ("members: family", "group remove",
      [("add_to_group", "cat", "family"), ("remove_from_group", "cat", "family")]),
-], ids=["archive", "room", "offline", "export", "group"])
+    ("msg-1 is in the .* after purge", "mam delete",
+     [("join", "ann/phone", "club"), ("say", "ann/phone", "club"), ("delete_room_history", "club")]),
+], ids=["archive", "room", "offline", "export", "group", "deletion"])
 def test_a_command_without_effect_fails(failure, command, story):
     with pytest.raises(Failure, match=failure), Story(patience=0) as s:
         ignore(s, command)

@@ -268,9 +268,11 @@ COMMAND_FOR(MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT | MK_CMD_FOR_LIMITED, MK_CMD_
 	account_features, "account features",
 	"GET /accounts/{jid}/features", "Shows what a user can manage over HTTP, as on the account page.",
 	args_usage, NULL, .result = "jid, password_change:bool, removal:bool, fast:bool, push:bool, "
-		"api_tokens:bool, auth_tokens:bool, device_passwords:bool")
+		"api_tokens:bool, auth_tokens:bool, device_passwords:bool, deletion:bool, invitations:bool, "
+		"files:bool, profile:bool")
 {
-	static const char *const fields[] = { "fast", "push", "api_tokens", "auth_tokens", "device_passwords" };
+	static const char *const fields[] = { "fast", "push", "api_tokens", "auth_tokens", "device_passwords",
+		"files", "profile" };
 	const struct mk_jid *j = mk_cmd_arg_account(c, "jid", st);
 
 	UNUSED;
@@ -279,6 +281,8 @@ COMMAND_FOR(MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT | MK_CMD_FOR_LIMITED, MK_CMD_
 	mk_cmd_str(c, "jid", mk_jid_full(j));
 	mk_cmd_bool(c, "password_change", is_self_service(j, MK_SELF_PASSWORD_CHANGE));
 	mk_cmd_bool(c, "removal", is_self_service(j, MK_SELF_REMOVAL));
+	mk_cmd_bool(c, "deletion", mk_self_service_allows(j, MK_SELF_DELETION));
+	mk_cmd_bool(c, "invitations", mk_self_service_allows(j, MK_SELF_INVITATION));
 	for (size_t k = 0; k < sizeof fields / sizeof fields[0]; k++)
 		mk_cmd_bool(c, fields[k], has_feature(j, fields[k], mk_store_arena(st)));
 	return 0;

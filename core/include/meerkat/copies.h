@@ -47,6 +47,9 @@ struct mk_deleted { uint64_t archived, others; };
  */
 MK_API int mk_copies_delete(struct mk_store *st, const struct mk_deletion *d, struct mk_deleted *out);
 
+/* The `until` for "up to now" of a purge that is carried out later. All nodes go on with higher ids. */
+MK_API int64_t mk_deletion_now(void);
+
 struct mk_copy_holder {
 	uint32_t size, reasons;        /* those for which it is called          */
 	/* In a job: adds the number of copies to *n, and returns 0 or an error. */

@@ -90,7 +90,21 @@ struct mk_adhoc {
 	int (*ask)(struct mk_adhoc_call *c, const struct mk_jid *domain, const char *command,
 		struct mk_json *args);
 	const struct mk_json *(*told)(const struct mk_adhoc_call *c, uint32_t n);
+	/* Since 1.70: see mk_adhoc_ask_as_user. */
+	int (*ask_as_user)(struct mk_adhoc_call *c, const char *command, struct mk_json *args);
 };
+
+/* Since 1.70: ask() with only the rights of the client's own account. If the command fails, the client gets
+ * its error, and run() is not called again. The web chat's login is refused, because scripts can read it. Not
+ * for MK_ADHOC_SERVICE. */
+static inline int mk_adhoc_ask_as_user(const struct mk_adhoc *h, struct mk_adhoc_call *c, const char *command,
+	struct mk_json *args)
+{
+	if (h->size > offsetof(struct mk_adhoc, ask_as_user))
+		return h->ask_as_user(c, command, args);
+	mk_json_free(&args);
+	return h->fail(c, MK_ERR_FEATURE_NOT_IMPLEMENTED, "This needs a newer plugin adhoc.");
+}
 
 struct mk_adhoc_command {
 	uint32_t where;                /* enum mk_adhoc_where                   */

@@ -27,6 +27,9 @@ enum mk_self_service_action {
 	/* Since 1.68, asked of MK_SELF_SERVICE_IN_BAND by the core: a change that is allowed is about to be
 	 * made. The plugin counts it, and refuses it if there were too many. */
 	MK_SELF_PASSWORD_COUNT,
+	/* Since 1.70, only for MK_SELF_SERVICE_PERMIT. */
+	MK_SELF_DELETION,              /* of history and files; also a shorter retention */
+	MK_SELF_INVITATION,            /* to a new account                      */
 };
 
 struct mk_self_service_request {
@@ -61,6 +64,31 @@ static inline const char *mk_self_service_refusal(struct mk_inst *i, const char 
 
 	mk_service_each(i, mk_jid_domain(r->account), name, 1, mk_self_service_ask_, &w);
 	return w.refusal;
+}
+
+/* Since 1.70, version 1: for actions that are forbidden unless a plugin of the domain allows them. */
+#define MK_SELF_SERVICE_PERMIT "self-service-permit"
+struct mk_self_service_permit_svc {
+	uint32_t size;
+	bool (*allows)(struct mk_inst *i, uint32_t action);
+};
+
+struct mk_self_service_permit_ { uint32_t action; bool is_allowed; };
+static inline bool mk_self_service_permit_ask_(struct mk_inst *giver, const void *fns, void *arg)
+{
+	struct mk_self_service_permit_ *p = (struct mk_self_service_permit_ *)arg;
+
+	p->is_allowed = ((const struct mk_self_service_permit_svc *)fns)->allows(giver, p->action);
+	return !p->is_allowed;
+}
+/* Workers and jobs. */
+static inline bool mk_self_service_allows(const struct mk_jid *account, enum mk_self_service_action action)
+{
+	struct mk_self_service_permit_ p = { (uint32_t)action, false };
+
+	mk_service_each(NULL, mk_jid_domain(account), MK_SELF_SERVICE_PERMIT, 1, mk_self_service_permit_ask_,
+		&p);
+	return p.is_allowed;
 }
 
 MK_END_DECLS

@@ -66,6 +66,7 @@ FIRST = f"""
     register welcome-set
     admin code
     admin code-remove
+    mam retention-set {ANN} 0
     login-bans add 192.0.2.9
     login-bans lift 192.0.2.9
     last count {DOMAIN} --days 30
@@ -91,6 +92,7 @@ LAST = f"""
     domain confirm {DOMAIN} --leavers
     offline expire {DOMAIN} --days 0
     mam purge
+    mam delete {BOB}
     pubsub delete {NEWS.at} news
     group delete
     storage erase u100003@{DOMAIN}
@@ -113,7 +115,7 @@ ALONE = """
 COPY = "storage copy main spare"
 # The site lacks what these work on, so they may refuse.
 MAY_REFUSE = ("cluster *", "quarantine drop", "quarantine retry", "push remove", "push test",
-              "upload claim", "upload remove")
+              "upload claim", "upload remove", "upload delete-file", "invite own-create", "invite own-revoke")
 
 
 class Commands:
