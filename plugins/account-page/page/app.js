@@ -5,6 +5,10 @@ import { get, part } from "./lib/server.js";
 import { sharedLogin } from "./lib/shared-login.js";
 import { account } from "./account.js";
 import { devices } from "./devices.js";
+import { files } from "./files.js";
+import { history } from "./history.js";
+import { invitations } from "./invitations.js";
+import { profile } from "./profile.js";
 import { usage } from "./usage.js";
 
 start({
@@ -14,5 +18,13 @@ start({
 		const { jid, ...features } = await get(`/accounts/${part(name)}/features`);
 		return { name: jid, path: "/accounts/" + part(jid), features };
 	},
-	views: () => ({ devices, usage, account }),
+	views: ({ features }) => ({
+		devices,
+		...features.profile && { profile },
+		...features.deletion && { history },
+		...features.files && { files },
+		...features.invitations && { invitations },
+		usage,
+		account,
+	}),
 });

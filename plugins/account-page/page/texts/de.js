@@ -7,6 +7,11 @@ export default {
 	change_password: "Passwort ändern",
 	change_password_help:
 		"Gespeicherte Anmeldungen und Token enden mit dem alten Passwort. Geben Sie das neue in jeder App ein.",
+	conversation_question:
+		"Ihre Kopie der Unterhaltung mit {name} wird endgültig gelöscht. Der Server behält nur " +
+		"die Adresse und die Zeiten der Nachrichten.",
+	conversation_with: "Mit",
+	conversations: "Unterhaltungen",
 	count: "Anzahl",
 	current_password: "Aktuelles Passwort",
 	device: "Gerät",
@@ -23,13 +28,43 @@ export default {
 		"Geben Sie Adresse und Passwort in der App ein. Sie sehen das Passwort nur jetzt.",
 	device_push_off: "Aus",
 	device_push_on: "An",
+	delete: "Löschen",
 	download: "Meine Daten herunterladen",
 	ended_here: "Auf der Kontoseite beendet",
 	expires: "Läuft ab",
 	export: "Export",
 	export_help:
 		"Eine JSON-Datei mit Ihren Kontakten, Nachrichten und Einstellungen. Hochgeladene Dateien sind nur aufgelistet.",
+	file: "Datei",
+	file_question:
+		"Der Link zu {name} funktioniert dann für niemanden mehr. Heruntergeladene Kopien und " +
+		"Sicherungen des Servers bleiben.",
+	files_help:
+		"Dateien werden nicht mit ihren Nachrichten gelöscht. Verschlüsselte Dateien öffnet nur " +
+		"Ihre App.",
+	files_kept: "Auf diesem Server können nur Administratoren Dateien löschen.",
+	for_ever: "unbegrenzt",
+	history_all: "Alle Nachrichten",
+	history_back: "Zurück zu Ihrem Verlauf",
+	history_delete: "Gesamten Verlauf löschen",
+	history_deleted: "Die Nachrichten wurden gelöscht.",
+	history_deleting: "Nachrichten werden gelöscht. Das geht weiter, wenn Sie diese Seite schließen.",
+	history_question:
+		"Alle Nachrichten von {name} auf diesem Server werden endgültig gelöscht, auch " +
+		"ungelesene.",
+	history_stays:
+		"Nicht gelöscht werden die Archive anderer Personen und von Räumen, die Kopien in Ihren " +
+		"und deren Apps, hochgeladene Dateien und die Sicherungen des Servers.",
+	invitation_copied: "Der Link wurde kopiert.",
+	invitation_copy: "Kopieren",
+	invitation_link: "Link",
+	invitation_make: "Jemanden einladen",
+	invitation_revoke: "Widerrufen",
+	invitations_help:
+		"Senden Sie den Link an eine Person. Sie kann damit ein Konto anlegen und wird Ihr " +
+		"Kontakt.",
 	kind: "Art",
+	last_message: "Letzte Nachricht",
 	last_used: "Zuletzt benutzt",
 	log_out_devices: "Alle Geräte trennen und nicht mehr benachrichtigen",
 	login_help: "Melden Sie sich mit Ihrem Benutzernamen oder Ihrer ganzen Chat-Adresse an.",
@@ -46,6 +81,10 @@ export default {
 	of: "{used} von {limit}",
 	page_account: "Konto",
 	page_devices: "Geräte",
+	page_files: "Dateien",
+	page_history: "Verlauf",
+	page_invitations: "Einladungen",
+	page_profile: "Profil",
 	page_usage: "Ihre Daten",
 	password_changed: "Ihr Passwort wurde geändert. Melden Sie sich mit dem neuen an.",
 	passwords_differ: "Die beiden neuen Passwörter stimmen nicht überein.",
@@ -53,6 +92,13 @@ export default {
 	passwords_question:
 		"{name} wird getrennt. Passwort, gespeicherte Anmeldungen und Benachrichtigungen enden.",
 	passwords_verb: "Entfernen",
+	picture: "Ihr Bild",
+	picture_choose: "Neues Bild wählen",
+	picture_invalid: "Dieser Browser kann die Datei nicht als Bild lesen.",
+	picture_remove: "Bild entfernen",
+	profile_help: "Wer Ihre Adresse kennt, kann Ihren Namen und Ihr Bild sehen.",
+	profile_managed: "Das legt Ihre Organisation fest. Wenden Sie sich an Ihren Administrator.",
+	profile_name: "Ihr Name",
 	purpose: "Zweck",
 	push: "Push-Benachrichtigungen",
 	push_question: "{name} erhält keine Benachrichtigungen, bis die App sie wieder einschaltet.",
@@ -64,6 +110,18 @@ export default {
 	remove_account_help:
 		"Das löscht Ihre Kontakte, Ihr Archiv und Ihre Dateien. Was Sie anderen geschickt haben, bleibt bei ihnen.",
 	remove_question: "{name} wird mit allen Daten gelöscht. Das lässt sich nicht rückgängig machen.",
+	retention: "Aufbewahrung",
+	retention_change: "Aufbewahrung ändern",
+	retention_now: "So lange bewahrt der Server Nachrichten auf: {period}.",
+	retention_question:
+		"{name}: Ältere Nachrichten werden jetzt und künftig aus diesem Archiv gelöscht, auch " +
+		"ungelesene. Andere Archive und Apps behalten ihre Kopien.",
+	retention_usual: "Standard ({period})",
+	room: "Raum",
+	room_stays:
+		"Gelöscht wird für alle Mitglieder. Die Kopien in ihren Apps und ihren eigenen Archiven, " +
+		"hochgeladene Dateien und die Sicherungen des Servers bleiben.",
+	save: "Speichern",
 	sessions: "Sitzungen",
 	sessions_question:
 		"{name} wird getrennt. Mit gespeicherter Anmeldung oder dem Passwort kann sich die App neu anmelden.",
@@ -74,6 +132,7 @@ export default {
 	tokens: "API-Token",
 	tokens_question: "Das Token {name} wird sofort ungültig.",
 	tokens_verb: "Widerrufen",
+	uploaded: "Hochgeladen",
 	waiting: "Gerade nicht verbunden",
 	wrong_current: "Das aktuelle Passwort ist falsch.",
 };

@@ -7,6 +7,11 @@ export default {
 	change_password: "Change password",
 	change_password_help:
 		"Saved logins and tokens end with the old password. Enter the new one in each of your apps.",
+	conversation_question:
+		"Your copy of the conversation with {name} will be deleted for good. The server keeps " +
+		"only the address and the times of its messages.",
+	conversation_with: "With",
+	conversations: "Conversations",
 	count: "Number",
 	current_password: "Current password",
 	device: "Device",
@@ -21,13 +26,39 @@ export default {
 	device_password_once: "Enter this address and password in the app. The password is shown only now.",
 	device_push_off: "Off",
 	device_push_on: "On",
+	delete: "Delete",
 	download: "Download my data",
 	ended_here: "Ended on the account page",
 	expires: "Expires",
 	export: "Export",
 	export_help:
 		"A JSON file with your contacts, messages and settings. Uploaded files are listed, but not included.",
+	file: "File",
+	file_question:
+		"The link to {name} stops working for everybody. Downloaded copies and the server's " +
+		"backups stay.",
+	files_help: "Deleting messages does not delete their files. Encrypted files open only in your app.",
+	files_kept: "On this server, only administrators can delete files.",
+	for_ever: "no limit",
+	history_all: "All messages",
+	history_back: "Back to your history",
+	history_delete: "Delete the whole history",
+	history_deleted: "The messages have been deleted.",
+	history_deleting: "Messages are being deleted. That goes on if you close this page.",
+	history_question:
+		"All messages of {name} on this server will be deleted for good, even unread ones.",
+	history_stays:
+		"A deletion does not reach the archives of other people and of rooms, the copies in your " +
+		"apps and theirs, uploaded files, or the server's backups.",
+	invitation_copied: "The link has been copied.",
+	invitation_copy: "Copy",
+	invitation_link: "Link",
+	invitation_make: "Invite somebody",
+	invitation_revoke: "Revoke",
+	invitations_help:
+		"Send the link to one person, who can then create an account and becomes your contact.",
 	kind: "Kind",
+	last_message: "Last message",
 	last_used: "Last used",
 	log_out_devices: "Disconnect all devices, and stop their notifications",
 	login_help: "Log in with your user name, or your whole chat address.",
@@ -44,6 +75,10 @@ export default {
 	of: "{used} of {limit}",
 	page_account: "Account",
 	page_devices: "Devices",
+	page_files: "Files",
+	page_history: "History",
+	page_invitations: "Invitations",
+	page_profile: "Profile",
 	page_usage: "Your data",
 	password_changed: "Your password has been changed. Log in with the new one.",
 	passwords_differ: "The two new passwords differ.",
@@ -51,6 +86,13 @@ export default {
 	passwords_question:
 		"{name} will be disconnected, and its password, saved logins and notifications end.",
 	passwords_verb: "Remove",
+	picture: "Your picture",
+	picture_choose: "Choose a new picture",
+	picture_invalid: "This browser can't read that file as a picture.",
+	picture_remove: "Remove picture",
+	profile_help: "Everybody who knows your address can see your name and picture.",
+	profile_managed: "Your organization sets this. Ask your administrator to change it.",
+	profile_name: "Your name",
 	purpose: "Purpose",
 	push: "Push notifications",
 	push_question: "{name} gets no notifications until the app enables them again.",
@@ -62,6 +104,18 @@ export default {
 	remove_account_help:
 		"This erases your contacts, your archive and your files. Others keep the messages that you sent them.",
 	remove_question: "{name} and its data will be erased. This can't be undone.",
+	retention: "Retention",
+	retention_change: "Change retention",
+	retention_now: "How long the server keeps messages: {period}.",
+	retention_question:
+		"{name}: older messages are deleted from this archive now and in future, even unread " +
+		"ones. Other archives and apps keep their copies.",
+	retention_usual: "Default ({period})",
+	room: "Room",
+	room_stays:
+		"A deletion holds for all members. It does not reach the copies in their apps and their " +
+		"own archives, uploaded files, or the server's backups.",
+	save: "Save",
 	sessions: "Sessions",
 	sessions_question: "{name} will be disconnected. It can log in again with a saved login or password.",
 	sessions_verb: "Disconnect",
@@ -71,6 +125,7 @@ export default {
 	tokens: "API tokens",
 	tokens_question: "The token {name} stops working at once.",
 	tokens_verb: "Revoke",
+	uploaded: "Uploaded",
 	waiting: "Not connected now",
 	wrong_current: "The current password is wrong.",
 };
