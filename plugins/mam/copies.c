@@ -23,15 +23,25 @@ static enum mk_store_status blank(struct mk_store *st, struct owner o, const str
 	struct mk_arena *a = mk_store_arena(st);
 	struct mk_value (*key)[3] = mk_arena_alloc(a, n * sizeof *key);
 	struct mk_write *w = mk_arena_alloc(a, n * sizeof *w);
-	enum mk_store_status s;
+	const struct mk_value **keys = mk_arena_alloc(a, n * sizeof *keys);
+	struct mk_row *found = mk_arena_alloc(a, n * sizeof *found);
+	uint32_t waiting = 0;
 
 	for (uint32_t k = 0; k < n; k++) {
 		key[k][0] = mk_text(o.domain);
 		key[k][1] = mk_text(o.user);
 		key[k][2] = mk_int(e[k].id);
-		w[k] = (struct mk_write){ MK_WRITE_DELETE, &archive_waiting, key[k], MK_ANY };
+		keys[k] = key[k];
 	}
-	s = mk_batch(st, w, n, NULL);
+	/* Cassandra would keep a mark for each missing row, in a partition that every login reads. */
+	enum mk_store_status s = see_appended_to(st, o, &archive_waiting);
+	if (s == MK_STORE_OK)
+		s = mk_get_many(st, &archive_waiting, keys, n, found);
+	for (uint32_t k = 0; s == MK_STORE_OK && k < n; k++)
+		if (found[k].v != NULL)
+			w[waiting++] = (struct mk_write){ MK_WRITE_DELETE, &archive_waiting, key[k], MK_ANY };
+	if (waiting != 0)
+		s = mk_batch(st, w, waiting, NULL);
 	return s == MK_STORE_OK ? box_blank(st, o, e, n) : s;
 }
 

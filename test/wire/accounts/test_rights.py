@@ -55,6 +55,9 @@ da presence-set extdisco-list
 d offline-expire
 da offline-count offline-purge mam-info mam-preferences mam-messages
 d mam-purge
+da mam-conversations mam-owned-rooms mam-delete mam-deletions mam-retention mam-retention-set
+da upload-files upload-delete-file invite-own-list invite-own-revoke
+do invite-own-create
 da last-get last-login last-set
 d last-count last-old last-remove-old
 da vcard-get vcard-set vcard-remove private-get private-set push-list upload-usage upload-slot inbox-empty-bin

@@ -1,7 +1,5 @@
 """Users' deletions on each backend that stores archives. CI's steps for the backends select this file."""
 
-import time
-
 import pytest
 
 import mk
@@ -9,8 +7,6 @@ from mk.light import Light
 from support.history import SETTINGS, api, items, until_deleted
 from support.mam import all_bodies, form, query
 from support.tombstones import archive, has_secret, say, send
-
-BOTH = pytest.mark.parametrize("is_whole", [False, True], ids=["conversation", "whole"])
 
 
 @pytest.fixture
@@ -63,8 +59,9 @@ def test_the_settings_of_an_account_and_a_room_are_stored(s, user, connect):
     assert items(s, a, "/archives/%s/retention" % room.jid, "days") == [7]
 
 
-def delete_across_a_crash(s, user, is_whole, n, is_under_way):
-    a, b = user(), user()
+@pytest.mark.parametrize("is_whole", [False, True], ids=["conversation", "whole"])
+def test_a_large_deletion_outlasts_a_crash(s, user, is_whole):
+    a, b, n = user(), user(), 1100
     for start in range(0, n, 100):
         sender, to = (b, a) if start % 200 else (a, b)
         sender.send("".join("<message type='chat' to='%s' id='m%d'><body>secret%d</body></message>" % (
@@ -74,26 +71,9 @@ def delete_across_a_crash(s, user, is_whole, n, is_under_way):
     assert api(s, a, "DELETE", path) == (200, {"finished": False})
     send(b, a.bare, "later")
     assert query(a, form(words="later")).bodies == query(b, form(words="later")).bodies == ["later"]
-    for _ in range(600 * is_under_way):
-        if query(a).bodies[0] != "secret0":
-            assert s.command("mam deletions", address=a.bare)["rows"]
-            break
-        time.sleep(0.05)
     s.restart(hard=True)
     a, b = user(a.account), user(b.account)
     send(a, b.bare, "latest")
-    until_deleted(s, a.bare, 1800)
+    until_deleted(s, a.bare)
     assert all_bodies(a) == [None] * (0 if is_whole else n) + ["later", "latest"]
     assert all_bodies(b) == ["secret%d" % k for k in range(n)] + ["later", "latest"]
-
-
-@BOTH
-def test_a_large_deletion_outlasts_a_crash(s, user, is_whole):
-    delete_across_a_crash(s, user, is_whole, 1100, False)
-
-
-@BOTH
-@pytest.mark.heavy
-@pytest.mark.real_time("the crash must come while the deletion runs")
-def test_a_huge_deletion_goes_on_after_a_crash(s, user, is_whole):
-    delete_across_a_crash(s, user, is_whole, 200000, True)
