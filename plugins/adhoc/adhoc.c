@@ -157,16 +157,8 @@ static int call_ask(struct mk_adhoc_call *c, const struct mk_jid *domain, const 
 
 static int call_ask_as_user(struct mk_adhoc_call *c, const char *command, struct mk_json *args)
 {
-	/* A request to a service does not tell its session's credential. */
-	int r = c->where == MK_ADHOC_SERVICE ? 0
-		: mk_credential_is_of_app(c->store, mk_iq_from(c->r), mk_iq_credential(c->r));
+	int r = call_ask(c, NULL, command, args);
 
-	if (r != 1) {
-		mk_json_free(&args);
-		return r < 0 ? r : call_fail(c, MK_ERR_FORBIDDEN,
-			"This login may not do that. Use the account page, or an app.");
-	}
-	r = call_ask(c, NULL, command, args);
 	c->asks_as_user = true;
 	return r;
 }

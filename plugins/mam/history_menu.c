@@ -151,10 +151,10 @@ static int run_retention(struct mk_inst *i, const struct mk_adhoc *h, struct mk_
 
 int history_menu_start(struct mk_inst *i)
 {
-	enum { BOTH = MK_ADHOC_HOST | MK_ADHOC_ACCOUNT | MK_ADHOC_ANY_LOGIN };
+	enum { WHERE = MK_ADHOC_HOST | MK_ADHOC_ACCOUNT | MK_ADHOC_DELETES };
 	static const struct mk_adhoc_command v[] = {
-		{ BOTH, "urn:meerkat:history#delete", "Delete history", may, run_delete },
-		{ BOTH, "urn:meerkat:history#retention", "Keep history for a shorter time", may,
+		{ WHERE, "urn:meerkat:history#delete", "Delete history", may, run_delete },
+		{ WHERE, "urn:meerkat:history#retention", "Keep history for a shorter time", may,
 			run_retention },
 	};
 	static const struct mk_adhoc_commands commands = MK_ADHOC_COMMANDS(v);

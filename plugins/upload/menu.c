@@ -81,7 +81,7 @@ static int run(struct mk_inst *i, const struct mk_adhoc *h, struct mk_adhoc_call
 int upload_menu_start(struct mk_inst *i)
 {
 	static const struct mk_adhoc_command v[] = {
-		{ MK_ADHOC_HOST | MK_ADHOC_ACCOUNT | MK_ADHOC_ANY_LOGIN, "urn:meerkat:files#delete",
+		{ MK_ADHOC_HOST | MK_ADHOC_ACCOUNT | MK_ADHOC_DELETES, "urn:meerkat:files#delete",
 			"Delete a file", may, run },
 	};
 	static const struct mk_adhoc_commands commands = MK_ADHOC_COMMANDS(v);

@@ -55,8 +55,8 @@ static int publish_nickname(struct mk_inst *i, struct mk_store *st, const struct
 	const struct mk_elem *name = mk_elem_child(vcard, "FN", NS_VCARD);
 	if (name != NULL)
 		mk_elem_text_add(nick, mk_elem_text(name));
-	return svc->publish(giver, st, user, NS_NICK, &item, &(struct mk_pubsub_option){ "max_items", "1" }, 1,
-		NULL);
+	return svc->publish(giver, st, user, NS_NICK, &item, &(struct mk_pubsub_option){ "max_items", "1" },
+		1, NULL);
 }
 
 static int run_set(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
@@ -94,7 +94,8 @@ static int run_remove(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 static const struct mk_arg user[] = { USER_ARG, { 0 } };
 static const struct mk_arg user_vcard[] = { USER_ARG,
 	{ "vcard", MK_ARG_TEXT, false, "the element <vCard xmlns='vcard-temp'>" },
-	{ "publish-name", MK_ARG_FLAG, true, "also send its full name to contacts, as the nickname" }, { 0 } };
+	{ "publish-name", MK_ARG_FLAG, true, "also send its full name to contacts, as the nickname" },
+	{ 0 } };
 static const struct mk_command get = { .size = sizeof get, .name = "vcard get",
 	.rest = "GET /accounts/{user}/vcard",
 	.who = MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT | MK_CMD_FOR_LIMITED,

@@ -179,7 +179,7 @@ static int put_kind(FILE *f, const struct setup *s)
 	if (kind & PEOPLE)
 		put_rooms(f, s);
 	if (kind == FAMILY && is_enabled(s, "mam", false) && !outline_has(s, "mam", "user_deletion"))
-		fputs("      mam: { user_deletion: yes }     # users may delete their history and files\n", f);
+		fputs("      mam: { user_deletion: yes }     # users delete their history and files\n", f);
 	if (may_configure(s, "invite", false))
 		fprintf(f, "      invite: { page: \"%s/invite/\" }\n", url);
 	if (!outline_has(s, "off", "upload") &&

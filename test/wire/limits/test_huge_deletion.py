@@ -49,10 +49,8 @@ def test_it_goes_on_after_a_restart(make_server, connect, kind, scope, is_crash)
     until(lambda: (p := query(a, rsm(1))).ids != first.ids or p.bodies != first.bodies)
     s.kill() if is_crash else s.stop()
     assert not is_crash or int(sql("SELECT count(*) FROM history_deletion")) == 1
-    print("LEFT", texts(a), sql("SELECT count(*) FROM history_deletion")); t0 = time.time()  # FIG
     s.start()
     until_deleted(s, a.bare, 900)
-    print("TOOK", kind, scope, time.time() - t0, s.cpu_seconds(), s.rss())  # FIG
     assert (texts(a), texts(b)) == (0, 200002)
     last = query(connect(a.account, server=s), rsm(2, before="")).bodies
     assert last == [None] * (scope != "all") + ["later"]

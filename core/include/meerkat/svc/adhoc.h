@@ -95,8 +95,7 @@ struct mk_adhoc {
 };
 
 /* Since 1.70: ask() with only the rights of the client's own account. If the command fails, the client gets
- * its error, and run() is not called again. The web chat's login is refused, because scripts can read it. Not
- * for MK_ADHOC_SERVICE. */
+ * its error, and run() is not called again. If it deletes, also set MK_ADHOC_DELETES. */
 static inline int mk_adhoc_ask_as_user(const struct mk_adhoc *h, struct mk_adhoc_call *c, const char *command,
 	struct mk_json *args)
 {
