@@ -5,7 +5,6 @@
  * keys that a web server has, logins have threads of the instance's own.
  */
 #include <errno.h>
-#include <pthread.h>
 #include <stdio.h>
 
 #include <meerkat/auth.h>
@@ -16,10 +15,10 @@
 #include <meerkat/workaround.h>
 
 #include "../../plugins/lib/credentials/claims.h"
-#include "token.h"
+#include "../../plugins/lib/jwt/key_cache.h"
+#include "../../plugins/lib/jwt/token.h"
 
 #define FILE_MAX (INT64_C(1) << 20)
-#define RETRY_USEC INT64_C(10000000)   /* between two looks for a new key   */
 #define THREADS 4
 
 enum users { EVERYBODY, EXISTING };
@@ -67,15 +66,7 @@ enum { M_LOGINS, M_REFUSED, M_READS, M_FAILURES };
 
 struct state {
 	struct mk_breaker *log_limit;
-	_Atomic uint32_t reloads;
-	pthread_mutex_t lock;
-	/* under the lock */
-	struct keys *keys;             /* a reference, or NULL                  */
-	const struct conf *of;         /* the settings they are of: never read  */
-	uint32_t of_reload;
-	mk_usec tried;                 /* 0: not with these settings            */
-	bool is_reading;
-	bool has_failed;               /* the last reading                      */
+	struct key_cache *keys;
 };
 
 /* ---- keys ------------------------------------------------------------------------------ */
@@ -137,8 +128,9 @@ static const char *add_web(struct mk_inst *i, struct mk_arena *a, struct keys *k
 }
 
 /* NULL: some can't be read, which is logged. */
-static struct keys *read_keys(struct mk_inst *i, struct mk_arena *a, const struct conf *c)
+static struct keys *read_keys(struct mk_inst *i, struct mk_arena *a, const void *conf)
 {
+	const struct conf *c = conf;
 	struct state *s = mk_inst_data(i);
 	struct keys *k = keys_new();
 	const char *setting, *why = add_own(k, c, &setting);
@@ -155,55 +147,6 @@ static struct keys *read_keys(struct mk_inst *i, struct mk_arena *a, const struc
 		mk_log(i, MK_ERROR, "the keys of tokens can't be read", "setting=%s reason=%s", setting, why);
 	keys_unref(&k);
 	return NULL;
-}
-
-/*
- * A reference; NULL: there are none now. anew: a token has another key. One job reads them, and not too
- * often, since anybody can name a key that does not exist; *is_busy_out: it is at it or has failed, and
- * the answer may be another one soon.
- */
-static struct keys *keys_get(struct mk_inst *i, struct mk_arena *a, bool anew, bool *is_busy_out)
-{
-	const struct conf *c = mk_inst_conf(i);
-	struct state *s = mk_inst_data(i);
-	uint32_t reload = atomic_load(&s->reloads);
-	struct keys *k = NULL, *fresh = NULL, *old = NULL;
-	mk_usec now = mk_now_usec();
-
-	pthread_mutex_lock(&s->lock);
-	if (s->of != c || s->of_reload != reload) {
-		old = s->keys;
-		s->keys = NULL;
-		s->of = c;
-		s->of_reload = reload;
-		s->tried = 0;
-	}
-	bool reads = !s->is_reading && (anew || s->keys == NULL) &&
-		(s->tried == 0 || now - s->tried >= RETRY_USEC);
-	*is_busy_out = s->is_reading || s->has_failed;
-	s->is_reading |= reads;
-	if (!reads && s->keys != NULL)
-		k = keys_ref(s->keys);
-	pthread_mutex_unlock(&s->lock);
-	keys_unref(&old);
-	if (!reads)
-		return k;
-	fresh = read_keys(i, a, c);
-	pthread_mutex_lock(&s->lock);
-	s->is_reading = false;
-	*is_busy_out = s->has_failed = fresh == NULL;
-	s->tried = mk_now_usec();
-	if (fresh != NULL && s->of == c && s->of_reload == reload) {
-		old = s->keys;
-		s->keys = fresh;
-		fresh = NULL;
-	}
-	if (s->keys != NULL)
-		k = keys_ref(s->keys);
-	pthread_mutex_unlock(&s->lock);
-	keys_unref(&old);
-	keys_unref(&fresh);
-	return k;
 }
 
 /* ---- tokens ---------------------------------------------------------------------------- */
@@ -230,7 +173,7 @@ static void judge(struct mk_inst *i, struct mk_arena *a, struct mk_str domain, s
 	v->why = claims_fault(claims, &rules, mk_wall_ms(), &v->left_ms);
 	if (v->why == NULL) {
 		v->user = claims_user(claims, c->username_key, domain);
-		v->why = v->user == NULL ? "it does not name a user of this domain" : NULL;
+		v->why = v->user == NULL ? CLAIMS_NO_USER : NULL;
 		v->a = v->user == NULL ? MK_AUTH_NO : MK_AUTH_YES;
 	}
 	mk_json_free(&claims);
@@ -240,17 +183,18 @@ static struct verdict check_token(struct mk_inst *i, struct mk_store *st, struct
 	struct mk_str token)
 {
 	struct verdict v = { .a = MK_AUTH_LATER, .why = "there are no keys" };
-	bool is_unknown = false, is_busy;
+	const struct state *s = mk_inst_data(i);
+	bool is_unknown = false, is_stale;
 
 	for (int tries = 0; tries < 2; tries++) {
-		struct keys *k = keys_get(i, mk_store_arena(st), is_unknown, &is_busy);
+		struct keys *k = key_cache_get(s->keys, mk_store_arena(st), is_unknown, &is_stale);
 		if (k == NULL)
 			break;
 		judge(i, mk_store_arena(st), domain, token, k, &v, &is_unknown);
 		keys_unref(&k);
 		if (!is_unknown)
 			break;
-		if (is_busy)
+		if (is_stale)
 			v.a = MK_AUTH_LATER;
 	}
 	return v;
@@ -326,8 +270,8 @@ static enum mk_auth_answer token(struct mk_inst *i, struct mk_store *st, struct 
 
 static void refresh(struct mk_inst *i, struct mk_store *st)
 {
-	bool is_busy;
-	struct keys *k = keys_get(i, mk_store_arena(st), true, &is_busy);
+	const struct state *s = mk_inst_data(i);
+	struct keys *k = key_cache_get(s->keys, mk_store_arena(st), true, NULL);
 
 	keys_unref(&k);
 }
@@ -409,8 +353,7 @@ static void stop(struct mk_inst *i)
 	struct state *s = mk_inst_data(i);
 
 	mk_breaker_free(&s->log_limit);
-	keys_unref(&s->keys);
-	pthread_mutex_destroy(&s->lock);
+	key_cache_free(&s->keys);
 	mk_free(s);
 }
 
@@ -421,7 +364,7 @@ static int start(struct mk_inst *i)
 	int r;
 
 	s->log_limit = mk_breaker_new(1000, 10000);
-	pthread_mutex_init(&s->lock, NULL);
+	s->keys = key_cache_new(i, read_keys);
 	mk_inst_set_data(i, s);
 	r = mk_source_add(i, &source);
 	if (r == 0)
@@ -437,7 +380,7 @@ static int reload(struct mk_inst *i, const void *conf, struct mk_diag *d)
 	struct state *s = mk_inst_data(i);
 
 	(void)conf, (void)d;
-	atomic_fetch_add(&s->reloads, 1);
+	key_cache_clear(s->keys);
 	return 0;
 }
 

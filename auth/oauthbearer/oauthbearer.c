@@ -78,7 +78,7 @@ static const char *judge(const struct conf *c, const struct mk_json *j, struct m
 	if (c->scope != NULL && !claims_have_scopes(j, c->scope))
 		return "it lacks the scope";
 	*user_out = claims_user(j, c->username_key, domain);
-	return *user_out != NULL ? NULL : "it does not name a user of this domain";
+	return *user_out != NULL ? NULL : CLAIMS_NO_USER;
 }
 
 /* RFC 6749 2.3.1: the client's name and its secret are form-encoded before they are joined. */
@@ -263,14 +263,15 @@ static enum mk_sasl_result refuse(struct mk_inst *i, struct mk_sasl *x, const ch
 	return mk_sasl_fail(x, condition);
 }
 
-/* The authorization identity, if any, must be the token's user. */
+/* The authorization identity, if any, must be the token's user. Conversations leaves out the domain. */
 static bool is_wanted(struct mk_str authzid, const struct mk_jid *user)
 {
 	struct mk_jid *j = NULL;
 
 	if (authzid.n == 0)
 		return true;
-	if (mk_jid_parse(authzid, &j) < 0)
+	if ((memchr(authzid.p, '@', authzid.n) != NULL ? mk_jid_parse(authzid, &j)
+		: mk_jid_make(authzid, mk_jid_domain(user), MK_STR_NONE, &j)) < 0)
 		return false;
 	bool is = mk_jid_bare_eq(j, user);
 	mk_jid_unref(&j);

@@ -11,6 +11,7 @@ include plugins/lib/es256/Makefile.inc
 include plugins/lib/html-page/Makefile.inc
 include plugins/lib/http-client/Makefile.inc
 include plugins/lib/json-fit/Makefile.inc
+include plugins/lib/jwt/Makefile.inc
 include plugins/lib/ldap-client/Makefile.inc
 include plugins/lib/libcurl/Makefile.inc
 include plugins/lib/qr/Makefile.inc

@@ -16,8 +16,7 @@ static bool time_of(const struct mk_json *j, int64_t *ms_out)
 	return true;
 }
 
-/* Whether j is this string, or an array that contains it. */
-static bool names(const struct mk_json *j, const char *who)
+bool claims_contain(const struct mk_json *j, const char *who)
 {
 	if (mk_streq(mk_json_text(j, NULL), who))
 		return true;
@@ -61,7 +60,7 @@ const char *claims_fault(const struct mk_json *claims, const struct claims_rules
 		return "it was issued in the future";
 	if (r->issuer != NULL && !mk_streq(mk_json_text(mk_json_get(claims, "iss"), NULL), r->issuer))
 		return "it has another issuer";
-	if (r->audience != NULL && !names(mk_json_get(claims, "aud"), r->audience))
+	if (r->audience != NULL && !claims_contain(mk_json_get(claims, "aud"), r->audience))
 		return "it is for another audience";
 	return NULL;
 }
@@ -100,6 +99,15 @@ bool claims_have_scopes(const struct mk_json *claims, const char *wanted)
 	return true;
 }
 
+/* OpenID Connect Core 5.1. Some providers write the flag as a string. */
+static bool is_unverified(const struct mk_json *claims, const char *key)
+{
+	const struct mk_json *flag = mk_streq(key, "email") ? mk_json_get(claims, "email_verified")
+		: mk_streq(key, "phone_number") ? mk_json_get(claims, "phone_number_verified") : NULL;
+
+	return !mk_json_bool(flag, true) || strcasecmp(mk_json_text(flag, ""), "false") == 0;
+}
+
 struct mk_jid *claims_user(const struct mk_json *claims, const char *key, struct mk_str domain)
 {
 	struct mk_str name = mk_strz(mk_json_text(mk_json_get(claims, key), ""));
@@ -107,7 +115,8 @@ struct mk_jid *claims_user(const struct mk_json *claims, const char *key, struct
 	int r = memchr(name.p, '@', name.n) != NULL ? mk_jid_parse(name, &j)
 	                                            : mk_jid_make(name, domain, MK_STR_NONE, &j);
 
-	if (r == 0 && mk_jid_is_bare(j) && mk_jid_local(j).n != 0 && mk_str_eq(mk_jid_domain(j), domain))
+	if (r == 0 && mk_jid_is_bare(j) && mk_jid_local(j).n != 0 && mk_str_eq(mk_jid_domain(j), domain) &&
+	    !is_unverified(claims, key))
 		return j;
 	if (r == 0)
 		mk_jid_unref(&j);

@@ -11,7 +11,7 @@
 #include <gnutls/abstract.h>
 #include <meerkat/json.h>
 
-#include "../../plugins/lib/base64url/base64url.h"
+#include "../base64url/base64url.h"
 
 struct key {
 	const char *id, *algorithm;    /* NULL: any                             */
@@ -25,6 +25,7 @@ struct keys {
 	struct key *key;
 	unsigned n;
 	size_t secret_min;             /* bytes; shorter secrets are refused    */
+	const void *metadata;          /* what was read together with them, in arena; or NULL */
 	_Atomic unsigned refs;
 };
 #define KEYS_MAX 64

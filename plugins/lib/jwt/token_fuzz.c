@@ -4,7 +4,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "../../plugins/lib/credentials/claims.h"
+#include "../credentials/claims.h"
 #include "token.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n);
