@@ -12,6 +12,7 @@ include auth/internal/Makefile.inc
 include auth/jwt/Makefile.inc
 include auth/ldap/Makefile.inc
 include auth/oauthbearer/Makefile.inc
+include auth/oidc/Makefile.inc
 include auth/pam/Makefile.inc
 include auth/plain/Makefile.inc
 include auth/sasl/Makefile.inc

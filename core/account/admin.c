@@ -7,6 +7,7 @@
 
 #include <stdlib.h>
 #include <meerkat/full.h>
+#include <meerkat/import.h>
 #include <meerkat/password.h>
 
 #include "account/activity.h"
@@ -71,6 +72,35 @@ int mk_account_could_create(struct mk_store *st, const struct mk_jid *user, stru
 	return -MK_EPERM;
 }
 
+static int reserve_name(struct mk_store *st, const struct mk_jid *user, bool is_imported)
+{
+	int r = is_imported ? 0 : mk_import_abandon(st, user);
+
+	if (r < 0)
+		return r;
+	if (mk_removal_finish(st, user) < 0)
+		return -MK_EAGAIN;
+	r = mk_region_reserve(st, user);
+	return r < 0 ? r : mk_record_create(st, user) < 0 ? -MK_EAGAIN : 0;
+}
+
+int mk_account_prepare(struct mk_store *st, const struct mk_jid *user)
+{
+	struct mk_claim_at claim;
+
+	return mk_claim_any(user, &claim) ? -MK_EEXIST : reserve_name(st, user, false);
+}
+
+void mk_account_created(struct mk_store *st, const struct mk_jid *user)
+{
+	const struct mk_dispatch *d = mk_dispatch_of_user(user);
+
+	mk_account_changed(user);
+	mk_activity_created(st, &(struct mk_source_account){ .user = user }, 1, false);
+	if (d != NULL)
+		mk_account_notify(d, MK_HOOK_account_created, st, user);
+}
+
 /* The part of it that the credential sources do. */
 static int store_password(struct mk_store *st, const struct mk_jid *user, struct mk_str password,
 	bool create, bool is_imported)
@@ -97,15 +127,9 @@ static int store_password(struct mk_store *st, const struct mk_jid *user, struct
 		case MK_AUTH_LATER: return -MK_EAGAIN;
 		default: return -MK_EEXIST;
 		}
-		if (!is_imported && (reserved = mk_import_abandon(st, user)) < 0)
-			return reserved;
-		if (mk_removal_finish(st, user) < 0)
-			return -MK_EAGAIN;
-		reserved = mk_region_reserve(st, user);
+		reserved = reserve_name(st, user, is_imported);
 		if (reserved < 0)
 			return reserved;
-		if (mk_record_create(st, user) < 0)
-			return -MK_EAGAIN;
 	}
 	for (uint32_t i = 0; i < d->source_count && r == -MK_ENOENT; i++) {
 		if (d->sources[i].s->set_password == NULL)
@@ -118,12 +142,10 @@ static int store_password(struct mk_store *st, const struct mk_jid *user, struct
 		r = d->sources[i].s->set_password(d->sources[i].inst, st, user, prepared, create);
 		mk_source_leave(d->sources[i].inst);
 	}
-	/* Also after a failure: it may have been written. */
-	mk_account_changed(user);
-	if (r >= 0 && create) {
-		mk_activity_created(st, &(struct mk_source_account){ .user = user }, 1, false);
-		mk_account_notify(d, MK_HOOK_account_created, st, user);
-	}
+	if (r >= 0 && create)
+		mk_account_created(st, user);
+	else
+		mk_account_changed(user);      /* also after a failure: it may have been written */
 	if (prepared.p != password.p)
 		explicit_bzero((char *)prepared.p, prepared.n);
 	if (r == -MK_ENOENT && !can)

@@ -36,6 +36,14 @@ MK_API int mk_account_add_many(struct mk_store *st, struct mk_source_account *ac
  * is_reset what mk_account_reset_password does. */
 MK_API int mk_account_keys_changed(struct mk_store *st, const struct mk_jid *user, bool is_reset);
 
+/*
+ * Since 1.70, for a credential source that creates an account by itself: it calls the first before it stores
+ * the new name, and the second afterwards. -MK_EEXIST: a service or another region has the name. -MK_EPERM: a
+ * rule places it in another region.
+ */
+MK_API int mk_account_prepare(struct mk_store *st, const struct mk_jid *user);
+MK_API void mk_account_created(struct mk_store *st, const struct mk_jid *user);
+
 /* mk_account_suspend for an account that need not exist yet. */
 MK_API int mk_suspended_put(struct mk_store *st, const struct mk_jid *user, const char *reason);
 /* The reason of the user's suspension, for mk_free; NULL if there is none. Any thread. */

@@ -14,9 +14,9 @@ struct key_cache {
 	pthread_mutex_t lock;
 	pthread_cond_t was_read;
 	/* under the lock */
-	struct keys *keys;             /* a reference, or NULL */
-	const void *conf;              /* the settings of the keys; only compared */
-	mk_usec tried;                 /* 0: not with these settings */
+	struct keys *keys; /* a reference, or NULL */
+	const void *conf;  /* the settings of the keys; only compared */
+	mk_usec tried;     /* 0: not with these settings */
 	bool is_reading, has_failed;
 };
 
@@ -85,7 +85,7 @@ struct keys *key_cache_get(struct key_cache *cache, struct mk_arena *a, bool ane
 		cache->has_failed = false;
 	}
 	if (!cache->is_reading && (anew || cache->keys == NULL) &&
-	    (cache->tried == 0 || mk_now_usec() - cache->tried >= RETRY_USEC))
+		(cache->tried == 0 || mk_now_usec() - cache->tried >= RETRY_USEC))
 		read_keys(cache, a, conf);
 	struct keys *k = cache->keys != NULL ? keys_ref(cache->keys) : NULL;
 	if (is_stale_out != NULL)

@@ -1,5 +1,6 @@
 # Compiled into the plugins that serve a web page. plugins/console/Makefile.inc shows the use.
 web_page_sources = plugins/lib/web-page/web-page.c plugins/lib/web-page/web-page.h plugins/lib/web-page/branding.c
+web_page_sources += plugins/lib/web-page/login-provider.c plugins/lib/web-page/login-provider.h
 web_page_cppflags = -I$(srcdir)/plugins/lib/web-page
 web_page_names = branding.js frame.js icon.svg menu.js parts.js server.js style.css texts/de.js texts/en.js
 web_page_names += ask-again.js login-form.js providers.js request.js shared-login.js storage.js tab-login.js

@@ -4,6 +4,7 @@
 #include "web-page.h"
 
 #include "../static-file/encoding.h"
+#include "login-provider.h"
 
 /* Nothing from elsewhere, and no text can become a script. */
 #define POLICY "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; " \
@@ -16,6 +17,10 @@ void web_page_send(const struct mk_http *h, struct mk_http_req *r, const char *n
 
 	if (mk_streq(name, "branding.json")) {
 		web_page_send_branding(h, r);
+		return;
+	}
+	if (mk_streq(name, "lib/provider.json")) {
+		login_provider_send(h, r);
 		return;
 	}
 	if (f == NULL) {

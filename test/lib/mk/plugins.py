@@ -41,6 +41,7 @@ NOT_RUN = {
     "webchat": "needs Converse",
     "branding": "does nothing without settings, and the builds of older releases lack it",
     **dict.fromkeys(("filter", "http-users", "jwt", "oauthbearer", "otel", "s3"), "needs a web service"),
+    "oidc": "needs an identity provider",
     "acme": "needs a CA",
     "app-push": "needs a push service",
     **dict.fromkeys(("ldap", "shared-roster"), "needs an LDAP directory"),

@@ -65,12 +65,13 @@ class KeyServer:
     """Gives away the keys of whoever issues tokens."""
 
     def __init__(self):
-        self.keys, self.asked, self.status = [], 0, 200
+        self.keys, self.asked, self.status, self.delay = [], 0, 200, 0
         server = self
 
         class Handler(http.server.BaseHTTPRequestHandler):
             def do_GET(self):
                 server.asked += 1
+                time.sleep(server.delay)
                 body = json.dumps({"keys": server.keys}).encode()
                 self.send_response(server.status)
                 self.send_header("Content-Length", str(len(body)))
@@ -224,6 +225,26 @@ def test_no_audience_is_warned_of(serve, settings):
                              capture_output=True, text=True, check=True)
     for output in server.log(), checked.stderr:
         assert ("'audience' is not set" in output) == (not settings), output
+
+
+def test_logins_wait_for_the_keys(serve, connect, keys, key_server):
+    key_server.delay = 1
+    server = serve(jwks_url=key_server.url, algorithm="ES256")
+    for kid in "first", "new":
+        key_server.add(kid, keys["ES256"])
+        clients = [connect(server=server, domain=DOMAIN).start() for _ in range(3)]
+        for c in clients:
+            c.auth("PLAIN", b"\0alice\0" + token(keys["ES256"], "ES256", headers={"kid": kid}).encode())
+        assert [name(c.recv()) for c in clients] == ["success"] * 3
+        time.sleep(10)
+    assert key_server.asked == 2
+
+
+def test_an_unverified_address_names_nobody(serve, attempt):
+    server = serve(secret=SECRET, algorithm="HS256", username_key="email")
+    for flag, expected in (True, None), (False, "not-authorized"), ("false", "not-authorized"):
+        made = token(SECRET, "HS256", "alice@" + DOMAIN, "email", email_verified=flag)
+        assert attempt(server, "alice", made) == expected
 
 
 def test_no_keys_yet(serve, attempt, keys, key_server):

@@ -103,6 +103,8 @@ def test_introspection(serve, bearer, provider):
     assert bearer(server, "good+/=").bare == "alice@" + DOMAIN
     assert bearer(server, "good+/=", "alice@" + DOMAIN).bare == "alice@" + DOMAIN
     assert refused(bearer, server, "good+/=", "bob@" + DOMAIN) == ("invalid-authzid", None)
+    assert bearer(server, "good+/=", "Alice").bare == "alice@" + DOMAIN        # as Conversations does
+    assert refused(bearer, server, "good+/=", "bob") == ("invalid-authzid", None)
     told = {"status": "invalid_token", "scope": "xmpp:client:normal", "openid-configuration": DISCOVERY}
     for token in "late", "other", "far", "nobody", "unknown":
         assert refused(bearer, server, token) == ("not-authorized", told), token

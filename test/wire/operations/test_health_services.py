@@ -40,7 +40,7 @@ BROKEN = {
     "app-push": {"mongoosepush": {"app": {"url": "https://" + NOBODY}}},
 }
 OTHERWISE = {
-    **dict.fromkeys(("acme", "names", "region", "s2s"), "has health checks with tests of their own"),
+    **dict.fromkeys(("acme", "names", "oidc", "region", "s2s"), "has health checks with tests of their own"),
     **dict.fromkeys(("posh", "webpush"), "users and other domains choose the servers"),
     "http-client": "connects only for other plugins",
     "probe": "connects only for the checks",

@@ -36,7 +36,7 @@ const prompt = ({ text, input, wrong, attempt, more }) => new Promise((resolve, 
 			}
 			close();
 		}
-		return [el("p", {}, text), more?.(settle) ?? null, form({ fields: [input], submit: t("confirm"),
+		return [el("p", {}, text), more ?? null, form({ fields: [input], submit: t("confirm"),
 			action: (values) => settle(attempt(values[input[0]])) }, button(t("cancel"), close))];
 	}).addEventListener("close", () => reject(new Problem(400, "cancelled", t("cancelled")))));
 
@@ -72,8 +72,7 @@ function askForProof(name, send) {
 		input: ["current", t("password"),
 			{ type: "password", autocomplete: "current-password", autofocus: true }],
 		attempt: (password) => attempt(byPassword(name, password)),
-		more: (settle) => providerButtons({ kind: "again", name,
-			done: (login) => settle(attempt(bySession({ name, session: login.session }))) }) });
+		more: providerButtons({ kind: "again" }) });
 }
 
 // Gives the result of send(authorization) with a recent proof of `name`. Parallel requests share one dialog.

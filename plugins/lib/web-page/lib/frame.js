@@ -1,10 +1,11 @@
 // The frame of a page: the login form, the navigation, and the view that the address names ("#/people/alice").
 
-import { forgetProof } from "./ask-again.js";
+import { acceptProof, forgetProof } from "./ask-again.js";
 import { brand, footer, forgotPassword, loadBranding, siteName } from "./branding.js";
 import { loginForm } from "./login-form.js";
 import { menuLinks } from "./menu.js";
-import { button, el, explain, loadTexts, reporting, t } from "./parts.js";
+import { button, el, explain, loadTexts, reporting, t, tell } from "./parts.js";
+import { returnFromProvider } from "./providers.js";
 import { useLogin } from "./server.js";
 import { tabLogin } from "./tab-login.js";
 
@@ -96,6 +97,22 @@ export function showLogin(message, kind = "bad") {
 	main.querySelector("[name=name]").focus();
 }
 
+// Takes the session that a provider has given, if any. Gives a message for the user, or null.
+async function acceptProvider() {
+	const given = await returnFromProvider();
+
+	if (given === null)
+		return null;
+	if (given.full === (login.kind === "full"))
+		await login.accept(given, given.isTemporary);
+	if (!given.full || !given.isAgain)
+		return null;
+	if (given.name !== login.name())
+		return t("provider_other", given);
+	acceptProof(given);
+	return t("provider_confirmed");
+}
+
 // Runs a page. Its texts have "login_title", "login_help", and "page_NAME" for each view.
 //
 // languages        those that have a file in texts/
@@ -119,10 +136,13 @@ export async function start(description) {
 	login = page.login ?? tabLogin;
 	useLogin(login);
 	login.resume(() => location.reload());
+	const message = await acceptProvider().catch(explain);
 	if (login.name() === null) {
-		showLogin(page.message?.());
+		showLogin(message ?? page.message?.());
 		return;
 	}
+	if (message)
+		tell(message);
 	try {
 		await enter(false);
 	} catch (problem) {

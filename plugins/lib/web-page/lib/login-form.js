@@ -46,8 +46,7 @@ export function loginForm(login, enter, message, kind) {
 			required: true }),
 		login.kind === "limited" && field(t("stay"), { name: "stay", type: "checkbox", checked: true }),
 		digits, error, el("button", { class: "main" }, t("login")));
-	const done = (session) => attempt(() => login.accept(session, isTemporary()));
 
 	digits.hidden = true;
-	return [providerButtons({ kind: login.kind, done }), form];
+	return [providerButtons({ kind: login.kind, isTemporary }), form];
 }

@@ -1,23 +1,62 @@
-// Ways to log in without a password, such as a company's identity provider.
-
-import { el, reporting } from "./parts.js";
-
-// Each is an async function of {kind, name, done} that gives a button, or null. It is called whenever a form
-// asks for the password.
+// The login at a company's identity provider: its button, and the return from there (auth/oidc/login.c).
 //
-// kind   the session to open with session_open_for: "limited" for the chat and the account page, "full" for
-//        the console. "again" is a full one for the account `name`, which is logged in already.
-// done   takes {name, session}. A provider that has left the page calls it when the login form is drawn
-//        again; after "again" it calls acceptProof of ask-again.js instead.
-//
-// The chat can read storage, cookies and broadcasts, and can send any request. So a full session needs the
-// user's input at the provider, and must not come back in one of those ways.
-const providers = [];
+// The chat can read and write storage. So a full session never passes through it, and only the server's
+// answer tells which kind of session it is.
 
-export function providerButtons(purpose) {
+import { el, t } from "./parts.js";
+import { Problem, request } from "./request.js";
+import { parse, storage } from "./storage.js";
+
+const KEY = "meerkat provider";
+const REFUSALS = ["denied", "expired", "not-a-member", "suspended", "taken", "unavailable"];
+
+// {label, login, finish}, or null if the domain has no provider.
+const describe = () => request("GET", new URL("provider.json", import.meta.url));
+
+// Gives an element that gets the button, if there is a provider.
+//
+// kind            "limited" or "full" for a login; "again" for a new proof of a user who is logged in
+// isTemporary()   optional: whether the login is to end with the browser
+export function providerButtons({ kind, isTemporary }) {
 	const place = el("div", { class: "providers" });
 
-	for (const provider of providers)
-		reporting(async () => place.append(await provider(purpose) ?? ""));
+	function leave(provider) {
+		storage("sessionStorage")?.setItem(KEY, JSON.stringify(
+			{ view: location.hash, isAgain: kind === "again", isTemporary: isTemporary?.() }));
+		location.assign(provider.login + "?" + new URLSearchParams(
+			{ page: location.pathname, session: kind === "limited" ? "limited" : "full" }));
+	}
+	describe().then((provider) => provider && place.append(
+		el("button", { type: "button", class: "main", click: () => leave(provider) },
+			t("provider_login", provider))), console.warn);
 	return place;
+}
+
+const refusal = ({ code, subject }) => new Problem(403, code,
+	t("provider_" + (REFUSALS.includes(code) ? code.replaceAll("-", "_") : "invalid"), { subject }));
+
+// Not by request(), which sends no cookies.
+async function finish(code) {
+	try {
+		const { pathname } = new URL((await describe()).finish);
+		const answer = await fetch(pathname, { method: "POST", body: new URLSearchParams({ code }) });
+		return await answer.json();
+	} catch {
+		return { code: "unavailable" };
+	}
+}
+
+// Gives {name, session, full, isAgain, isTemporary}, or null if the page was not opened by the provider.
+export async function returnFromProvider() {
+	const [, what, value] = location.hash.match(/^#provider-(code|error)=(.*)/) ?? [];
+	if (!what)
+		return null;
+	const { view = "", isAgain, isTemporary } = parse(storage("sessionStorage")?.getItem(KEY)) ?? {};
+
+	storage("sessionStorage")?.removeItem(KEY);
+	history.replaceState(null, "", Object.assign(new URL(location), { hash: view }));
+	const answer = what === "code" ? await finish(value) : { code: value };
+	if (!answer.session)
+		throw refusal(answer);
+	return { ...answer, isAgain, isTemporary };
 }

@@ -1,0 +1,174 @@
+/*
+ * oidc/provider.c - requests to the provider, and its metadata (OpenID Connect Discovery)
+ */
+#include "oidc.h"
+
+#define TOKENS_MAX 65536 /* bytes of a response; this also limits a stored refresh token */
+
+const char *url_fault(const char *url)
+{
+	const char *why = url != NULL ? mk_url_check(url) : "is missing";
+	struct mk_url parts;
+
+	if (why == NULL && mk_url_parse(url, &parts) == 0 && !parts.is_https && !parts.is_loopback)
+		return "must begin with https://";
+	return why;
+}
+
+/* Without a circuit breaker: a visitor's bad code must not stop the logins of others. */
+static struct mk_http_client_request *request_new(struct mk_arena *a, const struct conf *c, const char *url)
+{
+	struct mk_http_client_request *q = mk_arena_alloc(a, sizeof *q);
+
+	q->size = sizeof *q;
+	q->flags = MK_HTTP_CLIENT_ALLOW_PRIVATE | MK_HTTP_CLIENT_NO_BREAKER;
+	q->url = url;
+	q->timeout_ms = c->timeout;
+	q->ca_file = c->ca_file;
+	return q;
+}
+
+struct mk_http_client_request *provider_token_request(struct mk_arena *a, const struct conf *c,
+	const struct provider *p, const char *form)
+{
+	struct mk_http_client_request *q = request_new(a, c, p->token_url);
+	const char *id = url_encode(a, c->client_id), *secret = url_encode(a, c->client_secret);
+
+	if (p->wants_secret_in_body)
+		form = mk_arena_printf(a, "%s&client_id=%s&client_secret=%s", form, id, secret);
+	else
+		q->credentials = mk_arena_printf(a, "%s:%s", id, secret); /* RFC 6749 2.3.1 */
+	q->content_type = "application/x-www-form-urlencoded";
+	q->body = mk_strz(form);
+	q->max_response_bytes = TOKENS_MAX;
+	return q;
+}
+
+const char *provider_parse(struct mk_arena *a, const struct mk_http_client_response *res,
+	struct mk_json **out)
+{
+	*out = NULL;
+	if (res->error < 0)
+		return mk_arena_printf(a, "the provider does not answer: %s", res->reason);
+	if (mk_json_read(res->body, NULL, out) < 0 || mk_json_type_of(*out) != MK_JSON_OBJECT)
+		return mk_arena_printf(a, "the provider answers with status %d, and without JSON",
+			res->status);
+	if (res->status == 200 && text_at(*out, "error") == NULL)
+		return NULL;
+	return mk_arena_printf(a, "the provider answers with status %d: %.100s (%.300s)", res->status,
+		mk_json_text(mk_json_get(*out, "error"), "an error"),
+		mk_json_text(mk_json_get(*out, "error_description"), "no description"));
+}
+
+const char *provider_fetch(struct mk_inst *i, struct mk_arena *a, const struct conf *c, const char *url,
+	const char *access_token, struct mk_json **out)
+{
+	struct mk_http_client_request q = *request_new(a, c, url);
+	const char *headers[] = { "Accept: application/json", NULL, NULL };
+
+	if (access_token != NULL)
+		headers[1] = mk_arena_printf(a, "Authorization: Bearer %s", access_token);
+	q.headers = headers;
+	return provider_parse(a, mk_http_client_call(i, &q, a), out);
+}
+
+static const struct provider *provider_copy(struct mk_arena *a, const struct provider *p)
+{
+	struct provider *copy = mk_arena_alloc(a, sizeof *copy);
+
+	*copy = *p;
+	copy->authorization_url = mk_arena_strdup(a, p->authorization_url);
+	copy->token_url = mk_arena_strdup(a, p->token_url);
+	if (p->userinfo_url != NULL)
+		copy->userinfo_url = mk_arena_strdup(a, p->userinfo_url);
+	return copy;
+}
+
+static const char *take_metadata(struct mk_arena *a, const struct conf *c, const struct mk_json *j,
+	struct keys *k)
+{
+	const struct mk_json *methods = mk_json_get(j, "token_endpoint_auth_methods_supported");
+	const struct provider p = {
+		.authorization_url = text_at(j, "authorization_endpoint"),
+		.token_url = text_at(j, "token_endpoint"),
+		.userinfo_url = text_at(j, "userinfo_endpoint"),
+		.wants_secret_in_body = methods != NULL && !claims_contain(methods, "client_secret_basic"),
+		.names_issuer = mk_json_bool(mk_json_get(j, "authorization_response_iss_parameter_supported"),
+			false),
+	};
+	const char *const urls[] = { "authorization_endpoint", "token_endpoint", "jwks_uri",
+		p.userinfo_url != NULL ? "userinfo_endpoint" : NULL, NULL };
+
+	if (!mk_streq(text_at(j, "issuer"), c->issuer))
+		return mk_arena_printf(a,
+			"the provider calls itself '%.200s', and issuer must be exactly that",
+			mk_json_text(mk_json_get(j, "issuer"), ""));
+	for (const char *const *key = urls; *key != NULL; key++) {
+		const char *why = url_fault(text_at(j, *key));
+
+		if (why != NULL)
+			return mk_arena_printf(a, "the provider's %s %s", *key, why);
+	}
+	k->metadata = provider_copy(k->arena, &p);
+	return NULL;
+}
+
+static const char *discover(struct mk_inst *i, struct mk_arena *a, const struct conf *c, struct keys *k)
+{
+	const char *slash = c->issuer[strlen(c->issuer) - 1] == '/' ? "" : "/";
+	const char *url = mk_arena_printf(a, "%s%s.well-known/openid-configuration", c->issuer, slash);
+	struct mk_json *metadata = NULL, *keys = NULL;
+	const char *why = provider_fetch(i, a, c, url, NULL, &metadata);
+
+	if (why == NULL)
+		why = take_metadata(a, c, metadata, k);
+	if (why == NULL)
+		why = provider_fetch(i, a, c, text_at(metadata, "jwks_uri"), NULL, &keys);
+	if (why == NULL && keys_add(k, mk_json_write(a, keys)) != NULL)
+		why = "the provider publishes no usable signing key";
+	mk_json_free(&metadata);
+	mk_json_free(&keys);
+	return why;
+}
+
+struct keys *provider_read(struct mk_inst *i, struct mk_arena *a, const void *conf)
+{
+	struct keys *k = keys_new();
+	const char *why = discover(i, a, conf, k);
+
+	if (why != NULL) {
+		mk_metric_add(i, M_FAILURES, 1);
+		mk_log(i, MK_ERROR, "the provider's metadata can't be read", "reason=%s", why);
+		keys_unref(&k);
+	}
+	return k;
+}
+
+const struct provider *provider_get(struct mk_inst *i, struct mk_arena *a)
+{
+	const struct oidc *o = mk_inst_data(i);
+	struct keys *k = key_cache_get(o->keys, a, false, NULL);
+	const struct provider *p = k != NULL ? provider_copy(a, k->metadata) : NULL;
+
+	keys_unref(&k);
+	return p;
+}
+
+/* A provider that accepts our credentials goes on to complain about the made-up code. */
+const char *provider_try(struct mk_inst *i, struct mk_arena *a, const struct conf *c)
+{
+	static const char form[] = "grant_type=authorization_code&code=meerkat-check";
+	struct keys *k = keys_new();
+	struct mk_json *answer = NULL;
+	const char *why = discover(i, a, c, k);
+
+	if (why == NULL)
+		why = provider_parse(a,
+			mk_http_client_call(i, provider_token_request(a, c, k->metadata, form), a), &answer);
+	const char *error = text_at(answer, "error");
+	if (mk_streq(error, "invalid_grant") || mk_streq(error, "invalid_request"))
+		why = NULL;
+	mk_json_free(&answer);
+	keys_unref(&k);
+	return why;
+}

@@ -1,0 +1,221 @@
+"""The plugin oidc: accounts, names, leavers and outages, against a mock provider."""
+
+import contextlib
+import time
+
+import pytest
+
+import mk
+from mk.federation import NOBODY
+from support.oidc import Provider, Refused, Visitor, config
+
+pytestmark = pytest.mark.simulated(only=True)
+BOSS = "boss@" + mk.server.DOMAIN
+
+
+@pytest.fixture
+def p():
+    with contextlib.closing(Provider()) as provider:
+        yield provider
+
+
+@pytest.fixture
+def s(make_server, p):
+    server = make_server(config(p.settings(), admin={"administrators": [BOSS]}), start=False)
+    server.http = server.add_http()
+    server.config["check"] = {"resolver": NOBODY, "interval": 0}
+    server.config["host_types"]["people"]["plugins"]["oidc"]["redirect_url"] = (
+        "http://127.0.0.1:%d/oidc/callback" % server.http)
+    server.log_in = lambda *args: Visitor(server, p).log_in(*args)
+    return server.start()
+
+
+def configure(s, **settings):
+    s.config["host_types"]["people"]["plugins"]["oidc"].update(settings)
+    s.write_config()
+    s.command("reload", force=True)
+
+
+def wait(minutes):
+    """In steps, so that rounds run between them."""
+    for _ in range(4):
+        mk.sim.skip(minutes * 15 - 3)
+        time.sleep(3)
+
+
+def state(s, visitor):
+    return s.command("oidc show", user=visitor.name)["rows"][0]["state"]
+
+
+def findings(s):
+    return "\n".join("%(status)s %(finding)s" % r for r in s.command("check")["rows"] if r["check"] == "oidc")
+
+
+def test_the_first_login_makes_an_account_that_colleagues_find(s, p, connect):
+    anna = p.person("Anna", name="Anna <Ärmel>", given_name="Anna", family_name="Ärmel")
+    assert "anna" not in s.ctl("account", "list", s.domain).stdout
+    v = s.log_in(anna)
+    assert v.name == "anna@" + s.domain and "anna" in s.ctl("account", "list", s.domain).stdout
+    assert not s.request("account register", jid=v.name, password="a long secret")["ok"]
+    bob = connect(s.account(), server=s)
+
+    def found(last):
+        answer = bob.iq("set", f"<query xmlns='jabber:iq:search'><last>{last}</last></query>",
+                        to="vjud." + s.domain)
+        return [item.get("jid") for item in answer.iter("{jabber:iq:search}item")]
+    assert found("ärm") == [v.name]
+    for name in "Berg", "Bad\1name":
+        p.people[anna]["family_name"] = name
+        s.log_in(anna)
+        assert (found("ärm"), found("berg")) == ([], [v.name])
+    s.command("storage erase", jid=v.name)
+    assert state(s, v) == "active"
+    s.command("account unregister", jid=v.name)
+    assert s.log_in(p.person("anna")).has_access() and not v.has_access()
+
+
+def test_a_leaver_is_out_within_an_hour_and_may_return(s, p):
+    subjects = [p.person() for _ in range(20)]
+    *others, anna = [s.log_in(subject) for subject in subjects]
+    wait(60)
+    assert len(p.requests) == 40 and anna.has_access()
+    s.restart()
+    claims = p.people.pop(subjects[-1])
+    wait(45)
+    assert not anna.has_access() and state(s, anna) == "revoked"
+    assert all(v.has_access() for v in others)
+    p.people[subjects[-1]] = claims
+    assert s.log_in(subjects[-1]).has_access()
+    s.command("account suspend", jid=anna.name)
+    with pytest.raises(Refused, match="suspended"):
+        s.log_in(subjects[-1])
+
+
+def test_an_outage_suspends_nobody(s, p):
+    subject = p.person()
+    anna = s.log_in(subject)
+    configure(s, login_lifetime="1h")
+    for failure in ((503, {}), (401, {"error": "unauthorized_client"}), (500, {"error": "invalid_grant"}),
+                    (400, {"error": "invalid_request"})):
+        p.failure, p.requests = failure, []
+        wait(60)
+        assert p.requests and anna.has_access()
+    assert "not confirmed for two hours: 1" in findings(s)
+    p.repair()
+    del p.people[subject]
+    wait(15)
+    assert not anna.has_access()
+
+
+def test_without_a_lasting_refresh_token_she_has_to_log_in_again(s, p):
+    configure(s, login_lifetime="3h")
+    subjects, visitors = [p.person(), p.person()], []
+    for subject, tokens in zip(subjects, ({"refresh_token": None}, {"refresh_expires_in": 1800})):
+        p.tokens = tokens
+        visitors.append(s.log_in(subject))
+    assert "if they leave: 2" in findings(s)
+    wait(170)
+    assert all(v.has_access() for v in visitors)
+    wait(20)
+    assert [(v.has_access(), state(s, v)) for v in visitors] == [(False, "expired")] * 2
+    assert s.log_in(subjects[0]).has_access()
+
+
+def test_groups(s, p):
+    configure(s, groups=["chat"])
+    for claims in {}, {"groups": ["chatter"]}:
+        with pytest.raises(Refused, match="not-a-member"):
+            s.log_in(p.person(**claims))
+    with pytest.raises(Refused, match="invalid"):
+        s.log_in(p.person(_claim_names={"groups": "src1"}))
+    s.wait_log("the person is in too many")
+    subject = p.person(groups=["staff", "chat"])
+    anna = s.log_in(subject)
+    del p.people[subject]["groups"]
+    wait(60)
+    assert not anna.has_access() and state(s, anna) == "not-a-member"
+    p.people[subject]["groups"], p.tokens = ["chat"], {"id_token": None}
+    wait(60)
+    assert state(s, anna) == "active"
+
+
+def test_existing_accounts_are_linked_only_with_consent(s, p, connect):
+    old, boss = s.account(), p.person("boss")
+    subject = p.person(old.user)
+    configure(s, link_existing=True)
+    assert s.log_in(subject).name == old.jid
+    for refused in boss, p.person(old.user):
+        with pytest.raises(Refused, match="taken"):
+            s.log_in(refused)
+    s.wait_log(boss + ".*oidc link")
+    assert "already has" in s.request("oidc link", user=BOSS, subject=subject)["error"]
+    s.command("oidc link", user=BOSS, subject=boss)
+    console = s.log_in(boss, "full")
+    assert console.api("GET", "/status")[0] == 200 and s.log_in(boss).api("GET", "/status")[0] == 403
+    s.command("oidc link", user=BOSS, subject=p.person())
+    assert not console.has_access()
+
+    connect(old, server=s).close()
+    del p.people[subject]
+    wait(60)
+    with pytest.raises(mk.AuthFailed):
+        connect(old, server=s)
+    s.command("account unregister", jid=old.jid)
+    assert old.user not in s.ctl("account", "list", s.domain).stdout
+
+
+def test_the_data_of_a_former_source_is_not_given_away(s, p):
+    old = s.account()
+    s.config["host_types"]["people"]["auth"] = ["oidc"]
+    configure(s)
+    with pytest.raises(Refused, match="taken"):
+        s.log_in(p.person(old.user))
+
+
+def test_another_issuer_gets_neither_accounts_nor_tokens_nor_codes(s, p):
+    subject = p.person()
+    anna = s.log_in(subject)
+    code = anna.come_back(p.authorize(subject, anna.begin()))
+    with contextlib.closing(Provider()) as new:
+        new.people = p.people
+        configure(s, issuer=new.issuer)
+        with pytest.raises(Refused, match="expired"):
+            anna.finish(code)
+        wait(60)
+        assert new.requests == [] and anna.has_access()
+        with pytest.raises(Refused, match="taken"):
+            Visitor(s, new).log_in(subject)
+        configure(s, link_existing=True)
+        assert Visitor(s, new).log_in(subject).name == anna.name
+
+
+def test_a_login_survives_a_restart_and_a_new_key(s, p):
+    p.metadata = {"token_endpoint_auth_methods_supported": ["client_secret_post"]}
+    v = Visitor(s, p)
+    response = p.authorize(p.person(), v.begin())
+    s.restart()
+    assert v.finish(v.come_back(response)).has_access() and "client_secret" in p.requests[0]
+    p.rotate()
+    time.sleep(10)
+    assert s.log_in(p.person()).has_access()
+
+
+def test_an_unverified_address_names_nobody(s, p):
+    configure(s, username_key="email")
+    address = "anna@" + s.domain
+    with pytest.raises(Refused, match="invalid"):
+        s.log_in(p.person(email=address, email_verified=False))
+    assert s.log_in(p.person(email=address, email_verified=True)).name == address
+
+
+def test_check(s, p):
+    good = findings(s)
+    assert ":%d/oidc/callback" % s.http in good and "error" not in good and "warning" not in good
+    configure(s, client_secret="wrong")
+    assert "unauthorized_client" in findings(s)
+    for metadata, text in (({"issuer": "https://other.example"}, "calls itself 'https://other.example'"),
+                           ({"authorization_endpoint": "http://other.example/"}, "must begin with https")):
+        p.metadata = metadata
+        assert text in findings(s)
+    with pytest.raises(Refused, match="unavailable"):
+        Visitor(s, p).begin()
