@@ -149,7 +149,7 @@ def test_a_server_is_blocked_from_its_report(s, b, connect):
     assert not s.command("s2s blocked").get("rows")
 
 
-def test_the_list_of_invitations_shows_its_buttons(s, b):
+def test_the_buttons_of_invitations_the_menu_and_the_names_of_stored_data(s, b):
     b.visit("invitations")
     b.dialog("Invite somebody", username="alexandra.featherstonehaugh-" + b.screen)
     b.press("Close")
@@ -161,6 +161,7 @@ def test_the_list_of_invitations_shows_its_buttons(s, b):
     s.command("roster add", user=b.me.jid, contact="friend@example.org")
     b.visit("people/" + b.me.jid)
     assert "Contacts" in b.texts("td")
+    axe.check(b)
 
 
 @pytest.mark.heavy
