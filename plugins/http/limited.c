@@ -11,25 +11,26 @@
 #include <meerkat/cursor.h>
 #include <meerkat/retention.h>
 
-#define LIFETIME_MS  (30 * INT64_C(86400000))
-#define SESSIONS_MAX 20                /* of one account; then the oldest ends */
-#define PAD_BYTES    64
+#define LIFETIME_MS (30 * INT64_C(86400000))
+#define SESSIONS_MAX 20 /* of one account; then the oldest ends */
+#define PAD_BYTES 64
 
 enum { C_DOMAIN, C_USER, C_ID, C_EXPIRES, C_GENERATION, C_CREDENTIAL, C_KEYS, C_PASSWORD, COLUMNS };
-static const struct mk_column columns[] = {
-	[C_DOMAIN] = { "domain", MK_TEXT, MK_COL_PARTITION },
+static const struct mk_column columns[] = { [C_DOMAIN] = { "domain", MK_TEXT, MK_COL_PARTITION },
 	[C_USER] = { "user", MK_TEXT, MK_COL_PARTITION },
 	[C_ID] = { "id", MK_TEXT, MK_COL_SORT },
-	[C_EXPIRES] = { "expires", MK_INT, 0 },        /* ms since 1970 */
+	[C_EXPIRES] = { "expires", MK_INT, 0 }, /* ms since 1970 */
 	[C_GENERATION] = { "generation", MK_INT, 0 },
 	[C_CREDENTIAL] = { "credential", MK_INT, 0 },
 	/* The password for XMPP, once the chat has asked for one. */
 	[C_KEYS] = { "scram_keys", MK_BLOB, MK_COL_NULL },
 	[C_PASSWORD] = { "sealed", MK_BLOB, MK_COL_NULL },
-	{ 0 }
-};
-const struct mk_table http_limited_table = { .size = sizeof http_limited_table, .version = 1,
-	.name = "http_session_limited", .columns = columns, .flags = MK_TABLE_OWNED | MK_TABLE_SECRET,
+	{ 0 } };
+const struct mk_table http_limited_table = { .size = sizeof http_limited_table,
+	.version = 1,
+	.name = "http_session_limited",
+	.columns = columns,
+	.flags = MK_TABLE_OWNED | MK_TABLE_SECRET,
 	.needs = MK_NEEDS(MK_NEED_HOME_CONDITIONS),
 	.addresses = MK_ADDRESSES({ "id scram_keys sealed", MK_ADDRESS_NONE, NULL }) };
 static const struct mk_table *const table = &http_limited_table;
@@ -193,7 +194,7 @@ int http_limited_password(struct mk_http_req *r, struct mk_store *st, bool is_re
 {
 	struct mk_row row;
 	const enum mk_store_status s = r->is_known && r->is_limited ? get(st, r->account, r->secret, &row)
-		: MK_STORE_NOTFOUND;
+								    : MK_STORE_NOTFOUND;
 
 	if (s != MK_STORE_OK)
 		return s == MK_STORE_NOTFOUND ? -MK_EPERM : -MK_EAGAIN;

@@ -10,9 +10,14 @@
 #include "../lib/web-page/shared-login.h"
 
 #define QUESTION "session-passwords"
-#define ASK_MS   1000
+#define ASK_MS 1000
 
-struct listing { struct mk_store *st; const struct mk_jid *user; struct mk_credential **out; int n; };
+struct listing {
+	struct mk_store *st;
+	const struct mk_jid *user;
+	struct mk_credential **out;
+	int n;
+};
 
 static bool ask_http(struct mk_inst *http, const void *fns, void *arg)
 {
@@ -50,7 +55,11 @@ int password_start(struct mk_inst *i)
 
 /* ---- asking the nodes ------------------------------------------------------------------------ */
 
-struct asking { const struct mk_http *http; struct mk_http_req *req; password_fn *done; };
+struct asking {
+	const struct mk_http *http;
+	struct mk_http_req *req;
+	password_fn *done;
+};
 
 /* A node that does not answer must not stop the chat. */
 static void on_replies(struct mk_inst *i, const struct mk_cluster_reply *replies, size_t n, void *data)
@@ -65,7 +74,9 @@ static void on_replies(struct mk_inst *i, const struct mk_cluster_reply *replies
 
 void password_ask_nodes(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r, password_fn *done)
 {
-	const struct mk_cluster_msg m = { .size = sizeof m, .version = 1, .name = QUESTION,
+	const struct mk_cluster_msg m = { .size = sizeof m,
+		.version = 1,
+		.name = QUESTION,
 		.node = MK_CLUSTER_ALL };
 	struct asking *a = mk_arena_alloc(h->arena(r), sizeof *a);
 
@@ -75,7 +86,12 @@ void password_ask_nodes(struct mk_inst *i, const struct mk_http *h, struct mk_ht
 
 /* ---- the route ------------------------------------------------------------------------------- */
 
-struct fetch { const struct mk_http *http; struct mk_http_req *req; int err; const char *password; };
+struct fetch {
+	const struct mk_http *http;
+	struct mk_http_req *req;
+	int err;
+	const char *password;
+};
 
 static void fetch(struct mk_inst *i, struct mk_store *st, void *data)
 {

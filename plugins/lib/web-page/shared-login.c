@@ -28,8 +28,10 @@ void shared_login_write(const struct mk_http *h, struct mk_http_req *r, int err,
 		put_text(o, "detail", "this login does not allow that");
 	} else if (err < 0) {
 		h->status(r, 503);
-		put_text(o, "detail", err == -MK_EVERSION ? "not all nodes of the cluster support this login"
-			: "storage or the credential source does not answer; try again later");
+		put_text(o, "detail",
+			err == -MK_EVERSION
+				? "not all nodes of the cluster support this login"
+				: "storage or the credential source does not answer; try again later");
 	} else {
 		put_text(o, "name", mk_jid_full(h->account(r)));
 		put_text(o, key, secret);
@@ -59,7 +61,7 @@ void shared_login_change(struct mk_inst *i, const struct mk_http *h, struct mk_h
 	if (h->method(r) == MK_HTTP_DELETE)
 		err = h->session_close(r, st);
 	else if (h->size <= offsetof(struct mk_http, session_open_for) || h->asker(r)->is_token)
-		err = -MK_EPERM;       /* A session must not outlive its logout by opening another. */
+		err = -MK_EPERM; /* A session must not outlive its logout by opening another. */
 	else
 		err = h->session_open_for(r, st, h->account(r), true, &secret);
 	shared_login_write(h, r, err, "session", secret);

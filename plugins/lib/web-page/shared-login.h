@@ -29,11 +29,17 @@ void shared_login_write(const struct mk_http *h, struct mk_http_req *r, int err,
 
 #define SHARED_LOGIN_FLAGS (MK_HTTP_LIMITED_SESSIONS | MK_HTTP_AS_USER | MK_HTTP_PROBLEMS)
 /* Two struct mk_http_route, for "FOLDER/session". */
-#define SHARED_LOGIN_ROUTES(route_name, route_path) \
-	{ .methods = MK_HTTP_GET, .flags = SHARED_LOGIN_FLAGS | MK_HTTP_GUESTS, .name = (route_name), \
-	  .path = (route_path), .auth = MK_HTTP_ACCOUNT, .fn = shared_login_show }, \
-	{ .methods = MK_HTTP_POST | MK_HTTP_DELETE, .name = (route_name), .path = (route_path), \
-	  .flags = SHARED_LOGIN_FLAGS | MK_HTTP_SHORT_NAMES | MK_HTTP_AT_HOME, .auth = MK_HTTP_ACCOUNT, \
-	  .body_max = 1024, .stored_fn = shared_login_change }
+#define SHARED_LOGIN_ROUTES(route_name, route_path)                                                   \
+	{ .methods = MK_HTTP_GET,                                                                     \
+		.flags = SHARED_LOGIN_FLAGS | MK_HTTP_GUESTS,                                         \
+		.name = (route_name),                                                                 \
+		.path = (route_path),                                                                 \
+		.auth = MK_HTTP_ACCOUNT,                                                              \
+		.fn = shared_login_show },                                                            \
+	{                                                                                             \
+		.methods = MK_HTTP_POST | MK_HTTP_DELETE, .name = (route_name), .path = (route_path), \
+		.flags = SHARED_LOGIN_FLAGS | MK_HTTP_SHORT_NAMES | MK_HTTP_AT_HOME,                  \
+		.auth = MK_HTTP_ACCOUNT, .body_max = 1024, .stored_fn = shared_login_change           \
+	}
 
 #endif

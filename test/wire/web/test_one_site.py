@@ -87,6 +87,7 @@ def test_from_an_invitation_to_the_logout_on_a_phone(s, b, connect):
     axe.check(b)
     keyboard.write(b, ESCAPE)
     b.says("Cancelled.")
+    assert b.texts(":focus") == ["Download my data"]
     keyboard.press(b, "Log out")
     until(lambda: not sessions(s, jid))
     b.window(0)
@@ -174,3 +175,29 @@ def test_the_chat_alone_with_an_account_and_as_a_guest(s, b, folder, make_server
     b.window()
     b.open(url)
     b.says("anonymous-")
+
+
+def test_keys_that_converse_has_saved_go_and_its_own_dialog_leads_to_our_pages(s, b):
+    alice = s.account()
+    store = """return new Promise((done) => indexedDB.open('converse-persistent').onsuccess = (e) => {
+        const db = e.target.result, name = [...db.objectStoreNames].find((n) => n.startsWith(arguments[0]));
+        db.transaction(name, 'readwrite').objectStore(name).%s.onsuccess = (e) => done(e.target.result);
+        db.close(); })"""
+    b.open(s.url + "/chat/?direct")
+    b.until("!!document.querySelector('#converse-login [name=password]')")
+    b.run("const f = document.querySelector('#converse-login');"
+          "[f.jid.value, f.password.value] = arguments; f.requestSubmit()", alice.user, alice.password)
+    b.until(IN_CHAT)
+    b.run(store % "put({}, 'converse.scram-keys-' + arguments[1])", alice.user, alice.jid)
+    b.window()
+    b.open(s.url + "/chat/")
+    log_in(b, alice)
+    b.until(IN_CHAT)
+    assert "scram-keys" not in str(b.run(store % "getAllKeys()", alice.user))
+    b.until("[...document.querySelectorAll('.show-profile')].some((a) => !a.click())")
+    b.until("[...document.querySelectorAll('#passwordreset-tab')].some((a) => !a.click())")
+    b.until("!!document.querySelector('converse-change-password-form a[href=\"/account/\"]')")
+    b.until("[...document.querySelectorAll('.modal button')].some((e) => /Log out/.test(e.textContent) && "
+            "!e.click())")
+    b.until("[...document.querySelectorAll('form.confirm')].some((f) => !f.requestSubmit())")
+    b.says("Stay logged in")

@@ -84,6 +84,9 @@ export function button(text, act, kind = "") {
 		b.disabled = true;
 		await reporting(act);
 		b.disabled = false;
+		// A dialog can't give the focus back to a disabled button.
+		if (document.activeElement === document.body)
+			b.focus({ preventScroll: true });
 	} }, text);
 }
 
