@@ -44,7 +44,8 @@ static const struct mk_http_page_text page_texts[] = {
 	{ "fr", "Votre compte", "Mot de passe, appareils et données" },
 	{ 0 }
 };
-static const struct mk_http_page page = { .size = sizeof page, .order = PAGE_ORDER_ACCOUNT, .texts = page_texts };
+static const struct mk_http_page page = { .size = sizeof page, .order = PAGE_ORDER_ACCOUNT,
+	.texts = page_texts };
 
 static int start(struct mk_inst *i)
 {

@@ -223,7 +223,8 @@ static const struct mk_http_page_text page_texts[] = {
 	{ "fr", "Discuter dans le navigateur", "Rien à installer" },
 	{ 0 }
 };
-static const struct mk_http_page page = { .size = sizeof page, .order = PAGE_ORDER_CHAT, .texts = page_texts };
+static const struct mk_http_page page = { .size = sizeof page, .order = PAGE_ORDER_CHAT,
+	.texts = page_texts };
 
 static int start(struct mk_inst *i)
 {

@@ -90,11 +90,12 @@ async function adapt(converse, config, pages) {
 	// No password is typed into this page.
 	replaceElement("converse-login-form",
 		() => [t("not_connected"), " ", el("a", { href: "./" }, t("again"))]);
-	replaceElement("converse-change-password-form",
-		() => [t("password_elsewhere"), " ", pages.account ? accountLink(pages.account) : directLink()]);
+	replaceElement("converse-change-password-form", () => [t("password_elsewhere"), " ",
+		pages.account ? accountLink(pages.account) : directLink()]);
 	// The hook answers first. Converse reconnects after a refusal only if it has a credentials_url.
 	Object.assign(config, { jid: sharedLogin.name(), auto_login: true, credentials_url: "password",
-		reuse_scram_keys: false, whitelisted_plugins: [...config.whitelisted_plugins ?? [], "meerkat"] });
+		reuse_scram_keys: false,
+		whitelisted_plugins: [...config.whitelisted_plugins ?? [], "meerkat"] });
 	converse.plugins.add("meerkat", { initialize() {
 		const { api, state, storage } = this._converse;
 

@@ -7,7 +7,8 @@ import { secondFactor } from "./request.js";
 // login is sharedLogin or tabLogin. enter() runs after the login, and throws to refuse it.
 export function loginForm(login, enter, message, kind) {
 	const error = el("p", { class: kind, role: "alert" }, message);
-	const digits = field(t("code"), { name: "code", autocomplete: "one-time-code", inputmode: "numeric" });
+	const digits = field(t("code"),
+		{ name: "code", autocomplete: "one-time-code", inputmode: "numeric" });
 	const isTemporary = () => form.elements.stay?.checked === false;
 	let isBusy = false;
 
@@ -29,7 +30,8 @@ export function loginForm(login, enter, message, kind) {
 				error.textContent = problem.status === 401 && form.elements.code.value
 					? t("wrong_code") : explain(problem);
 			form.elements[digits.hidden ? "password" : "code"].focus();
-			form.dispatchEvent(new CustomEvent("loginfailed", { bubbles: true, detail: problem }));
+			form.dispatchEvent(
+				new CustomEvent("loginfailed", { bubbles: true, detail: problem }));
 		}
 		isBusy = false;
 	}
@@ -44,7 +46,8 @@ export function loginForm(login, enter, message, kind) {
 			autocapitalize: "none", spellcheck: "false" }),
 		field(t("password"), { name: "password", type: "password", autocomplete: "current-password",
 			required: true }),
-		login.kind === "limited" && field(t("stay"), { name: "stay", type: "checkbox", checked: true }),
+		login.kind === "limited" &&
+			field(t("stay"), { name: "stay", type: "checkbox", checked: true }),
 		digits, error, el("button", { class: "main" }, t("login")));
 
 	digits.hidden = true;

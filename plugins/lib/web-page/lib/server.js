@@ -30,7 +30,8 @@ export async function ask(method, path, args = {}, { again, as, raw } = {}) {
 	} catch (problem) {
 		if (problem.code === "password-needed")
 			return withProof(login.name(), send);
-		if (problem.status === 401 && authorization === login.authorization() && await login.hasEnded())
+		if (problem.status === 401 && authorization === login.authorization() &&
+		    await login.hasEnded())
 			dispatchEvent(new Event("unauthorized"));
 		throw problem;
 	}

@@ -56,7 +56,7 @@ export const sharedLogin = {
 	isTemporary: () => login.isTemporary,
 	accept,
 	forget,
-	// The API also refuses a valid session: if it is closed to accounts, or on a node of an older version.
+	// The API also refuses a valid session: if it is closed to accounts, or on an older node.
 	hasEnded: () => request("GET", ROUTE, sharedLogin.authorization())
 		.then(() => false, (problem) => problem.status === 401),
 	pages: () => request("GET", ROUTE),
