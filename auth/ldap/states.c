@@ -9,6 +9,7 @@
 #include <meerkat/async.h>
 #include <meerkat/buf.h>
 #include <meerkat/cursor.h>
+#include <poll.h>
 
 #include "../../plugins/lib/ldap-client/name.h"
 #include "../../plugins/lib/ldap-client/template.h"
@@ -16,6 +17,7 @@
 #include "who.h"
 
 #define BATCH 100
+#define SECOND_MS 1020 /* with a tick of the directory's clock */
 #define ACCOUNT_DISABLED 0x2
 #define MS_FROM_1601_TO_1970 INT64_C(11644473600000)
 
@@ -60,6 +62,16 @@ static int64_t generalized_time(struct mk_arena *a, struct mk_str t)
 		t.p + 10, t.p + 12);
 
 	return mk_time_parse(mk_strz(iso), &ms) == 0 ? ms : 0;
+}
+
+bool state_await_next_second(struct mk_arena *a, const struct dir_values *state)
+{
+	const int64_t age_ms = mk_wall_ms() - generalized_time(a, text_of(&state[STATE_CHANGED]));
+
+	if (age_ms < 0 || age_ms >= SECOND_MS)
+		return false;
+	poll(NULL, 0, (int)(SECOND_MS - age_ms));
+	return true;
 }
 
 /* Any other pwdAccountLockedTime is a lockout after wrong passwords, which anybody can cause. */

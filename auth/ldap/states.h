@@ -18,6 +18,11 @@ enum {
 };
 extern const char *const state_attributes[STATE_ATTRIBUTES];
 
+struct dir_values;
+/* pwdChangedTime has whole seconds, so it would hide a second change within the same one. If the password was
+ * set in this very second, this waits for its end, and returns true: try the password again. */
+bool state_await_next_second(struct mk_arena *a, const struct dir_values *state);
+
 /* mk_source.states */
 int ldap_states(struct mk_inst *i, struct mk_store *st, struct mk_person *const *people, uint32_t n);
 

@@ -170,11 +170,11 @@ enum mk_standing mk_person_standing(const struct mk_lookup *l)
 }
 
 /* A first stamp is adopted, unless it is later than a lookup that found none: an imported entry gets its
- * stamp only with its next password. */
+ * stamp only with its next password. A stamp may be rounded down to the second. */
 static bool has_new_password(const struct mk_lookup *l)
 {
 	return has_same_source(l) &&
-		l->person.stamp > (l->record.stamp != 0 ? l->record.stamp : l->record.seen_ms);
+		l->person.stamp > (l->record.stamp != 0 ? l->record.stamp : l->record.seen_ms - 1000);
 }
 
 /* The record of a person who is present. An internal account has none. */

@@ -55,7 +55,6 @@ def test_a_lock_a_deletion_and_a_new_password(company):
     d, s = company()
     anna, ben, carl, dora = people = [Person(s, n).equip() for n in NAMES]
     s.command("admin grant", jid=ben.jid)
-    time.sleep(2)
     d.set("anna", "telephoneNumber", "123"), d.lock("ben"), d.remove("carl"), d.password("dora", "another")
     minutes_pass(5, *people)
     assert suspended(s) == {"ben": "locked", "carl": "missing"}
@@ -75,7 +74,6 @@ def test_each_grant_notices_a_change_before_any_round(company):
     cases = [(kind, change) for kind in sorted(GRANTS) for change in ("lock", "replace", "password")]
     d, s = company(["-".join(case) for case in cases])
     people = [Person(s, "-".join(case)).equip() for case in cases]
-    time.sleep(2)
     for p, (_, change) in zip(people, cases):
         p.disconnect()
         getattr(d, change)(p.user, *["another"] * (change == "password"))
@@ -143,6 +141,17 @@ def test_an_administrator_who_never_logged_in_passes_nothing_on(company):
     s.command("admin grant", jid="anna@" + DOMAIN)
     d.replace("anna")
     assert Person(s, "anna").access() == set()
+
+
+@simulated
+def test_a_new_password_right_after_the_last_one(company):
+    d, s = company()
+    time.sleep(1.05 - time.time() % 1)
+    d.password("anna", "second")
+    works = Person(s, "anna", "second").save_login()
+    d.password("anna", "third")
+    minutes_pass(4)
+    assert not works()
 
 
 @simulated
