@@ -1,7 +1,7 @@
 /*
  * ldap/states.c - reads the states of many people with few searches
  *
- * One search names a hundred people, which stays below the usual size limits. Whoever it leaves in doubt is
+ * One search names 128 people, which stays below the usual size limits. Whoever it leaves in doubt is
  * looked up alone, exactly as at a login.
  */
 #include "states.h"
@@ -16,7 +16,7 @@
 #include "members.h"
 #include "who.h"
 
-#define BATCH 100
+#define BATCH 128
 #define SECOND_MS 1020 /* with a tick of the directory's clock */
 #define ACCOUNT_DISABLED 0x2
 #define MS_FROM_1601_TO_1970 INT64_C(11644473600000)

@@ -19,7 +19,7 @@
 #define FIRST_MS 60000
 #define PERIOD_MS 180000
 #define ROUNDS_PER_HOUR 20
-#define BATCH 500
+#define BATCH 512
 #define IN_USE_DAYS 2
 
 static const struct mk_column columns[] = {
@@ -297,7 +297,10 @@ static void record_sessions(struct mk_store *st)
 	/* They have left before the upgrade, or their source hides its names. Only the latter can log in again. */
 	if (unknown.n != 0 && failures == 0 && !are_too_many(unknown.n, online.n))
 		mk_account_end_here(unknown.v, unknown.n, "reset", "log in again", NULL);
-	next_round = round_count + (failures != 0 ? 1 : ROUNDS_PER_HOUR);
+	/* In the first hours after an upgrade, sessions may still arrive from older nodes. */
+	const unsigned hours = round_count < 6 * ROUNDS_PER_HOUR ? 1 : 12;
+
+	next_round = round_count + (failures != 0 ? 1 : hours * ROUNDS_PER_HOUR);
 	accounts_clear(&online);
 	accounts_clear(&unknown);
 }

@@ -18,6 +18,8 @@ s check check-status dns-records
 d account-register account-check account-list account-count account-suspend account-resume
 d account-suspended session-list session-count domain-info storage-erase
 do account-password account-unregister
+d account-confirm
+s domain-confirm
 da account-usage session-info session-kick storage-export
 s domain-add domain-import domain-certificate domain-enable domain-disable domain-remove
 s domain-refresh domain-list domain-count domain-types

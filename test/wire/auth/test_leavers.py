@@ -321,4 +321,4 @@ def test_50000_people():
         peak, asked = take_peak(s.pid), searches(d) - before
         print("%d searches, %.1f s of CPU, %.0f MB, before %.0f MB" % (asked, s.cpu_seconds() - cpu, peak, idle))
         assert suspended(s) == {max(names): "locked"}
-        assert 500 <= asked < 600 and peak - idle < 40
+        assert 50000 / 128 <= asked < 450 and peak - idle < 40
