@@ -412,7 +412,7 @@ static enum mk_sasl_result login(const struct login *l, struct mk_store *st)
 			return refused(l, M_FAILED, exists == MK_AUTH_LATER ? "temporary-auth-failure"
 			                                                    : "not-authorized");
 		if (chain_has_ended(l, st, v)) {
-			mk_sasl_note(l->x, "failure-reason", "the last real login is older than max_login_age");
+			mk_sasl_note(l->x, "failure-reason", "the last real login was too long ago");
 			return refused(l, M_EXPIRED,
 				mk_workaround(l->i, &wa_logins) ? "not-authorized" : "credentials-expired");
 		}

@@ -2,8 +2,8 @@
  * account/person_round.c - asks the outside sources about their people every few minutes
  *
  * One node walks a domain's records, and asks in batches. Whoever seems to have changed is asked about again,
- * alone, before anything is done. Each node also makes sure that its sessions' accounts have a record. A timer
- * of worker 0 starts the job, which has a thread of its own because a source may be slow.
+ * alone, before anything is done. Each node also makes sure that its sessions' accounts have a record. A
+ * timer of worker 0 starts the job, which has a thread of its own because a source may be slow.
  */
 #include <meerkat/table_home.h>
 
@@ -294,7 +294,7 @@ static void record_sessions(struct mk_store *st)
 		if (r > 0)
 			accounts_add(&unknown, online.v[k]);
 	}
-	/* They have left before the upgrade, or their source hides its names. Only the latter can log in again. */
+	/* They left before the upgrade, or their source hides names. Only the latter can come back. */
 	if (unknown.n != 0 && failures == 0 && !are_too_many(unknown.n, online.n))
 		mk_account_end_here(unknown.v, unknown.n, "reset", "log in again", NULL);
 	/* In the first hours after an upgrade, sessions may still arrive from older nodes. */

@@ -1,5 +1,5 @@
 /*
- * ctl/commands/person.c - an administrator's decisions about people whom an outside source has lost or replaced
+ * ctl/commands/person.c - decisions about people whom an outside source has lost or replaced
  */
 #include "account/person.h"
 

@@ -79,7 +79,8 @@ def serving(auth, prepare=lambda server: None, **plugins):
 def suspended(server):
     """The word for each suspended name."""
     words = {"has locked": "locked", "no longer": "missing", "another person": "replaced"}
-    return {row["jid"].split("@")[0]: next((w for k, w in words.items() if k in (row["reason"] or "")), "manual")
+    return {row["jid"].split("@")[0]:
+            next((w for k, w in words.items() if k in (row["reason"] or "")), "manual")
             for row in server.command("account suspended").get("rows", [])}
 
 

@@ -313,12 +313,14 @@ def test_50000_people():
         with contextlib.closing(sqlite3.connect(s.path("data", "meerkat.db"))) as db:
             row, = db.execute("SELECT * FROM account_person")
         sql(s, "INSERT INTO account_person VALUES (%s)" % ",".join("?" * len(row)),
-            [[{names[0]: n, ids[names[0]].encode(): ids[n].encode()}.get(v, v) for v in row] for n in names[1:]])
+            [[{names[0]: n, ids[names[0]].encode(): ids[n].encode()}.get(v, v) for v in row]
+             for n in names[1:]])
         d.lock(max(names))
         idle, before, cpu = take_peak(s.pid), searches(d), s.cpu_seconds()
         s.clock.advance(200)
         s.wait_log("account suspended", 120)
         peak, asked = take_peak(s.pid), searches(d) - before
-        print("%d searches, %.1f s of CPU, %.0f MB, before %.0f MB" % (asked, s.cpu_seconds() - cpu, peak, idle))
+        print("%d searches, %.1f s of CPU, %.0f MB, before %.0f MB" % (
+            asked, s.cpu_seconds() - cpu, peak, idle))
         assert suspended(s) == {max(names): "locked"}
         assert 50000 / 128 <= asked < 450 and peak - idle < 40
