@@ -93,6 +93,14 @@ def minutes_pass(minutes, *people):
             p.is_online()
 
 
+class ClientWithoutTls(Client):
+    """The tests outlive the server's certificate."""
+
+    def start(self, tls=None):
+        self.connect(self.server.port_plain).open()
+        return self
+
+
 class Person:
     """The owner of some credentials. A name's next owner is another Person."""
 
@@ -100,8 +108,8 @@ class Person:
         self.server, self.user, self.password, self.jid = server, user, password, f"{user}@{DOMAIN}"
         self.session, self.grants = None, {}
 
-    def client(self, password=None):
-        return Client(self.server, Account(self.user, DOMAIN, password or self.password))
+    def client(self):
+        return ClientWithoutTls(self.server, Account(self.user, DOMAIN, self.password))
 
     def http(self, who, method, path, body=None):
         with Api(self.server.http, who) as api:
@@ -112,8 +120,7 @@ class Person:
 
     def sasl(self, mechanism, data):
         with self.client() as c:
-            c.connect(self.server.port_plain).open()
-            c.auth(mechanism, data)
+            c.start().auth(mechanism, data)
             return name(c.recv()) == "success"
 
     def logs_in(self, password=None):
@@ -139,13 +146,7 @@ class Person:
 
     def save_login(self, mechanism="PLAIN"):
         """Returns a function that logs in by FAST, and asks for a new token."""
-        phone = Device(None, Account(self.user, DOMAIN, self.password))
-
-        def without_tls():
-            """The tests outlive the server's certificate."""
-            c.connect(self.server.port_plain).open()
-            return c
-        phone.open = without_tls
+        phone = Device(lambda server: c, Account(self.user, DOMAIN, self.password))
 
         def works():
             nonlocal c
