@@ -94,6 +94,7 @@ host_types:
       # antispam: { messages: hold }  # strangers' messages wait until the user writes back
       # isolation:                    # users of one domain reach no other domain of this server
       # filter: { url: "https://moderation.example.org/" }      # a service decides on messages
+      # ldap-profiles: { servers: [ "ldaps://ldap.example.org" ], base: "dc=example,dc=org" }    # names, photos
       # shared-roster: { servers: [ "ldaps://ldap.example.org" ], base: "dc=example,dc=org" }    # colleagues
       # otel: { url: "http://127.0.0.1:4318/v1/traces" }      # traces for OpenTelemetry
       # sessions-redis: { host: 127.0.0.1 }      # who is online, in MongooseIM's keys

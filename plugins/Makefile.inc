@@ -69,6 +69,7 @@ include plugins/s2s/Makefile.inc
 include plugins/s3/Makefile.inc
 include plugins/search/Makefile.inc
 include plugins/sessions-redis/Makefile.inc
+include plugins/ldap-profiles/Makefile.inc
 include plugins/shared-roster/Makefile.inc
 include plugins/sic/Makefile.inc
 include plugins/sm/Makefile.inc

@@ -243,7 +243,7 @@ install -D -p -m 644 -t %{buildroot}%{_mandir}/man8 man/meerkat-turn.8
 for plugin in %{buildroot}%{plugindir}/*.so; do
     name=$(basename "$plugin" .so)
     case $name in
-    cassandra | dqlite | events-nats | events-rabbitmq | events-redis | ldap | mysql | opensearch | pgsql | redis | riak | sasl | sessions-redis | shared-roster | sql) ;;
+    cassandra | dqlite | events-nats | events-rabbitmq | events-redis | ldap | ldap-profiles | mysql | opensearch | pgsql | redis | riak | sasl | sessions-redis | shared-roster | sql) ;;
     *) printf '%{plugindir}/%%s.so\n%{_mandir}/man7/meerkat-%%s.7*\n' "$name" "$name" ;;
     esac
 done >plugins.files
@@ -357,8 +357,10 @@ fi
 
 %files ldap
 %{plugindir}/ldap.so
+%{plugindir}/ldap-profiles.so
 %{plugindir}/shared-roster.so
 %{_mandir}/man7/meerkat-ldap.7*
+%{_mandir}/man7/meerkat-ldap-profiles.7*
 %{_mandir}/man7/meerkat-shared-roster.7*
 
 %if %{with nats}

@@ -298,6 +298,9 @@ static void pep_changed(struct mk_inst *i, struct mk_store *st, enum mk_pubsub_e
 	bool is_emptied = what == MK_PUBSUB_PUBLISHED && mk_streq(node, NS_METADATA) && !mk_jid_is_bare(by) &&
 	                  item != NULL && item->payload != NULL && mk_elem_first(item->payload) == NULL;
 
+	/* First, since a directory's picture comes back with the next step. */
+	if (is_emptied)
+		delete_data(i, st, service);
 	if (mk_streq(node, NS_METADATA))
 		follow_pep(i, st, service, what == MK_PUBSUB_PUBLISHED && mk_jid_is_bare(by) ? METADATA_COPIED
 			: METADATA_CHANGED);
@@ -305,8 +308,6 @@ static void pep_changed(struct mk_inst *i, struct mk_store *st, enum mk_pubsub_e
 		follow_pep(i, st, service, AVAILABILITY_CHANGED);
 	else if (item != NULL && !mk_jid_is_bare(by) && is_announced(i, st, service, item->id))
 		follow_pep(i, st, service, METADATA_COPIED);
-	if (is_emptied)
-		delete_data(i, st, service);
 }
 static const struct mk_pubsub_watch_svc pubsub_watch = { sizeof pubsub_watch, wants, pep_changed };
 
@@ -380,7 +381,7 @@ static void vcard_changed(struct mk_inst *i, struct mk_store *st, const struct m
 	if (*c->photo == '\0') {
 		/* Only the one that was the same: PEP may have a picture that the vCard never had. If this
 		 * plugin has removed it because it is private now, it stays in PEP. */
-		if (!c->by_plugin && names(now.payload, c->photo_before))
+		if (!mk_vcard_change_is_copy(c) && names(now.payload, c->photo_before))
 			note(i, withdraw(pi, svc, st, c->user, now.payload), TO_PEP, c->user);
 		return;
 	}

@@ -6,6 +6,7 @@
  */
 #include "vcard.h"
 
+#include <meerkat/account.h>
 #include <meerkat/words.h>
 #include <meerkat/cursor.h>
 #include <meerkat/svc/blocking.h>
@@ -94,16 +95,44 @@ static bool tell_watcher(struct mk_inst *giver, const void *fns, void *arg)
 	return true;
 }
 
-int store_set(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
-	const struct mk_elem *vcard, bool by_plugin)
+static int write_rows(struct mk_store *st, const struct mk_vcard_change *c, struct mk_str words)
+{
+	struct mk_arena *a = mk_store_arena(st);
+	struct mk_value v[C_VCARD + 1], p[C_FIELDS + 1];
+	struct mk_write w[2] = { { MK_WRITE_DELETE, &vcard_table, v, MK_ANY },
+		{ MK_WRITE_DELETE, &vcard_person_table, p, MK_ANY } };
+
+	key_make(v, c->user);
+	key_make(p, c->user);
+	if (c->vcard != NULL) {
+		struct mk_str fields = fields_join(a, c->user, c->vcard);
+
+		/* What follows the fields is indexed, but never shown. */
+		if (words.n != 0) {
+			words = mk_words_to_store(a, words);
+			fields = mk_strz(mk_arena_printf(a, "%.*s %.*s", (int)fields.n, fields.p,
+				(int)words.n, words.p));
+		}
+		v[C_USER] = p[C_USER] = mk_text(mk_jid_bare(c->user));
+		v[C_VCARD] = mk_text(mk_elem_write(a, c->vcard));
+		p[C_PHOTO] = mk_textz(c->photo);
+		p[C_FIELDS] = mk_text(fields);
+		w[0].op = w[1].op = MK_WRITE_PUT;
+	}
+	return mk_store_code(mk_write_each(st, w, mk_jid_local(c->user).n != 0 ? 2 : 1, NULL));
+}
+
+/* by: the source that makes this change, or NULL. */
+static int change(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+	const struct mk_elem *vcard, bool by_plugin, const struct mk_inst *by, struct mk_str words)
 {
 	char photo[41] = "", before[41];
 	struct told t = { st, { .size = sizeof t.change, .user = user, .vcard = vcard, .photo = photo,
-		.photo_before = before, .by_plugin = by_plugin } };
-	struct mk_value v[C_VCARD + 1], p[C_FIELDS + 1];
+		.photo_before = before, .by_plugin = by_plugin,
+		.source = by != NULL ? mk_inst_plugin(by) : NULL } };
+	struct mk_inst *si = NULL;
+	const struct mk_vcard_source_svc *source = mk_service_get(i, "vcard-source", 1, &si);
 	bool is_account = mk_jid_local(user).n != 0;
-	struct mk_write w[2] = { { MK_WRITE_DELETE, &vcard_table, v, MK_ANY },
-		{ MK_WRITE_DELETE, &vcard_person_table, p, MK_ANY } };
 	struct mk_elem *previous = NULL;
 	int r = store_photo(st, user, before);
 
@@ -113,24 +142,37 @@ int store_set(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 	if (store_get(i, st, user, &previous) == -MK_EAGAIN)
 		return -MK_EAGAIN;
 	t.change.before = previous;
-	key_make(v, user);
-	key_make(p, user);
-	if (vcard != NULL) {
-		fields_photo(vcard, photo);
-		v[C_USER] = p[C_USER] = mk_text(mk_jid_bare(user));
-		v[C_VCARD] = mk_text(mk_elem_write(mk_store_arena(st), vcard));
-		p[C_PHOTO] = mk_textz(photo);
-		p[C_FIELDS] = mk_text(fields_join(mk_store_arena(st), user, vcard));
-		w[0].op = w[1].op = MK_WRITE_PUT;
-	}
-	r = mk_store_code(mk_write_each(st, w, is_account ? 2 : 1, NULL));
-	if (r < 0)
+	if (source != NULL && si != by && is_account)
+		r = source->merge(si, st, user, previous, &t.change.vcard, &words);
+	if (t.change.vcard != NULL)
+		fields_photo(t.change.vcard, photo);
+	if (r < 0 || (r = write_rows(st, &t.change, words)) < 0)
 		return r;
 	mk_metric_add(i, STORED, 1);
 	if (!is_account)                       /* a domain is not searched for, and has no presence */
 		return 0;
 	mk_service_each(i, mk_jid_domain(user), "vcard-watch", 1, tell_watcher, &t);
+	/* The place from which it was copied still has what the source has overruled. */
+	if (t.change.vcard != vcard && mk_vcard_change_is_copy(&t.change)) {
+		if (vcard == NULL || !fields_photo(vcard, before))
+			before[0] = '\0';
+		t.change.before = vcard;
+		t.change.source = mk_inst_plugin(si);
+		mk_service_each(i, mk_jid_domain(user), "vcard-watch", 1, tell_watcher, &t);
+	}
 	return 0;
+}
+
+int store_set(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+	const struct mk_elem *vcard, bool by_plugin)
+{
+	return change(i, st, user, vcard, by_plugin, NULL, MK_STR_NONE);
+}
+
+int store_set_from(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+	const struct mk_elem *vcard, const struct mk_inst *source, struct mk_str words)
+{
+	return change(i, st, user, vcard, true, source, words);
 }
 
 /* ---- searching ------------------------------------------------------------------------------- */
@@ -157,17 +199,27 @@ static bool matches(const struct mk_vcard_person *p, const struct mk_vcard_searc
 	return true;
 }
 
-/* A person is found only by those who could read the vCard with a request: 1, 0, or -MK_E... */
-static int may_find(struct mk_inst *i, struct mk_store *st, const struct mk_vcard_search *s,
-	struct mk_str person)
+/* A person is found only by those who could read the vCard with a request, and not while she is suspended:
+ * 1, 0, or -MK_E... */
+static int is_found(struct mk_inst *i, struct mk_store *st, const struct mk_vcard_search *s,
+	struct mk_vcard_person *p)
 {
+	const struct mk_jid *asker = s->size > offsetof(struct mk_vcard_search, asker) ? s->asker : NULL;
+	struct mk_inst *si;
+	const struct mk_vcard_source_svc *source = mk_service_get(i, "vcard-source", 1, &si);
+	struct mk_account_record record = { .size = sizeof record };
 	struct mk_jid *user;
 	int r;
 
-	if (s->size <= offsetof(struct mk_vcard_search, asker) || s->asker == NULL ||
-	    mk_jid_parse(person, &user) < 0)
-		return 1;
-	r = mk_blocking_check(i, st, user, s->asker, MK_BLOCKING_IQ_IN);
+	if (mk_jid_parsez(p->jid, &user) < 0)
+		return matches(p, s);
+	r = source != NULL ? source->found(si, st, user, asker, p) : 1;
+	if (r > 0)
+		r = matches(p, s);
+	if (r > 0)
+		r = mk_account_record(st, user, &record) < 0 ? -MK_EAGAIN : !record.is_suspended;
+	if (r > 0 && asker != NULL)
+		r = mk_blocking_check(i, st, user, asker, MK_BLOCKING_IQ_IN);
 	mk_jid_unref(&user);
 	return r;
 }
@@ -194,7 +246,7 @@ int store_search(struct mk_inst *i, struct mk_store *st, struct mk_str domain,
 		struct mk_vcard_person p = { .jid = mk_str_copy(mk_store_arena(st), user).p };
 
 		fields_split(fields, p.field);
-		int r = matches(&p, s) ? may_find(i, st, s, user) : 0;
+		int r = is_found(i, st, s, &p);
 		if (r < 0)
 			return r;
 		if (r == 0)
@@ -204,7 +256,8 @@ int store_search(struct mk_inst *i, struct mk_store *st, struct mk_str domain,
 			break;
 		*end = mk_arena_alloc(a, sizeof **end);
 		(*end)->p.jid = mk_str_copy(a, user).p;
-		fields_split(mk_str_copy(a, fields), (*end)->p.field);
+		for (int f = 0; f < MK_VCARD_FIELD_COUNT; f++)
+			(*end)->p.field[f] = mk_str_copy(a, p.field[f]);
 		end = &(*end)->next;
 	}
 	/* After the walk, because what fn allocates has to last. */

@@ -161,7 +161,8 @@ static const struct mk_portable_takes takes[] = { { "vCard", NS_VCARD, 0 }, { 0 
 static const struct mk_portable_svc portable = { .size = sizeof portable, .what = "vCards", .takes = takes,
 	.write = portable_write, .read = portable_read };
 
-static const struct mk_vcard_svc service = { sizeof service, store_get, svc_set, store_search };
+static const struct mk_vcard_svc service = { sizeof service, store_get, svc_set, store_search,
+	store_set_from };
 
 static int start(struct mk_inst *i)
 {

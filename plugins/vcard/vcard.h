@@ -34,6 +34,8 @@ extern const struct mk_table vcard_table, vcard_person_table;
 int store_get(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user, struct mk_elem **out);
 int store_set(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 	const struct mk_elem *vcard, bool by_plugin);
+int store_set_from(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+	const struct mk_elem *vcard, const struct mk_inst *source, struct mk_str words);
 int store_search(struct mk_inst *i, struct mk_store *st, struct mk_str domain,
 	const struct mk_vcard_search *s, void (*fn)(void *arg, const struct mk_vcard_person *p), void *arg,
 	bool *more_out);

@@ -2,7 +2,7 @@
  * vcard4 - the same vCard for clients that know vCard 4 (XEP-0292), and for those that know XEP-0054
  *
  * vCard 4 is an item of a node in PEP. What the user changes at one place is changed at the other, in the
- * same job. Other plugins' changes, and so our own, are left alone. Everybody can read the vCard of
+ * same job. Other plugins' copies, and so our own, are left alone. Everybody can read the vCard of
  * XEP-0054, so it loses what the user withdraws from the vCard 4, or restricts.
  */
 #include <meerkat/plugin.h>
@@ -160,7 +160,7 @@ static void vcard_changed(struct mk_inst *i, struct mk_store *st, const struct m
 	const struct mk_pubsub_svc *svc = mk_service_get(i, "pubsub", 1, &pi);
 	int r;
 
-	if (c->by_plugin || svc == NULL)
+	if (mk_vcard_change_is_copy(c) || svc == NULL)
 		return;
 	r = c->vcard != NULL ? follow_vcard(pi, svc, st, c) : svc->remove(pi, st, c->user, NODE);
 	note(i, r == -MK_ENOENT ? 0 : r, TO_4, c->user);

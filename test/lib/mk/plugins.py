@@ -44,7 +44,7 @@ NOT_RUN = {
     "oidc": "needs an identity provider",
     "acme": "needs a CA",
     "app-push": "needs a push service",
-    **dict.fromkeys(("ldap", "shared-roster"), "needs an LDAP directory"),
+    **dict.fromkeys(("ldap", "ldap-profiles", "shared-roster"), "needs an LDAP directory"),
     **dict.fromkeys(("names", "posh"), "needs a DNS resolver"),
     **dict.fromkeys(("external", "pam", "sasl", "sql"), "needs accounts that another system keeps"),
     **dict.fromkeys(("memory", "mysql", "pgsql", "redis"), "MEERKAT_TEST_STORAGE chooses the backend"),

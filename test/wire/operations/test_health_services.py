@@ -36,6 +36,7 @@ BROKEN = {
     "events-nats": AT_DEAD_PORT, "events-rabbitmq": AT_DEAD_PORT, "sessions-redis": AT_DEAD_PORT,
     "events-sns": {"url": DEAD, "region": "eu-west-1", "account": "1", "key": "k", "secret": "s",
                    "chat": "c"},
+    "ldap-profiles": DEAD_DIRECTORY,
     "s3": {"url": DEAD + "/bucket", "key": "k", "secret": "s"},
     "app-push": {"mongoosepush": {"app": {"url": "https://" + NOBODY}}},
 }

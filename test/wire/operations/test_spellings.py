@@ -24,7 +24,7 @@ SUGGESTS_A_TYPE = (r"(.*[._])?(hosts?|domains?|address(es)?|admin(istrator)?s|or
 UNTYPED = {
     r"(pgsql|mysql|redis|cassandra|opensearch|riak|\w+-redis) host": "may be the path of a socket",
     r"\S+ (.*[._])?(addresses|proxy_from|allow_from|deny_from)|login-bans allow": "IP addresses",
-    r"(ldap|shared-roster|vcard|search) \S*servers|disco \w+_addresses": "URIs",
+    r"(ldap|ldap-profiles|shared-roster|vcard|search) \S*servers|disco \w+_addresses": "URIs",
     r"firewall rules\.\*\.(from|to)": "patterns of its own, which it normalises",
     r"sasl host": "part of a Kerberos principal, where case counts",
     r"acme names": "certificates are stored under the name as it was written",

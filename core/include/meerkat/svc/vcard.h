@@ -58,6 +58,10 @@ struct mk_vcard_svc {
 	int (*search)(struct mk_inst *i, struct mk_store *st, struct mk_str domain,
 		const struct mk_vcard_search *s, void (*fn)(void *arg, const struct mk_vcard_person *p),
 		void *arg, bool *more_out);
+	/* Since 1.70: set(), for a plugin that has the data from outside, such as a directory. The copies in
+	 * PEP follow, as after the user's own change. words: as of mk_vcard_source_svc.merge, or empty. */
+	int (*set_from)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+		const struct mk_elem *vcard, const struct mk_inst *source, struct mk_str words);
 };
 
 /* "svc:vcard-watch/1": offer it to be notified of each vCard that was stored or removed, in the same
@@ -70,7 +74,13 @@ struct mk_vcard_change {
 	const char *photo, *photo_before;
 	bool by_plugin;                /* mk_vcard_svc.set, not the user or an operator */
 	const struct mk_elem *before;  /* since 1.61: the previous vCard, or NULL */
+	const char *source;            /* since 1.70: the plugin that has it from outside, or NULL */
 };
+/* Since 1.70: whether a plugin has only copied this from another place of the server. */
+static inline bool mk_vcard_change_is_copy(const struct mk_vcard_change *c)
+{
+	return c->by_plugin && (c->size <= offsetof(struct mk_vcard_change, source) || c->source == NULL);
+}
 struct mk_vcard_watch_svc {
 	uint32_t size;
 	void (*changed)(struct mk_inst *i, struct mk_store *st, const struct mk_vcard_change *c);
@@ -83,6 +93,19 @@ struct mk_vcard_view_svc {
 	/* *vcard is NULL if the user has none. It may be replaced with one in the job's arena. */
 	int (*extend)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 		const struct mk_jid *asker, struct mk_elem **vcard);
+};
+
+/* "svc:vcard-source/1", since 1.70: for the one plugin of a host type whose fields users can't change. */
+struct mk_vcard_source_svc {
+	uint32_t size;
+	/* Called before anybody else's vCard is stored. It may replace *vcard with one in the job's arena.
+	 * That and `before` are NULL for none. *words_out: text of private fields, for the search index. */
+	int (*merge)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+		const struct mk_elem *before, const struct mk_elem **vcard, struct mk_str *words_out);
+	/* Called for each candidate of a search. It fills in the private fields that asker, who may be NULL,
+	 * can see. Returns 1, 0 to hide the person, or an error. */
+	int (*found)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+		const struct mk_jid *asker, struct mk_vcard_person *p);
 };
 
 MK_END_DECLS

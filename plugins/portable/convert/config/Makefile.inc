@@ -10,6 +10,7 @@ meerkat_convert_SOURCES += $(config_parsers) plugins/portable/convert/config/con
 	plugins/portable/convert/config/listeners.c plugins/portable/convert/config/logins.c \
 	plugins/portable/convert/config/defaults.c plugins/portable/convert/config/privileges.c \
 	plugins/portable/convert/config/options.c plugins/portable/convert/config/services.c \
+	plugins/portable/convert/config/profiles.c \
 	plugins/portable/convert/config/shared_roster.c plugins/portable/convert/config/write.c \
 	plugins/portable/convert/config/ejabberd.c plugins/portable/convert/config/ejabberd.h \
 	plugins/portable/convert/config/ejabberd_access.c plugins/portable/convert/config/ejabberd_modules.c \

@@ -277,6 +277,30 @@ void ejabberd_read_shared_roster(struct host *h, struct node *module)
 	take_shared_roster(h, module, "ldap_", &d);
 }
 
+static void take_uids(struct directory *d, struct node *uids)
+{
+	EACH(uid, ejabberd_entries(uids))
+		set(d->names, uid->key != NULL ? uid->key : text_or(uid, "uid"),
+			uid->key != NULL ? text_or(uid, "%u") : "%u");
+	if (is_empty(d->names))
+		set(d->names, "uid", "%u");
+}
+
+void ejabberd_read_profiles(struct host *h, struct node *module)
+{
+	struct directory d = directory_of(h->source, module);
+	struct node *map = get(module, "ldap_vcard_map"), *to;
+
+	take_uids(&d, inherited(h->source, module, "ldap_uids"));
+	if ((to = add_profiles(h, &d)) == NULL)
+		return;
+	take(get(module, "db_type"));
+	EACH(field, ejabberd_entries(map))
+		EACH(pattern, ejabberd_entries(field))
+			take_profile_field(to, field->key, pattern->key, pattern);
+	profiles_finish(to, map != NULL);
+}
+
 static void take_ldap(struct host *h, struct node *options)
 {
 	struct directory d;
@@ -286,11 +310,7 @@ static void take_ldap(struct host *h, struct node *options)
 		return;
 	}
 	d = directory_of(options, NULL);
-	EACH(uid, ejabberd_entries(get(options, "ldap_uids")))
-		set(d.names, uid->key != NULL ? uid->key : text_or(uid, "uid"),
-			uid->key != NULL ? text_or(uid, "%u") : "%u");
-	if (is_empty(d.names))
-		set(d.names, "uid", "%u");
+	take_uids(&d, get(options, "ldap_uids"));
 	source_ldap(h, &d);
 }
 

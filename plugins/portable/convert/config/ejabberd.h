@@ -10,6 +10,7 @@
 
 /* setting: the name of a shaper or a shaper rule, for the listener l. */
 void ejabberd_take_shaper(struct node *l, struct node *root, struct node *setting);
+void ejabberd_read_profiles(struct host *h, struct node *module);
 void ejabberd_read_shared_roster(struct host *h, struct node *module);
 
 /* The accounts that may administer h. */

@@ -233,6 +233,8 @@ static void read_disco(struct host *h, struct node *module)
 static void read_vcard(struct host *h, struct node *module)
 {
 	plugin(h, "vcard");
+	if (is(peek_text(peek(module, "db_type")), "ldap"))
+		ejabberd_read_profiles(h, module);
 	if (flag(get(module, "search"), false, false) && service(h, module, "search") != NULL)
 		take_options(plugin(h, "search"),
 			OPTIONS(RANGE("matches", "matches", AS_NUMBER, 1, 1000, "1000")),

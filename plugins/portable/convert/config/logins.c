@@ -92,7 +92,13 @@ void mechanism_forbid(struct host *h, const char *name)
 			remove_node(m);
 }
 
-static const char *ldap_filter(const struct directory *d)
+bool is_user_filter(const char *filter)
+{
+	return filter == NULL || (strstr(filter, "%u") != NULL &&
+		strchr(replaced(replaced(filter, "%u", ""), "%d", ""), '%') == NULL);
+}
+
+const char *ldap_filter(const struct directory *d)
 {
 	const char *filter = "";
 
@@ -138,8 +144,7 @@ struct node *source_ldap(struct host *h, const struct directory *d)
 	const struct node *name = d->names != NULL ? d->names->first : NULL;
 	struct node *ldap;
 
-	if (base == NULL || (filter != NULL && (strstr(filter, "%u") == NULL ||
-	    strchr(replaced(replaced(filter, "%u", ""), "%d", ""), '%') != NULL))) {
+	if (base == NULL || !is_user_filter(filter)) {
 		note(SUPPLY, "`base` and `filter` of the plugin ldap; a filter takes %%u and %%d");
 		source_refuse(h, "ldap");
 		return NULL;

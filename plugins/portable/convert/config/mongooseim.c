@@ -81,6 +81,29 @@ void mongooseim_read_shared_roster(struct host *h, struct node *module)
 	take_shared_roster(h, module, "", &d);
 }
 
+static void take_uids(struct directory *d, struct node *section)
+{
+	EACH(uid, get(section, "uids"))
+		set(d->names, text_or(get(uid, "attr"), "uid"), text_or(get(uid, "format"), "%u"));
+	if (is_empty(d->names))
+		set(d->names, "uid", "%u");
+}
+
+void mongooseim_read_profiles(struct host *h, struct node *module)
+{
+	struct node *section = get(module, "ldap"), *map = get(section, "vcard_map"), *to;
+	struct directory d = directory_of(h->source, section);
+
+	take_uids(&d, section);
+	if ((to = add_profiles(h, &d)) == NULL)
+		return;
+	take(get(module, "backend"));
+	EACH(field, map)
+		take_profile_field(to, text(get(field, "vcard_field")), text(get(field, "ldap_pattern")),
+			get(field, "ldap_field"));
+	profiles_finish(to, map != NULL);
+}
+
 static void take_ldap(struct host *h, struct node *options, struct node *auth)
 {
 	struct directory d;
@@ -90,10 +113,7 @@ static void take_ldap(struct host *h, struct node *options, struct node *auth)
 		return;
 	}
 	d = directory_of(options, auth);
-	EACH(uid, get(auth, "uids"))
-		set(d.names, text_or(get(uid, "attr"), "uid"), text_or(get(uid, "format"), "%u"));
-	if (is_empty(d.names))
-		set(d.names, "uid", "%u");
+	take_uids(&d, auth);
 	source_ldap(h, &d);
 }
 

@@ -10,6 +10,7 @@
 
 /* ---- mongooseim.c ---- */
 
+void mongooseim_read_profiles(struct host *h, struct node *module);
 void mongooseim_read_shared_roster(struct host *h, struct node *module);
 
 /* ---- mongooseim_access.c ---- */

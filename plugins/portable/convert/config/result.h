@@ -154,11 +154,24 @@ struct directory {
 	struct node *names;            /* attribute: pattern with %u. Empty: filter has it, or uid */
 	const char *filter;
 };
+/* The filter for one user; NULL: the default. */
+const char *ldap_filter(const struct directory *d);
+/* Whether our plugins take that filter. */
+bool is_user_filter(const char *filter);
 /* Sets how a plugin reaches the directory, and its base. */
 void set_directory(struct node *ldap, const struct directory *d);
 /* Gives the settings of the plugin ldap, or NULL if it had to be left out. */
 struct node *source_ldap(struct host *h, const struct directory *d);
 void logins_finish(struct host *h);
+
+/* ---- profiles.c ---- */
+
+/* Gives the settings of the plugin ldap-profiles, or NULL if it had to be left out. */
+struct node *add_profiles(struct host *h, const struct directory *d);
+/* One entry of a vCard map. name and pattern may be NULL. */
+void take_profile_field(struct node *to, const char *name, const char *pattern, struct node *attributes);
+/* A map replaces all defaults, so the fields that it lacks are turned off. */
+void profiles_finish(struct node *to, bool has_map);
 
 /* ---- shared_roster.c ---- */
 
