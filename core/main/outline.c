@@ -6,6 +6,7 @@
 #include "main/outline.h"
 
 #include <libgen.h>
+#include <pwd.h>
 #include <stdio.h>
 #include <meerkat/jid.h>
 #include "main/inside.h"
@@ -62,6 +63,8 @@ static void print_type(const struct mk_config_type *t)
 {
 	const struct mk_node *named = mk_node_get(t->node, "plugins");
 
+	for (uint32_t i = 0; i < t->auth.n; i++)
+		printf("source %s\n", t->auth.v[i]);
 	printf("type %s\n", t->name);
 	for (const struct mk_node *e = named != NULL ? named->first : NULL; e != NULL; e = e->next)
 		if (mk_conf_is_off(e))
@@ -116,11 +119,14 @@ int mk_outline_print(const char *conf_path, const char *domain)
 {
 	char name[MK_JID_PART_MAX + 1];
 	struct mk_config *c = NULL;
+	const struct passwd *user;
 	struct mk_diag d = { 0 };
 	int r = domain != NULL ? mk_app_setup_name(domain, &d, name) : 0;
 
 	if (r == 0)
 		r = mk_config_read(conf_path, &d, &c);
+	if (r == 0 && (user = mk_app_user(c)) != NULL)
+		printf("group %u\n", (unsigned)user->pw_gid);
 	if (r == 0)
 		r = mk_app_open_plugins(c, &d);
 	if (r == 0)

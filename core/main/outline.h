@@ -9,6 +9,7 @@
  * configuration yet; NULL means its first one. Keys marked * can repeat.
  *
  *	folder      that holds the configuration file
+ *	group       for root: the number of the group of the server's user
  *	data        the data folder
  *	plugin_dir * a folder with plugins
  *	writes *    a folder to which the server writes
@@ -19,6 +20,7 @@
  *	domain      the domain, normalised
  *	host        the same in ASCII
  *	type        the host type that it has, or would get
+ *	source *    a source of accounts of that host type, in their order
  *	plugin *    a plugin of that host type
  *	elsewhere * a plugin of another host type
  *	off *       a plugin that the domain's host type turns off

@@ -240,6 +240,7 @@ static void on_person(void *arg, const struct dir_entry *e)
 /* Her vCard stays. If she turns out to have an account from elsewhere, it is her own again. */
 static int follow_missing(struct round *r, const struct mk_jid *user, const struct known *known)
 {
+	struct mk_elem *vcard;
 	struct copy c;
 	int err;
 
@@ -249,6 +250,9 @@ static int follow_missing(struct round *r, const struct mk_jid *user, const stru
 	err = copy_get(r->st, user, &c);
 	if (err < 0)
 		return err == -MK_ENOENT ? 0 : err;
+	/* Nothing was copied, or it was erased: not even her name has to stay. */
+	if (copy_vcard(r->inst, r->st, user, &vcard) == 0 && mk_elem_first(vcard) == NULL)
+		return copy_delete(r->st, user);
 	c.digest = 0;
 	c.standing = NO_ENTRY;
 	return copy_put(r->st, user, &c);

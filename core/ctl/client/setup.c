@@ -62,7 +62,8 @@ static int make_files(struct setup *s)
 static int reload(struct setup *s)
 {
 	json_t *answer = ask("reload", json_object());
-	bool is_quiet = s->is_new[SETUP_KIND] || s->is_new[SETUP_ACME] || setup_has_arg(s, "refresh");
+	bool is_quiet = s->is_new[SETUP_KIND] || s->is_new[SETUP_ACME] || s->is_new[SETUP_LOGINS] ||
+		setup_has_arg(s, "refresh");
 	int r = is_quiet && json_is_true(json_object_get(answer, "ok")) ? 0 : show(answer, false);
 
 	json_decref(answer);
@@ -73,6 +74,20 @@ static int reload(struct setup *s)
 				"the error,\nrun 'systemctl restart meerkat', and repeat this command.\n",
 				stderr);
 	}
+	return r;
+}
+
+/* If new settings for logins fail, they alone are removed. */
+static int try_logins(struct setup *s)
+{
+	int r = logins_try(s);
+
+	if (r == 0)
+		return 0;
+	for (enum setup_file file = 0; file < SETUP_FILES; file++)
+		s->is_new[file] &= file == SETUP_LOGINS;
+	if (setup_undo(s))
+		json_decref(ask("reload", json_object()));
 	return r;
 }
 
@@ -152,6 +167,9 @@ static int finish(const struct setup *s)
 			printf("Then: meerkatctl setup %s %s --kind family\n", domain, user);
 		else if (user != NULL)
 			printf("Then: meerkatctl account register %s@%s\n", user, domain);
+		else if (setup_exists(s, SETUP_LOGINS))
+			printf("Then 'meerkatctl setup %s' tries the logins, and shows DNS records.\n",
+				domain);
 		else if (has_kind)
 			printf("Then 'meerkatctl setup %s' completes it, and shows DNS records and an "
 				"invitation.\n", domain);
@@ -171,6 +189,8 @@ static int set_up(struct setup *s)
 {
 	int r = setup_ask_kind(s), converse, backups;
 
+	if (r == 0)
+		logins_ask(s);
 	if (r != 0 || (r = setup_check_options(s)) != 0)
 		return r;
 	if (!setup_has_arg(s, "kind") && !setup_has_arg(s, "acme") && !setup_exists(s, SETUP_KIND))
@@ -182,6 +202,8 @@ static int set_up(struct setup *s)
 		r = connect_server(s->socket, false);
 		s->is_running = r == 0;
 	}
+	if (r == 0 && s->is_running)
+		r = try_logins(s);
 	if (r != 0)
 		return r;
 	converse = offer_converse(s);

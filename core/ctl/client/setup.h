@@ -10,7 +10,7 @@
 #include "ctl/client/tool.h"
 
 /* The generated files of conf.d. Their names sort first, so the operator's files override them. */
-enum setup_file { SETUP_KIND, SETUP_ACME, SETUP_TURN, SETUP_FILES };
+enum setup_file { SETUP_KIND, SETUP_ACME, SETUP_TURN, SETUP_LOGINS, SETUP_FILES };
 
 struct setup {
 	const char *socket;
@@ -21,6 +21,7 @@ struct setup {
 	bool is_served;                /* the server had the domain before      */
 	bool needs_reload;
 	bool is_new[SETUP_FILES];      /* this run has created the file         */
+	char new_secret[PATH_MAX];     /* likewise, the file of a secret; or "" */
 };
 
 /* An argument or an answer; NULL if there is none. */
@@ -65,18 +66,38 @@ char *setup_read(const char *path);
 int setup_write(const char *path, const char *text);
 const char *setup_path(const struct setup *s, enum setup_file file, char path[PATH_MAX]);
 bool setup_exists(const struct setup *s, enum setup_file file);
+/* The option with which a file was made, or NULL. free() it. */
+char *setup_recorded(const struct setup *s, enum setup_file file, const char *option);
 /* Removes the files that this run has created. False if there are none. */
 bool setup_undo(struct setup *s);
 
 /* ---- setup_settings.c --------------------------------------------------------------------- */
 
+/* Says so if the operator has enabled or turned off a plugin for which we have settings. */
+bool setup_may_configure(const struct setup *s, const char *plugin, bool is_global);
+/* Writes a setting of a plugin, unless value is NULL. */
+void setup_put(FILE *f, const char *key, const char *value);
 bool setup_is_kind(const char *name);
 /* Whether this run or an earlier one has chosen the kind family. */
 bool setup_is_family(const struct setup *s);
-/* Writes the settings of the kind and of ACME, as far as they are asked for and missing. */
+/* Writes the settings of the kind, of logins and of ACME, as far as they are asked for and missing. */
 int setup_settings(struct setup *s);
 /* Makes the settings of extdisco follow the package meerkat-turn, and a changed domain. */
 int setup_calls(struct setup *s);
+
+/* ---- setup_logins.c ----------------------------------------------------------------------- */
+
+/* The plugin that --logins asks for: "ldap", "oidc" or NULL. */
+const char *logins_source(const struct setup *s);
+/* Asks a company for its directory or provider, and fills in defaults. */
+void logins_ask(struct setup *s);
+/* Checks that the settings can be written, and stores their secret. */
+int logins_prepare(struct setup *s);
+int logins_put(FILE *f, const struct setup *s);
+/* Lets the running server try the directory or provider, if there is one. */
+int logins_try(const struct setup *s);
+/* The last step of the summary. */
+void logins_summary(const struct setup *s);
 
 /* ---- setup_service.c ---------------------------------------------------------------------- */
 

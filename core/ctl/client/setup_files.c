@@ -103,7 +103,7 @@ int setup_write(const char *path, const char *text)
 const char *setup_path(const struct setup *s, enum setup_file file, char path[PATH_MAX])
 {
 	static const char *const names[] = {
-		[SETUP_KIND] = "setup", [SETUP_ACME] = "acme", [SETUP_TURN] = "turn"
+		[SETUP_KIND] = "setup", [SETUP_ACME] = "acme", [SETUP_TURN] = "turn", [SETUP_LOGINS] = "logins"
 	};
 
 	snprintf(path, PATH_MAX, "%s/conf.d/00-%s.yml", outline_at(s, "folder", 0), names[file]);
@@ -117,12 +117,25 @@ bool setup_exists(const struct setup *s, enum setup_file file)
 	return access(setup_path(s, file, path), F_OK) == 0;
 }
 
+char *setup_recorded(const struct setup *s, enum setup_file file, const char *option)
+{
+	char path[PATH_MAX], start[64], *text = setup_read(setup_path(s, file, path));
+	int n = snprintf(start, sizeof start, "# --%s ", option);
+	const char *line = text != NULL ? strstr(text, start) : NULL;
+	char *value = line != NULL ? strndup(line + n, strcspn(line + n, "\n")) : NULL;
+
+	free(text);
+	return value;
+}
+
 bool setup_undo(struct setup *s)
 {
 	char path[PATH_MAX];
 	bool any = false;
 
 	fflush(stdout);
+	if (*s->new_secret != '\0')
+		unlink(s->new_secret);
 	for (enum setup_file file = 0; file < SETUP_FILES; file++)
 		if (s->is_new[file] && unlink(setup_path(s, file, path)) == 0) {
 			fprintf(stderr, "meerkatctl: %s is removed again\n", path);

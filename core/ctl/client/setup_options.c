@@ -12,7 +12,7 @@
 
 static const struct argument {
 	const char *name, *type;
-	enum { POSITIONAL, OPTION, NEEDS_KIND, NEEDS_ACME } use;
+	enum { POSITIONAL, OPTION, NEEDS_KIND, NEEDS_ACME, NEEDS_LOGINS, NEEDS_LDAP, NEEDS_OIDC } use;
 	const char *doc;
 } table[] = {
 	{ "domain", "text", POSITIONAL, "what stands behind the @ of addresses" },
@@ -23,6 +23,13 @@ static const struct argument {
 	{ "https-port", "text", NEEDS_KIND, "the port for HTTPS (443)" },
 	{ "resolver", "text", NEEDS_KIND, "ADDRESS[:PORT] of a DNS resolver to use instead of the system's" },
 	{ "trust-anchor", "text", NEEDS_KIND, "a file with the DNSSEC keys of a private DNS" },
+	{ "logins", "text", OPTION,
+		"for a company: ldaps://HOST, the issuer URL of OpenID Connect, or internal" },
+	{ "logins-ca-file", "text", NEEDS_LOGINS, "a file with certificates to trust for that server" },
+	{ "bind-dn", "text", NEEDS_LDAP, "the account that searches; its password is on standard input" },
+	{ "base", "text", NEEDS_LDAP, "the DN below which the people are" },
+	{ "user-attribute", "text", NEEDS_LDAP, "the attribute with the login name" },
+	{ "client-id", "text", NEEDS_OIDC, "the client at the provider; its secret is on standard input" },
 	{ "acme", "flag", OPTION, "get certificates from Let's Encrypt, and agree to its terms" },
 	{ "no-acme", "flag", OPTION, "do not ask about that" },
 	{ "acme-directory", "text", OPTION, "the directory URL of another CA; implies --acme" },
@@ -63,10 +70,10 @@ static int refuse(const char *option, const char *why)
 }
 
 /* Whether it means itself between double quotes in the configuration. */
-static bool is_plain(const char *value)
+static bool is_plain(const char *value, bool may_have_backslash)
 {
 	for (const char *p = value; *p != '\0'; p++)
-		if (iscntrl((unsigned char)*p) || strchr("\"\\$", *p) != NULL)
+		if (iscntrl((unsigned char)*p) || strchr(may_have_backslash ? "\"$" : "\"\\$", *p) != NULL)
 			return false;
 	return *value != '\0';
 }
@@ -94,17 +101,23 @@ static int make_absolute(struct setup *s, const char *name)
 
 static int check_each(const struct setup *s)
 {
+	const char *source = logins_source(s);
+
 	for (const struct argument *a = table; a->name != NULL; a++) {
 		const char *value = setup_arg(s, a->name);
 
 		if (value == NULL || a->use == POSITIONAL)
 			continue;
-		if (!is_plain(value))
+		if (!is_plain(value, a->use == NEEDS_LDAP))
 			return refuse(a->name, "needs a value without \", \\, $ or control characters");
 		if (a->use == NEEDS_KIND && !setup_has_arg(s, "kind"))
 			return refuse(a->name, "needs --kind family, company or app");
 		if (a->use == NEEDS_ACME && !setup_has_arg(s, "acme"))
 			return refuse(a->name, "needs --acme or --acme-directory");
+		if (a->use >= NEEDS_LOGINS && source == NULL)
+			return refuse(a->name, "needs --logins with a URL");
+		if (a->use > NEEDS_LOGINS && strcmp(source, a->use == NEEDS_LDAP ? "ldap" : "oidc") != 0)
+			return refuse(a->name, "does not fit the URL of --logins");
 	}
 	return 0;
 }
@@ -112,7 +125,14 @@ static int check_each(const struct setup *s)
 int setup_check_options(struct setup *s)
 {
 	const char *kind = setup_arg(s, "kind"), *port = setup_arg(s, "https-port");
+	const char *logins = setup_arg(s, "logins");
 
+	if (logins != NULL && (kind == NULL || strcmp(kind, "company") != 0))
+		return refuse("logins", "needs --kind company");
+	if (logins != NULL && strcmp(logins, "internal") == 0)
+		json_object_del(s->args, "logins");
+	else if (logins != NULL && logins_source(s) == NULL)
+		return refuse("logins", "is internal, or begins with ldaps://, ldap:// or https://");
 	if (kind != NULL && strcmp(kind, "basic") == 0)
 		json_object_del(s->args, "kind");
 	else if (kind != NULL && strcmp(kind, "team") == 0)
@@ -131,7 +151,8 @@ int setup_check_options(struct setup *s)
 		return refuse("no-backups", "contradicts --backups");
 	if (setup_has_arg(s, "backups") && !service_is_managed(s))
 		return refuse("backups", "needs the systemd service; otherwise let cron run meerkat-backup");
-	if (make_absolute(s, "acme-ca-file") != 0 || make_absolute(s, "trust-anchor") != 0)
+	if (make_absolute(s, "acme-ca-file") != 0 || make_absolute(s, "trust-anchor") != 0 ||
+	    make_absolute(s, "logins-ca-file") != 0)
 		return EXIT_USAGE;
 	return check_each(s);
 }

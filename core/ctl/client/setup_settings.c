@@ -107,8 +107,7 @@ static bool is_enabled(const struct setup *s, const char *plugin, bool is_global
 	return outline_has(s, "plugin", plugin) || (is_global && outline_has(s, "elsewhere", plugin));
 }
 
-/* Says so if the operator has enabled or turned off a plugin for which we have settings. */
-static bool may_configure(const struct setup *s, const char *plugin, bool is_global)
+bool setup_may_configure(const struct setup *s, const char *plugin, bool is_global)
 {
 	if (outline_has(s, "off", plugin))
 		printf("%s: stays off, as your settings say\n", plugin);
@@ -124,24 +123,28 @@ static void begin_plugins(FILE *f, const struct setup *s)
 	fprintf(f, "host_types:\n  \"%s\":\n    plugins:\n", outline_at(s, "type", 0));
 }
 
-static void put_setting(FILE *f, const char *key, const char *value)
+void setup_put(FILE *f, const char *key, const char *value)
 {
-	if (value != NULL)
-		fprintf(f, "        %s: \"%s\"\n", key, value);
+	if (value == NULL)
+		return;
+	fprintf(f, "        %s: \"", key);
+	for (const char *p = value; *p != '\0'; p++)
+		fprintf(f, "%s%c", *p == '\\' ? "\\" : "", *p);
+	fputs("\"\n", f);
 }
 
 static void put_features(FILE *f, const struct setup *s, unsigned kind)
 {
 	for (const struct feature *x = features; x->plugin != NULL; x++)
 		if ((x->kinds & kind) && (*x->settings != '\0' || !is_enabled(s, x->plugin, x->is_global)) &&
-		    may_configure(s, x->plugin, x->is_global))
+		    setup_may_configure(s, x->plugin, x->is_global))
 			fprintf(f, "      %s: %-*s # %s\n", x->plugin, 29 - (int)strlen(x->plugin),
 				x->settings, x->purpose);
-	if (may_configure(s, "names", true)) {
+	if (setup_may_configure(s, "names", true)) {
 		fprintf(f, "      %-31s # DNS with DNSSEC\n", "names:");
 		if (setup_has_arg(s, "resolver"))
 			fprintf(f, "        resolver: [ \"%s\" ]\n", setup_arg(s, "resolver"));
-		put_setting(f, "trust_anchor", setup_arg(s, "trust-anchor"));
+		setup_put(f, "trust_anchor", setup_arg(s, "trust-anchor"));
 	}
 }
 
@@ -180,7 +183,7 @@ static int put_kind(FILE *f, const struct setup *s)
 		put_rooms(f, s);
 	if (kind == FAMILY && is_enabled(s, "mam", false) && !outline_has(s, "mam", "user_deletion"))
 		fputs("      mam: { user_deletion: yes }     # users delete their history and files\n", f);
-	if (may_configure(s, "invite", false))
+	if (setup_may_configure(s, "invite", false))
 		fprintf(f, "      invite: { page: \"%s/invite/\" }\n", url);
 	if (!outline_has(s, "off", "upload") &&
 	    (outline_at(s, "upload_url", 0) == NULL || outline_has(s, "upload_url", SHIPPED_URL)))
@@ -206,10 +209,10 @@ static int put_acme(FILE *f, const struct setup *s)
 			"Or use --no-acme, and get certificates by your web server: man meerkat-certbot");
 	begin_plugins(f, s);
 	fputs("      acme:\n", f);
-	put_setting(f, "directory", directory != NULL ? directory : LETS_ENCRYPT);
-	put_setting(f, "challenge", has_443 ? "tls-alpn-01" : "http-01");
-	put_setting(f, "ca_file", setup_arg(s, "acme-ca-file"));
-	put_setting(f, "email", setup_arg(s, "email"));
+	setup_put(f, "directory", directory != NULL ? directory : LETS_ENCRYPT);
+	setup_put(f, "challenge", has_443 ? "tls-alpn-01" : "http-01");
+	setup_put(f, "ca_file", setup_arg(s, "acme-ca-file"));
+	setup_put(f, "email", setup_arg(s, "email"));
 	if (!has_443 && !outline_has_listener(s, "http", 80))
 		fputs("listeners:\n  - { kind: http, port: 80, tls: none, routes: [ acme ] }\n", f);
 	return 0;
@@ -240,7 +243,7 @@ static int put_calls(FILE *f, const struct setup *s)
 #define OPTION "# --%s %s\n"
 
 static const struct generator {
-	const char *header, *purpose, *options[5];
+	const char *header, *purpose, *options[7];
 	int (*put)(FILE *f, const struct setup *s);
 } generators[] = {
 	[SETUP_KIND] = { HEADER, "this kind of server", { "kind", "https-port", "resolver", "trust-anchor" },
@@ -248,6 +251,9 @@ static const struct generator {
 	[SETUP_ACME] = { HEADER, "certificates by ACME", { "acme-directory", "acme-ca-file", "email" },
 		put_acme },
 	[SETUP_TURN] = { TURN_HEADER, "calls", { NULL }, put_calls },
+	[SETUP_LOGINS] = { HEADER, "the company's logins",
+		{ "logins", "logins-ca-file", "bind-dn", "base", "user-attribute", "client-id" },
+		logins_put },
 };
 
 static int compare_options(const struct setup *s, const struct generator *g, const char *path)
@@ -304,20 +310,35 @@ static int generate(struct setup *s, enum setup_file file)
 
 bool setup_is_family(const struct setup *s)
 {
-	char path[PATH_MAX], *text = setup_read(setup_path(s, SETUP_KIND, path));
-	bool is_family = text != NULL && strstr(text, "# --kind family\n") != NULL;
+	char *kind = setup_recorded(s, SETUP_KIND, "kind");
+	bool is_family = kind != NULL && strcmp(kind, "family") == 0;
 
-	free(text);
+	free(kind);
 	return is_family;
+}
+
+static int generate_logins(struct setup *s)
+{
+	int r = setup_exists(s, SETUP_LOGINS) ? 0 : logins_prepare(s);
+
+	if (r == 0)
+		r = generate(s, SETUP_LOGINS);
+	if (r != 0 || outline_has(s, "source", logins_source(s)))
+		return r;
+	fputs("meerkatctl: another file in conf.d sets 'auth'; move that setting to meerkat.yml\n", stderr);
+	return EXIT_FAILED;
 }
 
 int setup_settings(struct setup *s)
 {
 	int r = setup_has_arg(s, "kind") ? generate(s, SETUP_KIND) : 0;
 
+	if (r == 0 && setup_has_arg(s, "logins"))
+		r = generate_logins(s);
 	if (r != 0 || !setup_has_arg(s, "acme"))
 		return r;
-	return setup_exists(s, SETUP_ACME) || may_configure(s, "acme", true) ? generate(s, SETUP_ACME) : 0;
+	return setup_exists(s, SETUP_ACME) || setup_may_configure(s, "acme", true)
+		? generate(s, SETUP_ACME) : 0;
 }
 
 static int withdraw_calls(struct setup *s)
@@ -383,5 +404,5 @@ int setup_calls(struct setup *s)
 		return 0;
 	if (setup_exists(s, SETUP_TURN))
 		return follow_domain(s);
-	return may_configure(s, "extdisco", false) ? generate(s, SETUP_TURN) : 0;
+	return setup_may_configure(s, "extdisco", false) ? generate(s, SETUP_TURN) : 0;
 }

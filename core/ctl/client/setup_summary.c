@@ -236,7 +236,9 @@ int setup_summary(const struct setup *s)
 		return r;
 	show_ports(s);
 	show_certificate(s);
-	if (outline_has(s, "plugin", "invite") && outline_has(s, "plugin", "admin"))
+	if (setup_exists(s, SETUP_LOGINS))
+		logins_summary(s);
+	else if (outline_has(s, "plugin", "invite") && outline_has(s, "plugin", "admin"))
 		r = show_first_account(s);
 	return r;
 }

@@ -157,6 +157,16 @@ def test_leavers_are_hidden_and_nothing_is_deleted(site):
     assert x.find("<first>anna</first>") == {}
 
 
+def test_a_leavers_profile_can_be_erased(site):
+    x = site()
+    x.d.remove("anna")
+    x.read()
+    assert "5550100" in x.s.ctl("storage", "export", ANNA).stdout
+    x.s.ctl("storage", "erase", ANNA)
+    x.read()
+    assert not re.search("5550100|Buyer", x.s.ctl("storage", "export", ANNA).stdout)
+
+
 def test_people_without_an_account_are_not_published(site):
     x = site(ldap={"groups": [group_dn("chat")]})
     assert x.find("<last>ben</last>") and not x.find("<last>anna</last>")
@@ -212,12 +222,13 @@ def test_grown_to_50000_people_in_the_directory(make_server):
     """One in 50 has a photo of 50 KB."""
     photo = line("jpegPhoto", PHOTO.ljust(50000))
     d = Slapd(*(person("p%d" % k, "x", "mail: p%d@mail.test" % k, *[photo][:k % 50 == 0])
-                for k in range(50000)), more="sizelimit size.prtotal=unlimited").start()
+                for k in range(50000)), more="sizelimit size.prtotal=unlimited",
+              database="maxsize 1000000000\ndbnosync\nindex objectClass,uid eq").start()
     try:
         s = make_server({**configuration(d), "limits": {"memory": "256MB"}})
         s.wait_log("profiles are updated.* changed=50000", timeout=900)
         before = d.log().count(" SRCH base=")
-        assert s.ctl_json("ldap-profiles", "read", DOMAIN) == [
+        assert s.command("ldap-profiles read", domain=DOMAIN)["rows"] == [
             {"people": 50000, "changed": 0, "skipped": 0, "failed": 0}]
         searches = d.log().count(" SRCH base=") - before
         with open("/proc/%d/status" % s.pid) as f:

@@ -150,7 +150,7 @@ def test_settings_that_fail_are_removed(s):
 def test_it_asks_for_the_kind_and_for_consent(s, consent):
     """No server is started, so no CA is contacted."""
     master, terminal = pty.openpty()
-    os.write(master, b"shop\nc\n\n%s\n" % consent.encode())
+    os.write(master, b"shop\nc\n\n%s\n\n" % consent.encode())
     said = s.setup(DOMAIN, input=None, stdin=terminal)
     os.close(master)
     os.close(terminal)
