@@ -18,15 +18,11 @@
 
 #define BATCH 128
 #define SECOND_MS 1020 /* with a tick of the directory's clock */
-#define ACCOUNT_DISABLED 0x2
-#define MS_FROM_1601_TO_1970 INT64_C(11644473600000)
 
 const char *const state_attributes[STATE_ATTRIBUTES] = {
 	[STATE_GUID] = "objectGUID",
 	[STATE_UUID] = "entryUUID",
-	[STATE_CONTROL] = "userAccountControl",
-	[STATE_EXPIRES] = "accountExpires",
-	[STATE_LOCKED] = "pwdAccountLockedTime",
+	[STATE_CONTROL] = LOCK_ATTRIBUTES,
 	[STATE_LAST_SET] = "pwdLastSet",
 	[STATE_CHANGED] = "pwdChangedTime",
 };
@@ -36,19 +32,6 @@ const char *const state_attributes[STATE_ATTRIBUTES] = {
 static struct mk_str text_of(const struct dir_values *v)
 {
 	return v->n != 0 ? v->v[0] : MK_STR("");
-}
-
-static int64_t number_of(const struct dir_values *v)
-{
-	int64_t n;
-
-	return mk_parse_int(text_of(v), 0, INT64_MAX, &n) == 0 ? n : 0;
-}
-
-/* Active Directory counts 100 ns since 1601. 0 stays 0, and 2^63 - 1 is in the year 30828. */
-static int64_t windows_time(const struct dir_values *v)
-{
-	return number_of(v) != 0 ? number_of(v) / 10000 - MS_FROM_1601_TO_1970 : 0;
 }
 
 /* 20270101120000Z, perhaps with a fraction (RFC 4517 3.3.13). */
@@ -74,13 +57,9 @@ bool state_await_next_second(struct mk_arena *a, const struct dir_values *state)
 	return true;
 }
 
-/* Any other pwdAccountLockedTime is a lockout after wrong passwords, which anybody can cause. */
 static bool is_locked(const struct dir_values *v)
 {
-	return (number_of(&v[STATE_CONTROL]) & ACCOUNT_DISABLED) ||
-		(number_of(&v[STATE_EXPIRES]) != 0 && windows_time(&v[STATE_EXPIRES]) <= mk_wall_ms()) ||
-		mk_str_eqz(text_of(&v[STATE_LOCKED]), "000001010000Z") ||
-		mk_str_eqz(text_of(&v[STATE_LOCKED]), "00000101000000Z");
+	return lock_is_set(v + STATE_CONTROL);
 }
 
 static void read_state(struct mk_arena *a, const struct dir_values *v, struct mk_person *p)

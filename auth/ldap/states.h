@@ -6,19 +6,18 @@
 
 #include <meerkat/person.h>
 
+#include "../../plugins/lib/ldap-client/lock.h"
+
 enum {
 	STATE_GUID,
 	STATE_UUID,
-	STATE_CONTROL,
-	STATE_EXPIRES,
-	STATE_LOCKED,
-	STATE_LAST_SET,
+	STATE_CONTROL, /* the first of LOCK_ATTRIBUTES */
+	STATE_LAST_SET = STATE_CONTROL + LOCK_ATTRIBUTE_COUNT,
 	STATE_CHANGED,
 	STATE_ATTRIBUTES
 };
 extern const char *const state_attributes[STATE_ATTRIBUTES];
 
-struct dir_values;
 /* pwdChangedTime has whole seconds, so it would hide a second change within the same one. If the password was
  * set in this very second, this waits for its end, and returns true: try the password again. */
 bool state_await_next_second(struct mk_arena *a, const struct dir_values *state);

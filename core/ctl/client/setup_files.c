@@ -103,7 +103,8 @@ int setup_write(const char *path, const char *text)
 const char *setup_path(const struct setup *s, enum setup_file file, char path[PATH_MAX])
 {
 	static const char *const names[] = {
-		[SETUP_KIND] = "setup", [SETUP_ACME] = "acme", [SETUP_TURN] = "turn", [SETUP_LOGINS] = "logins"
+		[SETUP_KIND] = "setup", [SETUP_ACME] = "acme", [SETUP_TURN] = "turn",
+		[SETUP_LOGINS] = "logins"
 	};
 
 	snprintf(path, PATH_MAX, "%s/conf.d/00-%s.yml", outline_at(s, "folder", 0), names[file]);

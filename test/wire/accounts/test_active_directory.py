@@ -102,3 +102,16 @@ def test_rosters_from_an_attribute(serve, login):
     s = serve({"group_filter": "", "group_attribute": "department", "user_filter": BY_PRINCIPAL,
                "user_attribute": "userPrincipalName"}, filter=BY_PRINCIPAL, user_attribute=None)
     assert contacts(login(s, "ben.berg")) == {"anna.adler": ["Sales"]}
+
+
+def test_a_lock_is_seen_under_the_principal_name(dc, serve, connect):
+    dc.add(person("dora", "secret", "userPrincipalName: d.dorn@other.test"))
+    s = serve(filter="(userPrincipalName=%u@other.test)", user_attribute="userPrincipalName",
+              groups=[dn("Domain Users")], capture_keys=True)
+    dora = Account("d.dorn", DOMAIN, "secret")
+    for mechanism in "PLAIN", "SCRAM-SHA-1":
+        connect(dora, server=s, mechanism=mechanism).close()
+    dc.set("dora", "userAccountControl", samba.DISABLED)
+    s.restart()
+    with pytest.raises(AuthFailed):
+        connect(dora, server=s)
