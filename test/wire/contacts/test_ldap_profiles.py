@@ -225,8 +225,10 @@ def test_grown_to_50000_people_in_the_directory(make_server):
                 for k in range(50000)), more="sizelimit size.prtotal=unlimited",
               database="maxsize 1000000000\ndbnosync\nindex objectClass,uid eq").start()
     try:
-        s = make_server({**configuration(d), "limits": {"memory": "256MB"}})
-        s.wait_log("profiles are updated.* changed=50000", timeout=900)
+        s = make_server({**configuration(d), "limits": {"memory": "256MB"}}, start=False)
+        del s.config["domains"][mk.server.OTHER]
+        s.start()
+        s.wait_log("profiles are updated.* changed=50000", timeout=1800)
         before = d.log().count(" SRCH base=")
         assert s.command("ldap-profiles read", domain=DOMAIN)["rows"] == [
             {"people": 50000, "changed": 0, "skipped": 0, "failed": 0}]

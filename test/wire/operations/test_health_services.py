@@ -151,7 +151,8 @@ def test_each_plugin_with_an_outside_service_is_checked():
 
 @pytest.mark.parametrize("name", sorted(set(BROKEN) & set(BUILT)))
 def test_a_service_that_is_not_there(s, name):
-    needs = {"events": {"events": {}}, "app": {"push": {}}, "muc": {"http-client": {}}}
+    needs = {"events": {"events": {}}, "app": {"push": {}}, "muc": {"http-client": {}},
+             "ldap": {"vcard": {}}}
     use(s, {**needs.get(name.split("-")[0], {}), name: BROKEN[name], "device-passwords": {}},
         auth=[name if name in SOURCES else "internal"])
     finds(s, r"^error %s .*: fails, so .*: \S.* -> .*settings of %s" % (name, name))
