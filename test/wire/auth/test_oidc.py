@@ -7,6 +7,7 @@ import pytest
 
 import mk
 from mk.federation import NOBODY
+from mk.nodes import Nodes
 from support.oidc import Provider, Refused, Visitor, config
 
 pytestmark = pytest.mark.simulated(only=True)
@@ -219,3 +220,18 @@ def test_check(s, p):
         assert text in findings(s)
     with pytest.raises(Refused, match="unavailable"):
         Visitor(s, p).begin()
+
+
+@pytest.mark.heavy
+def test_any_node_serves_any_step(p):
+    with contextlib.closing(Nodes(2, changes=config(p.settings()))) as nodes:
+        for node in nodes.servers:
+            node.http = node.add_http()
+        nodes.start()
+        nodes.agree()
+        v = Visitor(nodes[0], p)
+        response = p.authorize(p.person(), v.begin())
+        v.server = nodes[1]
+        v.finish(v.come_back(response))
+        v.server = nodes[0]
+        assert v.has_access() and v.api("GET", "/accounts/ME/features")[1]["jid"] == v.name
