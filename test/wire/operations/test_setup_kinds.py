@@ -116,6 +116,16 @@ def test_rooms_are_private_unless_the_operator_has_decided(s, own, added):
     assert plugins.get("muc") == added
 
 
+@pytest.mark.parametrize("kind,own,added", [("family", "", {"user_deletion": True}), ("company", "", None),
+                                            ("family", "user_deletion: no, ", None)])
+def test_a_family_may_delete_history_unless_the_operator_has_decided(s, kind, own, added):
+    assert "user_deletion" not in s.read("meerkat.yml"), "an upgrade may replace this file"
+    s.write(s.read("meerkat.yml").replace("mam: { ", "mam: { " + own), "meerkat.yml")
+    s.setup(DOMAIN, "--kind", kind)
+    plugins = yaml.safe_load(s.read("conf.d", "00-setup.yml"))["host_types"]["people"]["plugins"]
+    assert plugins.get("mam") == added
+
+
 def test_an_operators_settings_stay(s):
     s.write(s.read("meerkat.yml").replace('"https://@HOST@:5281" }', '"https://a.test" }\n      http-api:'),
             "meerkat.yml")
