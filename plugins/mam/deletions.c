@@ -77,7 +77,7 @@ static int finish(struct mk_inst *i, struct mk_store *st, const struct mk_jid *o
 		.owner = owner,
 		.peer = mk_value_str(&row[PEER]),
 		.until = row[UNTIL].as.i };
-	struct mk_deleted n;
+	struct mk_deleted n = { 0 };
 	int r = deletion_run(st, &d, &n);
 
 	if (r < 0) {

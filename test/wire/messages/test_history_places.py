@@ -35,7 +35,8 @@ def test_the_other_nodes_finish_the_deletions_of_a_lost_one(connect):
         send(b, a.bare, "later")
         assert archive(a) == ["later"] and archive(b) == ["his", "later"]
         for room in rooms:
-            assert Run(b, DELETE).fills(scope="room", address=room.jid).fills(confirm="1").error == "forbidden"
+            his = Run(b, DELETE).fills(scope="room", address=room.jid)
+            assert his.fills(confirm="1").error == "forbidden"
             done(Run(a, DELETE).fills(scope="room", address=room.jid).fills(confirm="1"))
         nodes[2].kill()
         for room in rooms:
