@@ -16,6 +16,7 @@ from support.tombstones import archive, say, send
 pytestmark = pytest.mark.simulated(only=True)
 
 
+@pytest.mark.heavy
 def test_the_other_nodes_finish_the_deletions_of_a_lost_one(connect):
     with contextlib.closing(Nodes(3, SETTINGS)) as nodes:
         nodes.start()

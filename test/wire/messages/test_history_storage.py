@@ -59,7 +59,8 @@ def test_the_settings_of_an_account_and_a_room_are_stored(s, user, connect):
     assert items(s, a, "/archives/%s/retention" % room.jid, "days") == [7]
 
 
-@pytest.mark.parametrize("is_whole", [False, True], ids=["conversation", "whole"])
+@pytest.mark.parametrize("is_whole", [False, pytest.param(True, marks=pytest.mark.heavy)],
+                         ids=["conversation", "whole"])
 def test_a_large_deletion_outlasts_a_crash(s, user, is_whole):
     a, b, n = user(), user(), 1100
     for start in range(0, n, 100):
