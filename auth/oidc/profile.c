@@ -62,7 +62,12 @@ static const char *copy_name(struct mk_inst *i, struct mk_store *st, const struc
 		if (*value != '\0')
 			has_changed |= set_field(vcard, &fields[k], value);
 	}
-	r = has_changed ? vcards->set(giver, st, user, vcard) : 0;
+	if (!has_changed)
+		return NULL;
+	if (vcards->size > offsetof(struct mk_vcard_svc, set_from))
+		r = vcards->set_from(giver, st, user, vcard, i, MK_STR_NONE);
+	else
+		r = vcards->set(giver, st, user, vcard);
 	return r < 0 ? mk_strerror(r) : NULL;
 }
 
