@@ -276,6 +276,18 @@ static void next(struct get *g)
 	mk_jid_unref(&owner);
 }
 
+/* Our pages trust the scripts and style sheets of their origin, and a browser loads even an attachment as
+ * one. With nosniff, it does so only if the type has one of these words. */
+static const char *served_type(struct mk_arena *a, const char *type)
+{
+	static const char *const words[] = { "javascript", "ecmascript", "jscript", "livescript", "/css" };
+
+	for (size_t k = 0; k < sizeof words / sizeof *words; k++)
+		if (strcasestr(type, words[k]) != NULL)
+			return "application/octet-stream";
+	return upload_type_field(a, type);
+}
+
 /* XEP-0363 11.1: what somebody uploaded can't run in a browser, nor pass for a page of this host. */
 static void describe(struct get *g)
 {
@@ -299,7 +311,7 @@ static void describe(struct get *g)
 				(long long)g->end - 1, (long long)g->file.size));
 	if (g->status == 416)
 		return;
-	h->set(r, "Content-Type", upload_type_field(a, g->file.type));
+	h->set(r, "Content-Type", served_type(a, g->file.type));
 	h->set(r, "Content-Disposition", mk_arena_printf(a, "%s; filename*=UTF-8''%s",
 		upload_type_is_shown(g->file.type) ? "inline" : "attachment",
 		upload_escape(a, g->file.name)));

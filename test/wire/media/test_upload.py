@@ -284,6 +284,18 @@ def test_browsers_run_nothing(s, alice, type_):
     assert a["content-security-policy"] == "default-src 'none'; frame-ancestors 'none'; sandbox"
 
 
+def test_no_upload_is_a_script_or_style_sheet_of_our_pages(s, alice):
+    for type_ in ("text/javascript", "Application/X-JavaScript; charset=utf-8", "text/ecmascript",
+                  "text/javascript1.5", "text/jscript", "text/livescript", "TEXT/CSS"):
+        to, from_ = slot(alice, "a.js", 5, type_)
+        assert put(s, to, b"12345", None).status == 201
+        a = get(s, from_)
+        assert (a["content-type"], a["x-content-type-options"]) == ("application/octet-stream", "nosniff")
+        assert (a.body, a["content-disposition"]) == (b"12345", "attachment; filename*=UTF-8''a.js")
+    other = "application/postscript"
+    assert get(s, upload(s, alice, b"%!", "a.ps", other))["content-type"] == other
+
+
 def test_web_clients(s, alice):
     """8: scripts of any site may send and get files (CORS)."""
     to, from_ = slot(alice, size=5)
