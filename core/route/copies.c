@@ -5,6 +5,7 @@
 #include <meerkat/copies.h>
 #include <meerkat/full.h>
 #include <meerkat/svc/archive.h>
+#include <stdlib.h>
 
 #include "domain/domain.h"
 #include "plugin/inst.h"
@@ -12,6 +13,7 @@
 #include "route/former_members.h"
 #include "route/retractions.h"
 #include "session/erased.h"
+#include "store/cursor.h"
 #include "base/ban.h"
 
 #define HOLDER "copy-holder"
@@ -66,7 +68,7 @@ static bool check_author(struct mk_inst *archive, const void *fns, void *arg)
 	return false;
 }
 
-int mk_deletion_covers(struct mk_store *st, const struct mk_deletion *d, const struct mk_stored_copy *c)
+static int covers(struct mk_store *st, const struct mk_deletion *d, const struct mk_stored_copy *c)
 {
 	struct author_check check = { st, d, c->uid, d->peer.n == 0 };
 
@@ -81,6 +83,44 @@ int mk_deletion_covers(struct mk_store *st, const struct mk_deletion *d, const s
 	if (d->peer.n != 0)
 		mk_deletion_each_service(d, "archive", check_author, &check);
 	return check.result;
+}
+
+/* During the search of mk_copies_purge_rooms, the purge with the highest id stands for all of them. */
+static _Thread_local struct shared_search {
+	const struct mk_deletion *newest, *rooms; /* sorted by address */
+	size_t n;
+} shared;
+
+static int compare_owner(const struct mk_deletion *d, struct mk_str bare)
+{
+	const struct mk_str own = mk_jid_bare(d->owner);
+
+	return own.n != bare.n ? (own.n < bare.n ? -1 : 1) : memcmp(own.p, bare.p, bare.n);
+}
+
+static int any_room_covers(struct mk_store *st, const struct mk_stored_copy *c)
+{
+	const char *slash = c->peer.n != 0 ? memchr(c->peer.p, '/', c->peer.n) : NULL;
+	const struct mk_str room = { c->peer.p, slash != NULL ? (size_t)(slash - c->peer.p) : c->peer.n };
+	size_t at = 0;
+	int r = 0;
+
+	for (size_t end = shared.n; at < end;) {
+		const size_t middle = at + (end - at) / 2;
+
+		if (compare_owner(&shared.rooms[middle], room) < 0)
+			at = middle + 1;
+		else
+			end = middle;
+	}
+	for (; r == 0 && at < shared.n && compare_owner(&shared.rooms[at], room) == 0; at++)
+		r = covers(st, &shared.rooms[at], c);
+	return r;
+}
+
+int mk_deletion_covers(struct mk_store *st, const struct mk_deletion *d, const struct mk_stored_copy *c)
+{
+	return d == shared.newest ? any_room_covers(st, c) : covers(st, d, c);
 }
 
 typedef int page_fn(struct mk_store *st, const struct mk_deletion *d, const struct mk_rows *page,
@@ -120,7 +160,21 @@ int mk_deletion_each_page(struct mk_store *st, const struct mk_deletion *d, cons
 
 /* ---- deleting -------------------------------------------------------------------------------- */
 
-struct call { struct mk_store *st; const struct mk_deletion *d; bool is_archive, has_failed; uint64_t n; };
+/* ACCOUNTS: the inbox and offline storage. */
+enum holders { ARCHIVE = 1, ACCOUNTS = 2, REST = 4 };
+
+struct call {
+	struct mk_store *st;
+	const struct mk_deletion *d;
+	unsigned holders;
+	bool has_failed;
+	uint64_t n;
+};
+
+static enum holders kind_of(const struct mk_copy_holder *h)
+{
+	return h->service == NULL ? REST : mk_streq(h->service, "archive") ? ARCHIVE : ACCOUNTS;
+}
 
 static bool call_holder(struct mk_inst *i, const void *fns, void *call)
 {
@@ -128,7 +182,7 @@ static bool call_holder(struct mk_inst *i, const void *fns, void *call)
 	struct call *c = call;
 	MK_SCRATCH(c->st);
 
-	if ((h->reasons & c->d->reason) && mk_streq(h->service, "archive") == c->is_archive)
+	if ((h->reasons & c->d->reason) && (kind_of(h) & c->holders))
 		c->has_failed |= h->remove(i, c->st, c->d, &c->n) < 0;
 	return true;
 }
@@ -139,15 +193,17 @@ static bool put_tombstones(struct mk_store *st, const struct mk_deletion *d)
 		mk_tombstone_purge_offline_until(st, d->owner, d->peer, d->until) == 0);
 }
 
-int mk_copies_delete(struct mk_store *st, const struct mk_deletion *d, struct mk_deleted *out)
+static int delete_in(struct mk_store *st, const struct mk_deletion *d, unsigned other_holders,
+	struct mk_deleted *out)
 {
 	const bool purges = d->reason == MK_DELETE_PURGED && !d->is_dry_run;
 	struct mk_deletion so_far = *d;
-	struct call archive = { .st = st, .d = d, .is_archive = true }, others = { .st = st, .d = &so_far };
+	struct call archive = { .st = st, .d = d, .holders = ARCHIVE };
+	struct call others = { .st = st, .d = &so_far, .holders = other_holders };
 
 	mk_reserve_begin();
 	/* Members have their homes on all nodes. One that does not answer must not prevent the purge. */
-	if (purges && mk_deletion_is_of_room(d))
+	if (purges && mk_deletion_is_of_room(d) && (other_holders & ACCOUNTS))
 		mk_append_flush_all(NULL);
 	const bool lacks_tombstones = purges && !put_tombstones(st, d);
 	/* A message that arrives while a large archive is purged must still be delivered. */
@@ -166,6 +222,42 @@ int mk_copies_delete(struct mk_store *st, const struct mk_deletion *d, struct mk
 	if (out != NULL)
 		*out = (struct mk_deleted){ archive.n, others.n };
 	return archive.has_failed || others.has_failed ? -MK_EAGAIN : 0;
+}
+
+int mk_copies_delete(struct mk_store *st, const struct mk_deletion *d, struct mk_deleted *out)
+{
+	return delete_in(st, d, ACCOUNTS | REST, out);
+}
+
+static int by_owner(const void *a, const void *b)
+{
+	return compare_owner(a, mk_jid_bare(((const struct mk_deletion *)b)->owner));
+}
+
+int mk_copies_purge_rooms(struct mk_store *st, struct mk_deletion *rooms, size_t n)
+{
+	struct call search = { .st = st, .d = rooms, .holders = ACCOUNTS };
+
+	if (n == 0)
+		return 0;
+	qsort(rooms, n, sizeof *rooms, by_owner);
+	mk_reserve_begin();
+	mk_append_flush_all(NULL);
+	for (size_t k = 0; k < n && !search.has_failed; k++) {
+		MK_SCRATCH(st);
+
+		/* Once a room's plugin is off, its address would be taken for an account's. */
+		search.has_failed = mk_is_cancelled() || !mk_deletion_is_of_room(&rooms[k]) ||
+			delete_in(st, &rooms[k], REST, NULL) < 0;
+		if (rooms[k].until > search.d->until)
+			search.d = &rooms[k];
+	}
+	shared = (struct shared_search){ search.d, rooms, n };
+	if (!search.has_failed)
+		mk_deletion_each_service(search.d, HOLDER, call_holder, &search);
+	shared = (struct shared_search){ 0 };
+	mk_reserve_end();
+	return search.has_failed ? -MK_EAGAIN : 0;
 }
 
 /* ---- retractions ----------------------------------------------------------------------------- */

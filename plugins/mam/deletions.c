@@ -7,13 +7,14 @@
  */
 #include "history.h"
 
+#include <meerkat/fair.h>
 #include <meerkat/full.h>
 #include <meerkat/move.h>
 #include <meerkat/region.h>
 #include <meerkat/svc/self-service.h>
 #include <stdatomic.h>
 
-#define STEP_MS 2000
+#define PAUSE_FACTOR 9 /* searches for the copies of rooms take a tenth of the time at most */
 #define RETRY_USEC (30 * INT64_C(1000000))
 #define HOUR_USEC (3600 * INT64_C(1000000))
 #define AT_ONCE 1000 /* messages that a request deletes before it answers */
@@ -55,6 +56,14 @@ bool is_at_home(const struct mk_jid *owner)
 	return mk_cluster_home(owner) == MK_CLUSTER_HERE && !mk_account_is_moving(owner);
 }
 
+/* Otherwise each later deletion would read all the emptied rows again. */
+static int forget_days(struct mk_store *st, const struct mk_deletion *d)
+{
+	if (d->peer.n == 0 || d->is_dry_run)
+		return 0;
+	return mk_store_failure(days_delete_with(st, owner_of(d->owner), d->peer, d->until));
+}
+
 int deletion_run(struct mk_store *st, const struct mk_deletion *d, struct mk_deleted *out)
 {
 	const struct owner o = owner_of(d->owner);
@@ -63,20 +72,22 @@ int deletion_run(struct mk_store *st, const struct mk_deletion *d, struct mk_del
 
 	if (r == 0)
 		r = mk_copies_delete(st, d, out);
-	/* Otherwise each later deletion would read all the emptied rows again. */
-	if (r == 0 && d->peer.n != 0 && !d->is_dry_run)
-		r = mk_store_failure(days_delete_with(st, o, d->peer, d->until));
-	return r;
+	return r < 0 ? r : forget_days(st, d);
+}
+
+static struct mk_deletion deletion_of(const struct mk_jid *owner, const struct mk_value *row)
+{
+	return (struct mk_deletion){ .size = sizeof(struct mk_deletion),
+		.reason = MK_DELETE_PURGED,
+		.owner = owner,
+		.peer = mk_value_str(&row[PEER]),
+		.until = row[UNTIL].as.i };
 }
 
 static int finish(struct mk_inst *i, struct mk_store *st, const struct mk_jid *owner,
 	const struct mk_value *row)
 {
-	const struct mk_deletion d = { .size = sizeof d,
-		.reason = MK_DELETE_PURGED,
-		.owner = owner,
-		.peer = mk_value_str(&row[PEER]),
-		.until = row[UNTIL].as.i };
+	const struct mk_deletion d = deletion_of(owner, row);
 	struct mk_deleted n = { 0 };
 	int r = deletion_run(st, &d, &n);
 
@@ -164,24 +175,86 @@ static void on_request(struct mk_inst *i, struct mk_str key)
 	deletions_expect(i);
 }
 
+/* A lost node may have stored a request, and told nobody. */
+static void on_node(struct mk_inst *i, enum mk_cluster_event what, int node)
+{
+	(void)node;
+	if (what == MK_CLUSTER_LOST)
+		deletions_expect(i);
+}
+
+/* Returns whether the room's purge is now one of `rooms`. Its archive does not wait for the search. */
+static bool begin_room(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
+	const struct mk_value *row, struct room_purges *rooms)
+{
+	const struct mk_deletion d = deletion_of(room, row);
+	uint64_t n = 0;
+	const bool is_added = room_purge_archive(i, st, &d, &n) == 0 && rooms->n < ROOM_PURGES_MAX;
+
+	if (n != 0)
+		mk_log(i, MK_INFO, "history deleted", "owner=%s messages=%llu", mk_jid_full(room),
+			(unsigned long long)n);
+	if (is_added)
+		room_purges_add(rooms, &d);
+	return is_added;
+}
+
+/* Any owner can ask for a search, so a pause follows each, in which further requests gather. */
+static bool finish_rooms(struct mk_inst *i, struct mk_store *st, struct room_purges *rooms)
+{
+	struct mam *m = mk_inst_data(i);
+	const mk_usec began = mk_now_usec();
+
+	if (began < m->search_due)
+		return false;
+	int r = mk_copies_purge_rooms(st, rooms->v, rooms->n);
+	const mk_usec pause = r == 0 ? PAUSE_FACTOR * (mk_now_usec() - began) : RETRY_USEC;
+
+	m->search_due = mk_now_usec() + (pause < HOUR_USEC ? pause : HOUR_USEC);
+	for (const struct mk_deletion *d = rooms->v; r == 0 && d < rooms->v + rooms->n; d++) {
+		MK_SCRATCH(st);
+		const struct owner o = owner_of(d->owner);
+		const struct mk_value key[] = { mk_text(o.domain), mk_text(o.user), mk_int(d->until),
+			mk_text(d->peer) };
+
+		if ((r = forget_days(st, d)) == 0)
+			r = mk_store_failure(mk_delete(st, &archive_deletions, key));
+	}
+	if (r < 0)
+		mk_log(i, MK_NOTICE, "a deletion was interrupted, and goes on later", "rooms=%zu", rooms->n);
+	return r == 0;
+}
+
 void deletions_finish(struct mk_inst *i, struct mk_store *st)
 {
 	struct mam *m = mk_inst_data(i);
 	struct mk_cursor c = { .table = &archive_deletions };
-	bool has_left = false;
+	struct room_purges rooms = { 0 };
+	bool has_left = false, has_unserved = false;
 
 	if (!atomic_exchange(&m->has_deletions, false) && mk_now_usec() < m->deletions_due)
 		return;
+	mk_reserve_begin();
 	MK_EACH_ROW(row, st, &c) {
 		struct mk_jid *owner = served_owner(i, st, row->v);
 
-		/* Another node's deletion becomes ours if that node is lost. */
-		mk_reserve_begin();
-		has_left |= owner != NULL && (!is_at_home(owner) || finish(i, st, owner, row->v) < 0);
-		mk_reserve_end();
+		if (owner == NULL)
+			has_unserved = true; /* its domain or its rooms' plugin may come back */
+		else if (!is_at_home(owner))
+			has_left = true; /* it becomes ours if that node is lost */
+		else if (owner_is_room(owner_of(owner)))
+			has_left |= !begin_room(i, st, owner, row->v, &rooms);
+		else
+			has_left |= finish(i, st, owner, row->v) < 0;
 		mk_jid_unref(&owner);
 	}
-	m->deletions_due = mk_now_usec() + (has_left || c.status != MK_STORE_OK ? RETRY_USEC : HOUR_USEC);
+	has_left |= rooms.n != 0 && !finish_rooms(i, st, &rooms);
+	mk_reserve_end();
+	room_purges_clear(&rooms);
+	if (has_left || c.status != MK_STORE_OK)
+		m->deletions_due = mk_now_usec() + RETRY_USEC;
+	else
+		m->deletions_due = has_unserved ? mk_now_usec() + HOUR_USEC : INT64_MAX;
 }
 
 static bool allows(struct mk_inst *i, uint32_t action)
@@ -189,9 +262,9 @@ static bool allows(struct mk_inst *i, uint32_t action)
 	return action == MK_SELF_DELETION && ((const struct mam_conf *)mk_inst_conf(i))->user_deletion;
 }
 
-static void step(struct mk_inst *i, struct mk_store *st)
+static void step(struct mk_inst *i, struct mk_store *st, void *mam)
 {
-	struct mam *m = mk_inst_data(i);
+	struct mam *m = mam;
 	const mk_usec now = mk_now_usec();
 
 	deletions_finish(i, st);
@@ -206,12 +279,37 @@ static void step(struct mk_inst *i, struct mk_store *st)
 	m->retention_due = mk_now_usec() + HOUR_USEC;
 }
 
+static void step_done(struct mk_inst *i, void *mam)
+{
+	(void)i;
+	((struct mam *)mam)->is_deleting = false;
+}
+
+static void start_step(struct mk_inst *i, void *mam)
+{
+	mk_job_for(i, NULL, step, step_done, mam);
+}
+
+void deletions_poll(struct mk_inst *i)
+{
+	struct mam *m = mk_inst_data(i);
+	const mk_usec now = mk_now_usec();
+
+	if (m->is_deleting)
+		return;
+	if (m->has_deletions || now >= m->deletions_due ||
+		(now >= m->retention_due && allows(i, MK_SELF_DELETION))) {
+		m->is_deleting = true;
+		mk_worker_ask(i, 0, start_step, m);
+	}
+}
+
 int deletions_start(struct mk_inst *i)
 {
 	static const struct mk_self_service_permit_svc permit = { sizeof permit, allows };
 	int r = mk_service_offer(i, MK_SELF_SERVICE_PERMIT, 1, &permit);
 
 	if (r == 0)
-		r = mk_cluster_cache(i, CACHE, on_request);
-	return r < 0 ? r : mk_every(i, STEP_MS, step);
+		r = mk_cluster_watch(i, on_node);
+	return r < 0 ? r : mk_cluster_cache(i, CACHE, on_request);
 }

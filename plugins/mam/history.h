@@ -16,6 +16,8 @@ enum { DELETIONS_MAX = 100, RETENTIONS_MAX = 200 }; /* of one archive */
 
 extern const struct mk_table archive_deletions;
 int deletions_start(struct mk_inst *i);
+/* From a periodic job: starts the job of deletions and retention, if it has work. */
+void deletions_poll(struct mk_inst *i);
 /* The table may have new rows. Any thread. */
 void deletions_expect(struct mk_inst *i);
 /* Deletes the messages up to `until` (INT64_MAX: up to now). 1: the deletion is stored, and finishes by
@@ -32,6 +34,19 @@ int deletion_run(struct mk_store *st, const struct mk_deletion *d, struct mk_del
 struct mk_jid *served_owner(struct mk_inst *i, struct mk_store *st, const struct mk_value *row);
 /* Whether this node may change the owner's archive now. */
 bool is_at_home(const struct mk_jid *owner);
+
+/* ---- room_purges.c ---- */
+
+/* For mk_copies_purge_rooms. */
+struct room_purges {
+	struct mk_deletion *v;
+	size_t n;
+};
+enum { ROOM_PURGES_MAX = 20000 }; /* for one search */
+/* The cheap part of a purge, which leaves the members' copies. Adds the number of messages to *n. */
+int room_purge_archive(struct mk_inst *i, struct mk_store *st, const struct mk_deletion *d, uint64_t *n);
+void room_purges_add(struct room_purges *p, const struct mk_deletion *d);
+void room_purges_clear(struct room_purges *p);
 
 /* ---- retention.c ---- */
 

@@ -483,6 +483,7 @@ static bool svc_retracts(struct mk_inst *i) { return ((const struct mam_conf *)m
 
 static void catch_up(struct mk_inst *i, struct mk_store *st)
 {
+	deletions_poll(i);
 	undecided_step(i, st);
 	retract_step(i, st);
 	mk_copies_catch_up(st);

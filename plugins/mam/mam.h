@@ -508,8 +508,8 @@ struct mam {
 	struct keep *keep;
 	struct waits *waits;
 	/* deletions.c; the times belong to its job */
-	_Atomic bool has_deletions;
-	mk_usec deletions_due, retention_due, sweep_due;
+	_Atomic bool has_deletions, is_deleting;
+	mk_usec deletions_due, retention_due, sweep_due, search_due;
 };
 
 #endif

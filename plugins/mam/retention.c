@@ -88,8 +88,9 @@ int retention_each(struct mk_store *st, const struct mk_jid *owner,
 	return mk_store_code(c.status);
 }
 
+/* rooms is NULL unless this round also reaches the copies of their members. */
 static int apply(struct mk_inst *i, struct mk_store *st, const struct mk_jid *owner,
-	const struct mk_value *key, bool sweeps_rooms)
+	const struct mk_value *key, struct room_purges *rooms)
 {
 	struct mk_deleted n = { 0 };
 	struct mk_row row;
@@ -109,7 +110,9 @@ static int apply(struct mk_inst *i, struct mk_store *st, const struct mk_jid *ow
 	if (d.until <= 0)
 		return 0;
 	if (mk_deletion_is_of_room(&d)) {
-		r = sweeps_rooms ? deletion_run(st, &d, &n) : archive_holder.remove(i, st, &d, &n.archived);
+		r = room_purge_archive(i, st, &d, &n.archived);
+		if (r == 0 && rooms != NULL)
+			room_purges_add(rooms, &d);
 	} else {
 		/* A purge stores tombstones, which an idle archive must not get every hour. */
 		d.is_dry_run = true;
@@ -122,9 +125,18 @@ static int apply(struct mk_inst *i, struct mk_store *st, const struct mk_jid *ow
 	return r;
 }
 
+static int sweep(struct mk_store *st, struct room_purges *rooms)
+{
+	const int r = mk_copies_purge_rooms(st, rooms->v, rooms->n);
+
+	room_purges_clear(rooms);
+	return r;
+}
+
 int retention_apply(struct mk_inst *i, struct mk_store *st, bool sweeps_rooms)
 {
 	struct mk_cursor c = { .table = &archive_retention };
+	struct room_purges rooms = { 0 };
 	bool has_failed = false;
 
 	MK_EACH_ROW(row, st, &c) {
@@ -134,11 +146,13 @@ int retention_apply(struct mk_inst *i, struct mk_store *st, bool sweeps_rooms)
 
 		mk_reserve_begin();
 		has_failed |= owner != NULL && is_at_home(owner) &&
-			apply(i, st, owner, row->v, sweeps_rooms) < 0;
+			apply(i, st, owner, row->v, sweeps_rooms ? &rooms : NULL) < 0;
 		mk_reserve_end();
 		mk_jid_unref(&owner);
+		has_failed |= rooms.n == ROOM_PURGES_MAX && sweep(st, &rooms) < 0;
 		/* People wait for those. */
 		deletions_finish(i, st);
 	}
+	has_failed |= sweep(st, &rooms) < 0;
 	return has_failed ? -MK_EAGAIN : mk_store_code(c.status);
 }

@@ -47,6 +47,10 @@ struct mk_deleted { uint64_t archived, others; };
  */
 MK_API int mk_copies_delete(struct mk_store *st, const struct mk_deletion *d, struct mk_deleted *out);
 
+/* The purge of a room searches the copies of all accounts. This carries out n such purges with one search.
+ * The rooms are of one host type, and none is a dry run or has the `until` INT64_MAX. It reorders them. */
+MK_API int mk_copies_purge_rooms(struct mk_store *st, struct mk_deletion *rooms, size_t n);
+
 /* The `until` for "up to now" of a purge that is carried out later. All nodes go on with higher ids. */
 MK_API int64_t mk_deletion_now(void);
 
@@ -55,7 +59,8 @@ struct mk_copy_holder {
 	/* In a job: adds the number of copies to *n, and returns 0 or an error. */
 	int (*remove)(struct mk_inst *i, struct mk_store *st, const struct mk_deletion *d, uint64_t *n);
 	/* The name of its service, if enum mk_message_store has that; otherwise NULL. When such a holder
-	 * catches up with a purge, i is NULL. */
+	 * catches up with a purge, i is NULL. Except for the archive, it may get one deletion for several
+	 * rooms, so it must ask mk_deletion_covers about each copy. */
 	const char *service;
 };
 /* From start(). h must be static. */

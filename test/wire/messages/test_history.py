@@ -6,6 +6,7 @@ import pytest
 
 import mk
 from mk import child, children, sim, text
+from mk.backends import metric
 from mk.light import Light
 from mk.muc import Stage, bodies
 from support import device_passwords, upload
@@ -200,6 +201,62 @@ def test_a_new_room_or_account_inherits_no_retention(s, user, room_of):
     assert items(s, b, "/archives/%s/retention" % room.jid, "days") == [0]
     wait(26)
     assert stored(s, room.jid) == stored(s, a.bare) == ["stays"]
+
+
+def test_a_room_that_has_become_temporary_leaves_no_retention(s, user, connect):
+    a, b = user(), user()
+    room = Stage(s, s.account, connect).address()
+    room.create(a, "a", persistentroom=1, enablelogging=1)
+    assert keep(s, a, room.jid, 1) == 204
+    room.configure(a, persistentroom=0)
+    room.leave(a)
+    time.sleep(5)
+    room.create(b, "b", persistentroom=1, enablelogging=1)
+    assert items(s, b, "/archives/%s/retention" % room.jid, "days") == [0]
+
+
+@pytest.mark.parametrize("how", ["delete", "retention"])
+def test_rooms_share_one_search_of_the_inboxes(s, user, room_of, how):
+    def queries():
+        return metric(s, r'storage_operations_total\{\S*"query"\S*')
+    a, b = user(), user()
+    others = [s.account().jid for _ in range(60)]
+    for jid in others:
+        send(a, jid, "hello")
+        s.command("inbox settle", user=jid)
+    spared, *rooms = [room_of("light", a, b) for _ in range(21)]
+    say(a, spared.jid, "spared")
+    for room in rooms:
+        say(a, room.jid, "secret")
+    assert has_secret(s, b.bare)
+    if how == "retention":
+        for room in spared, *rooms:
+            s.command("mam retention-set", address=room.jid, days=2 if room is spared else 1)
+        until_deleted(s, rooms[-1].jid)
+        configure(s, "mam", user_deletion=False)
+        wait(26)
+    before = queries()
+    if how == "retention":
+        configure(s, "mam", user_deletion=True)
+    else:
+        for room in rooms:
+            s.command("mam delete", address=room.jid)
+    time.sleep(20)
+    assert queries() - before < len(rooms) * len(others) * 2 / 3
+    assert not has_secret(s, b.bare) and ">spared" in str(s.command("storage export", jid=b.bare))
+    assert not any(s.command("mam deletions", address=room.jid).get("rows") for room in rooms)
+
+
+def test_an_idle_archive_starts_no_job_for_deletions(s):
+    def jobs():
+        time.sleep(10)
+        before = metric(s, "job_wait_usec_count")
+        time.sleep(40)
+        return metric(s, "job_wait_usec_count") - before
+    with stopped(s, "mam"):
+        without = jobs()
+    # Each host type has the jobs of retractions and of the site's retention.
+    assert (jobs() - without) / len(s.config["host_types"]) < 40 / 2 + 40 / 5 + 10
 
 
 def test_the_limit_of_retention_settings(s):
