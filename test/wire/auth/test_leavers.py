@@ -1,6 +1,7 @@
 """Whoever is locked, deleted or replaced in a directory loses all access (docs/leavers.md)."""
 
 import contextlib
+import shutil
 import sqlite3
 import time
 
@@ -11,11 +12,13 @@ from mk import samba
 from mk.backends import until
 from mk.nodes import Nodes
 from mk.push import enable, node, start_app
+from mk.regions import Regions
 from mk.slapd import GROUPS, PEOPLE, group, group_dn, person, person_dn
 from support.leavers import (
     DAY, DOMAIN, EVERYTHING, GRANTS, PASSWORD, Person, Staff, minutes_pass, needs_slapd, serving,
     settings_for, suspended)
 from support.passing_time import PassingTime, take_peak
+from support.releases import LAST, RELEASES
 
 pytestmark = needs_slapd
 simulated = pytest.mark.simulated(only=True)
@@ -324,3 +327,40 @@ def test_50000_people():
             asked, s.cpu_seconds() - cpu, peak, idle))
         assert suspended(s) == {max(names): "locked"}
         assert 50000 / 128 <= asked < 450 and peak - idle < 40
+
+
+@simulated
+def test_the_record_and_the_suspension_move_to_another_region():
+    with contextlib.closing(Staff([])) as d:
+        settings = {"host_types": {"people": {"auth": ["ldap"], "plugins": {"ldap": d.start().settings()}}}}
+        with Regions(2, settings) as regions:
+            old, new = regions[0], regions[1]
+            d.add(*(person(name, PASSWORD) for name in NAMES))
+            for name in NAMES:
+                old.ctl("region", "move", f"{name}@{DOMAIN}", regions.name(0), check=False)
+                assert Person(old, name).logs_in()
+            d.lock("dora")
+            minutes_pass(4)
+            for name in NAMES:
+                old.ctl("region", "move", f"{name}@{DOMAIN}", regions.name(1))
+            assert suspended(new) == {"dora": "locked"}
+            d.replace("ben"), d.remove("carl"), d.unlock("dora")
+            minutes_pass(4)
+            assert (suspended(old), suspended(new)) == ({}, {"ben": "replaced", "carl": "missing"})
+            for s in old, new:
+                assert [Person(s, name).logs_in() for name in NAMES] == [True, False, False, True]
+
+
+@simulated
+@pytest.mark.skipif(not RELEASES, reason="no build of an older release")
+def test_the_plugin_of_the_last_release_tells_only_of_deletions(tmp_path):
+    def use_old_plugin(server):
+        shutil.copy(f"{RELEASES}/{LAST}/build/modules/ldap.so", tmp_path)
+        server.config["server"]["plugin_dirs"].insert(0, str(tmp_path))
+    with contextlib.closing(Staff(NAMES)) as d:
+        with serving(["ldap"], use_old_plugin, ldap=d.start().settings()) as s:
+            people = [Person(s, name).connect() for name in NAMES]
+            d.lock("ben"), d.remove("carl")
+            minutes_pass(10, *people)
+            assert suspended(s) == {"carl": "missing"}
+            assert [p.is_online() for p in people] == [True, True, False, True]
