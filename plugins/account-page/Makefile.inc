@@ -6,7 +6,7 @@ nodist_modules_account_page_so_SOURCES = plugins/account-page/page.c
 modules_account_page_so_CPPFLAGS = $(PLUGIN_CPPFLAGS) $(web_page_cppflags)
 modules_account_page_so_CFLAGS = $(PLUGIN_CFLAGS)
 modules_account_page_so_LDFLAGS = $(PLUGIN_LINK)
-account_page_files += device-passwords.js
+account_page_files += browsers.js device-passwords.js
 CLEANFILES += plugins/account-page/page.c
 EXTRA_DIST += plugins/account-page/README.md $(account_page_files:%=plugins/account-page/page/%)
 

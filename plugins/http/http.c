@@ -162,4 +162,4 @@ MK_PLUGIN(http, "http", .flags = MK_PLUGIN_GLOBAL, .version = "1.0",
 	.summary = "HTTP/1.1: metrics, health, host-meta, and other plugins' routes",
 	.workarounds = workarounds,
 	.license = "BSD-2-Clause", .gives = gives, .metrics = metrics, .start = start, .stop = stop,
-	.tables = http_tables, .transport = &transport)
+	.tables = http_tables, .commands = http_limited_commands, .transport = &transport)

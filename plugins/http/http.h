@@ -184,8 +184,9 @@ bool http_session_is_limited(struct mk_str secret);
 /* ---- limited.c: the sessions that the web chat can read. Errors are -MK_EAGAIN. ---------------- */
 
 extern const struct mk_table http_limited_table;
+extern const struct mk_command *const http_limited_commands[];
 int http_limited_open(struct mk_store *st, const struct mk_jid *account, struct mk_str secret,
-	int64_t generation);
+	int64_t generation, const char *agent);
 int http_limited_close(struct mk_store *st, const struct mk_jid *account, struct mk_str secret);
 enum mk_auth_answer http_limited_check(struct mk_store *st, const struct mk_jid *account,
 	struct mk_str secret);

@@ -7,15 +7,17 @@
 #include "http.h"
 
 #include <meerkat/account.h>
+#include <meerkat/command.h>
 #include <meerkat/credential.h>
 #include <meerkat/cursor.h>
 #include <meerkat/retention.h>
 
 #define LIFETIME_MS (30 * INT64_C(86400000))
 #define SESSIONS_MAX 20 /* of one account; then the oldest ends */
+#define AGENT_BYTES 200
 #define PAD_BYTES 64
 
-enum { C_DOMAIN, C_USER, C_ID, C_EXPIRES, C_GENERATION, C_CREDENTIAL, C_KEYS, C_PASSWORD, COLUMNS };
+enum { C_DOMAIN, C_USER, C_ID, C_EXPIRES, C_GENERATION, C_CREDENTIAL, C_KEYS, C_PASSWORD, C_AGENT, COLUMNS };
 static const struct mk_column columns[] = { [C_DOMAIN] = { "domain", MK_TEXT, MK_COL_PARTITION },
 	[C_USER] = { "user", MK_TEXT, MK_COL_PARTITION },
 	[C_ID] = { "id", MK_TEXT, MK_COL_SORT },
@@ -25,6 +27,7 @@ static const struct mk_column columns[] = { [C_DOMAIN] = { "domain", MK_TEXT, MK
 	/* The password for XMPP, once the chat has asked for one. */
 	[C_KEYS] = { "scram_keys", MK_BLOB, MK_COL_NULL },
 	[C_PASSWORD] = { "sealed", MK_BLOB, MK_COL_NULL },
+	[C_AGENT] = { "agent", MK_TEXT, MK_COL_NULL },
 	{ 0 } };
 const struct mk_table http_limited_table = { .size = sizeof http_limited_table,
 	.version = 1,
@@ -32,7 +35,7 @@ const struct mk_table http_limited_table = { .size = sizeof http_limited_table,
 	.columns = columns,
 	.flags = MK_TABLE_OWNED | MK_TABLE_SECRET,
 	.needs = MK_NEEDS(MK_NEED_HOME_CONDITIONS),
-	.addresses = MK_ADDRESSES({ "id scram_keys sealed", MK_ADDRESS_NONE, NULL }) };
+	.addresses = MK_ADDRESSES({ "id scram_keys sealed agent", MK_ADDRESS_NONE, NULL }) };
 static const struct mk_table *const table = &http_limited_table;
 
 #define OWNER(account) mk_text(mk_jid_domain(account)), mk_text(mk_jid_local(account))
@@ -91,12 +94,22 @@ static int make_room(struct mk_store *st, const struct mk_jid *account)
 	return r;
 }
 
+/* The printable beginning of a User-Agent, by which a user tells her browsers apart. */
+static struct mk_value agent_value(const char *agent)
+{
+	size_t n = 0;
+
+	while (agent != NULL && n < AGENT_BYTES && agent[n] >= ' ' && agent[n] <= '~')
+		n++;
+	return n != 0 ? mk_text((struct mk_str){ agent, n }) : mk_absent();
+}
+
 int http_limited_open(struct mk_store *st, const struct mk_jid *account, struct mk_str secret,
-	int64_t generation)
+	int64_t generation, const char *agent)
 {
 	const struct mk_value row[COLUMNS] = { OWNER(account),
 		http_session_id(mk_store_arena(st), "", "", secret), mk_int(mk_wall_ms() + LIFETIME_MS),
-		mk_int(generation), mk_int(mk_uid()) };
+		mk_int(generation), mk_int(mk_uid()), [C_AGENT] = agent_value(agent) };
 
 	return make_room(st, account) == 0 && mk_put(st, table, row, MK_ANY) == MK_STORE_OK ? 0 : -MK_EAGAIN;
 }
@@ -149,6 +162,96 @@ void http_limited_expire(struct mk_store *st)
 			end(st, row->v);
 }
 
+/* ---- commands. They ask no credential source, so they work while a directory is down. --------- */
+
+static const char *id_of(struct mk_store *st, const struct mk_value *row)
+{
+	return mk_arena_printf(mk_store_arena(st), "%lld", (long long)row[C_CREDENTIAL].as.i);
+}
+
+static int storage_failed(struct mk_cmd *c)
+{
+	return mk_cmd_fail(c, -MK_EAGAIN, "storage does not answer");
+}
+
+static int get_for_command(struct mk_cmd *c, struct mk_store *st, struct mk_rows *out)
+{
+	const struct mk_jid *user = mk_cmd_arg_jid(c, "user");
+
+	if (mk_jid_local(user).n == 0 || !mk_jid_is_bare(user))
+		return mk_cmd_fail(c, -MK_EINVAL, "%s is not the address of an account", mk_jid_full(user));
+	return get_all(st, user, out) < 0 ? storage_failed(c) : 0;
+}
+
+static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+{
+	struct mk_account_record record = { .size = sizeof record };
+	struct mk_rows rows = { 0 };
+	int r = get_for_command(c, st, &rows);
+
+	(void)i;
+	if (r == 0 && mk_account_record(st, mk_cmd_arg_jid(c, "user"), &record) < 0)
+		r = storage_failed(c);
+	for (uint32_t k = 0; r == 0 && k < rows.n; k++) {
+		const struct mk_value *v = rows.row[k].v;
+		const struct mk_str agent = mk_value_str(&v[C_AGENT]);
+		char created[32];
+
+		if (!is_valid(v, &record))
+			continue;
+		mk_time_format(created, v[C_EXPIRES].as.i - LIFETIME_MS);
+		mk_cmd_row(c);
+		mk_cmd_str(c, "id", id_of(st, v));
+		mk_cmd_str(c, "created", created);
+		mk_cmd_str(c, "agent", agent.n != 0 ? mk_str_copy(mk_store_arena(st), agent).p : NULL);
+	}
+	return r;
+}
+
+static int run_revoke(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+{
+	struct mk_rows rows = { 0 };
+	const int r = get_for_command(c, st, &rows);
+
+	(void)i;
+	if (r < 0)
+		return r;
+	for (uint32_t k = 0; k < rows.n; k++)
+		if (mk_streq(id_of(st, rows.row[k].v), mk_cmd_arg(c, "id")))
+			return end(st, rows.row[k].v) < 0 ? storage_failed(c) : 0;
+	return mk_cmd_fail(c, -MK_ENOENT, "%s has no such login", mk_cmd_arg(c, "user"));
+}
+
+static const struct mk_arg list_args[] = {
+	{ "user", MK_ARG_JID, false, "the address of an account" },
+	{ 0 },
+};
+static const struct mk_arg revoke_args[] = {
+	{ "user", MK_ARG_JID, false, "the address of an account" },
+	{ "id", MK_ARG_TEXT, false, "as `http logins` shows it" },
+	{ 0 },
+};
+static const struct mk_command list_command = {
+	.size = sizeof list_command,
+	.name = "http logins",
+	.rest = "GET /accounts/{user}/web-logins",
+	.who = MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT | MK_CMD_FOR_LIMITED,
+	.doc = "Lists the browsers that are logged in to the web chat and the account page.",
+	.args = list_args,
+	.run = run_list,
+	.result = "[id, created, agent]",
+};
+static const struct mk_command revoke_command = {
+	.size = sizeof revoke_command,
+	.name = "http logout",
+	.rest = "DELETE /accounts/{user}/web-logins/{id}",
+	.who = MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT,
+	.doc = "Ends the login of a browser, with the sessions of its web chat.",
+	.args = revoke_args,
+	.run = run_revoke,
+};
+const struct mk_command *const http_limited_commands[] = { &list_command, &revoke_command, NULL };
+
 /* ---- the password for XMPP ------------------------------------------------------------------- */
 
 /*
@@ -175,9 +278,10 @@ static int renew_password(const struct mk_http_req *r, struct mk_store *st, cons
 	struct mk_value row[COLUMNS];
 	struct mk_credential made;
 	const char *password;
+	const int err = mk_credential_make(st, r->account, &made, &password);
 
-	if (mk_credential_make(st, r->account, &made, &password) < 0)
-		return -MK_EAGAIN;
+	if (err < 0)
+		return err;
 	const struct mk_str sealed = apply_pad(st, r->secret, made.keys, mk_strz(password));
 
 	memcpy(row, old->v, sizeof row);

@@ -165,7 +165,9 @@ int http_session_open_for(struct mk_http_req *r, struct mk_store *st, const stru
 	if (mk_account_record(st, account, &record) < 0 || has_outdated_password(r, st, account, &record))
 		return -MK_EAGAIN;
 	mk_token(stpcpy(secret, is_limited ? LIMITED : FULL), SECRET_TEXT, SECRET_BYTES);
-	if ((is_limited ? http_limited_open : open_full)(st, account, mk_strz(secret), record.generation) < 0)
+	const char *agent = http_functions.header(r, "User-Agent");
+	if (is_limited ? http_limited_open(st, account, mk_strz(secret), record.generation, agent) < 0
+		       : open_full(st, account, mk_strz(secret), record.generation) < 0)
 		return -MK_EAGAIN;
 	*secret_out = secret;
 	return 0;

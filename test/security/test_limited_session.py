@@ -97,6 +97,23 @@ def test_a_logout_ends_the_chat_and_nothing_else(s, connect):
     mk.fence(*others)
 
 
+def test_another_device_ends_it(s, connect):
+    alice, bob = s.account(), s.account()
+    own, path = basic(alice.jid, alice.password), "/api/v1/accounts/%s/web-logins" % alice.jid
+    lost = log_in(s, alice)
+    chat = chat_account(s, lost)
+    tab = connect(chat, server=s)
+    login, = call(s, lost, "GET", path)[1]["items"]
+    other, one = log_in(s, alice), path + "/" + login["id"]
+    for who in other, basic(bob.jid, bob.password):
+        assert call(s, who, "DELETE", one)[0] == 403
+    assert call(s, log_in(s, bob), "GET", path)[0] == 403
+    assert [call(s, own, "DELETE", one)[0] for _ in range(2)] == [204, 404]
+    tab.expect_stream_error("not-authorized")
+    assert is_refused(s, connect, chat) and call(s, lost, "POST", "/chat/password?renew=1")[0] == 401
+    assert is_open(s, other)
+
+
 def test_the_password_of_the_chat_gives_no_more_than_its_session(s, connect):
     boss = s.account()
     s.command("admin grant", jid=boss.jid)

@@ -2,6 +2,7 @@
 
 import { button, dialog, el, row, t, table, tell, when } from "./lib/parts.js";
 import { ask, list, maybe, part } from "./lib/server.js";
+import { browserSection } from "./browsers.js";
 import { addDevice, passwordSection } from "./device-passwords.js";
 
 const resourceOf = (session) => session.jid.slice(session.jid.indexOf("/") + 1);
@@ -11,7 +12,8 @@ const time = (stamp) => stamp ? when(stamp) : t("never");
 const endSessions = (jid) => maybe(ask("DELETE", "/sessions", { jid, reason: t("ended_here") }));
 
 // Each has the texts NAME, NAME_verb and NAME_question. The first column names the row.
-const sections = (me, has) => [me.features.device_passwords && passwordSection(me, has), {
+const sections = (me, has) => [me.features.device_passwords && passwordSection(me, has),
+	browserSection(me), {
 	name: "sessions",
 	load: () => maybe(list("/sessions/details", { jid: me.name }), []),
 	columns: [[t("app"), resourceOf, "wide"], [t("address"), (s) => s.connected ? s.address : t("waiting")],
@@ -52,7 +54,7 @@ export const devices = {
 		const items = {};
 		const all = sections(me, (name, device) => items[name]?.some((item) => item.credential === device.id));
 		await Promise.all(all.map(async ({ name, load }) => items[name] = await load()));
-		items.passwords?.forEach((device) => deviceIds.add(device.id));
+		items.browsers.concat(items.passwords ?? []).forEach((device) => deviceIds.add(device.id));
 		// A device's row stands for its sessions, saved logins and push registrations.
 		const hasOwnRow = (item) => !deviceIds.has(item.credential);
 		const draw = ({ name, columns, remove }) => el("section", { id: name }, table(t(name),

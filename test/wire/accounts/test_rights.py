@@ -43,7 +43,7 @@ do api-token-create
 da api-token-list api-token-revoke
 da fast-list fast-revoke auth-token-revoke
 do auth-token-request device-password-create
-da device-password-list device-password-revoke
+da device-password-list device-password-revoke http-logins http-logout
 da roster-list roster-remove
 d roster-add roster-subscription
 d muc-list muc-info muc-occupants muc-config muc-affiliation muc-kick muc-role muc-create muc-destroy

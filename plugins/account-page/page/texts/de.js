@@ -4,6 +4,10 @@ export default {
 	address: "IP-Adresse",
 	app: "App",
 	ask_administrator: "Wenden Sie sich dafür an die Administration.",
+	browser_unknown: "Unbekannter Browser",
+	browsers: "Browser",
+	browsers_question: "{name} wird vom Webchat und von dieser Seite abgemeldet.",
+	browsers_verb: "Anmeldung beenden",
 	change_password: "Passwort ändern",
 	change_password_help:
 		"Gespeicherte Anmeldungen und Token enden mit dem alten Passwort. Geben Sie das neue in jeder App ein.",

@@ -4,6 +4,10 @@ export default {
 	address: "IP address",
 	app: "App",
 	ask_administrator: "Ask your administrator for this.",
+	browser_unknown: "Unknown browser",
+	browsers: "Browsers",
+	browsers_question: "{name} will be logged out of the web chat and this page.",
+	browsers_verb: "End login",
 	change_password: "Change password",
 	change_password_help:
 		"Saved logins and tokens end with the old password. Enter the new one in each of your apps.",

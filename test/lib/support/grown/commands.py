@@ -114,7 +114,7 @@ ALONE = """
 # Each later stop would compare the two databases again.
 COPY = "storage copy main spare"
 # The site lacks what these work on, so they may refuse.
-MAY_REFUSE = ("cluster *", "quarantine drop", "quarantine retry", "push remove", "push test",
+MAY_REFUSE = ("cluster *", "quarantine drop", "quarantine retry", "push remove", "push test", "http logout",
               "upload claim", "upload remove", "upload delete-file", "invite own-create", "invite own-revoke")
 
 
