@@ -26,7 +26,8 @@ libcluster_a_SOURCES += cluster/adapter/healing.c cluster/adapter/reconcile.c cl
 pkginclude_HEADERS += core/include/meerkat/reconcile.h
 libcluster_a_SOURCES += cluster/adapter/claim_table.c cluster/adapter/claims.c cluster/adapter/withheld.c \
 	cluster/admin/admin.h cluster/admin/barrier.c \
-	cluster/admin/commands.c cluster/admin/flush.c cluster/admin/locks.c cluster/admin/merge.c \
+	cluster/admin/commands.c cluster/admin/credentials.c \
+	cluster/admin/flush.c cluster/admin/locks.c cluster/admin/merge.c \
 	cluster/admin/plugins.c cluster/admin/request.c cluster/node/pack.h \
 	cluster/proxy/connection.c cluster/proxy/inner.h cluster/proxy/proxy.h cluster/proxy/stream.c \
 	cluster/proxy/table.c

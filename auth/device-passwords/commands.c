@@ -47,8 +47,13 @@ static int run_create(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 		return mk_cmd_fail(c, -MK_EINVAL, "the name needs 1 to %d bytes on one line", NAME_BYTES);
 	if (!mk_person_check(st, user))
 		return mk_cmd_fail(c, -MK_EPERM, "this person is locked or replaced in the directory");
-	if (mk_account_record(st, user, &record) < 0 || devices_prune(i, st, user) < 0 ||
-	    mk_credential_make(st, user, &made, &password) < 0)
+	int r = mk_account_record(st, user, &record) < 0 || devices_prune(i, st, user) < 0
+		? -MK_EAGAIN
+		: mk_credential_make(st, user, &made, &password);
+	if (r == -MK_EVERSION)
+		return mk_cmd_fail(c, -MK_EAGAIN,
+			"a node of the cluster is too old for device passwords; upgrade all nodes first");
+	if (r < 0)
 		return mk_cmd_fail(c, -MK_EAGAIN, "storage or a credential source does not answer");
 
 	struct mk_value row[D_COLUMNS] = { mk_text(mk_jid_domain(user)), mk_text(mk_jid_local(user)),
@@ -56,8 +61,8 @@ static int run_create(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 		mk_int(mk_wall_ms()), mk_int(0) };
 	const struct mk_quota_write write = { .size = sizeof write, .count = 1, .write = put_row,
 		.undo = delete_row, .arg = row };
-	int r = mk_quota_store(i, st, &device_quota, user, &write);
 
+	r = mk_quota_store(i, st, &device_quota, user, &write);
 	if (r == -MK_ELIMIT)
 		return mk_cmd_fail(c, r, "%s", mk_quota_text(i, &device_quota, limit));
 	if (r < 0)

@@ -34,6 +34,10 @@ const char *mk_admin_result_error(const struct mk_admin_result *t);
 json_t *mk_admin_merge(const struct mk_command *c, const json_t *args, const struct mk_admin_result *t,
 	size_t n);
 
+/* ---- credentials.c ------------------------------------------------------------------ */
+
+void mk_admin_credentials_start(void);
+
 /* ---- plugins.c ---------------------------------------------------------------------- */
 
 void mk_admin_plugins_start(void);

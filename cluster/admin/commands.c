@@ -308,6 +308,7 @@ void mk_admin_start(struct mk_pool *threads)
 	mk_cluster_watch(NULL, on_node);
 	mk_rights_cluster_start();
 	mk_erased_cluster_start();
+	mk_admin_credentials_start();
 	mk_admin_plugins_start();
 }
 

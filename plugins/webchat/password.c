@@ -113,19 +113,14 @@ static void answer(struct mk_inst *i, void *data)
 	f->http->answer(f->req);
 }
 
-static void serve(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r, bool is_known)
+void password_serve(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r)
 {
 	struct fetch *f = mk_arena_alloc(h->arena(r), sizeof *f);
+	const bool is_known = h->size > offsetof(struct mk_http, session_password);
 
-	is_known &= h->size > offsetof(struct mk_http, session_password);
 	*f = (struct fetch){ h, r, is_known ? -MK_EAGAIN : -MK_EVERSION, NULL };
 	if (is_known)
 		mk_job_for(i, h->account(r), fetch, answer, f);
 	else
 		answer(i, f);
-}
-
-void password_serve(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r)
-{
-	password_ask_nodes(i, h, r, serve);
 }

@@ -43,7 +43,7 @@ struct mk_credentials_svc {
 
 /*
  * Makes a random password for SCRAM and PLAIN. The caller stores *out, and shows *password_out once; both are
- * in the job's arena. Returns 0, or -MK_EAGAIN.
+ * in the job's arena. Returns 0, -MK_EAGAIN, or -MK_EVERSION while the cluster has a node from before 1.70.
  */
 MK_API int mk_credential_make(struct mk_store *st, const struct mk_jid *user, struct mk_credential *out,
 	const char **password_out);

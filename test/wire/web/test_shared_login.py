@@ -42,6 +42,7 @@ def test_an_account_of_another_region(connect):
         eu, alice = regions["eu"], regions["us"].account()
         session, own = log_in(eu, alice), "/api/v1/accounts/" + alice.jid
         assert [call(eu, session, "GET", own + path)[0] for path in ("/usage", "/data")] == [200, 403]
+        assert len(call(eu, session, "GET", own + "/web-logins")[1]["items"]) == 1
         tab = connect(chat_account(eu, session), server=eu)
         assert call(eu, session, "DELETE", "/chat/session")[0] == 200
         tab.expect_stream_error("not-authorized")
@@ -56,6 +57,7 @@ def test_a_node_of_the_last_release_gets_neither_the_session_nor_its_password(co
         install(old, os.path.join(RELEASES, LAST, "build"))
         for s in nodes:
             add_pages(s)
+        new.config["host_types"]["people"]["plugins"]["device-passwords"] = {}
         nodes.start()
         nodes.agree()
         for home in nodes:
@@ -64,12 +66,18 @@ def test_a_node_of_the_last_release_gets_neither_the_session_nor_its_password(co
             session, path = log_in(new, alice), "/api/v1/accounts/%s/usage" % alice.jid
             assert [call(s, session, "GET", path)[0] for s in nodes] == [200, 401]
             assert call(new, session, "POST", "/chat/password")[0] == 503
+            error = new.request("device-password create", user=alice.jid, name="a")["error"]
+            assert ("upgrade all nodes" if home is new else "no such command") in error
+            logins = call(new, session, "GET", path.replace("usage", "web-logins"))
+            assert logins[0] == (200 if home is new else 404)
             phone.barrier()
         assert call(new, None, "GET", "/chat/config.json")[1]["shared_login"] is False
         install(old, BUILD)
+        old.config["host_types"]["people"]["plugins"]["device-passwords"] = {}
         old.restart()
         nodes.agree()
         assert call(new, None, "GET", "/chat/config.json")[1]["shared_login"] is True
+        assert new.request("device-password create", user=alice.jid, name="a")["ok"]
         tab = connect(chat_account(new, session), server=old)
         assert call(new, session, "DELETE", "/chat/session")[0] == 200
         tab.expect_stream_error("not-authorized")
