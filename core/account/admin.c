@@ -101,6 +101,37 @@ void mk_account_created(struct mk_store *st, const struct mk_jid *user)
 		mk_account_notify(d, MK_HOOK_account_created, st, user);
 }
 
+/* Also true if the source does not answer. */
+static bool may_have(const struct mk_dispatch *d, uint32_t i, struct mk_store *st, const struct mk_jid *user)
+{
+	if (mk_source_enter(d->sources[i].inst, MK_ASKS_OTHER) != MK_AUTH_YES)
+		return true;
+	const enum mk_auth_answer a = d->sources[i].s->exists(d->sources[i].inst, st, user);
+
+	mk_source_leave(d->sources[i].inst);
+	return a != MK_AUTH_UNKNOWN;
+}
+
+bool mk_account_can_set_password(struct mk_store *st, const struct mk_jid *user)
+{
+	const struct mk_dispatch *d = mk_dispatch_of_user(user);
+
+	for (uint32_t i = 0; d != NULL && i < d->source_count; i++)
+		if (d->sources[i].s->set_password != NULL && may_have(d, i, st, user))
+			return true;
+	return false;
+}
+
+bool mk_account_can_remove(struct mk_store *st, const struct mk_jid *user)
+{
+	const struct mk_dispatch *d = mk_dispatch_of_user(user);
+
+	for (uint32_t i = 0; d != NULL && i < d->source_count; i++)
+		if (d->sources[i].s->remove != NULL && may_have(d, i, st, user))
+			return true;
+	return false;
+}
+
 /* The part of it that the credential sources do. */
 static int store_password(struct mk_store *st, const struct mk_jid *user, struct mk_str password,
 	bool create, bool is_imported)
@@ -148,7 +179,7 @@ static int store_password(struct mk_store *st, const struct mk_jid *user, struct
 		mk_account_changed(user);      /* also after a failure: it may have been written */
 	if (prepared.p != password.p)
 		explicit_bzero((char *)prepared.p, prepared.n);
-	if (r == -MK_ENOENT && !can)
+	if (r == -MK_ENOENT && (!can || (!create && mk_account_exists_in(d, st, user) == MK_AUTH_YES)))
 		return -MK_EPERM;
 	return r < 0 ? r : 0;
 }

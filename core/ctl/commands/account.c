@@ -99,6 +99,9 @@ static int set_password(struct mk_cmd *c, struct mk_store *st, bool create)
 		return mk_cmd_fail(c, r, "the domain of %s can have no more accounts", mk_jid_full(j));
 	if (r == -MK_ENOENT)
 		return mk_cmd_fail(c, r, "%s is not registered", mk_jid_full(j));
+	if (r == -MK_EPERM && !create)
+		return mk_cmd_fail(c, r, "the password of %s can't be set: %s by its credential source. "
+			"Change it there", mk_jid_full(j), mk_strerror(-r));
 	if (r < 0)
 		return mk_cmd_fail(c, r, "the password of %s can't be set: %s", mk_jid_full(j),
 			r == -MK_EINVAL ? "it is empty, too long, or has characters that no password may have"
@@ -279,8 +282,9 @@ COMMAND_FOR(MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT | MK_CMD_FOR_LIMITED, MK_CMD_
 	if (j == NULL)
 		return -MK_ENOENT;
 	mk_cmd_str(c, "jid", mk_jid_full(j));
-	mk_cmd_bool(c, "password_change", is_self_service(j, MK_SELF_PASSWORD_CHANGE));
-	mk_cmd_bool(c, "removal", is_self_service(j, MK_SELF_REMOVAL));
+	mk_cmd_bool(c, "password_change",
+		is_self_service(j, MK_SELF_PASSWORD_CHANGE) && mk_account_can_set_password(st, j));
+	mk_cmd_bool(c, "removal", is_self_service(j, MK_SELF_REMOVAL) && mk_account_can_remove(st, j));
 	mk_cmd_bool(c, "deletion", mk_self_service_allows(j, MK_SELF_DELETION));
 	mk_cmd_bool(c, "invitations", mk_self_service_allows(j, MK_SELF_INVITATION));
 	for (size_t k = 0; k < sizeof fields / sizeof fields[0]; k++)

@@ -364,3 +364,13 @@ def test_the_plugin_of_the_last_release_tells_only_of_deletions(tmp_path):
             minutes_pass(10, *people)
             assert suspended(s) == {"carl": "missing"}
             assert [p.is_online() for p in people] == [True, True, False, True]
+
+
+@simulated
+def test_only_what_the_source_can_do_is_offered(company):
+    _, s = company()
+    for jid, can in ("anna@" + DOMAIN, False), (s.account().jid, True):
+        features = s.command("account features", jid=jid)["rows"][0]
+        assert (features["password_change"], features["removal"]) == (can, can)
+    assert "Change it there" in s.request("account password", jid="anna@" + DOMAIN, password="new")["error"]
+    assert "not registered" in s.request("account password", jid="zoe@" + DOMAIN, password="new")["error"]

@@ -235,3 +235,8 @@ def test_any_node_serves_any_step(p):
         v.finish(v.come_back(response))
         v.server = nodes[0]
         assert v.has_access() and v.api("GET", "/accounts/ME/features")[1]["jid"] == v.name
+
+
+def test_no_password_change_is_offered(s, p):
+    features = s.log_in(p.person()).api("GET", "/accounts/ME/features")[1]
+    assert (features["password_change"], features["removal"]) == (False, True)
