@@ -120,7 +120,9 @@ static const char *discover(struct mk_inst *i, struct mk_arena *a, const struct 
 	struct mk_json *metadata = NULL, *keys = NULL;
 	const char *why = provider_fetch(i, a, c, url, NULL, &metadata);
 
-	if (why == NULL)
+	if (why != NULL)
+		why = mk_arena_printf(a, "%s, for %s; is the issuer right?", why, url);
+	else
 		why = take_metadata(a, c, metadata, k);
 	if (why == NULL)
 		why = provider_fetch(i, a, c, text_at(metadata, "jwks_uri"), NULL, &keys);

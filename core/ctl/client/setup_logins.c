@@ -94,7 +94,7 @@ void logins_ask(struct setup *s)
 
 /* ---- settings ------------------------------------------------------------------------------ */
 
-static const char *secret_name(const struct setup *s) { return is_ldap(s) ? "ldap-password" : "oidc-secret"; }
+static const char *secret_name(bool is_directory) { return is_directory ? "ldap-password" : "oidc-secret"; }
 
 /* A file that is there already is used as it is. Only root and the server may read a new one. */
 static int store_secret(struct setup *s)
@@ -104,7 +104,7 @@ static int store_secret(struct setup *s)
 	char path[PATH_MAX], *secret;
 	int r = 0;
 
-	snprintf(path, sizeof path, "%s/%s", outline_at(s, "folder", 0), secret_name(s));
+	snprintf(path, sizeof path, "%s/%s", outline_at(s, "folder", 0), secret_name(is_ldap(s)));
 	if (access(path, F_OK) == 0) {
 		printf("%s: there already, and is taken as the %s\n", path, what);
 		return 0;
@@ -167,7 +167,7 @@ static void put_directory(FILE *f, const struct setup *s)
 	setup_put(f, "ca_file", setup_arg(s, "logins-ca-file"));
 	setup_put(f, "bind_dn", setup_arg(s, "bind-dn"));
 	if (setup_has_arg(s, "bind-dn"))
-		fprintf(f, "        bind_password: { file: \"../%s\" }\n", secret_name(s));
+		fprintf(f, "        bind_password: { file: \"../%s\" }\n", secret_name(is_ldap(s)));
 	setup_put(f, "base", setup_arg(s, "base"));
 	/* Computers and groups have such names too. */
 	if (is_principal || strcasecmp(attribute, "sAMAccountName") == 0)
@@ -184,7 +184,7 @@ static void put_provider(FILE *f, const struct setup *s)
 	setup_put(f, "issuer", setup_arg(s, "logins"));
 	setup_put(f, "ca_file", setup_arg(s, "logins-ca-file"));
 	setup_put(f, "client_id", setup_arg(s, "client-id"));
-	fprintf(f, "        client_secret: { file: \"../%s\" }\n", secret_name(s));
+	fprintf(f, "        client_secret: { file: \"../%s\" }\n", secret_name(is_ldap(s)));
 	if (port != NULL && strcmp(port, "443") != 0)
 		fprintf(f, "        redirect_url: \"https://@HOST@:%s/oidc/callback\"\n", port);
 	free(port);
@@ -250,6 +250,10 @@ int logins_try(const struct setup *s)
 		printf("To try again: meerkatctl setup %s --kind company\n", outline_at(s, "domain", 0));
 	else if (r != 0)
 		printf("Correct %s, and run 'meerkatctl reload'.\n", setup_path(s, SETUP_LOGINS, path));
+	snprintf(path, sizeof path, "%s/%s", outline_at(s, "folder", 0),
+		secret_name(strncmp(url, "ldap", 4) == 0));
+	if (r != 0 && s->new_secret[0] == '\0' && access(path, F_OK) == 0)
+		printf("If the password or secret is wrong, correct it in %s.\n", path);
 	json_decref(answer);
 	free(url);
 	return r;

@@ -92,6 +92,8 @@ class Provider(http.server.ThreadingHTTPServer):
             point = self.key.public_key().public_numbers()
             return 200, {"keys": [{"kty": "EC", "crv": "P-256", "kid": self.kid,
                                    **{c: b64url(getattr(point, c).to_bytes(32, "big")) for c in "xy"}}]}
+        if not path.startswith("/.well-known/"):
+            return 404, {"error": "not found"}
         return 200, {"issuer": self.issuer, "jwks_uri": self.issuer + "/keys",
                      **{e + "_endpoint": f"{self.issuer}/{e}"
                         for e in ("authorization", "token", "userinfo")},

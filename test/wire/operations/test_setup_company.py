@@ -102,5 +102,10 @@ def test_a_provider_is_tried(s):
         right = provider.settings()
         words = *COMPANY, "--logins", right["issuer"], "--client-id", right["client_id"]
         assert "oidc: fails" in s.setup(*words, input="wrong", status=FAILED) and is_clean(s)
+        s.write("outdated", "oidc-secret")
+        assert "correct it in " + s.path("oidc-secret") in s.setup(*words, status=FAILED)
+        os.remove(s.path("oidc-secret"))
+        mistyped = *COMPANY, "--logins", right["issuer"] + "/typo", "--client-id", right["client_id"]
+        assert "/typo/.well-known/openid-configuration; is" in s.setup(*mistyped, input="x", status=FAILED)
         said = s.setup(*words, input=right["client_secret"])
         assert "oidc: answers" in said and "https://home.test:8443/oidc/callback" in said
