@@ -65,7 +65,8 @@ export function tell(text) {
 
 export function explain(problem) {
 	return problem.status === 0 ? t("away") : problem.status === 401 ? t("wrong_password")
-		: problem.status === undefined ? String(problem) : problem.message || t("failed");
+		: problem.status === undefined ? String(problem)
+		: problem.message || t(problem.status === 503 ? "later" : "failed");
 }
 
 // Runs fn, and shows its error if it throws.

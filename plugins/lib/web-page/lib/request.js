@@ -43,6 +43,7 @@ export async function request(method, path, authorization, args = {}, raw = fals
 		throw new Problem(answer.status, "code-needed", null);
 	const said = answer.headers.get("Content-Type")?.includes("json") && text ? JSON.parse(text) : null;
 	if (!answer.ok)
-		throw new Problem(answer.status, said?.code, said?.detail || text);
+		throw new Problem(answer.status, said?.code, said?.detail ||
+			(answer.status === 503 && said ? "" : said?.title ?? text));
 	return raw ? text : said;
 }
