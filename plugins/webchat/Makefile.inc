@@ -1,4 +1,4 @@
-webchat_files = chat.css chat.js login.html login.js start.js texts/en.js texts/de.js
+webchat_files = chat.css chat.js login.html login.js start.js user-search.js texts/en.js texts/de.js
 plugin_PROGRAMS += modules/webchat.so
 modules_webchat_so_SOURCES = plugins/webchat/webchat.c $(static_file_sources) $(html_page_sources)
 modules_webchat_so_SOURCES += plugins/webchat/password.c plugins/webchat/password.h $(web_page_sources) \

@@ -155,6 +155,7 @@ static const char *config_text(struct mk_inst *i, const struct mk_http *h, struc
 	mk_json_put(config, "discover_connection_methods", mk_json_new_bool(false));
 	mk_json_put(config, "allow_registration", mk_json_new_bool(false));
 	mk_json_put(config, "muc_nickname_from_jid", mk_json_new_bool(true));
+	put_text(config, "autocomplete_providers_url", "");    /* or Converse asks xmpp.net for domains */
 	mk_service_each(i, mk_strz(h->host(r)), "http-routes", 1, put_endpoints, config);
 	if (domain != NULL)
 		put_text(config, "default_domain", mk_jid_full(domain));

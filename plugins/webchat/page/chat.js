@@ -4,6 +4,7 @@ import { brand, foldedFooter, loadBranding } from "./lib/branding.js";
 import { button, el, loadTexts, t } from "./lib/parts.js";
 import { request } from "./lib/request.js";
 import { sharedLogin } from "./lib/shared-login.js";
+import { addUserSearch } from "./user-search.js";
 
 const LOGOUT_MS = 2000, RETRY_MAX_MS = 30000, REFUSED_MAX_MS = 600000;
 
@@ -111,6 +112,7 @@ async function adapt(converse, config, pages) {
 		});
 		api.listen.on("logout", logOut);
 		drawBar(api, pages);
+		addUserSearch(this._converse, converse.env);
 	} });
 }
 

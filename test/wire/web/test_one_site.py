@@ -13,6 +13,7 @@ from mk.api import code_of
 from mk.backends import until
 from mk.console import Console
 from mk.keyboard import ENTER, ESCAPE, TAB
+from support.leavers import Staff, needs_slapd
 
 pytestmark = [pytest.mark.outside("starts a browser"), pytest.mark.heavy]
 
@@ -93,6 +94,21 @@ def test_from_an_invitation_to_the_logout_on_a_phone(s, b, connect):
     b.window(0)
     b.says("Stay logged in")
     axe.check(b)
+
+
+def test_a_colleague_is_found_by_name(s, b, connect):
+    bob = connect(s.account(), server=s, presence="")
+    bob.iq("set", "<vCard xmlns='vcard-temp'><FN>Robert &lt;b>Müller</FN></vCard>")
+    b.open(s.url + "/chat/")
+    log_in(b, s.account())
+    b.until("document.querySelector('.add-contact')")
+    b.run("document.querySelector('.add-contact').click()")
+    b.until("document.activeElement.name === 'jid'")
+    keyboard.fill(b, "Search by name", "muller rob")
+    b.says("People found: 1")
+    assert b.texts(".user-search bdi") == ["Robert <b>Müller"]
+    keyboard.write(b, TAB + ENTER + ENTER)
+    bob.until(lambda e: e.get("type") == "subscribe")
 
 
 def test_the_chat_cannot_reach_the_other_pages(s, b):
@@ -201,3 +217,15 @@ def test_keys_that_converse_has_saved_go_and_its_own_dialog_leads_to_our_pages(s
             "!e.click())")
     b.until("[...document.querySelectorAll('form.confirm')].some((f) => !f.requestSubmit())")
     b.says("Stay logged in")
+
+
+@needs_slapd
+def test_the_form_explains_an_outage_of_the_directory(make_server, b):
+    with contextlib.closing(Staff(["anna"])) as stopped:
+        s = make_server({"host_types": {"people": {"auth": ["ldap"], "plugins": {
+            "ldap": stopped.settings(), "http-api": {"accounts": True}}}}}, start=False)
+        url = "https://%s:%d/account/" % (s.domain, s.add_http(tls="direct"))
+        s.start()
+        b.open(url)
+        log_in(b, mk.Account("anna", s.domain, PASSWORD))
+        b.says("Please try again later.")

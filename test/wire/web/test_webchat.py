@@ -42,7 +42,7 @@ def test_before_and_after_converse_is_installed(make_server, tmp_path):
         config = json.loads(h.get("/chat/config.json", host="www." + s.domain).body)
         assert config.items() >= {"websocket_url": "/ws", "default_domain": s.domain,
                                   "view_mode": "overlayed", "muc_domain": "conference." + s.domain}.items()
-        assert config["muc_nickname_from_jid"] is True
+        assert config["muc_nickname_from_jid"] is True and config["autocomplete_providers_url"] == ""
         assert "default_domain" not in json.loads(h.get("/chat/config.json", host="unknown.example").body)
     s.config["host_types"]["people"]["plugins"]["webchat"]["options"] = "[]"
     s.write_config()

@@ -9,4 +9,8 @@ export default {
 	no_connection: "Der Chat bekommt keine Verbindung und versucht es weiter.",
 	not_connected: "Der Chat ist nicht verbunden.",
 	password_elsewhere: "Ihr Passwort können Sie hier ändern:",
+	search_failed: "Die Suche ist fehlgeschlagen. Suchen Sie erneut, oder geben Sie die Adresse ein.",
+	search_found: "Gefundene Personen: {n}",
+	search_many: "Es gibt weitere Personen. Geben Sie mehr vom Namen ein.",
+	search_name: "Nach Namen suchen:",
 };
