@@ -39,6 +39,8 @@ def launcher(home):
 class Keycloak(JavaDatabase):
     """Its administrator is admin, with the password admin."""
 
+    crashes = signal.SIGTERM           # kc.sh passes it on; after SIGKILL, Java would keep running
+
     def __init__(self, home=None):
         self.home = home or os.environ.get("MEERKAT_KEYCLOAK_DIR")
         if not self.home:
