@@ -61,6 +61,30 @@ static bool read_target(const struct mk_adhoc *h, struct mk_adhoc_call *c, struc
 	return out->description != NULL;
 }
 
+static bool note_found(void *is_found, const struct entry *e)
+{
+	(void)e;
+	*(bool *)is_found = true;
+	return false;
+}
+
+/* For a mistyped address. It is no error, because messages may wait outside the archive, or come later. */
+static const char *warning(struct mk_store *st, const struct mk_jid *user, const struct target *t)
+{
+	const struct box_range newest = { .after = INT64_MIN,
+		.before = INT64_MAX,
+		.limit = 1,
+		.backward = true,
+		.with = t->with };
+	const struct owner o = owner_of_account(user);
+	bool is_found = false;
+
+	if (t->with.n == 0 || see_appended_to(st, o, &archive_box) != MK_STORE_OK ||
+		box_each(st, o, &newest, note_found, &is_found) != MK_STORE_OK || is_found)
+		return "";
+	return "Check the address: your archive has no messages with it. ";
+}
+
 static struct mk_json *arguments(const struct target *t)
 {
 	struct mk_json *args = mk_json_object();
@@ -77,14 +101,14 @@ static int run_delete(struct mk_inst *i, const struct mk_adhoc *h, struct mk_adh
 	bool is_sure = false;
 	struct target t;
 
-	(void)i, (void)st;
+	(void)i;
 	if (h->stage(c) == CHOOSE)
 		return choose(h, c);
 	if (!read_target(h, c, &t))
 		return 0;
 	if (h->stage(c) == CONFIRM) {
-		const char *text = mk_arena_printf(h->arena(c), "This deletes the history of %s. " STAYS,
-			t.description);
+		const char *text = mk_arena_printf(h->arena(c), "%sThis deletes the history of %s. " STAYS,
+			warning(st, h->from(c), &t), t.description);
 
 		h->field(h->form(c, "Delete history", text), "confirm", "boolean", "Delete for good", "0");
 		h->go_on(c, MK_ADHOC_COMPLETE);
@@ -103,7 +127,8 @@ static int run_delete(struct mk_inst *i, const struct mk_adhoc *h, struct mk_adh
 	return 0;
 }
 
-static int ask_for_days(const struct mk_adhoc *h, struct mk_adhoc_call *c, const struct target *t)
+static int ask_for_days(const struct mk_adhoc *h, struct mk_adhoc_call *c, struct mk_store *st,
+	const struct target *t)
 {
 	const struct mk_json *rows = mk_json_get(h->told(c, 0), "rows");
 	struct mk_arena *a = h->arena(c);
@@ -116,8 +141,8 @@ static int ask_for_days(const struct mk_adhoc *h, struct mk_adhoc_call *c, const
 		if (mk_str_eqz(t->with, mk_json_text(mk_json_get(mk_json_at(rows, k), "with"), "")))
 			days = mk_json_int(mk_json_get(mk_json_at(rows, k), "days"), 0);
 	const char *text = mk_arena_printf(a,
-		"This deletes older messages of %s, even unread ones, now and in future. " STAYS,
-		t->description);
+		"%sThis deletes older messages of %s, even unread ones, now and in future. " STAYS,
+		warning(st, h->from(c), t), t->description);
 	h->field(h->form(c, "Keep history for a shorter time", text), "days", "text-single",
 		"Days (0 removes the setting)", mk_arena_printf(a, "%lld", days));
 	h->go_on(c, MK_ADHOC_COMPLETE);
@@ -130,13 +155,13 @@ static int run_retention(struct mk_inst *i, const struct mk_adhoc *h, struct mk_
 	struct target t;
 	int64_t days;
 
-	(void)i, (void)st;
+	(void)i;
 	if (h->stage(c) == CHOOSE)
 		return choose(h, c);
 	if (!read_target(h, c, &t))
 		return 0;
 	if (h->stage(c) == CONFIRM)
-		return ask_for_days(h, c, &t);
+		return ask_for_days(h, c, st, &t);
 	if (mk_parse_int(h->value(c, "days", 0), 0, INT32_MAX, &days) < 0)
 		return h->fail(c, MK_ERR_BAD_REQUEST, "Enter a number of days.");
 	if (h->told(c, 0) == NULL) {

@@ -119,6 +119,10 @@ def test_bad_input_deletes_nothing(s, user, room_of):
         assert Run(a, DELETE).fills(**fields).error == "bad-request"
     done(Run(a, DELETE).fills(scope="all").fills(confirm="0"))
     done(Run(a, DELETE).fills(scope="all", confirm="0").fills())
+    for node in DELETE, RETENTION:
+        for address in b.bare, b.account.user:
+            form = Run(a, node).fills(scope="conversation", address=address).x
+            assert ("Check the address" in text(form, "instructions")) == (address != b.bare)
     assert Run(a, RETENTION).fills(scope="all").fills(days="91").error == "bad-request"
     assert archive(a) == ["stays"]
 
