@@ -67,8 +67,11 @@ void html_form(const struct page *p, const struct invite *v, const char *error)
 
 void html_invitation(const struct page *p, const struct invite *v)
 {
+	const char *site = p->html.branding.name != NULL ? p->html.branding.name : v->inviter;
+
 	begin(p, T_INVITED);
-	ADD(p, "<p>%s</p>\n", filled(p, v->flags & INVITE_CONTACT ? T_BY_USER : T_BY_DOMAIN, v->inviter));
+	ADD(p, "<p>%s</p>\n",
+		v->flags & INVITE_CONTACT ? filled(p, T_BY_USER, v->inviter) : filled(p, T_BY_DOMAIN, site));
 	if (v->flags & INVITE_ADMIN)
 		ADD(p, "<p>%s</p>\n", p->texts[T_ADMIN]);
 	if (p->has_form && p->chat != NULL) {

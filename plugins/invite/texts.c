@@ -17,7 +17,7 @@ const char *const invite_texts[LANGUAGE_COUNT][T_COUNT] = { [LANGUAGE_EN] = {
 	[T_REGISTER_HERE] = "Or create your account here",
 	[T_OR_APP] = "Or accept the invitation in an app.",
 	[T_STAY] = "Stay logged in on this device",
-	[T_USERNAME] = "Username",
+	[T_USERNAME] = "User name",
 	[T_PASSWORD] = "Password",
 	[T_REPEAT] = "Repeat the password",
 	[T_PASSWORD_HINT] = "at least {} characters",

@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import re
 
 import pytest
 
@@ -46,6 +47,7 @@ def test_each_domain_has_its_own(s):
         assert "Tea &#38; &#60;i" in page and LINKS[0] in page and "?a=&#34;b" in page and "<i>" not in page
     for page in get(s, "/", "chat." + OTHER).body, get(s, invitation(s, OTHER)).body:
         assert b"Chess" in page and b"Ann &#60;at" in page and b"privacy.html" not in page
+    assert re.search(rb"Chess</\w+> invites you", get(s, invitation(s, OTHER)).body)
     for a in get(s, "/account/branding.json", OTHER), get(s, "/console/branding.json?domain=" + OTHER):
         assert json.loads(a.body) == {"name": "Chess", "contact": "Ann <at> the desk"}
     logo = get(s, json.loads(get(s, "/chat/branding.json").body)["logo"])
