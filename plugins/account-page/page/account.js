@@ -3,6 +3,7 @@
 import { showLogin } from "./lib/frame.js";
 import { button, dialog, el, newPassword, row, t } from "./lib/parts.js";
 import { Problem, ask } from "./lib/server.js";
+import { deleteChatCopies } from "./chat-copies.js";
 
 const changePassword = (me) => dialog({
 	title: t("change_password"),
@@ -26,6 +27,7 @@ const removeAccount = (me) => dialog({
 	title: t("remove_account"), text: t("remove_question", { name: me.name }), kind: "danger",
 	async action() {
 		await ask("DELETE", me.path);
+		await deleteChatCopies(me.name, { withRooms: true });
 		showLogin(t("account_removed"), "good");
 	},
 });

@@ -2,6 +2,7 @@
 
 import { button, dialog, el, language, pagedTable, row, t, table, tell, when } from "./lib/parts.js";
 import { ask, get, list, part } from "./lib/server.js";
+import { deleteChatCopies } from "./chat-copies.js";
 
 const OFFERED_DAYS = [1, 7, 30, 90, 365];
 const POLL_MS = 2000;
@@ -11,11 +12,12 @@ const days = (n) =>
 const period = (n) => n ? days(n) : t("for_ever");
 const shorter = (a, b) => a && b ? Math.min(a, b) : a || b;
 
-// archive: {path, stays, refresh}. peer is undefined for the whole of it.
+// archive: {user, room, path, stays, refresh}. peer is undefined for the whole of it.
 const deletion = (archive, question, peer) => dialog({
-	title: t("delete"), text: question + " " + archive.stays, kind: "danger",
+	title: t("delete"), text: [question, t("chat_copies"), archive.stays].join(" "), kind: "danger",
 	async action() {
 		const { finished } = await ask("DELETE", archive.path, { with: peer });
+		await deleteChatCopies(archive.user, { peer: archive.room || peer });
 		tell(t(finished ? "history_deleted" : "history_deleting"));
 		await archive.refresh();
 	},
@@ -71,7 +73,8 @@ async function rooms(me) {
 export const history = {
 	async draw({ me, rest: [room], every, refresh }) {
 		const name = room || me.name, path = "/archives/" + part(name);
-		const archive = { path, refresh, stays: t(room ? "room_stays" : "history_stays") };
+		const archive = { user: me.name, room, path, refresh,
+			stays: t(room ? "room_stays" : "history_stays") };
 		const isDeleting = async () => (await list(path + "/deletions")).length > 0;
 		const [[whole, ...settings], isBusy] =
 			await Promise.all([list(path + "/retention"), isDeleting()]);

@@ -1,6 +1,6 @@
 // Connects Converse to the shared login, and draws the bar above it.
 
-import { brand, foldedFooter, loadBranding } from "./lib/branding.js";
+import { brand, foldedFooter, loadBranding, siteName } from "./lib/branding.js";
 import { button, el, loadTexts, t } from "./lib/parts.js";
 import { request } from "./lib/request.js";
 import { sharedLogin } from "./lib/shared-login.js";
@@ -64,6 +64,19 @@ async function forgetSavedKeys(store) {
 			await store.removeItem(key);
 }
 
+// The account page has deleted history; see its chat-copies.js.
+function clearChats(chats, { user, peer, withRooms }) {
+	const isMeant = (chat) => peer ? chat.get("jid") === peer
+		: withRooms || chat.get("type") !== "chatroom";
+
+	if (user !== sharedLogin.name())
+		return;
+	for (const chat of chats.filter((chat) => chat.messages && isMeant(chat))) {
+		chat.clearMessages();
+		chat.clearUnreadMsgCounter();
+	}
+}
+
 function replaceElement(name, content) {
 	if (!customElements.get(name))
 		customElements.define(name, class extends HTMLElement {
@@ -76,6 +89,7 @@ function replaceElement(name, content) {
 function drawBar(api, pages) {
 	const onLogout = () => Promise.race([api.user.logout(), sleep(LOGOUT_MS)]).finally(logOut);
 
+	document.title = t("chat") + " – " + siteName();
 	document.body.classList.add("has-bar");
 	document.body.prepend(el("header", { id: "site-bar" }, brand(),
 		el("span", { id: "who" }, sharedLogin.name()), foldedFooter(),
@@ -111,6 +125,8 @@ async function adapt(converse, config, pages) {
 			return { ...attempt, credentials: await credentials() };
 		});
 		api.listen.on("logout", logOut);
+		new BroadcastChannel("meerkat deleted").onmessage =
+			({ data }) => clearChats(state.chatboxes, data);
 		drawBar(api, pages);
 		addUserSearch(this._converse, converse.env);
 	} });

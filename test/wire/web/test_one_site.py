@@ -14,6 +14,7 @@ from mk.backends import until
 from mk.console import Console
 from mk.keyboard import ENTER, ESCAPE, TAB
 from support.leavers import Staff, needs_slapd
+from support.tombstones import send
 
 pytestmark = [pytest.mark.outside("starts a browser"), pytest.mark.heavy]
 
@@ -31,7 +32,7 @@ def folder(tmp_path_factory):
 @pytest.fixture(scope="module")
 def s(folder):
     server = mk.Server({"host_types": {"people": {"plugins": {
-        "http-api": {"accounts": True}, "webchat": {"folder": folder},
+        "http-api": {"accounts": True}, "webchat": {"folder": folder}, "mam": {"user_deletion": True},
         "device-passwords": mk.off("the chat does not need it")}}}})
     server.url = "https://%s:%d" % (server.domain, server.add_http(tls="direct"))
     with contextlib.closing(server.start()):
@@ -65,7 +66,7 @@ def test_from_an_invitation_to_the_logout_on_a_phone(s, b, connect):
     b.open(s.url + "/invite/" + token)
     assert b.run("return document.querySelector('form button').getBoundingClientRect().bottom") <= 640
     axe.check(b)
-    keyboard.fill(b, "Username", "juliet" + TAB + PASSWORD + TAB + PASSWORD + ENTER)
+    keyboard.fill(b, "User name", "juliet" + TAB + PASSWORD + TAB + PASSWORD + ENTER)
     b.until("[...document.querySelectorAll('.open-chat')].some(a => a.outerHTML.includes(%r) && !a.focus())"
             % bob.bare)
     keyboard.write(b, ENTER)
@@ -109,6 +110,65 @@ def test_a_colleague_is_found_by_name(s, b, connect):
     assert b.texts(".user-search bdi") == ["Robert <b>Müller"]
     keyboard.write(b, TAB + ENTER + ENTER)
     bob.until(lambda e: e.get("type") == "subscribe")
+
+
+def copies(b):
+    """The texts "copy-NAME" in the storage of this tab."""
+    return set(re.findall(r"copy-([a-z]+)", b.run("""return (async () => {
+        const result = (r) => new Promise((resolve) => r.onsuccess = () => resolve(r.result));
+        const all = [sessionStorage];
+        for (const { name } of await indexedDB.databases()) {
+            const db = await result(indexedDB.open(name));
+            for (const store of db.objectStoreNames)
+                all.push(await result(db.transaction(store).objectStore(store).getAll()));
+            db.close();
+        }
+        return JSON.stringify(all);
+    })()""")))
+
+
+@pytest.mark.parametrize("stays", [True, False])
+def test_a_deletion_reaches_the_chat_in_this_browser(s, b, connect, stays):
+    def delete(label, row=""):
+        b.press(label, row)
+        b.submit("dialog")
+        b.confirm(ann.password)
+        b.until("!document.querySelector('dialog')")
+
+    ann, room = s.account(), "copies%d@conference.%s" % (stays, s.domain)
+    bob, eve = (connect(s.account(), server=s, presence="") for _ in range(2))
+    s.command("muc create", room=room, owner=bob.bare)
+    b.open(s.url + "/chat/")
+    log_in(b, ann, stays)
+    b.until(IN_CHAT)
+    assert b.run("return document.title") == "Chat – Meerkat"
+    b.run("location.hash = arguments[0]", "converse/room?jid=" + room)
+    b.until("[...document.querySelectorAll('converse-muc .chat-textarea')].some((e) => !e.focus())")
+    keyboard.write(b, "copy-room" + ENTER)
+    send(bob, ann.jid, "copy-bob")
+    send(eve, ann.jid, "copy-eve")
+    until(lambda: copies(b) == {"bob", "eve", "room"})
+    b.until("[...document.querySelectorAll('.open-chat')].some(a => a.outerHTML.includes(%r) && !a.click())"
+            " && document.body.innerText.includes('copy-bob')" % bob.bare)
+
+    b.window()
+    b.open(s.url + "/account/#/history")
+    delete("Delete", bob.bare)
+    b.window(0)
+    until(lambda: copies(b) == {"eve", "room"})
+    b.until("!document.body.innerText.includes('copy-bob')")
+
+    b.open(s.url + "/account/#/history")
+    delete("Delete the whole history")
+    assert copies(b) == {"room"}
+    keyboard.press(b, "Chat")
+    b.until(IN_CHAT)
+    send(bob, ann.jid, "copy-later")
+    until(lambda: copies(b) == {"room", "later"})
+
+    b.open(s.url + "/account/#/account")
+    delete("Remove account")
+    assert copies(b) == set()
 
 
 def test_the_chat_cannot_reach_the_other_pages(s, b):

@@ -11,6 +11,7 @@ export default {
 	change_password: "Passwort ändern",
 	change_password_help:
 		"Gespeicherte Anmeldungen und Token enden mit dem alten Passwort. Geben Sie das neue in jeder App ein.",
+	chat_copies: "Auch der Chat in diesem Browser löscht seine Kopien.",
 	conversation_question:
 		"Ihre Kopie der Unterhaltung mit {name} wird endgültig gelöscht. Der Server behält nur " +
 		"die Adresse und die Zeiten der Nachrichten.",

@@ -11,6 +11,7 @@ export default {
 	change_password: "Change password",
 	change_password_help:
 		"Saved logins and tokens end with the old password. Enter the new one in each of your apps.",
+	chat_copies: "The chat in this browser deletes its copies too.",
 	conversation_question:
 		"Your copy of the conversation with {name} will be deleted for good. The server keeps " +
 		"only the address and the times of its messages.",
