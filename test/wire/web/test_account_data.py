@@ -64,12 +64,16 @@ def test_history(s, connect, page):
     page.shows("the server's backups")
     page.audit()
     press(page, "Delete", row=b.bare)
+    assert page.texts(":focus") == ["Cancel"]
     press(page, "Delete")
     keyboard.reach(page, "Password")
     assert archive(a) == ["one", "two"]
     page.confirm(a.account)
     page.shows("have been deleted")
     assert archive(a) == ["two"] and archive(b) == ["one"]
+    assert page.run("return document.activeElement.id") == "main"
+    assert page.run("return document.querySelector('#news').offsetWidth > innerWidth / 2")
+    assert page.texts("header a[href='/']") == ["Meerkat"]
 
     press(page, "Change retention", row=c.bare)
     fill(page, "Retention", "7")
@@ -84,6 +88,7 @@ def test_history(s, connect, page):
 
     press(page, room.jid)
     page.shows("for all members")
+    assert page.texts("#news p") == []
     press(page, "Change retention")
     fill(page, "Retention", "30")
     press(page, "Save")

@@ -78,7 +78,7 @@ def test_an_administrator_is_made_and_unmade(s, b):
     looks_right(b)
     for action in "Remove the second factor", "Remove the rights":
         press(b, action, row=other.jid)
-        keyboard.write(b, ENTER)
+        press(b, action)
         b.until("!document.body.innerText.includes(%r)" % action)
     assert administrators(s) == [b.me.jid]
     assert s.ctl_json("admin", "code-status", other.jid) == [{"enabled": False}]

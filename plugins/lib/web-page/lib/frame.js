@@ -4,7 +4,7 @@ import { acceptProof, forgetProof } from "./ask-again.js";
 import { brand, footer, forgotPassword, loadBranding, siteName } from "./branding.js";
 import { loginForm } from "./login-form.js";
 import { menuLinks } from "./menu.js";
-import { button, el, explain, loadTexts, reporting, t, tell } from "./parts.js";
+import { button, clearNews, el, explain, loadTexts, recoverFocus, reporting, t, tell } from "./parts.js";
 import { returnFromProvider } from "./providers.js";
 import { useLogin } from "./server.js";
 import { tabLogin } from "./tab-login.js";
@@ -32,7 +32,7 @@ function drawFrame(views, current) {
 	const menu = el("button", { id: "menu", class: "small", hidden: names.length < 2, "aria-expanded": "false",
 		click: () => menu.setAttribute("aria-expanded", nav.classList.toggle("open")) }, t("menu"));
 
-	header.replaceChildren(brand("#/"), el("span", { id: "who" }, me.name),
+	header.replaceChildren(brand("/"), el("span", { id: "who" }, me.name),
 		links.chat ? el("a", { href: links.chat }, t("chat")) : "", logoutButton(), menu);
 	nav.hidden = names.length < 2;
 	nav.classList.remove("open");
@@ -51,7 +51,7 @@ async function show(isNew) {
 	main.setAttribute("aria-busy", "true");
 	try {
 		[title, ...parts] = await views[name].draw({ me, rest: name === wanted ? path.map(decodeURIComponent) : [],
-			every: (ms, fn) => repeat(mine, ms, fn), refresh: () => show(false) });
+			every: (ms, fn) => repeat(mine, ms, fn), refresh: () => show(false).then(recoverFocus) });
 	} catch (problem) {
 		[title, parts] = [t("failed"), [el("p", { role: "alert" }, explain(problem)),
 			button(t("again"), () => show(false))]];
@@ -131,6 +131,7 @@ export async function start(description) {
 		main.focus();
 	} }, t("skip")), header, el("div", { class: "frame" }, nav, main), footer, el("div", { id: "news", role: "status" }));
 	addEventListener("hashchange", () => show(true));
+	addEventListener("click", ({ target }) => target.closest("a[href^='#/']") && clearNews());
 	addEventListener("unauthorized", () => me !== null && showLogin(t("login_ended")));
 
 	login = page.login ?? tabLogin;

@@ -57,10 +57,17 @@ export function duration(seconds) {
 // Says something for a while, to screen readers as well.
 let silence;
 export function tell(text) {
-	const news = document.getElementById("news");
-	news.replaceChildren(el("p", {}, text));
+	document.getElementById("news").replaceChildren(el("p", {}, text));
 	clearTimeout(silence);
-	silence = setTimeout(() => news.replaceChildren(), 8000);
+	silence = setTimeout(clearNews, 8000);
+}
+
+export const clearNews = () => document.getElementById("news")?.replaceChildren();
+
+// For when the element that had the focus is gone.
+export function recoverFocus() {
+	if (document.activeElement === document.body)
+		document.getElementById("main")?.focus({ preventScroll: true });
 }
 
 export function explain(problem) {
@@ -172,8 +179,12 @@ export function form({ fields = [], submit, kind = "main", action }, ...buttons)
 
 // A modal dialog. content(close) gives its elements.
 export function modal(title, content) {
-	const box = el("dialog", { "aria-label": title, close: () => box.remove() }, el("h2", {}, title),
-		content(() => box.close()));
+	const view = document.querySelector("h1");
+	const box = el("dialog", { "aria-label": title, close() {
+		box.remove();
+		if (!view?.isConnected)
+			recoverFocus();
+	} }, el("h2", {}, title), content(() => box.close()));
 	document.body.append(box);
 	box.showModal();
 	return box;
@@ -181,8 +192,15 @@ export function modal(title, content) {
 
 // A form in a dialog, which closes when the action has succeeded.
 export function dialog({ title, text, action, ...rest }) {
-	modal(title, (close) => [text && el("p", {}, text), form({ submit: title, ...rest, action: async (values) => {
-		await action(values);
-		close();
-	} }, button(t("cancel"), close))]);
+	const cancel = button(t("cancel"), () => box.close());
+	const box = modal(title, (close) => [text && el("p", {}, text),
+		form({ submit: title, ...rest, action: async (values) => {
+			await action(values);
+			close();
+		} }, cancel)]);
+
+	clearNews();
+	// Pressing Enter twice must not delete anything.
+	if (document.activeElement.matches("button.danger"))
+		cancel.focus();
 }
