@@ -478,7 +478,7 @@ static int resume(struct mk_cmd *c, struct mk_store *st, const struct mk_jid *j)
 {
 	const enum mk_standing by = mk_person_suspension(j);
 	const bool is_sources = by != MK_STANDING_PRESENT && by != MK_STANDING_UNDECIDED;
-	struct mk_person_result owner;
+	struct mk_person_result owner = { 0 };
 	int r = is_sources ? 0 : mk_account_resume(st, j);
 
 	if (r == 0 && mk_person_update(st, j, 0, &owner) < 0 && is_sources)

@@ -72,7 +72,8 @@ def test_a_user_logs_in_and_chats(make_server, connect, transport, tmp_path):
         assert b.run("return [...document.images].map(i => i.src)"
                      ".filter(u => u.startsWith('http') && !u.startsWith(location.origin))") == []
         b.run("const f = document.querySelector('main form');"
-              "[f.elements.name.value, f.password.value] = arguments; f.requestSubmit()", alice.user, alice.password)
+              "[f.elements.name.value, f.password.value] = arguments; f.requestSubmit()",
+              alice.user, alice.password)
         b.until("!!document.querySelector('converse-roster')")
         # OMEMO's library loads under the page's security policy.
         until(lambda: "prekeys" in mk.to_str(bob.iq("get", BUNDLES, to=alice.jid)), 90)
