@@ -60,7 +60,7 @@ static struct call *call_new(const struct devices *all, bool notifies)
 
 		c->v[k] = (struct item){ .call = c, .device = { mk_arena_strdup(a, d->service),
 			mk_arena_strdup(a, d->node), mk_arena_strdup(a, d->client),
-			mk_elem_copy(a, d->enable), d->errors, d->since_ms } };
+			mk_elem_copy(a, d->enable), d->errors, d->since_ms, d->credential } };
 	}
 	return c;
 }
