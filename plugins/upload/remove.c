@@ -111,7 +111,7 @@ static bool delete_bytes(struct mk_inst *i, struct mk_store *st, const struct up
 	const char *object = f->object != NULL ? f->object : upload_object(a, f->domain, f->user, f->id);
 	struct mk_inst *giver;
 	const struct mk_files_svc *files = upload_bucket(i, &giver);
-	char byte;
+	char start[2]; /* some stores answer the range 0-0 with the whole object */
 	size_t n;
 	int r;
 
@@ -119,7 +119,7 @@ static bool delete_bytes(struct mk_inst *i, struct mk_store *st, const struct up
 		return true;
 	if (files == NULL || (!is_test && upload_own_bucket(i, st, UPLOAD_ASK) < 0))
 		return false;
-	if ((r = files->get(giver, object, 0, &byte, 1, &n)) == 0)
+	if ((r = files->get(giver, object, 0, start, sizeof start, &n)) == 0)
 		return files->remove(giver, object) == 0;
 	return r == -MK_ENOENT && f->object != NULL &&
 		f->id < mk_uid_since(mk_retention_ms() - UPLOAD_SLOT_MAX_MS);
