@@ -352,6 +352,7 @@ def test_the_record_and_the_suspension_move_to_another_region():
 
 
 @simulated
+@pytest.mark.heavy
 @pytest.mark.skipif(not RELEASES, reason="no build of an older release")
 def test_the_plugin_of_the_last_release_tells_only_of_deletions(tmp_path):
     def use_old_plugin(server):

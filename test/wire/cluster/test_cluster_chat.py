@@ -125,8 +125,8 @@ def test_a_node_is_killed_and_messages_are_not_lost(connect):
 
 def test_an_account_stays_with_the_node_that_took_it_over(connect):
     """The node that stood still disconnects its client, which logs in there again and is served by the
-    new home."""
-    n = Nodes(2).start()
+    new home. dqlite needs a third node to keep its majority."""
+    n = Nodes(3).start()
     try:
         n.agree()
         friend = n[0].account()
@@ -134,10 +134,12 @@ def test_an_account_stays_with_the_node_that_took_it_over(connect):
         stalled = connect(user, "stalled", server=n[1], presence="")
         with n.lost(n[1]):
             first = connect(user, "first", server=n[0], presence="")
+            home = where(n[0], user.jid)
+            assert home != "b"
         stalled.expect_closed()
         back = connect(user, "back", server=n[1], presence="")
         for s in n:
-            until_home(s, user.jid, "a")
+            until_home(s, user.jid, home)
         connect(friend, server=n[1], presence="").message(user.jid, "to all")
         assert [body(c) for c in (first, back)] == ["to all"] * 2
         # When all are gone, it belongs to its default owner.
