@@ -184,7 +184,7 @@ enum mk_store_status mk_count_rows(struct mk_store *st, const struct mk_table *t
 /* ---- tests ------------------------------------------------------------------------ */
 
 /* As the plugin's own struct. */
-static struct { struct mk_conf_list hashes; int64_t iterations; } settings;
+static struct { struct mk_conf_list hashes; int64_t iterations, max_accounts; } settings;
 static const char *const usual[] = { "SHA-1", "SHA-256", "SHA-512" };
 static struct mk_jid *juliet;
 #define NOBODY ((struct mk_store *)NULL)
