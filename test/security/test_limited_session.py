@@ -1,6 +1,7 @@
 """Scripts in the web chat can read the shared login, so it must be worth no more than a chat client's."""
 
 import contextlib
+import time
 
 import pytest
 
@@ -69,7 +70,9 @@ def test_only_the_password_of_an_account_opens_it(s):
 
 def test_the_oldest_of_too_many_ends(s):
     alice = s.account()
-    sessions = [log_in(s, alice) for _ in range(21)]
+    sessions = [log_in(s, alice)]
+    time.sleep(0.002)                  # logins of one millisecond are equally old
+    sessions += [log_in(s, alice) for _ in range(20)]
     assert [is_open(s, session) for session in sessions] == [False] + [True] * 20
 
 
