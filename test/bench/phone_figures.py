@@ -24,13 +24,13 @@ def number(value: float) -> str:
     return f"{value:,.{0 if value >= 10 else 1 if value >= 1 else 2}f}"
 
 
-def table(rounds: Rounds, with_ranges: bool) -> str:
+def table(rounds: Rounds, with_ranges: bool, figures: Mapping[str, tuple[str, str]] = FIGURES) -> str:
     def cell(values: list[float], unit: str) -> str:
         low, high = number(min(values)), number(max(values))
         spread = f" ({low} to {high})" if with_ranges and low != high else ""
         return f"{number(median(values))} {unit}{spread}"
     lines = ["| | " + " | ".join(rounds) + " |", "|---" * (len(rounds) + 1) + "|"]
-    for key, (heading, unit) in FIGURES.items():
+    for key, (heading, unit) in figures.items():
         cells = [cell([run[key] for run in runs], unit) for runs in rounds.values()]
         lines.append("| " + " | ".join([heading, *cells]) + " |")
     return "\n".join(lines)

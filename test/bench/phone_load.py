@@ -1,4 +1,4 @@
-"""What overload, reconnect and growth share: a server with prepared people, and a generator to steer."""
+"""What the benchmarks with phones share: a server with prepared people, and a generator to steer."""
 
 import argparse
 import base64
@@ -25,6 +25,7 @@ Json = dict[str, Any]
 CIRCLE, PASSWORD, ITERATIONS = 40, "secret", 4096
 SPARE_FILES = 1000
 CHAT = {"chat": {"partners": 3, "bytes": 900, "encrypted": True}}
+CHAT_WITH_RECEIPTS = {"chat": {**CHAT["chat"], "chat_state": True, "receipt": True, "marker": True}}
 ROOM_MESSAGE = {"muc_message": {"bytes": 900, "encrypted": True}}
 
 
@@ -68,10 +69,18 @@ def idle_phase(name: str) -> Json:
     return phase(name, {"users": 1, "steps": [{"pause": "24h"}]})
 
 
-def talk_phase(name: str, rate: float, seconds: float) -> Json:
+def stepwise(*phases: Json) -> list[Json]:
+    """These phases, each of which waits for Generator.run_phase. The scenario ends with Generator.finish."""
+    steps = [idle_phase("idle0")]
+    for k, step in enumerate(phases, 1):
+        steps += [step, idle_phase(f"idle{k}")]
+    return steps
+
+
+def talk_phase(name: str, rate: float, seconds: float, chat: Json = CHAT, settle: str = "0s") -> Json:
     """Every fifth message goes to a room."""
-    return phase(name, {"rate": rate * 0.8, "duration": f"{seconds}s", "steps": [CHAT]},
-                 {"rate": rate * 0.2, "duration": f"{seconds}s", "steps": [ROOM_MESSAGE]})
+    return phase(name, {"rate": rate * 0.8, "duration": f"{seconds}s", "steps": [chat]},
+                 {"rate": rate * 0.2, "duration": f"{seconds}s", "steps": [ROOM_MESSAGE]}, settle=settle)
 
 
 class Generator:
@@ -82,6 +91,7 @@ class Generator:
         self.folder = tempfile.mkdtemp(prefix="generator-", dir=server.folder)
         self.series, self.log = os.path.join(self.folder, "series"), os.path.join(self.folder, "log")
         self.lines: list[Json] = []
+        self.phases_run = 0
         self.changed, self.has_ended = threading.Condition(), False
         path = plan if isinstance(plan, str) else os.path.join(self.folder, "scenario.json")
         if not isinstance(plan, str):
@@ -133,6 +143,21 @@ class Generator:
         self.wait_for(phase=name)
         self.process.send_signal(signal.SIGUSR1)
 
+    def run_phase(self) -> None:
+        """Runs the next phase of a stepwise scenario."""
+        self.end_phase(f"idle{self.phases_run}")
+        self.phases_run += 1
+        self.wait_for(phase=f"idle{self.phases_run}")
+
+    def finish(self) -> Json:
+        """The summary of a stepwise scenario, in which nothing may have gone wrong."""
+        self.end_phase(f"idle{self.phases_run}")
+        summary = self.summary()
+        faults = "lost", "failed", "refused", "skipped", "not_sent", "disconnects"
+        if any(summary["counters"].get(fault) for fault in faults):
+            sys.exit(f"the phones did not do all their work: {summary['counters']}")
+        return summary
+
     def seconds_of(self, name: str) -> list[Json]:
         return [line for line in self.lines if line["type"] == "second" and line.get("phase") == name]
 
@@ -176,18 +201,23 @@ def write_accounts(path: str, people: int) -> None:
         f.write("</host></server-data>")
 
 
+def populate(server: Meerkat, people: int) -> None:
+    """Runs the server until it has the people with their contacts, PEP items and rooms."""
+    server.start()
+    write_accounts(server.path("people.xml"), people)
+    subprocess.run([os.path.join(server.build, "meerkatctl"), "-s", server.path("ctl"), "import",
+                    server.path("people.xml")], check=True, stdout=subprocess.DEVNULL)
+    with Generator(server, SCENARIO, f"--set=users={people}", "--setup-only") as setup:
+        setup.summary()
+    server.stop()
+
+
 def prepare(build: str, folder: str, people: int) -> None:
     """Afterwards folder/people-N is a server's data with N people, where N is at least `people`."""
     people += -people % CIRCLE
     print(f"preparing {people} people", flush=True)
     with contextlib.closing(Meerkat(build=build)) as server:
-        server.start()
-        write_accounts(server.path("people.xml"), people)
-        subprocess.run([os.path.join(build, "meerkatctl"), "-s", server.path("ctl"), "import",
-                        server.path("people.xml")], check=True, stdout=subprocess.DEVNULL)
-        with Generator(server, SCENARIO, f"--set=users={people}", "--setup-only") as setup:
-            setup.summary()
-        server.stop()
+        populate(server, people)
         os.makedirs(folder, exist_ok=True)
         shutil.move(server.path("data"), os.path.join(folder, f"people-{people}"))
 
