@@ -143,16 +143,13 @@ static int states(struct mk_inst *i, struct mk_store *st, struct mk_person *cons
 	return 0;
 }
 
-/* Returns 1, because a later source may have a linked account, too. */
 static int remove_person(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)
 {
-	const int r = mk_store_code(mk_delete(st, &people, key_of(st, user)));
-
 	(void)i;
-	return r < 0 ? r : 1;
+	return mk_store_code(mk_delete(st, &people, key_of(st, user)));
 }
 
-/* An earlier source may have removed the account, or this plugin may have been off. */
+/* The removal may have left the sources alone, or this plugin may have been off. */
 static int on_removed(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)
 {
 	(void)i;
@@ -204,6 +201,7 @@ int people_start(struct mk_inst *i)
 {
 	static const struct mk_source source = { .size = sizeof source,
 		.name = "oidc",
+		.flags = MK_SOURCE_LINKS,
 		.exists = exists,
 		.states = states,
 		.remove = remove_person,

@@ -122,14 +122,24 @@ bool mk_account_can_set_password(struct mk_store *st, const struct mk_jid *user)
 	return false;
 }
 
+static bool holds_links(const struct mk_source *s)
+{
+	return s->size > offsetof(struct mk_source, flags) && (s->flags & MK_SOURCE_LINKS);
+}
+
 bool mk_account_can_remove(struct mk_store *st, const struct mk_jid *user)
 {
 	const struct mk_dispatch *d = mk_dispatch_of_user(user);
+	bool can_remove = false;
 
-	for (uint32_t i = 0; d != NULL && i < d->source_count; i++)
-		if (d->sources[i].s->remove != NULL && may_have(d, i, st, user))
-			return true;
-	return false;
+	for (uint32_t i = 0; d != NULL && i < d->source_count; i++) {
+		if (!may_have(d, i, st, user))
+			continue;
+		can_remove = d->sources[i].s->remove != NULL;
+		if (!holds_links(d->sources[i].s))
+			break;
+	}
+	return can_remove;
 }
 
 /* The part of it that the credential sources do. */
@@ -261,9 +271,10 @@ int mk_account_add_keys(struct mk_store *st, const struct mk_jid *user,
 	return r;
 }
 
-/* Removes the row of the one source that has it. 0, -MK_ENOENT, -MK_EPERM ... */
+/* Removes the row of the one source that has it. 0, -MK_ENOENT, -MK_EPERM ... Sets *may_be_gone if a
+ * source has removed a row, or has failed while it tried. */
 static int remove_from_source(const struct mk_dispatch *d, struct mk_store *st,
-	const struct mk_jid *user)
+	const struct mk_jid *user, bool links, bool *may_be_gone)
 {
 	bool is_known = false;
 
@@ -271,10 +282,13 @@ static int remove_from_source(const struct mk_dispatch *d, struct mk_store *st,
 		const struct mk_source *s = d->sources[i].s;
 		struct mk_inst *inst = d->sources[i].inst;
 		int r;
+		if (holds_links(s) != links)
+			continue;
 		if (mk_source_enter(inst, MK_ASKS_OTHER) != MK_AUTH_YES)
 			return -MK_EAGAIN;
 		if (s->remove != NULL) {
 			r = s->remove(inst, st, user);
+			*may_be_gone |= r <= 0 && r != -MK_ENOENT && r != -MK_EPERM;
 		} else {
 			enum mk_auth_answer a = s->exists(inst, st, user);
 			r = a == MK_AUTH_UNKNOWN ? -MK_ENOENT : a == MK_AUTH_LATER ? -MK_EAGAIN
@@ -286,6 +300,19 @@ static int remove_from_source(const struct mk_dispatch *d, struct mk_store *st,
 			return r;
 	}
 	return is_known ? 0 : -MK_ENOENT;
+}
+
+/* Links go last, so that a refusal or an outage leaves them. */
+static int remove_with_links(const struct mk_dispatch *d, struct mk_store *st, const struct mk_jid *user,
+	bool *may_be_gone)
+{
+	const int r = remove_from_source(d, st, user, false, may_be_gone);
+
+	if (r < 0 && r != -MK_ENOENT)
+		return r;
+	const int unlinked = remove_from_source(d, st, user, true, may_be_gone);
+
+	return unlinked == -MK_ENOENT ? r : unlinked;
 }
 
 /* Erases the account's data, and the rights of its name in all domains. d is NULL if its domain is gone. */
@@ -367,6 +394,7 @@ static int remove_account(struct mk_store *st, const struct mk_jid *user, struct
 	const struct mk_dispatch *d = user->local_n != 0
 		? mk_dispatch_of_domain(mk_jid_domain(user)) : NULL;
 	uint64_t rows = 0;
+	bool may_be_gone = false;
 	int r, noted, erased, was_unfinished;
 
 	if (d == NULL)
@@ -375,9 +403,10 @@ static int remove_account(struct mk_store *st, const struct mk_jid *user, struct
 	was_unfinished = mk_removal_is_unfinished(st, user);
 	if (was_unfinished < 0 || (!was_unfinished && mk_removal_begin(st, user) < 0))
 		return -MK_EAGAIN;
-	r = data_only ? 0 : remove_from_source(d, st, user);
+	r = data_only ? 0 : remove_with_links(d, st, user, &may_be_gone);
 	mk_account_changed(user);
-	if (r == -MK_EPERM && !was_unfinished)
+	/* With the note left, the next attempt would erase the data even if the source refused. */
+	if (r < 0 && r != -MK_ENOENT && !may_be_gone && !was_unfinished)
 		mk_removal_end(st, user);
 	if (r < 0 && r != -MK_ENOENT)
 		return r == -MK_EIO ? -MK_EAGAIN : r;

@@ -186,6 +186,9 @@ enum mk_source_flag {
 	/* Since 1.70: its accounts change only through this server, so nobody leaves unnoticed. */
 	MK_SOURCE_INTERNAL = 2,
 };
+/* Since 1.70, also a flag: its entries may be links to the accounts of other sources. Its `remove` is called
+ * last, and only if no other source has refused or failed. */
+#define MK_SOURCE_LINKS 4
 #define MK_TOKEN_MAX 65536     /* bytes; limits.preauth_stanza is lower by default */
 #define MK_SCRAM_ITERATIONS 10000
 MK_API int mk_source_add(struct mk_inst *i, const struct mk_source *s);

@@ -8,6 +8,7 @@ import pytest
 import mk
 from mk.federation import NOBODY
 from mk.nodes import Nodes
+from support.leavers import Staff, needs_slapd
 from support.oidc import Provider, Refused, Visitor, config
 
 pytestmark = pytest.mark.simulated(only=True)
@@ -163,6 +164,28 @@ def test_existing_accounts_are_linked_only_with_consent(s, p, connect):
         connect(old, server=s)
     s.command("account unregister", jid=old.jid)
     assert old.user not in s.ctl("account", "list", s.domain).stdout
+
+
+@needs_slapd
+def test_a_removal_that_the_directory_prevents_keeps_the_link(s, p):
+    with contextlib.closing(Staff(["anna"])) as directory:
+        people = s.config["host_types"]["people"]
+        people["auth"], people["plugins"]["ldap"] = ["oidc", "ldap"], directory.start().settings()
+        configure(s, link_existing=True)
+        subject = p.person("anna")
+        anna, ben = s.log_in(subject), s.log_in(p.person("ben"))
+        configure(s, link_existing=False)
+        assert not s.request("account unregister", jid=anna.name)["ok"]
+        assert s.log_in(subject).name == anna.name
+        assert [v.api("GET", "/accounts/ME/features")[1]["removal"] for v in (anna, ben)] == [False, True]
+        directory.stop()
+        for v in anna, ben:
+            assert not s.request("account unregister", jid=v.name)["ok"] and state(s, v) == "active"
+        directory.start()
+        wait(2)
+        assert not s.request("account unregister", jid=anna.name)["ok"] and anna.has_access()
+        s.command("account unregister", jid=ben.name)
+        assert not ben.has_access() and not s.request("oidc show", user=ben.name)["ok"]
 
 
 def test_the_data_of_a_former_source_is_not_given_away(s, p):
