@@ -24,7 +24,7 @@ pkgincludesvc_HEADERS = core/include/meerkat/svc/adhoc.h core/include/meerkat/sv
 	core/include/meerkat/svc/csi.h core/include/meerkat/svc/disco.h core/include/meerkat/svc/events.h \
 	core/include/meerkat/svc/files.h core/include/meerkat/svc/http.h core/include/meerkat/svc/inbox.h \
 	core/include/meerkat/svc/groups.h core/include/meerkat/svc/registration.h \
-	core/include/meerkat/svc/room-invitations.h \
+	core/include/meerkat/svc/room-invitations.h core/include/meerkat/svc/upload.h \
 	core/include/meerkat/svc/invites.h core/include/meerkat/svc/logins.h \
 	core/include/meerkat/svc/names.h core/include/meerkat/svc/offline.h \
 	core/include/meerkat/svc/portable.h core/include/meerkat/svc/posh.h \

@@ -10,12 +10,14 @@
 #include <meerkat/retention.h>
 #include <meerkat/rights.h>
 #include <meerkat/svc/http.h>
+#include <meerkat/svc/upload.h>
 #include <meerkat/url.h>
 
 #include "message.h"
 #include "phone.h"
 
 #define PATH       "/unified-push/"
+#define DOMAIN_URL "https://@HOST@"
 #define NS_STANZAS "urn:ietf:params:xml:ns:xmpp-stanzas"
 #define BODY_MAX   4096
 #define NAME_BYTES 128                 /* of an application or an instance      */
@@ -27,8 +29,9 @@ struct settings {
 	int64_t lifetime, ttl, max_endpoints, max_messages, rate;
 };
 static const struct mk_conf_item items[] = {
-	MK_CONF_STR(struct settings, url, "https://@HOST@:5281",
-		"Where the servers of apps reach a listener of kind http; @HOST@ is the domain."),
+	MK_CONF_STR(struct settings, url, NULL,
+		"Where the servers of apps reach a listener of kind http; @HOST@ is the domain. Not set: "
+		"the url of upload if that is " DOMAIN_URL " with any port, and else " DOMAIN_URL ":5281."),
 	MK_CONF_MS(struct settings, lifetime, "30d", "1s..365d",
 		"How long an endpoint is valid unless it is renewed. Conversations renews it on the last "
 		"day."),
@@ -55,26 +58,43 @@ static int revoke_endpoint(struct mk_store *st, const struct mk_jid *user, int64
 	return r < 0 ? r : messages_delete_of(st, user, id);
 }
 
+static bool is_domain_with_port(const char *url)
+{
+	const size_t n = strlen(DOMAIN_URL);
+
+	return strncmp(url, DOMAIN_URL, n) == 0 && url[n + strspn(url + n, ":0123456789")] == '\0';
+}
+
+/* `meerkatctl setup` writes the public port into upload.url. Another host or path may serve only files. */
+static const char *base_url(struct mk_inst *i, struct mk_arena *a, struct mk_str domain)
+{
+	const char *url = ((const struct settings *)mk_inst_conf(i))->url;
+	struct mk_inst *giver;
+	const struct mk_upload_svc *upload = mk_service_get(i, "upload", 1, &giver);
+
+	if (url == NULL && upload != NULL && is_domain_with_port(upload->url(giver)))
+		url = upload->url(giver);
+	return mk_url_for_domain(a, url != NULL ? url : DOMAIN_URL ":5281", domain);
+}
+
 /* The URL of name, below the domain's path. */
-static const char *url_of(const struct settings *c, struct mk_arena *a, struct mk_str domain,
-	struct mk_str name)
+static const char *url_of(struct mk_inst *i, struct mk_arena *a, struct mk_str domain, struct mk_str name)
 {
 	char *escaped = mk_arena_alloc(a, 3 * domain.n + 1);
 
 	mk_percent_encode(escaped, domain, "");
-	return mk_arena_printf(a, "%s" PATH "%s/%.*s", mk_url_for_domain(a, c->url, domain), escaped,
-		(int)name.n, name.p);
+	return mk_arena_printf(a, "%s" PATH "%s/%.*s", base_url(i, a, domain), escaped, (int)name.n, name.p);
 }
 
 /* ---- registration -------------------------------------------------------------------------- */
 
-static void tell_endpoint(const struct settings *c, struct mk_iq_req *r, const struct endpoint *e)
+static void tell_endpoint(struct mk_inst *i, struct mk_iq_req *r, const struct endpoint *e)
 {
 	struct mk_arena *a = mk_iq_arena(r);
 	struct mk_elem *answer = mk_elem_new(a, "registered", NS);
 	char time[32];
 
-	mk_elem_set(answer, "endpoint", url_of(c, a, mk_jid_domain(mk_iq_from(r)), e->token));
+	mk_elem_set(answer, "endpoint", url_of(i, a, mk_jid_domain(mk_iq_from(r)), e->token));
 	mk_time_format(time, e->expires_ms);
 	mk_elem_set(answer, "expiration", time);
 	mk_iq_result(r, answer);
@@ -109,7 +129,7 @@ static int store_endpoint(struct mk_inst *i, struct mk_iq_req *r, struct mk_stor
 	if (err == 0 && e.id == 0 && mk_quota_fits(i, &endpoint_quota, used, 1, 0) < 0)
 		mk_quota_refuse_iq(i, &endpoint_quota, r);
 	else if (err == 0 && (err = endpoint_write(st, client, &e)) == 0)
-		tell_endpoint(c, r, &e);
+		tell_endpoint(i, r, &e);
 	return err;
 }
 
@@ -249,7 +269,7 @@ static void accept_message(struct mk_inst *i, const struct mk_http *h, struct mk
 	mk_metric_add(i, ACCEPTED, 1);
 	h->status(r, 201);
 	/* RFC 8030 5 requires it. It only names the message, which a sender can't fetch or delete. */
-	h->set(r, "Location", url_of(c, h->arena(r), mk_jid_domain(user),
+	h->set(r, "Location", url_of(i, h->arena(r), mk_jid_domain(user),
 		mk_strz(mk_arena_printf(h->arena(r), "messages/%lld", (long long)m.id))));
 	h->set(r, "TTL", mk_arena_printf(h->arena(r), "%lld", (long long)ttl_s));
 }
@@ -289,6 +309,9 @@ static void expire(struct mk_inst *i, struct mk_store *st)
 static int check(const struct mk_conf_view *v, struct mk_diag *d)
 {
 	const struct settings *c = mk_conf_view_values(v);
+
+	if (c->url == NULL)
+		return 0;
 	struct mk_arena *a = mk_arena_new();
 	const char *url = mk_url_for_domain(a, c->url, MK_STR("example.org"));
 	bool is_ok = mk_url_check(url) == NULL && strncmp(url, "https://", 8) == 0 &&
@@ -352,13 +375,11 @@ static void requirements(struct mk_requirements *r, const void *conf)
 static void domain_health(struct mk_inst *i, struct mk_check *c, const struct mk_jid *domain,
 	struct mk_store *st)
 {
-	const struct settings *s = mk_inst_conf(i);
 	struct mk_arena *a = mk_store_arena(st);
 
 	if (mk_check_may_probe(c))
 		mk_probe_route(c, "unified-push", mk_arena_printf(a, "%s" PATH,
-			mk_url_for_domain(a, s->url, mk_jid_domain(domain))), "unified-push.url",
-			MK_CHECK_ERROR);
+			base_url(i, a, mk_jid_domain(domain))), "unified-push.url", MK_CHECK_ERROR);
 }
 
 static const struct mk_checks checks = { .size = sizeof checks, .requirements = requirements,

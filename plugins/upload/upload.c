@@ -13,6 +13,7 @@
 #include <meerkat/auth.h>
 #include <meerkat/retention.h>
 #include <meerkat/server.h>
+#include <meerkat/svc/upload.h>
 #include <meerkat/url.h>
 #include <stdio.h>
 
@@ -377,6 +378,11 @@ static int offer_routes(struct mk_inst *i, struct mk_arena *a)
 	return mk_service_offer(i, "http-routes", 1, routes);
 }
 
+static const char *url_setting(struct mk_inst *i)
+{
+	return ((const struct upload_conf *)mk_inst_conf(i))->url;
+}
+
 static int start(struct mk_inst *i)
 {
 	const struct upload_conf *c = mk_inst_conf(i);
@@ -386,6 +392,7 @@ static int start(struct mk_inst *i)
 		on_request, NULL };
 	static const struct mk_removal_svc erasure = { sizeof erasure, on_erased };
 	static const struct mk_removal_svc removal = { sizeof removal, on_removed };
+	static const struct mk_upload_svc service = { sizeof service, url_setting };
 	int r;
 
 	if ((r = mk_claim_add(i, &claim)) < 0 ||
@@ -398,6 +405,7 @@ static int start(struct mk_inst *i)
 	    (r = mk_disco_extend(i, MK_DISCO_SERVICE, false, disco_form)) < 0 ||
 	    (r = mk_service_offer(i, MK_REMOVAL, 1, &removal)) < 0 ||
 	    (r = mk_service_offer(i, MK_ERASURE, 1, &erasure)) < 0 ||
+	    (r = mk_service_offer(i, "upload", 1, &service)) < 0 ||
 	    (r = mk_quota_add(i, &upload_quota)) < 0 ||
 	    (r = mk_quota_add(i, &upload_day_quota)) < 0 ||
 	    (r = mk_job_threads(i, 4)) < 0 ||

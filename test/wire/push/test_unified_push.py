@@ -100,6 +100,20 @@ def test_a_message_reaches_the_phone(s, phone):
     assert waiting(s, phone) == 0
 
 
+def test_the_default_url_has_the_port_that_setup_gives_to_uploads(make_server, connect):
+    s = make_server(config())
+    c = connect(s.account(), server=s)
+    for uploads, own, expected in (("https://@HOST@", {}, DOMAIN),
+                                   ("https://@HOST@:8443", {}, DOMAIN + ":8443"),
+                                   ("https://files.@HOST@", {}, DOMAIN + ":5281"),
+                                   ("https://@HOST@/files", {}, DOMAIN + ":5281"),
+                                   ("https://@HOST@", {"url": "https://@HOST@:5281"}, DOMAIN + ":5281")):
+        s.config["host_types"]["people"]["plugins"].update({"upload": {"url": uploads}, "unified-push": own})
+        s.write_config()
+        s.command("reload")
+        assert child(ask(c), "registered").get("endpoint").startswith("https://%s/unified-push/" % expected)
+
+
 def test_messages_wait_for_their_phone(s, phone, connect):
     path = register(phone)
     phone.close()
