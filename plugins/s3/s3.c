@@ -8,6 +8,7 @@
 
 #include <meerkat/check.h>
 #include <meerkat/svc/http-client.h>
+#include <meerkat/url.h>
 
 #define LIST_MAX 100                   /* entries at once                   */
 #define TEXT_MAX (256u << 10)          /* bytes of such a list              */
@@ -19,6 +20,8 @@
 static const struct mk_conf_item items[] = {
 	MK_CONF_FIELD(struct s3_conf, url, const char *, MK_CONF_STRING, MK_CONF_REQUIRED | MK_CONF_RELOAD,
 		NULL, NULL, "The bucket: https://s3.example.org/bucket, or https://bucket.s3.example.org."),
+	MK_CONF_STR(struct s3_conf, public_url, NULL,
+		"With upload.direct, where anybody can get the bucket's files. Not set: url."),
 	MK_CONF_STR(struct s3_conf, region, "us-east-1", "Its region, which is part of signatures."),
 	MK_CONF_FIELD(struct s3_conf, key, const char *, MK_CONF_STRING, MK_CONF_REQUIRED | MK_CONF_RELOAD,
 		NULL, NULL, "The id of the access key."),
@@ -294,6 +297,11 @@ static int check(const struct mk_conf_view *v, struct mk_diag *d)
 	const struct s3_conf *c = mk_conf_view_values(v);
 	size_t n = c->url != NULL ? strlen(c->url) : 0;
 
+	if (c->public_url != NULL && (mk_url_check(c->public_url) != NULL ||
+	    strpbrk(c->public_url, "?#") != NULL || c->public_url[strlen(c->public_url) - 1] == '/')) {
+		mk_conf_refuse(v, d, "public_url", "expected https://..., without a query or a final slash");
+		return -MK_EINVAL;
+	}
 	if (n > 8 && c->url[n - 1] != '/' &&
 	    (strncmp(c->url, "https://", 8) == 0 || strncmp(c->url, "http://", 7) == 0))
 		return 0;
@@ -304,7 +312,7 @@ static int check(const struct mk_conf_view *v, struct mk_diag *d)
 static int start(struct mk_inst *i)
 {
 	static const struct mk_files_svc svc = { .size = sizeof svc, .put = put, .get = get, .remove = delete,
-		.list = list, .url = url_of, .put_url = put_url_of };
+		.list = list, .url = url_of, .put_url = put_url_of, .public_url = public_url_of };
 
 	return mk_service_offer(i, "files", 1, &svc);
 }

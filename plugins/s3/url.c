@@ -26,6 +26,14 @@ const char *url_of(struct mk_inst *i, struct mk_arena *a, const char *name)
 	return mk_arena_printf(a, "%s/%s", c->url, escape(a, name, "/"));
 }
 
+const char *public_url_of(struct mk_inst *i, struct mk_arena *a, const char *name)
+{
+	const struct s3_conf *c = mk_inst_conf(i);
+
+	return mk_arena_printf(a, "%s/%s", c->public_url != NULL ? c->public_url : c->url,
+		escape(a, name, "/"));
+}
+
 static const char *hex(struct mk_arena *a, const uint8_t *digest)
 {
 	char *out = mk_arena_alloc(a, 2 * DIGEST + 1);

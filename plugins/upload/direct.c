@@ -14,6 +14,14 @@ static const struct mk_files_svc *store(struct mk_inst *i, struct mk_inst **give
 	return files != NULL && files->size > offsetof(struct mk_files_svc, put_url) ? files : NULL;
 }
 
+static const char *public_url(const struct mk_files_svc *files, struct mk_inst *giver, struct mk_arena *a,
+	const char *object)
+{
+	if (files->size > offsetof(struct mk_files_svc, public_url) && files->public_url != NULL)
+		return files->public_url(giver, a, object);
+	return files->url(giver, a, object);
+}
+
 int upload_direct_slot(struct mk_inst *i, struct mk_store *st, const struct upload_slot *s,
 	const char **put_out, const char **get_out)
 {
@@ -35,7 +43,7 @@ int upload_direct_slot(struct mk_inst *i, struct mk_store *st, const struct uplo
 		return r;
 	upload_mark_bucket(i, st);
 	*put_out = files->put_url(giver, a, object, s->type, s->size, seconds > 0 ? seconds : 1);
-	*get_out = files->url(giver, a, object);
+	*get_out = public_url(files, giver, a, object);
 	mk_metric_add(i, SLOTS, 1);
 	return 0;
 }
@@ -45,7 +53,7 @@ const char *upload_direct_url(struct mk_inst *i, struct mk_arena *a, const struc
 	struct mk_inst *giver;
 	const struct mk_files_svc *files = store(i, &giver);
 
-	return files != NULL ? files->url(giver, a, f->object) : "";
+	return files != NULL ? public_url(files, giver, a, f->object) : "";
 }
 
 int upload_direct_find(struct mk_store *st, const char *url, struct upload_file *out)

@@ -171,17 +171,25 @@ def test_ready_follows_the_store(s, alice):
     wait_until_ready(s)
 
 
-def test_direct_slots(s, alice):
+@pytest.mark.parametrize("public_url", [None, "https://files.test"])
+def test_direct_slots(s, alice, public_url):
+    bucket = s.config["host_types"]["people"]["plugins"]["s3"]
+    if public_url:
+        for wrong in "files.test", public_url + "/", public_url + "?a":
+            bucket["public_url"] = wrong
+            s.write_config()
+            assert "public_url': expected https://" in s.request("reload")["error"]
+        bucket["public_url"] = public_url
     settings = s.config["host_types"]["people"]["plugins"]["upload"]
     settings.update(direct=True, max_files=2)
     s.write_config()
     s.ctl("reload")
     try:
-        (to, first), (_, second) = ([e.get("url") for e in ask(alice, "ä +.png")[0]] for _ in range(2))
-        assert to.startswith(first + "?")
+        (to, first), (to_2, second) = ([e.get("url") for e in ask(alice, "ä +.png")[0]] for _ in range(2))
+        assert to.startswith(bucket["url"] + first.removeprefix(public_url or bucket["url"]) + "?")
         assert aws.is_presigned(to, {"content-length": 5, "content-type": "image/png"}, "s")
         assert ask(alice).get("type") == "error"
-        s.store.objects.update({urllib.parse.urlsplit(url).path: b"12345" for url in (first, second)})
+        s.store.objects.update({urllib.parse.urlsplit(url).path: b"12345" for url in (to, to_2)})
         s.ctl("upload", "remove", first)
         assert len(s.store.objects) == 1
         assert s.ctl_json("upload", "list", s.domain)[0]["url"] == second
@@ -189,5 +197,6 @@ def test_direct_slots(s, alice):
         assert not s.store.objects
     finally:
         del settings["direct"], settings["max_files"]
+        bucket.pop("public_url", None)
         s.write_config()
         s.ctl("reload")

@@ -31,6 +31,8 @@ struct mk_files_svc {
 	 * for `seconds`. */
 	const char *(*put_url)(struct mk_inst *i, struct mk_arena *a, const char *name, const char *type,
 		int64_t bytes, int64_t seconds);
+	/* Since 1.70; may be NULL. Where clients get a public file, if that can differ from `url`. */
+	const char *(*public_url)(struct mk_inst *i, struct mk_arena *a, const char *name);
 };
 
 MK_END_DECLS
