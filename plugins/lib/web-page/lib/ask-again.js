@@ -1,7 +1,7 @@
 // Asks a user who is logged in for the password or the provider again. The proof stays in this page's memory.
 
 import { button, el, form, modal, t } from "./parts.js";
-import { providerButtons } from "./providers.js";
+import { hasProvider, providerButtons } from "./providers.js";
 import { Problem, byPassword, bySession, secondFactor } from "./request.js";
 
 // The server takes a provider's session for the password for five minutes.
@@ -24,6 +24,7 @@ function keep(name, authorization) {
 export const acceptProof = (login) => keep(login.name, bySession(login));
 
 // A dialog that gives the result of attempt(value). It stays open while the server refuses the value.
+// Without an input, it has only `more`.
 const prompt = ({ text, input, wrong, attempt, more }) => new Promise((resolve, reject) =>
 	modal(t("confirm_title"), (close) => {
 		async function settle(result) {
@@ -36,8 +37,10 @@ const prompt = ({ text, input, wrong, attempt, more }) => new Promise((resolve, 
 			}
 			close();
 		}
-		return [el("p", {}, text), more ?? null, form({ fields: [input], submit: t("confirm"),
-			action: (values) => settle(attempt(values[input[0]])) }, button(t("cancel"), close))];
+		const cancel = button(t("cancel"), close);
+
+		return [el("p", {}, text), more ?? null, input ? form({ fields: [input], submit: t("confirm"),
+			action: (values) => settle(attempt(values[input[0]])) }, cancel) : cancel];
 	}).addEventListener("close", () => reject(new Problem(400, "cancelled", t("cancelled")))));
 
 // Gives the result of send(), after asking for an administrator's second factor if the server needs it.
@@ -61,7 +64,10 @@ export async function withCode(send) {
 		} });
 }
 
-function askForProof(name, send) {
+// A user who has logged in at the provider may have no password here.
+async function askForProof(name, byProvider, send) {
+	const usesPassword = !(byProvider && await hasProvider());
+
 	async function attempt(authorization) {
 		const result = await withCode(() => send(authorization));
 
@@ -69,14 +75,15 @@ function askForProof(name, send) {
 		return result;
 	}
 	return prompt({ text: t("confirm_help", { name }), wrong: t("confirm_wrong"),
-		input: ["current", t("password"),
+		input: usesPassword && ["current", t("password"),
 			{ type: "password", autocomplete: "current-password", autofocus: true }],
 		attempt: (password) => attempt(byPassword(name, password)),
 		more: providerButtons({ kind: "again" }) });
 }
 
-// Gives the result of send(authorization) with a recent proof of `name`. Parallel requests share one dialog.
-export function withProof(name, send) {
+// Gives the result of send(authorization) with a recent proof. Parallel requests share one dialog.
+export function withProof(login, send) {
+	const name = login.name();
 	const result = queue.then(async () => {
 		if (proof?.name === name && Date.now() < proof.until) {
 			const { authorization } = proof;
@@ -88,7 +95,7 @@ export function withProof(name, send) {
 				forgetProof();
 			}
 		}
-		return askForProof(name, send);
+		return askForProof(name, login.byProvider(), send);
 	});
 
 	queue = Promise.allSettled([result]);

@@ -13,6 +13,8 @@ const REFUSALS = ["denied", "expired", "not-a-member", "suspended", "taken", "un
 // {label, login, finish}, or null if the domain has no provider.
 const describe = () => request("GET", new URL("provider.json", import.meta.url));
 
+export const hasProvider = () => describe().then(Boolean, () => false);
+
 // Gives an element that gets the button, if there is a provider.
 //
 // kind            "limited" or "full" for a login; "again" for a new proof of a user who is logged in
@@ -46,7 +48,7 @@ async function finish(code) {
 	}
 }
 
-// Gives {name, session, full, isAgain, isTemporary}, or null if the page was not opened by the provider.
+// Gives {name, session, full, isAgain, isTemporary, byProvider}, or null unless the provider opened the page.
 export async function returnFromProvider() {
 	const [, what, value] = location.hash.match(/^#provider-(code|error)=(.*)/) ?? [];
 	if (!what)
@@ -58,5 +60,5 @@ export async function returnFromProvider() {
 	const answer = what === "code" ? await finish(value) : { code: value };
 	if (!answer.session)
 		throw refusal(answer);
-	return { ...answer, isAgain, isTemporary };
+	return { ...answer, isAgain, isTemporary, byProvider: true };
 }

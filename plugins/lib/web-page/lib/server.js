@@ -24,12 +24,12 @@ export async function ask(method, path, args = {}, { again, as, raw } = {}) {
 	if (as)
 		return withCode(() => send(byPassword(...as)));
 	if (again)
-		return withProof(login.name(), send);
+		return withProof(login, send);
 	try {
 		return await withCode(() => send(authorization));
 	} catch (problem) {
 		if (problem.code === "password-needed")
-			return withProof(login.name(), send);
+			return withProof(login, send);
 		if (problem.status === 401 && authorization === login.authorization() &&
 		    await login.hasEnded())
 			dispatchEvent(new Event("unauthorized"));

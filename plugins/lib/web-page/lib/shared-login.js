@@ -30,10 +30,10 @@ async function end(ended) {
 }
 
 // Replaces the browser's login. If the previous session can't be ended now, it is left to expire.
-async function accept({ name, session }, isTemporary = false) {
+async function accept({ name, session, byProvider }, isTemporary = false) {
 	const previous = read(), pad = padFor(session);
 
-	login = { name, session, isTemporary };
+	login = { name, session, isTemporary, byProvider };
 	if (isTemporary)
 		document.cookie = `${COOKIE}=${pad}; Path=/; SameSite=Strict`;
 	storage("localStorage")?.setItem(KEY,
@@ -54,6 +54,7 @@ export const sharedLogin = {
 	name: () => login?.name ?? null,
 	authorization: () => login && bySession(login),
 	isTemporary: () => login.isTemporary,
+	byProvider: () => login?.byProvider,
 	accept,
 	forget,
 	// The API also refuses a valid session: if it is closed to accounts, or on an older node.

@@ -11,7 +11,8 @@ const KEY = "meerkat " + location.pathname, ROUTE = "/api/v1/login";
 let authorization = null, name = null, sealed = null, accepted = null;
 
 function accept(login) {
-	const text = JSON.stringify({ name: login.name, session: login.session, grant: secondFactor.code });
+	const text = JSON.stringify({ name: login.name, session: login.session, grant: secondFactor.code,
+		byProvider: login.byProvider });
 	const pad = padFor(text);
 
 	[name, authorization, sealed] = [login.name, bySession(login), applyPad(text, pad)];
@@ -29,6 +30,7 @@ export const tabLogin = {
 	kind: "full",
 	name: () => name,
 	authorization: () => authorization,
+	byProvider: () => accepted?.byProvider,
 	accept,
 	forget,
 	hasEnded: async () => true,
