@@ -7,6 +7,8 @@
 #include <nettle/ecc.h>
 #include <nettle/gcm.h>
 #include <nettle/version.h>
+#include <pthread.h>
+#include <stdio.h>
 
 #include "../lib/es256/es256.h"
 
@@ -181,10 +183,42 @@ static const char *sign(struct mk_arena *a, const uint8_t private[SEAL_PRIVATE],
 	gnutls_privkey_t key = NULL;
 	bool ok = gnutls_privkey_init(&key) == 0 &&
 		gnutls_privkey_import_ecc_raw(key, GNUTLS_ECC_CURVE_SECP256R1, &x, &y, &secret) == 0;
-	const char *signature = ok ? es256_sign(a, key, GNUTLS_PRIVKEY_FLAG_REPRODUCIBLE, text) : NULL;
+	const unsigned flags = gnutls_fips140_mode_enabled() ? 0 : GNUTLS_PRIVKEY_FLAG_REPRODUCIBLE;
+	const char *signature = ok ? es256_sign(a, key, flags, text) : NULL;
 
 	gnutls_privkey_deinit(key);
 	return signature;
+}
+
+/* FIPS mode allows only random signatures. So that a token stays the same, this returns the signature that
+ * the text got first, as long as it is among the SIGNATURES_KEPT that were used last. */
+#define SIGNATURES_KEPT 256
+static const char *first_signature(struct mk_arena *a, const uint8_t private[SEAL_PRIVATE], const char *text,
+	const char *signature)
+{
+	static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
+	static struct kept_signature {
+		uint8_t id[32];
+		char text[3 * ES256_NUMBER_BYTES];
+	} kept[SIGNATURES_KEPT];
+	struct kept_signature entry;
+	uint8_t id[64];
+	size_t k = 0;
+
+	mk_hmac(MK_SHA256, private, SEAL_PRIVATE, text, strlen(text), id);
+	memcpy(entry.id, id, sizeof entry.id);
+	(void)snprintf(entry.text, sizeof entry.text, "%s", signature);
+	pthread_mutex_lock(&lock);
+	while (k < SIGNATURES_KEPT && memcmp(kept[k].id, id, sizeof entry.id) != 0)
+		k++;
+	if (k < SIGNATURES_KEPT)
+		entry = kept[k];
+	else
+		k--;
+	memmove(kept + 1, kept, k * sizeof *kept);
+	kept[0] = entry;
+	pthread_mutex_unlock(&lock);
+	return mk_arena_strdup(a, entry.text);
 }
 
 const char *seal_authorization(struct mk_arena *a, const uint8_t private[SEAL_PRIVATE], const char *origin,
@@ -207,6 +241,8 @@ const char *seal_authorization(struct mk_arena *a, const uint8_t private[SEAL_PR
 	signature = sign(a, private, public, token);
 	if (signature == NULL)
 		return NULL;
+	if (gnutls_fips140_mode_enabled())
+		signature = first_signature(a, private, token, signature);
 	return mk_arena_printf(a, "vapid t=%s.%s, k=%s", token, signature,
 		base64url(a, public, sizeof public));
 }

@@ -32,8 +32,8 @@ int seal_write(const struct seal_to *to, const uint8_t private[SEAL_PRIVATE],
 	const uint8_t salt[SEAL_SALT], struct mk_str text, uint8_t *out);
 
 /* The value of a field Authorization. origin: "https://push.example"; contact: "mailto:..." or
- * "https://..."; until_s: at most a day ahead. The same arguments give the same value. In a.
- * NULL if GnuTLS fails. */
+ * "https://..."; until_s: at most a day ahead. The same arguments give the same value; in FIPS mode, only
+ * within a process. In a. NULL if GnuTLS fails. */
 const char *seal_authorization(struct mk_arena *a, const uint8_t private[SEAL_PRIVATE], const char *origin,
 	const char *contact, int64_t until_s);
 

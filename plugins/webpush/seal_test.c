@@ -7,6 +7,8 @@
 #include <cmocka.h>
 #undef stop                    /* a macro of cmocka 2 */
 
+#include <dlfcn.h>
+#include <gnutls/abstract.h>
 #include <meerkat/auth.h>
 
 #include "post.h"
@@ -66,6 +68,37 @@ static void test_a_key_is_the_same_each_time(void **state)
 	assert_memory_not_equal(one, seed, sizeof one);
 }
 
+/* Debian builds GnuTLS without its FIPS mode. These two functions imitate that mode's rule for ECDSA. */
+unsigned gnutls_fips140_mode_enabled(void) { return GNUTLS_FIPS140_STRICT; }
+
+int gnutls_privkey_sign_data(gnutls_privkey_t key, gnutls_digest_algorithm_t hash, unsigned flags,
+	const gnutls_datum_t *data, gnutls_datum_t *signature)
+{
+	__typeof__(gnutls_privkey_sign_data) *real = dlsym(RTLD_NEXT, "gnutls_privkey_sign_data");
+
+	return flags & GNUTLS_PRIVKEY_FLAG_REPRODUCIBLE ? GNUTLS_E_INVALID_REQUEST
+		: real(key, hash, flags, data, signature);
+}
+
+static void test_a_token_stays_the_same_in_fips_mode(void **state)
+{
+	const uint8_t key[SEAL_PRIVATE] = { 1 }, other_key[SEAL_PRIVATE] = { 2 };
+	struct mk_arena *a = mk_arena_new();
+	const char *origin = "https://push.example", *contact = "mailto:a@example.org";
+	const char *first = seal_authorization(a, key, origin, contact, 1);
+
+	(void)state;
+	assert_non_null(first);
+	assert_memory_not_equal(seal_authorization(a, other_key, origin, contact, 1), first,
+		strcspn(first, ","));
+	for (int until = 2; until < 300; until++) {
+		assert_string_not_equal(strrchr(seal_authorization(a, key, origin, contact, until), '.'),
+			strrchr(first, '.'));
+		assert_string_equal(seal_authorization(a, key, origin, contact, 1), first);
+	}
+	mk_arena_free(&a);
+}
+
 static void test_origins(void **state)
 {
 	static const struct { const char *url, *origin; } rows[] = {
@@ -87,7 +120,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = { cmocka_unit_test(test_the_example_of_rfc_8291),
 		cmocka_unit_test(test_base64), cmocka_unit_test(test_a_key_is_the_same_each_time),
-		cmocka_unit_test(test_origins) };
+		cmocka_unit_test(test_a_token_stays_the_same_in_fips_mode), cmocka_unit_test(test_origins) };
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
