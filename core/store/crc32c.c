@@ -52,10 +52,24 @@ static uint32_t by_processor(uint32_t crc, const void *p, size_t n)
 }
 static bool processor_can(void) { return __builtin_cpu_supports("sse4.2"); }
 
-#elif defined(__aarch64__) && defined(__ARM_FEATURE_CRC32)
+#elif defined(__aarch64__) && defined(__AARCH64EL__)
 
+#include <sys/auxv.h>
+
+/* The instructions are optional in ARMv8.0, for which distributions build. The arm_acle.h of clang 14
+ * hides them from such a build. */
+#ifdef __clang__
+#define CRC_TARGET "crc"
+#define CRC_WORD   __builtin_arm_crc32cd
+#define CRC_BYTE   __builtin_arm_crc32cb
+#else
 #include <arm_acle.h>
+#define CRC_TARGET "+crc"
+#define CRC_WORD   __crc32cd
+#define CRC_BYTE   __crc32cb
+#endif
 
+__attribute__((target(CRC_TARGET)))
 static uint32_t by_processor(uint32_t crc, const void *p, size_t n)
 {
 	const char *b = p;
@@ -64,13 +78,13 @@ static uint32_t by_processor(uint32_t crc, const void *p, size_t n)
 	crc = ~crc;
 	for (; n >= 8; n -= 8, b += 8) {
 		memcpy(&word, b, 8);
-		crc = __crc32cd(crc, word);
+		crc = CRC_WORD(crc, word);
 	}
 	for (; n > 0; n--, b++)
-		crc = __crc32cb(crc, (unsigned char)*b);
+		crc = CRC_BYTE(crc, (unsigned char)*b);
 	return ~crc;
 }
-static bool processor_can(void) { return true; }
+static bool processor_can(void) { return getauxval(AT_HWCAP) & HWCAP_CRC32; }
 
 #else
 
