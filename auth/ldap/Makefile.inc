@@ -1,6 +1,7 @@
 # Needs libldap; without it the plugin is left out (configure says so).
 ldap_sources = auth/ldap/captured.c auth/ldap/captured.h auth/ldap/conf.c auth/ldap/conf.h \
 	auth/ldap/members.c auth/ldap/members.h auth/ldap/states.c auth/ldap/states.h \
+	auth/ldap/health.c auth/ldap/health.h \
 	auth/ldap/ldap.c auth/ldap/who.c auth/ldap/who.h $(ldap_client_sources)
 
 EXTRA_DIST += auth/ldap/README.md auth/ldap/ldap_fuzz.seeds

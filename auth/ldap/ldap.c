@@ -13,6 +13,7 @@
 #include <meerkat/plugin.h>
 
 #include "captured.h"
+#include "health.h"
 #include "conf.h"
 #include "../../plugins/lib/ldap-client/dir.h"
 #include "../../plugins/lib/ldap-client/name.h"
@@ -389,21 +390,7 @@ static const struct mk_metric *const metrics[] = {
 };
 static const struct mk_table *const tables[] = { &ldap_keys, NULL };
 
-static void check_services(struct mk_inst *i, struct mk_check *c, struct mk_store *st)
-{
-	static const char *const no_attributes[] = { NULL };
-	const struct conf *s = mk_inst_conf(i);
-	const struct dir_conf conf = ldap_conf_dir(s);
-	const struct tmpl_values anybody = { .domain = mk_jid_domain(mk_check_user(c)) };
-	struct mk_arena *a = mk_store_arena(st);
-	const struct dir_search users = { s->base, tmpl_filter(a, ldap_conf_filter(a, s), &anybody),
-		s->scope == ONE_LEVEL ? LDAP_SCOPE_ONELEVEL : LDAP_SCOPE_SUBTREE, no_attributes, 1 };
-
-	dir_health(c, mk_inst_data(i), &conf, ldap_conf_searches(s) ? &users : NULL,
-		"its users can't log in");
-}
-
-static const struct mk_checks checks = { .size = sizeof checks, .services = check_services };
+static const struct mk_checks checks = { .size = sizeof checks, .services = ldap_check_services };
 
 MK_PLUGIN(ldap, "ldap",
 	.version = "1.0",

@@ -110,8 +110,8 @@ struct mk_str dir_primary_group(struct mk_arena *a, const struct dir_values *sid
 	const struct dir_values *group_id);
 
 /* For mk_checks.services: tries each server on a new connection. users must find an entry; with NULL, it is
- * enough that the server answers. */
-void dir_health(struct mk_check *c, const struct dir *d, const struct dir_conf *conf,
+ * enough that the server answers. Returns whether any server works. */
+bool dir_health(struct mk_check *c, const struct dir *d, const struct dir_conf *conf,
 	const struct dir_search *users, const char *consequence);
 /* Another one for the same instance, which has no connections and avoids no server. */
 struct dir *dir_fresh(const struct dir *d);

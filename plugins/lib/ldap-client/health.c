@@ -31,7 +31,7 @@ static const char *try_server(struct mk_check *c, const struct dir *d, struct di
 	return NULL;
 }
 
-void dir_health(struct mk_check *c, const struct dir *d, const struct dir_conf *conf,
+bool dir_health(struct mk_check *c, const struct dir *d, const struct dir_conf *conf,
 	const struct dir_search *users, const char *consequence)
 {
 	const char *faults[DIR_SERVERS_MAX];
@@ -49,4 +49,5 @@ void dir_health(struct mk_check *c, const struct dir *d, const struct dir_conf *
 				"fails, but another server works: %s", faults[k]);
 		else
 			mk_check_service(c, conf->servers.v[k], SETTINGS, consequence, faults[k]);
+	return one_works;
 }

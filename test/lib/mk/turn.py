@@ -15,8 +15,9 @@ PROGRAM = shutil.which("turnserver")
 class Coturn:
     """Runs within `with`. It takes UDP, TCP and, given a certificate, TLS on its one port."""
 
-    def __init__(self, *options: str) -> None:
+    def __init__(self, *options: str, port: int = 0) -> None:
         self.port, self.lock = Ports.take()
+        self.port = port or self.port  # a fixed one is for a test with a network of its own
         self.folder = tempfile.mkdtemp(prefix="mk-turn-")
         with open(os.path.join(self.folder, "log"), "w") as log:
             self.process = subprocess.Popen(

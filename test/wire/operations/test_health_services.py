@@ -13,7 +13,7 @@ import threading
 
 import mk
 import pytest
-from mk import component
+from mk import component, samba
 from mk.backends import until
 from mk.federation import NOBODY, NOBODY_PORT
 from mk.server import BUILD
@@ -210,6 +210,29 @@ def test_a_directory(s):
         finds(s, "^error ldap")
         d.start()
         assert problems(s) == []
+
+
+@pytest.mark.skipif(not SLAPD, reason="no slapd, or no ldap-utils")
+@pytest.mark.parametrize("hidden,is_found", [("*", True), ("user1", False)])
+def test_a_directory_that_hides_its_ids(s, hidden, is_found):
+    rule = f"access to filter=(uid={hidden}) attrs=entryUUID by * none"
+    with contextlib.closing(Slapd(*(person("user%d" % k, "secret") for k in range(30)), database=rule)) as d:
+        use(s, {"ldap": d.start().settings(), "device-passwords": {}}, auth=["ldap"])
+        assert ["does not show entryUUID" in p for p in problems(s)] == [True] * is_found
+
+
+@pytest.mark.heavy
+@pytest.mark.outside("starts Samba")
+@pytest.mark.skipif(bool(samba.MISSING), reason=samba.MISSING)
+def test_an_active_directory_that_hides_its_locks(s):
+    deny_reading_control = "(OD;CI;RP;bf967a68-0de6-11d0-a285-00aa003049e2;;AU)"
+    with contextlib.closing(samba.Samba(*(samba.person("user%d" % k, "secret") for k in range(5)))) as d:
+        use(s, {"ldap": d.start().settings(filter="(sAMAccountName=%u)"), "device-passwords": {}},
+            auth=["ldap"])
+        assert problems(s) == []
+        subprocess.run(["samba-tool", "dsacl", "set", "-s", d.conf, "-H", d.path("private", "sam.ldb"),
+                        "--objectdn", samba.USERS, "--sddl", deny_reading_control], check=True)
+        finds(s, "^warning ldap .*does not show userAccountControl")
 
 
 def test_a_gateway(s):

@@ -1,0 +1,12 @@
+/*
+ * ldap/health.h - the plugin's part of `meerkatctl check`. Jobs only.
+ */
+#ifndef LDAP_HEALTH_H
+#define LDAP_HEALTH_H
+
+#include <meerkat/check.h>
+
+/* mk_checks.services */
+void ldap_check_services(struct mk_inst *i, struct mk_check *c, struct mk_store *st);
+
+#endif
