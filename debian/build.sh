@@ -2,8 +2,8 @@
 #
 # build.sh [FOLDER] - makes Debian packages of this checkout, in build-packages/ or in FOLDER
 #
-# `sudo apt build-dep ./` installs what it needs. The unit tests run if DEB_BUILD_OPTIONS is set without
-# nocheck, for example to nothing.
+# `sudo apt build-dep -P nocheck ./` installs what it needs. The unit tests run if DEB_BUILD_OPTIONS
+# is set without nocheck, for example to nothing. For them, leave out -P nocheck.
 # The tree that they were built in stays in FOLDER/source/.
 # etc/version.sh gives the version.
 # MEERKAT_DEB_REVISION replaces what debian/changelog has behind the version's last hyphen.
