@@ -249,7 +249,7 @@ for plugin in %{buildroot}%{plugindir}/*.so; do
 done >plugins.files
 # The links among the pages stay right. That includes docs/, which "make install" may have put elsewhere.
 rm -r %{buildroot}%{_datadir}/doc/meerkat-doc
-find . -name '*.md' -o -path './docs/*.png' | while read -r page; do
+find . -name '*.md' -o -path './docs/images/*' | while read -r page; do
     install -D -p -m 644 "$page" "%{buildroot}%{_docdir}/meerkat-doc/$page"
 done
 
