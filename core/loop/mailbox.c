@@ -46,7 +46,7 @@ void mk_mailbox_unkick(struct mk_mailbox *b)
 		return;
 }
 
-void mk_mailbox_put(struct mk_mailbox *b, struct mk_msg *m)
+bool mk_mailbox_add(struct mk_mailbox *b, struct mk_msg *m)
 {
 	bool was_empty;
 
@@ -58,8 +58,19 @@ void mk_mailbox_put(struct mk_mailbox *b, struct mk_msg *m)
 	if (was_empty)
 		atomic_store(&b->is_full, true);
 	pthread_mutex_unlock(&b->lock);
+	return was_empty;
+}
+
+void mk_mailbox_wake(struct mk_mailbox *b)
+{
+	if (atomic_load(&b->is_watched) && atomic_load(&b->is_full) && atomic_exchange(&b->is_watched, false))
+		mk_mailbox_kick(b);
+}
+
+void mk_mailbox_put(struct mk_mailbox *b, struct mk_msg *m)
+{
 	/* Each side says its own first and then looks at the other's: one of them sees it. */
-	if (was_empty && atomic_load(&b->is_watched))
+	if (mk_mailbox_add(b, m) && atomic_load(&b->is_watched))
 		mk_mailbox_kick(b);
 }
 

@@ -26,6 +26,10 @@ struct mk_mailbox {
 int  mk_mailbox_init(struct mk_mailbox *b);            /* 0, -MK_EIO        */
 void mk_mailbox_fini(struct mk_mailbox *b);
 void mk_mailbox_put(struct mk_mailbox *b, struct mk_msg *m);   /* any thread */
+/* The same in two steps, so that one kick serves several messages. Only for an owner that calls
+ * mk_mailbox_watch before each wait. mk_mailbox_add returns whether the mailbox was empty. Any thread. */
+bool mk_mailbox_add(struct mk_mailbox *b, struct mk_msg *m);
+void mk_mailbox_wake(struct mk_mailbox *b);
 /* Makes kick_fd readable without a message. Any thread. */
 void mk_mailbox_kick(struct mk_mailbox *b);
 /* Makes kick_fd unreadable until the next kick. The owner only. */

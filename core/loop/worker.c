@@ -24,6 +24,7 @@
 #define LONG_TURN_USEC 4000            /* the next turn then does less deferred work */
 #define INPUT_REST_USEC 100000         /* input waits for lagging workers for so long at most */
 #define MEMORY_TURNS 8                 /* between looks at the memory, so timers alone cause few */
+#define BATCH_POSTS 256                /* then the other workers begin on a large broadcast */
 
 struct own {
 	struct mk_worker w;            /* first                                 */
@@ -67,6 +68,27 @@ static const struct mk_watch_ops kick_ops = { .event = on_kick, .is_last = alway
 static void wake(struct mk_quiet *q)
 {
 	mk_mailbox_kick(&MK_CONTAINER(q, struct own, quiet)->w.mailbox);
+}
+
+/* Posts whose workers have not been woken. Each worker has the bit of its index modulo 64. */
+static _Thread_local struct { uint64_t workers; unsigned posts; } batch;
+
+static inline void end_batch(void)
+{
+	if (MK_LIKELY(batch.posts == 0))
+		return;
+	for (unsigned i = 0; i < mk_worker_count; i++)
+		if (batch.workers >> i % 64 & 1)
+			mk_mailbox_wake(&workers[i]->w.mailbox);
+	batch.workers = batch.posts = 0;
+}
+
+static void add_to_batch(struct mk_worker *w, struct mk_msg *m)
+{
+	mk_mailbox_add(&w->mailbox, m);
+	batch.workers |= UINT64_C(1) << w->index % 64;
+	if (++batch.posts == BATCH_POSTS)
+		end_batch();
 }
 
 /* How many there were. */
@@ -177,6 +199,7 @@ static bool turn(struct own *o, bool may_wait)
 	bool runs_deferred = hears == ALL && !delays_input;
 	bool any;
 
+	end_batch();
 	may_wait = may_wait && !has_tasks(w) && !(runs_deferred && mk_deferred_any() && !w->poll.is_paused) &&
 		mk_mailbox_watch(&w->mailbox);
 	atomic_store_explicit(&w->busy_since, 0, memory_order_relaxed);
@@ -201,8 +224,10 @@ static bool turn(struct own *o, bool may_wait)
 			mk_poll_keep_last(&w->poll);
 		mk_wheel_run(&w->wheel, w->now);
 		mk_poll_run(&w->poll);
-		if (runs_deferred && mk_deferred_any())
+		if (runs_deferred && mk_deferred_any()) {
+			end_batch();
 			mk_deferred_run(mk_worker_is_behind() || o->last_turn_usec > LONG_TURN_USEC);
+		}
 	}
 	if (hears == ALL && atomic_load_explicit(&w->turns, memory_order_relaxed) % MEMORY_TURNS == 0)
 		mk_memory_poll(w->now);
@@ -210,6 +235,7 @@ static bool turn(struct own *o, bool may_wait)
 	if (MK_UNLIKELY(hears == NOTHING))
 		o->hushed_steps += messages + has_tasks(w);
 	any = run_tasks(w) || messages != 0 || has_tasks(w);
+	end_batch();
 	note_lag(w);
 	run_turn_end(w);
 	if (MK_UNLIKELY(hears != ALL || w->poll.is_paused))
@@ -411,10 +437,20 @@ struct held_post { struct mk_worker *to; struct mk_msg *msg; };
 
 void mk_worker_post(struct mk_worker *w, struct mk_msg *m)
 {
-	if (mk_self != NULL && mk_self->before_output != NULL)
+	if (mk_self != NULL && mk_self->before_output != NULL) {
 		mk_buf_add(&mk_self->held_posts, &(struct held_post){ w, m }, sizeof(struct held_post));
+	} else {
+		mk_mailbox_add(&w->mailbox, m);
+		mk_mailbox_wake(&w->mailbox);
+	}
+}
+
+void mk_worker_post_batched(struct mk_worker *w, struct mk_msg *m)
+{
+	if (mk_self != NULL && mk_self->before_output == NULL)
+		add_to_batch(w, m);
 	else
-		mk_mailbox_put(&w->mailbox, m);
+		mk_worker_post(w, m);
 }
 
 void mk_worker_run_before_output(void)
@@ -426,7 +462,8 @@ void mk_worker_run_before_output(void)
 	mk_self->before_output = NULL;
 	posts = (const struct held_post *)held->p;
 	for (size_t i = 0; i < held->n / sizeof(*posts); i++)
-		mk_mailbox_put(&posts[i].to->mailbox, posts[i].msg);
+		add_to_batch(posts[i].to, posts[i].msg);
+	end_batch();
 	mk_buf_clear(held);
 }
 

@@ -72,6 +72,9 @@ struct mk_worker *mk_worker(unsigned index);
 /* m->fn(m) runs on w; FIFO per sending thread. Any thread. From a worker it counts as output
  * (mk_worker_before_output), because w may write to a socket at once. */
 void mk_worker_post(struct mk_worker *w, struct mk_msg *m);
+/* The same for one of many, as in a broadcast. A worker wakes w once for all of them, when it has run its
+ * current events or tasks. That is before it writes to its own clients. */
+void mk_worker_post_batched(struct mk_worker *w, struct mk_msg *m);
 /* Runs t in this turn, after what is queued; in the next one when this turn has
  * run MK_TURN_TASKS. A t that is queued already stays where it is. Its own
  * worker only. */

@@ -844,12 +844,57 @@ static void test_all_read_less_while_memory_is_short_and_one_is_behind(void **st
 	close(fd);
 }
 
+static struct mk_msg broadcast[41];
+
+static void count_hit(struct mk_msg *m)
+{
+	(void)m;
+	hits++;
+}
+
+/* Gives the other worker the time to fall asleep after each post. */
+static void post_broadcast(struct mk_worker *w, void *ends_with_plain_post)
+{
+	struct mk_worker *other = mk_worker(0);
+
+	if (w == other)
+		return;
+	for (int i = 0; i < 40; i++) {
+		WAIT_FOR(other->mailbox.is_watched);
+		usleep(100);
+		mk_worker_post_batched(other, &broadcast[i]);
+	}
+	if (*(bool *)ends_with_plain_post) {
+		mk_worker_post(other, &broadcast[40]);
+		WAIT_FOR(hits == 41);
+	}
+}
+
+static void test_a_broadcast_wakes_a_worker_once_and_holds_up_no_other_post(void **state)
+{
+	(void)state;
+	for (int i = 0; i < 41; i++)
+		broadcast[i].fn = count_hit;
+	for (int plain = 0; plain < 2; plain++) {
+		eventfd_t kicks = 0;
+
+		hits = 0;
+		assert_int_equal(mk_workers_start(2, NULL, NULL), 0);
+		mk_workers_call(post_broadcast, &(bool){ plain });
+		WAIT_FOR(hits == 40 + plain);
+		assert_int_equal(eventfd_read(mk_worker(0)->mailbox.kick_fd, &kicks), 0);
+		mk_workers_stop();
+		assert_in_range(kicks, 1, 2);          /* mk_workers_call may have needed one */
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_only_who_waits_is_kicked),
 		cmocka_unit_test(test_a_mailbox_keeps_each_senders_order),
 		cmocka_unit_test(test_start_call_stop),
+		cmocka_unit_test(test_a_broadcast_wakes_a_worker_once_and_holds_up_no_other_post),
 		cmocka_unit_test(test_a_turn_has_an_order),
 		cmocka_unit_test(test_many_events_are_several_turns),
 		cmocka_unit_test(test_busy_tasks_let_messages_in),

@@ -82,6 +82,12 @@ static void arrived(struct mk_msg *m)
 	mk_worker_run(&p->task);
 }
 
+/* Presence, events, room messages and plugins' messages seldom come alone. */
+static bool is_one_of_many(const struct mk_parcel *p)
+{
+	return p->stanza == NULL || p->stanza->kind == MK_PRESENCE || (p->stanza->flags & MK_STANZA_FANOUT);
+}
+
 void mk_parcel_send(struct mk_parcel *p)
 {
 	if (MK_UNLIKELY(p->dest.away != NULL)) {
@@ -92,7 +98,10 @@ void mk_parcel_send(struct mk_parcel *p)
 		mk_worker_run(&p->task);
 	} else {
 		p->msg.fn = arrived;
-		mk_worker_post(p->dest.worker, &p->msg);
+		if (is_one_of_many(p))
+			mk_worker_post_batched(p->dest.worker, &p->msg);
+		else
+			mk_worker_post(p->dest.worker, &p->msg);
 	}
 }
 
