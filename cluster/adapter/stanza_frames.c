@@ -5,6 +5,9 @@
  * stanza is sent to the same node next, as by a room or a presence broadcast, only the recipient is appended,
  * and the frame becomes a FANOUT frame. Any other frame for that node ends it, so the order is unchanged.
  * Each recipient keeps its own envelope, which is acknowledged and rerouted separately.
+ *
+ * Each newcomer to a room gets the presence of all occupants. Those frames carry a summary, with which the
+ * receiver makes a compact stanza and parses nothing. Older nodes skip the summary.
  */
 #include "cluster/adapter/adapter.h"
 
@@ -23,6 +26,8 @@ enum { JOURNALED = 1, RENAMED = 2, REPLAYED = 4 };
 enum {
 	TAG_CLOCK = 1,
 	TAG_STAGE = 2,
+	TAG_SUMMARY = 8,               /* mk_presence_summary */
+	TAG_FROM = 9,                  /* always follows it, with the sender's address */
 	/* In a FANOUT frame, with the address of a recipient. */
 	TAG_SHARED = 16,               /* it gets the same stanza as the recipient before it */
 	TAG_COPY = 17,                 /* it gets a copy that is addressed to it */
@@ -100,6 +105,7 @@ static int tag_after(const struct mk_parcel *last, const struct mk_parcel *p)
 static struct mk_str write_stanza(const struct mk_parcel *p)
 {
 	const struct mk_stanza *s = p->stanza;
+	const uint64_t summary = mk_presence_summary(s);
 	size_t at;
 
 	mk_buf_clear(&body);
@@ -119,6 +125,11 @@ static struct mk_str write_stanza(const struct mk_parcel *p)
 		mk_field_add_tagged(&body, TAG_CLOCK, (uint64_t)mk_uid_clock());
 	if (!is_first_delivery(p))
 		mk_field_add_tagged(&body, TAG_STAGE, mk_stanza_stage(s));
+	if (summary != 0) {
+		mk_field_add_tagged(&body, TAG_SUMMARY, summary);
+		mk_field_add_int(&body, TAG_FROM);
+		mk_field_add_str(&body, (struct mk_str){ s->from->text, s->from->full_n });
+	}
 	return (struct mk_str){ body.p, body.n };
 }
 
@@ -162,11 +173,11 @@ struct mk_stanza *mk_adapter_stanza(struct mk_str xml, uint64_t flags)
 
 struct received {
 	enum mk_errand errand;
-	uint64_t flags;
+	uint64_t flags, summary;
 	uint8_t awaited, stage;
 	unsigned hops;
 	int64_t uid, time_ms, clock_ms;
-	struct mk_str to, xml;
+	struct mk_str to, xml, from;   /* from: only with a summary */
 	struct mk_fields more;         /* the other recipients; empty in a STANZA frame */
 };
 
@@ -187,6 +198,10 @@ static bool read_frame(const struct mk_frame *f, struct received *r)
 		(MK_STAGE_FINISHED | MK_STAGE_RECIPIENT_ONLY | MK_STAGE_DELIVERED);
 	if ((r->stage & MK_STAGE_FINISHED) < MK_STAGE_ACCEPTED)
 		r->stage &= (uint8_t)~MK_STAGE_DELIVERED;
+	r->summary = mk_field_tagged(&b, TAG_SUMMARY);
+	if (r->summary != 0 && mk_field_int(&b, UINT64_MAX) != TAG_FROM)
+		return false;
+	r->from = r->summary != 0 ? mk_field_str(&b, JID_MAX) : MK_STR_NONE;
 	r->more = b;
 	if (f->type != MK_FRAME_FANOUT)
 		r->more.p = r->more.end;
@@ -206,10 +221,22 @@ static uint64_t next_recipient(struct received *r)
 	return 0;
 }
 
-/* Returns the frame's stanza, open, or NULL if it is malformed. to, if not NULL, replaces its address. */
+static struct mk_stanza *read_compact(const struct received *r)
+{
+	struct mk_stanza *s = NULL;
+	struct mk_jid *from = NULL;
+
+	if (mk_jid_parse(r->from, &from) == 0)
+		s = mk_presence_from_summary(r->summary, r->xml, from);
+	mk_jid_unref(&from);
+	return s;
+}
+
+/* Returns the frame's stanza, or NULL if it is malformed. to, if not NULL, replaces its address. */
 static struct mk_stanza *read_stanza(const struct received *r, const struct mk_jid *to)
 {
-	struct mk_stanza *s = mk_adapter_stanza(r->xml, r->flags);
+	struct mk_stanza *s = r->summary != 0 && r->flags == 0 && to == NULL ? read_compact(r)
+		: mk_adapter_stanza(r->xml, r->flags);
 
 	/* Handlers rely on presence and requests having a sender. */
 	if (s != NULL && s->from == NULL && !(s->match & (MK_M_MESSAGE | MK_M_ANSWER | MK_M_ERROR)))

@@ -31,7 +31,8 @@ static const struct compact *compact_of(const struct mk_stanza *s)
 	return MK_CONTAINER(s, struct compact, stanza);
 }
 
-/* The length and the last byte are a cheap hash that tells the usual namespaces apart. */
+/* The length and the last byte are a cheap hash that tells the usual namespaces apart. Nodes exchange these
+ * bits (mk_presence_summary), so it must not change. */
 static uint32_t xmlns_bit(const char *xmlns)
 {
 	size_t n = strlen(xmlns);
@@ -100,6 +101,30 @@ struct mk_stanza *mk_stanza_compact(struct mk_stanza *s)
 struct mk_stanza *mk_stanza_clone(const struct mk_stanza *s)
 {
 	return mk_stanza_is_compact(s) ? compact_new(s) : mk_stanza_ref(s);
+}
+
+uint64_t mk_presence_summary(const struct mk_stanza *s)
+{
+	if (!mk_stanza_is_compact(s) || s->kind != MK_PRESENCE || s->type != MK_TYPE_NONE ||
+	    s->from == NULL || s->to != NULL || s->id != NULL || s->lang != NULL)
+		return 0;
+	return (uint64_t)compact_of(s)->expanded_bytes << 32 | compact_of(s)->xmlns_bits;
+}
+
+struct mk_stanza *mk_presence_from_summary(uint64_t summary, struct mk_str xml, const struct mk_jid *from)
+{
+	const struct mk_str head = MK_STR("<presence xmlns='jabber:client'");
+	struct compact *c;
+
+	if (xml.n <= head.n || memcmp(xml.p, head.p, head.n) != 0 || xml.p[xml.n - 1] != '>')
+		return NULL;
+	c = mk_realloc(NULL, sizeof *c);
+	c->xmlns_bits = (uint32_t)summary;
+	c->expanded_bytes = (uint32_t)(summary >> 32);
+	c->stanza = (struct mk_stanza){ .refs = 1, .kind = MK_PRESENCE, .match = MK_M_PRESENCE,
+		.flags = MK_STANZA_SEALED | MK_STANZA_FANOUT | MK_STANZA_READ, .arena = &mk_stanza_no_arena,
+		.from = mk_jid_ref(from), .wire = mk_shared_new(xml.p + head.n, xml.n - head.n) };
+	return &c->stanza;
 }
 
 static struct mk_elem *parse(struct mk_arena *a, const struct mk_stanza *s)

@@ -67,6 +67,10 @@ def recipient(tag, jid):
     return number(tag) + string(jid)
 
 
+def summarised(xml="<presence xmlns='jabber:client' from='r@x.test/n'/>", sender="r@x.test/n", tag=9):
+    return stanza(xml=xml) + number(8) + number(8) + u64(1024 << 32) + number(tag) + string(sender)
+
+
 def message(kind=1, is_for_home=0, worker=0, origin="", about="", plugin="", type_="", handler="",
             payload=""):
     return (b"".join(map(number, (kind, is_for_home, 0, worker, 7, 1, 0))) +
@@ -90,6 +94,7 @@ def replica(op=PUT, generation=0, set_=0, about="", key="", payload=""):
 
 WHOLE = {"stanza": (STANZA, stanza()), "stream": (PROXY, far(3)), "news": (INVALIDATE, news()),
          "message": (MESSAGE, message()), "replica": (REPLICA, replica()),
+         "presence with a summary": (STANZA, summarised()),
          "stanza with a clock": (STANZA, stanza() + number(1) + number(8) + u64(2 ** 64 - 1))}
 # Nodes before wire version 3 send these. They are skipped unread, so a cut one is no fault.
 OBSOLETE = [(COPY, 4 * u64(1) + b"x"), (COPY_BY_UID, 3 * u64(1) + b"x"), (COPY_ENDS, 2 * u64(1)),
@@ -110,6 +115,9 @@ BAD = {
     "no XML": BEGUN + frame(STANZA, stanza(xml="<message"), 1),
     "no stanza": BEGUN + frame(STANZA, stanza(xml="<a xmlns='b'/>"), 1),
     "no sender": BEGUN + frame(STANZA, stanza(xml="<presence xmlns='jabber:client' type='probe'/>"), 1),
+    "a summary of no presence": BEGUN + frame(STANZA, summarised("<message xmlns='jabber:client'/>"), 1),
+    "a summary with a bad sender": BEGUN + frame(STANZA, summarised(sender="@"), 1),
+    "a summary without a sender": BEGUN + frame(STANZA, summarised(tag=10), 1),
     "for nobody's home": BEGUN + frame(MESSAGE, message(is_for_home=1), 1),
     "a replica of nobody": BEGUN + frame(REPLICA, replica(about="@"), 1),
     "a replica without a generation": BEGUN + frame(REPLICA, number(RESEND), 1),

@@ -10,6 +10,7 @@ import time
 import pytest
 
 from mk import NS, StreamClosed, Timeout, child, element, light, name, ns, text, to_str
+from mk.backends import metric
 from mk.database import KIND
 from mk.muc import Room, bodies, codes, is_subject, nick, presences
 from mk.nodes import Nodes, count_starts, until_rejoined, until_sees, where
@@ -47,6 +48,23 @@ def person(nodes, connect):
         c.nick = nick_
         return c
     return make
+
+
+def test_a_newcomers_node_makes_no_tree_of_the_occupants_presence(nodes, person):
+    """It waits for the client's acknowledgement, and would take 2 KB each with a tree."""
+    room, queued = room_at(nodes[2]), 'memory_charged_bytes{use="queues"}'
+    occupants = [person("witch %d" % k, 2) for k in range(8)]
+    room.create(occupants[0])
+    room.enter(*occupants[1:])
+    newcomer = person("Macbeth", 0)
+    newcomer.send("<enable xmlns='%s'/>" % NS.SM)
+    newcomer.until(lambda e: name(e) == "enabled")
+    before = metric(nodes[0], queued)
+    room.send_join(newcomer)
+    assert {nick(newcomer.until(room.is_mine)) for _ in occupants} == {c.nick for c in occupants}
+    newcomer.until(is_subject)
+    own_presence_and_subject = 4096
+    assert 8 * 200 < metric(nodes[0], queued) - before < 8 * 600 + own_presence_and_subject
 
 
 @pytest.mark.parametrize("is_persistent", [0, 1])
