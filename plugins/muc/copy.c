@@ -3,6 +3,7 @@
  */
 #include "copy.h"
 
+#include <meerkat/compact.h>
 #include <stdio.h>
 
 /* Older releases also write the kind 'a'. */
@@ -170,8 +171,7 @@ static void client_free(struct copied_client *c)
 	struct mk_jid *jid = (struct mk_jid *)c->jid;
 
 	mk_jid_unref(&jid);
-	mk_free((char *)c->nick);
-	mk_free((char *)c->presence);
+	mk_intern_release(&c->presence);
 	mk_free(c);
 }
 
@@ -290,9 +290,9 @@ static bool read_client(struct copy *c, struct mk_str key, struct mk_str value)
 	    mk_jid_parse(key, &jid) < 0)
 		return false;
 	forget_client(c, jid);
-	x = mk_alloc(sizeof *x);
-	*x = (struct copied_client){ .jid = jid, .nick = copied(line), .role = (uint8_t)role,
-		.presence = value.n != 0 ? copied(value) : NULL, .affil = (uint8_t)affil,
+	x = mk_alloc(sizeof *x + line.n + 1);
+	*x = (struct copied_client){ .jid = jid, .nick = memcpy(x + 1, line.p, line.n), .role = (uint8_t)role,
+		.presence = value.n != 0 ? mk_intern(value) : NULL, .affil = (uint8_t)affil,
 		.is_seen = is_seen != 0, .is_absent = is_absent != 0 };
 	mk_map_add(&c->clients, &x->item, mk_strz(mk_jid_full(jid)));
 	return true;

@@ -22,7 +22,7 @@ void text_free(struct text *t);
 struct copied_client {
 	struct mk_map_item item;       /* copy.clients, by full JID             */
 	const struct mk_jid *jid;      /* in a copy: a reference                */
-	const char *nick, *presence;   /* presence: XML, or NULL                */
+	const char *nick, *presence;   /* presence: XML, or NULL; interned in a copy */
 	int64_t since;                 /* as in struct seat; 0: unknown         */
 	uint8_t role, affil;
 	bool is_seen;                  /* the client that others see under the nickname */

@@ -68,6 +68,24 @@ static void test_all_of_a_room_arrives(void **state)
 	mk_jid_unref(&home);
 }
 
+static void test_copies_share_equal_presence(void **state)
+{
+	struct mk_jid *pda = jid("hag66@shakespeare.lit/pda");
+	struct copy rooms[2] = { { 0 }, { 0 } };
+	struct text t = { 0 };
+
+	(void)state;
+	for (int k = 0; k < 2; k++) {
+		text_add_client(&t, &(struct copied_client){ .jid = pda, .nick = "n", .presence = "<p/>" });
+		hear(&rooms[k], &t);
+	}
+	assert_ptr_equal(copy_client(&rooms[0], pda)->presence, copy_client(&rooms[1], pda)->presence);
+	copy_clear(&rooms[0]);
+	assert_string_equal(copy_client(&rooms[1], pda)->presence, "<p/>");
+	copy_clear(&rooms[1]);
+	mk_jid_unref(&pda);
+}
+
 static void test_what_a_merge_needs_survives_being_passed_on(void **state)
 {
 	struct mk_jid *pda = jid("hag66@shakespeare.lit/pda");
@@ -188,6 +206,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_all_of_a_room_arrives),
+		cmocka_unit_test(test_copies_share_equal_presence),
 		cmocka_unit_test(test_what_a_merge_needs_survives_being_passed_on),
 		cmocka_unit_test(test_changes_follow),
 		cmocka_unit_test(test_what_was_just_said_stays),
