@@ -10,21 +10,23 @@
  */
 #include "sent.h"
 
+#include <meerkat/compact.h>
 #include <meerkat/hash.h>
 #include <meerkat/reconcile.h>
 
 #include "pubsub.h"
 
 #define CATCH_UP "catch-up-"           /* begins the id of such an event        */
-#define IN_FLIGHT_USEC 2000000         /* an equal event that is made later is a new publication */
+#define IN_FLIGHT_MS 2000              /* an equal event that is made later is a new publication */
 enum { NOTES_MAX = 4096 };             /* then the older half is dropped        */
 enum { RETRACTED = 1 };                /* a version                             */
 
+/* A login leaves one for each last item of each contact. */
 struct note {
 	uint64_t key;
-	mk_usec at;
 	uint32_t version;
-	bool is_catch_up;              /* and its original has not come         */
+	uint32_t at_ms : 31;           /* wraps after 24 days                   */
+	uint32_t is_catch_up : 1;      /* and its original has not come         */
 };
 struct notes {
 	struct note *v;                /* oldest first                          */
@@ -74,7 +76,7 @@ static uint32_t version_of(const struct mk_stanza *event, const struct mk_elem *
 
 const struct mk_elem *sent_content_of(const struct mk_stanza *message)
 {
-	const struct mk_elem *event = mk_elem_child(mk_stanza_elem(message), "event", NS_EVENT);
+	const struct mk_elem *event = mk_stanza_child(message, "event", NS_EVENT);
 
 	return event != NULL ? mk_elem_first(event) : NULL;
 }
@@ -109,6 +111,10 @@ void sent_mark_catch_up(struct mk_stanza *event)
 /* The node that takes over may look further back than this one would, as after a short pause of its own. */
 static int64_t lifetime_ms(void) { return 4 * mk_cluster_detection_ms(); }
 
+static uint32_t now_ms(void) { return (uint32_t)(mk_now_usec() / 1000); }
+
+static int64_t age_of(const struct note *n, uint32_t now) { return (now - n->at_ms) & INT32_MAX; }
+
 static void drop_oldest(struct notes *l, uint32_t n)
 {
 	l->n -= n;
@@ -121,30 +127,35 @@ static void append(struct notes *l, struct note n)
 	if (l->n == NOTES_MAX)
 		drop_oldest(l, NOTES_MAX / 2);
 	if (l->n == l->room) {
-		l->room = l->room != 0 ? 2 * l->room : 2;
+		l->room += l->room / 8 + 8;
 		l->v = mk_realloc(l->v, l->room * sizeof *l->v);
 	}
-	n.at = mk_now_usec();
+	n.at_ms = now_ms() & INT32_MAX;
 	l->v[l->n++] = n;
 }
 
 static void on_timer(struct mk_inst *i, void *session)
 {
 	struct notes *l = mk_session_slot(session, slot);
-	mk_usec oldest = mk_now_usec() - lifetime_ms() * 1000;
+	const int64_t lifetime = lifetime_ms();
+	const uint32_t now = now_ms();
 	uint32_t expired = 0;
 
 	l->timer = NULL;
 	for (uint32_t k = 0; l->is_unpacked && k < l->n; k++)
 		mk_reconcile_note_sent(l->v[k].key, l->v[k].version);
 	l->is_unpacked = false;
-	while (expired < l->n && l->v[expired].at <= oldest)
+	while (expired < l->n && age_of(&l->v[expired], now) >= lifetime)
 		expired++;
 	drop_oldest(l, expired);
-	if (l->n == 0)
+	if (l->n == 0) {
 		mk_session_slot_clear(session, slot);
-	else
-		l->timer = mk_timer_start(i, lifetime_ms(), on_timer, session);
+		return;
+	}
+	/* A session that keeps getting events must not keep the room that its login needed. */
+	l->room = l->n;
+	l->v = mk_realloc(l->v, l->room * sizeof *l->v);
+	l->timer = mk_timer_start(i, lifetime, on_timer, session);
 }
 
 static void add_note(struct mk_inst *i, struct mk_session *s, struct note n)
@@ -164,9 +175,10 @@ static bool take_catch_up(const struct mk_ev_stanza *ev, uint64_t key)
 {
 	struct notes *l = mk_session_slot_peek(ev->session, slot);
 	int64_t age_ms = mk_wall_ms() - mk_stanza_time(ev->stanza);
-	mk_usec oldest = mk_now_usec() - (age_ms > 0 ? age_ms * 1000 : 0) - IN_FLIGHT_USEC;
+	const int64_t max_age_ms = (age_ms > 0 ? age_ms : 0) + IN_FLIGHT_MS;
+	const uint32_t now = now_ms();
 
-	for (uint32_t k = l != NULL ? l->n : 0; k-- > 0 && l->v[k].at > oldest;) {
+	for (uint32_t k = l != NULL ? l->n : 0; k-- > 0 && age_of(&l->v[k], now) < max_age_ms;) {
 		bool was_catch_up = l->v[k].is_catch_up;
 
 		if (l->v[k].key != key)
