@@ -104,6 +104,30 @@ void mk_node_handler_leave(struct mk_inst *i)
 		mk_inst_leave(i);
 }
 
+static bool is_of_plugin(const struct mk_node_handler *h, const struct mk_node_message *s)
+{
+	return mk_str_eq(mk_node_plugin_of(h->inst), s->plugin) &&
+	       mk_str_eq(mk_node_type_of(h->inst), s->type);
+}
+
+static bool has_name(const struct mk_node_handler *h, const struct mk_node_message *s)
+{
+	return h->name != NULL && h->version == s->version &&
+	       (s->name.n == 0 || h->name[0] == s->name.p[0]) && mk_str_eqz(s->name, h->name);
+}
+
+/* Under the lock: the error for a message without a handler. */
+static int why_unhandled(const struct mk_node_message *s)
+{
+	MK_LIST_EACH(n, &handlers) {
+		const struct mk_node_handler *h = MK_CONTAINER(n, struct mk_node_handler, node);
+
+		if (is_of_plugin(h, s) && !has_name(h, s))
+			return -MK_EVERSION;
+	}
+	return -MK_ENOENT;
+}
+
 int mk_node_handler_find(const struct mk_node_message *s, struct mk_node_handler *out)
 {
 	int r = -MK_ENOENT;
@@ -112,17 +136,14 @@ int mk_node_handler_find(const struct mk_node_message *s, struct mk_node_handler
 	MK_LIST_EACH(n, &handlers) {
 		const struct mk_node_handler *h = MK_CONTAINER(n, struct mk_node_handler, node);
 
-		if (!mk_str_eq(mk_node_plugin_of(h->inst), s->plugin) || !mk_str_eq(mk_node_type_of(h->inst),
-		    s->type))
-			continue;
-		if (h->name == NULL || !mk_str_eqz(s->name, h->name) || h->version != s->version) {
-			r = -MK_EVERSION;
-		} else if (enter(h->inst)) {
+		if (has_name(h, s) && is_of_plugin(h, s) && enter(h->inst)) {
 			*out = *h;
 			r = 0;
 			break;
 		}
 	}
+	if (r < 0)
+		r = why_unhandled(s);
 	pthread_mutex_unlock(&lock);
 	return r;
 }

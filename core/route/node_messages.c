@@ -195,8 +195,7 @@ void mk_node_message_handle(const struct mk_node_message *s, const struct mk_jid
 	if (h.fn == NULL) {
 		mk_node_cache_drop(&h, s->bytes);
 	} else {
-		char *name = mk_strndup(s->name.p, s->name.n);
-		struct mk_cluster_msg m = { .size = sizeof m, .version = s->version, .name = name,
+		struct mk_cluster_msg m = { .size = sizeof m, .version = s->version, .name = h.name,
 			.node = s->from, .about = about, .bytes = s->bytes };
 
 		if (about != NULL)
@@ -206,7 +205,6 @@ void mk_node_message_handle(const struct mk_node_message *s, const struct mk_jid
 		h.fn(h.inst, &m, e, q);
 		if (e != NULL)
 			mk_entity_unkeep(e);
-		mk_free(name);
 	}
 	mk_node_handler_leave(h.inst);
 }
