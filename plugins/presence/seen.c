@@ -161,11 +161,8 @@ static int kind_of(struct mk_inst *i, const struct mk_ev_stanza *ev, const struc
 {
 	const struct presence_conf *conf = mk_inst_conf(i);
 	uint32_t n = s != NULL && is_new ? s->n : 0;
-	bool is_subscribed;
+	bool is_subscribed = has_flag(i, ev->entity, ev->from, MK_ROSTER_TO);
 
-	if (mk_domain_type(ev->from) == NULL)
-		return -1;
-	is_subscribed = has_flag(i, ev->entity, ev->from, MK_ROSTER_TO);
 	if (mk_region_is_remote(ev->from))
 		return is_subscribed || n < conf->max_directed ? OTHER_REGION : -1;
 	return is_subscribed ? LOCAL_CONTACT : -1;
@@ -233,7 +230,7 @@ bool seen_note(struct mk_inst *i, const struct mk_ev_stanza *ev)
 	    !(mk_reconcile_is_active() || mk_region_is_remote(ev->from)))
 		return false;
 	if (mk_stanza_type(ev->stanza) == MK_TYPE_NONE)
-		return !mk_jid_is_bare(ev->from) && note_available(i, ev);
+		return !mk_jid_is_bare(ev->from) && mk_domain_type(ev->from) != NULL && note_available(i, ev);
 	if (mk_jid_is_bare(ev->from))
 		return note_offline(ev);
 	s = seen_peek(ev->entity);
