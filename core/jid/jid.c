@@ -18,12 +18,14 @@
 #include "base/ban.h"
 
 #define CACHE_SETS 4096                /* of two ways                       */
+#define SMALL_SETS 64
 #define CACHE_TEXT_MAX 256
 
 struct way { uint64_t key; struct mk_jid *jid; };
 struct set { struct way way[2]; };     /* the one used last is first        */
 
 static _Thread_local struct set *cache;
+static _Thread_local size_t last_set = CACHE_SETS - 1;
 static _Atomic uint64_t age;           /* part of each key: old entries are not found */
 
 static pthread_key_t end_key;
@@ -42,7 +44,7 @@ static void key_make(void)
 
 static void cache_make(void)
 {
-	cache = mk_alloc_sparse(CACHE_SETS * sizeof *cache);
+	cache = mk_alloc_sparse((last_set + 1) * sizeof *cache);
 	pthread_once(&end_once, key_make);
 	pthread_setspecific(end_key, cache);
 }
@@ -75,7 +77,7 @@ static struct mk_jid *cache_find(uint64_t key, const char *p, size_t n)
 {
 	if (cache == NULL)
 		return NULL;
-	struct set *set = &cache[key % CACHE_SETS];
+	struct set *set = &cache[key & last_set];
 	for (int i = 0; i < 2; i++) {
 		struct way w = set->way[i];
 		if (w.key != key || w.jid == NULL || w.jid->full_n != n ||
@@ -96,7 +98,7 @@ static void cache_add(uint64_t key, struct mk_jid *j)
 		return;
 	if (cache == NULL)
 		cache_make();
-	struct set *set = &cache[key % CACHE_SETS];
+	struct set *set = &cache[key & last_set];
 	if (set->way[1].jid != NULL)
 		mk_jid_unref(&set->way[1].jid);
 	set->way[1] = set->way[0];
@@ -107,12 +109,18 @@ void mk_jid_thread_end(void)
 {
 	if (cache == NULL)
 		return;
-	for (size_t i = 0; i < CACHE_SETS; i++)
+	for (size_t i = 0; i <= last_set; i++)
 		for (int k = 0; k < 2; k++)
 			if (cache[i].way[k].jid != NULL)
 				mk_jid_unref(&cache[i].way[k].jid);
 	mk_free(cache);
 	cache = NULL;
+}
+
+void mk_jid_use_small_cache(void)
+{
+	mk_jid_thread_end();
+	last_set = SMALL_SETS - 1;
 }
 
 void mk_jid_forget(void)

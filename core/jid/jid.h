@@ -28,6 +28,8 @@ static inline uint16_t mk_jid_domain_at(const struct mk_jid *j)
 }
 /* Ends this thread's cache; happens by itself when the thread ends. */
 void mk_jid_thread_end(void);
+/* For job threads, which are many, and seldom see an address again after their job. */
+void mk_jid_use_small_cache(void);
 /* A domain's address from the text that an older version prepared, which is not prepared
  * again. -MK_EJID if it can't be one. */
 int mk_jid_stored_domain(struct mk_str s, struct mk_jid **out);

@@ -16,6 +16,7 @@
 #include "base/metric.h"
 #include "base/suspect.h"
 #include "base/thread.h"
+#include "jid/jid.h"
 #include "loop/budget.h"
 #include "loop/cause.h"
 #include "loop/job.h"
@@ -257,6 +258,7 @@ static void *job_thread(void *arg)
 
 	pool_of_thread = p;
 	mk_arena_mark_job_thread();
+	mk_jid_use_small_cache();
 	mk_quiet_join(&quiet, NULL);
 	data = p->thread_init != NULL ? p->thread_init(p->arg) : NULL;
 	pthread_mutex_lock(&p->lock);
