@@ -63,8 +63,9 @@ struct part { uint32_t number, slab, cap; struct cell *cells; };
 #define GET(x)    atomic_load_explicit(&(x), memory_order_acquire)
 #define SET(x, v) atomic_store_explicit(&(x), (v), memory_order_release)
 
-/* Entries that were pushed to the right need room after the last ideal slot. */
-static uint32_t cells_of(uint32_t cap) { return cap + cap / 64 + 12; }
+/* Entries that were pushed to the right need room after the last ideal slot. Up to some thousands of
+ * accounts, most parts have a single entry, so the smallest part has no such room and grows instead. */
+static uint32_t cells_of(uint32_t cap) { return cap == CAP_MIN ? cap : cap + cap / 64 + 12; }
 
 static uint32_t ideal_slot(uint64_t a, uint32_t cap)
 {
@@ -429,7 +430,7 @@ static inline int find(const struct mk_directory *d, uint64_t account, bool is_v
 			continue;
 		end = c + cells_of(r->cap);
 		c += ideal_slot(a, r->cap);
-		/* Most lookups end within three cache lines. At least 12 cells follow each ideal slot. */
+		/* Most lookups end within three cache lines. The slab's mapping extends that far. */
 		__builtin_prefetch(c + 4);
 		__builtin_prefetch(c + 8);
 		__builtin_prefetch(c + 12);
