@@ -6,8 +6,8 @@
  * and the frame becomes a FANOUT frame. Any other frame for that node ends it, so the order is unchanged.
  * Each recipient keeps its own envelope, which is acknowledged and rerouted separately.
  *
- * Each newcomer to a room gets the presence of all occupants. Those frames carry a summary, with which the
- * receiver makes a compact stanza and parses nothing. Older nodes skip the summary.
+ * A login brings many compact stanzas: the presence of occupants, and contacts' last items. Their frames
+ * carry a summary, with which the receiver makes them again without parsing. Older nodes skip the summary.
  */
 #include "cluster/adapter/adapter.h"
 
@@ -26,8 +26,9 @@ enum { JOURNALED = 1, RENAMED = 2, REPLAYED = 4 };
 enum {
 	TAG_CLOCK = 1,
 	TAG_STAGE = 2,
-	TAG_SUMMARY = 8,               /* mk_presence_summary */
+	TAG_SUMMARY = 8,               /* mk_stanza_summary */
 	TAG_FROM = 9,                  /* always follows it, with the sender's address */
+	TAG_ID = 10,                   /* always follows that, and may be empty */
 	/* In a FANOUT frame, with the address of a recipient. */
 	TAG_SHARED = 16,               /* it gets the same stanza as the recipient before it */
 	TAG_COPY = 17,                 /* it gets a copy that is addressed to it */
@@ -105,7 +106,7 @@ static int tag_after(const struct mk_parcel *last, const struct mk_parcel *p)
 static struct mk_str write_stanza(const struct mk_parcel *p)
 {
 	const struct mk_stanza *s = p->stanza;
-	const uint64_t summary = mk_presence_summary(s);
+	const uint64_t summary = mk_stanza_summary(s);
 	size_t at;
 
 	mk_buf_clear(&body);
@@ -129,6 +130,8 @@ static struct mk_str write_stanza(const struct mk_parcel *p)
 		mk_field_add_tagged(&body, TAG_SUMMARY, summary);
 		mk_field_add_int(&body, TAG_FROM);
 		mk_field_add_str(&body, (struct mk_str){ s->from->text, s->from->full_n });
+		mk_field_add_int(&body, TAG_ID);
+		mk_field_add_str(&body, mk_strz(s->id));
 	}
 	return (struct mk_str){ body.p, body.n };
 }
@@ -177,9 +180,18 @@ struct received {
 	uint8_t awaited, stage;
 	unsigned hops;
 	int64_t uid, time_ms, clock_ms;
-	struct mk_str to, xml, from;   /* from: only with a summary */
+	struct mk_str to, xml;
+	struct mk_str from, id;        /* only with a summary */
 	struct mk_fields more;         /* the other recipients; empty in a STANZA frame */
 };
+
+static bool read_text(struct mk_fields *b, uint64_t tag, struct mk_str *out)
+{
+	if (mk_field_int(b, UINT64_MAX) != tag)
+		return false;
+	*out = mk_field_str(b, SIZE_MAX);
+	return true;
+}
 
 static bool read_frame(const struct mk_frame *f, struct received *r)
 {
@@ -199,9 +211,9 @@ static bool read_frame(const struct mk_frame *f, struct received *r)
 	if ((r->stage & MK_STAGE_FINISHED) < MK_STAGE_ACCEPTED)
 		r->stage &= (uint8_t)~MK_STAGE_DELIVERED;
 	r->summary = mk_field_tagged(&b, TAG_SUMMARY);
-	if (r->summary != 0 && mk_field_int(&b, UINT64_MAX) != TAG_FROM)
+	r->from = r->id = MK_STR_NONE;
+	if (r->summary != 0 && !(read_text(&b, TAG_FROM, &r->from) && read_text(&b, TAG_ID, &r->id)))
 		return false;
-	r->from = r->summary != 0 ? mk_field_str(&b, JID_MAX) : MK_STR_NONE;
 	r->more = b;
 	if (f->type != MK_FRAME_FANOUT)
 		r->more.p = r->more.end;
@@ -226,8 +238,8 @@ static struct mk_stanza *read_compact(const struct received *r)
 	struct mk_stanza *s = NULL;
 	struct mk_jid *from = NULL;
 
-	if (mk_jid_parse(r->from, &from) == 0)
-		s = mk_presence_from_summary(r->summary, r->xml, from);
+	if (r->from.n <= JID_MAX && mk_jid_parse(r->from, &from) == 0)
+		s = mk_stanza_from_summary(r->summary, r->xml, from, r->id);
 	mk_jid_unref(&from);
 	return s;
 }

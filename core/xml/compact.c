@@ -32,7 +32,7 @@ static const struct compact *compact_of(const struct mk_stanza *s)
 }
 
 /* The length and the last byte are a cheap hash that tells the usual namespaces apart. Nodes exchange these
- * bits (mk_presence_summary), so it must not change. */
+ * bits (mk_stanza_summary), so it must not change. */
 static uint32_t xmlns_bit(const char *xmlns)
 {
 	size_t n = strlen(xmlns);
@@ -103,27 +103,42 @@ struct mk_stanza *mk_stanza_clone(const struct mk_stanza *s)
 	return mk_stanza_is_compact(s) ? compact_new(s) : mk_stanza_ref(s);
 }
 
-uint64_t mk_presence_summary(const struct mk_stanza *s)
+uint64_t mk_stanza_summary(const struct mk_stanza *s)
 {
-	if (!mk_stanza_is_compact(s) || s->kind != MK_PRESENCE || s->type != MK_TYPE_NONE ||
-	    s->from == NULL || s->to != NULL || s->id != NULL || s->lang != NULL)
+	if (!mk_stanza_is_compact(s) || s->from == NULL || s->to != NULL || s->lang != NULL ||
+	    s->type != (s->kind == MK_PRESENCE ? MK_TYPE_NONE : MK_TYPE_HEADLINE) || mk_streq(s->id, ""))
 		return 0;
 	return (uint64_t)compact_of(s)->expanded_bytes << 32 | compact_of(s)->xmlns_bits;
 }
 
-struct mk_stanza *mk_presence_from_summary(uint64_t summary, struct mk_str xml, const struct mk_jid *from)
+static bool skip_prefix(struct mk_str *s, struct mk_str prefix)
 {
-	const struct mk_str head = MK_STR("<presence xmlns='jabber:client'");
+	if (s->n <= prefix.n || memcmp(s->p, prefix.p, prefix.n) != 0)
+		return false;
+	*s = (struct mk_str){ s->p + prefix.n, s->n - prefix.n };
+	return true;
+}
+
+struct mk_stanza *mk_stanza_from_summary(uint64_t summary, struct mk_str xml, const struct mk_jid *from,
+	struct mk_str id)
+{
+	const bool is_presence = skip_prefix(&xml, MK_STR("<presence xmlns='jabber:client'"));
 	struct compact *c;
 
-	if (xml.n <= head.n || memcmp(xml.p, head.p, head.n) != 0 || xml.p[xml.n - 1] != '>')
+	if ((!is_presence && !skip_prefix(&xml, MK_STR("<message xmlns='jabber:client'"))) ||
+	    xml.p[xml.n - 1] != '>')
 		return NULL;
-	c = mk_realloc(NULL, sizeof *c);
+	c = mk_realloc(NULL, sizeof *c + id.n + 1);
 	c->xmlns_bits = (uint32_t)summary;
 	c->expanded_bytes = (uint32_t)(summary >> 32);
-	c->stanza = (struct mk_stanza){ .refs = 1, .kind = MK_PRESENCE, .match = MK_M_PRESENCE,
+	c->stanza = (struct mk_stanza){ .refs = 1, .kind = is_presence ? MK_PRESENCE : MK_MESSAGE,
+		.type = is_presence ? MK_TYPE_NONE : MK_TYPE_HEADLINE,
+		.match = is_presence ? MK_M_PRESENCE : MK_M_MESSAGE,
 		.flags = MK_STANZA_SEALED | MK_STANZA_FANOUT | MK_STANZA_READ, .arena = &mk_stanza_no_arena,
-		.from = mk_jid_ref(from), .wire = mk_shared_new(xml.p + head.n, xml.n - head.n) };
+		.from = mk_jid_ref(from), .wire = mk_shared_new(xml.p, xml.n) };
+	if (id.n != 0)
+		c->stanza.id = memcpy(c->strings, id.p, id.n);
+	c->strings[id.n] = '\0';
 	return &c->stanza;
 }
 

@@ -61,17 +61,34 @@ static void test_a_presence_is_made_again_from_its_summary(void **state)
 	const char *xml = "<presence xmlns='jabber:client' from='r@x.example/n'><x xmlns='urn:e'/>"
 		"</presence>";
 	struct mk_stanza *c = compact(xml), *event = compact(EVENT);
-	struct mk_stanza *again = mk_presence_from_summary(mk_presence_summary(c), mk_strz(xml), c->from);
+	struct mk_stanza *again = mk_stanza_from_summary(mk_stanza_summary(c), mk_strz(xml), c->from,
+		MK_STR_NONE);
 
 	(void)state;
-	assert_int_equal(mk_presence_summary(event), 0);
-	assert_int_equal((uint32_t)mk_presence_summary(c), 1 << 10);   /* other nodes rely on it */
+	assert_int_equal(mk_stanza_summary(event), 0);
+	assert_int_equal((uint32_t)mk_stanza_summary(c), 1 << 10);   /* other nodes rely on it */
 	assert_string_equal(mk_stanza_write(arena, again).p, xml);
 	assert_int_equal(mk_stanza_bytes(again), mk_stanza_bytes(c));
 	assert_null(again->root);
 	assert_non_null(mk_stanza_child(again, "x", "urn:e"));
 	mk_stanza_unref(&again);
 	mk_stanza_unref(&event);
+	mk_stanza_unref(&c);
+}
+
+static void test_a_headline_is_made_again_from_its_summary(void **state)
+{
+	const char *xml = "<message xmlns='jabber:client' from='a@x.example' type='headline' id='1'/>";
+	struct mk_stanza *c = compact(xml);
+	struct mk_stanza *again = mk_stanza_from_summary(mk_stanza_summary(c), mk_strz(xml), c->from,
+		MK_STR("1"));
+
+	(void)state;
+	assert_int_not_equal(mk_stanza_summary(c), 0);
+	assert_true(again->type == c->type && again->match == c->match && again->flags == c->flags);
+	assert_string_equal(mk_stanza_id(again), "1");
+	assert_string_equal(mk_stanza_write(arena, again).p, xml);
+	mk_stanza_unref(&again);
 	mk_stanza_unref(&c);
 }
 
@@ -235,6 +252,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_it_outlives_its_original_and_is_written_without_a_tree),
 		cmocka_unit_test(test_a_presence_is_made_again_from_its_summary),
+		cmocka_unit_test(test_a_headline_is_made_again_from_its_summary),
 		cmocka_unit_test(test_the_tree_of_a_clone_ends_with_it),
 		cmocka_unit_test(test_a_child_is_found_however_it_was_written),
 		cmocka_unit_test(test_guards_do_not_parse_a_last_item),

@@ -67,12 +67,13 @@ struct mk_shared *mk_stanza_wire(const struct mk_stanza *s);
 struct mk_elem *mk_stanza_expand(const struct mk_stanza *s);
 size_t mk_stanza_expanded_bytes(const struct mk_stanza *s);
 void mk_stanza_compact_free(struct mk_stanza *s);
-/* What another node needs, besides the text and the sender, to make the same compact stanza without parsing.
- * 0 unless s is a compact, available presence without 'to', id and language, as rooms keep them. */
-uint64_t mk_presence_summary(const struct mk_stanza *s);
+/* What another node needs, besides text, sender and id, to make the same compact stanza without parsing.
+ * 0 unless s is compact, has neither 'to' nor a language, and is an available presence or a headline. */
+uint64_t mk_stanza_summary(const struct mk_stanza *s);
 /* That stanza, without uid and time. xml is from mk_stanza_render_alone; NULL if it begins or ends otherwise.
- * The rest is not checked. */
-struct mk_stanza *mk_presence_from_summary(uint64_t summary, struct mk_str xml, const struct mk_jid *from);
+ * The rest is not checked. An empty id stands for none. */
+struct mk_stanza *mk_stanza_from_summary(uint64_t summary, struct mk_str xml, const struct mk_jid *from,
+	struct mk_str id);
 
 /* Whether groupchat messages from there to the bare address of an account are stored like other
  * messages (mk_claim_writes_to_accounts). Set by route/. */

@@ -204,12 +204,9 @@ static bool note_part(struct mk_inst *i, const struct mk_ev_stanza *ev, const st
 	return true;
 }
 
-static enum mk_verdict on_out(struct mk_inst *i, struct mk_ev_stanza *ev)
+static enum mk_verdict note_event(struct mk_inst *i, struct mk_ev_stanza *ev, const struct mk_elem *what)
 {
-	const struct mk_elem *what = sent_content_of(ev->stanza);
-
-	if (what == NULL || ev->from == NULL || !mk_jid_is_bare(ev->from) ||
-	    mk_elem_attr(what, "node") == NULL)
+	if (what == NULL || mk_elem_attr(what, "node") == NULL)
 		return MK_NEXT;
 	if (mk_elem_is(what, "purge", NULL))
 		return note_part(i, ev, what, NULL) ? MK_NEXT : MK_DROP;
@@ -217,6 +214,20 @@ static enum mk_verdict on_out(struct mk_inst *i, struct mk_ev_stanza *ev)
 		if (mk_elem_attr(e, "id") != NULL && !note_part(i, ev, what, e))
 			return MK_DROP;
 	return MK_NEXT;
+}
+
+/* A last item is compact, and must not keep a tree until the client acknowledges it. Hence the clone. */
+static enum mk_verdict on_out(struct mk_inst *i, struct mk_ev_stanza *ev)
+{
+	struct mk_stanza *clone;
+	enum mk_verdict v;
+
+	if (ev->from == NULL || !mk_jid_is_bare(ev->from))
+		return MK_NEXT;
+	clone = mk_stanza_clone(ev->stanza);
+	v = note_event(i, ev, sent_content_of(clone));
+	mk_stanza_unref(&clone);
+	return v;
 }
 
 /* ---- to another process ---------------------------------------------------------------------- */

@@ -68,7 +68,8 @@ def recipient(tag, jid):
 
 
 def summarised(xml="<presence xmlns='jabber:client' from='r@x.test/n'/>", sender="r@x.test/n", tag=9):
-    return stanza(xml=xml) + number(8) + number(8) + u64(1024 << 32) + number(tag) + string(sender)
+    return (stanza(xml=xml) + number(8) + number(8) + u64(1024 << 32) + number(tag) + string(sender) +
+            number(10) + string(""))
 
 
 def message(kind=1, is_for_home=0, worker=0, origin="", about="", plugin="", type_="", handler="",
@@ -115,7 +116,7 @@ BAD = {
     "no XML": BEGUN + frame(STANZA, stanza(xml="<message"), 1),
     "no stanza": BEGUN + frame(STANZA, stanza(xml="<a xmlns='b'/>"), 1),
     "no sender": BEGUN + frame(STANZA, stanza(xml="<presence xmlns='jabber:client' type='probe'/>"), 1),
-    "a summary of no presence": BEGUN + frame(STANZA, summarised("<message xmlns='jabber:client'/>"), 1),
+    "a summary of a request": BEGUN + frame(STANZA, summarised("<iq xmlns='jabber:client'/>"), 1),
     "a summary with a bad sender": BEGUN + frame(STANZA, summarised(sender="@"), 1),
     "a summary without a sender": BEGUN + frame(STANZA, summarised(tag=10), 1),
     "for nobody's home": BEGUN + frame(MESSAGE, message(is_for_home=1), 1),
