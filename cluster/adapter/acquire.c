@@ -9,6 +9,7 @@
 #include "cluster/table/counts.h"
 #include "domain/domain.h"
 #include "loop/worker.h"
+#include "main/reclaim.h"
 #include "session/session.h"
 #include "base/ban.h"
 
@@ -51,6 +52,7 @@ void mk_adapter_login_ended(const struct mk_jid *account)
 {
 	mk_counts_decrement(&logins, mk_node_fingerprint(account));
 	mk_adapter_entity_ended(account);
+	mk_reclaim_count_login();
 }
 
 bool mk_adapter_try_release(uint64_t account)

@@ -4,6 +4,9 @@
  * A worker that has measured a shortage asks all workers to free what they can. They do that in a timer,
  * because timers stand still during an upgrade and a pause. Only work leads to measurements, so an idle
  * server does none of this.
+ *
+ * In a cluster, a burst of logins has megabytes of stanzas and frames in flight. When it has ended, the
+ * workers free their spare buffers, and the allocator gives the pages back.
  */
 #include "main/reclaim.h"
 
@@ -14,7 +17,10 @@
 #include "cache/cache.h"
 #include "ctl/cmd.h"
 #include "main/inside.h"
+#include "net/out.h"
 #include "net/stalled.h"
+#include "session/parcel.h"
+#include "tls/record.h"
 #include "base/ban.h"
 
 #define WORKERS_MAX   256
@@ -24,6 +30,9 @@
 #define TRIM_USEC     1000000
 #define IN_VAIN_USEC  5000000          /* after a trim that freed little        */
 #define TRIM_REST     20               /* times as long as the last trim took   */
+#define BURST_END_MS  1000             /* without a login                       */
+#define BURST_LOGINS  16               /* on a worker, at least                 */
+#define BURST_SHARE   8                /* and one for so many of its sessions   */
 
 static struct request {
 	struct mk_msg msg;
@@ -42,15 +51,20 @@ static bool take_turn(_Atomic mk_usec *next, mk_usec later)
 }
 
 /* Freed memory counts as used until the allocator gives it back. That locks each of its arenas in turn. */
+static void give_back(struct mk_job *j, void *thread_data)
+{
+	(void)j, (void)thread_data;
+#ifdef __GLIBC__
+	malloc_trim(0);
+#endif
+}
+
 static void trim(struct mk_job *j, void *thread_data)
 {
 	int64_t before = mk_memory_measure();
 	mk_usec began = mk_now_usec(), rest;
 
-	(void)j, (void)thread_data;
-#ifdef __GLIBC__
-	malloc_trim(0);
-#endif
+	give_back(j, thread_data);
 	rest = before - mk_memory_measure() > mk_memory_limit() / 100 ? TRIM_USEC : IN_VAIN_USEC;
 	next_trim = began + rest + TRIM_REST * (mk_now_usec() - began);
 }
@@ -65,16 +79,19 @@ static void read_cgroup(struct mk_job *j, void *thread_data)
 
 static void free_job(struct mk_job *j) { mk_free(j); }
 
+static void submit(void (*run)(struct mk_job *j, void *thread_data))
+{
+	struct mk_job *j = mk_alloc(sizeof *j);
+
+	*j = (struct mk_job){ .run = run, .done = free_job };
+	mk_pool_submit(mk_cmd_pool, j);
+}
+
 /* run has to set *next again. */
 static void submit_if_due(_Atomic mk_usec *next, void (*run)(struct mk_job *j, void *thread_data))
 {
-	struct mk_job *j;
-
-	if (!mk_app.serves || !take_turn(next, INT64_MAX))
-		return;
-	j = mk_alloc(sizeof *j);
-	*j = (struct mk_job){ .run = run, .done = free_job };
-	mk_pool_submit(mk_cmd_pool, j);
+	if (mk_app.serves && take_turn(next, INT64_MAX))
+		submit(run);
 }
 
 static void reclaim(struct mk_wtimer *t)
@@ -106,6 +123,36 @@ static void on_measured(void)
 			requests[k].msg.fn = on_request;
 			mk_worker_post(mk_worker(k), &requests[k].msg);
 		}
+}
+
+static _Thread_local struct { struct mk_wtimer timer; mk_usec last; uint32_t logins; } burst;
+static _Atomic unsigned workers_in_burst;
+
+static void on_burst_end(struct mk_wtimer *t)
+{
+	(void)t;
+	burst.logins = 0;
+	mk_records_rest();
+	mk_out_free_spares();
+	mk_parcels_thread_end();
+	mk_arena_thread_end();
+	if (--workers_in_burst == 0 && mk_app.serves)
+		submit(give_back);
+}
+
+void mk_reclaim_count_login(void)
+{
+	if (mk_self == NULL)
+		return;
+	if (!mk_wtimer_is_running(&burst.timer)) {
+		if (mk_self->now - burst.last > BURST_END_MS * INT64_C(1000))
+			burst.logins = 0;
+		burst.last = mk_self->now;
+		if (++burst.logins < BURST_LOGINS || burst.logins < mk_sessions_count(mk_self) / BURST_SHARE)
+			return;
+		workers_in_burst++;
+	}
+	mk_wtimer_start(&burst.timer, BURST_END_MS, on_burst_end);
 }
 
 void mk_reclaim_start(void)

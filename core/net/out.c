@@ -53,6 +53,14 @@ static void cache_end(void *p)
 	cache = NULL;
 }
 
+void mk_out_free_spares(void)
+{
+	if (cache == NULL)
+		return;
+	pthread_setspecific(cache_key, NULL);
+	cache_end(cache);
+}
+
 static void cache_init(void)
 {
 	int r = pthread_key_create(&cache_key, cache_end);

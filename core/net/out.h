@@ -25,6 +25,8 @@ void mk_out_share(struct mk_out *out, struct mk_shared *s);
 /* Removes the first n bytes, after they were written. */
 void mk_out_consume(struct mk_out *out, size_t n);
 void mk_out_drop(struct mk_out *out);
+/* Empties this thread's cache of blocks. */
+void mk_out_free_spares(void);
 /* Serialise the queue for another process, and append it to a queue there. */
 void mk_out_pack(const struct mk_out *out, struct mk_pack *p);
 void mk_out_unpack(struct mk_out *out, struct mk_unpack *u);

@@ -42,6 +42,13 @@ void mk_record_rest(struct mk_record *r)
 	r->place = 0;
 }
 
+void mk_records_rest(void)
+{
+	for (unsigned k = 0; k < BUSY_MAX; k++)
+		if (busy.of[k] != NULL)
+			mk_record_rest(busy.of[k]);
+}
+
 static void be_busy(struct mk_record *r)
 {
 	struct mk_record **place = &busy.of[busy.next];

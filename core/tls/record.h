@@ -56,6 +56,8 @@ bool mk_record_begin(struct mk_record *r, gnutls_session_t s);
 bool mk_record_begin_as_client(struct mk_record *r, gnutls_session_t s);
 /* Frees the cipher handles, which are recreated on demand. Call it before another thread uses r. */
 void mk_record_rest(struct mk_record *r);
+/* The same for all connections of this thread. */
+void mk_records_rest(void);
 /* Serialise and restore r, including its keys. u fails if the new process lacks the cipher. */
 void mk_record_pack(const struct mk_record *r, struct mk_pack *p);
 void mk_record_unpack(struct mk_record *r, struct mk_unpack *u);
