@@ -119,7 +119,8 @@ static bool admits_keys(const struct mk_jid *u, unsigned kind, bool fake)
 
 	pthread_mutex_lock(&lock[b % LOCKS].m);
 	admits = *at == mark || find(u, kind) == &cache[b];
-	*at = mark;
+	if (!admits)
+		*at = mark;
 	pthread_mutex_unlock(&lock[b % LOCKS].m);
 	return admits;
 }
