@@ -8,7 +8,7 @@
 #include <stdatomic.h>
 #include "base/map.h"
 
-#define MK_SHARDS 256
+#define MK_SHARDS 64
 
 struct mk_shard {
 	_Alignas(64) pthread_mutex_t lock;
