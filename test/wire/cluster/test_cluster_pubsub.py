@@ -2,7 +2,8 @@
 
 import pytest
 
-from mk import child
+from mk import NS, child, name
+from mk.backends import metric
 from mk.nodes import Nodes, until_sees
 from mk.pubsub import EVENT, Node, Stage, items, ok
 
@@ -44,6 +45,30 @@ def test_contacts_on_all_nodes(stages):
         late = stage.client(nurse, TUNE)
         assert items(node.next(late)) == [("2", "2")]
         late.close()
+
+
+def publish_large_items(stage, nodes):
+    """Returns the account. Each item has 1 KB of text, and over 10 KB as a tree."""
+    account = stage.server.account()
+    publisher = stage.client(account)
+    for node in nodes:
+        ok(publisher.iq("set", "<pubsub xmlns='http://jabber.org/protocol/pubsub'><publish node='%s'>"
+                        "<item id='1'><x xmlns='urn:x'>%s</x></item></publish></pubsub>" %
+                        (node, "<a/>" * 250)))
+    return account
+
+
+def test_last_items_wait_for_their_acknowledgement_without_a_tree(stages, connect):
+    s, nodes = stages[1].server, ["urn:example:%d" % k for k in range(4)]
+    juliet, romeo = publish_large_items(stages[0], nodes), s.account()
+    s.ctl("roster", "subscription", juliet.jid, romeo.jid, "both")
+    c = connect(romeo, server=s)
+    c.send("<enable xmlns='%s'/>" % NS.SM)
+    c.until(lambda e: name(e) == "enabled")
+    Stage.appear(c, *nodes)
+    for _ in nodes:
+        c.until(lambda e: child(e, "event", EVENT) is not None)
+    assert 4000 < metric(s, 'memory_charged_bytes{use="queues"}') < 25000
 
 
 def test_a_lost_node_takes_nothing_along(stages):
