@@ -81,7 +81,9 @@ EXTRA_DIST += test/bench/README.md test/bench/capacity test/bench/crowds.py test
 	test/bench/faults test/bench/million test/bench/family.py test/bench/moving.py test/bench/nodes test/bench/peers.py test/bench/room-traffic \
 	test/bench/push.py test/bench/tokens.py test/bench/web.py
 EXTRA_DIST += test/bench/scenario/README.md
-EXTRA_DIST += test/bench/region-costs test/bench/regions test/bench/callgrind.py test/bench/instructions
+EXTRA_DIST += test/bench/region-costs test/bench/regions test/bench/callgrind.py
+EXTRA_DIST += test/bench/cluster-counts test/bench/cluster-load test/bench/install-peers
+EXTRA_DIST += test/bench/phone_cluster.py test/bench/phone_counts.py test/bench/phone_database.py
 EXTRA_DIST += test/bench/counts test/bench/counts.json test/bench/modern_phone.py test/bench/phone_figures.py
 EXTRA_DIST += test/bench/power-cuts test/bench/cut_ledger.py
 EXTRA_DIST += test/bench/phone_costs.py test/bench/phone_servers.py test/bench/soak test/bench/soak_faults.py

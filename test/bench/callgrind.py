@@ -12,8 +12,8 @@ from mk.client import is_message
 BURST = 50
 
 
-def enable(server: Server) -> None:
-    """From its next start on, the server runs under callgrind."""
+def enable(server: Server, from_start: bool = True) -> None:
+    """From its next start on, the server runs under callgrind. It is faster while it waits for begin()."""
     folder = pathlib.Path(server.path("counted"))
     folder.mkdir()
     for program in "meerkatctl", "meerkat-bench":
@@ -21,8 +21,21 @@ def enable(server: Server) -> None:
     (folder / "meerkatd").touch(0o755)
     (folder / "meerkatd").write_text(
         '#!/bin/sh\nexec valgrind -q --tool=callgrind --collect-systime=yes --compress-strings=no '
-        '--callgrind-out-file=%s/out %s/meerkatd "$@"\n' % (folder, server.build))
+        '--instr-atstart=%s --callgrind-out-file=%s/out %s/meerkatd "$@"\n' % (
+            "yes" if from_start else "no", folder, server.build))
     server.build = str(folder)
+
+
+def _command(server: Server, *words: str) -> None:
+    subprocess.run(["vgdb", "--pid=%d" % server.pid, *words], check=True, capture_output=True)
+
+
+def begin(server: Server) -> None:
+    _command(server, "instrumentation", "on")
+
+
+def reset(server: Server) -> None:
+    _command(server, "zero")
 
 
 def _clock_calls(profile: str) -> int:
@@ -32,13 +45,27 @@ def _clock_calls(profile: str) -> int:
     return sum(map(int, re.findall(r"(?m)^[-+*\d]+ \d+ (\d+)", own_costs)))
 
 
-def dump(server: Server) -> tuple[int, int]:
-    """The instructions and the system calls since the last dump."""
-    subprocess.run(["vgdb", "--pid=%d" % server.pid, "dump"], check=True, capture_output=True)
-    newest = max(pathlib.Path(server.build).glob("out.*"), key=lambda file: int(file.suffix[1:]))
-    profile = newest.read_text()
+def profile(server: Server) -> str:
+    """What callgrind has recorded since the last profile, dump or reset."""
+    _command(server, "dump")
+    return max(pathlib.Path(server.build).glob("out.*"), key=lambda file: int(file.suffix[1:])).read_text()
+
+
+def totals(profile: str) -> tuple[int, int]:
+    """The instructions and the system calls."""
     instructions, calls = re.findall(r"^summary: (\d+) ?(\d*)", profile, re.M)[0]
     return int(instructions), int(calls or 0) - _clock_calls(profile)
+
+
+def calls(profile: str, *functions: str) -> int:
+    """How often other functions have called these."""
+    names = "(?:%s)\\b" % "|".join(functions)
+    callers = "".join(part for part in profile.split("\nfn=") if not re.match(names, part))
+    return sum(map(int, re.findall(r"\ncfn=%s.*\ncalls=(\d+)" % names, callers)))
+
+
+def dump(server: Server) -> tuple[int, int]:
+    return totals(profile(server))
 
 
 def per_operation(servers: Sequence[Server], work: Callable[[int], None], count: int) -> float:

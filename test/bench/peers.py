@@ -1,18 +1,20 @@
 #!/usr/bin/env python3
 """Measures Meerkat, Prosody and ejabberd in one run, and prints a Markdown table.
 
-    test/bench/peers.py --phones [--set users=2000] [--rounds 3] [--write] [meerkat prosody ejabberd]
-    test/bench/peers.py [--tls] [meerkat prosody ejabberd]
+    test/bench/peers.py --phones [--root DIR] [--set users=2000] [--rounds 3] [--write] [SERVER...]
+    test/bench/peers.py [--tls] [SERVER...]
 
 With --phones, the load is the phone scenario of meerkat-bench. The server is restarted after the set-up, so
 that the memory of the set-up hides none of the people's. A message's bytes count until the server has
 stopped. The servers take turns in each round, so that a change of the machine's speed affects them all. The
 table has the median and the range of the rounds. If a server breaks a limit of the scenario, the exit status
-is 1, and --write writes nothing. The other servers need Debian's prosody, lua-unbound and ejabberd.
+is 1, and --write writes nothing. Each server runs with its built-in storage, and again with this machine's
+PostgreSQL, whose CPU time counts too. install-peers puts the other servers into a folder for --root.
 
 Without it, the load comes from a generator that is not ours: Tsung. Each server has the first core and no
 archive; Tsung has the second core. Clients log in by PLAIN. The last column is the same chat by
-meerkat-bench, which is faster than Tsung and so can keep a server busy. It needs Debian's tsung and nsd, too.
+meerkat-bench, which is faster than Tsung and so can keep a server busy. It needs Debian's tsung, nsd,
+prosody, lua-unbound and ejabberd.
 
 Tsung's Erlang listens on all addresses, with a password that everybody knows. So that form runs in a
 network of its own that has only loopback.
@@ -218,11 +220,13 @@ def main() -> None:
 
 if __name__ == "__main__":
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
-    parser.add_argument("servers", nargs="*", help="all three, unless told")
+    parser.add_argument("servers", nargs="*", help="meerkat, prosody, ejabberd; all three, unless told")
     parser.add_argument("--build", default="build", help="where meerkatd is")
     parser.add_argument("--phones", action="store_true", help="run the phone scenario")
     parser.add_argument("--set", action="append", default=[], metavar="NAME=VALUE",
                         help="phones: a variable of scenarios/phones.yml; here rate is 100 unless set")
+    parser.add_argument("--root", type=os.path.realpath, default="/", metavar="DIR",
+                        help="phones: the system in which Prosody and ejabberd are installed")
     parser.add_argument("--reports", metavar="FOLDER", help="phones: write SERVER.html there")
     parser.add_argument("--rounds", type=int, default=1, help="phones: how often each server is measured")
     parser.add_argument("--write", action="store_true", help="phones: put table and plot into the manual")
@@ -237,7 +241,7 @@ if __name__ == "__main__":
         parser.error("servers are " + ", ".join(SERVERS))
     if options.rounds < 1:
         parser.error("--rounds must be at least 1")
-    for option in ("tls users rate messages" if options.phones else "set reports rounds write").split():
+    for option in ("tls users rate messages" if options.phones else "root set reports rounds write").split():
         if getattr(options, option) != parser.get_default(option):
             parser.error(f"--{option} " + ("is for Tsung" if options.phones else "needs --phones"))
     if not all("=" in setting for setting in options.set):
@@ -245,8 +249,8 @@ if __name__ == "__main__":
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     if options.phones:
         variables = {"rate": "100", **dict(setting.split("=", 1) for setting in options.set)}
-        rounds, have_passed = phone_costs.compare(options.servers or list(SERVERS), options.build, variables,
-                                                  options.reports, options.rounds)
+        rounds, have_passed = phone_costs.compare(options.servers or list(SERVERS), options.build,
+                                                  options.root, variables, options.reports, options.rounds)
         print(phone_figures.table(rounds, with_ranges=True))
         if options.write and have_passed:
             phone_figures.write_manual(pathlib.Path(ROOT), rounds)

@@ -1,36 +1,32 @@
 """A PostgreSQL for the phones' benchmarks, which tells what it has cost and can return to a saved state."""
 
-import contextlib
 import os
-import pathlib
 import shutil
 import subprocess
+import time
 from typing import Any
 
 from mk.postgres import Postgres
+from mk.process import cpu_of_tree
 from mk.server import Ports
 
 
 def cpu_ms(pid: int) -> float:
-    """The CPU time of a process's threads, and of the children that it has waited for."""
-    process = pathlib.Path(f"/proc/{pid}")
-    ticks = sum(map(int, (process / "stat").read_text().rpartition(")")[2].split()[13:15]))
-    nanoseconds = sum(int(thread.read_text().split()[0]) for thread in process.glob("task/*/schedstat"))
-    return nanoseconds / 1e6 + 1000 * ticks / os.sysconf("SC_CLK_TCK")
+    """By the process's CPU clock (clock_getcpuclockid), which is finer than the ticks in /proc."""
+    return 1000 * time.clock_gettime(~pid << 3 | 2)
 
 
 def written_bytes(pid: int) -> int:
-    """With those of the children that the process has waited for."""
     with open(f"/proc/{pid}/io") as f:
         return next(int(line.split()[1]) for line in f if line.startswith("write_bytes:"))
 
 
 class Database(Postgres):
-    """It listens on loopback, and syncs its commits."""
+    """It listens on loopback, and syncs its commits once its state is saved."""
 
     def __init__(self) -> None:
-        super().__init__(sync=True, settings=["shared_preload_libraries=pg_stat_statements",
-                                              "max_connections=300", "shared_buffers=128MB"])
+        super().__init__(settings=["shared_preload_libraries=pg_stat_statements", "max_connections=300",
+                                   "shared_buffers=128MB"])
         self.psql("CREATE EXTENSION pg_stat_statements")
         self.stop()
         self.port, self.lock = Ports.take()
@@ -47,6 +43,7 @@ class Database(Postgres):
         self.psql("VACUUM ANALYZE " + ", ".join(filled.splitlines()))
         self.stop()
         os.rename(self.path("data"), self.path("saved"))
+        self.settings.append("fsync=on")
 
     def restore(self) -> None:
         """Starts it on a copy of the saved data."""
@@ -56,11 +53,13 @@ class Database(Postgres):
         self.start()
 
     def cpu_ms(self) -> float:
-        while True:
-            # A process that ends meanwhile passes its time on to its parent.
-            with contextlib.suppress(FileNotFoundError, ProcessLookupError):
-                return sum(map(cpu_ms, self.processes()))
+        return float(1000 * cpu_of_tree(self.process.pid))
 
-    def statements(self) -> int:
-        return int(self.psql("SELECT coalesce(sum(calls), 0) FROM pg_stat_statements "
-                             "WHERE query NOT LIKE '%pg_stat_statements%'"))
+    def statements(self) -> tuple[int, int]:
+        """Those for the people, and those for the nodes' leases and heartbeats."""
+        patterns = "", "cluster_node", "^(INSERT|UPDATE).*cluster_node", "^SELECT .CASE.*given up this write"
+        sums = ", ".join(f"coalesce(sum(calls) FILTER (WHERE query ~ '{p}'), 0)" for p in patterns)
+        row = self.psql(f"SELECT {sums} FROM pg_stat_statements WHERE query !~ 'pg_stat_statements'")
+        total, own, own_writes, deadlines = map(int, row.split("|"))
+        own += min(own_writes, deadlines)              # a write comes with a check of its deadline
+        return total - own, own

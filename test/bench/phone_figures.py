@@ -12,7 +12,11 @@ Rounds = Mapping[str, Sequence[Mapping[str, float]]]
 # heading and unit
 FIGURES = {"memory": ("memory per person", "KiB"), "message": ("CPU per message", "ms"),
            "login": ("CPU per login", "ms"), "resume": ("CPU per resumption", "ms"),
-           "disk": ("disk writes per message", "KB"), "latency": ("delivery time, p99", "ms")}
+           "disk": ("disk writes per message", "KB"), "latency": ("delivery time, p99", "ms"),
+           "message-pgsql": ("CPU per message, with PostgreSQL", "ms"),
+           "login-pgsql": ("CPU per login, with PostgreSQL", "ms"),
+           "resume-pgsql": ("CPU per resumption, with PostgreSQL", "ms"),
+           "latency-pgsql": ("delivery time, p99, with PostgreSQL", "ms")}
 PLOT = "docs/images/peers.svg"
 BEGIN, END = "<!-- written by test/bench/peers.py -->", "<!-- end of the table -->"
 # in pixels

@@ -18,7 +18,7 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
 from mk.server import BUILD, DOMAIN
-from phone_servers import SCENARIO, Meerkat
+from phone_servers import SCENARIO, Meerkat, Peer
 
 Json = dict[str, Any]
 
@@ -86,8 +86,8 @@ def talk_phase(name: str, rate: float, seconds: float, chat: Json = CHAT, settle
 class Generator:
     """A running `meerkat-bench scenario`; plan is a scenario or its path. `lines` is its series so far."""
 
-    def __init__(self, server: Meerkat, plan: Json | str, *options: str) -> None:
-        self.program = os.path.join(server.build, "meerkat-bench")
+    def __init__(self, server: Meerkat | Peer, plan: Json | str, *options: str, build: str = "") -> None:
+        self.server, self.program = server, os.path.join(build or server.build, "meerkat-bench")
         self.folder = tempfile.mkdtemp(prefix="generator-", dir=server.folder)
         self.series, self.log = os.path.join(self.folder, "series"), os.path.join(self.folder, "log")
         self.lines: list[Json] = []
@@ -128,7 +128,8 @@ class Generator:
 
     def fail(self) -> None:
         with open(self.log, errors="replace") as f:
-            sys.exit("the generator has failed:\n" + f.read()[-4000:])
+            sys.exit(f"the generator has failed:\n{f.read()[-4000:]}\n"
+                     f"the server's log ends with:\n{self.server.log()[-2000:]}")
 
     def wait_for(self, **wanted: str) -> None:
         """Until the series has a line with these values."""

@@ -3,9 +3,10 @@
 Each serves DOMAIN by direct TLS on loopback, with one worker or scheduler, and has stream management,
 carbons, block lists, PEP, archives and archived rooms. Anybody may register, and no rate limit applies: all
 phones come from one machine. Each class has start(), stop(), close(), pid and port_tls, and keeps its data
-in path("data").
+in path("data"), or in the database that it is given.
 """
 
+import glob
 import json
 import os
 import tempfile
@@ -14,6 +15,7 @@ from typing import Any
 
 from mk import Server, certs, others
 from mk.server import DOMAIN
+from phone_database import Database
 
 SCENARIO = os.path.join(os.path.dirname(os.path.realpath(__file__)), "scenarios", "phones.yml")
 
@@ -46,9 +48,20 @@ class Meerkat(Server):
 
 
 class Peer(others.Other):
-    """A server from Debian's packages."""
+    """A server from Debian's packages, which are installed under `root`."""
 
-    def __init__(self) -> None:
+    # The mounts end with the server's namespace.
+    CHROOT = """
+        mount -t tmpfs tmpfs "$0/tmp"
+        mkdir -p "$0$PWD"
+        for path in /dev /proc /etc/hosts /etc/nsswitch.conf "$PWD"; do mount --rbind "$path" "$0$path"; done
+        exec unshare --root "$0" --wd "$PWD" "$@"
+    """
+    # The pattern of a file that it needs.
+    NEEDS: str
+
+    def __init__(self, root: str = "/", database: Database | None = None) -> None:
+        self.root, self.database = root, database
         with tempfile.TemporaryDirectory(prefix="mk-certs-") as folder:
             made = os.path.join(folder, "certs")
             certs.make(made, DOMAIN, "*." + DOMAIN)
@@ -60,6 +73,14 @@ class Peer(others.Other):
     def pid(self) -> int:
         return int(self.process.pid)
 
+    @classmethod
+    def find(cls, root: str) -> str | None:
+        return next(glob.iglob(cls.NEEDS, root_dir=root), None)
+
+    def run(self, *words: str, **environment: str) -> None:
+        chroot = () if self.root == "/" else ("sh", "-ec", self.CHROOT, self.root)
+        super().run(*chroot, *words, **environment)
+
     def start(self) -> None:
         raise NotImplementedError
 
@@ -69,12 +90,17 @@ class Peer(others.Other):
 
 
 class Prosody(Peer):
+    NEEDS = "usr/bin/prosody"
     MODULES = ("blocklist bookmarks carbons csi_simple disco mam pep ping private register roster "
                "saslauth smacks tls vcard4 vcard_legacy").split()
 
     def start(self) -> None:
         tls = f'{{ certificate = "{self.pem}", key = "{self.pem}" }}'
-        config = self.write("prosody.cfg.lua", f"""
+        storage = f"""
+storage = "sql"
+sql = {{ driver = "PostgreSQL", host = "127.0.0.1", port = {self.database.port}, database = "postgres",
+        username = "test" }}""" if self.database else ""
+        config = self.write("prosody.cfg.lua", f"""{storage}
 run_as_root = true
 data_path = "{self.path("data")}"
 certificates = "{self.folder}"
@@ -96,10 +122,11 @@ VirtualHost "{DOMAIN}"
 Component "conference.{DOMAIN}" "muc"
     modules_enabled = {{ "muc_mam" }}
 """)
-        self.run(others.PROSODY, "--config", config, "-F")
+        self.run("prosody", "--config", config, "-F")
 
 
 class Ejabberd(Peer):
+    NEEDS = "usr/lib/*/ejabberd-*/ebin/ejabberd.app"
     MODULES: dict[str, dict[str, Any]] = {
         **{name: {} for name in ("adhoc blocking caps carboncopy client_state disco last offline ping "
                                  "privacy private push vcard vcard_xupdate").split()},
@@ -113,8 +140,19 @@ class Ejabberd(Peer):
     # Idle Erlang schedulers spin by default, which would count as CPU time.
     NO_BUSY_WAIT = ("+sbwt", "none", "+sbwtdcpu", "none", "+sbwtdio", "none")
 
+    def storage(self) -> dict[str, Any]:
+        if not self.database:
+            return {}
+        if not self.database.psql("SELECT to_regclass('users')"):
+            with open(os.path.join(self.root, "usr/share/ejabberd/sql/pg.sql")) as schema:
+                self.database.psql(schema.read())
+        return {"sql_type": "pgsql", "sql_server": "127.0.0.1", "sql_port": self.database.port,
+                "sql_database": "postgres", "sql_username": "test", "default_db": "sql", "auth_method": "sql"}
+
     def start(self) -> None:
+        libraries = f"/{self.find(self.root)}".partition("/ejabberd-")[0]
         config = self.write("ejabberd.yml", json.dumps({
+            **self.storage(),
             "hosts": [DOMAIN], "loglevel": "warning", "certfiles": [self.pem], "acme": {"auto": False},
             "s2s_access": "none", "auth_password_format": "scram", "registration_timeout": "infinity",
             "listen": [{"module": "ejabberd_c2s", "ip": "127.0.0.1", "port": self.port, "tls": True,
@@ -123,6 +161,6 @@ class Ejabberd(Peer):
         self.write("log", "")
         self.run("erl", "-noinput", "+S", "1", *self.NO_BUSY_WAIT, "-mnesia", "dir", f'"{self.path("data")}"',
                  "-s", "ejabberd", "-eval", 'io:format("ejabberd is ready~n").', HOME=self.folder,
-                 ERL_LIBS=others.EJABBERD, ERL_CRASH_DUMP="/dev/null", EJABBERD_CONFIG_PATH=config,
+                 ERL_LIBS=libraries, ERL_CRASH_DUMP="/dev/null", EJABBERD_CONFIG_PATH=config,
                  EJABBERD_LOG_PATH=self.path("ejabberd.log"))
         self.wait("ejabberd is ready")

@@ -1,0 +1,95 @@
+"""Counts what logins and messages cost on nodes with PostgreSQL, without what the nodes cost when idle.
+
+Each node has 40 people, who send the same number of messages at each size. In a cluster, nearly all chat
+messages are between people on different nodes. One more circle logs in, one person at a time.
+"""
+
+import time
+from collections.abc import Callable, Sequence
+from concurrent.futures import ThreadPoolExecutor
+
+import callgrind
+import phone_cluster
+import phone_load as load
+from mk.backends import metric
+from phone_database import Database
+from phone_servers import Meerkat
+
+Costs = dict[str, float]
+
+SECONDS, IDLE_SECONDS = 10, 3
+# Each frame between nodes gets its header from one of these functions.
+FRAME_WRITERS = "mk_frame_head", "mk_frame_begin"
+# The step, and how often each node's people do it in a second.
+MESSAGES = {"chat": ({"chat": {**load.CHAT_WITH_RECEIPTS["chat"], "partners": 2}}, 3),
+            "room": (load.ROOM_MESSAGE, 1)}
+
+
+def people_of(nodes: int) -> int:
+    return (nodes + 1) * load.CIRCLE
+
+
+def warm_up_phases(nodes: int, kinds: Sequence[str]) -> list[load.Json]:
+    """Two fill the caches. In the other two, each node runs its code while valgrind instruments it."""
+    few = 3 * nodes
+    most = nodes * load.CIRCLE - few
+    steps = [MESSAGES[kind][0] for kind in kinds]
+    first_messages = {"chat": {"users": most - 2, "arrival_rate": 100, "steps": [MESSAGES["chat"][0]]},
+                      "room": {"users": most, "rate": 6 * nodes, "duration": 2, "steps": [load.ROOM_MESSAGE]}}
+    return [load.phase("most_logins", {"users": most, "concurrency": 8, "steps": ["login"]}),
+            load.phase("most_messages", *(first_messages[kind] for kind in kinds)),
+            load.phase("few_logins", {"skip": most, "users": few, "concurrency": 1, "steps": ["login"]}),
+            load.phase("few_messages", {"skip": most, "users": few, "steps": steps}, settle="3s")]
+
+
+def counted(servers: Sequence[Meerkat], database: Database, work: Callable[[], object]) -> Costs:
+    """The metric is read outside of what callgrind counts."""
+    def syncs() -> float:
+        return float(sum(pool.map(lambda server: metric(server, "journal_syncs_total"), servers)))
+    with ThreadPoolExecutor(len(servers)) as pool:
+        syncs_before, statements_before, began = syncs(), database.statements()[0], time.monotonic()
+        list(pool.map(callgrind.reset, servers))
+        work()
+        costs = {"SQL statements": database.statements()[0] - statements_before,
+                 "seconds": time.monotonic() - began}
+        profiles = list(pool.map(callgrind.profile, servers))
+        return {**costs, "journal syncs": syncs() - syncs_before,
+                "instructions": sum(callgrind.totals(profile)[0] for profile in profiles),
+                "frames": sum(callgrind.calls(profile, *FRAME_WRITERS) for profile in profiles)}
+
+
+def configure(server: Meerkat) -> None:
+    server.config["server"].update(watchdog="1m", io_uring=False)
+    if "cluster" in server.config:
+        server.config["cluster"]["patience"] = 10
+    callgrind.enable(server, from_start=False)
+
+
+def measure(build: str, database: Database, nodes: int, kinds: Sequence[str]) -> dict[str, Costs]:
+    """The costs of each of these kinds of message, and of a "login"."""
+    phases, times = warm_up_phases(nodes, kinds), {}
+    for kind in kinds:
+        step, rate = MESSAGES[kind]
+        times[kind] = rate * nodes * SECONDS
+        phases.append(load.phase(kind, {"users": nodes * load.CIRCLE, "rate": rate * nodes,
+                                        "duration": SECONDS, "steps": [step]}, settle="2s"))
+    times["login"] = load.CIRCLE
+    phases.append(load.phase("login", {"skip": nodes * load.CIRCLE, "concurrency": 1, "steps": ["login"]},
+                             settle="3s"))
+    with phone_cluster.running(build, database, nodes, configure) as servers, \
+            phone_cluster.phones(servers, people_of(nodes), *phases) as phones:
+        phones.run_phase()
+        phones.run_phase()
+        for server in servers:
+            callgrind.begin(server)
+        phones.run_phase()
+        phones.run_phase()
+        rests = [counted(servers, database, lambda: time.sleep(IDLE_SECONDS))]
+        totals = {name: counted(servers, database, phones.run_phase) for name in times}
+        rests.append(counted(servers, database, lambda: time.sleep(IDLE_SECONDS)))
+        phones.finish()
+    assert nodes == 1 or totals["login"]["frames"], f"this build has inlined {FRAME_WRITERS}"
+    # A periodic job may have run in one of them.
+    idle = {unit: min(r[unit] / r["seconds"] for r in rests) for unit in rests[0] if unit != "seconds"}
+    return {name: {unit: max(0, total[unit] - idle[unit] * total["seconds"]) / times[name] for unit in idle}
+            for name, total in totals.items()}
