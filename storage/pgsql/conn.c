@@ -26,6 +26,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include <meerkat/hash.h>
 #include <meerkat/server.h>
 #include <meerkat/lease.h>
 #include <meerkat/outage.h>
@@ -532,6 +533,15 @@ static void sent(struct mk_backend_conn *c, int ok, size_t bytes)
 
 static const int binary[PARAMS_MAX] = { [0 ... PARAMS_MAX - 1] = 1 };
 
+/* Puts the text into c->gen. That of trip_prepared is there already. */
+static void stmt_generate(struct mk_backend_conn *c, const struct stmt *s)
+{
+	if (s->table == NULL)
+		return;
+	sql_begin(&c->gen, &pgsql_dialect);
+	sql_stmt(&c->gen, s->table, s->kind, s->bits, s->columns);
+}
+
 void trip_send(struct mk_backend_conn *c, const struct stmt *s, const struct params *p)
 {
 	char name[16];
@@ -543,8 +553,7 @@ void trip_send(struct mk_backend_conn *c, const struct stmt *s, const struct par
 	for (int i = 0; i < p->n; i++)
 		bytes += (size_t)p->length[i];
 	if (c->is_pooled) {
-		sql_begin(&c->gen, &pgsql_dialect);
-		sql_stmt(&c->gen, s->table, s->kind, s->bits, s->columns);
+		stmt_generate(c, s);
 		sent(c, PQsendQueryParams(c->h, c->gen.text.p, p->n, NULL, p->v, p->length, binary, 1),
 			bytes);
 		return;
@@ -558,6 +567,16 @@ void trip_generated(struct mk_backend_conn *c, const struct params *p)
 	transaction_set_up(c);
 	if (!c->lost)
 		sent(c, PQsendQueryParams(c->h, c->gen.text.p, p->n, NULL, p->v, p->length, binary, 1), 0);
+}
+
+bool trip_prepared(struct mk_backend_conn *c, const struct params *p)
+{
+	const uint64_t hash = mk_hash_bytes(c->gen.text.p, c->gen.text.n);
+	const struct stmt *s = stmt_get(c, NULL, STMT_ROWS, (uint32_t)(hash >> 32), (uint32_t)hash);
+
+	if (s != NULL)
+		trip_send(c, s, p);
+	return s != NULL;
 }
 
 void trip_text(struct mk_backend_conn *c, const char *sql, int n, const char *const *v)
@@ -739,8 +758,7 @@ static bool stmt_prepare(struct mk_backend_conn *c, const struct stmt *s)
 	enum trip trip = c->trip;
 	char name[16];
 
-	sql_begin(&c->gen, &pgsql_dialect);
-	sql_stmt(&c->gen, s->table, s->kind, s->bits, s->columns);
+	stmt_generate(c, s);
 	snprintf(name, sizeof name, "m%u", s->name);
 	c->trip = TRIP_OTHER;
 	sent(c, PQsendPrepare(c->h, name, c->gen.text.p, 0, NULL), 0);

@@ -207,6 +207,8 @@ enum mk_store_status op_read_many(struct mk_backend_conn *c, struct mk_read *rea
 
 	if (!trip_begin(c, TRIP_QUERY, 1))
 		return trip_refused(c);
+	if (union_suits(reads, n))
+		return union_read(c, reads, n, a);
 	/* Preparing is a round trip of its own, so it comes before the first statement is sent. */
 	for (uint32_t k = 0; k < n; k++) {
 		call_read(&q, &reads[k]);

@@ -50,7 +50,7 @@ struct mk_backend_db {
 #define STMT_SLOTS 1024
 #define CAREFUL    100                 /* appends, see ops.c                */
 struct stmt {
-	const struct mk_table *table;
+	const struct mk_table *table;  /* NULL: bits and columns are a hash of its text */
 	uint32_t kind, bits, columns;  /* see sql_stmt                          */
 	uint32_t name;                 /* its number at the server; 0 = unused  */
 	/* of STMT_APPEND with ON CONFLICT */
@@ -127,6 +127,8 @@ struct stmt *stmt_get(struct mk_backend_conn *c, const struct mk_table *t,
 void trip_send(struct mk_backend_conn *c, const struct stmt *s, const struct params *p);
 /* The same for the statement in c->gen, which is not prepared. */
 void trip_generated(struct mk_backend_conn *c, const struct params *p);
+/* The same, as the first statement of a trip, prepared when its text is first seen. False: trip_refused. */
+bool trip_prepared(struct mk_backend_conn *c, const struct params *p);
 /* The same for text that is run once; parameters are TEXT. */
 void trip_text(struct mk_backend_conn *c, const char *sql, int n, const char *const *v);
 
@@ -214,6 +216,13 @@ void params_arrays(struct mk_backend_conn *c, struct params *p, const struct mk_
 	uint32_t columns, const struct mk_value *const *rows, uint32_t n);
 /* Whether a transaction that met a deadlock is to be run again; waits a moment. */
 bool try_again(struct mk_backend_conn *c, enum mk_store_status s, int attempt);
+
+/* ---- union.c --------------------------------------------------------------- */
+
+/* Whether these reads should be one statement. union_read then runs it, after trip_begin. */
+bool union_suits(const struct mk_read *reads, uint32_t n);
+enum mk_store_status union_read(struct mk_backend_conn *c, struct mk_read *reads, uint32_t n,
+	struct mk_arena *a);
 
 /* health.c */
 extern const struct mk_checks health_checks;

@@ -731,6 +731,47 @@ static void test_more_statements_than_a_connection_keeps(void **state)
 	close_db();                            /* before copies are gone        */
 }
 
+static void test_different_reads_in_one_statement_keep_their_own_results(void **state)
+{
+	const struct mk_value full[] = { mk_textz("d"), mk_textz("u"), mk_int(2), mk_textz("g"), mk_textz(""),
+		mk_int(-7), mk_blob("a\0b", 3) }, other[] = { mk_textz("d"), mk_textz("x"), mk_textz("y") };
+	const struct mk_value nobody = mk_textz("nobody");
+	const struct mk_range newest = { .size = sizeof newest, .limit = 3, .backward = true };
+	struct mk_read reads[] = { { .op = MK_READ_COUNT, .table = &notes, .key = full },
+		{ .op = MK_READ_GET, .table = &longs, .key = other },
+		{ .op = MK_READ_QUERY, .table = &longs, .key = &nobody },
+		{ .op = MK_READ_QUERY, .table = &notes, .key = full, .range = &newest },
+		{ .op = MK_READ_GET, .table = &notes, .key = full } };
+	struct mk_row alone;
+
+	(void)state;
+	open_or_fail();
+	for (int id = 1; id <= 5; id++)
+		assert_int_equal(put(id), MK_STORE_OK);
+	assert_int_equal(mk_put(st, &notes, full, MK_ANY), MK_STORE_OK);
+	assert_int_equal(mk_put(st, &longs, other, MK_ANY), MK_STORE_OK);
+	assert_int_equal(mk_get(st, &notes, full, &alone), MK_STORE_OK);
+	/* The server changes to a generic plan after five calls. */
+	for (int call = 0; call < 7; call++) {
+		assert_int_equal(mk_read_many(st, reads, 5), MK_STORE_OK);
+		assert_int_equal(reads[0].count, 5);
+		assert_true(mk_str_eqz(mk_value_str(&reads[1].rows.row->v[2]), "y"));
+		assert_true(reads[2].rows.n == 0 && !reads[2].rows.more);
+		assert_true(reads[3].rows.n == 3 && reads[3].rows.more);
+		for (int k = 0; k < 3; k++) {
+			assert_int_equal(reads[3].rows.row[k].v[2].as.i, 5 - k);
+			assert_int_equal(reads[3].rows.row[k].v[5].type, 0);
+		}
+		const struct mk_row *row = reads[4].rows.row;
+
+		assert_true(row->version == alone.version && row->v[4].type == MK_TEXT);
+		assert_int_equal(row->v[5].as.i, -7);
+		assert_true(mk_str_eq(mk_value_str(&row->v[6]), mk_value_str(&full[6])));
+	}
+	assert_string_equal(server_run("SELECT count(*) FROM pg_stat_activity WHERE "
+		"application_name = 'meerkat' AND query LIKE '%UNION ALL%'"), "1");
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 
 int main(void)
@@ -758,6 +799,7 @@ int main(void)
 		TEST(test_a_lock_is_waited_for_until_the_timeout),
 		TEST(test_what_an_operator_takes_away_is_told_and_heals),
 		TEST(test_more_statements_than_a_connection_keeps),
+		TEST(test_different_reads_in_one_statement_keep_their_own_results),
 		SERVED_TESTS(TEST),
 	};
 

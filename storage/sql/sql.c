@@ -199,16 +199,20 @@ void sql_get(struct sql_gen *g, const struct mk_table *t)
 }
 
 /* unnest($1::text[], $2::bigint[]) of the first n columns; one that is no column
- * is the version. */
-static void arrays(struct sql_gen *g, const struct mk_table *t, uint32_t n, uint32_t columns)
+ * is the version. hides_length: a planner that sees short arrays thinks that a plan for just these values
+ * is cheaper than the prepared one, and plans every call anew. */
+static void arrays(struct sql_gen *g, const struct mk_table *t, uint32_t n, uint32_t columns,
+	bool hides_length)
 {
 	sql_add(g, "unnest(");
 	for (uint32_t i = 0; i < n; i++) {
 		if (i > 0)
 			sql_add(g, ", ");
+		sql_add(g, hides_length ? "(SELECT " : "");
 		sql_param(g);
 		sql_add(g, "::");
 		sql_add(g, g->d->array_type[i < columns ? t->columns[i].type : MK_INT]);
+		sql_add(g, hides_length ? ")" : "");
 	}
 	sql_add(g, ")");
 }
@@ -216,7 +220,7 @@ static void arrays(struct sql_gen *g, const struct mk_table *t, uint32_t n, uint
 /* The table's rows of many keys, the first n columns of each; _number: which one. */
 static void asked(struct sql_gen *g, const struct mk_table *t, uint32_t n, bool is_numbered)
 {
-	arrays(g, t, n, n);
+	arrays(g, t, n, n, is_numbered);
 	sql_add(g, is_numbered ? " WITH ORDINALITY AS asked (" : " AS asked (");
 	names(g, t, 0, n);
 	sql_add(g, is_numbered ? ", _number) JOIN " : ") JOIN ");
@@ -467,7 +471,7 @@ static void insert_arrays(struct sql_gen *g, const struct mk_table *t, const str
 {
 	insert_into(g, "INSERT INTO ", t, s);
 	sql_add(g, "SELECT * FROM ");
-	arrays(g, t, s->columns + 1, s->columns);
+	arrays(g, t, s->columns + 1, s->columns, false);
 }
 
 /* SELECT v0, v1 FROM the table that has them. Without WHERE, ON CONFLICT would be read as a
