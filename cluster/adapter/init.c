@@ -205,6 +205,7 @@ static const struct mk_cluster_ops ops = {
 	.runs_shared_timers = mk_adapter_runs_shared_timers,
 	.node_home_of = mk_node_home_of,
 	.node_successor_of = mk_node_successor_of,
+	.node_tenure_of = mk_node_tenure_of,
 	.node_was_at = mk_node_was_at,
 	.is_open_anywhere = mk_adapter_is_open_anywhere,
 	.route_to_node = mk_adapter_route_to_node,

@@ -29,6 +29,7 @@
 #define IDLE       (250 * MS)          /* between two flushes */
 #define PARTS      128                 /* of the directory, scanned for conflicts in one flush */
 #define PAUSE      (5 * MS)            /* between two such flushes */
+#define STRIPES    1024                /* of given_up */
 #define CELLS_MAX  4000u               /* in a frame                        */
 #define ANSWERS_MAX (CELLS_MAX * 16 * 64)     /* bytes queued for a peer that does not read */
 
@@ -101,6 +102,7 @@ struct mk_homes {
 	struct ready *_Atomic ready;
 	_Atomic bool is_default_owner;         /* this node is in ready */
 	_Atomic int16_t peer_of[MK_OWNERS];
+	_Atomic uint32_t given_up[STRIPES];    /* counts accounts, after their entries are removed */
 	uint16_t owner;                        /* the directory owner of grants */
 };
 
@@ -194,6 +196,14 @@ int mk_homes_look_for(const struct mk_homes *h, uint64_t account, bool *is_open_
 		return peer_at(h, &p);
 	peer = default_owner_of(h, account, false);
 	return peer == NOBODY ? MK_HOME_HERE : peer;
+}
+
+int64_t mk_homes_tenure(const struct mk_homes *h, uint64_t account)
+{
+	const int64_t given_up = h->given_up[account % STRIPES];
+	struct mk_place p;
+
+	return find(h, account, NOBODY, &p) && peer_at(h, &p) == MK_HOME_HERE ? given_up + 1 : 0;
 }
 
 bool mk_homes_was_at(const struct mk_homes *h, uint64_t account, int peer)
@@ -299,6 +309,7 @@ void mk_homes_release(struct mk_homes *h, uint64_t account)
 
 	if (find_own(h, account, &p))
 		mk_share_remove(h->conf.share, &p);
+	h->given_up[account % STRIPES]++;
 }
 
 /* The node that had the account first keeps it. */
@@ -471,6 +482,8 @@ static void set_pending(struct mk_homes *h, struct request *c, bool is_pending)
 		mk_directory_put(h->conf.directory, &p, &was);
 	else if (c->is_pending)
 		mk_directory_remove(h->conf.directory, &p, &was);
+	if (c->is_pending && !is_pending && !find_own(h, c->account, &p))
+		h->given_up[c->account % STRIPES]++;
 	c->is_pending = is_pending;
 }
 

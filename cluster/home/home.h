@@ -111,6 +111,9 @@ int mk_homes_look_for(const struct mk_homes *h, uint64_t account, bool *is_open_
 bool mk_homes_was_at(const struct mk_homes *h, uint64_t account, int peer);
 /* Returns the next home node if the present one were lost: a peer, MK_HOME_HERE, or MK_HOME_NONE. */
 int mk_homes_successor(const struct mk_homes *h, uint64_t account);
+/* 0 unless this node owns the account or is being granted it. Otherwise a positive number, which changes when
+ * this node gives the account up, and now and then with another account. */
+int64_t mk_homes_tenure(const struct mk_homes *h, uint64_t account);
 /* True if this node acts as a default owner, which requires the complete directory. Any thread at all. */
 bool mk_homes_is_ready(const struct mk_homes *h);
 /* True if this node owns the account, even if it is about to lose it in a conflict. */

@@ -47,6 +47,13 @@ bool mk_node_was_at(const struct mk_jid *bare, int peer)
 	return h != NULL && mk_homes_was_at(h, mk_node_fingerprint(bare), peer);
 }
 
+int64_t mk_node_tenure_of(const struct mk_jid *bare)
+{
+	const struct mk_homes *h = atomic_load_explicit(&mk_local.homes, memory_order_acquire);
+
+	return h != NULL ? mk_homes_tenure(h, mk_node_fingerprint(bare)) : 0;
+}
+
 int mk_node_successor_of(const struct mk_jid *bare)
 {
 	const struct mk_homes *h = atomic_load_explicit(&mk_local.homes, memory_order_acquire);

@@ -127,6 +127,8 @@ int  mk_node_look_for(uint64_t account, bool *is_open_out);
 bool mk_node_was_at(const struct mk_jid *bare, int peer);
 /* Returns the node that would be the home if the present one were lost; MK_HOME_NONE if there is none. */
 int  mk_node_successor_of(const struct mk_jid *bare);
+/* See mk_homes_tenure. */
+int64_t mk_node_tenure_of(const struct mk_jid *bare);
 /* Waits up to 5 s until this node has the directory entries of all peers. Not for workers. */
 void mk_node_await(void);
 /* True if this node has the account open, even if it is about to lose it to another node. */

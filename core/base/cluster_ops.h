@@ -118,6 +118,7 @@ struct mk_cluster_ops {
 
 	int  (*node_home_of)(const struct mk_jid *bare);
 	int  (*node_successor_of)(const struct mk_jid *bare);
+	int64_t (*node_tenure_of)(const struct mk_jid *bare);
 	bool (*node_was_at)(const struct mk_jid *bare, int node);
 	bool (*is_open_anywhere)(const struct mk_jid *bare);
 	/* The route to a node that is or was reachable. */

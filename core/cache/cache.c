@@ -7,7 +7,8 @@
  * MK_CACHE_AT_HOME: a change is told to the address's home node and to its default owner, which is the home
  * while the address is open nowhere. So the default owner may keep an entry until the set of nodes changes.
  * Another node is told only while it is the home, so its entry is valid only as long as a session that was
- * open when the entry was put.
+ * open when the entry was put. With MK_CACHE_DURING_LOGIN, an entry that is put before the first session is
+ * valid until this node gives the account up.
  */
 #include "cache/cache.h"
 
@@ -27,6 +28,7 @@
 
 #define STRIPES 1024
 #define NEVER   INT64_MAX
+#define NO_BASIS INT64_MIN
 #define KEPT_BYTES (256 << 10)         /* of a part, however short memory is    */
 #define SHRINK_ENTRIES 2048            /* evicted from a part at once           */
 
@@ -35,7 +37,7 @@ struct entry {
 	struct mk_list by_use;
 	void *value;
 	mk_usec expires;
-	int64_t session;               /* since_ms of the session that it depends on, or 0 */
+	int64_t basis;                 /* see basis_for                         */
 	size_t bytes, key_n;
 	char key[];
 };
@@ -220,22 +222,40 @@ static bool has_session(struct mk_str key, int64_t since_ms)
 	return s != NULL;
 }
 
-/* The value for entry.session, or -1 if this node would miss changes of the key. */
-static int64_t session_for(struct mk_str key)
+/* What an entry would depend on. Positive: the session with this since_ms. Negative: this tenure, negated
+ * (mk_homes_tenure). 0: nothing. NO_BASIS: this node would miss changes of the key. */
+static int64_t basis_for(const struct cache *c, struct mk_str key)
 {
 	struct mk_jid *bare = NULL;
-	int64_t session = -1;
+	int64_t basis = NO_BASIS, tenure;
 
 	if (mk_jid_parse(key, &bare) == 0 && mk_cluster_home(bare) == MK_CLUSTER_HERE) {
 		const struct mk_entity *e = mk_entity_find(bare);
 
 		if (e != NULL && e->sessions != NULL)
-			session = e->sessions->since_ms;
+			basis = e->sessions->since_ms;
 		else if (!mk_cluster_is_open(bare))
-			session = 0;
+			basis = 0;
+		else if ((c->spec.flags & MK_CACHE_DURING_LOGIN) &&
+		         (tenure = mk_cluster->node_tenure_of(bare)) != 0)
+			basis = -tenure;
 	}
 	mk_jid_unref(&bare);
-	return session;
+	return basis;
+}
+
+/* Other accounts end a tenure's number too, so the entry changes over to a session if there is one. But
+ * mk_cache_get_stale would find it after that session. */
+static bool has_tenure(const struct cache *c, struct entry *e, struct mk_str key)
+{
+	struct mk_jid *bare = NULL;
+	const bool has = mk_jid_parse(key, &bare) == 0 && mk_cluster->node_tenure_of(bare) == -e->basis;
+	const struct mk_entity *entity = has ? mk_entity_find(bare) : NULL;
+
+	if (entity != NULL && entity->sessions != NULL && !(c->spec.flags & MK_CACHE_KEEP_STALE))
+		e->basis = entity->sessions->since_ms;
+	mk_jid_unref(&bare);
+	return has;
 }
 
 struct notice { struct mk_inst *inst; struct mk_cluster_msg msg; bool is_for_all; int home, successor; };
@@ -283,8 +303,8 @@ static bool get(struct cache *c, struct mk_str key, bool takes_stale, void **val
 	struct entry *e = entry_find(p, hash, key);
 	bool is_hit = e != NULL && (takes_stale || e->expires == NEVER || e->expires > mk_now_usec());
 
-	if (is_hit && e->session != 0 && !takes_stale)
-		is_hit = has_session(key, e->session);
+	if (is_hit && e->basis != 0)
+		is_hit = e->basis < 0 ? has_tenure(c, e, key) : takes_stale || has_session(key, e->basis);
 	if (is_hit) {
 		mk_list_remove(&e->by_use);
 		mk_list_push(&p->by_use, &e->by_use);
@@ -323,10 +343,10 @@ bool mk_cache_put_for(struct mk_inst *i, const char *name, struct mk_str key, vo
 	mk_usec now = mk_now_usec();
 	struct part *p = part_enter(c);
 	size_t max_bytes = c->max_bytes, total = sizeof(struct entry) + key.n + bytes;
-	int64_t session = is_at_home(c) ? session_for(key) : 0;
+	int64_t basis = is_at_home(c) ? basis_for(c, key) : 0;
 	struct entry *e;
 
-	if (ticket != ticket_of(c, hash) || session < 0) {
+	if (ticket != ticket_of(c, hash) || basis == NO_BASIS) {
 		part_leave(c);
 		return false;
 	}
@@ -342,7 +362,7 @@ bool mk_cache_put_for(struct mk_inst *i, const char *name, struct mk_str key, vo
 	e = mk_alloc(sizeof *e + key.n);
 	e->value = value;
 	e->expires = age_ms <= 0 ? now : age_ms < (NEVER - now) / 1000 ? now + 1000 * age_ms : NEVER;
-	e->session = session;
+	e->basis = basis;
 	e->bytes = total;
 	e->key_n = key.n;
 	if (key.n != 0)
@@ -532,7 +552,7 @@ int mk_cache_add(struct mk_inst *i, const struct mk_cache_spec *spec)
 		return MK_REGISTRATION_INVALID(i, "size, name and max_bytes are required");
 	if (s.max_age_ms < 0)
 		return MK_REGISTRATION_INVALID(i, "max_age_ms must not be negative");
-	if (s.flags >= 2 * MK_CACHE_IGNORE_APPENDS)
+	if (s.flags >= 2 * MK_CACHE_DURING_LOGIN)
 		return MK_REGISTRATION_INVALID(i, "this server does not know one of the flags");
 	if ((s.flags & MK_CACHE_AT_HOME) && (s.flags & (MK_CACHE_SHARED | MK_CACHE_FORGET_ALL)))
 		return MK_REGISTRATION_INVALID(i,

@@ -46,6 +46,12 @@ int mk_cluster_handle(struct mk_inst *i, const char *name, uint32_t version, mk_
 		(struct mk_node_handler){ .inst = i, .name = name, .version = version, .fn = fn });
 }
 
+int mk_cluster_handle_read_only(struct mk_inst *i, const char *name, uint32_t version, mk_cluster_fn *fn)
+{
+	return add(__func__, (struct mk_node_handler){ .inst = i, .name = name, .version = version, .fn = fn,
+		.is_read_only = true });
+}
+
 int mk_cluster_cache(struct mk_inst *i, const char *name,
 	void (*drop)(struct mk_inst *i, struct mk_str key))
 {

@@ -14,6 +14,7 @@ struct mk_node_handler {
 	const char *name;
 	uint32_t version;
 	bool follows_writes;           /* of drop_named                         */
+	bool is_read_only;             /* of fn                                 */
 	/* one of these */
 	mk_cluster_fn *fn;
 	void (*drop)(struct mk_inst *i, struct mk_str key);

@@ -198,7 +198,7 @@ void mk_node_message_handle(const struct mk_node_message *s, const struct mk_jid
 		struct mk_cluster_msg m = { .size = sizeof m, .version = s->version, .name = h.name,
 			.node = s->from, .about = about, .bytes = s->bytes };
 
-		if (about != NULL)
+		if (about != NULL && !h.is_read_only)
 			mk_login_reads_forget(about);
 		if (e != NULL)
 			mk_entity_keep(e);

@@ -48,6 +48,12 @@ enum mk_cache_flags {
 	/* Since 1.69: rows of mk_append invalidate nothing, because the plugin does that when it queues
 	 * them. */
 	MK_CACHE_IGNORE_APPENDS = 16,
+	/*
+	 * Since 1.70, with AT_HOME: a node also keeps entries of an account that is logging in there and has
+	 * no session yet. Its previous home may still be writing then, so each change must cause
+	 * mk_cache_forget; mk_cache_remove is not enough.
+	 */
+	MK_CACHE_DURING_LOGIN = 32,
 };
 
 struct mk_cache_spec {

@@ -99,6 +99,10 @@ struct mk_cluster_question;
 typedef void mk_cluster_fn(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
 	struct mk_cluster_question *q);
 MK_API int mk_cluster_handle(struct mk_inst *i, const char *name, uint32_t version, mk_cluster_fn *fn);
+/* Since 1.70: the same for messages that never report a change of stored rows. They leave what a login has
+ * read in memory (mk_read_at_login). */
+MK_API int mk_cluster_handle_read_only(struct mk_inst *i, const char *name, uint32_t version,
+	mk_cluster_fn *fn);
 /* Answers a request, exactly once, in the handler or later. err (0 or -MK_E...) is passed to the
  * requester. bytes are copied. Clears *q. Any thread. */
 MK_API void mk_cluster_answer(struct mk_cluster_question **q, int err, struct mk_str bytes);

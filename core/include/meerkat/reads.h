@@ -45,7 +45,7 @@ MK_API bool mk_read_ahead(struct mk_store *st, const struct mk_read *read);
  * For two seconds after the first session of an account is bound, the first such read fetches the user's rows
  * of all these tables in one round trip (up to 1,000 rows of each), and the others are answered from memory.
  * A write to the rows on this node ends that, and so do mk_cluster_forget and a message about the account
- * (meerkat/cluster.h). Not for tables that are written with mk_append.
+ * (mk_cluster_handle). Not for tables that are written with mk_append.
  *
  * -MK_EINVAL: t has other columns. -MK_ELIMIT: there are 16 such tables already.
  */
