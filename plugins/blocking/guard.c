@@ -286,9 +286,9 @@ static enum mk_verdict on_deliver(struct mk_inst *i, struct mk_ev_stanza *ev)
 	/* An offline account gets no presence, so its lists need not be read. */
 	if (ev->match == MK_M_PRESENCE && ev->entity == NULL)
 		return MK_NEXT;
-	/* Each login probes its offline contacts, and few of them have lists. */
-	if (ev->match == MK_M_PROBE && (ev->entity == NULL || mk_entity_sessions(ev->entity) == NULL) &&
-	    owners_exclude(ev->to))
+	/* Each login probes its offline contacts, and few of them have lists. A probe opens the entity. */
+	if ((ev->match == MK_M_PROBE || ev->match == MK_M_PRESENCE) &&
+	    (ev->entity == NULL || mk_entity_sessions(ev->entity) == NULL) && owners_exclude(ev->to))
 		return MK_NEXT;
 	is_known = memory_find(i, ev->entity, ev->to, &l);
 	if (is_known && l == NULL)

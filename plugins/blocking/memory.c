@@ -191,6 +191,9 @@ void memory_put(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *acc
 	if (*l != NULL)
 		owners_add(account);
 	if (e == NULL || mk_entity_sessions(e) == NULL) {
+		/* During a login, the previous home may still change the roster. */
+		if (lists_need_contacts(*l) && mk_reconcile_is_active() && mk_cluster_is_open(account))
+			return;
 		if (mk_cache_put(i, CACHE, mk_jid_bare(account), *l, lists_bytes(*l), mark))
 			*l = NULL;
 		return;
@@ -257,7 +260,8 @@ int memory_start(struct mk_inst *i)
 	static const struct mk_roster_watch_svc watch = { sizeof watch, wants, changed };
 	static const struct mk_table *const cached[] = { &blocking_table, NULL };
 	static const struct mk_cache_spec cache = { .size = sizeof cache, .name = CACHE,
-		.flags = MK_CACHE_KEEP_STALE | MK_CACHE_AT_HOME, .max_bytes = 8 << 20, .max_entries = 4096,
+		.flags = MK_CACHE_KEEP_STALE | MK_CACHE_AT_HOME | MK_CACHE_DURING_LOGIN,
+		.max_bytes = 8 << 20, .max_entries = 4096,
 		.max_age_ms = 60 * 1000, .free = cached_free, .tables = cached, .forgotten = forgotten,
 		.entity_forgotten = make_stale };
 	int r = mk_cache_add(i, &cache);

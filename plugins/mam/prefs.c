@@ -6,6 +6,7 @@
  * worker, for a minute. That an entry is there also means that the account exists.
  */
 #include <meerkat/cache.h>
+#include <meerkat/reads.h>
 #include <meerkat/svc/adhoc.h>
 #include <meerkat/svc/roster.h>
 
@@ -445,5 +446,7 @@ int prefs_start(struct mk_inst *i)
 		.free = cached_free, .tables = cached, .entity_forgotten = forget_slots };
 	int r = mk_cache_add(i, &cache);
 
+	if (r >= 0)
+		r = mk_read_at_login(&archive_prefs);
 	return r < 0 ? r : mk_service_offer(i, "adhoc-commands", 1, &commands);
 }

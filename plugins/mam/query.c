@@ -680,6 +680,9 @@ static enum mk_store_status follow_moves(struct query *q, struct mk_iq_req *r, s
 	struct moves moves;
 	enum mk_store_status s;
 
+	/* Moves only change the order, so they add nothing to an empty set. */
+	if (q->n == 0 && q->is_complete && q->known_n == 0 && q->start <= 0)
+		return MK_STORE_OK;
 	if (is_cut && q->range.backward)
 		low = q->result_id[0];
 	else if (is_cut)

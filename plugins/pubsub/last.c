@@ -13,21 +13,15 @@
 #include <meerkat/map.h>
 #include <meerkat/svc/blocking.h>
 
+#include "last_read.h"
 #include "pep.h"
 #include "pubsub.h"
 
 #define CACHE "last"
-enum { MOST_NODES = 1000, TRIES = 3, MOST_WAITING = 10000 };
+enum { TRIES = 3, MOST_WAITING = 10000 };
 /* The cache may take so much for each account that the setting `cached` allows, but at least BYTES_MIN. */
 enum { BYTES_EACH = 16 << 10, BYTES_MIN = 16 << 20 };
 
-struct last {
-	const char *node;              /* interned                              */
-	int64_t access;
-	int64_t seq;                   /* of the item                           */
-	bool is_loaded;
-	struct mk_stanza *message;     /* compact; NULL: there is no item       */
-};
 struct waiting {
 	struct waiting *next;
 	struct mk_jid *client;
@@ -36,32 +30,23 @@ struct waiting {
 	char **nodes;
 	uint32_t n;
 };
-/* What the cache has of an account. It does not change. */
-struct account {
-	uint32_t refs, n;
-	size_t bytes;
-	struct mk_jid *jid;
-	struct last v[];
-};
 
-static void *account_ref(void *a)
+static struct waiting *waiting_new(const struct interest *w, int64_t asked)
 {
-	((struct account *)a)->refs++;
-	return a;
+	struct waiting *later = mk_alloc(sizeof *later);
+
+	later->client = mk_jid_ref(w->client);
+	later->sees_presence = w->sees_presence;
+	later->asked = asked;
+	later->nodes = mk_alloc((w->n + 1) * sizeof *later->nodes);
+	for (; later->n < w->n; later->n++)
+		later->nodes[later->n] = mk_strdup(w->nodes[later->n]);
+	return later;
 }
 
-static void account_unref(void *data)
+static struct interest interest_of(const struct waiting *w)
 {
-	struct account *a = data;
-
-	if (a == NULL || --a->refs != 0)
-		return;
-	for (uint32_t k = 0; k < a->n; k++) {
-		mk_intern_release(&a->v[k].node);
-		mk_stanza_unref(&a->v[k].message);
-	}
-	mk_jid_unref(&a->jid);
-	mk_free(a);
+	return (struct interest){ w->client, (const char *const *)w->nodes, w->n, w->sees_presence };
 }
 
 static void waiting_free(struct waiting *w)
@@ -78,64 +63,22 @@ static void waiting_free(struct waiting *w)
 /* An account that is being read. */
 struct load {
 	struct mk_map_item item;       /* in loads                              */
-	struct mk_jid *jid;
 	struct waiting *waiting;
 	uint32_t waiting_n;
 	bool is_stale;                 /* written while it was being read       */
 	int tries;
-	/* the job's, while it runs */
-	char **wanted;                 /* nodes whose last item somebody wants  */
-	uint32_t wanted_n, wanted_room;
-	struct account *result;        /* NULL: storage failed                  */
+	struct last_read read;         /* the job's, while it runs              */
 };
 static _Thread_local struct mk_map loads;
 
-static bool is_wanted(const struct load *l, const char *node)
-{
-	for (uint32_t k = 0; k < l->wanted_n; k++)
-		if (strcmp(l->wanted[k], node) == 0)
-			return true;
-	return false;
-}
-
 static bool load_work(struct mk_inst *i, struct mk_store *st, void *data)
 {
-	struct load *l = data;
-	struct account *a;
-	struct node *nodes;
-	uint32_t n = 0;
-	struct call c;
-	bool more;
+	struct last_read *read = &((struct load *)data)->read;
 
-	mk_metric_add(i, LOOKED_UP, 1);
-	if (!call_begin(&c, i, st, l->jid, NULL))
-		return true;
-	if (nodes_read(&c, NULL, NULL, MOST_NODES, &nodes, &n, &more) < 0)
-		return false;
-	a = mk_alloc(sizeof *a + n * sizeof *a->v);
-	*a = (struct account){ .refs = 1, .bytes = sizeof *a + n * sizeof *a->v, .jid = mk_jid_ref(l->jid) };
-	for (uint32_t k = 0; k < n; k++) {
-		if (nodes[k].config.send_last != LAST_ON_PRESENCE || !nodes[k].config.notifies)
-			continue;
-		bool is = is_wanted(l, nodes[k].name);
-		struct mk_stanza *message = NULL;
-
-		if (is && event_of_last(&c, &nodes[k], &message) < 0) {
-			account_unref(a);
-			return false;
-		}
-		struct last *last = &a->v[a->n++];
-
-		*last = (struct last){ mk_intern(mk_strz(nodes[k].name)), nodes[k].config.access,
-			nodes[k].last, is, message != NULL ? mk_stanza_compact(message) : NULL };
-		a->bytes += strlen(last->node) + (message != NULL ? mk_stanza_bytes_now(last->message) : 0);
-		mk_stanza_unref(&message);
-	}
-	l->result = a;
-	return true;
+	return last_read_all(i, st, &read, 1);
 }
 
-static void give(struct mk_inst *i, const struct account *a, const struct interest *w, int64_t asked);
+static void give(struct mk_inst *i, struct account *a, const struct interest *w, int64_t asked);
 static bool is_ready(const struct account *a, const struct interest *w);
 static void load_begin(struct mk_inst *i, struct load *l, const struct account *old);
 
@@ -152,13 +95,12 @@ static void keep(struct mk_inst *i, struct account *a)
 }
 
 /* Clients that came during the job, and want items that it did not read, wait on. */
-static void serve_waiting(struct mk_inst *i, struct load *l, const struct account *a)
+static void serve_waiting(struct mk_inst *i, struct load *l, struct account *a)
 {
 	struct waiting *w = l->waiting, *next;
 
 	for (l->waiting = NULL; w != NULL; w = next) {
-		const struct interest in = { w->client, (const char *const *)w->nodes, w->n,
-			w->sees_presence };
+		const struct interest in = interest_of(w);
 
 		next = w->next;
 		if (a != NULL && !is_ready(a, &in)) {
@@ -176,10 +118,10 @@ static void serve_waiting(struct mk_inst *i, struct load *l, const struct accoun
 static void load_done(struct mk_inst *i, void *data)
 {
 	struct load *l = data;
-	struct account *a = l->result;
+	struct account *a = l->read.result;
 
-	while (l->wanted_n > 0)
-		mk_free(l->wanted[--l->wanted_n]);
+	while (l->read.wanted_n > 0)
+		mk_free(l->read.wanted[--l->read.wanted_n]);
 	/* A stale result is read again first, as an old item could follow a new one. */
 	if (a == NULL || !l->is_stale || l->tries == TRIES) {
 		if (a != NULL && !l->is_stale)
@@ -193,22 +135,70 @@ static void load_done(struct mk_inst *i, void *data)
 		mk_map_remove(&loads, &l->item.node);
 		if (loads.count == 0)
 			mk_map_fini(&loads);
-		mk_jid_unref(&l->jid);
-		mk_free(l->wanted);
+		mk_jid_unref(&l->read.jid);
+		mk_free(l->read.wanted);
 		mk_free(l);
 	}
 	account_unref(a);
 }
 
-static void want(struct load *l, const char *node)
+/*
+ * A client that comes online asks about all its contacts at once. The first account is read at once. Those
+ * that it asks about meanwhile share a job, which starts when it is full or the first has ended. So no client
+ * waits for the reads of another.
+ */
+struct batch {
+	struct mk_inst *inst;
+	struct batch *next;            /* has not started                       */
+	bool is_read;
+	uint32_t n;
+	struct last_read *reads[LAST_READS_MAX];
+};
+static _Thread_local struct { struct batch *first; uint64_t client; } latest;
+
+static void batch_work(struct mk_inst *i, struct mk_store *st, void *data)
 {
-	if (is_wanted(l, node))
-		return;
-	if (l->wanted_n == l->wanted_room) {
-		l->wanted_room = 2 * l->wanted_room + 8;
-		l->wanted = mk_realloc(l->wanted, l->wanted_room * sizeof *l->wanted);
+	struct batch *b = data;
+
+	b->is_read = last_read_all(i, st, b->reads, b->n);
+}
+
+static void batch_done(struct mk_inst *i, void *data)
+{
+	struct batch *b = data;
+
+	if (latest.first == b)
+		latest.first = NULL;
+	if (b->next != NULL)
+		mk_job(i, batch_work, batch_done, b->next);
+	for (uint32_t k = 0; k < b->n; k++) {
+		struct load *l = MK_CONTAINER(b->reads[k], struct load, read);
+
+		/* Alone, because one account's rows may be the cause of the failure. */
+		if (!b->is_read)
+			mk_job_retried(i, load_work, load_done, l);
+		else
+			load_done(i, l);
 	}
-	l->wanted[l->wanted_n++] = mk_strdup(node);
+	mk_free(b);
+}
+
+static void batch_add(struct mk_inst *i, struct load *l)
+{
+	const uint64_t client = mk_jid_hash(l->waiting->client);
+	const bool follows = latest.first != NULL && latest.first->inst == i && latest.client == client;
+	struct batch *b = follows && latest.first->next != NULL ? latest.first->next : mk_alloc(sizeof *b);
+
+	b->inst = i;
+	b->reads[b->n++] = &l->read;
+	if (follows) {
+		latest.first->next = b->n < LAST_READS_MAX ? b : NULL;
+	} else {
+		latest.first = b;
+		latest.client = client;
+	}
+	if (!follows || b->n == LAST_READS_MAX)
+		mk_job(i, batch_work, batch_done, b);
 }
 
 /* Reads what the waiting clients want, and again the items that old has. old may be NULL. */
@@ -216,14 +206,14 @@ static void load_begin(struct mk_inst *i, struct load *l, const struct account *
 {
 	for (uint32_t k = 0; old != NULL && k < old->n; k++)
 		if (old->v[k].is_loaded)
-			want(l, old->v[k].node);
+			last_read_want(&l->read, old->v[k].node);
 	for (const struct waiting *w = l->waiting; w != NULL; w = w->next)
 		for (uint32_t k = 0; k < w->n; k++)
-			want(l, w->nodes[k]);
-	l->result = NULL;
+			last_read_want(&l->read, w->nodes[k]);
+	l->read.result = NULL;
 	l->is_stale = false;
 	l->tries++;
-	mk_job_retried(i, load_work, load_done, l);
+	batch_add(i, l);
 }
 
 /* ---- giving ---------------------------------------------------------------------------------- */
@@ -327,17 +317,22 @@ static void send_clone(const struct mk_stanza *message, const struct mk_jid *cli
 	mk_stanza_unref(&clone);
 }
 
-static void give(struct mk_inst *i, const struct account *a, const struct interest *w, int64_t asked)
+static bool is_accessible(const struct last *l, const struct interest *w)
+{
+	return l->access == ACCESS_OPEN || (l->access == ACCESS_PRESENCE && w->sees_presence);
+}
+
+/* may: as from may_hear. */
+static void give_if(struct mk_inst *i, const struct account *a, const struct interest *w, int64_t asked,
+	int may)
 {
 	bool is_own = mk_jid_bare_eq(a->jid, w->client);
-	int may = is_own || a->n == 0 ? 1 : may_hear(i, a, w->client);
 
 	for (uint32_t k = 0; may != 0 && k < w->n; k++) {
 		const struct last *l = find_node(a, w->nodes[k]);
 		if (l == NULL || l->message == NULL || l->seq > asked)
 			continue;
-		if (may == 1 && (is_own || l->access == ACCESS_OPEN ||
-		                 (l->access == ACCESS_PRESENCE && w->sees_presence)))
+		if (may == 1 && (is_own || is_accessible(l, w)))
 			send_clone(l->message, w->client);
 		else if (l->access == ACCESS_OPEN || l->access == ACCESS_PRESENCE ||
 		         l->access == ACCESS_ROSTER)
@@ -345,16 +340,65 @@ static void give(struct mk_inst *i, const struct account *a, const struct intere
 	}
 }
 
+/* A client that waits only for the account's block list. */
+struct screened { struct account *account; struct waiting *waiting; uint64_t ticket; int may; };
+
+static void screen_work(struct mk_inst *i, struct mk_store *st, void *data)
+{
+	struct screened *s = data;
+
+	s->may = mk_blocking_check(i, st, s->account->jid, s->waiting->client, MK_BLOCKING_PRESENCE_OUT);
+}
+
+static void screen_done(struct mk_inst *i, void *data)
+{
+	struct screened *s = data;
+	const struct interest w = interest_of(s->waiting);
+	const struct mk_jid *owner = s->account->jid;
+
+	/* If the nodes may have changed meanwhile, each is read again. */
+	if (s->may == 1 && (s->ticket != mk_cache_ticket(i, CACHE, mk_jid_bare(owner)) ||
+	                    mk_cluster_home(owner) != MK_CLUSTER_HERE))
+		s->may = -MK_EAGAIN;
+	if (s->may == 1 && may_hear(i, s->account, w.client) == 0)
+		s->may = 0;
+	give_if(i, s->account, &w, s->waiting->asked, s->may);
+	account_unref(s->account);
+	waiting_free(s->waiting);
+	mk_free(s);
+}
+
+/* Whether the client wants an item that needs no check but that of the block list. */
+static bool wants_accessible(const struct account *a, const struct interest *w)
+{
+	for (uint32_t k = 0; k < w->n; k++) {
+		const struct last *l = find_node(a, w->nodes[k]);
+
+		if (l != NULL && l->message != NULL && is_accessible(l, w))
+			return true;
+	}
+	return false;
+}
+
+static void give(struct mk_inst *i, struct account *a, const struct interest *w, int64_t asked)
+{
+	int may = a->n == 0 || mk_jid_bare_eq(a->jid, w->client) ? 1 : may_hear(i, a, w->client);
+	struct screened *s;
+
+	if (may >= 0 || !wants_accessible(a, w)) {
+		give_if(i, a, w, asked, may);
+		return;
+	}
+	s = mk_alloc(sizeof *s);
+	*s = (struct screened){ account_ref(a), waiting_new(w, asked),
+		mk_cache_ticket(i, CACHE, mk_jid_bare(a->jid)), -MK_EAGAIN };
+	mk_job(i, screen_work, screen_done, s);
+}
+
 static void wait_for(struct load *l, const struct interest *w, int64_t asked)
 {
-	struct waiting *later = mk_alloc(sizeof *later);
+	struct waiting *later = waiting_new(w, asked);
 
-	later->client = mk_jid_ref(w->client);
-	later->sees_presence = w->sees_presence;
-	later->asked = asked;
-	later->nodes = mk_alloc((w->n + 1) * sizeof *later->nodes);
-	for (; later->n < w->n; later->n++)
-		later->nodes[later->n] = mk_strdup(w->nodes[later->n]);
 	later->next = l->waiting;
 	l->waiting = later;
 	l->waiting_n++;
@@ -378,8 +422,8 @@ void last_send(struct mk_inst *i, const struct mk_jid *account, const struct int
 		give(i, a, w, asked);
 	} else {
 		l = mk_alloc(sizeof *l);
-		l->jid = mk_jid_to_bare(account);
-		mk_map_add(&loads, &l->item, mk_jid_bare(l->jid));
+		l->read.jid = mk_jid_to_bare(account);
+		mk_map_add(&loads, &l->item, mk_jid_bare(l->read.jid));
 		wait_for(l, w, asked);
 		load_begin(i, l, a);
 	}
@@ -413,7 +457,7 @@ int last_start(struct mk_inst *i)
 	/* Each change of its items also writes a node's row. */
 	static const struct mk_table *const cached[] = { &node_table, NULL };
 	static const struct mk_cache_spec cache = { .size = sizeof cache, .name = CACHE,
-		.flags = MK_CACHE_AT_HOME, .max_bytes = BYTES_MIN,
+		.flags = MK_CACHE_AT_HOME | MK_CACHE_DURING_LOGIN, .max_bytes = BYTES_MIN,
 		.free = account_unref, .copy = account_ref, .forgotten = forgotten, .tables = cached };
 
 	return mk_cache_add(i, &cache);

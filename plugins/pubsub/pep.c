@@ -769,7 +769,7 @@ int pep_start(struct mk_inst *i)
 		r = mk_service_offer(i, "roster-gained", 1, &roster_gained);
 	if (r >= 0)
 		r = reconcile_start(i);
-	return r >= 0 ? mk_cluster_handle(i, ASK, 1, on_ask) : r;
+	return r >= 0 ? mk_cluster_handle_read_only(i, ASK, 1, on_ask) : r;
 }
 
 void pep_worker_stop(struct mk_inst *i)

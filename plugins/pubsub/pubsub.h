@@ -193,6 +193,9 @@ int node_erase(struct call *c, const struct node *n);
  * creator. */
 int nodes_read(struct call *c, const char *creator, const char *after, uint32_t limit,
 	struct node **out, uint32_t *n_out, bool *more_out);
+/* Reads the first nodes of n > 0 accounts in one round trip. The caller has begun each call. */
+struct node_list { struct call call; struct node *v; uint32_t n; };
+int node_lists_read(struct node_list *lists, uint32_t n, uint32_t limit);
 /* Counts the nodes that nodes_read would return, up to limit. */
 int nodes_count(struct call *c, const char *creator, uint32_t limit, uint64_t *n_out);
 /* Calls fn for the nodes of a creator, or between two exclusive names (each may be NULL), until it returns
@@ -212,6 +215,9 @@ int children_count(struct call *c, const char *collection, uint32_t limit, uint6
 
 int item_get(struct call *c, const char *node, const char *id, struct item *out);
 int item_at(struct call *c, const char *node, int64_t seq, struct item *out);
+/* Reads the last items of n > 0 nodes, which may be of different accounts, in one round trip. */
+struct last_item { struct call *call; const struct node *node; bool is_found; struct item item; };
+int last_items_get(struct last_item *items, uint32_t n);
 /* after, before: exclusive; 0: no bound. In the order of publication, or backward. */
 struct span {
 	int64_t after, before;

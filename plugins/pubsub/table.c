@@ -16,6 +16,7 @@
 #include <meerkat/cursor.h>
 #include <meerkat/export.h>
 #include <meerkat/move.h>
+#include <meerkat/reads.h>
 #include <meerkat/removal.h>
 #include <meerkat/reconcile.h>
 #include <meerkat/retention.h>
@@ -329,6 +330,15 @@ int children_count(struct call *c, const char *collection, uint32_t limit, uint6
 	return status_rows(c, mk_count_rows(c->st, &child_table, partition, &r, n_out));
 }
 
+static struct node *nodes_of(struct call *c, const struct mk_rows *rows)
+{
+	struct node *nodes = mk_arena_alloc(c->arena, (rows->n + 1) * sizeof *nodes);
+
+	for (uint32_t k = 0; k < rows->n; k++)
+		node_of(c, &rows->row[k], &nodes[k]);
+	return nodes;
+}
+
 static int nodes_query(struct call *c, const struct mk_range *r, struct node **out, uint32_t *n_out,
 	bool *more_out)
 {
@@ -338,9 +348,7 @@ static int nodes_query(struct call *c, const struct mk_range *r, struct node **o
 
 	if (err < 0)
 		return err;
-	*out = mk_arena_alloc(c->arena, (rows.n + 1) * sizeof **out);
-	for (uint32_t k = 0; k < rows.n; k++)
-		node_of(c, &rows.row[k], &(*out)[k]);
+	*out = nodes_of(c, &rows);
 	*n_out = rows.n;
 	*more_out = rows.more;
 	return 0;
@@ -355,6 +363,28 @@ int nodes_read(struct call *c, const char *creator, const char *after, uint32_t 
 		.equals = equals, .limit = limit };
 
 	return nodes_query(c, &r, out, n_out, more_out);
+}
+
+int node_lists_read(struct node_list *lists, uint32_t n, uint32_t limit)
+{
+	struct call *c = &lists[0].call;
+	const struct mk_range first = { .size = sizeof first, .limit = limit };
+	struct mk_value (*partition)[N_NODE] = mk_arena_alloc(c->arena, n * sizeof *partition);
+	struct mk_read *reads = mk_arena_alloc(c->arena, n * sizeof *reads);
+	int err;
+
+	for (uint32_t k = 0; k < n; k++) {
+		partition[k][N_DOMAIN] = mk_text(lists[k].call.at.domain);
+		partition[k][N_USER] = mk_text(lists[k].call.at.user);
+		reads[k] = (struct mk_read){ .op = MK_READ_QUERY, .table = &node_table, .key = partition[k],
+			.range = &first };
+	}
+	err = status(c, mk_read_many(c->st, reads, n));
+	for (uint32_t k = 0; err == 0 && k < n; k++) {
+		lists[k].v = nodes_of(&lists[k].call, &reads[k].rows);
+		lists[k].n = reads[k].rows.n;
+	}
+	return err;
 }
 
 int nodes_each(struct call *c, const char *creator, const char *after, const char *before,
@@ -428,6 +458,31 @@ int item_at(struct call *c, const char *node, int64_t seq, struct item *out)
 
 	if (err == 0)
 		item_of(c, &row, out);
+	return err;
+}
+
+int last_items_get(struct last_item *items, uint32_t n)
+{
+	struct call *c = items[0].call;
+	struct mk_arena *a = mk_store_arena(c->st);
+	struct mk_value (*key)[I_ITEM] = mk_arena_alloc(a, n * sizeof *key);
+	const struct mk_value **keys = mk_arena_alloc(a, n * sizeof *keys);
+	struct mk_row *rows = mk_arena_alloc(a, n * sizeof *rows);
+	int err;
+
+	for (uint32_t k = 0; k < n; k++) {
+		key[k][I_DOMAIN] = mk_text(items[k].call->at.domain);
+		key[k][I_USER] = mk_text(items[k].call->at.user);
+		key[k][I_NODE] = mk_textz(items[k].node->name);
+		key[k][I_SEQ] = mk_int(items[k].node->last);
+		keys[k] = key[k];
+	}
+	err = status(c, mk_get_many(c->st, &item_table, keys, n, rows));
+	for (uint32_t k = 0; err == 0 && k < n; k++) {
+		items[k].is_found = rows[k].v != NULL;
+		if (items[k].is_found)
+			item_of(c, &rows[k], &items[k].item);
+	}
 	return err;
 }
 
