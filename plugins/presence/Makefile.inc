@@ -1,5 +1,5 @@
 plugin_PROGRAMS += modules/presence.so
-modules_presence_so_SOURCES = plugins/presence/own_clients.c plugins/presence/batch.c \
+modules_presence_so_SOURCES = plugins/presence/own_clients.c plugins/presence/batch.c plugins/presence/absent.c \
 	plugins/presence/ask.c plugins/presence/commands.c plugins/presence/presence.c plugins/presence/presence.h \
 	plugins/presence/lost.c plugins/presence/session.c plugins/presence/state.c plugins/presence/subscribe.c \
 	plugins/presence/failover.c plugins/presence/retry.c plugins/presence/replica.c \

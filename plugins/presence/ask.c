@@ -8,7 +8,7 @@
 
 #include <meerkat/upgrade.h>
 
-enum { AT_A_TIME = 500, WAIT_MS = 50 };
+enum { WAIT_MS = 50 };
 
 /* Contacts of a session that are still to be asked. */
 struct asking {
@@ -33,7 +33,7 @@ static void go_on(struct mk_inst *i, void *session);
 static void push(struct asking *a, const struct mk_jid *contact)
 {
 	if (a->n == a->size) {
-		a->size = 2 * a->size + AT_A_TIME;
+		a->size = 2 * a->size + PROBES_AT_A_TIME;
 		a->v = mk_realloc(a->v, a->size * sizeof *a->v);
 	}
 	a->v[a->n++] = mk_jid_ref(contact);
@@ -91,7 +91,7 @@ static void go_on(struct mk_inst *i, void *session)
 	struct mk_stanza *probe = probe_new(s);
 
 	a->timer = NULL;
-	for (uint32_t k = 0; k < AT_A_TIME && a->n > 0; k++) {
+	for (uint32_t k = 0; k < PROBES_AT_A_TIME && a->n > 0; k++) {
 		struct mk_jid *contact = a->v[--a->n];
 		mk_send_to(probe, contact);
 		mk_jid_unref(&contact);
@@ -103,7 +103,14 @@ static void go_on(struct mk_inst *i, void *session)
 		mk_session_slot_clear(s, slot);
 }
 
-struct first { struct mk_session *session; struct mk_stanza *probe; struct veil veil; uint32_t n; };
+struct first {
+	struct mk_inst *inst;
+	struct mk_session *session;
+	struct mk_stanza *probe;
+	struct veil veil;
+	uint32_t n;
+	struct absent *absent;
+};
 
 static void ask_one(const struct mk_jid *contact, uint32_t flags, void *arg)
 {
@@ -113,9 +120,10 @@ static void ask_one(const struct mk_jid *contact, uint32_t flags, void *arg)
 	(void)flags;
 	if ((p != NULL && names_has(p->stopped, contact)) || !veil_lets(&f->veil, contact))
 		return;
-	if (f->n < AT_A_TIME) {
+	if (f->n < PROBES_AT_A_TIME) {
 		f->n++;
-		mk_send_to(f->probe, contact);
+		if (!absent_add(f->inst, &f->absent, contact))
+			mk_send_to(f->probe, contact);
 		return;
 	}
 	push(mk_session_slot(f->session, slot), contact);
@@ -123,7 +131,7 @@ static void ask_one(const struct mk_jid *contact, uint32_t flags, void *arg)
 
 void ask_contacts(struct mk_inst *i, struct mk_session *s)
 {
-	struct first f = { s, probe_new(s), veil_of(i, s, MK_BLOCKING_PRESENCE_IN), 0 };
+	struct first f = { i, s, probe_new(s), veil_of(i, s, MK_BLOCKING_PRESENCE_IN), 0, NULL };
 	struct mk_inst *ri;
 	const struct mk_roster_svc *r = rosters(i, &ri);
 	struct asking *a;
@@ -132,6 +140,8 @@ void ask_contacts(struct mk_inst *i, struct mk_session *s)
 	if (r != NULL)
 		r->each(ri, mk_session_entity(s), MK_ROSTER_TO, ask_one, &f);
 	mk_stanza_unref(&f.probe);
+	if (f.absent != NULL)
+		absent_probe(i, f.absent, s);
 	a = mk_session_slot_peek(s, slot);
 	if (a != NULL)
 		a->timer = mk_timer_start(i, WAIT_MS, go_on, s);

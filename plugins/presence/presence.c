@@ -532,6 +532,8 @@ static enum mk_verdict on_probe(struct mk_inst *i, struct mk_ev_stanza *ev)
 
 	if (ev->from == NULL)
 		return MK_DROP;
+	if (flags < 0 && absent_is_checked(i, ev))
+		flags = MK_ROSTER_FROM;
 	if (flags < 0)
 		return batch_check(i, ev, probe_checked);
 	answer(i, ev, flags);

@@ -112,6 +112,17 @@ int  ask_load_slots(struct mk_module *m);
 /* Those whose presence s may see. */
 void ask_contacts(struct mk_inst *i, struct mk_session *s);
 
+/* ---- absent.c ---------------------------------------------------------------------- */
+
+enum { PROBES_AT_A_TIME = 500 };
+/* Collects up to that many contacts; *list begins as NULL. False: the caller probes this one itself. */
+struct absent;
+bool absent_add(struct mk_inst *i, struct absent **list, const struct mk_jid *contact);
+/* Probes them for s. Takes the list. */
+void absent_probe(struct mk_inst *i, struct absent *list, struct mk_session *s);
+/* Whether a probe is for an account without sessions, and its sender is known to be subscribed. */
+bool absent_is_checked(const struct mk_inst *i, const struct mk_ev_stanza *ev);
+
 /* ---- batch.c ----------------------------------------------------------------------- */
 
 /* Return it for a probe whose recipient has no roster in memory. then gives the verdict, and gets 1 if the
