@@ -47,7 +47,7 @@ static void make_room(struct layout *l, const struct mk_table *t)
 			l->fields[c->type] = fields[c->type];
 }
 
-static void add_fields(struct sql_gen *g, const struct mk_read *r, uint16_t type, uint32_t fields)
+static void add_fields(struct sql_gen *g, const struct mk_read *r, int type, uint32_t fields)
 {
 	static const char *const nulls
 		[] = { [MK_TEXT] = ", NULL::text", [MK_INT] = ", NULL::bigint", [MK_BLOB] = ", NULL::bytea" };
@@ -69,7 +69,7 @@ static void add_branch(struct sql_gen *g, struct params *p, const struct layout 
 
 	mk_buf_printf(&g->text, "%sSELECT %u::bigint, %s", k != 0 ? " UNION ALL " : "", k,
 		r->op == MK_READ_COUNT ? "count" : "_version");
-	for (uint16_t type = MK_TEXT; type <= MK_BLOB; type++)
+	for (int type = MK_TEXT; type <= MK_BLOB; type++)
 		add_fields(g, r, type, l->fields[type]);
 	sql_add(g, " FROM (");
 	call_read(&q, r);
@@ -85,7 +85,7 @@ static void read_row(const struct layout *l, struct mk_read *r, const PGresult *
 
 	if (row == NULL)
 		return;
-	for (uint16_t type = MK_TEXT; type <= MK_BLOB; type++)
+	for (int type = MK_TEXT; type <= MK_BLOB; type++)
 		next[type] = next[type - 1] + l->fields[type - 1];
 	const uint32_t n = sql_measure(r->table).columns;
 	struct mk_value *v = mk_arena_alloc(l->arena, n * sizeof *v);
