@@ -1,4 +1,4 @@
-"""What a login reads about its own account and its contacts, on two nodes (docs/cluster-database.md)."""
+"""What a login reads about its own account and its contacts, on three nodes (docs/cluster-database.md)."""
 
 import re
 import time
@@ -21,7 +21,7 @@ pytestmark = pytest.mark.simulated(only=True)
 
 @pytest.fixture(scope="module")
 def nodes():
-    n = Nodes(2)
+    n = Nodes(3)
     n.proxy = database.Proxy(n.db)
     for s in n.servers:
         s.config["storage"]["backends"][database.KIND].update(n.db.settings_for(n.schema, host=n.proxy.host))
@@ -124,7 +124,7 @@ def test_probes_to_several_nodes_share_one_read(nodes, stages):
 def test_a_subscription_that_the_contact_lacks_still_ends(nodes, stages):
     """RFC 6121 4.3.2. A client cannot claim that its probe was checked."""
     romeo = nodes[0].account()
-    juliet, rosaline = (publisher(stage, romeo) for stage in stages)
+    juliet, rosaline = (publisher(stage, romeo) for stage in stages[:2])
     time.sleep(10)
     nodes.db.sql("DELETE FROM roster WHERE roster.user = '%s'" % rosaline.user, schema=nodes.schema)
     c = stages[0].connect(romeo, server=nodes[0], presence="")
@@ -155,18 +155,20 @@ def test_an_account_that_is_logging_in_is_read_once(nodes, stages):
 
 @pytest.mark.parametrize("blocks", [False, True])
 def test_a_node_forgets_what_it_read_during_an_earlier_login(nodes, stages, blocks):
-    """It is not told of the changes in between."""
+    """Of the two other nodes, only the account's successor is told of the changes in between."""
     romeo = nodes[0].account()
     juliet = publisher(stages[0], romeo)
-    with authenticate(stages[1], juliet):
-        assert last_items(stages[0], romeo) == [juliet.user]
+    for stage in stages[1:]:
+        with authenticate(stage, juliet):
+            assert last_items(stages[0], romeo) == [juliet.user]
     with authenticate(stages[0], juliet) as c:
         c.bind()
         ok(Node(juliet.jid, TUNE).publish(c, "new"))
         if blocks:
             block(c, romeo.jid)
-    with authenticate(stages[1], juliet):
-        assert last_items(stages[0], romeo) == ([] if blocks else ["new"])
+    for stage in stages[1:]:
+        with authenticate(stage, juliet):
+            assert last_items(stages[0], romeo) == ([] if blocks else ["new"])
 
 
 @pytest.mark.parametrize("blocks", [False, True])
