@@ -14,7 +14,6 @@
 #include "events.h"
 
 #define TURN    (2 * 1000000)          /* usec: then others' domains, and a stop, have their turn */
-#define PAGE    200
 #define PAUSE   1000                   /* ms after a failure; doubled each time */
 #define PAUSE_MAX (5 * 60 * 1000)
 #define PAUSE_DECLINED (30 * 1000)     /* the longest while the system answers  */
@@ -217,19 +216,16 @@ static void keep_failure(struct queue *q)
 static bool tell_domain(struct queue *q, struct mk_str domain)
 {
 	const struct mk_value partition = mk_text(domain);
-	struct mk_cursor c = { .table = q->to->table, .partition = &partition, .first_page = PAGE };
+	struct mk_cursor c = { .table = q->to->table, .partition = &partition };
 
-	MK_EACH_PAGE(page, q->store, &c)
-		for (uint32_t k = 0; k < page->n; k += PAGE) {
-			const uint32_t n = page->n - k < PAGE ? page->n - k : PAGE;
-
-			if (!tell_page(q, &(struct mk_rows){ .row = page->row + k, .n = n })) {
-				keep_failure(q);
-				return false;
-			}
-			if (mk_now_usec() >= q->until)
-				return true;
+	MK_EACH_PAGE(page, q->store, &c) {
+		if (!tell_page(q, page)) {
+			keep_failure(q);
+			return false;
 		}
+		if (mk_now_usec() >= q->until)
+			return true;
+	}
 	return c.status == MK_STORE_OK;
 }
 

@@ -78,7 +78,8 @@ enum mk_store_status rows_of(struct mk_backend_db *db, const struct link *l, con
 			complain(db, "a row does not fit the declaration of its table", t->name);
 			return MK_STORE_RETRY;
 		}
-	*out = (struct mk_rows){ .row = r->row, .n = r->n < limit ? r->n : limit, .more = r->n > limit };
+	*out = (struct mk_rows){ .row = r->row, .n = r->n < limit ? r->n : limit,
+		.more = r->n > limit || r->is_cut };
 	return MK_STORE_OK;
 }
 

@@ -14,6 +14,7 @@
 
 #include "base/log.h"
 #include "loop/pause.h"
+#include "store/page.h"
 
 #define WRITERS 4
 #define ADDS    150
@@ -212,6 +213,26 @@ static void test_an_older_database_keeps_its_default_limit(void **state)
 	assert_int_equal(limit_after_reopening(), 1 << 30);
 }
 
+static void test_a_page_of_large_rows_ends_early(void **state)
+{
+	struct mk_arena *a = mk_arena_new();
+	struct mk_rows page, all;
+
+	(void)state;
+	limit_after_reopening();
+	for (int64_t id = 0; id < 100; id++)
+		assert_int_equal(store(id, true), MK_STORE_OK);
+	mk_page_read_into(a);
+	assert_int_equal(backend->scan(conn, &table, MK_STR_NONE, NULL, 200, a, &page), MK_STORE_OK);
+	mk_page_read_into(NULL);
+	assert_in_range(page.n, 1, 70);
+	assert_int_equal(page.row[page.n - 1].v[1].as.i, page.n - 1);
+	assert_true(page.more);
+	assert_int_equal(backend->scan(conn, &table, MK_STR_NONE, NULL, 200, a, &all), MK_STORE_OK);
+	assert_int_equal(all.n, 100);
+	mk_arena_free(&a);
+}
+
 static void no_log(const char *line, size_t n) { (void)line, (void)n; }
 
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
@@ -221,6 +242,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_a_failure_behind_rows_is_found),
 		TEST(test_an_older_database_keeps_its_default_limit),
+		TEST(test_a_page_of_large_rows_ends_early),
 		TEST(test_a_commit_without_an_answer_counts_once),
 		TEST(test_appends_stop_before_other_writes_and_deletions_make_room),
 		TEST(test_a_write_is_refused_once_the_lease_has_ended),

@@ -10,6 +10,8 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include <meerkat/cursor.h>
+
 #include "../sql/fts5.h"
 
 #define DATABASE     "meerkat"
@@ -111,6 +113,9 @@ static bool take_row(struct wire_reply *r, struct result *out)
 
 	if (!wire_read_row(r, v))
 		return false;
+	out->is_cut = out->n != 0 && mk_page_is_full(out->arena);
+	if (out->is_cut)
+		return true;
 	for (size_t k = 0; k < r->number; k++)
 		if (v[k].type == MK_TEXT || v[k].type == MK_BLOB)
 			v[k].as.b.p = mk_arena_strndup(out->arena, v[k].as.b.p, v[k].as.b.n);

@@ -32,6 +32,7 @@ struct result {
 	uint64_t number;               /* as in struct wire_reply */
 	struct mk_row *row;            /* with all columns, and no version */
 	uint32_t n, cap;
+	bool is_cut;                   /* later rows were left out: mk_page_is_full */
 };
 
 struct statement { const void *source; uint32_t kind, bits, columns, id; };
