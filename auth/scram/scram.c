@@ -439,7 +439,7 @@ static enum mk_sasl_result final(struct mk_inst *i, struct mk_sasl *x, struct ex
 	struct proof p = { e->hash, { said, e->said.n + f.without_proof.n }, proof, { 0 } };
 	put(put(said, e->said), f.without_proof);
 	bool ok = st == NULL && verify(&p, &e->known.keys);
-	explicit_bzero(&e->known, sizeof e->known);
+	explicit_bzero(&e->known.keys, sizeof e->known.keys);
 	const char *mismatch = !mk_str_eq(f.nonce, e->nonce) ? "wrong nonce"
 	                     : !mk_str_eq(f.binding, e->binding) ? "wrong channel binding" : NULL;
 	if (mismatch != NULL) {
