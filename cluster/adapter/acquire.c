@@ -36,12 +36,31 @@ static void answered(struct mk_ownership_request *o)
 	mk_free(r);
 }
 
+/* An account with a session is not released, so its next login need not wake the control thread. */
+static bool has_session_here(const struct mk_jid *who, uint64_t account)
+{
+	const struct mk_entity *e = mk_home_of(who) == mk_self ? mk_entity_find(who) : NULL;
+	bool is_open;
+
+	return e != NULL && e->sessions != NULL && mk_node_look_for(account, &is_open) == MK_NODE_HERE &&
+	       is_open && !mk_adapter_is_leaving(account) && !mk_adapter_is_expected(account);
+}
+
+static void answer_here(struct mk_msg *m) { answered(MK_CONTAINER(m, struct mk_ownership_request, msg)); }
+
 void mk_adapter_acquire(const struct mk_jid *who, mk_home_found_fn *found, void *arg)
 {
 	const uint64_t account = mk_node_fingerprint(who);
 	struct request *r = mk_alloc(sizeof *r);
 
 	*r = (struct request){ { .account = account, .done = answered }, found, arg };
+	if (has_session_here(who, account)) {
+		mk_counts_increment(&logins, account);
+		r->ownership.home = MK_NODE_HERE;
+		r->ownership.msg.fn = answer_here;
+		mk_worker_post(mk_self, &r->ownership.msg);
+		return;
+	}
 	pthread_mutex_lock(lock_of(account));
 	mk_counts_increment(&logins, account);
 	mk_node_acquire(&r->ownership);

@@ -294,6 +294,14 @@ void mk_lease_run(struct mk_lease *l, mk_usec now)
 	mk_lease_send(l, now);
 }
 
+void mk_lease_ask(struct mk_lease *l, mk_usec now)
+{
+	if (l->is_over || now < l->length_since)
+		return;
+	l->next_request = now;
+	mk_lease_send(l, now);
+}
+
 void mk_lease_give_back(struct mk_lease *l, unsigned flags, mk_usec now)
 {
 	mk_lease_flag(l, l->conf.process, flags, now);

@@ -70,7 +70,9 @@ void mk_lease_stored(struct mk_lease *l, const struct mk_lease_row *row, mk_usec
 void mk_lease_give_back(struct mk_lease *l, unsigned flags, mk_usec now);
 /* The operator states that the members which this process can't reach are off. Appends their names. */
 void mk_lease_declare_off(struct mk_lease *l, struct mk_buf *names);
-/* Runs timers and takes decisions. Call it at least every 50 ms. */
+/* Asks for the next grants now, a little early, so that the requests can share a packet with other frames. */
+void mk_lease_ask(struct mk_lease *l, mk_usec now);
+/* Runs timers and takes decisions. Call it every 50 ms, or every 250 ms while all members are heard. */
 void mk_lease_run(struct mk_lease *l, mk_usec now);
 
 /* ---- results, as of the last mk_lease_run ---- */

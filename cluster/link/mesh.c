@@ -20,6 +20,8 @@
 #define YIELD         (5000 * MS)      /* after losing its name; enough for all peers to redial */
 #define TARGET_EXPIRY    (60000 * MS)  /* for a node that was announced but never reached */
 #define DATA_SILENT   (5000 * MS)      /* each side sends at least once a second */
+#define TICK          (50 * MS)        /* while links or members change */
+#define STABLE_AFTER  (5000 * MS)      /* without a change; then only heartbeats wake the thread */
 #define SELF_RETRY    (60000 * MS)     /* for a seed that is this node; DNS may change */
 
 /*
@@ -63,11 +65,19 @@ struct mk_mesh {
 	struct mk_list links, targets;
 	bool has_ended;                        /* some link waits to be freed */
 	size_t targets_n;                      /* not counting seeds */
+	mk_usec stable_at;
 	mk_usec quiet_until;                   /* until then it neither dials nor accepts */
 	struct mk_control in, out;             /* too large for the stack */
 };
 
 static mk_usec now_of(const struct mk_mesh *m) { return mk_env_now(m->conf.env); }
+
+static void note_change(struct mk_mesh *m)
+{
+	if (now_of(m) >= m->stable_at)
+		mk_env_wake(m->conf.env, now_of(m));
+	m->stable_at = now_of(m) + STABLE_AFTER;
+}
 
 const struct mk_members *mk_mesh_members(const struct mk_mesh *m) { return m->members; }
 void mk_mesh_set_extra_time(struct mk_mesh *m, mk_usec time) { mk_members_set_extra_time(m->members, time); }
@@ -112,6 +122,7 @@ static struct target *target_add(struct mk_mesh *m, struct mk_str address)
 
 	memcpy(p->address, address.p, address.n);
 	p->since = p->next = now_of(m);
+	note_change(m);
 	mk_list_push(&m->targets, &p->node);
 	return p;
 }
@@ -136,6 +147,7 @@ static void dial_soon(struct mk_mesh *m, struct target *p)
 {
 	p->next = now_of(m);
 	p->backoff = 0;
+	note_change(m);
 }
 
 static void dial_later(struct mk_mesh *m, struct target *p)
@@ -200,12 +212,16 @@ static void flush(struct link *l)
 	/* An error is handled when receive reports it, after the remaining input. */
 }
 
-static void write_to(struct link *l, const struct mk_control *c)
+static void queue(struct link *l, const struct mk_control *c)
 {
 	/* If the peer does not read, drop the frame: the next heartbeat replaces it. */
-	if (l->pipe == NULL || l->out.n > MK_FRAME_CONTROL_MAX)
-		return;
-	mk_control_write(&l->out, c);
+	if (l->pipe != NULL && l->out.n <= MK_FRAME_CONTROL_MAX)
+		mk_control_write(&l->out, c);
+}
+
+static void write_to(struct link *l, const struct mk_control *c)
+{
+	queue(l, c);
 	flush(l);
 }
 
@@ -218,7 +234,15 @@ static void send_to(void *arg, const struct mk_member *to, const struct mk_contr
 
 		if (l->is_open && l->kind == MK_LINK_CONTROL &&
 		    (to == NULL || mk_streq(to->name, l->name)))
-			write_to(l, c);
+			queue(l, c);
+	}
+	if (c->type == MK_FRAME_PING && now_of(m) >= m->stable_at && m->conf.before_heartbeat != NULL)
+		m->conf.before_heartbeat();
+	MK_LIST_EACH(n, &m->links) {
+		struct link *l = MK_CONTAINER(n, struct link, node);
+
+		if (l->is_open && l->kind == MK_LINK_CONTROL)
+			flush(l);
 	}
 }
 
@@ -609,6 +633,7 @@ static struct link *link_new(struct mk_mesh *m)
 
 	l->mesh = m;
 	l->since = now_of(m);
+	note_change(m);
 	mk_list_push(&m->links, &l->node);
 	return l;
 }
@@ -691,8 +716,11 @@ static void check_target(struct mk_mesh *m, struct target *p, mk_usec now)
 static void on_woken(void *node)
 {
 	struct mk_mesh *m = node;
-	mk_usec now = now_of(m), next = mk_members_run(m->members);
+	mk_usec now = now_of(m), next;
 
+	if (!mk_members_are_healthy(m->members))
+		note_change(m);
+	next = mk_members_run(m->members, now >= m->stable_at);
 	MK_LIST_EACH(n, &m->links) {
 		struct link *l = MK_CONTAINER(n, struct link, node);
 
@@ -705,7 +733,7 @@ static void on_woken(void *node)
 	MK_LIST_EACH(n, &m->targets)
 		check_target(m, MK_CONTAINER(n, struct target, node), now);
 	free_ended(m);
-	mk_env_wake(m->conf.env, next);
+	mk_env_wake(m->conf.env, now < m->stable_at && next > now + 2 * TICK ? now + TICK : next);
 }
 
 /* ---- life cycle ----------------------------------------------------------------- */

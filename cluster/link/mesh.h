@@ -56,6 +56,9 @@ struct mk_mesh_conf {
 	/* True if that process may have a data link and channels. Without it, each member may. */
 	bool (*admits)(void *arg, const char *name, uint64_t epoch);
 
+	/* A heartbeat is about to leave, and LEASE frames that are sent now share its packet. May be NULL. */
+	void (*before_heartbeat)(void);
+
 	/*
 	 * All three or none; only for peers from MK_PROOFS_SINCE on. Whether that process shares the
 	 * database: MK_REFUSED_NOT, _CLUSTER or _UNPROVEN. Until it does, nothing that it says is obeyed.

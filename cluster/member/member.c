@@ -451,7 +451,20 @@ static bool check_member(struct mk_members *m, int k, mk_usec now)
 	return false;
 }
 
-mk_usec mk_members_run(struct mk_members *m)
+bool mk_members_are_healthy(const struct mk_members *m)
+{
+	mk_usec since = mk_env_now(m->conf.env) + TICKS_PER_HEARTBEAT * TICK - PROBE_AFTER;
+
+	for (int k = 0; k < MK_NODES_MAX; k++) {
+		const struct entry *e = m->slot[k];
+
+		if (e != NULL && (e->m.state != MK_MEMBER_ALIVE || e->last_frame < since))
+			return false;
+	}
+	return m->strain == 0;
+}
+
+mk_usec mk_members_run(struct mk_members *m, bool may_skip)
 {
 	mk_usec now = mk_env_now(m->conf.env), late = now - m->tick;
 	bool is_urgent = false;
@@ -475,5 +488,7 @@ mk_usec mk_members_run(struct mk_members *m)
 		heartbeat(m);
 	mk_env_random(m->conf.env, &jitter, sizeof(jitter));
 	m->tick = now + TICK * 9 / 10 + jitter % (TICK / 5);
+	for (; may_skip && m->ticks + 1 < TICKS_PER_HEARTBEAT; m->ticks++)
+		m->tick += TICK;
 	return m->tick;
 }

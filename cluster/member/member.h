@@ -89,8 +89,10 @@ bool mk_members_is_silent(const struct mk_members *m, struct mk_str name);
  */
 const struct mk_member *mk_members_between(const struct mk_members *m, struct mk_str name);
 
-/* Runs timers, and returns when to call it next. */
-mk_usec mk_members_run(struct mk_members *m);
+/* Runs timers, and returns when to call it next: in 50 ms, or with may_skip only for the next heartbeat. */
+mk_usec mk_members_run(struct mk_members *m, bool may_skip);
+/* True if each member was heard so recently that no timer is due before the next heartbeat. */
+bool mk_members_are_healthy(const struct mk_members *m);
 /*
  * From 0 to 8: how often this process has stalled lately. The higher it is, the longer it waits for others.
  */

@@ -236,6 +236,7 @@ static void *on_accepted(void *node, struct mk_pipe *pipe)
 	struct handshake *x = handshake_new(node);
 
 	x->pipe = pipe;
+	mk_env_wake(x->dialer->conf.env, now_of(x->dialer));
 	return x;
 }
 
@@ -288,6 +289,15 @@ static void dial_due(struct mk_dialer *l, int peer, mk_usec now)
 	}
 }
 
+static bool is_idle(const struct mk_dialer *l)
+{
+	for (int peer = 0; peer < MK_NODES_MAX; peer++)
+		for (unsigned k = 0; l->slot[peer] != NULL && k < l->conf.workers; k++)
+			if (l->slot[peer][k].state == WANTED)
+				return false;
+	return mk_list_empty(&l->handshakes);
+}
+
 static void on_woken(void *node)
 {
 	struct mk_dialer *l = node;
@@ -303,7 +313,7 @@ static void on_woken(void *node)
 	for (int peer = 0; peer < MK_NODES_MAX; peer++)
 		if (l->slot[peer] != NULL)
 			dial_due(l, peer, now);
-	mk_env_wake(l->conf.env, now + TICK);
+	mk_env_wake(l->conf.env, now + (is_idle(l) ? HELLO_TIMEOUT : TICK));
 }
 
 void mk_dialer_up(struct mk_dialer *l, int peer, const char *name)
@@ -339,6 +349,7 @@ void mk_dialer_lost(struct mk_dialer *l, int peer, unsigned worker)
 	if (now_of(l) - w->since >= STABLE_TIME)
 		w->backoff = 0;
 	dial_later(l, w);
+	mk_env_wake(l->conf.env, now_of(l));
 }
 
 /* ---- life cycle ----------------------------------------------------------------- */

@@ -75,6 +75,12 @@ static void access_row(void *arg, const struct mk_view *next, uint64_t version)
 	mk_lease_row_access(mk_local.lease, next, version, on_stored);
 }
 
+void mk_node_lease_ask(void)
+{
+	if (here.is_serving && !here.is_restarting && here.leaves_as == 0)
+		mk_lease_ask(mk_local.lease, mk_now_usec());
+}
+
 void mk_node_lease_linked(const char *name, uint64_t process)
 {
 	mk_lease_linked(mk_local.lease, name, process, mk_now_usec());

@@ -92,6 +92,7 @@ void mk_node_lease_stop(bool is_replaced);     /* main thread, after it has ende
 void mk_node_lease_run(void);                  /* in each loop iteration        */
 void mk_node_lease_configure(int64_t failover_delay_ms, int64_t takeover_wait_ms);
 /* Events of the mesh. */
+void mk_node_lease_ask(void);
 void mk_node_lease_linked(const char *name, uint64_t process);
 bool mk_node_lease_receive(const char *name, uint64_t process, struct mk_str message);
 void mk_node_lease_renewed(uint64_t process);

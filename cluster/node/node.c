@@ -15,9 +15,10 @@
 #include "cluster/node/local.h"
 #include "cluster/node/promise.h"
 #include "cluster/node/tunnels.h"
+#include "loop/pause.h"
 #include "base/ban.h"
 
-#define FLUSH      (100 * INT64_C(1000))       /* the longest time between two flushes */
+#define FLUSH      (250 * INT64_C(1000))       /* the longest time between two flushes */
 #define BATCH     500                          /* us per peer for which directory changes are batched */
 #define BATCH_MIN 8                            /* with fewer peers, changes are sent at once */
 #define LEAVE_TIME    (1000 * INT64_C(1000))   /* for sending what is left at a stop */
@@ -55,7 +56,8 @@ static void *run(void *arg)
 		next = mk_local.has_served ? mk_homes_flush(mk_local.tables.homes, now) : INT64_MAX;
 		again = flush_directory(now, &last_flush);
 		next = again < next ? again : next;
-		mk_sockets_turn(mk_local.sockets, next < now + FLUSH ? next : now + FLUSH);
+		again = now + (mk_server_is_paused() ? FLUSH / 5 : FLUSH) / mk_local.timeout_factor;
+		mk_sockets_turn(mk_local.sockets, again < next ? again : next);
 	}
 	if (!atomic_load(&mk_local.is_replaced))
 		mk_node_send_leave(MK_VIEW_EXITED);

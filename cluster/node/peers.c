@@ -222,6 +222,7 @@ void mk_node_wire_mesh(struct mk_mesh_conf *c)
 	c->greeted = on_greeted;
 	c->lease_received = on_lease;
 	c->admits = admits;
+	c->before_heartbeat = mk_node_lease_ask;
 	c->verify = mk_proof_verify;
 	c->vouched = mk_proof_vouch;
 	c->doubted = mk_proof_doubted;
