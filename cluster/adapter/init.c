@@ -178,6 +178,7 @@ static const struct mk_cluster_ops ops = {
 	.start = mk_adapter_start,
 	.node_await = mk_node_await,
 	.renew = mk_adapter_renew,
+	.channels_stop_batching = mk_channels_stop_batching,
 	.node_leave = mk_node_leave,
 	.stop = mk_adapter_stop,
 	.worker_fini = mk_adapter_worker_fini,

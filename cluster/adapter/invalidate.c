@@ -21,7 +21,8 @@ static void send_to_peer(int peer, void *arg)
 {
 	const struct broadcast *n = arg;
 
-	mk_channel_send(peer, MK_FRAME_INVALIDATE, (struct mk_str){ n->body.p, n->body.n }, NULL, false);
+	mk_channel_send(peer, MK_FRAME_INVALIDATE, (struct mk_str){ n->body.p, n->body.n }, NULL,
+		MK_ACK_RECEIVED);
 }
 
 static void send_to_all(struct mk_msg *m)

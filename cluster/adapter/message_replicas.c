@@ -5,10 +5,15 @@
  * written. The journal reports a position as durable only when the backup node has confirmed the records up
  * to it. So a message is on two nodes before a client or a peer gets its acknowledgement.
  *
+ * On a busy worker, changes for which nobody waits leave with the next new record, or at the next tick. Those
+ * are stages, ends, and the records of stanzas that their sending node still keeps.
+ *
  * An item belongs to the worker that wrote the record. Other threads change its atomic fields, and post.
  */
 #include "cluster/adapter/replicas.h"
 
+#include "cluster/channel/batching.h"
+#include "cluster/channel/channel.h"
 #include "domain/domain.h"
 #include "store/journal.h"
 #include "base/ban.h"
@@ -20,12 +25,14 @@ struct message {
 	struct mk_worker *owner;
 	/* The rest is the owner's. */
 	struct mk_list node;           /* in here.all                           */
-	struct mk_list unconfirmed;    /* in here.unsent, then here.unconfirmed */
+	struct mk_list changed;        /* in here.changed                       */
+	struct mk_list unconfirmed;    /* in here.unconfirmed                   */
 	struct mk_replica_wait wait;
-	struct mk_replica *replica;    /* NULL before it is opened, and after it has ended */
+	struct mk_replica *replica;    /* NULL until it is sent                 */
 	int64_t position;
 	uint8_t sent_stage;
 	bool is_copy, has_ended;
+	bool needs_drop;               /* it has ended, and no failover may replay it */
 	size_t n;
 	char bytes[];                  /* n bytes, and room for the stage       */
 };
@@ -35,8 +42,9 @@ static bool is_enabled;
 static _Atomic bool has_stopped;
 static _Thread_local struct {
 	struct mk_list all;
-	struct mk_list unconfirmed, unsent;    /* by position                   */
-	struct mk_task send;
+	struct mk_list changed;        /* the backup node lacks a change        */
+	struct mk_list unconfirmed;    /* by position                           */
+	struct mk_task send, send_batched;
 	uint64_t last_key;
 } here;
 
@@ -52,9 +60,10 @@ static void update_hold(void)
 {
 	struct mk_list *first = mk_list_first(&here.unconfirmed);
 
-	if (first == NULL)
-		first = mk_list_first(&here.unsent);
-	mk_journal_hold(first != NULL ? MK_CONTAINER(first, struct message, unconfirmed)->position : 0);
+	if (first != NULL)
+		mk_journal_hold(MK_CONTAINER(first, struct message, unconfirmed)->position, &here.send);
+	else
+		mk_journal_hold(0, NULL);
 }
 
 static void stop_holding(struct message *m)
@@ -67,23 +76,6 @@ static void stop_holding(struct message *m)
 }
 
 static void on_confirmed(struct mk_task *t) { stop_holding(MK_CONTAINER(t, struct message, wait.task)); }
-
-/* At the end of the loop iteration, so that records which are retired by then cost no frame. */
-static void send_new(struct mk_task *t)
-{
-	struct mk_list *n;
-
-	(void)t;
-	while ((n = mk_list_pop(&here.unsent)) != NULL) {
-		struct message *m = MK_CONTAINER(n, struct message, unconfirmed);
-
-		mk_replicas_flush(m->replica);
-		m->wait.task.run = on_confirmed;
-		if (mk_replicas_wait(mk_replicas_backup(m->replica), &m->wait))
-			mk_list_push(&here.unconfirmed, n);
-	}
-	update_hold();
-}
 
 /* ---- the owner's side ------------------------------------------------------------------ */
 
@@ -101,55 +93,92 @@ static void write_message(struct mk_inst *i, struct mk_replica *r, void *message
 	m->sent_stage = stage;
 }
 
-static void open_message(struct message *m)
+static void send_new(struct message *m)
 {
 	uint64_t key = ++here.last_key * mk_worker_count + mk_self->index;
 
-	if (here.all.next == NULL) {
-		mk_list_init(&here.all);
-		mk_list_init(&here.unconfirmed);
-		mk_list_init(&here.unsent);
-		here.send.run = send_new;
-	}
-	atomic_fetch_add(&m->refs, 1);
-	mk_list_push(&here.all, &m->node);
 	m->replica = mk_replicas_open(set, NULL, (struct mk_str){ (const char *)&key, sizeof key }, m);
 	if (m->is_copy)
 		mk_replicas_set_batched(m->replica);
-	if (m->position == 0)
-		return;
-	mk_list_push(&here.unsent, &m->unconfirmed);
-	mk_worker_at_turn_end(&here.send);
-	update_hold();
+	mk_replicas_flush(m->replica);
+	m->wait.task.run = on_confirmed;
+	if (m->position != 0 && !mk_replicas_wait(mk_replicas_backup(m->replica), &m->wait))
+		stop_holding(m);
 }
 
-/* A frozen journal keeps its records for the next start, and the backup node keeps theirs for a failover. */
-static void end_message(struct message *m)
+static void send_end(struct message *m)
 {
-	m->has_ended = true;
-	if (m->replica == NULL)
-		return;
-	stop_holding(m);
-	mk_list_remove(&m->node);
-	if (atomic_load(&m->is_retired) && !mk_journal_is_frozen())
+	if (m->replica != NULL && m->needs_drop)
 		mk_replicas_drop(m->replica);
-	else
+	else if (m->replica != NULL)
 		mk_replicas_release(m->replica);
-	m->replica = NULL;
-	/* The caller has a reference, too. */
-	atomic_fetch_sub(&m->refs, 1);
+	mk_list_remove(&m->node);
+	unref(m);
+}
+
+/* Not before the end of the loop iteration, so that records which are retired by then cost no frame. */
+static void send_changes(struct mk_task *t)
+{
+	struct mk_list *n;
+
+	(void)t;
+	mk_list_remove(&here.send.node);
+	mk_list_remove(&here.send_batched.node);
+	while ((n = mk_list_pop(&here.changed)) != NULL) {
+		struct message *m = MK_CONTAINER(n, struct message, changed);
+
+		if (m->has_ended) {
+			send_end(m);
+		} else if (m->replica == NULL) {
+			send_new(m);
+		} else {
+			mk_replicas_changed(m->replica);
+			mk_replicas_flush(m->replica);
+		}
+	}
+}
+
+static void open_message(struct message *m)
+{
+	if (here.all.next == NULL) {
+		mk_list_init(&here.all);
+		mk_list_init(&here.changed);
+		mk_list_init(&here.unconfirmed);
+		here.send.run = here.send_batched.run = send_changes;
+	}
+	atomic_fetch_add(&m->refs, 1);
+	mk_list_push(&here.all, &m->node);
+	if (m->position == 0)
+		return;
+	mk_list_push(&here.unconfirmed, &m->unconfirmed);
+	update_hold();
 }
 
 static void update(struct message *m)
 {
+	bool is_new = !mk_list_linked(&m->node);
+
 	if (m->has_ended)
 		return;
-	if (atomic_load(&m->is_retired) || atomic_load(&has_stopped))
-		end_message(m);
-	else if (m->replica == NULL)
+	m->has_ended = atomic_load(&m->is_retired) || atomic_load(&has_stopped);
+	if (m->has_ended && is_new)
+		return;
+	if (m->has_ended) {
+		/* A frozen journal keeps its records for the next start, and so does the backup node. */
+		m->needs_drop = atomic_load(&m->is_retired) && !mk_journal_is_frozen();
+		stop_holding(m);
+	} else if (is_new) {
 		open_message(m);
+	}
+	/* A change goes behind the new records, because one of those may be what replaces m. */
+	if (m->replica != NULL)
+		mk_list_remove(&m->changed);
+	if (!mk_list_linked(&m->changed))
+		mk_list_push(&here.changed, &m->changed);
+	if (is_new ? mk_channel_record_may_wait() : mk_batching_is_on())
+		mk_batching_defer(&here.send_batched);
 	else
-		mk_replicas_changed(m->replica);
+		mk_worker_at_turn_end(&here.send);
 }
 
 struct posted { struct mk_msg msg; struct message *message; };
@@ -242,15 +271,10 @@ void mk_message_replicas_init(bool is_on)
 
 void mk_message_replicas_worker_end(void)
 {
-	struct mk_list *n;
-
 	atomic_store(&has_stopped, true);
-	mk_list_remove(&here.send.node);
-	while (here.all.next != NULL && (n = mk_list_pop(&here.all)) != NULL) {
-		struct message *m = MK_CONTAINER(n, struct message, node);
-
-		atomic_fetch_add(&m->refs, 1);
-		end_message(m);
-		unref(m);
-	}
+	if (here.all.next == NULL)
+		return;
+	MK_LIST_EACH(n, &here.all)
+		update(MK_CONTAINER(n, struct message, node));
+	send_changes(NULL);
 }

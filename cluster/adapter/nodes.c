@@ -156,7 +156,7 @@ void mk_adapter_send_message(int peer, struct mk_parcel *p)
 	mk_field_add_str(&b, s->type);
 	mk_field_add_str(&b, s->name);
 	mk_field_add_str(&b, s->bytes);
-	mk_channel_send(peer, MK_FRAME_MESSAGE, (struct mk_str){ b.p, b.n }, p, false);
+	mk_channel_send(peer, MK_FRAME_MESSAGE, (struct mk_str){ b.p, b.n }, p, MK_ACK_RECEIVED);
 	if (s->is_for_home)
 		mk_channel_track(peer, p);
 	mk_buf_free(&b);

@@ -136,15 +136,25 @@ static struct mk_str write_stanza(const struct mk_parcel *p)
 	return (struct mk_str){ body.p, body.n };
 }
 
+/* A lost node's unacknowledged stanzas are routed again, which a request should risk as briefly as possible.
+ * With a ticket a client is waiting, and after a hop the node before this one may be. */
+static enum mk_channel_ack ack_of(const struct mk_parcel *p)
+{
+	if (awaited_of(p) != MK_AWAITED_NOT)
+		return MK_ACK_PROCESSED;
+	if (p->ticket != NULL || p->stanza->kind == MK_IQ || p->hops != 0 || !is_first_delivery(p))
+		return MK_ACK_RECEIVED;
+	return MK_ACK_BATCHED;
+}
+
 void mk_adapter_send_stanza(int peer, struct mk_parcel *p)
 {
-	bool is_awaited = awaited_of(p) != MK_AWAITED_NOT;
 	int tag;
 
 	if (!may_fan_out(p) || !mk_node_knows(peer, FANOUT_MINOR)) {
-		mk_channel_send(peer, MK_FRAME_STANZA, write_stanza(p), p, is_awaited);
+		mk_channel_send(peer, MK_FRAME_STANZA, write_stanza(p), p, ack_of(p));
 	} else if ((tag = tag_after(mk_channel_open_context(peer), p)) == 0) {
-		mk_channel_send_open(peer, MK_FRAME_STANZA, write_stanza(p), p, is_awaited);
+		mk_channel_send_open(peer, MK_FRAME_STANZA, write_stanza(p), p, ack_of(p));
 	} else {
 		mk_buf_clear(&body);
 		mk_field_add_int(&body, (uint64_t)tag);

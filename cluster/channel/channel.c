@@ -13,6 +13,7 @@
 
 #include <sys/socket.h>
 
+#include "cluster/channel/batching.h"
 #include "cluster/channel/order.h"
 #include "cluster/wire/control.h"
 #include "cluster/wire/field.h"
@@ -29,6 +30,7 @@
 #define JOURNAL_RETRY 100              /* ms until a failed journal write is retried */
 #define PART_COST 256                  /* bytes that a part of an extended frame counts in the queue */
 #define BATCH_MAX (1u << 20)           /* bytes at which a batch is closed */
+#define UNASKED_MAX (64u << 10)        /* bytes after which a frame asks for its ack at once */
 #define SEQ_GAP   (1u << 24)           /* the old process may still send frames after it packed its state */
 
 enum { TAG_CONFIRMED = 1 };            /* of an ACK */
@@ -61,8 +63,10 @@ struct sender {
 	struct mk_list unacked;        /* oldest first */
 	size_t bytes;
 	uint64_t seq;
+	size_t unasked;                /* bytes of the last frames, which have MK_FRAME_ACK_LATER */
 	struct mk_buf open;            /* the body of frame seq while it can be extended */
 	uint8_t open_type;             /* 0: no frame is open */
+	enum mk_channel_ack open_ack;
 	bool is_batch;                 /* the open frame has no parts and no context */
 	struct mk_task close;
 	struct mk_wtimer timeout;
@@ -91,10 +95,11 @@ struct receiver {
 	int64_t position;              /* in the journal, of the last stanza written */
 	uint64_t syncing;              /* the frame that waits for a journal sync; 0: none */
 	uint64_t synced;
+	uint64_t due;                  /* the last frame whose acknowledgement must not wait */
 	bool must_confirm;             /* a frame since the last ACK asks for it */
 	struct mk_list unjournaled;    /* stanzas that the journal refused, until they are on disk */
 	struct mk_wtimer retry, grace;         /* grace runs while the peer is lost */
-	struct mk_task ack, sync;
+	struct mk_task ack, batched_ack, sync;
 	struct mk_commits commits;
 	struct mk_forwarded forwarded;
 	uint64_t reported[MK_ORDER_HOPS];
@@ -111,6 +116,7 @@ static _Thread_local bool is_down[MK_NODES_MAX];
 static _Thread_local struct sender *senders[MK_NODES_MAX];
 static _Thread_local struct receiver *receivers;
 static _Thread_local struct receiver *current; /* the receiver whose frame is being handled */
+static _Thread_local bool record_may_wait;
 
 void mk_channels_init(const struct mk_channel_ops *o) { ops = *o; }
 
@@ -182,12 +188,31 @@ static void note_unfinished(struct sender *tx)
 	}
 }
 
+/* Somebody waits for acknowledgements that were allowed to come later. */
+static void ask_for_acks(struct mk_task *t)
+{
+	(void)t;
+	for (int k = 0; k < MK_NODES_MAX; k++) {
+		if (senders[k] == NULL)
+			continue;
+		close_frame(senders[k]);
+		if (senders[k]->unasked != 0)
+			mk_channel_send(k, MK_FRAME_ACK_NOW, MK_STR(""), NULL, MK_ACK_RECEIVED);
+	}
+}
+
 struct mk_away *mk_channel_wait(uint64_t entity, unsigned hops, int peer)
 {
+	static _Thread_local struct mk_task ask = { .run = ask_for_acks };
+	struct mk_away *wait;
+
 	for (int k = 0; MK_UNLIKELY(mk_channels_are_rerouting()) && k < MK_NODES_MAX; k++)
 		if (senders[k] != NULL && !senders[k]->has_unfinished && is_going_down(k))
 			note_unfinished(senders[k]);
-	return mk_order_wait(entity, hops, peer);
+	wait = mk_order_wait(entity, hops, peer);
+	if (MK_UNLIKELY(wait != NULL))
+		mk_worker_at_turn_end(&ask);
+	return wait;
 }
 
 /*
@@ -222,7 +247,7 @@ static void reroute(struct sender *tx)
 	mk_flights_lost(&tx->flights, &flights);
 	mk_flights_lost(&tx->unfinished, &flights);
 	memset(tx->forwarded, 0, sizeof tx->forwarded);
-	tx->bytes = 0;
+	tx->bytes = tx->unasked = 0;
 	tx->seq = tx->received = 0;
 	tx->generation++;
 	tx->is_lost = tx->has_unfinished = tx->is_inherited = false;
@@ -319,11 +344,16 @@ static struct unacked *last_unacked(struct sender *tx)
 }
 
 /* Queues the frame with the number tx->seq, and sends it if there is a link. */
-static struct unacked *send_frame(struct sender *tx, uint8_t type, struct mk_str body)
+static struct unacked *send_frame(struct sender *tx, uint8_t type, struct mk_str body,
+	enum mk_channel_ack ack)
 {
 	struct unacked *s = unacked_add(tx, tx->seq, MK_FRAME_HEAD + body.n);
+	bool may_wait = ack == MK_ACK_BATCHED && mk_batching_is_on() && tx->unasked + s->n < UNASKED_MAX;
 
-	mk_frame_head(s->frame, &(struct mk_frame){ .type = type, .seq = tx->seq, .body = body });
+	tx->unasked = may_wait ? tx->unasked + s->n : 0;
+	mk_batching_count_frame();
+	mk_frame_head(s->frame, &(struct mk_frame){ .type = type, .flags = may_wait ? MK_FRAME_ACK_LATER : 0,
+		.seq = tx->seq, .body = body });
 	memcpy(s->frame + MK_FRAME_HEAD, body.p, body.n);
 	if (tx->link == NULL)
 		wait_for_link(tx);
@@ -341,48 +371,50 @@ static void close_frame(struct sender *tx)
 		return;
 	tx->open_type = 0;
 	mk_list_remove(&tx->close.node);
-	send_frame(tx, type, (struct mk_str){ tx->open.p, tx->open.n })->has_parts = !tx->is_batch;
+	send_frame(tx, type, (struct mk_str){ tx->open.p, tx->open.n }, tx->open_ack)->has_parts =
+		!tx->is_batch;
 	tx->is_batch = false;
 	mk_buf_free(&tx->open);
 }
 
 static void close_at_turn_end(struct mk_task *t) { close_frame(MK_CONTAINER(t, struct sender, close)); }
 
-uint64_t mk_channel_send(int peer, uint8_t type, struct mk_str body, void *context, bool is_awaited)
+uint64_t mk_channel_send(int peer, uint8_t type, struct mk_str body, void *context, enum mk_channel_ack ack)
 {
 	struct sender *tx = sender_of(peer);
 	struct unacked *s;
 
 	close_frame(tx);
 	tx->seq++;
-	s = send_frame(tx, type, body);
+	s = send_frame(tx, type, body, ack);
 	s->context = context;
-	s->is_awaited = is_awaited;
+	s->is_awaited = ack == MK_ACK_PROCESSED;
 	return tx->seq;
 }
 
-static void add_part(struct sender *tx, uint8_t type, struct mk_str bytes, void *context, bool is_awaited)
+static void add_part(struct sender *tx, uint8_t type, struct mk_str bytes, void *context)
 {
 	struct unacked *s = unacked_add(tx, tx->seq, 0);
 
 	s->context = context;
-	s->is_awaited = is_awaited;
+	s->is_awaited = tx->open_ack == MK_ACK_PROCESSED;
 	tx->open_type = type;
 	mk_buf_add(&tx->open, bytes.p, bytes.n);
 }
 
-void mk_channel_send_open(int peer, uint8_t type, struct mk_str body, void *context, bool is_awaited)
+void mk_channel_send_open(int peer, uint8_t type, struct mk_str body, void *context, enum mk_channel_ack ack)
 {
 	struct sender *tx = sender_of(peer);
 
 	/* The peer's version is known only once there is a link. */
 	if (tx->link == NULL) {
-		mk_channel_send(peer, type, body, context, is_awaited);
+		mk_channel_send(peer, type, body, context, ack);
 		return;
 	}
 	close_frame(tx);
 	tx->seq++;
-	add_part(tx, type, body, context, is_awaited);
+	tx->open_ack = ack;
+	add_part(tx, type, body, context);
 	tx->close.run = close_at_turn_end;
 	mk_worker_at_turn_end(&tx->close);
 }
@@ -396,7 +428,7 @@ void *mk_channel_open_context(int peer)
 
 void mk_channel_extend(int peer, uint8_t type, struct mk_str bytes, void *context)
 {
-	add_part(senders[peer], type, bytes, context, last_unacked(senders[peer])->is_awaited);
+	add_part(senders[peer], type, bytes, context);
 }
 
 struct mk_buf *mk_channel_batch(int peer, uint8_t type, uint64_t *seq_out)
@@ -409,6 +441,7 @@ struct mk_buf *mk_channel_batch(int peer, uint8_t type, uint64_t *seq_out)
 		close_frame(tx);
 		tx->seq++;
 		tx->open_type = type;
+		tx->open_ack = MK_ACK_BATCHED;
 		tx->is_batch = true;
 		tx->close.run = close_at_turn_end;
 		mk_worker_at_turn_end(&tx->close);
@@ -449,6 +482,8 @@ static bool on_ack(struct sender *tx, const struct mk_frame *f)
 	ops.confirmed(tx->peer, confirmed > received ? confirmed : received);
 	if (received > tx->received)
 		tx->received = received;
+	if (received == tx->seq)
+		tx->unasked = 0;
 	MK_LIST_EACH(n, &tx->unacked) {
 		struct unacked *s = MK_CONTAINER(n, struct unacked, node);
 		void *context = s->context;
@@ -470,6 +505,8 @@ static void read_acks(struct mk_worker *w, void *arg)
 	bool holds = mk_order_holds(NULL);
 
 	(void)w;
+	mk_batching_flush();
+	ask_for_acks(NULL);
 	for (int k = 0; k < MK_NODES_MAX; k++) {
 		const struct sender *tx = senders[k];
 
@@ -496,6 +533,15 @@ bool mk_channels_are_at_rest(void)
 	mk_workers_call(read_acks, &is_at_rest);
 	return is_at_rest;
 }
+
+static void stop_batching(struct mk_worker *w, void *arg)
+{
+	(void)w, (void)arg;
+	mk_batching_stop();
+	ask_for_acks(NULL);
+}
+
+void mk_channels_stop_batching(void) { mk_workers_call(stop_batching, NULL); }
 
 /* ---- receiving ------------------------------------------------------------------ */
 
@@ -530,17 +576,17 @@ static void add_forwarded(struct receiver *rx, struct mk_buf *b)
 static void send_ack(struct mk_task *t)
 {
 	struct receiver *rx = MK_CONTAINER(t, struct receiver, ack);
-	uint64_t received = rx->seq, done;
+	uint64_t received, done;
 	struct mk_buf *b = &mk_self->scratch;
 	size_t at;
 
-	if (rx->position > mk_journal_synced(MK_DURABLE_WAL)) {
-		received = rx->synced;
-		if (rx->syncing == 0) {
-			rx->syncing = rx->seq;
-			mk_journal_wait(rx->position, &rx->sync);
-		}
+	if (rx->position <= mk_journal_synced(MK_DURABLE_WAL)) {
+		rx->synced = rx->seq;
+	} else if (rx->syncing == 0 && rx->due > rx->synced) {
+		rx->syncing = rx->seq;
+		mk_journal_wait(rx->position, &rx->sync);
 	}
+	received = rx->synced;
 	/*
 	 * mk_commits has 32-bit numbers, which wrap. That is safe, as only thousands are pending at a time.
 	 */
@@ -554,6 +600,9 @@ static void send_ack(struct mk_task *t)
 		if (first->seq <= received)
 			received = first->seq - 1;
 	}
+	/* The sender has no use for more, so it is not worth an ACK. */
+	if (done > received)
+		done = received;
 	if (rx->link == NULL || !rx->link->has_begun)
 		return;
 	mk_buf_clear(b);
@@ -576,9 +625,18 @@ static void on_synced(struct mk_task *t)
 {
 	struct receiver *rx = MK_CONTAINER(t, struct receiver, sync);
 
-	rx->synced = rx->syncing;
+	if (rx->syncing > rx->synced)
+		rx->synced = rx->syncing;
 	rx->syncing = 0;
 	mk_worker_at_turn_end(&rx->ack);
+}
+
+static void send_batched_ack(struct mk_task *t)
+{
+	struct receiver *rx = MK_CONTAINER(t, struct receiver, batched_ack);
+
+	rx->due = rx->seq;
+	send_ack(&rx->ack);
 }
 
 static void on_processed(struct mk_commits *c)
@@ -643,12 +701,28 @@ static void retry_journal(struct mk_wtimer *t)
 	mk_worker_at_turn_end(&rx->ack);
 }
 
+/* A batched record needs a sync soon. If clients wait for one, it comes now, and serves both. */
+static void share_sync(struct mk_task *t)
+{
+	(void)t;
+	mk_journal_end_ack_delay();
+}
+
 void mk_channel_journal(struct mk_stanza *s)
 {
+	static _Thread_local struct mk_task share = { .run = share_sync };
 	struct receiver *rx = current;
 	struct unjournaled *u;
+	int64_t position;
 
-	if (!mk_journal_is_open() || journal_write(rx, s) >= 0)
+	if (!mk_journal_is_open())
+		return;
+	record_may_wait = rx->due < rx->seq;
+	position = journal_write(rx, s);
+	if (record_may_wait)
+		mk_worker_at_turn_end(&share);
+	record_may_wait = false;
+	if (position >= 0)
 		return;
 	u = mk_alloc(sizeof *u);
 	u->seq = rx->seq;
@@ -658,6 +732,8 @@ void mk_channel_journal(struct mk_stanza *s)
 	if (!mk_wtimer_is_running(&rx->retry))
 		mk_wtimer_start(&rx->retry, JOURNAL_RETRY, retry_journal);
 }
+
+bool mk_channel_record_may_wait(void) { return record_may_wait; }
 
 static void forget_unjournaled(struct receiver *rx)
 {
@@ -682,7 +758,7 @@ static bool on_begin(struct receiver *rx, const struct mk_frame *f)
 		forget_unjournaled(rx);
 		mk_forwarded_end(&rx->forwarded);
 		mk_journal_unwait(&rx->sync);
-		rx->seq = rx->synced = rx->syncing = 0;
+		rx->seq = rx->due = rx->synced = rx->syncing = 0;
 		rx->generation = generation;
 	}
 	rx->acked = UINT64_MAX;
@@ -711,12 +787,17 @@ static bool on_frame(struct link *l, const struct mk_frame *f)
 	if (f->seq <= rx->seq)
 		return true;
 	rx->seq = f->seq;
+	if (f->flags & MK_FRAME_ACK_LATER)
+		mk_batching_defer(&rx->batched_ack);
+	else
+		rx->due = f->seq;
 	current = rx;
 	mk_order_set_current(&rx->forwarded, f->seq);
 	is_good = ops.received(rx->peer, f);
 	mk_order_set_current(NULL, 0);
 	current = NULL;
-	mk_worker_at_turn_end(&rx->ack);
+	if (rx->due == f->seq || rx->must_confirm)
+		mk_worker_at_turn_end(&rx->ack);
 	return is_good;
 }
 
@@ -783,6 +864,7 @@ static void receiver_free(struct receiver *rx)
 	if (rx->link != NULL)
 		link_end(rx->link);
 	mk_list_remove(&rx->ack.node);
+	mk_list_remove(&rx->batched_ack.node);
 	mk_journal_unwait(&rx->sync);
 	mk_list_remove(&rx->commits.node);
 	mk_commits_end(&rx->commits);
@@ -891,6 +973,7 @@ static struct receiver *receiver_new(int peer, unsigned worker)
 	rx->peer = peer;
 	rx->worker = worker;
 	rx->ack.run = send_ack;
+	rx->batched_ack.run = send_batched_ack;
 	rx->sync.run = on_synced;
 	rx->commits.again = on_processed;
 	mk_list_init(&rx->unjournaled);
@@ -1047,6 +1130,7 @@ void mk_channels_close(struct mk_worker *w, void *arg)
 	(void)arg;
 	while (receivers != NULL)
 		receiver_drop(receivers);
+	mk_batching_stop();
 	mk_order_close(ops.dropped);
 	for (int k = 0; k < MK_NODES_MAX; k++) {
 		struct mk_list *n;

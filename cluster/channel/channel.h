@@ -45,6 +45,8 @@ struct mk_channel_ops {
 void mk_channels_init(const struct mk_channel_ops *ops);
 /* Frees the channels of a worker that stops. Unacknowledged stanzas remain in the journal. */
 void mk_channels_close(struct mk_worker *w, void *arg);
+/* The server is about to stop: it sends its batched acknowledgements, and asks for the peers'. Main thread. */
+void mk_channels_stop_batching(void);
 
 /* Call just before the directory stops naming the peer as a home; mk_channel_down follows. Control thread. */
 void mk_channel_going_down(int peer);
@@ -62,19 +64,23 @@ void mk_channel_redial(int peer);
  */
 void mk_channel_link(int peer, unsigned worker, bool is_ours, int fd, void *tls);
 
+/* When the peer acknowledges a frame. */
+enum mk_channel_ack {
+	MK_ACK_RECEIVED,               /* as soon as it has received it         */
+	MK_ACK_PROCESSED,              /* when it has processed it, too (mk_channel_await) */
+	MK_ACK_BATCHED,                /* after receiving it, perhaps with a delay (batching.h) */
+};
 /*
  * Sends a frame from this worker, now or as soon as there is a link. The body is copied. context is passed to
- * ops.acked or ops.lost; with NULL neither is called. If is_awaited, ops.acked waits until the peer has
- * processed the frame (mk_channel_await), not only received it.
- * Returns the frame's sequence number.
+ * ops.acked or ops.lost; with NULL neither is called. Returns the frame's sequence number.
  */
-uint64_t mk_channel_send(int peer, uint8_t type, struct mk_str body, void *context, bool is_awaited);
+uint64_t mk_channel_send(int peer, uint8_t type, struct mk_str body, void *context, enum mk_channel_ack ack);
 /*
  * The same, but the frame stays open until the next one for the peer, or the end of this loop iteration.
  * Meanwhile mk_channel_extend appends a part to its body, and sets its type. Each part has its own context,
  * which must not be NULL, and is acknowledged or rerouted like a frame.
  */
-void mk_channel_send_open(int peer, uint8_t type, struct mk_str body, void *context, bool is_awaited);
+void mk_channel_send_open(int peer, uint8_t type, struct mk_str body, void *context, enum mk_channel_ack ack);
 /* The context of the open frame's last part, or NULL if no frame is open. */
 void *mk_channel_open_context(int peer);
 void mk_channel_extend(int peer, uint8_t type, struct mk_str bytes, void *context);
@@ -116,5 +122,7 @@ void mk_channels_unpack(struct mk_unpack *u);
 void mk_channel_await(struct mk_stanza *s);
 /* Call in ops.received to delay the ack until the sealed stanza is in the journal or no longer needed. */
 void mk_channel_journal(struct mk_stanza *s);
+/* True while mk_channel_journal writes a record whose acknowledgement is batched. */
+bool mk_channel_record_may_wait(void);
 
 #endif

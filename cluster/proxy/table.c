@@ -72,7 +72,7 @@ void mk_proxy_send(int peer, const struct mk_proxy_frame *w)
 	mk_field_add_int(&body, w->id);
 	mk_field_add_int(&body, w->n);
 	mk_field_add_str(&body, w->text);
-	mk_channel_send(peer, MK_FRAME_PROXY, (struct mk_str){ body.p, body.n }, NULL, false);
+	mk_channel_send(peer, MK_FRAME_PROXY, (struct mk_str){ body.p, body.n }, NULL, MK_ACK_BATCHED);
 }
 
 void mk_proxy_end_send(struct mk_proxy_end *e, enum mk_proxy_kind kind, uint64_t n, struct mk_str text)

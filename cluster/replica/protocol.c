@@ -63,7 +63,7 @@ static uint64_t send_body(int peer, bool is_batched)
 	struct mk_buf last = here.batched;
 
 	if (batch == NULL)
-		return mk_channel_send(peer, MK_FRAME_REPLICA, text_of(&here.body), NULL, false);
+		return mk_channel_send(peer, MK_FRAME_REPLICA, text_of(&here.body), NULL, MK_ACK_BATCHED);
 	mk_field_add_delta(batch, batch->n != 0 && here.batched_peer == peer ? text_of(&last) : MK_STR_NONE,
 		text_of(&here.body));
 	here.batched = here.body;

@@ -17,6 +17,7 @@
 
 enum mk_frame_flag {
 	MK_FRAME_CRITICAL = 1,         /* an unknown type closes the link instead of being skipped */
+	MK_FRAME_ACK_LATER = 2,        /* on a channel: nobody waits for its acknowledgement */
 };
 
 struct mk_frame {

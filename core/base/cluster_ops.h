@@ -54,6 +54,7 @@ struct mk_cluster_ops {
 	void (*node_await)(void);
 	/* The settings, or the files that they name, may have changed. */
 	int  (*renew)(const struct mk_config *c, struct mk_diag *d);
+	void (*channels_stop_batching)(void);
 	/* Tells the peers to take over what is open here. */
 	void (*node_leave)(void);
 	/* Called while workers still run, also after a failed start. is_replaced: another process continues

@@ -704,6 +704,8 @@ void mk_app_stop(void)
 	mk_app.serves = false;
 	mk_calls_refuse();
 	mk_budgets_stop();
+	if (is_node)
+		mk_cluster->channels_stop_batching();
 	mk_monitor_interrupt();
 	if (mk_app.ctl)
 		mk_ctl_stop();

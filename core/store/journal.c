@@ -51,11 +51,22 @@ static struct log *self_log(void)
 /* The sync thread is to look at *flag. All workers share it, so it is written only when it changes. */
 void mk_journal_wake(_Atomic bool *flag)
 {
-	if (atomic_load(flag) || atomic_exchange(flag, true))
+	bool is_late = flag == &j->wants_late_round, signals;
+
+	if (atomic_load(flag))
+		return;
+	if (is_late)
+		atomic_store(&j->late_since, mk_now_usec());
+	if (atomic_exchange(flag, true))
 		return;
 	pthread_mutex_lock(&j->lock);
-	pthread_cond_signal(&j->wake);
+	signals = !is_late || !j->wakes_soon;
+	/* A thread that wakes while the lock is held sleeps again. But only workers end before the journal. */
+	if (signals && mk_self == NULL)
+		pthread_cond_signal(&j->wake);
 	pthread_mutex_unlock(&j->lock);
+	if (signals && mk_self != NULL)
+		pthread_cond_signal(&j->wake);
 }
 
 void mk_journal_count_error(void)
@@ -452,6 +463,9 @@ static int put(struct log *l, struct mk_stanza *s, const struct mk_buf *xml, int
 		*out = mk_segment_put(l->current, &d, stage_marks[mk_stanza_stage(s)]);
 		if (MK_LIKELY(*out != NULL)) {
 			atomic_fetch_add_explicit(&l->current->live, 1, memory_order_relaxed);
+			/* A replay would not find this stage in the record. */
+			if ((mk_stanza_stage(s) & ~MK_STAGE_RECIPIENT_ONLY) > MK_STAGE_ROUTED)
+				atomic_store(&l->current->is_dirty, true);
 			l->has_unwritten = true;
 			mk_worker_before_output(mk_journal_flush);
 			return 0;
@@ -795,6 +809,12 @@ static void end_waits(struct log *l)
 	atomic_store(&l->has_waits, !mk_list_empty(&l->waits));
 }
 
+static void tell_holder(const struct log *l, int64_t position)
+{
+	if (MK_UNLIKELY(l->on_held_wait != NULL) && position >= l->held_from)
+		mk_worker_at_turn_end(l->on_held_wait);
+}
+
 static _Thread_local struct mk_list releases;  /* by position */
 
 bool mk_journal_wait_for_release(struct mk_journal_release *r)
@@ -805,6 +825,7 @@ bool mk_journal_wait_for_release(struct mk_journal_release *r)
 		mk_list_init(&releases);
 	r->position = atomic_load(&self_log()->written);
 	mk_list_push(&releases, &r->task.node);
+	tell_holder(self_log(), r->position);
 	return true;
 }
 
@@ -821,7 +842,7 @@ static void release_before(int64_t position)
 	}
 }
 
-void mk_journal_hold(int64_t position)
+void mk_journal_hold(int64_t position, struct mk_task *on_wait)
 {
 	struct log *l;
 	int64_t before;
@@ -831,6 +852,7 @@ void mk_journal_hold(int64_t position)
 	l = self_log();
 	before = l->held_from;
 	l->held_from = position;
+	l->on_held_wait = on_wait;
 	release_before(position);
 	if (before != 0 && before != position && before <= synced_or_skipped(l) &&
 	    !atomic_load(&j->is_frozen))
@@ -854,6 +876,7 @@ static void wait_for(int64_t position, struct mk_task *t, _Atomic bool *request)
 	w->task = t;
 	mk_list_push(&l->waits, &w->node);
 	atomic_store(&l->has_waits, true);
+	tell_holder(l, position);
 	/* A round that ended meanwhile may not have seen it, and be the last one. */
 	if (atomic_load(&l->synced) >= position)
 		end_waits(l);
@@ -875,6 +898,12 @@ void mk_journal_wait_for_ack(int64_t position, struct mk_task *t)
 	wait_for(position, t, may_delay ? &j->wants_late_round : &j->wants_round);
 }
 
+void mk_journal_end_ack_delay(void)
+{
+	if (atomic_load(&j->wants_late_round))
+		mk_journal_wake(&j->wants_round);
+}
+
 void mk_journal_hurry(void)
 {
 	mk_usec now = mk_self->now;
@@ -882,8 +911,7 @@ void mk_journal_hurry(void)
 	/* All workers read this, so it is not written more often than necessary. */
 	if (atomic_load_explicit(&j->hurry_until, memory_order_relaxed) < now + j->short_delay_usec / 2)
 		atomic_store(&j->hurry_until, now + j->short_delay_usec);
-	if (atomic_load(&j->wants_late_round))
-		mk_journal_wake(&j->wants_round);
+	mk_journal_end_ack_delay();
 }
 
 void mk_journal_ack_wanted(mk_usec previous_ack, uint8_t *in_a_row)

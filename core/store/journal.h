@@ -113,6 +113,8 @@ void mk_journal_wait(int64_t position, struct mk_task *t);
  * later, so that more messages share it: each sync costs a block on the disk, and more CPU than a message.
  */
 void mk_journal_wait_for_ack(int64_t position, struct mk_task *t);
+/* If acknowledgements are being delayed, their sync starts now. */
+void mk_journal_end_ack_delay(void);
 /* No acknowledgement is delayed now, or for a short while. Worker threads. */
 void mk_journal_hurry(void);
 /*
@@ -122,8 +124,9 @@ void mk_journal_hurry(void);
  */
 void mk_journal_ack_wanted(mk_usec previous_ack, uint8_t *in_a_row);
 /* On this worker, positions from this one on do not count as durable, until the next call; 0: all count. A
- * node of a cluster holds back the records that its backup node has not confirmed yet. */
-void mk_journal_hold(int64_t position);
+ * node of a cluster holds back the records that its backup node has not confirmed yet. on_wait, unless
+ * NULL, runs at the end of each turn in which somebody begins to wait for one of them. */
+void mk_journal_hold(int64_t position, struct mk_task *on_wait);
 /* task runs when nothing that this worker has written by now is held any more. False: nothing is, and it does
  * not run. The other fields are the journal's. */
 struct mk_journal_release { struct mk_task task; int64_t position; };

@@ -34,6 +34,7 @@ struct log {
 	struct mk_list waits;          /* of struct wait                        */
 	struct wait *free_wait;        /* one kept for the next time            */
 	int64_t held_from;             /* mk_journal_hold                       */
+	struct mk_task *on_held_wait;
 	mk_usec retry_at;              /* no new file before                    */
 	unsigned index;
 	bool has_unwritten;            /* flush is due                          */
@@ -74,9 +75,11 @@ struct mk_journal {
 	pthread_mutex_t round, lock;
 	pthread_cond_t wake;
 	bool is_stopping, is_mute;     /* under lock                            */
+	bool wakes_soon;               /* within short_delay_usec; under lock   */
 	_Atomic uint64_t copies;       /* entries ever in a newly_replaced      */
 	_Atomic bool wants_round, wants_house;
 	_Atomic bool wants_late_round; /* within ack_delay_usec                 */
+	_Atomic mk_usec late_since;    /* when that was set                     */
 	_Atomic mk_usec hurry_until;   /* no acknowledgement is delayed before  */
 	/* under round */
 	mk_usec backoff;

@@ -5,12 +5,15 @@
 #include <time.h>
 #include <unistd.h>
 #include <meerkat/backoff.h>
+#include "base/cluster_ops.h"
 #include "base/log.h"
 #include "base/metric.h"
 #include "base/ban.h"
 
 #define BACKOFF_FIRST  100000          /* after a second failure in a row   */
 #define BACKOFF_MAX    10000000
+#define MARKS_USEC     INT64_C(200000)
+#define MARKS_BURST    16
 #define MANY_ACKS      4               /* more than a message and its receipts cause */
 #define SPARSE(bytes)    ((bytes) / 4) /* live: worth moving                */
 #define CROWDED(bytes)   ((bytes) / 4 * 3)     /* and when there is no room */
@@ -44,6 +47,19 @@ static void suspect(struct mk_segment *g, int error)
 	l->round_ok = false;
 	atomic_store(&g->is_suspect, true);
 	atomic_store(&l->has_suspects, true);
+}
+
+/*
+ * The marks lie in another block than the records, and would double a small sync. A replay does not depend on
+ * them, but repeats less. So a node of a cluster, which syncs far more often than a single server, includes
+ * them only five times a second after a first burst.
+ */
+static bool marks_are_due(struct mk_segment *g, mk_usec now)
+{
+	if (mk_cluster != NULL && g->marks_paid_at - now > MARKS_BURST * MARKS_USEC)
+		return false;
+	g->marks_paid_at = (g->marks_paid_at > now ? g->marks_paid_at : now) + MARKS_USEC;
+	return true;
 }
 
 /* Under round. */
@@ -83,10 +99,14 @@ void mk_journal_sync_round(void)
 		if (atomic_load(&g->state) != MK_SEGMENT_USED)
 			continue;
 		any_moved |= atomic_load(&g->is_moved) && !g->is_dropped;
-		if (atomic_load(&g->is_suspect) || g->is_dropped ||
-		    !atomic_exchange(&g->is_dirty, false))
+		if (atomic_load(&g->is_suspect) || g->is_dropped)
 			continue;
-		error = mk_segment_sync(g);
+		bool has_records = atomic_exchange(&g->has_new_records, false);
+		bool is_dirty = atomic_exchange(&g->is_dirty, false);
+
+		if (!has_records && !is_dirty)
+			continue;
+		error = is_dirty || marks_are_due(g, began) ? mk_segment_sync(g) : mk_segment_sync_records(g);
 		if (error != 0) {
 			suspect(g, error);
 			any_suspect = true;
@@ -298,9 +318,16 @@ bool mk_journal_is_busy(mk_usec now)
 		now - atomic_load(&j->round_end) < j->ack_delay_usec;
 }
 
+static mk_usec late_round_at(void)
+{
+	mk_usec since = atomic_load(&j->late_since);
+
+	return since + (mk_journal_is_busy(since) ? j->ack_delay_usec : j->short_delay_usec);
+}
+
 void *mk_journal_sync_main(void *arg)
 {
-	mk_usec now, due, house_at = 0, late_at = 0;
+	mk_usec now, due, house_at = 0, late_at = 0, look_at = 0;
 	bool more = false, is_wanted;
 
 	(void)arg;
@@ -315,13 +342,17 @@ void *mk_journal_sync_main(void *arg)
 		if (!atomic_load(&j->wants_late_round))
 			late_at = 0;
 		else if (late_at == 0)
-			late_at = now + (mk_journal_is_busy(now) ? j->ack_delay_usec : j->short_delay_usec);
+			late_at = late_round_at();
 		is_wanted = atomic_load(&j->wants_round);
 		if (!is_wanted && due < late_at)
 			due = late_at;
 		is_wanted |= late_at != 0;
 		if (is_wanted && now >= due) {
 			late_at = 0;
+			/* While rounds are frequent, the next one comes before any late one is due. So the
+			 * thread sets one timer, and is not woken for each request of a late round. */
+			if (now - atomic_load(&j->round_end) < j->short_delay_usec)
+				look_at = now + j->short_delay_usec;
 			pthread_mutex_unlock(&j->lock);
 			pthread_mutex_lock(&j->round);
 			atomic_store(&busy_since, now);
@@ -339,10 +370,11 @@ void *mk_journal_sync_main(void *arg)
 			pthread_mutex_unlock(&j->round);
 			pthread_mutex_lock(&j->lock);
 		} else {
-			mk_usec until = is_wanted ? due : 0;
+			mk_usec until = is_wanted ? due : look_at > now ? look_at : 0;
 
 			if (house_at != 0 && (until == 0 || house_at < until))
 				until = house_at;
+			j->wakes_soon = until != 0 && until - now <= j->short_delay_usec;
 			sleep_until(until);
 		}
 	}

@@ -571,11 +571,11 @@ static void write_and_hold(void *range)
 	release.task.run = on_release;
 	write_range(r);
 	assert_false(mk_journal_wait_for_release(&release));
-	mk_journal_hold(r->last);
+	mk_journal_hold(r->last, NULL);
 	assert_true(mk_journal_wait_for_release(&release));
 }
 
-static void hold_from(void *position) { mk_journal_hold(*(int64_t *)position); }
+static void hold_from(void *position) { mk_journal_hold(*(int64_t *)position, NULL); }
 
 static void test_a_task_waits_for_release_only_while_records_are_held(void **state)
 {

@@ -93,7 +93,7 @@ mk_mark *mk_segment_put(struct mk_segment *g, const struct mk_record_data *d, ui
 		g->used += (uint32_t)mk_record_bytes(d);
 		g->records++;
 		atomic_store_explicit(m, mark, memory_order_relaxed);
-		atomic_store_explicit(&g->is_dirty, true, memory_order_release);
+		atomic_store_explicit(&g->has_new_records, true, memory_order_release);
 		if (g->unwritten.n >= FLUSH_AT)
 			write_unwritten(g);
 	}
@@ -131,7 +131,26 @@ static void fill_ahead(struct mk_segment *g)
 	}
 }
 
-int mk_segment_sync(struct mk_segment *g)
+/* On Linux, msync is fdatasync for a range of the file, also for what pwrite has put there. */
+static int sync_record_range(struct mk_segment *g)
+{
+	size_t from = mk_records_begin(g->bytes) & ~(mk_guard_page_bytes() - 1);
+	char *p = g->whole != NULL ? g->whole : mmap(NULL, g->bytes, PROT_READ, MAP_SHARED, g->fd, 0);
+
+	if (p == MAP_FAILED)
+		return mk_journal_fdatasync(g->fd);
+	g->whole = p;
+	return msync(p + from, g->bytes - from, MS_SYNC);
+}
+
+static void unmap_whole(struct mk_segment *g)
+{
+	if (g->whole != NULL)
+		munmap(g->whole, g->bytes);
+	g->whole = NULL;
+}
+
+static int sync_file(struct mk_segment *g, bool with_marks)
 {
 	int error;
 
@@ -142,10 +161,13 @@ int mk_segment_sync(struct mk_segment *g)
 		fill_ahead(g);
 	g->synced = g->used;
 	pthread_mutex_unlock(&g->lock);
-	if (error == 0 && mk_journal_fdatasync(g->fd) < 0)
+	if (error == 0 && (with_marks ? mk_journal_fdatasync(g->fd) : sync_record_range(g)) < 0)
 		error = errno;
 	return error == 0 && atomic_load(&g->is_torn) ? ENOSPC : error;
 }
+
+int mk_segment_sync(struct mk_segment *g) { return sync_file(g, true); }
+int mk_segment_sync_records(struct mk_segment *g) { return sync_file(g, false); }
 
 struct mk_segment_reader mk_segment_reader(struct mk_segment *g, uint32_t ahead)
 {
@@ -256,6 +278,7 @@ void mk_segment_drop(struct mk_segments *s, struct mk_segment *g)
 	mk_buf_free(&g->unwritten);
 	g->write_error = 0;
 	pthread_mutex_unlock(&g->lock);
+	unmap_whole(g);
 	if (g->fd >= 0)
 		close(g->fd);
 	g->fd = -1;
@@ -285,6 +308,7 @@ void mk_segment_free(struct mk_segments *s, struct mk_segment *g)
 	g->replaced = NULL;
 	atomic_store(&g->is_torn, false);
 	atomic_store(&g->is_current, false);
+	atomic_store(&g->has_new_records, false);
 	atomic_store(&g->is_dirty, false);
 	atomic_store(&g->is_suspect, false);
 	atomic_store(&g->is_pinned, false);
@@ -552,6 +576,7 @@ int mk_segments_take_back(struct mk_segments *s)
 void mk_segments_close(struct mk_segments *s)
 {
 	for (unsigned i = 0; s->of != NULL && i < atomic_load(&s->top); i++) {
+		unmap_whole(&s->of[i]);
 		if (s->of[i].fd >= 0)
 			close(s->of[i].fd);
 		mk_free(atomic_load(&s->of[i].forwards));

@@ -57,7 +57,8 @@ struct mk_segment {
 	_Atomic uint8_t state;
 	_Atomic uint32_t live;         /* stanzas tied to it, one more while it is written */
 	_Atomic bool is_current;       /* being written                         */
-	_Atomic bool is_dirty;         /* written since it was last synced      */
+	_Atomic bool has_new_records;  /* since it was last synced              */
+	_Atomic bool is_dirty;         /* its header or marks must be synced    */
 	_Atomic bool is_suspect;       /* could not be synced; never tried again */
 	_Atomic bool is_moved;         /* copies of what is live stand elsewhere */
 	_Atomic bool is_pinned;        /* can't be moved                        */
@@ -66,6 +67,8 @@ struct mk_segment {
 	_Atomic uint8_t *replaced;     /* which (base/guard.h)                  */
 	/* sync thread's */
 	uint32_t synced;               /* used, at the last sync                */
+	char *whole;                   /* the file, mapped only for msync; or NULL */
+	mk_usec marks_paid_at;         /* each sync of the marks moves it ahead */
 	bool is_reused;                /* it has been filled before             */
 	bool is_dropped;               /* the file is gone, the slot is not     */
 };
@@ -168,6 +171,8 @@ mk_mark *mk_segment_put(struct mk_segment *g, const struct mk_record_data *d, ui
 bool mk_segment_flush(struct mk_segment *g);
 /* Flushes and syncs. 0, or an errno: then g must never be synced again. One thread at a time. */
 int  mk_segment_sync(struct mk_segment *g);
+/* The same, but the header and the marks may stay unsynced. */
+int  mk_segment_sync_records(struct mk_segment *g);
 /* A reader for the records that g has now, written or not. Any thread that keeps g from being dropped. */
 struct mk_segment_reader mk_segment_reader(struct mk_segment *g, uint32_t ahead);
 

@@ -44,13 +44,14 @@ struct event {
 	int64_t number;                /* an offset, a size, or the thread of a sync */
 };
 
-/* A file with a shared, writable mapping. */
+/* A file with a shared mapping. */
 struct mapped {
 	struct mapped *next;
 	int fd;
 	uint64_t inode;
 	const char *address;
-	size_t bytes;
+	size_t bytes;                  /* 0 if it is read-only                  */
+	size_t length;
 	char copy[];                   /* the content according to the trace    */
 };
 
@@ -146,7 +147,7 @@ static uint64_t inode_of(int fd)
 
 static void record_stores(struct mapped *m)
 {
-	char *now = malloc(m->bytes);
+	char *now = malloc(m->bytes + 1);
 	ssize_t size = now != NULL ? pread(m->fd, now, m->bytes, 0) : -1;
 
 	if (size < 0)
@@ -181,17 +182,19 @@ static void record_all_stores(void)
 SHOWN void *mmap(void *address, size_t bytes, int protection, int flags, int fd, off_t offset)
 {
 	void *p = REAL(mmap)(address, bytes, protection, flags, fd, offset);
-	uint64_t inode = (flags & MAP_SHARED) && (protection & PROT_WRITE) ? inode_of(fd) : 0;
+	uint64_t inode = flags & MAP_SHARED ? inode_of(fd) : 0;
+	size_t length = bytes + (size_t)offset;
 	struct mapped *m;
 
 	if (p == MAP_FAILED || inode == 0)
 		return p;
-	bytes += (size_t)offset;
+	bytes = protection & PROT_WRITE ? length : 0;
 	m = calloc(1, sizeof *m + bytes);
 	if (m == NULL)
 		abort();
 	lock();
-	*m = (struct mapped){ all_mapped, fcntl(fd, F_DUPFD_CLOEXEC, 0), inode, (char *)p - offset, bytes };
+	*m = (struct mapped){ all_mapped, fcntl(fd, F_DUPFD_CLOEXEC, 0), inode, (char *)p - offset, bytes,
+		length };
 	if (pread(fd, m->copy, bytes, 0) < 0)
 		abort();
 	all_mapped = m;
@@ -287,7 +290,8 @@ SHOWN int posix_fallocate(int fd, off_t offset, off_t bytes)
 
 /* ---- syncs --------------------------------------------------------------------------- */
 
-static int sync_inode(uint64_t inode)
+/* Syncs the bytes from `begin` to before `end`. */
+static int sync_inode(uint64_t inode, int64_t begin, int64_t end)
 {
 	lock();
 	record_all_stores();
@@ -295,7 +299,7 @@ static int sync_inode(uint64_t inode)
 	unlock();
 	nanosleep(&(struct timespec){ .tv_nsec = SYNC_MS * 1000000L }, NULL);
 	lock();
-	record(SYNC_END, inode, gettid(), NULL, 0);
+	record(SYNC_END, inode, gettid(), (int64_t[]){ begin, end }, 2 * sizeof begin);
 	record_all_stores();
 	unlock();
 	return 0;
@@ -305,7 +309,7 @@ SHOWN int fsync(int fd)
 {
 	uint64_t inode = inode_of(fd);
 
-	return inode != 0 ? sync_inode(inode) : REAL(fsync)(fd);
+	return inode != 0 ? sync_inode(inode, 0, INT64_MAX) : REAL(fsync)(fd);
 }
 
 SHOWN int fdatasync(int fd)
@@ -317,13 +321,18 @@ SHOWN int msync(void *address, size_t bytes, int flags)
 {
 	const char *p = address;
 	uint64_t inode = 0;
+	int64_t begin = 0;
 
 	lock();
-	for (struct mapped *m = all_mapped; m != NULL && inode == 0; m = m->next)
-		if (p >= m->address && p < m->address + m->bytes)
-			inode = m->inode;
+	for (struct mapped *m = all_mapped; m != NULL && inode == 0; m = m->next) {
+		if (p < m->address || p >= m->address + m->length)
+			continue;
+		inode = m->inode;
+		begin = p - m->address;
+	}
 	unlock();
-	return inode != 0 && (flags & MS_SYNC) ? sync_inode(inode) : REAL(msync)(address, bytes, flags);
+	return inode != 0 && (flags & MS_SYNC) ? sync_inode(inode, begin, begin + (int64_t)bytes)
+		: REAL(msync)(address, bytes, flags);
 }
 
 /* ---- names --------------------------------------------------------------------------- */

@@ -42,6 +42,10 @@ class Event(NamedTuple):
     number: int
     data: bytes
 
+    def synced_offsets(self) -> range:
+        """Of a SYNC_END."""
+        return range(*struct.unpack("qq", self.data))
+
 
 def read_trace(path: str) -> list[Event]:
     with open(path, "rb") as f:
@@ -120,13 +124,15 @@ class File:
         resize(self.cached, e.number)
         self.unsynced.append(Change(e.position, e.number, None))
 
-    def sync(self, before: int) -> None:
-        for change in self.unsynced:
-            if change.position < before and change.data is None:
+    def sync(self, before: int, offsets: range) -> None:
+        changes, self.unsynced = self.unsynced, []
+        for change in changes:
+            if change.position >= before or (change.data is not None and change.offset not in offsets):
+                self.unsynced.append(change)
+            elif change.data is None:
                 resize(self.durable, change.offset)
-            elif change.position < before and change.data is not None:
+            else:
                 put(self.durable, change.offset, change.data)
-        self.unsynced = [change for change in self.unsynced if change.position >= before]
 
     def after_power_cut(self, rng: random.Random) -> bytes | None:
         """Each sector has one of the contents that it had since the last sync."""
@@ -183,7 +189,7 @@ class Disk:
             self.sync_began[e.number] = e.position
         elif e.kind == Kind.SYNC_END:
             if self.honours_syncs:
-                self.sync(self.inodes[e.inode], self.sync_began[e.number])
+                self.sync(self.inodes[e.inode], self.sync_began[e.number], e.synced_offsets())
         else:
             self.change_name(e)
 
@@ -198,8 +204,8 @@ class Disk:
         naming.apply(self.names)
         self.unsynced_names.append(naming)
 
-    def sync(self, file: File, before: int) -> None:
-        file.sync(before)
+    def sync(self, file: File, before: int, offsets: range) -> None:
+        file.sync(before, offsets)
         for naming in [n for n in self.unsynced_names if n.directory is file and n.position < before]:
             naming.apply(self.durable_names)
             self.unsynced_names.remove(naming)

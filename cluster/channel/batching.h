@@ -1,0 +1,23 @@
+/*
+ * channel/batching.h - lets a busy worker collect the frames for which nobody waits
+ *
+ * A packet costs both nodes far more than a frame in it. So a worker that sends many frames puts off
+ * acknowledgements and updates of replicas until the next tick of its timers, at most 100 ms. A quiet worker
+ * would save little, and sends them at once, so that a failover repeats as few stanzas as possible.
+ */
+#ifndef MK_CLUSTER_CHANNEL_BATCHING_H
+#define MK_CLUSTER_CHANNEL_BATCHING_H
+
+#include "loop/worker.h"
+
+void mk_batching_count_frame(void);
+/* True while this worker sends more than 50 frames a second, beyond a burst of 100. */
+bool mk_batching_is_on(void);
+/* Runs t at the next tick, unless it is in a list already. mk_list_remove takes it back. */
+void mk_batching_defer(struct mk_task *t);
+/* Runs the deferred tasks now. */
+void mk_batching_flush(void);
+/* The same, and this worker defers nothing beyond a loop iteration any more. */
+void mk_batching_stop(void);
+
+#endif
