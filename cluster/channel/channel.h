@@ -45,7 +45,7 @@ struct mk_channel_ops {
 void mk_channels_init(const struct mk_channel_ops *ops);
 /* Frees the channels of a worker that stops. Unacknowledged stanzas remain in the journal. */
 void mk_channels_close(struct mk_worker *w, void *arg);
-/* The server is about to stop: it sends its batched acknowledgements, and asks for the peers'. Main thread. */
+/* Before a stop: sends the batched acknowledgements, and asks for those of the peers. Main thread. */
 void mk_channels_stop_batching(void);
 
 /* Call just before the directory stops naming the peer as a home; mk_channel_down follows. Control thread. */

@@ -61,7 +61,7 @@ void mk_journal_wake(_Atomic bool *flag)
 		return;
 	pthread_mutex_lock(&j->lock);
 	signals = !is_late || !j->wakes_soon;
-	/* A thread that wakes while the lock is held sleeps again. But only workers end before the journal. */
+	/* A thread that wakes under the lock sleeps again. But only workers end before the journal. */
 	if (signals && mk_self == NULL)
 		pthread_cond_signal(&j->wake);
 	pthread_mutex_unlock(&j->lock);
