@@ -183,9 +183,8 @@ static void batch_done(struct mk_inst *i, void *data)
 	mk_free(b);
 }
 
-static void batch_add(struct mk_inst *i, struct load *l)
+static void batch_add(struct mk_inst *i, struct load *l, uint64_t client)
 {
-	const uint64_t client = mk_jid_hash(l->waiting->client);
 	const bool follows = latest.first != NULL && latest.first->inst == i && latest.client == client;
 	struct batch *b = follows && latest.first->next != NULL ? latest.first->next : mk_alloc(sizeof *b);
 
@@ -204,6 +203,8 @@ static void batch_add(struct mk_inst *i, struct load *l)
 /* Reads what the waiting clients want, and again the items that old has. old may be NULL. */
 static void load_begin(struct mk_inst *i, struct load *l, const struct account *old)
 {
+	const uint64_t client = mk_jid_hash(l->waiting->client);
+
 	for (uint32_t k = 0; old != NULL && k < old->n; k++)
 		if (old->v[k].is_loaded)
 			last_read_want(&l->read, old->v[k].node);
@@ -213,7 +214,7 @@ static void load_begin(struct mk_inst *i, struct load *l, const struct account *
 	l->read.result = NULL;
 	l->is_stale = false;
 	l->tries++;
-	batch_add(i, l);
+	batch_add(i, l, client);
 }
 
 /* ---- giving ---------------------------------------------------------------------------------- */
