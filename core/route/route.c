@@ -29,6 +29,7 @@
 #include "quarantine/quarantine.h"
 #include "session/sender.h"
 #include "route/unchecked.h"
+#include "store/journal.h"
 #include "base/ban.h"
 
 static void recover(struct mk_parcel *p, struct mk_entity *e);
@@ -589,6 +590,13 @@ static void refused(const struct mk_event *e, const struct mk_parcel *p)
 		mk_stage_returned(p->stanza, p->to);
 }
 
+/* A stopping node still gets messages while its plugins end. Its journal retires nothing then, so a replay
+ * delivers them, and an error would make the sender repeat them. */
+static bool is_left_for_replay(const struct mk_stanza *s)
+{
+	return mk_journal_is_frozen() && mk_stanza_storable(s) && mk_stanza_is_kept(s);
+}
+
 static void failed_then(struct mk_event *e, enum mk_verdict v)
 {
 	struct mk_parcel *p = e->arg;
@@ -598,7 +606,7 @@ static void failed_then(struct mk_event *e, enum mk_verdict v)
 		mk_retraction_untaken(p->to, p->stanza);
 	if (v == MK_FAIL)
 		refused(e, p);
-	else if (v == MK_NEXT && !e->taken)
+	else if (v == MK_NEXT && !e->taken && !is_left_for_replay(p->stanza))
 		mk_bounce_from(p->stanza, p->to,
 			p->is_refused ? MK_ERR_RESOURCE_CONSTRAINT : MK_ERR_SERVICE_UNAVAILABLE, NULL);
 	else if (v != MK_DROP)

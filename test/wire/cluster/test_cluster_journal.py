@@ -1,9 +1,14 @@
 """The journal of a node that has replayed the messages of a lost one."""
 
 import contextlib
+import os
+import signal
 import time
 
+import pytest
+
 from mk import database
+from mk.client import StreamError
 from mk.nodes import Nodes, until_sees
 from support.tombstones import archive, delivered_at_login, forgetful
 
@@ -48,3 +53,26 @@ def test_a_backup_node_keeps_the_records_of_both_sender_and_recipient(sm, connec
             assert set(delivered_at_login(connect, nodes[0], c.account)) == sent
             assert sorted(archive(connect(c.account, server=nodes[0]))) == sorted(sent)
         assert [len(archive(connect(c.account, server=nodes[0]))) for c in senders] == [4] * 4
+
+
+@pytest.mark.simulated(seed=5, only=True)
+def test_a_message_that_meets_a_stopping_node_is_delivered_without_an_error(sm, connect):
+    """The plugins end within a moment, which few schedules hit. Hence the seed, and several stops."""
+    with contextlib.closing(Nodes(2)) as nodes:
+        nodes.start().agree()
+        alice = forgetful(sm, nodes[0])
+        for attempt in range(4):
+            bob, sent = forgetful(sm, nodes[1]), ["%d-%02d" % (attempt, k) for k in range(20)]
+            os.kill(nodes[1].pid, signal.SIGTERM)
+            with pytest.raises(StreamError, match="system-shutdown"):
+                bob.until(lambda e: False)
+            bob.reset()
+            for words in sent:
+                alice.message(bob.bare, words)
+                time.sleep(0.0001)
+            nodes[1].stop()
+            nodes[1].start()
+            nodes.agree()
+            time.sleep(2)
+            assert [e for e in alice.settle(alice.bare) if e.get("type") == "error"] == []
+            assert delivered_at_login(connect, nodes[0], bob.account) == sent
