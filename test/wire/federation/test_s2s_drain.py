@@ -227,6 +227,7 @@ def test_a_stop_tells_contacts_and_occupants(network, connect, is_connected):
     juliet.until(lambda e: child(e, "subject") is not None)
     if not is_connected:
         for s in a, b:
+            time.sleep(1)              # if a reload cuts a new stream, its server counts the peer as down
             s.ctl("plugin", "reload", "s2s")
     a.stop()
     gone = {}

@@ -60,7 +60,7 @@ FIRST = f"""
     invite create
     invite qr {DOMAIN} {{token}}
     invite revoke {DOMAIN} {{token}}
-    announce broadcast
+    announce broadcast {DOMAIN} news word --rate 1
     announce broadcast-end {DOMAIN} {{id}}
     announce motd-set
     register welcome-set
