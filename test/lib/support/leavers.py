@@ -87,7 +87,8 @@ def suspended(server):
 def minutes_pass(minutes, *people):
     """In a simulation. Their apps keep their connections alive."""
     for _ in range(minutes):
-        mk.sim.skip(59)
+        time.sleep(1)                  # rounds begin at whole minutes, and a skip would time them out
+        mk.sim.skip(58)
         time.sleep(1)
         for p in people:
             p.is_online()
