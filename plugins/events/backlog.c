@@ -22,6 +22,7 @@ void backlogs_fini(struct backlogs *all)
 			mk_free(MK_CONTAINER(n, struct postponed, item.node));
 		mk_map_fini(&b->postponed);
 		mk_free(b->probe.domain);
+		mk_free(b->sweep.at.domain);
 		mk_free(b->plugin);
 		mk_free(b->fault);
 		mk_free(b->table);
@@ -72,7 +73,7 @@ static bool purge_one(struct mk_map_node *n, void *arg)
 	return true;
 }
 
-static bool is_full(const struct backlog *b)
+bool postponed_is_full(const struct backlog *b)
 {
 	return b->postponed.count >= POSTPONED_MAX || b->postponed_bytes >= POSTPONED_BYTES;
 }
@@ -80,9 +81,9 @@ static bool is_full(const struct backlog *b)
 struct postponed *postponed_add(struct backlog *b, const char *id, int64_t uid, size_t bytes,
 	int64_t oldest_id)
 {
-	if (is_full(b))
+	if (postponed_is_full(b))
 		mk_map_each(&b->postponed, purge_one, &(struct purge){ b, oldest_id });
-	if (is_full(b))
+	if (postponed_is_full(b))
 		return NULL;
 	struct postponed *p = mk_alloc(sizeof *p);
 

@@ -24,6 +24,9 @@ struct postponed {
 	char id[EVENT_ID_BYTES];
 };
 
+/* The key of an event; domain NULL: none. */
+struct position { char *domain; int64_t id, part; };
+
 struct backlog {
 	struct backlog *next;
 	char *table;                   /* names the system                      */
@@ -32,8 +35,9 @@ struct backlog {
 	char blocker[EVENT_ID_BYTES];  /* the declined event that others wait for */
 	uint32_t rounds;               /* how often in a row it was declined    */
 	int64_t overtaken;             /* a declined event up to this id is postponed at once */
-	/* The key of the last later event that was tried as a probe; domain NULL: none. */
-	struct { char *domain; int64_t id, part; } probe;
+	struct position probe;         /* the last later event that was tried as a probe */
+	/* A sweep tries the events whose ids are above after_id, up to last_id. */
+	struct { struct position at; int64_t after_id, last_id; } sweep;
 	/* For health.c, under the lock of all. */
 	char *plugin, *fault;          /* why events wait; both NULL: they don't */
 	mk_usec last_turn;
@@ -49,6 +53,7 @@ void backlogs_fini(struct backlogs *all);
 struct backlog *backlog_of(struct backlogs *all, const char *table);
 
 struct postponed *postponed_find(const struct backlog *b, const char *id);
+bool postponed_is_full(const struct backlog *b);
 /* NULL if too many are postponed, even without those from before oldest_id. */
 struct postponed *postponed_add(struct backlog *b, const char *id, int64_t uid, size_t bytes,
 	int64_t oldest_id);

@@ -5,6 +5,9 @@
  * also mean that the system will never take one particular event. If the same event is declined several times
  * in a row, later ones are tried as probes. Once the system takes one, it is known to work, and the declined
  * events are postponed: they are retried on their own, and nothing waits for them.
+ *
+ * Probes do not help if most events are INVALID, or if no more can be postponed. Then sweeps try each later
+ * event once, so that those which the system takes are not held up.
  */
 #include <stdio.h>
 
@@ -19,6 +22,8 @@
 #define PAUSE_DECLINED (30 * 1000)     /* the longest while the system answers  */
 #define ROUNDS  4                      /* declines of one event before probes begin */
 #define PROBES  8                      /* in each further round                 */
+#define SWEEP_ROWS 32                  /* read at a time                        */
+#define SWEEP_AGE_MS 5000              /* younger events may not all be written yet */
 
 /* A row of the table, and what became of it in this turn. */
 struct entry { const struct mk_value *row; struct mk_event event; };
@@ -128,8 +133,8 @@ static bool postpone(const struct queue *q, struct entry *e, const char *why)
 	if (p == NULL)
 		p = postponed_add(q->backlog, e->event.id, id_of(e), e->event.json.n,
 			q->oldest_id);
-	/* So many declined events suggest a partial outage. All wait for its end, without probes, but not
-	 * for so long that those which the system would take expire. */
+	/* So many declined events suggest a partial outage. They wait for its end, without probes, but not
+	 * for so long that those behind them expire. */
 	if (p == NULL && id_of(e) >= q->recent_id) {
 		if (q->blocker == NULL)
 			q->backlog->rounds = 0;
@@ -222,6 +227,7 @@ static void keep_failure(struct queue *q)
 	kept->e.row = memcpy(kept->key, q->blocker->row, sizeof kept->key);
 	kept->key[0] = mk_text(mk_str_copy(q->arena, mk_value_str(&kept->key[0])));
 	kept->e.event.id = mk_arena_strdup(q->arena, q->blocker->event.id);
+	kept->e.event.state = q->blocker->event.state;
 	q->blocker = &kept->e;
 }
 
@@ -243,20 +249,20 @@ static bool tell_domain(struct queue *q, struct mk_str domain)
 
 /* ---- past a declined event ---------------------------------------------------------------------- */
 
-/* key NULL: the next probe is the event behind the blocker. */
-static void probe_from(struct backlog *b, const struct mk_value *key)
+/* key may be NULL. */
+static void position_set(struct position *p, const struct mk_value *key)
 {
-	mk_free(b->probe.domain);
-	b->probe.domain = NULL;
+	mk_free(p->domain);
+	p->domain = NULL;
 	if (key == NULL)
 		return;
 	struct mk_str domain = mk_value_str(&key[MK_EVENT_DOMAIN]);
 
-	b->probe.domain = mk_alloc(domain.n + 1);
+	p->domain = mk_alloc(domain.n + 1);
 	if (domain.n != 0)
-		memcpy(b->probe.domain, domain.p, domain.n);
-	b->probe.id = key[MK_EVENT_ID].as.i;
-	b->probe.part = key[MK_EVENT_PART].as.i;
+		memcpy(p->domain, domain.p, domain.n);
+	p->id = key[MK_EVENT_ID].as.i;
+	p->part = key[MK_EVENT_PART].as.i;
 }
 
 /* The next event behind the last probe, in any domain. False: there is none, and probing starts over. */
@@ -266,18 +272,18 @@ static bool probe_next(const struct queue *q, struct entry *out)
 	struct mk_rows rows;
 
 	if (b->probe.domain == NULL)
-		probe_from(b, q->blocker->row);
+		position_set(&b->probe, q->blocker->row);
 	for (;;) {
 		const struct mk_value after[] = { mk_textz(b->probe.domain), mk_int(b->probe.id),
 			mk_int(b->probe.part) };
 
 		if (mk_scan(q->store, q->to->table, MK_STR_NONE, after, 1, &rows) != MK_STORE_OK ||
 		    rows.n == 0) {
-			probe_from(b, NULL);
+			position_set(&b->probe, NULL);
 			return false;
 		}
 		*out = entry_of(q, rows.row[0].v);
-		probe_from(b, out->row);
+		position_set(&b->probe, out->row);
 		if (!is_ours(q->inst, mk_strz(b->probe.domain)))
 			b->probe.id = b->probe.part = INT64_MAX;
 		else if (postponed_find(b, out->event.id) == NULL && id_of(out) >= q->oldest_id)
@@ -285,29 +291,98 @@ static bool probe_next(const struct queue *q, struct entry *out)
 	}
 }
 
+/* Tries the rows that belong to the sweep until the turn is over, and moves past them. False: a failure. */
+static bool sweep_page(struct queue *q, const struct mk_rows *rows)
+{
+	struct backlog *b = q->backlog;
+	struct entry *entries = mk_arena_alloc(mk_store_arena(q->store), rows->n * sizeof *entries);
+	uint32_t n = 0, tried = 0;
+	bool is_ok = true;
+
+	for (uint32_t k = 0; k < rows->n; k++) {
+		const struct entry e = entry_of(q, rows->row[k].v);
+
+		if (id_of(&e) > b->sweep.after_id && id_of(&e) <= b->sweep.last_id &&
+		    id_of(&e) >= q->oldest_id && postponed_find(b, e.event.id) == NULL &&
+		    is_ours(q->inst, mk_value_str(&e.row[MK_EVENT_DOMAIN])))
+			entries[n++] = e;
+	}
+	while (is_ok && tried < n && (tried == 0 || mk_now_usec() < q->until)) {
+		attempt(q, entries, n);
+		is_ok = entries[tried].event.state != MK_EVENT_WAITS;
+		for (uint32_t k = tried; k < n; k++)
+			is_ok &= entries[k].event.state != MK_EVENT_FAILED;
+		while (tried < n && entries[tried].event.state != MK_EVENT_WAITS)
+			tried++;
+	}
+	if (!finish(q, entries, n) || !is_ok)
+		return false;
+	position_set(&b->sweep.at, tried < n ? entries[tried - 1].row : rows->row[rows->n - 1].v);
+	return true;
+}
+
+static bool needs_sweep(const struct queue *q)
+{
+	return postponed_is_full(q->backlog) ||
+	       (q->blocker->event.state == MK_EVENT_INVALID && q->backlog->rounds >= ROUNDS && !q->has_taken);
+}
+
+/* True: the next turn need not wait, since it continues the sweep, or gets past the blocker. */
+static bool sweep(struct queue *q)
+{
+	struct backlog *b = q->backlog;
+	struct position *at = &b->sweep.at;
+
+	if (at->domain == NULL)
+		b->sweep.last_id = mk_uid_at(mk_wall_ms() - SWEEP_AGE_MS);
+	for (q->until = mk_now_usec() + TURN; needs_sweep(q) && mk_now_usec() < q->until; ) {
+		MK_SCRATCH(q->store);
+		const struct mk_value key[] = { mk_textz(at->domain), mk_int(at->id), mk_int(at->part) };
+		const struct mk_value *after = at->domain != NULL ? key : NULL;
+		struct mk_rows rows;
+
+		if (mk_scan(q->store, q->to->table, MK_STR_NONE, after, SWEEP_ROWS, &rows) != MK_STORE_OK)
+			return false;
+		if (rows.n == 0) {
+			position_set(at, NULL);
+			b->sweep.after_id = b->sweep.last_id;
+			return false;
+		}
+		if (!sweep_page(q, &rows))
+			return false;
+		if (at->id > b->sweep.last_id || !is_ours(q->inst, mk_strz(at->domain)))
+			at->id = at->part = INT64_MAX;
+		else if (at->id <= b->sweep.after_id)
+			*at = (struct position){ at->domain, b->sweep.after_id, INT64_MAX };
+	}
+	return true;
+}
+
 /* Counts a decline of q->blocker. True: the system takes other events, so the next turn postpones it,
- * and any other event that exists now and is declined. */
+ * and any other event that exists now and is declined. Also true while a sweep is unfinished. */
 static bool may_overtake(struct queue *q)
 {
 	struct backlog *b = q->backlog;
 	mk_usec until = mk_now_usec() + TURN;
-	struct entry e;
+	struct entry e = { 0 };
 
 	if (strcmp(b->blocker, q->blocker->event.id) != 0) {
 		snprintf(b->blocker, sizeof b->blocker, "%s", q->blocker->event.id);
 		b->rounds = 0;
-		probe_from(b, NULL);
+		position_set(&b->probe, NULL);
 	}
 	if (++b->rounds < ROUNDS)
-		return false;
+		return needs_sweep(q) && sweep(q);
 	for (int k = 0; k < PROBES && !q->has_taken && mk_now_usec() < until && probe_next(q, &e); k++) {
 		attempt(q, &e, 1);
 		if (!finish(q, &e, 1) || e.event.state == MK_EVENT_FAILED)
 			break;
 	}
+	const bool goes_on = e.event.state != MK_EVENT_FAILED && needs_sweep(q) && sweep(q);
+
 	if (q->has_taken)
 		b->overtaken = mk_uid();
-	return q->has_taken;
+	return q->has_taken || goes_on;
 }
 
 /* ---- a turn ------------------------------------------------------------------------------------- */

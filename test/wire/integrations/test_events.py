@@ -154,6 +154,18 @@ def test_status_400_drops_an_event_only_if_others_are_accepted(start, hook, conn
     s.wait_log("an event was given up.*400")
 
 
+def test_an_event_does_not_wait_behind_many_with_status_400(start, hook, connect):
+    s = start(tell=["sent"])
+    hook.status_for = lambda body: 400 if b"unwanted" in body else None
+    a, b = (connect(s.account(domain=d), server=s) for d in (s.domain, OTHER))
+    for c in a, b:
+        say(c, "nobody@" + s.domain, *["unwanted"] * 50)
+    hook.wait(lambda t: len({headers["webhook-id"] for headers, _ in t}) == 100, "tries", 90)
+    assert "given up" not in s.log()
+    say(b, a.bare, "one", "two")
+    assert texts(hook.wait(lambda g: len(g) == 2, timeout=90)) == ["one", "two"]
+
+
 @pytest.mark.heavy
 @pytest.mark.parametrize("keep", ["1d", "1m"])
 def test_events_that_cannot_be_postponed_wait_for_half_of_keep(start, hook, connect, keep):
@@ -170,6 +182,7 @@ def test_events_that_cannot_be_postponed_wait_for_half_of_keep(start, hook, conn
         s.wait_log("too many events are postponed", timeout=90)
         return
     hook.wait(lambda t: sum(b"stored 42" in body for _, body in t) > 5 or "given up" in s.log(), "tries", 90)
+    assert texts(hook.wait(lambda g: len(g) == 2, timeout=90)) == ["ignored", "last"]
     assert "given up" not in s.log()
     hook.status_for = lambda body: None
     assert len(set(texts(hook.wait(lambda g: len(g) == 47, timeout=180)))) == 47
