@@ -245,6 +245,10 @@ static int hold(struct mk_inst *i, struct mk_store *st, const struct mk_ev_stanz
 	}
 	bool has_reader = g->is_user_online || mk_account_exists(st, g->user) != MK_AUTH_UNKNOWN;
 
+	/* Servers repeat an unanswered request at their user's logins. */
+	if (ev->match == MK_M_SUBSCRIPTION && answer == 0 &&
+	    (has_reader ? w.has_request : w.has_early_request))
+		return 0;
 	err = held_put(i, st, g->user, g->sender, ev->stanza, answer, has_reader);
 	if (err == 0 && answer != 0)
 		ask(st, g, g->sender, question);

@@ -57,7 +57,12 @@ int known_start(struct mk_inst *i);
 extern const struct mk_table held_table;
 enum { HELD_SENDER = 3 };              /* the column of the sender's address    */
 
-struct waiting { uint32_t n; bool has_stanza; int64_t answer; };       /* answer 0: no question */
+struct waiting {
+	uint32_t n;
+	bool has_stanza, has_request;
+	bool has_early_request;        /* one from before the account existed   */
+	int64_t answer;                /* 0: no question                        */
+};
 /* Counts the stanzas from sender that are held for user. */
 int held_count(struct mk_store *st, const struct mk_jid *user, const struct mk_jid *sender,
 	struct waiting *out);

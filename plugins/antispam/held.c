@@ -35,6 +35,11 @@ const struct mk_table held_table = { .size = sizeof held_table, .version = 1,
 	.addresses = MK_ADDRESSES({ "sender", MK_ADDRESS_ERASED, NULL },
 		{ "stanza", MK_ADDRESS_KEPT, "a held message of another sender may mention it" }) };
 
+/* If the account does not exist, a row has this in place of a contact request, and no text for a message. */
+#define EARLY_REQUEST "?"
+
+static bool is_stanza(struct mk_str text) { return text.n != 0 && !mk_str_eqz(text, EARLY_REQUEST); }
+
 /* Oldest first. sender NULL: of all senders. */
 static enum mk_store_status read_all(struct mk_store *st, const struct mk_jid *user,
 	const struct mk_jid *sender, struct mk_rows *out)
@@ -60,7 +65,11 @@ int held_count(struct mk_store *st, const struct mk_jid *user, const struct mk_j
 		return mk_store_code(s);
 	*out = (struct waiting){ .n = rows.n };
 	for (uint32_t k = 0; k < rows.n; k++) {
-		out->has_stanza |= mk_value_str(&rows.row[k].v[C_STANZA]).n != 0;
+		const struct mk_str text = mk_value_str(&rows.row[k].v[C_STANZA]), tag = MK_STR("<presence");
+
+		out->has_stanza |= is_stanza(text);
+		out->has_request |= text.n > tag.n && memcmp(text.p, tag.p, tag.n) == 0;
+		out->has_early_request |= mk_str_eqz(text, EARLY_REQUEST);
 		if (rows.row[k].v[C_ANSWER].as.i != 0)
 			out->answer = rows.row[k].v[C_ANSWER].as.i;
 	}
@@ -124,7 +133,7 @@ static int make_room(struct mk_inst *i, struct mk_store *st, const struct mk_jid
 	while (n-- > 0) {
 		if (!is_allowed[n] || antispam_is_blocked(mk_inst_conf(i), senders[n]) ||
 		    mk_account_is_suspended(senders[n]) ||
-		    (has_reader && mk_value_str(&rows.row[n].v[C_STANZA]).n == 0))
+		    (has_reader && !is_stanza(mk_value_str(&rows.row[n].v[C_STANZA]))))
 			unwanted = rows.row[n].v;
 		mk_jid_unref(&senders[n]);
 	}
@@ -152,7 +161,8 @@ int held_put(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 {
 	struct mk_value row[C_COUNT] = { mk_text(mk_jid_domain(user)), mk_text(mk_jid_local(user)),
 		mk_int(mk_stanza_uid(s)), mk_text(mk_jid_bare(sender)), mk_int(answer),
-		has_reader ? mk_text(mk_stanza_write(mk_store_arena(st), s)) : mk_textz("") };
+		has_reader ? mk_text(mk_stanza_write(mk_store_arena(st), s))
+			: mk_textz(mk_stanza_kind(s) == MK_PRESENCE ? EARLY_REQUEST : "") };
 	int err = retract(st, user, s);
 	enum mk_store_status r;
 
@@ -268,7 +278,7 @@ static void send_on(struct mk_inst *i, const struct mk_ev_stanza *ev)
 	struct mk_elem *e;
 	int r;
 
-	if (xml.n == 0)                        /* it came before the account existed */
+	if (!is_stanza(xml))                   /* it came before the account existed */
 		return;
 	r = mk_elem_read(mk_turn_arena(), xml, &e);
 	if (r == 0) {

@@ -9,7 +9,7 @@
 #include <meerkat/claim.h>
 #include <meerkat/upgrade.h>
 
-enum { WAIT_MS = 50 };
+enum { WAIT_MS = 50, REPEATED_REQUESTS = 3 };
 
 /* Contacts of a session that are still to be asked. */
 struct asking {
@@ -111,6 +111,8 @@ struct first {
 	struct veil veil;
 	uint32_t n;
 	struct absent *absent;
+	uint32_t requests;
+	struct mk_jid *repeated[REPEATED_REQUESTS];    /* refs                  */
 };
 
 static void ask_one(const struct mk_jid *contact, uint32_t flags, void *arg)
@@ -130,19 +132,30 @@ static void ask_one(const struct mk_jid *contact, uint32_t flags, void *arg)
 	push(mk_session_slot(f->session, slot), contact);
 }
 
-/* The request or its answer may have been lost between the servers (RFC 6121 3.1.2). */
-static void repeat_request(const struct mk_jid *contact, uint32_t flags, void *arg)
+/* The request or its answer may have been lost between the servers (RFC 6121 3.1.2). A login repeats only a
+ * few, chosen at random, because spam filters count them against the user's real messages. */
+static void choose_request(const struct mk_jid *contact, uint32_t flags, void *arg)
 {
-	const struct first *f = arg;
+	struct first *f = arg;
+	uint32_t at = f->requests;
 
 	(void)flags;
-	if (!mk_claim_is_here(contact) && veil_lets(&f->veil, contact))
-		presence_send(mk_entity_jid(mk_session_entity(f->session)), "subscribe", contact);
+	if (mk_claim_is_here(contact) || !veil_lets(&f->veil, contact))
+		return;
+	if (++f->requests > REPEATED_REQUESTS) {
+		mk_random(&at, sizeof at);
+		at %= f->requests;
+	}
+	if (at < REPEATED_REQUESTS) {
+		mk_jid_unref(&f->repeated[at]);
+		f->repeated[at] = mk_jid_ref(contact);
+	}
 }
 
 void ask_contacts(struct mk_inst *i, struct mk_session *s)
 {
-	struct first f = { i, s, probe_new(s), veil_of(i, s, MK_BLOCKING_PRESENCE_IN), 0, NULL };
+	struct first f = { .inst = i, .session = s, .probe = probe_new(s),
+		.veil = veil_of(i, s, MK_BLOCKING_PRESENCE_IN) };
 	struct mk_inst *ri;
 	const struct mk_roster_svc *r = rosters(i, &ri);
 	struct asking *a;
@@ -150,7 +163,11 @@ void ask_contacts(struct mk_inst *i, struct mk_session *s)
 	mk_session_slot_clear(s, slot);        /* it was here a moment ago          */
 	if (r != NULL) {
 		r->each(ri, mk_session_entity(s), MK_ROSTER_TO, ask_one, &f);
-		r->each(ri, mk_session_entity(s), MK_ROSTER_ASK, repeat_request, &f);
+		r->each(ri, mk_session_entity(s), MK_ROSTER_ASK, choose_request, &f);
+	}
+	for (int k = 0; k < REPEATED_REQUESTS && f.repeated[k] != NULL; k++) {
+		presence_send(mk_entity_jid(mk_session_entity(s)), "subscribe", f.repeated[k]);
+		mk_jid_unref(&f.repeated[k]);
 	}
 	mk_stanza_unref(&f.probe);
 	if (f.absent != NULL)

@@ -271,6 +271,32 @@ def test_nothing_is_held_for_the_next_owner_of_a_name(people, connect):
     assert text(ann.until(lambda e: name(e) == "message"), "body") == "new"
 
 
+@pytest.mark.parametrize("exists", [True, False])
+def test_a_repeated_request_is_held_once(people, exists):
+    s, a, b = people(messages="hold", requests="hold", max_held=8)
+    to = b.bare if exists else "nobody@" + s.domain
+    a.send("<presence type='subscribe' to='%s'/>" % to * 3)
+    for id_ in "fits", "too-many":
+        a.message(to, "Hello", id_=id_)
+    assert a.until(lambda e: e.get("type") == "error").get("id") == "too-many"
+
+
+def test_the_requests_that_a_login_repeats_do_not_use_up_the_rate(network, connect):
+    here, there = network.server("a.test"), network.server("b.test", plugins={"antispam": {"rate": 10}})
+    for s, other in (here, there), (there, here):
+        network.know(s, other.domain, "%s:%d" % (other.s2s_host, other.s2s_port))
+        s.start()
+    a, b = (connect(s.account(), server=s, presence="") for s in (here, there))
+    silent = [there.account().jid for _ in range(6)]
+    a.send("".join("<presence type='subscribe' to='%s'/>" % to for to in silent))
+    a.ping()
+    again = connect(a.account, server=here, presence="")
+    for to in silent:
+        again.iq("get", "<ping xmlns='%s'/>" % NS.PING, to=to)
+    again.message(b.bare, "Hello")
+    assert text(b.until(lambda e: name(e) == "message"), "body") == "Hello"
+
+
 TYPING = "<message type='chat' to='%s'><composing xmlns='http://jabber.org/protocol/chatstates'/></message>"
 
 
