@@ -9,7 +9,7 @@
 #define NS_EVENT "http://jabber.org/protocol/pubsub#event"
 #define NS_MUC_USER "http://jabber.org/protocol/muc#user"
 
-enum { DOMAIN_STANZAS = 1000, WORKER_BYTES = 16 << 20, KEEP_S = 24 * 3600 };
+enum { DOMAIN_STANZAS = 1000, WORKER_BYTES = 16 << 20, KEEP_S = 24 * 3600, LOG_EVERY_S = 3600 };
 
 /* ---- what is kept -------------------------------------------------------------------- */
 
@@ -88,6 +88,16 @@ static struct waiting *take(struct remote *r, struct waiting **at)
 	return w;
 }
 
+static void drop_oldest(struct remote *r)
+{
+	waiting_free(take(r, &r->overdue));
+	if (mk_now_usec() < r->overdue_quiet_until)
+		return;
+	r->overdue_quiet_until = mk_now_usec() + LOG_EVERY_S * INT64_C(1000000);
+	mk_log(r->inst, MK_NOTICE, "too many changes of state wait for another server, so the oldest are "
+		"dropped", "domain=%s", mk_jid_full(r->jid));
+}
+
 void overdue_add(struct remote *r, struct waiting *w)
 {
 	struct waiting **at = &r->overdue;
@@ -108,7 +118,7 @@ void overdue_add(struct remote *r, struct waiting *w)
 	r->overdue_n++;
 	r->all->overdue_bytes += mk_stanza_bytes(w->stanza);
 	while (r->overdue != NULL && (r->overdue_n > DOMAIN_STANZAS || r->all->overdue_bytes > WORKER_BYTES))
-		waiting_free(take(r, &r->overdue));
+		drop_oldest(r);
 }
 
 struct waiting *overdue_take(struct remote *r, const struct mk_jid *from)

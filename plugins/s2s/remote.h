@@ -103,6 +103,7 @@ struct remote {
 	struct mk_timer *timer;        /* ends it when the pause is over        */
 	struct waiting *overdue;       /* in order of arrival                   */
 	unsigned overdue_n;
+	mk_usec overdue_quiet_until;   /* for the log                           */
 	struct mk_timer *overdue_timer;
 };
 
