@@ -99,7 +99,7 @@ static uint16_t check(const struct room *r, const struct mk_elem *x, struct room
 			error = MK_ERR_NOT_ALLOWED;
 			break;
 		case AFFIL_NONE:
-			if (!r->conf.is_members_only)
+			if (!(c->conf != NULL ? c->conf : &r->conf)->is_members_only)
 				break;
 			error = affil_change_ok(r, c, bare, AFFIL_MEMBER, text_out);
 			if (error == 0)
@@ -120,6 +120,8 @@ static void invited(struct room *r, struct mk_ev_stanza *ev, struct room_change 
 
 	if (err < 0)
 		return;
+	if (c->conf != NULL)
+		room_tell_codes(r, (const int[]){ 104, 0 });
 	affils_changed(r, c);
 	x = mk_elem_child(mk_stanza_elem(ev->stanza), "x", NS_MUC_USER);
 	for (const struct mk_elem *e = mk_elem_first(x); e != NULL; e = mk_elem_next(e)) {
@@ -132,6 +134,16 @@ static void invited(struct room *r, struct mk_ev_stanza *ev, struct room_change 
 			mk_elem_child_text(e, "reason", NS_MUC_USER),
 			mk_elem_child(e, "continue", NS_MUC_USER));
 		mk_jid_unref(&to);
+	}
+}
+
+/* The invited must be able to enter. An owner who has begun to configure the room may want it private. */
+static void unlock_for_invited(const struct room *r, struct room_change *c)
+{
+	c->unlocks = true;
+	if (r->unlocking == NULL) {
+		room_change_conf(c, r)->is_members_only = true;
+		c->conf->is_public = false;
 	}
 }
 
@@ -150,6 +162,8 @@ static enum mk_verdict invite(struct room *r, struct mk_ev_stanza *ev, const str
 	}
 	c = room_change_new(r);
 	c->has_invitations = true;
+	if (r->is_locked)
+		unlock_for_invited(r, c);
 	error = check(r, x, c, &text);
 	if (error != 0) {
 		room_change_free(&c);

@@ -30,8 +30,8 @@ static const struct mk_conf_item items[] = {
 	MK_CONF_LST(struct muc_conf, admins, NULL, MK_SYNTAX_ADDRESS,
 		"Bare JIDs of users who are owners of every room."),
 	MK_CONF_B(struct muc_conf, is_locked, "yes",
-		"A new room is locked until its creator has configured it or accepted the "
-		"defaults."),
+		"A new room is locked until its creator configures it or invites somebody. It also opens "
+		"after five minutes, unless an owner has asked for its settings."),
 	MK_CONF_B(struct muc_conf, old_join, "no",
 		"Clients may enter with a presence that has no <x/> (groupchat 1.0). Otherwise "
 		"they get an error that they are not in the room."),

@@ -218,6 +218,38 @@ static enum mk_verdict configure(struct room *r, struct mk_iq_req *q, const stru
 	return room_change_iq(r, q, c, configured);
 }
 
+/* ---- a room that nobody configures ------------------------------------------------------------- */
+
+/* Dino creates such rooms. Prosody's lock lasts as long. */
+enum { LOCK_MS = 5 * 60 * 1000, ANSWER_MS = 20 * 1000 };
+
+static void on_unlocked(struct mk_inst *i, const struct mk_stanza *answer, void *data)
+{
+	(void)data;
+	if (answer != NULL && mk_stanza_type(answer) == MK_TYPE_ERROR)
+		mk_log(i, MK_INFO, "a new room can't take the default settings, and stays locked", "room=%s",
+			mk_jid_full(mk_stanza_from(answer)));
+}
+
+static void accept_defaults(struct mk_inst *i, void *data)
+{
+	struct room *r = data;
+	struct mk_stanza *s;
+
+	r->unlocking = NULL;
+	if (!r->is_locked)
+		return;
+	s = mk_stanza_new(MK_IQ, "set", r->jid, r->jid);
+	mk_form_add(mk_elem_add(mk_stanza_root(s), "query", NS_MUC_OWNER), "submit", FORM_CONFIG);
+	mk_iq_ask(i, &s, ANSWER_MS, on_unlocked, NULL);
+}
+
+void room_lock(struct room *r)
+{
+	r->is_locked = true;
+	r->unlocking = mk_timer_start(r->inst, LOCK_MS, accept_defaults, r);
+}
+
 /* ---- the end of a room ---------------------------------------------------------------------------- */
 
 struct ending { const char *alternative, *password, *reason; };
@@ -286,6 +318,7 @@ enum mk_verdict owner_iq(struct mk_inst *i, struct room *r, struct mk_iq_req *q)
 		return refuse(q, MK_ERR_ITEM_NOT_FOUND, NULL);
 	if (room_affil(r, mk_iq_from(q)) != AFFIL_OWNER)
 		return refuse(q, MK_ERR_FORBIDDEN, NULL);
+	mk_timer_stop(&r->unlocking);
 	if (!mk_iq_is_set(q)) {
 		owner_get(r, q);
 		return MK_DONE;

@@ -235,6 +235,7 @@ static void place_fini(void *data)
 	for (uint32_t k = 0; r->arriving != 0; k++)
 		arrival_end(r->seats[k]);
 	mk_timer_stop(&r->alone);
+	mk_timer_stop(&r->unlocking);
 	r->is_gone = true;
 	if (r->changing == 0)
 		room_free(r);

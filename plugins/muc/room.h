@@ -236,6 +236,7 @@ struct room {
 	struct mav *mav;               /* how it came to that, or NULL          */
 	struct mk_timer *idle;
 	struct mk_timer *alone;        /* for muc_conf.idle_owner               */
+	struct mk_timer *unlocking;    /* runs while no owner has begun to configure a new room */
 	struct mk_timer *cooling;      /* runs while there are shown ones       */
 	bool is_shown_used;            /* since that timer started              */
 	_Atomic uint32_t occupant_count;       /* by_nick.count, for other threads */
@@ -416,6 +417,9 @@ void room_show_anew(struct room *r, uint8_t broadcast, bool whois_changed);
  * gone already (a change with is_destroyed). */
 void room_destroy(struct room *r, const char *alternative, const char *password,
 	const char *reason);
+
+/* owner.c: locks a new room. It gets the defaults after a while, unless an owner begins to configure it. */
+void room_lock(struct room *r);
 
 /* ---- arrive.c ------------------------------------------------------------------------ */
 

@@ -1,5 +1,9 @@
 """What Gajim, Dino, Movim and Conversations demand of rooms beyond the specifications."""
 
+import time
+
+import pytest
+
 from mk import child, element, to_str
 from mk.muc import MUC, is_subject, item
 
@@ -53,3 +57,32 @@ def test_members_learn_whether_they_may_invite_and_write_privately(muc):
     """Conversations offers both only as the room's information says."""
     info = muc.room(membersonly=1, allowinvites=1, allowpm="none").disco(muc.owner)[2]
     assert (info["muc#roomconfig_allowinvites"], info["muc#roomconfig_allowpm"]) == (["1"], ["none"])
+
+
+@pytest.mark.parametrize("has_form", [False, True])
+def test_an_invitation_unlocks_a_new_room(muc, has_form):
+    """Dino configures no room. An owner who has the form may be about to make it private."""
+    room, guest = muc.address(), muc.person()
+    room.join(muc.owner)
+    if has_form:
+        room.form(muc.owner)
+    muc.owner.send(element("message", None, element("x", MUC.USER, element("invite", None, to=guest.bare)),
+                           to=room.jid))
+    guest.until(room.is_mine)
+    assert 110 in room.join(guest).codes
+    assert ({"muc_membersonly", "muc_hidden"} if has_form else {"muc_open"}) <= set(room.disco(guest)[1])
+
+
+@pytest.mark.simulated(only=True)
+def test_a_new_room_opens_unless_it_is_being_configured(muc):
+    untouched, asked, refused = rooms = [muc.address() for _ in range(3)]
+    for room in rooms:
+        room.join(muc.owner)
+    asked.form(muc.owner)
+    assert refused.send_config(muc.owner, membersonly=1, whois="none").get("type") == "error"
+    for _ in range(6):
+        time.sleep(51)
+        muc.owner.ping()
+    guest = muc.person()
+    assert item(untouched.join(guest).self).get("affiliation") == "none"
+    assert all("item-not-found" in to_str(room.refused(guest)) for room in (asked, refused))
