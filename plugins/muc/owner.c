@@ -137,7 +137,7 @@ struct configuring {
 	bool logging_changes;
 	bool becomes_members_only, gives_voice;
 	uint8_t broadcast;             /* as it was                             */
-	bool whois_changes;
+	bool whois_changes, password_changes;
 };
 
 /* 5.1.2: in an unmoderated room all have voice. */
@@ -155,6 +155,23 @@ static void remove_non_member(struct room *r, struct occupant *o, void *arg)
 	(void)arg;
 	if (o->affil == AFFIL_NONE)
 		room_remove(r, o, &w);
+}
+
+/* An owner may believe that a new password shuts members out. */
+static void warn_of_members(const struct room *r, const struct seat *owner)
+{
+	struct form_jids members = { 0 };
+
+	collect_affil(r, AFFIL_MEMBER, &members);
+	if (owner != NULL && members.n != 0) {
+		struct mk_stanza *s = mk_stanza_new(MK_MESSAGE, "groupchat", r->jid, NULL);
+
+		mk_elem_add_text(mk_stanza_root(s), "body", NULL, MK_STR("Members are still notified of "
+			"messages, even without the new password. To shut one out, end the membership."));
+		seat_send(owner, s);
+		mk_stanza_unref(&s);
+	}
+	form_jids_clear(&members);
 }
 
 static void configured(struct room *r, struct mk_iq_req *q, struct room_change *c, int err)
@@ -179,6 +196,8 @@ static void configured(struct room *r, struct mk_iq_req *q, struct room_change *
 	affils_changed(r, c);
 	if (d->becomes_members_only)
 		room_occupants_each(r, remove_non_member, NULL);
+	if (d->password_changes && !mk_workaround(r->inst, &wa_fewer_notices))
+		warn_of_members(r, room_seat(r, c->by));
 	if (d->gives_voice)
 		room_occupants_each(r, give_voice, NULL);
 }
@@ -210,6 +229,8 @@ static enum mk_verdict configure(struct room *r, struct mk_iq_req *q, const stru
 	if (!r->is_locked) {
 		config_changes(&r->conf, c->conf, d->codes);
 		d->logging_changes = c->conf->is_logged != r->conf.is_logged;
+		d->password_changes = c->conf->password != NULL &&
+			!mk_streq(c->conf->password, r->conf.password);
 	}
 	d->broadcast = r->conf.broadcast;
 	d->whois_changes = c->conf->whois != r->conf.whois;

@@ -86,3 +86,12 @@ def test_a_new_room_opens_unless_it_is_being_configured(muc):
     guest = muc.person()
     assert item(untouched.join(guest).self).get("affiliation") == "none"
     assert all("item-not-found" in to_str(room.refused(guest)) for room in (asked, refused))
+
+
+def test_an_owner_learns_that_a_new_password_shuts_no_member_out(muc):
+    room, c = muc.populated("member")
+    room.set(muc.owner, jid=c.bare, affiliation="member")
+    for warnings in 1, 0:
+        room.configure(muc.owner, roomsecret="sesame")
+        assert ["".join(map(to_str, got)).count("still notified")
+                for got in room.settled(muc.owner, c)] == [warnings, 0]
