@@ -61,15 +61,24 @@ static void add_author(void *arg, struct mk_elem *message)
 	mk_elem_set(item, "jid", mk_jid_full(s->jid));
 }
 
+/* In a room that was anonymous, status 100 marks the messages whose authors everybody could see. */
+static void add_public_author(void *arg, struct mk_elem *message)
+{
+	add_author(arg, message);
+	mk_elem_set(mk_elem_add(mk_elem_child(message, "x", NS_MUC_USER), "status", NULL), "code", "100");
+}
+
 void archive_add(struct room *r, const struct mk_ev_stanza *ev, const struct seat *s,
 	const struct mk_stanza *sent)
 {
 	struct mk_inst *archive;
 	const struct mk_archive_svc *svc = service(r->inst, &archive);
+	bool marks = r->conf.was_anonymous && r->conf.whois == WHOIS_ANYONE;
 
+	r->is_unused = false;
 	if (svc != NULL)
 		svc->append_sent(archive, ev, r->jid, sent, s != NULL ? mk_jid_bare(s->jid) : MK_STR_NONE,
-			s != NULL ? add_author : NULL, (void *)(uintptr_t)s);
+			s == NULL ? NULL : marks ? add_public_author : add_author, (void *)(uintptr_t)s);
 }
 
 static bool has_prefs(const struct mk_archive_svc *svc)
@@ -259,15 +268,10 @@ bool archive_recover(struct room *r, const struct mk_ev_stanza *ev)
 
 /* ---- queries ------------------------------------------------------------------------- */
 
-/* Job: who may not see real addresses. */
-static void view(void *arg, int64_t id, struct mk_elem *message)
-{
-	(void)arg;
-	(void)id;
-	hide_author(message);
-}
-
-struct reader { const struct mk_jid *jid; bool hides; };
+struct reader {
+	const struct mk_jid *own;      /* sees her own address; or NULL         */
+	bool sees_marked, sees_others; /* authors; see add_public_author        */
+};
 
 static bool is_author(const struct mk_elem *message, const struct mk_jid *jid)
 {
@@ -280,14 +284,27 @@ static bool is_author(const struct mk_elem *message, const struct mk_jid *jid)
 	       (author[bare.n] == '/' || author[bare.n] == '\0');
 }
 
+/* Job. */
+static void view(void *arg, int64_t id, struct mk_elem *message)
+{
+	const struct reader *reader = arg;
+	struct mk_elem *x = mk_elem_child(message, "x", NS_MUC_USER);
+	struct mk_elem *mark = x != NULL ? mk_elem_child(x, "status", NULL) : NULL;
+	bool sees = reader->sees_others;
+
+	(void)id;
+	if (mark != NULL && mk_streq(mk_elem_attr(mark, "code"), "100")) {
+		mk_elem_remove(x, mark);
+		sees = reader->sees_marked;
+	}
+	if (!sees && !(reader->own != NULL && is_author(message, reader->own)))
+		hide_author(message);
+}
+
 /* Job. MongooseIM archives a message before it adds ids, and shows readers their own address. */
 static void view_mongooseim(void *arg, int64_t id, struct mk_elem *message)
 {
-	const struct reader *reader = arg;
-
-	(void)id;
-	if (reader->hides && !is_author(message, reader->jid))
-		hide_author(message);
+	view(arg, id, message);
 	for (struct mk_elem *c = mk_elem_first(message), *next; c != NULL; c = next) {
 		next = mk_elem_next(c);
 		if (mk_elem_is(c, "stanza-id", NS_SID) || mk_elem_is(c, "occupant-id", NS_OCCUPANT))
@@ -307,17 +324,26 @@ static bool may_read(const struct room *r, const struct mk_jid *who)
 	return r->conf.password == NULL || a >= AFFIL_ADMIN;
 }
 
-static bool may_see_jids(const struct room *r, const struct mk_jid *who)
+static bool is_moderator(const struct room *r, const struct mk_jid *who)
 {
 	const struct seat *s = room_seat(r, who);
 
-	return r->conf.whois == WHOIS_ANYONE || room_affil(r, who) >= AFFIL_ADMIN ||
-	       (s != NULL && s->occupant->role == ROLE_MODERATOR);
+	return room_affil(r, who) >= AFFIL_ADMIN || (s != NULL && s->occupant->role == ROLE_MODERATOR);
+}
+
+bool may_see_jids(const struct room *r, const struct mk_jid *who)
+{
+	return r->conf.whois == WHOIS_ANYONE || is_moderator(r, who);
+}
+
+static bool may_see_all_authors(const struct room *r, const struct mk_jid *who)
+{
+	return r->conf.was_anonymous ? is_moderator(r, who) : may_see_jids(r, who);
 }
 
 bool archive_may_read(const struct room *r, const struct mk_jid *who, bool *hides_out)
 {
-	*hides_out = !may_see_jids(r, who);
+	*hides_out = !may_see_all_authors(r, who);
 	return may_read(r, who);
 }
 
@@ -340,14 +366,16 @@ enum mk_verdict archive_iq(struct mk_inst *i, struct room *r, struct mk_iq_req *
 			return svc->prefs(archive, q);
 		mk_iq_error(q, MK_ERR_NOT_ALLOWED, "The preferences of a room's archive are for its owners.");
 	} else {
-		want.hides_with = !may_see_jids(r, mk_iq_from(q));
-		want.view = want.hides_with ? view : NULL;
-		if (mk_workaround(r->inst, &wa_archive_view)) {
-			struct reader *reader = mk_arena_alloc(mk_iq_arena(q), sizeof *reader);
+		struct reader *reader = mk_arena_alloc(mk_iq_arena(q), sizeof *reader);
 
-			*reader = (struct reader){ mk_iq_from(q), want.hides_with };
+		*reader = (struct reader){ .sees_marked = may_see_jids(r, mk_iq_from(q)),
+			.sees_others = may_see_all_authors(r, mk_iq_from(q)) };
+		want.arg = reader;
+		want.hides_with = !reader->sees_others;
+		want.view = want.hides_with || r->conf.was_anonymous ? view : NULL;
+		if (mk_workaround(r->inst, &wa_archive_view)) {
+			reader->own = mk_iq_from(q);
 			want.view = view_mongooseim;
-			want.arg = reader;
 		}
 		return svc->query(archive, q, &want);
 	}

@@ -315,6 +315,7 @@ enum mk_verdict operator_make(struct mk_inst *i, struct mk_iq_req *q, const char
 	}
 	bare = mk_jid_to_bare(full);
 	r = room_open(i, mk_entity_find(mk_iq_to(q)));
+	r->is_unused = true;
 	mk_metric_add(i, CREATED, 1);
 	c = room_change_new(r);
 	room_change_affil(c, r, bare, AFFIL_OWNER, nick, NULL);

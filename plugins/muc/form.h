@@ -37,21 +37,24 @@ struct config {
 	uint8_t allow_pm, whois;       /* enum allow_pm, enum whois             */
 	uint8_t broadcast;             /* ROLE_BIT of whose presence all get    */
 	uint8_t get_members;           /* ROLE_BIT of who may get the member list */
+	bool was_anonymous;            /* its archive may have authors who were hidden */
 	/* These count only with the workarounds muc.public-list and muc.form. */
 	bool lists_occupants;          /* in disco#items, for those outside     */
 	bool passes_requests;          /* from one occupant to another          */
 };
 
-/* The last three are stored and packed as one number, in which older releases see only get_members. */
-enum { ACCESS_LISTS_OCCUPANTS = 1 << 6, ACCESS_NO_REQUESTS = 1 << 7 };
+/* The last four are stored and packed as one number, in which older releases see only get_members. */
+enum { ACCESS_WAS_ANONYMOUS = 1 << 5, ACCESS_LISTS_OCCUPANTS = 1 << 6, ACCESS_NO_REQUESTS = 1 << 7 };
 static inline uint8_t config_access(const struct config *c)
 {
 	return (uint8_t)(c->get_members | (c->lists_occupants ? ACCESS_LISTS_OCCUPANTS : 0) |
-		(c->passes_requests ? 0 : ACCESS_NO_REQUESTS));
+		(c->passes_requests ? 0 : ACCESS_NO_REQUESTS) |
+		(c->was_anonymous ? ACCESS_WAS_ANONYMOUS : 0));
 }
 static inline void config_set_access(struct config *c, int64_t access)
 {
 	c->get_members = (uint8_t)(access & ALL_ROLES);
+	c->was_anonymous = (access & ACCESS_WAS_ANONYMOUS) != 0;
 	c->lists_occupants = (access & ACCESS_LISTS_OCCUPANTS) != 0;
 	c->passes_requests = (access & ACCESS_NO_REQUESTS) == 0;
 }

@@ -234,6 +234,7 @@ static enum mk_verdict configure(struct room *r, struct mk_iq_req *q, const stru
 	}
 	d->broadcast = r->conf.broadcast;
 	d->whois_changes = c->conf->whois != r->conf.whois;
+	c->conf->was_anonymous |= d->whois_changes && !r->is_unused;
 	d->becomes_members_only = c->conf->is_members_only && !r->conf.is_members_only;
 	d->gives_voice = room_mutes(r) && (!c->conf->is_moderated || c->conf->strangers_speak);
 	return room_change_iq(r, q, c, configured);

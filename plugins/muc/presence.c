@@ -622,6 +622,7 @@ static enum mk_verdict create_now(struct mk_inst *i, struct mk_ev_stanza *ev)
 	struct room *r;
 
 	r = room_open(i, mk_entity_find(ev->to));
+	r->is_unused = true;
 	archive_by_default(r, &r->conf);
 	owner = mk_jid_to_bare(ev->from);
 	mk_metric_add(i, CREATED, 1);

@@ -203,6 +203,7 @@ struct room {
 	struct config conf;
 	bool is_stored;                /* has a row                             */
 	bool is_locked;                /* waits for its first configuration     */
+	bool is_unused;                /* created here, and has archived nothing */
 	bool has_told_stop;            /* its occupants know that the service ends */
 	bool is_gone;                  /* closed while a job had it             */
 	bool is_known_archived;        /* what those inside were told: archive_tell */
@@ -653,6 +654,8 @@ enum mk_verdict archive_load_prefs(struct room *r, struct mk_ev_stanza *ev, mk_e
 enum mk_verdict archive_iq(struct mk_inst *i, struct room *r, struct mk_iq_req *q);
 /* Whether who (full, if he is inside) may read it. hides_out: but not the authors' own addresses. */
 bool archive_may_read(const struct room *r, const struct mk_jid *who, bool *hides_out);
+/* Whether who may see the addresses of the present occupants. */
+bool may_see_jids(const struct room *r, const struct mk_jid *who);
 /* In jobs: 0 or -MK_EAGAIN, -MK_EIO. The newest messages, oldest first; *out is freed
  * with mk_free, its stanzas are references. */
 struct recalled { struct mk_stanza *stanza; int64_t time_ms; };

@@ -67,7 +67,7 @@ static uint16_t show_people(struct room *r, const struct mk_jid *who, struct vie
 {
 	if (room_seat(r, who) == NULL && room_affil(r, who) < AFFIL_ADMIN)
 		return MK_ERR_FORBIDDEN;
-	archive_may_read(r, who, &v->hides);
+	v->hides = !may_see_jids(r, who);
 	room_occupants_each(r, show_occupant, v);
 	return 0;
 }

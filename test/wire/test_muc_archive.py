@@ -78,8 +78,28 @@ def test_real_addresses_are_for_those_who_see_them(stage):
         assert not sees or item(m).get("jid") == x.jid
         a, got = room.query(c, with_(x.bare))
         assert len(got) == 1 if sees else error(a) == ("auth", "forbidden")
+
+
+def test_earlier_authors_stay_anonymous(stage):
+    room, x = archived(stage, "x")
+    room.said(x, "anonymous")
     room.configure(stage.owner, whois="anyone")
-    m, = room.query(x)[1].values()
+    room.said(x, "in the open")
+    assert [item(m).get("jid") for m in room.archive(stage.owner).values()] == [x.jid] * 2
+    stage.server.restart()
+    reader = stage.person()
+    before, after = room.archive(reader).values()
+    assert user(before) is None and item(after).get("jid") == x.jid and not codes(after)
+    assert error(room.query(reader, with_(x.bare))[0]) == ("auth", "forbidden")
+    assert x.bare not in stage.server.ctl("mam", "room", room.jid, reader.bare).stdout
+    assert [user(m) for m in room.join(reader).history] == [None] * 2
+
+
+def test_a_room_that_shows_addresses_before_its_first_message_hides_none(stage):
+    room, x = archived(stage, "x")
+    room.configure(stage.owner, whois="anyone")
+    room.said(x, "hello")
+    m, = room.query(x, with_(x.bare))[1].values()
     assert item(m).get("jid") == x.jid
 
 
