@@ -123,9 +123,14 @@ static int retry_row(void *selection, struct mk_store *st, const struct mk_row *
 		mk_stanza_unref(&s);
 		return mk_cmd_fail(x->cmd, -MK_EAGAIN, "the journal does not take the message");
 	}
-	/* It is routed after an error too, since the row may be gone all the same. */
-	r = drop_row(x, st, row);
-	x->of_rooms += s->type == MK_TYPE_GROUPCHAT && fingerprint != 0;
+	if (s->type == MK_TYPE_GROUPCHAT && fingerprint != 0) {
+		/* Nothing stores it if it does not arrive, so its row stays. */
+		x->of_rooms++;
+		x->count++;
+	} else {
+		/* It is routed after an error too, since the row may be gone all the same. */
+		r = drop_row(x, st, row);
+	}
 	/* mk_recover would leave these to their room. */
 	if (s->type == MK_TYPE_GROUPCHAT && fingerprint != 0 && !is_unchecked)
 		mk_route_replayed(s, s->to);
@@ -153,7 +158,8 @@ static int each_selected(struct mk_cmd *c, struct mk_store *st,
 		r = s == MK_STORE_OK ? fn(&x, st, &row) : -MK_EIO;
 	if (x.of_rooms != 0)
 		mk_cmd_warn(c, "messages to or from a room: %lld; each arrives only if that user's "
-			"device is in the room under its former address", (long long)x.of_rooms);
+			"device is in the room under its former address, so they stay quarantined until "
+			"you drop them", (long long)x.of_rooms);
 	if (r == 0)
 		mk_cmd_int(c, "messages", x.count);
 	return r == -MK_EIO ? no_storage(c) : r;

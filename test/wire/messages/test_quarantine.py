@@ -151,6 +151,8 @@ def test_a_room_message_is_quarantined(s, connect):
     dies(s)
     assert [(row["from"], row["to"]) for row in quarantined(s.start())] == [(room.jid, a.bare)]
     s.ctl("plugin", "stop", "fragile")
+    s.ctl("quarantine", "retry", "all")
+    assert len(quarantined(s)) == 1
     a = connect(a.account, server=s, resource=a.jid.split("/")[1])
     assert "to or from a room: 1" in s.ctl("quarantine", "retry", "all").stderr
     assert bodies(a, 1) == ["out"]
