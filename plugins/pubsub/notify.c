@@ -144,21 +144,27 @@ static void add_target(struct call *c, struct notice *n, const struct sub *s, bo
 	n->to[n->n++] = (struct target){ jid, is_named ? mk_strdup(s->subid) : NULL, s->shows, s->says };
 }
 
-int sub_check_access(struct call *c, const struct node *n, const struct sub *s)
+/* 1, 0 or an error. w is set for 0. */
+static int subscriber_may_read(struct call *c, const struct node *n, const char *address, struct who *w)
 {
 	const struct mk_jid *by = c->by;
 	struct mk_jid *jid;
-	struct who w;
 	int err;
 
-	if (s->is_pending || n->config.access == ACCESS_OPEN || mk_jid_parsez(s->jid, &jid) < 0)
+	if (n->config.access == ACCESS_OPEN || mk_jid_parsez(address, &jid) < 0)
 		return 1;
 	c->by = jid;
-	err = who_asks(c, n, &w);
+	err = who_asks(c, n, w);
 	c->by = by;
 	mk_jid_unref(&jid);
-	if (err == 0 && who_may_read(&n->config, &w) == NULL)
-		return 1;
+	return err != 0 ? err : who_may_read(&n->config, w) == NULL;
+}
+
+int sub_check_access(struct call *c, const struct node *n, const struct sub *s)
+{
+	struct who w;
+	int err = s->is_pending ? 1 : subscriber_may_read(c, n, s->jid, &w);
+
 	if (err != 0 || w.is_roster_incomplete)
 		return err;
 	if ((err = sub_delete(c, s)) == 0 && (!c->at.is_account || pep_mode(c->inst) != PEP_OLD))
@@ -169,15 +175,34 @@ int sub_check_access(struct call *c, const struct node *n, const struct sub *s)
 /* XEP-0163 7.1: a former contact has lost the subscription. At the service, the other access models allow
  * many subscribers, so those are checked only when an owner changes their rights. So are those of a node that
  * has outlived its creator's roster. */
-static int may_still_read(struct call *c, const struct node *n, const struct sub *s)
+static bool checks_each_event(struct call *c, const struct node *n)
 {
 	bool is_by_roster = n->config.access == ACCESS_PRESENCE || n->config.access == ACCESS_ROSTER;
 	struct mk_jid *owner = c->at.is_account || is_by_roster ? roster_owner(c, n) : NULL;
 
 	if (owner == NULL)
-		return 1;
+		return false;
 	mk_jid_unref(&owner);
-	return sub_check_access(c, n, s);
+	return true;
+}
+
+static int may_still_read(struct call *c, const struct node *n, const struct sub *s)
+{
+	return checks_each_event(c, n) ? sub_check_access(c, n, s) : 1;
+}
+
+int sub_check_new(struct call *c, const struct node *n, const char *address)
+{
+	struct who w;
+	int may;
+
+	/* With `authorize`, the subscription itself gives the right. */
+	if (n->config.access == ACCESS_AUTHORIZE || !checks_each_event(c, n))
+		return 0;
+	may = subscriber_may_read(c, n, address, &w);
+	if (may == 0 && !w.is_roster_incomplete)
+		return refuse(c, MK_ERR_NOT_ACCEPTABLE, NULL, NULL);
+	return may < 0 ? may : 0;
 }
 
 /* ---- subscribers of collections: in jobs ------------------------------------------------------ */

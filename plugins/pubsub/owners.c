@@ -145,6 +145,9 @@ int subscribers_set(struct call *c, const struct mk_elem *e, struct mk_elem *ans
 	(void)answer;
 	if (err == 0)
 		err = read_sub_changes(c, e, changes, &count);
+	for (uint32_t k = 0; err == 0 && k < count; k++)
+		if (mk_streq(changes[k].state, "subscribed") && !mk_workaround(c->inst, &wa_errors))
+			err = sub_check_new(c, &n, changes[k].jid);
 	if (err == 0)
 		err = check_new_subs(c, &n, changes, &count);
 	for (uint32_t k = 0; err == 0 && k < count; k++)

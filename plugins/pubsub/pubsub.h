@@ -405,6 +405,8 @@ extern const struct mk_command *const pubsub_commands[];
 
 /* ---- notifications (notify.c) --------------------------------------------------------------- */
 
+/* Refuses a subscription that the next event would end. */
+int sub_check_new(struct call *c, const struct node *n, const char *address);
 /* Ends a subscription whose user may not read n, and tells her. It stays while the roster is incomplete.
  * 1 if she may read, 0, or an error. */
 int sub_check_access(struct call *c, const struct node *n, const struct sub *s);
