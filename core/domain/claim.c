@@ -154,6 +154,14 @@ bool mk_claim_find(const struct mk_jid *j, struct mk_claim_at *out)
 	return mk_claim_elsewhere(out);
 }
 
+bool mk_claim_is_off(const struct mk_jid *j)
+{
+	struct mk_claim_at at;
+	bool is_below;
+
+	return below_a_domain(j, &at, &is_below) == MK_CLAIMED_OFF;
+}
+
 bool mk_claim_any(const struct mk_jid *j, struct mk_claim_at *out)
 {
 	struct mk_domain *d = mk_domain_of(j);

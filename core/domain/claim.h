@@ -17,6 +17,8 @@ struct mk_claim_at {
 /* Finds the claim on an address whose domain is not this server's, or is disabled. False if there is
  * none, it is a service of a disabled domain, or it is only reserved. Any thread. */
 bool mk_claim_find(const struct mk_jid *j, struct mk_claim_at *out);
+/* Whether j is at a service of a disabled domain. */
+bool mk_claim_is_off(const struct mk_jid *j);
 /* Finds the claim on the address of a user of d. This costs nothing as long as nobody claims any. */
 extern _Atomic uint32_t mk_claimed_users;
 bool mk_claim_of_user(const struct mk_jid *j, struct mk_domain *d, struct mk_claim_at *out);
