@@ -120,14 +120,13 @@ void mk_bounce(struct mk_stanza *s, uint16_t error, const char *text)
 }
 
 /* Unless the error has the type wait, Monal deletes the bookmark of a room that it can't query or enter. */
-static void bounce_disconnected(struct mk_stanza *s, const struct mk_jid *to)
+static void bounce_for_now(struct mk_stanza *s, const struct mk_jid *to, uint16_t error, const char *text)
 {
-	static const char text[] = "The service is not connected.";
 	struct mk_stanza *answer;
 
 	if (s->kind == MK_MESSAGE) {
-		mk_bounce_from(s, to, MK_ERR_SERVICE_UNAVAILABLE, text);
-	} else if ((answer = answer_to(s, to, MK_ERR_SERVICE_UNAVAILABLE, text)) != NULL) {
+		mk_bounce_from(s, to, error, text);
+	} else if ((answer = answer_to(s, to, error, text)) != NULL) {
 		mk_elem_set(mk_elem_child(answer->root, "error", MK_NS_CLIENT), "type", "wait");
 		mk_send_refusal(&answer, s);
 	}
@@ -136,7 +135,9 @@ static void bounce_disconnected(struct mk_stanza *s, const struct mk_jid *to)
 static __attribute__((noinline)) void bounce_unroutable(struct mk_stanza *s, const struct mk_jid *to)
 {
 	if (mk_claim_is_reserved(to))
-		bounce_disconnected(s, to);
+		bounce_for_now(s, to, MK_ERR_SERVICE_UNAVAILABLE, "The service is not connected.");
+	else if (mk_claim_is_off(to))
+		bounce_for_now(s, to, MK_ERR_REMOTE_SERVER_NOT_FOUND, NULL);
 	else
 		mk_bounce_from(s, to, MK_ERR_REMOTE_SERVER_NOT_FOUND, NULL);
 }

@@ -8,6 +8,7 @@
  */
 #include "upload.h"
 
+#include <meerkat/domains.h>
 #include <stdatomic.h>
 #include <stdio.h>
 
@@ -147,6 +148,22 @@ static int find_file(struct get *g, struct mk_store *st)
 	return r;
 }
 
+/* The links of a domain that was removed with its data kept still work. */
+static bool is_disabled(struct mk_store *st, const char *domain)
+{
+	struct mk_domain_info *all = NULL;
+	struct mk_jid *j = NULL;
+	uint32_t n = 0;
+
+	if (mk_jid_parsez(domain, &j) == 0 && mk_domain_type(j) == NULL)
+		n = mk_domains_list(mk_store_arena(st), &all);
+	mk_jid_unref(&j);
+	for (uint32_t k = 0; k < n; k++)
+		if (mk_streq(all[k].name, domain))
+			return all[k].state == MK_DOMAIN_DISABLED;
+	return false;
+}
+
 /* Where the file is, and which part of it is wanted. */
 static void look(struct mk_inst *i, struct mk_store *st, void *data)
 {
@@ -156,7 +173,7 @@ static void look(struct mk_inst *i, struct mk_store *st, void *data)
 	char own[24];
 	int r = find_file(g, st);
 
-	if (r == 0 && (!g->file.is_whole ||
+	if (r == 0 && (!g->file.is_whole || is_disabled(st, g->domain) ||
 	    (g->file.expires_ms != 0 && g->file.expires_ms <= mk_wall_ms())))
 		r = -MK_ENOENT;
 	if (r < 0) {

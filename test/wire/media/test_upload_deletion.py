@@ -180,6 +180,16 @@ def test_a_direct_upload_that_ends_after_the_erasure(bucket, site, connect):
     assert clean(s) == 1 and bucket.contents() == [b"b"]
 
 
+def test_the_files_of_a_disabled_domain_are_kept_but_not_served(site):
+    s = site().start()
+    s.ctl("domain", "add", "off.test", "people")
+    path = s.ctl_json("upload", "slot", "off.test", "a", "1")[0]["put"].split(":5281")[1]
+    assert put(s, path, b"x").status == 201
+    for state, status in ("disable", 404), ("enable", 200):
+        s.ctl("domain", state, "off.test")
+        assert get(s, path.split("?")[0]).status == status
+
+
 def test_files_without_an_account_go_with_their_domain(site):
     s = site().start()
     s.ctl("domain", "add", "gone.test", "people")

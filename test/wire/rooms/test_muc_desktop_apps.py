@@ -5,7 +5,7 @@ import time
 import pytest
 
 from mk import child, element, to_str
-from mk.muc import MUC, is_subject, item
+from mk.muc import MUC, Room, error, is_subject, item
 
 MAV = "urn:xmpp:muc:affiliations:1"
 
@@ -95,3 +95,11 @@ def test_an_owner_learns_that_a_new_password_shuts_no_member_out(muc):
         room.configure(muc.owner, roomsecret="sesame")
         assert ["".join(map(to_str, got)).count("still notified")
                 for got in room.settled(muc.owner, c)] == [warnings, 0]
+
+
+def test_the_rooms_of_a_disabled_domain_are_refused_only_temporarily(muc):
+    """Otherwise Monal deletes their bookmarks."""
+    muc.server.ctl("domain", "add", "off.test", "people")
+    for command, kind in ("disable", "wait"), ("remove", "cancel"):
+        muc.server.command("domain " + command, domain="off.test")
+        assert error(Room("a@conference.off.test").refused(muc.owner)) == (kind, "remote-server-not-found")
