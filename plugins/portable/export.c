@@ -217,8 +217,9 @@ static void warn_of_omitted(const struct exporting *x, struct domains *domains)
 	struct mk_buf names = { 0 };
 
 	if (x->c->only == NULL || mk_jid_local(x->c->only).n == 0)
-		mk_cmd_warn(x->c->cmd, "the file has only accounts. Rooms, their archives and the nodes of "
-			"a PubSub service are not exported; a 'backup' has them");
+		mk_cmd_warn(x->c->cmd, "the file has only accounts. Rooms, their archives, the nodes of a "
+			"PubSub service and links to a provider of single sign-on are not exported; a "
+			"'backup' has them");
 	if (mk_export_omitted(x->st, x->c->only, is_covered, domains, &names) < 0)
 		mk_buf_printf(&names, "%sthose of plugins that are off", names.n != 0 ? ", and " : "");
 	if (names.n != 0)

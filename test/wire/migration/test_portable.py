@@ -291,6 +291,11 @@ def test_a_server_without_the_plugin_warns_and_a_reload_adds_it(make_server, tmp
     assert take(s, tmp_path, DOCUMENT, "--sync")["accounts", "unchanged"] == 2
 
 
+def test_an_export_names_what_it_lacks(new):
+    warning = new(users()).ctl("account", "export", "-").stderr
+    assert "Rooms" in warning and "single sign-on" in warning
+
+
 def test_a_disabled_domain_is_exported_with_its_data(new, tmp_path):
     s = new(users())
     s.ctl("domain", "add", "leaving.test", "people")
