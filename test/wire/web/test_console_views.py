@@ -117,7 +117,7 @@ def test_accounts(s, console, connect):
     console.submit("main", search="HANN")
     console.until("document.querySelector('tbody').rows.length == 2")
     hannes, johanna = (row.split() for row in console.texts("tbody tr")[:2])
-    assert hannes[1:] == ["suspended", "never"] and johanna[1] == "online"
+    assert hannes[1:] == ["suspended", "unknown"] and johanna[1] == "online"
     console.visit("people/johanna@" + DOMAIN)
     console.says("127.0.0.1, port")
     console.press("Make a password reset link")

@@ -31,7 +31,7 @@ const stateOf = (a) => [a.suspended ? mark("bad", t("suspended")) : a.login?.onl
 const accounts = async (me, path, text) => el("div", {},
 	/.@./.test(text) && el("p", {}, link("people", text, t("diagnose", { name: text }))),
 	await pagedTable(t("accounts"), [[t("address"), (a) => link("people", a.jid), "wide"], [t("state"), stateOf],
-		[t("last_login"), ({ login }) => !login ? mark("weak", t("unknown")) : login.time ? when(login.time) : t("never")]],
+		[t("last_login"), ({ login }) => login?.time ? when(login.time) : mark("weak", t("unknown"))]],
 	(after) => loadAccounts(me, path, text.split("@")[0], after), t(text ? "no_match" : "no_accounts"))
 		.catch((problem) => el("p", { role: "alert" }, explain(problem))));
 
