@@ -5,7 +5,9 @@
  */
 #include "phrases.h"
 
+#include <idn-free.h>
 #include <locale.h>
+#include <stringprep.h>
 #include <wctype.h>
 
 enum { FIRST = 16, SYMBOLS = 32, MAX_NIBBLES = 6 };
@@ -18,12 +20,11 @@ struct phrases {
 	struct state *states;          /* the first is the root                 */
 };
 
-/* Takes one character from the UTF-8 text, and returns the number of its symbols. */
-static int next_symbols(const struct phrases *p, struct mk_str *text, uint8_t out[MAX_NIBBLES])
+/* Takes one character from the UTF-8 text. */
+static uint32_t next_character(struct mk_str *text)
 {
 	uint32_t c = (unsigned char)text->p[0];
 	size_t length = c < 0xc0 ? 1 : c < 0xe0 ? 2 : c < 0xf0 ? 3 : 4;
-	int n;
 
 	if (length > text->n)
 		length = 1;
@@ -33,6 +34,43 @@ static int next_symbols(const struct phrases *p, struct mk_str *text, uint8_t ou
 		c = c << 6 | (text->p[k] & 0x3f);
 	text->p += length;
 	text->n -= length;
+	return c;
+}
+
+/* The combining accents are in U+0300 to U+037F. */
+static bool begins_with_accent(struct mk_str text)
+{
+	return text.n != 0 && ((unsigned char)text.p[0] & 0xfe) == 0xcc;
+}
+
+/* Takes the accents that form one character with c. Normalising a whole text can take quadratic time. */
+static uint32_t compose(uint32_t c, struct mk_str *text)
+{
+	bool is_one = c != 0 && c <= 0xffff;
+
+	while (is_one && begins_with_accent(*text)) {
+		struct mk_str rest = *text;
+		const uint32_t pair[] = { c, next_character(&rest), 0 };
+		uint32_t *normal = stringprep_ucs4_nfkc_normalize(pair, 2);
+
+		is_one = normal != NULL && normal[0] != 0 && normal[1] == 0;
+		if (is_one) {
+			c = normal[0];
+			*text = rest;
+		}
+		idn_free(normal);
+	}
+	return c;
+}
+
+/* Takes one character from the text, and returns the number of its symbols. */
+static int next_symbols(const struct phrases *p, struct mk_str *text, bool composes, uint8_t out[MAX_NIBBLES])
+{
+	uint32_t c = next_character(text);
+	int n;
+
+	if (composes)
+		c = compose(c, text);
 	/* By way of upper case, so that both forms of the Greek sigma become one. */
 	c = p->locale != 0 ? towlower_l(towupper_l(c, p->locale), p->locale) : towlower(c);
 	/* The first symbol implies the length, so no character is a prefix of another. */
@@ -59,7 +97,7 @@ static void add_phrase(struct phrases *p, struct mk_str phrase, uint32_t rule)
 	uint32_t at = 0;
 
 	while (phrase.n != 0)
-		for (int k = 0, n = next_symbols(p, &phrase, symbols); k < n; k++) {
+		for (int k = 0, n = next_symbols(p, &phrase, true, symbols); k < n; k++) {
 			uint32_t next = p->states[at].next[symbols[k]];
 
 			if (next == 0)
@@ -121,14 +159,24 @@ void phrases_free(struct phrases **p)
 	*p = NULL;
 }
 
-void phrases_search(const struct phrases *p, struct mk_str text, struct rule_set *found)
+/* Returns whether it has seen a separate accent. */
+static bool search(const struct phrases *p, struct mk_str text, bool composes, struct rule_set *found)
 {
+	bool has_accent = false;
 	uint8_t symbols[MAX_NIBBLES];
 	uint32_t at = 0;
 
 	while (text.n != 0) {
-		for (int k = 0, n = next_symbols(p, &text, symbols); k < n; k++)
+		for (int k = 0, n = next_symbols(p, &text, composes, symbols); k < n; k++)
 			at = p->states[at].next[symbols[k]];
 		unite(found, &p->states[at].ends);
+		has_accent |= begins_with_accent(text);
 	}
+	return has_accent;
+}
+
+void phrases_search(const struct phrases *p, struct mk_str text, struct rule_set *found)
+{
+	if (search(p, text, false, found))
+		search(p, text, true, found);
 }

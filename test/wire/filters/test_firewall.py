@@ -76,13 +76,14 @@ def test_conditions(s, connect):
              ("kind", "message", 1), ("kind", "iq", 0), ("type", "normal", 1), ("type", "available", 0),
              ("payload", "urn:x", 1), ("payload", "urn:x key", 1), ("payload", "urn:x other", 0),
              ("text", "ΟΔΟΣ 猫", 1), ("text", "styled", 1), ("text", "base64", 0), ("text", "join", 1),
+             ("text", "VI\u1ec6T", 1), ("text", "cafe\u0301", 1), ("text", "vi\u00e9t", 0),
              ("direction", "from-remote", 0)]
     apply(s, **{"r%d" % k: {"text": ["probe"], key: [value], "action": "log"}
                 for k, (key, value, _) in enumerate(cases)})
     c = connect(s.account("con-ditions"), "phone", server=s)
     c.send("<message to='nobody@meerkat.test'><body>probe</body><body xml:lang='el'>οδος 猫</body>"
            "<key xmlns='urn:x' reason='join'>base64</key><html xmlns='urn:h'><body><p>a<br/>styled</p></body>"
-           "</html></message>")
+           "</html><subject>vie\u0323\u0302t caf\u00e9</subject></message>")
     c.barrier()
     assert [(key, value, n) for (key, value, _), (n, _) in zip(cases, counters(s).values())] == cases
     assert "rule=r0 kind=message from=" + c.jid in s.log()
