@@ -206,11 +206,12 @@ static const struct mk_elem *error_of(const struct mk_stanza *answer)
 
 bool push_is_temporary(const struct mk_stanza *answer)
 {
-	/* An outage of the app server, or of the way there. Servers send these with any type. */
+	/* An outage of the app server, or of the way there. Servers send these with any type. Our own s2s
+	 * says not-allowed while its settings exclude the app server. */
 	static const struct child outages[] = { { "internal-server-error", NS_STANZAS },
 		{ "remote-server-not-found", NS_STANZAS }, { "remote-server-timeout", NS_STANZAS },
 		{ "recipient-unavailable", NS_STANZAS }, { "resource-constraint", NS_STANZAS },
-		{ "service-unavailable", NS_STANZAS }, { NULL, NULL } };
+		{ "service-unavailable", NS_STANZAS }, { "not-allowed", NS_STANZAS }, { NULL, NULL } };
 	const struct mk_elem *e = error_of(answer);
 	const char *type = e != NULL ? mk_elem_attr(e, "type") : NULL;
 

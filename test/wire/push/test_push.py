@@ -483,8 +483,9 @@ def test_errors_that_pass(connect):
                 time.sleep(0.05)
         tell([0], "wait", "item-not-found")
         # bad-request is what Monal's app server says when Apple's service fails.
+        # not-allowed is what s2s says while its settings exclude the app server.
         for condition in ("service-unavailable", "remote-server-not-found", "remote-server-timeout",
-                          "internal-server-error", "recipient-unavailable", "bad-request"):
+                          "internal-server-error", "recipient-unavailable", "bad-request", "not-allowed"):
             tell([0], "cancel", condition)
         tell([1], "cancel", "policy-violation")
         tell([0])
