@@ -41,7 +41,7 @@ static const char *name_of(struct mk_arena *a, const struct target *t)
 	return mk_arena_printf(a, "%s %s", way_names[t->way], t->app_id);
 }
 
-/* A request's group is the result of name_of. */
+/* A request's group begins with the result of name_of. */
 static const struct mk_http_policy *policy_of(const char *group)
 {
 	for (enum way way = 0; group != NULL && way < WAYS; way++)
@@ -100,7 +100,7 @@ static void on_response(struct mk_inst *i, const struct mk_http_client_response 
 			*v.reason != '\0' ? " " : "", v.reason);
 		mk_json_free(&json);
 	}
-	if (v.is_token_expired && x->login != NULL)
+	if (v.is_token_expired && x->token != NULL)
 		login_refused(x->login, x->token);
 	finish(i, x, (struct mk_push_result){ .outcome = v.outcome, .detail = detail,
 		.retry_after_ms = res->retry_after_ms, .gone_since_ms = v.gone_since_ms });
@@ -125,6 +125,10 @@ static void post(struct mk_inst *i, struct delivery *x)
 	if (x->token != NULL)
 		p.headers[n] = mk_arena_printf(x->notice.arena, "authorization: %s %s",
 			t->way == WAY_APNS ? "bearer" : "Bearer", x->token);
+	/* Apple ties a connection to its first key or certificate, so a new one needs new connections. */
+	if (t->way == WAY_APNS)
+		q.group = mk_arena_printf(x->notice.arena, "%s %s", q.group,
+			login_fingerprint(x->login, x->notice.arena));
 	q.url = p.url;
 	q.headers = p.headers;
 	q.content_type = "application/json";
@@ -199,10 +203,12 @@ static void authorize(struct mk_inst *i, struct delivery *x)
 	const struct state *s = mk_inst_data(i);
 	const struct target *t = &x->notice.target;
 
-	if (t->way == WAY_MONGOOSEPUSH || t->app.certificate_file != NULL) {
+	if (t->way == WAY_MONGOOSEPUSH) {
 		post(i, x);
 	} else if ((x->login = keyring_find(s->keys, t->way, t->app_id)) == NULL) {
 		end(i, x, MK_PUSH_RETRY, "the settings are being reloaded");
+	} else if (t->app.certificate_file != NULL) {
+		post(i, x);
 	} else {
 		x->notice.project = login_project(x->login);
 		if ((x->token = login_token(x->login, x->notice.arena)) != NULL)

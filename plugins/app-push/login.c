@@ -26,7 +26,7 @@ struct login {
 	_Atomic unsigned refs;
 	struct mk_arena *arena;        /* holds this struct, too                */
 	enum way way;
-	uint8_t digest[64];            /* of the key file                       */
+	uint8_t digest[64];            /* of the key file, or the certificate   */
 	gnutls_privkey_t key;
 	const char *key_id, *issuer;   /* key_id may be NULL                    */
 	const char *project, *token_url;       /* Google's                      */
@@ -103,19 +103,20 @@ static const char *check_certificate(const struct app *app, struct mk_arena *a)
 
 const char *login_new(enum way way, const struct app *app, struct mk_arena *a, struct login **out)
 {
+	const char *path = app->certificate_file != NULL ? app->certificate_file : app->key_file;
 	struct mk_arena *own;
 	gnutls_datum_t file;
 	struct mk_str text;
-	const char *fault;
+	const char *fault = NULL;
 	struct login *l;
 
 	*out = NULL;
-	if (app->certificate_file != NULL)
-		return check_certificate(app, a);
+	if (app->certificate_file != NULL && (fault = check_certificate(app, a)) != NULL)
+		return fault;
 	if (way == WAY_MONGOOSEPUSH)
 		return NULL;
-	if (gnutls_load_file(app->key_file, &file) < 0)
-		return mk_arena_printf(a, "%s can't be read", app->key_file);
+	if (gnutls_load_file(path, &file) < 0)
+		return mk_arena_printf(a, "%s can't be read", path);
 	own = mk_arena_new();
 	l = mk_arena_alloc(own, sizeof *l);
 	l->arena = own;
@@ -125,7 +126,8 @@ const char *login_new(enum way way, const struct app *app, struct mk_arena *a, s
 	pthread_mutex_init(&l->lock, NULL);
 	text = (struct mk_str){ (const char *)file.data, file.size };
 	mk_hash_digest(MK_SHA256, text.p, text.n, l->digest);
-	fault = way == WAY_APNS ? read_apple(l, app, text) : read_google(l, text);
+	if (app->certificate_file == NULL)
+		fault = way == WAY_APNS ? read_apple(l, app, text) : read_google(l, text);
 	gnutls_memset(file.data, 0, file.size);
 	gnutls_free(file.data);
 	if (fault != NULL)
@@ -162,6 +164,13 @@ bool login_eq(const struct login *a, const struct login *b)
 {
 	return memcmp(a->digest, b->digest, sizeof a->digest) == 0 && mk_streq(a->key_id, b->key_id) &&
 	       mk_streq(a->issuer, b->issuer);
+}
+
+const char *login_fingerprint(const struct login *l, struct mk_arena *a)
+{
+	const char *digest = base64url(a, l->digest, 32);
+
+	return l->key_id != NULL ? mk_arena_printf(a, "%s %s %s", digest, l->key_id, l->issuer) : digest;
 }
 
 const char *login_project(const struct login *l) { return l->project; }
@@ -247,7 +256,8 @@ static struct made read_access_token(const struct mk_http_client_response *res, 
 static struct made make(struct mk_inst *i, const struct login *l, const struct mk_http_client_request *via,
 	struct mk_arena *a)
 {
-	const char *jwt = sign(l, mk_wall_ms() / 1000, a);
+	/* During a reload, the settings may still name a key that a certificate has replaced. */
+	const char *jwt = l->key != NULL ? sign(l, mk_wall_ms() / 1000, a) : NULL;
 	struct mk_http_client_request q = *via;
 
 	if (jwt == NULL)

@@ -10,14 +10,16 @@
 
 struct login;
 
-/* Reads and checks the files of an app. NULL, and *out has a reference, or is NULL if the app needs no token.
- * Otherwise what is wrong, in a. Blocks. */
+/* Reads and checks the files of an app. NULL, and *out has a reference, or is NULL for a MongoosePush.
+ * Otherwise what is wrong, in a. The login of a certificate has no tokens. Blocks. */
 const char *login_new(enum way way, const struct app *app, struct mk_arena *a, struct login **out);
 struct login *login_ref(struct login *l);
 /* Clears *l, which may be NULL. */
 void login_unref(struct login **l);
 /* Whether both have the same credentials. */
 bool login_eq(const struct login *a, const struct login *b);
+/* A text that changes with the credentials, in a. */
+const char *login_fingerprint(const struct login *l, struct mk_arena *a);
 /* Of Google's service account. */
 const char *login_project(const struct login *l);
 

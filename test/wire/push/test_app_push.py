@@ -10,7 +10,7 @@ import pytest
 
 import mk
 import mk.muc
-from mk import child, nodes, text, to_str
+from mk import certs, child, nodes, text, to_str
 from mk.push_services import GOAWAY, SILENCE, Answer, Apns, Fcm, MongoosePush, enable
 from mk.sm import SmClient
 
@@ -552,6 +552,26 @@ def test_apples_token_is_kept_renewed_once_and_replaced(make_server, phone, tmp_
     login()
     apns.close()
     assert probe(s, p)[0][0] == "failed" and devices(s, p) == [0]
+
+
+@pytest.mark.parametrize("kind", ["settings", "certificate_settings"])
+def test_new_credentials_get_a_new_connection(make_server, phone, tmp_path, kind):
+    """Apple answers another key on an old connection with UnrelatedKeyIdInToken."""
+    apns = Apns(tmp_path, APP)
+    s = make_server(config({"apns": {APP: getattr(apns, kind)()}}))
+    p = phone(s)
+
+    def connection():
+        s.ctl("reload")
+        assert probe(s, p)[0][0] == "sent"
+        return apns.take(p.token).connection
+    first = connection()
+    assert connection() is first
+    apns.change_key()
+    apns.write_key()
+    apns.context.load_verify_locations(os.path.join(certs.make(apns.certificate, "renewed"), "fullchain.pem"))
+    assert connection() is not first
+    apns.close()
 
 
 def test_googles_token_is_shared_and_renewed(make_server, phone, romeo, tmp_path):
