@@ -271,7 +271,7 @@ static int list(struct mk_inst *i, struct mk_arena *a, const char *prefix, const
 
 	*n_out = 0;
 	if (r < 0)
-		return r;
+		return r == -MK_ENOENT ? unreadable(i, url, "the setting url is not that of a bucket") : r;
 	begin = strstr(res->body.p, "<ListBucketResult");
 	if (begin == NULL || mk_elem_read(a, mk_strz(begin), &all) < 0) {
 		mk_log(i, MK_ERROR, "the store's list can't be read", "url=%s", url);
@@ -332,6 +332,22 @@ static void check_versioning(struct mk_inst *i, struct mk_check *c, const struct
 			"the bucket is versioned, so it keeps erased and expired files");
 }
 
+/* Uploads and downloads also work with a key that may not list, and with a folder in url. */
+static void check_listing(struct mk_inst *i, struct mk_check *c, struct mk_arena *a)
+{
+	const struct s3_conf *conf = mk_inst_conf(i);
+	const struct mk_http_client_request q = { .timeout_ms = mk_check_timeout_ms(c),
+		.url = mk_arena_printf(a, "%s?list-type=2&max-keys=1&prefix=upload%%2F", conf->url) };
+	const struct mk_http_client_response *res;
+
+	if (ask(i, a, q, NULL, &res) < 0 || strstr(res->body.p, "<ListBucketResult") == NULL)
+		mk_check_report(c, MK_CHECK_WARNING, "s3", conf->url,
+			"let the key list objects; if s3.url ends with a folder, move its objects to the top "
+			"of a bucket, and name that bucket",
+			"the bucket can't be listed, so the files of removed accounts stay in it: %s",
+			res->error < 0 ? res->reason : mk_arena_printf(a, "status %d", res->status));
+}
+
 /* Deleting a file that does not exist needs the bucket, and a key that may write. */
 static void check_services(struct mk_inst *i, struct mk_check *c, struct mk_store *st)
 {
@@ -349,8 +365,10 @@ static void check_services(struct mk_inst *i, struct mk_check *c, struct mk_stor
 	}
 	mk_check_service(c, ((const struct s3_conf *)mk_inst_conf(i))->url, "url, region, key, secret",
 		"no file can be stored", fault);
-	if (fault == NULL)
-		check_versioning(i, c, res);
+	if (fault != NULL)
+		return;
+	check_versioning(i, c, res);
+	check_listing(i, c, a);
 }
 
 static const struct mk_checks checks = { .size = sizeof checks, .services = check_services };

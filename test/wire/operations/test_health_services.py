@@ -161,7 +161,7 @@ def test_a_service_that_is_not_there(s, name):
 @pytest.mark.parametrize("name, key, right", [case for case in [
     ("filter", "url", '{"data": {"verifyMessage": {"action": "BLOCK"}}}'), ("otel", "url", "{}"),
     ("http-users", "url", "false"), ("oauthbearer", "introspection_url", '{"active": false}'),
-    ("s3", "url", "")] if case[0] in BUILT])
+    ("s3", "url", "<ListBucketResult/>")] if case[0] in BUILT])
 def test_a_service_that_refuses_the_credentials(s, web, name, key, right):
     web.answer = 401, ""
     use(s, {name: {**BROKEN[name], key: web.url}, "device-passwords": {}},
@@ -169,6 +169,14 @@ def test_a_service_that_refuses_the_credentials(s, web, name, key, right):
     finds(s, "^error %s .*status 401" % name)
     web.answer = 200, right
     assert problems(s) == []
+
+
+@pytest.mark.skipif("s3" not in BUILT, reason="built without libcurl")
+@pytest.mark.parametrize("answer", [(200, ""), (404, "<Error><Code>NoSuchKey</Code></Error>")])
+def test_a_folder_in_place_of_a_bucket(s, web, answer):
+    web.answer = answer
+    use(s, {"s3": {**BROKEN["s3"], "url": web.url}})
+    finds(s, "^warning s3 .*can't be listed")
 
 
 def test_a_hook_that_does_not_take_events(s, web):
