@@ -261,6 +261,7 @@ static void clean_next_part(struct mk_inst *i, struct mk_store *st)
 static void renew_marker(struct mk_inst *i, struct mk_store *st)
 {
 	upload_own_bucket(i, st, UPLOAD_RENEW);
+	upload_retry_store(i, st);
 }
 
 /* Rows whose bytes no walk has found would count towards their owner's quota for ever. */

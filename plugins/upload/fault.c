@@ -80,6 +80,12 @@ enum upload_fault upload_current_fault(struct mk_inst *i, struct mk_store *st)
 	return last_fault(own(i)->faults);
 }
 
+void upload_retry_store(struct mk_inst *i, struct mk_store *st)
+{
+	if (last_fault(own(i)->faults) == UPLOAD_STORE_FAILS)
+		probe(i, st, own(i)->faults);
+}
+
 static const char *report(struct mk_inst *i)
 {
 	const struct upload_conf *c = mk_inst_conf(i);

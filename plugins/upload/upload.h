@@ -250,6 +250,8 @@ void upload_direct_confirm(struct mk_inst *i, struct mk_store *st, const char *d
 enum upload_fault { UPLOAD_WORKS, UPLOAD_FOLDER_FAILS, UPLOAD_STORE_FAILS };
 /* s: the upload that has shown it, or NULL. */
 void upload_set_fault(struct mk_inst *i, enum upload_fault fault, const struct upload_slot *s);
+/* Tries a store that has failed, so that `check` does not report it until the next upload. Jobs only. */
+void upload_retry_store(struct mk_inst *i, struct mk_store *st);
 /* A folder that has failed is tried again first. Jobs only. */
 enum upload_fault upload_current_fault(struct mk_inst *i, struct mk_store *st);
 void upload_fault_start(struct mk_inst *i);

@@ -1,10 +1,12 @@
 """The plugin s3 with a store that fails on demand, and that shows the requests it got. test_upload_s3.py has
 a real store."""
 
+import contextlib
 import http.server
 import os
 import re
 import threading
+import time
 import urllib.parse
 import xml.etree.ElementTree as ET
 
@@ -13,6 +15,7 @@ import pytest
 import mk
 from mk import aws
 from mk.hook import BadDayHandler
+from support.bucket import Bucket
 from support.upload import ask, get, put, slot, upload, with_upload
 from support.upload_deployed import ready, wait_until_ready
 
@@ -200,3 +203,18 @@ def test_direct_slots(s, alice, public_url):
         bucket.pop("public_url", None)
         s.write_config()
         s.ctl("reload")
+
+
+@pytest.mark.simulated(only=True)
+def test_the_error_of_check_ends_without_another_upload(connect):
+    with Bucket() as bucket, contextlib.closing(with_upload()) as s:
+        s.config["host_types"]["people"]["plugins"]["s3"] = bucket.settings
+        c = connect(s.start().account(), server=s)
+        bucket.refuses = True
+        assert put(s, slot(c)[0], b"12345").status == 503
+        c.close()
+        assert "refused the last file" in str(s.command("check", local=True))
+        bucket.refuses = False
+        time.sleep(310)
+        assert "refused the last file" not in str(s.command("check", local=True))
+        assert bucket.contents() == []
