@@ -77,7 +77,6 @@ groups:
           summary: "{{ $labels.instance }} can't write its journal, or has found damage in it."
           description: "Look at the disk of the data folder: is it full, does the kernel report errors?"
 
-      # The counter can be above 0 from the start, which increase() would not see.
       - alert: MeerkatJournalStalls
         expr: meerkat_journal_stalled_seconds > 30
         labels: { severity: critical }
@@ -85,6 +84,7 @@ groups:
           summary: "{{ $labels.instance }} can't sync its journal, so it can't acknowledge messages."
           description: "Repair the disk of the data folder. `dmesg` may have its errors."
 
+      # The counter can be above 0 from the start, which increase() would not see.
       - alert: MeerkatDatabaseDamaged
         expr: meerkat_sqlite_damage_total > 0
         labels: { severity: critical }
@@ -180,11 +180,12 @@ groups:
           summary: "{{ $labels.instance }} can't write its log."
           description: "Look at the disk, and at who reads standard error."
 
+      # It waits for longer than the range, or a single failure would be enough on a quiet server.
       - alert: MeerkatPushFails
         expr: >
           sum by (instance, type) (rate(meerkat_app_push_failed_total[15m]))
           > 0.05 * sum by (instance, type) (rate(meerkat_app_push_sent_total[15m]))
-        for: 10m
+        for: 20m
         labels: { severity: warning }
         annotations:
           summary: "Push notifications of {{ $labels.instance }} do not reach Apple, Google or MongoosePush."

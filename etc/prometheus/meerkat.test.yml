@@ -21,6 +21,8 @@ tests:
       - { series: 'meerkat_login_failures_total{instance="a", reason="wrong password"}', values: '0+60x60' }
       - { series: 'meerkat_app_push_sent_total{instance="a", type="people"}', values: '0+100x60' }
       - { series: 'meerkat_app_push_failed_total{instance="a", type="people"}', values: '0+1x60' }
+      - { series: 'meerkat_app_push_sent_total{instance="a", type="quiet"}', values: '0+1x60' }
+      - { series: 'meerkat_app_push_failed_total{instance="a", type="quiet"}', values: '0x37 1x22' }
       - { series: 'meerkat_turn_seconds_bucket{instance="a", le="0.001"}', values: '0+100x60' }
       - { series: 'meerkat_turn_seconds_bucket{instance="a", le="+Inf"}', values: '0+100x60' }
       - { series: 'meerkat_check_findings{instance="a", status="error"}', values: '0x45 1x4 0x10' }
