@@ -111,6 +111,20 @@ char *uri_decoded(const char *uri)
 	return s;
 }
 
+/* Only the names of its files, DATE-TIME_DOMAIN.xml, show that an export is ejabberd's. */
+static void warn_if_ejabberd(const char *name)
+{
+	static const char digits[] = "0123456789";
+	static bool has_warned;
+
+	if (has_warned || strspn(name, digits) != 8 || name[8] != '-' || strspn(name + 9, digits) != 6 ||
+	    name[15] != '_')
+		return;
+	has_warned = true;
+	fputs("warning: 'ejabberdctl export_piefxis' writes no archives, rooms or OMEMO keys. To keep them, "
+		"import the file of 'ejabberdctl dump', or the PostgreSQL or MySQL database\n", stderr);
+}
+
 static void include(struct file *f, const struct mk_elem *e)
 {
 	const char *href = mk_elem_attr(e, "href");
@@ -125,6 +139,7 @@ static void include(struct file *f, const struct mk_elem *e)
 		fail("%s: it leads to %s, which is not in its folder", f->path, href);
 	if (f->includes == INCLUDES)
 		fail("%s: too many files lead to each other", f->path);
+	warn_if_ejabberd(name);
 	mk_buf_printf(&path, "%s%s", f->folder, name);
 	convert_file(mk_buf_z(&path), f->includes + 1);
 	mk_buf_free(&path);

@@ -404,6 +404,7 @@ static void read_records(const char *path, const char *p, const char *end, bool 
 }
 
 #define BEGINNING "{tables,"
+#define DISK_LOG  "\1\2\3\4"           /* begins a binary backup of Mnesia      */
 
 /* Closes fd. */
 static bool convert_mapped(int fd, const char *path)
@@ -452,6 +453,9 @@ bool convert_dump_input(struct input *in, const char *path)
 	FILE *copy;
 	ssize_t n;
 
+	if (input_begins(in, DISK_LOG))
+		fail("%s is a binary file of Mnesia. Name a file that 'ejabberdctl dump' or "
+			"'mongooseimctl mnesia dump' has written", path);
 	if (!input_begins(in, BEGINNING))
 		return false;
 	if ((copy = tmpfile()) == NULL)

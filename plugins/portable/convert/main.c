@@ -82,7 +82,8 @@ int main(int argc, char **argv)
 		if (!(S_ISREG(st.st_mode) && convert_prosody_sqlite(argv[1])) && !convert_dump(argv[1]))
 			convert_document(argv[1], argv[2]);
 	} else if (!convert_documents(argv[1]) && !convert_prosody(argv[1]))
-		fail("%s has neither documents of XEP-0227 nor accounts of Prosody", argv[1]);
+		fail("%s has neither documents of XEP-0227 nor accounts of Prosody. For ejabberd, name a "
+			"file that 'ejabberdctl dump' has written", argv[1]);
 	out_end();
 	return 0;
 }

@@ -146,3 +146,25 @@ def test_a_temporary_room_is_counted_and_left_out(prosody):
     document = prosody(config='{ _jid = "ann@a.test", _data = {} }',
                        stderr="left out: 1 rooms that end with their last occupant\n")
     assert document.find(".//{*}room") is None
+
+
+# ---- ejabberd --------------------------------------------------------------------------------------
+
+@pytest.mark.parametrize("prefix, warnings", [("20260102-015753_", 1), ("", 0)])
+def test_an_export_of_ejabberd_is_reported_as_incomplete(tmp_path, prefix, warnings):
+    for host in "ab":
+        (tmp_path / f"{prefix}{host}_test.xml").write_text(
+            f"<host xmlns='urn:xmpp:pie:0' jid='{host}.test'><user name='ann' password='secret'/></host>")
+    (tmp_path / "main.xml").write_text(
+        "<server-data xmlns='urn:xmpp:pie:0' xmlns:xi='http://www.w3.org/2001/XInclude'>"
+        f"<xi:include href='{prefix}a_test.xml'/><xi:include href='{prefix}b_test.xml'/></server-data>")
+    p = run(tmp_path)
+    assert p.returncode == 0 and len(ET.fromstring(p.stdout).findall(".//{*}user")) == 2
+    assert p.stderr.count("no archives, rooms or OMEMO keys") == warnings
+
+
+@pytest.mark.parametrize("name", ["", "all.backup"])
+def test_binary_files_of_mnesia_are_refused_with_advice(tmp_path, name):
+    (tmp_path / "all.backup").write_bytes(b"\1\2\3\4cXM\x0b\0\0\0RbWLA\x83h\6d\0\nlog_header")
+    p = run(tmp_path / name)
+    assert p.returncode == 1 and "ejabberdctl dump" in p.stderr
