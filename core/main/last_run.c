@@ -1,7 +1,8 @@
 /*
  * main/last_run.c - see last_run.h
  *
- * The file has a line for each file with settings.
+ * The file has a line for each file with settings. If such a file, other than the main one, sets a host
+ * type's retention, a further line is "retention TYPE MS FILE".
  */
 #include "main/last_run.h"
 
@@ -12,6 +13,7 @@
 
 #include "base/file.h"
 #include "base/log.h"
+#include "conf/value.h"
 #include "conf/yaml.h"
 #include "main/retention_clock.h"
 #include "store/copy.h"
@@ -56,6 +58,51 @@ static const struct mk_node *next_in_tree(const struct mk_node *n)
 	return n != NULL ? n->next : NULL;
 }
 
+/* The archive's setting, or NULL. For ever is INT64_MAX. */
+static const struct mk_node *retention_of(const struct mk_config_type *t, int64_t *ms)
+{
+	const struct mk_node *n = NULL;
+
+	for (size_t i = 0; n == NULL && i < t->plugin_count; i++)
+		n = mk_node_get(t->plugins[i].node, "retention");
+	if (n == NULL || n->text == NULL || n->file == NULL ||
+	    mk_conf_number(MK_CONF_DURATION, mk_strz(n->text), ms) < 0)
+		return NULL;
+	if (*ms == 0)
+		*ms = INT64_MAX;
+	return n;
+}
+
+static bool has_file(const struct mk_config *c, const char *path)
+{
+	for (const struct mk_conf_file *f = c->files; f != NULL; f = f->next)
+		if (mk_streq(f->path, path))
+			return true;
+	return false;
+}
+
+/* Without the file that has overridden it, the shipped retention would apply within seconds. */
+static int check_retention(const struct mk_config *c, const struct mk_config_type *t, const char *record,
+	struct mk_arena *a, struct mk_diag *d)
+{
+	const char *prefix = mk_arena_printf(a, "\nretention %s ", t->name), *line = strstr(record, prefix);
+	int64_t ms = 0;
+	const struct mk_node *n = retention_of(t, &ms);
+	char *rest;
+
+	if (line == NULL || n == NULL || !mk_streq(n->file, c->path) ||
+	    strtoll(line + strlen(prefix), &rest, 10) <= ms || *rest != ' ')
+		return 0;
+	const char *file = mk_arena_strndup(a, rest + 1, strcspn(rest + 1, "\n"));
+
+	if (has_file(c, file))
+		return 0;
+	mk_diag_add(d, "%s: the file is missing, and had a longer retention for host type %s, so messages "
+		"older than %s would be deleted. Restore it. If you want that deletion, remove %s",
+		file, t->name, n->text, path_of(c, a));
+	return -MK_EINVAL;
+}
+
 int mk_last_run_check_settings(const struct mk_config *c, struct mk_diag *d)
 {
 	struct mk_arena *a = mk_arena_new();
@@ -68,6 +115,9 @@ int mk_last_run_check_settings(const struct mk_config *c, struct mk_diag *d)
 				"remove it if you do not want them", f->path);
 			r = -MK_EINVAL;
 		}
+	for (size_t i = 0; record != NULL && i < c->type_count; i++)
+		if (check_retention(c, &c->types[i], record, a, d) < 0)
+			r = -MK_EINVAL;
 	mk_arena_free(&a);
 	return r;
 }
@@ -106,6 +156,14 @@ void mk_last_run_record(const struct mk_config *c)
 		if (n->file != NULL && !mk_streq(n->file, file))
 			mk_buf_printf(&text, "%s\n", n->file);
 		file = n->file;
+	}
+	for (size_t i = 0; i < c->type_count; i++) {
+		int64_t ms = 0;
+		const struct mk_node *n = retention_of(&c->types[i], &ms);
+
+		if (n != NULL && !mk_streq(n->file, c->path))
+			mk_buf_printf(&text, "retention %s %lld %s\n", c->types[i].name, (long long)ms,
+				n->file);
 	}
 	const char *path = path_of(c, a);
 

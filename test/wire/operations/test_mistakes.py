@@ -47,6 +47,42 @@ def test_a_start_refuses_a_file_that_has_lost_its_settings(make_server):
     s.start()
 
 
+def with_retention(make_server, days):
+    """A server with 90 days in its main file, and the file that overrides them."""
+    s = make_server(start=False)
+    s.config["host_types"][host_type(s)]["plugins"]["mam"] = {"retention": "90d"}
+    file = pathlib.Path(s.path("conf.d", "long history.yml"))
+    file.parent.mkdir(exist_ok=True)
+    file.write_text("host_types: { %s: { plugins: { mam: { retention: %dd } } } }\n" % (host_type(s), days))
+    return s.start(), file
+
+
+@pytest.mark.parametrize("days", [0, 3650])
+def test_a_missing_file_does_not_shorten_the_retention(make_server, days):
+    s, file = with_retention(make_server, days)
+    aside = file.rename(s.path("aside"))
+    for command in "reload", "restart":
+        assert "long history.yml: the file is missing" in refused(s, command)
+    with pytest.raises(AssertionError, match="messages older than 90d would be deleted"):
+        s.restart(hard=True)
+    aside.rename(file)
+    s.start()
+    file.unlink()
+    s.ctl("reload", "--force")
+    s.restart()
+
+
+def test_a_retention_may_be_shortened_on_purpose(make_server):
+    s, file = with_retention(make_server, 3650)
+    file = file.rename(file.with_name("renamed.yml"))
+    text = file.read_text()
+    for settings in text.replace("3650d", "365d"), "# none\n", text.replace("3650d", "7d"):
+        file.write_text(settings)
+        assert "retention" in s.ctl("reload").stdout
+    file.unlink()
+    assert "90d" in s.ctl("reload").stdout
+
+
 def test_a_restore_may_bring_back_an_empty_file(make_server, connect, tmp_path):
     s = make_server()
     file = pathlib.Path(s.path("conf.d", "local.yml"))
