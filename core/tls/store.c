@@ -38,6 +38,7 @@ struct cert_set {
 	struct mk_map names;           /* of cert_name                          */
 	struct cert_entry *list;
 	size_t n;
+	unsigned warnings;
 };
 struct mk_tls_store {
 	pthread_mutex_t lock;
@@ -427,6 +428,10 @@ static bool entry_add(struct cert_set *s, const struct mk_tls_cert_conf *conf,
 		e->is_shared = true;
 	} else if (cred_read(conf, d, &e->cred) < 0) {
 		struct mk_tls_cred *had = old != NULL ? set_get(old, domain) : NULL;
+		/* A few, so that d keeps room for errors. */
+		if (old != NULL && conf->may_fail && !conf->is_awaited && s->warnings++ < 5)
+			mk_diag_add(d, "warning: the certificate files of %s can't be used; the log lists "
+				"all such domains, with the reasons", conf->domain);
 		if (!conf->may_fail || had == NULL) {
 			mk_free(e->from);
 			*e = (struct cert_entry){ 0 };

@@ -173,7 +173,8 @@ def test_a_certificate_that_is_gone_stops_nothing(s):
     s.ctl("domain", "add", "customer.test", "people", "--certificate", folder)
     kept = shutil.copy(os.path.join(folder, "fullchain.pem"), s.path("kept.pem"))
     shutil.rmtree(folder)
-    assert s.ctl("reload").stdout == "nothing changed\n"
+    for done in s.ctl("reload"), s.ctl("certificate", "reload"):
+        assert done.stdout == "nothing changed\n" and "files of customer.test can't be used" in done.stderr
     assert serves(s, "customer.test", kept)            # the one it had
     s.restart()
     assert "customer.test" in domains(s)

@@ -61,6 +61,8 @@ static int do_reload(struct mk_cmd *c, struct mk_diag *d)
 
 	if (r >= 0 && renewals.n == 0)
 		mk_cmd_none(c, "nothing changed");
+	if (r >= 0 && d->count != 0)
+		mk_buf_addz(&c->warning, mk_diag_text(d));
 	return r;
 }
 COMMAND(certificate_reload, "certificate reload", "POST /certificates/reload",
