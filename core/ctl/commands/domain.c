@@ -356,34 +356,18 @@ static void warn_of_clash(struct mk_cmd *c, const char *name)
 	mk_log(NULL, MK_WARN, "a domain has the address of a service", "domain=%s", name);
 }
 
-static bool is_service(const struct mk_jid *name)
-{
-	struct mk_claim_at at;
-
-	return (mk_claim_find(name, &at) && !at.is_elsewhere) || mk_claim_is_off(name) ||
-	       mk_claim_is_reserved(name) || mk_claim_far_find(name) != MK_CLAIMED_NOWHERE;
-}
-
-/* A domain that another region has accepted must be added here, too. */
-static int check_no_service(struct mk_cmd *c, const struct mk_jid *name)
-{
-	if (c->is_from_node || mk_domain_named(mk_jid_domain(name)) != NULL || !is_service(name))
-		return 0;
-	return mk_cmd_fail(c, -MK_EPERM, "%s is the address of a service (rooms, PubSub, uploads, a "
-		"component), which a domain of that name would take over; if you want that, name the domain "
-		"in the configuration file", mk_jid_full(name));
-}
-
 /* A domain goes before a service of the same name. Finds the service that a new domain hides, and the
  * domains that hide services of the new one. */
 static void warn_of_services(struct mk_cmd *c, const struct mk_jid *domain)
 {
 	const struct mk_domain *added = mk_domain_of(domain);
 	const struct mk_dispatch *d = added != NULL ? mk_dispatch(added->type) : NULL;
+	struct mk_claim_at at;
 
 	if (d == NULL)
 		return;
-	if (is_service(domain))
+	if ((mk_claim_find(domain, &at) && !at.is_elsewhere) || mk_claim_is_reserved(domain) ||
+	    mk_claim_far_find(domain) != MK_CLAIMED_NOWHERE)
 		warn_of_clash(c, mk_jid_full(domain));
 	for (uint32_t k = 0; k < d->claim_count; k++) {
 		struct mk_jid *service = NULL;
@@ -535,7 +519,7 @@ COMMAND(domain_add, "domain add", "POST /domains", "Adds a domain, which is serv
 	int r = type_arg(c, &type);
 
 	UNUSED;
-	if (r < 0 || (r = check_no_service(c, mk_cmd_arg_jid(c, "domain"))) < 0)
+	if (r < 0)
 		return r;
 	if (mk_cmd_arg(c, "certificate") == NULL && mk_cmd_arg(c, "key") == NULL) {
 		r = add_together(c, st, name, type);
@@ -570,10 +554,6 @@ static struct mk_str *new_domains(struct mk_cmd *c, struct mk_store *st, const c
 			mk_cmd_fail(c, -MK_EJID, "no domain: %.*s", (int)word.n, word.p);
 			if (j != NULL)
 				mk_jid_unref(&j);
-			return NULL;
-		}
-		if (check_no_service(c, j) < 0) {
-			mk_jid_unref(&j);
 			return NULL;
 		}
 		name = mk_jid_domain(j);

@@ -508,12 +508,8 @@ def test_an_invitation_rests_on_its_inviter(s):
 def test_a_domain_that_hides_a_service(s):
     assert "address of a service" in s.ctl("domain", "add", "conference.next.test", "people").stderr + \
         s.ctl("domain", "add", "next.test", "people").stderr
-    for state in "disable", "enable":
-        s.ctl("domain", state, "next.test")
-        for words in ("add", "pubsub.next.test", "people"), ("import", "people", "upload.next.test"):
-            assert ".next.test is the address" in s.ctl("domain", *words, check=False).stderr
-    assert not {"pubsub.next.test", "upload.next.test"} & {d["domain"] for d in s.ctl_json("domain", "list")}
-    assert s.ctl_json("domain", "import", "people", "conference.next.test")[0]["there_already"] == 1
+    assert "pubsub.next.test is the address" in s.ctl("domain", "add", "pubsub.next.test", "people").stderr
+    assert "upload.next.test is" in s.ctl("domain", "import", "people", "upload.next.test").stderr
     assert s.ctl("domain", "add", "plain.next.test", "people").stderr == ""
 
 

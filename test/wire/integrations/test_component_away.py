@@ -57,7 +57,6 @@ def test_a_reload_changes_the_names(s, connect):
     assert condition(c, "gateway.example") == "remote-server-not-found"
 
 
-def test_domain_add_refuses_its_address(s):
+def test_domain_add_warns(s):
     for host in "gateway.example", "hall." + HERE:
-        refused = s.ctl("domain", "add", host, "people", check=False)
-        assert refused.returncode != 0 and "is the address of a service" in refused.stderr
+        assert "is the address of a service" in s.ctl("domain", "add", host, "people").stderr
