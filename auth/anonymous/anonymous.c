@@ -58,7 +58,17 @@ static void arrive(struct mk_inst *i, struct mk_store *st, void *entity)
 		guest_arrived(i, st, user);
 }
 
-static void arrived(struct mk_inst *i, void *entity)
+/* XEP-0175 3: what other plugins stored for the user ends with the session. */
+static void leave(struct mk_inst *i, struct mk_store *st, void *entity)
+{
+	const struct mk_jid *user = mk_entity_jid(entity);
+
+	/* MK_AUTH_LATER: a source is away; it could be a real account. */
+	if (mk_account_exists(st, user) == MK_AUTH_UNKNOWN)
+		guest_left(i, st, user);
+}
+
+static void release(struct mk_inst *i, void *entity)
 {
 	(void)i;
 	mk_entity_release(entity);
@@ -70,22 +80,23 @@ static void session_open(struct mk_inst *i, const struct mk_ev_session *ev)
 	if (!is_ours(mk_session_jid(ev->session)))
 		return;
 	mk_entity_hold(ev->entity);
-	mk_job(i, arrive, arrived, ev->entity);
+	mk_job(i, arrive, release, ev->entity);
 }
 
-/* XEP-0175 3: what other plugins stored for the user ends with the session. */
-static void session_close(struct mk_inst *i, const struct mk_ev_session *ev, struct mk_store *st)
+/* Not a stored handler either: while one runs, a login can't take over the session's resource. */
+static void session_close(struct mk_inst *i, const struct mk_ev_session *ev)
 {
-	const struct mk_jid *full = mk_session_jid(ev->session);
-	struct mk_jid *user;
-
-	if (!is_ours(full) || ev->reason == MK_CLOSE_MOVED)
+	if (!is_ours(mk_session_jid(ev->session)) || ev->reason == MK_CLOSE_MOVED)
 		return;
-	user = mk_jid_to_bare(full);
-	/* MK_AUTH_LATER: a source is away; it could be a real account. */
-	if (mk_account_exists(st, user) == MK_AUTH_UNKNOWN)
-		guest_left(i, st, user);
-	mk_jid_unref(&user);
+	mk_entity_hold(ev->entity);
+	mk_job(i, leave, release, ev->entity);
+}
+
+/* Nobody can log in with a guest's name again, so the session must not wait for a resumption. */
+static enum mk_verdict session_lost(struct mk_inst *i, struct mk_ev_session *ev)
+{
+	(void)i;
+	return is_ours(mk_session_jid(ev->session)) ? MK_DROP : MK_NEXT;
 }
 
 /* XEP-0175 5: such an account is "anonymous", whatever others are. */
@@ -125,7 +136,9 @@ static int start(struct mk_inst *i)
 	int r = mk_mech_add(i, &mech);
 
 	if (r == 0)
-		r = mk_on_session_close_stored(i, MK_PRIO_LAST, session_close);
+		r = mk_on_session_close(i, MK_PRIO_LAST, session_close);
+	if (r == 0)
+		r = mk_on_session_lost(i, MK_PRIO_LAST - 1, MK_M_ALL, session_lost);
 	if (r == 0)
 		r = mk_on_session_open(i, MK_PRIO_LAST, session_open);
 	if (r == 0)

@@ -16,6 +16,7 @@ struct sub {
 	struct mk_inst *inst;
 	struct mk_store *st;           /* while the job runs                    */
 	const struct mk_jid *user;     /* whose roster                          */
+	bool has_session;              /* in: so she may be a guest, too        */
 	enum way way;
 	enum mk_stanza_type type;
 	struct mk_str request;         /* in: what is kept of it                */
@@ -51,7 +52,7 @@ static int change(struct mk_roster_item *item, void *arg)
 		/* Only a request leaves anything behind; it must have a reader. */
 		if (s->type != MK_TYPE_SUBSCRIBE)
 			return MK_ROSTER_KEEP;
-		enum mk_auth_answer a = mk_account_exists(s->st, s->user);
+		enum mk_auth_answer a = s->has_session ? MK_AUTH_YES : mk_account_exists(s->st, s->user);
 		if (a == MK_AUTH_LATER)
 			return -MK_EAGAIN;
 		/* Silence (8.5.1), as of one who has not answered yet. */
@@ -300,7 +301,9 @@ enum mk_verdict subscription_in(struct mk_inst *i, struct mk_ev_stanza *ev)
 {
 	if (ev->from == NULL || mk_jid_bare_eq(ev->from, ev->to))
 		return MK_DROP;
-	return mk_ev_job_then(ev, work, in_done, sub_new(i, INBOUND, ev->stanza));
+	struct sub *s = sub_new(i, INBOUND, ev->stanza);
+	s->has_session = ev->entity != NULL && mk_entity_sessions(ev->entity) != NULL;
+	return mk_ev_job_then(ev, work, in_done, s);
 }
 
 /* ---- requests that wait ----------------------------------------------------------------- */

@@ -74,3 +74,9 @@ def test_guests(s, connect):
     time.sleep(5)
     wait(31 * DAY)
     assert rows(s, "vcard", "anonymous_guest", "account_removed", "tombstone") == [1, 0, *records]
+
+
+def test_a_stop_erases_guests(s, connect):
+    guest(s, connect)
+    s.restart()
+    assert rows(s, "vcard") == [0]
