@@ -225,6 +225,28 @@ static bool drops_silently(struct mk_inst *i, const struct mk_ev_stanza *ev, con
 	return true;
 }
 
+/*
+ * A client waits for the subject to complete a join (XEP-0045 7.2.15). It gets an empty one from the room in
+ * place of a blocked occupant's. on_out() drops that if the room is blocked, too.
+ */
+static void replace_subject(const struct mk_ev_stanza *ev, const struct mk_entity *e)
+{
+	const struct mk_elem *message = mk_stanza_elem(ev->stanza);
+	struct mk_session *s = e != NULL && !mk_jid_is_bare(ev->to)
+		? mk_entity_session(e, mk_jid_resource(ev->to)) : NULL;
+
+	if (s == NULL || !mk_session_is_open(s) || mk_elem_child(message, "subject", NULL) == NULL ||
+	    mk_elem_child(message, "body", NULL) != NULL || mk_elem_child(message, "thread", NULL) != NULL)
+		return;
+	struct mk_jid *room = mk_jid_to_bare(ev->from);
+	struct mk_stanza *empty = mk_stanza_new(MK_MESSAGE, "groupchat", room, ev->to);
+
+	mk_elem_add(mk_stanza_root(empty), "subject", NULL);
+	mk_session_send(s, empty);
+	mk_stanza_unref(&empty);
+	mk_jid_unref(&room);
+}
+
 static enum mk_verdict judge_in(struct mk_inst *i, struct mk_ev_stanza *ev, const struct lists *l)
 {
 	struct mk_entity *e = mk_entity_find(ev->to);
@@ -239,6 +261,8 @@ static enum mk_verdict judge_in(struct mk_inst *i, struct mk_ev_stanza *ev, cons
 		what = MK_BLOCKING_OTHER;
 	if (!any_allows(l, e, ev->to, ev->from, what)) {
 		mk_metric_add(i, STOPPED_IN, 1);
+		if (mk_stanza_type(ev->stanza) == MK_TYPE_GROUPCHAT)
+			replace_subject(ev, e);
 		/* XEP-0191 3.3, XEP-0016 2.14. A room would take an error for the end of its occupant. */
 		if ((ev->match != MK_M_MESSAGE && ev->match != MK_M_IQ) ||
 		    mk_stanza_type(ev->stanza) == MK_TYPE_GROUPCHAT ||

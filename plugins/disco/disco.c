@@ -9,6 +9,7 @@
  */
 #include <meerkat/form.h>
 #include <meerkat/plugin.h>
+#include <meerkat/svc/blocking.h>
 #include <meerkat/svc/disco.h>
 #include <meerkat/svc/roster.h>
 #include <meerkat/workaround.h>
@@ -133,12 +134,14 @@ static void add_resources(struct mk_inst *i, const struct mk_jid *about, const c
 	const struct mk_jid *asker, struct mk_elem *query)
 {
 	struct mk_entity *e = node == NULL ? mk_entity_find(about) : NULL;
+	struct mk_inst *bi;
+	const struct mk_blocking_svc *blocking = mk_service_get(i, "blocking", 1, &bi);
 
-	(void)asker;
 	if (e == NULL)
 		return;
 	for (struct mk_session *s = mk_entity_sessions(e); s != NULL; s = mk_session_next(s)) {
-		if (!mk_session_is_open(s) || !mk_session_is_available(s))
+		if (!mk_session_is_open(s) || !mk_session_is_available(s) ||
+		    (blocking != NULL && !blocking->allows(bi, e, s, asker, MK_BLOCKING_PRESENCE_OUT)))
 			continue;
 		struct mk_elem *item = mk_elem_add(query, "item", NULL);
 		mk_elem_set(item, "jid", mk_jid_full(mk_session_jid(s)));

@@ -9,6 +9,7 @@
 
 #include <meerkat/compatibility.h>
 #include <meerkat/move.h>
+#include <meerkat/svc/blocking.h>
 #include <meerkat/svc/portable.h>
 #include <meerkat/svc/roster.h>
 
@@ -37,12 +38,17 @@ static uint32_t lost_slot;
 
 static struct lost *lost_of(const struct mk_session *s) { return mk_session_slot_peek(s, lost_slot); }
 
+static bool is_present(const struct mk_session *s)
+{
+	return mk_session_is_open(s) && mk_session_is_available(s) && lost_of(s) == NULL;
+}
+
 static bool is_here(const struct mk_entity *e, const struct mk_session *but)
 {
 	struct mk_session *s = e != NULL ? mk_entity_sessions(e) : NULL;
 
 	for (; s != NULL; s = mk_session_next(s))
-		if (s != but && mk_session_is_open(s) && mk_session_is_available(s) && lost_of(s) == NULL)
+		if (s != but && is_present(s))
 			return true;
 	return false;
 }
@@ -213,6 +219,8 @@ static int look(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 	int64_t time_ms = 0;
 	int err = may_ask_stored(i, st, user, mk_iq_from(r));
 
+	if (err > 0)
+		err = mk_blocking_check(i, st, user, mk_iq_from(r), MK_BLOCKING_PRESENCE_OUT);
 	if (err == 0) {
 		refuse(i, r);
 	} else if (err > 0 && *mk_iq_data(r) != NULL) {
@@ -229,11 +237,24 @@ static int look(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 	return err == -MK_ENOENT ? 0 : err;
 }
 
+/* Whether the user has a client online that no privacy list hides from the asker. */
+static bool is_visible(struct mk_inst *i, const struct mk_entity *e, const struct mk_jid *asker)
+{
+	struct mk_inst *bi;
+	const struct mk_blocking_svc *svc = mk_service_get(i, "blocking", 1, &bi);
+	struct mk_session *s = e != NULL ? mk_entity_sessions(e) : NULL;
+
+	for (; s != NULL; s = mk_session_next(s))
+		if (is_present(s) && (svc == NULL || svc->allows(bi, e, s, asker, MK_BLOCKING_PRESENCE_OUT)))
+			return true;
+	return false;
+}
+
 static enum mk_verdict on_account(struct mk_inst *i, struct mk_iq_req *r)
 {
 	const struct mk_entity *e = mk_entity_find(mk_iq_to(r));
 	int may = may_ask(i, e, mk_iq_to(r), mk_iq_from(r));
-	bool is = is_here(e, NULL);
+	bool is = is_visible(i, e, mk_iq_from(r));
 	const struct lost *l = unstored_loss(e);
 	int64_t *absent_ms = NULL;
 
@@ -245,7 +266,7 @@ static enum mk_verdict on_account(struct mk_inst *i, struct mk_iq_req *r)
 		absent_ms = mk_arena_alloc(mk_iq_arena(r), sizeof *absent_ms);
 		*absent_ms = is ? 0 : mk_wall_ms() - l->time_ms;
 	}
-	if (may > 0 && absent_ms != NULL) {
+	if (may > 0 && absent_ms != NULL && (is || !mk_blocking_needs_check(i, mk_entity_jid(e)))) {
 		answer(i, r, *absent_ms, MK_STR_NONE);
 		return MK_DONE;
 	}

@@ -41,6 +41,15 @@ def received(c):
 # ---- rooms ------------------------------------------------------------------------------------
 
 
+def test_her_join_ends_without_his_subject(muc):
+    room, anna = muc.room(), muc.person("anna")
+    room.send_subject(muc.owner, "An insult")
+    room.settled(muc.owner)
+    block(anna, room.at(muc.owner.nick))
+    subject = room.join(anna).subject
+    assert subject.get("from") == room.jid and not text(subject, "subject")
+
+
 @pytest.mark.parametrize("persistent", [0, 1])
 def test_he_gives_her_no_affiliation(muc, anna, persistent):
     troll, bert = muc.owner, muc.person("bert")

@@ -221,3 +221,14 @@ def test_lists_stay_in_force_over_an_upgrade(server, pair):
     juliet.message(romeo.jid, "1")
     assert condition(juliet.until(lambda e: name(e) == "message")) == "service-unavailable"
     assert all_names(romeo)[:2] == [("active", "special"), ("default", "public")]
+
+
+@pytest.mark.parametrize("kind, answer", [("active", "item-not-found"), ("default", "forbidden")])
+def test_the_server_does_not_reveal_an_invisible_client(pair, kind, answer):
+    romeo, juliet = pair
+    befriend(romeo, juliet)
+    put(romeo, "invisible", "<item action='deny' order='1'><presence-out/></item>")
+    change(romeo, "<%s name='invisible'/>" % kind)
+    listed = juliet.iq("get", "<query xmlns='http://jabber.org/protocol/disco#items'/>", to=romeo.bare)
+    assert romeo.jid not in [i.get("jid") for i in listed[0]]
+    assert condition(juliet.iq("get", "<query xmlns='jabber:iq:last'/>", to=romeo.bare)) == answer
