@@ -125,8 +125,9 @@ static uint16_t read_with(struct query *q, struct mk_str value, struct mk_arena 
 	bare = mk_jid_bare(j);
 	q->range.with.p = mk_arena_strndup(a, bare.p, bare.n);
 	q->range.with.n = bare.n;
-	/* A room's index has the authors' own addresses, so an occupant's is compared with 'from'. */
-	if (!mk_jid_is_bare(j) && mk_jid_bare_eq(j, q->owner) && mk_claim_domain(j).n != 0)
+	/* A room's index has the authors' own addresses, so an occupant's is compared with 'from'.
+	 * The room's own address matches every message. */
+	if (mk_jid_bare_eq(j, q->owner) && mk_claim_domain(j).n != 0)
 		q->range.with = MK_STR_NONE;
 	if (q->with != NULL)
 		mk_jid_unref((struct mk_jid **)&q->with);

@@ -585,3 +585,10 @@ def test_markers_are_kept_or_not(make_server, connect):
     b = connect(acc, server=s, presence="")
     m = b.until(lambda e: name(e) == "message")
     assert m.get("id") == "two" and child(m, "displayed") is not None, to_str(m)
+
+
+def test_all_of_a_rooms_messages_are_with_the_room(muc):
+    room, witch = muc.populated("witch", persistentroom=1, enablelogging=1)
+    id_ = room.said(witch, "thrice", muc.owner)
+    for reader in muc.owner, witch:
+        assert id_ in room.query(reader, form(with_=room.jid))[1]
