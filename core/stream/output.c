@@ -84,6 +84,15 @@ void mk_stream_drained(struct mk_stream *st)
 		mk_relayed_conn_drained(st);
 }
 
+void mk_stream_set_away(struct mk_stream *st, bool is_away)
+{
+	MK_CHECK(st, MK_STREAM_MAGIC);
+	if (st->phase == MK_PHASE_FRONT)
+		mk_relayed_conn_set_away(st, is_away);
+	else if (st->session != NULL && !mk_session_has_acks(st->session))
+		mk_session_pause(st->session, is_away);
+}
+
 void mk_link_set_retryable(struct mk_link *l, bool is_retryable)
 {
 	MK_CHECK(l, MK_LINK_MAGIC);

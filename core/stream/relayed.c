@@ -3,12 +3,14 @@
  */
 #include "stream/relayed.h"
 
+#include <meerkat/backlog.h>
 #include <meerkat/pack.h>
 #include "loop/worker.h"
 #include "base/ban.h"
 
 #define REPORT_AGAIN_MS 100
 #define REPORT_BYTES (MK_RELAYED_WINDOW / 4)
+#define AWAY UINT64_MAX
 
 /* ---- the server with the connection --------------------------------------------------- */
 
@@ -32,13 +34,14 @@ static void report(struct mk_task *t)
 	uint32_t unsent = mk_stream_unsent(st);
 	/* unsent also counts bytes that did not come over the wire, such as WebSocket headers. */
 	uint64_t written = unsent < c->wire->received ? c->wire->received - unsent : 0;
+	bool is_blocked = unsent != 0 || c->is_away;
 
 	if (unsent == UINT32_MAX)
 		return;
-	if (written >= c->written + st->conn->out.limit / 8 || c->is_blocked != (unsent != 0)) {
+	if (written >= c->written + st->conn->out.limit / 8 || c->is_blocked != is_blocked) {
 		c->written = written;
-		c->is_blocked = unsent != 0;
-		c->wire->send(c->wire, unsent != 0 ? MK_RELAYED_BLOCKED : MK_RELAYED_WRITTEN, written,
+		c->is_blocked = is_blocked;
+		c->wire->send(c->wire, is_blocked ? MK_RELAYED_BLOCKED : MK_RELAYED_WRITTEN, written,
 			MK_STR_NONE);
 	}
 	if (unsent != 0)
@@ -88,6 +91,21 @@ void mk_relayed_conn_input(struct mk_stream *st, const char *p, size_t n)
 void mk_relayed_conn_drained(struct mk_stream *st)
 {
 	mk_worker_at_turn_end(&conn_of(st)->report);
+}
+
+void mk_relayed_conn_set_away(struct mk_stream *st, bool is_away)
+{
+	struct mk_relayed_conn *c = conn_of(st);
+
+	if (c->is_away == is_away)
+		return;
+	c->is_away = is_away;
+	if (is_away) {
+		c->wire->send(c->wire, MK_RELAYED_BLOCKED, AWAY, MK_STR_NONE);
+		/* Older versions take that for a count, so the true one must follow. */
+		c->is_blocked = false;
+	}
+	report(&c->report);
 }
 
 void mk_relayed_conn_on_data(struct mk_relayed_conn *c, struct mk_str text)
@@ -270,6 +288,10 @@ void mk_relayed_stream_on_written(struct mk_stream *st, uint64_t bytes, bool is_
 {
 	struct mk_relayed_stream *s = st->link->data;
 
+	if (bytes == AWAY || (s->is_away && !is_blocked)) {
+		s->is_away = is_blocked;
+		mk_stream_set_away(st, s->is_away);
+	}
 	s->written = bytes < s->wire->sent ? bytes : s->wire->sent;
 	s->is_blocked = is_blocked;
 	mk_stream_drained(st);

@@ -24,7 +24,7 @@ enum mk_relayed_kind {
 	MK_RELAYED_CONSUMED,
 	/* To the stream: the bytes of output that the client has read. */
 	MK_RELAYED_WRITTEN,
-	/* The same, and the client reads no more for now. */
+	/* The same, and the client reads no more for now. UINT64_MAX: it is away until the next WRITTEN. */
 	MK_RELAYED_BLOCKED,
 };
 
@@ -44,6 +44,7 @@ struct mk_relayed_conn {
 	/* As last reported, by either side. */
 	uint64_t consumed, written;
 	bool is_blocked;
+	bool is_away;
 	/* Each piece of input waits for CONSUMED. */
 	bool is_lockstep;
 };
@@ -55,6 +56,7 @@ void mk_relayed_conn_start(struct mk_relayed_conn *c);
 /* In that phase: the client has sent bytes or a message; it has read its output. */
 void mk_relayed_conn_input(struct mk_stream *st, const char *p, size_t n);
 void mk_relayed_conn_drained(struct mk_stream *st);
+void mk_relayed_conn_set_away(struct mk_stream *st, bool is_away);
 bool mk_relayed_conn_has_room(const struct mk_relayed_conn *c);
 
 /* Received frames; each may end the stream. Empty DATA is a ping. */
@@ -74,6 +76,7 @@ struct mk_relayed_stream {
 	/* As last reported, by either side. */
 	uint64_t consumed, written;
 	bool is_blocked;
+	bool is_away;
 	bool owes_consumed;
 };
 

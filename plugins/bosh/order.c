@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <strings.h>
 #include <meerkat/buf.h>
+#include <meerkat/backlog.h>
 
 /* MongooseIM's clients send a request for each stanza, without waiting for answers. */
 #define LENIENT_REQUESTS 16
@@ -159,7 +160,7 @@ void session_advance(struct session *s)
 			s->taking = r;
 			s->says_bye = r->body.terminates;
 			if (!s->says_bye)
-				session_set_away(s, false);
+				mk_stream_set_away(s->stream, false);
 		}
 		if (!hand_over(s, r))
 			return;

@@ -147,14 +147,6 @@ static void ring(struct mk_inst *i, void *data)
 	session_leave(s);
 }
 
-void session_set_away(struct session *s, bool is_away)
-{
-	struct mk_session *bound = s->stream != NULL ? mk_stream_session(s->stream) : NULL;
-
-	if (bound != NULL && !mk_session_has_acks(bound))
-		mk_session_pause(bound, is_away);
-}
-
 /* Starts the inactivity period. The answers are kept, as the requests may be repeated. */
 void session_give_up(struct session *s, int64_t rid)
 {
@@ -162,8 +154,8 @@ void session_give_up(struct session *s, int64_t rid)
 		struct request *r = session_respond(s, false, false);
 		answer_give(s->inst, r, r->answer);
 	}
-	if (s->held == NULL)
-		session_set_away(s, true);
+	if (s->held == NULL && s->stream != NULL)
+		mk_stream_set_away(s->stream, true);
 	if (!s->is_over)
 		set_clock(s);
 }

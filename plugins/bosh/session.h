@@ -64,9 +64,6 @@ extern const struct mk_framing session_framing;
 /* Creates a session on this worker, encrypted if l is. Nothing else is set. */
 struct session *session_new(struct mk_inst *i, const struct mk_link *l);
 void session_free(struct session *s);
-/* While a client without stream management is away, its stanzas wait in the core's backlog, which stores or
- * returns them if it never comes back. */
-void session_set_away(struct session *s, bool is_away);
 /* Whether w is on for its domain. */
 bool session_workaround(const struct session *s, const struct mk_workaround *w);
 /* Ends a use of s that began with busy++. May free s. */

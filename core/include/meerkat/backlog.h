@@ -25,8 +25,14 @@ MK_BEGIN_DECLS
  * upgrade and the stop of any plugin end it, so call it again when the next stanza comes.
  */
 MK_API void mk_session_pause(struct mk_session *s, bool is_paused);
-/* Since 1.70: whether mk_session_acks_on was called. If not, the session's transport may pause it. */
+/* Since 1.70: whether mk_session_acks_on was called. */
 MK_API bool mk_session_has_acks(const struct mk_session *s);
+/*
+ * Since 1.70, for a transport whose client has lost its connection and may return. Unless the client
+ * acknowledges stanzas, this pauses its session, even on another node or in another region.
+ */
+struct mk_stream;
+MK_API void mk_stream_set_away(struct mk_stream *st, bool is_away);
 
 /*
  * Whether the client has sent something that the server has not handled yet, as in an overload. An answer

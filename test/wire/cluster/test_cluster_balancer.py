@@ -1,6 +1,7 @@
 """Clients behind a balancer that sends each connection to another node."""
 
 import itertools
+import socket
 import time
 
 import pytest
@@ -183,6 +184,32 @@ def test_bosh_requests_reach_their_session(nodes, connect, page):
     c.close()
     for s in nodes.servers:
         assert read(post(s.http, wrapper(rid=c.rid + 1, sid=c.sid))).get("condition") == "item-not-found"
+
+
+@pytest.mark.parametrize("returns", [False, True])
+def test_messages_wait_for_a_closed_page_at_another_node(nodes, connect, returns):
+    desk = connect(nodes[0].account(), server=nodes[0])
+    until_home(nodes[1], desk.bare, nodes[0].name)
+    friend = connect(nodes[0].account(), server=nodes[1])
+    with BoshClient(nodes[1], desk.account) as c:
+        c.login("page", presence="")
+        c.ping()
+        c.message(friend.jid, "bye")
+        assert body(friend) == "bye"
+        held = c.waiting[-1][1].sock
+        held.shutdown(socket.SHUT_WR)
+        while held.recv(4096):
+            pass
+        for to in desk.jid, c.bare:
+            friend.message(to, "are you there?")
+            friend.iq("get", "<ping xmlns='urn:xmpp:ping'/>", to=c.bare)
+        if returns:
+            c.waiting.clear()
+            again = c
+        else:
+            again = connect(c.account, "page", server=nodes[0])
+        again.send("<presence/>")
+        assert body(again) == "are you there?"
 
 
 def test_a_forwarded_request_is_answered_after_wait(nodes):
