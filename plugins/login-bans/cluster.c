@@ -65,14 +65,17 @@ static void receive(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk
 		mk_cluster_answer(&q, 0, MK_STR_NONE);
 	if (m->node == MK_CLUSTER_HERE)
 		return;
-	if (!decode(m->bytes, &b))
+	if (!decode(m->bytes, &b)) {
 		mk_log(i, MK_WARN, "malformed message from a cluster node", "name=%s", m->name);
-	else if (mk_streq(m->name, "failure"))
+	} else if (mk_streq(m->name, "failure")) {
+		known_remove(&b.target);
 		table_add_failure(table_of(i), &b.target, mk_wall_ms(), c->window);
-	else if (mk_streq(m->name, "success"))
+	} else if (mk_streq(m->name, "success")) {
+		known_add(&b.target);
 		table_clear_failures(table_of(i), &b.target);
-	else
+	} else {
 		table_merge(table_of(i), &b);
+	}
 }
 
 int cluster_start(struct mk_inst *i)

@@ -149,6 +149,7 @@ static void on_failed(struct mk_inst *i, const struct mk_ev_login *ev)
 	    !uses_password(ev->mechanism) || !read_client(c, ev->address, ev->name, &target))
 		return;
 	target.network = network_of(c, &target.network);
+	known_remove(&target);
 	count = table_add_failure(table_of(i), &target, mk_wall_ms(), c->window);
 	cluster_send_failure(i, &target);
 	/* If a mechanism does not say which name was tried, the second case bans the address as well. */
@@ -163,11 +164,11 @@ static void on_succeeded(struct mk_inst *i, const char *address, const char *mec
 	const struct settings *c = mk_inst_conf(i);
 	struct target target;
 
-	if (table_is_empty(table_of(i)) || !uses_password(mechanism) ||
-	    !read_client(c, address, name, &target))
+	if (!uses_password(mechanism) || !read_client(c, address, name, &target))
 		return;
 	target.network = network_of(c, &target.network);
-	if (table_clear_failures(table_of(i), &target))
+	known_add(&target);
+	if (!table_is_empty(table_of(i)) && table_clear_failures(table_of(i), &target))
 		cluster_send_success(i, &target);
 }
 
@@ -209,6 +210,18 @@ static void on_rights_changed(struct mk_inst *i, const struct mk_rights_change *
 		}
 }
 
+/* Many people may share a banned address. Those who have logged in from it go on, until `names` of them fail
+ * too. So a guesser among them gets fewer attempts than one who stays below the limits. */
+static bool is_exempt(struct mk_inst *i, const struct target *client)
+{
+	const struct settings *c = mk_inst_conf(i);
+	struct target target = *client;
+
+	target.network = network_of(c, &client->network);
+	return known_has(&target) && table_get(table_of(i), &target).until <= mk_wall_ms() &&
+	       table_count_names(table_of(i), &target, mk_wall_ms()) < c->names;
+}
+
 static uint32_t on_wait(struct mk_inst *i, const char *address, const char *mechanism, const char *name)
 {
 	struct target client;
@@ -216,7 +229,8 @@ static uint32_t on_wait(struct mk_inst *i, const char *address, const char *mech
 
 	if (table_is_empty(table_of(i)) || !read_client(mk_inst_conf(i), address, name, &client))
 		return 0;
-	seconds = table_banned_until(table_of(i), &client, !uses_password(mechanism));
+	seconds = table_banned_until(table_of(i), &client,
+		!uses_password(mechanism) || is_exempt(i, &client));
 	seconds = (seconds - mk_wall_ms() + 999) / 1000;
 	if (seconds <= 0)
 		return 0;

@@ -25,6 +25,12 @@ struct ban ban_next(struct mk_inst *i, const struct target *target);
 /* Ends the target's ban on all nodes. Returns the record to store. */
 struct ban ban_lift(struct mk_inst *i, const struct target *target);
 
+/* ---- known.c: the names whose last password from a network was right; any thread ---- */
+
+bool known_has(const struct target *target);
+void known_add(const struct target *target);
+void known_remove(const struct target *target);
+
 /* ---- cluster.c: notifies the other nodes; any thread ---- */
 
 int cluster_start(struct mk_inst *i);

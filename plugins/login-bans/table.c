@@ -116,6 +116,19 @@ struct failures table_add_failure(struct table *t, const struct target *target, 
 	return result;
 }
 
+uint32_t table_count_names(struct table *t, const struct target *target, int64_t now)
+{
+	const struct tally *tally;
+	uint32_t n = 0;
+
+	pthread_mutex_lock(&t->lock);
+	tally = tally_find(t, target);
+	for (uint32_t k = 0; tally != NULL && k < tally->n; k++)
+		n += tally->names[k].until > now;
+	unlock(t);
+	return n;
+}
+
 bool table_clear_failures(struct table *t, const struct target *target)
 {
 	struct name_count *name;

@@ -36,6 +36,8 @@ bool table_is_empty(const struct table *t);
 
 /* Counts a failure. Returns the counts of its network within the window. */
 struct failures table_add_failure(struct table *t, const struct target *target, int64_t now, int64_t window);
+/* The names that have failed at the target's network within their window. */
+uint32_t table_count_names(struct table *t, const struct target *target, int64_t now);
 /* False if the name had none. */
 bool table_clear_failures(struct table *t, const struct target *target);
 

@@ -134,6 +134,20 @@ def test_many_names_ban_an_ipv6_prefix(s):
     assert login(s, "2001:db8:1::3", alice) == OK
 
 
+@pytest.mark.parametrize("way", ["plain", "scram", "sasl2", "http"])
+def test_the_ban_of_a_shared_address_spares_those_who_have_logged_in_there(s, ip, way):
+    teacher, stranger, *pupils = (s.account() for _ in range(5))
+    assert {login(s, ip, a, way=way) for a in (teacher, *pupils)} == {login(s, "127.0.8.1", stranger)} == {OK}
+    guess_names(s, ip)
+    assert login(s, ip, stranger, way=way) == BANNED
+    for pupil in pupils:
+        assert login(s, ip, teacher, way=way) == OK
+        assert [login(s, ip, pupil, "guess", way), login(s, ip, pupil, way=way)] == [WRONG, BANNED]
+    assert login(s, ip, teacher, way=way) == BANNED
+    s.command("login-bans add", address=ip)
+    assert login(s, ip, teacher, way=way) == BANNED
+
+
 def test_a_success_clears_only_its_own_name(s, ip):
     alice, bob = s.account(), s.account()
     for _ in range(2):
@@ -178,8 +192,8 @@ def test_commands_and_the_allow_list(s):
 
 def test_bans_end_and_grow(make_server, ip):
     s = prepare(make_server(start=False), duration="300ms", max_duration="1s").start()
-    alice = s.account()
     for _ in range(3):
+        alice = s.account()
         until(lambda: login(s, ip, alice) == OK)
         guess_names(s, ip)
     assert re.findall(r"address banned.* seconds=(\d+)", s.log()) == ["0", "0", "1"]
