@@ -29,6 +29,9 @@
 #include "workarounds.h"
 
 #define NAME_IS_TAKEN "the username is taken or reserved"
+#define TOO_MANY      "too many registrations; try again later"
+/* For each registration that the limits allow. An attempt with a taken name reveals an account. */
+#define ATTEMPTS 10
 
 #define NS         "jabber:iq:register"
 #define NS_FEATURE "http://jabber.org/features/iq-register"
@@ -82,7 +85,7 @@ static const struct mk_conf_item items[] = {
 		"The time for which the following limits count."),
 	MK_CONF_I(struct register_conf, per_address, "3", "0..1000000",
 		"Attempts to register from one IPv4 address or IPv6 network of 64 bits; 0 is no "
-		"limit."),
+		"limit. Taken names may be tried ten times as often."),
 	MK_CONF_I(struct register_conf, total, "100", "0..1000000",
 		"Attempts to register from all addresses together, and with each invitation or reset link; "
 		"0 is no limit."),
@@ -182,6 +185,7 @@ struct attempt {
 	char *id, *password, *remote;
 	char *token;                   /* of an invitation, or NULL             */
 	int err;
+	bool is_limited;
 };
 
 static bool is_from(const struct mk_stream *st, const struct mk_conf_list *networks)
@@ -260,11 +264,32 @@ static void report(struct mk_inst *i, const struct mk_jid *user, const char *rem
 		greet_watchers(&c->watchers, user, remote);
 }
 
+static bool address_may_try(struct mk_inst *i, const struct register_conf *c, const char *remote)
+{
+	char key[72] = "address ";
+
+	mk_rate_key_of_address(key + 8, remote);
+	return mk_rate_take(mk_inst_data(i), key, c->per_address, c->period, mk_now_usec() / 1000);
+}
+
+/* A taken name does not count. By address first, so that one does not use up what is for all. */
+static bool count_registration(struct mk_inst *i, struct mk_store *st, const struct attempt *a)
+{
+	const struct register_conf *c = mk_inst_conf(i);
+
+	if (mk_account_exists(st, a->user) == MK_AUTH_YES || on_is_reserved(i, st, a->user) > 0)
+		return true;
+	return address_may_try(i, c, a->remote) &&
+	       mk_rate_take(mk_inst_data(i), NULL, c->total, c->period, mk_now_usec() / 1000);
+}
+
 static void attempt_run(struct mk_inst *i, struct mk_store *st, void *data)
 {
 	struct attempt *a = data;
 
-	a->err = create_or_reset(i, st, a->user, mk_strz(a->password), a->token);
+	a->is_limited = a->token == NULL && !count_registration(i, st, a);
+	if (!a->is_limited)
+		a->err = create_or_reset(i, st, a->user, mk_strz(a->password), a->token);
 }
 
 static void attempt_done(struct mk_inst *i, void *data)
@@ -273,7 +298,13 @@ static void attempt_done(struct mk_inst *i, void *data)
 	const char *text = NULL;
 	uint16_t error = a->err < 0 ? account_error(a->err, &text) : 0;
 
-	report(i, a->user, a->remote, a->err);
+	if (a->is_limited) {
+		mk_metric_add(i, LIMITED, 1);
+		error = MK_ERR_RESOURCE_CONSTRAINT;
+		text = TOO_MANY;
+	} else {
+		report(i, a->user, a->remote, a->err);
+	}
 	if (mk_stream_is_open(a->st))
 		answer(a->st, a->id, error, text);
 	mk_stream_release(a->st);
@@ -310,28 +341,21 @@ static int on_is_reserved(struct mk_inst *i, struct mk_store *st, const struct m
 	return is_reserved(mk_inst_conf(i), user) ? 1 : was_removed(mk_inst_conf(i), st, user);
 }
 
-static bool address_may_try(struct mk_inst *i, const struct register_conf *c, const char *remote)
-{
-	char key[72] = "address ";
-
-	mk_rate_key_of_address(key + 8, remote);
-	return mk_rate_take(mk_inst_data(i), key, c->per_address, c->period, mk_now_usec() / 1000);
-}
-
 /* token may be NULL. Each counts by itself: a class or a family has one address, and neither a guest nor open
  * registration may use up the attempts of other links. */
 static bool is_within_limits(struct mk_inst *i, const struct register_conf *c, const char *remote,
 	const char *token)
 {
-	char key[128];
+	const int64_t now_ms = mk_now_usec() / 1000;
+	char key[128] = "attempt ";
 
 	if (token != NULL) {
 		snprintf(key, sizeof key, "token %s", token);
-		return mk_rate_take(mk_inst_data(i), key, c->total, c->period, mk_now_usec() / 1000);
+		return mk_rate_take(mk_inst_data(i), key, c->total, c->period, now_ms);
 	}
-	/* By address first, so that one does not use up what is for all. */
-	return address_may_try(i, c, remote) &&
-	       mk_rate_take(mk_inst_data(i), NULL, c->total, c->period, mk_now_usec() / 1000);
+	mk_rate_key_of_address(key + strlen(key), remote);
+	return mk_rate_take(mk_inst_data(i), key, ATTEMPTS * c->per_address, c->period, now_ms) &&
+	       mk_rate_take(mk_inst_data(i), "attempts", ATTEMPTS * c->total, c->period, now_ms);
 }
 
 static void try_to_register(struct mk_inst *i, struct mk_stream *st, const char *id,
@@ -366,7 +390,7 @@ static void try_to_register(struct mk_inst *i, struct mk_stream *st, const char 
 	} else if (!is_within_limits(i, c, mk_stream_remote(st), token)) {
 		mk_metric_add(i, LIMITED, 1);
 		error = MK_ERR_RESOURCE_CONSTRAINT;
-		text = "too many registrations; try again later";
+		text = TOO_MANY;
 	}
 	if (error != 0) {
 		answer(st, id, error, text);

@@ -230,8 +230,8 @@ def test_redirection(make, connect):
 
 
 def test_limit_per_address(make, connect):
-    """What is refused for what it asks for does not count; a name that is taken does."""
-    s = make(per_address=3, period="5s")
+    """What is refused for what it asks for does not count."""
+    s = make(per_address=2, period="5s")
     c, user = early(connect, s), new_user()
     second, *late = (early(connect, s) for _ in range(4))      # no handshake has to fit into the period
     assert error(c.iq("set", query(user, "short")))[0] == "not-acceptable"
@@ -250,6 +250,17 @@ def test_limit_per_address(make, connect):
             break
         time.sleep(0.1)
     ok(a)
+
+
+@pytest.mark.parametrize("limit", ["per_address", "total"])
+def test_taken_names_have_a_wider_limit(make, connect, limit):
+    s = make(**{limit: 1})
+    taken = query(s.account().user, "Calliope")
+    for _ in range(9):
+        assert error(early(connect, s).iq("set", taken))[0] == "conflict"
+    c = early(connect, s)
+    ok(c.iq("set", query(new_user(), "Calliope")))
+    assert error(c.iq("set", taken))[0] == "resource-constraint"
 
 
 def test_limit_in_all(make, connect):
