@@ -64,6 +64,20 @@ int mk_region_check_name(struct mk_store *st, const struct mk_jid *user)
 	return r;
 }
 
+bool mk_region_has_lost(struct mk_store *st, const struct mk_jid *user)
+{
+	struct mk_inst *i;
+	const struct mk_placement *p = placement(&i);
+	bool is_lost;
+
+	if (p == NULL || p->size <= offsetof(struct mk_placement, has_lost) || p->has_lost == NULL ||
+	    !mk_inst_enter(i))
+		return false;
+	is_lost = p->has_lost(st, user);
+	mk_inst_leave(i);
+	return is_lost;
+}
+
 int mk_region_give_up_lost(struct mk_store *st, const struct mk_jid *user)
 {
 	struct mk_inst *i;

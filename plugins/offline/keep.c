@@ -13,6 +13,7 @@
 
 #include <meerkat/async.h>
 #include <meerkat/compact.h>
+#include <meerkat/placement.h>
 #include <meerkat/reconcile.h>
 
 #include "offline.h"
@@ -208,7 +209,7 @@ static enum mk_store_status count(struct mk_inst *i, struct mk_store *st, const 
 
 /* ---- one message ----------------------------------------------------------------- */
 
-enum answer { NOT_ASKED, ARCHIVED, KEPT, ROOM, NO_ROOM, NO_USER, AWAY };
+enum answer { NOT_ASKED, ARCHIVED, KEPT, ROOM, NO_ROOM, NO_USER, LOST_USER, AWAY };
 struct question {
 	enum answer answer;
 	enum mk_store_status status;   /* of AWAY                               */
@@ -246,11 +247,12 @@ static enum answer ask(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_sto
 	if (!q->is_behind) {
 		user = mk_jid_to_bare(ev->to);
 		enum mk_auth_answer exists = mk_account_exists(st, user);
+		bool is_lost = exists == MK_AUTH_UNKNOWN && mk_region_has_lost(st, user);
 		mk_jid_unref(&user);
 		if (exists == MK_AUTH_LATER)
 			return away(q, MK_STORE_RETRY);
 		if (exists != MK_AUTH_YES)
-			return NO_USER;
+			return is_lost ? LOST_USER : NO_USER;
 	}
 	s = count(i, st, ev->to, q->mark, !q->is_from_room, &q->have);
 	if (s != MK_STORE_OK)
@@ -349,10 +351,13 @@ static enum mk_verdict looked(struct mk_inst *i, struct mk_ev_stanza *ev, void *
 		return MK_DONE;
 	case KEPT:
 		return MK_DONE;
+	case LOST_USER:
 	case NO_USER:
-		/* Dropped silently, so that it looks like a stored message (S-16, RFC 6121 8.5.1). */
+		/* Dropped silently, so that it looks like a stored message (S-16, RFC 6121 8.5.1). But
+		 * nothing else tells the contacts of a lost account that it is gone. */
 		mk_metric_add(i, NOBODY, 1);
-		if (mk_workaround(i, &wa_unknown_account) && mk_stanza_type(ev->stanza) != MK_TYPE_GROUPCHAT)
+		if ((q.answer == LOST_USER || mk_workaround(i, &wa_unknown_account)) &&
+		    mk_stanza_type(ev->stanza) != MK_TYPE_GROUPCHAT)
 			return mk_ev_refuse(ev, MK_ERR_SERVICE_UNAVAILABLE, "There is no such account.");
 		return MK_DROP;
 	case AWAY:

@@ -250,10 +250,16 @@ static int check_name(struct mk_store *st, const struct mk_jid *user)
 	return directory_read(st) < 0 ? -MK_EAGAIN : directory_entry(user) == self ? -MK_EEXIST : 0;
 }
 
+static bool has_lost(struct mk_store *st, const struct mk_jid *user)
+{
+	return region_self() != REGION_NONE && directory_entry(user) == region_self() &&
+	       removal_is_pending(st, user) == 0;
+}
+
 int placement_start(struct mk_inst *i)
 {
 	static const struct mk_placement placement = { sizeof placement, of_domain, place_room, check_name,
-		removal_give_up_lost };
+		removal_give_up_lost, has_lost };
 	int r = mk_every(i, EXPIRE_MS, expire_holds);
 
 	memset(attempts, 0, sizeof attempts);

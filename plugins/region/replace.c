@@ -6,6 +6,7 @@
  */
 #include "replace.h"
 
+#include <meerkat/account.h>
 #include <meerkat/async.h>
 #include <meerkat/map.h>
 #include <meerkat/move.h>
@@ -38,11 +39,27 @@ struct replacing {
 /* The regions whose removals are all known here, and those that know more. Each start may follow a restore.
  * Nothing is erased unasked, since the operator may have restored in order to get an account back. */
 static _Atomic uint64_t agreeing, ahead;
+/* The regions whose removed accounts have been suspended. That is done once, so the operator can undo it. */
+static _Atomic uint64_t suspended;
 
 static int stop_at_removal(void *arg, struct mk_store *st, const struct mk_jid *user)
 {
 	(void)arg, (void)st, (void)user;
 	return -MK_EEXIST;
+}
+
+static int suspend_removed(void *arg, struct mk_store *st, const struct mk_jid *user)
+{
+	int r;
+
+	(void)arg;
+	if (directory_home(user) != region_self() || mk_account_is_suspended(user))
+		return 0;
+	r = mk_account_suspend(st, user, "This account was removed, and a restore has brought it back.");
+	/* The command may have erased it meanwhile. */
+	if (r == 0 && mk_account_exists(st, user) == MK_AUTH_UNKNOWN)
+		r = mk_account_resume(st, user);
+	return r == -MK_ENOENT ? 0 : r;
 }
 
 static void compare(struct mk_inst *i, struct mk_store *st)
@@ -54,6 +71,9 @@ static void compare(struct mk_inst *i, struct mk_store *st)
 		if (k == region_self() || !(region_members() & ~agreeing & bit) || !region_is_reachable(k))
 			continue;
 		r = removal_catch_up(st, k, CATCH_UP_CHECK, stop_at_removal, NULL);
+		if (r == -MK_EEXIST && !(suspended & bit) &&
+		    removal_catch_up(st, k, CATCH_UP_CHECK, suspend_removed, NULL) == 0)
+			suspended |= bit;
 		if (r == 0)
 			agreeing |= bit;
 		else if (r == -MK_EEXIST && atomic_fetch_or(&ahead, bit) == 0)
@@ -66,7 +86,7 @@ bool replace_is_needed(void) { return (ahead & ~agreeing & region_members()) != 
 
 int replace_start(struct mk_inst *i)
 {
-	agreeing = ahead = 0;
+	agreeing = ahead = suspended = 0;
 	return mk_every(i, COMPARE_MS, compare);
 }
 

@@ -29,6 +29,8 @@ MK_API int mk_region_place_room(struct mk_store *st, const struct mk_jid *room, 
  * Otherwise 0 or -MK_EAGAIN.
  */
 MK_API int mk_region_check_name(struct mk_store *st, const struct mk_jid *user);
+/* Since 1.70, in a job, for a name without an account: whether this region has lost it, as by a restore. */
+MK_API bool mk_region_has_lost(struct mk_store *st, const struct mk_jid *user);
 
 /* mk_cmd_pass_on (meerkat/carry.h) for a region's number. False if that is 0. */
 MK_API bool mk_cmd_pass_to_region(struct mk_cmd *c, struct mk_store *st, unsigned region);
@@ -64,6 +66,8 @@ struct mk_placement {
 	/* Since 1.70, before `account unregister`. If the account is lost, this ends its contacts'
 	 * subscriptions in all regions, and returns 1. Otherwise 0 or -MK_EAGAIN. */
 	int (*give_up_lost)(struct mk_store *st, const struct mk_jid *user);
+	/* Since 1.70. */
+	bool (*has_lost)(struct mk_store *st, const struct mk_jid *user);
 };
 
 MK_END_DECLS

@@ -372,17 +372,34 @@ def problems(server, check, **args):
                     if row["check"] == check and row["status"] in ("warning", "error"))
 
 
-def test_a_restored_region_asks_for_region_replace(regions, tmp_path):
+def test_a_restored_region_asks_for_region_replace(regions, person, tmp_path):
     eu, us = regions.servers
-    removed = eu.account()
+    removed, stays = eu.account(), eu.account()
     eu.ctl("backup", tmp_path / "backup")
     eu.ctl("account", "unregister", removed.jid)
     assert "region replace" in eu.ctl("restore", tmp_path / "backup", "--force").stderr
     eventually(lambda: "region replace" in eu.log())
     assert "region replace" in problems(eu, "region", local=True)
+    with pytest.raises(AuthFailed, match="account-disabled"):
+        person("eu", removed)
+    person("eu", stays)
     regions.until_linked()
     eu.ctl("region", "replace")
+    person("eu", eu.account(removed.user))
     assert problems(eu, "region", local=True) == problems(us, "region", local=True) == ""
+
+
+def test_a_queued_message_for_a_lost_account_comes_back(regions, person, tmp_path):
+    us = regions["us"]
+    us.ctl("backup", tmp_path / "backup")
+    lost, sender = us.account(), person("eu")
+    cut(regions)
+    sender.message("nobody@" + DOMAIN, "is not answered")
+    sent = sender.message(lost.jid, "hello")
+    us.ctl("restore", tmp_path / "backup", "--force")
+    heal(regions)
+    error = sender.until(lambda e: e.get("type") == "error")
+    assert (error.get("id"), condition(error)) == (sent, "service-unavailable")
 
 
 def test_the_removal_of_a_lost_account_ends_its_subscriptions(regions, person, tmp_path):
