@@ -93,7 +93,8 @@ static void pause_over(struct mk_inst *i, void *data)
 
 void remote_leave(struct remote *r)
 {
-	mk_usec left = r->retry_at - mk_now_usec();
+	/* The failures are remembered for two more pauses, so that another one doubles the pause. */
+	mk_usec left = r->retry_at + 2 * (r->retry_at - r->failed_at) - mk_now_usec();
 
 	if (r->routes != NULL || r->outs != NULL || r->questions != NULL || r->all->is_ending)
 		return;

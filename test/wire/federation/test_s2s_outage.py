@@ -1,5 +1,6 @@
 """Two servers lose each other while their users stay online, and agree again afterwards."""
 
+import select
 import socket
 
 import pytest
@@ -144,3 +145,20 @@ def test_a_login_repeats_a_subscription_request(link, connect):
     for shown in (["subscribe"], []):
         connect(link.romeo.account, server=link.a, presence="")
         assert [e.get("type") for e in link.received()] == shown
+
+
+def test_the_pause_after_a_failure_doubles(network, connect):
+    _, juliet, there = network.stage(connect, "a.test", "b.test")
+
+    def attempts_for(messages):
+        attempts = 0
+        for _ in range(messages):
+            juliet.message("romeo@b.test", "hello")
+            if select.select([there.listener], [], [], 0.7)[0]:
+                there.listener.accept()[0].close()
+                attempts += 1
+            juliet.until(lambda e: e.get("type") == "error")
+        return attempts
+    assert 4 <= attempts_for(30) <= 6
+    sim.skip(200)
+    assert attempts_for(6) >= 2
