@@ -5,6 +5,7 @@
 
 #include <errno.h>
 #include <poll.h>
+#include <strings.h>
 
 #include <libpq-fe.h>
 
@@ -41,17 +42,13 @@ static const char *fault(struct mk_arena *a, const PGconn *h)
 
 static struct db *open_it(struct mk_arena *a, const struct db_conf *c, const char **why_out)
 {
-	const char *keys[] = { "dbname", "password", "fallback_application_name", NULL };
-	const char *values[] = { c->pgsql, c->password, "meerkat users", NULL };
+	/* pgsql overrides what precedes it. An empty password leaves the one in pgsql, or in the file. */
+	const char *keys[] = { "client_encoding", "dbname", "password", "fallback_application_name", NULL };
+	const char *values[] = { "UTF8", c->pgsql, c->password, "meerkat users", NULL };
 	struct db *d = mk_alloc(sizeof *d);
 	mk_usec until = mk_now_usec() + 1000 * c->timeout;
 	PostgresPollingStatusType s = PGRES_POLLING_WRITING;
 
-	/* Without a password of its own the one in pgsql counts, or the password file. */
-	if (c->password == NULL || *c->password == '\0') {
-		keys[1] = keys[2], values[1] = values[2];
-		keys[2] = NULL;
-	}
 	d->timeout = c->timeout;
 	d->h = PQconnectStartParams(keys, values, 1);
 	*why_out = "it does not answer in time";
@@ -116,6 +113,15 @@ static void take_rows(struct mk_arena *a, const PGresult *r, struct db_rows *out
 	mk_parse_int(mk_strz(PQcmdTuples((PGresult *)r)), 0, INT64_MAX, &out->changed);
 }
 
+/* Whether a SELECT has looked for a value that the database's encoding lacks, which no row can have. 22P05 is
+ * untranslatable_character. It has a context if it is about a parameter, and none if it is about a result. */
+static bool cannot_match(const PGresult *r, const char *text)
+{
+	return mk_streq(PQresultErrorField(r, PG_DIAG_SQLSTATE), "22P05") &&
+	       PQresultErrorField(r, PG_DIAG_CONTEXT) != NULL &&
+	       strncasecmp(text + strspn(text, " \t\n"), "SELECT", 6) == 0;
+}
+
 static int run(struct db *d, struct mk_arena *a, const char *text, const struct mk_str *values, unsigned n,
 	struct db_rows *out, const char **why_out)
 {
@@ -149,6 +155,8 @@ static int run(struct db *d, struct mk_arena *a, const char *text, const struct 
 		/* 23505: unique_violation. 08, 53, 57: connection, resources, an operator's stop. */
 		if (mk_streq(state, "23505"))
 			e = -MK_EEXIST;
+		else if (cannot_match(r, text))
+			e = 0;
 		else if (state == NULL || strncmp(state, "08", 2) == 0 || strncmp(state, "53", 2) == 0 ||
 		         strncmp(state, "57", 2) == 0)
 			e = -MK_EAGAIN;

@@ -167,6 +167,17 @@ def test_postgresql(serve, attempt):
     assert attempt(server, ALICE) is None
 
 
+def test_postgresql_with_another_encoding(serve, attempt):
+    d = postgres.shared()
+    d.psql("CREATE DATABASE latin ENCODING 'LATIN1' LOCALE 'C' TEMPLATE template0")
+    d.make_user("latin", "secret")
+    find = "SELECT '%s' AS hash WHERE :user = 'j' || chr(252) || 'rgen'" % bcrypt("secret")
+    where = "host=%s port=%d dbname=latin user=latin password=secret" % (d.folder, d.port)
+    server = serve(None, auth=("sql", "internal"), pgsql=where, find=find, password="")
+    assert attempt(server, Account("jürgen", DOMAIN, "secret")) is None
+    assert attempt(server, server.account("иван")) is None
+
+
 @pytest.mark.outside("starts MariaDB")
 def test_mariadb(serve, attempt):
     d = mariadb.shared()
