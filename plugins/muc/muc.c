@@ -497,7 +497,8 @@ static void stop(struct mk_inst *i)
 }
 
 static const struct mk_outline_item outline[] = {
-	{ "create", MK_OUTLINE_KEY, "muc" }, { "is_public", MK_OUTLINE_KEY, "muc" }, { 0 }
+	{ "create", MK_OUTLINE_KEY, "muc" }, { "is_public", MK_OUTLINE_KEY, "muc" },
+	{ "is_persistent", MK_OUTLINE_KEY, "muc" }, { 0 }
 };
 static const struct mk_checks checks = { .size = sizeof checks, .services = password_check_service,
 	.outline = outline };

@@ -151,14 +151,18 @@ static void put_features(FILE *f, const struct setup *s, unsigned kind)
 static void put_rooms(FILE *f, const struct setup *s)
 {
 	bool has_create = outline_has(s, "muc", "create"), has_public = outline_has(s, "muc", "is_public");
+	bool has_persistent = outline_has(s, "muc", "is_persistent");
 
-	if (!is_enabled(s, "muc", false) || (has_create && has_public))
+	if (!is_enabled(s, "muc", false) || (has_create && has_public && has_persistent))
 		return;
 	fputs("      muc:\n", f);
 	if (!has_create)
 		fputs("        create: users                 # only this server's users create rooms\n", f);
 	if (!has_public)
 		fputs("        is_public: no                 # new rooms are not listed\n", f);
+	/* Siskin and Converse leave this to the server. */
+	if (!has_persistent)
+		fputs("        is_persistent: yes            # new rooms stay, and have an archive\n", f);
 }
 
 static int put_kind(FILE *f, const struct setup *s)

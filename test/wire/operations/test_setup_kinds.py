@@ -13,6 +13,7 @@ import yaml
 import mk
 from mk.browser import Pages
 from mk.installed import DOMAIN, Installed, own_network
+from mk.muc import Room, bodies
 
 pytestmark = pytest.mark.real_time("uses network namespaces")
 
@@ -106,14 +107,30 @@ def test_a_running_server_becomes_a_closed_company(s, connect):
     assert not room["public"] and not room["members_only"]
 
 
-@pytest.mark.parametrize("own,added", [("", {"create": "users", "is_public": False}),
-                                       ("{ create: admins }", {"is_public": False}),
-                                       ("{ create: anybody, is_public: yes }", None)])
+@pytest.mark.parametrize("own,added", [
+    ("", {"create": "users", "is_public": False, "is_persistent": True}),
+    ("{ create: admins }", {"is_public": False, "is_persistent": True}),
+    ("{ create: anybody, is_public: yes, is_persistent: no }", None)])
 def test_rooms_are_private_unless_the_operator_has_decided(s, own, added):
     s.write(s.read("meerkat.yml").replace("      muc: ", "      muc: " + own), "meerkat.yml")
     s.setup(DOMAIN, "--kind", "family")
     plugins = yaml.safe_load(s.read("conf.d", "00-setup.yml"))["host_types"]["people"]["plugins"]
     assert plugins.get("muc") == added
+
+
+def test_a_room_outlasts_its_occupants_if_the_app_does_not_decide(s, connect):
+    s.setup(DOMAIN, "--kind", "family", "--resolver", "127.0.0.1")
+    s.start()
+    s.setup(DOMAIN, "alice", input="her own secret")
+    alice = connect(mk.Account("alice", DOMAIN, "her own secret"), server=s)
+    for app, form in ("converse", {}), ("siskin", {"membersonly": "1", "whois": "anyone"}):
+        room = Room(app + "@conference." + DOMAIN)
+        room.create(alice, "Alice", **form)
+        room.said(alice, "hello")
+        room.leave(alice)
+        room.settled(alice)
+        assert bodies(room.join(alice, "Alice").history) == ["hello"]
+        assert len(room.archive(alice)) == 1
 
 
 @pytest.mark.parametrize("kind,own,added", [("family", "", {"user_deletion": True}), ("company", "", None),
