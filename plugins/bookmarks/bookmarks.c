@@ -393,6 +393,9 @@ static int add_room(struct mk_inst *i, struct mk_store *st, const struct mk_jid 
 		mk_elem_add_text(conference, "password", NS_OLD, mk_strz(password));
 	storage_add(&s, conference);
 	publish_all(&w, &s, false);
+	/* Siskin joins no room without a nickname. Apps that read XEP-0402 choose their own. */
+	if ((conference = storage_find(&s, mk_jid_full(room))) != NULL)
+		mk_elem_add_text(conference, "nick", NS_OLD, mk_jid_local(user));
 	write_storage(&w, &s);
 	return end(&w) < 0 ? w.err : 1;
 }

@@ -354,6 +354,8 @@ def test_default_bookmarks(make_server, connect):
     c.account = s.account()
     c.jid = mk.text(c.sasl2(inline="<bind xmlns='urn:xmpp:bind:0'/>"), "authorization-identifier")
     assert bookmarks(c) == {lobby: True, "help@rooms.example": True, room.jid: True}
+    for node, nicks in ("storage:bookmarks", [c.bare.split("@")[0]] * 3), (BOOKMARKS, []):
+        assert [e.text for e in Node(c.bare, node).items(c).findall(".//{*}nick")] == nicks
     ok(Node(c.bare, BOOKMARKS).retract(c, lobby))
     assert lobby not in bookmarks(connect(c.account, server=s))
 
