@@ -18,6 +18,7 @@ struct bound {
 	struct ends ends;
 	bool is_read, more;
 	bool has_other_recipient;
+	bool reads_one_page;
 	int64_t id[PAGE];              /* the last page of what waited          */
 	uint32_t n;
 };
@@ -44,6 +45,7 @@ static bool put_in_reach(struct bound *b, struct mk_store *st)
 
 static void work(struct mk_inst *i, struct mk_store *st, void *data)
 {
+	const struct mam_conf *c = mk_inst_conf(i);
 	struct bound *b = data;
 	int64_t after = b->n != 0 ? b->id[b->n - 1] : 0;
 
@@ -54,7 +56,8 @@ static void work(struct mk_inst *i, struct mk_store *st, void *data)
 	b->n = 0;
 	b->more = b->is_read && b->ends.id[1] != 0 &&
 		svc_waiting(i, st, b->account, after, PAGE, id_add, b) > 0 && put_in_reach(b, st) &&
-		!b->has_other_recipient && svc_delivered(i, st, b->account, b->id, b->n) == 0;
+		!b->has_other_recipient && (!b->reads_one_page || b->n < c->page) &&
+		svc_delivered(i, st, b->account, b->id, b->n) == 0;
 }
 
 /* Without storage there is no <metadata/> (a SHOULD), and what waits is delivered. */
@@ -84,6 +87,15 @@ static bool has_other_recipient(const struct mk_session *own)
 	return false;
 }
 
+/* Kaidan catches up with a single query that names no page size, and would miss the rest. */
+static bool reads_one_page(const struct mk_stream *st)
+{
+	const struct mk_elem *login = mk_stream_authenticate(st);
+	const struct mk_elem *agent = login != NULL ? mk_elem_child(login, "user-agent", NULL) : NULL;
+
+	return agent != NULL && mk_str_eqz(mk_elem_child_text(agent, "software", NULL), "Kaidan");
+}
+
 static void on_bind(struct mk_inst *i, struct mk_stream *st, const struct mk_elem *request,
 	struct mk_elem *reply)
 {
@@ -92,6 +104,7 @@ static void on_bind(struct mk_inst *i, struct mk_stream *st, const struct mk_ele
 	(void)request;
 	b->stream = st;
 	b->has_other_recipient = has_other_recipient(mk_stream_session(st));
+	b->reads_one_page = reads_one_page(st);
 	b->account = mk_jid_ref(mk_stream_jid(st));
 	mk_inline_job(i, st, reply, work, done, b);
 }

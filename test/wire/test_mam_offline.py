@@ -45,6 +45,22 @@ def rows_of(server, table):
         db.close()
 
 
+@pytest.mark.parametrize("software,waiting,sent", [("Kaidan", 4, 4), ("Kaidan", 2, 0), ("Other", 4, 0)])
+def test_an_app_that_reads_one_page_is_sent_a_longer_queue(make_server, connect, software, waiting, sent):
+    s = make_server({"host_types": {"people": {"plugins": {"mam": {"page": 3}}}}})
+    juliet, romeo = s.account(), connect(s.account(), server=s)
+    for k in range(waiting):
+        leave(romeo, juliet, "<body>old</body>", id_="o%d" % k)
+    c = connect(server=s).start()
+    c.account = juliet
+    agent = "<user-agent id='d4565fa7-4d72-4749-b3d3-740edbf87770'><software>%s</software></user-agent>"
+    c.sasl2(inline="<bind xmlns='urn:xmpp:bind:0'/>", user_agent=agent % software)
+    leave(romeo, juliet, "<body>new</body>", id_="new")
+    c.send("<presence/>")
+    got = [c.until(lambda e: name(e) == "message") for _ in range(sent + 1)]
+    assert ids(got) == ["o%d" % k for k in range(sent)] + ["new"]
+
+
 def test_message_is_stored_once(make_server, connect):
     s = make_server()
     juliet, romeo = s.account(), connect(s.account(), server=s)
