@@ -67,12 +67,13 @@ def notes_in(rows):
 def test_an_export_is_sent_in_pieces(s):
     path = "/api/v1/accounts/%s/data" % s.user.jid
     # Each thread that has served an export keeps a page cache of the database.
-    with Api(s.http, basic(s.user.jid, s.user.password)) as api, Peak(s, 3 * (NOTES * SIZE + (4 << 20))):
+    with Peak(s, 3 * (NOTES * SIZE + (4 << 20))):
         assert notes_in(fetch(s, "GET", path)["items"]) == NOTES
         assert notes_in(fetch(s, "POST", "/api/storage/export", {"jid": s.user.jid})["rows"]) == NOTES
         assert notes_in(s.command("storage export", jid=s.user.jid)["rows"]) == NOTES
-        assert api.ask("HEAD", path).status == 200
-        assert api("GET", "/api/v1/accounts/%s/usage" % s.user.jid)[0] == 200
+        with Api(s.http, basic(s.user.jid, s.user.password)) as api:
+            assert api.ask("HEAD", path).status == 200
+            assert api("GET", "/api/v1/accounts/%s/usage" % s.user.jid)[0] == 200
 
 
 def test_users_cannot_have_the_whole_domain_searched(s):
