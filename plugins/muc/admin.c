@@ -361,7 +361,12 @@ static uint16_t affil_item(const struct room *r, const struct mk_iq_req *q,
 	if (address != NULL) {
 		if (mk_jid_parse(mk_strz(address), &given) < 0)
 			return MK_ERR_JID_MALFORMED;
-	} else {
+		if (!mk_jid_is_bare(given) && mk_jid_bare_eq(given, r->jid)) {
+			nick = strchr(address, '/') + 1;
+			mk_jid_unref(&given);
+		}
+	}
+	if (given == NULL) {
 		/* By the nickname of one who is inside. */
 		const struct occupant *o = nick != NULL ? room_occupant(r, mk_strz(nick)) : NULL;
 		if (o == NULL)

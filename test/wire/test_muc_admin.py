@@ -63,6 +63,13 @@ def test_full_jids_mean_the_user(muc):
     assert 301 in codes(x.until(lambda e: e.get("type") == "unavailable"))
 
 
+def test_an_occupants_address_means_the_user(muc):
+    room, x = muc.populated("x")
+    assert error(room.affiliation(muc.owner, room.at("nobody"), "outcast"))[1] == "item-not-found"
+    room.set(muc.owner, affiliation="outcast", jid=room.at("x"))
+    assert room.jids(muc.owner, "outcast") == [x.bare]
+
+
 def test_ban_of_all_sessions(muc, account):
     room = muc.room()
     a = account()
