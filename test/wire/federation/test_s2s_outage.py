@@ -6,6 +6,7 @@ import socket
 import pytest
 
 from mk import child, name, sim, text
+from mk.backends import until
 from mk.relay import Relay
 
 pytestmark = pytest.mark.simulated(only=True)
@@ -162,3 +163,27 @@ def test_the_pause_after_a_failure_doubles(network, connect):
     assert 4 <= attempts_for(30) <= 6
     sim.skip(200)
     assert attempts_for(6) >= 2
+
+
+def test_the_oldest_changes_give_way(link):
+    link.subscribe()
+    link.cut()
+    link.bounce()
+    link.bounce(*("<message type='headline' to='%s'><event xmlns='%s#event'><items node='n'><item id='%d'>%d"
+                  "</item></items></event></message>" % (link.juliet.jid, PUBSUB, k, k) for k in range(1010)))
+    link.repair()
+    assert texts(link.received(), "item") == [str(k) for k in range(10, 1010)]
+    assert link.a.log().count("the oldest are dropped") == 1
+
+
+@pytest.mark.parametrize("hours, arrives", [(23, ["away"]), (25, [])])
+def test_changes_are_kept_for_a_day(link, hours, arrives):
+    link.subscribe()
+    link.cut()
+    link.bounce()              # so that the presence is not in flight
+    link.bounce(status("away"))
+    failures = link.a.log().count("another server failed")
+    sim.skip(hours * 3600)
+    until(lambda: link.a.log().count("another server failed") > failures)
+    link.repair()
+    assert texts(link.received(), "status") == arrives
