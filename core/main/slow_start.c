@@ -6,6 +6,7 @@
  */
 #include "main/slow_start.h"
 
+#include "base/cluster_ops.h"
 #include "base/log.h"
 #include "base/thread.h"
 #include "ctl/cmd.h"
@@ -41,6 +42,8 @@ static struct mk_tls_store *load_certificates(struct mk_diag *d)
 	struct mk_tls_cert_conf *certs = mk_app_certificates(mk_app.config, &n);
 	struct mk_tls_store *tls = NULL;
 
+	if (mk_cluster == NULL && mk_app.config->cluster.name != NULL)
+		mk_cluster_linked->certificates_choose(mk_app.config, certs, n, true);
 	if (mk_tls_store_new(certs, n, d, &tls) == 0) {
 		mk_tls_store_use_installed(tls);
 		mk_tls_store_expect_more(tls, true);

@@ -1,6 +1,7 @@
 """A server that waits says why; a node with a bad disk, a drain of all nodes, and rows that come late."""
 
 import contextlib
+import shutil
 import signal
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -126,6 +127,24 @@ def test_a_server_without_its_database_says_so(single, connect):
     assert get(s, "/health") == (200, "alive\n") and get(s, "/ready") == (200, "ready\n")
     assert 'meerkat_waiting{reason="storage"} 0' in get(s, "/metrics")[1]
     connect(s.account(), server=s).ping()
+
+
+def test_a_node_without_its_database_answers_with_the_certificate_of_another(cluster):
+    one, two = cluster(2)
+    two.stop()
+    shutil.rmtree(two.certs)
+    secure = two.add_http(tls="direct")
+    two.start()
+    until(lambda: is_ready(two))
+    two.stop()
+    cut_database(two)
+    hear(two.start(wait=False), "READY=1", "STATUS=Waiting for storage")
+    with Http(secure, one.cafile, one.domain) as h:
+        assert h.get("/health").status == 200
+    two.proxy.refuse = False
+    two.wait_ready()
+    with Http(secure, one.cafile, one.domain) as h:
+        assert h.get("/ready").status == 200
 
 
 def test_a_server_that_waits_obeys_the_command_to_stop(single):
