@@ -11,6 +11,7 @@
 
 #define AUTH_BYTES_MAX 4096            /* bytes received before authentication */
 #define LOG_INTERVAL    (60000 * MS)
+#define REJECTION_LASTS (10000 * MS)   /* longer than the pause between two dials */
 
 static const char *const reasons[REFUSALS] = { "certificate-or-secret", "too-late", "too-much",
 	"too-many", "closed" };
@@ -32,13 +33,23 @@ void mk_pipe_refuse(struct mk_pipe *p, enum refusal why, const char *text)
 	mk_metric_bump(mk_metric_id("meerkat_cluster_refused_total",
 		"Connections between nodes on which one side failed to authenticate.",
 		MK_COUNTER, labels), 1);
+	getnameinfo((struct sockaddr *)&p->other, size_of(&p->other), host, sizeof(host), port, sizeof(port),
+		NI_NUMERICHOST | NI_NUMERICSERV);
+	if (p->is_dialled && why == BAD_CREDENTIALS) {
+		snprintf(p->sockets->rejection, sizeof(p->sockets->rejection),
+			"authentication with the node at %s fails: %.140s", host, text);
+		p->sockets->rejection_expires = mk_sockets_now(p->sockets) + REJECTION_LASTS;
+	}
 	if (*logged != 0 && now - *logged < LOG_INTERVAL)
 		return;
 	*logged = now;
-	getnameinfo((struct sockaddr *)&p->other, size_of(&p->other), host, sizeof(host), port, sizeof(port),
-		NI_NUMERICHOST | NI_NUMERICSERV);
 	mk_log(NULL, MK_WARN, summary_of(p, why), "address=%s port=%s reason=%s text=%s", host, port,
 		reasons[why], text);
+}
+
+const char *mk_sockets_rejection(const struct mk_sockets *s)
+{
+	return mk_sockets_now(s) < s->rejection_expires ? s->rejection : "";
 }
 
 /* error is a result of GnuTLS, or 0 for the end of the stream. text describes any other failure. */

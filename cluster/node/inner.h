@@ -20,6 +20,7 @@ struct mk_node_view {
 	struct mk_node_seen *node;     /* the caller frees it */
 	size_t n;
 	size_t sessions;               /* entries in this node's directory, of all nodes */
+	bool has_live_peer;
 	char trouble[256];             /* why peers refuse this node, or "" */
 	char unreachable[256];         /* the members that it can't reach, or "" */
 };

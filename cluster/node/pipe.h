@@ -94,6 +94,8 @@ struct mk_sockets {
 	mk_tunnel_fn *on_tunnel;               /* may be NULL                   */
 	struct mk_list pipes;
 	mk_usec logged[2][REFUSALS];   /* when each kind of refusal was last logged */
+	char rejection[256];           /* see mk_sockets_rejection */
+	mk_usec rejection_expires;
 	int64_t timeout_factor;
 	unsigned expected;             /* see mk_sockets_expect */
 };

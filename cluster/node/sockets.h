@@ -38,6 +38,9 @@ void mk_sockets_on_tunnel(struct mk_sockets *s, mk_tunnel_fn *fn);
 /* Members may dial this many connections at once, so allow that many more to be unauthenticated. */
 void mk_sockets_expect(struct mk_sockets *s, unsigned connections);
 
+/* Why a dialled connection has recently failed for a certificate or the secret, or "". */
+const char *mk_sockets_rejection(const struct mk_sockets *s);
+
 /* For an upgrade: get the listening socket, and hand one over before mk_env_listen. */
 int  mk_sockets_listener(const struct mk_sockets *s);
 void mk_sockets_inherit(struct mk_sockets *s, int listener);

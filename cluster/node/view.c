@@ -81,6 +81,11 @@ static void look(void *view)
 	v->n = 1;
 	for (const struct peer *p = mk_local.peer; p < mk_local.peer + MK_NODES_MAX; p++)
 		v->n += p->name[0] != '\0' && describe(p, &v->node[v->n]);
+	for (size_t k = 1; k < v->n; k++)
+		v->has_live_peer |= v->node[k].state == MK_MEMBER_ALIVE;
+	/* If any peer accepts this node, its own credentials are right. */
+	if (!v->has_live_peer && v->trouble[0] == '\0')
+		snprintf(v->trouble, sizeof(v->trouble), "%s", mk_sockets_rejection(mk_local.sockets));
 }
 
 int mk_node_look(struct mk_node_view *out) { return call_control_thread(look, out); }

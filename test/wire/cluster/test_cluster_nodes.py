@@ -160,6 +160,10 @@ def test_strangers_are_refused(some):
         s.start()
         s.wait_log("another node is not of this cluster")
         assert list(states(s)) == [s.name]
+    for s, reason in (n[1], "it has another secret"), (n[2], "is not from this cluster's CA"):
+        assert reason in s.ctl("cluster", "status").stdout
+        assert reason in s.ctl("check", "--local", check=False).stdout
+    assert "authentication" not in n[0].ctl("cluster", "status").stdout
     n[0].wait_log("a connection to the cluster's port was refused.*it has another secret")
     assert states(n[0]) == {"a": "here"}
     assert "meerkat_cluster_refused_total" in n[0].ctl("metrics").stdout
