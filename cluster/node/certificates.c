@@ -319,6 +319,19 @@ void mk_certificates_erase(void)
 	save_index();
 }
 
+void mk_certificates_name_received(struct mk_buf *out)
+{
+	MK_MAP_EACH(n, &all.domains) {
+		const struct domain *d = domain_of(n);
+		const struct certificate *served = to_serve(&d->local, &d->received);
+		char *path = path_of(served);
+
+		if (!is_same(served, &d->local))
+			mk_buf_printf(out, "  %s: %s\n", d->name, path);
+		mk_free(path);
+	}
+}
+
 /* ---- choosing ---------------------------------------------------------------------------- */
 
 /* True also for an empty folder, which meerkat-certbot needs. */

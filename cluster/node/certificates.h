@@ -34,5 +34,7 @@ int  mk_certificates_receive(struct mk_str certificate, const char *peer);
 void mk_certificates_apply(void);
 /* The node leaves the cluster: deletes all copies. */
 void mk_certificates_erase(void);
+/* Appends a line with the domain and the file of each served certificate that is not in the node's files. */
+void mk_certificates_name_received(struct mk_buf *out);
 
 #endif

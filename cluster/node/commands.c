@@ -237,6 +237,31 @@ static void erase_certificates(void *arg)
 	mk_certificates_erase();
 }
 
+static void name_received_certificates(void *out) { mk_certificates_name_received(out); }
+
+static void leave_others(struct mk_cmd *c, const char *data_dir)
+{
+	mk_node_remove_file(data_dir, MK_NODE_SECRET);
+	/* Never the only copy. */
+	if (mk_exchange_peer_has_ca_key())
+		mk_node_remove_file(data_dir, MK_NODE_CA_KEY);
+	mk_server->call(erase_certificates, NULL);
+	mk_cmd_text(c, "Uploaded files do not move. If this node has its own upload folder, copy its content "
+		"to each other node.\n");
+}
+
+static void leave_as_last(struct mk_cmd *c, const char *data_dir)
+{
+	struct mk_buf received = { 0 };
+
+	mk_cmd_text(c, "No other node is up, so the shared keys stay in %s/cluster.\n", data_dir);
+	mk_server->call(name_received_certificates, &received);
+	if (received.n != 0)
+		mk_cmd_text(c, "These certificates came from other nodes. For a single server, put each file "
+			"in the place of its domain's certificate and key:\n%s", mk_buf_z(&received));
+	mk_buf_free(&received);
+}
+
 /* node NULL: this one. */
 static int remove_from_database(struct mk_cmd *c, const char *node)
 {
@@ -254,20 +279,21 @@ COMMAND(cluster_leave, "cluster leave", "POST /cluster/leave",
 	"Its keys for the cluster are deleted: to come back it needs a new token.", NULL)
 {
 	const char *data_dir = mk_server->config()->data_dir;
+	struct mk_node_view v = { 0 };
 	int r;
 
 	UNUSED;
-	if (!mk_node_is_running())
+	if (mk_node_look(&v) < 0)
 		return not_a_node(c);
+	mk_free(v.node);
 	if ((r = remove_from_database(c, NULL)) < 0)
 		return r;
 	mk_node_remove_file(data_dir, MK_NODE_OWN);
-	mk_node_remove_file(data_dir, MK_NODE_SECRET);
 	mk_node_remove_file(data_dir, MK_NODE_STATE);
-	/* Never the only copy. */
-	if (mk_exchange_peer_has_ca_key())
-		mk_node_remove_file(data_dir, MK_NODE_CA_KEY);
-	mk_server->call(erase_certificates, NULL);
+	if (v.has_live_peer)
+		leave_others(c, data_dir);
+	else
+		leave_as_last(c, data_dir);
 	mk_server->quit();
 	mk_cmd_text(c, "stopping; remove the section 'cluster' from the settings before the next start\n");
 	return 0;

@@ -195,7 +195,7 @@ static int open_shared(const struct mk_config *c, struct mk_diag *d)
 	if (r == 0)
 		r = mk_node_shared_secret(st, mk_account_secret(), secret);
 	if (r == 0)
-		mk_account_set_secret(secret);
+		mk_account_set_secret(c->data_dir, secret);
 	explicit_bzero(secret, sizeof(secret));
 	if (r == 0)
 		r = id = mk_node_id_of(st, c->cluster.name);

@@ -22,8 +22,9 @@
 int mk_account_init(const char *data_dir, struct mk_diag *d);
 #define MK_SECRET_LEN 32
 const uint8_t *mk_account_secret(void);                /* any thread            */
-/* The nodes of a cluster have one secret. Main thread, before anybody logs in. */
-void mk_account_set_secret(const uint8_t key[MK_SECRET_LEN]);
+/* The nodes of a cluster have one secret. This also saves it in data_dir, so that links and tokens stay valid
+ * if the node, or its backup, becomes a single server. Main thread, before anybody logs in. */
+void mk_account_set_secret(const char *data_dir, const uint8_t key[MK_SECRET_LEN]);
 /* limits.password_hashes: passwords hashed for mk_account_plain in a second; 0 =
  * any number, as at first. Any thread. */
 void mk_account_set_hash_rate(int64_t per_second);

@@ -15,6 +15,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <meerkat/buf.h>
 #include <meerkat/log.h>
 #include <meerkat/server.h>
 #include "base/file.h"
@@ -64,8 +65,26 @@ const uint8_t *mk_secret_of_verifiers(void)
 	return secret.verifier;
 }
 
-void mk_account_set_secret(const uint8_t key[MK_SECRET_LEN])
+static bool save(const char *data_dir, const char *name, const uint8_t key[MK_SECRET_LEN])
 {
+	struct mk_buf path = { 0 };
+	bool is_saved;
+
+	mk_buf_printf(&path, "%s/%s", data_dir, name);
+	is_saved = mk_file_replace(mk_buf_z(&path), key, MK_SECRET_LEN) == 0;
+	if (!is_saved)
+		mk_log(NULL, MK_WARN, "the nodes' shared secret can't be saved; the next start tries again",
+			"path=%s reason=%s", mk_buf_z(&path), strerror(errno));
+	mk_buf_free(&path);
+	return is_saved;
+}
+
+void mk_account_set_secret(const char *data_dir, const uint8_t key[MK_SECRET_LEN])
+{
+	/* The former secret may belong to data that this machine had before it joined. */
+	if (!mk_equal_ct(secret.fake, key, MK_SECRET_LEN) &&
+	    save(data_dir, "secret.key.before-cluster", secret.fake))
+		save(data_dir, "secret.key", key);
 	memcpy(secret.fake, key, MK_SECRET_LEN);
 }
 

@@ -242,6 +242,37 @@ def test_certificates_that_a_node_brings_along(empty):
     until_served([one], two.certs, "second.test")
 
 
+def test_the_last_node_keeps_the_keys_and_becomes_a_single_server(empty):
+    one = set_up(empty)[0]
+    two = join(machine(empty, "two"), one).start()
+    empty.meet()
+    until_has_ca_key(two)
+    until_served([two], one.certs)
+
+    def leave(s):
+        answer = ctl(s, "cluster", "leave")
+        assert s.process.wait(60) == 0
+        s.process = None
+        return answer
+
+    first = leave(one)
+    until_sees(two, one="left")
+    last = leave(two)
+    assert os.path.exists(two.path("data", "cluster", "ca.key"))
+    assert "upload folder" in first
+    os.makedirs(two.certs, exist_ok=True)
+    shutil.copy(last.split(DOMAIN + ": ")[1].splitlines()[0], os.path.join(two.certs, "fullchain.pem"))
+    shutil.rmtree(two.path("conf.d"))
+    until_served([two.start()], one.certs)
+    assert ctl(two, "cluster", "ca", two.name, two.address).startswith("meerkat1.")
+
+
+def test_each_node_saves_the_secret_that_signs_links_and_tokens(three):
+    """A single server reads it from there, also after the restore of a node's backup."""
+    shared, = {pathlib.Path(s.path("data", "secret.key")).read_bytes() for s in three.servers[:3]}
+    assert pathlib.Path(three[1].path("data", "secret.key.before-cluster")).read_bytes() != shared
+
+
 @pytest.mark.heavy
 def test_a_node_can_keep_its_certificates_to_itself(empty):
     one = set_up(empty)[0]
