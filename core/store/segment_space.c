@@ -81,7 +81,11 @@ int mk_segment_allocate(struct mk_segments *s, struct mk_segment *g)
 	pthread_mutex_lock(&lock);
 	error = allocate(g->fd, g->bytes);
 	if (is_no_space(error) && ftruncate(s->reserve_fd, 0) == 0) {
-		error = allocate(g->fd, g->bytes);
+		/* Other writers can take some of the reserve whenever it is released. */
+		while (is_no_space(error = allocate(g->fd, g->bytes)) && g->bytes > SMALL_BYTES / 2) {
+			g->bytes -= STEP_BYTES;
+			atomic_fetch_sub(&s->bytes, STEP_BYTES);
+		}
 		refill(s);
 	}
 	pthread_mutex_unlock(&lock);

@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import subprocess
 import time
 
 import pytest
@@ -103,6 +104,18 @@ def test_data_leaves_a_full_disk_and_messages_wait(on_small_disk, make_server, c
     other = make_server()
     other.ctl("restore", s.path("backup"))
     assert len(archived(s, connect, s.dora)) == len(archived(other, connect, s.dora)) == 60
+
+
+def test_the_journal_uses_what_is_left_of_its_reserve(on_small_disk, connect):
+    s = with_archive(on_small_disk, connect, 1)
+    s.stop()
+    reserve = s.disk + "/data/journal.reserve"
+    os.truncate(reserve, 0)
+    subprocess.run(["fallocate", "--keep-size", "--length", "900K", reserve], check=True)
+    take_all_space(s.disk)
+    s.start()
+    assert any(os.path.getsize(f) > 500 << 10 for f in os.scandir(s.disk + "/data/journal"))
+    chat(s, connect, 5, LARGE)
 
 
 def test_the_server_starts_without_room_for_a_journal(on_small_disk, connect):
