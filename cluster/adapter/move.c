@@ -295,7 +295,7 @@ static void disconnect(struct mk_entity *e, int to)
 	mk_entity_keep(e);
 	for (struct mk_session *s = e->sessions, *next; s != NULL; s = next) {
 		next = s->next;
-		mk_session_again(s);   /* an acknowledgement may be due         */
+		mk_settle_acknowledge(s);
 		if (s->stream == NULL || (to >= 0 && mk_proxy_redirect(s->stream, to)))
 			continue;
 		mk_stream_send_error(s->stream, "system-shutdown", NULL, NULL, NULL);

@@ -56,11 +56,24 @@ bool mk_settle_input(struct mk_entity *e)
 	for (struct mk_session *s = e->sessions; s != NULL; s = s->next) {
 		if (s->stream != NULL)
 			mk_stream_block(s->stream);
-		if (s->in_pending != 0 ||
-		    ((s->flags & MK_SES_ACKS) && mk_session_in_durable(s) != mk_session_in_count(s)))
+		if (s->in_pending != 0) {
 			is_durable = false;
+		} else if ((s->flags & MK_SES_ACKS) && mk_session_in_durable(s) != mk_session_in_count(s)) {
+			is_durable = false;
+			/* The journal puts off a sync for which nobody waits. */
+			if (!(s->flags & MK_SES_WANT_DURABLE))
+				mk_session_want_durable(s, mk_session_in_count(s));
+		}
 	}
 	return is_durable;
+}
+
+void mk_settle_acknowledge(struct mk_session *s)
+{
+	if (s->flags & MK_SES_WANT_DURABLE)
+		mk_session_again(s);
+	else if (s->stream != NULL && (s->flags & MK_SES_ACKS))
+		mk_session_want_durable(s, mk_session_in_durable(s));
 }
 
 static bool end_sessions(struct mk_entity *e)

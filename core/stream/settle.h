@@ -9,5 +9,7 @@
 /* Stops reading the clients of e, and returns whether all that they have sent can be acknowledged. A client
  * that can't resume sends the rest again. The account's worker. */
 bool mk_settle_input(struct mk_entity *e);
+/* Acknowledges what is durable, even if the client has not asked. */
+void mk_settle_acknowledge(struct mk_session *s);
 
 #endif

@@ -27,6 +27,7 @@
 #include "stream/alpn.h"
 #include "stream/crowd.h"
 #include "stream/sasl.h"
+#include "stream/settle.h"
 #include "base/ban.h"
 
 #define NEWCOMER_MS 5000               /* of a session that began among other logins */
@@ -998,7 +999,7 @@ static bool close_session(struct mk_session *s, void *arg)
 {
 	struct mk_stream *st;
 
-	mk_session_again(s);           /* an acknowledgement may be due         */
+	mk_settle_acknowledge(s);
 	if ((st = s->stream) != NULL) {
 		mk_stream_send_error(st, arg, NULL, NULL, NULL);
 		mk_stream_shut(st, MK_CLOSE_SHUTDOWN);

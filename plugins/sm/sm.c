@@ -1029,7 +1029,7 @@ static void resume(struct mk_inst *i, struct mk_stream *st, const struct mk_elem
 	 * still waits for a job must be counted here or nowhere: h is all that
 	 * came in, said when it is durable.
 	 */
-	sm->resumed_h = in_taken(s);
+	sm->resumed_h = sm->answer_h = in_taken(s);
 	if (!sm_after(sm->resumed_h, mk_session_in_durable(s))) {
 		say_resumed(sm, st, reply);    /* go_on(): session_resumed           */
 		return;
@@ -1071,8 +1071,12 @@ static void on_durable(struct mk_inst *i, const struct mk_ev_session *ev)
 			go_on(sm, s);
 		return;
 	}
-	if (!sm->owes_ack)
+	if (!sm->owes_ack) {
+		/* We are about to disconnect. The client would repeat all since its last request. */
+		if (sm_after(mk_session_in_durable(s), sm->answer_h))
+			acknowledge(sm, s);
 		return;
+	}
 	acknowledge(sm, s);
 	ask_early(sm, s);
 	sm->owes_ack = sm_after(sm->answer_h, mk_session_in_durable(s));

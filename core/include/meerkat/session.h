@@ -237,7 +237,8 @@ MK_API uint32_t mk_session_in_durable(const struct mk_session *s);
  * job, or for those before them. in_count grows by that many. */
 MK_API uint32_t mk_session_in_pending(const struct mk_session *s);
 /* Fires the session_durable hook once, as soon as in_durable >= count (at
- * once, if it is). One count is wanted at a time, the latest. */
+ * once, if it is). One count is wanted at a time, the latest. Since 1.70, if none is wanted, the hook also
+ * fires before a stop or a move disconnects the client. */
 MK_API void mk_session_want_durable(struct mk_session *s, uint32_t count);
 /*
  * Puts a storable stanza that has no journal record yet into the journal, for
