@@ -11,11 +11,11 @@
 
 mk_plugin_entry_fn mk_plugin_entry_anonymous;
 
-static mk_session_close_stored_fn *on_close;
+static mk_session_close_fn *on_close;
 static mk_disco_fn *on_disco;
 static enum mk_auth_answer account_answer;
 static char removed[128];
-static struct mk_jid *session_jid;
+static struct mk_jid *session_jid, *bare_jid;
 
 int mk_hook_add(struct mk_inst *i, uint16_t hook, int prio, uint32_t match, mk_any_fn *fn,
 	enum mk_run run)
@@ -23,11 +23,9 @@ int mk_hook_add(struct mk_inst *i, uint16_t hook, int prio, uint32_t match, mk_a
 	(void)i;
 	(void)prio;
 	(void)match;
-	if (run != MK_STORED)
-		return 0;
-	assert_int_equal(hook, 6);
-	assert_int_equal(run, MK_STORED);
-	on_close = (mk_session_close_stored_fn *)fn;
+	assert_int_not_equal(run, MK_STORED);
+	if (hook == 6)                 /* session_close                         */
+		on_close = (mk_session_close_fn *)fn;
 	return 0;
 }
 
@@ -66,13 +64,16 @@ void guest_arrived(struct mk_inst *i, struct mk_store *st, const struct mk_jid *
 {
 	(void)i, (void)st, (void)user;
 }
-const struct mk_jid *mk_entity_jid(const struct mk_entity *e) { (void)e; return NULL; }
+const struct mk_jid *mk_entity_jid(const struct mk_entity *e) { (void)e; return bare_jid; }
 void mk_entity_hold(struct mk_entity *e) { (void)e; }
 void mk_entity_release(struct mk_entity *e) { (void)e; }
 void mk_job(struct mk_inst *i, void (*fn)(struct mk_inst *, struct mk_store *, void *),
 	void (*done)(struct mk_inst *, void *), void *data)
 {
-	(void)i, (void)fn, (void)done, (void)data;
+	bare_jid = mk_jid_to_bare(session_jid);
+	fn(i, NULL, data);
+	done(i, data);
+	mk_jid_unref(&bare_jid);
 }
 
 static int setup(void **state)
@@ -122,7 +123,7 @@ static void close_session(const char *jid, enum mk_auth_answer answer)
 	removed[0] = '\0';
 	account_answer = answer;
 	assert_int_equal(mk_jid_parsez(jid, &session_jid), 0);
-	on_close(NULL, &ev, NULL);
+	on_close(NULL, &ev);
 	mk_jid_unref(&session_jid);
 }
 
@@ -141,7 +142,7 @@ static void test_a_session_that_moves_keeps_its_data(void **state)
 	removed[0] = '\0';
 	account_answer = MK_AUTH_UNKNOWN;
 	assert_int_equal(mk_jid_parsez(NAME "@example.org/r", &session_jid), 0);
-	on_close(NULL, &(struct mk_ev_session){ .reason = MK_CLOSE_MOVED }, NULL);
+	on_close(NULL, &(struct mk_ev_session){ .reason = MK_CLOSE_MOVED });
 	mk_jid_unref(&session_jid);
 	assert_string_equal(removed, "");
 }
