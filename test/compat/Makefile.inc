@@ -4,7 +4,7 @@ EXTRA_DIST += test/compat/README.md test/compat/data test/compat/story.py \
 	test/compat/releases test/compat/all_plugins.py test/compat/write_release.py \
 	test/compat/test_release.py test/compat/test_abi_1_59.py test/compat/test_mixed_cluster.py \
 	test/compat/backup-2 test/compat/test_backup_2.py test/compat/test_abi_1_67.py \
-	test/compat/faults.py test/compat/newer_plugins.py test/compat/two_regions.py
+	test/compat/faults.py test/compat/newer_plugins.py test/compat/two_regions.py test/compat/company.py
 
 ABI_1_1 = test/compat/abi/1.1
 ABI_1_1_CPPFLAGS = -I$(srcdir)/$(ABI_1_1)

@@ -1,4 +1,4 @@
-"""The data in releases/COMMIT/postponed.tar.xz: work that waits for a plugin, a lookup or the operator."""
+"""The data in releases/RELEASE/postponed.tar.xz: work that waits for a plugin, a lookup or the operator."""
 
 import os
 import time

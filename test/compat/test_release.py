@@ -1,4 +1,4 @@
-"""The data of earlier releases, with rows in every table (releases/COMMIT), opens whole and is served."""
+"""The data of earlier releases, with rows in every table (releases/RELEASE), opens whole and is served."""
 
 import contextlib
 import json
@@ -13,31 +13,35 @@ import pytest
 
 from mk import sim
 from mk.hook import Hook
+from support.bucket import Bucket
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, HERE)
 import all_plugins  # noqa: E402
+import company  # noqa: E402
 import newer_plugins  # noqa: E402
 import postponed  # noqa: E402
 import two_regions  # noqa: E402
 
 # How many tables the core and all shipped plugins of a release declare, without those of regions, and for
 # d453a44 without those of a cluster.
-TABLES = {"d453a44": 64, "819628ff": 97, "d919c7bd": 107}
+TABLES = {"d453a44": 64, "819628ff": 97, "d919c7bd": 107, "0.2.0": 119}
 # The module that has written a release's data, and checks it.
-CONTENT = {"d453a44": all_plugins, "819628ff": newer_plugins, "d919c7bd": newer_plugins}
+CONTENT = {"d453a44": all_plugins, "819628ff": newer_plugins, "d919c7bd": newer_plugins,
+           "0.2.0": newer_plugins}
 # The journal holds a few unacknowledged messages. When it is replayed, antispam notes their senders again.
 # acme asks the CA every few hours when to renew.
-REWRITTEN = {"antispam_known": ("since", "_version"), "acme_certificate": ("ask_at", "_version")}
+REWRITTEN = {"antispam_known": ("since", "_version"), "acme_certificate": ("ask_at", "_version"),
+             "retention_clock": ("time_ms", "leap_ms", "waited_ms", "_version")}
 # A server finishes the work in these rows, or lets them expire. The checks of the content cover them.
 TRANSIENT = {"archive_retracting", "http_session", "sm_spool", "unified_push_message", "acme_order",
              "tombstone"}
 # A release declares these only to open older data.
-UNUSED = {"d919c7bd": {"archive_writers"}}
+UNUSED = {"d919c7bd": {"archive_writers"}, "0.2.0": {"archive_writers"}}
 # A single server of that release left a cluster's tables out of its backup.
 NOT_IN_BACKUP = {"d919c7bd": {"cluster_node", "session_ended"}}
 # These have their rows in the other archives of a release.
-ELSEWHERE = postponed.TABLES | {"upload_moved"}
+ELSEWHERE = postponed.TABLES | company.TABLES | {"upload_moved"}
 # The rows that the unfinished retraction changes or merges.
 RETRACTED = {("archive_box", "rita"), ("archive_text", "rita"), ("archive_text", "ralf"),
              *((table, user) for table in ("inbox_news", "inbox_owner") for user in ("rita", "ralf"))}
@@ -45,6 +49,7 @@ SQLITE = {"storage": {"default": "sqlite", "backends": None}}
 
 RELEASES = sorted(os.listdir(os.path.join(HERE, "releases")))
 WITH_POSTPONED = [r for r in RELEASES if r not in ("d453a44", "819628ff")]
+WITH_COMPANY = [r for r in WITH_POSTPONED if r != "d919c7bd"]
 with_regions = pytest.mark.parametrize("release", [r for r in RELEASES if r != "d453a44"])
 
 
@@ -90,9 +95,10 @@ def test_every_table_in_the_sources_has_rows(release, tmp_path):
     extract(release, "stopped", tmp_path)
     extract(release, "regions", tmp_path)
     folders = [tmp_path, tmp_path / "eu", tmp_path / "us"]
-    if release in WITH_POSTPONED:
-        folders.append(tmp_path / "postponed")
-        extract(release, "postponed", folders[-1])
+    for name, releases in ("postponed", WITH_POSTPONED), ("company", WITH_COMPANY):
+        if release in releases:
+            folders.append(tmp_path / name)
+            extract(release, name, folders[-1])
     filled = {name for folder in folders for name, rows in read_tables(folder).items() if rows}
     with open(os.path.join(HERE, "releases", release, "tables.txt")) as f:
         assert filled == set(f.read().split()) - UNUSED.get(release, set())
@@ -119,6 +125,23 @@ def test_postponed_work_is_finished_on_the_next_day(release, make_server, tmp_pa
     shutil.copytree(tmp_path / "data", server.path("data"))
     assert "regretted" in str(read_tables(server.folder)) and read_tables(server.folder)["private"]
     postponed.check(server.start())
+
+
+@pytest.mark.simulated(only=True, seed=2)          # it sets the clock too
+@pytest.mark.parametrize("release", WITH_COMPANY)
+def test_logins_and_deletions_of_a_company_are_kept(release, make_server, tmp_path):
+    notes = unpack(release, "company", tmp_path)
+    sim.set_clock(0, 0)
+    sim.set_clock(0, notes["written"] + 60 - time.time())
+    with Bucket() as bucket:
+        bucket.objects.update({name: body.encode() for name, body in notes["bucket"].items()})
+        server = company.configure(make_server(SQLITE, start=False), bucket)
+        shutil.copytree(tmp_path / "data", server.path("data"))
+        company.check(server.start(), bucket, notes)
+        server.stop()
+    before, after = read_tables(tmp_path), read_tables(server.folder)
+    for table in "account_person", "anonymous_guest", "person_doubt", "upload_deleted":
+        assert [{c: row[c] for c in before[table][0]} for row in after[table]] == before[table], table
 
 
 @pytest.mark.simulated                 # after five seconds, the inbox would merge its rows

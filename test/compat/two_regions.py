@@ -1,4 +1,4 @@
-"""The data in releases/COMMIT/regions.tar.xz: eu, the primary, and us, which was stopped first."""
+"""The data in releases/RELEASE/regions.tar.xz: eu, the primary, and us, which was stopped first."""
 
 import mk
 from mk import text

@@ -1,11 +1,12 @@
 """Writes the data of one release, with rows in every table:
 
-    MEERKAT_BUILD=build python3 test/compat/write_release.py test/compat/releases/COMMIT
+    MEERKAT_BUILD=build python3 test/compat/write_release.py test/compat/releases/RELEASE
 
 The build is that of the release's commit, inside its source tree. It needs slapd, pebble and PostgreSQL.
 Makes killed.tar.xz, the data folder after kill -9; stopped.tar.xz, the data folder after an orderly stop;
 and backup.tar.xz. Each holds notes.json, too. Also makes regions.tar.xz, the folders of two regions;
-postponed.tar.xz, a data folder with work that waits; and tables.txt, the names of all tables in the sources.
+postponed.tar.xz, a data folder with work that waits; company.tar.xz, one with outside logins; and tables.txt,
+the names of all tables in the sources.
 """
 
 import contextlib
@@ -16,12 +17,14 @@ import re
 import shutil
 import sys
 import tarfile
+from collections.abc import Callable
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 
 import mk  # noqa: E402
 from mk import slapd  # noqa: E402
 from mk.pebble import Pebble  # noqa: E402
+import company  # noqa: E402
 import faults  # noqa: E402
 import newer_plugins  # noqa: E402
 import postponed  # noqa: E402
@@ -77,13 +80,13 @@ def write_regions(into: str) -> None:
         pack(os.path.join(into, "regions"), "eu/data", "eu/conf.d", "us/data", "us/conf.d")
 
 
-def write_postponed(into: str) -> None:
+def write_folder(archive: str, fill: Callable[[mk.Server], newer_plugins.Notes]) -> None:
     os.mkdir(FOLDER)
     with contextlib.ExitStack() as stack:
         stack.callback(shutil.rmtree, FOLDER)
-        server = stack.enter_context(contextlib.closing(postponed.configure(mk.Server(folder=FOLDER))))
-        pathlib.Path(FOLDER, "notes.json").write_text(json.dumps(postponed.fill(server.start())))
-        pack(os.path.join(into, "postponed"), "notes.json", "data")
+        server = stack.enter_context(contextlib.closing(mk.Server(folder=FOLDER)))
+        pathlib.Path(FOLDER, "notes.json").write_text(json.dumps(fill(server)))
+        pack(archive, "notes.json", "data")
 
 
 def write_table_names(into: str) -> None:
@@ -106,4 +109,6 @@ if __name__ == "__main__":
         write(sys.argv[1], users, pebble, killed=False)
         write(sys.argv[1], users, pebble, killed=True)
     write_regions(sys.argv[1])
-    write_postponed(sys.argv[1])
+    write_folder(os.path.join(sys.argv[1], "postponed"),
+                 lambda server: postponed.fill(postponed.configure(server).start()))
+    write_folder(os.path.join(sys.argv[1], "company"), company.fill)
