@@ -42,6 +42,12 @@ enum mk_conf_type {            /* field in the struct; how it is written    */
 /* MK_CONF_RELOAD: a reload changes it while the plugin runs. Without it the plugin goes on
  * with the old value until it starts anew, and the reload says so. */
 enum { MK_CONF_REQUIRED = 1, MK_CONF_RELOAD = 2, MK_CONF_HIDDEN = 4 };
+/* Since 1.71. */
+enum {
+	MK_CONF_DELETES = 8,           /* a smaller number deletes users' content; see retention.h */
+	MK_CONF_ZERO_KEEPS_ALL = 16,   /* with MK_CONF_DELETES: 0 means no limit */
+	MK_CONF_PER_NODE = 32,         /* the nodes of a cluster may have different values */
+};
 
 struct mk_conf_list { const char *const *v; uint32_t n; };
 /* In the order of the file; values is the struct of the entry's schema. */
