@@ -41,6 +41,8 @@ libcluster_a_SOURCES += cluster/replica/backup.c cluster/replica/confirm.c clust
 	cluster/adapter/message_failover.c cluster/adapter/message_replicas.c cluster/adapter/replicas.h \
 	cluster/adapter/session_failover.c cluster/adapter/session_ids.c cluster/adapter/session_ids.h \
 	cluster/adapter/replayed.c cluster/adapter/session_replicas.c
+libcluster_a_SOURCES += cluster/adapter/saved_replicas.c cluster/adapter/spool.c cluster/adapter/spool.h \
+	cluster/adapter/spool_review.c
 libcluster_a_SOURCES += cluster/wire/delta.c cluster/wire/delta.h
 EXTRA_DIST += cluster/replica/README.md
 libcluster_a_SOURCES += cluster/adapter/counts.c cluster/adapter/counts.h \

@@ -11,6 +11,7 @@
 #include "cluster/adapter/isolation.h"
 #include "cluster/adapter/reconcile.h"
 #include "cluster/adapter/replicas.h"
+#include "cluster/adapter/spool.h"
 #include "cluster/admin/admin.h"
 #include "cluster/channel/channel.h"
 #include "cluster/node/certificates.h"
@@ -64,6 +65,7 @@ static void on_down(int peer)
 {
 	mk_adapter_peer_lost(peer);
 	mk_adapter_set_up(peer, false);
+	mk_saved_replicas_peer_down(peer);
 	mk_message_failover_peer_down(peer);
 	mk_replicas_peer_down(peer);
 }
@@ -74,7 +76,7 @@ static int mk_adapter_open(const struct mk_config *c, struct mk_diag *d)
 {
 	int r = mk_node_open(c, d);
 
-	if (r < 0)
+	if (r < 0 || (r = mk_spool_review_open(c, d)) < 0)
 		return r;
 	mk_nodes_set_patience(c->cluster.patience);
 	mk_adapter_forward_init();
@@ -107,7 +109,7 @@ static void inherit_all(struct mk_worker *w, void *arg) { mk_entities_each(w, in
 static int mk_adapter_start(struct mk_diag *d)
 {
 	static const struct mk_node_events events = { .peer_up = on_up, .peer_going_down = on_going_down,
-		.peer_down = on_down, .redial = mk_channel_redial,
+		.peer_down = on_down, .peer_heard = mk_saved_replicas_peer_heard, .redial = mk_channel_redial,
 		.channel = on_channel, .settle = mk_adapter_settle, .lost = mk_adapter_lost,
 		.moved = on_moved, .is_expected = mk_adapter_is_expected };
 
@@ -116,6 +118,7 @@ static int mk_adapter_start(struct mk_diag *d)
 	mk_counts_start();
 	mk_workers_call(mk_isolation_start, NULL);
 	mk_workers_call(mk_bad_disk_start, NULL);
+	mk_spool_review_start();
 	return mk_node_start(&events, d);
 }
 
@@ -126,7 +129,14 @@ static void prepare_replay(void)
 
 	while (mk_node_check_directory() == -MK_EAGAIN && mk_now_usec() < until)
 		poll(NULL, 0, 5);
+	mk_spool_review_first();
 	mk_replayed_load();
+}
+
+static void leave(void)
+{
+	mk_saved_replicas_save_unanswered();
+	mk_node_leave();
 }
 
 static int mk_adapter_renew(const struct mk_config *c, struct mk_diag *d)
@@ -148,6 +158,7 @@ static void mk_adapter_stop(bool is_replaced)
 		mk_workers_call(mk_counts_stop, NULL);
 	}
 	mk_node_stop(is_replaced);
+	mk_spool_review_stop();
 	if (is_open)
 		mk_workers_call(mk_adapter_forward_stop, NULL);
 }
@@ -179,7 +190,7 @@ static const struct mk_cluster_ops ops = {
 	.node_await = mk_node_await,
 	.renew = mk_adapter_renew,
 	.channels_stop_batching = mk_channels_stop_batching,
-	.node_leave = mk_node_leave,
+	.node_leave = leave,
 	.stop = mk_adapter_stop,
 	.worker_fini = mk_adapter_worker_fini,
 	.is_at_rest = mk_adapter_is_at_rest,

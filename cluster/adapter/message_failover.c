@@ -8,10 +8,12 @@
 
 #include <endian.h>
 #include <pthread.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/log.h"
 #include "base/metric.h"
+#include "cluster/adapter/spool.h"
 #include "cluster/wire/field.h"
 #include "route/route.h"
 #include "session/delivered.h"
@@ -130,25 +132,41 @@ struct taken { struct decoded d; char xml[]; };
 static struct mk_buf taken_from[MK_NODES_MAX]; /* by all workers so far         */
 static _Atomic uint64_t lost_process[MK_NODES_MAX];
 static _Atomic mk_usec replayed_at[MK_NODES_MAX];      /* 0: not since its last loss */
+static _Atomic unsigned routing;               /* replays                       */
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 
-static void take_over(struct mk_inst *i, const struct mk_replica_item *item)
+/* False: the replica is malformed. */
+static bool add_taken(struct mk_buf *list, struct mk_str replica)
 {
 	struct decoded d;
 	struct taken *t;
 
-	(void)i;
-	if (!decode(item->bytes, &d)) {
-		mk_node_report_malformed(item->node);
-		return;
-	}
+	if (!decode(replica, &d))
+		return false;
 	t = mk_alloc(sizeof *t + d.xml.n);
 	memcpy(t->xml, d.xml.p, d.xml.n);
 	t->d = d;
 	t->d.xml.p = t->xml;
+	mk_buf_add(list, &t, sizeof(struct taken *));
+	return true;
+}
+
+static void take_over(struct mk_inst *i, const struct mk_replica_item *item)
+{
+	bool is_valid;
+
+	(void)i;
 	pthread_mutex_lock(&lock);
-	mk_buf_add(&taken_from[item->node], &t, sizeof(struct taken *));
+	is_valid = add_taken(&taken_from[item->node], item->bytes);
 	pthread_mutex_unlock(&lock);
+	if (!is_valid)
+		mk_node_report_malformed(item->node);
+}
+
+void mk_message_failover_each(int peer,
+	void (*fn)(void *arg, const struct mk_jid *about, struct mk_buf *bytes), void *arg)
+{
+	mk_replicas_each(set, peer, fn, arg);
 }
 
 struct replay {
@@ -158,8 +176,12 @@ struct replay {
 	struct mk_buf taken, keys;     /* keys: of those that the journal here has */
 	size_t at;
 	int64_t position;              /* of the last record                    */
-	int peer;
+	bool has_unjournaled, is_durable;
+	int peer;                      /* MK_NODE_NONE: they are from the spool */
+	char node[MK_CLUSTER_NAME];
 	uint64_t process;
+	void (*done)(void *arg, bool is_journaled);
+	void *arg;
 };
 
 static void replay_one(struct replay *r, const struct decoded *d)
@@ -182,6 +204,7 @@ static void replay_one(struct replay *r, const struct decoded *d)
 		r->position = position;
 		mk_field_add_u64(&r->keys, d->key);
 	}
+	r->has_unjournaled |= position < 0;
 	mk_recover(s);
 	mk_stanza_unref(&s);
 }
@@ -192,6 +215,7 @@ static void replay_free(struct mk_adapter_later *l)
 
 	mk_list_remove(&l->node);
 	mk_journal_unwait(&r->durable);
+	r->done(r->arg, r->is_durable && !r->has_unjournaled);
 	mk_buf_free(&r->taken);
 	mk_buf_free(&r->keys);
 	mk_free(r);
@@ -202,7 +226,9 @@ static void on_durable(struct mk_task *t)
 {
 	struct replay *r = MK_CONTAINER(t, struct replay, durable);
 
-	mk_replayed_add(r->peer, r->process, (struct mk_str){ r->keys.p, r->keys.n });
+	r->is_durable = true;
+	if (r->process != 0 && r->keys.n != 0)
+		mk_replayed_add(r->node, r->process, (struct mk_str){ r->keys.p, r->keys.n });
 	replay_free(&r->later);
 }
 
@@ -213,19 +239,25 @@ static void replay_some(struct mk_msg *m)
 	size_t n = r->taken.n / sizeof(struct taken *);
 
 	for (int k = 0; k < PER_TURN && r->at < n; k++, r->at++) {
-		replay_one(r, &v[r->at]->d);
+		/* A node that stops leaves the spool to its next start. */
+		if (r->peer < 0 && mk_journal_is_frozen())
+			r->has_unjournaled = true;
+		else
+			replay_one(r, &v[r->at]->d);
 		mk_free(v[r->at]);
 	}
 	if (r->at < n) {
 		mk_worker_post(mk_self, m);
 		return;
 	}
-	atomic_store(&replayed_at[r->peer], mk_now_usec());
+	if (r->peer >= 0)
+		atomic_store(&replayed_at[r->peer], mk_now_usec());
+	atomic_fetch_sub(&routing, 1);
 	mk_adapter_later(&r->later, replay_free);
 	if (r->position != 0)
 		mk_journal_wait(r->position, &r->durable);
 	else
-		replay_free(&r->later);
+		on_durable(&r->durable);
 }
 
 static int by_uid(const void *a, const void *b)
@@ -252,31 +284,56 @@ void mk_message_failover_peer_down(int peer)
 
 void mk_message_failover_peer_up(int peer) { mk_replayed_send(peer); }
 
+static void prepare(struct replay *r)
+{
+	size_t n = r->taken.n / sizeof(struct taken *);
+
+	r->msg.fn = replay_some;
+	r->durable.run = on_durable;
+	atomic_fetch_add(&routing, 1);
+	if (n != 0)
+		qsort(r->taken.p, n, sizeof(struct taken *), by_uid);
+	if (n != 0 && r->process != 0)
+		mk_log(NULL, MK_NOTICE, "failover: replaying the journal of a lost node",
+			"node=%s messages=%zu", r->node, n);
+}
+
+static void release_saved(void *replay, bool is_journaled)
+{
+	if (is_journaled)
+		mk_saved_replicas_release(((const struct replay *)replay)->process);
+}
+
 static void replay(int peer)
 {
-	char name[MK_CLUSTER_NAME];
-	struct mk_buf taken;
-	struct replay *r;
-	size_t n;
+	struct replay *r = mk_alloc(sizeof *r);
 
+	*r = (struct replay){ .peer = peer, .process = atomic_load(&lost_process[peer]),
+		.done = release_saved, .arg = r };
+	mk_node_name(peer, r->node);
 	pthread_mutex_lock(&lock);
-	taken = taken_from[peer];
+	r->taken = taken_from[peer];
 	taken_from[peer] = (struct mk_buf){ 0 };
 	pthread_mutex_unlock(&lock);
-	n = taken.n / sizeof(struct taken *);
-	if (n == 0) {
-		atomic_store(&replayed_at[peer], mk_now_usec());
-		return;
-	}
-	mk_node_name(peer, name);
-	mk_log(NULL, MK_NOTICE, "failover: replaying the journal of a lost node", "node=%s messages=%zu",
-		name, n);
-	qsort(taken.p, n, sizeof(struct taken *), by_uid);
-	r = mk_alloc(sizeof *r);
-	*r = (struct replay){ .msg.fn = replay_some, .durable.run = on_durable, .taken = taken, .peer = peer,
-		.process = atomic_load(&lost_process[peer]) };
+	prepare(r);
 	replay_some(&r->msg);
 }
+
+void mk_message_failover_replay(struct mk_str records, const char *node, uint64_t process,
+	void (*done)(void *arg, bool is_journaled), void *arg)
+{
+	struct replay *r = mk_alloc(sizeof *r);
+
+	*r = (struct replay){ .peer = MK_NODE_NONE, .process = process, .done = done, .arg = arg };
+	snprintf(r->node, sizeof r->node, "%s", node);
+	for (struct mk_str replica; mk_spool_next_record(&records, &replica);)
+		if (!add_taken(&r->taken, replica))
+			mk_log(NULL, MK_ERROR, "a saved message is malformed, and is not replayed", NULL);
+	prepare(r);
+	mk_worker_post(mk_worker(0), &r->msg);
+}
+
+bool mk_message_failover_is_routing(void) { return atomic_load(&routing) != 0; }
 
 struct mk_replica_set *mk_message_failover_init(struct mk_replica_ops *ops)
 {

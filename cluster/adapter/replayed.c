@@ -35,11 +35,8 @@ static struct mk_str chunk_at(struct mk_str keys, size_t at)
 	return (struct mk_str){ keys.p + at, keys.n - at < CHUNK_BYTES ? keys.n - at : CHUNK_BYTES };
 }
 
-static struct mk_value scope_of(int peer, struct mk_buf *text)
+static struct mk_value scope_of(const char *name, struct mk_buf *text)
 {
-	char name[MK_CLUSTER_NAME];
-
-	mk_node_name(peer, name);
 	mk_buf_printf(text, MK_REPLAYED_SCOPE "%s", name);
 	return mk_textz(mk_buf_z(text));
 }
@@ -61,10 +58,11 @@ void mk_replayed_send(int peer)
 	mk_buf_free(&keys);
 }
 
-void mk_replayed_add(int peer, uint64_t process, struct mk_str keys)
+void mk_replayed_add(const char *node, uint64_t process, struct mk_str keys)
 {
 	struct mk_buf name = { 0 }, text = { 0 };
-	const struct mk_value scope = scope_of(peer, &name);
+	const struct mk_value scope = scope_of(node, &name);
+	int peer = mk_node_named(mk_strz(node));
 	char encoded[2 * CHUNK_BYTES];
 
 	for (size_t at = 0; at < keys.n; at += CHUNK_BYTES) {
@@ -77,6 +75,8 @@ void mk_replayed_add(int peer, uint64_t process, struct mk_str keys)
 	}
 	mk_buf_free(&name);
 	mk_buf_free(&text);
+	if (peer < 0)
+		return;
 	pthread_mutex_lock(&lock);
 	mk_buf_add(&unsent[peer], keys.p, keys.n);
 	pthread_mutex_unlock(&lock);
@@ -132,11 +132,14 @@ static bool take_rows(struct mk_store *st, const struct mk_value *scope)
 void mk_replayed_load(void)
 {
 	struct mk_buf name = { 0 };
-	const struct mk_value scope = scope_of(MK_NODE_HERE, &name);
+	char node[MK_CLUSTER_NAME];
+	struct mk_value scope;
 	struct mk_store *st = mk_store_new();
 	mk_usec until = mk_now_usec() + READ_FOR_USEC;
 	bool is_read;
 
+	mk_node_name(MK_NODE_HERE, node);
+	scope = scope_of(node, &name);
 	/* The main thread has to act on signals, and on the request to restart. */
 	mk_store_ignore_pause(st);
 	while (!(is_read = take_rows(st, &scope)) && mk_now_usec() < until)

@@ -30,14 +30,26 @@ void mk_message_failover_peer_up(int peer);    /* control thread                
 void mk_message_failover_peer_down(int peer);  /* control thread                */
 /* True if this node has replayed the replicas of a peer that is lost, or was just now. Any thread. */
 bool mk_message_failover_is_done(int peer);
+/* mk_replicas_each for the replicas of the peer's journal. */
+void mk_message_failover_each(int peer,
+	void (*fn)(void *arg, const struct mk_jid *about, struct mk_buf *bytes), void *arg);
+/*
+ * Replays replicas that are records of the spool; they are copied. They are from the journal of that node and
+ * process, unless process is 0. done runs on a worker, and tells whether all are durable in the journal here.
+ * Any thread.
+ */
+void mk_message_failover_replay(struct mk_str records, const char *node, uint64_t process,
+	void (*done)(void *arg, bool is_journaled), void *arg);
+/* True while some replay has not routed all its messages. Any thread. */
+bool mk_message_failover_is_routing(void);
 /* Like mk_journal_forget_account, for the replicas that this node keeps for others. Jobs only. */
 void mk_message_failover_forget_account(const struct mk_jid *user, int64_t until_ms);
 
 /* ---- replayed.c ------------------------------------------------------------------------- */
 
 void mk_replayed_init(void);
-/* This node now answers for these messages of the peer's process. keys: 8 bytes each. Workers. */
-void mk_replayed_add(int peer, uint64_t process, struct mk_str keys);
+/* This node now answers for these messages of that node's process. keys: 8 bytes each. Workers. */
+void mk_replayed_add(const char *node, uint64_t process, struct mk_str keys);
 /* Sends the keys to a peer that is up again. Any thread. */
 void mk_replayed_send(int peer);
 void mk_replayed_load(void);

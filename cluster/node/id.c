@@ -10,6 +10,7 @@
 #include "cluster/node/heartbeat.h"
 #include "cluster/node/lease_row.h"
 #include "store/shared.h"
+#include <meerkat/hash.h>
 #include <meerkat/table_home.h>
 #include "base/ban.h"
 
@@ -142,6 +143,46 @@ int mk_node_id_forget(struct mk_store *st, const char *name)
 	return s == MK_STORE_OK || s == MK_STORE_NOTFOUND ? -MK_ENOENT : -MK_EAGAIN;
 }
 
+/* ---- notes -------------------------------------------------------------------------- */
+
+/* Only the rows of node ids have positive numbers. */
+static struct mk_value note_number(const char *node)
+{
+	return mk_int(-2 - (int64_t)(mk_fnv64(0, mk_strz(node)) >> 12));
+}
+
+const char *mk_node_note_get(struct mk_store *st, const char *scope, const char *node, uint64_t *version_out)
+{
+	const struct mk_value key[] = { mk_textz(scope), note_number(node) };
+	struct mk_row row;
+	enum mk_store_status s = mk_get(st, &mk_node_id_table, key, &row);
+	struct mk_str text;
+
+	if (version_out != NULL)
+		*version_out = s == MK_STORE_OK ? row.version : MK_NEW;
+	if (s != MK_STORE_OK)
+		return s == MK_STORE_NOTFOUND ? "" : NULL;
+	text = mk_value_str(&row.v[2]);
+	return mk_arena_strndup(mk_store_arena(st), text.p, text.n);
+}
+
+bool mk_node_note_put(struct mk_store *st, const char *scope, const char *node, const char *text,
+	uint64_t version)
+{
+	const struct mk_value row[] = { mk_textz(scope), note_number(node), mk_textz(text) };
+
+	return mk_put(st, &mk_node_id_table, row, version) == MK_STORE_OK;
+}
+
+static bool note_restore(struct mk_store *st)
+{
+	unsigned long long id;
+
+	mk_random(&id, sizeof id);
+	return mk_node_note_put(st, MK_RESTORE_SCOPE, "", mk_arena_printf(mk_store_arena(st), "%llx", id),
+		MK_ANY);
+}
+
 /* ---- the cluster's CA --------------------------------------------------------------- */
 
 #define CA_SCOPE "*ca"                 /* one row; its name is the fingerprint, or "" after a restore */
@@ -195,8 +236,8 @@ int mk_node_table_restored(struct mk_diag *d)
 	if ((r = mk_node_table_declare(d)) < 0)
 		return r;
 	st = mk_store_new();
-	r = mk_heartbeat_clear(st) <= MK_STORE_NOTFOUND && mk_lease_row_reset(st) == MK_STORE_OK ?
-		mk_node_ca_put(st, "", MK_ANY) : -MK_EAGAIN;
+	r = mk_heartbeat_clear(st) <= MK_STORE_NOTFOUND && mk_lease_row_reset(st) == MK_STORE_OK &&
+		note_restore(st) ? mk_node_ca_put(st, "", MK_ANY) : -MK_EAGAIN;
 	if (r < 0)
 		mk_diag_add(d, "table %s can't be written", mk_node_id_table.name);
 	mk_store_job_end(st);

@@ -13,6 +13,7 @@
 
 #define MK_NODE_IDS 1024
 #define MK_REPLAYED_SCOPE "*replayed-" /* with a node's name, a partition of adapter/replayed.c */
+#define MK_RESTORE_SCOPE  "*restore"   /* the note of node "" is random, and new after each restore */
 
 extern const struct mk_table mk_node_id_table;
 /* For a server that is not a node, and so has not declared the table. */
@@ -32,6 +33,13 @@ int mk_node_cluster_id(struct mk_store *st, uint8_t id_out[MK_CLUSTER_ID]);
 int mk_node_shared_secret(struct mk_store *st, const uint8_t own[MK_SECRET_LEN], uint8_t out[MK_SECRET_LEN]);
 /* Frees the name's id for another name. 0, -MK_ENOENT, -MK_EAGAIN. */
 int mk_node_id_forget(struct mk_store *st, const char *name);
+
+/* A note is a text for one scope and one node's name. Returns it in the arena of st, "" if there is none, or
+ * NULL if it can't be read. version_out may be NULL. */
+const char *mk_node_note_get(struct mk_store *st, const char *scope, const char *node, uint64_t *version_out);
+/* version: as read, or MK_ANY. False if it fails. */
+bool mk_node_note_put(struct mk_store *st, const char *scope, const char *node, const char *text,
+	uint64_t version);
 
 #define MK_CA_FINGERPRINT 44           /* characters: SHA-256 of the certificate, in base64 */
 struct mk_node_ca {

@@ -388,6 +388,7 @@ void mk_node_lease_start(void)
 		mk_node_restart("the former program has not handed on its lease");
 }
 
+uint64_t mk_node_process(void) { return here.member; }
 uint64_t mk_node_previous_process(void) { return here.conf.before.process; }
 
 void mk_node_lease_stop(bool is_replaced)

@@ -23,6 +23,8 @@
 struct mk_node_events {
 	/* A process of that node is up. If it replaces an earlier one, peer_down was called first. */
 	void (*peer_up)(int peer, const char *name, uint64_t epoch);
+	/* Called just before peer_up, and whenever that peer falls silent or is heard again. May be NULL. */
+	void (*peer_heard)(int peer, bool is_heard);
 	/* Called just before peer_down, while the directory still shows the peer's accounts. May be NULL. */
 	void (*peer_going_down)(int peer, bool is_on_purpose);
 	/* The peer is unreachable, dead, or has left. Its unacknowledged frames have to be rerouted. */
@@ -110,6 +112,8 @@ void mk_node_order_takeover(mk_usec until);
 bool mk_node_knows(int peer, uint32_t minor);
 /* The epoch of the peer's process that is up, or was up last. Any thread. */
 uint64_t mk_node_peer_epoch(int peer);
+/* The epoch of this process once it has been a member, or 0. Any thread. */
+uint64_t mk_node_process(void);
 /* The last process of this node that was a member before this one, or 0. After mk_node_start. */
 uint64_t mk_node_previous_process(void);
 

@@ -51,6 +51,8 @@ static void report(int k, uint64_t epoch, enum mk_member_state state)
 	mk_share_changed(mk_local.tables.share, m);
 	mk_homes_changed(mk_local.tables.homes, k, m);
 	log_change(m, was_up, is_up);
+	if (is_up && mk_local.events->peer_heard != NULL)
+		mk_local.events->peer_heard(k, state == MK_MEMBER_ALIVE);
 	if (is_up == was_up)
 		return;
 	p->is_up = is_up;

@@ -154,6 +154,8 @@ void mk_confirm_hold_ack(int peer)
 		mk_free(h);
 }
 
+bool mk_confirm_is_pending(int peer) { return atomic_load(&timed_at[peer]) != 0; }
+
 mk_usec mk_confirm_lag(void)
 {
 	mk_usec now = mk_now_usec(), oldest = now;

@@ -36,6 +36,7 @@ enum mk_replica_op {
 	MK_REPLICA_DROP,
 	MK_REPLICA_RESEND,             /* the sender lacks replicas: put all items again */
 	MK_REPLICA_PAUSE,              /* the sender confirms nothing for a while */
+	MK_REPLICA_PING,               /* it is only confirmed, also by older releases */
 };
 struct mk_replica_change {
 	enum mk_replica_op op;
@@ -55,7 +56,7 @@ void mk_replica_request_resend(void);
 void mk_replica_post(void (*fn)(int peer), int peer);
 void mk_replica_protocol_end(void);
 
-/* ---- confirm.c. Workers, but for mk_confirm_lag. ------------------------------------ */
+/* ---- confirm.c. Workers, but for the two that only read. ---------------------------- */
 
 void mk_confirm_init(void);
 void mk_confirm_sent(int peer, uint64_t seq);
@@ -65,6 +66,8 @@ void mk_confirm_hold_ack(int peer);
 void mk_confirm_reset(int peer);
 /* Ends them, too, and starts no more until the peer confirms something. */
 void mk_confirm_suspend(int peer);
+/* True if worker 0 has sent a frame that the peer has not confirmed. */
+bool mk_confirm_is_pending(int peer);
 mk_usec mk_confirm_lag(void);
 void mk_confirm_worker_end(void);
 

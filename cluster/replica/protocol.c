@@ -9,6 +9,8 @@
  */
 #include "cluster/replica/internal.h"
 
+#include <poll.h>
+
 #include "base/metric.h"
 #include "cluster/channel/channel.h"
 #include "cluster/wire/delta.h"
@@ -118,6 +120,22 @@ void mk_replicas_pause(void)
 		return;
 	last = mk_now_usec();
 	mk_workers_call(send_pause, NULL);
+}
+
+static void send_ping(struct mk_worker *w, void *peer)
+{
+	if (w->index == 0)
+		send_op(MK_REPLICA_PING, *(int *)peer);
+}
+
+bool mk_replicas_ping(int peer, mk_usec timeout)
+{
+	mk_usec until = mk_now_usec() + timeout;
+
+	mk_workers_call(send_ping, &peer);
+	while (mk_confirm_is_pending(peer) && mk_now_usec() < until)
+		poll(NULL, 0, 1);
+	return !mk_confirm_is_pending(peer);
 }
 
 /* ---- peers --------------------------------------------------------------------------- */

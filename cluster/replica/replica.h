@@ -20,6 +20,8 @@ void mk_replicas_init(void);
 void mk_replicas_worker_end(void);
 /* The workers are paused for an upgrade, so the peers must not wait for confirmations. Main thread. */
 void mk_replicas_pause(void);
+/* True if the peer confirms a frame within that time. Main thread. */
+bool mk_replicas_ping(int peer, mk_usec timeout);
 /* Whether replicas of a lost peer are still to be taken over. An upgrade would lose them. Any thread. */
 bool mk_replicas_are_failing_over(void);
 

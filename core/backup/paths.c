@@ -129,7 +129,7 @@ static void add_data_folder(struct mk_paths *l, const char *folder, struct mk_ar
 	/* A backup has what these hold, or they hold nothing that a new machine needs. */
 	static const char *const own[] = { "journal", "clock", "crashes", "archiving", "secret.key",
 		MK_BACKUP_FORMER, MK_BACKUP_PLAN, MK_BACKUP_PENDING, MK_BACKUP_STAMP, "lost+found",
-		"start-error", "generation", "last-run" };
+		"start-error", "generation", "last-run", "spool" };
 	DIR *dir = opendir(folder);
 
 	for (size_t i = 0; i < sizeof own / sizeof *own; i++)

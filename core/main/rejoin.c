@@ -29,11 +29,16 @@ static char *for_next;                 /* in base64, or NULL                    
 static struct mk_str from_former;
 static char *former_children;          /* their pids as text; NULL: none or unknown */
 static _Atomic bool is_requested, is_stopping;
+static void (*before_end)(void);
 
 /* ---- the process that ends ----------------------------------------------------------------- */
 
+void mk_rejoin_before_end(void (*fn)(void)) { before_end = fn; }
+
 static _Noreturn void exit_paused(void)
 {
+	if (before_end != NULL)
+		before_end();
 	mk_log(NULL, MK_NOTICE, "server has stopped without a lease; its next start replays the journal",
 		NULL);
 	_exit(0);
@@ -67,6 +72,8 @@ static _Noreturn void execute_again(void)
 	size_t n = 0;
 
 	mk_notify("STATUS=Restarting to rejoin the cluster");
+	if (before_end != NULL)
+		before_end();
 	while (environ[n] != NULL)
 		n++;
 	env = memcpy(mk_alloc((n + 2) * sizeof *env), environ, n * sizeof *env);

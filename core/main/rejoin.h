@@ -22,6 +22,8 @@ void mk_rejoin_note_pause(void);
 
 /* ---- main thread ---- */
 
+/* fn runs right before this process ends or restarts without a lease, on any thread but a worker. */
+void mk_rejoin_before_end(void (*fn)(void));
 /* Before anything is open. */
 void mk_rejoin_find_order(char **argv);
 /* True if this program was executed for a rejoin. Nobody would start it again if it gave up. */
