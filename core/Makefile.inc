@@ -52,6 +52,7 @@ include core/restore/Makefile.inc
 include core/plugin/Makefile.inc
 include core/conf/Makefile.inc
 include core/domain/Makefile.inc
+include core/retention/Makefile.inc
 include core/ctl/Makefile.inc
 include core/check/Makefile.inc
 include core/main/Makefile.inc

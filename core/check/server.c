@@ -13,6 +13,7 @@
 #include "net/listen.h"
 #include "store/journal.h"
 #include "store/store.h"
+#include "retention/delay.h"
 #include "base/ban.h"
 
 #define RECENT_USEC (INT64_C(600) * 1000000)
@@ -111,7 +112,8 @@ static void check_on_main(void *check)
 
 static void report_backend(void *check, const char *name, enum mk_store_health health)
 {
-	static const char make_room[] = "raise its size limit, free disk space, or shorten mam's retention";
+	static const char make_room[] = "raise its size limit, free disk space, or shorten mam's retention "
+		"and run 'meerkatctl retention apply'";
 
 	if (health != MK_STORE_IS_NEARLY_FULL)
 		mk_check_explains(check, "storage", "");
@@ -230,6 +232,13 @@ bool mk_check_blocked(struct mk_check *c)
 	return true;
 }
 
+static void check_delays(struct mk_check *c)
+{
+	for (const struct mk_delay *d = mk_delays_list(c->arena, MK_DELAYS_SHOWN); d != NULL; d = d->next)
+		mk_check_report(c, MK_CHECK_WARNING, "config", d->subject, MK_DELAY_ADVICE, "%s",
+			mk_delay_text(c->arena, d));
+}
+
 void mk_check_server(struct mk_check *c, struct mk_store *st)
 {
 	if (!mk_server->call(check_on_main, c)) {
@@ -244,6 +253,7 @@ void mk_check_server(struct mk_check *c, struct mk_store *st)
 	mk_check_quarantine(c, st);
 	mk_check_people(c, st);
 	check_stored_domains(c, st);
+	check_delays(c);
 	check_journal(c);
 	check_default_backend(c);
 	if (mk_cluster != NULL)

@@ -726,3 +726,15 @@ void mk_conf_keep(const struct mk_conf_schema *schema, const void *was, void *no
 		}
 	}
 }
+
+const struct mk_conf_item *mk_conf_next_deleting(const struct mk_conf_schema *schema,
+	const struct mk_conf_item *after)
+{
+	if (schema == NULL)
+		return NULL;
+	EACH_ITEM(it, schema)
+		if ((after == NULL || it > after) && (it->flags & MK_CONF_DELETES) &&
+		    it->type >= MK_CONF_INT && it->type <= MK_CONF_SIZE)
+			return it;
+	return NULL;
+}

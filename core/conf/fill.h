@@ -20,6 +20,9 @@ int mk_conf_fill_also(const struct mk_conf_schema *schema, const char *const *al
 /* The item of that key, or NULL. */
 const struct mk_conf_item *mk_conf_item(const struct mk_conf_schema *schema,
 	const char *key);
+/* The next number with MK_CONF_DELETES after that item (NULL: the first), or NULL. schema may be NULL. */
+const struct mk_conf_item *mk_conf_next_deleting(const struct mk_conf_schema *schema,
+	const struct mk_conf_item *after);
 /* text taken from the folder of n's file (n NULL: as it is), absolute. */
 const char *mk_conf_path(const struct mk_node *n, const char *text,
 	struct mk_arena *arena);

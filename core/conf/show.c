@@ -158,3 +158,8 @@ void mk_conf_show(const struct mk_conf_shower *s, const struct mk_conf_schema *s
 {
 	show_struct(s, "", schema, values);
 }
+
+void mk_conf_show_number(struct mk_buf *b, const struct mk_conf_item *item, int64_t value)
+{
+	add_value(b, item, &value);
+}

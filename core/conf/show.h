@@ -16,5 +16,7 @@ struct mk_conf_shower {
 };
 /* Calls s->fn for each setting in `values`, a struct that was filled by the schema. Any thread. */
 void mk_conf_show(const struct mk_conf_shower *s, const struct mk_conf_schema *schema, const void *values);
+/* Appends a number, duration or size as an operator would write it. */
+void mk_conf_show_number(struct mk_buf *b, const struct mk_conf_item *item, int64_t value);
 
 #endif

@@ -41,4 +41,4 @@ core_ctl_json_test_CPPFLAGS = $(TEST_CPPFLAGS)
 core_ctl_json_test_CFLAGS = $(TEST_CFLAGS)
 core_ctl_json_test_LDADD = $(TEST_LIBS)
 endif
-libcore_a_SOURCES += core/ctl/commands/quarantine.c
+libcore_a_SOURCES += core/ctl/commands/quarantine.c core/ctl/commands/retention.c

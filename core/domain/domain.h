@@ -25,7 +25,12 @@ struct mk_domain {
 	char *certificate, *key;       /* may be NULL                           */
 	_Atomic(const char *) today;   /* or NULL: mk_domain_name_today           */
 	_Atomic bool has_former_name;          /* see mk_domain_add_stored */
+	/* retention/domains.c: the host type that it has compared with the stored one, and the result */
+	_Atomic(const struct mk_host_type *) checked_type;
+	_Atomic bool is_paused;
 };
+/* Once this is set, no limit deletes in a domain before that comparison. */
+extern _Atomic bool mk_domains_need_check;
 
 /* An enabled domain, borrowed until the callback ends, or NULL. Any thread. */
 struct mk_domain *mk_domain_find(const char *name, size_t n);

@@ -13,6 +13,7 @@
 #include "store/cursor.h"
 #include "store/inner.h"
 #include "jid/prep.h"
+#include "conf/fill.h"
 #include "base/ban.h"
 
 const char *mk_domain_type(const struct mk_jid *j)
@@ -76,6 +77,20 @@ static bool is_of_type(void *type, struct mk_str domain)
 	return d != NULL && d->type == type;
 }
 
+_Atomic bool mk_domains_need_check;
+
+bool mk_domain_keeps_all(struct mk_str domain)
+{
+	const struct mk_domain *d = mk_domains_need_check ? mk_domain_find_any(domain.p, domain.n) : NULL;
+
+	return d != NULL && (d->checked_type != d->type || d->is_paused);
+}
+
+static bool may_delete_content(void *type, struct mk_str domain)
+{
+	return is_of_type(type, domain) && !mk_domain_keeps_all(domain);
+}
+
 enum mk_store_status mk_expire_older(struct mk_inst *i, struct mk_store *st, const struct mk_table *t,
 	int64_t age_ms)
 {
@@ -84,6 +99,8 @@ enum mk_store_status mk_expire_older(struct mk_inst *i, struct mk_store *st, con
 	enum mk_store_status s = MK_STORE_OK;
 	struct mk_arena *key = NULL;
 
+	if (mk_conf_next_deleting(i->module->plugin->conf, NULL) != NULL)
+		e.wanted = may_delete_content;
 	while (s == MK_STORE_OK && e.more) {
 		MK_SCRATCH(st);
 		struct mk_arena *last = key;

@@ -64,4 +64,4 @@ core_main_notify_test_LDADD = $(TEST_LIBS)
 endif
 libcore_a_SOURCES += core/main/reclaim.c core/main/reclaim.h
 libcore_a_SOURCES += core/main/slow_replay.c core/main/slow_replay.h
-libcore_a_SOURCES += core/main/retention_clock.c core/main/retention_clock.h
+libcore_a_SOURCES += core/main/delays.c core/main/delays.h core/main/retention_clock.c core/main/retention_clock.h

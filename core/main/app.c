@@ -37,6 +37,7 @@
 #include "loop/waiting.h"
 #include "loop/worker.h"
 #include "main/certificate_watch.h"
+#include "main/delays.h"
 #include "main/last_run.h"
 #include "main/notify.h"
 #include "main/rejoin.h"
@@ -491,6 +492,7 @@ static int start_all(struct mk_patience *p, struct mk_diag *d)
 	if (p->delay_ms != 0)
 		mk_log(NULL, MK_NOTICE, "storage answers", "waited_ms=%lld",
 			(long long)(mk_now_usec() - p->since) / 1000);
+	mk_app_load_delays(c);
 	mk_slow_start_before_plugins();
 	if ((r = mk_missed_before_plugins(d)) < 0)
 		return r;
@@ -505,6 +507,7 @@ static int start_all(struct mk_patience *p, struct mk_diag *d)
 	for (size_t i = 0; i < c->type_count; i++)
 		if ((r = mk_type_start(c, &c->types[i], d)) < 0)
 			return r;
+	mk_app_start_delays();
 	mk_certificate_watch_start();
 	if ((r = open_certificates(c, d)) < 0 || (takes_over && (r = mk_takeover_begin(d)) < 0))
 		return r;
@@ -617,6 +620,8 @@ void mk_app_run(void)
 		struct signalfd_siginfo si;
 		int wait_ms = mk_app.serves ? mk_certificate_watch_tick(mk_monitor_tick(DAY_MS)) : DAY_MS;
 
+		if (mk_app.serves)
+			wait_ms = mk_app_tick_delays(wait_ms);
 		if (poll(p, 4, mk_upgrade_wait_ms(wait_ms)) < 0 && errno != EINTR)
 			break;
 		/* Whoever started the server takes it for gone. */

@@ -2,7 +2,8 @@
  * main/last_run.c - see last_run.h
  *
  * The file has a line for each file with settings. If such a file, other than the main one, sets a host
- * type's retention, a further line is "retention TYPE MS FILE".
+ * type's retention, a further line is "retention TYPE MS FILE". That line is needed only until the database
+ * has this node's values (retention/delay.h).
  */
 #include "main/last_run.h"
 
@@ -16,6 +17,7 @@
 #include "conf/value.h"
 #include "conf/yaml.h"
 #include "main/retention_clock.h"
+#include "retention/delay.h"
 #include "store/copy.h"
 #include "store/inner.h"
 #include "store/journal.h"
@@ -115,7 +117,7 @@ int mk_last_run_check_settings(const struct mk_config *c, struct mk_diag *d)
 				"remove it if you do not want them", f->path);
 			r = -MK_EINVAL;
 		}
-	for (size_t i = 0; record != NULL && i < c->type_count; i++)
+	for (size_t i = 0; record != NULL && !mk_delays_are_stored() && i < c->type_count; i++)
 		if (check_retention(c, &c->types[i], record, a, d) < 0)
 			r = -MK_EINVAL;
 	mk_arena_free(&a);
@@ -157,7 +159,7 @@ void mk_last_run_record(const struct mk_config *c)
 			mk_buf_printf(&text, "%s\n", n->file);
 		file = n->file;
 	}
-	for (size_t i = 0; i < c->type_count; i++) {
+	for (size_t i = 0; !mk_delays_are_stored() && i < c->type_count; i++) {
 		int64_t ms = 0;
 		const struct mk_node *n = retention_of(&c->types[i], &ms);
 

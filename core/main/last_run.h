@@ -12,7 +12,7 @@
 #define MK_LAST_RUN_FILE "last-run"
 
 /* -MK_EINVAL, with lines in d, for a file that has become empty, or a missing one that had a longer
- * retention. */
+ * retention which the database does not know yet. */
 int  mk_last_run_check_settings(const struct mk_config *c, struct mk_diag *d);
 /* -MK_ECONFLICT, with a line in d, if the open journal has messages, but no server has used the database. */
 int  mk_last_run_check_storage(const struct mk_config *c, struct mk_diag *d);

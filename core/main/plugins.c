@@ -14,6 +14,7 @@
 #include "plugin/async.h"
 #include "session/reload.h"
 #include "store/store.h"
+#include "main/delays.h"
 #include "base/ban.h"
 
 struct mk_list mk_all_running = { &mk_all_running, &mk_all_running };
@@ -39,10 +40,13 @@ static int settings_read(const struct mk_config *c, const struct mk_module *m, c
 	struct mk_arena *a = mk_arena_new();
 	int r = mk_conf_check_plugin(m->plugin, node, where, a, d, values_out);
 
-	if (r < 0)
+	if (r < 0) {
 		mk_arena_free(&a);
-	else
+	} else {
 		*arena_out = a;
+		mk_delay_settings(m->plugin, m->plugin->flags & MK_PLUGIN_GLOBAL ? "*" : type, *values_out);
+		mk_app_hurry_delays();
+	}
 	mk_free(where);
 	return r;
 }
@@ -157,6 +161,7 @@ unsigned mk_running_stop(struct mk_running *x)
 	mk_list_remove(&x->node);
 	mk_app_point_listeners(x->module, NULL);
 	mk_eraser_stops(x->inst);
+	mk_delay_forget(x->inst);
 	mk_inst_stop(&x->inst, 5000);
 	if (mk_app.serves)
 		mk_append_plugin_stopped();

@@ -16,6 +16,7 @@
 #include "ctl/server.h"
 #include "domain/domain.h"
 #include "loop/worker.h"
+#include "main/delays.h"
 #include "main/last_run.h"
 #include "main/notify.h"
 #include "main/requirements.h"
@@ -33,6 +34,11 @@ static void reload_domains(const struct mk_config *old, const struct mk_config *
 			mk_domain_leave(mk_strz(old->domains[i].name));
 	for (size_t i = 0; i < c->domain_count; i++) {
 		const struct mk_config_domain *was = mk_config_domain(old, c->domains[i].name);
+		const struct mk_domain *served = mk_domain_named(mk_strz(c->domains[i].name));
+		const struct mk_host_type *type = served != NULL ? served->type : NULL;
+
+		if (type != NULL && strcmp(type->name, c->domains[i].type) != 0)
+			mk_delay_domain(mk_jid_full(served->jid), type->name, c->domains[i].type);
 		if (was == NULL || strcmp(was->type, c->domains[i].type) != 0)
 			mk_domain_take(mk_strz(c->domains[i].name), c->domains[i].type);
 	}
@@ -312,6 +318,7 @@ int mk_app_reload(unsigned how, struct mk_diag *d,
 		failed = r;
 	if (failed == 0)
 		mk_requirements_describe(c, old, d);
+	mk_delays_describe(d);
 	mk_requirements_log(c);
 	mk_last_run_record(c);
 	mk_app.config = c;

@@ -21,6 +21,7 @@
 #include "restore/fill.h"
 #include "restore/lock.h"
 #include "store/inner.h"
+#include "store/former_values.h"
 #include "base/ban.h"
 
 #define ORDER "MEERKAT_RESTORE"        /* "<backup> <connection>"               */
@@ -215,6 +216,8 @@ static int fill_from(const char *path, struct mk_diag *d)
 	}
 	if ((r = mk_backup_check(fd, &sum, d)) == 0 && (r = mk_backup_restore(fd, &b, &sum, d)) == 0)
 		r = mk_cluster_linked->node_table_restored(d);
+	if (r == 0)
+		r = mk_former_restored(d);
 	if (r == 0 && (syncfs(fd) < 0 || unlink(path) < 0 || mk_file_sync_name(path) < 0))
 		r = -MK_EIO;
 	if (r < 0)

@@ -22,6 +22,7 @@
 #include "restore/databases.h"
 #include "store/inactive.h"
 #include "store/notes.h"
+#include "store/former_values.h"
 #include "base/ban.h"
 
 #define MARKER MK_BACKUP_FORMER ".state"
@@ -209,6 +210,8 @@ static int fill_all(int backup, const struct mk_backup_conf *c, struct mk_diag *
 
 	if (r == 0)
 		r = mk_cluster_linked->node_table_restored(d);
+	if (r == 0)
+		r = mk_former_restored(d);
 	return r < 0 ? r : mk_backup_check_space(c->data_dir, 0, d);
 }
 

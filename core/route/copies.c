@@ -10,6 +10,7 @@
 #include "domain/domain.h"
 #include "plugin/inst.h"
 #include "quarantine/deletion.h"
+#include "retention/upgrade.h"
 #include "route/former_members.h"
 #include "route/retractions.h"
 #include "session/erased.h"
@@ -46,7 +47,7 @@ static bool has_expired_in(const struct mk_deletion *d, struct mk_str domain)
 	bool has = mk_jid_parse(domain, &j) == 0 && mk_streq(mk_domain_type(j), mk_inst_type(d->inst));
 
 	mk_jid_unref(&j);
-	return has;
+	return has && !mk_domain_keeps_all(domain);
 }
 
 static bool has_bare(struct mk_str address, struct mk_str bare)
@@ -176,13 +177,20 @@ static enum holders kind_of(const struct mk_copy_holder *h)
 	return h->service == NULL ? REST : mk_streq(h->service, "archive") ? ARCHIVE : ACCOUNTS;
 }
 
+/* Retention has always covered the inbox. Other copies from before the upgrade age from then on. */
+static bool is_spared(const struct mk_deletion *d, const char *service)
+{
+	return d->reason == MK_DELETE_EXPIRED && !mk_streq(service, "inbox") &&
+	       mk_retention_is_before_upgrade(d->until);
+}
+
 static bool call_holder(struct mk_inst *i, const void *fns, void *call)
 {
 	const struct mk_copy_holder *h = fns;
 	struct call *c = call;
 	MK_SCRATCH(c->st);
 
-	if ((h->reasons & c->d->reason) && (kind_of(h) & c->holders))
+	if ((h->reasons & c->d->reason) && (kind_of(h) & c->holders) && !is_spared(c->d, h->service))
 		c->has_failed |= h->remove(i, c->st, c->d, &c->n) < 0;
 	return true;
 }
@@ -215,7 +223,7 @@ static int delete_in(struct mk_store *st, const struct mk_deletion *d, unsigned 
 		mk_log(NULL, MK_WARN, "a purge could not be noted, so a crash may bring its newest messages "
 			"back", "owner=%s", mk_jid_full(d->owner));
 	mk_deletion_each_service(d, HOLDER, call_holder, &others);
-	others.has_failed |= mk_quarantine_delete(st, &so_far, &others.n) < 0;
+	others.has_failed |= !is_spared(d, NULL) && mk_quarantine_delete(st, &so_far, &others.n) < 0;
 	if (purges || d->reason == MK_DELETE_RETRACTED_ABSENT)
 		others.has_failed |= mk_deletion_postpone(st, &so_far) < 0;
 	mk_reserve_end();

@@ -55,3 +55,4 @@ core_store_journal_fuzz_LDADD = libcore.a $(CORE_LIBS)
 endif
 libcore_a_SOURCES += core/store/watch.c core/store/watch.h
 libcore_a_SOURCES += core/store/erase.h core/store/sweep.c
+libcore_a_SOURCES += core/store/former_values.c core/store/former_values.h

@@ -60,7 +60,15 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The database {{ $labels.backend }} of {{ $labels.instance }} is at over 80 % of its size limit."
-          description: "At the limit, messages wait. Raise it, shorten `retention`, or move the archive to another backend."
+          description: "At the limit, messages wait. Raise it, shorten `retention` and run `meerkatctl retention apply`, or move the archive to another backend."
+
+      - alert: MeerkatDeletionPending
+        expr: meerkat_deletion_due_timestamp_seconds
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.subject }}: data will be deleted from {{ $value | humanizeTimestamp }} on."
+          description: "`meerkatctl retention pending` says what. Correct the settings, or run `meerkatctl retention apply`."
 
       - alert: MeerkatWritesWait
         expr: sum by (instance) (meerkat_storage_append_bytes) > 64 * 1024 * 1024

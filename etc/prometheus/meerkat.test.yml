@@ -54,6 +54,7 @@ tests:
       - { series: 'process_max_fds{instance="a"}', values: '1000x60' }
       - { series: 'meerkat_storage_breaker_open{instance="a", backend="pgsql"}', values: '0x40 1x20' }
       - { series: 'meerkat_storage_append_bytes{instance="a"}', values: '134217728x60' }
+      - { series: 'meerkat_deletion_due_timestamp_seconds{instance="a", subject="x"}', values: '604800x60' }
       - { series: 'meerkat_storage_used_bytes{instance="a", backend="dqlite"}', values: '81x60' }
       - { series: 'meerkat_storage_limit_bytes{instance="a", backend="dqlite"}', values: '100x60' }
       - { series: 'meerkat_journal_errors_total{instance="a"}', values: '0x45 1x15' }
@@ -104,6 +105,7 @@ tests:
           - { labels: '{alertname="MeerkatCheckWarns"}', value: 1 }
           - { labels: '{alertname="MeerkatStorageAway"}', value: 1 }
           - { labels: '{alertname="MeerkatStorageNearlyFull"}', value: 1 }
+          - { labels: '{alertname="MeerkatDeletionPending"}', value: 1 }
           - { labels: '{alertname="MeerkatWritesWait"}', value: 1 }
           - { labels: '{alertname="MeerkatJournalFails"}', value: 1 }
           - { labels: '{alertname="MeerkatCertificateExpires"}', value: 1 }

@@ -7,6 +7,7 @@
  * counts as a message of the inviter.
  */
 #include <stdio.h>
+#include <meerkat/retention.h>
 
 #include <meerkat/auth.h>
 #include <meerkat/rate.h>
@@ -32,7 +33,8 @@ static const struct mk_conf_item items[] = {
 		"Messages and requests that one stranger may send in a minute to all users; 0 = any number."),
 	MK_CONF_I(struct antispam_conf, max_held, "100", "1..1000",
 		"Largest number of stanzas of strangers that wait for one user. One may fill a quarter."),
-	MK_CONF_MS(struct antispam_conf, keep_held, "30d", "1h..", "How long they wait."),
+	MK_CONF_KEEP(struct antispam_conf, keep_held, MK_CONF_DURATION, 0, "30d", "1h..",
+		"How long they wait."),
 	MK_CONF_LST(struct antispam_conf, rtbl, NULL, NULL,
 		"Block lists that other servers publish, as SERVICE/NODE: xmppbl.org/muc_bans_sha256."),
 	MK_CONF_I(struct antispam_conf, rtbl_threshold, "1", "1..100",

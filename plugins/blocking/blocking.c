@@ -8,6 +8,7 @@
 #include "workarounds.h"
 
 #include <meerkat/quota.h>
+#include <meerkat/retention.h>
 #include <meerkat/reads.h>
 
 static const struct mk_conf_item items[] = {
@@ -17,7 +18,7 @@ static const struct mk_conf_item items[] = {
 		"Largest number of items in all lists of a user."),
 	MK_CONF_I(struct blocking_conf, max_reports, "1000", "0..",
 		"Reports of abuse that are kept of one user. 0: no limit."),
-	MK_CONF_MS(struct blocking_conf, keep_reports, "90d", "1h..",
+	MK_CONF_KEEP(struct blocking_conf, keep_reports, MK_CONF_DURATION, 0, "90d", "1h..",
 		"How long reports of abuse are kept."),
 	{ 0 }
 };

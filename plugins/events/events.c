@@ -45,7 +45,8 @@ static const struct mk_conf_item items[] = {
 		"File with the certificates of those who may sign the other system's (PEM). Not set: those "
 		"that this system trusts."),
 	MK_CONF_MS(struct settings, timeout, "5s", "100ms..1m", "Time for each request."),
-	MK_CONF_MS(struct settings, keep, "1d", "1m..", "How long an event waits for the other system."),
+	MK_CONF_KEEP(struct settings, keep, MK_CONF_DURATION, 0, "1d", "1m..",
+		"How long an event waits for the other system."),
 	{ 0 }
 };
 static const struct mk_conf_schema schema = MK_CONF_SCHEMA(struct settings, items);

@@ -27,10 +27,11 @@ static const struct mk_conf_item items[] = {
 		"Boxes that users have beside inbox, archive and bin."),
 	MK_CONF_I(struct inbox_conf, max_results, "0", "0..",
 		"Largest number of conversations in an answer. 0: no limit."),
-	MK_CONF_I(struct inbox_conf, max_conversations, "10000", "0..",
+	MK_CONF_KEEP(struct inbox_conf, max_conversations, MK_CONF_INT, MK_CONF_ZERO_KEEPS_ALL, "10000",
+		"0..",
 		"Conversations that an inbox keeps. Beyond that, those in the bin and then the oldest are "
 		"removed. 0: no limit."),
-	MK_CONF_MS(struct inbox_conf, bin_ttl, "30d", "0..",
+	MK_CONF_KEEP(struct inbox_conf, bin_ttl, MK_CONF_DURATION, 0, "30d", "0..",
 		"How old a conversation in the bin may become."),
 	MK_CONF_FIELD(struct inbox_conf, bin_clean_after, int64_t, MK_CONF_DURATION, 0, "1h", "1s..",
 		"How often old conversations are removed from bins."),

@@ -67,7 +67,7 @@ static const struct mk_quota quota = { .size = sizeof quota, .name = "conversati
 /* Those in the bin go first, then the oldest. */
 static enum mk_store_status drop_surplus(struct mk_inst *i, struct mk_store *st, const struct mk_value *owner)
 {
-	int64_t limit = mk_quota_limit(i, &quota).count;
+	int64_t limit = mk_domain_keeps_all(mk_value_str(&owner[0])) ? -1 : mk_quota_limit(i, &quota).count;
 	const struct mk_table *t = &inbox_bin;
 	uint64_t n = 0, gone;
 	enum mk_store_status s = limit >= 0 ? count(st, owner, &n) : MK_STORE_OK;

@@ -25,7 +25,7 @@ struct keep {
 	int64_t before;                /* ids of the round that are too old     */
 	int64_t days_done;             /* the day before which none are left    */
 	mk_usec next;                  /* when the next round begins            */
-	int64_t limits[3];             /* the settings when the last one began  */
+	int64_t limits[4];             /* the settings when the last one began  */
 	/* Where the walk stands: n values, of texts copies; 0: it begins. */
 	struct mk_value place[PLACE];
 	uint32_t n;
@@ -80,7 +80,7 @@ static bool is_ours(void *arg, struct mk_str domain)
 		return false;
 	type = mk_domain_type(j);
 	mk_jid_unref(&j);
-	return type != NULL && strcmp(type, mk_inst_type(i)) == 0;
+	return type != NULL && strcmp(type, mk_inst_type(i)) == 0 && !mk_domain_keeps_all(domain);
 }
 
 /* ---- quotas ------------------------------------------------------------------------- */
@@ -267,12 +267,17 @@ void keep_step(struct mk_inst *i, struct mk_store *st)
 {
 	const struct mam_conf *c = mk_inst_conf(i);
 	struct keep *k = ((struct mam *)mk_inst_data(i))->keep;
-	const int64_t limits[] = { c->retention, c->quota, c->quota_messages };
+	const int64_t limits[] = { c->retention, c->quota, c->quota_messages, mk_domains_resumed() };
 
-	if (k->phase == TEXT && k->n == 0) {
-		if (mk_now_usec() < k->next && memcmp(k->limits, limits, sizeof limits) == 0)
-			return;
+	/* A round that has begun must not go on deleting by the former settings. */
+	if (memcmp(k->limits, limits, sizeof limits) != 0) {
+		place_clear(k);
+		*k = (struct keep){ .phase = TEXT };
 		memcpy(k->limits, limits, sizeof limits);
+	}
+	if (k->phase == TEXT && k->n == 0) {
+		if (mk_now_usec() < k->next)
+			return;
 		k->next = 0;
 		k->before = mk_retention_uid(c->retention);
 	}

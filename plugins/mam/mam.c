@@ -30,11 +30,11 @@ static const struct mk_conf_item items[] = {
 		"Number of results of a query that does not name one."),
 	MK_CONF_I(struct mam_conf, max_page, "250", "1..1000",
 		"Largest number of results of a query."),
-	MK_CONF_MS(struct mam_conf, retention, "0", "0|1m..",
+	MK_CONF_KEEP(struct mam_conf, retention, MK_CONF_DURATION, MK_CONF_ZERO_KEEPS_ALL, "0", "0|1m..",
 		"How long messages are kept. 0: forever."),
-	MK_CONF_BYTES(struct mam_conf, quota, "0", "0|64KB..",
+	MK_CONF_KEEP(struct mam_conf, quota, MK_CONF_SIZE, MK_CONF_ZERO_KEEPS_ALL, "0", "0|64KB..",
 		"Bytes of messages kept for one user. The oldest are removed. 0: no limit."),
-	MK_CONF_I(struct mam_conf, quota_messages, "0", "0..",
+	MK_CONF_KEEP(struct mam_conf, quota_messages, MK_CONF_INT, MK_CONF_ZERO_KEEPS_ALL, "0", "0..",
 		"Messages kept for one user. The oldest are removed. 0: no limit."),
 	MK_CONF_B(struct mam_conf, user_deletion, "no",
 		"Users may delete their history and uploaded files, and set a shorter retention. Owners may "
@@ -481,6 +481,13 @@ static int64_t svc_retention(struct mk_inst *i)
 
 static bool svc_retracts(struct mk_inst *i) { return ((const struct mam_conf *)mk_inst_conf(i))->retraction; }
 
+static bool svc_has_quota(struct mk_inst *i)
+{
+	const struct mam_conf *c = mk_inst_conf(i);
+
+	return c->quota != 0 || c->quota_messages != 0;
+}
+
 static void catch_up(struct mk_inst *i, struct mk_store *st)
 {
 	deletions_poll(i);
@@ -500,7 +507,7 @@ static int start(struct mk_inst *i)
 		.retention = svc_retention, .waiting_ahead = svc_waiting_ahead,
 		.append_again = svc_append_again, .wait_inline = svc_wait_inline, .find = svc_find,
 		.prefs = svc_prefs, .load_prefs = svc_load_prefs,
-		.retracts = svc_retracts };
+		.retracts = svc_retracts, .has_quota = svc_has_quota };
 	struct mam *m = mk_alloc(sizeof *m);
 	int r;
 

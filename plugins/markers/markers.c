@@ -6,6 +6,7 @@
  * asked for. With `keep_private` nobody gets markers of others, neither sent nor by asking.
  */
 #include <meerkat/move.h>
+#include <meerkat/retention.h>
 #include <meerkat/delivery.h>
 
 #include "markers.h"
@@ -25,7 +26,7 @@ struct markers_conf { bool keep_private; int64_t max_markers; };
 static const struct mk_conf_item items[] = {
 	MK_CONF_B(struct markers_conf, keep_private, "no",
 		"Markers are kept, but nobody gets those of others."),
-	MK_CONF_I(struct markers_conf, max_markers, "10000", "0..",
+	MK_CONF_KEEP(struct markers_conf, max_markers, MK_CONF_INT, MK_CONF_ZERO_KEEPS_ALL, "10000", "0..",
 		"Markers that are kept of one user. Beyond that the oldest are removed. 0: no limit."),
 	{ 0 }
 };

@@ -6,6 +6,7 @@
  * pile up where nobody reads, one marker in TIDY has them deleted, too, and has its sender's
  * markers compared with `max_markers`.
  */
+#include <meerkat/retention.h>
 #include <stdatomic.h>
 #include <stdlib.h>
 
@@ -139,7 +140,7 @@ static uint32_t read_candidates(struct mk_store *st, const struct side *s, struc
 /* It reads all rows of the user, so it waits until they are a tenth too many. */
 static void trim(struct mk_inst *i, struct mk_store *st, const struct side *s)
 {
-	int64_t limit = mk_quota_limit(i, &marker_quota).count;
+	int64_t limit = mk_domain_keeps_all(s->domain) ? -1 : mk_quota_limit(i, &marker_quota).count;
 	struct mk_arena *a = mk_store_arena(st);
 	struct candidate *all;
 	struct mk_write *w;

@@ -426,7 +426,8 @@ static void on_forget(struct mk_inst *i, struct mk_str key)
 		return;
 	const struct mk_str room = { space + 1, key.n - id.n - 1 };
 	for (struct room *r = rooms_first(); r != NULL; r = r->next)
-		if (r->inst == i && (room.n == 0 || mk_str_eq(mk_jid_bare(r->jid), room)))
+		if (r->inst == i && (room.n == 0 ? !mk_domain_keeps_all(mk_claim_domain(r->jid))
+			: mk_str_eq(mk_jid_bare(r->jid), room)))
 			forget_until(r, until);
 }
 

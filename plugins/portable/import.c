@@ -13,6 +13,7 @@
 #include <meerkat/form.h>
 #include <meerkat/memory.h>
 #include <meerkat/removal.h>
+#include <meerkat/retention.h>
 #include <meerkat/status.h>
 #include <meerkat/svc/archive.h>
 #include <meerkat/svc/groups.h>
@@ -115,7 +116,7 @@ static bool had(const struct account *a, const struct mk_portable_svc *s)
 	return false;
 }
 
-/* The number of archived or offline messages in e that the next cleanup deletes. i has imported them. */
+/* The number of archived or offline messages in e that are older than the retention. i imports them. */
 static uint32_t count_expired(struct mk_inst *i, const struct mk_elem *e)
 {
 	struct mk_inst *archive;
@@ -138,6 +139,22 @@ static uint32_t count_expired(struct mk_inst *i, const struct mk_elem *e)
 	return n;
 }
 
+/* Gives the operator seven days to notice that the limits here would delete imported history. */
+static int keep_imported(struct mk_inst *i, const struct storing *t, uint32_t expired)
+{
+	struct mk_inst *archive;
+	const struct mk_archive_svc *svc = mk_service_get(i, "archive", 1, &archive);
+	const struct mk_str of_room = mk_claim_domain(t->a->user);
+
+	if (t->e == NULL || t->x->c->is_trial || svc == NULL)
+		return 0;
+	if (expired == 0 && !(mk_elem_is(t->e, "archive", NS_PIE "#mam") &&
+	    svc->size > offsetof(struct mk_archive_svc, has_quota) && svc->has_quota != NULL &&
+	    svc->has_quota(archive)))
+		return 0;
+	return mk_domain_keep_imported(t->st, of_room.n != 0 ? of_room : mk_jid_domain(t->a->user));
+}
+
 static bool store_part(struct mk_inst *i, const struct mk_portable_svc *s, void *arg)
 {
 	struct storing *t = arg;
@@ -154,18 +171,22 @@ static bool store_part(struct mk_inst *i, const struct mk_portable_svc *s, void 
 	/* Only one plugin stores an element, but later ones may want the end. */
 	if (t->e != NULL && (s->read == NULL || t->is_taken))
 		return true;
+	const uint32_t expired = t->e != NULL ? count_expired(i, t->e) : 0;
+
 	for (int k = 0; k < TRIES; k++) {
 		a->last = last;
 		p = (struct mk_portable)HANDLE(.user = a->user, .is_trial = t->x->c->is_trial,
 			.is_new = a->state == IS_NEW, .is_sync = t->x->c->sync && a->state == IS_HERE,
 			.last = &a->last, .comparison = a->comparison, .part = s,
 			.displaced = compare_displaced);
-		r = t->e != NULL ? s->read(i, t->st, a->user, t->e, &p) : s->end(i, t->st, a->user, &p);
+		if ((r = keep_imported(i, t, expired)) == 0)
+			r = t->e != NULL ? s->read(i, t->st, a->user, t->e, &p)
+				: s->end(i, t->st, a->user, &p);
 		if (r >= 0)
 			parts_count(&p, s->what, &t->x->tally);
 		if (r >= 0 && p.took != 0 && t->e != NULL)
 			tally_add(&t->x->tally, s->what, "not kept: they are older than mam's retention; "
-				"raise it, and import with --update", count_expired(i, t->e), a->user);
+				"raise it within seven days", expired, a->user);
 		a->has_changes |= r >= 0 && p.took != 0;
 		mk_store_job_end(t->st);
 		if (r != -MK_EAGAIN && r != -MK_EIO)

@@ -88,10 +88,17 @@ static void leave(struct call *c, struct leaving *l, const struct item *items, u
 	}
 }
 
+int64_t most_items(const struct call *c, const struct node *n)
+{
+	const int64_t of_site = ((const struct pubsub_conf *)mk_inst_conf(c->inst))->max_items;
+
+	return n->config.max_items <= of_site || mk_domain_keeps_all(c->at.domain) ? n->config.max_items
+		: of_site;
+}
+
 static int make_room(struct call *c, const struct node *n, const char *id, struct leaving *l)
 {
-	const struct pubsub_conf *conf = mk_inst_conf(c->inst);
-	int64_t most = n->config.max_items < conf->max_items ? n->config.max_items : conf->max_items;
+	const int64_t most = most_items(c, n);
 	int64_t oldest = oldest_at(n, mk_retention_ms()), surplus;
 	struct item same, *old = NULL;
 	uint32_t count = 0;
@@ -136,11 +143,10 @@ static int replace_only(struct call *c, const struct node *n, const char *id, st
 
 static int store(struct call *c, struct node *n, const struct item *item, bool has_id, struct leaving *l)
 {
-	const struct pubsub_conf *conf = mk_inst_conf(c->inst);
 	int err;
 
 	*l = (struct leaving){ 0 };
-	if (!n->config.persists || n->config.max_items == 0 || conf->max_items == 0)
+	if (!n->config.persists || most_items(c, n) == 0)
 		return n->version == MK_NEW ? node_put(c, n, NULL) : 0;
 	err = n->items == 1 && n->config.max_items == 1 && n->config.when_full != FULL_REJECTS
 		? replace_only(c, n, item->id, l) : -MK_ENOENT;

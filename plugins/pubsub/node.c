@@ -211,8 +211,7 @@ static void tell_configuration(struct call *c, const struct node *n)
 /* Deletes the items beyond the node's limit. */
 static int drop_surplus(struct call *c, struct node *n)
 {
-	const struct pubsub_conf *conf = mk_inst_conf(c->inst);
-	int64_t most = n->config.max_items < conf->max_items ? n->config.max_items : conf->max_items;
+	const int64_t most = most_items(c, n);
 	struct item *gone;
 	uint32_t count = 0;
 	bool more;

@@ -5,6 +5,7 @@
 #include "pubsub.h"
 
 #include <meerkat/removal.h>
+#include <meerkat/retention.h>
 
 #include "pep.h"
 #include "tie.h"
@@ -34,7 +35,7 @@ static const struct mk_conf_item items[] = {
 		"The same for new nodes of accounts."),
 	MK_CONF_I(struct pubsub_conf, max_nodes, "1000", "1..1000000",
 		"Nodes that an account may have, and that a user may create at the service."),
-	MK_CONF_I(struct pubsub_conf, max_items, "1000000", "0..",
+	MK_CONF_KEEP(struct pubsub_conf, max_items, MK_CONF_INT, 0, "1000000", "0..",
 		"Items that a node keeps, whatever its configuration says."),
 	MK_CONF_BYTES(struct pubsub_conf, max_payload, "200KB", "1KB..16MB", "Largest item."),
 	MK_CONF_BYTES(struct pubsub_conf, quota, "100MB", "0..",

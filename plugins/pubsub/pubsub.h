@@ -355,6 +355,8 @@ int retract(struct call *c, const char *node, const char *id, bool tells);
 int retract_all_of(struct call *c, const char *node, const char *publisher, int64_t since);
 /* The time of the oldest item that has not expired, as a seq. */
 int64_t oldest_seq(const struct node *n);
+/* How many items the node keeps, by its own limit and the site's. */
+int64_t most_items(const struct call *c, const struct node *n);
 /* Adds an <item/> to items, allocated entirely in a. has_payload: include the payload. */
 struct mk_elem *item_elem(struct mk_arena *a, struct mk_elem *items, const struct node *n,
 	const struct item *item, bool has_payload);

@@ -35,7 +35,8 @@ static const struct mk_conf_item items[] = {
 	MK_CONF_MS(struct settings, lifetime, "30d", "1s..365d",
 		"How long an endpoint is valid unless it is renewed. Conversations renews it on the last "
 		"day."),
-	MK_CONF_MS(struct settings, ttl, "3d", "0..4w", "Longest time that a message waits for its phone."),
+	MK_CONF_KEEP(struct settings, ttl, MK_CONF_DURATION, 0, "3d", "0..4w",
+		"Longest time that a message waits for its phone."),
 	MK_CONF_I(struct settings, max_endpoints, "100", "1..1000", "Endpoints that an account can have."),
 	/* All of them are sent at once, and have to fit into the connection's output. */
 	MK_CONF_I(struct settings, max_messages, "100", "2..150",

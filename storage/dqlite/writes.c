@@ -29,7 +29,7 @@ static int64_t limit_of(const struct mk_backend_db *db, const struct mk_table *t
 {
 	static const char *const exempt[] = { "cluster_node", "session_ended", "account_removed",
 		"account_removing", "account_suspended", "account_generation", "account_rank", "tombstone",
-		"retention_clock" };
+		"retention_clock", "retention_value" };
 
 	for (size_t k = 0; k < sizeof exempt / sizeof *exempt; k++)
 		if (mk_streq(t->name, exempt[k]))

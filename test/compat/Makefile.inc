@@ -89,3 +89,5 @@ modules_test_old_jotter_so_SOURCES = test/compat/abi/1.68/jotter.c
 modules_test_old_jotter_so_CPPFLAGS = -I$(srcdir)/$(ABI_1_68)
 modules_test_old_jotter_so_CFLAGS = $(PLUGIN_CFLAGS)
 modules_test_old_jotter_so_LDFLAGS = $(PLUGIN_LINK)
+
+EXTRA_DIST += test/compat/test_upgrade_retention.py

@@ -10,7 +10,7 @@ const struct mk_command *const *mk_core_commands[] = {
 	mk_commands_server, mk_commands_log, mk_commands_certificate, mk_commands_account, mk_commands_person,
 	mk_commands_session, mk_commands_domain, mk_commands_plugin, mk_commands_storage,
 	mk_commands_backup, mk_commands_backups, mk_commands_scram_keys, mk_commands_top,
-	mk_commands_quarantine, mk_commands_descriptors,
+	mk_commands_quarantine, mk_commands_retention, mk_commands_descriptors,
 	NULL, NULL, NULL /* three for mk_commands_add */, NULL
 };
 

@@ -36,7 +36,7 @@ extern const struct mk_command *const mk_commands_server[], *const mk_commands_l
 	*const mk_commands_session[], *const mk_commands_domain[], *const mk_commands_descriptors[],
 	*const mk_commands_plugin[], *const mk_commands_storage[], *const mk_commands_backup[],
 	*const mk_commands_scram_keys[], *const mk_commands_top[],
-	*const mk_commands_quarantine[];
+	*const mk_commands_quarantine[], *const mk_commands_retention[];
 
 /* Arguments that several commands have: `jid`, an account; `domain`. */
 extern const struct mk_arg mk_args_account[], mk_args_domain[];

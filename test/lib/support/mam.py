@@ -245,3 +245,4 @@ def set_quota(server, messages):
     server.config["host_types"]["people"]["plugins"]["mam"]["quota_messages"] = messages
     server.write_config()
     server.ctl("reload")
+    server.ctl("retention", "apply")

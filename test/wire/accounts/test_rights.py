@@ -25,6 +25,7 @@ s domain-add domain-import domain-certificate domain-enable domain-disable domai
 s domain-refresh domain-list domain-count domain-types
 s plugin-list plugin-start plugin-stop plugin-reload plugin-settings
 s storage-addresses storage-status storage-plan storage-tables storage-copy storage-drop-domain
+s retention-pending retention-apply
 s quarantine-list quarantine-retry quarantine-drop storage-add-checksums storage-accept-host
 s cluster-status cluster-ca cluster-join cluster-leave cluster-forget cluster-where cluster-drain
 s cluster-takeover

@@ -139,6 +139,7 @@ def test_the_inbox_follows_the_retention_of_the_archive(make_server, connect):
     sim.skip(3 * 86400)
     time.sleep(1)
     s.restart()
+    s.ctl("retention", "apply")
     alice, dave = (connect(a, server=s, presence="") for a in (alice.account, s.account()))
     say(dave, alice, "news")
     assert words(alice) == ["news", None]

@@ -290,6 +290,7 @@ def test_deleted_words_leave_the_search_index_after_a_day(s, user, how):
     if how == "retention":
         s.config["host_types"]["people"]["plugins"]["mam"]["retention"] = "1d"
         s.restart()
+        s.ctl("retention", "apply")
     a, b = user(), s.account()
     send(a, b.jid, "zquagga")
     assert query(a, form(words="zquagga")).bodies == ["zquagga"]

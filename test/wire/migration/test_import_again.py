@@ -163,6 +163,7 @@ def test_old_ids_expire_with_their_messages(make_server, tmp_path):
     t.config["host_types"]["people"]["plugins"]["mam"]["retention"] = "1d"
     t.write_config()
     t.ctl("reload")
+    t.ctl("retention", "apply")
     until(lambda: "archive_old_ids" not in tables_of(t, "eve@" + DOMAIN))
 
 
@@ -177,7 +178,7 @@ def test_an_import_counts_the_messages_that_retention_will_delete(make_server, t
         return {what: n for (what, how), n in report.items() if "retention" in how}
 
     assert not_kept("--dry-run") == not_kept() == {"archived messages": 1, "waiting messages": 2}
-    t.restart()
+    t.ctl("retention", "apply")
     until(lambda: "offline_message" not in tables_of(t, "eve@" + DOMAIN))
     t.config["host_types"]["people"]["plugins"]["mam"]["retention"] = "0"
     t.write_config()

@@ -29,6 +29,9 @@ def labels():
                            "accounts": "dqlite"}   # alerts are about their metrics
     s.start()
     try:
+        s.config["host_types"]["people"]["plugins"]["mam"] = {"retention": "9d"}   # a pending deletion
+        s.write_config()
+        s.ctl("reload")
         own, other = ("127.0.0.1:%d" % s.new_port() for _ in range(2))
         s.ctl("region", "ca", "other", other, "--primary-address", own, "--listen", own)
         s.ctl("plugin", "reload", "region")        # it sets its gauges when it starts

@@ -58,17 +58,18 @@ def with_retention(make_server, days):
 
 
 @pytest.mark.parametrize("days", [0, 3650])
-def test_a_missing_file_does_not_shorten_the_retention(make_server, days):
+def test_a_missing_file_is_refused_only_after_a_version_that_stored_no_retention(make_server, days):
     s, file = with_retention(make_server, days)
+    s.stop()
+    with open(s.path("data", "last-run"), "a") as record:      # as 0.2.0 leaves it
+        record.write("retention %s %d %s\n" % (host_type(s), days * 86400000 or 2 ** 63 - 1, file))
     aside = file.rename(s.path("aside"))
-    for command in "reload", "restart":
-        assert "long history.yml: the file is missing" in refused(s, command)
     with pytest.raises(AssertionError, match="messages older than 90d would be deleted"):
-        s.restart(hard=True)
+        s.start()
     aside.rename(file)
     s.start()
     file.unlink()
-    s.ctl("reload", "--force")
+    s.ctl("reload")
     s.restart()
 
 

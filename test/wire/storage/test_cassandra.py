@@ -280,6 +280,7 @@ def test_a_scan_reads_only_the_next_owners(db, settings, make_server, online):
                           [session.encoded(owner_key("zz", str(k))) for k in range(start, start + 1000)])
     s.config["host_types"]["people"]["plugins"]["mam"]["quota_messages"] = 2
     s.restart()
+    s.ctl("retention", "apply")
     until(lambda: metric(s, "mam_over_quota_total") >= 1, 30)
 
 

@@ -238,6 +238,7 @@ def test_archives_are_partitions_that_retention_drops(db, make_server, connect):
     s.config["storage"]["default"] = KIND
     s.config["host_types"]["people"]["plugins"]["mam"]["retention"] = "30d"
     s.start()
+    s.ctl("retention", "apply")
     until(lambda: in_db("SELECT count(*) FROM archive_box") == "18")
     until(lambda: in_db("SELECT count(*) FROM archive_days") == "2")
     assert in_db("SELECT count(*) FROM archive_text") == "18"

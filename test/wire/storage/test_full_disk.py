@@ -12,7 +12,7 @@ from mk.dqlite import eventually
 from mk.nodes import Nodes
 import support.upload
 from support.backup import small_disk  # noqa: F401
-from support.mam import all_bodies, talk
+from support.mam import all_bodies, set_quota, talk
 
 pytestmark = [pytest.mark.real_time("mounts a file system"),
               mk.without("inbox", "events", why="their copies of large messages only take time")]
@@ -81,6 +81,14 @@ def test_the_server_starts_frees_space_and_recovers(on_small_disk, connect, end,
         s.ctl(*(command % account.jid).split())
     chat(s, connect, 60, LARGE)
     assert len(archived(s, connect, s.dora)) == 60
+
+
+def test_a_lower_quota_is_applied(on_small_disk, connect):
+    s = with_archive(on_small_disk, connect, MESSAGES)
+    s.restart()
+    take_all_space(s.disk)
+    set_quota(s, 5)
+    eventually(lambda: s.ctl_json("mam", "info", s.anna.jid)[0]["messages"] == 5)
 
 
 def test_data_leaves_a_full_disk_and_messages_wait(on_small_disk, make_server, connect):

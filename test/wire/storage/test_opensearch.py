@@ -247,6 +247,7 @@ def test_the_flood_stage_is_reported_and_is_no_outage(db, serve, connect):
     db.call("PUT", settings, {"index.blocks.read_only_allow_delete": True})
     s.config["host_types"]["people"]["plugins"]["mam"]["retention"] = "30d"
     s.restart()
+    s.ctl("retention", "apply")
     s.wait_log("a storage backend is full")
     assert "error: has a disk at its flood stage" in findings(s, "opensearch")
     assert query(connect(account, server=s)).bodies[-1] == "n1"

@@ -177,6 +177,8 @@ struct mk_archive_svc {
 	enum mk_verdict (*load_prefs)(struct mk_inst *i, struct mk_ev_stanza *ev, mk_ev_done_fn *then);
 	/* Since 1.68, any thread: false if the operator wants retracted messages to be kept. */
 	bool (*retracts)(struct mk_inst *i);
+	/* Since 1.71, any thread: whether the oldest entries of a large archive are deleted. */
+	bool (*has_quota)(struct mk_inst *i);
 };
 #define MK_NS_ARCHIVED "urn:meerkat:muc:archived"
 
