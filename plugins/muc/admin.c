@@ -242,8 +242,9 @@ static void answer_begin(struct answering *w)
 {
 	const int64_t until = w->room->affil_version;
 
+	w->stanza = affils_message(w->room, &w->x);
 	/* A further message goes on from where the first one has led to. */
-	w->stanza = affils_message(w->room, w->sent != 0 ? until : w->since, until, &w->x);
+	mav_show(w->x, w->sent != 0 ? until : w->since, until);
 	w->n = 0;
 }
 
@@ -283,13 +284,18 @@ bool affils_answer(struct room *r, const struct seat *s, const char *id, const s
 	struct answering w = { .room = r, .to = s };
 	struct standing by = standing_of(s->occupant);
 	bool may_any = false;
+	/* Dino and Movim ask at every join, and Movim takes any message with a version for the whole list.
+	 * So a room that does not advertise versions sends that list in one message, or nothing. */
+	bool is_advertised = room_shows_versions(r);
 
-	if (mav == NULL || !room_shows_versions(r))
+	if (mav == NULL || (!is_advertised && r->affils.count > MAV_ITEMS))
 		return false;
 	for (int a = AFFIL_OUTCAST; a <= AFFIL_OWNER; a++) {
 		w.may[a] = a != AFFIL_NONE && may_list_affil(r, by, (enum affil)a) == 0;
 		may_any |= w.may[a];
 	}
+	if (!may_any && !is_advertised)
+		return false;
 	if (!may_any) {
 		struct mk_stanza *m = mk_stanza_new(MK_MESSAGE, "error", r->jid, s->jid);
 		struct mk_elem *e = mk_elem_add(mk_stanza_root(m), "error", NULL);
@@ -306,7 +312,8 @@ bool affils_answer(struct room *r, const struct seat *s, const char *id, const s
 		return true;
 	/* Who left the members' list is none of it any more. */
 	w.may[AFFIL_NONE] = w.may[AFFIL_MEMBER];
-	if (w.since == 0 || !mav_since(r->mav, w.since, answer_item, &w) || w.sent + w.n == 0) {
+	if (!is_advertised || w.since == 0 || !mav_since(r->mav, w.since, answer_item, &w) ||
+	    w.sent + w.n == 0) {
 		w.since = 0;
 		if (w.stanza == NULL)          /* even if it has no item (4.2.1) */
 			answer_begin(&w);

@@ -13,7 +13,7 @@ bool room_shows_versions(const struct room *r)
 	return c->affiliation_versions;
 }
 
-struct mk_stanza *affils_message(const struct room *r, int64_t since, int64_t until, struct mk_elem **x_out)
+struct mk_stanza *affils_message(const struct room *r, struct mk_elem **x_out)
 {
 	struct mk_stanza *s = mk_stanza_new(MK_MESSAGE, NULL, r->jid, NULL);
 	char id[40];
@@ -21,8 +21,6 @@ struct mk_stanza *affils_message(const struct room *r, int64_t since, int64_t un
 	mk_token(id, sizeof id, 16);
 	mk_stanza_set_id(s, id);
 	*x_out = mk_elem_add(mk_stanza_root(s), "x", NS_MUC_USER);
-	if (room_shows_versions(r))
-		mav_show(*x_out, since, until);
 	/* Apps would take a copy from the user's archive for the present state. */
 	mk_elem_add(mk_stanza_root(s), "no-store", NS_HINTS);
 	return s;
@@ -60,8 +58,10 @@ static void occupant_update(struct room *r, struct occupant *o, void *arg)
 static void tell_by_message(struct room *r, const struct affil_change *a)
 {
 	struct mk_elem *x, *item;
-	struct mk_stanza *s = affils_message(r, a->since, a->until, &x);
+	struct mk_stanza *s = affils_message(r, &x);
 
+	if (room_shows_versions(r))
+		mav_show(x, a->since, a->until);
 	item = mk_elem_add(x, "item", NS_MUC_USER);
 	mk_elem_set(item, "affiliation", affil_name((enum affil)a->affil));
 	mk_elem_set(item, "jid", mk_jid_full(a->jid));

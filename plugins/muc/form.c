@@ -106,7 +106,7 @@ static const struct field fields[] = {
 #define VAR_OWNERS ROOM("roomowners")
 /* MongooseIM's boolean for allowpm. */
 #define VAR_PRIVATE "allow_private_messages"
-/* Two names of one setting; see form_adapt_to_apps. */
+/* Two names of one setting; see apply_archiving. */
 #define VAR_LOGGING   ROOM("enablelogging")
 #define VAR_ARCHIVING ROOM("enablearchiving")
 
@@ -320,11 +320,20 @@ static void build_field(struct mk_elem *x, const struct field *f, const struct c
 	}
 }
 
+static void build_archiving(struct mk_elem *x, const struct field *f, const struct config *c)
+{
+	const char *value = c->is_logged ? "1" : "0";
+
+	mk_form_add_field(x, VAR_ARCHIVING, "boolean", f->label, value);
+	mk_form_add_field(x, VAR_LOGGING, "boolean",
+		"Logging (the Same Setting, but It Can't Turn Off a Private Room's Archive)", value);
+}
+
 static void build_jids(struct mk_elem *x, const struct config_limits *l, const char *var, const char *label,
 	const char *explained, const struct form_jids *j)
 {
-	/* Movim submits only the last address of a list, which would demote the others. */
-	if (l->is_for_app && j->n > 1)
+	/* An app could not submit the form with such a list. */
+	if (l->is_for_app && j->n > JIDS_MAX)
 		return;
 	struct mk_elem *e = mk_elem_add(x, "field", MK_NS_FORM);
 
@@ -362,6 +371,8 @@ struct mk_elem *form_build(struct mk_elem *parent, const char *room, const struc
 			continue;
 		if (f->kind == USERS)
 			build_users(x, f, *number_of(c, f), l->max_users);
+		else if (f->offset == AT(is_logged) && l->is_for_app)
+			build_archiving(x, f, c);
 		else
 			build_field(x, f, c);
 	}
@@ -381,14 +392,6 @@ void form_add_rights(struct mk_elem *x, const struct config *c)
 		c->members_invite ? "1" : "0");
 	mk_form_add_field(x, ROOM("allowpm"), "list-single", "Who may send private messages",
 		pm_words[c->allow_pm].word);
-}
-
-void form_adapt_to_apps(struct mk_elem *x)
-{
-	struct mk_elem *e = mk_form_field(x, VAR_LOGGING);
-
-	if (e != NULL)
-		mk_elem_set(e, "var", VAR_ARCHIVING);
 }
 
 /* ---- the form that comes back ---------------------------------------------------------------- */
@@ -549,6 +552,24 @@ static const struct mk_elem *submitted(const struct mk_elem *x, const char *var)
 	return e != NULL ? e : mk_form_field(x, var);
 }
 
+/*
+ * If a form has both names of the setting, the changed one counts. But Conversations and Monal take
+ * enablelogging for a public log, and clear it in each private group.
+ */
+static const char *apply_archiving(const struct mk_elem *x, const struct config_limits *l, struct config *c)
+{
+	bool logs;
+
+	if (!l->is_for_app || !l->has_archive || mk_form_field(x, VAR_LOGGING) == NULL ||
+	    c->is_logged != l->shows_archiving)
+		return NULL;
+	if (mk_form_bool(mk_form_value(x, VAR_LOGGING, 0), &logs) < 0)
+		return "a value must be 0 or 1";
+	if (logs || config_is_open(c))
+		c->is_logged = logs;
+	return NULL;
+}
+
 uint16_t form_apply(const struct mk_elem *x, const struct config_limits *l,
 	struct config *c, struct form_jids *admins, struct form_jids *owners,
 	const char **text_out)
@@ -570,16 +591,18 @@ uint16_t form_apply(const struct mk_elem *x, const struct config_limits *l,
 		if (*text_out != NULL)
 			return MK_ERR_NOT_ACCEPTABLE;
 	}
+	*text_out = apply_protection(x, was_protected, l, c);
+	if (*text_out == NULL)
+		*text_out = apply_archiving(x, l, c);
+	if (*text_out == NULL && l->has_extra_fields)
+		*text_out = apply_private(x, had_private, c);
+	if (*text_out != NULL)
+		return MK_ERR_NOT_ACCEPTABLE;
 	/* The service's default for logging applies to persistent rooms only. */
 	if (c->is_persistent)
 		c->has_temporary_archive = false;
 	else if (l->has_archive && c->is_logged && submitted(x, VAR_LOGGING) != NULL)
 		c->has_temporary_archive = true;
-	*text_out = apply_protection(x, was_protected, l, c);
-	if (*text_out == NULL && l->has_extra_fields)
-		*text_out = apply_private(x, had_private, c);
-	if (*text_out != NULL)
-		return MK_ERR_NOT_ACCEPTABLE;
 	e = mk_form_field(x, VAR_ADMINS);
 	if (e != NULL)
 		error = apply_jids(e, admins);
@@ -588,5 +611,10 @@ uint16_t form_apply(const struct mk_elem *x, const struct config_limits *l,
 		error = apply_jids(e, owners);
 	if (error != 0)
 		*text_out = "the lists of admins and owners may contain only addresses";
+	/* Movim returns both lists, but only one address of each. */
+	if (l->is_for_app && admins->is_given && owners->is_given && admins->n <= 1 && owners->n <= 1) {
+		admins->may_be_cut = admins->n == 1;
+		owners->may_be_cut = owners->n == 1;
+	}
 	return error;
 }

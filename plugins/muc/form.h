@@ -59,6 +59,12 @@ static inline void config_set_access(struct config *c, int64_t access)
 	c->passes_requests = (access & ACCESS_NO_REQUESTS) == 0;
 }
 
+/* Whether a stranger may enter. */
+static inline bool config_is_open(const struct config *c)
+{
+	return !c->is_members_only && c->password == NULL;
+}
+
 /* Deep; what to held before is not freed. */
 void config_copy(struct config *to, const struct config *from);
 /* Frees the texts, not c. */
@@ -75,6 +81,7 @@ struct config_limits {
 	bool has_extra_fields;         /* the workaround muc.form               */
 	bool has_password_url;         /* a protected room needs no password of its own */
 	bool is_for_app;               /* not for a command or an export        */
+	bool shows_archiving;          /* is_logged in the form that the app has got */
 };
 
 struct form_field {
@@ -90,6 +97,7 @@ struct form_jids {
 	bool is_given;
 	struct mk_jid **v;             /* refs, bare; freed by form_jids_clear  */
 	uint32_t n;
+	bool may_be_cut;               /* the app may have dropped further addresses */
 };
 void form_jids_clear(struct form_jids *j);
 
@@ -104,10 +112,6 @@ struct mk_elem *form_build(struct mk_elem *parent, const char *room,
 
 /* Adds who may invite and send private messages to a room's information, where apps look for it. */
 void form_add_rights(struct mk_elem *x, const struct config *c);
-
-/* Renames enablelogging to enablearchiving. Conversations and Monal take the former for a public log, and
- * clear it in each private group whose form has it. Commands and exports keep that name. */
-void form_adapt_to_apps(struct mk_elem *x);
 
 /*
  * Applies what <x type='submit'/> says to *c; fields that are not in it stay, and

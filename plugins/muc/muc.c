@@ -89,8 +89,9 @@ static const struct mk_conf_item items[] = {
 		"A user whose affiliation changes gets a message about it, if the user is not in "
 		"the room."),
 	MK_CONF_B(struct muc_conf, affiliation_versions, "no",
-		"Rooms offer versions of their member lists (XEP-0463). Dino and Movim then forget members, "
-		"and don't encrypt for them."),
+		"Rooms advertise versions of their member lists (XEP-0463), and send differences. Dino and "
+		"Movim then forget members, and don't encrypt for them. Otherwise, a join that asks gets the "
+		"whole list."),
 	MK_CONF_BYTES(struct muc_conf, max_message, "256KB", "0|256..",
 		"Largest message that a room accepts. 0: no limit."),
 	MK_CONF_BYTES(struct muc_conf, max_presence, "4KB", "0|256..",

@@ -27,6 +27,8 @@ static struct config_limits limits_for(const struct room *r, struct mk_iq_req *q
 	struct config_limits l = muc_limits(r->inst);
 
 	l.is_for_app = !mk_jid_eq(mk_iq_from(q), r->jid);
+	/* The form of a locked room proposes the default. Later it shows what the room does. */
+	l.shows_archiving = r->conf.is_logged && (r->is_locked || room_has_archive(r));
 	return l;
 }
 
@@ -63,20 +65,26 @@ static void owner_get(struct room *r, struct mk_iq_req *q)
 	struct mk_str local = mk_jid_local(r->jid);
 	struct config shown = r->conf;
 
-	/* The form of a locked room proposes the default. Later it shows what the room does. */
-	shown.is_logged = shown.is_logged && (r->is_locked || room_has_archive(r));
+	shown.is_logged = l.shows_archiving;
 	collect_affil(r, AFFIL_ADMIN, &admins);
 	collect_affil(r, AFFIL_OWNER, &owners);
 	form_build(query, mk_arena_strndup(mk_iq_arena(q), local.p, local.n), &shown, &l, &admins,
 		&owners);
-	if (l.is_for_app)
-		form_adapt_to_apps(mk_elem_first(query));
 	form_jids_clear(&admins);
 	form_jids_clear(&owners);
 	mk_iq_result(q, query);
 }
 
 /* ---- the form that comes back ------------------------------------------------------------------ */
+
+struct configuring {
+	int codes[4];
+	bool logging_changes;
+	bool becomes_members_only, gives_voice;
+	uint8_t broadcast;             /* as it was                             */
+	bool whois_changes, password_changes;
+	bool has_cut_list;             /* of admins or owners                   */
+};
 
 static bool has_jid(const struct form_jids *j, const struct mk_jid *jid)
 {
@@ -98,7 +106,10 @@ static uint16_t set_list(const struct room *r, struct room_change *c,
 	if (!listed->is_given)
 		return 0;
 	collect_affil(r, a, &now);
-	for (uint32_t k = 0; k < now.n && error == 0; k++)
+	bool is_cut = listed->may_be_cut && now.n > 1;
+
+	((struct configuring *)c->data)->has_cut_list |= is_cut;
+	for (uint32_t k = 0; k < now.n && !is_cut; k++)
 		if (!has_jid(listed, now.v[k]) && !has_jid(above, now.v[k]))
 			room_change_affil(c, r, now.v[k], otherwise,
 				otherwise == AFFIL_NONE ? "" : NULL, NULL);
@@ -132,14 +143,6 @@ static uint16_t set_lists(const struct room *r, struct room_change *c,
 	return error != 0 ? error : affils_leave_owner(r, c);
 }
 
-struct configuring {
-	int codes[4];
-	bool logging_changes;
-	bool becomes_members_only, gives_voice;
-	uint8_t broadcast;             /* as it was                             */
-	bool whois_changes, password_changes;
-};
-
 /* 5.1.2: in an unmoderated room all have voice. */
 static void give_voice(struct room *r, struct occupant *o, void *arg)
 {
@@ -155,6 +158,19 @@ static void remove_non_member(struct room *r, struct occupant *o, void *arg)
 	(void)arg;
 	if (o->affil == AFFIL_NONE)
 		room_remove(r, o, &w);
+}
+
+/* owner may be NULL. */
+static void warn_of_cut_list(const struct room *r, const struct seat *owner)
+{
+	if (owner == NULL)
+		return;
+	struct mk_stanza *s = mk_stanza_new(MK_MESSAGE, "groupchat", r->jid, NULL);
+
+	mk_elem_add_text(mk_stanza_root(s), "body", NULL, MK_STR("The settings are saved. Admins and owners "
+		"whom the form left out keep their rank. To demote one, change that person's affiliation."));
+	seat_send(owner, s);
+	mk_stanza_unref(&s);
 }
 
 /* An owner may believe that a new password shuts members out. */
@@ -198,6 +214,8 @@ static void configured(struct room *r, struct mk_iq_req *q, struct room_change *
 		room_occupants_each(r, remove_non_member, NULL);
 	if (d->password_changes && !mk_workaround(r->inst, &wa_fewer_notices))
 		warn_of_members(r, room_seat(r, c->by));
+	if (d->has_cut_list)
+		warn_of_cut_list(r, room_seat(r, c->by));
 	if (d->gives_voice)
 		room_occupants_each(r, give_voice, NULL);
 }

@@ -274,10 +274,10 @@ struct affil_entry *room_nick_owner(const struct room *r, struct mk_str nick,
 bool nick_is_ok(const struct muc_conf *c, struct mk_str nick);
 /* Whether who has no affiliation enters without voice. */
 bool room_mutes(const struct room *r);
-/* Whether clients are shown the versions of affiliations. */
+/* Whether versions of affiliations are advertised, and come with each change. */
 bool room_shows_versions(const struct room *r);
 /* A new message about affiliations, for occupants. The items go into *x_out. */
-struct mk_stanza *affils_message(const struct room *r, int64_t since, int64_t until, struct mk_elem **x_out);
+struct mk_stanza *affils_message(const struct room *r, struct mk_elem **x_out);
 /* The room's slow mode, or the service's if that is longer. */
 int64_t room_slow_mode_s(const struct room *r);
 bool room_shows_jids(const struct room *r, const struct occupant *to);

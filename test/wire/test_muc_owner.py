@@ -79,7 +79,7 @@ def test_reserved_room(muc):
         var = "muc#" + k if k == "maxhistoryfetch" else "muc#roomconfig_" + k
         assert now[var] == (v if isinstance(v, list) else [v]) or \
             now[var] == ["true" if v == "1" else "false"], var
-    assert "muc#roomconfig_roomadmins" not in now
+    assert sorted(now["muc#roomconfig_roomadmins"]) == ["hecate@" + domain, "wiccarocks@" + domain]
     assert now["muc#roomconfig_roomowners"] == [muc.owner.bare]
     assert room.jids(muc.owner, "admin") == ["hecate@" + domain, "wiccarocks@" + domain]
 

@@ -10,20 +10,45 @@ from mk.muc import MUC, Room, error, is_subject, item
 MAV = "urn:xmpp:muc:affiliations:1"
 
 
-def test_affiliations_have_no_versions_by_default(muc):
-    """With versions, Dino and Movim forget members, and don't encrypt for them."""
-    room, c = muc.room(whois="anyone", membersonly=1), muc.person("dino")
-    room.set(muc.owner, jid=c.bare, affiliation="member")
-    assert MAV not in room.disco(c)[1]
-    c.send(element("presence", None, element("x", MUC.JOIN, element("mav", MAV)), to=room.at(c.nick)))
+def ask_for_versions(room, c, since=None):
+    """The stanzas of the join that have a version or are errors."""
+    c.send(element("presence", None, element("x", MUC.JOIN, element("mav", MAV, since=since)),
+                   to=room.at(c.nick)))
     got = [c.recv()]
     while not is_subject(got[-1]):
         got.append(c.recv())
+    return [e for e in got if MAV in to_str(e) or e.get("type") == "error"]
+
+
+def test_by_default_only_whole_lists_have_versions(muc):
+    """Dino and Movim always ask. Dino forgets members if the feature is advertised, Movim at a difference."""
+    room, c = muc.room(whois="anyone", membersonly=1), muc.person("dino")
+    room.set(muc.owner, jid=c.bare, affiliation="member")
+    assert MAV not in room.disco(c)[1]
+    listed, own = (child(child(e, "x"), "mav").attrib for e in ask_for_versions(room, c))
+    assert listed == own and list(own) == ["until"]
     room.set(muc.owner, jid="absent@" + muc.server.domain, affiliation="member")
     room.set(muc.owner, jid=c.bare, affiliation="admin")
     changes = room.got(c)
     assert [item(e).get("affiliation") for e in changes] == ["member", "admin"]
-    assert MAV not in "".join(map(to_str, got + changes))
+    assert MAV not in "".join(map(to_str, changes))
+    room.leave(c)
+    version, *people = child(ask_for_versions(room, c, own["until"])[0], "x")
+    assert version.get("since") is None and len(people) == 3
+    assert ask_for_versions(muc.room(whois="moderators"), c) == []
+
+
+@pytest.mark.parametrize("private", [0, 1])
+@pytest.mark.parametrize("before", [0, 1])
+def test_the_changed_name_of_the_archives_setting_counts(muc, private, before):
+    room, names = muc.room(persistentroom=1, membersonly=private), ("enablelogging", "enablearchiving")
+    for changed in names:
+        for rest in {}, dict.fromkeys(names, before):
+            room.configure(muc.owner, enablearchiving=before)
+            room.configure(muc.owner, **{**rest, changed: 1 - before})
+            is_monal = private and rest and changed == "enablelogging"
+            shown = room.config(muc.owner)
+            assert {int(shown["muc#roomconfig_" + n][0]) for n in names} == {1 if is_monal else 1 - before}
 
 
 def test_a_notice_of_a_new_member_is_not_stored(muc):
@@ -43,6 +68,9 @@ def test_a_form_with_one_value_in_each_field_demotes_nobody(muc):
                                  for var, values in room.config(muc.owner).items() if "config_room" in var})
     assert room.jids(muc.owner, "admin") == people["admin"]
     assert room.jids(muc.owner, "owner") == sorted(people["owner"] + [muc.owner.bare])
+    assert "keep their rank" in "".join(map(to_str, room.got(muc.owner)))
+    room.configure(muc.owner, roomadmins=people["admin"][:1])
+    assert room.jids(muc.owner, "admin") == people["admin"][:1]
 
 
 def test_a_new_password_counts_without_its_checkbox(muc):
