@@ -43,6 +43,7 @@ dist_manual_DATA += docs/plugin-tutorial.md docs/plugin-caches.md
 dist_manual_DATA += docs/plugins.md
 dist_manual_DATA += docs/push.md
 dist_manual_DATA += docs/regions.md
+dist_manual_DATA += docs/pubsub.md
 dist_manual_DATA += docs/rooms.md
 dist_manual_DATA += docs/security.md
 dist_manual_DATA += docs/sizing.md

@@ -10,7 +10,7 @@ modules_pubsub_so_SOURCES = plugins/pubsub/access.c plugins/pubsub/collection.c 
 	plugins/pubsub/portable.c plugins/pubsub/pubsub.c plugins/pubsub/push.c plugins/pubsub/push.h \
 	plugins/pubsub/pubsub.h plugins/pubsub/request.c plugins/pubsub/service.c plugins/pubsub/table.c \
 	plugins/pubsub/reconcile.c plugins/pubsub/removed.c plugins/pubsub/sent.c plugins/pubsub/sent.h \
-	plugins/pubsub/sync.c plugins/pubsub/used.c
+	plugins/pubsub/sync.c plugins/pubsub/used.c plugins/pubsub/health.c
 modules_pubsub_so_SOURCES += plugins/pubsub/workarounds.c plugins/pubsub/workarounds.h
 modules_pubsub_so_CPPFLAGS = $(PLUGIN_CPPFLAGS)
 modules_pubsub_so_CFLAGS = $(PLUGIN_CFLAGS)

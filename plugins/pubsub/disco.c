@@ -22,10 +22,9 @@ static int may_see(struct call *c, const struct node *n, bool *out)
 {
 	bool is_pending;
 	struct who w;
-	int err = n->config.access == ACCESS_OPEN && c->at.is_account ? 0 : who_asks(c, n, &w);
+	int err = who_asks(c, n, &w);
 
-	*out = err == 0 && ((n->config.access == ACCESS_OPEN && c->at.is_account) ||
-		who_may_read(&n->config, &w) == NULL ||
+	*out = err == 0 && (who_may_read(&n->config, &w) == NULL ||
 		who_may_subscribe(&n->config, &w, &is_pending) == NULL);
 	return err;
 }
@@ -157,11 +156,8 @@ static int add_branch(struct call *c, const struct node *n, void *arg)
 
 static int add_items(struct call *c, const struct node *n, struct mk_elem *query)
 {
-	struct who w;
-	int err = who_asks(c, n, &w);
+	int err = may_read(c, n, c->by, BY_REQUEST);
 
-	if (err == 0 && who_may_read(&n->config, &w) != NULL)
-		return refuse_as(c, who_may_read(&n->config, &w));
 	if (err == 0)
 		err = hometree_each_below(c, n->name, add_branch, &(struct branches){ n->name, query, 0 });
 	if (err == 0 && n->config.node_type == TYPE_COLLECTION)

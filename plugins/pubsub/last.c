@@ -245,14 +245,12 @@ static bool check_work(struct mk_inst *i, struct mk_store *st, void *data)
 	const struct checked *k = data;
 	struct node n;
 	struct call c;
-	struct who w;
 	int r;
 
 	if (!call_begin(&c, i, st, k->owner, k->client))
 		return true;
 	r = c.at.is_account ? mk_blocking_check(i, st, k->owner, k->client, MK_BLOCKING_PRESENCE_OUT) : 1;
-	if (r == 1 && (r = node_get(&c, k->node, &n)) == 0 && n.last < k->asked &&
-	    (r = who_asks(&c, &n, &w)) == 0 && who_may_read(&n.config, &w) == NULL)
+	if (r == 1 && (r = node_get(&c, k->node, &n)) == 0 && n.last < k->asked)
 		r = event_last_now(&c, &n, k->client, k->subid);
 	return r == 0 || r == -MK_ENOENT;
 }
@@ -318,9 +316,12 @@ static void send_clone(const struct mk_stanza *message, const struct mk_jid *cli
 	mk_stanza_unref(&clone);
 }
 
+/* Whether the facts in memory suffice to admit the client. */
 static bool is_accessible(const struct last *l, const struct interest *w)
 {
-	return l->access == ACCESS_OPEN || (l->access == ACCESS_PRESENCE && w->sees_presence);
+	const struct who contact = { .sees_presence = w->sees_presence };
+
+	return !l->may_have_affils && who_may_hear(&(struct config){ .access = l->access }, &contact) == NULL;
 }
 
 /* may: as from may_hear. */

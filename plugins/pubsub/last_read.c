@@ -71,6 +71,7 @@ static bool read_missing(struct mk_store *st, struct missing *m)
 			continue;
 		struct mk_stanza *event = event_of_item(x->call, x->node, &x->item);
 
+		m->last[k]->may_have_affils = x->may_have_affils;
 		m->last[k]->message = mk_stanza_compact(event);
 		m->account[k]->bytes += mk_stanza_bytes_now(m->last[k]->message);
 		mk_stanza_unref(&event);
@@ -91,7 +92,7 @@ static bool make_result(struct last_read *r, struct node_list *nodes, struct mis
 		struct last *last = &a->v[a->n++];
 
 		*last = (struct last){ mk_intern(mk_strz(n->name)), n->config.access, n->last,
-			is_wanted(r, n->name), NULL };
+			is_wanted(r, n->name), false, NULL };
 		a->bytes += strlen(last->node);
 		if (!last->is_loaded || n->last == 0 || n->last < oldest_seq(n))
 			continue;

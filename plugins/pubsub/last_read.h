@@ -11,6 +11,7 @@ struct last {
 	int64_t access;
 	int64_t seq; /* of the item */
 	bool is_loaded;
+	bool may_have_affils; /* then storage decides about each reader */
 	struct mk_stanza *message; /* compact; NULL: there is no item */
 };
 /* What the cache has of an account. It does not change. */

@@ -520,6 +520,11 @@ const struct refusal *who_may_read(const struct config *c, const struct who *w)
 	}
 }
 
+const struct refusal *who_may_hear(const struct config *c, const struct who *w)
+{
+	return w->is_granted && w->affil != AFFIL_OUTCAST ? NULL : who_may_read(c, w);
+}
+
 const struct refusal *who_may_subscribe(const struct config *c, const struct who *w,
 	bool *is_pending_out)
 {
@@ -535,7 +540,8 @@ const struct refusal *who_may_publish(const struct config *c, const struct who *
 		return NULL;
 	if (w->affil == AFFIL_OUTCAST)
 		return &forbidden;
-	if (c->publishers == PUBLISH_BY_ALL || (c->publishers == PUBLISH_BY_SUBSCRIBERS && w->is_subscribed))
+	if (c->publishers == PUBLISH_BY_ALL ||
+	    (c->publishers == PUBLISH_BY_SUBSCRIBERS && w->is_subscribed && who_may_hear(c, w) == NULL))
 		return NULL;
 	return &forbidden;
 }

@@ -75,18 +75,24 @@ bool config_meets(const struct config *c, struct mk_arena *a, const struct mk_el
 
 /* ---- access rules ---------------------------------------------------------------- */
 
+/* Who has made a subscription. The numbers are stored. Imports and releases up to 0.2.0 don't record it. */
+enum origin { ORIGIN_UNKNOWN, ORIGIN_SUBSCRIBER, ORIGIN_OWNER };
+
 struct who {
 	enum affil affil;
 	bool is_subscribed;            /* and approved                          */
 	bool sees_presence;            /* of the node's owner                   */
 	bool in_group;                 /* is in one of the owner's roster groups that the node admits */
 	bool is_roster_incomplete;     /* for now, so those two may be wrongly false */
+	bool is_granted;               /* has a subscription that is itself a right to events */
 };
 /* An error of XEP-0060: its condition, and the one of NS_ERRORS (or NULL), with its feature. */
 struct refusal { uint16_t error; const char *condition, *feature; };
 
 /* These return NULL if the action is allowed. */
 const struct refusal *who_may_read(const struct config *c, const struct who *w);
+/* Whether she may be sent the node's events. */
+const struct refusal *who_may_hear(const struct config *c, const struct who *w);
 /* *is_pending_out: the subscription needs an owner's approval. */
 const struct refusal *who_may_subscribe(const struct config *c, const struct who *w,
 	bool *is_pending_out);

@@ -242,7 +242,7 @@ static int tie_subscriber(struct call *c, const struct sub *s, void *arg)
 static bool may_lose_readers(const struct config *before, const struct config *now)
 {
 	if (now->access != before->access)
-		return now->access != ACCESS_OPEN && now->access != ACCESS_AUTHORIZE;
+		return now->access != ACCESS_OPEN;
 	for (uint32_t k = 0; now->access == ACCESS_ROSTER && k < before->groups.n; k++) {
 		uint32_t at = 0;
 
@@ -254,11 +254,32 @@ static bool may_lose_readers(const struct config *before, const struct config *n
 	return false;
 }
 
-static int check_subscriber(struct call *c, const struct sub *s, void *node)
-{
-	int err = sub_check_access(c, node, s);
+struct narrowing { struct node node; enum sub_right needed; };
 
-	return err < 0 ? err : 0;
+static int check_subscriber(struct call *c, const struct sub *s, void *arg)
+{
+	const struct narrowing *x = arg;
+	enum sub_right *right;
+	int err = subs_judge(c, &x->node, s, 1, &right);
+
+	if (err < 0 || s->is_pending || *right == SUB_UNDECIDED || *right >= x->needed)
+		return err;
+	return sub_revoke(c, &x->node, s);
+}
+
+/* Ends the subscriptions that the new options exclude. Older releases rely on that. */
+static int revoke_excluded(struct call *c, const struct node *n, const struct config *before)
+{
+	struct narrowing x = { *n, SUB_GRANTED };
+
+	/* There a subscription is the right, so it must not revive one that was lost. */
+	if (n->config.access == ACCESS_AUTHORIZE) {
+		x.node.config = *before;
+		x.needed = SUB_INHERITED;
+	} else if (c->at.is_account) {
+		return 0;              /* the next event ends them              */
+	}
+	return subs_each(c, n->name, check_subscriber, &x);
 }
 
 int node_configure(struct call *c, const char *name, const struct wish *w)
@@ -278,8 +299,8 @@ int node_configure(struct call *c, const char *name, const struct wish *w)
 		if (err == 0)
 			err = children_check(c, &n, w->form, &moves);
 		/* Before the node is stored, so that a request that has failed can be repeated. */
-		if (err == 0 && !c->at.is_account && may_lose_readers(&before, &n.config))
-			err = subs_each(c, name, check_subscriber, &n);
+		if (err == 0 && may_lose_readers(&before, &n.config))
+			err = revoke_excluded(c, &n, &before);
 		if (err == 0 && n.config.node_type != before.node_type && n.items > 0) {
 			err = items_erase(c, name);
 			n.items = n.last = 0;

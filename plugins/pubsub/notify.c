@@ -35,8 +35,8 @@ struct notice {
 	bool is_account;
 	char *after;                   /* where the next page of them begins, or NULL */
 	int64_t access;
-	struct texts groups;
-	struct mk_arena *arena;        /* of groups, from and through           */
+	struct texts groups, barred;
+	struct mk_arena *arena;        /* of groups, barred, from and through   */
 	/* If node is a collection: the node where the event happened, its depth, and the nodes through
 	 * which a subscriber may already have the event (that node itself, and collections notified
 	 * earlier). */
@@ -48,6 +48,7 @@ struct notice {
 	struct mk_jid **contacts;      /* of a roster that was read from storage */
 	uint32_t contacts_n, contacts_room;
 	bool contacts_left;
+	bool lacks_barred;             /* barred is still to be read, so contacts have to wait */
 	bool reads_lists;              /* the account's block list is not in memory, so jobs apply it */
 	struct mk_entity *held;
 	struct mk_jid *home;
@@ -137,72 +138,20 @@ static void add_target(struct call *c, struct notice *n, const struct sub *s, bo
 		mk_jid_unref(&jid);
 		return;
 	}
-	if (n->n == n->room) {
+	if (n->to == NULL || n->n == n->room) {
 		n->room = 2 * n->room + 8;
 		n->to = mk_realloc(n->to, n->room * sizeof *n->to);
 	}
 	n->to[n->n++] = (struct target){ jid, is_named ? mk_strdup(s->subid) : NULL, s->shows, s->says };
 }
 
-/* 1, 0 or an error. w is set for 0. */
-static int subscriber_may_read(struct call *c, const struct node *n, const char *address, struct who *w)
+int sub_revoke(struct call *c, const struct node *n, const struct sub *s)
 {
-	const struct mk_jid *by = c->by;
-	struct mk_jid *jid;
-	int err;
+	int err = sub_delete(c, s);
 
-	if (n->config.access == ACCESS_OPEN || mk_jid_parsez(address, &jid) < 0)
-		return 1;
-	c->by = jid;
-	err = who_asks(c, n, w);
-	c->by = by;
-	mk_jid_unref(&jid);
-	return err != 0 ? err : who_may_read(&n->config, w) == NULL;
-}
-
-int sub_check_access(struct call *c, const struct node *n, const struct sub *s)
-{
-	struct who w;
-	int err = s->is_pending ? 1 : subscriber_may_read(c, n, s->jid, &w);
-
-	if (err != 0 || w.is_roster_incomplete)
-		return err;
-	if ((err = sub_delete(c, s)) == 0 && (!c->at.is_account || pep_mode(c->inst) != PEP_OLD))
+	if (err == 0 && (!c->at.is_account || pep_mode(c->inst) != PEP_OLD))
 		event_subscription(c, n, s, "none", false);
 	return err;
-}
-
-/* XEP-0163 7.1: a former contact has lost the subscription. At the service, the other access models allow
- * many subscribers, so those are checked only when an owner changes their rights. So are those of a node that
- * has outlived its creator's roster. */
-static bool checks_each_event(struct call *c, const struct node *n)
-{
-	bool is_by_roster = n->config.access == ACCESS_PRESENCE || n->config.access == ACCESS_ROSTER;
-	struct mk_jid *owner = c->at.is_account || is_by_roster ? roster_owner(c, n) : NULL;
-
-	if (owner == NULL)
-		return false;
-	mk_jid_unref(&owner);
-	return true;
-}
-
-static int may_still_read(struct call *c, const struct node *n, const struct sub *s)
-{
-	return checks_each_event(c, n) ? sub_check_access(c, n, s) : 1;
-}
-
-int sub_check_new(struct call *c, const struct node *n, const char *address)
-{
-	struct who w;
-	int may;
-
-	/* With `authorize`, the subscription itself gives the right. */
-	if (n->config.access == ACCESS_AUTHORIZE || !checks_each_event(c, n))
-		return 0;
-	may = subscriber_may_read(c, n, address, &w);
-	if (may == 0 && !w.is_roster_incomplete)
-		return refuse(c, MK_ERR_NOT_ACCEPTABLE, NULL, NULL);
-	return may < 0 ? may : 0;
 }
 
 /* ---- subscribers of collections: in jobs ------------------------------------------------------ */
@@ -243,15 +192,31 @@ static bool is_one_of_several(const struct sub *subs, uint32_t count, uint32_t k
 static int read_targets(struct call *c, const struct node *node, struct notice *n, bool with_pending)
 {
 	const char *after = n->after;
-	struct sub *subs;
+	enum sub_right *rights = NULL;
+	struct sub *subs = NULL;
 	uint32_t count = 0;
-	int err = subs_read(c, n->node, &after, PAGE, &subs, &count);
-	bool *is_told = mk_arena_alloc(c->arena, (count + 1) * sizeof *is_told);
+	int err = n->lacks_barred ? barred_read(c, node, n->arena, &n->barred) : 0;
 
+	n->lacks_barred = err < 0;
+	if (err == 0)
+		err = subs_read(c, n->node, &after, PAGE, &subs, &count);
+	bool *is_told = mk_arena_alloc(c->arena, (count + 1) * sizeof *is_told);
+	enum affil *at_source = mk_arena_alloc(c->arena, (count + 1) * sizeof *at_source);
+
+	if (err >= 0)
+		err = subs_judge(c, node, subs, count, &rights);
+	/* A collection's access model replaces that of its nodes (XEP-0248), but their bans hold. */
+	if (err == 0 && n->from != NULL)
+		err = affils_of_subs(c, n->from, subs, count, at_source);
 	for (uint32_t k = 0; err >= 0 && k < count; k++) {
-		err = with_pending || (!subs[k].is_pending && !subs[k].is_silent);
-		if (err > 0 && !subs[k].is_pending && (err = may_still_read(c, node, &subs[k])) > 0)
-			err = is_next_way(c, n, &subs[k]);
+		if (subs[k].is_pending)
+			err = with_pending;
+		else if (rights[k] == SUB_LAPSED)
+			err = sub_revoke(c, node, &subs[k]);
+		else if (rights[k] < SUB_INHERITED || at_source[k] == AFFIL_OUTCAST)
+			err = 0;
+		else
+			err = with_pending || !subs[k].is_silent ? is_next_way(c, n, &subs[k]) : 0;
 		is_told[k] = err > 0;
 	}
 	if (err < 0) {
@@ -273,7 +238,7 @@ static struct notice *notice_new(struct call *c, const struct node *node, struct
 
 	*n = (struct notice){ .service = mk_jid_ref(c->at.jid), .node = mk_strdup(node->name),
 		.message = *s, .is_account = c->at.is_account, .access = node->config.access,
-		.arena = mk_arena_new() };
+		.arena = mk_arena_new(), .lacks_barred = goes_to_contacts(c, node) };
 	*s = NULL;
 	groups = mk_arena_alloc(n->arena, (node->config.groups.n + 1) * sizeof *groups);
 	for (uint32_t k = 0; k < node->config.groups.n; k++)
@@ -363,7 +328,7 @@ static void to_contact(const struct mk_jid *contact, uint32_t flags, void *arg)
 	for (uint32_t k = 0; k < f->n->n; k++)
 		if (mk_jid_eq(f->n->to[k].jid, contact))
 			return;
-	if (is_blocked(f, contact))
+	if (barred_has(&f->n->barred, contact) || is_blocked(f, contact))
 		return;
 	mk_metric_add(f->inst, NOTIFIED, 1);
 	if (mk_str_eq(mk_jid_domain(contact), mk_jid_domain(f->n->service)) ||
@@ -418,7 +383,7 @@ static void send_now(struct mk_inst *i, struct mk_entity *e, struct notice *n)
 	for (; n->sent < n->n; n->sent++)
 		if (!is_blocked(&f, n->to[n->sent].jid))
 			to_subscriber(&f, &n->to[n->sent]);
-	for (uint32_t k = 0; k < n->contacts_n; k++)
+	for (uint32_t k = 0; !n->lacks_barred && k < n->contacts_n; k++)
 		to_contact(n->contacts[k], 0, &f);
 }
 
@@ -600,7 +565,7 @@ static void send_first(struct mk_inst *i, struct mk_entity *e, struct notice *n)
 		to_contact(n->home, 0, &f);
 		n->reads_lists = lists_allow(&f, n->home) < 0;
 		n->contacts_left = n->access <= ACCESS_ROSTER && r != NULL;
-		if (n->access < ACCESS_ROSTER && r != NULL && !n->reads_lists &&
+		if (n->access < ACCESS_ROSTER && r != NULL && !n->reads_lists && !n->lacks_barred &&
 		    r->each(ri, e, MK_ROSTER_FROM, to_contact, &f))
 			n->contacts_left = false;
 	}
@@ -761,10 +726,12 @@ int event_of_last(struct call *c, const struct node *n, struct mk_stanza **out)
 int event_last_now(struct call *c, const struct node *n, const struct mk_jid *to, const char *subid)
 {
 	struct mk_stanza *s = NULL;
-	int err = n->config.send_last != LAST_NEVER ? event_of_last(c, n, &s) : 0;
+	int err = n->config.send_last != LAST_NEVER ? may_read(c, n, to, BY_EVENT) : REFUSED;
 
+	if (err == 0)
+		err = event_of_last(c, n, &s);
 	if (s == NULL)
-		return err;
+		return err == REFUSED ? 0 : err;
 	if (c->at.is_account)
 		add_subids(s, subid);
 	mk_send_to(s, to);

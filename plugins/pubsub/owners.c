@@ -5,8 +5,6 @@
  */
 #include "pubsub.h"
 
-#include <meerkat/svc/roster.h>
-
 enum { SUBSCRIBERS = 5000 /* in one answer */, MOST_CHANGES = 1000 };
 
 /* ---- subscriptions --------------------------------------------------------------------------- */
@@ -70,12 +68,17 @@ static int read_sub_changes(struct call *c, const struct mk_elem *e, struct sub_
 static int set_state(struct call *c, const struct node *n, struct sub *s, const char *state)
 {
 	bool ends = strcmp(state, "none") == 0, was_pending = s->is_pending;
+	const enum origin origin = s->origin;
 	char subid[40];
 	int err;
 
 	s->is_pending = strcmp(state, "pending") == 0;
+	/* To approve a request is not to add a subscriber. */
+	if (s->subid == NULL || (sub_origin(c, s) == ORIGIN_OWNER &&
+	    (!was_pending || n->config.access != ACCESS_AUTHORIZE)))
+		s->origin = sub_origin(c, s);
 	if (s->subid != NULL ? !ends && s->is_pending == was_pending : ends)
-		return 0;
+		return ends || s->origin == origin ? 0 : sub_put(c, s);
 	if (s->subid == NULL) {
 		mk_token(subid, sizeof subid, 16);
 		s->subid = mk_arena_strdup(c->arena, subid);
@@ -135,6 +138,15 @@ static int change_sub(struct call *c, const struct node *n, const struct sub_cha
 	return err;
 }
 
+/* Refuses a subscription that would get no events. */
+static int check_effect(struct call *c, const struct node *n, const char *jid)
+{
+	enum sub_right *right;
+	int err = subs_judge(c, n, &(struct sub){ .jid = jid, .origin = ORIGIN_OWNER }, 1, &right);
+
+	return err == 0 && *right < SUB_UNDECIDED ? refuse(c, MK_ERR_NOT_ACCEPTABLE, NULL, NULL) : err;
+}
+
 int subscribers_set(struct call *c, const struct mk_elem *e, struct mk_elem *answer)
 {
 	struct sub_change *changes = mk_arena_alloc(c->arena, MOST_CHANGES * sizeof *changes);
@@ -147,7 +159,7 @@ int subscribers_set(struct call *c, const struct mk_elem *e, struct mk_elem *ans
 		err = read_sub_changes(c, e, changes, &count);
 	for (uint32_t k = 0; err == 0 && k < count; k++)
 		if (mk_streq(changes[k].state, "subscribed") && !mk_workaround(c->inst, &wa_errors))
-			err = sub_check_new(c, &n, changes[k].jid);
+			err = check_effect(c, &n, changes[k].jid);
 	if (err == 0)
 		err = check_new_subs(c, &n, changes, &count);
 	for (uint32_t k = 0; err == 0 && k < count; k++)
@@ -277,18 +289,21 @@ static bool keeps_an_owner(const struct affiliate *all, uint32_t n, const struct
 /* 8.7: a new affiliation approves pending subscriptions, or ends all of them if it bars subscribing. */
 static int settle_subs(struct call *c, const struct node *n, const struct affiliate *a)
 {
+	enum sub_right *rights = NULL;
 	struct sub *subs;
 	uint32_t count = 0;
 	int err = subs_of(c, n->name, mk_strz(a->jid), &subs, &count);
 
-	for (uint32_t k = 0; err >= 0 && k < count; k++)
-		if (a->affil == AFFIL_NONE)
-			err = sub_check_access(c, n, &subs[k]);
-		else if (a->affil == AFFIL_OUTCAST || a->affil == AFFIL_PUBLISH_ONLY)
+	if (err == 0)
+		err = subs_judge(c, n, subs, count, &rights);
+	for (uint32_t k = 0; err == 0 && k < count; k++)
+		if (a->affil == AFFIL_OUTCAST || a->affil == AFFIL_PUBLISH_ONLY)
 			err = set_state(c, n, &subs[k], "none");
 		else if (subs[k].is_pending)
-			err = set_state(c, n, &subs[k], "subscribed");
-	return err < 0 ? err : 0;
+			err = a->affil != AFFIL_NONE ? set_state(c, n, &subs[k], "subscribed") : 0;
+		else if (rights[k] != SUB_READS && rights[k] != SUB_UNDECIDED)
+			err = sub_revoke(c, n, &subs[k]);
+	return err;
 }
 
 static int change_affil(struct call *c, const struct node *n, const struct affiliate *a)
@@ -350,28 +365,6 @@ static bool is_too_many(struct call *c, const struct affiliate *all, uint32_t n,
 	return then > n && then > conf->max_affiliations;
 }
 
-/* An account stays the owner of its nodes. Its contacts get events without a subscription, whatever their
- * affiliation, so a ban of one is refused (8.9.2.3). */
-static int check_personal_affil(struct call *c, const struct node *n, const struct affiliate *a)
-{
-	struct mk_roster_item item = { .flags = 0 };
-	struct mk_inst *ri;
-	const struct mk_roster_svc *r = mk_service_get(c->inst, "roster", 1, &ri);
-	struct mk_jid *jid;
-	int err;
-
-	if (mk_str_eqz(mk_jid_bare(c->at.jid), a->jid))
-		return refuse(c, MK_ERR_NOT_ACCEPTABLE, NULL, NULL);
-	if (a->affil != AFFIL_OUTCAST || n->config.access > ACCESS_ROSTER || r == NULL ||
-	    mk_jid_parsez(a->jid, &jid) < 0)
-		return 0;
-	err = r->get(ri, c->st, c->at.jid, jid, &item);
-	mk_jid_unref(&jid);
-	if (err == 0 && (item.flags & MK_ROSTER_FROM))
-		return refuse(c, MK_ERR_FEATURE_NOT_IMPLEMENTED, "unsupported", "outcast-affiliation");
-	return err == -MK_ENOENT ? 0 : err;
-}
-
 int affiliates_set(struct call *c, const struct mk_elem *e, struct mk_elem *answer)
 {
 	struct affiliate *changes = mk_arena_alloc(c->arena, (MOST_CHANGES + 1) * sizeof *changes);
@@ -388,7 +381,8 @@ int affiliates_set(struct call *c, const struct mk_elem *e, struct mk_elem *answ
 	if (err == 0)
 		err = drop_blocking(c, all, there, changes, &count);
 	for (uint32_t k = 0; err == 0 && c->at.is_account && k < count; k++)
-		err = check_personal_affil(c, &n, &changes[k]);
+		if (mk_str_eqz(mk_jid_bare(c->at.jid), changes[k].jid))    /* it stays the owner */
+			err = refuse(c, MK_ERR_NOT_ACCEPTABLE, NULL, NULL);
 	if (err < 0)
 		return err;
 	if (!c->at.is_account && !keeps_an_owner(all, there, changes, count))

@@ -21,6 +21,11 @@ struct mk_elem *sub_elem(struct mk_elem *parent, const struct sub *s, const char
 	return e;
 }
 
+enum origin sub_origin(const struct call *c, const struct sub *s)
+{
+	return mk_str_eq(sub_user(s), mk_jid_bare(c->by)) ? ORIGIN_SUBSCRIBER : ORIGIN_OWNER;
+}
+
 int sub_keep(struct call *c, const struct node *n, const struct sub *s)
 {
 	int err = s->is_temporary || n->config.is_temporary ? tie(c, n->name, s->jid) : 0;
@@ -112,6 +117,7 @@ static int add_sub(struct call *c, const struct node *n, struct sub *s)
 		return err;
 	mk_token(subid, sizeof subid, 16);
 	s->subid = mk_arena_strdup(c->arena, subid);
+	s->origin = sub_origin(c, s);
 	return sub_keep(c, n, s);
 }
 
@@ -173,9 +179,12 @@ int subscribe(struct call *c, const struct mk_elem *e, struct mk_elem *answer)
 		err = options_read(c, options, &s);
 	if (err == 0)
 		err = find_same(c, &n, options != NULL, &s);
-	if (err == 0 && s.subid != NULL) {     /* as it is                      */
+	if (err == 0 && s.subid != NULL) {     /* it exists                     */
 		answer_subscribed(c, answer, &s);
-		return 0;
+		if (sub_origin(c, &s) != ORIGIN_OWNER)
+			return may_read(c, &n, c->by, BY_EVENT);
+		s.origin = ORIGIN_OWNER;
+		return sub_put(c, &s);
 	}
 	if (err == 0)
 		err = add_sub(c, &n, &s);

@@ -240,6 +240,6 @@ static int start(struct mk_inst *i)
 MK_PLUGIN(pubsub, "pubsub", .flags = MK_PLUGIN_PER_TYPE, .version = "1.0", .license = "BSD-2-Clause",
 	.summary = "Publish-subscribe, at a service and at each account (XEP-0060, XEP-0163).",
 	.needs = needs, .gives = gives, .conf = &schema, .tables = pubsub_tables, .metrics = metrics,
-	.workarounds = workarounds,
+	.workarounds = workarounds, .checks = &pubsub_checks,
 	.commands = pubsub_commands, .check = check, .load = pep_load, .start = start,
 	.worker_stop = pep_worker_stop)

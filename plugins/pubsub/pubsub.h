@@ -94,8 +94,25 @@ int who_asks(struct call *c, const struct node *n, struct who *out);
 /* Reads the affiliation of an address other than the requester's. */
 int affil_of(struct call *c, const struct node *n, struct mk_str bare, enum affil *out);
 bool is_admin(struct call *c);
-/* The account whose roster decides who may read the node, as a reference. NULL if it is gone or elsewhere. */
-struct mk_jid *roster_owner(struct call *c, const struct node *n);
+
+/* Refuses the call unless `reader` may fetch the node's items, or be sent its events. */
+enum way { BY_REQUEST, BY_EVENT };
+int may_read(struct call *c, const struct node *n, const struct mk_jid *reader, enum way way);
+/* The same decision for a subscription, as if it were approved. Those from SUB_INHERITED on get events. */
+enum sub_right {
+	SUB_LAPSED,                    /* she has lost the right, so it is to be ended */
+	SUB_WITHHELD,                  /* she has no right, but that may be a mistake, so it stays */
+	SUB_UNDECIDED,                 /* the roster is incomplete for now      */
+	SUB_INHERITED,                 /* no right can be shown, but none was taken away */
+	SUB_GRANTED,                   /* only because an owner has added it    */
+	SUB_READS,
+};
+struct sub;
+int subs_judge(struct call *c, const struct node *n, const struct sub *subs, uint32_t count,
+	enum sub_right **out);
+/* The sorted addresses, in a, that get no events of an account's node although they may be contacts. */
+int barred_read(struct call *c, const struct node *n, struct mk_arena *a, struct texts *out);
+bool barred_has(const struct texts *barred, const struct mk_jid *contact);
 /* Whether the user at this address accepts messages from the requester (XEP-0191): 1, 0, or -MK_E... */
 int accepts_asker(struct call *c, const char *jid);
 
@@ -140,11 +157,20 @@ struct node {
 	int64_t created_ms;            /* 0: a service's node that was imported */
 	int64_t items, last;           /* number of items; seq of the newest    */
 	uint64_t version;              /* of the row; MK_NEW: there is none yet */
+	/* At an account: an item that was published while the node had no affiliations, or 0. While it is the
+	 * last one, contacts get it without a search for bans. A new affiliation clears it. */
+	int64_t unrestricted_seq;
+	bool has_no_affils;            /* this call has looked; not stored      */
 };
 /* Only a node that stores items has anything to retract or purge. */
 static inline bool keeps_items(const struct node *n)
 {
 	return n->config.persists != 0 && n->config.node_type == TYPE_LEAF;
+}
+/* Whether contacts get its events without a subscription. */
+static inline bool goes_to_contacts(const struct call *c, const struct node *n)
+{
+	return c->at.is_account && n->config.access <= ACCESS_ROSTER;
 }
 struct item {
 	int64_t seq;                   /* in the order of publication; has the time (mk_uid) */
@@ -165,7 +191,12 @@ struct sub {
 	bool is_temporary;             /* ends when the subscriber goes offline */
 	int64_t shows;                 /* enum show bits: the states in which to notify; 0: all */
 	int64_t says;                  /* the show state last sent to the service; 0: none */
+	enum origin origin;
 };
+static inline struct mk_str sub_user(const struct sub *s)
+{
+	return (struct mk_str){ s->jid, strcspn(s->jid, "/") };
+}
 /* Whether a subscribed address is that of a client, or of its account. */
 static inline bool sub_is_for(const char *jid, const struct mk_jid *client)
 {
@@ -218,7 +249,8 @@ int children_count(struct call *c, const char *collection, uint32_t limit, uint6
 int item_get(struct call *c, const char *node, const char *id, struct item *out);
 int item_at(struct call *c, const char *node, int64_t seq, struct item *out);
 /* Reads the last items of n > 0 nodes, which may be of different accounts, in one round trip. */
-struct last_item { struct call *call; const struct node *node; bool is_found; struct item item; };
+struct last_item { struct call *call; const struct node *node; bool is_found, may_have_affils;
+	struct item item; };
 int last_items_get(struct last_item *items, uint32_t n);
 /* after, before: exclusive; 0: no bound. In the order of publication, or backward. */
 struct span {
@@ -237,6 +269,10 @@ int items_change(struct call *c, const struct node *n, const struct item *add, c
 int items_erase(struct call *c, const char *node);
 
 int affil_get(struct call *c, const char *node, struct mk_str bare, enum affil *out);
+/* Overwrites affils[k] for each of the subscribers who has an affiliation with the node. */
+int affils_of_subs(struct call *c, const char *node, const struct sub *subs, uint32_t n, enum affil *affils);
+/* 1 if the node has stored affiliations, 0, or an error. */
+int affils_exist(struct call *c, const char *node);
 /* AFFIL_NONE is stored too, for a creator who is no longer an owner. */
 int affil_put(struct call *c, const char *node, const char *bare, enum affil a);
 int affil_delete(struct call *c, const char *node, const char *bare);
@@ -367,6 +403,8 @@ typedef int request_fn(struct call *c, const struct mk_elem *e, struct mk_elem *
 request_fn subscribe, unsubscribe, options_get, options_set, options_default, subscriptions_mine,
 	affiliations_mine, subscribers_get, subscribers_set, affiliates_get, affiliates_set,
 	collection_set;
+/* The origin of s if the requester makes it. Only owners can subscribe others. */
+enum origin sub_origin(const struct call *c, const struct sub *s);
 /* Stores a subscription that is new, or may have become temporary. */
 int sub_keep(struct call *c, const struct node *n, const struct sub *s);
 struct mk_elem *sub_elem(struct mk_elem *parent, const struct sub *s, const char *state);
@@ -404,14 +442,12 @@ typedef int portable_child_fn(struct call *c, const char *node, const struct mk_
 /* sync.c: removes what e has. */
 portable_child_fn sync_remove;
 extern const struct mk_command *const pubsub_commands[];
+extern const struct mk_checks pubsub_checks;
 
 /* ---- notifications (notify.c) --------------------------------------------------------------- */
 
-/* Refuses a subscription that the next event would end. */
-int sub_check_new(struct call *c, const struct node *n, const char *address);
-/* Ends a subscription whose user may not read n, and tells her. It stays while the roster is incomplete.
- * 1 if she may read, 0, or an error. */
-int sub_check_access(struct call *c, const struct node *n, const struct sub *s);
+/* Deletes a subscription whose user has lost her right, and tells her. */
+int sub_revoke(struct call *c, const struct node *n, const struct sub *s);
 /* A message from the service; *event_out: its <event/>. */
 struct mk_stanza *event_new(struct call *c, const struct node *n, struct mk_elem **event_out);
 /* Queues an event for all recipients of n's notifications, in order. Takes *s. */
@@ -433,8 +469,8 @@ struct mk_stanza *event_of_item(struct call *c, const struct node *n, const stru
 int event_of_last(struct call *c, const struct node *n, struct mk_stanza **out);
 /* Like event_last, but returns a storage error instead of retrying. */
 int event_last_now(struct call *c, const struct node *n, const struct mk_jid *to, const char *subid);
-/* Sends the last item to a new subscriber, if the node's configuration says so. subid: of the
- * subscription, or NULL. */
+/* Sends the last item to a new subscriber, if she may read it and the node's configuration says so.
+ * subid: of the subscription, or NULL. */
 void event_last(struct call *c, const struct node *n, const struct mk_jid *to, const char *subid);
 void send_to_owners(struct call *c, const struct node *n, struct mk_stanza *s);
 /* Reports a changed subscription to the owners who want that, and to the subscriber unless is_own (the

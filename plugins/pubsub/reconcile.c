@@ -120,10 +120,9 @@ static int add_items(struct catch_up *u, struct call *c, const struct source *fr
 	return err;
 }
 
-/* 1 if the account gets the events of the node, 0, or an error. The same rules as in notify.c. */
+/* 1 if the account gets the events of the node, 0, or an error. */
 static int may_hear(struct call *c, const struct source *from, const struct node *n)
 {
-	struct who w;
 	int err;
 
 	if (!n->config.notifies)
@@ -132,9 +131,9 @@ static int may_hear(struct call *c, const struct source *from, const struct node
 		return 1;
 	if (from->sub == NULL && n->config.access > ACCESS_ROSTER)
 		return 0;
-	err = who_asks(c, n, &w);
-	if (err < 0 || who_may_read(&n->config, &w) != NULL)
-		return err;
+	err = may_read(c, n, c->by, BY_EVENT);
+	if (err < 0)
+		return err == REFUSED ? 0 : err;
 	err = mk_blocking_check(c->inst, c->st, from->owner, c->by, MK_BLOCKING_PRESENCE_OUT);
 	/* These events are not routed, and a restored account has not loaded its own block list yet. */
 	return err <= 0 ? err : mk_blocking_check(c->inst, c->st, c->by, from->owner, MK_BLOCKING_MESSAGE_IN);

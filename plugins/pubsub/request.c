@@ -377,13 +377,10 @@ static int items_get(struct call *c, const struct mk_elem *e, struct mk_elem *an
 	struct mk_elem *items;
 	struct wanted wanted = { 0 };
 	struct node n;
-	struct who w;
 	int err = node_find(c, mk_elem_attr(e, "node"), &n);
 
 	if (err == 0)
-		err = who_asks(c, &n, &w);
-	if (err == 0 && who_may_read(&n.config, &w) != NULL)
-		return refuse_as(c, who_may_read(&n.config, &w));
+		err = may_read(c, &n, c->by, BY_REQUEST);
 	if (err == 0)
 		err = check_subid(c, &n, mk_elem_attr(e, "subid"));
 	if (err == 0 && n.config.node_type == TYPE_COLLECTION)

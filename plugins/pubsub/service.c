@@ -138,12 +138,11 @@ static int svc_may_read(struct mk_inst *i, struct mk_store *st, const struct mk_
 {
 	struct node n;
 	struct call c;
-	struct who w;
 	int err = call_begin(&c, i, st, service, asker) ? node_get(&c, node, &n) : -MK_ENOENT;
 
 	if (err == 0)
-		err = who_asks(&c, &n, &w);
-	return err == 0 && who_may_read(&n.config, &w) != NULL ? -MK_EPERM : err;
+		err = may_read(&c, &n, asker, BY_REQUEST);
+	return err == REFUSED ? -MK_EPERM : err;
 }
 
 static const char *svc_old_node_type(struct mk_inst *i)

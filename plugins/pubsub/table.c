@@ -24,7 +24,7 @@
 
 #include "pep.h"
 
-enum { N_DOMAIN, N_USER, N_NODE, N_CONFIG, N_CREATOR, N_CREATED, N_ITEMS, N_LAST, N_COLUMNS };
+enum { N_DOMAIN, N_USER, N_NODE, N_CONFIG, N_CREATOR, N_CREATED, N_ITEMS, N_LAST, N_UNRESTRICTED, N_COLUMNS };
 static const struct mk_column node_columns[] = {
 	{ "domain", MK_TEXT, MK_COL_PARTITION },
 	{ "user", MK_TEXT, MK_COL_PARTITION },     /* empty: of a service       */
@@ -34,9 +34,10 @@ static const struct mk_column node_columns[] = {
 	{ "created", MK_INT, 0 },                  /* ms since 1970             */
 	{ "items", MK_INT, 0 },
 	{ "last", MK_INT, 0 },                     /* seq of the newest; 0: none */
+	{ "unrestricted", MK_INT, MK_COL_NULL },   /* node.unrestricted_seq     */
 	{ 0 }
 };
-const struct mk_table node_table = { .size = sizeof node_table, .version = 1,
+const struct mk_table node_table = { .size = sizeof node_table, .version = 2,
 	.name = "pubsub_node", .columns = node_columns, .flags = MK_TABLE_OWNED,
 	.needs = MK_NEEDS(MK_NEED_BATCH | MK_NEED_CONDITIONS), .group = "pubsub", .feature = "pubsub",
 	.traits = MK_TRAIT_NO_SWEEP,
@@ -126,7 +127,7 @@ static const struct mk_table affil_table = { .size = sizeof affil_table, .versio
 		{ "node", MK_ADDRESS_NONE, NULL }) };
 
 enum { S_DOMAIN, S_ACCOUNT, S_NODE, S_JID, S_USER, S_SUBID, S_PENDING, S_SILENT, S_EXPIRES, S_TOLD, S_DEPTH,
-	S_TEMPORARY, S_SHOWS, S_SAYS, S_COLUMNS };
+	S_TEMPORARY, S_SHOWS, S_SAYS, S_ORIGIN, S_COLUMNS };
 static const struct mk_column sub_columns[] = {
 	{ "domain", MK_TEXT, MK_COL_PARTITION },
 	{ "account", MK_TEXT, MK_COL_SORT },
@@ -142,9 +143,10 @@ static const struct mk_column sub_columns[] = {
 	{ "is_temporary", MK_INT, MK_COL_NULL },
 	{ "shows", MK_INT, MK_COL_NULL },          /* enum show                 */
 	{ "says", MK_INT, MK_COL_NULL },
+	{ "origin", MK_INT, MK_COL_NULL },         /* enum origin               */
 	{ 0 }
 };
-static const struct mk_table sub_table = { .size = sizeof sub_table, .version = 3,
+static const struct mk_table sub_table = { .size = sizeof sub_table, .version = 4,
 	.name = "pubsub_subscription", .columns = sub_columns, .user = "user",
 	.needs = MK_NEEDS(0), .feature = "pubsub",
 	.traits = MK_HOME_ACCOUNT | MK_TRAIT_NO_SWEEP,
@@ -224,7 +226,8 @@ static void node_of(struct call *c, const struct mk_row *row, struct node *n)
 {
 	*n = (struct node){ .name = text(c, &row->v[N_NODE]), .creator = text(c, &row->v[N_CREATOR]),
 		.created_ms = row->v[N_CREATED].as.i, .items = row->v[N_ITEMS].as.i,
-		.last = row->v[N_LAST].as.i, .version = row->version };
+		.last = row->v[N_LAST].as.i, .version = row->version,
+		.unrestricted_seq = number(&row->v[N_UNRESTRICTED]) };
 	config_read(&n->config, c->arena, mk_value_str(&row->v[N_CONFIG]), c->at.is_account);
 }
 
@@ -240,6 +243,7 @@ static void node_row(struct call *c, const struct node *n, struct mk_value *v)
 	v[N_CREATED] = mk_int(n->created_ms);
 	v[N_ITEMS] = mk_int(n->items);
 	v[N_LAST] = mk_int(n->last);
+	v[N_UNRESTRICTED] = n->unrestricted_seq != 0 ? mk_int(n->unrestricted_seq) : mk_absent();
 }
 
 int node_get(struct call *c, const char *name, struct node *out)
@@ -461,6 +465,8 @@ int item_at(struct call *c, const char *node, int64_t seq, struct item *out)
 	return err;
 }
 
+static int look_for_affils(struct last_item *items, uint32_t n);
+
 int last_items_get(struct last_item *items, uint32_t n)
 {
 	struct call *c = items[0].call;
@@ -483,7 +489,7 @@ int last_items_get(struct last_item *items, uint32_t n)
 		if (items[k].is_found)
 			item_of(c, &rows[k], &items[k].item);
 	}
-	return err;
+	return err < 0 ? err : look_for_affils(items, n);
 }
 
 int item_get(struct call *c, const char *node, const char *id, struct item *out)
@@ -783,6 +789,111 @@ int affil_get(struct call *c, const char *node, struct mk_str bare, enum affil *
 	return err;
 }
 
+/* The first affiliations of a node or, if node is NULL, of all nodes of c->at. */
+static struct mk_read affils_query(struct call *c, const char *node, uint32_t limit)
+{
+	struct { struct mk_value domain; struct bounds b; struct mk_range r; } *q =
+		mk_arena_alloc(c->arena, sizeof *q);
+
+	q->domain = mk_text(c->at.domain);
+	bounds_of(c, node, NULL, &q->b);
+	q->r = (struct mk_range){ .size = sizeof q->r, .after = q->b.after, .before = q->b.before,
+		.limit = limit };
+	return (struct mk_read){ MK_READ_QUERY, &affil_table, &q->domain, .range = &q->r };
+}
+
+static int affils_first(struct call *c, const char *node, uint32_t limit, struct mk_rows *out)
+{
+	const struct mk_read q = affils_query(c, node, limit);
+
+	*out = (struct mk_rows){ 0 };
+	return status_rows(c, mk_query(c->st, q.table, q.key, q.range, out));
+}
+
+int affils_exist(struct call *c, const char *node)
+{
+	struct mk_rows rows;
+	int err = affils_first(c, node, 1, &rows);
+
+	return err < 0 ? err : rows.n != 0;
+}
+
+/* Sets may_have_affils. An account takes one read, unless the rows of its nodes rule affiliations out. */
+static int look_for_affils(struct last_item *items, uint32_t n)
+{
+	struct call *c = items[0].call, *previous = NULL;
+	struct mk_read *reads = mk_arena_alloc(mk_store_arena(c->st), n * sizeof *reads);
+	const struct mk_read **of = mk_arena_alloc(mk_store_arena(c->st), n * sizeof *of);
+	uint32_t count = 0;
+
+	for (uint32_t k = 0; k < n; k++) {
+		const struct node *node = items[k].node;
+
+		if (node->unrestricted_seq == node->last || !goes_to_contacts(items[k].call, node))
+			continue;
+		if (items[k].call != previous)
+			reads[count++] = affils_query(items[k].call, NULL, 1);
+		previous = items[k].call;
+		of[k] = &reads[count - 1];
+	}
+	int err = count != 0 ? status(c, mk_read_many(c->st, reads, count)) : 0;
+
+	for (uint32_t k = 0; err == 0 && k < n; k++)
+		items[k].may_have_affils = of[k] != NULL && of[k]->rows.n != 0;
+	return err;
+}
+
+static int affils_by_keys(struct call *c, const char *node, const struct sub *subs, uint32_t n,
+	enum affil *affils)
+{
+	struct mk_value (*key)[A_JID + 1] = mk_arena_alloc(c->arena, n * sizeof *key);
+	const struct mk_value **keys = mk_arena_alloc(c->arena, n * sizeof *keys);
+	struct mk_row *rows = mk_arena_alloc(c->arena, n * sizeof *rows);
+	int err = 0;
+
+	for (uint32_t k = 0; k < n; k++) {
+		key_of(c, node, sub_user(&subs[k]), key[k]);
+		keys[k] = key[k];
+	}
+	for (uint32_t k = 0; err == 0 && k < n; k += PAGE)
+		err = status(c, mk_get_many(c->st, &affil_table, keys + k, n - k < PAGE ? n - k : PAGE,
+			rows + k));
+	for (uint32_t k = 0; err == 0 && k < n; k++)
+		if (rows[k].v != NULL)
+			affils[k] = (enum affil)rows[k].v[A_AFFILIATION].as.i;
+	return err;
+}
+
+int affils_of_subs(struct call *c, const char *node, const struct sub *subs, uint32_t n, enum affil *affils)
+{
+	enum { FEW = 32 };
+	struct mk_rows rows = { .more = n == 1 };
+	int err = n > 1 ? affils_first(c, node, FEW, &rows) : 0;
+
+	if (err < 0 || rows.more)
+		return err < 0 ? err : affils_by_keys(c, node, subs, n, affils);
+	for (uint32_t k = 0; rows.n != 0 && k < n; k++) {
+		struct mk_str user = sub_user(&subs[k]);
+
+		for (uint32_t m = 0; m < rows.n; m++)
+			if (mk_str_eq(mk_value_str(&rows.row[m].v[A_JID]), user))
+				affils[k] = (enum affil)rows.row[m].v[A_AFFILIATION].as.i;
+	}
+	return 0;
+}
+
+/* The write also clears the cache of last items, and makes a concurrent publication begin again. */
+static int node_restrict(struct call *c, const char *name)
+{
+	struct node n;
+	int err = node_get(c, name, &n);
+
+	n.unrestricted_seq = 0;
+	if (err == 0)
+		err = node_put(c, &n, NULL);
+	return err == -MK_ENOENT ? 0 : err == -MK_ECONFLICT ? -MK_EAGAIN : err;
+}
+
 int affil_put(struct call *c, const char *node, const char *bare, enum affil a)
 {
 	struct mk_value v[A_COLUMNS];
@@ -790,7 +901,9 @@ int affil_put(struct call *c, const char *node, const char *bare, enum affil a)
 	key_of(c, node, mk_strz(bare), v);
 	v[A_USER] = mk_textz(bare);
 	v[A_AFFILIATION] = mk_int(a);
-	return status(c, mk_put(c->st, &affil_table, v, MK_ANY));
+	int err = status(c, mk_put(c->st, &affil_table, v, MK_ANY));
+
+	return err == 0 && c->at.is_account ? node_restrict(c, node) : err;
 }
 
 int affil_delete(struct call *c, const char *node, const char *bare)
@@ -876,7 +989,7 @@ static void sub_of(struct call *c, const struct mk_row *row, struct sub *out)
 		.is_silent = row->v[S_SILENT].as.i != 0, .expires_ms = row->v[S_EXPIRES].as.i,
 		.told = number(&row->v[S_TOLD]), .depth = number(&row->v[S_DEPTH]),
 		.is_temporary = number(&row->v[S_TEMPORARY]) != 0, .shows = number(&row->v[S_SHOWS]),
-		.says = number(&row->v[S_SAYS]) };
+		.says = number(&row->v[S_SAYS]), .origin = (enum origin)number(&row->v[S_ORIGIN]) };
 	out->is_further = strlen(out->jid) != mk_value_str(&row->v[S_JID]).n;
 }
 
@@ -917,6 +1030,7 @@ int sub_put(struct call *c, const struct sub *s)
 	v[S_TEMPORARY] = mk_int(s->is_temporary);
 	v[S_SHOWS] = mk_int(s->shows);
 	v[S_SAYS] = mk_int(s->says);
+	v[S_ORIGIN] = mk_int(s->origin);
 	return status(c, mk_put(c->st, &sub_table, v, MK_ANY));
 }
 

@@ -287,21 +287,14 @@ static int note_show(struct call *c, struct sub *s, int64_t show)
 }
 
 /* 6.1.7: a subscriber who comes online gets the last item, if he may still read it. */
-static int greet(struct call *c, const struct node *n, const char *who)
+static void greet(struct call *c, const struct node *n, const char *who)
 {
 	struct mk_jid *jid;
-	struct who w;
-	int err;
 
 	if (n->config.send_last != LAST_ON_PRESENCE || !n->config.notifies || mk_jid_parsez(who, &jid) < 0)
-		return 0;
-	c->by = jid;
-	err = who_asks(c, n, &w);
-	c->by = NULL;
-	if (err == 0 && who_may_read(&n->config, &w) == NULL)
-		event_last(c, n, jid, NULL);
+		return;
+	event_last(c, n, jid, NULL);
 	mk_jid_unref(&jid);
-	return err;
 }
 
 static int is_there(struct call *c, const struct node *n, const char *who, int64_t show)
@@ -316,7 +309,9 @@ static int is_there(struct call *c, const struct node *n, const char *who, int64
 		listens |= !subs[k].is_pending && !subs[k].is_silent;
 		err = note_show(c, &subs[k], show);
 	}
-	return err == 0 && listens && !was_there ? greet(c, n, who) : err;
+	if (err == 0 && listens && !was_there)
+		greet(c, n, who);
+	return err;
 }
 
 /* The tie is deleted last: if storage fails before that, the home is asked again. */

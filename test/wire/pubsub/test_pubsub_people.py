@@ -181,18 +181,6 @@ def test_denial(pubsub, hamlet, francisco):
 
 # ---- 8.8: owners and subscriptions ---------------------------------------------------------------
 
-@pytest.mark.parametrize("model", ["presence", "roster"])
-def test_an_owner_subscribes_only_those_who_may_read(pubsub, hamlet, francisco, model):
-    node = pubsub.node(hamlet, access_model=model)
-    entry = "<subscription jid='%s' subscription='subscribed'/>" % francisco.bare
-    refused(node.do(hamlet, "subscriptions", inside=entry, xmlns=OWNER), "not-acceptable")
-    assert mine(francisco, pubsub, "subscriptions") == {}
-    ok(node.do(hamlet, "affiliations", inside="<affiliation jid='%s' affiliation='member'/>" % francisco.bare,
-               xmlns=OWNER))
-    ok(node.do(hamlet, "subscriptions", inside=entry, xmlns=OWNER))
-    assert mine(francisco, pubsub, "subscriptions") == {node.node: "subscribed"}
-
-
 def test_owner_manages_subscriptions(pubsub, hamlet, francisco):
     node = pubsub.node(hamlet)
     get = dict(type_="get", xmlns=OWNER)

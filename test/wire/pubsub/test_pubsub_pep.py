@@ -4,7 +4,7 @@ import pytest
 
 from mk import NS, child, children, to_str
 from mk.blocking import block, unblock
-from mk.pubsub import ENTRY, EVENT, OWNER, PUBSUB, Node, fields, items, ok, refused
+from mk.pubsub import ENTRY, EVENT, OWNER, PUBSUB, Node, fields, hears, items, ok, refused
 from mk.server import STRANGE
 
 TUNE = "http://jabber.org/protocol/tune"
@@ -329,13 +329,15 @@ def test_disco_items_do_not_tell_a_stranger_who_has_an_account(pubsub, node, pag
     assert children(real, "item") == [] and to_str(real) == to_str(unknown)
 
 
-def test_a_ban_that_would_not_stop_the_events_is_refused(pubsub, accounts):
-    """XEP-0060 8.9.2.3. Contacts get events without a subscription that a ban could end."""
-    balcony, orchard = (pubsub.client(a, TUNE) for a in accounts)
+def test_a_ban_stops_a_contacts_events_and_the_cached_last_item(pubsub, accounts):
+    balcony = pubsub.client(accounts[0])
     node = Node(balcony.bare, TUNE)
-    ok(node.create(balcony))
-    refused(node.affiliate(balcony, romeo=(orchard, "outcast")), "feature-not-implemented", "unsupported",
-            "outcast-affiliation")
-    ok(node.affiliate(balcony, stranger=(pubsub.person(), "outcast")))
-    ok(node.configure(balcony, access_model="whitelist"))
+    ok(node.publish(balcony, "1"))
+    orchard = pubsub.client(accounts[1], TUNE)
+    assert items(hears(orchard))[0][0] == "1"
     ok(node.affiliate(balcony, romeo=(orchard, "outcast")))
+    phone = pubsub.client(accounts[1], TUNE)
+    ok(node.publish(balcony, "2"))
+    ok(node.affiliate(balcony, romeo=(orchard, "none")))
+    ok(node.publish(balcony, "3"))
+    assert [items(hears(c))[0][0] for c in (orchard, phone)] == ["3", "3"]
