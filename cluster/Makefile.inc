@@ -42,7 +42,7 @@ libcluster_a_SOURCES += cluster/replica/backup.c cluster/replica/confirm.c clust
 	cluster/adapter/session_failover.c cluster/adapter/session_ids.c cluster/adapter/session_ids.h \
 	cluster/adapter/replayed.c cluster/adapter/session_replicas.c
 libcluster_a_SOURCES += cluster/adapter/saved_replicas.c cluster/adapter/spool.c cluster/adapter/spool.h \
-	cluster/adapter/spool_review.c
+	cluster/adapter/spool_review.c cluster/adapter/kept_records.c
 libcluster_a_SOURCES += cluster/wire/delta.c cluster/wire/delta.h
 EXTRA_DIST += cluster/replica/README.md
 libcluster_a_SOURCES += cluster/adapter/counts.c cluster/adapter/counts.h \

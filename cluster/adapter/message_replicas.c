@@ -12,8 +12,10 @@
  */
 #include "cluster/adapter/replicas.h"
 
+#include "cluster/adapter/spool.h"
 #include "cluster/channel/batching.h"
 #include "cluster/channel/channel.h"
+#include "cluster/node/proof.h"
 #include "domain/domain.h"
 #include "store/journal.h"
 #include "base/ban.h"
@@ -197,6 +199,8 @@ static void notify_owner(struct message *m)
 {
 	struct posted *p;
 
+	if (!is_enabled)
+		return;
 	if (mk_self == m->owner) {
 		update(m);
 	} else if (!atomic_load(&has_stopped)) {
@@ -221,7 +225,7 @@ void mk_adapter_message_journaled(struct mk_stanza *s, int64_t position)
 	struct mk_buf own = { 0 }, *b = mk_self != NULL ? &mk_self->scratch : &own;
 	struct message *m;
 
-	if (!is_enabled)
+	if (!is_enabled && !mk_proof_doubts_host())
 		return;
 	mk_buf_clear(b);
 	mk_message_replica_encode(b, s);
@@ -255,6 +259,8 @@ void mk_adapter_message_retired(void *replica)
 {
 	struct message *m = replica;
 
+	if (MK_UNLIKELY(mk_proof_doubts_host()) && !mk_journal_is_frozen())
+		mk_kept_records_add((struct mk_str){ m->bytes, m->n }, atomic_load(&m->stage));
 	atomic_store(&m->is_retired, true);
 	notify_owner(m);
 	unref(m);

@@ -24,9 +24,9 @@
 
 static struct {
 	char *folder;
-	char database[20];    /* with a dash on each side */
-	struct mk_pool *pool; /* never freed, because its thread may hang in the disk */
-	_Atomic unsigned jobs;
+	char database[20];                    /* with a dash on each side */
+	struct mk_pool *pool;                 /* never freed, because its thread may hang in the disk */
+	_Atomic uint64_t submitted, finished; /* jobs */
 } here;
 
 int mk_spool_open(const char *data_dir, struct mk_diag *d)
@@ -65,7 +65,7 @@ static void run_counted(struct mk_job *j, void *thread_data)
 
 	c->inner->run(c->inner, thread_data);
 	mk_free(c);
-	here.jobs--;
+	here.finished++;
 }
 
 void mk_spool_submit(struct mk_job *j)
@@ -74,17 +74,18 @@ void mk_spool_submit(struct mk_job *j)
 
 	c->job.run = run_counted;
 	c->inner = j;
-	here.jobs++;
+	here.submitted++;
 	mk_pool_submit(here.pool, &c->job);
 }
 
 void mk_spool_wait(void)
 {
 	mk_usec until = mk_now_usec() + WAIT_USEC;
+	uint64_t wanted = here.submitted;
 
-	while (here.jobs != 0 && mk_now_usec() < until)
+	while (here.finished < wanted && mk_now_usec() < until)
 		poll(NULL, 0, 1);
-	if (here.jobs != 0)
+	if (here.finished < wanted)
 		mk_log(NULL, MK_ERROR, "the disk is too slow, so copies of messages may not be saved",
 			"dir=%s", here.folder);
 }
@@ -112,7 +113,10 @@ void mk_spool_remove(const char *path)
 
 	r->job.run = run_removal;
 	r->path = mk_strdup(path);
-	mk_spool_submit(&r->job);
+	if (mk_in_pool(here.pool))
+		run_removal(&r->job, NULL);
+	else
+		mk_spool_submit(&r->job);
 }
 
 /* ---- names --------------------------------------------------------------------------------- */

@@ -17,7 +17,7 @@
 int mk_spool_open(const char *data_dir, struct mk_diag *d);
 /* Runs j, which has no `done`, on the one thread that writes the files. Any thread. */
 void mk_spool_submit(struct mk_job *j);
-/* Waits for those jobs, but not for a disk that hangs. Not for workers. */
+/* Waits for the jobs that were submitted so far, but not for a disk that hangs. Not for workers. */
 void mk_spool_wait(void);
 /* Deletes a file on that thread. Any thread. */
 void mk_spool_remove(const char *path);
@@ -61,5 +61,17 @@ void mk_saved_replicas_save_unanswered(void);
 /* One thread at a time calls these two; the second one blocks. */
 bool mk_saved_replicas_need_review(void);
 void mk_saved_replicas_review(struct mk_store *st);
+
+/* ---- kept_records.c ---------------------------------------------------------------------- */
+
+/* As for the replicas. */
+void mk_kept_records_open(int64_t journal_max);
+void mk_kept_records_load(void);
+bool mk_kept_records_need_review(void);
+void mk_kept_records_review(struct mk_store *st);
+/* A record is retired while mk_proof_doubts_host. replica: from mk_message_replica_encode. Any thread. */
+void mk_kept_records_add(struct mk_str replica, uint8_t stage);
+/* Begins to sync what was added. Any thread. */
+void mk_kept_records_sync(void);
 
 #endif

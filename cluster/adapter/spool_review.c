@@ -30,6 +30,8 @@ static void review(struct mk_job *j, void *st)
 	(void)j;
 	if (!here.has_stopped)
 		mk_saved_replicas_review(st);
+	if (!here.has_stopped && mk_kept_records_need_review())
+		mk_kept_records_review(st);
 	mk_store_job_end(st);
 }
 
@@ -47,7 +49,8 @@ static void on_timer(struct mk_wtimer *t)
 		return;
 	mk_wtimer_start(t, PERIOD_MS, on_timer);
 	/* A review needs the database, and a job that waits for it would delay a stop. */
-	if (here.is_busy || mk_lease_row_has_failed() || !mk_saved_replicas_need_review())
+	if (here.is_busy || mk_lease_row_has_failed() ||
+		!(mk_saved_replicas_need_review() || mk_kept_records_need_review()))
 		return;
 	here.is_busy = true;
 	here.job = (struct mk_job){ .run = review, .done = end_review };
@@ -64,6 +67,7 @@ static void start_timer(struct mk_worker *w, void *arg)
 static void save_before_end(void)
 {
 	mk_saved_replicas_save_all();
+	mk_kept_records_sync();
 	mk_spool_wait();
 }
 
@@ -71,12 +75,14 @@ int mk_spool_review_open(const struct mk_config *c, struct mk_diag *d)
 {
 	here.is_upgrade = mk_takeover_is_due();
 	mk_saved_replicas_open(c->data_dir);
+	mk_kept_records_open(c->journal_max);
 	return mk_spool_open(c->data_dir, d);
 }
 
 void mk_spool_review_start(void)
 {
 	mk_saved_replicas_load();
+	mk_kept_records_load();
 	mk_rejoin_before_end(save_before_end);
 	if (here.is_upgrade)
 		mk_workers_call(start_timer, NULL);
@@ -99,5 +105,6 @@ void mk_spool_review_first(void)
 void mk_spool_review_stop(void)
 {
 	here.has_stopped = true;
+	mk_kept_records_sync();
 	mk_spool_wait();
 }

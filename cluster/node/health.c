@@ -4,6 +4,7 @@
 #include "cluster/node/health.h"
 
 #include "cluster/node/inner.h"
+#include "cluster/node/proof.h"
 #include "base/ban.h"
 
 static void report_peer(struct mk_check *c, const struct mk_node_seen *n)
@@ -39,5 +40,9 @@ void mk_node_health(struct mk_check *c)
 	else if (v.n < 2)
 		mk_check_report(c, MK_CHECK_WARNING, "cluster", "this node",
 			"start the other nodes, or correct cluster.seeds", "knows no other node");
+	if (mk_proof_doubts_host())
+		mk_check_report(c, MK_CHECK_WARNING, "cluster", "this node",
+			"bring either back; if the node is gone, run 'meerkatctl cluster forget NODE'",
+			"keeps copies of messages, because a node and a host of the database are missing");
 	mk_free(v.node);
 }

@@ -74,6 +74,18 @@ int mk_node_id_of(struct mk_store *st, const char *name)
 	}
 }
 
+int mk_node_id_count(struct mk_store *st)
+{
+	struct mk_rows rows;
+	int n = 0;
+
+	if (read_all(st, &rows) != MK_STORE_OK)
+		return -MK_EAGAIN;
+	for (uint32_t k = 0; k < rows.n; k++)
+		n += rows.row[k].v[1].as.i >= 0;
+	return n;
+}
+
 /* Reads a value of n bytes. If there is none yet, stores own. */
 static int agree_on(struct mk_store *st, int number, size_t n, const uint8_t *own, uint8_t *out)
 {

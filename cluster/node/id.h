@@ -26,6 +26,8 @@ int  mk_node_table_restored(struct mk_diag *d);
 /* Returns the name's id, below MK_NODE_IDS; a new name gets the lowest unused one. -MK_EAGAIN, or -MK_ELIMIT
  * if all are in use. */
 int mk_node_id_of(struct mk_store *st, const char *name);
+/* How many names have an id, or -MK_EAGAIN. */
+int mk_node_id_count(struct mk_store *st);
 /* 0 or -MK_EAGAIN. */
 int mk_node_cluster_id(struct mk_store *st, uint8_t id_out[MK_CLUSTER_ID]);
 /* The installation's secret (account/account.h). All nodes use that of the first, so that what is derived

@@ -18,6 +18,7 @@
 #define MISSING_TIME INT64_C(3000000)  /* for storing a proof again that the database has lost */
 #define AWAITED_TIME INT64_C(5000000)  /* longer than the pause between two dials */
 #define COMPARE_TIME INT64_C(2000000)  /* between two comparisons of the database's hosts */
+#define SERVING_TIME INT64_C(15000000) /* the same, if the only reason is that a node is missing */
 
 struct process {
 	uint64_t epoch;
@@ -25,6 +26,7 @@ struct process {
 	mk_usec missing_since;         /* 0: its proof has not been asked for   */
 	mk_usec awaits_until;
 	mk_usec refuses_since;         /* 0: it does not refuse this process    */
+	mk_usec returned_at;           /* after it was taken over; 0: it has not */
 	bool is_proven, is_foreign;
 };
 
@@ -46,7 +48,13 @@ static struct {
 	mk_usec compared_at;           /* when the last complete comparison began */
 	enum mk_host_comparison result;        /* written by the job            */
 	bool is_wanted, is_unsure, was_refused, is_trusted;
+	bool is_current;               /* by the last comparison                */
+	int heard, up;                 /* peers                                 */
+	mk_usec lost_at;               /* when one of those numbers last fell   */
+	_Atomic int nodes;             /* that the database knows, with this one */
 } hosts;
+
+static _Atomic bool is_in_doubt;
 
 /* ---- the rows ------------------------------------------------------------------------ */
 
@@ -82,13 +90,26 @@ static void exchange(struct mk_store *st, uint64_t own, struct proofs *out)
 	mk_reserve_end();
 }
 
+void mk_proof_count_nodes(struct mk_store *st)
+{
+	int n = mk_node_id_count(st);
+
+	if (n > 0)
+		hosts.nodes = n;
+}
+
 void mk_proof_open(struct mk_store *st, int node_id)
 {
 	here.number = -1 - node_id;
 	exchange(st, mk_local.epoch, &here.stored);
 	/* A host that does not answer must not hold up the thread of the lease. */
-	if (hosts.pool == NULL && mk_generation_is_watched())
+	if (hosts.pool == NULL && mk_generation_is_watched()) {
 		hosts.pool = mk_store_pool_new("hosts", 1);
+		hosts.nodes = MK_NODE_IDS;
+		mk_proof_count_nodes(st);
+		hosts.lost_at = mk_now_usec();
+		is_in_doubt = true;
+	}
 }
 
 void mk_proof_close(void)
@@ -139,9 +160,11 @@ static void end_comparison(struct mk_msg *m)
 {
 	(void)m;
 	hosts.is_unsure = hosts.result == MK_HOST_UNSURE;
+	hosts.is_current = hosts.result == MK_HOST_CURRENT;
 	if (hosts.result == MK_HOST_BEHIND)
 		mk_node_restart("another host of the database has newer data");
-	hosts.compared_at = hosts.began;
+	else
+		hosts.compared_at = hosts.began;
 	hosts.next = mk_now_usec() + COMPARE_TIME * mk_local.timeout_factor;
 }
 
@@ -153,9 +176,34 @@ static void run_comparison(struct mk_job *j, void *st)
 	mk_node_post(&hosts.msg);
 }
 
+/* True if some node is silent or down. */
+static bool count_peers(mk_usec now)
+{
+	int heard = 0;
+
+	for (const struct peer *p = mk_local.peer; p < mk_local.peer + MK_NODES_MAX; p++)
+		heard += p->is_up && p->shown.state == MK_MEMBER_ALIVE;
+	if (heard < hosts.heard || mk_local.others_up < hosts.up)
+		hosts.lost_at = now;
+	hosts.heard = heard;
+	hosts.up = mk_local.others_up;
+	if (hosts.nodes <= hosts.up)
+		hosts.nodes = hosts.up + 1;
+	return heard + 1 < hosts.nodes;
+}
+
+bool mk_proof_doubts_host(void) { return atomic_load_explicit(&is_in_doubt, memory_order_relaxed); }
+
 void mk_proof_compare_hosts(bool is_waiting, mk_usec now)
 {
-	if (hosts.pool == NULL || now < hosts.next || !(is_waiting || hosts.is_wanted))
+	if (hosts.pool == NULL)
+		return;
+	bool misses_node = count_peers(now), is_stale = hosts.compared_at < hosts.lost_at;
+	bool is_due = misses_node &&
+		(is_stale || now - hosts.began >= SERVING_TIME * mk_local.timeout_factor);
+
+	is_in_doubt = misses_node && (is_stale || !hosts.is_current);
+	if (now < hosts.next || !(is_waiting || hosts.is_wanted || is_due))
 		return;
 	hosts.is_wanted = false;
 	hosts.began = now;
@@ -187,10 +235,31 @@ static struct process *process_of(uint64_t epoch)
 	return found;
 }
 
+/*
+ * A process that was taken over may have gone on with another host, so its proof is outdated. Over a link,
+ * the higher view would win, and not the newer data. So each side compares the hosts first.
+ */
+static bool awaits_comparison(struct process *p, struct mk_str name)
+{
+	int k = mk_node_named(name);
+
+	if (hosts.pool == NULL || k < 0 || mk_local.peer[k].is_up ||
+	    mk_local.peer[k].shown.epoch != p->epoch ||
+	    mk_view_find(mk_lease_view(mk_local.lease), p->epoch) >= 0)
+		return false;
+	if (p->returned_at == 0) {
+		p->returned_at = p->used_at;
+		hosts.is_wanted = true;
+	}
+	return hosts.compared_at < p->returned_at;
+}
+
 enum mk_refusal mk_proof_verify(const struct mk_who *who)
 {
 	struct process *p = process_of(who->epoch);
 
+	if (awaits_comparison(p, who->name))
+		return MK_REFUSED_UNPROVEN;
 	/* A member needs no database to open its links again. */
 	p->is_proven |= mk_view_find(mk_lease_view(mk_local.lease), who->epoch) >= 0 ||
 		has_proof(&here.stored, who->epoch);

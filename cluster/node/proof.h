@@ -17,10 +17,14 @@ void mk_proof_open(struct mk_store *st, int node_id);
 /* Main thread, after the control thread has ended. */
 void mk_proof_close(void);
 /*
- * Call it often. While this node waits for a lease, and after a refusal, it compares the database's hosts in
- * the background. It restarts a node that uses a former primary.
+ * Call it often. While this node waits for a lease or misses another node, and after a refusal, it compares
+ * the database's hosts in the background. It restarts a node that uses a former primary.
  */
 void mk_proof_compare_hosts(bool is_waiting, mk_usec now);
+/* True while some node is missing, and may be serving from a host that does not answer. Any thread. */
+bool mk_proof_doubts_host(void);
+/* Reads again how many nodes there are, which `cluster forget` changes. Any thread that may block. */
+void mk_proof_count_nodes(struct mk_store *st);
 /* True while this node must not begin to serve alone: other nodes have refused it, and their data may be on a
  * host that it can't reach. mk_proof_trust_host ends that, for `cluster takeover`. */
 bool mk_proof_suspects_host(void);

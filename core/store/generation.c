@@ -92,12 +92,45 @@ void mk_generation_load(const void *conf, const char *database, struct mk_genera
 	mk_arena_free(&a);
 }
 
+/* Entries are never removed. */
+static struct used { struct used *next; const void *conf; _Atomic uint64_t host; } *_Atomic used_hosts;
+
+static struct used *used_by(const void *conf)
+{
+	struct used *u = used_hosts;
+
+	while (u != NULL && u->conf != conf)
+		u = u->next;
+	return u;
+}
+
+static void note_host(const void *conf, const char *host)
+{
+	struct used *u = used_by(conf);
+
+	if (u == NULL) {
+		u = mk_alloc(sizeof *u);
+		u->conf = conf;
+		while (!atomic_compare_exchange_weak(&used_hosts, &u->next, u))
+			continue;
+	}
+	u->host = mk_fnv64(0, mk_strz(host));
+}
+
+uint64_t mk_generation_host(const struct mk_store_backend *b)
+{
+	const struct used *u = used_by(b->conf);
+
+	return u != NULL ? u->host : 0;
+}
+
 void mk_generation_save(const void *conf, const char *database, const struct mk_generation *g)
 {
 	struct mk_arena *a = mk_arena_new();
 	const char *path = path_of(conf, database, "", a);
 
 	if (path != NULL && override != MK_OUTDATED_INSPECTED) {
+		note_host(conf, g->host);
 		update_file(path, mk_arena_printf(a, "%lld\n%s\n%s\n", (long long)g->number, g->host,
 			g->server), a);
 		unlink(mk_arena_printf(a, "%s" REFUSED, path));

@@ -15,6 +15,9 @@ void mk_generation_override(enum mk_outdated answer);
  */
 int mk_generation_accept(const char *data_dir, void (*fn)(void *arg, const char *host), void *arg,
 	struct mk_diag *d);
+/* A hash of the name of the host that the backend uses; 0 if it tells none. Any thread; it never blocks. */
+struct mk_store_backend;
+uint64_t mk_generation_host(const struct mk_store_backend *b);
 /* True if a backend has called mk_generation_watch. */
 bool mk_generation_is_watched(void);
 /* Has those backends compare their hosts, and returns the worst result. Blocks. */

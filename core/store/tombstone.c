@@ -124,6 +124,51 @@ int mk_tombstones_load(struct mk_store *st)
 /* ---- writing --------------------------------------------------------------------------------- */
 
 static _Atomic uint64_t append_mark;
+static void (*_Atomic watcher)(struct mk_str copy);
+
+/* A row as the watcher gets it. It is stored, but never leaves the machine. */
+struct copy { int64_t until, expires; struct hash subject, owner; char by_id[BY_ID_MAX + 1]; };
+
+void mk_tombstones_watch(void (*fn)(struct mk_str copy)) { watcher = fn; }
+
+static void copy_text(char *to, const struct mk_value *v)
+{
+	const struct mk_str text = mk_value_str(v);
+
+	if (text.n != 0)
+		memcpy(to, text.p, text.n);
+}
+
+static void tell_watcher(const struct mk_value row[COLUMNS])
+{
+	struct copy c = { .until = row[UNTIL].as.i, .expires = row[EXPIRES].as.i };
+
+	if (watcher == NULL)
+		return;
+	copy_text(c.subject.text, &row[SUBJECT]);
+	copy_text(c.owner.text, &row[OWNER]);
+	copy_text(c.by_id, &row[BY_ID]);
+	watcher((struct mk_str){ (const char *)&c, offsetof(struct copy, by_id) + strlen(c.by_id) });
+}
+
+static int put_row(struct mk_store *st, const struct mk_value row[COLUMNS])
+{
+	if (mk_put(st, &mk_tombstone_table, row, MK_ANY) != MK_STORE_OK)
+		return -MK_EAGAIN;
+	tell_watcher(row);
+	return 0;
+}
+
+int mk_tombstone_put_copy(struct mk_store *st, struct mk_str copy)
+{
+	const size_t most = offsetof(struct copy, by_id) + BY_ID_MAX;
+	struct copy c = { 0 };
+
+	memcpy(&c, copy.p, copy.n < most ? copy.n : most);
+	return put_row(st, (const struct mk_value[COLUMNS]){ mk_textz("*"), mk_int(c.until),
+		mk_textz(c.subject.text), mk_textz(c.owner.text), mk_int(c.expires),
+		c.by_id[0] != '\0' ? mk_textz(c.by_id) : mk_absent() });
+}
 
 static int put(struct mk_store *st, struct mk_str owner, struct hash subject, int64_t until, bool expires)
 {
@@ -131,7 +176,7 @@ static int put(struct mk_store *st, struct mk_str owner, struct hash subject, in
 	const struct mk_value row[COLUMNS] = { mk_textz("*"), mk_int(until), mk_textz(subject.text),
 		mk_textz(name.text), mk_int(expires) };
 
-	return mk_put(st, &mk_tombstone_table, row, MK_ANY) == MK_STORE_OK ? 0 : -MK_EAGAIN;
+	return put_row(st, row);
 }
 
 int mk_tombstone_put_erased(struct mk_store *st, struct mk_str owner, int64_t until)
@@ -169,6 +214,7 @@ int64_t mk_tombstone_append_retracted(const struct mk_ev_stanza *ev, struct mk_s
 
 	mk_append(NULL, ev, &mk_tombstone_table, row);
 	atomic_store(&append_mark, mk_append_mark(&mk_tombstone_table));
+	tell_watcher(row);
 	return row[UNTIL].as.i;
 }
 

@@ -49,6 +49,11 @@ int64_t mk_tombstone_append_retracted(const struct mk_ev_stanza *ev, struct mk_s
 /* In a job: deletes those that are too old, and stores up to which id. */
 void mk_tombstones_expire(struct mk_store *st);
 
+/* From now on, fn gets a copy of each tombstone that this process writes, on any thread. */
+void mk_tombstones_watch(void (*fn)(struct mk_str copy));
+/* In a job: stores such a copy. 0 or -MK_EAGAIN. */
+int mk_tombstone_put_copy(struct mk_store *st, struct mk_str copy);
+
 /* Tombstones in memory. Zeroed: none. One thread at a time. */
 struct mk_tombstones {
 	struct mk_map by_subject;

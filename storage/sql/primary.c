@@ -235,6 +235,8 @@ enum mk_host_comparison primary_compare(struct primary *p, struct mk_backend_con
 	pthread_mutex_unlock(&p->lock);
 	if (current.host[0] != '\0')
 		find_places(p, p->hosts, &x->places);
+	else
+		result = MK_HOST_UNSURE;
 	for (unsigned k = 0; k < x->places.n;) {
 		const char *host = x->places.v[k].host;
 		bool answers = false;
@@ -249,7 +251,9 @@ enum mk_host_comparison primary_compare(struct primary *p, struct mk_backend_con
 	if (highest > p->number) {
 		x->best = NULL;
 		try_place(x, &current);
-		if (x->best != NULL && x->state.stored.number < highest)
+		if (x->best == NULL)
+			result = MK_HOST_UNSURE;
+		else if (x->state.stored.number < highest)
 			result = MK_HOST_BEHIND;
 	}
 	disconnect(x);
