@@ -35,6 +35,9 @@ libcluster_a_SOURCES += cluster/adapter/claim_table.c cluster/adapter/claims.c c
 libcluster_a_SOURCES += cluster/adapter/acquire.c cluster/adapter/conflict.c cluster/adapter/later.c \
 	cluster/adapter/release.c cluster/adapter/settle.c
 EXTRA_DIST += cluster/admin/README.md cluster/proxy/README.md
+libcluster_a_SOURCES += cluster/settings/compare.c cluster/settings/compare.h cluster/settings/digests.c \
+	cluster/settings/digests.h cluster/settings/exchange.c cluster/settings/settings.h
+EXTRA_DIST += cluster/settings/README.md
 include cluster/table/Makefile.inc
 libcluster_a_SOURCES += cluster/replica/backup.c cluster/replica/confirm.c cluster/replica/internal.h \
 	cluster/replica/primary.c cluster/replica/protocol.c cluster/replica/replica.h cluster/replica/set.c \

@@ -28,10 +28,10 @@ static struct mk_workaround wa_authzid = MK_WORKAROUND("certificates.authzid", 0
 static struct mk_workaround *const workarounds[] = { &wa_authzid, NULL };
 
 static const struct mk_conf_item items[] = {
-	MK_CONF_FIELD(struct conf, ca_file, const char *, MK_CONF_FILE, MK_CONF_RELOAD, NULL, NULL,
+	MK_CONF_FIELD(struct conf, ca_file, const char *, MK_CONF_FILE, MK_CONF_RELOAD, NULL, "shared",
 		"File of CA certificates that may sign the certificates of users. Not set: users add "
 		"theirs to their accounts, and no others count."),
-	MK_CONF_FIELD(struct conf, crl_file, const char *, MK_CONF_FILE, MK_CONF_RELOAD, NULL, NULL,
+	MK_CONF_FIELD(struct conf, crl_file, const char *, MK_CONF_FILE, MK_CONF_RELOAD, NULL, "shared",
 		"File of lists of revoked certificates (PEM), signed by those of ca_file."),
 	MK_CONF_B(struct conf, common_name, "no",
 		"Whether a certificate without an XMPP address is that of the user in its common name."),

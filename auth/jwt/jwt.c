@@ -39,7 +39,7 @@ static const struct mk_conf_item items[] = {
 	MK_CONF_B(struct conf, unsafe_short_secret, "no",
 		"Whether a shorter secret is accepted. Whoever has one token can find a short secret by "
 		"trying, and then log in as anybody."),
-	MK_CONF_FIELD(struct conf, key_file, const char *, MK_CONF_FILE, MK_CONF_RELOAD, NULL, NULL,
+	MK_CONF_FIELD(struct conf, key_file, const char *, MK_CONF_FILE, MK_CONF_RELOAD, NULL, "shared",
 		"File with public keys or certificates (PEM), or with JSON Web Keys."),
 	MK_CONF_STR(struct conf, jwks_url, NULL,
 		"Web address where whoever issues tokens has its keys, as JSON Web Keys."),

@@ -29,14 +29,16 @@ static const struct mk_conf_item items[] = {
 	MK_CONF_FIELD(struct conf, mechanisms, struct mk_conf_list, MK_CONF_LIST, 0, "GSSAPI",
 		"GSSAPI|GS2-KRB5",
 		"Mechanisms of libsasl2 that are offered. \"\": none, for saslauthd alone."),
-	MK_CONF_STR(struct conf, host, NULL,
+	MK_CONF_FIELD(struct conf, host, const char *, MK_CONF_STRING,
+		MK_CONF_RELOAD | MK_CONF_PER_NODE, NULL, NULL,
 		"Name of this machine in the service's principal, xmpp/HOST@REALM. Not set: its whole name."),
 	MK_CONF_FIELD(struct conf, keytab, const char *, MK_CONF_FILE, 0, NULL, NULL,
 		"Key table with the key of that principal; one for the whole server. Not set: that of the "
 		"system."),
 	MK_CONF_LST(struct conf, realms, NULL, NULL,
 		"Realms whose users may log in, besides the machine's own."),
-	MK_CONF_STR(struct conf, saslauthd, NULL,
+	MK_CONF_FIELD(struct conf, saslauthd, const char *, MK_CONF_STRING,
+		MK_CONF_RELOAD | MK_CONF_PER_NODE, NULL, NULL,
 		"Socket of saslauthd, which then checks the passwords of PLAIN: /run/saslauthd/mux. Name "
 		"sasl in auth."),
 	MK_CONF_E(struct conf, users, "everybody", "everybody|existing",

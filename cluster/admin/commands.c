@@ -19,6 +19,7 @@
 #include "loop/worker.h"
 #include "route/nodes.h"
 #include "session/erased.h"
+#include "cluster/settings/settings.h"
 #include "base/ban.h"
 
 #define LIMIT_ALL     mk_nodes_timeout(10000)  /* ms */
@@ -310,10 +311,12 @@ void mk_admin_start(struct mk_pool *threads)
 	mk_erased_cluster_start();
 	mk_admin_credentials_start();
 	mk_admin_plugins_start();
+	mk_settings_start(pool);
 }
 
 void mk_admin_stop(void)
 {
+	mk_settings_stop();
 	mk_pool_free(&pool);
 	mk_admin_plugins_stop();
 }

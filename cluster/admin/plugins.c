@@ -9,6 +9,7 @@
 #include <pthread.h>
 #include <stdlib.h>
 
+#include "cluster/settings/settings.h"
 #include "plugin/dispatch.h"
 #include "plugin/implicit.h"
 #include "base/ban.h"
@@ -70,6 +71,7 @@ void mk_admin_plugins_changed(void)
 	all.here = list_plugins();
 	send_list(MK_CLUSTER_ALL);
 	pthread_mutex_unlock(&all.lock);
+	mk_settings_changed();
 }
 
 /* Takes text. NULL forgets the node's list. */

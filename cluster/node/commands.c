@@ -11,6 +11,7 @@
 #include "cluster/node/id.h"
 #include "cluster/node/lease_row.h"
 #include "cluster/node/token.h"
+#include "cluster/settings/settings.h"
 #include "ctl/commands/commands.h"
 #include "loop/pause.h"
 #include "loop/waiting.h"
@@ -98,6 +99,7 @@ COMMAND(cluster_status, "cluster status", "GET /cluster",
 	else if (mk_logins_are_refused())
 		mk_buf_printf(&differ, "not ready: %s\n", MK_LOGINS_REFUSED);
 	mk_admin_plugins_diff(&differ);
+	mk_settings_describe(&differ);
 	mk_cmd_text(c, "%s", mk_buf_z(&differ));
 	mk_buf_free(&differ);
 	for (size_t k = 0; k < v.n; k++) {

@@ -5,6 +5,7 @@
 
 #include "cluster/node/inner.h"
 #include "cluster/node/proof.h"
+#include "cluster/settings/settings.h"
 #include "base/ban.h"
 
 static void report_peer(struct mk_check *c, const struct mk_node_seen *n)
@@ -45,4 +46,5 @@ void mk_node_health(struct mk_check *c)
 			"bring either back; if the node is gone, run 'meerkatctl cluster forget NODE'",
 			"keeps copies of messages, because a node and a host of the database are missing");
 	mk_free(v.node);
+	mk_settings_health(c);
 }

@@ -129,6 +129,7 @@ struct mk_config_cluster {             /* cluster:                              
 	int64_t max_isolation;         /* ms; 0: no limit                       */
 	int64_t storage_heartbeat;     /* ms                                    */
 	bool share_certificates;
+	struct mk_conf_list may_differ;
 };
 struct mk_config_check {               /* check:                                */
 	int64_t interval_ms, probe_interval_ms;        /* 0: never              */

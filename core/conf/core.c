@@ -10,6 +10,7 @@
 
 #define LIVE    MK_CONF_RELOAD
 #define RESTART 0
+#define NODE    MK_CONF_PER_NODE       /* in the sections that nodes compare */
 
 #define AT(S, field, ctype)                                                          \
 	((uint32_t)(offsetof(S, field) + sizeof(char[__builtin_types_compatible_p(        \
@@ -84,7 +85,7 @@ static const struct mk_conf_item tls_items[] = {
 		"such as a FAST login. It is processed after the handshake, so a replay has no effect. It "
 		"lacks forward secrecy. It needs a c2s listener, and a key share for the server's first "
 		"group, usually X25519."),
-	BOOL(C, "compact", tls_compact, LIVE, "yes",
+	BOOL(C, "compact", tls_compact, LIVE | NODE, "yes",
 		"After a handshake with TLS 1.3, keep only its keys: 0.3 KB instead of 10 KB for each "
 		"connection. Holds for new connections."),
 	{ 0 }
@@ -115,7 +116,7 @@ static const struct mk_conf_item limits_items[] = {
 	INT(C, "preauth_per_address", limits.preauth_per_address, LIVE, "64", "0..1000000",
 		"Unauthenticated connections from one IP address (IPv6: from one /64). 0: no "
 		"limit."),
-	INT(C, "preauth_total", limits.preauth_total, LIVE, "0", "0..10000000",
+	INT(C, "preauth_total", limits.preauth_total, LIVE | NODE, "0", "0..10000000",
 		"Unauthenticated connections in all. 0: a fifth of the open files that the "
 		"process may have, and at most 8 for each MB of limits.memory. "
 		"Half as many more may wait, unread, while the server is busy."),
@@ -123,7 +124,7 @@ static const struct mk_conf_item limits_items[] = {
 		"0..10000000", "Connections from one IP address. 0: no limit."),
 	INT(C, "accepts_per_second", limits.accepts_per_second, LIVE, "0", "0..1000000",
 		"New connections from one IP address per second. 0: no limit."),
-	INT(C, "handshakes", limits.handshakes, LIVE, "10000", "1..10000000",
+	INT(C, "handshakes", limits.handshakes, LIVE | NODE, "10000", "1..10000000",
 		"TLS handshakes at the same time (20 KB each). At listeners other than c2s, "
 		"as many more wait for their turn. "
 		"Beyond that, the client that has been silent for longest is disconnected."),
@@ -133,11 +134,11 @@ static const struct mk_conf_item limits_items[] = {
 	SIZE(C, "backlog", limits.backlog_bytes, LIVE, "32MB", "1MB..1GB",
 		"Memory of stanzas from others that wait for one slow client. Beyond it, messages go to "
 		"offline storage, requests get an error, and other stanzas are dropped."),
-	SIZE(C, "backlog_total", limits.backlog_total_bytes, LIVE, "512MB", "1MB..",
+	SIZE(C, "backlog_total", limits.backlog_total_bytes, LIVE | NODE, "512MB", "1MB..",
 		"Memory of all that waits for slow clients on this node: backlogs, unacknowledged stanzas "
 		"and unread answers. While it is used up, each of them may have 1MB. At most an eighth of "
 		"limits.memory applies."),
-	SIZE(C, "memory", limits.memory_bytes, LIVE, "0", "0|8MB..",
+	SIZE(C, "memory", limits.memory_bytes, LIVE | NODE, "0", "0|8MB..",
 		"Memory of this node. Near it, caches shrink, long queues go to storage, and logins slow "
 		"down. 0: the limit of the cgroup, or nine tenths of the machine's memory."),
 	TIME(C, "write_timeout", limits.write_timeout_ms, LIVE, "30s", "100ms..1h",
@@ -147,12 +148,12 @@ static const struct mk_conf_item limits_items[] = {
 		"connections. 0: never. TCP keepalive is always on."),
 	TIME(C, "idle_timeout", limits.idle_timeout_ms, LIVE, "0", "0|1s..7d",
 		"A client that has sent nothing for this long is disconnected. 0: never."),
-	SIZE(C, "turn_bytes", limits.turn_bytes, LIVE, "64KB", "1KB..64KB",
+	SIZE(C, "turn_bytes", limits.turn_bytes, LIVE | NODE, "64KB", "1KB..64KB",
 		"Bytes that are read from a connection before others have their turn."),
-	INT(C, "turn_stanzas", limits.turn_stanzas, LIVE, "100", "1..10000",
+	INT(C, "turn_stanzas", limits.turn_stanzas, LIVE | NODE, "100", "1..10000",
 		"Stanzas of a connection that are handled before others have their turn; "
 		"fewer if they take long."),
-	INT(C, "account_share", limits.account_share, LIVE, "20", "0..100",
+	INT(C, "account_share", limits.account_share, LIVE | NODE, "20", "0..100",
 		"Per cent of one core that an account may use while others wait; writes to disk count, too. "
 		"Beyond it, the server reads its input more slowly. 0: no limit."),
 	INT(C, "stanza_rate", limits.stanza_rate, LIVE, "0", "0..1000000",
@@ -167,7 +168,7 @@ static const struct mk_conf_item limits_items[] = {
 		"Stanzas per second that another server or a component may send by one stream. 0: no limit."),
 	INT(C, "peer_stanza_burst", limits.peer_stanza_burst, LIVE, "0", "0..10000000",
 		"Stanzas that may exceed that rate at once. 0: those of one second."),
-	INT(C, "password_hashes", limits.hash_rate, LIVE, "200", "1..1000000",
+	INT(C, "password_hashes", limits.hash_rate, LIVE | NODE, "200", "1..1000000",
 		"Passwords that this node hashes per second."),
 	INT(C, "wrong_passwords", limits.wrong_passwords, LIVE, "20", "1..1000000",
 		"Wrong administrator passwords by HTTP from one IP address (IPv6: from one /64) "
@@ -182,17 +183,17 @@ static const struct mk_conf_item storage_items[] = {
 	TEXT(C, MK_CONF_STRING, "default", storage_default, RESTART, "sqlite", NULL,
 		"Backend of all tables for which no other is named."),
 	MK_FEATURES(FEATURE)
-	INT(C, "append_queue", append_queue, RESTART, "200000", "64..10000000",
+	INT(C, "append_queue", append_queue, RESTART | NODE, "200000", "64..10000000",
 		"Rows that may wait for write-behind. With more, senders wait."),
-	SIZE(C, "append_memory", append_memory, RESTART, "256MB", "1MB..",
+	SIZE(C, "append_memory", append_memory, RESTART | NODE, "256MB", "1MB..",
 		"Memory for these rows, up to an eighth of limits.memory. With more, senders wait."),
-	TIME(C, "append_wait", append_wait_ms, RESTART, "500ms", "0..1s",
+	TIME(C, "append_wait", append_wait_ms, RESTART | NODE, "500ms", "0..1s",
 		"How long write-behind waits for more rows before it writes."),
-	TIME(C, "archive_wait", archive_wait_ms, RESTART, "1m", "0..10m",
+	TIME(C, "archive_wait", archive_wait_ms, RESTART | NODE, "1m", "0..10m",
 		"How long rows of archives may wait in the journal, so that SQLite writes more of them at "
 		"once. Queries see them without delay. 0: no longer than other rows; that is the default "
 		"if append_wait is set."),
-	TIME(C, "start_wait", start_wait_ms, RESTART, "1d", "0..365d",
+	TIME(C, "start_wait", start_wait_ms, RESTART | NODE, "1d", "0..365d",
 		"How long the start waits for a database that can't be reached yet. 0: not at "
 		"all."),
 	{ 0 }
@@ -217,12 +218,12 @@ SCHEMA(mk_journal_schema, C, journal_items);
 static const struct mk_conf_item backend_items[] = {
 	TEXT(struct mk_config_backend, MK_CONF_STRING, "plugin", plugin, RESTART, NULL, NULL,
 		"Plugin of this backend. Not set: the plugin with the name of the entry."),
-	INT(struct mk_config_backend, "threads", threads, RESTART, "4", "1..256",
+	INT(struct mk_config_backend, "threads", threads, RESTART | NODE, "4", "1..256",
 		"Threads for jobs, each of which uses one connection at a time."),
-	INT(struct mk_config_backend, "connections", connections, RESTART, "0", "0|2..1024",
+	INT(struct mk_config_backend, "connections", connections, RESTART | NODE, "0", "0|2..1024",
 		"Largest number of connections to a database server. They are opened as the load needs them. "
 		"0: threads + 2."),
-	TIME(struct mk_config_backend, "idle_timeout", idle_ms, RESTART, "4s", "10ms..365d",
+	TIME(struct mk_config_backend, "idle_timeout", idle_ms, RESTART | NODE, "4s", "10ms..365d",
 		"How long a connection to a database server stays open without use. Two always stay open."),
 	{ 0 }
 };
@@ -273,7 +274,7 @@ static const struct mk_conf_item listener_items[] = {
 		"plugin that has its own listeners."),
 	INT(struct mk_config_listener, "port", port, LIVE | MK_CONF_REQUIRED, NULL, "0..65535",
 		"TCP port. 0: any that is free."),
-	TEXT(struct mk_config_listener, MK_CONF_ADDR, "address", address, LIVE, "", "address",
+	TEXT(struct mk_config_listener, MK_CONF_ADDR, "address", address, LIVE | NODE, "", "address",
 		"Address to listen on. Empty: all, IPv4 and IPv6."),
 	WORD(struct mk_config_listener, "tls", tls, LIVE, "starttls",
 		"none|starttls-optional|starttls|direct",
@@ -281,14 +282,14 @@ static const struct mk_conf_item listener_items[] = {
 		"the default of all kinds but c2s."),
 	BOOL(struct mk_config_listener, "unsafe_plain_without_tls", plain_without_tls, LIVE, "no",
 		"Lets clients log in without TLS, for tests or behind a proxy that does TLS."),
-	BOOL(struct mk_config_listener, "proxy_protocol", proxy_protocol, LIVE, "no",
+	BOOL(struct mk_config_listener, "proxy_protocol", proxy_protocol, LIVE | NODE, "no",
 		"Connections begin with a PROXY header (version 1 or 2)."),
-	LIST(struct mk_config_listener, "proxy_from", proxy_from, LIVE, "127.0.0.0/8, ::1/128", NULL,
+	LIST(struct mk_config_listener, "proxy_from", proxy_from, LIVE | NODE, "127.0.0.0/8, ::1/128", NULL,
 		"Addresses of proxies whose PROXY header is believed."),
 	TEXT(struct mk_config_listener, MK_CONF_REF, "shaper", shaper, LIVE, "",
 		"section:shapers", "Rates for the connections of this listener, instead of those "
 			"in limits."),
-	INT(struct mk_config_listener, "backlog", backlog, LIVE, "4096", "1..65535",
+	INT(struct mk_config_listener, "backlog", backlog, LIVE | NODE, "4096", "1..65535",
 		"Connections that may wait to be accepted."),
 	BOOL(struct mk_config_listener, "client_certificates", client_certificates, LIVE, "no",
 		"Ask clients for a certificate, with which they may log in (plugin certificates). Their "
@@ -296,7 +297,7 @@ static const struct mk_conf_item listener_items[] = {
 	BOOL(struct mk_config_listener, "hide_service", hide_service, LIVE, "no",
 		"A connection that does not begin with a stream header is closed without a stream error. "
 		"For XMPP over TCP; HTTP still answers."),
-	TEXT(struct mk_config_listener, MK_CONF_FILE, "client_ca", client_ca, LIVE, NULL, NULL,
+	TEXT(struct mk_config_listener, MK_CONF_FILE, "client_ca", client_ca, LIVE, NULL, "shared",
 		"PEM file with authorities, and any revocation lists. Only clients with a certificate of "
 		"theirs can connect; they still have to log in. Needs tls: direct, or starttls with c2s."),
 	BOOL(struct mk_config_listener, "unsafe_self_signed_clients", self_signed_clients, LIVE, "no",
@@ -326,15 +327,17 @@ static const struct mk_conf_item shaper_items[] = {
 SCHEMA(mk_shaper_schema, struct mk_config_shaper, shaper_items);
 
 static const struct mk_conf_item cluster_items[] = {
-	TEXT(struct mk_config_cluster, MK_CONF_STRING, "name", name, RESTART | MK_CONF_REQUIRED, NULL, NULL,
+	TEXT(struct mk_config_cluster, MK_CONF_STRING, "name", name, RESTART | NODE | MK_CONF_REQUIRED,
+		NULL, NULL,
 		"Name of this node, which its certificate holds: letters, digits, '.', '_' and '-'."),
-	TEXT(struct mk_config_cluster, MK_CONF_STRING, "address", address, RESTART | MK_CONF_REQUIRED, NULL,
+	TEXT(struct mk_config_cluster, MK_CONF_STRING, "address", address,
+		RESTART | NODE | MK_CONF_REQUIRED, NULL,
 		MK_SYNTAX_HOST_PORT, "HOST:PORT where this node listens and the others reach it."),
-	TEXT(struct mk_config_cluster, MK_CONF_STRING, "public_address", public_address, RESTART, NULL,
+	TEXT(struct mk_config_cluster, MK_CONF_STRING, "public_address", public_address, RESTART | NODE, NULL,
 		MK_SYNTAX_HOST_PORT,
 		"HOST or HOST:PORT where clients reach this very node. A node that is drained sends "
 		"clients there, and they prefer it when they resume a session. PORT is that for STARTTLS."),
-	LIST(struct mk_config_cluster, "seeds", seeds, RESTART, NULL, MK_SYNTAX_HOST_PORT,
+	LIST(struct mk_config_cluster, "seeds", seeds, RESTART | NODE, NULL, MK_SYNTAX_HOST_PORT,
 		"HOST:PORT of some other nodes. A host name may have the addresses of all nodes."),
 	TEXT(struct mk_config_cluster, MK_CONF_FILE, "seeds_file", seeds_file, RESTART, NULL, NULL,
 		"File with more of them, one a line, read at the start."),
@@ -344,10 +347,11 @@ static const struct mk_conf_item cluster_items[] = {
 		"Certificate of this node. Not set: the one from 'meerkatctl cluster join'."),
 	TEXT(struct mk_config_cluster, MK_CONF_FILE, "key", key, LIVE, NULL, NULL,
 		"Private key, if it does not lie in the certificate's file."),
-	TEXT(struct mk_config_cluster, MK_CONF_SECRET, "secret", secret, LIVE, NULL, NULL,
+	TEXT(struct mk_config_cluster, MK_CONF_SECRET, "secret", secret, LIVE | NODE, NULL, NULL,
 		"Secret that all nodes know, 16 characters or more. Not set: the one from "
 		"'meerkatctl cluster join'."),
-	TEXT(struct mk_config_cluster, MK_CONF_SECRET, "secret_before", secret_before, LIVE, NULL, NULL,
+	TEXT(struct mk_config_cluster, MK_CONF_SECRET, "secret_before", secret_before, LIVE | NODE, NULL,
+		NULL,
 		"The secret before the present one. It stays good until all nodes have the new one."),
 	BOOL(struct mk_config_cluster, "copies", copies, RESTART, "yes",
 		"Another node has a replica of each message that waits here for its recipient or for its "
@@ -381,6 +385,9 @@ static const struct mk_conf_item cluster_items[] = {
 		"tokens, so it reads them from storage. If it can't for this long, and the lost node stays "
 		"away, it refuses logins and is not ready until it has caught up. 0: it neither reads nor "
 		"refuses."),
+	LIST(struct mk_config_cluster, "may_differ", may_differ, LIVE, NULL, NULL,
+		"Settings or sections that differ between nodes on purpose, named as 'meerkatctl cluster "
+		"status' prints them. They are not reported."),
 	{ 0 }
 };
 SCHEMA(mk_cluster_schema, struct mk_config_cluster, cluster_items);

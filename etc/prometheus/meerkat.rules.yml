@@ -46,6 +46,15 @@ groups:
           summary: "Health checks of {{ $labels.instance }} report warnings: {{ $value }}."
           description: "`meerkatctl check` tells what to do about each."
 
+      # It waits, because nodes differ during each rollout.
+      - alert: MeerkatSettingDiffers
+        expr: max without (instance) (meerkat_cluster_setting_differs) == 1
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.setting }} differs: {{ $labels.nodes }}."
+          description: "Make it the same on all nodes, and reload them. If it is intended, add it to `cluster.may_differ`."
+
       - alert: MeerkatStorageAway
         expr: max by (instance, backend) (meerkat_storage_breaker_open) == 1
         for: 1m

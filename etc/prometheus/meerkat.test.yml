@@ -26,10 +26,12 @@ tests:
       - { series: 'meerkat_turn_seconds_bucket{instance="a", le="0.001"}', values: '0+100x60' }
       - { series: 'meerkat_turn_seconds_bucket{instance="a", le="+Inf"}', values: '0+100x60' }
       - { series: 'meerkat_check_findings{instance="a", status="error"}', values: '0x45 1x4 0x10' }
+      - { series: 'meerkat_cluster_setting_differs{instance="a", setting="s", nodes="n"}', values: '_x35 1x20' }
       - { series: 'meerkat_waiting{instance="a", reason="drained"}', values: '1x60' }
       - { series: 'meerkat_waiting{instance="a", reason="lease"}', values: '0x48 1 0x10' }
     alert_rule_test:
       - { eval_time: 50m, alertname: MeerkatWaits }
+      - { eval_time: 50m, alertname: MeerkatSettingDiffers }
       - { eval_time: 50m, alertname: MeerkatCheckFails }
       - { eval_time: 50m, alertname: MeerkatDown }
       - { eval_time: 50m, alertname: MeerkatRestarts }
@@ -59,6 +61,8 @@ tests:
       - { series: 'meerkat_storage_limit_bytes{instance="a", backend="dqlite"}', values: '100x60' }
       - { series: 'meerkat_journal_errors_total{instance="a"}', values: '0x45 1x15' }
       - { series: 'meerkat_region_link_up{instance="a", region="us"}', values: '1x45 0x15' }
+      - { series: 'meerkat_cluster_setting_differs{instance="a", setting="s", nodes="n"}', values: '1x60' }
+      - { series: 'meerkat_cluster_setting_differs{instance="b", setting="s", nodes="n"}', values: '1x60' }
       - { series: 'meerkat_region_link_up{instance="a", region="asia"}', values: '1x60' }
       - { series: 'meerkat_region_lag_seconds{instance="a", region="asia"}', values: '0x40 90x20' }
       - { series: 'meerkat_certificate_expiry_timestamp_seconds{instance="a", domain="x"}', values: '2400x60' }
@@ -103,6 +107,7 @@ tests:
           - { labels: '{alertname="MeerkatRestarts"}', value: 1 }
           - { labels: '{alertname="MeerkatCheckFails"}', value: 1 }
           - { labels: '{alertname="MeerkatCheckWarns"}', value: 1 }
+          - { labels: '{alertname="MeerkatSettingDiffers"}', value: 1 }
           - { labels: '{alertname="MeerkatStorageAway"}', value: 1 }
           - { labels: '{alertname="MeerkatStorageNearlyFull"}', value: 1 }
           - { labels: '{alertname="MeerkatDeletionPending"}', value: 1 }

@@ -44,7 +44,7 @@ static const struct mk_conf_item rule_items[] = {
 };
 static const struct mk_conf_schema rule_schema = MK_CONF_SCHEMA(struct rule_conf, rule_items);
 static const struct mk_conf_item items[] = {
-	MK_CONF_ENTRIES(struct settings, rules, &rule_schema,
+	MK_CONF_ENTRIES_AS(struct settings, rules, &rule_schema, "ordered",
 		"The rules in order, under names of your choice."),
 	{ 0 }
 };

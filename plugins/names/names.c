@@ -97,7 +97,8 @@ static void find(struct mk_inst *i, struct mk_inst *asker, struct mk_str domain,
 #define ITEM(f, type, kind, dflt, range, doc) \
 	MK_CONF_FIELD(struct settings, f, type, kind, MK_CONF_RELOAD, dflt, range, doc)
 static const struct mk_conf_item items[] = {
-	ITEM(resolver, struct mk_conf_list, MK_CONF_LIST, NULL, NULL,
+	MK_CONF_FIELD(struct settings, resolver, struct mk_conf_list, MK_CONF_LIST,
+		MK_CONF_RELOAD | MK_CONF_PER_NODE, NULL, NULL,
 		"DNS servers that resolve names, 192.0.2.1 or 192.0.2.1:53; without, those of "
 		"resolv_conf."),
 	ITEM(resolv_conf, const char *, MK_CONF_FILE, NULL, NULL,

@@ -225,7 +225,7 @@ static void find(struct mk_inst *i, struct mk_inst *asker, struct mk_str domain,
 /* ---- life ------------------------------------------------------------------------------ */
 
 static const struct mk_conf_item items[] = {
-	MK_CONF_FIELD(struct settings, trusted, const char *, MK_CONF_FILE, 0, NULL, NULL,
+	MK_CONF_FIELD(struct settings, trusted, const char *, MK_CONF_FILE, 0, NULL, "shared",
 		"File with the certificates of those who may sign web servers' (PEM). Not set: those that "
 		"the system trusts."),
 	MK_CONF_MS(struct settings, timeout, "5s", "100ms..1m", "Time for each request."),

@@ -11,9 +11,11 @@ static const struct mk_conf_item items[] = {
 	MK_CONF_FIELD(struct proxy_conf, host, const char *, MK_CONF_STRING, 0, "proxy.@HOST@",
 		MK_SYNTAX_DOMAIN,
 		"The XMPP address of the service; @HOST@ stands for each domain."),
-	MK_CONF_STR_AS(struct proxy_conf, address, NULL, MK_SYNTAX_HOST,
+	MK_CONF_FIELD(struct proxy_conf, address, const char *, MK_CONF_STRING,
+		MK_CONF_RELOAD | MK_CONF_PER_NODE, NULL, MK_SYNTAX_HOST,
 		"The host name or IP address that clients connect to; by default the domain."),
-	MK_CONF_I(struct proxy_conf, port, "0", "0..65535",
+	MK_CONF_FIELD(struct proxy_conf, port, int64_t, MK_CONF_INT,
+		MK_CONF_RELOAD | MK_CONF_PER_NODE, "0", "0..65535",
 		"The port that clients connect to. 0: that of the listener."),
 	MK_CONF_LST(struct proxy_conf, allow, NULL, MK_SYNTAX_ADDRESS,
 		"The only domains and bare JIDs that may start transfers, of any server. Empty: all users of "

@@ -52,7 +52,7 @@ static const struct mk_conf_item items[] = {
 	MK_CONF_B(struct push_conf, inactive, "yes",
 		"A device that is connected, but has said that nobody looks at it (XEP-0352), is notified, "
 		"too."),
-	MK_CONF_ENTRIES(struct push_conf, rules, &rule_schema,
+	MK_CONF_ENTRIES_AS(struct push_conf, rules, &rule_schema, "ordered",
 		"Named rules that choose messages in the place of when, detached, calls and inactive. The "
 		"first that matches decides for all devices. If none matches, nobody is notified."),
 	MK_CONF_B(struct push_conf, rooms, "yes",

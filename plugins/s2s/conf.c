@@ -49,7 +49,7 @@ static const struct mk_conf_item items[] = {
 	MK_CONF_E(S, require, "dialback", WORDS,
 		"What another server has to prove its domain by: a certificate; at least dialback, over "
 		"TLS; none: dialback without TLS will do."),
-	MK_CONF_FIELD(S, trusted, const char *, MK_CONF_FILE, 0, NULL, NULL,
+	MK_CONF_FIELD(S, trusted, const char *, MK_CONF_FILE, 0, NULL, "shared",
 		"File with the certificates of those who may sign other servers' (PEM). Not set: those "
 		"that the system trusts."),
 	MK_CONF_FIELD(S, secret, const char *, MK_CONF_SECRET, 0, NULL, NULL,

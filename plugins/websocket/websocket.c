@@ -470,7 +470,8 @@ static const struct mk_conf_item items[] = {
 		"A logged-in client gets a ping this often, so that proxies keep its connection. 0: never."),
 	MK_CONF_BYTES(struct settings, max_stanza, "0", "0|128..16MB",
 		"Largest stanza from a WebSocket client, if it is to be lower than limits.stanza."),
-	MK_CONF_STR(struct settings, see_other_uri, NULL,
+	MK_CONF_FIELD(struct settings, see_other_uri, const char *, MK_CONF_STRING,
+		MK_CONF_RELOAD | MK_CONF_PER_NODE, NULL, NULL,
 		"Another address that clients are sent to (RFC 7395 3.6.1)."),
 	{ 0 }
 };

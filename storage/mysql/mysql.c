@@ -131,17 +131,19 @@ static const struct mk_backend backend = {
 
 #define C struct mysql_conf
 static const struct mk_conf_item items[] = {
-	MK_CONF_FIELD(C, host, const char *, MK_CONF_STRING, 0, "/run/mysqld/mysqld.sock", NULL,
+	MK_CONF_FIELD(C, host, const char *, MK_CONF_STRING, MK_CONF_PER_NODE, "/run/mysqld/mysqld.sock",
+		NULL,
 		"Name or address of the server, or the path of its socket. Of several, with commas "
 		"between them, the one that accepts writes and has the current data is used."),
-	MK_CONF_FIELD(C, port, int64_t, MK_CONF_INT, 0, "3306", "1..65535", "Port of the server."),
+	MK_CONF_FIELD(C, port, int64_t, MK_CONF_INT, MK_CONF_PER_NODE, "3306", "1..65535",
+		"Port of the server."),
 	MK_CONF_FIELD(C, database, const char *, MK_CONF_STRING, 0, "meerkat", NULL,
 		"Name of the database. It must exist."),
-	MK_CONF_FIELD(C, user, const char *, MK_CONF_STRING, 0, "meerkat", NULL,
+	MK_CONF_FIELD(C, user, const char *, MK_CONF_STRING, MK_CONF_PER_NODE, "meerkat", NULL,
 		"User who logs in. It needs all privileges on the database."),
-	MK_CONF_FIELD(C, password, const char *, MK_CONF_SECRET, 0, NULL, NULL,
+	MK_CONF_FIELD(C, password, const char *, MK_CONF_SECRET, MK_CONF_PER_NODE, NULL, NULL,
 		"Password of the user. It is not needed if the server trusts the socket."),
-	MK_CONF_FIELD(C, tls, int, MK_CONF_ENUM, 0, "verify", MYSQL_TLS,
+	MK_CONF_FIELD(C, tls, int, MK_CONF_ENUM, MK_CONF_PER_NODE, "verify", MYSQL_TLS,
 		"How TLS is used. verify checks the server's certificate and its name. A socket has "
 		"no TLS."),
 	MK_CONF_FIELD(C, root_certificate, const char *, MK_CONF_FILE, 0, NULL, NULL,

@@ -137,21 +137,21 @@ static const struct mk_backend backend = {
 
 #define C struct pgsql_conf
 static const struct mk_conf_item items[] = {
-	MK_CONF_FIELD(C, host, const char *, MK_CONF_STRING, 0, "/var/run/postgresql", NULL,
+	MK_CONF_FIELD(C, host, const char *, MK_CONF_STRING, MK_CONF_PER_NODE, "/var/run/postgresql", NULL,
 		"Name or address of the server, or the folder of its socket. Of several, with commas "
 		"between them, the one that accepts writes and has the current data is used."),
-	MK_CONF_FIELD(C, port, int64_t, MK_CONF_INT, 0, "5432", "1..65535",
+	MK_CONF_FIELD(C, port, int64_t, MK_CONF_INT, MK_CONF_PER_NODE, "5432", "1..65535",
 		"Port of the server (of its socket, too)."),
 	MK_CONF_FIELD(C, database, const char *, MK_CONF_STRING, 0, "meerkat", NULL,
 		"Name of the database. Its encoding must be UTF8."),
-	MK_CONF_FIELD(C, user, const char *, MK_CONF_STRING, 0, "meerkat", NULL,
+	MK_CONF_FIELD(C, user, const char *, MK_CONF_STRING, MK_CONF_PER_NODE, "meerkat", NULL,
 		"Role that logs in. It must own the tables."),
-	MK_CONF_FIELD(C, password, const char *, MK_CONF_SECRET, 0, NULL, NULL,
+	MK_CONF_FIELD(C, password, const char *, MK_CONF_SECRET, MK_CONF_PER_NODE, NULL, NULL,
 		"Password of the role. It is not needed if the server trusts the socket or a "
 		"certificate."),
 	MK_CONF_FIELD(C, schema, const char *, MK_CONF_STRING, 0, "public", NULL,
 		"Schema of the tables. It is created if it is missing."),
-	MK_CONF_FIELD(C, sslmode, int, MK_CONF_ENUM, 0, "verify-full", PGSQL_SSLMODES,
+	MK_CONF_FIELD(C, sslmode, int, MK_CONF_ENUM, MK_CONF_PER_NODE, "verify-full", PGSQL_SSLMODES,
 		"How TLS is used. verify-full checks the certificate and its name. A socket has "
 		"no TLS."),
 	MK_CONF_FIELD(C, root_certificate, const char *, MK_CONF_FILE, 0, NULL, NULL,
@@ -167,7 +167,7 @@ static const struct mk_conf_item items[] = {
 		"Time limit for a statement. The server then cancels it."),
 	MK_CONF_FIELD(C, synchronous_commit, int, MK_CONF_ENUM, 0, "on", PGSQL_COMMIT_MODES,
 		"When a write is complete. With off, acknowledged messages can be lost."),
-	MK_CONF_FIELD(C, pool_mode, int, MK_CONF_ENUM, 0, "auto", PGSQL_POOL_MODES,
+	MK_CONF_FIELD(C, pool_mode, int, MK_CONF_ENUM, MK_CONF_PER_NODE, "auto", PGSQL_POOL_MODES,
 		"With transaction, nothing is kept in the server's session, as a pooler like PgBouncer "
 		"needs it. session is faster. auto takes transaction if it detects a pooler."),
 	{ 0 }

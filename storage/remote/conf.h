@@ -24,18 +24,22 @@ struct remote_conf {
 
 /* The first items of a backend's schema. Both arguments are text, as in "9200" and "10s". */
 #define REMOTE_CONF_ITEMS(default_port, default_timeout)                                             \
-	MK_CONF_FIELD(struct remote_conf, host, const char *, MK_CONF_STRING, 0, "localhost", NULL,      \
+	MK_CONF_FIELD(struct remote_conf, host, const char *, MK_CONF_STRING, MK_CONF_PER_NODE, \
+		"localhost", NULL, \
 		"Name or address of a server, optionally with :PORT. Several are separated by commas; "      \
 		"they share the load, and one that fails is left out for a while."),                         \
-	MK_CONF_FIELD(struct remote_conf, port, int64_t, MK_CONF_INT, 0, default_port, "1..65535",       \
+	MK_CONF_FIELD(struct remote_conf, port, int64_t, MK_CONF_INT, MK_CONF_PER_NODE, default_port, \
+		"1..65535", \
 		"Port of the hosts that name none."),                                                        \
-	MK_CONF_FIELD(struct remote_conf, user, const char *, MK_CONF_STRING, 0, NULL, NULL,             \
+	MK_CONF_FIELD(struct remote_conf, user, const char *, MK_CONF_STRING, MK_CONF_PER_NODE, NULL, NULL, \
 		"User who logs in. Not set: no login."),                                                     \
-	MK_CONF_FIELD(struct remote_conf, password, const char *, MK_CONF_SECRET, 0, NULL, NULL,         \
+	MK_CONF_FIELD(struct remote_conf, password, const char *, MK_CONF_SECRET, MK_CONF_PER_NODE, NULL, \
+		NULL, \
 		"Password of the user."),                                                                    \
 	MK_CONF_FIELD(struct remote_conf, timeout, int64_t, MK_CONF_DURATION, 0, default_timeout,        \
 		"100ms..10m", "Time limit for each request to a host."),                                     \
-	MK_CONF_FIELD(struct remote_conf, tls, int, MK_CONF_ENUM, 0, "disable", "disable|require|verify", \
+	MK_CONF_FIELD(struct remote_conf, tls, int, MK_CONF_ENUM, MK_CONF_PER_NODE, "disable", \
+		"disable|require|verify", \
 		"How TLS is used. verify checks the server's certificate and its name; require accepts "     \
 		"any certificate."),                                                                         \
 	MK_CONF_FIELD(struct remote_conf, root_certificate, const char *, MK_CONF_FILE, 0, NULL, NULL,   \

@@ -78,6 +78,7 @@ modules_test_old_moderate_so_SOURCES = test/compat/abi/1.67/moderate.c
 modules_test_old_moderate_so_CPPFLAGS = -I$(srcdir)/$(ABI_1_67)
 modules_test_old_moderate_so_CFLAGS = $(PLUGIN_CFLAGS)
 modules_test_old_moderate_so_LDFLAGS = $(PLUGIN_LINK)
+EXTRA_DIST += test/compat/test_mixed_settings.py
 EXTRA_DIST += test/compat/test_mixed_caches.py test/compat/test_going_back.py
 
 

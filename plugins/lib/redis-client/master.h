@@ -26,15 +26,16 @@ struct redis_target {
 	MK_CONF_FIELD(struct redis_target, field, type, kind, flags, dflt, range, doc)
 /* Items of a plugin's schema. flags: 0 or MK_CONF_RELOAD. */
 #define REDIS_TARGET_ITEMS(flags) \
-	REDIS_TARGET_ITEM(host, const char *, MK_CONF_STRING, flags, "localhost", NULL, \
+	REDIS_TARGET_ITEM(host, const char *, MK_CONF_STRING, (flags) | MK_CONF_PER_NODE, "localhost", NULL, \
 		"Name or address of the server, or the path of its socket. Of several, with commas " \
 		"between them, the one that is no replica is used."), \
-	REDIS_TARGET_ITEM(port, int64_t, MK_CONF_INT, flags, "6379", "1..65535", "Port of the server."), \
+	REDIS_TARGET_ITEM(port, int64_t, MK_CONF_INT, (flags) | MK_CONF_PER_NODE, "6379", "1..65535", \
+		"Port of the server."), \
 	REDIS_TARGET_ITEM(database, int64_t, MK_CONF_INT, flags, "0", "0..10000", \
 		"Number of the database."), \
-	REDIS_TARGET_ITEM(user, const char *, MK_CONF_STRING, flags, NULL, NULL, \
+	REDIS_TARGET_ITEM(user, const char *, MK_CONF_STRING, (flags) | MK_CONF_PER_NODE, NULL, NULL, \
 		"User who logs in. Not set: the default user."), \
-	REDIS_TARGET_ITEM(password, const char *, MK_CONF_SECRET, flags, NULL, NULL, \
+	REDIS_TARGET_ITEM(password, const char *, MK_CONF_SECRET, (flags) | MK_CONF_PER_NODE, NULL, NULL, \
 		"Password of the user."), \
 	REDIS_TARGET_ITEM(sentinel_master, const char *, MK_CONF_STRING, flags, NULL, NULL, \
 		"Name under which Sentinel knows the master. If it is set, host and port are those of " \
@@ -43,7 +44,7 @@ struct redis_target {
 		"Password that the Sentinels ask for."), \
 	REDIS_TARGET_ITEM(timeout, int64_t, MK_CONF_DURATION, flags, "5s", "100ms..1m", \
 		"Time limit for connecting, and for each answer."), \
-	REDIS_TARGET_ITEM(tls, int, MK_CONF_ENUM, flags, "disable", REDIS_TLS_MODES, \
+	REDIS_TARGET_ITEM(tls, int, MK_CONF_ENUM, (flags) | MK_CONF_PER_NODE, "disable", REDIS_TLS_MODES, \
 		"How TLS is used, also with Sentinels. verify checks the server's certificate and its " \
 		"name; require accepts any certificate. A socket has no TLS."), \
 	REDIS_TARGET_ITEM(root_certificate, const char *, MK_CONF_FILE, flags, NULL, NULL, \

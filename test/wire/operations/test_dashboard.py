@@ -70,6 +70,8 @@ def test_alerts_ask_for_metrics_that_exist(labels):
     with open(RULES) as f:
         rules = [r for g in yaml.safe_load(f)["groups"] for r in g["rules"]]
     assert len(rules) > 10
+    # Only nodes that differ have this one: see test_cluster_settings.py.
+    labels = {**labels, "meerkat_cluster_setting_differs": {"setting", "nodes"}}
     for r in rules:
         if r["alert"] != "MeerkatDown":            # Prometheus itself has that metric
             check(labels, r["expr"], re.findall(r"\$labels\.(\w+)", " ".join(r["annotations"].values())))
