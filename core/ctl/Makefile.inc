@@ -13,6 +13,7 @@ meerkatctl_SOURCES = core/ctl/meerkatctl.c core/base/control.h core/base/file.c 
 	core/ctl/client/escape.c core/ctl/client/files.c core/ctl/client/files.h core/ctl/client/findings.c \
 	core/ctl/client/import.c core/ctl/client/join.c core/ctl/client/mongooseim.c \
 	core/ctl/client/remote.c core/ctl/client/restore.c core/ctl/client/setup.c core/ctl/client/setup.h \
+	core/ctl/client/setup_access.c \
 	core/ctl/client/setup_files.c core/ctl/client/setup_options.c core/ctl/client/setup_service.c \
 	core/ctl/client/setup_logins.c \
 	core/ctl/client/setup_settings.c core/ctl/client/setup_summary.c core/ctl/client/table.c \

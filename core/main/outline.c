@@ -86,6 +86,12 @@ static void print_plugins(const struct mk_config *c, const struct mk_config_doma
 	}
 }
 
+static bool is_unrestricted(const struct mk_config_listener *l)
+{
+	return (*l->address == '\0' || mk_streq(l->address, "0.0.0.0") || mk_streq(l->address, "::")) &&
+		l->client_ca == NULL && !l->proxy_protocol && mk_node_get(l->node, "routes") == NULL;
+}
+
 static void print_all(const struct mk_config *c, const char *domain)
 {
 	print_folder("folder", c->path, true);
@@ -101,6 +107,8 @@ static void print_all(const struct mk_config *c, const char *domain)
 		printf("listener %d %s\n", (int)l->port, l->kind);
 		if (strncmp(l->address, "127.", 4) != 0 && !mk_streq(l->address, "::1"))
 			printf("public %d\n", (int)l->port);
+		if (is_unrestricted(l))
+			printf("unrestricted %s\n", l->kind);
 	}
 	for (size_t i = 0; i < c->domain_count; i++)
 		print_ascii("serves", c->domains[i].name);

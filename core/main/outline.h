@@ -15,6 +15,7 @@
  *	writes *    a folder to which the server writes
  *	listener *  "PORT KIND"
  *	public *    the port of a listener that is not bound to loopback
+ *	unrestricted * the kind of a listener on all addresses, without client_ca, proxy_protocol or routes
  *	serves *    a domain of the configuration, in ASCII
  *	first       the first domain, in ASCII
  *	domain      the domain, normalised

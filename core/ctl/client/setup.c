@@ -63,7 +63,7 @@ static int reload(struct setup *s)
 {
 	json_t *answer = ask("reload", json_object());
 	bool is_quiet = s->is_new[SETUP_KIND] || s->is_new[SETUP_ACME] || s->is_new[SETUP_LOGINS] ||
-		setup_has_arg(s, "refresh");
+		s->opened != 0 || setup_has_arg(s, "refresh");
 	int r = is_quiet && json_is_true(json_object_get(answer, "ok")) ? 0 : show(answer, false);
 
 	json_decref(answer);
@@ -155,7 +155,7 @@ static int offer_converse(const struct setup *s)
 
 /* ---- all of them --------------------------------------------------------------------------- */
 
-static int finish(const struct setup *s)
+static int finish(struct setup *s)
 {
 	const char *domain = setup_arg(s, "domain"), *user = setup_arg(s, "user");
 	bool has_kind = setup_exists(s, SETUP_KIND);
@@ -209,6 +209,7 @@ static int set_up(struct setup *s)
 	converse = offer_converse(s);
 	backups = service_offer_backups(s);
 	r = finish(s);
+	access_summary(s);
 	return r != 0 ? r : converse != 0 ? converse : backups;
 }
 

@@ -10,7 +10,13 @@
 #include "ctl/client/tool.h"
 
 /* The generated files of conf.d. Their names sort first, so the operator's files override them. */
-enum setup_file { SETUP_KIND, SETUP_ACME, SETUP_TURN, SETUP_LOGINS, SETUP_FILES };
+enum setup_file {
+	SETUP_KIND, SETUP_ACME, SETUP_TURN, SETUP_LOGINS,
+	/* The parts of a kind that widen access. One has a file of its own only if it is added later. */
+	SETUP_FEDERATION, SETUP_CONTACTS, SETUP_SEARCH, SETUP_SELF_SERVICE, SETUP_UPLOADS, SETUP_ROOMS,
+	SETUP_WEB,
+	SETUP_FILES, SETUP_FIRST_PART = SETUP_FEDERATION
+};
 
 struct setup {
 	const char *socket;
@@ -22,6 +28,7 @@ struct setup {
 	bool needs_reload;
 	bool is_new[SETUP_FILES];      /* this run has created the file         */
 	char new_secret[PATH_MAX];     /* likewise, the file of a secret; or "" */
+	unsigned opened, left_out;     /* parts, as bits: named by --open; lacking it */
 };
 
 /* An argument or an answer; NULL if there is none. */
@@ -85,6 +92,19 @@ int setup_settings(struct setup *s);
 /* Makes the settings of extdisco follow the package meerkat-turn, and a changed domain. */
 int setup_calls(struct setup *s);
 
+/* ---- setup_access.c ----------------------------------------------------------------------- */
+
+/* As --open names it; NULL for other files. */
+const char *access_name(enum setup_file part);
+/* Reads --open. */
+int access_parse(struct setup *s);
+/* False only if the domain, or with NULL the whole server, is known to have none. */
+bool access_has_accounts(const struct setup *s, const char *domain);
+/* The parts that a new file of the kind may have, as bits. */
+unsigned access_allowed(const struct setup *s);
+/* Prints what this run has left out, and how to ask for it. */
+void access_summary(const struct setup *s);
+
 /* ---- setup_logins.c ----------------------------------------------------------------------- */
 
 /* The plugin that --logins asks for: "ldap", "oidc" or NULL. */
@@ -114,7 +134,7 @@ void service_restart_turn(void);
 /* ---- setup_summary.c ---------------------------------------------------------------------- */
 
 /* Creates the group that makes a family's accounts each other's contacts. */
-int setup_group(const struct setup *s);
+int setup_group(struct setup *s);
 /* Prints what is left to do: DNS records, ports, and the first administrator's invitation. */
 int setup_summary(const struct setup *s);
 

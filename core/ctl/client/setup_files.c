@@ -106,8 +106,13 @@ const char *setup_path(const struct setup *s, enum setup_file file, char path[PA
 		[SETUP_KIND] = "setup", [SETUP_ACME] = "acme", [SETUP_TURN] = "turn",
 		[SETUP_LOGINS] = "logins"
 	};
+	const char *folder = outline_at(s, "folder", 0);
 
-	snprintf(path, PATH_MAX, "%s/conf.d/00-%s.yml", outline_at(s, "folder", 0), names[file]);
+	/* A part's name sorts after that of the kind, which it overrides. */
+	if (file >= SETUP_FIRST_PART)
+		snprintf(path, PATH_MAX, "%s/conf.d/00-setup_%s.yml", folder, access_name(file));
+	else
+		snprintf(path, PATH_MAX, "%s/conf.d/00-%s.yml", folder, names[file]);
 	return path;
 }
 

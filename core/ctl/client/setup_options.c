@@ -20,6 +20,8 @@ static const struct argument {
 	{ "password", "secret", POSITIONAL,
 		"its password; else it is read from standard input, or a new one is made and shown" },
 	{ "kind", "text", OPTION, "family (or team), company, app, or basic for the domain alone" },
+	{ "open", "text", OPTION,
+		"the parts of the kind that may widen access on a server with accounts, or all" },
 	{ "https-port", "text", NEEDS_KIND, "the port for HTTPS (443)" },
 	{ "resolver", "text", NEEDS_KIND, "ADDRESS[:PORT] of a DNS resolver to use instead of the system's" },
 	{ "trust-anchor", "text", NEEDS_KIND, "a file with the DNSSEC keys of a private DNS" },
@@ -126,6 +128,7 @@ int setup_check_options(struct setup *s)
 {
 	const char *kind = setup_arg(s, "kind"), *port = setup_arg(s, "https-port");
 	const char *logins = setup_arg(s, "logins");
+	bool has_kind = kind != NULL || setup_exists(s, SETUP_KIND);
 
 	if (logins != NULL && (kind == NULL || strcmp(kind, "company") != 0))
 		return refuse("logins", "needs --kind company");
@@ -154,7 +157,9 @@ int setup_check_options(struct setup *s)
 	if (make_absolute(s, "acme-ca-file") != 0 || make_absolute(s, "trust-anchor") != 0 ||
 	    make_absolute(s, "logins-ca-file") != 0)
 		return EXIT_USAGE;
-	return check_each(s);
+	if (setup_has_arg(s, "open") && !has_kind)
+		return refuse("open", "needs --kind family, company or app");
+	return access_parse(s) != 0 ? EXIT_USAGE : check_each(s);
 }
 
 /* ---- questions ----------------------------------------------------------------------------- */

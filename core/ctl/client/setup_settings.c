@@ -19,37 +19,42 @@
 #define TURN_FOLLOWS "# `meerkatctl setup` replaces this name once it is no domain here: "
 #define TURN_HOST    "host: \"%s\""
 #define TURN_HEADER  "# Generated for the package meerkat-turn. Override it in another file of this folder.\n"
+#define ONLY_INVITED "      register: { password_change: no, removal: no }  # only for invitations\n"
 
+enum { NOTHING_TO_ADD = -1 };          /* instead of an exit status */
 enum { FAMILY = 1, COMPANY = 2, APP = 4, PEOPLE = FAMILY | COMPANY, ALL = PEOPLE | APP };
 
 static const struct feature {
 	unsigned kinds;
+	enum setup_file part;
 	bool is_global;                /* one host type names it for all        */
 	const char *plugin, *settings, *purpose;
 } features[] = {
-	{ FAMILY, true, "s2s", "", "other servers, and the push services of phone apps" },
-	{ COMPANY, true, "s2s", "{ allow: [ p2.siacs.eu, \"*.push.monal-im.org\", push.tigase.im ] }",
+	{ FAMILY, SETUP_FEDERATION, true, "s2s", "", "other servers, and the push services of phone apps" },
+	{ COMPANY, SETUP_FEDERATION, true, "s2s",
+		"{ allow: [ p2.siacs.eu, \"*.push.monal-im.org\", push.tigase.im ] }",
 		"only the push services of Conversations, Monal and Siskin" },
-	{ ALL, false, "push", "", "notifications for phones" },
-	{ FAMILY | APP, false, "register", "", "password changes; new accounts need an invitation" },
-	{ COMPANY, false, "register", "{ removal: no }",
+	{ ALL, SETUP_KIND, false, "push", "", "notifications for phones" },
+	{ FAMILY | APP, SETUP_SELF_SERVICE, false, "register", "",
 		"password changes; new accounts need an invitation" },
-	{ ALL, false, "adhoc", "", "commands in clients' menus" },
-	{ ALL, false, "admin", "", "accounts that administer the server" },
-	{ ALL, true, "http-api", "{ accounts: yes }", "the commands of meerkatctl at /api/v1" },
-	{ ALL, true, "api-token", "", "tokens for that API" },
-	{ ALL, true, "console", "", "administration at /console/" },
-	{ ALL, true, "login-bans", "", "bans addresses after failed logins" },
-	{ ALL, false, "websocket", "", "web clients" },
-	{ PEOPLE, false, "announce", "", "messages to all users" },
-	{ PEOPLE, false, "groups", "", "members see each other, and share rooms" },
-	{ PEOPLE, true, "account-page", "", "each user's own page at /account/" },
-	{ PEOPLE, true, "webchat", "", "Converse at /chat/, if it is installed" },
-	{ COMPANY, false, "search", "", "colleagues find each other" },
-	{ APP, false, "bosh", "", "web clients without WebSocket" },
-	{ APP, true, "client-api", "", "messages, rooms and contacts over HTTP" },
-	{ APP, false, "muc-light", "", "rooms whose members need not be online" },
-	{ APP, false, "inbox", "", "conversations with their unread counts" },
+	{ COMPANY, SETUP_SELF_SERVICE, false, "register", "{ removal: no }",
+		"password changes; new accounts need an invitation" },
+	{ ALL, SETUP_KIND, false, "adhoc", "", "commands in clients' menus" },
+	{ ALL, SETUP_KIND, false, "admin", "", "accounts that administer the server" },
+	{ ALL, SETUP_KIND, true, "http-api", "{ accounts: yes }", "the commands of meerkatctl at /api/v1" },
+	{ ALL, SETUP_KIND, true, "api-token", "", "tokens for that API" },
+	{ ALL, SETUP_KIND, true, "console", "", "administration at /console/" },
+	{ ALL, SETUP_KIND, true, "login-bans", "", "bans addresses after failed logins" },
+	{ ALL, SETUP_WEB, false, "websocket", "", "web clients" },
+	{ PEOPLE, SETUP_KIND, false, "announce", "", "messages to all users" },
+	{ PEOPLE, SETUP_KIND, false, "groups", "", "members see each other, and share rooms" },
+	{ PEOPLE, SETUP_SELF_SERVICE, true, "account-page", "", "each user's own page at /account/" },
+	{ PEOPLE, SETUP_WEB, true, "webchat", "", "Converse at /chat/, if it is installed" },
+	{ COMPANY, SETUP_SEARCH, false, "search", "", "colleagues find each other" },
+	{ APP, SETUP_WEB, false, "bosh", "", "web clients without WebSocket" },
+	{ APP, SETUP_WEB, true, "client-api", "", "messages, rooms and contacts over HTTP" },
+	{ APP, SETUP_ROOMS, false, "muc-light", "", "rooms whose members need not be online" },
+	{ APP, SETUP_KIND, false, "inbox", "", "conversations with their unread counts" },
 	{ 0 }
 };
 
@@ -133,13 +138,62 @@ void setup_put(FILE *f, const char *key, const char *value)
 	fputs("\"\n", f);
 }
 
-static void put_features(FILE *f, const struct setup *s, unsigned kind)
+/* The settings of a kind, or of some of its parts, while they are written. */
+struct draft {
+	FILE *f;
+	const struct setup *s;
+	unsigned kind;
+	int port;                      /* for HTTPS                             */
+	unsigned parts, lacking;       /* as bits: those to write; those that the configuration lacks */
+};
+
+/* The configuration lacks something of this part. Returns whether to write it. */
+static bool adds(struct draft *d, enum setup_file part)
 {
-	for (const struct feature *x = features; x->plugin != NULL; x++)
-		if ((x->kinds & kind) && (*x->settings != '\0' || !is_enabled(s, x->plugin, x->is_global)) &&
-		    setup_may_configure(s, x->plugin, x->is_global))
-			fprintf(f, "      %s: %-*s # %s\n", x->plugin, 29 - (int)strlen(x->plugin),
+	d->lacking |= 1U << part;
+	return d->parts & 1U << part;
+}
+
+static void put_features(struct draft *d)
+{
+	for (const struct feature *x = features; x->plugin != NULL; x++) {
+		bool is_on = is_enabled(d->s, x->plugin, x->is_global);
+
+		if (!(x->kinds & d->kind) || (is_on && *x->settings == '\0'))
+			continue;
+		if (is_on || outline_has(d->s, "off", x->plugin)) {
+			if (d->parts & 1U << SETUP_KIND)
+				setup_may_configure(d->s, x->plugin, x->is_global);
+		} else if (adds(d, x->part)) {
+			fprintf(d->f, "      %s: %-*s # %s\n", x->plugin, 29 - (int)strlen(x->plugin),
 				x->settings, x->purpose);
+		}
+	}
+}
+
+/* Invitations need `register`, so a kind without self-service gets it with the rest turned off. That would
+ * also take away what another plugin offers, so beside one it waits for --open. */
+static void put_self_service(struct draft *d)
+{
+	const struct setup *s = d->s;
+	char path[PATH_MAX], *text = setup_read(setup_path(s, SETUP_KIND, path));
+
+	if (text != NULL && strstr(text, ONLY_INVITED) != NULL && !setup_exists(s, SETUP_SELF_SERVICE) &&
+	    adds(d, SETUP_SELF_SERVICE))
+		fprintf(d->f, "      register: { password_change: yes, removal: %s }\n",
+			d->kind == COMPANY ? "no" : "yes");
+	free(text);
+	if ((d->parts & 1U << SETUP_KIND) && !(d->parts & 1U << SETUP_SELF_SERVICE) &&
+	    !is_enabled(s, "register", false) && !outline_has(s, "off", "register") &&
+	    !is_enabled(s, "account-page", true) && !is_enabled(s, "graphql", true))
+		fputs(ONLY_INVITED, d->f);
+	if (d->kind == FAMILY && is_enabled(s, "mam", false) && !outline_has(s, "mam", "user_deletion") &&
+	    adds(d, SETUP_SELF_SERVICE))
+		fputs("      mam: { user_deletion: yes }     # users delete their history and files\n", d->f);
+}
+
+static void put_names(FILE *f, const struct setup *s)
+{
 	if (setup_may_configure(s, "names", true)) {
 		fprintf(f, "      %-31s # DNS with DNSSEC\n", "names:");
 		if (setup_has_arg(s, "resolver"))
@@ -165,41 +219,78 @@ static void put_rooms(FILE *f, const struct setup *s)
 		fputs("        is_persistent: yes            # new rooms stay, and have an archive\n", f);
 }
 
-static int put_kind(FILE *f, const struct setup *s)
+static void put_plugins(struct draft *d, bool adds_https)
 {
-	const char *given = setup_arg(s, "https-port");
-	unsigned kind = kind_of(setup_arg(s, "kind"));
-	int port = given != NULL ? (int)strtol(given, NULL, 10) : 443;
-	bool adds_s2s = (kind & PEOPLE) && !outline_has_listener(s, "s2s", 0) &&
-		!outline_has(s, "off", "s2s");
-	bool adds_https = !outline_has_listener(s, "http", port);
+	const struct setup *s = d->s;
+	bool is_first = d->parts & 1U << SETUP_KIND;
+	/* The links of an existing service move only to a port that is open. */
+	bool moves_links = adds_https || (is_first && outline_has_listener(s, "http", d->port));
 	char url[32] = "https://@HOST@";
 
-	if (!can_listen(s, "http", port))
+	if (d->port != 443)
+		snprintf(url, sizeof url, "https://@HOST@:%d", d->port);
+	begin_plugins(d->f, s);
+	put_features(d);
+	put_self_service(d);
+	if (is_first)
+		put_names(d->f, s);
+	if (is_first && (d->kind & PEOPLE))
+		put_rooms(d->f, s);
+	if (is_first && setup_may_configure(s, "invite", false))
+		fprintf(d->f, "      invite: { page: \"%s/invite/\" }\n", url);
+	if (!outline_has(s, "off", "upload") &&
+	    (outline_at(s, "upload_url", 0) == NULL || outline_has(s, "upload_url", SHIPPED_URL)) &&
+	    (is_enabled(s, "upload", false) ? moves_links : adds(d, SETUP_UPLOADS)))
+		fprintf(d->f, "      upload: { url: \"%s\" }\n", url);
+}
+
+static int put_draft(struct draft *d)
+{
+	const struct setup *s = d->s;
+	bool adds_s2s = (d->kind & PEOPLE) && !outline_has_listener(s, "s2s", 0) &&
+		!outline_has(s, "off", "s2s") && adds(d, SETUP_FEDERATION);
+	bool adds_https = !outline_has_listener(s, "http", d->port) && adds(d, SETUP_WEB);
+	/* With `xmpp`, the port would also take other servers, for a plugin s2s that only connects out. */
+	bool keeps_servers_out = !(d->parts & 1U << SETUP_FEDERATION) && is_enabled(s, "s2s", true) &&
+		!outline_has_listener(s, "s2s", 0);
+
+	if (adds_https && !can_listen(s, "http", d->port))
 		return advise(", or add --https-port 5281 to serve pages and files there.");
 	if (adds_s2s && !can_listen(s, "s2s", 5269))
 		return advise(". Other servers connect to it.");
-	if (port != 443)
-		snprintf(url, sizeof url, "https://@HOST@:%d", port);
-	begin_plugins(f, s);
-	put_features(f, s, kind);
-	if (kind & PEOPLE)
-		put_rooms(f, s);
-	if (kind == FAMILY && is_enabled(s, "mam", false) && !outline_has(s, "mam", "user_deletion"))
-		fputs("      mam: { user_deletion: yes }     # users delete their history and files\n", f);
-	if (setup_may_configure(s, "invite", false))
-		fprintf(f, "      invite: { page: \"%s/invite/\" }\n", url);
-	if (!outline_has(s, "off", "upload") &&
-	    (outline_at(s, "upload_url", 0) == NULL || outline_has(s, "upload_url", SHIPPED_URL)))
-		fprintf(f, "      upload: { url: \"%s\" }\n", url);
+	put_plugins(d, adds_https);
 	if (adds_https || adds_s2s)
-		fputs("listeners:\n", f);
+		fputs("listeners:\n", d->f);
 	if (adds_https)
-		fprintf(f, "  - { kind: http, port: %d, xmpp: yes }\n", port);
+		fprintf(d->f, "  - { kind: http, port: %d%s }\n", d->port,
+			keeps_servers_out ? "" : ", xmpp: yes");
 	if (adds_s2s)
-		fputs("  - { kind: s2s, port: 5269, tls: starttls }\n", f);
-	fputs("check: { probe_interval: 1h }         # logs wrong DNS records, failing calls, ...\n", f);
+		fputs("  - { kind: s2s, port: 5269, tls: starttls }\n", d->f);
 	return 0;
+}
+
+/* An option of this run, or of the one that chose the kind. free() it. */
+static char *kind_option(const struct setup *s, const char *name)
+{
+	return setup_has_arg(s, name) ? strdup(setup_arg(s, name)) : setup_recorded(s, SETUP_KIND, name);
+}
+
+/* Writes the kind as far as it is allowed, or one part that is added later. */
+static int put_kind(FILE *f, struct setup *s, enum setup_file file)
+{
+	char *kind = kind_option(s, "kind"), *port = kind_option(s, "https-port");
+	struct draft d = { .f = f, .s = s, .kind = kind != NULL ? kind_of(kind) : 0,
+		.port = port != NULL ? (int)strtol(port, NULL, 10) : 443,
+		.parts = file == SETUP_KIND ? access_allowed(s) : 1U << file };
+	int r = put_draft(&d);
+
+	free(kind);
+	free(port);
+	s->left_out = d.lacking & ~(d.parts | s->opened | 1U << SETUP_KIND);
+	if (file != SETUP_KIND)
+		return r == 0 && !(d.lacking & d.parts) ? NOTHING_TO_ADD : r;
+	fputs("check: { probe_interval: 1h }         # logs wrong DNS records, failing calls, ...\n", f);
+	return r;
 }
 
 /* A CA validates on port 443 or 80, and no other. */
@@ -248,10 +339,10 @@ static int put_calls(FILE *f, const struct setup *s)
 
 static const struct generator {
 	const char *header, *purpose, *options[7];
-	int (*put)(FILE *f, const struct setup *s);
+	int (*put)(FILE *f, const struct setup *s);    /* NULL: put_kind */
 } generators[] = {
 	[SETUP_KIND] = { HEADER, "this kind of server", { "kind", "https-port", "resolver", "trust-anchor" },
-		put_kind },
+		NULL },
 	[SETUP_ACME] = { HEADER, "certificates by ACME", { "acme-directory", "acme-ca-file", "email" },
 		put_acme },
 	[SETUP_TURN] = { TURN_HEADER, "calls", { NULL }, put_calls },
@@ -282,7 +373,8 @@ static int compare_options(const struct setup *s, const struct generator *g, con
 
 static int generate(struct setup *s, enum setup_file file)
 {
-	const struct generator *g = &generators[file];
+	const struct generator part = { HEADER, access_name(file), { NULL }, NULL };
+	const struct generator *g = file >= SETUP_FIRST_PART ? &part : &generators[file];
 	char path[PATH_MAX], *text = NULL;
 	size_t n;
 	FILE *f;
@@ -300,13 +392,16 @@ static int generate(struct setup *s, enum setup_file file)
 	for (const char *const *option = g->options; *option != NULL; option++)
 		if (setup_has_arg(s, *option))
 			fprintf(f, OPTION, *option, setup_arg(s, *option));
-	r = g->put(f, s);
+	r = g->put != NULL ? g->put(f, s) : put_kind(f, s, file);
 	fclose(f);
 	if (r == 0)
 		r = setup_write(path, text);
 	free(text);
+	if (r == NOTHING_TO_ADD && strcmp(setup_arg(s, "open"), "all") != 0)
+		printf("%s: nothing to add; your settings decide it, or the kind has no such part\n",
+			g->purpose);
 	if (r != 0)
-		return r;
+		return r == NOTHING_TO_ADD ? 0 : r;
 	printf("%s: made, for %s\n", path, g->purpose);
 	s->is_new[file] = s->needs_reload = true;
 	return outline_read(s);
@@ -337,6 +432,11 @@ int setup_settings(struct setup *s)
 {
 	int r = setup_has_arg(s, "kind") ? generate(s, SETUP_KIND) : 0;
 
+	/* A family's contacts are a group, and no setting. */
+	for (enum setup_file part = SETUP_FIRST_PART; part < SETUP_FILES && r == 0; part++)
+		if ((s->opened & 1U << part) && setup_exists(s, SETUP_KIND) && !s->is_new[SETUP_KIND] &&
+		    !(part == SETUP_CONTACTS && setup_is_family(s)))
+			r = generate(s, part);
 	if (r == 0 && setup_has_arg(s, "logins"))
 		r = generate_logins(s);
 	if (r != 0 || !setup_has_arg(s, "acme"))

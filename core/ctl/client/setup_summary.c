@@ -37,28 +37,31 @@ static json_int_t count_accounts(const struct setup *s)
 	return n;
 }
 
-/* The group shows everybody's presence to all. So a domain that is in use gets it only together with its
- * kind, and a repeated run does not bring it back. */
-int setup_group(const struct setup *s)
+/* The group shows everybody's presence to all, so a domain that has accounts gets it only on request. */
+int setup_group(struct setup *s)
 {
 	const char *domain = outline_at(s, "domain", 0);
-	json_t *rows;
-	json_int_t accounts;
+	json_t *rows, *row;
+	bool exists = false;
+	size_t groups;
 
 	if (!setup_is_family(s) || !outline_has(s, "plugin", "groups"))
 		return 0;
-	if ((accounts = count_accounts(s)) < 0 || (rows = rows_of("group list", domain_args(s))) == NULL)
+	if ((rows = rows_of("group list", domain_args(s))) == NULL)
 		return EXIT_FAILED;
-	if (json_array_size(rows) == 0 && (accounts == 0 || s->is_new[SETUP_KIND])) {
-		json_decref(rows);
-		rows = rows_of("group create", json_pack("{s:s, s:s, s:s, s:b}", "domain", domain,
-			"group", "everybody", "title", "Everybody", "everybody", 1));
-		if (rows == NULL)
-			return EXIT_FAILED;
-	} else if (json_array_size(rows) == 0) {
-		printf("To make all accounts each other's contacts: "
-			"meerkatctl group create %s everybody --everybody\n", domain);
+	json_array_foreach(rows, groups, row)
+		exists |= json_is_true(json_object_get(row, "everybody"));
+	json_decref(rows);
+	if (exists || (groups != 0 && !(s->opened & 1U << SETUP_CONTACTS)))
+		return 0;
+	if (!(s->opened & 1U << SETUP_CONTACTS) && access_has_accounts(s, domain)) {
+		s->left_out |= 1U << SETUP_CONTACTS;
+		return 0;
 	}
+	rows = rows_of("group create", json_pack("{s:s, s:s, s:s, s:b}", "domain", domain,
+		"group", "everybody", "title", "Everybody", "everybody", 1));
+	if (rows == NULL)
+		return EXIT_FAILED;
 	json_decref(rows);
 	return 0;
 }

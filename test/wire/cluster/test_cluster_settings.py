@@ -113,7 +113,7 @@ def test_spellings_defaults_and_a_nodes_own_settings_are_no_difference(nodes):
     c = nodes[2]
     backend = c.config["storage"]["default"]
     c.config["host_types"]["strangers"]["plugins"]["firewall"] = plugins_of(c).pop("firewall")
-    merge(c.config, plugins(admin={"administrators": ", ".join(reversed(ADMINS)).upper()}))
+    merge(c.config, plugins(admin={"administrators": [jid.upper() for jid in reversed(ADMINS)]}))
     reload(c, {"limits": {"stanza": 256 * 1024, "auth_timeout": "30000ms", "memory": "4GB", "depth": 63},
                "tls": {"tickets": "on"}, "log": {"level": "notice"}, "server": {"jobs": 3},
                "storage": {"archive": backend, "tables": {"caps": backend},

@@ -96,7 +96,7 @@ def test_a_running_server_becomes_a_closed_company(s, connect):
     s.start()
     s.setup(DOMAIN, "alice", input="her own secret")
     alice = connect(mk.Account("alice", DOMAIN, "her own secret"), server=s)
-    said = s.setup(DOMAIN, "--kind", "company", "--resolver", "127.0.0.1")
+    said = s.setup(DOMAIN, "--kind", "company", "--resolver", "127.0.0.1", "--open", "all")
     assert "admin grant USER@home.test" in said and "/invite/" not in said and "warning" not in said
     alice.message("bob@elsewhere.test", "hello")
     assert "not-allowed" in mk.to_str(alice.expect("message"))
@@ -105,6 +105,69 @@ def test_a_running_server_becomes_a_closed_company(s, connect):
     s.ctl("muc", "create", "team@conference." + DOMAIN, alice.bare)
     room, = s.ctl_json("muc", "info", "team@conference." + DOMAIN)
     assert not room["public"] and not room["members_only"]
+
+
+def left_out(said):
+    return set(re.findall(r"(?m)^   ([a-z-]+) ", said.partition("would widen access")[2]))
+
+
+def listens(port):
+    with socket.socket() as probe:
+        return probe.connect_ex(("127.0.0.1", port)) == 0
+
+
+def start_with_accounts(s):
+    s.setup(DOMAIN)
+    s.start()
+    for user in "alice", "bob":
+        s.setup(DOMAIN, user, input="a long secret")
+
+
+def what_is_open(alice):
+    services = mk.to_str(alice.iq("get", "<query xmlns='http://jabber.org/protocol/disco#items'/>", DOMAIN))
+    found = {part: host + DOMAIN in services
+             for part, host in (("search", "vjud."), ("uploads", "upload."), ("rooms", "muclight."))}
+    found["federation"] = listens(5269)
+    found["contacts"] = "bob@" in mk.to_str(alice.iq("get", "<query xmlns='jabber:iq:roster'/>"))
+    change = alice.iq("set", "<query xmlns='jabber:iq:register'><username>alice</username>"
+                             "<password>a long secret</password></query>")
+    found["self-service"] = change.get("type") == "result"
+    return {part for part in found if found[part]}
+
+
+@pytest.mark.parametrize("kind,own", [("family", {"federation", "contacts"}), ("app", {"rooms"}),
+                                      ("company", {"federation", "search"})])
+def test_a_server_with_accounts_opens_only_what_is_asked_for(s, connect, kind, own):
+    s.write(re.sub("upload: .*", "", s.read("meerkat.yml")), "meerkat.yml")
+    start_with_accounts(s)
+    alice = connect(mk.Account("alice", DOMAIN, "a long secret"), server=s)
+    said = s.setup(DOMAIN, "--kind", kind, "--resolver", "127.0.0.1")
+    assert what_is_open(alice) == set() and listens(443)
+    assert left_out(said) == own | {"uploads", "self-service"} and "setup home.test --open " in said
+    assert "warning" not in said
+    assert left_out(s.setup(DOMAIN, "--open", "uploads,self-service")) == own
+    assert what_is_open(alice) == {"uploads", "self-service"}
+    assert left_out(s.setup(DOMAIN, "--open", "all")) == set()
+    assert what_is_open(alice) == own | {"uploads", "self-service"}
+
+
+@pytest.mark.parametrize("is_running", [True, False])
+def test_the_accounts_of_another_domain_count_also_on_a_stopped_server(s, is_running):
+    start_with_accounts(s)
+    if not is_running:
+        s.stop()
+    said = s.setup("new.test", "--kind", "family", "--resolver", "127.0.0.1", "--open", "self-service")
+    assert left_out(said) == {"federation"}
+    assert "s2s" not in s.read("conf.d", "00-setup.yml")
+
+
+def test_a_server_on_a_private_address_gets_no_public_port(s):
+    s.write(s.read("meerkat.yml").replace("kind: c2s,", "kind: c2s, address: 127.0.0.1,"), "meerkat.yml")
+    start_with_accounts(s)
+    assert "web" in left_out(s.setup(DOMAIN, "--kind", "family", "--resolver", "127.0.0.1"))
+    assert not listens(443) and "upload:" not in s.read("conf.d", "00-setup.yml")
+    s.setup(DOMAIN, "--open", "web")
+    assert listens(443) and not listens(5269)
 
 
 @pytest.mark.parametrize("own,added", [
@@ -188,6 +251,7 @@ def test_it_asks_for_the_kind_and_for_consent(s, consent):
 
 def test_wrong_options_change_nothing(s):
     for words, complaint in (("--kind shop", "is one of"), ("--https-port 8443", "needs --kind"),
+                             ("--open all", "needs --kind"), ("--kind app --open web,x", "these names"),
                              ("--kind app --https-port 65536", "from 1 to 65535"),
                              ("--email a@home.test", "needs --acme"), ("--acme --no-acme", "contradicts"),
                              ('--acme --email a"b', "needs a value without"), ("--refresh", "takes no other"),

@@ -1,0 +1,107 @@
+/*
+ * ctl/client/setup_access.c - meerkatctl setup: the parts of a kind that widen access
+ *
+ * A new server gets all of them. On one with accounts, people rely on what is closed, so each needs --open.
+ */
+#include "ctl/client/setup.h"
+
+#include <errno.h>
+#include <string.h>
+#include <unistd.h>
+
+static const struct {
+	const char *name, *effect;
+} parts[SETUP_FILES] = {
+	[SETUP_FEDERATION] = { "federation", "other servers, and the push services of phone apps" },
+	[SETUP_CONTACTS] = { "contacts", "all accounts become each other's contacts" },
+	[SETUP_SEARCH] = { "search", "users find each other by name" },
+	[SETUP_SELF_SERVICE] = { "self-service", "users change their passwords, and delete their own data" },
+	[SETUP_UPLOADS] = { "uploads", "users upload files" },
+	[SETUP_ROOMS] = { "rooms", "users create MUC Light rooms" },
+	[SETUP_WEB] = { "web", "the console, invitation pages and logins by HTTPS, from any address" },
+};
+
+const char *access_name(enum setup_file part)
+{
+	return parts[part].name;
+}
+
+static bool is_word(const char *p, size_t n, const char *word)
+{
+	return strlen(word) == n && strncmp(p, word, n) == 0;
+}
+
+int access_parse(struct setup *s)
+{
+	for (const char *p = setup_arg(s, "open"); p != NULL && *p != '\0'; p += strspn(p, ", ")) {
+		size_t n = strcspn(p, ", ");
+		unsigned named = 0;
+
+		for (enum setup_file part = SETUP_FIRST_PART; part < SETUP_FILES; part++)
+			if (is_word(p, n, "all") || is_word(p, n, parts[part].name))
+				named |= 1U << part;
+		if (named == 0) {
+			fputs("meerkatctl: --open takes these names, with commas between them: all", stderr);
+			for (enum setup_file part = SETUP_FIRST_PART; part < SETUP_FILES; part++)
+				fprintf(stderr, ", %s", parts[part].name);
+			fputc('\n', stderr);
+			return EXIT_USAGE;
+		}
+		s->opened |= named;
+		p += n;
+	}
+	return 0;
+}
+
+bool access_has_accounts(const struct setup *s, const char *domain)
+{
+	char path[PATH_MAX];
+	const char *source;
+
+	/* Not every source can count its users. */
+	for (size_t i = 0; (source = outline_at(s, "source", i)) != NULL; i++)
+		if (strcmp(source, "internal") != 0)
+			return true;
+	/* The first start creates this file. */
+	snprintf(path, sizeof path, "%s/secret.key", outline_at(s, "data", 0));
+	if (!s->is_running)
+		return access(path, F_OK) == 0 || errno != ENOENT;
+	json_t *answer = ask("account count", json_pack("{s:s*}", "domain", domain));
+	const json_t *count = json_object_get(json_array_get(json_object_get(answer, "rows"), 0), "count");
+	bool is_empty = json_is_true(json_object_get(answer, "ok")) && json_integer_value(count) == 0;
+
+	json_decref(answer);
+	return !is_empty;
+}
+
+/* One more port lets in nobody new if clients and browsers can connect from anywhere already. */
+static bool is_reachable(const struct setup *s)
+{
+	return outline_has(s, "unrestricted", "c2s") &&
+		(outline_has(s, "unrestricted", "http") || !outline_has_listener(s, "http", 0));
+}
+
+unsigned access_allowed(const struct setup *s)
+{
+	/* Of any domain, because plugins serve a whole host type, and federation the whole server. */
+	if (!access_has_accounts(s, NULL))
+		return ~0U;
+	return 1U << SETUP_KIND | s->opened | (is_reachable(s) ? 1U << SETUP_WEB : 0);
+}
+
+void access_summary(const struct setup *s)
+{
+	const char *first = NULL;
+
+	if (s->left_out == 0)
+		return;
+	printf("\nThis server %s accounts, so setup has left out what would widen access:\n\n",
+		s->is_running ? "has" : "may have");
+	for (enum setup_file part = SETUP_FIRST_PART; part < SETUP_FILES; part++)
+		if (s->left_out & 1U << part) {
+			printf("   %-13s %s\n", parts[part].name, parts[part].effect);
+			first = first != NULL ? first : parts[part].name;
+		}
+	printf("\nTo add some, name them with commas between, or 'all': meerkatctl setup %s --open %s\n",
+		outline_at(s, "domain", 0), first);
+}
