@@ -154,12 +154,12 @@ bool mk_claim_find(const struct mk_jid *j, struct mk_claim_at *out)
 	return mk_claim_elsewhere(out);
 }
 
-bool mk_claim_is_off(const struct mk_jid *j)
+bool mk_claim_may_return(const struct mk_jid *j)
 {
-	struct mk_claim_at at;
-	bool is_below;
+	const struct mk_str name = mk_jid_domain(j);
 
-	return below_a_domain(j, &at, &is_below) == MK_CLAIMED_OFF;
+	return !mk_claim_is_here(j) && (mk_domain_find_any(name.p, name.n) != NULL ||
+	       mk_claim_parent(j) != NULL || mk_claim_is_reserved(j) || mk_claim_elsewhere_has_ended());
 }
 
 bool mk_claim_any(const struct mk_jid *j, struct mk_claim_at *out)

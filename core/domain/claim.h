@@ -17,8 +17,8 @@ struct mk_claim_at {
 /* Finds the claim on an address whose domain is not this server's, or is disabled. False if there is
  * none, it is a service of a disabled domain, or it is only reserved. Any thread. */
 bool mk_claim_find(const struct mk_jid *j, struct mk_claim_at *out);
-/* Whether j is at a service of a disabled domain. */
-bool mk_claim_is_off(const struct mk_jid *j);
+/* Whether nobody here serves j, and the reason may be a stopped plugin or component, or a disabled domain. */
+bool mk_claim_may_return(const struct mk_jid *j);
 /* Finds the claim on the address of a user of d. This costs nothing as long as nobody claims any. */
 extern _Atomic uint32_t mk_claimed_users;
 bool mk_claim_of_user(const struct mk_jid *j, struct mk_domain *d, struct mk_claim_at *out);
@@ -48,6 +48,8 @@ enum mk_claimed mk_claim_named(const struct mk_jid *j, struct mk_claim_at *out);
 /* The same for "LABEL.@HOST@"; d: the domain below which it is. */
 enum mk_claimed mk_claim_below(struct mk_str label, struct mk_domain *d, struct mk_claim_at *out);
 bool mk_claim_elsewhere(struct mk_claim_at *out);
+/* Whether this process has had such a claim, and has none now. */
+bool mk_claim_elsewhere_has_ended(void);
 
 /* Ends what i has claimed by name, or reserved. */
 void mk_claims_end(struct mk_inst *i);

@@ -183,6 +183,8 @@ static int may_open(const struct mk_inst *i, const struct names *all, const char
 }
 
 /* A new array with x in it. */
+static _Atomic bool had_elsewhere;
+
 static void add(struct named *x, bool is_elsewhere)
 {
 	struct names *all = atomic_load(&names);
@@ -193,6 +195,7 @@ static void add(struct named *x, bool is_elsewhere)
 		now->elsewhere = all->elsewhere;
 	if (is_elsewhere) {
 		now->elsewhere = x;
+		had_elsewhere = true;
 		at = n;
 	}
 	for (uint32_t k = 0; k < n; k++)
@@ -328,6 +331,13 @@ enum mk_claimed mk_claim_below(struct mk_str label, struct mk_domain *d, struct 
 	    (x->entry.inst->type != mk_global_type && x->entry.inst->type != d->type))
 		return MK_CLAIMED_NOT;
 	return atomic_load(&d->enabled) && found(x, d, out) ? MK_CLAIMED : MK_CLAIMED_OFF;
+}
+
+bool mk_claim_elsewhere_has_ended(void)
+{
+	struct mk_claim_at at;
+
+	return had_elsewhere && !mk_claim_elsewhere(&at);
 }
 
 bool mk_claim_elsewhere(struct mk_claim_at *out)

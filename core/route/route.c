@@ -68,6 +68,13 @@ static const struct mk_parcel_kind *const errands[] = { [MK_ERRAND_DELIVER] = &d
 
 /* ---- routing ----------------------------------------------------------------------- */
 
+/* Unless the error has the type wait, Monal deletes the bookmark of a room that it can't query or enter. */
+static bool is_temporary(const struct mk_stanza *s, const struct mk_jid *to, uint16_t error)
+{
+	return s->kind != MK_MESSAGE && to != NULL && (error == MK_ERR_REMOTE_SERVER_NOT_FOUND ||
+	       error == MK_ERR_SERVICE_UNAVAILABLE || error == MK_ERR_NOT_ALLOWED) && mk_claim_may_return(to);
+}
+
 /* Of one for many (mk_send_to) each recipient has an error of its own. */
 static struct mk_stanza *answer_to(struct mk_stanza *s, const struct mk_jid *to, uint16_t error,
 	const char *text)
@@ -75,6 +82,8 @@ static struct mk_stanza *answer_to(struct mk_stanza *s, const struct mk_jid *to,
 	struct mk_stanza *answer = mk_stanza_error(s, error, text);
 
 	mk_send_note_refusal(s, error, text);
+	if (answer != NULL && is_temporary(s, to != NULL ? to : s->to, error))
+		mk_elem_set(mk_elem_child(answer->root, "error", MK_NS_CLIENT), "type", "wait");
 	if (answer != NULL && to != NULL && (s->to == NULL || (s->flags & MK_STANZA_FANOUT)))
 		mk_stanza_set_from(answer, to);
 	if (answer != NULL && answer->to == NULL)
@@ -119,25 +128,10 @@ void mk_bounce(struct mk_stanza *s, uint16_t error, const char *text)
 	mk_bounce_from(s, NULL, error, text);
 }
 
-/* Unless the error has the type wait, Monal deletes the bookmark of a room that it can't query or enter. */
-static void bounce_for_now(struct mk_stanza *s, const struct mk_jid *to, uint16_t error, const char *text)
-{
-	struct mk_stanza *answer;
-
-	if (s->kind == MK_MESSAGE) {
-		mk_bounce_from(s, to, error, text);
-	} else if ((answer = answer_to(s, to, error, text)) != NULL) {
-		mk_elem_set(mk_elem_child(answer->root, "error", MK_NS_CLIENT), "type", "wait");
-		mk_send_refusal(&answer, s);
-	}
-}
-
 static __attribute__((noinline)) void bounce_unroutable(struct mk_stanza *s, const struct mk_jid *to)
 {
 	if (mk_claim_is_reserved(to))
-		bounce_for_now(s, to, MK_ERR_SERVICE_UNAVAILABLE, "The service is not connected.");
-	else if (mk_claim_is_off(to))
-		bounce_for_now(s, to, MK_ERR_REMOTE_SERVER_NOT_FOUND, NULL);
+		mk_bounce_from(s, to, MK_ERR_SERVICE_UNAVAILABLE, "The service is not connected.");
 	else
 		mk_bounce_from(s, to, MK_ERR_REMOTE_SERVER_NOT_FOUND, NULL);
 }

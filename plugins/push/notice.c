@@ -222,12 +222,13 @@ bool push_is_temporary(const struct mk_stanza *answer)
 
 bool push_is_over(const struct mk_stanza *answer)
 {
-	/* These do not say whether the device is the reason. */
-	static const struct child unclear[] = { { "policy-violation", NS_STANZAS },
-		{ "undefined-condition", NS_STANZAS }, { "unexpected-request", NS_STANZAS }, { NULL, NULL } };
+	/* The node or its secret is no longer valid. Other errors may not be about the device. */
+	static const struct child final[] = { { "item-not-found", NS_STANZAS }, { "gone", NS_STANZAS },
+		{ "forbidden", NS_STANZAS }, { "device-not-registered", NS_PUBSUB "#errors" },
+		{ NULL, NULL } };
 	const struct mk_elem *e = error_of(answer);
 
-	return e != NULL && !push_is_temporary(answer) && find_child(e, unclear) == NULL;
+	return e != NULL && !push_is_temporary(answer) && find_child(e, final) != NULL;
 }
 
 bool push_is_stopped(const struct mk_stanza *s, const char **node_out)

@@ -150,7 +150,7 @@ static void test_errors_that_end_it(void **state)
 		{ ERROR("wait", "item-not-found"), false },
 		{ ERROR("cancel", "remote-server-not-found"), false },
 		{ ERROR("cancel", "bad-request"), false },
-		{ ERROR("modify", "bad-request"), true },
+		{ ERROR("modify", "bad-request"), false },
 		{ ERROR("cancel", "policy-violation"), false },
 		{ ERROR("wait", "resource-constraint"), false },
 		{ "<iq xmlns='jabber:client' type='result' id='1'/>", false },

@@ -1,0 +1,108 @@
+"""Only a listed, definite answer deletes something, or reaches an app as final."""
+
+import contextlib
+import itertools
+import time
+
+import pytest
+
+import mk
+import mk.component
+from mk import child, name, push, text
+from mk.light import Light, users
+from mk.muc import Room
+from mk.pubsub import Node, ok
+
+pytestmark = pytest.mark.simulated(only=True)
+# RFC 6120 8.3.3, and one that it does not have.
+CONDITIONS = """bad-request conflict feature-not-implemented forbidden gone internal-server-error
+    item-not-found jid-malformed not-acceptable not-allowed not-authorized policy-violation
+    recipient-unavailable redirect registration-required remote-server-not-found remote-server-timeout
+    resource-constraint service-unavailable subscription-required undefined-condition unexpected-request
+    payment-required""".split()
+FINAL = {"item-not-found", "gone", "forbidden"}
+
+
+@pytest.fixture(scope="module")
+def s():
+    with contextlib.closing(mk.Server({"host_types": {"people": {"plugins": {
+            "push": {"retries": 0, "max_errors": 1000}, "component": {"secret": "shared"}}}}})) as server:
+        mk.component.listen(server)
+        yield server.start()
+
+
+def has_device(s, jid):
+    return any(row["node"] == "n" for row in s.ctl_json("push", "list", jid))
+
+
+def test_each_answer_of_a_push_service(s, connect):
+    app, sender, wrong = push.start_app(s), connect(s.account(), server=s), []
+    for type_, condition in *itertools.product(("cancel", "modify", "auth", "wait"), CONDITIONS), (
+            "empty", None), ("silent", None):
+        with connect(s.account(), server=s) as c:
+            push.enable(c)
+        sender.message(c.bare, "a")
+        if condition:
+            app.refuses(type_, condition)
+        elif type_ == "empty":
+            app.answer_to(app.until(lambda e: name(e) == "iq"), "error", "<error type='cancel'/>")
+        time.sleep(70 if type_ == "silent" else 0.2)
+        if has_device(s, c.bare) == (condition in FINAL and type_ != "wait"):
+            wrong.append((type_, condition))
+    app.kill()
+    assert wrong == []
+
+
+def error_types(c, address):
+    """Of a query and of a join."""
+    query = c.iq("get", "<query xmlns='%s'/>" % mk.NS.DISCO_INFO, to=address)
+    c.send("<presence to='%s/nick' id='join'/>" % address)
+    return {child(e, "error").get("type") for e in (query, c.until(lambda e: e.get("id") == "join"))}
+
+
+@pytest.mark.parametrize("plugin, address", [("muc", "a@conference.here.test"), ("s2s", "a@there.test")])
+def test_a_stopped_plugin_of_a_federated_server(network, connect, plugin, address):
+    s = network.server("here.test", plugins={"muc": {}}, allow=["there.test"]).start()
+    c = connect(s.account("romeo"), server=s, presence="")
+    s.ctl("plugin", "stop", plugin)
+    assert error_types(c, address) == {"wait"}
+
+
+def test_each_plugin_is_stopped_for_a_while(s, connect):
+    owner, member = (connect(s.account(), server=s, presence="") for _ in range(2))
+    room, node = Room("club@conference." + s.domain), Node("pubsub." + s.domain, "news")
+    room.create(owner, "owner", persistentroom=1, membersonly=1)
+    room.affiliation(owner, member.bare, "member")
+    light = Light(s, s.account, connect).room(owner, member)
+    ok(node.create(owner))
+    ok(node.subscribe(member))
+    push.enable(member)
+    s.ctl("roster", "add", owner.bare, member.bare, "--subscription", "both")
+    owner.close()
+    member.close()
+    services = {"muc": room.jid, "muc-light": light.jid, "pubsub": node.at, "upload": "upload." + s.domain}
+    stopped, accepted = set(), set()
+    for plugin in s.config["host_types"]["people"]["plugins"]:
+        with connect(owner.account, server=s, presence="") as c:
+            if s.ctl("plugin", "stop", plugin, check=False).returncode != 0:
+                continue               # another plugin needs it
+            stopped.add(plugin)
+            if plugin in services:
+                assert error_types(c, services[plugin]) == {"wait"}, plugin
+            node.publish(c, plugin)
+            sent = c.message(member.bare, plugin)
+            time.sleep(2)
+            s.ctl("plugin", "start", plugin)
+            if not any(e.get("id") == sent for e in c.barrier()):
+                accepted.add(plugin)
+    assert len(stopped) > 30 and {"muc", "muc-light"} <= stopped
+
+    owner, member = connect(owner.account, server=s), connect(member.account, server=s)
+    assert has_device(s, member.bare) and room.jids(owner, "member") == [member.bare]
+    assert member.bare in users(light.get(owner, "affiliations"))
+    assert owner.roster()[member.bare].get("subscription") == "both"
+    member.send("<presence/>")
+    time.sleep(5)
+    assert accepted - {text(e, "body") for e in member.barrier()} == set()
+    ok(node.publish(owner, "afterwards"))
+    member.until(lambda e: e.get("from") == node.at and "afterwards" in mk.to_str(e))
