@@ -7,6 +7,7 @@
  */
 #include "guests.h"
 
+#include <meerkat/address_state.h>
 #include <meerkat/async.h>
 #include <meerkat/auth.h>
 #include <meerkat/cursor.h>
@@ -85,12 +86,12 @@ static void clean_one(struct mk_inst *i, struct mk_store *st, const struct mk_ji
 	const struct mk_value *row)
 {
 	MK_SCRATCH(st);
-	const enum mk_auth_answer exists = mk_account_exists(st, user);
+	const int has_owner = mk_address_has_owner(st, user);
 
 	/* Somebody may have registered the name. */
-	if (exists == MK_AUTH_UNKNOWN && !row[IS_ERASED].as.i)
+	if (has_owner == 0 && !row[IS_ERASED].as.i)
 		guest_left(i, st, user);
-	else if (exists == MK_AUTH_YES || (exists == MK_AUTH_UNKNOWN && mk_removal_forget(st, user) == 0))
+	else if (has_owner > 0 || (has_owner == 0 && mk_removal_forget(st, user) == 0))
 		mk_delete(st, &guests, row);
 }
 
@@ -122,4 +123,20 @@ static void clean(struct mk_inst *i, struct mk_store *st)
 		clean_page(i, st, page);
 }
 
-int guests_start(struct mk_inst *i) { return mk_every(i, HOUR_MS, clean); }
+static int is_guest(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)
+{
+	const struct mk_value key[] = { mk_text(mk_jid_domain(user)), mk_text(mk_jid_local(user)) };
+	struct mk_row row;
+	const enum mk_store_status s = mk_get(st, &guests, key, &row);
+
+	(void)i;
+	return s == MK_STORE_OK ? 1 : mk_store_failure(s);
+}
+
+int guests_start(struct mk_inst *i)
+{
+	static const struct mk_guests_svc svc = { .size = sizeof svc, .is_guest = is_guest };
+	const int r = mk_service_offer(i, MK_GUESTS, 1, &svc);
+
+	return r < 0 ? r : mk_every(i, HOUR_MS, clean);
+}

@@ -3,6 +3,7 @@
  *
  * Runs in jobs.
  */
+#include <meerkat/address_state.h>
 #include <meerkat/removal.h>
 #include <meerkat/retention.h>
 #include <meerkat/rights.h>
@@ -92,12 +93,25 @@ int mk_account_removed_since(struct mk_store *st, const struct mk_jid *account, 
 	return r < 0 ? r : removed > since;
 }
 
+struct forgetting { struct mk_store *st; const struct mk_jid *user; int result; };
+
+static bool forget_in_plugin(struct mk_inst *i, const void *fns, void *forgetting)
+{
+	const struct mk_guests_svc *svc = fns;
+	struct forgetting *f = forgetting;
+
+	f->result = svc->forget != NULL ? svc->forget(i, f->st, f->user) : 0;
+	return f->result == 0;
+}
+
 int mk_removal_forget(struct mk_store *st, const struct mk_jid *user)
 {
 	char text[45];
 	const struct mk_value key[] = { mk_textz("*"), name_of(user, text) };
+	struct forgetting f = { st, user, 0 };
 
-	if (mk_delete(st, &mk_removed_table, key) > MK_STORE_NOTFOUND)
+	mk_service_each_stored(mk_jid_domain(user), MK_GUESTS, 1, forget_in_plugin, &f);
+	if (f.result < 0 || mk_delete(st, &mk_removed_table, key) > MK_STORE_NOTFOUND)
 		return -MK_EAGAIN;
 	return mk_tombstones_delete(st, mk_jid_bare(user));
 }

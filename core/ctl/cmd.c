@@ -7,11 +7,11 @@
 
 #include <fcntl.h>
 #include <stdlib.h>
+#include <meerkat/address_state.h>
 #include <meerkat/audit.h>
 #include <meerkat/auth.h>
 #include <meerkat/carry.h>
 #include <meerkat/jid.h>
-#include <meerkat/person.h>
 #include "base/assert.h"
 #include "base/ban.h"
 
@@ -303,19 +303,17 @@ const struct mk_jid *mk_cmd_arg_account(struct mk_cmd *c, const char *name, stru
 		mk_cmd_fail(c, -MK_EJID, "expected user@domain: %s", mk_jid_full(j));
 		return NULL;
 	}
-	switch (mk_region_account_exists(st, j)) {
-	case MK_AUTH_YES: case MK_AUTH_NO:
-		return j;
-	case MK_AUTH_UNKNOWN:
-		if (mk_person_is_recorded(st, j))
-			return j;
+	const int r = mk_region_address_has_owner(st, j);
+
+	if (r < 0)
+		mk_cmd_fail(c, r, "%s: the credential source does not answer now", mk_jid_full(j));
+	else if (r == 0)
 		mk_cmd_fail(c, -MK_ENOENT, "%s: no such account", mk_jid_full(j));
-		return NULL;
-	default:
-		mk_cmd_fail(c, -MK_EAGAIN, "%s: the credential source does not answer now",
-			mk_jid_full(j));
-		return NULL;
-	}
+	else if (mk_domain_type(j) == NULL)
+		mk_cmd_fail(c, -MK_ENOENT, "%s: its domain is disabled", mk_jid_full(j));
+	else
+		return j;
+	return NULL;
 }
 
 bool mk_cmd_flag(const struct mk_cmd *c, const char *name)

@@ -7,6 +7,7 @@
 #include "ctl/regions.h"
 
 #include <stdlib.h>
+#include <meerkat/address_state.h>
 #include <meerkat/jid.h>
 #include <meerkat/placement.h>
 #include <meerkat/region.h>
@@ -192,6 +193,14 @@ enum mk_auth_answer mk_region_account_exists(struct mk_store *st, const struct m
 	json_decref(answer);
 	json_decref(args);
 	return result;
+}
+
+int mk_region_address_has_owner(struct mk_store *st, const struct mk_jid *user)
+{
+	if (!mk_region_is_remote(user))
+		return mk_address_has_owner(st, user);
+	const enum mk_auth_answer a = mk_region_account_exists(st, user);
+	return a == MK_AUTH_LATER ? -MK_EAGAIN : a != MK_AUTH_UNKNOWN;
 }
 
 static void add_warning(json_t *answer, json_t *text)

@@ -7,6 +7,7 @@
  * depends on it. A message that is returned with an error, wherever that happens, counts as
  * deliver='none'.
  */
+#include <meerkat/address_state.h>
 #include <meerkat/bounce.h>
 #include <meerkat/compact.h>
 #include <meerkat/compatibility.h>
@@ -348,10 +349,10 @@ static void look_up(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_store 
 	struct mk_roster_item item;
 
 	if (found->may_tell) {
-		enum mk_auth_answer exists = mk_account_exists(st, user);
+		const int has_owner = mk_address_has_owner(st, user);
 
-		found->has_no_account = exists == MK_AUTH_UNKNOWN;
-		found->is_read = exists != MK_AUTH_LATER;
+		found->has_no_account = has_owner == 0;
+		found->is_read = has_owner >= 0;
 	} else {
 		int r = svc != NULL ? svc->get(roster, st, user, contact, &item) : -MK_ENOENT;
 

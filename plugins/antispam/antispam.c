@@ -7,6 +7,7 @@
  * counts as a message of the inviter.
  */
 #include <stdio.h>
+#include <meerkat/address_state.h>
 #include <meerkat/retention.h>
 
 #include <meerkat/auth.h>
@@ -245,7 +246,7 @@ static int hold(struct mk_inst *i, struct mk_store *st, const struct mk_ev_stanz
 		mk_random(&random, sizeof random);
 		answer = question_make(random, question);
 	}
-	bool has_reader = g->is_user_online || mk_account_exists(st, g->user) != MK_AUTH_UNKNOWN;
+	bool has_reader = g->is_user_online || mk_address_has_owner(st, g->user) != 0;
 
 	/* Servers repeat an unanswered request at their user's logins. */
 	if (ev->match == MK_M_SUBSCRIPTION && answer == 0 &&
@@ -404,10 +405,10 @@ struct meeting {
 static void meet_work(struct mk_inst *i, struct mk_store *st, void *data)
 {
 	struct meeting *m = data;
-	enum mk_auth_answer exists = m->is_replay ? mk_account_exists(st, m->user) : MK_AUTH_YES;
+	const int has_owner = m->is_replay ? mk_address_has_owner(st, m->user) : 1;
 
-	m->has_failed = exists == MK_AUTH_LATER;
-	if (exists != MK_AUTH_YES)
+	m->has_failed = has_owner < 0;
+	if (has_owner <= 0)
 		return;
 	m->has_failed = known_write(st, m->user, m->other) < 0 || held_release(i, st, m->user, m->other) < 0;
 }

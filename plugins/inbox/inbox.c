@@ -10,6 +10,7 @@
 #include "inbox.h"
 #include "workarounds.h"
 
+#include <meerkat/address_state.h>
 #include <meerkat/async.h>
 #include <meerkat/content.h>
 #include <meerkat/status.h>
@@ -257,12 +258,12 @@ struct stranger {
 static bool exists_job(struct mk_inst *i, struct mk_store *st, void *data)
 {
 	struct stranger *s = data;
-	enum mk_auth_answer a = mk_account_exists(st, s->account);
+	const int has_owner = mk_address_has_owner(st, s->account);
 
 	(void)i;
-	s->is_there = a == MK_AUTH_YES || a == MK_AUTH_LATER;
+	s->is_there = has_owner != 0;
 	/* A room has the name among its members, so its later owner may read the message anyway. */
-	return a != MK_AUTH_LATER || mk_stanza_type(s->stanza) == MK_TYPE_GROUPCHAT;
+	return has_owner >= 0 || mk_stanza_type(s->stanza) == MK_TYPE_GROUPCHAT;
 }
 
 /* Sent by nodes of ABI 1.59, which note room messages at the room's home. */

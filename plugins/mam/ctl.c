@@ -4,13 +4,13 @@
  * Of accounts and of rooms. In jobs of their own; what goes because of them goes like what is
  * over a quota, so that the other side of a conversation keeps its own.
  */
+#include <meerkat/address_state.h>
 #include <meerkat/auth.h>
 
 #include "history.h"
 #include "moved.h"
 
 #include <meerkat/memory.h>
-#include <meerkat/person.h>
 #include <meerkat/svc/rooms.h>
 
 enum {
@@ -43,15 +43,15 @@ int owner_arg(struct mk_cmd *c, struct mk_store *st, struct owner *o)
 {
 	const struct mk_jid *j = mk_cmd_arg_jid(c, "address");
 	bool is_room = mk_claim_domain(j).n != 0;
-	enum mk_auth_answer exists;
+	int has_owner;
 
 	if (mk_jid_local(j).n == 0 || !mk_jid_is_bare(j) || (!is_room && mk_domain_type(j) == NULL))
 		return mk_cmd_fail(c, -MK_EJID, "%s is not the address of an account or a room here",
 			mk_jid_full(j));
-	exists = is_room ? MK_AUTH_YES : mk_account_exists(st, j);
-	if (exists == MK_AUTH_LATER)
+	has_owner = is_room ? 1 : mk_address_has_owner(st, j);
+	if (has_owner < 0)
 		return away(c, MK_STORE_RETRY);
-	if (exists != MK_AUTH_YES && !mk_person_is_recorded(st, j))
+	if (has_owner == 0)
 		return mk_cmd_fail(c, -MK_ENOENT, "%s: no such account", mk_jid_full(j));
 	*o = owner_of(j);
 	return 0;

@@ -11,6 +11,7 @@
  * what the user wants kept (prefs.c), or whether it exists, is not in memory, and
  * for retractions.
  */
+#include <meerkat/address_state.h>
 #include <meerkat/check.h>
 #include <meerkat/compact.h>
 #include <meerkat/auth.h>
@@ -205,15 +206,9 @@ static int decide(struct mk_inst *i, const struct mk_ev_stanza *ev, struct mk_st
 	const struct mk_jid *mine = w->is_in ? ev->from : ev->to, *other = w->is_in ? ev->to : ev->from;
 	int r;
 
-	if (!w->exists) {
-		struct mk_jid *bare = mk_jid_to_bare(mine);
-		enum mk_auth_answer answer = mk_account_exists(st, bare);
-
-		mk_jid_unref(&bare);
-		if (answer != MK_AUTH_YES)
-			return answer == MK_AUTH_LATER ? -MK_EAGAIN : 0;
-		w->exists = true;
-	}
+	if (!w->exists && (r = mk_address_has_owner(st, mine)) <= 0)
+		return r;
+	w->exists = true;
 	if (c->preferences && prefs_read(st, mine, &w->p) != MK_STORE_OK)
 		return -MK_EAGAIN;
 	r = wants_archived(i, st, &w->p, mine, other);

@@ -5,6 +5,7 @@
  * is delivered as usual, but its row goes into a table of its own. Nobody reads the owner's archive before
  * those rows are decided, so they keep their places. The rest of them are decided every few seconds.
  */
+#include <meerkat/address_state.h>
 #include <meerkat/svc/offline.h>
 #include <meerkat/svc/roster.h>
 #include <pthread.h>
@@ -147,10 +148,10 @@ static bool decide_page(const struct deciding *d, bool *more_out)
 static bool look_up(struct deciding *d)
 {
 	const struct mam_conf *c = mk_inst_conf(d->inst);
-	enum mk_auth_answer answer = mk_account_exists(d->st, d->account);
+	const int has_owner = mk_address_has_owner(d->st, d->account);
 
-	d->exists = answer == MK_AUTH_YES;
-	return answer != MK_AUTH_LATER && purged_last(d->st, d->owner, &d->purged) <= MK_STORE_NOTFOUND &&
+	d->exists = has_owner > 0;
+	return has_owner >= 0 && purged_last(d->st, d->owner, &d->purged) <= MK_STORE_NOTFOUND &&
 	       (!c->preferences || prefs_read(d->st, d->account, &d->prefs) == MK_STORE_OK);
 }
 

@@ -3,6 +3,7 @@
  */
 #include "message.h"
 
+#include <meerkat/address_state.h>
 #include <meerkat/activity.h>
 #include <meerkat/auth.h>
 #include <meerkat/carry.h>
@@ -28,14 +29,14 @@ static int from_arg(struct mk_cmd *c, const struct mk_jid *to, struct mk_jid **o
 static int check_recipient(struct mk_cmd *c, struct mk_store *st)
 {
 	struct mk_jid *user = mk_jid_to_bare(mk_cmd_arg_jid(c, "to"));
-	enum mk_auth_answer exists = mk_jid_local(user).n != 0 && mk_domain_type(user) != NULL
-		? mk_region_account_exists(st, user) : MK_AUTH_YES;
+	const int has_owner = mk_jid_local(user).n != 0 && mk_domain_type(user) != NULL
+		? mk_region_address_has_owner(st, user) : 1;
 	int r = 0;
 
 	/* A message for another region waits until that can decide. */
-	if (exists == MK_AUTH_LATER && !mk_region_is_remote(user))
+	if (has_owner < 0 && !mk_region_is_remote(user))
 		r = mk_cmd_fail(c, -MK_EAGAIN, "the credential source does not answer now");
-	if (exists == MK_AUTH_UNKNOWN)
+	if (has_owner == 0)
 		r = mk_cmd_fail(c, -MK_ENOENT, "%s: no such account", mk_jid_full(user));
 	mk_jid_unref(&user);
 	return r;

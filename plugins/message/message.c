@@ -7,6 +7,7 @@
  */
 #include "message.h"
 
+#include <meerkat/address_state.h>
 #include <meerkat/compatibility.h>
 #include <meerkat/delivery.h>
 #include <meerkat/refusal.h>
@@ -158,14 +159,11 @@ static enum mk_verdict on_check(struct mk_inst *i, struct mk_ev_stanza *ev)
 
 static enum mk_verdict accept_silently(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_store *st)
 {
-	struct mk_jid *user = mk_jid_to_bare(ev->to);
-	enum mk_auth_answer exists = mk_account_exists(st, user);
+	const int has_owner = mk_address_has_owner(st, ev->to);
 
-	mk_jid_unref(&user);
-	if (exists == MK_AUTH_LATER)
+	if (has_owner < 0)
 		return mk_ev_refuse(ev, MK_ERR_INTERNAL_SERVER_ERROR, NULL);
-	return exists != MK_AUTH_UNKNOWN ? MK_DONE
-		: mk_workaround(i, &wa_unknown_account) ? MK_NEXT : MK_DROP;
+	return has_owner > 0 ? MK_DONE : mk_workaround(i, &wa_unknown_account) ? MK_NEXT : MK_DROP;
 }
 
 static bool has_client(const struct mk_entity *e)

@@ -7,6 +7,7 @@
  */
 #include "light.h"
 
+#include <meerkat/address_state.h>
 #include <meerkat/auth.h>
 #include <meerkat/copies.h>
 
@@ -323,7 +324,7 @@ static int attempt(struct mk_inst *i, struct mk_store *st, struct mk_arena *a, c
 	err = o->before == NULL ? store_new(i, st, a, w, o) : room_write(st, o->before, o->after, row);
 	for (uint32_t k = 0; err == 0 && o->after != NULL && k < o->changes.n; k++)
 		if (o->changes.v[k].is == AFF_NONE &&
-		    mk_account_exists(st, o->changes.v[k].jid) != MK_AUTH_UNKNOWN)
+		    mk_address_has_owner(st, o->changes.v[k].jid) != 0)
 			mk_copies_member_left(w->room, o->changes.v[k].jid);
 	if (err == 0 && o->after == NULL && archive_erase(i, st, w->room) < 0)
 		mk_log(i, MK_WARN, "the archive of a room that is gone could not be removed", "room=%s",

@@ -11,6 +11,7 @@
  */
 #include <stdatomic.h>
 
+#include <meerkat/address_state.h>
 #include <meerkat/async.h>
 #include <meerkat/compact.h>
 #include <meerkat/placement.h>
@@ -237,22 +238,24 @@ static enum answer ask(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_sto
 	struct mk_value key[] = { mk_text(mk_jid_domain(ev->to)), mk_text(mk_jid_local(ev->to)),
 		mk_int(mk_stanza_uid(ev->stanza)) };
 	enum mk_store_status s;
-	struct mk_jid *user;
 	struct mk_row old;
 
 	if (r == 0)
 		return ARCHIVED;
 	if (r != -MK_ENOENT && !q->is_behind)
 		return away(q, r == -MK_EAGAIN ? MK_STORE_RETRY : MK_STORE_UNCERTAIN);
-	if (!q->is_behind) {
-		user = mk_jid_to_bare(ev->to);
-		enum mk_auth_answer exists = mk_account_exists(st, user);
-		bool is_lost = exists == MK_AUTH_UNKNOWN && mk_region_has_lost(st, user);
-		mk_jid_unref(&user);
-		if (exists == MK_AUTH_LATER)
-			return away(q, MK_STORE_RETRY);
-		if (exists != MK_AUTH_YES)
-			return is_lost ? LOST_USER : NO_USER;
+	switch (q->is_behind ? MK_ADDRESS_IS_ACCOUNT : mk_address_state(st, ev->to)) {
+	case MK_ADDRESS_IS_ACCOUNT:
+	case MK_ADDRESS_IS_HIDDEN:
+	case MK_ADDRESS_IS_DISABLED:
+		break;
+	case MK_ADDRESS_IS_GUEST:
+	case MK_ADDRESS_IS_LOST:
+		return LOST_USER;
+	case MK_ADDRESS_IS_UNUSED:
+		return NO_USER;
+	case MK_ADDRESS_IS_UNDECIDED:
+		return away(q, MK_STORE_RETRY);
 	}
 	s = count(i, st, ev->to, q->mark, !q->is_from_room, &q->have);
 	if (s != MK_STORE_OK)
@@ -307,12 +310,12 @@ static bool unchecked_work(struct mk_inst *i, struct mk_store *st, void *data)
 	const struct unchecked *u = data;
 	const struct mk_value key[] = { mk_text(mk_jid_domain(u->user)), mk_text(mk_jid_local(u->user)),
 		mk_int(u->uid) };
-	enum mk_auth_answer exists = mk_account_exists(st, u->user);
+	const int has_owner = mk_address_has_owner(st, u->user);
 
 	(void)i;
-	/* A disabled domain seems to have no accounts. */
-	if (exists != MK_AUTH_UNKNOWN || mk_domain_type(u->user) == NULL)
-		return exists != MK_AUTH_LATER;
+	/* The data of a domain that is no longer served stays. */
+	if (has_owner != 0 || mk_domain_type(u->user) == NULL)
+		return has_owner >= 0;
 	return mk_append_wait(st, &offline_message, mk_append_mark(&offline_message)) == MK_STORE_OK &&
 		mk_delete(st, &offline_message, key) <= MK_STORE_NOTFOUND;
 }
@@ -354,7 +357,7 @@ static enum mk_verdict looked(struct mk_inst *i, struct mk_ev_stanza *ev, void *
 	case LOST_USER:
 	case NO_USER:
 		/* Dropped silently, so that it looks like a stored message (S-16, RFC 6121 8.5.1). But
-		 * nothing else tells the contacts of a lost account that it is gone. */
+		 * nothing else tells the contacts of a lost account or a guest that it is gone. */
 		mk_metric_add(i, NOBODY, 1);
 		if ((q.answer == LOST_USER || mk_workaround(i, &wa_unknown_account)) &&
 		    mk_stanza_type(ev->stanza) != MK_TYPE_GROUPCHAT)
@@ -545,7 +548,7 @@ static bool step_tombstones(struct mk_store *st, const struct batch *b, struct b
 	for (uint32_t k = 0; k < n; k++)
 		messages[k] = one[k].stanza;
 	/* A message may have reached the session while its account was being removed. */
-	if (mk_account_exists(st, b->account) != MK_AUTH_YES ||
+	if (mk_address_has_owner(st, b->account) <= 0 ||
 	    mk_tombstones_apply(st, b->account, messages, n) < 0)
 		return false;
 	for (uint32_t k = 0; k < n; k++) {

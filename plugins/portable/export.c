@@ -7,6 +7,7 @@
 #include "inner.h"
 
 #include <errno.h>
+#include <meerkat/address_state.h>
 #include <meerkat/export.h>
 #include <meerkat/person.h>
 #include <unistd.h>
@@ -178,11 +179,8 @@ static int write_domain(struct exporting *x, const struct mk_jid *d)
 				"them; see 'account suspended', and export each by its address", NULL);
 		r = write_accounts(x, d);
 	} else {
-		enum mk_auth_answer a = mk_account_exists(x->st, x->c->only);
-		if (a == MK_AUTH_UNKNOWN && mk_person_is_recorded(x->st, x->c->only))
-			a = MK_AUTH_YES;
-		r = a == MK_AUTH_UNKNOWN ? -MK_ENOENT : a == MK_AUTH_LATER ? -MK_EAGAIN
-			: write_account(x, d, x->c->only);
+		r = mk_address_has_owner(x->st, x->c->only);
+		r = r > 0 ? write_account(x, d, x->c->only) : r == 0 ? -MK_ENOENT : r;
 		if (r < 0 && x->error->n == 0)
 			explain(x->error, "%s: %s", mk_jid_full(x->c->only), r == -MK_ENOENT
 				? "no such account" : "the credential source does not answer");

@@ -10,6 +10,7 @@
 #include "presence.h"
 #include "workarounds.h"
 
+#include <meerkat/address_state.h>
 #include <meerkat/auth.h>
 
 struct sub {
@@ -52,11 +53,11 @@ static int change(struct mk_roster_item *item, void *arg)
 		/* Only a request leaves anything behind; it must have a reader. */
 		if (s->type != MK_TYPE_SUBSCRIBE)
 			return MK_ROSTER_KEEP;
-		enum mk_auth_answer a = s->has_session ? MK_AUTH_YES : mk_account_exists(s->st, s->user);
-		if (a == MK_AUTH_LATER)
+		const int has_owner = s->has_session ? 1 : mk_address_has_owner(s->st, s->user);
+		if (has_owner < 0)
 			return -MK_EAGAIN;
 		/* Silence (8.5.1), as of one who has not answered yet. */
-		if (a == MK_AUTH_UNKNOWN)
+		if (has_owner == 0)
 			return MK_ROSTER_KEEP;
 	}
 	s->step = subscription_step(s->way, s->type, item->flags);

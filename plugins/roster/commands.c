@@ -8,6 +8,7 @@
  */
 #include "roster.h"
 
+#include <meerkat/address_state.h>
 #include <meerkat/quota.h>
 
 #include <meerkat/auth.h>
@@ -140,10 +141,10 @@ int roster_mirror(struct mk_inst *i, struct mk_store *st, const struct mk_jid *c
 	const struct mk_jid *user, uint32_t state)
 {
 	struct wish w = { .has_state = true, .state = state };
-	enum mk_auth_answer exists = mk_account_exists(st, contact);
+	const int has_owner = mk_address_has_owner(st, contact);
 
-	if (exists != MK_AUTH_YES)
-		return exists == MK_AUTH_LATER ? -MK_EAGAIN : 0;
+	if (has_owner <= 0)
+		return has_owner;
 	return roster_change(i, st, contact, user, grant, &w, NULL);
 }
 
@@ -166,9 +167,9 @@ static int write_sides(struct mk_inst *i, struct mk_store *st, const struct mk_j
 {
 	struct mk_inst *theirs = NULL;
 	struct wish mirror = { .has_state = true };
-	enum mk_auth_answer exists = w->has_state && !mk_region_is_remote(contact) &&
-		mk_jid_local(contact).n != 0 ? mk_account_exists(st, contact) : MK_AUTH_UNKNOWN;
-	int r = exists != MK_AUTH_LATER ? write_side(i, st, user, contact, w) : -MK_EAGAIN;
+	const int has_owner =
+		w->has_state && !mk_region_is_remote(contact) ? mk_address_has_owner(st, contact) : 0;
+	int r = has_owner >= 0 ? write_side(i, st, user, contact, w) : -MK_EAGAIN;
 
 	if (r < 0 || !w->has_state)
 		return r;
@@ -176,7 +177,7 @@ static int write_sides(struct mk_inst *i, struct mk_store *st, const struct mk_j
 	               (w->state & MK_ROSTER_FROM ? MK_ROSTER_TO : 0);
 	if (mk_region_is_remote(contact))
 		roster_region_mirror(i, contact, user, mirror.state);
-	else if (exists == MK_AUTH_YES)
+	else if (has_owner > 0)
 		mk_service_each(i, mk_jid_domain(contact), "roster", 1, take_first, &theirs);
 	if (theirs != NULL)
 		r = write_side(theirs, st, contact, user, &mirror);

@@ -3,7 +3,7 @@
  *
  * The bytes may be on a node that is down, on a disk that is not mounted, or in a bucket that fails or
  * belongs to another server. clean.c deletes them whenever they turn up. The removal of one file is stored
- * until then. That of an account stays for ever, like the core's record of it, so nobody has to know which
+ * until then. That of an account stays as long as the core's record of it, so nobody has to know which
  * nodes may still return. Jobs only.
  */
 #include "upload.h"
@@ -101,6 +101,18 @@ void upload_end_removal(struct mk_store *st, const struct upload_found *f)
 
 	mk_delete(st, &upload_removal_table, key);
 }
+
+static int forget_guest(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)
+{
+	struct mk_arena *a = mk_store_arena(st);
+	const struct mk_value key[] = { mk_textz("*"), user_subject(st, mk_str_copy(a, mk_jid_domain(user)).p,
+		upload_hash(a, mk_str_copy(a, mk_jid_local(user)).p)) };
+
+	(void)i;
+	return mk_store_failure(mk_delete(st, &upload_removal_table, key));
+}
+
+const struct mk_guests_svc upload_guests = { .size = sizeof upload_guests, .forget = forget_guest };
 
 /* ---- one file ---- */
 

@@ -406,6 +406,7 @@ static int start(struct mk_inst *i)
 	    (r = mk_disco_extend(i, MK_DISCO_SERVICE, false, disco_form)) < 0 ||
 	    (r = mk_service_offer(i, MK_REMOVAL, 1, &removal)) < 0 ||
 	    (r = mk_service_offer(i, MK_ERASURE, 1, &erasure)) < 0 ||
+	    (r = mk_service_offer(i, MK_GUESTS, 1, &upload_guests)) < 0 ||
 	    (r = mk_service_offer(i, "upload", 1, &service)) < 0 ||
 	    (r = mk_quota_add(i, &upload_quota)) < 0 ||
 	    (r = mk_quota_add(i, &upload_day_quota)) < 0 ||

@@ -4,6 +4,7 @@
 #ifndef UPLOAD_UPLOAD_H
 #define UPLOAD_UPLOAD_H
 
+#include <meerkat/address_state.h>
 #include <meerkat/cursor.h>
 #include <meerkat/quota.h>
 #include <meerkat/svc/files.h>
@@ -213,6 +214,7 @@ enum {
 	UPLOAD_BY_NAMES = 2,           /* the others, in this node's folder and in the bucket */
 };
 int upload_remove_user(struct mk_inst *i, struct mk_store *st, const struct mk_jid *owner, unsigned steps);
+extern const struct mk_guests_svc upload_guests;
 /* Whether the file, its account or its domain was removed: 1, 0 or an error. */
 int upload_is_removed(struct mk_store *st, const struct upload_found *f);
 /* After its bytes were deleted. */
