@@ -157,6 +157,8 @@ static bool browser_needs_plain(const struct mk_stream *st, const struct mk_disp
 {
 	bool is_needed = false;
 
+	if (!mk_stream_is_framed(st) || mk_stream_noted(st, MK_NOTE_NO_BROWSER) != NULL)
+		return false;
 	for (uint32_t i = 0; i < d->source_count; i++)
 		is_needed |= mk_source_needs_plain(d, i);
 	for (uint32_t i = 0; is_needed && i < d->mech_count; i++)
@@ -169,7 +171,7 @@ static bool browser_needs_plain(const struct mk_stream *st, const struct mk_disp
 static bool is_listed(const struct mk_stream *st, const struct mk_dispatch *d, const struct mk_mech *m)
 {
 	return !(m->flags & MK_MECH_INLINE) && offered(st, d, m) && !is_withheld(st, d, m) &&
-	       !(mk_stream_is_framed(st) && (m->flags & MK_MECH_SCRAM) && browser_needs_plain(st, d));
+	       !((m->flags & MK_MECH_SCRAM) && browser_needs_plain(st, d));
 }
 
 static bool offers_binding(const struct mk_stream *st, const struct mk_dispatch *d)

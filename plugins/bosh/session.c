@@ -8,6 +8,7 @@
 
 #include <meerkat/backlog.h>
 #include <meerkat/certificates.h>
+#include <meerkat/login.h>
 
 #define VERSION_MINOR 11               /* XEP-0124 1.11                     */
 
@@ -370,6 +371,9 @@ void session_begin(struct mk_inst *i, struct request *r)
 	if (mk_origin_may_use_certificate(r->http->header(r->req, "Origin"), r->http->header(r->req, "Host"),
 	    &c->origins))
 		mk_stream_copy_certificate(s->stream, r->http->link(r->req));
+	/* A browser sends its origin with every POST. */
+	if (r->http->header(r->req, "Origin") == NULL)
+		mk_stream_note(s->stream, MK_NOTE_NO_BROWSER, "");
 	mk_metric_add(i, M_OPEN, 1);
 	mk_metric_add(i, M_ACCEPTED, 1);
 	session_add(s);

@@ -26,5 +26,12 @@ struct mk_login_guard_svc {
 	void (*succeeded)(struct mk_inst *i, const char *address, const char *mechanism, const char *name);
 };
 
+/*
+ * Since 1.71: a transport sets this note (mk_stream_note) on a new stream whose client is no browser. The
+ * stream then lists the same mechanisms as TCP does. Other streams over links list no SCRAM while a
+ * credential source needs PLAIN.
+ */
+#define MK_NOTE_NO_BROWSER "no-browser"
+
 MK_END_DECLS
 #endif

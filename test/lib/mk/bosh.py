@@ -71,6 +71,7 @@ class BoshMixin:
     bosh_port = None             # else server.bosh_port
     secure = False
     forwarded_for = None         # the client's address, as a proxy would name it
+    origin = None                # as a browser would send it
 
     def connect(self, port=None, host="127.0.0.1", rcvbuf=None):
         self.bosh_port = port or self.bosh_port or self.server.bosh_port
@@ -94,6 +95,8 @@ class BoshMixin:
             rid = self.rid
         h = self.connection()
         headers = {"X-Forwarded-For": self.forwarded_for} if self.forwarded_for else {}
+        if self.origin:
+            headers["Origin"] = self.origin
         h.last = request(wrapper(content, rid=rid, sid=self.sid, **attrs), self.path, **headers)
         h.send(h.last)
         self.waiting.append((rid, h))

@@ -11,6 +11,7 @@ import mk
 from mk import NS, Account, child, name, push, slapd, text
 from mk.api import Api, basic
 from mk.backends import until
+from mk.bosh import BoshClient
 from mk.fast import Device
 from mk.ws import WsClient
 from support import auth_token
@@ -324,3 +325,19 @@ def test_browsers_see_no_scram_if_a_source_has_no_keys(directory):
         app.start()
         assert not [m for m in browser.mechanisms + browser.mechanisms2 if "SCRAM" in m]
         assert "SCRAM-SHA-256-PLUS" in app.mechanisms and outcome(browser.plain) == "ok"
+
+
+def test_internal_accounts_keep_scram_over_http_beside_a_directory(directory, make_server):
+    ldap = {"auth": ["ldap", "internal"], "plugins": {"ldap": directory.settings(capture_keys=False)}}
+    s = make_server({"host_types": {"people": ldap}}, start=False)
+    s.add_websocket(plain=True)
+    s.bosh_port = s.ws_port
+    internal = s.start().account()
+    for kind, origin, is_listed in ((BoshClient, None, True), (BoshClient, "https://meerkat.test", False),
+                                    (BoshClient, "null", False), (WsClient, "https://meerkat.test", False)):
+        for account in internal, ANNA:
+            with kind(s, account) as c:
+                c.origin = origin
+                c.start()
+                assert ("SCRAM-SHA-1" in c.mechanisms) == ("SCRAM-SHA-1" in c.mechanisms2) == is_listed
+                assert outcome(c.scram if account is internal else c.plain) == "ok"

@@ -1,6 +1,7 @@
 """Converse, a web client, in chromium without a screen: avatars, bookmarks, an upload, OMEMO, BOSH."""
 
 import base64
+import contextlib
 import os
 import ssl
 import time
@@ -9,7 +10,7 @@ import urllib.request
 import pytest
 
 import mk
-from mk import NS, child, name, npm, text
+from mk import NS, child, name, npm, slapd, text
 from mk.browser import Browser, Pages, missing
 
 pytestmark = pytest.mark.outside("starts a browser")
@@ -178,3 +179,14 @@ def test_a_chat_over_bosh(page, server, connect):
         other.message(m.get("from"), "Thank you")
         b.until("texts.includes('Thank you')")
         assert b.run("return api.connection.isType('bosh')") and b.run("return seen") == []
+
+
+@pytest.mark.parametrize("url", ["https://127.0.0.1:%d/http-bind", "wss://127.0.0.1:%d/xmpp-websocket"])
+def test_a_user_of_a_directory_logs_in_beside_internal_accounts(page, make_server, url):
+    anna = mk.Account("anna", mk.server.DOMAIN, "company-secret")
+    with contextlib.closing(slapd.Slapd(slapd.person(anna.user, anna.password)).start()) as d, Browser() as b:
+        ldap = {"auth": ["ldap", "internal"], "plugins": {"ldap": d.settings(capture_keys=False)}}
+        s = make_server({"host_types": {"people": ldap}}, start=False)
+        s.https = s.add_http(tls="direct")
+        log_in(b, page, s.start(), anna, url)
+        assert b.run("return api.connection.authenticated()")
