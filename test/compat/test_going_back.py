@@ -1,4 +1,4 @@
-"""The last release goes on with the database and the journals that this version leaves (docs/operate.md).
+"""The last two releases go on with the database and the journals that this version leaves (docs/operate.md).
 
 If one of these fails, a format has changed too early: see "Versions of the format" in storage/README.md.
 """
@@ -14,16 +14,26 @@ import pytest
 
 from mk import text
 from mk.light import Light
-from support.releases import LAST, RELEASES, Cluster, install, send_acknowledged
+from support.releases import BEFORE_0_2, LAST, RELEASES, Cluster, install, send_acknowledged
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, HERE)
 import newer_plugins  # noqa: E402
 
 SQLITE = {"storage": {"default": "sqlite", "backends": None}}
-OLD = os.path.join(RELEASES, LAST, "build")
+DATA = {BEFORE_0_2: BEFORE_0_2, LAST: "0.2.0"}             # their folders in releases/
 
 pytestmark = [pytest.mark.heavy, pytest.mark.skipif(not RELEASES, reason="no build of an older release")]
+
+
+@pytest.fixture(params=DATA)
+def release(request):
+    return request.param
+
+
+@pytest.fixture
+def old_build(release):
+    return os.path.join(RELEASES, release, "build")
 
 
 @pytest.fixture
@@ -51,9 +61,9 @@ def assert_delivered(clients):
 
 
 @pytest.mark.parametrize("end", ["stop", "kill"])
-def test_a_server_with_rows_in_every_table(make_server, sm, end):
+def test_a_server_with_rows_in_every_table(make_server, sm, release, old_build, end):
     server = newer_plugins.configure(make_server(SQLITE, start=False))
-    shutil.unpack_archive(os.path.join(HERE, "releases", LAST, "stopped.tar.xz"), server.folder)
+    shutil.unpack_archive(os.path.join(HERE, "releases", DATA[release], "stopped.tar.xz"), server.folder)
     with open(server.path("notes.json")) as f:
         notes = json.load(f)
 
@@ -68,18 +78,18 @@ def test_a_server_with_rows_in_every_table(make_server, sm, end):
     reader.barrier()
     fill_journals(server, sender, [reader])
     getattr(server, end)()
-    install(server, OLD)
+    install(server, old_build)
     server.start()
     assert_delivered([login(reader.account)])
     newer_plugins.check(server, notes)
 
 
 @pytest.mark.simulated(only=True)
-def test_a_cluster_node_by_node(w):
+def test_a_cluster_node_by_node(w, old_build):
     sender, *readers = (w.login(k, w.nodes[0].account()) for k in (0, 0, 1, 2))
     fill_journals(w.nodes[0], sender, readers)
     for s in w.nodes:
-        install(s, OLD)
+        install(s, old_build)
         s.ctl("upgrade")
         time.sleep(3)
     for c in readers:
@@ -89,7 +99,7 @@ def test_a_cluster_node_by_node(w):
 
 @pytest.mark.simulated(only=True)
 @pytest.mark.parametrize("is_restored", [False, True])
-def test_a_cluster_whose_nodes_were_all_down(w, is_restored):
+def test_a_cluster_whose_nodes_were_all_down(w, old_build, is_restored):
     sender, *readers = (w.login(k, w.nodes[0].account()) for k in range(3))
     w.nodes[0].ctl("backup", w.nodes[0].path("backup"))
     fill_journals(w.nodes[0], sender, readers)
@@ -100,7 +110,7 @@ def test_a_cluster_whose_nodes_were_all_down(w, is_restored):
     for s in w.nodes:
         s.kill()
     for k, s in enumerate(w.nodes):
-        install(s, OLD)
+        install(s, old_build)
         with w.machines.inside(k):
             s.start(wait=False)
     for s in w.nodes:

@@ -8,20 +8,17 @@ import pytest
 from mk.nodes import Nodes
 from mk.server import DOMAIN
 from support import caches
-
-RELEASES = os.environ.get("MEERKAT_RELEASES", "")
-RELEASES = os.environ.get("MEERKAT_RELEASES", "")          # the folder that build.sh fills
-OLD_BUILD = os.path.join(RELEASES, "d919c7bd", "build")
+from support.releases import BEFORE_0_2, LAST, RELEASES
 
 pytestmark = [pytest.mark.heavy, pytest.mark.simulated(only=True),
               pytest.mark.skipif(not RELEASES, reason="no build of an older release")]
 
 
-@pytest.fixture(scope="module")
-def nodes():
+@pytest.fixture(scope="module", params=[BEFORE_0_2, LAST])
+def nodes(request):
     with contextlib.closing(Nodes(2, caches.SETTINGS)) as n:
-        n[0].build = OLD_BUILD
-        n[0].config["server"]["plugin_dirs"] = [os.path.join(OLD_BUILD, "modules")]
+        n[0].build = os.path.join(RELEASES, request.param, "build")
+        n[0].config["server"]["plugin_dirs"] = [os.path.join(n[0].build, "modules")]
         for s in n:
             caches.prepare(s)
         n.start().agree()

@@ -11,7 +11,7 @@ from mk.light import Light
 from mk.muc import Room
 from mk.nodes import count_starts, until_rejoined, until_sees, where
 from mk.server import BUILD
-from support.releases import LAST, RELEASES, WITHOUT_LEASES, Cluster, install, send_acknowledged
+from support.releases import BEFORE_0_2, LAST, RELEASES, WITHOUT_LEASES, Cluster, install, send_acknowledged
 
 LEASES_BIND = "all nodes support leases"
 
@@ -37,7 +37,7 @@ def read_bodies(c):
     return got
 
 
-@pytest.mark.parametrize("release", [WITHOUT_LEASES, LAST])
+@pytest.mark.parametrize("release", [WITHOUT_LEASES, BEFORE_0_2, LAST])
 def test_a_rolling_upgrade_disconnects_nobody_and_ends_with_leases(cluster, release):
     w = cluster("abc", release)
     clients = [w.login(k, w.nodes[0].account()) for k in range(3)]
@@ -141,7 +141,7 @@ def test_the_copies_of_a_light_message_have_replicas_across_versions(cluster, ol
         w.login(1, c.account).until(lambda e: text(e, "body") == "to all")
 
 
-@pytest.mark.parametrize("release", [WITHOUT_LEASES, LAST])
+@pytest.mark.parametrize("release", [WITHOUT_LEASES, BEFORE_0_2, LAST])
 def test_a_node_that_restarts_at_once_into_this_version_stays_up(cluster, release):
     """The others notice the end of the former process only when they meet the new one."""
     w = cluster("abc", release)
@@ -170,7 +170,7 @@ def test_an_older_node_waits_as_long_as_an_upgraded_one(cluster):
     def is_paused(server):
         return "no lease" in str(server.request("status"))
 
-    a, b, c = cluster("abc", LAST).nodes
+    a, b, c = cluster("abc", BEFORE_0_2).nodes
     install(a, BUILD)
     a.ctl("upgrade")
     time.sleep(3)

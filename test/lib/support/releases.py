@@ -10,7 +10,7 @@ from mk.server import BUILD
 from mk.split import Machines
 
 RELEASES = os.environ.get("MEERKAT_RELEASES", "")          # the folder that compat/build.sh fills
-WITHOUT_LEASES, LAST = "819628ff", "d919c7bd"
+WITHOUT_LEASES, BEFORE_0_2, LAST = "819628ff", "d919c7bd", "c0f0b9bf"
 
 
 def install(server, build):

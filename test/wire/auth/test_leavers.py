@@ -18,7 +18,7 @@ from support.leavers import (
     DAY, DOMAIN, EVERYTHING, GRANTS, PASSWORD, Person, Staff, minutes_pass, needs_slapd, serving,
     settings_for, suspended)
 from support.passing_time import PassingTime, take_peak
-from support.releases import LAST, RELEASES
+from support.releases import BEFORE_0_2, RELEASES
 
 pytestmark = needs_slapd
 simulated = pytest.mark.simulated(only=True)
@@ -378,9 +378,9 @@ def test_the_record_and_the_suspension_move_to_another_region():
 @simulated
 @pytest.mark.heavy
 @pytest.mark.skipif(not RELEASES, reason="no build of an older release")
-def test_the_plugin_of_the_last_release_tells_only_of_deletions(tmp_path):
+def test_the_plugin_from_before_0_2_tells_only_of_deletions(tmp_path):
     def use_old_plugin(server):
-        shutil.copy(f"{RELEASES}/{LAST}/build/modules/ldap.so", tmp_path)
+        shutil.copy(f"{RELEASES}/{BEFORE_0_2}/build/modules/ldap.so", tmp_path)
         server.config["server"]["plugin_dirs"].insert(0, str(tmp_path))
     with contextlib.closing(Staff(NAMES)) as d:
         with serving(["ldap"], use_old_plugin, ldap=d.start().settings()) as s:

@@ -10,7 +10,7 @@ from mk import database, slapd
 from mk.nodes import Nodes
 from mk.regions import Regions
 from mk.server import BUILD
-from support.releases import LAST, RELEASES, install
+from support.releases import BEFORE_0_2, RELEASES, install
 from support.web_login import call, chat_account, log_in
 
 
@@ -51,10 +51,10 @@ def test_an_account_of_another_region(connect):
 
 @pytest.mark.heavy
 @pytest.mark.skipif(not RELEASES, reason="no build of an older release")
-def test_a_node_of_the_last_release_gets_neither_the_session_nor_its_password(connect):
+def test_a_node_from_before_0_2_gets_neither_the_session_nor_its_password(connect):
     with contextlib.closing(Nodes(2, {}, db=database.shared("pgsql"))) as nodes:
         new, old = nodes
-        install(old, os.path.join(RELEASES, LAST, "build"))
+        install(old, os.path.join(RELEASES, BEFORE_0_2, "build"))
         for s in nodes:
             add_pages(s)
         new.config["host_types"]["people"]["plugins"]["device-passwords"] = {}
