@@ -92,3 +92,13 @@ modules_test_old_jotter_so_CFLAGS = $(PLUGIN_CFLAGS)
 modules_test_old_jotter_so_LDFLAGS = $(PLUGIN_LINK)
 
 EXTRA_DIST += test/compat/test_upgrade_retention.py
+ABI_1_70 = test/compat/abi/1.70
+EXTRA_DIST += $(ABI_1_70)/meerkat test/compat/test_abi_1_70.py
+
+TEST_MODULES += modules-test/old-clips.so
+modules_test_old_clips_so_SOURCES = test/compat/abi/1.70/clips.c
+modules_test_old_clips_so_CPPFLAGS = -I$(srcdir)/$(ABI_1_70)
+modules_test_old_clips_so_CFLAGS = $(PLUGIN_CFLAGS)
+modules_test_old_clips_so_LDFLAGS = $(PLUGIN_LINK)
+
+EXTRA_DIST += test/compat/conversations.py test/compat/expected-failures.txt test/compat/test_conversations.py

@@ -1,0 +1,30 @@
+/*
+ * meerkat/login.h - refusing logins by the client's address (since 1.66)
+ *
+ * The core does this for SASL, and the plugin http for routes that need a login. A plugin with another way
+ * to log in calls mk_login_wait, and then mk_login_succeeded or mk_raise_login_failed. Workers only.
+ */
+#ifndef MK_LOGIN_H
+#define MK_LOGIN_H
+
+#include <meerkat/hook.h>
+
+MK_BEGIN_DECLS
+
+/*
+ * Seconds until the client may try; 0: now. The arguments are as in struct mk_ev_login, and name is NULL
+ * while it is not known. A refusal must not reveal whether the credentials were right.
+ */
+MK_API uint32_t mk_login_wait(const char *address, const char *mechanism, const char *name);
+MK_API void mk_login_succeeded(const char *address, const char *mechanism, const char *name);
+
+/* A global plugin offers this, in version 1, to get those calls. wait runs several times for one login. */
+#define MK_LOGIN_GUARD "login-guard"
+struct mk_login_guard_svc {
+	uint32_t size;
+	uint32_t (*wait)(struct mk_inst *i, const char *address, const char *mechanism, const char *name);
+	void (*succeeded)(struct mk_inst *i, const char *address, const char *mechanism, const char *name);
+};
+
+MK_END_DECLS
+#endif
