@@ -92,6 +92,7 @@ modules_test_old_jotter_so_CFLAGS = $(PLUGIN_CFLAGS)
 modules_test_old_jotter_so_LDFLAGS = $(PLUGIN_LINK)
 
 EXTRA_DIST += test/compat/test_upgrade_retention.py
+
 ABI_1_70 = test/compat/abi/1.70
 EXTRA_DIST += $(ABI_1_70)/meerkat test/compat/test_abi_1_70.py
 

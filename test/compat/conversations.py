@@ -132,7 +132,8 @@ def main() -> int:
                        input=subprocess.check_output([*git, "archive", release]))
 
     chosen = collections.defaultdict(list)
-    for test in args.tests or share_of(tree, args.part):
+    # A failure often takes a long time-out, so a share leaves out the changed tests that are explained.
+    for test in args.tests or (test for test in share_of(tree, args.part) if test not in expected):
         chosen[test.partition("::")[0]].append("test/" + test)
     results = {}
     with ThreadPoolExecutor(args.jobs) as pool:
