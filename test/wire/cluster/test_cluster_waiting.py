@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from mk import database, name, sim, text
+from mk import certs, database, name, sim, text
 from mk.http import Http
 from mk.nodes import Nodes, until_home, where
 
@@ -131,6 +131,10 @@ def test_a_server_without_its_database_says_so(single, connect):
 
 def test_a_node_without_its_database_answers_with_the_certificate_of_another(cluster):
     one, two = cluster(2)
+    # Either of their first certificates may win, but one that is installed later beats both.
+    certs.make(one.certs, one.domain)
+    one.ctl("certificate", "reload")
+    time.sleep(2)
     two.stop()
     shutil.rmtree(two.certs)
     secure = two.add_http(tls="direct")
