@@ -10,6 +10,7 @@
 #include "cluster/node/heartbeat.h"
 #include "cluster/node/lease_row.h"
 #include "store/shared.h"
+#include <meerkat/full.h>
 #include <meerkat/hash.h>
 #include <meerkat/table_home.h>
 #include "base/ban.h"
@@ -182,8 +183,12 @@ bool mk_node_note_put(struct mk_store *st, const char *scope, const char *node, 
 	uint64_t version)
 {
 	const struct mk_value row[] = { mk_textz(scope), note_number(node), mk_textz(text) };
+	enum mk_store_status s;
 
-	return mk_put(st, &mk_node_id_table, row, version) == MK_STORE_OK;
+	mk_reserve_begin();
+	s = mk_put(st, &mk_node_id_table, row, version);
+	mk_reserve_end();
+	return s == MK_STORE_OK;
 }
 
 static bool note_restore(struct mk_store *st)
