@@ -270,7 +270,7 @@ int publish(struct call *c, const struct publication *p, const char **id_out)
 		item.seq = p->seq == 0 ? mk_uid() : p->seq > n.last ? p->seq : n.last + 1;
 		item.is_first = n.items == 0;
 		/* After an error, the event reads them again. */
-		n.has_no_affils = goes_to_contacts(c, &n) && affils_exist(c, n.name) == 0;
+		n.has_no_affils = goes_to_contacts(c, &n) && affils_exist(c, &n) == 0;
 		n.unrestricted_seq = n.has_no_affils ? item.seq : 0;
 		err = node_store(c, &n, store_item, &(struct storing){ &item, p->id != NULL, &leaving });
 	}

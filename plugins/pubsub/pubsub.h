@@ -271,8 +271,8 @@ int items_erase(struct call *c, const char *node);
 int affil_get(struct call *c, const char *node, struct mk_str bare, enum affil *out);
 /* Overwrites affils[k] for each of the subscribers who has an affiliation with the node. */
 int affils_of_subs(struct call *c, const char *node, const struct sub *subs, uint32_t n, enum affil *affils);
-/* 1 if the node has stored affiliations, 0, or an error. */
-int affils_exist(struct call *c, const char *node);
+/* 1 if an account's node has stored affiliations, 0, or an error. */
+int affils_exist(struct call *c, const struct node *n);
 /* AFFIL_NONE is stored too, for a creator who is no longer an owner. */
 int affil_put(struct call *c, const char *node, const char *bare, enum affil a);
 int affil_delete(struct call *c, const char *node, const char *bare);

@@ -175,6 +175,8 @@ static const struct mk_table tie_table = { .size = sizeof tie_table, .version = 
 const struct mk_table *const pubsub_tables[] = { &node_table, &item_table, &place_table, &child_table,
 	&used_table, &service_used_table, &affil_table, &sub_table, &tie_table, &removed_table, NULL };
 
+static _Atomic int64_t started_ms;
+
 int table_start(void)
 {
 	/* The people of an account's nodes go along with it. */
@@ -183,6 +185,7 @@ int table_start(void)
 		{ sizeof *own, &tie_table, "account", false, NULL } };
 	int err = 0;
 
+	started_ms = mk_wall_ms();
 	for (size_t k = 0; err == 0 && k < sizeof own / sizeof *own; k++)
 		err = mk_move_table_add(&own[k]);
 	return err;
@@ -810,10 +813,18 @@ static int affils_first(struct call *c, const char *node, uint32_t limit, struct
 	return status_rows(c, mk_query(c->st, q.table, q.key, q.range, out));
 }
 
-int affils_exist(struct call *c, const char *node)
+int affils_exist(struct call *c, const struct node *n)
 {
+	enum { HOUR_MS = 60 * 60 * 1000 };
+	const int64_t last_ms = mk_uid_time(n->last);
 	struct mk_rows rows;
-	int err = affils_first(c, node, 1, &rows);
+
+	/* Older releases add affiliations without clearing the mark, so it is verified after a start, and
+	 * each hour for a cluster's other nodes. */
+	if (n->unrestricted_seq == n->last && n->last != 0 && last_ms > started_ms &&
+	    last_ms / HOUR_MS == mk_wall_ms() / HOUR_MS)
+		return 0;
+	int err = affils_first(c, n->name, 1, &rows);
 
 	return err < 0 ? err : rows.n != 0;
 }

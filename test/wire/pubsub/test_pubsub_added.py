@@ -106,3 +106,17 @@ def test_older_personal_nodes_are_searched_for_bans(site):
     eve = site.client(eve.account, "place", "tune")
     assert items(hears(eve))[0][0] == "tune"
     Node(anna.bare, "place").silent(eve)
+
+
+def test_a_ban_by_an_older_release_holds_for_new_items(site):
+    """It does not clear the node's mark."""
+    anna, eve = site.person(), site.person()
+    site.friends(anna, eve)
+    node = Node(anna.bare, "place")
+    ok(node.publish(anna, "1", send_last_published_item="never"))
+    ok(node.affiliate(anna, eve=(eve, "outcast")))
+    (anna,) = restart_with(site, "UPDATE pubsub_node SET unrestricted = last", anna)
+    eve = site.client(eve.account, "place", "tune")
+    for name in "place", "tune":
+        ok(Node(anna.bare, name).publish(anna, name))
+    assert next_item(eve) == "tune"
