@@ -254,7 +254,8 @@ static enum mk_verdict judge_in(struct mk_inst *i, struct mk_ev_stanza *ev, cons
 	struct mk_jid *actor;
 	bool is_allowed;
 
-	if (l == NULL)
+	/* A block must not preserve a right that the other has withdrawn. on_out() hides the stanza. */
+	if (l == NULL || mk_stanza_type(ev->stanza) == MK_TYPE_UNSUBSCRIBED)
 		return MK_NEXT;
 	/* With MongooseIM, a rule for messages alone does not stop errors. */
 	if (ev->match == MK_M_ERROR && mk_workaround(i, &wa_lenient))
@@ -398,6 +399,10 @@ static enum mk_verdict judge_sent(struct mk_inst *i, struct mk_ev_stanza *ev, co
 	uint32_t what = ev->match == MK_M_PRESENCE ? MK_BLOCKING_PRESENCE_OUT : MK_BLOCKING_OTHER;
 
 	if (l == NULL || is_own(ev->from, ev->to) || session_allows(l, ev->session, ev->to, what))
+		return MK_NEXT;
+	/* The user can end subscriptions without lifting the block, as by removing the contact. */
+	if (mk_stanza_type(ev->stanza) == MK_TYPE_UNSUBSCRIBED ||
+	    mk_stanza_type(ev->stanza) == MK_TYPE_UNSUBSCRIBE)
 		return MK_NEXT;
 	mk_metric_add(i, STOPPED_OUT, 1);
 	if (ev->session != NULL && mk_session_is_open(ev->session))

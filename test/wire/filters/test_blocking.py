@@ -84,6 +84,20 @@ def test_the_blocked_one_gets_errors_or_nothing(pair):
     assert [e for e in got_b if name(e) != "iq" and e.get("from", "").startswith(a.bare)] == []
 
 
+@pytest.mark.parametrize("type_, by_blocker, left", [
+    ("unsubscribed", True, ("to", "from")), ("unsubscribe", True, ("from", "to")),
+    ("unsubscribed", False, ("from", "to"))])
+def test_a_subscription_ends_during_a_block(pair, type_, by_blocker, left):
+    a, b = pair
+    befriend(a, b)
+    block(a, b.bare)
+    settled(a, b)
+    sender, recipient = (a, b) if by_blocker else (b, a)
+    sender.send("<presence to='%s' type='%s'/>" % (recipient.bare, type_))
+    assert [e for e in settled(a, b)[0] if e.get("type") == type_] == []
+    assert (a.roster()[b.bare].get("subscription"), b.roster()[a.bare].get("subscription")) == left
+
+
 def test_the_user_cannot_write_to_whom_he_blocks(pair):
     """Example 9."""
     a, b = pair
