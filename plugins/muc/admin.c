@@ -31,45 +31,11 @@ static struct standing standing_of(const struct occupant *o)
 
 /* ---- lists (8.5, 9.2, 9.5, 9.8, 10.5, 10.8) ------------------------------------------------- */
 
-bool may_list_members(const struct room *r, struct standing by)
-{
-	bool shows_jids = r->conf.whois == WHOIS_ANYONE;
-
-	if (by.affil >= AFFIL_MEMBER && shows_jids)
-		return true;
-	if (by.role == ROLE_NONE || !(r->conf.get_members & ROLE_BIT(by.role)))
-		return false;
-	return shows_jids || by.role == ROLE_MODERATOR;
-}
-
-uint16_t may_list_affil(const struct room *r, struct standing by, enum affil a)
-{
-	bool ok;
-
-	switch (a) {
-	case AFFIL_OUTCAST:
-		ok = by.affil >= AFFIL_ADMIN;
-		break;
-	case AFFIL_MEMBER:
-		ok = by.affil >= AFFIL_ADMIN || may_list_members(r, by);
-		break;
-	case AFFIL_ADMIN: case AFFIL_OWNER:
-		/* 10.5, 10.8: owners only, unless the addresses are no secret. */
-		ok = by.affil == AFFIL_OWNER ||
-		     (r->conf.whois == WHOIS_ANYONE &&
-		      (by.affil >= AFFIL_ADMIN || may_list_members(r, by)));
-		break;
-	default:
-		return MK_ERR_BAD_REQUEST;
-	}
-	return ok ? 0 : MK_ERR_FORBIDDEN;
-}
-
 /* MongooseIM gives every list to the roles of getmemberlist, also where addresses are hidden. All three roles
  * are the default of rooms made without muc.new-rooms, so that opens nothing. */
 static bool is_list_granted(const struct room *r, struct standing by)
 {
-	bool may_enter = by.affil != AFFIL_OUTCAST && !r->conf.is_members_only && r->conf.password == NULL;
+	bool may_enter = config_is_open(&r->conf) && admission_error(r, by.affil) == 0;
 	enum role role = by.role == ROLE_NONE && may_enter ? ROLE_VISITOR : by.role;
 
 	return r->conf.get_members != ALL_ROLES && (r->conf.get_members & ROLE_BIT(role)) != 0;
@@ -260,6 +226,9 @@ static void answer_item(void *arg, const struct mk_jid *jid, enum affil a)
 	struct answering *w = arg;
 	struct mk_elem *item;
 
+	/* A difference must take a banned member off the list, also for those who don't see bans. */
+	if (a == AFFIL_OUTCAST && !w->may[a] && w->since != 0)
+		a = AFFIL_NONE;
 	if (!w->may[a])
 		return;
 	if (w->stanza != NULL && w->n == MAV_ITEMS)
@@ -456,7 +425,6 @@ static void admin_done(struct room *r, struct mk_iq_req *q, struct room_change *
 	/* The answer goes before what follows from it, as in all examples. */
 	struct mk_arena *a = mk_arena_new();
 	query = mk_elem_copy(a, query);
-	c->is_moved = mk_jid_eq(c->by, r->jid) && mk_elem_attr(query, "imported") != NULL;
 	mk_iq_result(q, NULL);
 	affils_changed(r, c);
 	for (const struct mk_elem *e = mk_elem_first(query); e != NULL; e = mk_elem_next(e))
@@ -501,6 +469,7 @@ static enum mk_verdict admin_set(struct room *r, struct mk_iq_req *q)
 		room_refuse_iq(q, error, text);
 		return MK_DONE;
 	}
+	c->is_moved = mk_jid_eq(mk_iq_from(q), r->jid) && mk_elem_attr(mk_iq_payload(q), "imported") != NULL;
 	return room_change_iq(r, q, c, admin_done);
 }
 

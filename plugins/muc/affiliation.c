@@ -26,6 +26,22 @@ struct mk_stanza *affils_message(const struct room *r, struct mk_elem **x_out)
 	return s;
 }
 
+void occupant_review(struct room *r, struct occupant *o, void *why)
+{
+	const enum affil was = (enum affil)o->affil, a = room_affil(r, o->seats->jid);
+
+	if (admission_error(r, a) != 0) {
+		struct why w = why != NULL ? *(struct why *)why : (struct why){ 0 };
+
+		/* 9.4: not both a change and a removal. */
+		w.codes[0] = a == AFFIL_OUTCAST ? 301 : a != was ? 321 : 322;
+		o->affil = (uint8_t)a;
+		room_remove(r, o, &w);
+	} else if (a != was) {
+		occupant_set(r, o, a, rules_role_after((enum role)o->role, was, a, room_mutes(r)), why);
+	}
+}
+
 struct telling {
 	const struct mk_jid *by;       /* may be NULL                           */
 	const struct affil_change *change;
@@ -35,23 +51,12 @@ struct telling {
 static void occupant_update(struct room *r, struct occupant *o, void *arg)
 {
 	struct telling *t = arg;
-	enum affil a = room_affil(r, o->seats->jid);
 	struct occupant *actor = t->by != NULL ? room_occupant_of(r, t->by) : NULL;
 	struct why w = { .reason = t->change->reason, .actor = actor, .actor_jid = t->by,
 		.since = t->change->since, .until = t->change->until };
 
 	t->was_inside = true;
-	if (a == o->affil)
-		return;
-	if (a == AFFIL_OUTCAST || (a == AFFIL_NONE && r->conf.is_members_only)) {
-		/* 9.4: not both a change and a removal. */
-		w.codes[0] = a == AFFIL_OUTCAST ? 301 : 321;
-		o->affil = (uint8_t)a;
-		room_remove(r, o, &w);
-		return;
-	}
-	occupant_set(r, o, a,
-		rules_role_after((enum role)o->role, (enum affil)o->affil, a, room_mutes(r)), &w);
+	occupant_review(r, o, &w);
 }
 
 /* The user is absent, so a message tells the occupants who may see addresses (XEP-0045 10.3, 10.6). */
@@ -68,7 +73,7 @@ static void tell_by_message(struct room *r, const struct affil_change *a)
 	mk_elem_set(item, "role", role_name(ROLE_NONE));
 	if (a->reason != NULL && *a->reason != '\0')
 		mk_elem_add_text(item, "reason", NS_MUC_USER, mk_strz(a->reason));
-	room_send(r, s, r->conf.whois == WHOIS_ANYONE ? TO_ALL : TO_MODERATORS);
+	room_send(r, s, room_shows_jids_to_all(r) ? TO_ALL : TO_MODERATORS);
 	mk_stanza_unref(&s);
 }
 
@@ -112,6 +117,7 @@ void affils_apply(struct room *r, const struct room_change *c)
 {
 	for (const struct affil_change *a = c->affils; a != NULL; a = a->next) {
 		room_set_affil(r, a->jid, (enum affil)a->affil, a->nick, a->reason);
+		room_set_password_id(r, a->jid, a->password_id);
 		mav_note(&r->mav, a->since, a->until, a->jid, (enum affil)a->affil);
 		r->affil_version = a->until;
 	}

@@ -312,41 +312,6 @@ static void view_mongooseim(void *arg, int64_t id, struct mk_elem *message)
 	}
 }
 
-/* 5.1.4: who may enter may read. */
-static bool may_read(const struct room *r, const struct mk_jid *who)
-{
-	enum affil a = room_affil(r, who);
-
-	if (room_seat(r, who) != NULL)
-		return true;
-	if (a == AFFIL_OUTCAST || (r->conf.is_members_only && a < AFFIL_MEMBER))
-		return false;
-	return r->conf.password == NULL || a >= AFFIL_ADMIN;
-}
-
-static bool is_moderator(const struct room *r, const struct mk_jid *who)
-{
-	const struct seat *s = room_seat(r, who);
-
-	return room_affil(r, who) >= AFFIL_ADMIN || (s != NULL && s->occupant->role == ROLE_MODERATOR);
-}
-
-bool may_see_jids(const struct room *r, const struct mk_jid *who)
-{
-	return r->conf.whois == WHOIS_ANYONE || is_moderator(r, who);
-}
-
-static bool may_see_all_authors(const struct room *r, const struct mk_jid *who)
-{
-	return r->conf.was_anonymous ? is_moderator(r, who) : may_see_jids(r, who);
-}
-
-bool archive_may_read(const struct room *r, const struct mk_jid *who, bool *hides_out)
-{
-	*hides_out = !may_see_all_authors(r, who);
-	return may_read(r, who);
-}
-
 enum mk_verdict archive_iq(struct mk_inst *i, struct room *r, struct mk_iq_req *q)
 {
 	struct mk_inst *archive;
@@ -357,7 +322,7 @@ enum mk_verdict archive_iq(struct mk_inst *i, struct room *r, struct mk_iq_req *
 		mk_iq_error(q, MK_ERR_ITEM_NOT_FOUND, NULL);
 	else if (svc == NULL || !room_has_archive(r))
 		mk_iq_error(q, MK_ERR_SERVICE_UNAVAILABLE, NULL);
-	else if (!may_read(r, mk_iq_from(q)))
+	else if (!room_allows(r, mk_iq_from(q), RIGHT_READ))
 		mk_iq_error(q, mk_workaround(r->inst, &wa_errors) ? MK_ERR_NOT_ALLOWED : MK_ERR_FORBIDDEN,
 			NULL);
 	else if (mk_workaround(r->inst, &wa_room_preferences) && has_prefs(svc) &&
@@ -368,8 +333,8 @@ enum mk_verdict archive_iq(struct mk_inst *i, struct room *r, struct mk_iq_req *
 	} else {
 		struct reader *reader = mk_arena_alloc(mk_iq_arena(q), sizeof *reader);
 
-		*reader = (struct reader){ .sees_marked = may_see_jids(r, mk_iq_from(q)),
-			.sees_others = may_see_all_authors(r, mk_iq_from(q)) };
+		*reader = (struct reader){ .sees_marked = room_allows(r, mk_iq_from(q), RIGHT_ADDRESSES),
+			.sees_others = room_allows(r, mk_iq_from(q), RIGHT_ALL_AUTHORS) };
 		want.arg = reader;
 		want.hides_with = !reader->sees_others;
 		want.view = want.hides_with || r->conf.was_anonymous ? view : NULL;

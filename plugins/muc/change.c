@@ -69,6 +69,7 @@ void room_change_affil(struct room_change *c, const struct room *r, const struct
 	f->jid = mk_jid_to_bare(jid);
 	f->affil = (uint8_t)a;
 	f->was = now != NULL ? now->affil : (uint8_t)AFFIL_NONE;
+	f->password_id = now != NULL ? now->password_id : -1;
 	if (nick == NULL)
 		nick = now != NULL && a >= AFFIL_MEMBER ? now->nick : NULL;
 	f->nick = nick != NULL && *nick != '\0' ? copy_text(c->arena, nick) : NULL;
@@ -103,7 +104,7 @@ static bool lasts(const struct room *r, const struct room_change *c)
 static bool is_nothing(const struct room_change *c)
 {
 	return c->conf == NULL && c->affils == NULL && !c->sets_subject && !c->sets_hats &&
-	       !c->sets_vcard && !c->unlocks && !c->is_destroyed;
+	       !c->sets_vcard && !c->unlocks && !c->is_destroyed && !c->confirms_password;
 }
 
 /* A locked room is still being created: it is stored when it is unlocked. */
@@ -326,6 +327,8 @@ static void take_over(struct room *r, struct room_change *c)
 		config_copy(c->conf, &r->conf);
 	}
 	affils_apply(r, c);
+	if (c->confirms_password)
+		room_set_password_id(r, c->by, r->conf.password_id);
 	for (const struct affil_change *a = c->affils; a != NULL; a = a->next)
 		if (a->was >= AFFIL_MEMBER && a->affil < AFFIL_MEMBER)
 			notices_end(r, a->jid);
@@ -356,6 +359,16 @@ static void take_over(struct room *r, struct room_change *c)
 	}
 }
 
+/* A new member has the password if she is inside, or gets it with her invitation. Another server's members
+ * are taken to have it. */
+static bool brings_password(const struct room *r, const struct room_change *c, const struct affil_change *f)
+{
+	const struct muc_conf *conf = mk_inst_conf(r->inst);
+
+	return f->was < AFFIL_MEMBER && f->affil >= AFFIL_MEMBER && (f->is_inside || c->is_moved ||
+	       (f->affil == AFFIL_MEMBER && r->conf.is_members_only && conf->password_url == NULL));
+}
+
 static struct work *work_new(struct room *r, struct room_change *c, const struct mk_jid *by)
 {
 	struct work *w = mk_arena_alloc(c->arena, sizeof *w);
@@ -365,8 +378,11 @@ static struct work *work_new(struct room *r, struct room_change *c, const struct
 	c->by = mk_jid_ref(by);
 	w->entity = r->entity;
 	w->err = -MK_ECLOSED;
-	for (struct affil_change *f = c->affils; f != NULL; f = f->next)
+	for (struct affil_change *f = c->affils; f != NULL; f = f->next) {
 		room_occupants_of(r, f->jid, set_true, &f->is_inside);
+		if (brings_password(r, c, f))
+			f->password_id = r->conf.password_id;
+	}
 	r->changing++;
 	return w;
 }
@@ -471,7 +487,7 @@ static enum mk_verdict ev_written(struct mk_inst *i, struct mk_ev_stanza *ev, vo
 
 	if (w->refusal != 0)
 		room_refuse(i, ev->stanza, ev->to, w->refusal, w->refusal_text);
-	else if (err < 0)
+	else if (err < 0 && !w->change->confirms_password)     /* her next join tries again */
 		room_refuse(i, ev->stanza, ev->to, MK_ERR_INTERNAL_SERVER_ERROR, NULL);
 	if (w->ev_done != NULL)
 		w->ev_done(r, ev, w->change, err);

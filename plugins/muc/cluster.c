@@ -97,15 +97,18 @@ void cluster_pack(const struct room *r, struct mk_pack *p)
 	recent_pack(r, p);
 }
 
-void cluster_unpack(struct room *r, struct mk_unpack *u)
+bool cluster_unpack(struct room *r, struct mk_unpack *u)
 {
-	if (mk_unpack_int(u, 0, 1) == 0 || r->cluster == NULL)
-		return;
+	if (mk_unpack_int(u, 0, 1) == 0)
+		return true;
+	if (r->cluster == NULL)
+		return false;
 	r->cluster->since = mk_unpack_int(u, 0, INT64_MAX);
 	mk_unpack_int(u, 0, 1);
 	mk_unpack_str(u);
 	absent_unpack(r, u);
 	recent_unpack(r, u);
+	return true;
 }
 
 int cluster_start(struct mk_inst *i, struct mk_replica_set **replicas_out)

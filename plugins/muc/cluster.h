@@ -54,7 +54,8 @@ void cluster_open(struct room *r);
 bool cluster_close(struct room *r);
 /* For an upgrade, after the rest of the room. */
 void cluster_pack(const struct room *r, struct mk_pack *p);
-void cluster_unpack(struct room *r, struct mk_unpack *u);
+/* False if this server is no node, so that it has left these fields unread. */
+bool cluster_unpack(struct room *r, struct mk_unpack *u);
 /* Whether a node was lost and has not come back. */
 bool cluster_lacks_node(void);
 /* Milliseconds since a node was lost or came back; INT64_MAX: never. */

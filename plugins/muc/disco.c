@@ -97,7 +97,7 @@ static void activity_info(struct room *r, struct mk_elem *x)
 	char text[32];
 	double mean;
 
-	if (!r->is_stored || !r->conf.is_public || r->conf.is_members_only || r->conf.password != NULL)
+	if (!r->is_stored || !r->conf.is_public || !config_is_open(&r->conf))
 		return;
 	mean = activity_mean(&r->activity, mk_wall_ms() / HOUR_MS);
 	if (mean < 0)
@@ -141,7 +141,7 @@ static void room_features(const struct room *r, struct mk_elem *query)
 	feature(query, NS_RETRACT);
 }
 
-static void room_info(struct room *r, struct mk_elem *query)
+static void room_info(struct room *r, const struct mk_jid *asker, struct mk_elem *query)
 {
 	const struct config *c = &r->conf;
 	struct mk_elem *x;
@@ -158,7 +158,7 @@ static void room_info(struct room *r, struct mk_elem *query)
 	mk_form_add_field(x, "muc#roominfo_description", "text-single", "Description",
 		c->desc != NULL ? c->desc : "");
 	mk_form_add_field(x, "muc#roominfo_subject", "text-single", "Current discussion topic",
-		r->subject != NULL ? r->subject : "");
+		r->subject != NULL && room_allows(r, asker, RIGHT_READ) ? r->subject : "");
 	mk_form_add_field(x, "muc#roomconfig_changesubject", "boolean", "Subject can be modified",
 		c->occupants_set_subject ? "1" : "0");
 	number_field(x, "muc#roominfo_occupants", "Number of occupants", r->by_nick.count);
@@ -186,14 +186,14 @@ static int by_nick(const void *a, const void *b)
 	return strcmp((*x)->nick, (*y)->nick);
 }
 
-struct list { struct occupant **v; uint32_t n; };
+struct list { struct occupant **v; uint32_t n; const struct mk_jid *asker; bool has_hidden; };
 
 static void add_occupant(struct room *r, struct occupant *o, void *arg)
 {
 	struct list *l = arg;
 
-	(void)r;
-	l->v[l->n++] = o;
+	if (l->has_hidden || presence_is_visible(r, o->role) || mk_jid_bare_eq(o->seats->jid, l->asker))
+		l->v[l->n++] = o;
 }
 
 static struct mk_str address_at(void *arg, uint32_t k)
@@ -205,12 +205,12 @@ static struct mk_str address_at(void *arg, uint32_t k)
 static uint16_t room_occupants(struct room *r, const struct mk_jid *asker, const struct mk_rsm *p,
 	struct mk_arena *a, struct mk_elem *query)
 {
-	struct list l = { NULL, 0 };
+	struct list l = { NULL, 0, asker, room_allows(r, asker, RIGHT_HIDDEN_OCCUPANTS) };
 	const char **address;
 	uint32_t from, to;
 	uint16_t error;
 
-	if (room_seat(r, asker) == NULL && room_affil(r, asker) < AFFIL_ADMIN &&
+	if (!room_allows(r, asker, RIGHT_OCCUPANTS) &&
 	    !(mk_workaround(r->inst, &wa_public_list) && r->conf.lists_occupants)) {
 		if (mk_workaround(r->inst, &wa_errors))
 			return MK_ERR_FORBIDDEN;
@@ -294,7 +294,7 @@ enum mk_verdict room_disco(struct mk_inst *i, struct room *r, struct mk_iq_req *
 		return MK_DONE;
 	}
 	if (!is_items)
-		room_info(r, query);
+		room_info(r, mk_iq_from(q), query);
 	mk_iq_result(q, query);
 	return MK_DONE;
 }

@@ -24,6 +24,7 @@ enum whois { WHOIS_MODERATORS, WHOIS_ANYONE };
 struct config {
 	char *name, *desc, *lang, *pubsub;
 	char *password;                /* NULL: no password is needed           */
+	int64_t password_id;           /* grows with each new password; 0: an older one */
 	int64_t max_users;             /* 0: as many as the service allows      */
 	int64_t history;               /* messages kept for those who enter     */
 	int64_t slow_mode_s;           /* XEP-0500; 0: off                      */

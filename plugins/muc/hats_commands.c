@@ -37,7 +37,7 @@ static bool may(const struct room *r, const struct mk_jid *jid, enum command n)
 	case LIST:
 		return s.role != ROLE_NONE || s.affil >= AFFIL_MEMBER;
 	case LIST_ASSIGNED:
-		return s.affil >= AFFIL_ADMIN || may_list_members(r, s);
+		return room_allows(r, jid, RIGHT_MEMBERS);
 	default:
 		return s.affil >= AFFIL_ADMIN;
 	}

@@ -92,7 +92,7 @@ void listing_update(struct room *r)
 		l->name = r->conf.name != NULL ? mk_strdup(r->conf.name) : NULL;
 		l->description = r->conf.desc != NULL ? mk_strdup(r->conf.desc) : NULL;
 		l->language = r->conf.lang != NULL ? mk_strdup(r->conf.lang) : NULL;
-		l->is_open = !r->conf.is_members_only && r->conf.password == NULL;
+		l->is_open = config_is_open(&r->conf);
 		l->shows_addresses = r->conf.whois == WHOIS_ANYONE;
 	}
 	r->listing = l;

@@ -19,9 +19,8 @@ static bool is_served(const struct copy *c, const struct mk_jid *client)
 static bool may_stay(const struct room *r, const struct copied_client *x)
 {
 	const struct occupant *o = room_occupant(r, mk_strz(x->nick));
-	enum affil a = room_affil(r, x->jid);
 
-	return a != AFFIL_OUTCAST && (a >= AFFIL_MEMBER || !r->conf.is_members_only) &&
+	return admission_error(r, room_affil(r, x->jid)) == 0 &&
 	       (o == NULL || mk_jid_bare_eq(o->seats->jid, x->jid));
 }
 

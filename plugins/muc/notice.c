@@ -89,7 +89,7 @@ static struct mk_stanza *notice_new(const struct sending *x, enum mk_room_notice
 	e = mk_elem_add(root, "notice", MK_NS_ROOM_NOTICE);
 	mk_elem_set_int(e, "role", role);
 	mk_elem_set_int(e, "members", x->members);
-	if (x->room->conf.whois == WHOIS_ANYONE)       /* for the member's block list */
+	if (room_shows_jids_to_all(x->room))           /* for the member's block list */
 		mk_elem_set_str(e, "from", mk_jid_bare(x->author));
 	return s;
 }
@@ -102,6 +102,11 @@ static void send_kept(const struct sending *x, const struct mk_stanza *notice, c
 		mk_elem_child(mk_stanza_elem(notice), "notice", MK_NS_ROOM_NOTICE));
 	mk_ev_keep(x->ev, s);
 	mk_send(&s);
+}
+
+static bool is_retraction(const struct sending *x)
+{
+	return mk_retraction_target(mk_stanza_elem(x->said), NULL) != NULL;
 }
 
 static void send_one(struct affil_entry *a, void *arg)
@@ -119,6 +124,9 @@ static void send_one(struct affil_entry *a, void *arg)
 	if (role == MK_ROOM_NOTICE_AUTHOR ? x->audience != MK_ROOM_ALL_MEMBERS
 	    : role == MK_ROOM_NOTICE_PRESENT && x->audience == MK_ROOM_ABSENT_MEMBERS)
 		return;
+	/* A retraction has to reach the copy that she got earlier. */
+	if (role == MK_ROOM_NOTICE_ABSENT && !member_may_read(x->room, a) && !is_retraction(x))
+		return;
 	if (x->notice[role] == NULL)
 		x->notice[role] = notice_new(x, role);
 	if (x->keeps_each)
@@ -127,11 +135,6 @@ static void send_one(struct affil_entry *a, void *arg)
 		x->absent[x->absent_n++] = a->jid;
 	else
 		mk_send_to(x->notice[role], a->jid);
-}
-
-static bool is_retraction(const struct sending *x)
-{
-	return mk_retraction_target(mk_stanza_elem(x->said), NULL) != NULL;
 }
 
 static bool is_wanted(struct sending *x)

@@ -80,9 +80,9 @@ static void owner_get(struct room *r, struct mk_iq_req *q)
 struct configuring {
 	int codes[4];
 	bool logging_changes;
-	bool becomes_members_only, gives_voice;
+	bool gives_voice;
 	uint8_t broadcast;             /* as it was                             */
-	bool whois_changes, password_changes;
+	bool whois_changes;
 	bool has_cut_list;             /* of admins or owners                   */
 };
 
@@ -151,15 +151,6 @@ static void give_voice(struct room *r, struct occupant *o, void *arg)
 		occupant_set(r, o, (enum affil)o->affil, ROLE_PARTICIPANT, NULL);
 }
 
-static void remove_non_member(struct room *r, struct occupant *o, void *arg)
-{
-	struct why w = { .codes = { 322 } };
-
-	(void)arg;
-	if (o->affil == AFFIL_NONE)
-		room_remove(r, o, &w);
-}
-
 /* owner may be NULL. */
 static void warn_of_cut_list(const struct room *r, const struct seat *owner)
 {
@@ -171,23 +162,6 @@ static void warn_of_cut_list(const struct room *r, const struct seat *owner)
 		"whom the form left out keep their rank. To demote one, change that person's affiliation."));
 	seat_send(owner, s);
 	mk_stanza_unref(&s);
-}
-
-/* An owner may believe that a new password shuts members out. */
-static void warn_of_members(const struct room *r, const struct seat *owner)
-{
-	struct form_jids members = { 0 };
-
-	collect_affil(r, AFFIL_MEMBER, &members);
-	if (owner != NULL && members.n != 0) {
-		struct mk_stanza *s = mk_stanza_new(MK_MESSAGE, "groupchat", r->jid, NULL);
-
-		mk_elem_add_text(mk_stanza_root(s), "body", NULL, MK_STR("Members are still notified of "
-			"messages, even without the new password. To shut one out, end the membership."));
-		seat_send(owner, s);
-		mk_stanza_unref(&s);
-	}
-	form_jids_clear(&members);
 }
 
 static void configured(struct room *r, struct mk_iq_req *q, struct room_change *c, int err)
@@ -210,10 +184,7 @@ static void configured(struct room *r, struct mk_iq_req *q, struct room_change *
 		room_tell_codes(r, d->codes);
 	room_show_anew(r, d->broadcast, d->whois_changes && !mk_workaround(r->inst, &wa_fewer_notices));
 	affils_changed(r, c);
-	if (d->becomes_members_only)
-		room_occupants_each(r, remove_non_member, NULL);
-	if (d->password_changes && !mk_workaround(r->inst, &wa_fewer_notices))
-		warn_of_members(r, room_seat(r, c->by));
+	room_occupants_each(r, occupant_review, NULL);
 	if (d->has_cut_list)
 		warn_of_cut_list(r, room_seat(r, c->by));
 	if (d->gives_voice)
@@ -247,13 +218,13 @@ static enum mk_verdict configure(struct room *r, struct mk_iq_req *q, const stru
 	if (!r->is_locked) {
 		config_changes(&r->conf, c->conf, d->codes);
 		d->logging_changes = c->conf->is_logged != r->conf.is_logged;
-		d->password_changes = c->conf->password != NULL &&
-			!mk_streq(c->conf->password, r->conf.password);
 	}
+	if (c->conf->password != NULL && !mk_streq(c->conf->password, r->conf.password))
+		c->conf->password_id = c->time_ms > r->conf.password_id ? c->time_ms
+			: r->conf.password_id + 1;
 	d->broadcast = r->conf.broadcast;
 	d->whois_changes = c->conf->whois != r->conf.whois;
 	c->conf->was_anonymous |= d->whois_changes && !r->is_unused;
-	d->becomes_members_only = c->conf->is_members_only && !r->conf.is_members_only;
 	d->gives_voice = room_mutes(r) && (!c->conf->is_moderated || c->conf->strangers_speak);
 	return room_change_iq(r, q, c, configured);
 }

@@ -152,6 +152,33 @@ static void affil_unpack(struct room *r, struct mk_unpack *u)
 	mk_jid_unref(&jid);
 }
 
+static void password_id_pack(struct affil_entry *a, void *p)
+{
+	mk_pack_jid(p, a->jid);
+	mk_pack_int(p, a->password_id);
+}
+
+static void password_ids_pack(const struct room *r, struct mk_pack *p)
+{
+	mk_pack_int(p, r->conf.password_id);
+	mk_pack_int(p, r->conf.password != NULL ? r->affils.count : 0);
+	if (r->conf.password != NULL)
+		room_affils_each(r, password_id_pack, p);
+}
+
+static void password_ids_unpack(struct room *r, struct mk_unpack *u)
+{
+	r->conf.password_id = mk_unpack_int(u, 0, INT64_MAX - 1);
+	for (uint32_t n = mk_unpack_count(u); n > 0; n--) {
+		struct mk_jid *jid = mk_unpack_jid(u);
+		int64_t id = mk_unpack_int(u, -1, INT64_MAX);
+
+		if (jid != NULL)
+			room_set_password_id(r, jid, id);
+		mk_jid_unref(&jid);
+	}
+}
+
 static void history_pack(const struct room *r, struct mk_pack *p)
 {
 	mk_pack_int(p, r->history_n);
@@ -256,6 +283,7 @@ int room_pack(const struct room *r, struct mk_pack *p)
 		for (uint32_t k = 0; k < r->of_role[role].n; k++)
 			occupant_pack(r->of_role[role].v[k], p);
 	cluster_pack(r, p);
+	password_ids_pack(r, p);
 	return 0;
 }
 
@@ -270,8 +298,8 @@ void room_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_unpack *u, ui
 	history_unpack(r, u);
 	for (uint32_t n = mk_unpack_count(u); n > 0 && mk_unpack_ok(u); n--)
 		occupant_unpack(r, u);
-	if (version >= 2)
-		cluster_unpack(r, u);
+	if (version >= 2 && cluster_unpack(r, u) && version >= 3)
+		password_ids_unpack(r, u);
 	if (!mk_unpack_ok(u))
 		return;
 	listing_update(r);

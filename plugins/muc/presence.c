@@ -206,7 +206,7 @@ static void tell_others(struct room *r, const struct shown *p)
 	struct mk_stanza *s[2] = { NULL, NULL };
 	struct occupant *o = (struct occupant *)p->occupant;
 	/* Only the form that most newcomers get is worth keeping. */
-	bool is_public = r->conf.whois == WHOIS_ANYONE;
+	bool is_public = room_shows_jids_to_all(r);
 
 	if (r->cluster != NULL)
 		recent_add_nick(r, occupant_nick(o), mk_uid());
@@ -498,10 +498,8 @@ static uint16_t entry_error(const struct room *r, const struct mk_jid *jid, stru
 
 	if (r->is_locked && a != AFFIL_OWNER)
 		return MK_ERR_ITEM_NOT_FOUND;
-	if (a == AFFIL_OUTCAST)
-		return MK_ERR_FORBIDDEN;
-	if (r->conf.is_members_only && a < AFFIL_MEMBER)
-		return MK_ERR_REGISTRATION_REQUIRED;
+	if (admission_error(r, a) != 0)
+		return admission_error(r, a);
 	if (r->conf.password != NULL && c->password_url == NULL) {
 		password = x != NULL ? mk_elem_child_text(x, "password", NULL) : MK_STR_NONE;
 		if (password.n != strlen(r->conf.password) ||
@@ -529,7 +527,7 @@ void presence_own(struct room *r, const struct seat *s, const struct entry *e)
 		mk_send_to(st, s->jid);
 		mk_stanza_unref(&st);
 	}
-	if (r->conf.whois == WHOIS_ANYONE)
+	if (room_shows_jids_to_all(r))
 		add_code(&p, 100);
 	if (r->is_known_archived)
 		add_code(&p, 170);
@@ -588,6 +586,20 @@ static void enter(struct room *r, const struct mk_ev_stanza *ev, bool is_new_roo
 	seat_may_send(r, s, MK_PRESENCE, mk_stanza_time(ev->stanza));
 	keep_payload(r, s, mk_stanza_elem(ev->stanza));
 	welcome(r, s, ev, x, is_new_room, false);
+}
+
+/* She has passed all checks. A member's first use of a password is stored, for her notices. */
+static enum mk_verdict admit(struct room *r, struct mk_ev_stanza *ev)
+{
+	enter(r, ev, false);
+	const struct affil_entry *e = r->conf.password != NULL ? room_affil_entry(r, ev->from) : NULL;
+
+	if (e == NULL || e->password_id >= r->conf.password_id || !mk_jid_bare_eq(e->jid, ev->from))
+		return MK_DONE;
+	struct room_change *c = room_change_new(r);
+
+	c->confirms_password = true;
+	return room_change_ev(r, ev, c, NULL);
 }
 
 /* ---- a new room (10.1) --------------------------------------------------------------- */
@@ -1005,7 +1017,7 @@ static enum mk_verdict available(struct mk_inst *i, struct room *r, struct seat 
 	else if (awaits_password(c, r, known))
 		return check_password(i, ev);
 	else
-		enter(r, ev, false);
+		return admit(r, ev);
 	return MK_DONE;
 }
 

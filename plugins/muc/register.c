@@ -139,7 +139,7 @@ static enum mk_verdict submit(struct room *r, struct mk_iq_req *q, const struct 
 	} else if (is_new && room_mutes(r)) {
 		refuse(q, MK_ERR_NOT_ALLOWED, "This room is moderated, so only its admins grant membership.");
 		room_change_free(&c);
-	} else if (is_new && r->conf.password != NULL && room_seat(r, mk_iq_from(q)) == NULL) {
+	} else if (is_new && !room_allows(r, mk_iq_from(q), RIGHT_READ)) {
 		refuse(q, MK_ERR_NOT_AUTHORIZED, "Enter the room with its password first.");
 		room_change_free(&c);
 	} else {

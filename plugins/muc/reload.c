@@ -63,25 +63,10 @@ static void forget_removed(struct room *r, const struct reload *l)
 
 /* ---- telling the occupants ----------------------------------------------------------- */
 
-static void renew_affil(struct room *r, struct occupant *o, void *arg)
-{
-	enum affil was = (enum affil)o->affil, a = room_affil(r, o->seats->jid);
-
-	(void)arg;
-	if (a == AFFIL_OUTCAST || (a == AFFIL_NONE && r->conf.is_members_only)) {
-		int code = a == AFFIL_OUTCAST ? 301 : a != was ? 321 : 322;
-
-		o->affil = (uint8_t)a;
-		room_remove(r, o, &(struct why){ .codes = { code } });
-	} else if (a != was) {
-		occupant_set(r, o, a, rules_role_after((enum role)o->role, was, a, room_mutes(r)), NULL);
-	}
-}
-
 static void renew_owner(struct room *r, struct occupant *o, void *arg)
 {
 	if (o->affil == AFFIL_OWNER)
-		renew_affil(r, o, arg);
+		occupant_review(r, o, arg);
 }
 
 void room_renew_owners(struct room *r)
@@ -102,7 +87,7 @@ static void tell_changes(struct room *r, const struct config *before, int64_t su
 	if (codes[0] != 0)
 		room_tell_codes(r, codes);
 	room_show_anew(r, before->broadcast, before->whois != r->conf.whois);
-	room_occupants_each(r, renew_affil, NULL);
+	room_occupants_each(r, occupant_review, NULL);
 	for (uint32_t k = 0; r->subject_ms != subject_ms && k < r->seats_n; k++)
 		subject_send(r, r->seats[k]);
 }

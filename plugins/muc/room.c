@@ -163,11 +163,6 @@ int64_t room_slow_mode_s(const struct room *r)
 	return r->conf.slow_mode_s > least ? r->conf.slow_mode_s : least;
 }
 
-bool room_shows_jids(const struct room *r, const struct occupant *to)
-{
-	return r->conf.whois == WHOIS_ANYONE || to->role == ROLE_MODERATOR;
-}
-
 /* ---- life ---------------------------------------------------------------------------- */
 
 static void affil_free(struct affil_entry *a)
@@ -263,7 +258,7 @@ int room_load_slots(struct mk_module *m)
 {
 	static const struct mk_slot place = { .size = sizeof place,
 		.scope = MK_SLOT_ENTITY | MK_SLOT_KEEPS, .bytes = sizeof(struct place), .fini = place_fini,
-		.name = "room", .version = 2, .pack = place_pack, .unpack = place_unpack };
+		.name = "room", .version = 3, .pack = place_pack, .unpack = place_unpack };
 
 	int err = mk_slot_register(m, &place, &place_slot);
 	return err < 0 ? err : selfping_load(m);
@@ -572,6 +567,14 @@ void room_set_affil(struct room *r, const struct mk_jid *bare, enum affil a, con
 	}
 	if (e != NULL)
 		affil_free(e);
+}
+
+void room_set_password_id(struct room *r, const struct mk_jid *bare, int64_t id)
+{
+	struct affil_entry *e = entry_of(r, mk_jid_bare(bare));
+
+	if (e != NULL)
+		e->password_id = id;
 }
 
 bool seat_may_send(struct room *r, struct seat *s, enum mk_stanza_kind kind, int64_t written_ms)

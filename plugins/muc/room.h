@@ -20,6 +20,7 @@
  * owner.c      configuring, destroying
  * admin.c      roles, affiliations, their lists
  * affiliation.c  the effects of a changed affiliation
+ * access.c     who may be in the room, and what each person may learn
  * rules.c      who may change whom (pure)
  * register.c   registration, reserved nicknames
  * nicks.c      nicknames that are registered with the service
@@ -55,6 +56,7 @@
 #include <meerkat/replica.h>
 #include <meerkat/upgrade.h>
 
+#include "access.h"
 #include "activity.h"
 #include "copy.h"
 #include "form.h"
@@ -175,6 +177,7 @@ struct affil_entry {
 	struct mk_map_node reserved;   /* room.reserved, if it has a nickname   */
 	struct mk_jid *jid;            /* ref: bare, or a domain                */
 	char *nick, *reason;           /* or NULL                               */
+	int64_t password_id;           /* of the last password that she has used or was sent */
 	uint8_t affil;
 };
 
@@ -280,7 +283,6 @@ bool room_shows_versions(const struct room *r);
 struct mk_stanza *affils_message(const struct room *r, struct mk_elem **x_out);
 /* The room's slow mode, or the service's if that is longer. */
 int64_t room_slow_mode_s(const struct room *r);
-bool room_shows_jids(const struct room *r, const struct occupant *to);
 /* room@service/nick: a new reference. */
 struct mk_jid *occupant_address(const struct room *r, const struct occupant *o);
 /* XEP-0421, as text. */
@@ -327,6 +329,8 @@ void room_rename(struct room *r, struct occupant *o, const struct mk_jid *addres
 void room_move(struct room *r, struct seat *s, const struct mk_jid *address);
 void room_set_affil(struct room *r, const struct mk_jid *bare, enum affil a, const char *nick,
 	const char *reason);
+/* Does nothing unless bare has an entry of its own. */
+void room_set_password_id(struct room *r, const struct mk_jid *bare, int64_t id);
 /* After anything that may leave it empty: destroys a temporary room without
  * occupants, or starts the clock of hibernation. r may be gone afterwards. */
 void room_check(struct room *r);
@@ -508,6 +512,7 @@ struct affil_change {
 	uint8_t affil, was;            /* before this change                    */
 	const char *nick, *reason;     /* of the arena; as they shall be        */
 	int64_t since, until;          /* the versions that it leads from and to */
+	int64_t password_id;           /* as in struct affil_entry              */
 	bool is_inside;                /* the user was an occupant when it was asked for */
 	bool is_unwelcome;             /* the user blocks who makes the change, or a guard does */
 };
@@ -520,6 +525,7 @@ struct room_change {
 	struct config *conf;           /* NULL: as it is. Cleared with it       */
 	struct affil_change *affils;   /* in this order                         */
 	struct affil_change *held;     /* taken from affils: they wait with their invitations */
+	bool confirms_password;        /* `by`, who has an entry, has entered with it; nobody is told */
 	bool sets_subject;
 	const char *subject, *subject_nick, *subject_id;
 	int64_t time_ms;               /* when it was made                      */
@@ -606,6 +612,9 @@ int  store_each_owned(struct mk_store *st, const struct mk_jid *user,
 int  removal_start(struct mk_inst *i);
 /* affiliation.c. It may remove occupants; room_check is the caller's. */
 void room_forget_account(struct room *r, const struct mk_jid *user);
+/* Gives o the affiliation that the room now has for her, or removes her if she may not stay. why: a struct
+ * why, or NULL. */
+void occupant_review(struct room *r, struct occupant *o, void *why);
 extern const struct mk_table *const muc_tables[];
 
 /* ---- tombstone.c --------------------------------------------------------------------- */
@@ -652,10 +661,6 @@ bool archive_recover(struct room *r, const struct mk_ev_stanza *ev);
 /* Before a message to all. MK_NEXT: go on. Otherwise the verdict to return; `then` follows a job. */
 enum mk_verdict archive_load_prefs(struct room *r, struct mk_ev_stanza *ev, mk_ev_done_fn *then);
 enum mk_verdict archive_iq(struct mk_inst *i, struct room *r, struct mk_iq_req *q);
-/* Whether who (full, if he is inside) may read it. hides_out: but not the authors' own addresses. */
-bool archive_may_read(const struct room *r, const struct mk_jid *who, bool *hides_out);
-/* Whether who may see the addresses of the present occupants. */
-bool may_see_jids(const struct room *r, const struct mk_jid *who);
 /* In jobs: 0 or -MK_EAGAIN, -MK_EIO. The newest messages, oldest first; *out is freed
  * with mk_free, its stanzas are references. */
 struct recalled { struct mk_stanza *stanza; int64_t time_ms; };

@@ -19,7 +19,7 @@ enum { R_DOMAIN, R_ROOM, R_NAME, R_DESC, R_LANG, R_PUBSUB, R_PASSWORD, R_MAX_USE
 	R_SLOW, R_PUBLIC, R_MEMBERS_ONLY, R_MODERATED, R_LOGGED, R_SUBJECT_BY_ALL, R_INVITE,
 	R_VISITOR_NICK, R_VISITOR_STATUS, R_ALLOW_PM, R_WHOIS, R_BROADCAST, R_GET_MEMBERS,
 	R_SUBJECT, R_SUBJECT_NICK, R_SUBJECT_TIME, R_SECRET, R_HATS, R_VERSION,
-	R_SUBJECT_ID, R_STRANGERS_SPEAK, R_SEVERAL_CLIENTS, R_COLUMNS };
+	R_SUBJECT_ID, R_STRANGERS_SPEAK, R_SEVERAL_CLIENTS, R_PASSWORD_ID, R_COLUMNS };
 static const struct mk_column room_columns[] = {
 	{ "domain", MK_TEXT, MK_COL_PARTITION },
 	{ "room", MK_TEXT, MK_COL_SORT },          /* bare JID                  */
@@ -52,10 +52,11 @@ static const struct mk_column room_columns[] = {
 	{ "subject_id", MK_TEXT, MK_COL_NULL },    /* occupant id (XEP-0421); since version 2 */
 	{ "strangers_speak", MK_INT, MK_COL_NULL },        /* since version 3   */
 	{ "several_clients", MK_INT, MK_COL_NULL },        /* since version 4   */
+	{ "password_id", MK_INT, MK_COL_NULL },            /* since version 5   */
 	{ 0 }
 };
 static const struct mk_table room_table = {
-	.size = sizeof room_table, .version = 4, .name = "muc_room", .columns = room_columns,
+	.size = sizeof room_table, .version = 5, .name = "muc_room", .columns = room_columns,
 	.needs = MK_NEEDS(MK_NEED_BATCH | MK_NEED_CONDITIONS), .group = "muc", .feature = "rooms",
 	.traits = MK_HOME_ROOM | MK_TRAIT_NO_SWEEP,
 	.addresses = MK_ADDRESSES(
@@ -64,7 +65,7 @@ static const struct mk_table room_table = {
 		{ "hats", MK_ADDRESS_ERASED, NULL }),
 };
 
-enum { A_DOMAIN, A_ROOM, A_JID, A_USER, A_AFFILIATION, A_NICK, A_REASON, A_COLUMNS };
+enum { A_DOMAIN, A_ROOM, A_JID, A_USER, A_AFFILIATION, A_NICK, A_REASON, A_PASSWORD_ID, A_COLUMNS };
 static const struct mk_column affil_columns[] = {
 	{ "domain", MK_TEXT, MK_COL_PARTITION },
 	{ "room", MK_TEXT, MK_COL_SORT },
@@ -73,10 +74,11 @@ static const struct mk_column affil_columns[] = {
 	{ "affiliation", MK_INT, MK_COL_INDEX },   /* enum affil                */
 	{ "nick", MK_TEXT, MK_COL_NULL },          /* reserved                  */
 	{ "reason", MK_TEXT, MK_COL_NULL },
+	{ "password_id", MK_INT, MK_COL_NULL },    /* since version 2           */
 	{ 0 }
 };
 static const struct mk_table affil_table = {
-	.size = sizeof affil_table, .version = 1, .name = "muc_affiliation",
+	.size = sizeof affil_table, .version = 2, .name = "muc_affiliation",
 	.columns = affil_columns, .user = "user",
 	.needs = MK_NEEDS(MK_NEED_BATCH), .group = "muc", .feature = "rooms",
 	.traits = MK_HOME_ROOM | MK_TRAIT_NO_SWEEP | MK_TRAIT_SURVIVES_ERASE,
@@ -166,6 +168,7 @@ static void row_of(struct mk_arena *a, struct mk_value *v, const struct room *r,
 	v[R_SUBJECT_ID] = text_or_none(r->subject_id);
 	v[R_STRANGERS_SPEAK] = mk_int(c->strangers_speak);
 	v[R_SEVERAL_CLIENTS] = mk_int(c->several_clients);
+	v[R_PASSWORD_ID] = mk_int(c->password_id);
 }
 
 static void config_of(struct config *c, const struct mk_value *v)
@@ -185,6 +188,7 @@ static void config_of(struct config *c, const struct mk_value *v)
 		.visitors_send_status = v[R_VISITOR_STATUS].as.i != 0,
 		.allow_pm = (uint8_t)v[R_ALLOW_PM].as.i, .whois = (uint8_t)v[R_WHOIS].as.i,
 		.broadcast = (uint8_t)v[R_BROADCAST].as.i,
+		.password_id = v[R_PASSWORD_ID].type != 0 ? v[R_PASSWORD_ID].as.i : 0,
 	};
 	config_set_access(c, v[R_GET_MEMBERS].as.i);
 }
@@ -195,7 +199,7 @@ static struct mk_str value_text(const struct mk_value *v)
 }
 
 static void affil_row(struct mk_value *v, const struct room *r, const struct mk_jid *jid,
-	uint8_t affil, const char *nick, const char *reason)
+	uint8_t affil, const char *nick, const char *reason, int64_t password_id)
 {
 	v[A_DOMAIN] = mk_text(r->domain);
 	v[A_ROOM] = mk_textz(mk_jid_full(r->jid));
@@ -203,6 +207,7 @@ static void affil_row(struct mk_value *v, const struct room *r, const struct mk_
 	v[A_AFFILIATION] = mk_int(affil);
 	v[A_NICK] = text_or_none(nick);
 	v[A_REASON] = text_or_none(reason);
+	v[A_PASSWORD_ID] = mk_int(password_id);
 }
 
 /* ---- rows as text -------------------------------------------------------------------- */
@@ -254,7 +259,7 @@ static void pack_affil(struct affil_entry *e, void *arg)
 	const struct packing *x = arg;
 	struct mk_value v[A_COLUMNS];
 
-	affil_row(v, x->room, e->jid, e->affil, e->nick, e->reason);
+	affil_row(v, x->room, e->jid, e->affil, e->nick, e->reason, e->password_id);
 	row_pack(mk_elem_add(x->parent, "affiliation", NULL), affil_columns, v);
 }
 
@@ -277,7 +282,7 @@ struct mk_str store_pack(struct mk_arena *a, const struct room *r)
 
 /* ---- reading one --------------------------------------------------------------------- */
 
-struct loaded_affil { struct mk_jid *jid; char *nick, *reason; uint8_t affil; };
+struct loaded_affil { struct mk_jid *jid; char *nick, *reason; uint8_t affil; int64_t password_id; };
 struct loaded {
 	struct mk_jid *jid;            /* ref                                   */
 	char *domain;
@@ -340,7 +345,7 @@ static void load_affil(struct loaded *l, struct mk_inst *i, const struct mk_valu
 	}
 	a = &l->affils[l->n++];
 	*a = (struct loaded_affil){ jid, text_of(&v[A_NICK]), text_of(&v[A_REASON]),
-		(uint8_t)v[A_AFFILIATION].as.i };
+		(uint8_t)v[A_AFFILIATION].as.i, v[A_PASSWORD_ID].type != 0 ? v[A_PASSWORD_ID].as.i : 0 };
 }
 
 /* Rows of a room lie between these two keys: no address has a control character. */
@@ -491,9 +496,11 @@ static void take_over(struct room *r, struct loaded *l)
 	swap(&r->avatar, &l->avatar);
 	r->subject_ms = l->subject_ms;
 	r->affil_version = l->affil_version;
-	for (uint32_t k = 0; k < l->n; k++)
+	for (uint32_t k = 0; k < l->n; k++) {
 		room_set_affil(r, l->affils[k].jid, (enum affil)l->affils[k].affil,
 			l->affils[k].nick, l->affils[k].reason);
+		room_set_password_id(r, l->affils[k].jid, l->affils[k].password_id);
+	}
 }
 
 void room_loaded(struct mk_inst *i, struct mk_entity *e, void *state)
@@ -875,13 +882,13 @@ static struct mk_value *batch_row(struct batch *b, uint32_t op, const struct mk_
 }
 
 static void batch_affil(struct batch *b, const struct room *r, const struct mk_jid *jid,
-	uint8_t affil, const char *nick, const char *reason)
+	uint8_t affil, const char *nick, const char *reason, int64_t password_id)
 {
 	bool is_row = affil != AFFIL_NONE || nick != NULL;
 	struct mk_value *v = batch_row(b, is_row ? MK_WRITE_PUT : MK_WRITE_DELETE, &affil_table,
 		A_COLUMNS);
 
-	affil_row(v, r, jid, affil, nick, reason);
+	affil_row(v, r, jid, affil, nick, reason, password_id);
 }
 
 static void batch_vcard(struct batch *b, const struct room *r, const char *vcard,
@@ -901,7 +908,7 @@ struct all { struct batch *b; const struct room *r; };
 static void batch_one(struct affil_entry *e, void *arg)
 {
 	struct all *x = arg;
-	batch_affil(x->b, x->r, e->jid, e->affil, e->nick, e->reason);
+	batch_affil(x->b, x->r, e->jid, e->affil, e->nick, e->reason, e->password_id);
 }
 
 int store_has_room(struct mk_inst *i, struct mk_store *st, const struct mk_jid *jid)
@@ -968,7 +975,7 @@ static int64_t stored_version(const struct room *r, const struct room_change *c)
 
 int store_write(struct mk_store *st, const struct room *r, const struct room_change *c)
 {
-	struct batch b = { .arena = mk_store_arena(st), .size = r->affils.count + 2 };
+	struct batch b = { .arena = mk_store_arena(st), .size = r->affils.count + 3 };
 	struct mk_value *row;
 	enum mk_store_status s;
 
@@ -980,7 +987,11 @@ int store_write(struct mk_store *st, const struct room *r, const struct room_cha
 		room_affils_each(r, batch_one, &x);
 	}
 	for (const struct affil_change *f = c->affils; f != NULL; f = f->next)
-		batch_affil(&b, r, f->jid, f->affil, f->nick, f->reason);
+		batch_affil(&b, r, f->jid, f->affil, f->nick, f->reason, f->password_id);
+	const struct affil_entry *e = c->confirms_password ? room_affil_entry(r, c->by) : NULL;
+
+	if (e != NULL && mk_jid_bare_eq(e->jid, c->by))
+		batch_affil(&b, r, e->jid, e->affil, e->nick, e->reason, r->conf.password_id);
 	if (c->sets_vcard || (!r->is_stored && r->vcard != NULL))
 		batch_vcard(&b, r, c->sets_vcard ? c->vcard : r->vcard,
 			c->sets_vcard ? c->avatar : r->avatar);

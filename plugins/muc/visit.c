@@ -65,9 +65,9 @@ static void show_affil(struct affil_entry *a, void *arg)
 
 static uint16_t show_people(struct room *r, const struct mk_jid *who, struct view *v)
 {
-	if (room_seat(r, who) == NULL && room_affil(r, who) < AFFIL_ADMIN)
+	if (!room_allows(r, who, RIGHT_OCCUPANTS))
 		return MK_ERR_FORBIDDEN;
-	v->hides = !may_see_jids(r, who);
+	v->hides = !room_allows(r, who, RIGHT_ADDRESSES);
 	room_occupants_each(r, show_occupant, v);
 	return 0;
 }
@@ -86,10 +86,8 @@ static uint16_t show_members(struct room *r, const struct mk_jid *who, struct vi
 
 static uint16_t show_reader(struct room *r, const struct mk_jid *who, struct view *v)
 {
-	bool may = archive_may_read(r, who, &v->hides);
-
-	mk_elem_set(v->all, "hides", v->hides ? "1" : "0");
-	return may ? 0 : MK_ERR_FORBIDDEN;
+	mk_elem_set(v->all, "hides", room_allows(r, who, RIGHT_ALL_AUTHORS) ? "0" : "1");
+	return room_allows(r, who, RIGHT_READ) ? 0 : MK_ERR_FORBIDDEN;
 }
 
 static uint16_t show_owner(struct room *r, const struct mk_jid *who, struct view *v)
@@ -110,10 +108,9 @@ static uint16_t show_seat(struct room *r, const struct mk_jid *who, struct view 
 	return 0;
 }
 
-/* The password is only for those who have used it, or could set another. */
 static uint16_t show_invitation(struct room *r, const struct mk_jid *who, struct view *v)
 {
-	if (room_seat(r, who) != NULL || room_affil(r, who) == AFFIL_OWNER)
+	if (room_allows(r, who, RIGHT_PASSWORD))
 		mk_elem_set(v->all, "password", r->conf.password);
 	return 0;
 }
@@ -121,8 +118,7 @@ static uint16_t show_invitation(struct room *r, const struct mk_jid *who, struct
 static uint16_t show_listed(struct room *r, const struct mk_jid *who, struct view *v)
 {
 	(void)v;
-	return r->conf.is_public || room_seat(r, who) != NULL || room_affil(r, who) >= AFFIL_ADMIN ? 0
-		: MK_ERR_ITEM_NOT_FOUND;
+	return r->conf.is_public || room_allows(r, who, RIGHT_OCCUPANTS) ? 0 : MK_ERR_ITEM_NOT_FOUND;
 }
 
 static const struct {

@@ -26,7 +26,7 @@ def why(type_, condition):
 # ---- 6 -----------------------------------------------------------------------------------------
 
 def test_discovering_service_rooms_and_a_room(play):
-    """6.1 to 6.5, examples 1 to 13."""
+    """6.1 to 6.5, examples 1 to 13. Without the password, the subject is empty (14.4)."""
     room = play.cast("coven", "wiccarocks", roomname="A Dark Cave", publicroom=1,
                      passwordprotectedroom=1, roomsecret="s", changesubject=1, lang="en",
                      roomdesc="The place for all good witches!", maxhistoryfetch=50,
@@ -66,7 +66,7 @@ def test_discovering_service_rooms_and_a_room(play):
                 <value>http://jabber.org/protocol/muc#roominfo</value></field>
               <field var='muc#roominfo_description' label='*'>
                 <value>The place for all good witches!</value></field>
-              <field var='muc#roominfo_subject' label='*'><value>Spells</value></field>
+              <field var='muc#roominfo_subject' label='*'/>
               <field var='muc#roomconfig_changesubject' label='*'><value>1</value></field>
               <field var='muc#roominfo_occupants' label='*'><value>2</value></field>
               <field var='muc#roominfo_lang' label='*'><value>en</value></field>

@@ -116,18 +116,21 @@ def test_a_new_room_opens_unless_it_is_being_configured(muc):
     assert all("item-not-found" in to_str(room.refused(guest)) for room in (asked, refused))
 
 
-def test_an_owner_learns_that_a_new_password_shuts_no_member_out(muc):
-    room, c = muc.populated("member")
-    room.set(muc.owner, jid=c.bare, affiliation="member")
-    for warnings in 1, 0:
-        room.configure(muc.owner, roomsecret="sesame")
-        assert ["".join(map(to_str, got)).count("still notified")
-                for got in room.settled(muc.owner, c)] == [warnings, 0]
-
-
 def test_the_rooms_of_a_disabled_domain_are_refused_only_temporarily(muc):
     """Otherwise Monal deletes their bookmarks."""
     muc.server.ctl("domain", "add", "off.test", "people")
     for command, kind in ("disable", "wait"), ("remove", "cancel"):
         muc.server.command("domain " + command, domain="off.test")
         assert error(Room("a@conference.off.test").refused(muc.owner)) == (kind, "remote-server-not-found")
+
+
+def test_a_difference_takes_a_banned_member_off_the_list(versioned_muc):
+    """Otherwise apps would go on encrypting for him."""
+    room, owner, c = versioned_muc.room(whois="anyone"), versioned_muc.owner, versioned_muc.person()
+    room.set(owner, jid="eve@" + c.domain, affiliation="member")
+    version = child(child(ask_for_versions(room, c)[0], "x"), "mav").get("until")
+    room.leave(c)
+    room.set(owner, jid="eve@" + c.domain, affiliation="outcast")
+    room.set(owner, jid="bob@" + c.domain, affiliation="member")
+    _, *people = child(ask_for_versions(room, c, version)[0], "x")
+    assert [e.get("affiliation") for e in people] == ["none", "member"]
