@@ -5,8 +5,10 @@
 
 #include <sys/param.h>
 #include "base/uid.h"
+#include "conf/fill.h"
 #include "ctl/cmd.h"
 #include "main/inside.h"
+#include "main/last_run.h"
 #include "main/retention_clock.h"
 #include "retention/upgrade.h"
 #include "store/store.h"
@@ -25,7 +27,7 @@ void mk_app_load_delays(const struct mk_config *c)
 	const struct mk_table **tables = mk_app_tables(c);
 	struct mk_store *st = mk_store_new();
 	const int upgrade = mk_retention_upgrade_load(st, &mk_retention_table, tables,
-		mk_takeover_is_due() || mk_uid_last_run_ms() != 0);
+		(mk_takeover_is_due() || mk_uid_last_run_ms() != 0) && !mk_last_run_kept_longer(c));
 
 	if (mk_delays_load(st) < 0 || upgrade < 0)
 		mk_log(NULL, MK_WARN,
@@ -44,6 +46,27 @@ void mk_app_start_delays(void)
 	last_started = mk_now_usec();
 	has_changes = false;
 	has_failed = !mk_delays_are_stored();
+}
+
+void mk_app_preview_delays(const struct mk_config *c, struct mk_diag *d)
+{
+	struct mk_arena *a = mk_arena_new();
+
+	MK_LIST_EACH(n, &mk_all_running) {
+		const struct mk_running *x = MK_CONTAINER(n, struct mk_running, node);
+		const struct mk_plugin *p = x->module->plugin;
+		const char *type = x->type->name;
+
+		if (mk_conf_next_deleting(p->conf, NULL) == NULL ||
+			!mk_plugin_is_wanted(c, x->type != mk_global_type ? type : NULL, p->name))
+			continue;
+		const struct mk_node *settings = mk_plugin_settings(c, x->module, type, &type);
+		void *values = mk_arena_alloc(a, p->conf->struct_size);
+
+		if (mk_conf_fill(p->conf, settings, p->name, a, NULL, values) == 0)
+			mk_delay_preview(x->inst, values, d);
+	}
+	mk_arena_free(&a);
 }
 
 void mk_app_hurry_delays(void)

@@ -9,6 +9,8 @@
 /* Before and after the plugins start. Both block. If storage fails, nothing is deleted until it works. */
 void mk_app_load_delays(const struct mk_config *c);
 void mk_app_start_delays(void);
+/* For a dry run of a reload: warns of the limits that c lowers in running plugins. */
+void mk_app_preview_delays(const struct mk_config *c, struct mk_diag *d);
 /* Settings or domains have changed. */
 void mk_app_hurry_delays(void);
 /* Starts a refresh if one is due. Returns the time until the next call, at most most_ms. */

@@ -83,21 +83,40 @@ static bool has_file(const struct mk_config *c, const char *path)
 	return false;
 }
 
-/* Without the file that has overridden it, the shipped retention would apply within seconds. */
-static int check_retention(const struct mk_config *c, const struct mk_config_type *t, const char *record,
-	struct mk_arena *a, struct mk_diag *d)
+/* The file that gave the host type a longer retention in the last run, or NULL. */
+static const char *file_with_longer(const struct mk_config_type *t, const char *record, struct mk_arena *a)
 {
 	const char *prefix = mk_arena_printf(a, "\nretention %s ", t->name), *line = strstr(record, prefix);
 	int64_t ms = 0;
-	const struct mk_node *n = retention_of(t, &ms);
 	char *rest;
 
-	if (line == NULL || n == NULL || !mk_streq(n->file, c->path) ||
-	    strtoll(line + strlen(prefix), &rest, 10) <= ms || *rest != ' ')
-		return 0;
-	const char *file = mk_arena_strndup(a, rest + 1, strcspn(rest + 1, "\n"));
+	if (line == NULL || retention_of(t, &ms) == NULL || strtoll(line + strlen(prefix), &rest, 10) <= ms ||
+	    *rest != ' ')
+		return NULL;
+	return mk_arena_strndup(a, rest + 1, strcspn(rest + 1, "\n"));
+}
 
-	if (has_file(c, file))
+bool mk_last_run_kept_longer(const struct mk_config *c)
+{
+	struct mk_arena *a = mk_arena_new();
+	const char *record = read_record(c, a);
+	bool is_longer = false;
+
+	for (size_t i = 0; record != NULL && i < c->type_count; i++)
+		is_longer |= file_with_longer(&c->types[i], record, a) != NULL;
+	mk_arena_free(&a);
+	return is_longer;
+}
+
+/* Without the file that has overridden it, the shipped retention would apply. */
+static int check_retention(const struct mk_config *c, const struct mk_config_type *t, const char *record,
+	struct mk_arena *a, struct mk_diag *d)
+{
+	const char *file = file_with_longer(t, record, a);
+	int64_t ms = 0;
+	const struct mk_node *n = retention_of(t, &ms);
+
+	if (file == NULL || n == NULL || !mk_streq(n->file, c->path) || has_file(c, file))
 		return 0;
 	mk_diag_add(d, "%s: the file is missing, and had a longer retention for host type %s, so messages "
 		"older than %s would be deleted. Restore it. If you want that deletion, remove %s",

@@ -263,6 +263,7 @@ int mk_app_reload(unsigned how, struct mk_diag *d,
 	}
 	if (how & MK_RELOAD_DRY_RUN) {
 		mk_requirements_describe(c, old, d);
+		mk_app_preview_delays(c, d);
 		mk_config_diff(old, c, line != NULL ? line : no_line, arg);
 		for (size_t i = 0; i < c->backend_count; i++)
 			report_secrets(&c->backends[i], &lines, false);

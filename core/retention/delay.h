@@ -15,6 +15,8 @@
 
 /* values: the settings with which p is about to run on that host type. Replaces them by those in force. */
 void mk_delay_settings(const struct mk_plugin *p, const char *type, void *values);
+/* For a dry run: warns of the delays that these settings of i would cause. */
+void mk_delay_preview(const struct mk_inst *i, void *values, struct mk_diag *out);
 /* i stops, so this node no longer has its values. */
 void mk_delay_forget(const struct mk_inst *i);
 /* A reload has given the domain another host type. */

@@ -151,7 +151,7 @@ static struct mk_delay describe(struct mk_arena *a, const struct mk_former *f)
 
 	return (struct mk_delay){
 		.subject = mk_streq(f->value, MK_FORMER_ANY)
-			? mk_arena_printf(a, "%s (data from an import, a backup or another machine)", domain)
+			? mk_arena_printf(a, "%s (imported, or kept under unknown settings)", domain)
 			: mk_arena_printf(a, "%s (had host type %s)", domain, f->value),
 		.kept = "everything is kept",
 		.then = "data beyond the host type's retention and limits is deleted",

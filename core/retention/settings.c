@@ -70,6 +70,13 @@ static int64_t *field(void *values, const struct mk_conf_item *item)
 	return (int64_t *)(void *)((char *)values + item->offset);
 }
 
+static int64_t value_of(void *values, const struct mk_conf_item *item)
+{
+	const int64_t value = *field(values, item);
+
+	return value == 0 && (item->flags & MK_CONF_ZERO_KEEPS_ALL) ? INT64_MAX : value;
+}
+
 static void give(struct setting *s, void *values)
 {
 	s->given = s->greatest;
@@ -84,10 +91,10 @@ void mk_delay_settings(const struct mk_plugin *p, const char *type, void *values
 	setting_of(type);
 	for (const struct mk_conf_item *it = NULL; (it = mk_conf_next_deleting(p->conf, it)) != NULL;) {
 		struct setting *s = setting_of_item(type, p, it);
-		const int64_t value = *field(values, it), known = s->greatest;
+		const int64_t known = s->greatest;
 
 		s->item = it;
-		s->configured = value == 0 && (it->flags & MK_CONF_ZERO_KEEPS_ALL) ? INT64_MAX : value;
+		s->configured = value_of(values, it);
 		/* While the plugin was off, nothing limited what other plugins have stored. */
 		if (s->greatest == NO_VALUE && setting_of(type)->greatest != NO_VALUE &&
 			(it->flags & MK_CONF_ZERO_KEEPS_ALL) && mk_streq(it->dflt, "0"))
@@ -280,8 +287,9 @@ static struct mk_delay describe(struct mk_arena *a, const struct setting *s)
 		.kept = s->greatest == INT64_MAX
 			? "everything is kept"
 			: mk_arena_printf(a, "%s stays in force", shown(a, s, s->greatest)),
-		.then = mk_arena_printf(a, "%s %s is deleted",
-			s->item->type == MK_CONF_DURATION ? "data older than" : "the oldest data beyond",
+		.then = mk_arena_printf(a,
+			s->item->type == MK_CONF_DURATION ? "data is deleted at an age of %s"
+							  : "the oldest entries beyond %s are deleted",
 			shown(a, s, s->configured)),
 		.until_ms = s->since_ms + MK_FORMER_MS,
 	};
@@ -294,4 +302,26 @@ void mk_delay_settings_list(struct mk_delay_list *l)
 		if (s->item != NULL && s->greatest > s->configured)
 			mk_delay_list_add(l, describe(l->arena, s));
 	pthread_mutex_unlock(&lock);
+}
+
+void mk_delay_preview(const struct mk_inst *i, void *values, struct mk_diag *out)
+{
+	const struct mk_plugin *p = i->module->plugin;
+	struct mk_arena *a = mk_arena_new();
+
+	pthread_mutex_lock(&lock);
+	for (const struct mk_conf_item *it = NULL; (it = mk_conf_next_deleting(p->conf, it)) != NULL;) {
+		struct setting s = *setting_of_item(i->type->name, p, it);
+
+		s.item = it;
+		s.configured = value_of(values, it);
+		if (s.since_ms == 0)
+			s.since_ms = mk_retention_start_ms();
+		if (s.configured >= s.greatest)
+			continue;
+		const struct mk_delay d = describe(a, &s);
+		mk_diag_add(out, "%s: warning: %s", d.subject, mk_delay_text(a, &d));
+	}
+	pthread_mutex_unlock(&lock);
+	mk_arena_free(&a);
 }

@@ -30,7 +30,7 @@ static bool has_users_data(struct mk_store *st, const struct mk_table *const *t)
 }
 
 int mk_retention_upgrade_load(struct mk_store *st, const struct mk_table *clock,
-	const struct mk_table *const *tables, bool has_run)
+	const struct mk_table *const *tables, bool is_unchanged)
 {
 	struct mk_former row = { .kind = MK_FORMER_UPGRADE, .subject = "copies", .value = MK_FORMER_NONE };
 	int r = mk_former_get(st, &row);
@@ -41,7 +41,7 @@ int mk_retention_upgrade_load(struct mk_store *st, const struct mk_table *clock,
 
 		row.since_ms = r == 0 && has_data ? upgraded_ms : 0;
 		/* Older versions have not stored their settings, and a new machine may lack them. */
-		r = has_data && !has_run ? mk_former_put_unknown(st, MK_FORMER_ANY) : 0;
+		r = has_data && !is_unchanged ? mk_former_put_unknown(st, MK_FORMER_ANY) : 0;
 		if (r == 0)
 			r = mk_former_put(st, &row);
 	} else if (r == 0 && mk_former_is_ahead(&row)) {

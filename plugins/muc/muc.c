@@ -12,6 +12,7 @@
 #include "room.h"
 #include "search.h"
 
+#include <meerkat/retention.h>
 #include <meerkat/check.h>
 #include <meerkat/drain.h>
 #include <meerkat/svc/rooms.h>
@@ -69,7 +70,7 @@ static const struct mk_conf_item items[] = {
 		"0: 100, or 1000 with compatibility: mongooseim."),
 	MK_CONF_I(struct muc_conf, max_affiliations, "20000", "1..1000000",
 		"Largest number of affiliations of a room (members, admins, owners and outcasts)."),
-	MK_CONF_I(struct muc_conf, history, "100", "0..10000",
+	MK_CONF_KEEP(struct muc_conf, history, MK_CONF_INT, 0, "100", "0..10000",
 		"Largest number of messages that a room keeps to show to new occupants."),
 	MK_CONF_I(struct muc_conf, new_history, "20", "0..10000",
 		"Number of messages that a new room shows to new occupants."),

@@ -185,8 +185,8 @@ static bool store_part(struct mk_inst *i, const struct mk_portable_svc *s, void 
 		if (r >= 0)
 			parts_count(&p, s->what, &t->x->tally);
 		if (r >= 0 && p.took != 0 && t->e != NULL)
-			tally_add(&t->x->tally, s->what, "not kept: they are older than mam's retention; "
-				"raise it within seven days", expired, a->user);
+			tally_add(&t->x->tally, s->what, "deleted in seven days: they are older than mam's "
+				"retention; raise it to keep them", expired, a->user);
 		a->has_changes |= r >= 0 && p.took != 0;
 		mk_store_job_end(t->st);
 		if (r != -MK_EAGAIN && r != -MK_EIO)

@@ -1,6 +1,7 @@
 """An upgrade deletes nothing that the older version would have kept."""
 
 import os
+import pathlib
 import time
 
 import pytest
@@ -60,3 +61,13 @@ def test_data_without_its_settings_gets_seven_days(old, how):
     if how == "restore":
         old.ctl("restore", "--force", old.path("backup"))
     assert [stored_after(old, days) for days in (6, 2)] == [["waits", "archived"], []]
+
+
+def test_a_file_that_is_overwritten_during_the_upgrade(old):
+    file = pathlib.Path(old.path("conf.d", "site.yml"))
+    file.parent.mkdir(exist_ok=True)
+    for build, retention in (os.path.join(RELEASES, "c0f0b9bf", "build"), "365d"), (BUILD, "1h"):
+        old.stop()
+        file.write_text("host_types: { people: { plugins: { mam: { retention: %s } } } }\n" % retention)
+        install(old, build)
+        assert stored_after(old.start(), 1) == ["waits", "archived"]

@@ -18,11 +18,12 @@ pytestmark = pytest.mark.simulated(only=True)
 DAY = 86400
 ONE = {"int": "1", "size": "1", "duration": "1ms"}
 # A word in the name of the table from which a marked setting deletes. Files and UnifiedPush messages get
-# their expiry when they are stored.
+# their expiry when they are stored, and a room's history is in memory.
 ACTS_ON = {"mam.retention": "offline", "mam.quota": "archive", "mam.quota_messages": "archive",
            "inbox.max_conversations": "inbox", "inbox.bin_ttl": "inbox", "markers.max_markers": "marker",
            "pubsub.max_items": "pubsub", "antispam.keep_held": "antispam", "events.keep": "event",
-           "blocking.keep_reports": "report", "upload.keep": None, "unified-push.ttl": None}
+           "blocking.keep_reports": "report", "upload.keep": None, "unified-push.ttl": None,
+           "muc.history": None}
 
 
 def least(row):

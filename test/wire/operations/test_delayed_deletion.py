@@ -6,8 +6,9 @@ import time
 import pytest
 
 from mk import sim
+from mk.muc import Stage, bodies
 from mk.nodes import Nodes
-from support.tombstones import UNARCHIVED, send
+from support.tombstones import UNARCHIVED, say, send
 
 pytestmark = pytest.mark.simulated(only=True)
 HOUR, DAY = 3600, 86400
@@ -88,7 +89,11 @@ def s(site):
 
 def test_everything_says_what_goes_and_when(s):
     date = time.strftime("%F", time.gmtime(time.time() + 7 * DAY))
-    told = "365d stays in force until %s; then data older than 90d is deleted" % date
+    told = "365d stays in force until %s; then data is deleted at an age of 90d" % date
+    plugins(s)["mam"] = {"retention": "90d"}
+    s.write_config()
+    done = s.ctl("reload", "--dry-run")
+    assert told in done.stdout + done.stderr and pending(s) == []
     assert "mam.retention: warning: " + told in reload(s, retention="90d")
     assert told in s.log() and told in " ".join(s.ctl("check", "--local", check=False).stdout.split())
     due, = (float(line.split()[-1]) for line in s.ctl("metrics").stdout.splitlines()
@@ -189,6 +194,18 @@ def test_another_host_type_delays_only_that_domain(make_server, how):
     wait(HOUR)
     assert (kept(s, 6 * DAY), kept(s, domain=moved)) == (2, 3)
     assert kept(s, 2 * DAY, moved) == 2
+
+
+def test_the_history_of_a_room_without_an_archive(s, connect):
+    stage = Stage(s, s.account, connect)
+    room = stage.room()
+    say(stage.owner, room.jid, "old")
+    plugins(s)["muc"] = {"history": 1}
+    reload(s, retention="365d")
+    for expected in ["old", "new"], ["newer"]:
+        say(stage.owner, room.jid, expected[-1])
+        assert bodies(room.join(connect(s.account(), server=s), expected[-1]).history) == expected
+        s.ctl("retention", "apply")
 
 
 def waiting(s, account, after):
