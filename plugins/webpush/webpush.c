@@ -134,10 +134,11 @@ static bool read_browser(struct mk_arena *a, const struct mk_elem *pubsub, struc
 
 /* ---- sending ----------------------------------------------------------------------------------- */
 
-static int refuse(struct mk_inst *i, struct mk_iq_req *r, const char *text)
+/* Options that can never work get item-not-found, at which the plugin push disables the device. */
+static int refuse(struct mk_inst *i, struct mk_iq_req *r, uint16_t error, const char *text)
 {
 	mk_metric_add(i, REFUSED, 1);
-	mk_iq_error(r, MK_ERR_BAD_REQUEST, text);
+	mk_iq_error(r, error, text);
 	return 0;
 }
 
@@ -187,13 +188,14 @@ static int prepare(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 	item = item != NULL ? mk_elem_child(item, "item", NULL) : NULL;
 	item = item != NULL ? mk_elem_child(item, "notification", NS) : NULL;
 	if (item == NULL)
-		return refuse(i, r, "this is no notification");
+		return refuse(i, r, MK_ERR_BAD_REQUEST, "this is no notification");
 	if (is_for_app_push(pubsub)) {         /* an error that blames the device would disable it */
 		mk_iq_error(r, MK_ERR_SERVICE_UNAVAILABLE, "the plugin app-push does not serve this address");
 		return 0;
 	}
 	if (!read_browser(a, pubsub, &b))
-		return refuse(i, r, "the options need endpoint, p256dh and auth of a PushSubscription");
+		return refuse(i, r, MK_ERR_ITEM_NOT_FOUND,
+			"the options need endpoint, p256dh and auth of a PushSubscription");
 	text = describe(a, item, mk_iq_from(r));
 	if (text.n > SEAL_TEXT)                /* an error would disable the device */
 		text = describe(a, mk_elem_new(a, "notification", NS), mk_iq_from(r));
@@ -202,7 +204,7 @@ static int prepare(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 	mk_random(salt, sizeof salt);
 	seal_private(seed, once);
 	if (text.n > SEAL_TEXT || seal_write(&b.to, once, salt, text, body) < 0)
-		return refuse(i, r, "p256dh is no key");
+		return refuse(i, r, MK_ERR_ITEM_NOT_FOUND, "p256dh is no key");
 	if (contact == NULL) {
 		struct mk_str domain = mk_jid_domain(mk_iq_from(r));
 		char ascii[254];
