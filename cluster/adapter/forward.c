@@ -104,7 +104,7 @@ static void mark_as_replay(struct mk_parcel *p)
 	    mk_errand_of(p) == MK_ERRAND_REDELIVER || (p->stanza->flags & MK_STANZA_REPLAYED))
 		return;
 	/* The delivery record knows a room's message to an occupant without the mark. */
-	if (mk_errand_of(p) == MK_ERRAND_ONCE && !mk_stanza_storable(p->stanza))
+	if (mk_errand_of(p) == MK_ERRAND_ONCE && !mk_stanza_may_wait(p->stanza))
 		return;
 	mk_stanza_edit_children(&p->stanza)->flags |= MK_STANZA_REPLAYED | fanout;
 	mk_stanza_seal(p->stanza);

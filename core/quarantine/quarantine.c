@@ -184,7 +184,7 @@ static void add(struct mk_stanza *s, const struct mk_jid *to, enum mk_hook hook,
 	struct addition *a = addition_new(mk_arena_new(), s, to, hook, reason, plugin, fingerprint);
 
 	/* It has no record yet if it comes from offline storage, whose row is about to be deleted. */
-	if (mk_journal_is_open() && !mk_stanza_is_kept(s) && mk_stanza_storable(s))
+	if (mk_journal_is_open() && !mk_stanza_is_kept(s) && mk_stanza_may_wait(s))
 		mk_journal_write(s);
 	a->stanza = mk_stanza_ref(s);
 	mk_pool_submit(pool, &a->job);

@@ -603,7 +603,7 @@ static void refused(const struct mk_event *e, const struct mk_parcel *p)
  * delivers them, and an error would make the sender repeat them. */
 static bool is_left_for_replay(const struct mk_stanza *s)
 {
-	return mk_journal_is_frozen() && mk_stanza_storable(s) && mk_stanza_is_kept(s);
+	return mk_journal_is_frozen() && mk_stanza_may_wait(s) && mk_stanza_is_kept(s);
 }
 
 static void failed_then(struct mk_event *e, enum mk_verdict v)
@@ -611,7 +611,7 @@ static void failed_then(struct mk_event *e, enum mk_verdict v)
 	struct mk_parcel *p = e->arg;
 
 	p->stanza = e->ev.stanza;
-	if (v == MK_NEXT && !e->taken && !mk_stanza_storable(p->stanza) && mk_may_be_retraction(p->stanza))
+	if (v == MK_NEXT && !e->taken && !mk_stanza_may_wait(p->stanza) && mk_may_be_retraction(p->stanza))
 		mk_retraction_untaken(p->to, p->stanza);
 	if (v == MK_FAIL)
 		refused(e, p);
@@ -694,7 +694,7 @@ static void deliver_then(struct mk_event *e, enum mk_verdict v)
 	if (ses != NULL && mk_ev_was_delivered_to(&e->ev, ses))
 		ses = NULL;
 	/* If the session came during a job, the message may be marked as waiting, and come again. */
-	is_again = e->is_again || (e->parked && mk_stanza_storable(p->stanza));
+	is_again = e->is_again || (e->parked && mk_stanza_may_wait(p->stanza));
 	p->is_refused = ses != NULL ? !mk_session_offer(ses, p->stanza, p->to, is_again) : e->is_refused;
 	if (ses != NULL && !p->is_refused) {
 		accepted(e, p, d);

@@ -128,7 +128,7 @@ bool mk_ev_is_journaled(const struct mk_ev_stanza *ev)
 	    (s->to != ev->to && !mk_jid_bare_eq(s->to, ev->to)))
 		return false;
 	if (ev->session != NULL)
-		return (ev->session->flags & MK_SES_ACKS) && mk_journal_is_open() && mk_stanza_storable(s);
+		return (ev->session->flags & MK_SES_ACKS) && mk_journal_is_open() && mk_stanza_may_wait(s);
 	while (s != NULL && __atomic_load_n(&s->journal, __ATOMIC_ACQUIRE) == NULL)
 		s = mk_stanza_stage_parent(s);
 	return s != NULL;

@@ -287,7 +287,7 @@ static bool is_returnable(const struct mk_stanza *st)
 	if (mk_stanza_is_refusal(st))
 		return true;
 	return st->match == MK_M_MESSAGE && st->type != MK_TYPE_HEADLINE &&
-	       (st->type != MK_TYPE_GROUPCHAT || mk_stanza_storable(st));
+	       (st->type != MK_TYPE_GROUPCHAT || mk_stanza_may_wait(st));
 }
 
 bool mk_backlog_refuse(struct mk_session *s, struct mk_stanza *st, const struct mk_jid *to,
@@ -492,7 +492,7 @@ void mk_backlog_note_input(struct mk_session *s, const struct mk_stanza *st)
 
 bool mk_backlog_lets_pass(struct mk_session *s, const struct mk_stanza *st)
 {
-	if (!mk_backlog_awaits_acks(s) || st->type == MK_TYPE_CHAT || mk_stanza_is_durable(st))
+	if (!mk_backlog_awaits_acks(s) || st->type == MK_TYPE_CHAT || mk_stanza_outlives_session(st))
 		return false;
 	if (has_room(s))
 		return true;

@@ -638,7 +638,7 @@ void mk_ev_deliver(struct mk_ev_stanza *ev, struct mk_session *s)
 
 	mk_assert(mk_self != NULL);
 	MK_CHECK(s, MK_SESSION_MAGIC);
-	takes = MK_LIKELY(!(s->flags & MK_SES_DORMANT)) || !mk_stanza_is_durable(ev->stanza) ||
+	takes = MK_LIKELY(!(s->flags & MK_SES_DORMANT)) || !mk_stanza_outlives_session(ev->stanza) ||
 		ev->stanza->type == MK_TYPE_HEADLINE;
 	s->last_event = e->serial;
 	if (MK_UNLIKELY(!mk_session_offer(s, ev->stanza, ev->to, e->is_again)))

@@ -62,6 +62,7 @@ static struct mk_stanza *compact_new(const struct mk_stanza *s)
 	all->expanded_bytes = bytes < UINT32_MAX ? (uint32_t)bytes : UINT32_MAX;
 	*c = (struct mk_stanza){ .refs = 1, .kind = s->kind, .type = s->type, .flags = s->flags,
 		.match = s->match, .arena = &mk_stanza_no_arena, .time_ms = s->time_ms,
+		.message_class = s->message_class,
 		.uid = mk_stanza_uid(s), .wire = mk_shared_ref(mk_stanza_wire(s)) };
 	if (s->from != NULL)
 		c->from = mk_jid_ref(s->from);

@@ -114,7 +114,7 @@ static struct one *record_of(const struct all *all, const struct mk_stanza *s)
 		const struct mk_jid *to = one->stanza->to;
 
 		/* A carbon copy has the uid of its message, but no address. */
-		if (s->to == NULL && to != NULL && mk_stanza_storable(one->stanza))
+		if (s->to == NULL && to != NULL && mk_stanza_may_wait(one->stanza))
 			continue;
 		if (one->is_kept && (found == NULL || (to != NULL && s->to != NULL && mk_jid_eq(to, s->to))))
 			found = one;

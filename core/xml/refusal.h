@@ -22,14 +22,14 @@ static inline void mk_refusal_distrust(struct mk_stanza **s)
 		mk_refusal_unmark(mk_stanza_edit_children(s)->root);
 }
 
-/* mk_stanza_is_durable for a sealed stanza, without a call. */
+/* mk_stanza_outlives_session for a sealed stanza, without a call. */
 static inline bool mk_sealed_is_durable(const struct mk_stanza *s)
 {
 	return (s->flags & MK_STANZA_STORABLE) ||
 	       (MK_UNLIKELY(s->type == MK_TYPE_ERROR) && mk_stanza_is_refusal(s));
 }
 
-/* In stanza.c: mk_stanza_storable, but also for a groupchat message to a room. */
+/* In stanza.c: mk_stanza_may_wait, but also for a groupchat message to a room. */
 bool mk_message_has_content(const struct mk_stanza *s);
 
 #endif

@@ -350,36 +350,119 @@ static bool is_to_account(const struct mk_stanza *s)
 	       writes(s->from);
 }
 
-bool mk_message_has_content(const struct mk_stanza *s)
+bool mk_content_is_metadata(const struct mk_elem *child)
+{
+	const char *xmlns = mk_elem_xmlns(child);
+
+	return mk_streq(xmlns, MK_NS_HINTS) || mk_streq(xmlns, "urn:xmpp:sid:0") ||
+	       mk_streq(xmlns, "urn:xmpp:delay") || mk_streq(xmlns, "urn:xmpp:occupant-id:0") ||
+	       mk_elem_is(child, "thread", MK_NS_CLIENT) ||
+	       (mk_elem_is(child, "x", "http://jabber.org/protocol/muc#user") &&
+	        mk_elem_first(child) == NULL);
+}
+
+static bool is_transient(const char *xmlns)
+{
+	static const char *const namespaces[] = {
+		/* Copies and results for one client. */
+		"urn:xmpp:carbons:2", "urn:xmpp:mam:2", "urn:xmpp:mam:1",
+		/* Of use only at once. */
+		"http://jabber.org/protocol/ibb", "urn:xmpp:rtt:0", "urn:xmpp:attention:0", "jabber:x:event",
+		/* Requests and remarks that need some content to refer to. */
+		"urn:xmpp:receipts", "urn:xmpp:chat-markers:0", "http://jabber.org/protocol/amp",
+		"jabber:x:expire", "http://jabber.org/protocol/nick", "urn:xmpp:eme:0",
+	};
+
+	for (size_t i = 0; i < sizeof namespaces / sizeof *namespaces; i++)
+		if (mk_streq(xmlns, namespaces[i]))
+			return true;
+	return false;
+}
+
+static __attribute__((noinline)) enum mk_message_class class_without_content(const struct mk_elem *message,
+	bool may_wait)
+{
+	bool has_state = false, has_more = false;
+
+	for (const struct mk_elem *c = mk_elem_first(message); c != NULL; c = mk_elem_next(c)) {
+		if (mk_streq(mk_elem_xmlns(c), "http://jabber.org/protocol/chatstates")) {
+			has_state = true;
+		} else if (!mk_content_is_metadata(c)) {
+			if (may_wait && !is_transient(mk_elem_xmlns(c)))
+				return MK_MESSAGE_PAYLOAD;
+			has_more = true;
+		}
+	}
+	return has_state && !has_more ? MK_MESSAGE_CHAT_STATE : MK_MESSAGE_TRANSIENT;
+}
+
+static enum mk_message_class class_by_children(const struct mk_elem *message, enum mk_stanza_type type)
 {
 	bool found = false;
 
-	for (const struct mk_elem *c = mk_elem_first(s->root); c != NULL; c = mk_elem_next(c)) {
+	for (const struct mk_elem *c = mk_elem_first(message); c != NULL; c = mk_elem_next(c)) {
 		const char *xmlns = mk_elem_xmlns(c);
 
 		if (mk_streq(xmlns, MK_NS_HINTS)) {
 			/* <no-permanent-store/> allows to wait for the recipient. */
 			if (mk_streq(c->name, "no-store"))
-				return false;
+				return class_without_content(message, false);
 			found |= mk_streq(c->name, "store");
 		}
-		if (!found && s->type != MK_TYPE_HEADLINE)
-			found = listed_kind(c->name, xmlns) != 0 || is_room_content(s->root, c);
+		if (!found && type != MK_TYPE_HEADLINE)
+			found = listed_kind(c->name, xmlns) != 0 || is_room_content(message, c);
 	}
-	return found;
+	if (found)
+		return MK_MESSAGE_CONTENT;
+	return type == MK_TYPE_HEADLINE || type == MK_TYPE_GROUPCHAT ? MK_MESSAGE_TRANSIENT
+		: class_without_content(message, true);
 }
 
-static bool is_storable(const struct mk_stanza *s)
+bool mk_message_has_content(const struct mk_stanza *s)
+{
+	return class_by_children(s->root, s->type) >= MK_MESSAGE_PAYLOAD;
+}
+
+enum mk_message_class mk_stored_message_class(const struct mk_elem *message)
+{
+	const char *type = mk_elem_attr(message, "type");
+
+	if (mk_streq(type, "error"))
+		return MK_MESSAGE_TRANSIENT;
+	return class_by_children(message, mk_streq(type, "groupchat") ? MK_TYPE_GROUPCHAT
+		: mk_streq(type, "headline") ? MK_TYPE_HEADLINE : MK_TYPE_CHAT);
+}
+
+/* What the server writes in an account's name is for the clients that are there: results, notices, and PEP
+ * events, of which the next login gets the last anyway. */
+static bool is_servers_own(const struct mk_stanza *s)
+{
+	if (s->from == NULL || !mk_jid_is_bare(s->from))
+		return s->from == NULL;
+	return (s->to != NULL && mk_jid_bare_eq(s->from, s->to)) || (s->from->local_n != 0 &&
+	       mk_elem_child(s->root, "event", "http://jabber.org/protocol/pubsub#event") != NULL);
+}
+
+static enum mk_message_class classify(const struct mk_stanza *s)
 {
 	/* XEP-0160 3: not these types; XEP-0334 4: <store/> can't change it for
 	 * errors. */
-	return s->kind == MK_MESSAGE && s->type != MK_TYPE_ERROR &&
-	       (s->type != MK_TYPE_GROUPCHAT || is_to_account(s)) && mk_message_has_content(s);
+	if (s->kind != MK_MESSAGE || s->type == MK_TYPE_ERROR ||
+	    (s->type == MK_TYPE_GROUPCHAT && !is_to_account(s)))
+		return MK_MESSAGE_TRANSIENT;
+	enum mk_message_class found = class_by_children(s->root, s->type);
+
+	return found == MK_MESSAGE_PAYLOAD && is_servers_own(s) ? MK_MESSAGE_TRANSIENT : found;
+}
+
+enum mk_message_class mk_stanza_class(const struct mk_stanza *s)
+{
+	return s->flags & MK_STANZA_SEALED ? (enum mk_message_class)s->message_class : classify(s);
 }
 
 bool mk_stanza_storable(const struct mk_stanza *s)
 {
-	return s->flags & MK_STANZA_SEALED ? s->flags & MK_STANZA_STORABLE : is_storable(s);
+	return (s->flags & MK_STANZA_SEALED ? s->message_class : classify(s)) == MK_MESSAGE_CONTENT;
 }
 
 static __attribute__((noinline)) void seal(struct mk_stanza *s)
@@ -389,7 +472,9 @@ static __attribute__((noinline)) void seal(struct mk_stanza *s)
 	if (!(s->flags & MK_STANZA_READ))
 		read_root(s, &(struct mk_given){ 0 });
 	s->flags &= (uint8_t)~MK_STANZA_STORABLE;
-	s->flags |= (uint8_t)(MK_STANZA_SEALED | (is_storable(s) ? MK_STANZA_STORABLE : 0));
+	s->message_class = (uint8_t)classify(s);
+	s->flags |= (uint8_t)(MK_STANZA_SEALED |
+		(s->message_class >= MK_MESSAGE_PAYLOAD ? MK_STANZA_STORABLE : 0));
 }
 
 void mk_stanza_seal(struct mk_stanza *s)
@@ -594,6 +679,7 @@ struct mk_stanza *mk_stanza_edit_children(struct mk_stanza **sp)
 	copy->kind = s->kind;
 	copy->type = s->type;
 	copy->match = s->match;
+	copy->message_class = s->message_class;
 	/* The copy is one recipient's version: not for many. */
 	copy->flags = s->flags & (uint8_t)~(MK_STANZA_SEALED | MK_STANZA_FANOUT);
 	copy->awaited = s->awaited;

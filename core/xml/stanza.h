@@ -13,6 +13,7 @@
 
 #include <stdatomic.h>
 #include <meerkat/stanza.h>
+#include <meerkat/content.h>
 #include <meerkat/hook.h>
 #include "jid/jid.h"
 #include "xml/elem.h"
@@ -21,7 +22,7 @@
 enum mk_stanza_flag {
 	MK_STANZA_SEALED = 1,
 	MK_STANZA_FANOUT = 2,          /* many recipients: keep the rendering   */
-	MK_STANZA_STORABLE = 4,        /* valid once sealed                     */
+	MK_STANZA_STORABLE = 4,        /* mk_stanza_may_wait; valid once sealed */
 	MK_STANZA_REPLAYED = 8,        /* from the journal, at start            */
 	MK_STANZA_SECRET = 64,         /* overwritten when it goes              */
 	MK_STANZA_READ = 32,           /* type, id, lang are those of the root  */
@@ -56,6 +57,7 @@ struct mk_stanza {
 	_Atomic(struct mk_pin *) pin;  /* ref, or NULL                          */
 	_Atomic(struct mk_stanza *) compact; /* ref: its compact form, or NULL; never without wire */
 	_Atomic uint32_t queues;       /* mk_stanza_ref_queued                  */
+	uint8_t message_class;         /* enum mk_message_class; valid once sealed */
 };
 
 /* The arena of all compact stanzas. It stays empty. */

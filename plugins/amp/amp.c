@@ -11,6 +11,7 @@
 #include <meerkat/bounce.h>
 #include <meerkat/compact.h>
 #include <meerkat/compatibility.h>
+#include <meerkat/content.h>
 #include <meerkat/delivery.h>
 #include <meerkat/plugin.h>
 #include <meerkat/svc/amp.h>
@@ -250,8 +251,9 @@ static struct fate fate_of(struct mk_inst *i, const struct mk_ev_stanza *ev)
 	if (has_client(e))
 		return (struct fate){ .is_direct = true };
 	return (struct fate){ .is_exact = !is_full, .is_stored = type != MK_TYPE_HEADLINE &&
-		mk_stanza_storable(ev->stanza) && (mk_service_get(i, "offline", 1, &giver) != NULL ||
-		(mk_workaround(i, &wa_rules) && mk_service_get(i, "archive", 1, &giver) != NULL)) };
+		mk_stanza_may_wait(ev->stanza) && (mk_service_get(i, "offline", 1, &giver) != NULL ||
+		(mk_workaround(i, &wa_rules) && mk_stanza_storable(ev->stanza) &&
+		 mk_service_get(i, "archive", 1, &giver) != NULL)) };
 }
 
 static bool is_met(const struct mk_elem *rule, const struct fate *f)

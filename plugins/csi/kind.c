@@ -1,22 +1,12 @@
 #include "kind.h"
 
+#include <meerkat/content.h>
+
 #define NS_CARBONS "urn:xmpp:carbons:2"
 #define NS_EVENT   "http://jabber.org/protocol/pubsub#event"
 #define NS_MUC     "http://jabber.org/protocol/muc#user"
 /* The user has read something with another client, so a notification may go (XEP-0490). */
 #define NODE_READ  "urn:xmpp:mds:displayed:0"
-
-/* True for children that may accompany a chat state without adding content. */
-static bool is_beside(const struct mk_elem *e)
-{
-	static const char *const namespaces[] = { "urn:xmpp:hints", "urn:xmpp:sid:0", "urn:xmpp:delay",
-		"urn:xmpp:occupant-id:0" };
-
-	for (size_t i = 0; i < sizeof namespaces / sizeof *namespaces; i++)
-		if (mk_elem_is(e, NULL, namespaces[i]))
-			return true;
-	return mk_elem_is(e, "thread", NULL) || (mk_elem_is(e, "x", NS_MUC) && mk_elem_first(e) == NULL);
-}
 
 static const struct mk_elem *copied(const struct mk_elem *e)
 {
@@ -46,7 +36,7 @@ static enum csi_kind kind_of_message(const struct mk_elem *message, bool is_copy
 			kind = CSI_EVENT;
 		else if (inner != NULL && kind_of_message(inner, true) != CSI_NOW)
 			kind = CSI_EVENT;
-		else if (!is_beside(e))
+		else if (!mk_content_is_metadata(e))
 			return CSI_NOW;
 	}
 	return kind;

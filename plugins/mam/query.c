@@ -348,7 +348,25 @@ static size_t result_make(struct query *q, struct mk_iq_req *r, const struct ent
 	return e->xml.n + 300;
 }
 
-static enum mk_store_status read_known(struct query *q, struct mk_store *st, struct owner o)
+/*
+ * Messages that are not archived have ids too, and clients continue from the last id that they have seen. An
+ * id is a point in time, so that works. But if no older entry is left, later ones may have expired as well,
+ * and the client must learn of that (XEP-0313 4.3.2).
+ */
+static enum mk_store_status check_unarchived(const struct query *q, struct mk_store *st, struct owner o)
+{
+	const struct box_range all = { .after = INT64_MIN, .before = INT64_MAX, .limit = 1 };
+	struct box_page oldest;
+	enum mk_store_status s = box_rows(st, o, &all, &oldest);
+
+	for (uint32_t k = 0; k < q->known_n && s == MK_STORE_OK; k++)
+		if (oldest.n == 0 || q->known[k] < oldest.e[0].id || q->known[k] > mk_uid())
+			s = MK_STORE_NOTFOUND;
+	return s;
+}
+
+/* are_ours: no id is that of another server. */
+static enum mk_store_status read_known(struct query *q, struct mk_store *st, struct owner o, bool are_ours)
 {
 	struct box_page page;
 	enum mk_store_status s;
@@ -356,7 +374,9 @@ static enum mk_store_status read_known(struct query *q, struct mk_store *st, str
 	if (q->known_n == 0)
 		return MK_STORE_OK;
 	s = box_get(st, o, q->known, q->known_n, &page);
-	return s != MK_STORE_OK ? s : page.n == q->known_n ? s : MK_STORE_NOTFOUND;
+	if (s != MK_STORE_OK || page.n == q->known_n)
+		return s;
+	return are_ours ? check_unarchived(q, st, o) : MK_STORE_NOTFOUND;
 }
 
 static int id_order(const void *pa, const void *pb)
@@ -757,7 +777,7 @@ static enum mk_store_status read_named(struct query *q, struct mk_iq_req *r, str
 		if (s == MK_STORE_OK)
 			s = names_apply(q, &asked, ids_n);
 		if (s == MK_STORE_OK)
-			s = read_known(q, st, o);
+			s = read_known(q, st, o, looks && !q->has_old_ids);
 		if (s == MK_STORE_OK)
 			s = read_answer(st, &(struct moves){ 0 }, r);
 		if (s != MK_STORE_NOTFOUND || looks)

@@ -621,7 +621,7 @@ static enum mk_verdict to_one(struct room *r, struct seat *s, struct mk_ev_stanz
 	mk_elem_add(mk_stanza_root(st), "x", NS_MUC_USER);
 	if (mk_workaround(r->inst, &wa_addressee))
 		add_addressee(mk_stanza_root(st), ev->to);
-	if (mk_stanza_storable(st))
+	if (mk_stanza_may_wait(st))
 		mk_ev_keep(ev, st);
 	occupant_send(to, st);
 	mk_stanza_unref(&st);

@@ -47,8 +47,7 @@ struct known_one {
 	mk_usec until;                 /* 0: only mark holds                    */
 	struct used have;              /* or more than there is                 */
 	uint32_t epoch;
-	bool is_full;                  /* counted as such                       */
-	bool is_full_for_rooms;        /* likewise, for room traffic            */
+	uint8_t full;                  /* a bit for each share that was counted as full */
 	bool has_logged;               /* that a room's message was left out    */
 };
 struct known {
@@ -142,12 +141,14 @@ void keep_account_removed(struct mk_inst *i, const struct mk_ev_account *ev)
 
 bool is_for_later(const struct mk_stanza *s)
 {
-	return mk_stanza_type(s) != MK_TYPE_HEADLINE && mk_stanza_is_durable(s);
+	return mk_stanza_type(s) != MK_TYPE_HEADLINE && mk_stanza_outlives_session(s);
 }
 
-static bool is_from_room(const struct mk_stanza *s, const struct mk_jid *to)
+static enum share share_of(const struct mk_stanza *s, const struct mk_jid *to)
 {
-	return mk_stanza_type(s) == MK_TYPE_GROUPCHAT && is_room_traffic(mk_stanza_elem(s), to);
+	if (mk_stanza_type(s) == MK_TYPE_GROUPCHAT)
+		return share_of_stored(mk_stanza_elem(s), to);
+	return mk_stanza_class(s) == MK_MESSAGE_PAYLOAD ? SHARE_PAYLOADS : SHARE_PERSONAL;
 }
 
 static struct mk_str stanza_text(struct mk_arena *a, const struct mk_stanza *s,
@@ -182,7 +183,7 @@ static enum mk_verdict append(struct mk_inst *i, struct mk_ev_stanza *ev, struct
 	mk_stanza_keep(ev->stanza);
 	mk_append(i, ev, &offline_message, row);
 	o->mark = mk_append_mark(&offline_message);
-	used_add(&o->have, mk_value_str(&row[COL_STANZA]).n, is_from_room(ev->stanza, ev->to));
+	used_add(&o->have, mk_value_str(&row[COL_STANZA]).n, share_of(ev->stanza, ev->to));
 	mk_metric_add(i, STORED, 1);
 	return MK_DONE;
 }
@@ -219,7 +220,8 @@ struct question {
 	size_t bytes;                  /* of the message, if they are limited   */
 	uint32_t epoch;                /* when it was asked                     */
 	bool is_behind;                /* a delivery: there is such a user      */
-	bool is_from_room, may_wait;   /* may_wait: in the archive              */
+	bool may_wait;                 /* in the archive                        */
+	enum share share;
 };
 
 static enum answer away(struct question *q, enum mk_store_status status)
@@ -257,10 +259,10 @@ static enum answer ask(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_sto
 	case MK_ADDRESS_IS_UNDECIDED:
 		return away(q, MK_STORE_RETRY);
 	}
-	s = count(i, st, ev->to, q->mark, !q->is_from_room, &q->have);
+	s = count(i, st, ev->to, q->mark, q->share != SHARE_ROOMS, &q->have);
 	if (s != MK_STORE_OK)
 		return away(q, s);
-	if (limit_has_room(i, q->have, q->bytes, q->is_from_room))
+	if (limit_has_room(i, q->have, q->bytes, q->share))
 		return ROOM;
 	/* A message replayed from the journal may be stored already, and then needs no room. */
 	s = mk_get(st, &offline_message, key, &old);
@@ -388,8 +390,7 @@ static enum mk_verdict looked(struct mk_inst *i, struct mk_ev_stanza *ev, void *
 	o = known_make(ev->to);
 	o->have = q.have;
 	o->epoch = q.epoch;
-	o->is_full_for_rooms = q.answer == NO_ROOM;
-	o->is_full = q.answer == NO_ROOM && !q.is_from_room;
+	o->full = q.answer == NO_ROOM ? (uint8_t)(1U << q.share | 1U << SHARE_ROOMS) : 0;
 	o->until = mk_now_usec() + (q.answer == NO_ROOM ? FULL_USEC : KNOWN_USEC);
 	return q.answer == NO_ROOM ? refuse_full(i, ev, o, q.is_behind) : append(i, ev, o);
 }
@@ -418,17 +419,17 @@ static enum mk_verdict keep(struct mk_inst *i, struct mk_ev_stanza *ev, bool is_
 		return MK_DONE;
 	}
 	size_t bytes = limit_bytes(i) != 0 ? stanza_text(mk_turn_arena(), ev->stanza, ev->to).n : 0;
-	bool from_room = is_from_room(ev->stanza, ev->to);
+	enum share share = share_of(ev->stanza, ev->to);
 	if (r == -MK_ENOENT && is_known(o)) {
-		if (limit_has_room(i, o->have, bytes, from_room))
+		if (limit_has_room(i, o->have, bytes, share))
 			return append(i, ev, o);
-		if (from_room ? o->is_full_for_rooms : o->is_full)
+		if (o->full & 1U << share)
 			return refuse_full(i, ev, o, is_behind);
 	}
 	q = mk_alloc(sizeof *q);
 	q->bytes = bytes;
 	q->may_wait = may_wait;
-	q->is_from_room = from_room;
+	q->share = share;
 	q->is_behind = is_behind;
 	q->epoch = atomic_load(&epoch);
 	q->mark = keep_mark(ev->to);
@@ -440,25 +441,6 @@ enum mk_verdict keep_behind(struct mk_inst *i, struct mk_ev_stanza *ev)
 	empty_forget(ev->to);
 	mk_reconcile_when_stored(ev->to);
 	return keep(i, ev, true);
-}
-
-/* Nothing but chat states (XEP-0085) and what goes with them: of no use later,
- * and no news to the sender if lost. */
-static bool is_passing(const struct mk_stanza *s)
-{
-	bool has_state = false;
-
-	for (const struct mk_elem *c = mk_elem_first(mk_stanza_elem(s)); c != NULL;
-	     c = mk_elem_next(c)) {
-		if (mk_streq(mk_elem_xmlns(c), "http://jabber.org/protocol/chatstates"))
-			has_state = true;
-		else if (!mk_elem_is(c, "thread", NULL) && !mk_streq(mk_elem_xmlns(c), NS_HINTS) &&
-		         !mk_streq(mk_elem_xmlns(c), "urn:xmpp:sid:0") &&
-		         !mk_elem_is(c, NULL, "urn:xmpp:occupant-id:0") &&
-		         !mk_elem_is(c, "x", "http://jabber.org/protocol/muc#user"))
-			return false;
-	}
-	return has_state;
 }
 
 enum mk_verdict keep_failed(struct mk_inst *i, struct mk_ev_stanza *ev)
@@ -478,7 +460,7 @@ enum mk_verdict keep_failed(struct mk_inst *i, struct mk_ev_stanza *ev)
 		mk_metric_add(i, STORED, 1);
 		return MK_DONE;
 	}
-	return is_passing(ev->stanza) ? MK_DROP : MK_NEXT;
+	return mk_stanza_class(ev->stanza) == MK_MESSAGE_CHAT_STATE ? MK_DROP : MK_NEXT;
 }
 
 /* ---- many at once ------------------------------------------------------------------ */
@@ -571,16 +553,16 @@ static void step_rows(struct mk_inst *i, struct mk_store *st, struct batch_one *
 	for (uint32_t k = 0; k < n; k++) {
 		if (one[k].is_kept || !is_for_later(one[k].stanza))
 			continue;
-		bool from_room = is_from_room(one[k].stanza, one[k].to);
-		if (!limit_has_room(i, then, 0, from_room))
+		enum share share = share_of(one[k].stanza, one[k].to);
+		if (!limit_has_room(i, then, 0, share))
 			continue;
 		row_make(row[m], a, one[k].stanza, one[k].to);
 		size_t bytes = mk_value_str(&row[m][COL_STANZA]).n;
-		if (!limit_has_room(i, then, bytes, from_room))
+		if (!limit_has_room(i, then, bytes, share))
 			continue;
-		used_add(&then, bytes, from_room);
+		used_add(&then, bytes, share);
 		if (ignores_count)
-			then.messages = then.from_rooms = 0;
+			then = (struct used){ .bytes = then.bytes };
 		w[m] = (struct mk_write){ MK_WRITE_PUT, &offline_message, row[m], MK_ANY };
 		m++;
 	}
@@ -619,8 +601,9 @@ static void batch_store(struct mk_inst *i, struct mk_store *st, void *data)
 		if (!checks_first && !step_tombstones(st, b, &b->one[at], n))
 			return;
 		if (b->ignores_count)
-			have.messages = have.from_rooms = 0;
-		b->had_room |= limit_has_room(i, (struct used){ have.messages, have.bytes, 0 }, 0, false);
+			have = (struct used){ .bytes = have.bytes };
+		b->had_room |= limit_has_room(i, (struct used){ .messages = have.messages,
+			.bytes = have.bytes }, 0, SHARE_PERSONAL);
 		step_rows(i, st, &b->one[at], n, b->ignores_count, &have);
 	}
 }

@@ -1,8 +1,8 @@
 /*
  * offline/limit.c - limits the messages that are stored for a user, and those that wait in the archive
  *
- * Room traffic is stored only while the queue is below max_messages and half of its bytes. It does not count
- * against the number of personal messages, so a queue holds at most twice max_messages.
+ * Room traffic is stored only while the queue is below max_messages and half of its bytes. Personal
+ * messages and apps' payloads each have max_messages to themselves, so a queue holds at most thrice that.
  *
  * max_waiting is applied at the user's home, before the archive sees the message, so a message that is
  * returned is not stored. A job counts what waits; then the worker counts along, and asks again when its
@@ -32,21 +32,20 @@ uint64_t limit_bytes(const struct mk_inst *i)
 	return own != 0 && (of_backend == 0 || own < of_backend) ? own : of_backend;
 }
 
-bool is_room_traffic(const struct mk_elem *message, const struct mk_jid *user)
+enum share share_of_stored(const struct mk_elem *message, const struct mk_jid *user)
 {
-	return mk_streq(mk_elem_attr(message, "type"), "groupchat") &&
-	       mk_light_affiliation(message, user) == NULL;
+	if (mk_streq(mk_elem_attr(message, "type"), "groupchat"))
+		return mk_light_affiliation(message, user) == NULL ? SHARE_ROOMS : SHARE_PERSONAL;
+	return mk_stored_message_class(message) == MK_MESSAGE_PAYLOAD ? SHARE_PAYLOADS : SHARE_PERSONAL;
 }
 
-bool limit_has_room(const struct mk_inst *i, struct used u, size_t bytes, bool is_from_room)
+bool limit_has_room(const struct mk_inst *i, struct used u, size_t bytes, enum share share)
 {
 	const struct offline_conf *c = mk_inst_conf(i);
 	uint64_t most = limit_bytes(i);
 
-	if (is_from_room)
-		return u.messages < (uint64_t)c->max_messages && (most == 0 || u.bytes + bytes <= most / 2);
-	return u.messages - u.from_rooms < (uint64_t)c->max_messages &&
-	       (most == 0 || u.bytes + bytes <= most);
+	return (share == SHARE_ROOMS ? u.messages : used_by(u, share)) < (uint64_t)c->max_messages &&
+	       (most == 0 || u.bytes + bytes <= (share == SHARE_PERSONAL ? most : most / 2));
 }
 
 enum mk_store_status limit_measure(const struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
@@ -70,8 +69,10 @@ enum mk_store_status limit_measure(const struct mk_inst *i, struct mk_store *st,
 		struct mk_str text = mk_value_str(&row->v[COL_STANZA]);
 		struct mk_elem *e;
 
-		used_add(out, text.n, personal != 0 && mk_elem_read(mk_store_arena(st), text, &e) == 0 &&
-			is_room_traffic(e, account));
+		out->messages++;
+		out->bytes += text.n;
+		if (personal != 0 && mk_elem_read(mk_store_arena(st), text, &e) == 0)
+			out->known[share_of_stored(e, account)]++;
 	}
 	return c.status;
 }
@@ -142,6 +143,8 @@ bool limit_may_wait_in_archive(const struct mk_ev_stanza *ev)
 {
 	const struct place *p = mk_stanza_type(ev->stanza) == MK_TYPE_GROUPCHAT ? place_of(ev->to) : NULL;
 
+	if (mk_stanza_class(ev->stanza) == MK_MESSAGE_PAYLOAD)
+		return false;
 	return p == NULL || p->account != mk_jid_hash(ev->to) || !p->is_half_full;
 }
 

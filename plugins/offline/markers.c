@@ -9,13 +9,6 @@
 
 #define NS_MARKERS "urn:xmpp:chat-markers:0"
 
-static bool is_metadata(const struct mk_elem *e)
-{
-	return mk_elem_is(e, "thread", "jabber:client") || mk_elem_is(e, NULL, NS_HINTS) ||
-	       mk_elem_is(e, NULL, NS_DELAY) || mk_elem_is(e, NULL, "urn:xmpp:sid:0") ||
-	       mk_elem_is(e, NULL, "urn:xmpp:occupant-id:0");
-}
-
 /* NULL unless one marker is all that the message says. */
 static const struct mk_elem *only_marker(const struct mk_stanza *s)
 {
@@ -24,7 +17,7 @@ static const struct mk_elem *only_marker(const struct mk_stanza *s)
 	for (const struct mk_elem *e = mk_elem_first(mk_stanza_elem(s)); e != NULL; e = mk_elem_next(e)) {
 		if (marker == NULL && mk_elem_is(e, NULL, NS_MARKERS) && mk_elem_attr(e, "id") != NULL)
 			marker = e;
-		else if (!is_metadata(e))
+		else if (!mk_content_is_metadata(e))
 			return NULL;
 	}
 	return marker;

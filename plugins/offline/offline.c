@@ -37,7 +37,8 @@
 static const struct mk_conf_item items[] = {
 	MK_CONF_I(struct offline_conf, max_messages, "1000", "1..1000000",
 		"Messages kept for one user. Senders of more get an error. Messages of MUC Light rooms do "
-		"not count against the others, and are left out once so many wait in all."),
+		"not count against the others, and are left out once so many wait in all. Apps' own payloads "
+		"without a body are counted apart, up to the same number."),
 	MK_CONF_FIELD(struct offline_conf, max_size, int64_t, MK_CONF_SIZE, MK_CONF_RELOAD, "0", NULL,
 		"Size of all messages kept for one user. 0: as much as the storage backend allows."),
 	MK_CONF_I(struct offline_conf, max_waiting, "100000", "1..1000000000",

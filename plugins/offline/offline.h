@@ -8,6 +8,7 @@
 #define OFFLINE_H
 
 #include <meerkat/auth.h>
+#include <meerkat/content.h>
 #include <meerkat/copies.h>
 #include <meerkat/plugin.h>
 #include <meerkat/refusal.h>
@@ -18,7 +19,6 @@
 #include <meerkat/tombstone.h>
 
 #define NS_DELAY "urn:xmpp:delay"
-#define NS_HINTS "urn:xmpp:hints"
 
 struct offline_conf {
 	int64_t max_messages, max_waiting, max_size;
@@ -73,19 +73,29 @@ void empty_forget(const struct mk_jid *account);
 int  empty_start(struct mk_inst *i);
 int  empty_load(struct mk_module *m);
 
-/* limit.c: the messages of one user in offline_message. Their bytes are 0 unless they are limited.
- * from_rooms: how many of them are known to be room traffic. */
-struct used { uint64_t messages, bytes, from_rooms; };
-/* Whether a room sends this to all its members alike. A change of the user's own membership is personal. */
-bool is_room_traffic(const struct mk_elem *message, const struct mk_jid *user);
-static inline void used_add(struct used *u, size_t bytes, bool is_from_room)
+/* limit.c: the parts of a user's queue, which are counted apart. A change of the user's own membership in
+ * a room is personal. */
+enum share { SHARE_PERSONAL, SHARE_ROOMS, SHARE_PAYLOADS, SHARES };
+enum share share_of_stored(const struct mk_elem *message, const struct mk_jid *user);
+/* The messages of one user in offline_message. Their bytes are 0 unless they are limited.
+ * known: how many of them are known to be of each share. */
+struct used { uint64_t messages, bytes; uint32_t known[SHARES]; };
+static inline void used_add(struct used *u, size_t bytes, enum share share)
 {
-	*u = (struct used){ u->messages + 1, u->bytes + bytes, u->from_rooms + is_from_room };
+	u->messages++;
+	u->bytes += bytes;
+	u->known[share]++;
+}
+/* How many may be of that share. */
+static inline uint64_t used_by(struct used u, enum share share)
+{
+	return u.messages + u.known[share] - u.known[SHARE_PERSONAL] - u.known[SHARE_ROOMS] -
+	       u.known[SHARE_PAYLOADS];
 }
 /* Any thread: max_size, or the backend's limit if that is lower; 0: none. */
 uint64_t limit_bytes(const struct mk_inst *i);
 /* Any thread: whether one more message, of so many bytes, may be stored. */
-bool limit_has_room(const struct mk_inst *i, struct used u, size_t bytes, bool is_from_room);
+bool limit_has_room(const struct mk_inst *i, struct used u, size_t bytes, enum share share);
 /* In jobs: counts as exactly as it takes to decide on room traffic, and on `personal` other messages. */
 enum mk_store_status limit_measure(const struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
 	uint32_t personal, struct used *out);

@@ -150,9 +150,8 @@ static int read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *use
 			mk_portable_left(p, 1, "they were retracted here");
 			continue;
 		}
-		bool is_from_room = is_room_traffic(m, user);
-		if ((is_from_room ? have.from_rooms : have.messages - have.from_rooms) >=
-		    (uint64_t)c->max_messages) {
+		enum share share = share_of_stored(m, user);
+		if (used_by(have, share) >= (uint64_t)c->max_messages) {
 			mk_portable_left(p, 1, "too many wait for one user (max_messages)");
 			continue;
 		}
@@ -164,7 +163,7 @@ static int read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *use
 			mk_portable_left(p, 1, "those of one user are too large together (max_size)");
 			continue;
 		}
-		used_add(&have, text.n, is_from_room);
+		used_add(&have, text.n, share);
 		row[took][0] = partition[0];
 		row[took][1] = partition[1];
 		row[took][COL_UID] = mk_int(mk_portable_uid(p, wall_ms,

@@ -4,6 +4,7 @@
 #include "transit.h"
 
 #include <meerkat/compact.h>
+#include <meerkat/content.h>
 #include <meerkat/delivery.h>
 #include <meerkat/refusal.h>
 #include <meerkat/svc/rooms.h>
@@ -55,7 +56,7 @@ struct batch_head batch_head_get(struct reader *r)
 
 static bool is_chat_state(const struct mk_stanza *s)
 {
-	return !mk_stanza_storable(s) && mk_stanza_child(s, "body", "jabber:client") == NULL &&
+	return !mk_stanza_may_wait(s) && mk_stanza_child(s, "body", "jabber:client") == NULL &&
 	       mk_stanza_child(s, NULL, "http://jabber.org/protocol/chatstates") != NULL;
 }
 
@@ -91,7 +92,7 @@ enum batch_kind entry_kind(const struct mk_stanza *s, const struct mk_jid *to)
 		return type == MK_TYPE_GET || type == MK_TYPE_SET ? BATCH_URGENT : BATCH_TRANSIENT;
 	if (mk_stanza_kind(s) == MK_PRESENCE)
 		return presence_kind(s, to);
-	if (type == MK_TYPE_ERROR || mk_stanza_storable(s))
+	if (type == MK_TYPE_ERROR || mk_stanza_may_wait(s))
 		return BATCH_DURABLE;
 	if (is_chat_state(s))
 		return BATCH_TRANSIENT;
@@ -110,7 +111,8 @@ static bool is_sent_once(const struct mk_ev_stanza *ev)
 {
 	const struct mk_stanza *s = ev->stanza;
 
-	if (mk_stanza_is_durable(s) || mk_ev_is_sent_once(ev) || mk_room_notice_of(ev) != MK_ROOM_NOTICE_NONE)
+	if (mk_stanza_outlives_session(s) || mk_ev_is_sent_once(ev) ||
+	    mk_room_notice_of(ev) != MK_ROOM_NOTICE_NONE)
 		return true;
 	return mk_stanza_type(s) == MK_TYPE_GROUPCHAT &&
 	       mk_stanza_child(s, "body", "jabber:client") != NULL &&

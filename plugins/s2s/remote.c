@@ -7,6 +7,7 @@
 #include "remote.h"
 
 #include <meerkat/backoff.h>
+#include <meerkat/content.h>
 #include <meerkat/memory.h>
 #include <search.h>
 #include <semaphore.h>
@@ -783,7 +784,7 @@ void remote_reset(struct mk_inst *i, const struct mk_jid *domain)
 /* The journal knows only the address in the stanza. */
 static bool can_be_saved(const struct waiting *w)
 {
-	return mk_stanza_storable(w->stanza) && mk_stanza_to(w->stanza) != NULL &&
+	return mk_stanza_may_wait(w->stanza) && mk_stanza_to(w->stanza) != NULL &&
 	       mk_jid_eq(mk_stanza_to(w->stanza), w->to);
 }
 

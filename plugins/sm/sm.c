@@ -12,6 +12,7 @@
  */
 #include <sys/param.h>
 #include <meerkat/compatibility.h>
+#include <meerkat/content.h>
 #include <meerkat/map.h>
 #include <meerkat/memory.h>
 #include <meerkat/move.h>
@@ -316,7 +317,7 @@ static bool is_broadcast(const struct mk_ev_stanza *ev)
 	if (ev->match != MK_M_MESSAGE)
 		return ev->match == MK_M_PRESENCE;
 	type = mk_stanza_type(ev->stanza);
-	return (type == MK_TYPE_GROUPCHAT || type == MK_TYPE_HEADLINE) && !mk_stanza_storable(ev->stanza);
+	return (type == MK_TYPE_GROUPCHAT || type == MK_TYPE_HEADLINE) && !mk_stanza_may_wait(ev->stanza);
 }
 
 static bool is_inactive(struct mk_inst *i, const struct mk_session *s)
@@ -590,7 +591,7 @@ static struct mk_session *other_of(const struct mk_ev_stanza *ev)
 
 bool sm_may_come_again(const struct mk_stanza *stanza)
 {
-	return mk_stanza_is_durable(stanza) || (mk_stanza_kind(stanza) == MK_MESSAGE &&
+	return mk_stanza_outlives_session(stanza) || (mk_stanza_kind(stanza) == MK_MESSAGE &&
 		mk_stanza_child(stanza, "received", "urn:xmpp:carbons:2") != NULL);
 }
 
@@ -598,7 +599,7 @@ void sm_record(struct mk_session *s, const struct mk_stanza *stanza, uint32_t fl
 {
 	if (sm_may_come_again(stanza))
 		mk_session_record(s, mk_stanza_uid(stanza),
-			flags | (mk_stanza_storable(stanza) ? 0 : MK_RECORD_COPY));
+			flags | (mk_stanza_may_wait(stanza) ? 0 : MK_RECORD_COPY));
 }
 
 static void redeliver(struct sm *sm, struct mk_session *s, const struct sm_out *o);
@@ -1156,7 +1157,7 @@ static bool is_of_use(const struct mk_session *s, const struct sm_out *o)
 		break;
 	}
 	if ((type == MK_TYPE_ERROR || type == MK_TYPE_GROUPCHAT || type == MK_TYPE_HEADLINE) &&
-	    !mk_stanza_is_durable(o->stanza))
+	    !mk_stanza_outlives_session(o->stanza))
 		return false;
 	if (from != NULL && mk_jid_is_bare(from) && mk_jid_bare_eq(from, mk_session_jid(s)))
 		return false;
@@ -1193,7 +1194,7 @@ static bool is_repeat(struct mk_map *given, const struct mk_stanza *s)
 	struct given_back *g;
 	struct mk_str key;
 
-	if (mk_stanza_type(s) != MK_TYPE_CHAT || !mk_stanza_storable(s))
+	if (mk_stanza_type(s) != MK_TYPE_CHAT || !mk_stanza_may_wait(s))
 		return false;
 	g = mk_arena_alloc(mk_turn_arena(), sizeof *g);
 	g->uid = mk_stanza_uid(s);
@@ -1236,13 +1237,13 @@ void sm_give_back(struct sm *sm, struct mk_session *s, bool is_replaced)
 	items = to_storage ? mk_alloc(sm_queue_n(&sm->out) * sizeof *items + 1) : NULL;
 	for (uint32_t k = sm->out.acked + 1; k != sm->out.total + 1; k++) {
 		const struct sm_out *o = sm_queue_at(&sm->out, k);
-		if ((sm->flags & HIBERNATING) && !mk_stanza_is_durable(o->stanza))
+		if ((sm->flags & HIBERNATING) && !mk_stanza_outlives_session(o->stanza))
 			continue;      /* it waits in the spool             */
 		if (mk_workaround(sm->inst, &wa_before_presence) && is_of_use(s, o) &&
 		    is_repeat(&given, o->stanza))
 			continue;
 		if (to_storage && (!is_replaced || sm->was_available || mk_jid_is_bare(o->to)) &&
-		    mk_stanza_kind(o->stanza) == MK_MESSAGE && mk_stanza_is_durable(o->stanza) &&
+		    mk_stanza_kind(o->stanza) == MK_MESSAGE && mk_stanza_outlives_session(o->stanza) &&
 		    is_of_use(s, o))
 			items[n++] = (struct mk_offline_item){ o->stanza, o->to };
 		else if (is_replaced && mk_stanza_type(o->stanza) == MK_TYPE_CHAT &&
@@ -1312,7 +1313,7 @@ static void sm_fini(void *data)
 	hibernate_free(sm);
 	while (sm_queue_pop(&sm->out, &o)) {
 		if ((sm->flags & DETACHED) && mk_stanza_kind(o.stanza) == MK_MESSAGE &&
-		    mk_stanza_is_durable(o.stanza) && !mk_inst_is_reloaded(sm->inst))
+		    mk_stanza_outlives_session(o.stanza) && !mk_inst_is_reloaded(sm->inst))
 			mk_redeliver(o.stanza, o.to);
 		sm_out_free(&o);
 	}

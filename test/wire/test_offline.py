@@ -190,7 +190,7 @@ KINDS = [
     (False, "service-unavailable", "chat", BODY + "<no-store xmlns='%s'/>" % HINTS),
     (True, None, "chat", BODY + "<no-permanent-store xmlns='%s'/>" % HINTS),
     (True, None, "chat", "<x xmlns='mk:unknown'/><store xmlns='%s'/>" % HINTS),
-    (False, "service-unavailable", "chat", "<x xmlns='mk:unknown'/>"),
+    (True, None, "chat", "<x xmlns='mk:unknown'/>"),
     (False, "service-unavailable", "normal", ""),
     (False, None, "error", "<store xmlns='%s'/>" % HINTS),
     (True, None, "chat", "<received xmlns='urn:xmpp:receipts' id='1'/>"),
