@@ -156,14 +156,40 @@ struct lines {
 	void (*fn)(void *arg, const char *setting, const char *from, const char *to,
 	           const char *need);
 	void *arg;
-	bool has_changes;
+	bool changes_logins;
 };
+
+static bool is_source(struct mk_str plugin)
+{
+	MK_LIST_EACH(node, &mk_all_running) {
+		const struct mk_running *x = MK_CONTAINER(node, struct mk_running, node);
+
+		if (!mk_list_empty(&x->inst->sources) && mk_str_eqz(plugin, x->module->plugin->name))
+			return true;
+	}
+	return false;
+}
+
+/* Whether the setting may decide which sources of credentials are asked, or what they answer. */
+static bool concerns_logins(const char *setting)
+{
+	const struct mk_str section = { setting, strcspn(setting, ".") };
+	const char *plugin = strstr(setting, ".plugins.");
+
+	if (!mk_str_eqz(section, "host_types"))
+		return mk_str_eqz(section, "domains");
+	if (plugin == NULL)
+		return true;
+	plugin += strlen(".plugins.");
+	return is_source((struct mk_str){ plugin, strcspn(plugin, ".") });
+}
+
 static void one_line(void *arg, const char *setting, const char *from, const char *to,
 	const char *need)
 {
 	struct lines *l = arg;
 
-	l->has_changes = true;
+	l->changes_logins |= concerns_logins(setting);
 	if (strcmp(need, "restart") == 0)
 		mk_later_add(setting, from, to);
 	if (l->fn != NULL)
@@ -233,13 +259,13 @@ static void note_outage(void *is_down, const char *name, const char *plugin, boo
 	*(bool *)is_down |= !healthy;
 }
 
-/* During an outage, nobody could log in without the cache. So only changed settings empty it then. */
-static void forget_logins(bool has_changes)
+/* During an outage, nobody could log in without the cache. So only settings for logins empty it then. */
+static void forget_logins(bool changes_logins)
 {
 	bool is_down = false;
 
 	mk_stores_each(note_outage, &is_down);
-	if (has_changes || !is_down)
+	if (changes_logins || !is_down)
 		mk_account_forget_all();
 }
 
@@ -306,7 +332,7 @@ int mk_app_reload(unsigned how, struct mk_diag *d,
 	for (size_t i = 0; i < c->type_count; i++)
 		if ((r = mk_type_reload(c, &c->types[i], d)) < 0)
 			failed = r;
-	forget_logins(lines.has_changes);
+	forget_logins(lines.changes_logins);
 	reload_domains(old, c);
 	for (size_t i = 0; i < old->type_count; i++)
 		if (mk_type_conf(c, old->types[i].name) == NULL)

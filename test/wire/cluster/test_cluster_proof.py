@@ -7,7 +7,7 @@ import time
 
 import pytest
 
-from mk import database
+from mk import AuthFailed, database
 from mk.nodes import Nodes, count_starts, states, until_rejoined, until_sees
 
 pytestmark = pytest.mark.simulated(only=True)
@@ -158,6 +158,17 @@ def test_a_reload_without_the_database_keeps_cached_logins(nodes, connect):
     time.sleep(3)
     a.ctl("reload")
     connect(ann, server=a)
+    plugins = a.config["host_types"]["people"]["plugins"]
+    plugins["sm"] = {"request_every": 7}
+    a.config["limits"]["wrong_passwords"] = 77
+    a.write_config()
+    assert "request_every" in a.ctl("reload").stdout
+    connect(ann, server=a)
+    plugins["internal"] = {**plugins.get("internal", {}), "iterations": 5000}
+    a.write_config()
+    a.ctl("reload")
+    with pytest.raises(AuthFailed):
+        connect(ann, server=a)
     set_database(True, *nodes)
 
 
