@@ -21,6 +21,7 @@
 #include "net/conn.h"
 #include "route/nodes.h"
 #include "store/journal.h"
+#include "store/store.h"
 #include "tls/tls.h"
 #include "base/ban.h"
 
@@ -83,6 +84,8 @@ struct unjournaled {
 	uint64_t seq;
 	struct mk_stanza *stanza;
 	int64_t position;              /* in the journal; < 0: not written yet */
+	struct mk_append_point rows;   /* as of when it was handled             */
+	bool is_handled;               /* nothing else refers to the stanza     */
 };
 
 struct receiver {
@@ -673,11 +676,16 @@ static int64_t journal_write(struct receiver *rx, struct mk_stanza *s)
 }
 
 /*
- * True if the stanza is on disk, or if nothing else refers to it. Later stanzas may be on disk long before.
+ * True if the stanza is on disk, or if it is handled and its rows are written. Later stanzas may be on disk
+ * long before.
  */
 static bool is_journaled(struct receiver *rx, struct unjournaled *u)
 {
-	if (atomic_load(&u->stanza->refs) == 1)
+	if (!u->is_handled && atomic_load(&u->stanza->refs) == 1) {
+		u->is_handled = true;
+		mk_append_point(&u->rows);
+	}
+	if (u->is_handled && mk_append_is_past(&u->rows))
 		return true;
 	if (u->position < 0)
 		u->position = journal_write(rx, u->stanza);
@@ -693,7 +701,7 @@ static void retry_journal(struct mk_wtimer *t)
 
 		if (is_journaled(rx, u))
 			unjournaled_free(u);
-		else if (u->position < 0)
+		else if (u->position < 0 && !u->is_handled)
 			break;
 	}
 	if (!mk_list_empty(&rx->unjournaled))

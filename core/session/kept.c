@@ -7,6 +7,7 @@
  */
 #include "session/session.h"
 
+#include "loop/waiting.h"
 #include "loop/worker.h"
 #include "plugin/inst.h"
 #include "store/journal.h"
@@ -36,11 +37,18 @@ static void end(struct mk_inst *i, void *data)
 	mk_free(k);
 }
 
+/* While a node drains for a bad disk, waits end without a sync. What its journal has refused has no replica
+ * either, so the other copy must stay. */
+static bool journal_keeps_nothing(void) { return mk_waiting_has(MK_WAITING_DISK); }
+
 static void is_synced(struct mk_task *t)
 {
 	struct kept_job *k = MK_CONTAINER(t, struct kept_job, task);
 
-	mk_job(k->inst, run, end, k);
+	if (journal_keeps_nothing())
+		end(k->inst, k);
+	else
+		mk_job(k->inst, run, end, k);
 }
 
 static void is_late(struct mk_task *t)
@@ -58,7 +66,7 @@ void mk_job_kept(struct mk_inst *i, const struct mk_session *s,
 	struct kept_job *k;
 
 	MK_CHECK(s, MK_SESSION_MAGIC);
-	if (position <= mk_journal_synced((enum mk_durability)s->durability) ||
+	if ((position <= mk_journal_synced((enum mk_durability)s->durability) && !journal_keeps_nothing()) ||
 	    !mk_inst_enter(i)) {
 		/* The job may delete the other copy before this turn ends. */
 		mk_journal_flush();
@@ -69,7 +77,7 @@ void mk_job_kept(struct mk_inst *i, const struct mk_session *s,
 	*k = (struct kept_job){ .inst = i, .fn = fn, .done = done, .data = data };
 	/* The server stops: what is kept is replayed at the next start, beside
 	 * the other copy. */
-	k->task.run = mk_journal_is_frozen() ? is_late : is_synced;
+	k->task.run = mk_journal_is_frozen() || journal_keeps_nothing() ? is_late : is_synced;
 	if (k->task.run == is_late)
 		mk_worker_run(&k->task);
 	else
