@@ -1,9 +1,12 @@
 /*
  * adapter/late_writes.c - tells an account's home node of rows that this node has written late
  *
- * A login on another node waits only a few seconds for the rows of this one (settle.c). If storage is slower,
- * the new home has read before they are there. The account's worker keeps one entry for each account with
- * unwritten rows, so the limits of write-behind bound their number.
+ * A login on another node waits only a few seconds for the work of this one (settle.c), and a drain does not
+ * wait. So whenever this node stores something for an account that is open elsewhere by then, it tells that
+ * node. How long the write took says nothing, since the stanza may have waited in any handler before.
+ *
+ * The account's worker keeps one entry for each account with unwritten rows, so the limits of write-behind
+ * bound their number.
  */
 #include "cluster/adapter/reconcile.h"
 
@@ -13,8 +16,7 @@
 #include "base/ban.h"
 
 #define POLL_MS      250
-#define LATE_POLL_MS 1000
-#define LATE_USEC    INT64_C(1500000)  /* well below the time for which a login waits */
+#define SLOW_POLL_MS 1000              /* for rows that have waited so long     */
 
 enum stage { IN_JOBS, QUEUED, WRITTEN };
 
@@ -26,7 +28,7 @@ struct writes {
 	mk_usec since;
 	enum stage stage;
 	struct mk_append_point rows;   /* from QUEUED on                        */
-	bool is_late, has_more;        /* has_more: rows beyond that point      */
+	bool has_more;                 /* rows beyond that point                */
 };
 static _Thread_local struct mk_map pending;
 
@@ -49,7 +51,7 @@ static void writes_free(struct mk_adapter_later *l)
 	mk_free(w);
 }
 
-/* True when the rows are written. Late ones take one more call, by which time the directory shows a login
+/* True when the rows are written. That takes one more call, by which time the directory shows a login
  * that has read just before the write. */
 static bool advance(struct writes *w)
 {
@@ -64,27 +66,27 @@ static bool advance(struct writes *w)
 	}
 	if (w->stage == QUEUED && mk_append_is_past(&w->rows))
 		w->stage = WRITTEN;
-	return w->stage == WRITTEN && !w->is_late;
+	return false;
 }
 
 static void check(struct mk_wtimer *t)
 {
 	struct writes *w = MK_CONTAINER(t, struct writes, timer);
-	const mk_usec age = mk_now_usec() - w->since;
+	const int64_t age_ms = (mk_now_usec() - w->since) / 1000;
+	const bool is_written = advance(w);
 
-	w->is_late |= age >= LATE_USEC;
-	if (advance(w)) {
-		w->is_late &= mk_cluster_home(w->account) != MK_CLUSTER_HERE;
-		if (w->is_late)
-			mk_reconcile_at_home(w->account, MK_RECONCILE_STORED, age / 1000);
-		if (!w->has_more) {
-			writes_free(&w->later);
-			return;
-		}
-		w->stage = IN_JOBS;
-		w->since += age;
+	if (mk_cluster_is_open(w->account) && mk_cluster_home(w->account) != MK_CLUSTER_HERE)
+		mk_reconcile_at_home(w->account, is_written ? MK_RECONCILE_STORED : MK_RECONCILE_STORING,
+			age_ms);
+	if (is_written && !w->has_more) {
+		writes_free(&w->later);
+		return;
 	}
-	mk_wtimer_start(t, w->is_late && w->stage != WRITTEN ? LATE_POLL_MS : POLL_MS, check);
+	if (is_written) {
+		w->stage = IN_JOBS;
+		w->since = mk_now_usec();
+	}
+	mk_wtimer_start(t, age_ms >= SLOW_POLL_MS && w->stage != WRITTEN ? SLOW_POLL_MS : POLL_MS, check);
 }
 
 void mk_reconcile_when_stored(const struct mk_jid *account)
@@ -95,6 +97,10 @@ void mk_reconcile_when_stored(const struct mk_jid *account)
 
 	if (mk_cluster == NULL)
 		return;
+	if (mk_self == NULL) {
+		mk_reconcile_at_home(account, MK_RECONCILE_STORED, 0);
+		return;
+	}
 	if (pending.eq == NULL)
 		mk_map_init(&pending, is_of);
 	hash = mk_node_fingerprint(account);

@@ -209,8 +209,6 @@ void mk_reconcile_at_home(const struct mk_jid *entity, uint32_t causes, int64_t 
 {
 	struct mk_buf b = { 0 };
 
-	if (!mk_cluster_is_open(entity))
-		return;
 	mk_field_add_int(&b, causes);
 	mk_field_add_int(&b, (uint64_t)(age_ms > 0 ? age_ms : 0));
 	mk_cluster_tell(NULL, &(struct mk_cluster_msg){ .size = sizeof(struct mk_cluster_msg),
@@ -226,7 +224,7 @@ static void visit_begin(struct mk_parcel *p, struct mk_entity *e)
 	mk_parcel_free(p);
 	if (e == NULL || mk_cluster_home(e->jid) != MK_CLUSTER_HERE) {
 		/* A drain may have taken the entity to another node, together with its outdated state. */
-		if (mk_adapter_is_drained())
+		if (mk_adapter_is_drained() && mk_cluster_is_open(v->todo.jid))
 			mk_reconcile_at_home(v->todo.jid, v->event.causes, mk_wall_ms() - v->event.since_ms);
 		visit_end(v);
 		return;
@@ -362,7 +360,8 @@ static void on_moved(struct mk_inst *i, const struct mk_cluster_msg *m, struct m
 	missed.since_ms = mk_wall_ms() - (int64_t)mk_field_int(&b, INT64_MAX);
 	if (q != NULL)
 		mk_cluster_answer(&q, 0, MK_STR_NONE);
-	if (mk_fields_end(&b) < 0 || e == NULL || m->node == MK_CLUSTER_HERE)
+	if (mk_fields_end(&b) < 0 || e == NULL ||
+	    (m->node == MK_CLUSTER_HERE && missed.causes != MK_RECONCILE_STORED))
 		return;
 	mk_missed_add(&pass.current, missed);
 	todos_add(&pass.todo, mk_jid_ref(e->jid), INT64_MIN);

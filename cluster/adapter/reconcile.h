@@ -20,7 +20,7 @@ static inline void mk_missed_add(struct mk_missed *to, struct mk_missed more)
 void mk_reconcile_begin(void);
 /* Raises the event for all entities that are open on this node. Any thread. */
 void mk_reconcile_all(struct mk_missed missed);
-/* Raises it for one entity, if that is open on another node. Workers. */
+/* Raises it for one entity, if that is open on another node; MK_RECONCILE_STORED also here. Any thread. */
 void mk_reconcile_at_home(const struct mk_jid *entity, uint32_t causes, int64_t age_ms);
 
 /* healing.c. Main thread, before there are plugins; calls mk_reconcile_begin. */

@@ -11,9 +11,13 @@
  *
  * The entries of archive_moved are written before their rows. Contested archives are read again after the
  * batch, because the other node may have written in between.
+ *
+ * A late row that waits for its recipient also goes into the list of waits.c. Reading the cursor could not
+ * tell whether that is needed: another node may be about to move it past a row that it has not seen.
  */
 #include <meerkat/append.h>
 #include <meerkat/reads.h>
+#include <meerkat/server.h>
 #include <pthread.h>
 
 #include "moved.h"
@@ -37,7 +41,6 @@ struct pending {
 	bool is_sent;                  /* this node may have written it         */
 	bool is_repeated;              /* the archive has the id already        */
 	bool has_entry;                /* in archive_moved                      */
-	bool is_passed;                /* it waits, but the cursor is beyond it */
 };
 
 /* ---- the highest ids --------------------------------------------------------------------------- */
@@ -310,33 +313,28 @@ static enum mk_store_status moves_write(struct mk_store *st, struct group *g, ui
 	return s == MK_STORE_OK ? mk_insert_many(st, &archive_moved, rows, written) : s;
 }
 
-/* A cursor of waits.c may have passed a late row, which would then never be delivered. */
-static enum mk_store_status find_passed(struct mk_store *st, const struct group *g)
+/* Whether another node may have delivered to the account before this row was there, or may have written
+ * the row without BOX_WAITS. */
+static bool is_late(const struct pending *r, mk_usec now, int64_t wall_ms)
 {
-	enum mk_store_status s = MK_STORE_OK;
-	struct cursors c = { 0 };
-	bool is_read = false;
-
-	for (uint32_t k = 0; k < g->n && s == MK_STORE_OK; k++) {
-		g->row[k]->is_passed &= !g->row[k]->is_repeated;
-		if (g->move[k].id == g->move[k].at.base || !g->row[k]->waits)
-			continue;
-		if (!is_read)
-			s = cursors_read(st, g->o, &c);
-		is_read = true;
-		g->row[k]->is_passed = s == MK_STORE_OK && cursors_have_passed(&c, g->row[k]->id);
-	}
-	return s;
+	return r->has_entry || r->is_repeated || is_overdue(r, now) ||
+		wall_ms - mk_uid_wall_ms(r->id) > INTERRUPTED_USEC / 1000;
 }
 
 /* After their rows: the list drops entries that have none. */
-static enum mk_store_status list_passed(struct mk_store *st, const struct mk_appended *rows, uint32_t n)
+static enum mk_store_status list_late(struct mk_store *st, const struct mk_appended *rows, uint32_t n)
 {
+	/* A drain moves accounts without waiting for their rows. */
+	const bool may_drain = !mk_server_is_ready(&(const char *){ NULL });
+	const mk_usec now = mk_now_usec();
+	const int64_t wall_ms = mk_wall_ms();
 	const struct mk_value **keys = NULL;
 	uint32_t m = 0;
 
 	for (uint32_t k = 0; k < n; k++) {
-		if (!((const struct pending *)rows[k].data)->is_passed)
+		const struct pending *r = rows[k].data;
+
+		if (!r->waits || !(may_drain || is_late(r, now, wall_ms)))
 			continue;
 		if (keys == NULL)
 			keys = mk_arena_alloc(mk_store_arena(st), n * sizeof(struct mk_value *));
@@ -360,8 +358,6 @@ static enum mk_store_status check(struct mk_store *st, const struct mk_appended 
 	for (uint32_t k = 0; k < groups && s == MK_STORE_OK; k++) {
 		s = find_present(st, &g[k], &reads[k].rows);
 		decide(&g[k], &reads[k].rows, is_failover, is_written);
-		if (s == MK_STORE_OK && !is_written)
-			s = find_passed(st, &g[k]);
 	}
 	if (s == MK_STORE_OK && groups != 0)
 		s = moves_write(st, g, groups, n);
@@ -387,7 +383,7 @@ static enum mk_store_status cancel_purged(struct mk_store *st, const struct mk_a
 
 		if (r->waits && mk_appended_is_purged_offline(&rows[k]) &&
 		    (s = waits_cancel(st, rows[k].row)) == MK_STORE_OK)
-			r->waits = r->is_passed = false;
+			r->waits = false;
 	}
 	return s;
 }
@@ -421,7 +417,7 @@ static enum mk_store_status watch(struct mk_store *st, const struct mk_appended 
 	if (is_wanted)
 		s = check(st, rows, n, is_failover ? INT64_MAX : interrupted, is_failover, is_written);
 	if (s == MK_STORE_OK && is_written)
-		s = list_passed(st, rows, n);
+		s = list_late(st, rows, n);
 	if (s != MK_STORE_OK)
 		return s;
 	/* If the node stalls while it reads, the call after the write has to notice it. Reading all

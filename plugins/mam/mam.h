@@ -275,15 +275,10 @@ int svc_waiting_count(struct mk_inst *i, struct mk_store *st, const struct mk_ji
 	uint64_t *n_out);
 int svc_waiting_drop(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
 	uint32_t limit, uint64_t *n_out);
-/* Up to where an account's messages were delivered. In the job's arena. */
-struct cursors { struct mk_rows rows; };
-enum mk_store_status cursors_read(struct mk_store *st, struct owner o, struct cursors *c);
 /* On the thread that writes: `offline purge` covers this row of archive_box, so it must not wait. */
 enum mk_store_status waits_cancel(struct mk_store *st, const struct mk_value *row);
 /* Whether a replayed message comes from the quarantine. */
 bool is_from_quarantine(const struct mk_stanza *s);
-/* Whether a row with BOX_WAITS and this id counts as delivered. */
-bool cursors_have_passed(const struct cursors *c, int64_t id);
 void waits_load(void);
 /* A cursor of the account may have passed this id, so messages with lower ones can't wait by themselves. */
 void waits_pass(const struct mk_jid *account, int64_t id);

@@ -8,7 +8,12 @@
 #include <stddef.h>
 #include <cmocka.h>
 
+#include <meerkat/reconcile.h>
+
 #include "mam.h"
+
+/* The cluster is not linked. */
+void mk_reconcile_when_stored(const struct mk_jid *account) { (void)account; }
 
 enum { DOMAIN, USER, ID, PEER, FLAGS, SIZE, STANZA, COLUMNS };
 

@@ -6,6 +6,7 @@
  * those rows are decided, so they keep their places. The rest of them are decided every few seconds.
  */
 #include <meerkat/address_state.h>
+#include <meerkat/reconcile.h>
 #include <meerkat/svc/offline.h>
 #include <meerkat/svc/roster.h>
 #include <pthread.h>
@@ -141,8 +142,11 @@ static bool decide_page(const struct deciding *d, bool *more_out)
 			MK_ANY };
 	}
 	*more_out = rows.more;
-	return see_appended_to(d->st, d->owner, &archive_box) == MK_STORE_OK &&
-	       mk_write_each(d->st, deletions, rows.n, NULL) == MK_STORE_OK;
+	if (see_appended_to(d->st, d->owner, &archive_box) != MK_STORE_OK)
+		return false;
+	/* Other nodes don't read this table, and the account may be online on one of them. */
+	mk_reconcile_when_stored(d->account);
+	return mk_write_each(d->st, deletions, rows.n, NULL) == MK_STORE_OK;
 }
 
 static bool look_up(struct deciding *d)

@@ -9,7 +9,8 @@
  *
  * What comes to wait in another way stands in a list until it is delivered, wherever the
  * cursor is: what a session gives back, what came to sessions that don't take messages, and
- * what was overtaken by a later one on its way here.
+ * what was overtaken by a later one on its way here. So does a row with BOX_WAITS that a node
+ * has written late (late.c). If the reader finds that one ahead of the cursor, it drops the entry.
  *
  * What the journal hands back at start may have its row already, as one that does not
  * wait. There may be thousands: such messages are kept, and with them the journal's records,
@@ -19,7 +20,6 @@
  * The account's home; jobs hold the account, but for the one with the journal's.
  */
 #include <meerkat/append.h>
-#include <meerkat/cluster.h>
 #include <meerkat/delivery.h>
 #include <meerkat/hash.h>
 #include <meerkat/reads.h>
@@ -107,15 +107,6 @@ static bool has_awake_session(const struct mk_entity *e)
 	return s != NULL;
 }
 
-static bool was_on_a_lost_node(const struct mk_jid *to)
-{
-	struct mk_jid *account = mk_jid_to_bare(to);
-	bool was = mk_cluster_was_at(account, MK_CLUSTER_ALL);
-
-	mk_jid_unref(&account);
-	return was;
-}
-
 bool waits_note(struct mk_inst *i, const struct mk_ev_stanza *ev)
 {
 	struct mk_inst *offline;
@@ -130,10 +121,8 @@ bool waits_note(struct mk_inst *i, const struct mk_ev_stanza *ev)
 	/* The journal's come in any order, and go through waits_late(). */
 	if (id > first_id && !is_newest(hash, id))
 		return false;
-	/* A failover replays it, or its sender's node may be sending it again. The lost node may have
-	 * written its row without BOX_WAITS, and appending does not change that row. So it goes into the
-	 * list. */
-	if (id > first_id && (mk_ev_is_replay(ev) || (is_clustered && was_on_a_lost_node(ev->to))))
+	/* Its row may be there without BOX_WAITS, and appending does not change that row. */
+	if (id > first_id && mk_ev_is_replay(ev))
 		return false;
 	/* The sender may have no acknowledgements: until the row is written the journal
 	 * has it. */
@@ -157,7 +146,9 @@ static int64_t node_of(int64_t id) { return id >> 12 & 1023; }
 
 static const struct mk_range all_cursors = { .size = sizeof all_cursors, .limit = 1024 };
 
-enum mk_store_status cursors_read(struct mk_store *st, struct owner o, struct cursors *c)
+struct cursors { struct mk_rows rows; };
+
+static enum mk_store_status cursors_read(struct mk_store *st, struct owner o, struct cursors *c)
 {
 	struct mk_value partition[] = { mk_text(o.domain), mk_text(o.user) };
 	enum mk_store_status s = mk_query(st, &archive_cursor, partition, &all_cursors, &c->rows);
@@ -191,9 +182,9 @@ static int64_t lowest(const struct cursors *c)
 	return low > 0 ? low : 0;
 }
 
-bool cursors_have_passed(const struct cursors *c, int64_t id)
+static bool waits_by_itself(const struct cursors *c, const struct entry *e)
 {
-	return id <= cursor_of(c, node_of(id)) || id <= lowest(c);
+	return (e->flags & BOX_WAITS) && e->id > cursor_of(c, node_of(e->id)) && e->id > lowest(c);
 }
 
 /* Up to id, as part of a batch; nothing if it is there already. How many writes: 0, 1. */
@@ -283,7 +274,7 @@ static enum mk_store_status list_add(struct mk_store *st, struct owner o, const 
 	if (s == MK_STORE_OK && page.n != 0)
 		s = cursors_read(st, o, &c);
 	for (uint32_t k = 0; s == MK_STORE_OK && k < page.n; k++)
-		if (!(page.e[k].flags & BOX_WAITS) || cursors_have_passed(&c, page.e[k].id))
+		if (!waits_by_itself(&c, &page.e[k]))
 			list_write(st, o, MK_WRITE_PUT, page.e[k].id, &w[m++]);
 	return s == MK_STORE_OK && m != 0 ? mk_batch(st, w, m, NULL) : s;
 }
@@ -649,11 +640,12 @@ static int entry_order(const void *pa, const void *pb)
 	return a->id < b->id ? -1 : a->id > b->id;
 }
 
-/* The first of the list, behind n others in e; those that are no longer in the archive
- * (a quota took them) leave it. */
+/* The first of the list, behind n others in e. Those that are no longer in the archive (a quota
+ * took them) leave it, and so do those that are among the others. */
 static enum mk_store_status listed(struct mk_store *st, struct owner o, uint32_t limit,
 	struct entry **e, uint32_t *n)
 {
+	const uint32_t others = *n;
 	struct box_page page = { 0 };
 	struct mk_write *w;
 	struct mk_rows rows;
@@ -669,13 +661,13 @@ static enum mk_store_status listed(struct mk_store *st, struct owner o, uint32_t
 	s = box_find(st, o, ids, rows.n, &page);
 	if (s != MK_STORE_OK)
 		return s;
-	memcpy(room_for(st, e, limit) + *n, page.e, page.n * sizeof **e);
-	*n += page.n;
 	w = mk_arena_alloc(mk_store_arena(st), rows.n * sizeof *w);
 	for (uint32_t k = 0, x = 0; k < rows.n; k++) {
-		if (x < page.n && page.e[x].id == ids[k])
-			x++;
-		else if (!box_may_lack(ids[k]))
+		const struct entry *row = x < page.n && page.e[x].id == ids[k] ? &page.e[x++] : NULL;
+
+		if (row != NULL && !bsearch(row, room_for(st, e, limit), others, sizeof **e, entry_order))
+			(*e)[(*n)++] = *row;
+		else if (row != NULL || !box_may_lack(ids[k]))
 			list_write(st, o, MK_WRITE_DELETE, ids[k], &w[m++]);
 	}
 	return m != 0 ? mk_batch(st, w, m, NULL) : s;
@@ -837,26 +829,26 @@ static bool count_if_waiting(void *arg, const struct entry *e)
 }
 
 /* Of what waits by itself. Up to the highest cursor each row is looked at; behind it all wait. */
-static enum mk_store_status count_rows(struct mk_store *st, struct owner o, uint64_t *n_out)
+static enum mk_store_status count_rows(struct mk_store *st, struct owner o, const struct cursors *c,
+	uint64_t *n_out)
 {
 	struct box_range r = { .before = INT64_MAX, .waits = true }, near = { .waits = true };
-	struct cursors c = { 0 };
-	enum mk_store_status s = cursors_read(st, o, &c);
+	enum mk_store_status s;
 
-	for (uint32_t k = 0; s == MK_STORE_OK && k < c.rows.n; k++)
-		if (c.rows.row[k].v[3].as.i > r.after)
-			r.after = c.rows.row[k].v[3].as.i;
-	if (s == MK_STORE_OK)
-		s = box_count(st, o, &r, n_out);
+	for (uint32_t k = 0; k < c->rows.n; k++)
+		if (c->rows.row[k].v[3].as.i > r.after)
+			r.after = c->rows.row[k].v[3].as.i;
+	s = box_count(st, o, &r, n_out);
 	if (s != MK_STORE_OK)
 		return s;
-	near.after = lowest(&c);
+	near.after = lowest(c);
 	near.before = r.after + 1;
-	return r.after != 0 ? box_each(st, o, &near, count_if_waiting, &(struct counting){ &c, n_out }) : s;
+	return r.after != 0 ? box_each(st, o, &near, count_if_waiting, &(struct counting){ c, n_out }) : s;
 }
 
-/* Of those that stand in the list and are still in the archive. */
-static enum mk_store_status count_listed(struct mk_store *st, struct owner o, uint64_t *n_out)
+/* Of the others that stand in the list and are still in the archive. */
+static enum mk_store_status count_listed(struct mk_store *st, struct owner o, const struct cursors *cursors,
+	uint64_t *n_out)
 {
 	enum { FOUND = 32 };           /* whole messages in one read            */
 	const struct mk_value partition[] = { mk_text(o.domain), mk_text(o.user) };
@@ -873,7 +865,8 @@ static enum mk_store_status count_listed(struct mk_store *st, struct owner o, ui
 				ids[n] = page->row[k++].v[2].as.i;
 			if ((s = box_find(st, o, ids, n, &found)) != MK_STORE_OK)
 				return s;
-			*n_out += found.n;
+			for (uint32_t x = 0; x < found.n; x++)
+				*n_out += !waits_by_itself(cursors, &found.e[x]);
 		}
 	return c.status;
 }
@@ -883,12 +876,15 @@ int svc_waiting_count(struct mk_inst *i, struct mk_store *st, const struct mk_ji
 {
 	struct owner o = owner_of_account(account);
 	enum mk_store_status s = late_settle(i, st, account);
+	struct cursors c = { 0 };
 
 	*n_out = 0;
 	if (s == MK_STORE_OK)
-		s = count_rows(st, o, n_out);
+		s = cursors_read(st, o, &c);
 	if (s == MK_STORE_OK)
-		s = count_listed(st, o, n_out);
+		s = count_rows(st, o, &c, n_out);
+	if (s == MK_STORE_OK)
+		s = count_listed(st, o, &c, n_out);
 	return mk_store_code(s);
 }
 

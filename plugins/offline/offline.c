@@ -553,11 +553,19 @@ static void prepare(struct mk_inst *i, struct mk_session *s)
 	mk_entity_post(i, mk_entity_jid(e), begin_soon, mk_session_ref(s), drop_session);
 }
 
+/* Marks an account for which another node has been storing. That one may be lost before its last report. */
+static uint32_t other_writer_slot;
+
 /* Another node may have stored messages while the account was online here. */
 static int reconcile(struct mk_inst *i, struct mk_reconcile *r)
 {
 	struct mk_session *s = somebody(r->entity);
 
+	if (r->causes & MK_RECONCILE_STORING)
+		mk_entity_slot(r->entity, other_writer_slot);
+	if (!(r->causes & (MK_RECONCILE_CUT_OFF | MK_RECONCILE_STORED)) &&
+	    !((r->causes & MK_RECONCILE_ANY) && mk_entity_slot_peek(r->entity, other_writer_slot) != NULL))
+		return 0;
 	/* A delivery that is under way may have read its last page already. */
 	if (s != NULL && delivery_of(r->entity) != NULL)
 		return -MK_EAGAIN;
@@ -567,7 +575,7 @@ static int reconcile(struct mk_inst *i, struct mk_reconcile *r)
 }
 
 static const struct mk_reconcile_ops reconcile_ops = { sizeof reconcile_ops,
-	MK_RECONCILE_CUT_OFF | MK_RECONCILE_STORED, MK_RECONCILE_CONTENT, reconcile };
+	MK_RECONCILE_ANY | MK_RECONCILE_STORED | MK_RECONCILE_STORING, MK_RECONCILE_CONTENT, reconcile };
 
 void deliver_later(struct mk_inst *i, const struct mk_ev_stanza *ev)
 {
@@ -807,9 +815,13 @@ static int load(struct mk_module *m)
 	static const struct mk_slot slot = { .size = sizeof slot, .scope = MK_SLOT_ENTITY,
 		.bytes = sizeof(struct place), .fini = place_fini, .name = "delivery", .version = 1,
 		.pack = place_pack, .unpack = place_unpack };
+	static const struct mk_slot other_writer = { .size = sizeof other_writer,
+		.scope = MK_SLOT_ENTITY | MK_SLOT_REBUILT, .bytes = 1 };
 
 	int r = keep_load(m);
 
+	if (r == 0)
+		r = mk_slot_register(m, &other_writer, &other_writer_slot);
 	if (r == 0)
 		r = limit_load(m);
 	if (r == 0)

@@ -40,6 +40,8 @@ enum mk_reconcile_cause {
 	MK_RECONCILE_REGIONS = 48,
 	/* Since 1.70: another node has stored something for this account (mk_reconcile_when_stored). */
 	MK_RECONCILE_STORED = 64,
+	/* Since 1.71, at least once a second until then. If that node is lost, STORED may never come. */
+	MK_RECONCILE_STORING = 128,
 };
 
 /* Only the server makes one. */
@@ -94,6 +96,8 @@ MK_API int mk_reconcile_job(struct mk_reconcile *r,
  * Since 1.70. Call it when you store something for an account, by mk_append or in a job that holds it. If
  * storage is slow, the account may open on another node and read too early. That node then gets
  * MK_RECONCILE_STORED after the write. On the account's worker.
+ *
+ * Since 1.71 a job may call it too, after it has written. The event then comes on whichever node is the home.
  */
 MK_API void mk_reconcile_when_stored(const struct mk_jid *account);
 

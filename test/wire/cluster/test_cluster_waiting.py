@@ -3,6 +3,7 @@
 import contextlib
 import shutil
 import signal
+import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
@@ -293,3 +294,127 @@ def test_a_message_that_is_stored_after_the_login_is_delivered(cluster, sm, mam)
     time.sleep(3)
     anna.message(ben.jid, "once")
     assert next_body(c) == "once"
+
+
+def account_at(server, node):
+    return next(x for x in (server.account() for _ in range(50)) if where(server, x.jid) == node)
+
+
+def bodies(c, seconds=3):
+    """All that come in this time. They are acknowledged."""
+    time.sleep(seconds)
+    got = [text(e, "body") for e in c.settle(c.bare) if text(e, "body")]
+    c.ack()
+    return got
+
+
+@contextlib.contextmanager
+def statements_held(server, containing=b""):
+    is_released = threading.Event()
+    server.proxy.when_sent = lambda data: containing in data and is_released.wait(60)
+    try:
+        yield
+    finally:
+        is_released.set()
+
+
+def come_online(sm, server, account):
+    c = sm(account, server=server).login()
+    c.enable()
+    c.send("<presence/>")
+    return c
+
+
+def assert_nothing_waits(sm, c, server):
+    c.close()
+    assert bodies(come_online(sm, server, c.account)) == []
+
+
+@pytest.mark.parametrize("cursor_moves", ["before the write", "after the write"])
+def test_a_slow_write_is_delivered_although_a_later_message_has_passed_it(cluster, sm, cursor_moves):
+    a, b = cluster(2, mam={})
+    ben, anna = account_at(a, "b"), login(sm, a)
+    anna.message(ben.jid, "early")
+    time.sleep(2)
+    with contextlib.ExitStack() as reader, statements_held(b, b"slow words"):
+        anna.message(ben.jid, "slow words")
+        time.sleep(0.6)
+        threading.Timer(1, anna.message, (ben.jid, "later")).start()
+        c = sm(ben, server=a).login()
+        c.enable()
+        if cursor_moves == "after the write":          # a delivery first waits for the journal
+            sim.break_disk(a.path("data"), sim.Disk.HANGS)
+            reader.callback(sim.repair_disk, a.path("data"))
+            reader.callback(time.sleep, 0.5)
+        c.send("<presence/>")
+        assert [next_body(c), next_body(c)] == ["early", "later"]
+        time.sleep(0.3)
+    assert bodies(c) == ["slow words"]
+    assert_nothing_waits(sm, c, a)
+
+
+@pytest.mark.parametrize("mam", [{}, None], ids=["mam", "offline"])
+def test_a_message_that_has_waited_in_a_lookup_is_delivered(cluster, sm, mam):
+    """Its write is quick, but begins after the login."""
+    a, b = cluster(2, mam=mam)
+    ben, anna = account_at(a, "b"), login(sm, a)
+    with statements_held(b):
+        anna.message(ben.jid, "late")
+        time.sleep(0.2)
+        c = come_online(sm, a, ben)
+        assert bodies(c, 0.5) == []
+    assert bodies(c) == ["late"]
+    assert_nothing_waits(sm, c, a)
+
+
+def test_a_message_whose_archiving_is_decided_late_is_delivered(cluster, sm):
+    a, b = nodes = cluster(2, mam={})
+    ben, anna = account_at(a, "b"), login(sm, a)
+    with nodes.db.locked(nodes.schema, "archive_prefs"):
+        anna.message(ben.jid, "late")
+        time.sleep(15)
+        c = come_online(sm, a, ben)
+        assert bodies(c, 10) == []
+    assert bodies(c, 10) == ["late"]
+    assert_nothing_waits(sm, c, a)
+
+
+def test_a_late_write_is_delivered_although_its_node_crashes_right_after_it(cluster, sm):
+    a, b = cluster(2, detector=True, mam={})
+    ben, anna = account_at(a, "b"), login(sm, a)
+    with statements_held(b, b"slow words"):
+        anna.message(ben.jid, "slow words")
+        time.sleep(0.6)
+        c = come_online(sm, a, ben)
+        assert bodies(c, 0.8) == []
+    time.sleep(0.1)
+    b.kill()
+    assert bodies(c, 8) == ["slow words"]
+
+
+@pytest.mark.parametrize("stored", ["before", "never"])
+def test_a_crash_in_a_drain_for_a_bad_disk_loses_nothing_that_the_journal_has_refused(cluster, sm, stored):
+    """Such a message has no replica, so offline storage or the sender's node must keep it."""
+    a, b = cluster(2, detector=True, mam={}, inbox=None, events=None, push=None)
+    anna, ben = login(sm, a), sm(a.account(), server=b).login()
+    ben.enable()
+    ben.answers = False
+    anna.message(ben.bare, "0")
+    time.sleep(1)
+    sim.break_disk(b.path("data"), sim.Disk.ERRORS)
+    for k in range(1, 10):
+        anna.message(ben.bare, str(k))
+        time.sleep(1)
+    if stored == "before":
+        ben.send("<presence/>")
+    else:
+        cut_database(b)
+        anna.message(ben.bare, "10")
+    b.wait_log("hands its users to other nodes")
+    time.sleep(0.75)
+    b.kill()
+    time.sleep(5)
+    again = sm(ben.account, server=a).login(resource=ben.jid.split("/")[1])
+    again.enable()
+    again.send("<presence/>")
+    assert sorted(map(int, bodies(again))) == list(range(10 if stored == "before" else 11))
