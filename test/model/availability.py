@@ -40,7 +40,7 @@ def promised(fault: str, wait: int) -> float:
 
 
 class Availability:
-    """deployment: a ThreeNodes."""
+    """deployment: a Cluster."""
 
     def __init__(self, deployment: Any) -> None:
         self.deployment = deployment

@@ -73,6 +73,21 @@ def delivery(story):
                 yield Failure("not live", "%s did not reach the session of %s" % (describe(m), device.name))
 
 
+def delivery_without_paging(story):
+    """An account that never reads its archive gets each chat message in one of its sessions."""
+    model = story.model
+    for account in model.never_page:
+        sessions = [s for device, s in model.sessions.items() if owner(device) == account]
+        if not model.available(account) or not all(s.connected for s in sessions):
+            continue
+        for m in promised(story):
+            is_owed = (m.kind == "chat" and account in m.recipients
+                       and frozenset((account, owner(m.sender))) not in model.were_blocked)
+            if is_owed and not any(s.account == account and s.where == "live"
+                                   for s in story.seen.sightings[m.text]):
+                yield Failure("not delivered", "%s reached no session" % describe(m))
+
+
 def presence(story):
     model = story.model
     for device, session in connected(story):
@@ -189,6 +204,7 @@ def archives(story):
 
 
 SAFETY = [nothing_forbidden, one_id, no_needless_errors]
-PROGRESS = [delivery, rosters, block_lists, presence, pep, occupants, inboxes, pushes]
+PROGRESS = [delivery, delivery_without_paging, rosters, block_lists, presence, pep, occupants, inboxes,
+            pushes]
 # These come last: events are sent late, and a whole archive would hide what paging has missed.
 AT_THE_END = [events, archives]

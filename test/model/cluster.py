@@ -1,16 +1,18 @@
-"""Three nodes on one PostgreSQL. Each has a network namespace of its own, and a relay to the database."""
+"""Two or three nodes on PostgreSQL. Each has its own network namespace, and relays to the database."""
 
 import atexit
 import contextlib
 import functools
 import os
 import re
+import random
 import shutil
 import socket
 import time
 
-from mk import database, sim
+from mk import sim
 from mk.client import TIMEOUT
+from mk.disk import Recorder
 from mk.nodes import CA, Nodes, where
 from mk.process import freeze, thaw
 from mk.relay import Relay
@@ -19,12 +21,13 @@ from mk.split import Machines
 
 from .availability import DEFAULT_WAIT
 from .cast import ADDRESS, NODES
+from .cluster_database import ClusterDatabase
 from .deployment import PLUGINS, OneServer, change_a_setting, request
 from .failure import Failure
 
 RESTARTS, READY = "this node restarts to rejoin the cluster", "server is ready"
 STARTS = "this server is a node of a cluster"
-SHORT_WAIT = 30          # seconds of takeover_wait in most stories, as idle nodes take CPU time too
+SHORT_WAIT = 30          # seconds of takeover_wait in the other stories, as idle nodes take CPU time too
 PAUSE_LIMIT = 60         # then a paused node restarts
 # A loaded machine can stall a node for longer than a lease.
 REAL_TIME_PATIENCE = 3
@@ -32,9 +35,9 @@ REAL_TIME_PATIENCE = 3
 CLUSTER_PLUGINS = {
     # The push service connects to every node.
     "component": {**PLUGINS["component"], "several": "failover"},
-    "muc": {"grace": "1s"},
-    "presence": {"grace": "1s"},
 }
+SHORT_GRACE = {"muc": {"grace": "1s"}, "presence": {"grace": "1s"}}
+DEFAULT_GRACE = 60       # seconds
 
 
 def wait_for(what, condition, takeover_wait=SHORT_WAIT):
@@ -64,33 +67,36 @@ def node_certificates():
     return ca.file, {name: ca.give(name) for name in NODES}
 
 
-class ThreeNodes(OneServer):
-    """network: the model's Network, which says what is broken. Nodes are named as in cast.NODES.
+class Cluster(OneServer):
+    """model: a ClusterModel, whose Network says what is broken. Nodes are named as in cast.NODES.
     cluster: further settings of that section."""
 
     DOMAINS = []
 
-    def __init__(self, network, plugins, cluster, default_wait):
+    def __init__(self, model, plugins, cluster, default_wait, default_grace):
         self.takeover_wait = DEFAULT_WAIT if default_wait else SHORT_WAIT
         self.timeout_factor = cluster.get("patience", 1)
         if not default_wait:
             cluster = {**dict.fromkeys(["takeover_wait", "max_isolation"], "%ds" % SHORT_WAIT), **cluster}
-        self.network, self.machines = network, Machines(len(NODES))
+        self.network, self.names = model.network, model.network.nodes
+        self.machines = Machines(len(self.names))
+        self.database = ClusterDatabase(self.names, model.has_standby)
+        self.power_cuts, self.rng = model.power_cuts, random.Random(0)
         super().__init__("pgsql", plugins)
-        self.members, self.proxies, self.sink_relays, self.via = {}, {}, [], {}
+        self.members, self.recorders, self.sink_relays, self.via = {}, {}, [], {}
         self.restarts = dict.fromkeys(NODES, 0)      # how often each node must have restarted itself
-        for name in NODES:
-            self._add_node(name, {**CLUSTER_PLUGINS, **plugins}, cluster)
+        grace = {} if default_grace else SHORT_GRACE
+        for name in self.names:
+            self._add_node(name, {**CLUSTER_PLUGINS, **grace, **plugins}, cluster)
 
     def _add_node(self, name, plugins, cluster):
-        k, db = NODES.index(name), database.shared("pgsql")
+        k = NODES.index(name)
         server = self.members[name] = self._configure((DOMAIN, OTHER), "sqlite", plugins)
         server.name, server.inside = name, functools.partial(self.machines.inside, k)
-        self.proxies[name] = database.Proxy(db)
         schema = self.schema = os.path.basename(self.members[NODES[0]].folder)
         server.config["storage"].update(default="pgsql", backends={
-            "pgsql": {"threads": 2, **db.settings_for(schema, host=self.proxies[name].host)}})
-        addresses = ["%s:5290" % self.machines.address(n) for n in range(len(NODES))]
+            "pgsql": {"threads": 2, **self.database.settings_for(name, schema)}})
+        addresses = ["%s:5290" % self.machines.address(n) for n in range(len(self.names))]
         ca, certificates = node_certificates()
         server.config["cluster"] = {
             "name": name, "address": addresses.pop(k), "seeds": addresses, "secret": Nodes.secret, "ca": ca,
@@ -113,6 +119,9 @@ class ThreeNodes(OneServer):
         """Commands go to the named node, or else to any that serves."""
         return self.members.get(name) or self.nodes()[0]
 
+    def machine_of(self, server):
+        return NODES.index(server.name) + 1
+
     def addresses_at(self, server):
         return list(ADDRESS.values())
 
@@ -121,12 +130,15 @@ class ThreeNodes(OneServer):
         return where(self.members[node], ADDRESS[name])
 
     def _start_servers(self):
-        self.start_nodes(NODES)
+        for name, server in self.members.items() if self.power_cuts else ():
+            server.write_config()        # makes the data folder
+            self.recorders[name] = Recorder(server)
+        self.start_nodes(self.names)
         self.until_faults_are_noticed()
         self.until_nodes_agree()
 
     def members_in_database(self):
-        view = database.shared("pgsql").sql(
+        view = self.database.primary.sql(
             "SELECT name FROM cluster_node WHERE scope = '*view' AND number = -1", schema=self.schema)
         return set(str(view).split()) & set(NODES)
 
@@ -200,8 +212,8 @@ class ThreeNodes(OneServer):
     def has_restarted(self, name):
         return self.members[name].log().count(RESTARTS) > self.restarts[name]
 
-    def count_restarts(self, names=NODES):
-        for name in names:
+    def count_restarts(self, names=None):
+        for name in names or self.names:
             self.restarts[name] = self.members[name].log().count(RESTARTS)
 
     def check_restarts(self):
@@ -252,14 +264,25 @@ class ThreeNodes(OneServer):
 
     def drain(self, name):
         self.ctl("cluster drain", name)
-        self.members[name].stop()
+        self.stop_node(name)
+
+    def stop_node(self, name):
+        self.recorders.get(name, self.members[name]).stop()
 
     def kill_node(self, name):
-        self.members[name].kill()
+        if name in self.recorders and name in self.network.paused and self.members[name].alive():
+            self.go_on(name)             # it may hold the lock of the recorder
+        self.recorders.get(name, self.members[name]).kill()
+
+    def power_cut(self, name):
+        self.kill_node(name)
+        self.recorders[name].power_cut(self.rng)
 
     def lose_disk(self, name):
         self.kill_node(name)
         shutil.rmtree(self.members[name].path("data"))
+        if name in self.recorders:
+            self.recorders[name].boot({})
 
     def pause(self, name):
         freeze(self.members[name].pid)
@@ -270,14 +293,11 @@ class ThreeNodes(OneServer):
     def set_way(self, source, target, up):
         self.machines.way(NODES.index(source), NODES.index(target), up)
 
-    def database_away(self, names):
-        for name in names:
-            self.proxies[name].refuse = True
-            self.proxies[name].cut()
+    def database_away(self, names, how="refuses"):
+        self.database.take_away(names, how)
 
     def database_back(self, names):
-        for name in names:
-            self.proxies[name].refuse = False
+        self.database.give_back(names)
 
     def until_database_is_used(self):
         for server in self.nodes():
@@ -288,7 +308,7 @@ class ThreeNodes(OneServer):
         """After a failure, some nodes are paused or cut off. Those could not stop in order."""
         with contextlib.ExitStack() as stack:
             stack.callback(self._close_sink)
-            for thing in [self.machines, *self.proxies.values(), *self.sink_relays, *self.members.values()]:
+            for thing in [self.machines, self.database, *self.sink_relays, *self.members.values()]:
                 stack.callback(thing.close)
             if self.network.cuts or self.network.paused or self.network.without_database:
                 for server in self.members.values():

@@ -1,38 +1,40 @@
 """The model of a cluster: what is broken, and which promises of model.py are weaker meanwhile. No I/O.
 
 At most one part of a cluster serves, so a node that is taken over after a split or a stall is the same to the
-model as one that was killed. README.md lists the exceptions under "What no design can give".
+model as one that was killed. README.md lists the exceptions under "What a cluster avoids or forgives".
 Keep the two in step.
 """
 
 import itertools
 
-from .cast import ACCOUNTS, NODES, owner
+from .cast import ACCOUNTS, NODES, devices_of, owner
 from .model import Model, need
 
 
 class Network:
     """Which nodes run, which of them reach each other and the database, and which serve."""
 
-    def __init__(self):
+    def __init__(self, nodes):
+        self.nodes = nodes
         self.repair()
 
     def repair(self):
         self.down, self.paused, self.without_database = set(), set(), set()
         self.left, self.without_disk = set(), set()      # of the nodes that are down
         self.cuts = set()                    # (source, target): packets are lost in that direction
-        self.members = set(NODES)            # the nodes that have neither stopped nor been taken over
+        self.members = set(self.nodes)       # the nodes that have neither stopped nor been taken over
+        self.has_hanging_database = False
         self.has_leases = True               # False: no part can go on, so all members wait
 
     def running(self):
-        return [n for n in NODES if n not in self.down | self.paused]
+        return [n for n in self.nodes if n not in self.down | self.paused]
 
     def serving(self):
         return [n for n in self.running() if n in self.members and self.has_leases]
 
     def fenced(self):
         """The nodes that were taken over although their process exists."""
-        return set(NODES) - self.members - self.down
+        return set(self.nodes) - self.members - self.down
 
     def _part_of(self, node):
         """The members that this one reaches, directly or through a third one."""
@@ -61,9 +63,11 @@ class ClusterModel(Model):
     """A disturbance lasts from a fault to the next `check` or `heal`. It is one epoch, because a lost node
     may deliver messages from its journal when it rejoins."""
 
-    def __init__(self):
+    def __init__(self, two_nodes=False, standby=False, power_cuts=False, never_page=()):
         super().__init__("pgsql")
-        self.network = Network()
+        self.network = Network(NODES[:2] if two_nodes else NODES)
+        self.has_standby, self.power_cuts, self.never_page = standby, power_cuts, never_page
+        self.protocol.update({d: "legacy" for account in never_page for d in devices_of(account)})
         self.faults = []         # of this disturbance
         self.lost_nodes = 0      # how many were taken over in this disturbance
         self.delayed = []        # messages that a fault has met in flight; they may arrive until it ends
@@ -138,8 +142,11 @@ class ClusterModel(Model):
     # ---- sessions -----------------------------------------------------------
 
     def login(self, device, protocol="legacy", sm=True, node=None):
-        need(self.database_up)
+        need(self.network.has_leases and (sm or owner(device) not in self.never_page))
         super().login(device, protocol, sm)
+        self.database_up = self.network.has_storage()
+        if not self.database_up:
+            self.sessions[device].pep.clear()
 
     def resume(self, device, node=None):
         super().resume(device)
@@ -153,15 +160,15 @@ class ClusterModel(Model):
     # ---- messages -----------------------------------------------------------
 
     def chat(self, device, to, wait=None):
-        return self._sent(super().chat(device, to, wait))
+        return self._meets_faults(super().chat(device, to, wait))
 
     def say(self, device, room, wait=None):
-        return self._sent(super().say(device, room, wait))
+        return self._meets_faults(super().say(device, room, wait))
 
     def whisper(self, device, room, to, wait=None):
-        return self._sent(super().whisper(device, room, to, wait))
+        return self._meets_faults(super().whisper(device, room, to, wait))
 
-    def _sent(self, m):
+    def _meets_faults(self, m):
         if self.faults:
             self._weaken(m)
         if not self.database_up:
@@ -234,6 +241,17 @@ class ClusterModel(Model):
         network.members.remove(node)
         self._fault("drain")
 
+    def stop_node(self, node):
+        """In order, but without a drain."""
+        network = self.network
+        self._need_another_node(node)
+        need(not any(set(way) <= network.members for way in network.cuts))
+        need(self.database_up or len(network.members) == len(NODES))
+        network.down.add(node)
+        network.left.add(node)
+        network.members.remove(node)
+        self.lose_processes(1)
+
     def start_node(self, node):
         """A node joins only if it reaches all members."""
         network = self.network
@@ -292,6 +310,30 @@ class ClusterModel(Model):
         for m in self.in_flight() if is_second_fault else ():
             m.may_vanish = True
 
+    def power_cut(self, node):
+        need(self.power_cuts)
+        self.kill_node(node)
+
+    def lose_majority(self, node):
+        """The node loses its disk, and only its backup node goes on running. Returns the third node."""
+        self._need_calm()
+        need(self.network.nodes == NODES)
+        third = NODES[NODES.index(node) - 1]
+        self.lose_disk(node)
+        self.kill_node(third)
+        return third
+
+    def crash_on_bad_disk(self, node, device, to, seconds):
+        """A story takes these parts itself."""
+        self.need_bad_disk(node, device, to)
+        self.chat(device, to)
+        self.kill_node(node)
+
+    def need_bad_disk(self, node, device, to):
+        self._need_calm()
+        self._need_another_node(node)
+        need(self.is_connected(device) and owner(device) != to)
+
     def pause(self, node):
         self._need_another_node(node)
         self.network.paused.add(node)
@@ -305,23 +347,24 @@ class ClusterModel(Model):
     def split(self, node):
         """Cuts the node off from both others, in both directions."""
         self._need_another_node(node)
-        self._cut([way for way in itertools.permutations(NODES, 2) if node in way])
+        self._cut([way for way in itertools.permutations(self.network.nodes, 2) if node in way])
 
     def split_all(self):
         """No node reaches another one."""
         need(len(self.network.serving()) > 1)
-        self._cut(list(itertools.permutations(NODES, 2)))
+        self._cut(list(itertools.permutations(self.network.nodes, 2)))
 
     def cut(self, source, target):
         """In one direction. The third node relays, if it reaches both."""
         need(source != target and {source, target} <= set(self.network.serving()))
         self._cut([(source, target)])
 
-    def database_away(self, node=None):
+    def database_away(self, node=None, how="refuses"):
         """For one node, or for all."""
-        nodes = {node} if node else set(NODES)
+        nodes = {node} if node else set(self.network.nodes)
         need(nodes - self.network.without_database and nodes & set(self.network.serving()))
         self.network.without_database |= nodes
+        self.network.has_hanging_database |= how != "refuses"
         self._storage_fails()
         for m in self.in_flight():
             self._may_bounce(m)
@@ -330,7 +373,26 @@ class ClusterModel(Model):
     def database_back(self):
         need(self.network.without_database)
         self.network.without_database.clear()
+        self.network.has_hanging_database = False
         self.database_up = self.network.has_storage()
+
+    def promote_standby(self):
+        """The nodes reach the new primary with the next `database_back` or `heal`."""
+        need(self.has_standby and not self.network.without_database)
+        self.database_away()
+        self.has_standby = False
+
+    def cut_zone(self, node):
+        """A story takes these parts itself."""
+        self.need_zone(node)
+        self.promote_standby()
+        self.split(node)
+        self.guess_takeover()
+        self.heal()
+
+    def need_zone(self, node):
+        self._need_calm()
+        need(self.has_standby and self.network.nodes == NODES)
 
     def can_heal(self):
         return bool(self.faults or self.network.down or self.network.cuts)
@@ -341,9 +403,9 @@ class ClusterModel(Model):
         self._fault("start")
 
     def need_agreement(self):
-        """With one node lost, the other two must agree with the model."""
-        members = len(self.network.members)
-        need(self.database_up and (members == len(NODES) or members == 2 and self.lost_nodes <= 1))
+        """With one node lost, the others must agree with the model."""
+        missing = len(self.network.nodes) - len(self.network.members)
+        need(self.database_up and (missing == 0 or missing == 1 and self.lost_nodes <= 1))
 
     def disturbance_ended(self):
         """It goes on while a fenced node may have messages that it got after the fault."""
@@ -360,6 +422,8 @@ class ClusterModel(Model):
 
     def outage(self, restart=None):
         network = self.network
+        need(restart in (None, "lost", "all", *network.nodes) or restart == "power" and self.power_cuts)
+        need(restart != "lost" or network.has_leases)
         is_broken = network.cuts or network.without_database
         need(network.down or network.paused or restart != "lost" and is_broken)
         self.heal()

@@ -10,7 +10,6 @@ from collections.abc import Sequence
 from typing import Any
 
 from . import availability
-from .cast import NODES
 from .cluster import PAUSE_LIMIT
 from .failure import Failure
 
@@ -31,7 +30,7 @@ class Outage:
             self.unrecorded = set()
         self.limit = story.unconfirmed_since + self.deployment.takeover_wait - availability.TOLERANCE
         # Nodes that have lost the database just after a change of members. max_isolation limits their logins.
-        has_changed = len(self.network.members) < len(NODES) or "start" in story.model.faults
+        has_changed = len(self.network.members) < len(self.network.nodes) or "start" in story.model.faults
         self.isolated = self.network.without_database if has_changed and not self.unrecorded else set()
 
     def _chat_until(self, end: float) -> None:
@@ -51,12 +50,14 @@ class Outage:
             self.deployment.go_on(node)
         self.unrecorded -= (network.down | network.paused) - network.without_disk
 
-    def _crash_all(self, returning: Sequence[str]) -> None:
+    def _crash_all(self, returning: Sequence[str], loses_power: bool) -> None:
         deployment = self.deployment
-        for node in NODES:
+        for node in self.network.nodes:
             deployment.kill_node(node)
+        for node in self.network.nodes if loses_power else ():
+            deployment.power_cut(node)
         self.story.lose_all_sessions()
-        self.network.down, self.network.paused = set(NODES), set()
+        self.network.down, self.network.paused = set(self.network.nodes), set()
         deployment.count_restarts()
         self.serving, self.unrecorded = (), set()
         since, members = time.monotonic(), deployment.members_in_database()
@@ -73,12 +74,13 @@ class Outage:
 
     def last(self, restart: str | None) -> None:
         """restart: "lost" brings back the lost nodes. With "all" or the name of a node, all nodes crash, and
-        these start again."""
+        these start again. "power" is like "all", with a power cut."""
         self._chat_until(time.monotonic() + RESTART_AFTER)
         if restart == "lost":
             self._bring_back_lost_nodes()
         elif restart:
-            self._crash_all(NODES if restart == "all" else [restart])
+            self._crash_all([restart] if restart in self.network.nodes else self.network.nodes,
+                            restart == "power")
         if self.serving and self.unrecorded:
             self._chat_until(self.limit)
             self.serving = ()

@@ -1,4 +1,4 @@
-"""A story on three nodes: its fault steps, and what devices do when a fault ends their connection.
+"""A story on a cluster: its fault steps, and what devices do when a fault ends their connection.
 
     with ClusterStory() as s:
         s.login("ann/phone", "bind2", True, "a")
@@ -13,19 +13,21 @@ import contextlib
 import functools
 import time
 
-from mk import NS, StreamClosed, Timeout
+from mk import NS, StreamClosed, Timeout, sim
 from mk.client import TIMEOUT
 
 from . import availability, checks
 from .cast import ADDRESS, DEVICES, NODES, owner
-from .cluster import PAUSE_LIMIT, ThreeNodes, wait_for
+from .cluster import DEFAULT_GRACE, PAUSE_LIMIT, Cluster, wait_for
 from .cluster_model import ClusterModel
 from .cluster_outage import Outage
+from .device import Device
 from .failure import Failure
 from .model import NotNow, need
 from .outside import NodeProbe
 from .story import BaseStory, overlapping
 
+BAD_DISK_SECONDS = 26            # until a node with a bad disk drains itself, at most
 FAILOVER_SECONDS = 0.5           # from a takeover until the lost journal is replayed and replicated
 
 
@@ -55,10 +57,18 @@ def if_possible(step):
 
 
 class ClusterStory(BaseStory):
+    """default_wait, default_grace: takeover_wait and max_isolation, or `grace`, are not shortened.
+    site: the arguments of ClusterModel."""
+
+    MODEL, PLUGINS = ClusterModel, {}
+
     def __init__(self, session_copies=False, plugins=None, patience=TIMEOUT, cluster=None,
-                 default_wait=False):
-        model, cluster = ClusterModel(), {"session_copies": session_copies, **(cluster or {})}
-        super().__init__(model, ThreeNodes(model.network, plugins or {}, cluster, default_wait), patience)
+                 default_wait=False, default_grace=False, **site):
+        model, cluster = self.MODEL(**site), {"session_copies": session_copies, **(cluster or {})}
+        deployment = Cluster(model, {**self.PLUGINS, **(plugins or {})}, cluster, default_wait, default_grace)
+        super().__init__(model, deployment, patience + DEFAULT_GRACE * default_grace)
+        self.nodes = model.network.nodes
+        self.without_lists = set()                   # devices that have logged in during a database outage
         self.availability = availability.Availability(self.deployment)
         self.broken_at = self.unconfirmed_since = 0  # the last fault; the last one that cost a node
         self.push_services += map(NodeProbe, self.deployment.nodes())
@@ -72,7 +82,7 @@ class ClusterStory(BaseStory):
     def __enter__(self):
         super().__enter__()
         try:
-            self.availability.expect_chat(NODES)
+            self.availability.expect_chat(self.nodes)
         except BaseException:
             self.close()
             raise
@@ -112,9 +122,14 @@ class ClusterStory(BaseStory):
                 self.model.removed_from_room(device.name, room)
                 device.synced.discard(room)
 
+    def verify(self, progress):
+        self.pause_between_tries = 0.3
+        super().verify(progress)
+
     def _try_again(self):
         """Rows from a lost node, or from one without the database, reach the archive late."""
-        time.sleep(0.3)
+        time.sleep(self.pause_between_tries)
+        self.pause_between_tries = min(5, 1.3 * self.pause_between_tries)
         if self.model.faults:
             self._page_all()
 
@@ -187,18 +202,18 @@ class ClusterStory(BaseStory):
 
     def _repair(self, is_all_down=False):
         network, deployment, since = self.model.network, self.deployment, time.monotonic()
-        needs_wait = len(network.without_disk) > 1
+        needs_wait = 2 * len(network.without_disk) > len(self.nodes)
         down, fenced = sorted(network.down), sorted(network.fenced())
         paused, cuts = network.paused, network.cuts
         self.model.repair()
-        deployment.database_back(NODES)
+        deployment.database_back(self.nodes)
         for source, target in sorted(cuts):
             deployment.set_way(source, target, True)
         for node in sorted(paused):
             deployment.go_on(node)
         deployment.start_nodes(down, wait=False)
         if is_all_down:
-            self.availability.expect_chat([deployment.first_ready(NODES)], since,
+            self.availability.expect_chat([deployment.first_ready(self.nodes)], since,
                                           availability.NO_HALF if needs_wait else availability.DATABASE_BACK)
         wait_for("%s serve" % down, lambda: all(map(deployment.is_ready, down)))
         deployment.until_rejoined(fenced)
@@ -345,9 +360,34 @@ class ClusterStory(BaseStory):
 
     def login(self, name, protocol="legacy", sm=True, node=None):
         """node, here and below: where the device connects, if that node serves."""
+        node = node or NODES[DEVICES.index(name) % len(NODES)]
+        need(self.model.database_up or self._is_let_in(name, node))
         self.model.login(name, protocol, sm)
-        self._connects(name, node or NODES[DEVICES.index(name) % len(NODES)])
-        self._log_in(name, protocol, sm)
+        self._connects(name, node)
+        if self.model.database_up:
+            self._log_in(name, protocol, sm)
+            return
+        device = self.devices[name]
+        device.password = self.model.accounts[device.account].password
+        device.login(self.deployment.node_for(name), protocol, sm)
+        device.send_presence("online")
+        self.without_lists.add(name)
+        self.is_settled = False
+
+    def _is_let_in(self, name, node):
+        """A node without the database needs the password in its cache."""
+        node, device = self.model.network.next_serving(node), Device(name, self.seen)
+        device.password = self.model.accounts[device.account].password
+        return (node not in self.model.network.without_database
+                or not device.is_refused(self.deployment.members[node]))
+
+    def _sync(self, name):
+        if not self.model.database_up:
+            return
+        if name in self.without_lists:
+            self.without_lists.remove(name)
+            self.devices[name].fetch_lists()
+        super()._sync(name)
 
     def resume(self, name, node=None):
         """A device whose session was lost in a fault logs in instead."""
@@ -377,7 +417,7 @@ class ClusterStory(BaseStory):
             time.sleep(max(0, self.noticed_at + FAILOVER_SECONDS - time.monotonic()))
         homes = {d: deployment.home_of(owner(d), deployment.node_for(d).name) for d in self.model.sessions}
         has_replicas, cuts = self._every_session_has_a_replica(), set(network.cuts)
-        getattr(self.model, step)(*args)
+        self.expected = getattr(self.model, step)(*args)
         self.homes, self.has_replicas = homes, has_replicas
         for source, target in sorted(network.cuts - cuts):
             deployment.set_way(source, target, False)
@@ -388,6 +428,40 @@ class ClusterStory(BaseStory):
         self._break("drain", node)
         self._expose({node}, True)
         self.deployment.drain(node)
+        self.broken_at = time.monotonic()
+        self.notice_faults()
+
+    def stop_node(self, node):
+        self._break("stop_node", node)
+        self._expose({node}, False)
+        self.deployment.stop_node(node)
+        self.broken_at = time.monotonic()
+        self.notice_faults()
+
+    def power_cut(self, node):
+        self._break("power_cut", node)
+        self.deployment.power_cut(node)
+
+    def lose_majority(self, node):
+        self._break("lose_majority", node)
+        self.deployment.lose_disk(node)
+        self.deployment.kill_node(self.expected)
+
+    def crash_on_bad_disk(self, node, name, to, seconds):
+        """The node's syncs hang while the device sends a message. It is killed so long after it has begun to
+        drain itself, or would have if its journal were not idle."""
+        self.model.need_bad_disk(node, name, to)
+        folder, end = self.deployment.members[node].path("data"), time.monotonic() + BAD_DISK_SECONDS
+        sim.break_disk(folder, sim.Disk.HANGS)
+        try:
+            self.chat(name, to, None)
+            self._break("kill_node", node)
+            while self.deployment.is_ready(node) and time.monotonic() < end:
+                time.sleep(0.25)
+            time.sleep(seconds)
+            self.deployment.kill_node(node)
+        finally:
+            sim.repair_disk(folder)
         self.broken_at = time.monotonic()
         self.notice_faults()
 
@@ -421,20 +495,43 @@ class ClusterStory(BaseStory):
         self._break("cut", source, target)
 
     @overlapping
-    def database_away(self, node=None):
-        self.deployment.database_away(self.model.network.without_database)
+    def database_away(self, node=None, how="refuses"):
+        """how: see ClusterDatabase.take_away."""
+        self.deployment.database_away([node] if node else self.nodes, how)
+
+    @overlapping
+    def promote_standby(self):
+        self.deployment.database_away(self.nodes)
+        self.deployment.database.promote_standby()
+
+    def cut_zone(self, node):
+        """The node is cut off together with the primary, which nobody stops, and the others get the standby.
+        The network returns when the node has had the time to take over."""
+        deployment = self.deployment
+        self.model.need_zone(node)
+        self.model.promote_standby()
+        deployment.database_away(self.nodes)
+        deployment.database.promote_standby(stops_primary=False)
+        self.split(node)
+        self.notice_faults()
+        deployment.database.divide(node)
+        time.sleep(deployment.takeover_wait + 15)
+        deployment.count_restarts([node])
+        self.heal()
 
     @overlapping
     def database_back(self):
-        self.deployment.database_back(NODES)
+        self.deployment.database_back(self.nodes)
         self.is_noticed, self.broken_at = self.model.network.has_leases, time.monotonic()
         self.notice_faults()
         self.deployment.until_database_is_used()
+        self._sync_all()
 
 
 # `heal` does not wait until a fault is noticed, so a short fault can end before that.
 for _name in ("login logout lose_connection resume csi presence enable_push chat say whisper read publish "
               "join leave add_members block unblock subscribe approve befriend cancel suspend unsuspend "
               "remove register reload upgrade drain start_node kill_node lose_disk pause split split_all "
-              "cut database_away database_back check").split():
+              "cut database_away database_back check stop_node power_cut lose_majority crash_on_bad_disk "
+              "promote_standby cut_zone").split():
     setattr(ClusterStory, _name, if_possible(getattr(ClusterStory, _name)))

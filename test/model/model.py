@@ -94,6 +94,7 @@ class Model:
     def __init__(self, database="sqlite", federated=False, regions=None, mongooseim=False):
         self.database, self.database_up, self.federated = database, True, federated
         self.regions, self.mongooseim = regions, mongooseim
+        self.never_page = ()     # accounts whose devices do not read their archive
         self.stopped = set()     # plugins
         self.accounts = {a: Account(is_member=a in MEMBERS) for a in ACCOUNTS}
         self.sessions = {}       # device -> Session

@@ -13,6 +13,7 @@ from mk.server import DOMAIN, OTHER
 from . import known_faults
 from .cast import ACCOUNTS, DEVICES, GROUPS, LIGHT_ROOMS, MUC_ROOMS, NODES, PERSISTENT, devices_of, owner
 from .cluster_model import ClusterModel
+from .cluster_operations import OPERATION_NAMES, FullClusterModel, FullClusterStory
 from .cluster_story import ClusterStory
 from .credential_kinds import REVOCABLE, TOKENS
 from .credentials import ENDED_BY
@@ -22,7 +23,8 @@ from .plugins import RELOADABLE, RESTARTABLE, STOPPABLE, WITH_SESSIONS
 
 Plot = collections.namedtuple(
     "Plot", "database steps federated cluster session_copies regions mongooseim short_writes delay "
-    "default_wait tight bucket", defaults=[False, False, False, None, False, False, 0, False, False, False])
+    "default_wait tight bucket default_grace two_nodes standby power_cuts never_page",
+    defaults=[False, False, False, None, False, False, 0, *[False] * 7, ()])
 
 LENGTH = 70
 PEOPLE = list(ACCOUNTS)
@@ -66,7 +68,6 @@ STEPS = [
     ("database_back", 8),
     ("check", 2),
 ]
-# A cluster does not take these.
 OPERATIONS = [
     ("reload_plugin", 2, RELOADABLE),
     ("reload_plugin", 4, WITH_SESSIONS),
@@ -119,7 +120,7 @@ AGING = [
     ("export_and_import", 1),
     ("start_copy", 1.2, ["backup", "folder"], [False, True]),
 ]
-NEED_SIMULATION = {"pass_weeks", "wrong_clock", "start_copy"}
+NEED_SIMULATION = {"pass_weeks", "wrong_clock", "start_copy", "crash_on_bad_disk"}
 # These mostly pick one account of each seed, so that they meet each other's results.
 ON_ONE_ACCOUNT = {"issue", "reset_password", "change_password", "set_profile", "erase", "invite", "suspend",
                   "remove"}
@@ -147,23 +148,32 @@ IN_A_CLUSTER = [
     ("split", 2.5, NODES),
     ("split_all", 1),
     ("cut", 1, NODES, NODES),
-    ("database_away", 1.5, NODES + [None]),
+    ("stop_node", 2, NODES),
+    ("power_cut", 5, NODES),
+    ("lose_majority", 0.7, NODES),
+    ("crash_on_bad_disk", 1, NODES, DEVICES, PEOPLE, [0, 0.5, 2]),
+    ("promote_standby", 4),
+    ("cut_zone", 2, NODES),
+    ("database_away", 2, NODES + [None]),
+    ("database_away", 1.5, NODES, ["hangs", "holds messages"]),
     ("database_back", 6),
     ("heal", 6),
     ("check", 1.5),
 ]
-NODE_FAULTS = {"drain", "kill_node", "lose_disk", "pause", "split", "split_all", "cut", "database_away"}
+NODE_FAULTS = {"drain", "kill_node", "lose_disk", "pause", "split", "split_all", "cut", "database_away",
+               "stop_node", "power_cut", "lose_majority", "crash_on_bad_disk", "promote_standby"}
 FAULTS |= NODE_FAULTS
 # A cluster story begins with steps that make contacts and rooms, which a fault could then get wrong.
 FIRST_STEPS, SETTING_UP = 16, {"login", "befriend", "join", "add_members", "publish", "enable_push"}
 MOST_FAULTS_AT_ONCE = 2
 # Each story has one long outage, in the place of a `heal`. What restarts during it:
 RESTARTS = [None, None, "lost", "lost", "lost", "all", "all", *NODES]
+NEVER_PAGE = ("cat", "dan")
 
 
 def model_for(plot):
     if plot.cluster:
-        return ClusterModel()
+        return FullClusterModel(plot.two_nodes, plot.standby, plot.power_cuts, plot.never_page)
     return FullModel(plot.database, plot.federated, plot.regions, plot.mongooseim, tight=plot.tight)
 
 
@@ -206,7 +216,9 @@ def preferring(account, row):
 def rows_for(plot, rng):
     if plot.cluster:
         replaced = {row[0] for row in IN_A_CLUSTER} | {"restart", "kill"}
-        return IN_A_CLUSTER + [row for row in STEPS if row[0] not in replaced]
+        operations = [(name, weight / 2, *choices) for name, weight, *choices in OPERATIONS
+                      if name in OPERATION_NAMES]
+        return IN_A_CLUSTER + [row for row in STEPS if row[0] not in replaced] + operations
     account, rows = rng.choice(PEOPLE), STEPS + OPERATIONS + AGING * (not plot.federated and not plot.regions)
     return [preferring(account, across_servers(row) if plot.federated else row) for row in rows]
 
@@ -219,27 +231,33 @@ def has_room_for_a_fault(plot):
 def with_outage(plot, rng, avoided):
     """In every third story, or if no `heal` fits, the outage is one of a node and the database. It then
     comes at the end."""
+    nodes = model_for(plot).network.nodes
+    restarts = [r for r in RESTARTS if r in nodes or r not in NODES] + 6 * ["power"] * plot.power_cuts
     ends = [k for k, step in enumerate(plot.steps + [("heal",)]) if step == ("heal",)]
     for end in rng.sample(ends, len(ends)) if rng.random() < 2 / 3 else ():
-        outage = ("outage", rng.choice(RESTARTS))
+        outage = ("outage", rng.choice(restarts))
         changed = possible(plot._replace(steps=plot.steps[:end] + [outage] + plot.steps[end + 1:]), avoided)
         if outage in changed.steps:
             return changed
     messages = [step for step in plot.steps if step[0] in MESSAGES]
-    loss = rng.choice(["kill_node", "kill_node", "pause", "split"]), rng.choice(NODES)
+    loss = rng.choice(["kill_node", "kill_node", "pause", "split"]), rng.choice(nodes)
+    if plot.two_nodes:
+        restarts = [r for r in restarts if r != "lost"]
     steps = [("heal",), ("database_away", None), *messages[-8:-4], loss, *messages[-4:],
-             ("outage", rng.choice(RESTARTS) if loss[0] != "split" else None)]
+             ("outage", rng.choice(restarts) if loss[0] != "split" else None)]
     return possible(plot._replace(steps=plot.steps + steps), avoided)
 
 
 def generate(seed, length=LENGTH, avoided=None, federated=False, cluster=False, regions=False):
     """The same seed gives the same plot. On one server, one seed in five runs on PostgreSQL. In a cluster,
-    even seeds have `session_copies`. With regions, even seeds have carried clients."""
+    odd seeds have the default settings. With regions, even seeds have carried clients."""
     avoided = known_faults.of(federated, cluster) if avoided is None else avoided
     rng = random.Random(seed)
     plot = Plot("pgsql" if seed % 5 == 0 and not federated else "sqlite", [], federated)
     if cluster:
-        plot = Plot("pgsql", [], cluster=True, session_copies=seed % 2 == 0, default_wait=seed % 5 == 0)
+        plot = Plot("pgsql", [], cluster=True, session_copies=seed % 2 == 0, default_wait=seed % 2 == 1,
+                    default_grace=seed % 2 == 1, two_nodes=seed % 5 == 2, standby=seed % 3 == 0,
+                    power_cuts=seed % 3 == 1, never_page=NEVER_PAGE)
     if regions:
         plot = Plot("sqlite", [], regions="home" if seed % 2 else "carried")
     if not cluster:
@@ -280,10 +298,11 @@ def properties(plot):
 
 def play(plot, trace=None, **options):
     """trace: a function that is called with each step before it is taken."""
-    if not sim.is_active() and any(step[0] in NEED_SIMULATION for step in plot.steps):
-        plot = possible(plot._replace(steps=[s for s in plot.steps if s[0] not in NEED_SIMULATION]), ())
+    simulated = NEED_SIMULATION | (set(OPERATION_NAMES) if plot.cluster else set())
+    if not sim.is_active() and any(step[0] in simulated for step in plot.steps):
+        plot = possible(plot._replace(steps=[s for s in plot.steps if s[0] not in simulated]), ())
     if plot.cluster:
-        story = ClusterStory(**properties(plot), **options)
+        story = (FullClusterStory if sim.is_active() else ClusterStory)(**properties(plot), **options)
     else:
         story = Story(plot.database, **properties(plot), **options)
     with story:
@@ -301,7 +320,7 @@ def as_test(plot, name, **options):
     arguments = [source(plot.database)] * (plot.database != "sqlite" and not plot.cluster)
     options.update(properties(plot))
     arguments += ["%s=%s" % (key, source(value)) for key, value in options.items() if value]
-    story = "ClusterStory" if plot.cluster else "Story"
+    story = "FullClusterStory" if plot.cluster else "Story"
     lines = ["from model import " + story, "", "", "def test_%s():" % name,
              "    with %s(%s) as s:" % (story, ", ".join(arguments))]
     lines += ["        s.%s(%s)" % (step[0], ", ".join(map(source, step[1:]))) for step in plot.steps]

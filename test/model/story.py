@@ -211,7 +211,7 @@ class BaseStory:
         device, me = self.devices[name], owner(name)
         if not self.model.sessions[name].status or "mam" in self.model.stopped:
             return
-        for archive in [me, *self.model.readable_rooms(name)]:
+        for archive in [me] * (me not in self.model.never_page) + self.model.readable_rooms(name):
             if archive not in device.synced:
                 device.read_archive(archive)
 

@@ -1,5 +1,6 @@
 """Each entry of known_faults.py still describes a fault, and the generator avoids it."""
 
+import pathlib
 import re
 
 import pytest
@@ -42,3 +43,11 @@ def test_the_generator_leaves_out_what_meets_a_fault():
 
     example = known_faults.Fault("example", lambda model, step, args: step == "chat", "", [], {})
     assert has_chat([]) and not has_chat([example])
+
+
+def test_the_readme_names_all_that_a_cluster_avoids():
+    section = pathlib.Path(__file__).with_name("README.md").read_text().partition("## A cluster")[2]
+    taken = {row[0] for row in steps.rows_for(steps.Plot("pgsql", [], cluster=True), None)}
+    avoided = {row[0] for row in steps.STEPS + steps.OPERATIONS + steps.AGING} - taken
+    avoided |= {"--meet " + fault.name for fault in known_faults.OF_A_CLUSTER}
+    assert {name for name in avoided if "`%s`" % name not in section} == set()

@@ -42,7 +42,7 @@ def test_federated_seed(seed):
     play(seed, federated=True)
 
 
-@pytest.mark.parametrize("seed", seeds([8, 13], [3, 4, 5, 6, 7, 9, 10, 11, 12]))
+@pytest.mark.parametrize("seed", seeds([14, 15], range(3, 14)))
 def test_cluster_seed(seed, schedule=None):
     if not runner.starts_simulations() and why_not_possible():
         pytest.skip(why_not_possible())
@@ -59,7 +59,7 @@ def test_regions_seed(seed):
     play(seed, regions=True)
 
 
-@pytest.mark.parametrize("seed,cluster", [(45, False), (13, True)])
+@pytest.mark.parametrize("seed,cluster", [(45, False), (14, True)])
 def test_a_seed_has_the_same_trace_twice(seed, cluster, tmp_path):
     """On a difference, `cmp` of the two files names the first call that differs."""
     if launch.why_not_possible():

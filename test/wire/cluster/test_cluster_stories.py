@@ -1,5 +1,6 @@
 """Faults that the model-based test has found on three nodes (test/model/README.md)."""
 
+import threading
 import time
 
 import pytest
@@ -424,3 +425,39 @@ def test_a_replay_that_has_waited_for_the_database_repeats_nothing_in_a_session(
         s.pause(lost)
         s.say("cat/phone", "team", "ack")
         s.outage("lost")
+
+
+@pytest.mark.heavy
+@pytest.mark.simulated(only=True)
+@pytest.mark.parametrize("how", ["hangs", "holds messages"])
+def test_an_account_that_never_pages_gets_what_another_node_stores_late(how):
+    with ClusterStory(never_page=("cat",), patience=10) as s:
+        slow = s.deployment.home_of("cat", "a")
+        other = "b" if slow == "a" else "a"
+        s.login("ann/phone", "legacy", True, other)
+        s.database_away(slow, how)
+        s.chat("ann/phone", "cat", "ack")
+        if how == "holds messages":      # the cursor passes the first message
+            threading.Timer(1, s.chat, ("ann/phone", "cat", None)).start()
+        s.login("cat/phone", "legacy", True, other)
+        time.sleep(0.5)
+        s.heal()
+
+
+@pytest.mark.heavy
+@pytest.mark.simulated(only=True)
+def test_a_replica_outlasts_the_wait_of_the_only_node_that_is_left():
+    with ClusterStory(default_wait=True) as s:
+        s.login("ann/phone", "legacy", True, "b")
+        s.login("bob/phone", "legacy", True, "b")
+        s.lose_connection("bob/phone", False)
+        s.chat("ann/phone", "bob", "ack")
+        s.lose_majority("b")
+        s.notice_faults()
+
+
+@pytest.mark.heavy
+@pytest.mark.simulated(only=True)
+def test_a_zone_that_was_cut_off_with_the_former_primary_rejoins():
+    with ClusterStory(standby=True) as s:
+        s.cut_zone("c")
