@@ -306,6 +306,8 @@ static enum mk_verdict refuse_full(struct mk_inst *i, struct mk_ev_stanza *ev, s
 
 /* A row that had to be written before it was known whether its user exists. */
 struct unchecked { struct mk_jid *user; int64_t uid; };
+#define UNCHECKED_MAX 10000            /* then messages that can be returned are */
+static _Atomic uint32_t unchecked_count;
 
 static bool unchecked_work(struct mk_inst *i, struct mk_store *st, void *data)
 {
@@ -325,6 +327,7 @@ static bool unchecked_work(struct mk_inst *i, struct mk_store *st, void *data)
 static void unchecked_free(struct mk_inst *i, void *data)
 {
 	(void)i;
+	unchecked_count--;
 	mk_jid_unref(&((struct unchecked *)data)->user);
 	mk_free(data);
 }
@@ -335,8 +338,16 @@ static enum mk_verdict append_unchecked(struct mk_inst *i, struct mk_ev_stanza *
 	enum mk_verdict v = append(i, ev, known_make(ev->to));
 
 	*u = (struct unchecked){ mk_jid_to_bare(ev->to), mk_stanza_uid(ev->stanza) };
+	unchecked_count++;
 	mk_job_retried(i, unchecked_work, unchecked_free, u);
 	return v;
+}
+
+/* In a cluster, storage may fail for this node alone, while the user logs in at another. */
+static bool may_await_storage(const struct mk_inst *i, const struct mk_jid *to, const struct question *q)
+{
+	return mk_reconcile_is_active() && unchecked_count < UNCHECKED_MAX &&
+		limit_has_room(i, known_make(to)->have, q->bytes, q->is_from_room);
 }
 
 static enum mk_verdict keep(struct mk_inst *i, struct mk_ev_stanza *ev, bool is_behind);
@@ -373,7 +384,8 @@ static enum mk_verdict looked(struct mk_inst *i, struct mk_ev_stanza *ev, void *
 		 * limit. So it does for a connected user, who may already have a carbon copy. */
 		if (mk_stanza_type(ev->stanza) == MK_TYPE_GROUPCHAT || mk_ev_is_replay(ev) ||
 		    mk_ev_is_redelivery(ev) || mk_stanza_is_refusal(ev->stanza) ||
-		    (ev->entity != NULL && mk_entity_sessions(ev->entity) != NULL))
+		    (ev->entity != NULL && mk_entity_sessions(ev->entity) != NULL) ||
+		    may_await_storage(i, ev->to, &q))
 			return append_unchecked(i, ev);
 		mk_metric_add(i, FAILED, 1);
 		mk_log(i, MK_WARN, "a message could not be stored", "user=%s status=%d", mk_jid_full(ev->to),

@@ -418,3 +418,16 @@ def test_a_crash_in_a_drain_for_a_bad_disk_loses_nothing_that_the_journal_has_re
     again.enable()
     again.send("<presence/>")
     assert sorted(map(int, bodies(again))) == list(range(10 if stored == "before" else 11))
+
+
+def test_a_node_without_its_database_keeps_unarchived_messages_up_to_the_limit(cluster, sm):
+    a, b = cluster(2, mam=None, offline={"max_messages": 2})
+    ben, anna = account_at(a, "b"), login(sm, a)
+    time.sleep(3)
+    cut_database(b)
+    for body in "123":
+        anna.message(ben.jid, body, id_=body)
+    assert anna.until(lambda e: e.get("type") == "error").get("id") == "3"
+    c = come_online(sm, a, ben)
+    b.proxy.refuse = False
+    assert bodies(c, 8) == ["1", "2"]
