@@ -347,7 +347,7 @@ static enum mk_verdict append_unchecked(struct mk_inst *i, struct mk_ev_stanza *
 static bool may_await_storage(const struct mk_inst *i, const struct mk_jid *to, const struct question *q)
 {
 	return mk_reconcile_is_active() && unchecked_count < UNCHECKED_MAX &&
-		limit_has_room(i, known_make(to)->have, q->bytes, q->is_from_room);
+		limit_has_room(i, known_make(to)->have, q->bytes, q->share);
 }
 
 static enum mk_verdict keep(struct mk_inst *i, struct mk_ev_stanza *ev, bool is_behind);
