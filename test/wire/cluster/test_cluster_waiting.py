@@ -138,9 +138,6 @@ def test_a_node_without_its_database_answers_with_the_certificate_of_another(clu
     time.sleep(2)
     two.stop()
     shutil.rmtree(two.certs)
-    # Otherwise the node may get its own former certificate back.
-    certs.make(one.certs, *one.config["domains"])
-    one.ctl("certificate", "reload")
     secure = two.add_http(tls="direct")
     two.start()
     until(lambda: is_ready(two))
