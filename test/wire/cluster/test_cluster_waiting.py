@@ -376,14 +376,15 @@ def test_a_message_whose_archiving_is_decided_late_is_delivered(cluster, sm):
     assert_nothing_waits(sm, c, a)
 
 
-def test_a_late_write_is_delivered_although_its_node_crashes_right_after_it(cluster, sm):
+@pytest.mark.parametrize("after_login", [0.05, 0.8])
+def test_a_late_write_is_delivered_although_its_node_crashes_right_after_it(cluster, sm, after_login):
     a, b = cluster(2, detector=True, mam={})
     ben, anna = account_at(a, "b"), login(sm, a)
     with statements_held(b, b"slow words"):
         anna.message(ben.jid, "slow words")
         time.sleep(0.6)
         c = come_online(sm, a, ben)
-        assert bodies(c, 0.8) == []
+        assert bodies(c, after_login) == []
     time.sleep(0.1)
     b.kill()
     assert bodies(c, 8) == ["slow words"]
