@@ -21,6 +21,7 @@
 #include "cluster/node/state.h"
 #include "store/shared.h"
 #include "store/tombstone.h"
+#include "store/notes.h"
 #include "base/ban.h"
 
 #define SCOPE       "*heartbeat"       /* number: -1 - the node's id; name: "PERIOD_MS NODE" */
@@ -276,6 +277,21 @@ static bool had_only_older_nodes(struct mk_store *st)
 	return mk_lease_row_is_missing(st) && read_rows(st, "*", &ids) && ids.n != 0;
 }
 
+/* After a switch to an unfinished copy, the other nodes still write their heartbeats into its source. */
+static bool reads_copied_rows(struct mk_store *st)
+{
+	const struct mk_table_info *t = mk_table_find(&mk_node_id_table);
+	struct mk_diag ignored = { 0 };
+	struct mk_note *n = NULL;
+	bool is_copy = mk_notes_read(mk_store_arena(st), &n, &ignored) < 0;
+
+	for (; n != NULL && !is_copy; n = n->next)
+		is_copy = n->kind == MK_NOTE_TARGET && n->about == t->backend &&
+			mk_streq(n->table, mk_node_id_table.name);
+	mk_diag_fini(&ignored);
+	return is_copy;
+}
+
 /* A former node still has the addresses of its peers. */
 static int probe_former_peers(const char *data_dir, struct mk_diag *d)
 {
@@ -318,7 +334,8 @@ int mk_node_check_alone(const struct mk_config *c, struct mk_diag *d)
 		return r;
 	st = mk_store_new();
 	r = watch_rows(st, d);
-	if (r == 0 && own.number == 0 && mk_stores_are_shared(NULL) && had_only_older_nodes(st))
+	if (r == 0 && own.number == 0 && mk_stores_are_shared(NULL) &&
+	    (had_only_older_nodes(st) || (c->cluster.name != NULL && reads_copied_rows(st))))
 		r = probe_former_peers(c->data_dir, d);
 	mk_store_job_end(st);
 	mk_store_free(&st);
