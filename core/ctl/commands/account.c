@@ -5,9 +5,11 @@
 
 #include <meerkat/activity.h>
 #include <meerkat/account.h>
+#include <meerkat/address_state.h>
 #include <meerkat/auth.h>
 #include <meerkat/carry.h>
 #include <meerkat/copies.h>
+#include <meerkat/full.h>
 #include <meerkat/server.h>
 #include <meerkat/svc/registration.h>
 #include <meerkat/svc/self-service.h>
@@ -79,6 +81,30 @@ static unsigned ends_with_password(struct mk_cmd *c, const struct mk_jid *accoun
 	return is_own ? MK_ENDS_ACCOUNT_GRANTS : MK_ENDS_ACCOUNT_GRANTS | MK_ENDS_ACCOUNT_SESSIONS;
 }
 
+/* It also works while the credential source is down, or storage is full. */
+static int end_all_logins(struct mk_cmd *c, struct mk_store *st, const struct mk_jid *account)
+{
+	mk_reserve_begin();
+	mk_account_forget(account);    /* other nodes do so when they hear of the change */
+	const int r = mk_account_end_logins(st, account, MK_ENDS_ACCOUNT_GRANTS | MK_ENDS_ACCOUNT_SESSIONS);
+	mk_reserve_end();
+	return r < 0 ? mk_cmd_fail(c, -MK_EAGAIN, "some logins of %s may be left, because storage does not "
+		"answer. Repeat this command", mk_jid_full(account)) : 0;
+}
+
+/* A reset is meant to lock somebody out, so that part is done even if the password is not ours to set. */
+static int refuse_outside_password(struct mk_cmd *c, struct mk_store *st, const struct mk_jid *account)
+{
+	const bool is_reset = (ends_with_password(c, account) & MK_ENDS_ACCOUNT_SESSIONS) &&
+		mk_region_address_has_owner(st, account) != 0;
+
+	if (is_reset && end_all_logins(c, st, account) < 0)
+		return c->err;
+	return mk_cmd_fail(c, -MK_EPERM, "the password of %s can't be set: %s by its credential source. "
+		"Change it there%s", mk_jid_full(account), mk_strerror(MK_EPERM),
+		is_reset ? ". All of the account's logins here have been ended" : "");
+}
+
 static int set_password(struct mk_cmd *c, struct mk_store *st, bool create)
 {
 	const struct mk_cmd_asker *asker = mk_cmd_asked_by(c);
@@ -100,8 +126,7 @@ static int set_password(struct mk_cmd *c, struct mk_store *st, bool create)
 	if (r == -MK_ENOENT)
 		return mk_cmd_fail(c, r, "%s is not registered", mk_jid_full(j));
 	if (r == -MK_EPERM && !create)
-		return mk_cmd_fail(c, r, "the password of %s can't be set: %s by its credential source. "
-			"Change it there", mk_jid_full(j), mk_strerror(-r));
+		return refuse_outside_password(c, st, j);
 	if (r < 0)
 		return mk_cmd_fail(c, r, "the password of %s can't be set: %s", mk_jid_full(j),
 			r == -MK_EINVAL ? "it is empty, too long, or has characters that no password may have"
@@ -148,6 +173,20 @@ OWNER_COMMAND(account_password, "account password", "PUT /accounts/{jid}/passwor
 	if (check_self_service(c, MK_SELF_PASSWORD_CHANGE) < 0 || count_password_change(c) < 0)
 		return c->err;
 	return set_password(c, st, false);
+}
+
+OWNER_COMMAND(account_logout, "account logout", "POST /accounts/{jid}/logout",
+	"Ends all of an account's sessions, browsers, device passwords and tokens. Its password stays.",
+	mk_args_account)
+{
+	const struct mk_jid *j = NULL;
+
+	UNUSED;
+	if (account_jid(c, &j) < 0 || count_password_change(c) < 0)
+		return c->err;
+	if (mk_region_address_has_owner(st, j) == 0)
+		return mk_cmd_fail(c, -MK_ENOENT, "%s is not registered", mk_jid_full(j));
+	return end_all_logins(c, st, j);
 }
 
 static const struct mk_arg args_unregister[] = { { "jid", MK_ARG_JID, false, "the account's bare JID" },
@@ -531,7 +570,7 @@ ACCOUNT_COMMAND(account_suspended, "account suspended", "GET /suspensions",
 
 const struct mk_command *const mk_commands_account[] = {
 	&command_account_register, &command_account_password, &command_account_unregister,
-	&command_account_check, &command_account_usage, &command_account_features,
+	&command_account_logout, &command_account_check, &command_account_usage, &command_account_features,
 	&command_account_list, &command_account_search, &command_account_count,
 	&command_account_suspend, &command_account_resume, &command_account_suspended, NULL
 };

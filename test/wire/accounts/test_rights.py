@@ -17,7 +17,7 @@ s top log-level log-show log-reopen certificate-list certificate-reload backup-c
 s check check-status dns-records
 d account-register account-check account-list account-count account-suspend account-resume
 d account-suspended session-list session-count domain-info storage-erase
-do account-password account-unregister
+do account-password account-logout account-unregister
 d account-confirm
 s domain-confirm
 da account-usage session-info session-kick storage-export

@@ -69,6 +69,7 @@ def remove_and_register(s, a):
 ENDS = {
     "suspension": lambda s, a: s.command("account suspend", jid=a.jid),
     "reset": lambda s, a: s.command("account password", jid=a.jid, password="another"),
+    "logout": lambda s, a: s.command("account logout", jid=a.jid),
     "own password": lambda s, a: run(s, login(a), "account password", jid=a.jid, password="another one"),
     "removal": remove_and_register,
 }

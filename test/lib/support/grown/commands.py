@@ -85,6 +85,7 @@ FIRST = f"""
 LAST = f"""
     upgrade
     session kick
+    account logout
     account password
     account suspend
     account resume
