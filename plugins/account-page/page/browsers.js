@@ -1,7 +1,7 @@
 // The browsers that are logged in to the web chat and this page, the newest first.
 
 import { t, when } from "./lib/parts.js";
-import { ask, list, maybe, part } from "./lib/server.js";
+import { list, maybe, part } from "./lib/server.js";
 
 // Browsers also name their relatives in the User-Agent, so the first match counts.
 const BROWSERS = { Edge: /Edg/, Opera: /OPR/, Firefox: /Firefox|FxiOS/, Chrome: /Chrome|CriOS/,
@@ -19,5 +19,5 @@ export const browserSection = (me) => ({
 	load: async () => (await maybe(list(me.path + "/web-logins"), []))
 		.sort((a, b) => b.id.localeCompare(a.id, "en", { numeric: true })),
 	columns: [[t("device"), nameOf, "wide"], [t("since"), (b) => when(b.created)]],
-	remove: (b) => ask("DELETE", me.path + "/web-logins/" + part(b.id)),
+	target: (b) => [me.path + "/web-logins/" + part(b.id)],
 });

@@ -12,7 +12,7 @@ export const passwordSection = (me, has) => ({
 	columns: [[t("device"), (d) => d.name, "wide"],
 		[t("last_used"), (d) => has("sessions", d) ? t("device_online") : d.used ? when(d.used) : t("never")],
 		[t("push"), (d) => t(has("push", d) ? "device_push_on" : "device_push_off")]],
-	remove: (d) => ask("DELETE", path(me) + "/" + part(d.id)),
+	target: (d) => [path(me) + "/" + part(d.id)],
 });
 
 const showPassword = (me, { name, password }) => modal(t("device_password_for", { name }), (close) => {
@@ -26,15 +26,19 @@ const showPassword = (me, { name, password }) => modal(t("device_password_for", 
 		row(navigator.clipboard && button(t("device_copy"), copy, "main"), button(t("close"), close))];
 });
 
+// Gives a function that shows the new password.
+export async function createDevice(me, name) {
+	const made = await ask("POST", path(me), { name }, { resume: { add: name } });
+
+	return () => showPassword(me, made);
+}
+
 export const addDevice = (me, refresh) => row(button(t("device_add"), () => dialog({
 	title: t("device_add"),
 	fields: [["device", t("device_name"), { maxlength: 50 }]],
 	async action({ device }) {
-		const made = await ask("POST", path(me), { name: device });
-		try {
-			await refresh();
-		} finally {
-			showPassword(me, made);
-		}
+		const show = await createDevice(me, device);
+
+		await refresh().finally(show);
 	},
 }), "main"));

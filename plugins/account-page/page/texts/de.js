@@ -36,6 +36,11 @@ export default {
 	delete: "Löschen",
 	download: "Meine Daten herunterladen",
 	ended_here: "Auf der Kontoseite beendet",
+	everything_ended: "Alle Ihre Anmeldungen sind beendet.",
+	everything_question:
+		"Alle Apps und Browser von {name} werden abgemeldet, und Gerätepasswörter verfallen. " +
+		"Falls jemand Ihr Passwort kennt, ändern Sie es zuerst.",
+	everything_verb: "Alle Anmeldungen beenden",
 	expires: "Läuft ab",
 	export: "Export",
 	export_help:

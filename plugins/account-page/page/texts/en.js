@@ -34,6 +34,11 @@ export default {
 	delete: "Delete",
 	download: "Download my data",
 	ended_here: "Ended on the account page",
+	everything_ended: "All of your logins have ended.",
+	everything_question:
+		"All apps and browsers of {name} will be logged out, and device passwords end. If " +
+		"somebody else knows your password, change it first.",
+	everything_verb: "End all logins",
 	expires: "Expires",
 	export: "Export",
 	export_help:

@@ -92,6 +92,8 @@ export default {
 	enabled: "eingeschaltet",
 	encryption: "Verschlüsselung",
 	end: "Beenden",
+	end_logins: "Alle Anmeldungen beenden",
+	end_logins_help: "Sitzungen, Browser, Gerätepasswörter und Tokens enden. Das Passwort bleibt.",
 	everybody: "Alle Konten der Domain sind Mitglieder",
 	expired: "(abgelaufen)",
 	expires: "Läuft ab",

@@ -92,6 +92,8 @@ export default {
 	enabled: "enabled",
 	encryption: "Encryption",
 	end: "End",
+	end_logins: "End all logins",
+	end_logins_help: "Sessions, browsers, device passwords and tokens end for good. The password stays.",
 	everybody: "All accounts of the domain are members",
 	expired: "(expired)",
 	expires: "Expires",

@@ -55,6 +55,8 @@ const actions = (ctx, jid, at, isSuspended) => row(
 			action: (v) => change(ctx, "PUT", at + "/suspension", v) }),
 	dialogButton(t("set_password"), { text: jid, fields: [newPassword()],
 		action: (v) => changeRights(ctx, "PUT", at + "/password", v) }),
+	dialogButton(t("end_logins"), { text: t("end_logins_help"), kind: "danger",
+		action: () => change(ctx, "POST", at + "/logout") }),
 	ctx.me.plugins.has("invite") && button(t("reset_link"), () => createResetLink(jid)),
 	dialogButton(t("remove_account"), { text: t("remove_help", { name: jid }), fields: [confirmation(jid)], kind: "danger",
 		action: async () => {

@@ -65,7 +65,7 @@ export async function withCode(send) {
 }
 
 // A user who has logged in at the provider may have no password here.
-async function askForProof(name, byProvider, send) {
+async function askForProof(name, byProvider, send, resume) {
 	const usesPassword = !(byProvider && await hasProvider());
 
 	async function attempt(authorization) {
@@ -78,11 +78,11 @@ async function askForProof(name, byProvider, send) {
 		input: usesPassword && ["current", t("password"),
 			{ type: "password", autocomplete: "current-password", autofocus: true }],
 		attempt: (password) => attempt(byPassword(name, password)),
-		more: providerButtons({ kind: "again" }) });
+		more: providerButtons({ kind: "again", resume }) });
 }
 
 // Gives the result of send(authorization) with a recent proof. Parallel requests share one dialog.
-export function withProof(login, send) {
+export function withProof(login, send, resume) {
 	const name = login.name();
 	const result = queue.then(async () => {
 		if (proof?.name === name && Date.now() < proof.until) {
@@ -95,7 +95,7 @@ export function withProof(login, send) {
 				forgetProof();
 			}
 		}
-		return askForProof(name, login.byProvider(), send);
+		return askForProof(name, login.byProvider(), send, resume);
 	});
 
 	queue = Promise.allSettled([result]);

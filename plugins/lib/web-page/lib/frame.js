@@ -12,6 +12,7 @@ import { tabLogin } from "./tab-login.js";
 const header = el("header", {}), main = el("main", { id: "main", tabindex: "-1" });
 const nav = el("nav", { hidden: true });
 let page, login, me = null, links = {};
+let pending;                                   // for the first view: `resume` of server.js
 let generation = 0;                            // counts the views that were shown
 
 // Repeats fn while the view is shown and the tab is visible.
@@ -45,12 +46,15 @@ async function show(isNew) {
 	const [wanted, ...path] = location.hash.replace(/^#?\/?/, "").split("/");
 	const views = page.views(me), names = Object.keys(views), name = names.includes(wanted) ? wanted : names[0];
 	const mine = ++generation;
+	const resumed = pending;
 	let title, parts;
 
+	pending = undefined;
 	drawFrame(views, name);
 	main.setAttribute("aria-busy", "true");
 	try {
 		[title, ...parts] = await views[name].draw({ me, rest: name === wanted ? path.map(decodeURIComponent) : [],
+			resumed,
 			every: (ms, fn) => repeat(mine, ms, fn), refresh: () => show(false).then(recoverFocus) });
 	} catch (problem) {
 		[title, parts] = [t("failed"), [el("p", { role: "alert" }, explain(problem)),
@@ -105,12 +109,15 @@ async function acceptProvider() {
 		return null;
 	if (given.full === (login.kind === "full"))
 		await login.accept(given, given.isTemporary);
+	if (given.proof)
+		acceptProof({ name: given.name, session: given.proof });
 	if (!given.full || !given.isAgain)
 		return null;
 	if (given.name !== login.name())
 		return t("provider_other", given);
 	acceptProof(given);
-	return t("provider_confirmed");
+	pending = given.resume;
+	return pending ? null : t("provider_confirmed");
 }
 
 // Runs a page. Its texts have "login_title", "login_help", and "page_NAME" for each view.

@@ -9,7 +9,9 @@ export function loginForm(login, enter, message, kind) {
 	const error = el("p", { class: kind, role: "alert" }, message);
 	const digits = field(t("code"),
 		{ name: "code", autocomplete: "one-time-code", inputmode: "numeric" });
-	const isTemporary = () => form.elements.stay?.checked === false;
+	const stay = login.kind === "limited" &&
+		field(t("stay"), { name: "stay", type: "checkbox", checked: true });
+	const isTemporary = () => stay && !stay.control.checked;
 	let isBusy = false;
 
 	async function attempt(open) {
@@ -46,10 +48,18 @@ export function loginForm(login, enter, message, kind) {
 			autocapitalize: "none", spellcheck: "false" }),
 		field(t("password"), { name: "password", type: "password", autocomplete: "current-password",
 			required: true }),
-		login.kind === "limited" &&
-			field(t("stay"), { name: "stay", type: "checkbox", checked: true }),
-		digits, error, el("button", { class: "main" }, t("login")));
+		stay, digits, error, el("button", { class: "main" }, t("login")));
+
+	// Beside a provider, the form would invite people to type their company password.
+	function shown(button) {
+		const details = el("details", { class: "other-login", open: form.elements.name.value !== "" },
+			el("summary", {}, t("login_by_password")));
+
+		form.replaceWith(stay || "", error, details);
+		details.append(form);
+		(details.open ? form.elements.name : button).focus();
+	}
 
 	digits.hidden = true;
-	return [providerButtons({ kind: login.kind, isTemporary }), form];
+	return [providerButtons({ kind: login.kind, isTemporary, shown }), form];
 }

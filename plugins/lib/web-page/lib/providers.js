@@ -8,7 +8,7 @@ import { Problem, request } from "./request.js";
 import { parse, storage } from "./storage.js";
 
 const KEY = "meerkat provider";
-const REFUSALS = ["denied", "expired", "not-a-member", "suspended", "taken", "unavailable"];
+const REFUSALS = ["denied", "expired", "not-a-member", "second-factor", "suspended", "taken", "unavailable"];
 
 // {label, login, finish}, or null if the domain has no provider.
 const describe = () => request("GET", new URL("provider.json", import.meta.url));
@@ -19,18 +19,25 @@ export const hasProvider = () => describe().then(Boolean, () => false);
 //
 // kind            "limited" or "full" for a login; "again" for a new proof of a user who is logged in
 // isTemporary()   optional: whether the login is to end with the browser
-export function providerButtons({ kind, isTemporary }) {
+// resume          optional: what the view needs to go on with its action afterwards
+// shown(button)   optional: is called if there is a provider
+export function providerButtons({ kind, isTemporary, resume, shown }) {
 	const place = el("div", { class: "providers" });
 
 	function leave(provider) {
 		storage("sessionStorage")?.setItem(KEY, JSON.stringify(
-			{ view: location.hash, isAgain: kind === "again", isTemporary: isTemporary?.() }));
+			{ view: location.hash, isAgain: kind === "again", resume,
+				isTemporary: isTemporary?.() }));
 		location.assign(provider.login + "?" + new URLSearchParams(
 			{ page: location.pathname, session: kind === "limited" ? "limited" : "full" }));
 	}
-	describe().then((provider) => provider && place.append(
-		el("button", { type: "button", class: "main", click: () => leave(provider) },
-			t("provider_login", provider))), console.warn);
+	describe().then((provider) => {
+		if (!provider)
+			return;
+		place.append(el("button", { type: "button", class: "main", click: () => leave(provider) },
+			t("provider_login", provider)));
+		shown?.(place.lastChild);
+	}, console.warn);
 	return place;
 }
 
@@ -48,17 +55,19 @@ async function finish(code) {
 	}
 }
 
-// Gives {name, session, full, isAgain, isTemporary, byProvider}, or null unless the provider opened the page.
+// Gives {name, session, full, proof, isAgain, isTemporary, resume, byProvider}, or null unless the provider
+// opened the page. proof is a full session beside a limited one.
 export async function returnFromProvider() {
 	const [, what, value] = location.hash.match(/^#provider-(code|error)=(.*)/) ?? [];
 	if (!what)
 		return null;
-	const { view = "", isAgain, isTemporary } = parse(storage("sessionStorage")?.getItem(KEY)) ?? {};
+	const { view = "", isAgain, isTemporary, resume } =
+		parse(storage("sessionStorage")?.getItem(KEY)) ?? {};
 
 	storage("sessionStorage")?.removeItem(KEY);
 	history.replaceState(null, "", Object.assign(new URL(location), { hash: view }));
 	const answer = what === "code" ? await finish(value) : { code: value };
 	if (!answer.session)
 		throw refusal(answer);
-	return { ...answer, isAgain, isTemporary, byProvider: true };
+	return { ...answer, isAgain, isTemporary, resume, byProvider: true };
 }

@@ -17,19 +17,21 @@ export function useLogin(pageLogin) {
 // again   asks in that way whatever the session is, unless the user has answered in the last minutes
 // as      [name, password], in place of the login
 // raw     gives the text, in which large numbers stay exact
-export async function ask(method, path, args = {}, { again, as, raw } = {}) {
+// resume  the view's draw() gets it as `resumed` after a confirmation at the provider. The chat can forge
+//         it, so it must not lead to a loss of data, or give anybody access.
+export async function ask(method, path, args = {}, { again, as, raw, resume } = {}) {
 	const send = (authorization) => request(method, "/api/v1" + path, authorization, args, raw);
 	const authorization = login.authorization();
 
 	if (as)
 		return withCode(() => send(byPassword(...as)));
 	if (again)
-		return withProof(login, send);
+		return withProof(login, send, resume);
 	try {
 		return await withCode(() => send(authorization));
 	} catch (problem) {
 		if (problem.code === "password-needed")
-			return withProof(login, send);
+			return withProof(login, send, resume);
 		if (problem.status === 401 && authorization === login.authorization() &&
 		    await login.hasEnded())
 			dispatchEvent(new Event("unauthorized"));

@@ -40,6 +40,9 @@ export const tabLogin = {
 	async open(typed, password) {
 		const answer = await request("POST", ROUTE, byPassword(typed, password));
 
+		// The session belongs to the name as the server has read it, which may be another one.
+		if (typed.includes("@") && answer.name && answer.name.toLowerCase() !== typed.toLowerCase())
+			return tabLogin.open(answer.name, password);
 		name = typed.includes("@") ? typed : answer.name ?? typed;
 		if (answer.session)
 			accept({ name, session: answer.session });
