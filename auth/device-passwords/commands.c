@@ -5,6 +5,8 @@
 
 #include <meerkat/person.h>
 
+#include "../../plugins/lib/credentials/device-guard.h"
+
 #define NAME_BYTES 100
 
 static int storage_failed(struct mk_cmd *c) { return mk_cmd_fail(c, -MK_EAGAIN, "storage does not answer"); }
@@ -33,6 +35,14 @@ static int put_row(struct mk_store *st, void *row)
 
 static void delete_row(struct mk_store *st, void *row) { mk_delete(st, &device_table, row); }
 
+static int ask_guard(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)
+{
+	struct mk_inst *giver;
+	const struct device_guard_svc *guard = mk_service_get(i, DEVICE_GUARD, 1, &giver);
+
+	return guard != NULL ? guard->check(giver, st, user) : 0;
+}
+
 static int run_create(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 {
 	const struct mk_jid *user = mk_cmd_arg_account(c, "user", st);
@@ -47,7 +57,10 @@ static int run_create(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 		return mk_cmd_fail(c, -MK_EINVAL, "the name needs 1 to %d bytes on one line", NAME_BYTES);
 	if (!mk_person_check(st, user))
 		return mk_cmd_fail(c, -MK_EPERM, "this person is locked or replaced in the directory");
-	int r = mk_account_record(st, user, &record) < 0 || devices_prune(i, st, user) < 0
+	int r = ask_guard(i, st, user);
+	if (r == -MK_EPERM)
+		return mk_cmd_fail(c, r, "this person has to log in at the provider again first");
+	r = r < 0 || mk_account_record(st, user, &record) < 0 || devices_prune(i, st, user) < 0
 		? -MK_EAGAIN
 		: mk_credential_make(st, user, &made, &password);
 	if (r == -MK_EVERSION)

@@ -38,7 +38,7 @@ static int run_show(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	mk_time_format(time, row.v[C_CONFIRMED].as.i);
 	mk_cmd_str(c, "issuer", mk_str_copy(a, mk_value_str(&row.v[C_ISSUER])).p);
 	mk_cmd_str(c, "subject", mk_str_copy(a, mk_value_str(&row.v[C_SUBJECT])).p);
-	mk_cmd_str(c, "state", state_name(row.v[C_STATE].as.i));
+	mk_cmd_str(c, "state", state_name(person_of(&row).state));
 	mk_cmd_str(c, "confirmed", row.v[C_CONFIRMED].as.i != 0 ? time : NULL);
 	mk_cmd_bool(c, "refreshable", person_token(a, mk_inst_conf(i), row.v) != NULL);
 	return 0;

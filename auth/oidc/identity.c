@@ -71,26 +71,59 @@ struct refusal identity_verify(struct mk_inst *i, struct mk_arena *a, struct ide
 	return ACCEPTED;
 }
 
+/* Any of them will do: Entra ID has preferred_username only in its ID tokens. */
+static bool has_name(const struct conf *c, const struct mk_json *claims)
+{
+	const char *const keys[] = { c->username_key, "preferred_username", "email", "name" };
+
+	for (size_t k = 0; k < sizeof keys / sizeof *keys; k++)
+		if (!mk_streq(keys[k], "sub") && *mk_json_text(mk_json_get(claims, keys[k]), "") != '\0')
+			return true;
+	return false;
+}
+
+enum userinfo identity_take_userinfo(struct mk_arena *a, const struct conf *c, struct identity *id,
+	const struct mk_http_client_response *res)
+{
+	const char *why = provider_parse(a, res, &id->userinfo);
+
+	if (why == NULL && mk_streq(text_at(id->userinfo, "sub"), id->subject))
+		return has_name(c, id->userinfo) ? USERINFO_NAMED : USERINFO_DENIED;
+	/* RFC 6750 3. The error page of a proxy is no refusal. */
+	const bool is_refused = (res->status == 401 || res->status == 403) &&
+		(id->userinfo != NULL || mk_http_client_header(res, "WWW-Authenticate") != NULL);
+	mk_json_free(&id->userinfo);
+	id->no_userinfo = why != NULL ? UNAVAILABLE(why)
+				      : INVALID("the userinfo endpoint names another subject");
+	return is_refused ? USERINFO_DENIED : USERINFO_FAILED;
+}
+
 static struct refusal fetch_userinfo(struct mk_inst *i, struct mk_arena *a, struct identity *id)
 {
+	if (id->userinfo != NULL || id->no_userinfo.code != NULL)
+		return id->no_userinfo;
+	const struct conf *c = mk_inst_conf(i);
 	const struct provider *p = provider_get(i, a);
 
 	if (p == NULL || p->userinfo_url == NULL)
 		return p != NULL && id->claims != NULL ? ACCEPTED
 						       : UNAVAILABLE("no userinfo endpoint is known");
-	const char *why = provider_fetch(i, a, mk_inst_conf(i), p->userinfo_url,
-		text_at(id->tokens, "access_token"), &id->userinfo);
-	if (why == NULL && mk_streq(text_at(id->userinfo, "sub"), id->subject))
-		return ACCEPTED;
-	mk_json_free(&id->userinfo);
-	return why != NULL ? UNAVAILABLE(why) : INVALID("the userinfo endpoint names another subject");
+	const struct mk_http_client_request *q = provider_get_request(a, c, p->userinfo_url,
+		text_at(id->tokens, "access_token"));
+	identity_take_userinfo(a, c, id, mk_http_client_call(i, q, a));
+	return id->no_userinfo;
+}
+
+bool identity_is_named(struct mk_inst *i, struct mk_arena *a, struct identity *id)
+{
+	return fetch_userinfo(i, a, id).code == NULL && has_name(mk_inst_conf(i), id->userinfo);
 }
 
 struct refusal identity_find(struct mk_inst *i, struct mk_arena *a, struct identity *id, const char *key,
 	const struct mk_json **claims_out)
 {
 	const bool is_in_token = mk_json_get(id->claims, key) != NULL;
-	const struct refusal no = is_in_token || id->userinfo != NULL ? ACCEPTED : fetch_userinfo(i, a, id);
+	const struct refusal no = is_in_token ? ACCEPTED : fetch_userinfo(i, a, id);
 
 	*claims_out = is_in_token || id->userinfo == NULL ? id->claims : id->userinfo;
 	return no;

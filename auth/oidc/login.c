@@ -7,7 +7,9 @@
  */
 #include "oidc.h"
 
+#include <meerkat/account.h>
 #include <meerkat/activity.h>
+#include <meerkat/rights.h>
 #include <meerkat/server.h>
 
 #include "../../plugins/lib/html-page/html-page.h"
@@ -24,6 +26,7 @@ struct flow {
 	const char *domain, *page, *state, *nonce, *verifier;
 	int64_t started_ms;
 	bool is_full, needs_issuer;
+	bool is_trial; /* it asks the provider for all that a full session needs */
 };
 
 struct request {
@@ -105,6 +108,7 @@ static void flow_save(const struct request *q)
 	put_text(j, "verifier", q->flow.verifier);
 	mk_json_put(j, "started", mk_json_new_int(q->flow.started_ms));
 	mk_json_put(j, "full", mk_json_new_bool(q->flow.is_full));
+	mk_json_put(j, "trial", mk_json_new_bool(q->flow.is_trial));
 	mk_json_put(j, "iss", mk_json_new_bool(q->flow.needs_issuer));
 	const char *purpose = cookie_purpose(q->arena, mk_inst_conf(q->inst));
 	set_cookie(q, seal(q->arena, purpose, json_text(q->arena, j)), FLOW_SECONDS);
@@ -128,6 +132,7 @@ static bool flow_load(struct request *q)
 		.verifier = mk_arena_strdup(q->arena, text_at(j, "verifier")),
 		.started_ms = mk_json_int(mk_json_get(j, "started"), 0),
 		.is_full = mk_json_bool(mk_json_get(j, "full"), false),
+		.is_trial = mk_json_bool(mk_json_get(j, "trial"), false),
 		.needs_issuer = mk_json_bool(mk_json_get(j, "iss"), false),
 	};
 	mk_json_free(&j);
@@ -153,6 +158,11 @@ const char *login_finish_url(struct mk_arena *a, const struct conf *c, const str
 	const char *name = mk_jid_full(domain);
 
 	return own_url(a, c, name, mk_arena_printf(a, "/oidc/%s/finish", url_encode(a, name)));
+}
+
+const char *login_start_url(struct mk_arena *a, const struct conf *c, const struct mk_jid *domain)
+{
+	return own_url(a, c, mk_jid_full(domain), LOGIN_PATH "?page=/account/");
 }
 
 static struct mk_str describe(struct mk_inst *i, struct mk_arena *a, const struct mk_jid *domain)
@@ -258,6 +268,14 @@ static void find_provider(struct mk_inst *i, struct mk_store *st, void *data)
 	d->provider = provider_get(i, d->request->arena);
 }
 
+static const char *prompt_parameters(const struct flow *f, const struct provider *p)
+{
+	/* Google gives a refresh token only with its consent page, and knows no prompt=login. */
+	if (p->is_google)
+		return "&access_type=offline&prompt=consent";
+	return f->is_full || f->is_trial ? "&max_age=0&prompt=login" : "";
+}
+
 static void send_to_provider(struct mk_inst *i, void *data)
 {
 	const struct departure *d = data;
@@ -283,8 +301,8 @@ static void send_to_provider(struct mk_inst *i, void *data)
 		"%s%cresponse_type=code&client_id=%s&redirect_uri=%s&scope=%s&state=%s&nonce=%s"
 		"&code_challenge=%s&code_challenge_method=S256%s",
 		url, strchr(url, '?') != NULL ? '&' : '?', url_encode(a, c->client_id), redirect_parameter(q),
-		url_encode(a, c->scope), f->state, f->nonce, base64url(a, challenge, sizeof challenge),
-		f->is_full ? "&max_age=0&prompt=login" : "");
+		url_encode(a, d->provider->scope), f->state, f->nonce,
+		base64url(a, challenge, sizeof challenge), prompt_parameters(f, d->provider));
 	redirect(q, url);
 }
 
@@ -299,6 +317,7 @@ static void on_login(struct mk_inst *i, const struct mk_http *h, struct mk_http_
 	mk_jid_unref(&domain);
 	q->flow.page = h->param(r, "page");
 	q->flow.is_full = mk_streq(h->param(r, "session"), "full");
+	q->flow.is_trial = mk_streq(h->param(r, "session"), "trial");
 	d->request = q;
 	if (q->flow.domain == NULL)
 		refuse_here(q, "the URL's host belongs to no domain that uses oidc");
@@ -367,7 +386,25 @@ static struct refusal check_fresh(const struct flow *f, const struct identity *i
 	return ACCEPTED;
 }
 
-static struct refusal identify(struct request *q, struct identity *id)
+static struct refusal check_identity(const struct request *q, struct login *l)
+{
+	const struct conf *c = mk_inst_conf(q->inst);
+	struct refusal no;
+
+	if (c->google_workspace) {
+		no = name_check_workspace(c, &l->id, mk_strz(q->flow.domain));
+	} else {
+		const struct refusal stale = check_fresh(&q->flow, &l->id);
+
+		l->is_fresh = stale.code == NULL;
+		l->must_be_fresh = q->flow.is_full;
+		l->lacks_auth_time = q->flow.is_trial && identity_time(&l->id, "auth_time") == 0;
+		no = l->must_be_fresh ? stale : ACCEPTED;
+	}
+	return no.code != NULL ? no : identity_check_groups(q->inst, q->arena, &l->id);
+}
+
+static struct refusal identify(struct request *q, struct login *l)
 {
 	const char *sealed = q->http->form(q->req, "code");
 	const char *code = sealed != NULL && flow_load(q) ? unseal(q->arena, q->flow.state, mk_strz(sealed))
@@ -384,15 +421,33 @@ static struct refusal identify(struct request *q, struct identity *id)
 		return UNAVAILABLE("the plugin http is older than this one");
 	if (mk_logins_are_refused())
 		return UNAVAILABLE("this node is cut off from the cluster");
-	struct refusal no = redeem(q, code, id);
-	if (no.code == NULL && q->flow.is_full)
-		no = check_fresh(&q->flow, id);
-	return no.code != NULL ? no : identity_check_groups(q->inst, q->arena, id);
+	const struct refusal no = redeem(q, code, &l->id);
+	return no.code != NULL ? no : check_identity(q, l);
 }
 
-static struct refusal open_session(const struct request *q, struct mk_store *st, const struct mk_jid *user,
+/* For a full session without a new authentication. The plugin http asks for the code at each request. */
+static struct refusal check_second_factor(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)
+{
+	struct mk_inst *giver;
+	const struct mk_administrators_svc *svc = mk_service_get(i, "administrators", 1, &giver);
+	enum mk_auth_answer without_code = MK_AUTH_YES;
+	const char *grant = NULL;
+
+	if (mk_account_rank(user) == MK_RIGHTS_NONE && mk_account_rights(user) == MK_RIGHTS_NONE)
+		return ACCEPTED;
+	if (svc != NULL && svc->size > offsetof(struct mk_administrators_svc, code) && svc->code != NULL)
+		without_code = svc->code(giver, st, mk_store_arena(st), user, NULL, &grant);
+	if (without_code == MK_AUTH_UNKNOWN)
+		return ACCEPTED;
+	if (without_code == MK_AUTH_LATER)
+		return NO_STORAGE;
+	return (struct refusal){ "second-factor", "an administrator needs `meerkatctl admin code` first" };
+}
+
+static struct refusal open_session(const struct request *q, struct mk_store *st, const struct login *l,
 	struct mk_json *answer)
 {
+	const struct mk_jid *user = l->user;
 	const char *secret;
 	const int r = q->http->session_open_for(q->req, st, user, !q->flow.is_full, &secret);
 
@@ -403,6 +458,10 @@ static struct refusal open_session(const struct request *q, struct mk_store *st,
 	put_text(answer, "name", mk_jid_full(user));
 	put_text(answer, "session", secret);
 	mk_json_put(answer, "full", mk_json_new_bool(q->flow.is_full));
+	/* She has done all that a full session needs, so adding a device need not ask her again. */
+	if (l->is_fresh && !q->flow.is_full && mk_streq(q->flow.page, "/account/") &&
+		q->http->session_open_for(q->req, st, user, false, &secret) == 0)
+		put_text(answer, "proof", secret);
 	mk_account_used(user);
 	mk_metric_add(q->inst, M_LOGINS, 1);
 	mk_log(q->inst, MK_INFO, "logged in through the provider", "user=%s session=%s", mk_jid_full(user),
@@ -414,27 +473,30 @@ static void on_finish(struct mk_inst *i, const struct mk_http *h, struct mk_http
 {
 	struct request *q = request_new(i, h, r);
 	struct mk_json *answer = mk_json_object();
-	struct identity id = { 0 };
-	struct mk_jid *user = NULL;
-	struct refusal no = identify(q, &id);
+	struct login l = { 0 };
+	struct refusal no = identify(q, &l);
 
 	if (no.code == NULL)
-		no = account_log_in(i, st, mk_strz(q->flow.domain), &id, q->flow.is_full, &user);
+		no = account_log_in(i, st, mk_strz(q->flow.domain), &l);
+	if (no.code == NULL && q->flow.is_full && !l.is_fresh)
+		no = check_second_factor(i, st, l.user);
 	if (no.code == NULL)
-		no = open_session(q, st, user, answer);
+		no = open_session(q, st, &l, answer);
+	if (l.id.claims != NULL)
+		health_note_login(i, no.reason);
 	if (no.code == NULL) {
-		profile_update(i, st, user, &id);
+		profile_update(i, st, l.user, &l.id);
 	} else {
-		log_refusal(i, id.subject, no.reason);
+		log_refusal(i, l.id.subject, no.reason);
 		h->status(r, mk_streq(no.code, NO_STORAGE.code) ? 503 : 403);
 		put_text(answer, "code", no.code);
-		put_text(answer, "subject", id.subject);
+		put_text(answer, "subject", l.id.subject);
 	}
 	h->set(r, "Content-Type", "application/json");
 	h->set(r, "Cache-Control", "no-store");
 	h->write(r, json_text(q->arena, answer));
-	identity_fini(&id);
-	mk_jid_unref(&user);
+	identity_fini(&l.id);
+	mk_jid_unref(&l.user);
 }
 
 int login_start(struct mk_inst *i)

@@ -1,17 +1,12 @@
 /*
  * oidc - single sign-on for the web pages, as a relying party of OpenID Connect
  *
- * This file has the settings, the plugin's life and its checks. All jobs run on threads of its own.
+ * This file has the settings and the plugin's life. All jobs run on threads of its own.
  */
 #include "oidc.h"
 
-#include <meerkat/check.h>
-#include <meerkat/cursor.h>
-#include <meerkat/probe.h>
-
 #define THREADS 6
 #define KEYS_MS (60 * MINUTE_MS)
-#define OVERDUE_MS (120 * MINUTE_MS)
 
 #define REQUIRED(name, type, doc)                                                                           \
 	MK_CONF_FIELD(struct conf, name, const char *, type, MK_CONF_RELOAD | MK_CONF_REQUIRED, NULL, NULL, \
@@ -28,9 +23,21 @@ static const struct mk_conf_item items[] = {
 		"The provider's name on the button. Not set: the host in issuer."),
 	MK_CONF_STR(struct conf, scope, "openid profile email offline_access",
 		"Scopes to ask for, with spaces between them. Without offline_access, most providers can't "
-		"be asked whether somebody has left."),
+		"be asked whether somebody has left. auto: the default ones that the provider lists."),
 	MK_CONF_STR(struct conf, username_key, "preferred_username",
-		"The claim that has the user's name or address. It counts only at her first login."),
+		"The claim that has the user's name or address. It counts only at her first login. "
+		"auto: the default, or a verified email if the provider lists only that."),
+	MK_CONF_LST(struct conf, domains, NULL, NULL,
+		"Further domains of your company that may follow the @ in that claim."),
+	MK_CONF_B(struct conf, google_workspace, "no",
+		"Requires the claim hd, with the chat domain or one of domains, and does without auth_time. "
+		"Administrators then need a second factor."),
+	MK_CONF_B(struct conf, parallel_tokens, "no",
+		"At this provider, a login leaves earlier refresh tokens valid. So if one is refused just "
+		"then, even without a cause, the person's older logins end."),
+	MK_CONF_MS(struct conf, token_lifetime, "90d", "1h..3650d",
+		"Time after a login at which the provider may end its refresh token. A refusal at that time "
+		"counts as a lapse."),
 	MK_CONF_LST(struct conf, groups, NULL, NULL,
 		"Only members of one of these groups have access. Not set: everybody."),
 	MK_CONF_STR(struct conf, groups_key, "groups", "The claim that lists a person's groups or roles."),
@@ -66,6 +73,18 @@ static const char *empty_fault(const char *text)
 	return text == NULL || *text == '\0' ? "must not be empty" : NULL;
 }
 
+static const char *domains_fault(const struct mk_conf_list *domains)
+{
+	for (uint32_t k = 0; k < domains->n; k++) {
+		struct mk_jid *j = NULL;
+
+		if (strpbrk(domains->v[k], "@/*") != NULL || mk_jid_parsez(domains->v[k], &j) < 0)
+			return "must be domains, such as example.org";
+		mk_jid_unref(&j);
+	}
+	return NULL;
+}
+
 static int check(const struct mk_conf_view *v, struct mk_diag *d)
 {
 	const struct conf *c = mk_conf_view_values(v);
@@ -75,8 +94,10 @@ static int check(const struct mk_conf_view *v, struct mk_diag *d)
 		{ "client_secret", empty_fault(c->client_secret) },
 		{ "redirect_url", redirect_fault(c->redirect_url != NULL ? c->redirect_url : "") },
 		{ "scope",
-			c->scope != NULL && strstr(c->scope, "openid") != NULL ? NULL
-									       : "must include openid" },
+			c->scope != NULL && (mk_streq(c->scope, AUTO) || strstr(c->scope, "openid") != NULL)
+				? NULL
+				: "must include openid" },
+		{ "domains", domains_fault(&c->domains) },
 		{ "username_key", empty_fault(c->username_key) },
 		{ "groups_key", empty_fault(c->groups_key) },
 	};
@@ -108,6 +129,8 @@ static void stop(struct mk_inst *i)
 
 	key_cache_free(&o->keys);
 	mk_breaker_free(&o->log_limit);
+	pthread_mutex_destroy(&o->lock);
+	mk_free(o->last_refusal);
 	mk_free(o);
 }
 
@@ -118,6 +141,8 @@ static int start(struct mk_inst *i)
 
 	o->keys = key_cache_new(i, provider_read);
 	o->log_limit = mk_breaker_new(1000, 10000);
+	o->started_ms = mk_wall_ms();
+	pthread_mutex_init(&o->lock, NULL);
 	mk_inst_set_data(i, o);
 	if (r == 0)
 		r = people_start(i);
@@ -141,84 +166,6 @@ static int reload(struct mk_inst *i, const void *conf, struct mk_diag *d)
 	return 0;
 }
 
-/* ---- checks ---- */
-
-static void requirements(struct mk_requirements *r, const void *conf)
-{
-	(void)conf;
-	mk_require_route(r, "oidc", "nobody can log in through the provider");
-}
-
-static void check_provider(struct mk_inst *i, struct mk_check *c, struct mk_store *st)
-{
-	struct conf conf = *(const struct conf *)mk_inst_conf(i);
-
-	conf.timeout = mk_check_timeout_ms(c);
-	mk_check_service(c, conf.issuer, "issuer, client_id, client_secret, redirect_url, ca_file",
-		"nobody can log in through the provider, and leavers keep their access",
-		provider_try(i, mk_store_arena(st), &conf, mk_jid_domain(mk_check_user(c))));
-}
-
-static void check_people(const struct conf *conf, struct mk_check *c, const struct mk_jid *domain,
-	struct mk_store *st)
-{
-	const struct mk_value partition = mk_text(mk_jid_domain(domain));
-	struct mk_cursor all = { .table = &people,
-		.partition = &partition,
-		.until = mk_now_usec() + MK_SEARCH_USEC };
-	unsigned without_token = 0, overdue = 0, active = 0, refused = 0;
-
-	MK_EACH_ROW(row, st, &all) {
-		const bool has_token = person_token(mk_store_arena(st), conf, row->v) != NULL;
-
-		refused += row->v[C_STATE].as.i == STATE_REVOKED && has_token;
-		if (row->v[C_STATE].as.i != STATE_ACTIVE)
-			continue;
-		active++;
-		if (!has_token)
-			without_token++;
-		else if (mk_wall_ms() - row->v[C_CONFIRMED].as.i > OVERDUE_MS)
-			overdue++;
-	}
-	if (refused > 2 && refused > (active + refused) / 5)
-		mk_check_report(c, MK_CHECK_WARNING, "oidc", mk_jid_full(domain),
-			"unless they have left, repair the provider or let them log in on the web again; "
-			"the log has its answers",
-			"the provider refuses the tokens of %u of %u people, so they are suspended", refused,
-			active + refused);
-	if (without_token != 0 && strstr(conf->scope, "offline_access") != NULL)
-		mk_check_report(c, MK_CHECK_WARNING, "oidc", mk_jid_full(domain),
-			"allow offline_access at the provider, and let them log in on the web again",
-			"people without a refresh token, who keep their access for login_lifetime "
-			"if they leave: %u",
-			without_token);
-	if (overdue != 0) {
-		mk_check_cause(c, "plugin", "oidc");
-		mk_check_report(c, MK_CHECK_WARNING, "oidc", mk_jid_full(domain),
-			"the log has the provider's answers",
-			"people whom the provider has not confirmed for two hours: %u", overdue);
-	}
-}
-
-static void domain_health(struct mk_inst *i, struct mk_check *c, const struct mk_jid *domain,
-	struct mk_store *st)
-{
-	const struct conf *conf = mk_inst_conf(i);
-	const char *url = mk_url_for_domain(mk_check_arena(c), conf->redirect_url, mk_jid_domain(domain));
-
-	mk_check_report(c, MK_CHECK_OK, "oidc", mk_jid_full(domain), NULL,
-		"the redirect URL to register at the provider is %s", url);
-	if (mk_check_may_probe(c))
-		mk_probe_route(c, "oidc", login_finish_url(mk_check_arena(c), conf, domain),
-			"oidc.redirect_url", MK_CHECK_ERROR);
-	check_people(conf, c, domain, st);
-}
-
-static const struct mk_checks checks = { .size = sizeof checks,
-	.requirements = requirements,
-	.services = check_provider,
-	.domain_health = domain_health };
-
 #define COUNTER(name, doc) (&(const struct mk_metric){ sizeof(struct mk_metric), MK_COUNTER, name, doc })
 static const struct mk_metric *const metrics[] = {
 	[M_LOGINS] = COUNTER("logins_total", "Logins through the provider."),
@@ -234,4 +181,4 @@ static const char *const needs[] = { "http", MK_HTTP_CLIENT, "?svc:vcard/1", NUL
 MK_PLUGIN(oidc, "oidc", .flags = MK_PLUGIN_PER_TYPE, .version = "1.0", .license = "BSD-2-Clause",
 	.summary = "Single sign-on for the web pages (OpenID Connect)", .needs = needs, .conf = &schema,
 	.tables = tables, .metrics = metrics, .commands = oidc_commands, .check = check, .start = start,
-	.reload = reload, .stop = stop, .checks = &checks)
+	.reload = reload, .stop = stop, .checks = &oidc_checks)

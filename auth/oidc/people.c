@@ -9,7 +9,10 @@
 #include <meerkat/move.h>
 #include <meerkat/person.h>
 #include <meerkat/removal.h>
+#include <meerkat/retention.h>
 #include <meerkat/table_home.h>
+
+#include "../../plugins/lib/credentials/device-guard.h"
 
 #define STATES_BATCH 100
 
@@ -24,12 +27,20 @@ static const struct mk_column columns[] = {
 	[C_ISSUED] = { "issued", MK_INT, 0 },          /* the last login, by the provider's clock */
 	[C_CONFIRMED] = { "confirmed", MK_INT, 0 },    /* the last login or successful refresh */
 	[C_DUE] = { "due", MK_INT, 0 },                /* the next refresh */
+	/* Since version 2. */
+	[C_FACTS] = { "facts", MK_INT, MK_COL_NULL }, /* bits of enum fact */
+	/* The rest counts while this equals `confirmed`, because an older node does not reset it. */
+	[C_NOTED] = { "noted", MK_INT, MK_COL_NULL },
+	[C_LAPSED] = { "lapsed", MK_INT, MK_COL_NULL },
+	[C_DOUBT] = { "doubt", MK_INT, MK_COL_NULL },
+	[C_REFUSALS] = { "refusals", MK_INT, MK_COL_NULL },
+	[C_ENDS] = { "token_ends", MK_INT, MK_COL_NULL }, /* as the provider has announced */
 	{ 0 },
 };
 /* Not OWNED, so that erasing a user's data leaves her account. */
 const struct mk_table people = {
 	.size = sizeof people,
-	.version = 1,
+	.version = 2,
 	.name = "oidc_person",
 	.columns = columns,
 	.flags = MK_TABLE_SECRET,
@@ -39,11 +50,40 @@ const struct mk_table people = {
 		{ "issuer subject token", MK_ADDRESS_NONE, NULL }),
 };
 
-const char *state_name(int64_t state)
+struct person person_of(const struct mk_row *row)
 {
-	static const char *const names[] = { "linked", "active", "revoked", "expired", NOT_A_MEMBER };
+	const int64_t state = row->v[C_STATE].as.i;
+	struct person p = { .version = row->version,
+		.state = (uint64_t)state < STATE_LAPSED ? (enum state)state : STATE_REVOKED };
 
-	return (uint64_t)state < sizeof names / sizeof *names ? names[state] : "unknown";
+	memcpy(p.v, row->v, sizeof p.v);
+	if (p.v[C_NOTED].as.i != p.v[C_CONFIRMED].as.i)
+		p.v[C_LAPSED] = p.v[C_DOUBT] = p.v[C_REFUSALS] = p.v[C_ENDS] = mk_int(0);
+	if (p.state == STATE_ACTIVE && p.v[C_LAPSED].as.i != 0)
+		p.state = STATE_LAPSED;
+	return p;
+}
+
+enum mk_store_status person_put(struct mk_store *st, struct person *p)
+{
+	p->v[C_STATE] = mk_int(p->state == STATE_LAPSED ? STATE_ACTIVE : p->state);
+	p->v[C_NOTED] = p->v[C_CONFIRMED];
+	if (p->state != STATE_LAPSED)
+		p->v[C_LAPSED] = mk_int(0);
+	return mk_put(st, &people, p->v, p->version);
+}
+
+enum mk_store_status person_reread(struct mk_store *st, struct person *p)
+{
+	struct mk_row row;
+	const enum mk_store_status s = mk_get(st, &people, p->v, &row);
+
+	if (s != MK_STORE_OK)
+		return s;
+	if (!mk_str_eq(mk_value_str(&row.v[C_TOKEN]), mk_value_str(&p->v[C_TOKEN])))
+		return MK_STORE_CONFLICT;
+	*p = person_of(&row);
+	return MK_STORE_OK;
 }
 
 static const struct mk_value *key_of(struct mk_store *st, const struct mk_jid *user)
@@ -97,10 +137,18 @@ const char *person_token(struct mk_arena *a, const struct conf *c, const struct 
 	return unseal(a, token_purpose(a, c, row), mk_value_str(&row[C_TOKEN]));
 }
 
-void person_set_token(struct mk_arena *a, const struct conf *c, struct mk_value *row, const char *token)
+void person_confirm(struct mk_arena *a, const struct conf *c, struct person *p, const struct mk_json *tokens)
 {
-	row[C_TOKEN] = token != NULL ? mk_textz(seal(a, token_purpose(a, c, row), mk_strz(token)))
-				     : mk_absent();
+	const char *token = text_at(tokens, "refresh_token");
+	const int64_t seconds = mk_json_int(mk_json_get(tokens, "refresh_expires_in"), 0); /* Keycloak */
+
+	if (token != NULL) {
+		p->v[C_TOKEN] = mk_textz(seal(a, token_purpose(a, c, p->v), mk_strz(token)));
+		p->v[C_ENDS] = mk_int(seconds > 0 && seconds < INT32_MAX ? mk_wall_ms() + 1000 * seconds : 0);
+	}
+	p->v[C_CONFIRMED] = mk_int(mk_retention_start_ms());
+	p->v[C_DUE] = mk_int(mk_wall_ms() + REFRESH_MS);
+	p->v[C_DOUBT] = p->v[C_REFUSALS] = mk_int(0);
 }
 
 /* ---- the credential source ---- */
@@ -197,6 +245,17 @@ static bool has_scram(struct mk_inst *i, enum mk_hash h)
 	return false;
 }
 
+static int check_new_device(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)
+{
+	struct mk_row row;
+	const enum mk_store_status s = person_get(st, user, &row);
+
+	(void)i;
+	if (s > MK_STORE_NOTFOUND)
+		return -MK_EAGAIN;
+	return s == MK_STORE_OK && person_of(&row).state == STATE_LAPSED ? -MK_EPERM : 0;
+}
+
 int people_start(struct mk_inst *i)
 {
 	static const struct mk_source source = { .size = sizeof source,
@@ -210,8 +269,11 @@ int people_start(struct mk_inst *i)
 		.has_scram = has_scram };
 	static const struct mk_move_table own = { sizeof own, &people, "user", true, NULL };
 	static const struct mk_removal_svc removal = { sizeof removal, on_removed };
+	static const struct device_guard_svc guard = { sizeof guard, check_new_device };
 	int r = mk_move_table_add(&own);
 
+	if (r == 0)
+		r = mk_service_offer(i, DEVICE_GUARD, 1, &guard);
 	if (r == 0)
 		r = mk_service_offer(i, MK_REMOVAL, 1, &removal);
 	return r < 0 ? r : mk_source_add(i, &source);

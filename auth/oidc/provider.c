@@ -60,16 +60,35 @@ const char *provider_parse(struct mk_arena *a, const struct mk_http_client_respo
 		mk_json_text(mk_json_get(*out, "error_description"), "no description"));
 }
 
-const char *provider_fetch(struct mk_inst *i, struct mk_arena *a, const struct conf *c, const char *url,
-	const char *access_token, struct mk_json **out)
+struct mk_http_client_request *provider_get_request(struct mk_arena *a, const struct conf *c, const char *url,
+	const char *access_token)
 {
-	struct mk_http_client_request q = *request_new(a, c, url);
-	const char *headers[] = { "Accept: application/json", NULL, NULL };
+	struct mk_http_client_request *q = request_new(a, c, url);
+	const char **headers = mk_arena_alloc(a, 3 * sizeof *headers);
 
+	headers[0] = "Accept: application/json";
 	if (access_token != NULL)
 		headers[1] = mk_arena_printf(a, "Authorization: Bearer %s", access_token);
-	q.headers = headers;
-	return provider_parse(a, mk_http_client_call(i, &q, a), out);
+	q->headers = headers;
+	return q;
+}
+
+static const char *fetch(struct mk_inst *i, struct mk_arena *a, const struct conf *c, const char *url,
+	struct mk_json **out)
+{
+	return provider_parse(a, mk_http_client_call(i, provider_get_request(a, c, url, NULL), a), out);
+}
+
+/* Google refuses a login that asks for a scope which it does not know. */
+static const char *listed_scopes(struct mk_arena *a, const struct mk_json *listed)
+{
+	static const char *const wanted[] = { "profile", "email", "offline_access" };
+	const char *scope = "openid";
+
+	for (size_t k = 0; k < sizeof wanted / sizeof *wanted; k++)
+		if (listed == NULL || claims_contain(listed, wanted[k]))
+			scope = mk_arena_printf(a, "%s %s", scope, wanted[k]);
+	return scope;
 }
 
 static const struct provider *provider_copy(struct mk_arena *a, const struct provider *p)
@@ -77,6 +96,7 @@ static const struct provider *provider_copy(struct mk_arena *a, const struct pro
 	struct provider *copy = mk_arena_alloc(a, sizeof *copy);
 
 	*copy = *p;
+	copy->scope = mk_arena_strdup(a, p->scope);
 	copy->authorization_url = mk_arena_strdup(a, p->authorization_url);
 	copy->token_url = mk_arena_strdup(a, p->token_url);
 	if (p->userinfo_url != NULL)
@@ -88,7 +108,14 @@ static const char *take_metadata(struct mk_arena *a, const struct conf *c, const
 	struct keys *k)
 {
 	const struct mk_json *methods = mk_json_get(j, "token_endpoint_auth_methods_supported");
+	const struct mk_json *claims = mk_json_get(j, "claims_supported");
+	const struct mk_json *scopes = mk_json_get(j, "scopes_supported");
 	const struct provider p = {
+		.scope = mk_streq(c->scope, AUTO) ? listed_scopes(a, scopes) : c->scope,
+		.is_google = c->google_workspace || mk_streq(c->issuer, "https://accounts.google.com") ||
+			(claims_contain(claims, "hd") && !claims_contain(claims, "auth_time")),
+		.lacks_username = claims_contain(claims, "email") &&
+			!claims_contain(claims, "preferred_username"),
 		.authorization_url = text_at(j, "authorization_endpoint"),
 		.token_url = text_at(j, "token_endpoint"),
 		.userinfo_url = text_at(j, "userinfo_endpoint"),
@@ -118,14 +145,14 @@ static const char *discover(struct mk_inst *i, struct mk_arena *a, const struct 
 	const char *slash = c->issuer[strlen(c->issuer) - 1] == '/' ? "" : "/";
 	const char *url = mk_arena_printf(a, "%s%s.well-known/openid-configuration", c->issuer, slash);
 	struct mk_json *metadata = NULL, *keys = NULL;
-	const char *why = provider_fetch(i, a, c, url, NULL, &metadata);
+	const char *why = fetch(i, a, c, url, &metadata);
 
 	if (why != NULL)
 		why = mk_arena_printf(a, "%s, for %s; is the issuer right?", why, url);
 	else
 		why = take_metadata(a, c, metadata, k);
 	if (why == NULL)
-		why = provider_fetch(i, a, c, text_at(metadata, "jwks_uri"), NULL, &keys);
+		why = fetch(i, a, c, text_at(metadata, "jwks_uri"), &keys);
 	if (why == NULL && keys_add(k, mk_json_write(a, keys)) != NULL)
 		why = "the provider publishes no usable signing key";
 	mk_json_free(&metadata);
@@ -157,7 +184,8 @@ const struct provider *provider_get(struct mk_inst *i, struct mk_arena *a)
 }
 
 /* A provider that accepts our credentials and redirect URL goes on to complain about the made-up code. */
-const char *provider_try(struct mk_inst *i, struct mk_arena *a, const struct conf *c, struct mk_str domain)
+const char *provider_try(struct mk_inst *i, struct mk_arena *a, const struct conf *c, struct mk_str domain,
+	bool *is_google_out)
 {
 	const char *form = mk_arena_printf(a,
 		"grant_type=authorization_code&code=meerkat-check&redirect_uri=%s",
@@ -166,6 +194,7 @@ const char *provider_try(struct mk_inst *i, struct mk_arena *a, const struct con
 	struct mk_json *answer = NULL;
 	const char *why = discover(i, a, c, k);
 
+	*is_google_out = why == NULL && ((const struct provider *)k->metadata)->is_google;
 	if (why == NULL)
 		why = provider_parse(a,
 			mk_http_client_call(i, provider_token_request(a, c, k->metadata, form), a), &answer);

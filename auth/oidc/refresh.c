@@ -1,194 +1,230 @@
 /*
- * oidc/refresh.c - finds the people who have left, by using their refresh tokens (RFC 6749 6)
+ * oidc/refresh.c - the round that asks the provider about each person who is due
  *
- * Only invalid_grant, or an answer without the required group, locks somebody. All else is an outage.
+ * Some providers renew a token without a look at its user, so a request for her information follows.
  */
 #include "oidc.h"
 
 #include <meerkat/async.h>
 #include <meerkat/cursor.h>
 #include <meerkat/move.h>
-#include <meerkat/person.h>
-#include <meerkat/retention.h>
 
-/* Longer than a round, so that after a failure the next round begins with other people. */
-#define RETRY_MS (9 * MINUTE_MS)
-/* Keycloak also refuses tokens while its directory is down, so a refused one is tried for this long. */
-#define REFUSED_MS (MINUTE_MS * 60 * 24 * 4)
-#define FAILURES_MAX 16 /* in a row; then the round ends */
+#define FAILURES_MAX 16 /* in a row; then the round sends no more such requests */
+#define LAPSES_MAX 8    /* after an outage, without any renewal; then the other tokens are not tried */
 /* Generous, because the provider may have used up the token when we give up. */
 #define TIMEOUT_MS MINUTE_MS
 
 struct round {
 	struct mk_inst *inst;
 	struct mk_store *st;
+	struct oidc *oidc;
 	const struct conf *conf;
-	unsigned failures;
+	unsigned failures, userinfo_failures, renewals, lapses;
 	/* of the current page */
 	const struct provider *provider;
-	struct refresh *due;
+	struct refresh *due, *renewed; /* an array; a list of those whose information is still to be asked */
 	uint32_t due_count, started;
 };
 
 struct refresh {
-	const struct mk_row *row;
-	const char *token;
-	struct mk_value sealed; /* the token as it is stored */
-	struct identity id;     /* has tokens after a success */
+	struct renewal renewal;
+	struct refresh *next;
+	enum userinfo userinfo;
 };
 
 static void report_failure(const struct round *x, const char *why)
 {
-	const struct oidc *o = mk_inst_data(x->inst);
-
 	mk_metric_add(x->inst, M_FAILURES, 1);
-	if (mk_breaker_may_log(o->log_limit))
+	if (mk_breaker_may_log(x->oidc->log_limit))
 		mk_log(x->inst, MK_WARN, "can't tell whether a person has left", "reason=%s", why);
 }
 
-/* Reads the row again. False: storage fails, or a login has replaced the token meanwhile. */
-static bool reread(const struct round *x, const struct refresh *r, struct mk_row *row_out)
+static bool reread(const struct round *x, struct person *p)
 {
-	const enum mk_store_status s = mk_get(x->st, &people, r->row->v, row_out);
+	const enum mk_store_status s = person_reread(x->st, p);
 
-	if (s > MK_STORE_NOTFOUND)
+	if (s > MK_STORE_CONFLICT)
 		report_failure(x, NO_STORAGE.reason);
-	return s == MK_STORE_OK && mk_str_eq(mk_value_str(&row_out->v[C_TOKEN]), mk_value_str(&r->sealed));
+	return s == MK_STORE_OK;
 }
 
-static void set_state(const struct round *x, const struct mk_row *old, enum state state, const char *why)
+static void change(const struct round *x, struct person *p, enum event event, const char *why)
 {
-	const bool is_new = old->v[C_STATE].as.i != state;
-	struct mk_value row[COLUMNS];
-
-	memcpy(row, old->v, sizeof row);
-	row[C_STATE] = mk_int(state);
-	if (state == STATE_REVOKED && mk_retention_ms() - row[C_CONFIRMED].as.i > REFUSED_MS)
-		row[C_TOKEN] = mk_absent();
-	else if (!is_new)
-		return;
-	if (mk_put(x->st, &people, row, old->version) != MK_STORE_OK || !is_new)
-		return; /* after a failure, a later round finds the same */
-	struct mk_jid *user = person_account(row);
-	mk_log(x->inst, MK_NOTICE, "a person's state has changed", "user=%s state=%s reason=%s",
-		mk_jid_full(user), state_name(state), why);
-	if (mk_person_refresh(x->st, user) < 0)
-		report_failure(x, NO_STORAGE.reason); /* the core asks again by itself */
-	mk_jid_unref(&user);
+	if (state_change(x->inst, x->st, p, event, why) < 0)
+		report_failure(x, NO_STORAGE.reason);
 }
 
-static bool must_end(const struct round *x)
+/* A new token is stored at once, but confirms nobody until conclude() has run. */
+static void store_answer(const struct round *x, struct renewal *r)
 {
-	return x->failures >= FAILURES_MAX || mk_inst_deadline(x->inst) != 0;
+	renewal_note(mk_store_arena(x->st), x->conf, r, &r->person);
+	change(x, &r->person, r->event != EVENT_CONFIRMED ? r->event : EVENT_NO_ANSWER, r->why);
 }
 
-/* A provider may accept a token only once, and two nodes may run a round. So it first claims the row. */
+/* Spares the provider a request whose answer is foreseeable. False: it has to be sent. */
+static bool skip_request(const struct round *x, struct renewal *r)
+{
+	if (x->lapses >= LAPSES_MAX && x->renewals == 0 && renewal_was_prevented(&r->person)) {
+		r->event = EVENT_LAPSE;
+		r->why = "the tokens have lapsed during an outage";
+		store_answer(x, r);
+		return true;
+	}
+	if (x->provider != NULL && x->failures < FAILURES_MAX && mk_now_usec() >= x->oidc->paused_until)
+		return false;
+	r->event = EVENT_NO_ANSWER;
+	r->doubt = renewal_doubt(x->inst, &r->person);
+	if (r->person.v[C_DOUBT].as.i == DOUBT_NONE)
+		store_answer(x, r);
+	return true;
+}
+
 static const struct mk_http_client_request *next_request(void *data, void **tag_out)
 {
 	struct round *x = data;
-	struct mk_arena *a = mk_store_arena(x->st);
+	struct refresh *f = x->renewed;
 
-	while (x->started < x->due_count && !must_end(x)) {
-		struct refresh *r = &x->due[x->started++];
-		struct mk_value row[COLUMNS];
-
-		memcpy(row, r->row->v, sizeof row);
-		row[C_DUE] = mk_int(mk_wall_ms() + RETRY_MS);
-		if (mk_put(x->st, &people, row, r->row->version) != MK_STORE_OK)
+	if (f != NULL) {
+		x->renewed = f->next;
+		*tag_out = f;
+		return provider_get_request(mk_store_arena(x->st), x->conf, x->provider->userinfo_url,
+			text_at(f->renewal.id.tokens, "access_token"));
+	}
+	while (x->started < x->due_count && mk_inst_deadline(x->inst) == 0) {
+		f = &x->due[x->started++];
+		if (skip_request(x, &f->renewal))
 			continue;
-		struct mk_http_client_request *q = provider_token_request(a, x->conf, x->provider,
-			mk_arena_printf(a, "grant_type=refresh_token&refresh_token=%s",
-				url_encode(a, r->token)));
+		struct mk_http_client_request *q = renewal_begin(x->inst, x->st, x->conf, x->provider,
+			&f->renewal);
+		if (q == NULL)
+			continue;
 		q->timeout_ms = TIMEOUT_MS;
-		*tag_out = r;
+		*tag_out = f;
 		return q;
 	}
 	return NULL;
 }
 
-static void store_success(const struct round *x, struct refresh *r)
+static void on_tokens(struct round *x, struct refresh *f, const struct mk_http_client_response *res)
 {
-	const char *token = text_at(r->id.tokens, "refresh_token");
-	struct mk_value row[COLUMNS];
-	struct mk_row old;
+	struct renewal *r = &f->renewal;
 
-	if (!reread(x, r, &old))
-		return;
-	memcpy(row, old.v, sizeof row);
-	if (token != NULL)
-		person_set_token(mk_store_arena(x->st), x->conf, row, token);
-	row[C_CONFIRMED] = mk_int(mk_retention_start_ms());
-	row[C_DUE] = mk_int(mk_wall_ms() + REFRESH_MS);
-	r->sealed = row[C_TOKEN];
-	if (mk_put(x->st, &people, row, old.version) > MK_STORE_CONFLICT)
-		report_failure(x, NO_STORAGE.reason);
+	renewal_read(mk_store_arena(x->st), x->conf, r, res);
+	mk_metric_add(x->inst, M_REFRESHES, 1);
+	/* Status 400 is about one person, so it must not keep the round from the others. */
+	x->failures = r->event != EVENT_NO_ANSWER || res->status == 400 ? 0 : x->failures + 1;
+	x->renewals += r->event == EVENT_CONFIRMED;
+	x->lapses += r->event == EVENT_LAPSE && r->cause == CAUSE_UNKNOWN &&
+		r->person.state == STATE_ACTIVE && renewal_was_prevented(&r->person);
+	if (r->event == EVENT_NO_ANSWER) {
+		const int64_t ms = res->status == 429 && res->retry_after_ms == 0 ? RETRY_MS
+										  : res->retry_after_ms;
+
+		if (ms > 0)
+			x->oidc->paused_until = mk_now_usec() + 1000 * (ms < HOUR_MS ? ms : HOUR_MS);
+		report_failure(x, r->why);
+	}
+	if (reread(x, &r->person))
+		store_answer(x, r);
+	if (r->event == EVENT_CONFIRMED && x->provider->userinfo_url != NULL &&
+		x->userinfo_failures < FAILURES_MAX) {
+		f->next = x->renewed;
+		x->renewed = f;
+	}
 }
 
 static void on_response(void *data, void *tag, const struct mk_http_client_response *res)
 {
 	struct round *x = data;
-	struct refresh *r = tag;
-	const char *why = provider_parse(mk_store_arena(x->st), res, &r->id.tokens);
-	const bool is_revoked = res->status / 100 == 4 &&
-		mk_streq(text_at(r->id.tokens, "error"), "invalid_grant");
-	struct mk_row row;
+	struct refresh *f = tag;
 
-	mk_metric_add(x->inst, M_REFRESHES, 1);
-	/* Status 400 is about one person, so it must not keep the round from the others. */
-	x->failures = why == NULL || is_revoked || res->status == 400 ? 0 : x->failures + 1;
-	if (why == NULL) {
-		store_success(x, r);
+	if (f->renewal.id.tokens == NULL) {
+		on_tokens(x, f, res);
 		return;
 	}
-	mk_json_free(&r->id.tokens);
-	if (!is_revoked)
-		report_failure(x, why);
-	else if (reread(x, r, &row))
-		set_state(x, &row, STATE_REVOKED, why);
+	f->userinfo = identity_take_userinfo(mk_store_arena(x->st), x->conf, &f->renewal.id, res);
+	x->userinfo_failures = f->userinfo == USERINFO_FAILED ? x->userinfo_failures + 1 : 0;
+	if (f->userinfo == USERINFO_NAMED)
+		x->oidc->has_seen_userinfo = true;
 }
 
-/* The token stays in use, so that access returns together with the group. */
-static void check_membership(const struct round *x, struct refresh *r)
+/* Only a name that was there can be lost. Version 0.2.0 kept no facts, so there her colleagues' count. */
+static bool expects_userinfo(const struct round *x, const struct person *p)
+{
+	const int64_t facts = p->v[C_FACTS].as.i;
+
+	return x->provider->userinfo_url != NULL &&
+		(facts != 0 ? (facts & FACT_USERINFO) != 0 : x->oidc->has_seen_userinfo);
+}
+
+static enum event event_of_renewal(const struct round *x, struct refresh *f)
 {
 	struct mk_arena *a = mk_store_arena(x->st);
-	struct mk_row row;
+	struct renewal *r = &f->renewal;
+	const bool is_missed = f->userinfo != USERINFO_NAMED && expects_userinfo(x, &r->person);
 
-	r->id.subject = mk_str_copy(a, mk_value_str(&r->row->v[C_SUBJECT])).p;
+	if (is_missed && f->userinfo == USERINFO_DENIED) {
+		r->why = "the userinfo endpoint no longer names her";
+		return EVENT_REFUSAL;
+	}
 	struct refusal no = x->conf->groups.n != 0 ? identity_verify(x->inst, a, &r->id, NULL) : ACCEPTED;
 	if (no.code == NULL)
 		no = identity_check_groups(x->inst, a, &r->id);
-	const enum state state = no.code == NULL ? STATE_ACTIVE : STATE_NOT_A_MEMBER;
-	if (no.code != NULL && !mk_streq(no.code, NOT_A_MEMBER))
-		report_failure(x, no.reason);
-	else if (r->row->v[C_STATE].as.i != state && reread(x, r, &row))
-		set_state(x, &row, state, no.code != NULL ? no.reason : "the provider confirms her");
+	if (no.code == NULL && is_missed)
+		no = UNAVAILABLE("the userinfo endpoint fails");
+	r->why = no.code != NULL ? no.reason : "the provider confirms her";
+	if (no.code == NULL)
+		return EVENT_CONFIRMED;
+	return mk_streq(no.code, NOT_A_MEMBER) ? EVENT_NO_GROUP : EVENT_NO_ANSWER;
 }
 
-static bool is_due(const struct round *x, const struct mk_value *row)
+/* The token stays in use whatever follows, so that access returns together with her entry or her group. */
+static void conclude(const struct round *x, struct refresh *f)
 {
-	const int64_t left_ms = row[C_DUE].as.i - mk_wall_ms();
+	struct person *p = &f->renewal.person;
+	const enum event event = event_of_renewal(x, f);
+	const int64_t facts = p->v[C_FACTS].as.i | (f->userinfo == USERINFO_NAMED ? FACT_USERINFO : 0);
+
+	if (event == EVENT_NO_ANSWER)
+		report_failure(x, f->renewal.why);
+	if ((state_after(p->state, event) == p->state && facts == p->v[C_FACTS].as.i) || !reread(x, p))
+		return;
+	p->v[C_FACTS] = mk_int(facts);
+	change(x, p, event, f->renewal.why);
+}
+
+static bool is_due(const struct person *p)
+{
+	const int64_t left_ms = p->v[C_DUE].as.i - mk_wall_ms();
 
 	/* A time that is further away comes from a wrong clock. */
-	if (left_ms > 0 && left_ms <= REFRESH_MS + ROUND_MS)
-		return false;
-	struct mk_jid *user = person_account(row);
-	const bool is_ours = user != NULL && mk_streq(mk_domain_type(user), mk_inst_type(x->inst)) &&
+	return left_ms <= 0 || left_ms > (p->state == STATE_REVOKED ? DELAY_MAX_MS : REFRESH_MS) + ROUND_MS;
+}
+
+static bool is_ours(const struct round *x, const struct person *p)
+{
+	struct mk_jid *user = person_account(p->v);
+	const bool is = user != NULL && mk_streq(mk_domain_type(user), mk_inst_type(x->inst)) &&
 		!mk_account_is_moving(user);
+
 	mk_jid_unref(&user);
-	return is_ours;
+	return is;
 }
 
 static void visit(struct round *x, const struct mk_row *row)
 {
-	const char *token = person_token(mk_store_arena(x->st), x->conf, row->v);
+	struct mk_arena *a = mk_store_arena(x->st);
+	struct person p = person_of(row);
 
-	if (token != NULL)
-		x->due[x->due_count++] = (struct refresh){ .row = row,
+	if ((!is_due(&p) && p.state != STATE_LAPSED) || !is_ours(x, &p))
+		return;
+	const char *token = person_token(a, x->conf, p.v);
+	if (state_time_is_up(x->conf, &p, token != NULL))
+		change(x, &p, EVENT_TIME_IS_UP, "she has not logged in again in time");
+	else if (token != NULL && is_due(&p) && p.v[C_DOUBT].as.i != DOUBT_USELESS)
+		x->due[x->due_count++].renewal = (struct renewal){ .person = p,
 			.token = token,
-			.sealed = row->v[C_TOKEN] };
-	else if (row->v[C_STATE].as.i == STATE_ACTIVE &&
-		mk_retention_ms() - row->v[C_CONFIRMED].as.i > x->conf->login_lifetime)
-		set_state(x, row, STATE_EXPIRED, "login_lifetime has passed");
+			.id.subject = mk_str_copy(a, mk_value_str(&p.v[C_SUBJECT])).p };
 }
 
 static void refresh_page(struct round *x, const struct mk_rows *page)
@@ -198,32 +234,30 @@ static void refresh_page(struct round *x, const struct mk_rows *page)
 	x->due = mk_arena_alloc(mk_store_arena(x->st), page->n * sizeof *x->due);
 	x->due_count = x->started = 0;
 	for (uint32_t k = 0; k < page->n; k++)
-		if (is_due(x, page->row[k].v))
-			visit(x, &page->row[k]);
-	x->provider = x->due_count != 0 ? provider_get(x->inst, mk_store_arena(x->st)) : NULL;
-	if (x->provider != NULL)
-		mk_http_client_call_many(x->inst, &batch);
-	else if (x->due_count != 0)
-		x->failures = FAILURES_MAX;
+		visit(x, &page->row[k]);
+	if (x->due_count == 0)
+		return;
+	x->provider = provider_get(x->inst, mk_store_arena(x->st));
+	mk_http_client_call_many(x->inst, &batch);
 	for (uint32_t k = 0; k < x->started; k++) {
-		if (x->due[k].id.tokens != NULL)
-			check_membership(x, &x->due[k]);
-		identity_fini(&x->due[k].id);
+		if (x->due[k].renewal.id.tokens != NULL)
+			conclude(x, &x->due[k]);
+		identity_fini(&x->due[k].renewal.id);
 	}
 }
 
 void refresh_round(struct mk_inst *i, struct mk_store *st)
 {
-	struct round x = { .inst = i, .st = st, .conf = mk_inst_conf(i) };
+	struct round x = { .inst = i, .st = st, .oidc = mk_inst_data(i) };
 	struct mk_cursor all = { .table = &people };
 
 	MK_EACH_PAGE(page, st, &all) {
 		/* After a reload, the cache may hold the endpoints of another issuer. */
 		x.conf = mk_inst_conf(i);
 		refresh_page(&x, page);
-		if (must_end(&x))
+		if (mk_inst_deadline(i) != 0)
 			break;
 	}
-	if (all.status != MK_STORE_OK && !must_end(&x))
+	if (all.status != MK_STORE_OK && mk_inst_deadline(i) == 0)
 		report_failure(&x, NO_STORAGE.reason);
 }

@@ -244,6 +244,10 @@ enum mk_auth_answer http_session_check(struct mk_inst *i, struct mk_store *st, s
 		return MK_AUTH_NO;
 	if (r->account == NULL)
 		return MK_AUTH_YES;
+	/* Whoever has opened it may ask more of an administrator. */
+	if (has_prefix(r->secret, FULL) && row.v[C_RIGHTS].as.i == MK_RIGHTS_NONE &&
+	    mk_account_rights(r->account) != MK_RIGHTS_NONE)
+		return MK_AUTH_NO;
 	r->is_recent = has_prefix(r->secret, FULL) &&
 		mk_wall_ms() < row.v[C_EXPIRES].as.i - LIFETIME_MS + RECENT_MS;
 	/* The account comes first, because a directory's answer can change the generation. */

@@ -96,6 +96,9 @@ class Keycloak(JavaDatabase):
     def set_enabled(self, subject, is_enabled):
         self.admin("PUT", "/staff/users/" + subject, {"enabled": is_enabled})
 
+    def sign_out(self, subject):
+        self.admin("POST", f"/staff/users/{subject}/logout")
+
     def settings(self, **more):
         return {"issuer": self.issuer, "client_id": CLIENT, "client_secret": SECRET, **more}
 

@@ -15,6 +15,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from mk.api import Api, basic
 
 CLIENT, SECRET = "meerkat", "a secret: with & and %"
+GOOGLE = {"scopes_supported": ["openid", "email", "profile"], "claims_supported": ["sub", "email", "hd"]}
 
 
 def b64url(data):
@@ -31,6 +32,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
         credentials = self.headers.get("Authorization", " ").split(" ")[1]
         status, body = self.server.answer(self.path, form, credentials)
         self.send_response_only(status)
+        for field in self.server.headers.items():
+            self.send_header(*field)
         self.end_headers()
         self.wfile.write(json.dumps(present(body)).encode())
     do_POST = do_GET
@@ -45,6 +48,7 @@ class Provider(http.server.ThreadingHTTPServer):
         super().__init__(("127.0.0.1", 0), Handler)
         self.issuer = "http://127.0.0.1:%d" % self.server_port
         self.people, self.grants, self.authenticated = {}, {}, {}
+        self.answers = {}              # by subject, to her refresh tokens
         self.rotate()
         self.repair()
         threading.Thread(target=self.serve_forever, daemon=True).start()
@@ -56,7 +60,7 @@ class Provider(http.server.ThreadingHTTPServer):
     def repair(self):
         """The dictionaries override members of the answers; None leaves one out."""
         self.metadata, self.tokens, self.claims, self.userinfo = {}, {}, {}, {}
-        self.failure, self.requests = None, []
+        self.failure, self.requests, self.headers, self.userinfo_status = None, [], {}, 200
         self.sign = lambda claims: jwt.encode(claims, self.key, "ES256", {"kid": self.kid})
 
     def rotate(self):
@@ -85,9 +89,10 @@ class Provider(http.server.ThreadingHTTPServer):
     def answer(self, path, form, credentials):
         if path == "/token":
             self.requests.append(form)
-            return self.failure or self.token(form, credentials)
+            subject, _ = self.grants.get(form.get("refresh_token"), (None, {}))
+            return self.failure or self.answers.get(subject) or self.token(form, credentials)
         if path == "/userinfo":
-            return 200, {**self.people[credentials], **self.userinfo}
+            return self.userinfo_status, {**self.people[credentials], **self.userinfo}
         if path == "/keys":
             point = self.key.public_key().public_numbers()
             return 200, {"keys": [{"kty": "EC", "crv": "P-256", "kid": self.kid,

@@ -107,6 +107,8 @@ def test_an_outage_suspends_nobody(s, p):
     p.repair()
     del p.people[subject]
     wait(15)
+    assert state(s, anna) == "lapsed"
+    wait(24 * 60 + 15)
     assert not anna.has_access()
 
 

@@ -1,9 +1,12 @@
 """Single sign-on with the real Keycloak: a new employee in a browser, and the manual's example of `jwt`."""
 
 import contextlib
+import html
+import http.client
 import pathlib
 import re
 import time
+from urllib.parse import parse_qsl, urlencode, urlsplit
 
 import pytest
 import yaml
@@ -14,8 +17,9 @@ from mk.backends import until
 from mk.console import Console
 from mk.federation import NOBODY
 from mk.keycloak import PASSWORD, Keycloak
-from support.device_passwords import attempt
-from support.oidc import config
+from support.device_passwords import add, attempt
+from support.oidc import Visitor, config
+from support.oidc_site import serve
 from support.passing_time import PassingTime
 
 pytestmark = [pytest.mark.heavy, pytest.mark.outside("starts Keycloak and a browser")]
@@ -98,8 +102,6 @@ def test_an_employee_comes_and_leaves(keycloak, make_server, connect, tmp_path):
         b.open(site + "/account/#/devices")
         add_phone(b)
         at_provider(b, "anna")
-        b.says("Confirmed")
-        add_phone(b)
         phone = mk.Account("anna", s.domain, b.until("document.querySelector('dialog code')?.innerText"))
         assert attempt(s, phone, "SCRAM-SHA-256-PLUS") == "ok"
 
@@ -129,6 +131,50 @@ def test_an_employee_comes_and_leaves(keycloak, make_server, connect, tmp_path):
     s.write_config()
     s.ctl("reload")
     assert "unauthorized_client" in str(findings(s))
+
+
+class Form:
+    """Keycloak's login form, as the provider of a Visitor. It keeps its cookies, like one browser."""
+
+    def __init__(self, keycloak, password=PASSWORD):
+        self.keycloak, self.password, self.cookies = keycloak, password, {}
+
+    def ask(self, method, url, body=None):
+        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", self.keycloak.port)) as c:
+            c.request(method, url.removeprefix(self.keycloak.url), body, {
+                "Cookie": "; ".join(map("=".join, self.cookies.items())),
+                "Content-Type": "application/x-www-form-urlencoded"})
+            answer = c.getresponse()
+            for cookie in answer.headers.get_all("Set-Cookie", []):
+                self.cookies.update([cookie.split(";")[0].split("=", 1)])
+            return answer.getheader("Location"), answer.read().decode()
+
+    def authorize(self, user, query):
+        time.sleep(1.1)                # Keycloak compares times in seconds
+        back, page = self.ask("GET", "/realms/staff/protocol/openid-connect/auth?" + urlencode(query))
+        if not back:
+            back, _ = self.ask("POST", html.unescape(re.search(r'action="(.*?)"', page)[1]),
+                               urlencode({"username": user, "password": self.password}))
+        return dict(parse_qsl(urlsplit(back).query))
+
+
+@pytest.mark.parametrize("user, counts_once", [("dora", False), ("emma", True)])
+def test_a_stolen_login_ends_at_the_owners_next_one(keycloak, make_server, user, counts_once):
+    keycloak.admin("PUT", "/staff", {"revokeRefreshToken": counts_once})
+    s = serve(make_server, keycloak, timeout="60s", scope="auto", username_key="auto", parallel_tokens=True)
+    subject, form = keycloak.add_user(user), Form(keycloak)
+    thief = Visitor(s, form).log_in(user)
+    phone = add(s, mk.Account(user, s.domain, ""))
+    for at, kind in (form, "full"), (form, "limited"), (Form(keycloak), "limited"), (form, "full"):
+        Visitor(s, at).log_in(user, kind)
+        assert thief.has_access() and attempt(s, phone) == "ok"
+    assert findings(s) == []
+
+    time.sleep(1.1)
+    keycloak.admin("PUT", f"/staff/users/{subject}/reset-password", {"type": "password", "value": "new"})
+    keycloak.sign_out(subject)
+    assert Visitor(s, Form(keycloak, "new")).log_in(user).has_access()
+    assert not thief.has_access() and attempt(s, phone) == "not-authorized"
 
 
 def test_the_manuals_example_of_jwt(keycloak, make_server):

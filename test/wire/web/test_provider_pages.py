@@ -20,9 +20,9 @@ def at_provider(b, provider, subject):
           query["redirect_uri"] + "?" + urlencode(provider.authorize(subject, query)))
 
 
-def add_phone(b):
+def add_phone(b, name="Phone"):
     b.press("Add a device")
-    b.submit("dialog", device="Phone")
+    b.submit("dialog", device=name)
 
 
 def test_only_a_user_with_a_password_is_asked_for_it_again(make_server):
@@ -34,18 +34,28 @@ def test_only_a_user_with_a_password_is_asked_for_it_again(make_server):
         s.config["host_types"]["people"]["plugins"]["oidc"]["redirect_url"] = site + "/oidc/callback"
         anna, bob = p.person("anna"), s.start().account()
         b.open(site + "/account/#/devices")
+        b.says(BUTTON)
+        assert not b.run("return document.querySelector('[name=password]').checkVisibility()")
         at_provider(b, p, anna)
-        b.says("Add a device")
+        add_phone(b, "Tablet")         # she has only just typed her password
+        b.says("Password for Tablet")
         b.reload()
         add_phone(b)
         b.says(BUTTON)
         assert b.texts("dialog [type=password]") == []
         at_provider(b, p, anna)
-        b.says("Confirmed")
-        add_phone(b)
-        b.until("document.querySelector('dialog code')?.innerText")
+        b.says("Password for Phone")
 
-        b.press("Log out")
+        for button, row, done, left in (("Remove", "Phone", "Done.", ["Tablet"]),
+                                        ("End all logins", "", "logins have ended", [])):
+            b.reload()
+            b.press(button, row)
+            b.submit("dialog")
+            at_provider(b, p, anna)
+            b.says(done)
+            devices = s.command("device-password list", user="anna@" + s.domain).get("rows", [])
+            assert [device["name"] for device in devices] == left
+
         b.says(BUTTON)
         b.submit("main", name=bob.jid, password=bob.password)
         b.visit("devices")
