@@ -16,6 +16,7 @@
 #include "account/credential.h"
 #include "account/missing_keys.h"
 #include "store/cursor.h"
+#include <meerkat/credential.h>
 #include <meerkat/full.h>
 #include <meerkat/workaround.h>
 
@@ -248,6 +249,12 @@ int mk_table_cache_load(const struct mk_table_cache_spec *spec, struct mk_table_
 }
 
 void (*mk_account_ends)(const struct mk_jid *user);
+int64_t mk_session_credential(const struct mk_session *s) { (void)s; return 0; }
+void mk_service_each(struct mk_inst *i, struct mk_str domain, const char *name, unsigned version,
+	bool (*fn)(struct mk_inst *giver, const void *fns, void *arg), void *arg)
+{
+	(void)i, (void)domain, (void)name, (void)version, (void)fn, (void)arg;
+}
 unsigned mk_worker_count = 1;
 static struct mk_worker *const worker = (struct mk_worker *)&mk_worker_count;
 static struct mk_session sessions[2];

@@ -5,6 +5,9 @@
  */
 #include "account/inner.h"
 
+#include <meerkat/credential.h>
+#include <meerkat/password.h>
+
 #include "account/record.h"
 #include "base/cluster_ops.h"
 #include "loop/worker.h"
@@ -42,8 +45,8 @@ static void end_session(struct mk_session *s, const struct mk_account_change *n)
 	mk_session_close(s, MK_CLOSE_KICKED, n->condition, n->text);
 }
 
-/* Runs on the account's home worker. */
-static void end_sessions(const struct mk_account_change *n)
+/* Runs on the account's home worker. kept: NULL, or the client of mk_account_end_other_clients. */
+static void end_sessions(const struct mk_account_change *n, const struct mk_jid *kept)
 {
 	struct mk_entity *e = mk_entity_find(n->user);
 	struct mk_session *s, *next;
@@ -60,7 +63,8 @@ static void end_sessions(const struct mk_account_change *n)
 	mk_entity_keep(e);             /* e must outlive its last session */
 	for (s = mk_entity_sessions(e); s != NULL; s = next) {
 		next = mk_session_next(s);
-		end_session(s, n);
+		if (kept == NULL || (!mk_jid_eq(s->jid, kept) && mk_session_credential(s) == 0))
+			end_session(s, n);
 	}
 	mk_entity_unkeep(e);
 }
@@ -74,7 +78,7 @@ static void at_home(struct mk_worker *w, void *arg)
 	for (size_t k = 0; k < x->n; k++) {
 		x->change.user = x->user[k];
 		if (mk_home_of(x->user[k]) == w)
-			end_sessions(&x->change);
+			end_sessions(&x->change, NULL);
 	}
 }
 
@@ -105,6 +109,37 @@ void mk_account_end_all(const struct mk_jid *user, const char *condition, const 
 		mk_workers_call(at_home, &x);
 	broadcast(&x.change);
 	mk_jid_unref(&one);
+}
+
+struct other_clients { struct mk_store *st; const struct mk_jid *kept; struct mk_jid *user; int err; };
+
+static void end_other_sessions(struct mk_worker *w, void *arg)
+{
+	const struct other_clients *x = arg;
+
+	if (mk_home_of(x->user) == w)
+		end_sessions(&(struct mk_account_change){ .user = x->user, .condition = "not-authorized",
+			.text = "The password was changed on another device." }, x->kept);
+}
+
+static bool end_other_grants(struct mk_inst *giver, const void *fns, void *arg)
+{
+	struct other_clients *x = arg;
+
+	if (((const struct mk_client_grants_svc *)fns)->end_others(giver, x->st, x->kept) < 0)
+		x->err = -MK_EAGAIN;
+	return true;
+}
+
+/* All sessions of an account are on one node. They end first, so that none renews its grants. */
+int mk_account_end_other_clients(struct mk_store *st, const struct mk_jid *client)
+{
+	struct other_clients x = { st, client, mk_jid_to_bare(client), 0 };
+
+	mk_workers_call(end_other_sessions, &x);
+	mk_service_each(NULL, mk_jid_domain(client), "client-grants", 1, end_other_grants, &x);
+	mk_jid_unref(&x.user);
+	return x.err;
 }
 
 void mk_account_changed(const struct mk_jid *user)
@@ -159,7 +194,7 @@ void mk_account_apply_change(const struct mk_account_change *n)
 		mk_account_forget(n->user);
 		break;
 	case MK_ACCOUNT_ENDS:
-		end_sessions(n);
+		end_sessions(n, NULL);
 		break;
 	case MK_ACCOUNT_SUSPENDED:
 		mk_suspended_add(n->user, n->since_ms, n->text != NULL ? mk_strz(n->text) : MK_STR_NONE);

@@ -247,6 +247,20 @@ int device_disable(struct mk_store *st, const struct mk_jid *user, const char *s
 	return r;
 }
 
+int device_disable_others(struct mk_store *st, const struct mk_jid *user, struct mk_str client)
+{
+	struct mk_rows rows;
+	int r = mk_store_failure(read_all(st, user, &rows));
+
+	for (uint32_t n = 0; r == 0 && n < rows.n; n++) {
+		const struct mk_value *v = rows.row[n].v;
+
+		if (v[D_CREDENTIAL].as.i == 0 && !mk_str_eq(mk_value_str(&v[D_CLIENT]), client))
+			r = mk_store_failure(mk_delete(st, &device_table, v));
+	}
+	return r;
+}
+
 int device_is_newer(struct mk_store *st, const struct mk_jid *user, const char *service, const char *node,
 	int64_t ms)
 {

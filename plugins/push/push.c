@@ -11,6 +11,7 @@
 #include <meerkat/cluster.h>
 #include <meerkat/compact.h>
 #include <meerkat/delivery.h>
+#include <meerkat/password.h>
 #include <meerkat/quota.h>
 #include <meerkat/rights.h>
 #include <meerkat/svc/csi.h>
@@ -955,6 +956,16 @@ static int on_revoke(struct mk_inst *i, struct mk_store *st, const struct mk_rig
 	return mk_delete_range(st, &device_table, partition, NULL, &n) <= MK_STORE_NOTFOUND ? 0 : -MK_EAGAIN;
 }
 
+static int end_others(struct mk_inst *i, struct mk_store *st, const struct mk_jid *client)
+{
+	struct mk_jid *user = mk_jid_to_bare(client);
+	int r = device_disable_others(st, user, mk_jid_resource(client));
+
+	known_forget_everywhere(i, user);
+	mk_jid_unref(&user);
+	return r;
+}
+
 /* ---- the plugin -------------------------------------------------------------------------------------- */
 
 static int load(struct mk_module *m)
@@ -974,6 +985,7 @@ static int start(struct mk_inst *i)
 	static const struct mk_pubsub_watch_svc watch = { sizeof watch, wants, chats_changed };
 	static const struct mk_rights_watcher rights = { sizeof rights, on_rights_changed, on_revoke };
 	static const struct mk_sm_wake_svc wake = { sizeof wake, can_wake, wake_client };
+	static const struct mk_client_grants_svc clients = { sizeof clients, end_others };
 	/* Nothing is refused: a device too many replaces the oldest. */
 	static const struct mk_quota quota = { .size = sizeof quota, .name = "devices",
 		.what = "push devices",
@@ -995,6 +1007,7 @@ static int start(struct mk_inst *i)
 	    (r = retry_start(i)) < 0 ||
 	    (r = device_import_start(i)) < 0 ||
 	    (r = mk_service_offer(i, "credential-grants", 1, &device_grants)) < 0 ||
+	    (r = mk_service_offer(i, "client-grants", 1, &clients)) < 0 ||
 	    (r = mk_quota_add(i, &quota)) < 0 ||
 	    (r = mk_iq_handle(i, &enables)) < 0 ||
 	    (r = mk_iq_handle(i, &disables)) < 0 ||

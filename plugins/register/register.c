@@ -10,6 +10,7 @@
 #include <meerkat/account.h>
 #include <meerkat/auth.h>
 #include <meerkat/credential.h>
+#include <meerkat/password.h>
 #include <meerkat/plugin.h>
 #include <meerkat/rate.h>
 #include <meerkat/removal.h>
@@ -40,7 +41,7 @@
 #define NS_OOB     "jabber:x:oob"
 
 struct register_conf {
-	bool registration, password_change, removal, without_tls;
+	bool registration, password_change, end_other_sessions, removal, without_tls;
 	const char *instructions, *redirect_url;
 	int64_t password_min, password_strength, period, per_address, total, per_account, reserve_removed;
 	const char *welcome, *welcome_subject;
@@ -57,6 +58,9 @@ static const struct mk_conf_item items[] = {
 		"contains them."),
 	MK_CONF_B(struct register_conf, password_change, "yes",
 		"Lets users change their passwords."),
+	MK_CONF_B(struct register_conf, end_other_sessions, "no",
+		"A password change in an app ends the sessions and push notifications of the user's other "
+		"devices."),
 	MK_CONF_B(struct register_conf, removal, "yes",
 		"Lets users remove their accounts, with everything that is stored for them."),
 	MK_CONF_B(struct register_conf, without_tls, "no",
@@ -574,6 +578,7 @@ static int tell(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 
 static int change(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 {
+	const struct register_conf *c = mk_inst_conf(i);
 	struct mk_jid *user = mk_jid_to_bare(mk_iq_from(r));
 	const char *text = NULL;
 	uint16_t error;
@@ -582,6 +587,8 @@ static int change(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 	err = mk_account_set_password(st, user,
 		mk_elem_child_text(mk_iq_payload(r), "password", NS), false);
 	mk_jid_unref(&user);
+	if (err == 0 && c->end_other_sessions)
+		err = mk_account_end_other_clients(st, mk_iq_from(r));
 	error = account_error(err, &text);
 	if (error == MK_ERR_INTERNAL_SERVER_ERROR)
 		return err;

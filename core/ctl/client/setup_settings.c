@@ -35,9 +35,9 @@ static const struct feature {
 		"{ allow: [ p2.siacs.eu, \"*.push.monal-im.org\", push.tigase.im ] }",
 		"only the push services of Conversations, Monal and Siskin" },
 	{ ALL, SETUP_KIND, false, "push", "", "notifications for phones" },
-	{ FAMILY | APP, SETUP_SELF_SERVICE, false, "register", "",
+	{ FAMILY | APP, SETUP_SELF_SERVICE, false, "register", "{ end_other_sessions: yes }",
 		"password changes; new accounts need an invitation" },
-	{ COMPANY, SETUP_SELF_SERVICE, false, "register", "{ removal: no }",
+	{ COMPANY, SETUP_SELF_SERVICE, false, "register", "{ end_other_sessions: yes, removal: no }",
 		"password changes; new accounts need an invitation" },
 	{ ALL, SETUP_KIND, false, "adhoc", "", "commands in clients' menus" },
 	{ ALL, SETUP_KIND, false, "admin", "", "accounts that administer the server" },
@@ -180,7 +180,8 @@ static void put_self_service(struct draft *d)
 
 	if (text != NULL && strstr(text, ONLY_INVITED) != NULL && !setup_exists(s, SETUP_SELF_SERVICE) &&
 	    adds(d, SETUP_SELF_SERVICE))
-		fprintf(d->f, "      register: { password_change: yes, removal: %s }\n",
+		fprintf(d->f,
+			"      register: { password_change: yes, end_other_sessions: yes, removal: %s }\n",
 			d->kind == COMPANY ? "no" : "yes");
 	free(text);
 	if ((d->parts & 1U << SETUP_KIND) && !(d->parts & 1U << SETUP_SELF_SERVICE) &&
