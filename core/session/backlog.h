@@ -10,6 +10,8 @@
 #include <meerkat/backlog.h>
 #include "session/session.h"
 
+enum { MK_SES_AWAY = 2048 };           /* a mk_session_flag: mk_stream_set_away */
+
 /* Sets limits.backlog. Main thread; the first call comes before there are workers. */
 void mk_backlog_limit(int64_t bytes);
 

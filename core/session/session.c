@@ -192,7 +192,14 @@ static bool has_memory_for_session(void)
 
 static bool is_detached(const struct mk_session *s)
 {
-	return mk_session_is_open(s) && (s->stream == NULL || mk_session_is_dormant(s));
+	return mk_session_is_open(s) &&
+	       (s->stream == NULL || mk_session_is_dormant(s) || (s->flags & MK_SES_AWAY));
+}
+
+/* A web page that was left goes before a client that can resume. */
+static int eviction_order(const struct mk_session *s)
+{
+	return mk_session_is_dormant(s) ? 2 : s->flags & MK_SES_AWAY ? 0 : 1;
 }
 
 /* Ends n sessions that have no connection, the oldest first; or none, if there are fewer. Dormant ones come
@@ -207,7 +214,7 @@ static bool evict_detached(struct mk_entity *e, int64_t n)
 			if (!is_detached(s))
 				continue;
 			found++;
-			if (first == NULL || mk_session_is_dormant(first) || !mk_session_is_dormant(s))
+			if (first == NULL || eviction_order(s) <= eviction_order(first))
 				first = s;
 		}
 		if (first == NULL || found < n)

@@ -87,6 +87,8 @@ void mk_stream_drained(struct mk_stream *st)
 void mk_stream_set_away(struct mk_stream *st, bool is_away)
 {
 	MK_CHECK(st, MK_STREAM_MAGIC);
+	if (st->session != NULL)
+		st->session->flags = (st->session->flags & ~MK_SES_AWAY) | (is_away ? MK_SES_AWAY : 0);
 	if (st->phase == MK_PHASE_FRONT)
 		mk_relayed_conn_set_away(st, is_away);
 	else if (st->session != NULL && !mk_session_has_acks(st->session))

@@ -623,6 +623,7 @@ int mk_stream_attach(struct mk_stream *st, struct mk_session *s)
 	}
 	s->stream = st;
 	s->keeper = NULL;
+	s->flags &= (uint16_t)~MK_SES_AWAY;
 	transport_carry(st, s);
 	mk_stream_bound(st);
 	st->flags |= MK_ST_RESUMED;

@@ -160,7 +160,7 @@ void session_advance(struct session *s)
 			s->taking = r;
 			s->says_bye = r->body.terminates;
 			if (!s->says_bye)
-				mk_stream_set_away(s->stream, false);
+				session_set_away(s, false);
 		}
 		if (!hand_over(s, r))
 			return;

@@ -11,6 +11,7 @@
 #include <meerkat/login.h>
 
 #define VERSION_MINOR 11               /* XEP-0124 1.11                     */
+#define AWAY_MS       3000             /* without a request, after an answer */
 
 static bool domain_workaround(const char *domain, const struct mk_workaround *w)
 {
@@ -109,10 +110,25 @@ void session_fail(struct session *s, struct request *r, const char *condition)
 
 static void ring(struct mk_inst *i, void *data);
 
+void session_set_away(struct session *s, bool is_away)
+{
+	s->is_away = is_away;
+	mk_stream_set_away(s->stream, is_away);
+}
+
+/* Unless a client polls or pauses, it sends its next request as soon as it has an answer. */
+static bool expects_request(const struct session *s)
+{
+	return s->held == NULL && s->stream != NULL && s->hold != 0 && s->pause_ms < 0 && !s->is_away &&
+	       s->inactivity_ms > AWAY_MS;
+}
+
 static mk_usec due_at(const struct session *s)
 {
 	if (s->held != NULL)
 		return s->held->came + s->wait_ms * 1000;
+	if (expects_request(s))
+		return s->answered + AWAY_MS * INT64_C(1000);
 	return s->answered + (s->pause_ms >= 0 ? s->pause_ms : s->inactivity_ms) * 1000;
 }
 
@@ -139,7 +155,9 @@ static void ring(struct mk_inst *i, void *data)
 	(void)i;
 	s->timer = NULL;
 	s->busy++;
-	if (is_due && s->held == NULL)
+	if (is_due && expects_request(s))
+		session_set_away(s, true);
+	else if (is_due && s->held == NULL)
 		break_off(s);
 	else if (is_due && s->held != s->taking)
 		answer_at_once(s->inst, session_respond(s, true, false));
@@ -156,7 +174,7 @@ void session_give_up(struct session *s, int64_t rid)
 		answer_give(s->inst, r, r->answer);
 	}
 	if (s->held == NULL && s->stream != NULL)
-		mk_stream_set_away(s->stream, true);
+		session_set_away(s, true);
 	if (!s->is_over)
 		set_clock(s);
 }

@@ -51,6 +51,7 @@ struct session {
 	bool says_bye;                 /* the client terminates: the next answer is the last */
 	bool says_stream;              /* out has elements of the prefix stream */
 	bool is_broken;                /* ends without telling the client       */
+	bool is_away;                  /* mk_stream_set_away                    */
 	int64_t pause_ms;              /* -1: none                              */
 	mk_usec answered, polled;      /* last answer; last empty request, if nothing came of it */
 	struct mk_timer *timer;
@@ -72,6 +73,8 @@ void session_leave(struct session *s);
 void session_fail(struct session *s, struct request *r, const char *condition);
 /* Answers the held requests up to rid without a payload, since the client no longer waits for them. */
 void session_give_up(struct session *s, int64_t rid);
+/* s must have a stream. */
+void session_set_away(struct session *s, bool is_away);
 /* Answers a held request with the reason why the session has ended. */
 void session_tell_end(struct session *s);
 
