@@ -250,7 +250,7 @@ static const struct mk_conf_item type_items[] = {
 		"With mongooseim, clients and scripts get the answers that MongooseIM gives, also where "
 		"these depart from a specification."),
 	LIST(struct mk_config_type, "workarounds_off", workarounds_off, LIVE, NULL, NULL,
-		"Workarounds that stay off despite compatibility, such as scram.unknown-name. "
+		"Workarounds that stay off, such as scram.unknown-name. "
 		"'meerkatctl workarounds' lists them."),
 	{ 0 }
 };

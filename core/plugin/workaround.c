@@ -13,6 +13,8 @@
 /* Those that plugins have brought. They point into plugins' code, which is never unmapped. */
 static const char *plugin_names[MK_WORKAROUNDS_MAX - MK_WA_COUNT];
 static uint32_t name_count = MK_WA_COUNT;
+/* A reference to another plugin's workaround lacks its flags. */
+static bool is_for_apps[MK_WORKAROUNDS_MAX];
 
 static const char *name_at(uint32_t index)
 {
@@ -38,10 +40,13 @@ static void update(struct mk_workaround *w, uint32_t index)
 {
 	bool is_on_for_any = false;
 
+	if (w->doc != NULL)
+		is_for_apps[index] = w->flags & MK_FOR_APPS;
 	MK_LIST_EACH(n, &mk_host_types) {
 		struct mk_host_type *t = MK_CONTAINER(n, struct mk_host_type, node);
-		bool is_on = atomic_load(&t->emulates_mongooseim) &&
-			!mk_config_list_has(&t->workarounds_off, w->name);
+		bool applies = is_for_apps[index] ? t != mk_global_type
+			: atomic_load(&t->emulates_mongooseim);
+		bool is_on = applies && !mk_config_list_has(&t->workarounds_off, w->name);
 
 		atomic_store(&t->workarounds[index], is_on);
 		is_on_for_any |= is_on;

@@ -26,6 +26,9 @@ struct mk_workaround mk_core_workarounds[MK_WA_COUNT] = {
 		"A session that an administrator ends gets `conflict` instead of `policy-violation`."),
 	[MK_WA_LENIENT_STANZAS] = MK_WORKAROUND("core.lenient-stanzas", 0,
 		"An IQ needs no id, and presence may have the type `available`."),
+	[MK_WA_LOGIN_RETRY] = MK_WORKAROUND("core.login-retry", MK_FOR_APPS,
+		"A login that can't be checked now gets a stream error if the app would not try again after "
+		"`<failure/>`: Monal, and SASL2 clients without a user agent, such as Gajim and Dino."),
 	[MK_WA_NFKC_RESOURCES] = MK_WORKAROUND("core.nfkc-resources", 0,
 		"Resources also pass SASLprep, which turns unusual spaces such as U+1680 into plain ones."),
 	[MK_WA_STREAM_ERRORS] = MK_WORKAROUND("core.stream-errors", 0,

@@ -602,6 +602,8 @@ static bool gives_up_at_failure(const struct mk_stream *st)
 	const struct mk_elem *request = st->login->sasl2;
 	const struct mk_elem *agent = request != NULL ? mk_elem_child(request, "user-agent", NULL) : NULL;
 
+	if (!mk_stream_workaround_at(st, MK_WA_LOGIN_RETRY))
+		return false;
 	if (agent == NULL)
 		return request != NULL;
 	return mk_str_eqz(mk_elem_child_text(agent, "software", NULL), "Monal IM");

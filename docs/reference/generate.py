@@ -127,13 +127,16 @@ def commands(build: Path) -> str:
 
 
 def workarounds(build: Path) -> str:
-    text = ("# Workarounds\n\n`compatibility: mongooseim` turns all of these on, and `workarounds_off` "
+    text = ("# Workarounds\n\nThe workarounds for apps are on by default, and `compatibility: mongooseim` "
+            "turns the others on.\n`workarounds_off` "
             "[turns single ones off](../mongooseim.md#turning-workarounds-off).\nA name begins with `core` "
             "or with the plugin that declares it.\n")
     rows = described(build, "workarounds")
-    for heading, weakens in ("Workarounds that weaken a protection", True), ("Other workarounds", False):
+    for heading, chosen in (("Workarounds that weaken a protection", [w for w in rows if w["weakens"]]),
+                            ("Other workarounds", [w for w in rows if not (w["weakens"] or w["for_apps"])]),
+                            ("Workarounds for apps", [w for w in rows if w["for_apps"]])):
         text += f"\n## {heading}\n" + table(
-            ("name", "effect"), ((f"`{w['name']}`", w["doc"]) for w in rows if w["weakens"] == weakens))
+            ("name", "effect"), ((f"`{w['name']}`", w["doc"]) for w in chosen))
     return text
 
 

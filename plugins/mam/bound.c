@@ -9,6 +9,7 @@
  * The account is held meanwhile, so that nothing comes between the two.
  */
 #include "moved.h"
+#include "workarounds.h"
 
 #define PAGE 500                       /* of a job                              */
 
@@ -104,7 +105,9 @@ static void on_bind(struct mk_inst *i, struct mk_stream *st, const struct mk_ele
 	(void)request;
 	b->stream = st;
 	b->has_other_recipient = has_other_recipient(mk_stream_session(st));
-	b->reads_one_page = reads_one_page(st);
+	b->reads_one_page = mk_workaround(i, &wa_one_page) && reads_one_page(st);
+	if (b->reads_one_page)
+		query_expect_one_page(mk_stream_session(st));
 	b->account = mk_jid_ref(mk_stream_jid(st));
 	mk_inline_job(i, st, reply, work, done, b);
 }

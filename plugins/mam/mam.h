@@ -400,6 +400,8 @@ int purged_has(struct mk_store *st, const struct mk_ev_stanza *ev, struct owner 
 /* ---- query.c ------------------------------------------------------------------- */
 
 int  query_load(struct mk_module *m);
+/* The queries of s that name no page size get the largest one. */
+void query_expect_one_page(struct mk_session *s);
 /* Handler of <query/> and <metadata/> to an account. */
 enum mk_verdict on_query(struct mk_inst *i, struct mk_iq_req *r);
 enum mk_verdict svc_query(struct mk_inst *i, struct mk_iq_req *r, const struct mk_archive_query *q);

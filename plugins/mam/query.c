@@ -34,6 +34,7 @@ struct query {
 	const char *xmlns;             /* of the request, and so of the answer  */
 	const char *queryid;           /* or NULL                               */
 	struct box_range range;        /* what the form asks for, but for known ids */
+	int64_t end_second_ms;         /* an `end` without a fraction, or 0     */
 	struct window set;             /* of all results (XEP-0059)             */
 	struct window page;            /* the page is in it                     */
 	const struct mk_jid *with;     /* full: more than the index knows; ref  */
@@ -154,6 +155,8 @@ static uint16_t read_time(struct query *q, struct mk_str value, bool is_start)
 		after(q, mk_uid_since(ms) - 1);
 	else
 		before(q, mk_uid_since(ms + 1));
+	if (!is_start && memchr(value.p, '.', value.n) == NULL && mk_workaround(q->inst, &wa_whole_seconds))
+		q->end_second_ms = ms;
 	return 0;
 }
 
@@ -740,6 +743,17 @@ static enum mk_store_status follow_moves(struct query *q, struct mk_iq_req *r, s
 	return s;
 }
 
+/* Dino names a message both by its id and by its time, which it keeps in whole seconds. A client that means
+ * the exact time continues only from results, and those are not later than `end`. */
+static void extend_end(struct query *q)
+{
+	const int64_t next_second = mk_uid_since(q->end_second_ms + 1000);
+
+	for (uint32_t k = 0; k < q->known_n; k++)
+		if (!q->is_after[k] && q->known[k] >= q->range.before && q->known[k] < next_second)
+			q->range.before = next_second;
+}
+
 /* Our ids for those that the request names. asked: the range without them. */
 static enum mk_store_status names_apply(struct query *q, const struct box_range *asked, uint32_t ids_n)
 {
@@ -755,6 +769,8 @@ static enum mk_store_status names_apply(struct query *q, const struct box_range 
 	if (q->known_n > q->form_n)
 		q->edge = q->known[q->known_n - 1];
 	q->range = *asked;
+	if (q->end_second_ms != 0)
+		extend_end(q);
 	/* The message itself belongs to it, if it is still there. */
 	if (from->id != 0)
 		after(q, from->id - 1);
@@ -813,6 +829,7 @@ static int job(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 /* The slot of a session: its queries that run or wait. */
 struct asker {
 	uint32_t running;
+	bool reads_one_page;
 	size_t waiting_bytes;
 	struct mk_list waiting;        /* valid unless waiting_bytes is 0       */
 	struct mk_timer *timer;
@@ -853,6 +870,18 @@ int query_load(struct mk_module *m)
 		.unpack = asker_unpack, .fini = refuse_waiting };
 
 	return mk_slot_register(m, &slot, &asker_slot);
+}
+
+void query_expect_one_page(struct mk_session *s)
+{
+	((struct asker *)mk_session_slot(s, asker_slot))->reads_one_page = true;
+}
+
+static int64_t default_page(const struct mam_conf *c, const struct mk_session *s)
+{
+	const struct asker *k = s != NULL ? mk_session_slot_peek(s, asker_slot) : NULL;
+
+	return k != NULL && k->reads_one_page ? c->max_page : c->page;
 }
 
 static void send_results(struct query *q)
@@ -1170,7 +1199,7 @@ enum mk_verdict svc_query(struct mk_inst *i, struct mk_iq_req *r, const struct m
 	q->groupchat = -1;
 	q->has_groupchat = c->groupchat;
 	q->start = q->index = -1;
-	q->max = (uint32_t)c->page;
+	q->max = (uint32_t)default_page(c, mk_iq_session(r));
 	q->view = want->view;
 	q->view_arg = want->arg;
 	if (mk_elem_is(payload, "metadata", NULL))

@@ -7,6 +7,7 @@
 #include <meerkat/workaround.h>
 
 extern struct mk_workaround wa_results, wa_skip_messages, wa_room_preferences;
+extern struct mk_workaround wa_one_page, wa_whole_seconds;
 extern struct mk_workaround *const workarounds[];
 
 #endif

@@ -6,6 +6,7 @@
  */
 #include <meerkat/plugin.h>
 #include <meerkat/svc/pubsub.h>
+#include <meerkat/workaround.h>
 
 #define NS "urn:xmpp:mds:displayed:0"
 
@@ -54,15 +55,35 @@ static enum mk_verdict on_in(struct mk_inst *i, struct mk_ev_stanza *ev)
 	return mk_ev_job_then(ev, publish, strip, NULL);
 }
 
+static struct mk_workaround wa_gajim = MK_WORKAROUND("mds.gajim", MK_FOR_APPS,
+	"A client whose resource begins with `gajim.` is not offered `server-assist`, with which Gajim 2.1 "
+	"can't mark a chat as read. It then publishes its position itself.");
+static struct mk_workaround *const workarounds[] = { &wa_gajim, NULL };
+
+static bool is_gajim(const struct mk_jid *client)
+{
+	const struct mk_str resource = mk_jid_resource(client), prefix = MK_STR("gajim.");
+
+	return resource.n >= prefix.n && memcmp(resource.p, prefix.p, prefix.n) == 0;
+}
+
+static void offer(struct mk_inst *i, const struct mk_jid *about, const char *node, const struct mk_jid *asker,
+	struct mk_elem *query)
+{
+	(void)about;
+	if (node == NULL && !(asker != NULL && is_gajim(asker) && mk_workaround(i, &wa_gajim)))
+		mk_elem_set(mk_elem_add(query, "feature", NULL), "var", "urn:xmpp:mds:server-assist:0");
+}
+
 static int start(struct mk_inst *i)
 {
 	int r = mk_on_stanza_in(i, MK_PRIO_REWRITE + 10, MK_M_MESSAGE, on_in);
 
-	return r < 0 ? r : mk_disco_feature(i, MK_DISCO_ACCOUNT, "urn:xmpp:mds:server-assist:0");
+	return r < 0 ? r : mk_disco_extend(i, MK_DISCO_ACCOUNT, false, offer);
 }
 
 static const char *const needs[] = { "svc:pubsub/1", NULL };
 
 MK_PLUGIN(mds, "mds", .flags = MK_PLUGIN_PER_TYPE, .version = "1.0", .license = "BSD-2-Clause",
 	.summary = "Takes from messages what clients have shown, and tells the user's others (XEP-0490).",
-	.needs = needs, .metrics = metrics, .start = start)
+	.needs = needs, .metrics = metrics, .workarounds = workarounds, .start = start)

@@ -521,7 +521,7 @@ static const char *apply_protection(const struct mk_elem *x, bool was_protected,
 	    mk_form_bool(mk_form_value(x, ROOM("passwordprotectedroom"), 0), &is_protected) < 0)
 		return "a value must be 0 or 1";
 	/* Apps submit the whole form, also if their user has typed a password and missed the checkbox. */
-	if (l->is_for_app && !was_protected && c->password != NULL)
+	if (l->may_miss_checkbox && !was_protected && c->password != NULL)
 		is_protected = true;
 	if (is_protected && c->password == NULL && l->has_password_url)
 		config_protect(c);
@@ -565,7 +565,7 @@ static const char *apply_archiving(const struct mk_elem *x, const struct config_
 		return NULL;
 	if (mk_form_bool(mk_form_value(x, VAR_LOGGING, 0), &logs) < 0)
 		return "a value must be 0 or 1";
-	if (logs || config_is_open(c))
+	if (logs || config_is_open(c) || !l->keeps_private_archive)
 		c->is_logged = logs;
 	return NULL;
 }
@@ -612,7 +612,7 @@ uint16_t form_apply(const struct mk_elem *x, const struct config_limits *l,
 	if (error != 0)
 		*text_out = "the lists of admins and owners may contain only addresses";
 	/* Movim returns both lists, but only one address of each. */
-	if (l->is_for_app && admins->is_given && owners->is_given && admins->n <= 1 && owners->n <= 1) {
+	if (l->may_cut_lists && admins->is_given && owners->is_given && admins->n <= 1 && owners->n <= 1) {
 		admins->may_be_cut = admins->n == 1;
 		owners->may_be_cut = owners->n == 1;
 	}

@@ -82,6 +82,8 @@ struct config_limits {
 	bool has_extra_fields;         /* the workaround muc.form               */
 	bool has_password_url;         /* a protected room needs no password of its own */
 	bool is_for_app;               /* not for a command or an export        */
+	/* The workarounds muc.cut-lists, muc.password-checkbox and muc.private-archive. */
+	bool may_cut_lists, may_miss_checkbox, keeps_private_archive;
 	bool shows_archiving;          /* is_logged in the form that the app has got */
 };
 

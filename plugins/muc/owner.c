@@ -27,6 +27,9 @@ static struct config_limits limits_for(const struct room *r, struct mk_iq_req *q
 	struct config_limits l = muc_limits(r->inst);
 
 	l.is_for_app = !mk_jid_eq(mk_iq_from(q), r->jid);
+	l.may_cut_lists = l.is_for_app && mk_workaround(r->inst, &wa_cut_lists);
+	l.may_miss_checkbox = l.is_for_app && mk_workaround(r->inst, &wa_password_checkbox);
+	l.keeps_private_archive = mk_workaround(r->inst, &wa_private_archive);
 	/* The form of a locked room proposes the default. Later it shows what the room does. */
 	l.shows_archiving = r->conf.is_logged && (r->is_locked || room_has_archive(r));
 	return l;
@@ -191,6 +194,15 @@ static void configured(struct room *r, struct mk_iq_req *q, struct room_change *
 		room_occupants_each(r, give_voice, NULL);
 }
 
+static bool can_encrypt(const struct config *c) { return c->is_members_only && c->whois == WHOIS_ANYONE; }
+
+/* Dino asks for the features of a locked room when it enters, and again only after a notice. */
+static bool tells_first_settings(const struct room *r, const struct config *c)
+{
+	return can_encrypt(c) != can_encrypt(&r->conf) && mk_workaround(r->inst, &wa_first_settings) &&
+	       !mk_workaround(r->inst, &wa_fewer_notices);
+}
+
 static enum mk_verdict configure(struct room *r, struct mk_iq_req *q, const struct mk_elem *x)
 {
 	struct form_jids admins = { 0 }, owners = { 0 };
@@ -218,6 +230,8 @@ static enum mk_verdict configure(struct room *r, struct mk_iq_req *q, const stru
 	if (!r->is_locked) {
 		config_changes(&r->conf, c->conf, d->codes);
 		d->logging_changes = c->conf->is_logged != r->conf.is_logged;
+	} else if (tells_first_settings(r, c->conf)) {
+		d->codes[0] = 104;
 	}
 	if (c->conf->password != NULL && !mk_streq(c->conf->password, r->conf.password))
 		c->conf->password_id = c->time_ms > r->conf.password_id ? c->time_ms

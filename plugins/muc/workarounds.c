@@ -1,5 +1,5 @@
 /*
- * muc/workarounds.c - what differs with `compatibility: mongooseim`
+ * muc/workarounds.c - what differs with `compatibility: mongooseim`, and for some apps
  */
 #include "workarounds.h"
 
@@ -40,8 +40,20 @@ struct mk_workaround wa_temporary_archives = MK_WORKAROUND("muc.temporary-archiv
 	"Temporary rooms have an archive while they exist.");
 struct mk_workaround wa_room_preferences = MK_WORKAROUND_REF("mam.room-preferences");
 struct mk_workaround wa_nfkc_resources = MK_WORKAROUND_REF("core.nfkc-resources");
+struct mk_workaround wa_cut_lists = MK_WORKAROUND("muc.cut-lists", MK_FOR_APPS,
+	"A form with at most one admin and one owner demotes nobody from a longer list, since Movim submits "
+	"only one address of each.");
+struct mk_workaround wa_first_settings = MK_WORKAROUND("muc.first-settings", MK_FOR_APPS,
+	"If its first form makes a room private, the room announces the change, since Dino offers encryption "
+	"only then.");
+struct mk_workaround wa_password_checkbox = MK_WORKAROUND("muc.password-checkbox", MK_FOR_APPS,
+	"A new password protects a room even if its checkbox in the form is not set.");
+struct mk_workaround wa_private_archive = MK_WORKAROUND("muc.private-archive", MK_FOR_APPS,
+	"Clearing only `enablelogging` leaves the archive of a private room on, since Conversations and "
+	"Monal take that field for a public log.");
 
 struct mk_workaround *const workarounds[] = { &wa_addressee, &wa_archive_view, &wa_discovery, &wa_errors,
 	&wa_fewer_notices, &wa_form, &wa_member_lists, &wa_new_rooms, &wa_password_retry, &wa_presence,
 	&wa_public_list, &wa_request_ids, &wa_reserved_nicks, &wa_temporary_archives, &wa_room_preferences,
-	&wa_nfkc_resources, NULL };
+	&wa_nfkc_resources,
+	&wa_cut_lists, &wa_first_settings, &wa_password_checkbox, &wa_private_archive, NULL };

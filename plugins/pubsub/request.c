@@ -6,7 +6,9 @@
  */
 #include "pubsub.h"
 
+#include <meerkat/activity.h>
 #include <meerkat/error.h>
+#include <meerkat/retention.h>
 #include <meerkat/svc/roster.h>
 
 #include "push.h"
@@ -372,12 +374,41 @@ static int check_subid(struct call *c, const struct node *n, const char *subid)
 	return err == 0 && count > 0 ? refuse(c, MK_ERR_NOT_ACCEPTABLE, "invalid-subid", NULL) : err;
 }
 
+/*
+ * Dino saves bookmarks only after it has read a list, and closes each group that the list lacks. An older or
+ * imported account may have open groups that Dino could not save, so it must not get an empty list. A domain
+ * keeps all for the week after an import.
+ */
+static bool needs_empty_bookmarks(struct call *c, const char *node)
+{
+	const int64_t week_ms = 7 * INT64_C(86400000);
+	struct mk_account_activity a = { .size = sizeof a };
+	struct mk_inst *giver;
+
+	return mk_streq(node, "urn:xmpp:bookmarks:1") && c->at.is_account &&
+	       mk_jid_bare_eq(c->by, c->at.jid) && mk_workaround(c->inst, &wa_first_bookmark) &&
+	       mk_service_get(c->inst, "bookmarks", 1, &giver) != NULL &&
+	       !mk_domain_keeps_all(mk_jid_domain(c->by)) &&
+	       mk_account_activity(c->st, c->at.jid, &a) == 0 && a.created_ms > mk_wall_ms() - week_ms;
+}
+
+static int find_for_reading(struct call *c, const char *name, struct node *out)
+{
+	int err = node_find(c, name, out);
+
+	if (err != REFUSED || !needs_empty_bookmarks(c, name))
+		return err;
+	/* This is refused if another request has just created it. */
+	err = node_create(c, name, &(struct wish){ 0 });
+	return err == 0 || err == REFUSED ? node_find(c, name, out) : err;
+}
+
 static int items_get(struct call *c, const struct mk_elem *e, struct mk_elem *answer)
 {
 	struct mk_elem *items;
 	struct wanted wanted = { 0 };
 	struct node n;
-	int err = node_find(c, mk_elem_attr(e, "node"), &n);
+	int err = find_for_reading(c, mk_elem_attr(e, "node"), &n);
 
 	if (err == 0)
 		err = may_read(c, &n, c->by, BY_REQUEST);

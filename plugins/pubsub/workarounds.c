@@ -1,5 +1,5 @@
 /*
- * pubsub/workarounds.c - what differs with `compatibility: mongooseim`
+ * pubsub/workarounds.c - what differs with `compatibility: mongooseim`, and for some apps
  */
 #include "workarounds.h"
 
@@ -25,6 +25,10 @@ struct mk_workaround wa_strict_pep = MK_WORKAROUND("pubsub.strict-pep", 0,
 	"Except with `pep: mod_pubsub_old`, PEP refuses unknown options and the model `authorize`, and its "
 	"subscriptions show no `subid`.");
 struct mk_workaround wa_caps_forget = MK_WORKAROUND_REF("caps.forget");
+struct mk_workaround wa_first_bookmark = MK_WORKAROUND("pubsub.first-bookmark", MK_FOR_APPS,
+	"An account that asks for its bookmarks in its first week gets an empty node instead of an error, "
+	"after which Dino would save none.");
 
 struct mk_workaround *const workarounds[] = { &wa_collections, &wa_defaults, &wa_discovery, &wa_errors,
-	&wa_forms, &wa_items, &wa_notices, &wa_strict_pep, &wa_caps_forget, NULL };
+	&wa_forms, &wa_items, &wa_notices, &wa_strict_pep, &wa_caps_forget,
+	&wa_first_bookmark, NULL };

@@ -8,6 +8,7 @@
 
 extern struct mk_workaround wa_collections, wa_defaults, wa_discovery, wa_errors, wa_forms, wa_items,
 	wa_notices, wa_strict_pep, wa_caps_forget;
+extern struct mk_workaround wa_first_bookmark;
 extern struct mk_workaround *const workarounds[];
 
 #endif

@@ -261,6 +261,7 @@ static void one_workaround(void *arg, const struct mk_workaround *w, size_t inde
 	mk_cmd_bool(c, "weakens", (w->flags & MK_WEAKENS) != 0);
 	mk_cmd_str(c, "types", mk_buf_z(&types));
 	mk_cmd_str(c, "doc", w->doc);
+	mk_cmd_bool(c, "for_apps", (w->flags & MK_FOR_APPS) != 0);
 	mk_buf_free(&types);
 }
 
@@ -272,7 +273,8 @@ static int do_workarounds(struct mk_cmd *c, struct mk_diag *d)
 }
 COMMAND(workarounds, "workarounds", "GET /workarounds",
 	"Lists the workarounds of the core and the loaded plugins: whether each weakens a protection, and "
-	"the host types for which it is on.", NULL, .result = "[name, weakens:bool, types, doc]")
+	"the host types for which it is on.", NULL,
+	.result = "[name, weakens:bool, types, doc, for_apps:bool]")
 {
 	UNUSED;
 	return mk_cmd_on_main(c, do_workarounds);

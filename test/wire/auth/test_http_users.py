@@ -184,6 +184,7 @@ def test_values_arrive_as_they_are(service, serve, attempt):
         assert attempt(server, a) is None, a.password
 
 
+@pytest.mark.workaround("core.login-retry")
 def test_an_outage_gives_apps_no_failure_at_which_they_give_up(service, serve, connect):
     s = service()
     server = serve(s)

@@ -40,6 +40,7 @@ def test_by_default_only_whole_lists_have_versions(muc):
 
 @pytest.mark.parametrize("private", [0, 1])
 @pytest.mark.parametrize("before", [0, 1])
+@pytest.mark.workaround("muc.private-archive")
 def test_the_changed_name_of_the_archives_setting_counts(muc, private, before):
     room, names = muc.room(persistentroom=1, membersonly=private), ("enablelogging", "enablearchiving")
     for changed in names:
@@ -59,6 +60,7 @@ def test_a_notice_of_a_new_member_is_not_stored(muc):
     assert child(notice, "no-store", "urn:xmpp:hints") is not None and child(notice, "stanza-id") is None
 
 
+@pytest.mark.workaround("muc.cut-lists")
 def test_a_form_with_one_value_in_each_field_demotes_nobody(muc):
     """Movim submits the last address of each list."""
     room = muc.room()
@@ -73,6 +75,7 @@ def test_a_form_with_one_value_in_each_field_demotes_nobody(muc):
     assert room.jids(muc.owner, "admin") == people["admin"][:1]
 
 
+@pytest.mark.workaround("muc.password-checkbox")
 def test_a_new_password_counts_without_its_checkbox(muc):
     room, c = muc.room(), muc.person()
     room.configure(muc.owner, passwordprotectedroom=0, roomsecret="sesame")
