@@ -83,6 +83,8 @@ static bool step(struct mk_inst *i, enum mk_drain_stage stage)
 	if (all->stage == MK_DRAIN_NONE && stage != MK_DRAIN_NONE && all->tree != NULL)
 		mk_log(i, MK_INFO, "streams to other servers are being closed", "worker=%u",
 			mk_worker_here());
+	if (all->stage != stage)
+		all->stage_since = mk_now_usec();
 	all->stage = stage;
 	switch (stage) {
 	case MK_DRAIN_NONE:

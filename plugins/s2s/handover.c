@@ -6,11 +6,16 @@
  *
  * That also holds for a bidirectional stream that this server has opened, which becomes an incoming one for
  * that. Otherwise Prosody would open a new one, on which new stanzas overtake those that it has queued.
+ *
+ * So does a stream in one direction whose peer is slow to acknowledge, since the new process would send those
+ * stanzas again. The peer gains no trust by that: it could have offered both directions.
  */
 #include "in.h"
 #include "out.h"
 
 #include <search.h>
+
+#define ACK_USEC 2000000               /* of the 5 s for which an upgrade waits */
 
 bool in_can_hand_over(const struct in *n)
 {
@@ -38,12 +43,15 @@ static void restore_pair(struct in *n, const struct mk_jid *from, const struct m
 static int check_outgoing(const struct out *o)
 {
 	bool is_settled = o->asked == NULL && o->acks.counts == o->acks.is_enabled;
+	bool is_in_doubt = o->acks.counts && o->acks.n != 0;
 
-	if (!o->is_bidi || o->is_zero || o->host != NULL || o->routes == NULL)
+	if (!(o->is_bidi || is_in_doubt) || o->is_zero || o->host != NULL || o->routes == NULL)
 		return -MK_EPERM;
 	for (const struct route *t = o->routes; t != NULL; t = t->beside)
 		if (t->is_guest || !t->is_open)
 			return -MK_EPERM;
+	if (!o->is_bidi && mk_now_usec() - o->remote->all->stage_since < ACK_USEC)
+		return -MK_EAGAIN;
 	return is_settled ? 0 : -MK_EAGAIN;
 }
 

@@ -265,9 +265,9 @@ bool out_drain(struct out *o)
 		return false;
 	if (!o->is_ready || (is_upgrade && out_can_resume(o)))
 		return true;
+	acks_flush(&o->acks);
 	if (is_upgrade && in_from_out(o) != -MK_EPERM)
 		return false;
-	acks_flush(&o->acks);
 	/* Without XEP-0198, what TCP has not acknowledged at the end would be sent again. */
 	if (o->asked != NULL || (!is_upgrade && has_waiting(o)) || (!o->acks.counts && o->acks.n != 0))
 		return false;

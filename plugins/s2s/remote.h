@@ -31,6 +31,7 @@ struct remotes {
 	void *shared;                  /* streams that domains can share, by endpoint (share.c) */
 	struct line askers, openers;   /* the queues for DNS lookups and for connecting */
 	enum mk_drain_stage stage;
+	mk_usec stage_since;
 	bool is_stopping;              /* the whole server                      */
 	struct waiting *saved;         /* left to the journal, for the next start */
 	uint64_t order;                /* of the latest stanza                  */

@@ -230,3 +230,14 @@ def test_a_bidirectional_stream_that_this_server_has_opened(stage, counts):
     c.send(message(juliet.jid, "forged", "prince@verona.example"))
     with pytest.raises(StreamError, match="invalid-from"):
         bodies(c, 1)
+
+
+def test_a_server_that_is_too_slow_to_acknowledge_gets_nothing_twice(stage):
+    s, juliet, there = stage
+    juliet.message(ROMEO, "before")
+    c = there.accept_dialback(counts=True)
+    assert bodies(c, 1) == ["before"]
+    upgrade(s)
+    c.send("<a xmlns='%s' h='1'/>" % NS.SM)
+    juliet.message(ROMEO, "after")
+    assert bodies(c, 1) == ["after"]
