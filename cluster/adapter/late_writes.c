@@ -17,7 +17,6 @@
 
 #define POLL_MS      250
 #define SLOW_POLL_MS 1000              /* for rows that have waited so long     */
-#define REPEAT_MS    1500              /* longer than that                      */
 
 enum stage { IN_JOBS, QUEUED, WRITTEN };
 
@@ -115,36 +114,4 @@ void mk_reconcile_when_stored(const struct mk_jid *account)
 	mk_map_insert(&pending, &w->node, hash);
 	mk_adapter_later(&w->later, writes_free);
 	mk_wtimer_start(&w->timer, POLL_MS, check);
-}
-
-/* ---- at the new home node ------------------------------------------------------------------ */
-
-struct early_report { struct mk_adapter_later later; struct mk_wtimer timer; struct mk_jid *account; };
-
-static void report_free(struct mk_adapter_later *l)
-{
-	struct early_report *r = MK_CONTAINER(l, struct early_report, later);
-
-	mk_list_remove(&l->node);
-	mk_wtimer_stop(&r->timer);
-	mk_jid_unref(&r->account);
-	mk_free(r);
-}
-
-static void repeat_report(struct mk_wtimer *t)
-{
-	struct early_report *r = MK_CONTAINER(t, struct early_report, timer);
-
-	mk_reconcile_at_home(r->account, MK_RECONCILE_STORING | MK_RECONCILE_STORED, REPEAT_MS);
-	report_free(&r->later);
-}
-
-/* Before the next report is due, the login may end, and the writer may write and crash. */
-void mk_reconcile_repeat_storing(const struct mk_jid *account)
-{
-	struct early_report *r = mk_alloc(sizeof *r);
-
-	r->account = mk_jid_ref(account);
-	mk_adapter_later(&r->later, report_free);
-	mk_wtimer_start(&r->timer, REPEAT_MS, repeat_report);
 }

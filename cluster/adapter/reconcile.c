@@ -362,8 +362,6 @@ static void on_moved(struct mk_inst *i, const struct mk_cluster_msg *m, struct m
 		mk_cluster_answer(&q, 0, MK_STR_NONE);
 	if (mk_fields_end(&b) < 0)
 		return;
-	if (e == NULL && m->about != NULL && missed.causes == MK_RECONCILE_STORING)
-		mk_reconcile_repeat_storing(m->about);
 	if (e == NULL || (m->node == MK_CLUSTER_HERE && !(missed.causes & MK_RECONCILE_STORED)))
 		return;
 	mk_missed_add(&pass.current, missed);

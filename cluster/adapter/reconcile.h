@@ -22,8 +22,6 @@ void mk_reconcile_begin(void);
 void mk_reconcile_all(struct mk_missed missed);
 /* Raises it for one entity, if that is open on another node; MK_RECONCILE_STORED also here. Any thread. */
 void mk_reconcile_at_home(const struct mk_jid *entity, uint32_t causes, int64_t age_ms);
-/* late_writes.c: MK_RECONCILE_STORING has come while the account's login still waits. Its worker. */
-void mk_reconcile_repeat_storing(const struct mk_jid *account);
 
 /* healing.c. Main thread, before there are plugins; calls mk_reconcile_begin. */
 struct mk_config_cluster;

@@ -31,6 +31,7 @@
 #define PAGE        256
 #define PAGE_BYTES  (256 << 10)
 #define BURST_BYTES (16 << 10)         /* then: does the connection take it?    */
+#define REPORT_MS   2000               /* until MK_RECONCILE_STORING comes      */
 #define POLL_MS     100
 #define RETRY_MS    (5 * 1000)         /* storage was away                      */
 
@@ -556,6 +557,14 @@ static void prepare(struct mk_inst *i, struct mk_session *s)
 /* Marks an account for which another node has been storing. That one may be lost before its last report. */
 static uint32_t other_writer_slot;
 
+/* It may also be lost before its first report reaches a new session. */
+static bool may_lack_report(const struct mk_reconcile *r, const struct mk_session *s)
+{
+	return mk_entity_slot_peek(r->entity, other_writer_slot) != NULL ||
+		((r->causes & MK_RECONCILE_NODE_LOST) && s != NULL &&
+		 mk_session_since_ms(s) >= r->since_ms - REPORT_MS);
+}
+
 /* Another node may have stored messages while the account was online here. */
 static int reconcile(struct mk_inst *i, struct mk_reconcile *r)
 {
@@ -564,7 +573,7 @@ static int reconcile(struct mk_inst *i, struct mk_reconcile *r)
 	if (r->causes & MK_RECONCILE_STORING)
 		mk_entity_slot(r->entity, other_writer_slot);
 	if (!(r->causes & (MK_RECONCILE_CUT_OFF | MK_RECONCILE_STORED)) &&
-	    !((r->causes & MK_RECONCILE_ANY) && mk_entity_slot_peek(r->entity, other_writer_slot) != NULL))
+	    !((r->causes & MK_RECONCILE_ANY) && may_lack_report(r, s)))
 		return 0;
 	/* A delivery that is under way may have read its last page already. */
 	if (s != NULL && delivery_of(r->entity) != NULL)
