@@ -18,6 +18,7 @@
 #include "route/route.h"
 #include "session/delivered.h"
 #include "store/journal.h"
+#include "store/journal_marks.h"
 #include "base/ban.h"
 
 #define PER_TURN 100                   /* messages routed in one loop iteration */
@@ -57,7 +58,7 @@ void mk_message_replica_encode(struct mk_buf *b, const struct mk_stanza *s)
 
 static bool decode(struct mk_str bytes, struct decoded *out)
 {
-	const uint8_t known = MK_STAGE_FINISHED | MK_STAGE_RECIPIENT_ONLY;
+	const uint8_t known = MK_STAGE_FINISHED | MK_STAGE_RECIPIENT_ONLY | MK_STAGE_RECEIVED;
 	struct mk_fields f;
 	uint8_t removal = 0;
 
@@ -77,6 +78,8 @@ static bool decode(struct mk_str bytes, struct decoded *out)
 			out->stage = *f.p & known;
 	}
 	out->stage |= removal;
+	if ((out->stage & MK_STAGE_FINISHED) != MK_STAGE_ACCEPTED)
+		out->stage &= (uint8_t)~MK_STAGE_RECEIVED;
 	return true;
 }
 

@@ -18,7 +18,11 @@
 #include "cluster/node/proof.h"
 #include "domain/domain.h"
 #include "store/journal.h"
+#include "store/journal_marks.h"
 #include "base/ban.h"
+
+/* Most records end within this time of their recipient's acknowledgement, which then needs no frame. */
+#define RECEIVED_MS 1000
 
 struct message {
 	_Atomic uint32_t refs;         /* of the record, of the owner, and of each posted update */
@@ -27,11 +31,12 @@ struct message {
 	struct mk_worker *owner;
 	/* The rest is the owner's. */
 	struct mk_list node;           /* in here.all                           */
-	struct mk_list changed;        /* in here.changed                       */
+	struct mk_list changed;        /* in here.changed or here.received      */
 	struct mk_list unconfirmed;    /* in here.unconfirmed                   */
 	struct mk_replica_wait wait;
 	struct mk_replica *replica;    /* NULL until it is sent                 */
 	int64_t position;
+	mk_usec received_at;
 	uint8_t sent_stage;
 	bool is_copy, has_ended;
 	bool needs_drop;               /* it has ended, and no failover may replay it */
@@ -46,6 +51,8 @@ static _Thread_local struct {
 	struct mk_list all;
 	struct mk_list changed;        /* the backup node lacks a change        */
 	struct mk_list unconfirmed;    /* by position                           */
+	struct mk_list received;       /* it lacks only MK_STAGE_RECEIVED; by time */
+	struct mk_wtimer received_timer;
 	struct mk_task send, send_batched;
 	uint64_t last_key;
 } here;
@@ -108,8 +115,16 @@ static void send_new(struct message *m)
 		stop_holding(m);
 }
 
+static void send_stage(struct message *m)
+{
+	mk_replicas_changed(m->replica);
+	mk_replicas_flush(m->replica);
+}
+
 static void send_end(struct message *m)
 {
+	if (m->replica != NULL && !m->needs_drop && (atomic_load(&m->stage) & MK_STAGE_RECEIVED))
+		send_stage(m);
 	if (m->replica != NULL && m->needs_drop)
 		mk_replicas_drop(m->replica);
 	else if (m->replica != NULL)
@@ -129,15 +144,39 @@ static void send_changes(struct mk_task *t)
 	while ((n = mk_list_pop(&here.changed)) != NULL) {
 		struct message *m = MK_CONTAINER(n, struct message, changed);
 
-		if (m->has_ended) {
+		if (m->has_ended)
 			send_end(m);
-		} else if (m->replica == NULL) {
+		else if (m->replica == NULL)
 			send_new(m);
-		} else {
-			mk_replicas_changed(m->replica);
-			mk_replicas_flush(m->replica);
-		}
+		else
+			send_stage(m);
 	}
+}
+
+static void send_received(struct mk_wtimer *t)
+{
+	MK_LIST_EACH(n, &here.received) {
+		struct message *m = MK_CONTAINER(n, struct message, changed);
+
+		if (mk_self->now - m->received_at < RECEIVED_MS * INT64_C(1000)) {
+			mk_wtimer_start(t, RECEIVED_MS / 2, send_received);
+			return;
+		}
+		mk_list_remove(n);
+		send_stage(m);
+	}
+}
+
+static bool postpones_received(struct message *m)
+{
+	if (m->replica == NULL || mk_list_linked(&m->changed) ||
+	    atomic_load(&m->stage) != (m->sent_stage | MK_STAGE_RECEIVED))
+		return false;
+	m->received_at = mk_self->now;
+	mk_list_push(&here.received, &m->changed);
+	if (!mk_wtimer_is_running(&here.received_timer))
+		mk_wtimer_start(&here.received_timer, RECEIVED_MS, send_received);
+	return true;
 }
 
 static void open_message(struct message *m)
@@ -146,6 +185,7 @@ static void open_message(struct message *m)
 		mk_list_init(&here.all);
 		mk_list_init(&here.changed);
 		mk_list_init(&here.unconfirmed);
+		mk_list_init(&here.received);
 		here.send.run = here.send_batched.run = send_changes;
 	}
 	atomic_fetch_add(&m->refs, 1);
@@ -171,6 +211,8 @@ static void update(struct message *m)
 		stop_holding(m);
 	} else if (is_new) {
 		open_message(m);
+	} else if (postpones_received(m)) {
+		return;
 	}
 	/* A change goes behind the new records, because one of those may be what replaces m. */
 	if (m->replica != NULL)
@@ -247,8 +289,7 @@ void mk_adapter_message_advanced(void *replica, uint8_t stage)
 	struct message *m = replica;
 	uint8_t before = atomic_load(&m->stage);
 
-	/* As in the journal, this flag is never cleared. */
-	stage |= before & MK_STAGE_RECIPIENT_ONLY;
+	stage = mk_stage_changed(before, stage);
 	if (stage == before)
 		return;
 	atomic_store(&m->stage, stage);
@@ -282,5 +323,6 @@ void mk_message_replicas_worker_end(void)
 		return;
 	MK_LIST_EACH(n, &here.all)
 		update(MK_CONTAINER(n, struct message, node));
+	mk_wtimer_stop(&here.received_timer);
 	send_changes(NULL);
 }

@@ -20,6 +20,7 @@
 #include "route/stage.h"
 #include "stream/stream.h"
 #include "xml/parse.h"
+#include "store/journal_marks.h"
 #include "base/ban.h"
 
 enum { JOURNALED = 1, RENAMED = 2, REPLAYED = 4 };
@@ -217,9 +218,11 @@ static bool read_frame(const struct mk_frame *f, struct received *r)
 	r->xml = mk_field_bytes(&b, mk_field_u64(&b));
 	r->clock_ms = (int64_t)(mk_field_tagged(&b, TAG_CLOCK) & INT64_MAX);
 	r->stage = mk_field_tagged(&b, TAG_STAGE) &
-		(MK_STAGE_FINISHED | MK_STAGE_RECIPIENT_ONLY | MK_STAGE_DELIVERED);
+		(MK_STAGE_FINISHED | MK_STAGE_RECIPIENT_ONLY | MK_STAGE_DELIVERED | MK_STAGE_RECEIVED);
 	if ((r->stage & MK_STAGE_FINISHED) < MK_STAGE_ACCEPTED)
 		r->stage &= (uint8_t)~MK_STAGE_DELIVERED;
+	if ((r->stage & (MK_STAGE_FINISHED | MK_STAGE_DELIVERED)) != MK_STAGE_ACCEPTED)
+		r->stage &= (uint8_t)~MK_STAGE_RECEIVED;
 	r->summary = mk_field_tagged(&b, TAG_SUMMARY);
 	r->from = r->id = MK_STR_NONE;
 	if (r->summary != 0 && !(read_text(&b, TAG_FROM, &r->from) && read_text(&b, TAG_ID, &r->id)))

@@ -61,6 +61,7 @@
 #include "stream/consumer.h"
 #include "stream/stream.h"
 #include "main/retention_clock.h"
+#include "store/journal_marks.h"
 #include "base/ban.h"
 
 #define CLOCK_NOTICE_MS 2000
@@ -704,7 +705,7 @@ static void end_streams(bool drains, mk_usec until)
 
 void mk_app_stop(void)
 {
-	bool drains = mk_app.serves;
+	bool drains = mk_app.serves, is_flushed;
 	mk_usec spent = 0;
 
 	mk_upgrade_cancel();
@@ -726,14 +727,18 @@ void mk_app_stop(void)
 		spent = mk_now_usec() - begin;
 	}
 	/* A row that is not written keeps its message in the journal, which would deliver it again. */
-	if (mk_app.journal && mk_app.stores && !mk_journal_is_frozen() &&
-	    mk_append_flush() == MK_STORE_OK && drains)
+	is_flushed = mk_app.journal && mk_app.stores && !mk_journal_is_frozen() &&
+		mk_append_flush() == MK_STORE_OK && drains;
+	if (is_flushed)
 		mk_unarchived_close();
 	if (drains)
 		mk_drain_save();
 	/* What sessions still owe stays in the journal for the next start. */
 	if (mk_app.journal)
 		mk_journal_freeze();
+	/* Unless another client of the account has acknowledged it, and its rows are written. */
+	if (is_flushed && mk_append_flush() == MK_STORE_OK)
+		mk_journal_replace_received(MK_STAGE_FINISHED | MK_STAGE_RECIPIENT_ONLY);
 	if (mk_app.workers)
 		end_streams(drains, mk_now_usec() + mk_app.config->shutdown_ms * 1000 - spent);
 	if (is_node)

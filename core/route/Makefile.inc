@@ -27,5 +27,5 @@ core_route_claimed_test_CPPFLAGS = $(TEST_CPPFLAGS)
 core_route_claimed_test_CFLAGS = $(TEST_CFLAGS)
 core_route_claimed_test_LDADD = $(TEST_LIBS)
 endif
-libcore_a_SOURCES += core/route/room_backlog.c core/route/room_backlog.h
+libcore_a_SOURCES += core/route/outage_queue.c core/route/outage_queue.h
 libcore_a_SOURCES += core/route/unchecked.c core/route/unchecked.h

@@ -6,10 +6,13 @@
 #include <meerkat/form.h>
 #include <meerkat/rights.h>
 #include <meerkat/svc/archive.h>
+#include "base/cluster_ops.h"
 #include "base/log.h"
 #include "domain/region.h"
 #include "loop/worker.h"
+#include "route/stage.h"
 #include "store/store.h"
+#include "store/outage.h"
 #include "base/ban.h"
 
 /* Messages come in any order, so a job also reads the tombstones for somewhat older ones. */
@@ -88,6 +91,22 @@ static void strip(struct mk_tombstones *t, struct mk_str owner, struct mk_stanza
 	mk_arena_free(&a);
 }
 
+/*
+ * Whether a failover may deliver p although its tombstones can't be read. Otherwise newer messages overtake
+ * it. Nodes announce erasures and purges, and a retraction that is so recent is replayed too. Rows are
+ * checked when they are written (store/overdue.h).
+ */
+static bool passes_in_outage(const struct mk_parcel *p, int64_t since)
+{
+	const mk_usec outage = atomic_load(&mk_outage_since);
+	const int64_t age_ms = mk_wall_ms() - mk_uid_wall_ms(mk_stanza_uid(p->stanza));
+
+	return mk_cluster != NULL && outage != 0 && !mk_stage_is_received(p->stanza, NULL) &&
+	       age_ms <= (mk_now_usec() - outage + MK_BEFORE_OUTAGE_USEC) / 1000 &&
+	       !mk_may_be_erased(p->to, since) && !mk_may_be_purged(since) &&
+	       !mk_may_be_retracted(p->to, since);
+}
+
 static unsigned judge(struct lookup *l, struct mk_parcel *p)
 {
 	const struct mk_stanza *s = p->stanza;
@@ -99,7 +118,7 @@ static unsigned judge(struct lookup *l, struct mk_parcel *p)
 	unsigned flag = 0;
 
 	if (l->has_failed)
-		return MK_RECHECK_FAILED;
+		return l->is_account && passes_in_outage(p, since) ? MK_RECHECK_PASSED : MK_RECHECK_FAILED;
 	if (since < l->since || mk_stanza_uid(s) < l->since)
 		return MK_RECHECK_NONE;
 	if (since <= mk_tombstones_erased(&l->tombstones, owner, mk_owner_domain(p->to)))

@@ -16,6 +16,7 @@
 #include "route/route.h"
 #include "route/stage.h"
 #include "store/journal.h"
+#include "store/journal_marks.h"
 #include "base/ban.h"
 
 #define NOTE "meerkat-note"
@@ -61,6 +62,11 @@ int mk_stanza_keep_noted(struct mk_stanza *s, const struct mk_jid *notify, const
 	*pin_out = mk_stanza_pin(s);
 	mk_pin_weaken(*pin_out, false);
 	return 0;
+}
+
+void mk_stanza_set_tentative(const struct mk_stanza *s, bool is_tentative)
+{
+	mk_journal_set_tentative(s, is_tentative);
 }
 
 void mk_note_release(struct mk_pin **pin) { mk_pin_drop_weak(pin); }

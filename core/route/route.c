@@ -13,7 +13,7 @@
 #include "route/nodes.h"
 #include "route/recheck.h"
 #include "route/retractions.h"
-#include "route/room_backlog.h"
+#include "route/outage_queue.h"
 #include "route/shared.h"
 #include "route/stage.h"
 #include "route/unarchived.h"
@@ -392,7 +392,7 @@ void mk_send_once(struct mk_stanza *s, const struct mk_jid *to) { send_one_of_ma
 
 /* XEP-0203: it is late, and who says so is the recipient's server. The copy has the
  * journal's record by its original. */
-static void stamp(struct mk_stanza **sp, const struct mk_jid *to)
+void mk_route_stamp(struct mk_stanza **sp, const struct mk_jid *to)
 {
 	struct mk_str domain = mk_jid_domain(to);
 	struct mk_stanza *s = *sp;
@@ -410,7 +410,7 @@ static struct mk_stanza *late_ref(struct mk_stanza *s, const struct mk_jid *to)
 	struct mk_stanza *late = mk_stanza_ref(s);
 
 	if (s->match == MK_M_MESSAGE || mk_stanza_is_refusal(s))
-		stamp(&late, to);
+		mk_route_stamp(&late, to);
 	return late;
 }
 
@@ -671,7 +671,7 @@ static void deliver_then(struct mk_event *e, enum mk_verdict v)
 		await_storage(p);      /* it was acknowledged, and its sender may be gone */
 		return;
 	}
-	if (is_storage_failure(e, v) && mk_room_backlog_add(p))
+	if (is_storage_failure(e, v) && mk_outage_queue_add(p))
 		return;
 	if (v == MK_FAIL)
 		refused(e, p);
@@ -713,7 +713,7 @@ static __attribute__((noinline)) void run_redelivery(struct mk_event *ev, const 
 	bool has_passed_guards = (s->flags & MK_STANZA_REPLAYED) && mk_stage_of(s) == MK_STAGE_ACCEPTED;
 
 	ev->is_again = true;
-	ev->taken = (p->recheck & MK_RECHECK_PURGED_OFFLINE) != 0;
+	ev->taken = (p->recheck & MK_RECHECK_PURGED_OFFLINE) || mk_stage_is_received(s, ev->ev.entity);
 	mk_event_run_between(ev, d, has_passed_guards ? MK_PRIO_AFTER_GUARDS : INT32_MIN,
 		ev->taken ? MK_PRIO_ROUTE : INT32_MAX);
 }
@@ -733,6 +733,9 @@ static void deliver(struct mk_parcel *p, struct mk_entity *e)
 		mk_parcel_free(p);
 		return;
 	}
+	if (MK_UNLIKELY(mk_cluster != NULL) && d != NULL && s->match == MK_M_MESSAGE &&
+	    mk_outage_queue_await_login(p, e))
+		return;
 	if (MK_UNLIKELY(p->kind == &redeliveries || mk_recheck_may_be_due(s))) {
 		if (awaits_recheck(p))
 			return;
@@ -766,7 +769,7 @@ static void deliver(struct mk_parcel *p, struct mk_entity *e)
 		mk_parcel_free(p);
 		return;
 	}
-	if (s->type == MK_TYPE_GROUPCHAT && mk_room_backlog_follow(p))
+	if (s->type == MK_TYPE_GROUPCHAT && mk_outage_queue_follow(p))
 		return;
 	struct mk_event ev;
 	mk_event_init(&ev, MK_HOOK_stanza_deliver, deliver_then, p);
@@ -814,7 +817,7 @@ void mk_routes_worker_fini(void)
 	mk_hold_fini();
 	mk_erased_worker_fini();
 	mk_claimed_worker_fini();
-	mk_room_backlog_worker_fini();
+	mk_outage_queue_worker_fini();
 	mk_nodes_worker_fini();
 	mk_iq_worker_fini();
 }

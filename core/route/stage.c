@@ -11,6 +11,7 @@
 #include "route/route.h"
 #include "session/sender.h"
 #include "store/journal.h"
+#include "store/journal_marks.h"
 #include "base/ban.h"
 
 static bool is_tracked(const struct mk_stanza *s, const struct mk_jid *to)
@@ -29,7 +30,7 @@ static __attribute__((noinline)) void set_stage(struct mk_stanza *s, uint8_t sta
 
 static void set_progress(struct mk_stanza *s, uint8_t progress)
 {
-	set_stage(s, progress | (mk_stanza_stage(s) & MK_STAGE_RECIPIENT_ONLY));
+	set_stage(s, mk_stage_changed(mk_stanza_stage(s), progress));
 }
 
 /* The same unless s was accepted already. Every message comes here twice. */
@@ -37,7 +38,7 @@ static inline void advance(struct mk_stanza *s, uint8_t progress)
 {
 	uint8_t before = mk_stanza_stage(s), stage = progress | (before & MK_STAGE_RECIPIENT_ONLY);
 
-	if ((before & ~MK_STAGE_RECIPIENT_ONLY) == MK_STAGE_ACCEPTED || (before & MK_STAGE_DELIVERED))
+	if ((before & MK_STAGE_FINISHED) == MK_STAGE_ACCEPTED || (before & MK_STAGE_DELIVERED))
 		return;
 	if (s->original == NULL && __atomic_load_n(&s->journal, __ATOMIC_RELAXED) == NULL)
 		atomic_store_explicit(&s->stage, stage, memory_order_relaxed);
@@ -72,6 +73,26 @@ void mk_stage_forwarded(struct mk_stanza *s, const struct mk_jid *to)
 		return;
 	for (; s != NULL; s = mk_stanza_stage_parent(s))
 		mk_journal_set_stage(s, MK_STAGE_FINISHED);
+}
+
+/* Only the records change, because another session may still give s back. */
+void mk_stanza_acknowledged(const struct mk_stanza *s, const struct mk_jid *to)
+{
+	if (!is_tracked(s, to) || mk_journal_is_frozen())
+		return;
+	for (; s != NULL; s = mk_stanza_stage_parent(s))
+		mk_journal_set_stage(s, MK_STAGE_RECEIVED);
+}
+
+bool mk_stage_is_received(const struct mk_stanza *s, const struct mk_entity *e)
+{
+	if (!(s->flags & MK_STANZA_REPLAYED) || !(mk_stanza_stage(s) & MK_STAGE_RECEIVED))
+		return false;
+	/* A session that has outlived the fault may lack it, and recognizes a repeat. */
+	for (const struct mk_session *o = e != NULL ? e->sessions : NULL; o != NULL; o = o->next)
+		if (o->since_ms <= s->time_ms)
+			return false;
+	return true;
 }
 
 /*

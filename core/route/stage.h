@@ -12,7 +12,7 @@
 /* The enum mk_stage of s, without its flags. */
 static inline uint8_t mk_stage_of(const struct mk_stanza *s)
 {
-	return mk_stanza_stage(s) & (uint8_t)~(MK_STAGE_RECIPIENT_ONLY | MK_STAGE_DELIVERED);
+	return mk_stanza_stage(s) & MK_STAGE_FINISHED;
 }
 
 /* s (sealed) is sent to `to`. Any thread. */
@@ -23,6 +23,13 @@ void mk_stage_judged(struct mk_stanza *s, const struct mk_jid *to, enum mk_verdi
 void mk_stage_returned(struct mk_stanza *s, const struct mk_jid *to);
 /* Another node has s in its journal now, so a replay here must not deliver it. */
 void mk_stage_forwarded(struct mk_stanza *s, const struct mk_jid *to);
+
+/* Whether s is a replay that no session needs, because a client has acknowledged it. e: the recipient's
+ * entity, or NULL. */
+bool mk_stage_is_received(const struct mk_stanza *s, const struct mk_entity *e);
+
+/* Adds <delay/> to a message that has to wait, unless it has one. *sp is sealed, and may be replaced. */
+void mk_route_stamp(struct mk_stanza **sp, const struct mk_jid *to);
 
 /* A room sends a private message to each client of the occupant (XEP-0045 7.5). Returns the uid of the copy
  * that another client of this account got first, or 0. At the account's home (accepted.c). */

@@ -49,6 +49,8 @@ static _Atomic uint32_t node_lost_s;
 
 void mk_delivered_node_lost(void) { node_lost_s = (uint32_t)(mk_now_usec() / 1000000); }
 
+mk_usec mk_delivered_node_lost_at(void) { return node_lost_s * INT64_C(1000000); }
+
 /* Until when the entry stays, given the faults that are known now. */
 static uint32_t expiry_of(struct entry *e, uint32_t now)
 {

@@ -39,6 +39,8 @@ void mk_delivered_end(const struct mk_session *s);
 
 /* A node is lost. Its messages may be replayed late, so recent entries stay for the long time. Any thread. */
 void mk_delivered_node_lost(void);
+/* When that last happened, to the second; 0: never. */
+mk_usec mk_delivered_node_lost_at(void);
 
 /* False: it has written an empty record. */
 bool mk_delivered_pack(const struct mk_session *s, struct mk_pack *p);

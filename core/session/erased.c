@@ -29,7 +29,7 @@
 /* ---- upper bounds ---------------------------------------------------------------------------- */
 
 _Atomic int64_t mk_erased_newest;
-static _Atomic int64_t of_anybody;
+static _Atomic int64_t of_anybody, purged;
 /* Owners share places, which costs them a lookup. */
 static struct place { _Atomic int64_t erased, retracted; } places[PLACES];
 
@@ -65,6 +65,8 @@ bool mk_tombstones_may_cover(const struct mk_jid *owner, const struct mk_stanza 
 {
 	return mk_may_be_erased(owner, mk_stanza_since(s));
 }
+
+bool mk_may_be_purged(int64_t since) { return since <= atomic_load(&purged); }
 
 bool mk_may_be_retracted(const struct mk_jid *owner, int64_t since)
 {
@@ -108,6 +110,8 @@ static void on_announcement(struct mk_inst *i, const struct mk_cluster_msg *m, s
 		mk_uid_seen(mk_uid_at(mk_uid_wall_ms(id) + 1));
 		if (mk_streq(m->name, "erased"))
 			note_erased(m->about, id);
+		else
+			raise_to(&purged, id);
 	}
 }
 
@@ -219,6 +223,7 @@ int64_t mk_deletion_now(void)
 {
 	int64_t until = mk_tombstone_now();
 
+	raise_to(&purged, until);
 	announce("purged", NULL, until);
 	return until;
 }

@@ -21,6 +21,7 @@ struct mk_str mk_owner_domain(const struct mk_jid *owner);
 /* No erasure has a higher id. */
 extern _Atomic int64_t mk_erased_newest;
 bool mk_may_be_erased(const struct mk_jid *owner, int64_t since);
+bool mk_may_be_purged(int64_t since);
 bool mk_may_be_retracted(const struct mk_jid *owner, int64_t since);
 void mk_erased_note_retraction(const struct mk_jid *owner, int64_t until);
 /* This process may not have heard of the tombstones so far. */

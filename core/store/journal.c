@@ -176,6 +176,9 @@ static const uint8_t stage_marks[] = {
 	[MK_STAGE_DELIVERED | MK_STAGE_RECIPIENT_ONLY | MK_STAGE_FINISHED] = 0xf6,
 	[STAGE_CERTAIN | MK_STAGE_FINISHED] = 0xd4,
 	[STAGE_CERTAIN | MK_STAGE_RECIPIENT_ONLY | MK_STAGE_FINISHED] = 0xb1,
+	[MK_STAGE_RECEIVED | MK_STAGE_ACCEPTED] = 0xfa,
+	[MK_STAGE_RECEIVED | MK_STAGE_RECIPIENT_ONLY | MK_STAGE_ACCEPTED] = 0xe7,
+	[STAGE_TENTATIVE] = 0xdb,
 };
 
 static bool is_live(uint8_t mark)
@@ -185,11 +188,9 @@ static bool is_live(uint8_t mark)
 
 static uint8_t stage_of_mark(uint8_t mark)
 {
-	uint8_t stage = mark != MK_MARK_NONE ? sizeof stage_marks - 1 : MK_STAGE_UNKNOWN;
+	const uint8_t *found = mark != MK_MARK_NONE ? memchr(stage_marks, mark, sizeof stage_marks) : NULL;
 
-	while (stage != MK_STAGE_UNKNOWN && stage_marks[stage] != mark)
-		stage--;
-	return stage;
+	return found != NULL ? (uint8_t)(found - stage_marks) : MK_STAGE_UNKNOWN;
 }
 
 /* Of a record that an earlier process wrote. */
@@ -205,14 +206,14 @@ static void reset_doubtful_stage(mk_mark *r)
 	uint8_t stage = stage_of_mark(atomic_load(r));
 
 	if (!(stage & (STAGE_CERTAIN | MK_STAGE_DELIVERED)) &&
-	    (stage & ~MK_STAGE_RECIPIENT_ONLY) != MK_STAGE_ACCEPTED)
+	    (stage & MK_STAGE_FINISHED) != MK_STAGE_ACCEPTED)
 		atomic_store(r, stage_marks[stage & MK_STAGE_RECIPIENT_ONLY]);
 }
 
 /* MK_STAGE_RECIPIENT_ONLY is never cleared, and the progress stays if `change` has none. */
 static uint8_t stage_after(uint8_t before, uint8_t change)
 {
-	uint8_t progress = before & ~(MK_STAGE_RECIPIENT_ONLY | MK_STAGE_DELIVERED);
+	uint8_t progress = before & MK_STAGE_FINISHED;
 
 	if (change == MK_STAGE_RECIPIENT_ONLY)
 		return before | change;
@@ -224,7 +225,7 @@ static uint8_t stage_after(uint8_t before, uint8_t change)
 	if ((change & MK_STAGE_DELIVERED) && (progress == MK_STAGE_FINISHED ||
 	    (change == (MK_STAGE_DELIVERED | MK_STAGE_ACCEPTED) && progress != MK_STAGE_ACCEPTED)))
 		return before;
-	return change | (before & MK_STAGE_RECIPIENT_ONLY);
+	return mk_stage_changed(before, change);
 }
 
 /* Changes the stage of r, or of its copy if r was moved. Returns the record that was changed, or NULL if it
@@ -285,6 +286,44 @@ void mk_journal_set_stage(const struct mk_stanza *s, uint8_t stage)
 	update_stage(r, stage);
 	if (MK_UNLIKELY(s->replica != NULL))
 		mk_cluster->message_advanced(s->replica, stage);
+}
+
+void mk_journal_set_tentative(const struct mk_stanza *s, bool is_tentative)
+{
+	if (may_change_marks())
+		update_stage(s->journal, is_tentative ? STAGE_TENTATIVE : MK_STAGE_ROUTED);
+}
+
+static void replace_received_in(struct mk_segment *g, uint8_t stage)
+{
+	const uint32_t end = mk_segment_reader(g, READ_MANY).end;
+
+	for (uint32_t at = mk_records_begin(g->bytes); at < end; at += MK_RECORD_ALIGN) {
+		mk_mark *r = mk_segment_mark(g, at);
+		uint8_t mark = atomic_load(r);
+		uint8_t before = is_live(mark) ? stage_of_mark(mark) : MK_STAGE_UNKNOWN;
+
+		if ((before & ~MK_STAGE_RECIPIENT_ONLY) != (MK_STAGE_RECEIVED | MK_STAGE_ACCEPTED))
+			continue;
+		atomic_compare_exchange_strong(r, &mark,
+			stage_marks[stage | (before & MK_STAGE_RECIPIENT_ONLY)]);
+		atomic_store(&g->is_dirty, true);
+	}
+}
+
+void mk_journal_replace_received(uint8_t stage)
+{
+	if (!may_change_marks())
+		return;
+	/* After an orderly stop the machine may restart, and the mark must count then. */
+	if ((stage & MK_STAGE_FINISHED) == MK_STAGE_FINISHED)
+		stage |= STAGE_CERTAIN;
+	pthread_mutex_lock(&j->round);
+	MK_SEGMENTS_EACH(g, &j->segments) {
+		if (atomic_load(&g->state) == MK_SEGMENT_USED && !g->is_dropped)
+			replace_received_in(g, stage);
+	}
+	pthread_mutex_unlock(&j->round);
 }
 
 /* Like retiring, this must not take effect before the records that replace the stanza are written. */

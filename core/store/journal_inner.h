@@ -4,6 +4,7 @@
 
 #include <pthread.h>
 #include "store/journal.h"
+#include "store/journal_marks.h"
 #include "store/segment.h"
 
 #define SHORT_DELAY_USEC 50000
@@ -11,6 +12,8 @@
 
 /* With MK_STAGE_FINISHED, in marks only: nothing that a crash of the machine can undo has caused it. */
 enum { STAGE_CERTAIN = 16 };
+/* In marks only: mk_journal_set_tentative. No stanza has this combination. */
+enum { STAGE_TENTATIVE = MK_STAGE_RECEIVED | MK_STAGE_RECIPIENT_ONLY | MK_STAGE_ROUTED };
 
 struct wait {
 	struct mk_list node;

@@ -86,11 +86,16 @@ static bool is_recipients_only(const struct live *x)
 	return mk_journal_loaded_stage(x->record) & MK_STAGE_RECIPIENT_ONLY;
 }
 
+static bool is_tentative(const struct live *x)
+{
+	return mk_journal_loaded_stage(x->record) == STAGE_TENTATIVE;
+}
+
 /* After a failover, the recipient's node may also have the sender's record. Neither does the other's work. */
 static bool has_newer_double(const struct live *x)
 {
 	for (const struct live *y = x + 1; y < j->live + j->live_n && compare(x, y) == 0; y++)
-		if (!(is_senders_only(x) && is_recipients_only(y)) &&
+		if (!is_tentative(y) && !(is_senders_only(x) && is_recipients_only(y)) &&
 		    !(is_recipients_only(x) && is_senders_only(y)))
 			return true;
 	return false;
@@ -105,7 +110,7 @@ static void drop_doubles(void)
 	if (j->live_n > 0)
 		qsort(j->live, j->live_n, sizeof(*j->live), by_uid);
 	for (size_t i = 0; i < j->live_n; i++) {
-		if (has_newer_double(&j->live[i])) {
+		if (is_tentative(&j->live[i]) || has_newer_double(&j->live[i])) {
 			mk_journal_retire_record(j->live[i].record);
 			mk_free(j->live[i].addresses);
 		} else {
@@ -409,6 +414,8 @@ void mk_journal_own(void)
 void mk_journal_lend(void)
 {
 	mk_journal_freeze();
+	/* The new process may be of an older release. It gets the sessions, which know what they have had. */
+	mk_journal_replace_received(MK_STAGE_ACCEPTED);
 	atomic_store(&j->is_given_away, true);
 	pthread_mutex_lock(&j->round);          /* the sync thread rests         */
 	mk_segments_lend(&j->segments);

@@ -25,6 +25,8 @@
 #include "loop/cause.h"
 #include "loop/pause.h"
 #include "store/reserve.h"
+#include "store/outage.h"
+#include "store/tombstone.h"
 #include "base/ban.h"
 
 #define CONFIRM_MS      2000           /* that a call waits for the lease's row */
@@ -694,6 +696,23 @@ static _Atomic mk_usec outage_at;
 
 mk_usec mk_stores_outage_at(void) { return atomic_load(&outage_at); }
 
+_Atomic mk_usec mk_outage_since;
+
+/* Under breaker_lock, after a call has been counted. */
+static void note_outage(const struct mk_store_backend *b, mk_usec now)
+{
+	static mk_usec first_failure;
+	const struct mk_table_info *tombstones = mk_table_find(&mk_tombstone_table);
+
+	if (tombstones == NULL || tombstones->backend != b)
+		return;
+	if (atomic_load(&b->failures) == 0)
+		first_failure = 0;
+	else if (first_failure == 0)
+		first_failure = now;
+	atomic_store(&mk_outage_since, atomic_load(&b->open_until) != 0 ? first_failure : 0);
+}
+
 static void breaker_note(struct mk_store_backend *b, bool failed, uint64_t owner)
 {
 	if (MK_LIKELY(!failed && atomic_load_explicit(&b->failures, memory_order_relaxed) == 0))
@@ -726,6 +745,7 @@ static void breaker_note(struct mk_store_backend *b, bool failed, uint64_t owner
 			mk_log(b->inst, MK_ERROR, "a storage backend does not answer", "backend=%s", b->name);
 		}
 	}
+	note_outage(b, now);
 	pthread_mutex_unlock(&b->breaker_lock);
 }
 

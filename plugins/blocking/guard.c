@@ -134,11 +134,9 @@ static void load_work(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_stor
  */
 static bool may_pass_unjudged(const struct mk_ev_stanza *ev, const struct mk_jid *account)
 {
-	/* The core tries it again. */
-	if (ev->match == MK_M_MESSAGE && mk_ev_is_replay(ev))
-		return false;
 	if (!owners_may_have(account) || ev->match == MK_M_ANSWER || ev->match == MK_M_ERROR)
 		return true;
+	/* That excludes a replay, which the core tries again. */
 	return ev->match == MK_M_MESSAGE && mk_ev_is_redelivery(ev);
 }
 

@@ -196,6 +196,9 @@ static bool admit(struct peer *p, struct frame *f)
 		} else if (f->head.kind == BATCH_DURABLE && receipts_add(p, a->stanza, a->key, &a->pin) < 0) {
 			mk_stanza_unref(&a->stanza);
 			is_whole = false;
+		} else if (a->pin != NULL) {
+			/* If this node is cut off, another one gets the stanza again, with a new id. */
+			mk_stanza_set_tentative(a->stanza, true);
 		}
 	}
 	return is_whole;
@@ -210,6 +213,8 @@ static void route(struct peer *p, struct frame *f)
 			continue;
 		if (a->is_late && f->head.kind == BATCH_DURABLE)
 			a->paced = mk_jid_ref(mk_stanza_to(a->stanza));
+		if (a->pin != NULL)
+			mk_stanza_set_tentative(a->stanza, false);
 		mk_placement_send(&a->stanza);
 		mk_metric_add(region_inst, METRIC_RECEIVED, 1);
 	}

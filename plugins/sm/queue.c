@@ -4,6 +4,7 @@
 #include "queue.h"
 
 #include <meerkat/compact.h>
+#include <meerkat/delivery.h>
 #include <meerkat/memory.h>
 
 #define FIRST_SIZE 4
@@ -124,6 +125,7 @@ int sm_queue_ack(struct sm_queue *q, uint32_t h)
 	for (; sm_after(h, q->acked) && sm_queue_pop(q, &o); n++) {
 		if (sm_queue_n(q) >= PREFETCH_AHEAD)
 			prefetch(slot(q, q->acked + PREFETCH_AHEAD));
+		mk_stanza_acknowledged(o.stanza, o.to);
 		sm_out_free(&o);
 	}
 	/* The last few stanzas of a burst may wait long for their acknowledgement. */

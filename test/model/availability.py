@@ -28,7 +28,7 @@ TOLERANCE = 2.5
 STOP, MINORITY, HALF = "A node stops in order", "A minority crashes", "The cluster splits into halves"
 NO_HALF, NEWCOMERS, LINK = "No part has half", "Only new nodes", "One link"
 DATABASE, NODE_AND_DATABASE = "The database is down", "A node is lost while"
-DATABASE_BACK, ALL_CRASH = "The database returns", "All nodes crash"
+DATABASE_BACK, ALL_CRASH, DATABASE_HANGS = "The database returns", "All nodes crash", "The database hangs"
 
 
 @functools.lru_cache(None)
@@ -83,6 +83,7 @@ class Availability:
         except (AuthFailed, StreamClosed, Timeout, OSError) as e:
             raise Failure("unavailable", "no chat on %s: %r" % (", ".join(nodes), e)) from None
         took = time.monotonic() - since
+        faults += (DATABASE_HANGS,) * self.deployment.network.has_hanging_database
         limit = sum(promised(fault, self.deployment.takeover_wait) for fault in faults)
         # In real time, the machine's load would decide.
         if sim.is_active() and took > (limit + TOLERANCE) * self.deployment.timeout_factor:

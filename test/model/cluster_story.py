@@ -134,7 +134,7 @@ class ClusterStory(BaseStory):
             self._page_all()
 
     def _page_all(self):
-        for device in self.connected():
+        for device in self.connected() if "mam" not in self.model.stopped else ():
             for archive in list(device.synced):
                 device.read_archive(archive)
 
@@ -340,6 +340,7 @@ class ClusterStory(BaseStory):
         self.model.resume(name)
         self._connects(name, node)
         device, unhandled = self.devices[name], set(self.seen.unhandled)
+        device.password = self.model.accounts[device.account].password
         try:
             device.resume(self.deployment.node_for(name))
         except (Failure, StreamClosed):
@@ -514,6 +515,8 @@ class ClusterStory(BaseStory):
         deployment.database.promote_standby(stops_primary=False)
         self.split(node)
         self.notice_faults()
+        while self.stranded:                     # with the former primary, the node may serve them again
+            self.stranded.pop()[1].kill()
         deployment.database.divide(node)
         time.sleep(deployment.takeover_wait + 15)
         deployment.count_restarts([node])

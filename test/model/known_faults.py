@@ -22,22 +22,7 @@ def fault(failure, *story, **properties):
     return add
 
 
-# Steps of a cluster that fail under some schedules only, so they have no story. README.md has the reasons.
-OF_A_CLUSTER = []
-
-
-def in_a_cluster(function):
-    OF_A_CLUSTER.append(Fault(function.__name__, function, None, [], {}))
-
-
-@in_a_cluster
-def hanging_database(model, step, args):
-    """The steps after which availability.py measures."""
-    return model.network.has_hanging_database and step in (
-        "outage", "stop_node", "kill_node", "lose_disk", "power_cut", "pause", "split", "split_all", "cut")
-
-
 def of(federated, cluster=False):
     if cluster:
-        return OF_A_CLUSTER + [f for f in FAULTS if all(hasattr(ClusterModel, step[0]) for step in f.story)]
+        return [f for f in FAULTS if all(hasattr(ClusterModel, step[0]) for step in f.story)]
     return [f for f in FAULTS if federated or not f.properties.get("federated")]

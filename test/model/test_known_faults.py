@@ -49,5 +49,4 @@ def test_the_readme_names_all_that_a_cluster_avoids():
     section = pathlib.Path(__file__).with_name("README.md").read_text().partition("## A cluster")[2]
     taken = {row[0] for row in steps.rows_for(steps.Plot("pgsql", [], cluster=True), None)}
     avoided = {row[0] for row in steps.STEPS + steps.OPERATIONS + steps.AGING} - taken
-    avoided |= {"--meet " + fault.name for fault in known_faults.OF_A_CLUSTER}
     assert {name for name in avoided if "`%s`" % name not in section} == set()

@@ -69,6 +69,13 @@ MK_API bool mk_ev_is_journaled(const struct mk_ev_stanza *ev);
  */
 MK_API bool mk_ev_replays_rows_only(const struct mk_ev_stanza *ev);
 
+/*
+ * Since 1.71. A client has acknowledged s, which was delivered to it by the address `to`. The journal may
+ * still keep s, for unwritten rows or another client. A replay then ends before MK_PRIO_ROUTE, unless the
+ * account has a session that is older than s.
+ */
+MK_API void mk_stanza_acknowledged(const struct mk_stanza *s, const struct mk_jid *to);
+
 /* Since 1.68. In the handler of a claim: whether the stanza was sent with mk_send_once. Another one with its
  * uid and addresses is then a repeat, whatever else differs. */
 MK_API bool mk_ev_is_sent_once(const struct mk_ev_stanza *ev);

@@ -37,6 +37,12 @@ struct mk_pin;
 #define MK_NS_RELAY "meerkat:relay"
 MK_API int mk_stanza_keep_noted(struct mk_stanza *s, const struct mk_jid *notify, const char *note,
 	struct mk_pin **pin_out);
+/*
+ * Since 1.71. For a stanza of mk_stanza_keep_noted that is neither routed nor acknowledged yet, and that its
+ * sender will repeat, perhaps to another node. If the process ends while the record is tentative, the next
+ * one discards it with its note. A replica is replayed in any case, and so is the record after a power cut.
+ */
+MK_API void mk_stanza_set_tentative(const struct mk_stanza *s, bool is_tentative);
 /* *pin may be NULL, and is so afterwards. */
 MK_API void mk_note_release(struct mk_pin **pin);
 /* What this worker has written to the journal survives the process when this returns. Otherwise that holds

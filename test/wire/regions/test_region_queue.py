@@ -13,6 +13,7 @@ from mk.nodes import where
 from mk.process import freeze
 from mk.regions import Regions
 from mk.sm import SmClient, stamp
+from mk.split import Machines
 from mk.traffic import Traffic, Verdict
 
 WAIT = 90
@@ -416,6 +417,42 @@ def test_a_cluster_loses_the_node_that_has_the_queue(traffic, is_cut):
         for t in flows:
             t.until_sent(100)
         assert_exactly_once(flows)
+
+
+@pytest.mark.simulated(only=True)
+@pytest.mark.parametrize("offset", [0, *(pytest.param(k, marks=pytest.mark.heavy) for k in (1, 2))])
+def test_a_split_inside_a_region_repeats_nothing(offset):
+    """With offset 0, the node that has the queue is cut off from its peers, but not from the other region."""
+    machines = Machines(3)
+
+    def prepare(s):
+        if s.cluster:
+            k, cluster = "abc".index(s.name), s.config["cluster"]
+            cluster["address"] = "%s:%s" % (machines.address(k), cluster["address"].split(":")[1])
+            cluster["seeds"] = [s.cluster[0].config["cluster"]["address"]] * (k > 0)
+            sim.set_delay(int(cluster["address"].split(":")[1]), 0.03)
+            s.start = machines.inside(k)(s.start)
+    with contextlib.closing(machines), Regions(2, nodes={"us": 3}, prepare=prepare) as regions:
+        nodes = regions.nodes_of("us")
+        nodes[0].cluster.set_failover_delay("0")
+        k = ("abc".index(where(nodes[0], "1@region.invalid")) + offset) % 3
+        ends = [[regions["eu"]], [nodes[k - 1]]]
+        flows = [Traffic(*((end, end[0].account()) for end in way), 40).start() for way in (ends, ends[::-1])]
+        try:
+            time.sleep(1)
+            machines.part([k], True)
+            time.sleep(4)
+            for t in flows:
+                t.stop_sending()
+            time.sleep(25)
+            assert where(nodes[k - 1], "1@region.invalid") != nodes[k].name
+            machines.part([k], False)
+            time.sleep(20)
+            assert_exactly_once(flows)
+            assert [t.repeated for t in flows] == [0, 0]
+        finally:
+            for t in flows:
+                t.close()
 
 
 @pytest.mark.simulated(only=True)

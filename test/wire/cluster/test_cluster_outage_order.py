@@ -1,0 +1,152 @@
+"""Restarts and lost nodes, mostly while the database is down: each message comes once, and in order."""
+
+import contextlib
+import time
+
+import pytest
+
+from mk import NS, database, text
+from mk.nodes import Nodes, where
+
+pytestmark = pytest.mark.simulated(only=True)
+
+
+class Site:
+    """count 1: a single server."""
+
+    def __init__(self, count, sm):
+        self.sm, self.nodes = sm, Nodes(count, db=database.shared("pgsql"), detector=True)
+        self.proxy = database.Proxy(self.nodes.db)
+        for s in self.nodes.servers:
+            s.config["storage"]["backends"]["pgsql"].update(
+                self.nodes.db.settings_for(self.nodes.schema, host=self.proxy.host))
+        if count == 1:
+            del self.nodes[0].config["cluster"]
+            self.nodes[0].start()
+        else:
+            self.nodes.start().agree()
+
+    def close(self):
+        self.proxy.refuse = False
+        self.nodes.close()
+        self.proxy.close()
+
+    def user(self, k):
+        """A client whose home is that node. Its password is in the cache of each node."""
+        c = self.login(k, self.nodes[0].account())
+        for s in self.nodes.servers:
+            self.sm(c.account, server=s).authenticate().kill()
+        return c, c.account
+
+    def login(self, k, account):
+        c = self.sm(account, server=self.nodes[k]).login()
+        c.enable()
+        c.send("<presence/>")
+        return c
+
+    @contextlib.contextmanager
+    def outage(self):
+        time.sleep(1)
+        self.proxy.refuse = True
+        self.proxy.cut()
+        yield
+        self.proxy.refuse = False
+
+
+@pytest.fixture
+def make_site(sm):
+    with contextlib.ExitStack() as stack:
+        yield lambda count: stack.enter_context(contextlib.closing(Site(count, sm)))
+
+
+def write(c, to, numbers):
+    before = c.h()
+    for k in numbers:
+        c.message(to.jid, str(k))
+    c.h(at_least=before + len(numbers))
+
+
+def read(c, count):
+    return [int(text(c.until(lambda e: text(e, "body")), "body")) for _ in range(count)]
+
+
+def rest_of(c):
+    """What comes until all replays have ended."""
+    time.sleep(15)
+    c.message(c.jid, "-1", more="<no-store xmlns='urn:xmpp:hints'/>")
+    return list(iter(lambda: read(c, 1)[0], -1))
+
+
+def archive_of(c):
+    c.send("<iq type='set' id='archive'><query xmlns='urn:xmpp:mam:2'/></iq>")
+    got = []
+    while (e := c.recv()).get("id") != "archive":
+        got += [int(body.text) for body in e.iterfind(".//{%s}body" % NS.CLIENT)]
+    return sorted(got)
+
+
+@pytest.mark.parametrize("cause", ["outage", "second device"])
+@pytest.mark.parametrize("end", ["stop", "kill"])
+@pytest.mark.parametrize("count", [1, 3])
+def test_only_what_no_client_has_acknowledged_comes_again(make_site, count, end, cause):
+    site = make_site(count)
+    (sender, ann), (phone, bob) = site.user(0), site.user(-1)
+    if cause == "second device":
+        site.login(-1, bob).h()
+        time.sleep(1)
+    with site.outage() if cause == "outage" else contextlib.nullcontext():
+        write(sender, bob, range(5))
+        assert read(phone, 5) == list(range(5))
+        phone.ack()
+        write(sender, bob, [5])
+        if end == "kill":
+            time.sleep(2)
+        getattr(site.nodes[-1], end)()
+        time.sleep(5)
+    site.nodes[-1].start()
+    time.sleep(8)
+    phone = site.login(-1, bob)
+    assert rest_of(phone) == [5]
+    assert archive_of(phone) == archive_of(site.login(0, ann)) == list(range(6))
+
+
+@pytest.mark.parametrize("pause", [0, 5])
+@pytest.mark.parametrize("node", [0, 1])
+def test_the_user_of_a_lost_node_gets_her_messages_in_order_during_the_outage(make_site, node, pause):
+    site = make_site(3)
+    (sender, _), (_, bob) = site.user(0), site.user(2)
+    with site.outage():
+        write(sender, bob, range(5))
+        time.sleep(1)
+        site.nodes[2].kill()
+        write(sender, bob, range(5, 10))
+        while where(site.nodes[node], bob.jid) == "c":
+            time.sleep(0.02)
+        write(sender, bob, range(10, 15))
+        time.sleep(pause)
+        phone = site.login(node, bob)
+        for k in range(15, 30):
+            write(sender, bob, [k])
+            time.sleep(0.2)
+        assert read(phone, 30) == list(range(30))
+        phone.ack()
+    assert rest_of(phone) == []
+    assert archive_of(phone) == archive_of(sender) == list(range(30))
+
+
+@pytest.mark.parametrize("crashes", [False, True])
+def test_messages_are_stored_if_she_does_not_return_during_the_outage(make_site, crashes):
+    site = make_site(3)
+    (sender, _), (_, bob) = site.user(0), site.user(2)
+    with site.outage():
+        write(sender, bob, range(5))
+        site.nodes[2].kill()
+        time.sleep(6)
+        write(sender, bob, range(5, 10))
+        time.sleep(3)
+        for s in site.nodes.servers[:2] * crashes:
+            s.kill()
+    if crashes:
+        site.nodes.start()
+    time.sleep(15)
+    assert rest_of(site.login(1, bob)) == list(range(10))
