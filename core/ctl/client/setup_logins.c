@@ -13,6 +13,8 @@
 #include <unistd.h>
 #include "base/file.h"
 
+#define GOOGLE_SETTING "        google_workspace: yes\n"
+
 static bool begins(const char *text, const char *start) { return strncmp(text, start, strlen(start)) == 0; }
 
 const char *logins_source(const struct setup *s)
@@ -75,6 +77,23 @@ static void ask_directory(struct setup *s)
 		looks_like_windows ? "sAMAccountName" : "uid");
 }
 
+/* example.org for chat.example.org, or "". The parent of another name may belong to strangers. */
+static const char *company_domain(const char *domain)
+{
+	const char *parent = domain + strcspn(domain, ".");
+	const bool is_service = begins(domain, "chat.") || begins(domain, "xmpp.") || begins(domain, "im.") ||
+		begins(domain, "jabber.");
+
+	return is_service && strchr(parent + 1, '.') != NULL ? parent + 1 : "";
+}
+
+static void ask_provider(struct setup *s)
+{
+	ask_or(s, "client-id", "the client that you have registered there", "meerkat");
+	ask_or(s, "user-domains", "your other domains that follow the @ in people's names there, with commas",
+		company_domain(setup_arg(s, "domain")));
+}
+
 void logins_ask(struct setup *s)
 {
 	const char *kind = setup_arg(s, "kind");
@@ -92,7 +111,7 @@ void logins_ask(struct setup *s)
 	if (is_ldap(s))
 		ask_directory(s);
 	else
-		ask_or(s, "client-id", "the client that you have registered there", "meerkat");
+		ask_provider(s);
 	ask_or(s, "logins-ca-file", "if a private CA has signed its certificate, the file of that CA", "");
 }
 
@@ -191,6 +210,10 @@ static void put_provider(FILE *f, const struct setup *s)
 	fprintf(f, "        client_secret: { file: \"../%s\" }\n", secret_name(is_ldap(s)));
 	if (port != NULL && strcmp(port, "443") != 0)
 		fprintf(f, "        redirect_url: \"https://@HOST@:%s/oidc/callback\"\n", port);
+	fputs("        scope: auto\n        username_key: auto\n        parallel_tokens: yes\n", f);
+	setup_put(f, "domains", setup_arg(s, "user-domains"));
+	if (strcmp(setup_arg(s, "logins"), "https://accounts.google.com") == 0)
+		fputs(GOOGLE_SETTING, f);
 	free(port);
 }
 
@@ -223,11 +246,35 @@ int logins_put(FILE *f, const struct setup *s)
 
 /* ---- trying them --------------------------------------------------------------------------- */
 
+/* The server has recognized Google by its metadata. The new file ends with the settings of oidc. */
+static int add_google_setting(const struct setup *s)
+{
+	char path[PATH_MAX], *old = setup_read(setup_path(s, SETUP_LOGINS, path)), *text = NULL;
+	size_t n;
+
+	if (old == NULL) {
+		fprintf(stderr, "meerkatctl: %s can't be read\n", path);
+		return EXIT_FAILED;
+	}
+	FILE *f = setup_buffer(&text, &n);
+	fprintf(f, "%s" GOOGLE_SETTING, old);
+	fclose(f);
+	int r = setup_write(path, text);
+	free(old);
+	free(text);
+	if (r != 0)
+		return r;
+	json_t *answer = ask("reload", json_object());
+	r = json_is_true(json_object_get(answer, "ok")) ? 0 : show(answer, false);
+	json_decref(answer);
+	return r;
+}
+
 int logins_try(const struct setup *s)
 {
 	char *url = setup_recorded(s, SETUP_LOGINS, "logins"), path[PATH_MAX];
 	json_t *answer, *row;
-	bool is_tried = false;
+	bool is_tried = false, is_google = false;
 	size_t i;
 	int r = 0;
 
@@ -247,7 +294,10 @@ int logins_try(const struct setup *s)
 		if (is_service && strcmp(field(row, "status"), "error") == 0)
 			r = EXIT_FAILED;
 		is_tried |= is_service;
+		is_google |= strcmp(field(row, "subject"), "google_workspace") == 0;
 	}
+	if (r == 0 && is_google && s->is_new[SETUP_LOGINS])
+		r = add_google_setting(s);
 	if (!is_tried)
 		puts("The server has not tried it. Run 'meerkatctl check'.");
 	if (r != 0 && s->is_new[SETUP_LOGINS])
@@ -272,5 +322,11 @@ void logins_summary(const struct setup *s)
 		"   and add a device for each chat app. After your own first login, become an administrator:"
 		"\n\n   meerkatctl admin grant USER@%s\n",
 		domain, port != NULL ? ":" : "", port != NULL ? port : "", domain);
+	if (setup_has_arg(s, "user-domains"))
+		printf("\n   People at %s get the same name at %s.\n", setup_arg(s, "user-domains"), domain);
+	if (outline_has(s, "source", "oidc"))
+		printf("\n5. Try a login first. Then 'meerkatctl check' tells what the provider has not sent."
+			"\n\n   https://%s%s%s/oidc/login?page=/account/&session=trial\n",
+			domain, port != NULL ? ":" : "", port != NULL ? port : "");
 	free(port);
 }

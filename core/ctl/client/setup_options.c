@@ -32,6 +32,7 @@ static const struct argument {
 	{ "base", "text", NEEDS_LDAP, "the DN below which the people are" },
 	{ "user-attribute", "text", NEEDS_LDAP, "the attribute with the login name" },
 	{ "client-id", "text", NEEDS_OIDC, "the client at the provider; its secret is on standard input" },
+	{ "user-domains", "text", NEEDS_OIDC, "what follows the @ in names at the provider, with commas" },
 	{ "acme", "flag", OPTION, "get certificates from Let's Encrypt, and agree to its terms" },
 	{ "no-acme", "flag", OPTION, "do not ask about that" },
 	{ "acme-directory", "text", OPTION, "the directory URL of another CA; implies --acme" },

@@ -339,7 +339,7 @@ static int put_calls(FILE *f, const struct setup *s)
 #define OPTION "# --%s %s\n"
 
 static const struct generator {
-	const char *header, *purpose, *options[7];
+	const char *header, *purpose, *options[8];
 	int (*put)(FILE *f, const struct setup *s);    /* NULL: put_kind */
 } generators[] = {
 	[SETUP_KIND] = { HEADER, "this kind of server", { "kind", "https-port", "resolver", "trust-anchor" },
@@ -348,7 +348,8 @@ static const struct generator {
 		put_acme },
 	[SETUP_TURN] = { TURN_HEADER, "calls", { NULL }, put_calls },
 	[SETUP_LOGINS] = { HEADER, "the company's logins",
-		{ "logins", "logins-ca-file", "bind-dn", "base", "user-attribute", "client-id" },
+		{ "logins", "logins-ca-file", "bind-dn", "base", "user-attribute", "client-id",
+			"user-domains" },
 		logins_put },
 };
 

@@ -10,7 +10,7 @@ import pytest
 import mk
 from mk import samba, slapd
 from mk.installed import DOMAIN, Installed, own_network
-from support.oidc import Provider
+from support.oidc import GOOGLE, Provider
 
 pytestmark = pytest.mark.real_time("uses network namespaces")
 
@@ -116,3 +116,16 @@ def test_a_provider_is_tried(s):
         assert "/typo/.well-known/openid-configuration; is" in s.setup(*mistyped, input="x", status=FAILED)
         said = s.setup(*words, input=right["client_secret"])
         assert "oidc: answers" in said and "https://home.test:8443/oidc/callback" in said
+        assert "https://home.test:8443/oidc/login?page=/account/&session=trial" in said
+
+
+@pytest.mark.parametrize("domain, metadata", [("chat.home.test", GOOGLE), ("home.hoster.test", {})])
+def test_the_settings_follow_the_domain_and_the_provider(s, domain, metadata):
+    with contextlib.closing(Provider()) as provider:
+        provider.metadata = metadata
+        s.setup(domain)
+        s.start()
+        s.setup(domain, *COMPANY[1:], "--logins", provider.issuer, input=provider.settings()["client_secret"])
+    with open(s.path("conf.d", "00-logins.yml")) as f:
+        written = re.findall(r" (domains|google_workspace): \W?([\w.]+)", f.read())
+    assert written == ([("domains", "home.test"), ("google_workspace", "yes")] if metadata else [])
