@@ -121,13 +121,18 @@ static const struct { enum field ours; enum mk_vcard_field theirs; } searched[] 
 	{ F_COUNTRY, MK_VCARD_CTRY },
 };
 
+static struct mk_str searched_text(const struct profile *p, enum field f)
+{
+	return f == F_EMAIL && p->emails.n != 0 ? p->emails : p->field[f];
+}
+
 /* Those of the private fields by which colleagues can search. */
 static struct mk_str private_words(struct mk_arena *a, const struct profile *p)
 {
 	const char *all = "";
 
 	for (size_t k = 0; k < sizeof searched / sizeof *searched; k++) {
-		struct mk_str text = p->field[searched[k].ours];
+		struct mk_str text = searched_text(p, searched[k].ours);
 
 		if (text.n != 0)
 			all = mk_arena_printf(a, "%s %.*s", all, (int)text.n, text.p);
@@ -204,7 +209,7 @@ static int found(struct mk_inst *i, struct mk_store *st, const struct mk_jid *us
 		return r == -MK_ENOENT ? 1 : r;
 	for (size_t k = 0; k < sizeof searched / sizeof *searched && is_colleague(user, asker); k++)
 		if (c.profile.field[searched[k].ours].n != 0)
-			p->field[searched[k].theirs] = c.profile.field[searched[k].ours];
+			p->field[searched[k].theirs] = searched_text(&c.profile, searched[k].ours);
 	return c.standing == CURRENT;
 }
 

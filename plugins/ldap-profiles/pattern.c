@@ -3,6 +3,7 @@
  */
 #include "pattern.h"
 
+#include <meerkat/buf.h>
 #include <strings.h>
 
 #define IN_NAMES "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-.;_"
@@ -89,4 +90,25 @@ struct mk_str pattern_fill(struct mk_arena *a, const char *pattern, const struct
 		text = mk_arena_printf(a, "%s%.*s", text, (int)part.n, part.p);
 	}
 	return needs_value && !has_value ? MK_STR_NONE : mk_strz(text + strspn(text, " "));
+}
+
+struct mk_str pattern_list(struct mk_arena *a, const char *pattern, const struct attributes *all,
+	const struct dir_values *values)
+{
+	struct mk_buf b = { 0 };
+
+	if (pattern == NULL || strpbrk(pattern, "{%") != NULL)
+		return MK_STR_NONE;
+	for (size_t n; (n = strspn(pattern, IN_NAMES)) != 0; pattern += n + (pattern[n] == '|')) {
+		const struct dir_values *of = &values[place_of(all, pattern, n)];
+
+		for (unsigned k = 0; of->n > 1 && k < of->n; k++)
+			mk_buf_printf(&b, "%.*s\n", (int)of->v[k].n, of->v[k].p);
+		if (of->n != 0)
+			break;
+	}
+	const struct mk_str list = { b.n != 0 ? mk_arena_strndup(a, b.p, b.n) : NULL, b.n };
+
+	mk_buf_free(&b);
+	return list;
 }

@@ -17,5 +17,8 @@ const char *pattern_attributes(struct mk_arena *a, const char *pattern, struct a
 /* values: those of `all`. Empty if the entry has none of the pattern's attributes. */
 struct mk_str pattern_fill(struct mk_arena *a, const char *pattern, const struct attributes *all,
 	const struct dir_values *values, const struct mk_jid *user);
+/* All values of the chosen attribute, one a line. Empty unless there are several. */
+struct mk_str pattern_list(struct mk_arena *a, const char *pattern, const struct attributes *all,
+	const struct dir_values *values);
 
 #endif

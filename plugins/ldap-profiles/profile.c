@@ -21,6 +21,8 @@ struct mk_str profile_write(struct mk_arena *a, const struct profile *p)
 	for (int f = 0; f < FIELDS; f++)
 		if (p->field[f].n != 0)
 			mk_elem_add_text(e, places[f].key, NULL, p->field[f]);
+	if (p->emails.n != 0)
+		mk_elem_add_text(e, "emails", NULL, p->emails);
 	return mk_elem_write(a, e);
 }
 
@@ -34,6 +36,7 @@ struct profile profile_read(struct mk_arena *a, struct mk_str text)
 		return p;
 	for (int f = 0; f < FIELDS; f++)
 		p.field[f] = mk_elem_child_text(e, places[f].key, NULL);
+	p.emails = mk_elem_child_text(e, "emails", NULL);
 	return p;
 }
 

@@ -35,6 +35,7 @@ enum field { PROFILE_FIELDS(PROFILE_FIELD_ID) FIELDS };
 
 struct profile {
 	struct mk_str field[FIELDS];   /* n 0: the directory has none           */
+	struct mk_str emails;          /* for the search: all, one a line, if there are several */
 	int64_t photo;                 /* photo_digest(); 0: likewise           */
 };
 

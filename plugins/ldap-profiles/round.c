@@ -140,6 +140,14 @@ static int fetch_photo(struct round *r, const char *dn, const struct mk_elem **o
 	return 0;
 }
 
+static void skip_unusable(struct round *r, const char *dn, int field, struct mk_str *value)
+{
+	if (value->n > VALUE_MAX || !mk_utf8_valid(value->p, value->n)) {
+		skip(r, dn, r->conf->field[field], value->n);
+		*value = MK_STR_NONE;
+	}
+}
+
 static int publish(struct round *r, const struct mk_jid *user, const char *dn, const struct copy *old,
 	struct copy *now)
 {
@@ -149,14 +157,9 @@ static int publish(struct round *r, const struct mk_jid *user, const char *dn, c
 	struct mk_elem *vcard = NULL;
 	int err = 0;
 
-	for (int f = 0; f < FIELDS; f++) {
-		struct mk_str *value = &now->profile.field[f];
-
-		if (value->n > VALUE_MAX || !mk_utf8_valid(value->p, value->n)) {
-			skip(r, dn, r->conf->field[f], value->n);
-			*value = MK_STR_NONE;
-		}
-	}
+	for (int f = 0; f < FIELDS; f++)
+		skip_unusable(r, dn, f, &now->profile.field[f]);
+	skip_unusable(r, dn, F_EMAIL, &now->profile.emails);
 	/* As it will be read back: XML can't hold all characters. */
 	now->profile = profile_read(a, profile_write(a, &now->profile));
 	if (version != NULL && version->digest != 0 && old->digest == now->digest && old->standing == CURRENT)
@@ -211,6 +214,10 @@ static void compare(struct round *r, const struct mk_jid *user, const struct dir
 			e->values, user);
 		h = mix(h, now.profile.field[f]);
 	}
+	now.profile.emails = pattern_list(mk_store_arena(r->st), r->conf->field[F_EMAIL], &r->attributes,
+		e->values);
+	if (now.profile.emails.n != 0)
+		h = mix(h, now.profile.emails);
 	if (version != NULL)
 		h = mix(h + version->digest + (uint64_t)r->conf->max_photo, mk_strz(r->conf->photo));
 	now.digest = h;

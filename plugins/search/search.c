@@ -7,6 +7,7 @@
 #include "people.h"
 
 #include <meerkat/workaround.h>
+#include <strings.h>
 
 #define NS "jabber:iq:search"
 #define PARTIAL "Some people can't be found now, because their region of this server can't be reached."
@@ -111,6 +112,17 @@ static void read_query(const struct mk_elem *query, const struct mk_elem *form, 
 	}
 	for (int k = 0; k < SIMPLE; k++)
 		s->field[simple[k]] = mk_elem_child_text(query, fields[simple[k]].name, NULL);
+}
+
+/* "anna" of a whole address, or of the beginning of one. */
+static struct mk_str without_domain(struct mk_str asked, struct mk_str domain)
+{
+	const char *at = asked.n != 0 ? memchr(asked.p, '@', asked.n) : NULL;
+	const size_t n = at != NULL ? (size_t)(asked.p + asked.n - at - 1) : 0;
+
+	if (at != NULL && n <= domain.n && strncasecmp(at + 1, domain.p, n) == 0)
+		asked.n -= n + 1;
+	return asked;
 }
 
 /* The results of a backward search are also returned in list order. */
@@ -227,6 +239,7 @@ static int search(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 		s.backward = rsm.backward;
 	}
 	read_query(query, form, &s);
+	s.field[MK_VCARD_USER] = without_domain(s.field[MK_VCARD_USER], mk_claim_domain(mk_iq_to(r)));
 	err = people_find(i, st, mk_claim_domain(mk_iq_to(r)), &s, &found);
 	if (err == -MK_ELIMIT) {
 		mk_iq_error(r, MK_ERR_RESOURCE_CONSTRAINT, "The search takes too long. Use longer words.");

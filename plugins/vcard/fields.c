@@ -26,33 +26,69 @@ static struct mk_str value(const struct mk_elem *vcard, const char *outer, const
 	return text;
 }
 
+static void add_line(struct mk_buf *b, struct mk_str text)
+{
+	for (size_t k = 0; k < text.n; k++)
+		mk_buf_add(b, text.p[k] == '\n' ? " " : &text.p[k], 1);
+	mk_buf_add(b, "\n", 1);
+}
+
 struct mk_str fields_join(struct mk_arena *a, const struct mk_jid *user, const struct mk_elem *vcard)
 {
 	struct mk_str v[MK_VCARD_FIELD_COUNT] = { [MK_VCARD_USER] = mk_jid_local(user) };
-	size_t n = 0, at = 0;
-	char *out;
+	struct mk_buf b = { 0 };
 
 	for (size_t k = 0; k < sizeof places / sizeof *places; k++)
 		v[places[k].field] = value(vcard, places[k].outer, places[k].inner);
 	for (int f = 0; f < MK_VCARD_FIELD_COUNT; f++)
-		n += v[f].n + 1;
-	out = mk_arena_alloc(a, n + 1);
-	for (int f = 0; f < MK_VCARD_FIELD_COUNT; f++) {
-		for (size_t k = 0; k < v[f].n; k++)
-			out[at++] = v[f].p[k] == '\n' ? ' ' : v[f].p[k];
-		out[at++] = '\n';
+		add_line(&b, v[f]);
+	for (const struct mk_elem *e = mk_elem_first(vcard); e != NULL; e = mk_elem_next(e)) {
+		const struct mk_str email = mk_elem_is(e, "EMAIL", NS_VCARD)
+			? mk_elem_child_text(e, "USERID", NS_VCARD) : MK_STR_NONE;
+
+		if (email.n != 0 && !mk_str_eq(email, v[MK_VCARD_EMAIL])) {
+			mk_buf_add(&b, "@", 1);
+			add_line(&b, email);
+		}
 	}
-	return mk_words_to_store(a, (struct mk_str){ out, at });
+	const struct mk_str lines = { mk_arena_strndup(a, b.p, b.n), b.n };
+
+	mk_buf_free(&b);
+	return mk_words_to_store(a, lines);
+}
+
+static struct mk_str next_line(struct mk_str *lines)
+{
+	const char *end = lines->n != 0 ? memchr(lines->p, '\n', lines->n) : NULL;
+	const struct mk_str line = { lines->p, end != NULL ? (size_t)(end - lines->p) : lines->n };
+
+	lines->p += line.n + (end != NULL);
+	lines->n -= line.n + (end != NULL);
+	return line;
 }
 
 void fields_split(struct mk_str lines, struct mk_str out[MK_VCARD_FIELD_COUNT])
 {
-	for (int f = 0; f < MK_VCARD_FIELD_COUNT; f++) {
-		const char *end = lines.n != 0 ? memchr(lines.p, '\n', lines.n) : NULL;
-		out[f] = (struct mk_str){ lines.p, end != NULL ? (size_t)(end - lines.p) : lines.n };
-		lines.p += out[f].n + (end != NULL);
-		lines.n -= out[f].n + (end != NULL);
+	for (int f = 0; f < MK_VCARD_FIELD_COUNT; f++)
+		out[f] = next_line(&lines);
+}
+
+struct mk_str fields_email(struct mk_str known, struct mk_str lines, struct mk_str asked)
+{
+	while (known.n != 0) {
+		const struct mk_str line = next_line(&known);
+
+		if (fields_match(line, asked))
+			return line;
 	}
+	for (int f = 0; lines.n != 0 && (f < MK_VCARD_FIELD_COUNT || *lines.p == '@'); f++) {
+		const size_t mark = f >= MK_VCARD_FIELD_COUNT;
+		const struct mk_str line = next_line(&lines);
+
+		if ((f == MK_VCARD_EMAIL || mark != 0) && fields_match(line, asked))
+			return (struct mk_str){ line.p + mark, line.n - mark };
+	}
+	return MK_STR("");
 }
 
 /* As storage sees words (meerkat/store.h): letters and digits; all beyond ASCII are letters. */

@@ -202,7 +202,7 @@ static bool matches(const struct mk_vcard_person *p, const struct mk_vcard_searc
 /* A person is found only by those who could read the vCard with a request, and not while she is suspended:
  * 1, 0, or -MK_E... */
 static int is_found(struct mk_inst *i, struct mk_store *st, const struct mk_vcard_search *s,
-	struct mk_vcard_person *p)
+	struct mk_vcard_person *p, struct mk_str fields)
 {
 	const struct mk_jid *asker = s->size > offsetof(struct mk_vcard_search, asker) ? s->asker : NULL;
 	struct mk_inst *si;
@@ -214,6 +214,7 @@ static int is_found(struct mk_inst *i, struct mk_store *st, const struct mk_vcar
 	if (mk_jid_parsez(p->jid, &user) < 0)
 		return matches(p, s);
 	r = source != NULL ? source->found(si, st, user, asker, p) : 1;
+	p->field[MK_VCARD_EMAIL] = fields_email(p->field[MK_VCARD_EMAIL], fields, s->field[MK_VCARD_EMAIL]);
 	if (r > 0)
 		r = matches(p, s);
 	if (r > 0)
@@ -246,7 +247,7 @@ int store_search(struct mk_inst *i, struct mk_store *st, struct mk_str domain,
 		struct mk_vcard_person p = { .jid = mk_str_copy(mk_store_arena(st), user).p };
 
 		fields_split(fields, p.field);
-		int r = is_found(i, st, s, &p);
+		int r = is_found(i, st, s, &p, fields);
 		if (r < 0)
 			return r;
 		if (r == 0)

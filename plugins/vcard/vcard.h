@@ -19,9 +19,12 @@ enum { READ, STORED, TOLD };
 
 /* ---- fields.c; any thread --------------------------------------------------------------- */
 
-/* The text of the fields, one a line, in the order of enum mk_vcard_field. Search terms may follow. */
+/* The text of the fields, one a line, in the order of enum mk_vcard_field. Then each further e-mail address
+ * has a line that begins with '@'. Search terms may follow, after a space. */
 struct mk_str fields_join(struct mk_arena *a, const struct mk_jid *user, const struct mk_elem *vcard);
 void fields_split(struct mk_str lines, struct mk_str out[MK_VCARD_FIELD_COUNT]);
+/* The first e-mail address that matches: of `known`, which has one a line, or else of fields_join's text. */
+struct mk_str fields_email(struct mk_str known, struct mk_str lines, struct mk_str asked);
 /* Whether each word of asked begins a word of text. */
 bool fields_match(struct mk_str text, struct mk_str asked);
 /* SHA-1 of the first picture, in hexadecimal digits; false: there is none. */

@@ -53,6 +53,8 @@ function searchBox(dialog, find) {
 			people = await find("fn", words);
 			if (people.length === 0)
 				people = await find("user", words);
+			if (people.length === 0 && words.includes("@"))
+				people = await find("email", words);
 			text = t(people.length > MAX_SHOWN ? "search_many" : "search_found",
 				{ n: people.length });
 		} catch {

@@ -239,3 +239,20 @@ def test_grown_to_50000_people_in_the_directory(make_server):
         assert searches < 1000 and (peak < 256 or s.sanitized)
     finally:
         d.close()
+
+
+def test_each_email_address_and_the_whole_chat_address_find_her(site, connect):
+    x = site()
+    stranger = connect(x.s.account(domain=mk.server.OTHER), server=x.s)
+    work, own = ["postbox@mail.test", "buying@mail.test"], ["first@home.test", "second@home.test"]
+    x.change("mail", *work)
+    ok(x.login("anna").iq("set", "<vCard xmlns='vcard-temp'>%s</vCard>" % "".join(
+        f"<EMAIL><USERID>{address}</USERID></EMAIL>" for address in own)))
+    for address in work + own:
+        assert x.find(f"<email>{address}</email>") == {ANNA: address}
+        assert bool(x.find(f"<email>{address}</email>", stranger)) == (address in own)
+    assert x.find("<first>anna</first>") == {ANNA: work[0]}
+    for asked, is_found in (ANNA, True), ("Anna@Meer", True), ("anna@other.test", False):
+        form = f"<x xmlns='jabber:x:data' type='submit'><field var='user'><value>{asked}</value></field></x>"
+        answer = x.ben.iq("set", f"<query xmlns='jabber:iq:search'>{form}</query>", to="vjud." + DOMAIN)
+        assert (ANNA in to_str(ok(answer))) == is_found

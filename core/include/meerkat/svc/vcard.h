@@ -103,7 +103,8 @@ struct mk_vcard_source_svc {
 	int (*merge)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 		const struct mk_elem *before, const struct mk_elem **vcard, struct mk_str *words_out);
 	/* Called for each candidate of a search. It fills in the private fields that asker, who may be NULL,
-	 * can see. Returns 1, 0 to hide the person, or an error. */
+	 * can see. Returns 1, 0 to hide the person, or an error. Since 1.71, the e-mail field may have
+	 * several addresses, one a line. */
 	int (*found)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 		const struct mk_jid *asker, struct mk_vcard_person *p);
 };
