@@ -10,6 +10,7 @@
 
 #include <meerkat/auth.h>
 #include <meerkat/check.h>
+#include <meerkat/login.h>
 #include <meerkat/plugin.h>
 
 #include "captured.h"
@@ -197,6 +198,16 @@ static enum mk_auth_answer scram(struct mk_inst *i, struct mk_store *st,
 	return found > 0 ? MK_AUTH_YES : MK_AUTH_NO;
 }
 
+static int by_logon_name(struct mk_inst *i, struct mk_store *st, struct mk_str domain, const char *name,
+	struct mk_jid **user_out)
+{
+	struct question q;
+
+	begin(&q, i, st);
+	return who_by_logon_name(&q.call, q.s, domain, name, user_out);
+}
+static const struct mk_logon_names_svc logon_names = { sizeof logon_names, by_logon_name };
+
 /* ---- lists -------------------------------------------------------------------------------- */
 
 struct listing {
@@ -357,6 +368,8 @@ static int start(struct mk_inst *i)
 	mk_inst_set_data(i, d);
 	warn_of_clear_text(i, s);
 	int r = mk_source_add(i, &source);
+	if (r == 0)
+		r = mk_service_offer(i, MK_LOGON_NAMES, 1, &logon_names);
 	if (r == 0)
 		r = mk_every(i, period < SWEEP_MOST ? period : SWEEP_MOST, sweep);
 	if (r < 0)

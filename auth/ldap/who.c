@@ -317,6 +317,33 @@ enum mk_auth_answer who_find(struct dir_call *c, const struct conf *s,
 		dir_primary_group(c->arena, &f.entry->values[A_SID], &f.entry->values[A_PRIMARY]));
 }
 
+int who_by_logon_name(struct dir_call *c, const struct conf *s, struct mk_str domain, const char *name,
+	struct mk_jid **user_out)
+{
+	const char *backslash = strchr(name, '\\'), *people = ldap_conf_filter(c->arena, s);
+	const char *attrs[NAME_ATTRIBUTES + 1] = { 0 };
+	/* The web chat appends its domain to a name without one. */
+	const struct tmpl_values all = { .domain = domain }, one = { .user = backslash == NULL ? mk_strz(name)
+		: (struct mk_str){ backslash + 1, strcspn(backslash + 1, "@") } };
+	struct dir_search q = { .base = s->base, .scope = scope_of(s), .attrs = attrs, .limit = 1 };
+	struct dir_entry *e;
+	unsigned n;
+
+	if (!ldap_conf_searches(s) || one.user.n == 0 || !mk_utf8_valid(name, strlen(name)))
+		return -MK_ENOENT;
+	name_attributes(c->arena, people, s->user_attribute, attrs);
+	q.filter = mk_arena_printf(c->arena, "(&%s%s)", tmpl_filter(c->arena, people, &all),
+		tmpl_filter(c->arena, backslash != NULL ? "(sAMAccountName=%u)" : "(userPrincipalName=%u)",
+			&one));
+	if (dir_search(c, &q, &e, &n) != DIR_OK)
+		return -MK_EAGAIN;
+	if (n != 1)
+		return -MK_ENOENT;
+	const struct dir_values names = names_of_entry(c->arena, people, domain, attrs, e->values);
+
+	return names.n == 1 && name_to_jid(names.v[0], domain, user_out) == 0 ? 0 : -MK_ENOENT;
+}
+
 struct naming {
 	void (*each)(void *arg, struct mk_str name);
 	void *arg;

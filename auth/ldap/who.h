@@ -25,6 +25,9 @@ enum mk_auth_answer who_find(struct dir_call *c, const struct conf *s,
 	const struct mk_jid *user, struct who *out);
 /* With method bind: the DN that the user's password is tried on. */
 const char *who_dn(struct dir_call *c, const struct conf *s, const struct mk_jid *user);
+/* For Active Directory's DOMAIN\name, or a user principal name. As mk_logon_names_svc.find. */
+int who_by_logon_name(struct dir_call *c, const struct conf *s, struct mk_str domain, const char *name,
+	struct mk_jid **user_out);
 /* Each user that filter finds, by what user_attribute says. */
 enum mk_auth_answer who_each(struct dir_call *c, const struct conf *s, struct mk_str domain,
 	void (*each)(void *arg, struct mk_str name), void *arg);

@@ -106,7 +106,6 @@ int mk_account_end_logins(struct mk_store *st, const struct mk_jid *user, unsign
  * Jobs only. */
 int mk_account_unregister(struct mk_store *st, const struct mk_jid *user);
 /* Whether the account's source can do that at all. A directory can't. Jobs only. */
-bool mk_account_can_set_password(struct mk_store *st, const struct mk_jid *user);
 bool mk_account_can_remove(struct mk_store *st, const struct mk_jid *user);
 
 /* Before a disabled domain's data is dropped: takes from each account that can be listed its data and its

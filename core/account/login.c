@@ -58,3 +58,22 @@ void mk_login_succeeded(const char *address, const char *mechanism, const char *
 
 	mk_service_each(NULL, MK_STR_NONE, MK_LOGIN_GUARD, 1, notify_guard, &a);
 }
+
+int mk_logon_name_find(struct mk_store *st, struct mk_str domain, const char *name, struct mk_jid **user_out)
+{
+	const struct mk_dispatch *d = mk_dispatch_of_domain(domain);
+	int r = -MK_ENOENT;
+
+	for (uint32_t k = 0; d != NULL && k < d->service_count && r == -MK_ENOENT; k++) {
+		const struct mk_logon_names_svc *svc = d->services[k].r->fns;
+		struct mk_inst *i = d->services[k].inst;
+
+		if (d->services[k].r->version != 1 || !mk_streq(d->services[k].r->name, MK_LOGON_NAMES))
+			continue;
+		if (mk_source_enter(i, MK_ASKS_OTHER) != MK_AUTH_YES)
+			return -MK_EAGAIN;
+		r = svc->find(i, st, domain, name, user_out);
+		mk_source_leave(i);
+	}
+	return r;
+}

@@ -532,6 +532,36 @@ static const char *reason_of_condition(const char *condition)
 	return "the credentials were not accepted";
 }
 
+/* Whether some people of the domain can use this mechanism only with a device password. For PLAIN, a source
+ * that checks passwords itself rules that out: it may call a user unknown after it has tried her password. */
+static bool expects_device_password(const struct mk_sasl *x, const char *condition)
+{
+	bool has_links = false, needs_plain = false, checks_plain = false;
+
+	if (x == NULL || x->mech == NULL || x->claimed == NULL || strcmp(condition, "not-authorized") != 0 ||
+	    noted(x, "protocol-error") != NULL)
+		return false;
+	const struct mk_dispatch *d = mk_dispatch(x->stream->domain->type);
+
+	for (uint32_t i = 0; i < d->source_count; i++) {
+		const struct mk_source *s = d->sources[i].s;
+
+		has_links |= s->size > offsetof(struct mk_source, flags) && (s->flags & MK_SOURCE_LINKS);
+		needs_plain |= mk_source_needs_plain(d, i);
+		checks_plain |= s->plain != NULL ||
+			(s->size > offsetof(struct mk_source, plain_typed) && s->plain_typed != NULL);
+	}
+	return mk_credentials_are_for_apps(d) && (x->mech->flags & MK_MECH_SCRAM ? has_links || needs_plain
+		: has_links && !checks_plain && strcmp(x->mech->name, "PLAIN") == 0);
+}
+
+/* Only a device password could have fitted. Nobody can guess one, so the attempt must lead to no ban. */
+static bool lacks_device_password(const struct mk_sasl *x, const char *condition)
+{
+	return expects_device_password(x, condition) &&
+	       (x->heard == MK_AUTH_UNKNOWN || (x->heard == MK_AUTH_NO && (x->mech->flags & MK_MECH_SCRAM)));
+}
+
 /* Why the claimed user is not let in, for the log alone: a client does not learn who has an
  * account (S-08). */
 static const char *reason(const struct mk_sasl *x, const char *condition)
@@ -546,6 +576,8 @@ static const char *reason(const struct mk_sasl *x, const char *condition)
 		return reason_of_condition(condition);
 	if (x->mech->flags & MK_MECH_INLINE)
 		return "no such token";
+	if (lacks_device_password(x, condition))
+		return "not a device password of this name";
 	if (x->heard == MK_AUTH_UNKNOWN)
 		return "no such account";
 	if (x->mech->flags & MK_MECH_SCRAM)
@@ -564,7 +596,7 @@ static enum mk_login_failure failure_of(const struct mk_sasl *x, const char *con
 	if (strcmp(condition, "temporary-auth-failure") == 0)
 		return MK_LOGIN_UNAVAILABLE;
 	if (weight(condition) != WHOLE_ATTEMPT || strcmp(condition, "mechanism-too-weak") == 0 ||
-	    noted(x, "protocol-error") != NULL)
+	    noted(x, "protocol-error") != NULL || lacks_device_password(x, condition))
 		return MK_LOGIN_PROTOCOL;
 	if (noted(x, "invalid-name") != NULL)
 		return MK_LOGIN_NO_ACCOUNT;
@@ -634,6 +666,10 @@ static void fail_saying(struct mk_stream *st, const char *xmlns, const char *con
 			condition, mk_stream_remote(st), mk_jid_full(st->domain->jid),
 			user != NULL ? user : "", reason(x, condition));
 	raise_failed(st, xmlns, condition, mechanism);
+	/* The same for every name (S-08). */
+	if (text == NULL && expects_device_password(x, condition))
+		text = "An app needs a device password, not your company password. "
+			"Add a device on your account page.";
 	mk_sasl_drop(st);
 	if (ends_stream) {
 		mk_stream_fail(st, "resource-constraint",
@@ -997,6 +1033,7 @@ static void job_run(struct mk_job *j, void *thread_data)
 
 	/* An answer that older mechanisms don't know they don't get. */
 	mk_account_step_begin(x->inst->module->plugin->abi_minor >= 1, x->move);
+	mk_account_heard();            /* forgets the answer to this thread's last job */
 	x->result = x->mech->step_stored(x->inst, x, x->data, thread_data);
 	x->move = mk_account_step_end();
 	note_answer(x);
@@ -1048,6 +1085,7 @@ static void step(struct mk_stream *st, struct mk_str data, bool has_data)
 	x->steps_with_data += has_data;
 	if (mk_carry_login(st, false))
 		return;
+	mk_account_heard();
 	enum mk_sasl_result r = x->mech->step(x->inst, x, x->data, has_data);
 	note_answer(x);
 	if (r != MK_SASL_JOB || x->mech->step_stored == NULL) {

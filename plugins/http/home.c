@@ -3,6 +3,7 @@
  */
 #include "http.h"
 
+#include <meerkat/credential.h>
 #include <meerkat/domains.h>
 
 #include "../lib/html-page/html-page.h"
@@ -51,12 +52,29 @@ static const struct { const char *about, *address, *user; } texts[LANGUAGE_COUNT
 		"Dans une application, connectez-vous avec votre adresse complète :", "nom" },
 };
 
+static const char *const device_texts[LANGUAGE_COUNT] = {
+	[LANGUAGE_EN] = "Give each app a device password. To get one, add a device on your account page.",
+	[LANGUAGE_DE] = "Geben Sie jeder App ein Gerätepasswort. Sie erhalten es auf Ihrer Kontoseite.",
+	[LANGUAGE_ES] = "Usa una contraseña de dispositivo en cada aplicación. Créala en tu cuenta.",
+	[LANGUAGE_FR] = "Utilisez un mot de passe d’appareil par application, créé dans votre compte.",
+};
+
+static bool mention_devices(struct mk_inst *giver, const void *fns, void *page)
+{
+	const struct mk_credentials_svc *svc = fns;
+	const struct html *p = page;
+
+	if (svc->flags == NULL || !(svc->flags(giver) & MK_CREDENTIALS_FOR_APPS))
+		return true;
+	HTML_ADD(p, "<p>%s</p>\n", device_texts[p->language]);
+	return false;
+}
+
 void http_on_home(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r)
 {
-	const struct html p = html_for(h, r);
+	struct html p = html_for(h, r);
 	struct mk_jid *domain = http_domain(r);
 
-	(void)i;
 	html_begin(&p, domain != NULL ? mk_jid_full(domain) : r->host);
 	HTML_ADD(&p, "<p>%s</p>\n", texts[p.language].about);
 	html_add_pages(&p, http_pages(r), true);
@@ -64,6 +82,8 @@ void http_on_home(struct mk_inst *i, const struct mk_http *h, struct mk_http_req
 	if (domain != NULL)
 		HTML_ADD(&p, "<p>%s <b>%s@%s</b></p>\n", texts[p.language].address, texts[p.language].user,
 			html_escape(&p, mk_jid_full(domain)));
+	if (domain != NULL)
+		mk_service_each(i, mk_jid_domain(domain), "credentials", 1, mention_devices, &p);
 	html_end(&p);
 	mk_jid_unref(&domain);
 	h->answer(r);

@@ -46,6 +46,7 @@ struct mk_http_req {
 	enum mk_auth_answer known;     /* 0: nobody has looked                  */
 	bool is_bearer, is_session, is_known, is_admin;
 	const char *admin_digest;      /* of the listener's credentials, if name is its administrator */
+	const char *logon_domain;      /* whose directory is to be asked about name; or NULL */
 	bool has_ended_session;
 	bool is_limited;               /* its session is                        */
 	bool is_recent;                /* its session still counts as the password itself */

@@ -208,6 +208,35 @@ static struct mk_str complete_name(struct mk_http_req *r, struct mk_str user)
 	return user;
 }
 
+static bool note_service(struct mk_inst *giver, const void *fns, void *is_offered)
+{
+	(void)giver, (void)fns;
+	*(bool *)is_offered = true;
+	return false;
+}
+
+/* On a login form, people also type their directory's names. Sets r->logon_domain. */
+static bool may_be_logon_name(struct mk_inst *i, struct mk_http_req *r)
+{
+	enum { NAME_MAX_BYTES = 1024 };
+	struct mk_jid *at = NULL;
+	bool is_offered = false;
+
+	if (!(r->route->flags & MK_HTTP_SHORT_NAMES) || r->is_session || !takes_passwords(r) ||
+	    strpbrk(r->name, "@\\") == NULL || strlen(r->name) > NAME_MAX_BYTES)
+		return false;
+	if (mk_jid_parsez(r->name, &at) < 0 || mk_domain_type(at) == NULL) {
+		mk_jid_unref(&at);
+		at = http_domain(r);
+	}
+	if (at != NULL)
+		mk_service_each(i, mk_jid_domain(at), MK_LOGON_NAMES, 1, note_service, &is_offered);
+	if (is_offered)
+		r->logon_domain = mk_arena_strndup(r->arena, mk_jid_domain(at).p, mk_jid_domain(at).n);
+	mk_jid_unref(&at);
+	return is_offered;
+}
+
 static enum mk_auth_answer look(struct mk_inst *i, struct mk_http_req *r, const char *given)
 {
 	const struct settings *s;
@@ -247,7 +276,11 @@ static enum mk_auth_answer look(struct mk_inst *i, struct mk_http_req *r, const 
 	}
 	if (r->route->auth != MK_HTTP_ACCOUNT)
 		return MK_AUTH_NO;
-	return look_for_account(i, r, is_short ? complete_name(r, user) : user);
+	const bool is_logon_name = strlen(r->name) == user.n && may_be_logon_name(i, r);
+
+	if (is_short)
+		user = complete_name(r, user);
+	return is_logon_name ? MK_AUTH_ELSEWHERE : look_for_account(i, r, user);
 }
 
 static bool ask_domain(struct mk_inst *giver, const void *fns, void *arg)
@@ -372,7 +405,45 @@ static void asked_storage(struct mk_inst *i, void *data)
 	mk_region_job(i, ask_regions, asked, r);
 }
 
-void http_ask_storage(struct mk_inst *i, struct mk_http_req *r) { mk_job(i, ask_storage, asked_storage, r); }
+/* The address of an account never stands for another one. */
+static void find_logon_name(struct mk_inst *i, struct mk_store *st, void *data)
+{
+	struct mk_http_req *r = data;
+	struct mk_jid *typed = NULL, *user = NULL;
+	const bool is_served = mk_jid_parsez(r->name, &typed) == 0 && mk_domain_type(typed) != NULL;
+	const int found = is_served && mk_account_exists(st, typed) != MK_AUTH_UNKNOWN ? -MK_ENOENT
+		: mk_logon_name_find(st, mk_strz(r->logon_domain), r->name, &user);
+
+	(void)i;
+	if (found == 0)
+		r->name = mk_arena_strdup(r->arena, mk_jid_full(user));
+	if (found != -MK_EAGAIN || is_served)
+		r->logon_domain = NULL;
+	mk_jid_unref(&typed);
+	mk_jid_unref(&user);
+}
+
+/* A ban of the account holds for all of its names, and keeps the password from the directory. */
+static void found_logon_name(struct mk_inst *i, void *data)
+{
+	struct mk_http_req *r = data;
+
+	r->known = r->conn == NULL || r->logon_domain != NULL ||
+		mk_login_wait(mk_link_remote(http_conn_link(r->conn)), "Basic", r->name) > 0
+		? MK_AUTH_LATER : look_for_account(i, r, mk_strz(r->name));
+	if (r->known == MK_AUTH_ELSEWHERE)
+		mk_job(i, ask_storage, asked_storage, r);
+	else
+		http_known(r);
+}
+
+void http_ask_storage(struct mk_inst *i, struct mk_http_req *r)
+{
+	if (r->logon_domain != NULL)
+		mk_job(i, find_logon_name, found_logon_name, r);
+	else
+		mk_job(i, ask_storage, asked_storage, r);
+}
 
 /* ---- what he may ---------------------------------------------------------------------- */
 

@@ -2,6 +2,7 @@
  * invite/commands.c - invitations by clients' menus (XEP-0401) and by meerkatctl
  */
 #include <meerkat/carry.h>
+#include <meerkat/password.h>
 #include <meerkat/rights.h>
 #include <meerkat/svc/adhoc.h>
 #include <meerkat/placement.h>
@@ -328,6 +329,9 @@ static int run_reset(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 		return -MK_ENOENT;
 	if (mk_account_is_suspended(user))
 		return mk_cmd_fail(c, -MK_ECONFLICT, "%s is suspended", mk_jid_full(user));
+	if (!mk_account_can_set_password(st, user))
+		return mk_cmd_fail(c, -MK_EPERM, "the password of %s is in a directory or at a provider. "
+			"Reset it there; 'account logout' ends the logins here", mk_jid_full(user));
 	v.domain = mk_jid_domain(user);
 	v.inviter = mk_arena_strndup(mk_store_arena(st), v.domain.p, v.domain.n);
 	v.username = mk_arena_strndup(mk_store_arena(st), mk_jid_local(user).p, mk_jid_local(user).n);

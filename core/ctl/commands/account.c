@@ -10,6 +10,7 @@
 #include <meerkat/carry.h>
 #include <meerkat/copies.h>
 #include <meerkat/full.h>
+#include <meerkat/password.h>
 #include <meerkat/server.h>
 #include <meerkat/svc/registration.h>
 #include <meerkat/svc/self-service.h>

@@ -33,5 +33,19 @@ struct mk_login_guard_svc {
  */
 #define MK_NOTE_NO_BROWSER "no-browser"
 
+/*
+ * Since 1.71, version 1: a credential source offers this if its people also have names such as COMPANY\anna.
+ * find runs in a job. It returns 0 with a reference to her address at domain, -MK_ENOENT or -MK_EAGAIN.
+ */
+#define MK_LOGON_NAMES "logon-names"
+struct mk_logon_names_svc {
+	uint32_t size;
+	int (*find)(struct mk_inst *i, struct mk_store *st, struct mk_str domain, const char *name,
+		struct mk_jid **user_out);
+};
+/* Since 1.71: asks those sources, and returns as find does. Jobs only. */
+MK_API int mk_logon_name_find(struct mk_store *st, struct mk_str domain, const char *name,
+	struct mk_jid **user_out);
+
 MK_END_DECLS
 #endif

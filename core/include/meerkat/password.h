@@ -11,6 +11,8 @@ MK_BEGIN_DECLS
 /* As mk_account_set_password for an existing account. It also ends the account's sessions on all nodes, and
  * revokes its tokens and devices (MK_CHANGE_RESET of meerkat/rights.h). Jobs only. */
 MK_API int mk_account_reset_password(struct mk_store *st, const struct mk_jid *user, struct mk_str password);
+/* Since 1.71: false if only a source such as a directory has the account, or none. Jobs only. */
+MK_API bool mk_account_can_set_password(struct mk_store *st, const struct mk_jid *user);
 
 /*
  * Since 1.71, after a client (a full JID) has changed its account's password: ends the other sessions and the

@@ -36,7 +36,7 @@ pwdMaxFailure: %d
 FOREIGN_SCHEMA = "".join(
     f"attributetype ( 1.1.2.{k} NAME '{attribute}' SUP name )\n" for k, attribute in enumerate((
         "nsAccountLock", "krbPrincipalExpiration", "krbLastPwdChange", "ipaUniqueID", "pwdUpdateTime",
-        "pwdLastSet", "whenChanged", "userAccountControl")))
+        "pwdLastSet", "whenChanged", "userAccountControl", "sAMAccountName", "userPrincipalName")))
 
 
 class Staff(Slapd):

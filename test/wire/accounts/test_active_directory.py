@@ -5,8 +5,10 @@ import base64
 import pytest
 
 from mk import Account, AuthFailed, samba
+from mk.api import basic
 from mk.samba import dn, group, person
 from support.roster import as_tuple, get
+from support.web_login import call
 
 pytestmark = [pytest.mark.heavy, pytest.mark.skipif(bool(samba.MISSING), reason=samba.MISSING),
               pytest.mark.real_time("Samba")]
@@ -115,3 +117,12 @@ def test_a_lock_is_seen_under_the_principal_name(dc, serve, connect):
     s.restart()
     with pytest.raises(AuthFailed):
         connect(dora, server=s)
+
+
+def test_the_web_login_takes_the_names_of_windows(dc, make_server):
+    plugins = {"ldap": dc.settings()}
+    s = make_server({"host_types": {"people": {"auth": ["ldap"], "plugins": plugins}}}, start=False)
+    s.http = s.add_http()
+    s.start()
+    for name in "COMPANY\\Anna", "anna.adler@company.test":
+        assert call(s, basic(name, "secret"), "POST", "/account/session")[1]["name"] == "anna@" + DOMAIN

@@ -9,8 +9,9 @@ import time
 import pytest
 
 import mk
+from mk.nodes import Nodes
 from support import releases
-from support.oidc import Provider, Refused
+from support.oidc import Provider, Refused, Visitor, config
 from support.oidc_site import DISABLED, DOWN, SIGNED_OUT, TOO_OLD, UNEXPLAINED, Employee, refusal, serve, wait
 
 pytestmark = pytest.mark.simulated(only=True)
@@ -190,6 +191,22 @@ def test_a_restore_ends_no_device_and_gives_no_leaver_a_day(s, p, minutes, answe
     p.failure = answer
     wait(15)
     assert (anna.chats(), leaver.state()) == (True, "expired")
+
+
+@pytest.mark.heavy
+def test_a_login_at_one_node_ends_a_thiefs_at_another(p, connect):
+    with contextlib.closing(Nodes(2, changes=config(p.settings(), **{"device-passwords": {}}))) as nodes:
+        for node in nodes.servers:
+            node.http, node.provider = node.add_http(), p
+        nodes.start()
+        nodes.agree()
+        thief = Employee(nodes[0])
+        session = connect(thief.phone, server=nodes[0])
+        assert thief.browser.has_access()
+        thief.gets(SIGNED_OUT)
+        Visitor(nodes[1], p).log_in(thief.subject)
+        session.expect_stream_error("not-authorized")
+        assert not thief.chats() and not thief.browser.has_access()
 
 
 @pytest.mark.skipif(not releases.RELEASES, reason="no build of an older release")
