@@ -370,7 +370,7 @@ static bool is_transient(const char *xmlns)
 		"http://jabber.org/protocol/ibb", "urn:xmpp:rtt:0", "urn:xmpp:attention:0", "jabber:x:event",
 		/* Requests and remarks that need some content to refer to. */
 		"urn:xmpp:receipts", "urn:xmpp:chat-markers:0", "http://jabber.org/protocol/amp",
-		"jabber:x:expire", "http://jabber.org/protocol/nick", "urn:xmpp:eme:0",
+		"jabber:x:expire", "http://jabber.org/protocol/nick",
 	};
 
 	for (size_t i = 0; i < sizeof namespaces / sizeof *namespaces; i++)
@@ -403,7 +403,7 @@ static enum mk_message_class class_by_children(const struct mk_elem *message, en
 	for (const struct mk_elem *c = mk_elem_first(message); c != NULL; c = mk_elem_next(c)) {
 		const char *xmlns = mk_elem_xmlns(c);
 
-		if (mk_streq(xmlns, MK_NS_HINTS)) {
+		if ((c->name[0] == 'n' || !found) && mk_streq(xmlns, MK_NS_HINTS)) {
 			/* <no-permanent-store/> allows to wait for the recipient. */
 			if (mk_streq(c->name, "no-store"))
 				return class_without_content(message, false);

@@ -124,6 +124,15 @@ static void note_copied(const struct mk_ev_stanza *ev, const struct mk_jid *with
 	c->hash[c->next++ % COPIED_MAX] = h;
 }
 
+/* Beyond 6.1: the other clients would skip what is archived but not copied, because they continue from a
+ * later id. <no-store/> does not forbid a copy, and a subject alone gets none. */
+static bool is_content(const struct mk_stanza *s)
+{
+	if (mk_message_contains(mk_stanza_elem(s), MK_CONTENT_ANY & ~MK_CONTENT_SUBJECT))
+		return true;
+	return mk_stanza_class(s) == MK_MESSAGE_CONTENT && mk_stanza_child(s, "store", NS_HINTS) != NULL;
+}
+
 static bool is_eligible(const struct mk_ev_stanza *ev, int way)
 {
 	const struct mk_jid *with = way == SENT ? ev->to : ev->from;
@@ -159,9 +168,7 @@ static bool is_eligible(const struct mk_ev_stanza *ev, int way)
 		return false;
 	if (type == MK_TYPE_CHAT || is_im)
 		return true;
-	return type != MK_TYPE_HEADLINE && (has_body ||
-	       (!is_muc && mk_message_contains(mk_stanza_elem(ev->stanza),
-	                           MK_CONTENT_ANY & ~MK_CONTENT_SUBJECT)));
+	return type != MK_TYPE_HEADLINE && (has_body || (!is_muc && is_content(ev->stanza)));
 }
 
 /* ---- copies -------------------------------------------------------------------- */

@@ -16,6 +16,8 @@
 #define OWNERS   200                   /* in a step                             */
 #define DROPS    20000                 /* deletions in a step                   */
 #define PAUSE_MS (60 * 60 * 1000)
+/* 2024. This server has made no older id, but the numbers of other servers look like older ones. */
+#define FIRST_ID_MS INT64_C(1704067200000)
 
 enum phase { TEXT, BOX, RUNS, MOVED, OLD_IDS, DAYS, COPIES, QUOTA, END };
 
@@ -291,4 +293,31 @@ void keep_step(struct mk_inst *i, struct mk_store *st)
 		return;
 	k->phase = TEXT;
 	k->next = mk_now_usec() + PAUSE_MS * INT64_C(1000);
+}
+
+/* ---- what is left ------------------------------------------------------------------- */
+
+enum mk_store_status keep_complete_since(struct mk_store *st, struct owner o, int64_t *id_out)
+{
+	const struct box_range first = { .after = INT64_MIN, .before = INT64_MAX, .limit = 1 };
+	const struct mk_inst *i = instance_of(o);
+	int64_t since = mk_uid_at(FIRST_ID_MS), purged, excess = INT64_MIN;
+	struct box_page oldest;
+	enum mk_store_status s = i != NULL ? box_rows(st, o, &first, &oldest) : MK_STORE_RETRY;
+
+	if (s != MK_STORE_OK || (s = purged_last(st, o, &purged)) > MK_STORE_NOTFOUND)
+		return s;
+	const struct mam_conf *c = mk_inst_conf(i);
+	/* A quota's deletions leave no record, but they leave the archive nearly full. */
+	const struct mam_conf half = { .quota = c->quota / 2, .quota_messages = c->quota_messages / 2 };
+
+	if ((c->quota != 0 || c->quota_messages != 0) &&
+	    (s = over_quota(st, o, &half, &excess)) != MK_STORE_OK)
+		return s;
+	if (c->retention != 0 && mk_retention_uid(c->retention) > since)
+		since = mk_retention_uid(c->retention);
+	if (purged >= since)
+		since = purged < INT64_MAX ? purged + 1 : purged;
+	*id_out = oldest.n != 0 && (oldest.e[0].id < since || excess != INT64_MIN) ? oldest.e[0].id : since;
+	return MK_STORE_OK;
 }

@@ -482,6 +482,8 @@ struct keep *keep_new(void);
 void keep_free(struct keep **k);
 /* mk_every: a step of the walk over archives. */
 void keep_step(struct mk_inst *i, struct mk_store *st);
+/* In a job: the id from which neither age, quota nor a purge can have taken entries of the owner. */
+enum mk_store_status keep_complete_since(struct mk_store *st, struct owner o, int64_t *id_out);
 /* For `account usage`. Nothing is refused: keep_step removes the oldest messages. */
 extern const struct mk_quota archive_quota;
 

@@ -353,17 +353,16 @@ static size_t result_make(struct query *q, struct mk_iq_req *r, const struct ent
 
 /*
  * Messages that are not archived have ids too, and clients continue from the last id that they have seen. An
- * id is a point in time, so that works. But if no older entry is left, later ones may have expired as well,
- * and the client must learn of that (XEP-0313 4.3.2).
+ * id is a point in time, so that works. But if later entries may have been deleted, the client must learn of
+ * that (XEP-0313 4.3.2).
  */
 static enum mk_store_status check_unarchived(const struct query *q, struct mk_store *st, struct owner o)
 {
-	const struct box_range all = { .after = INT64_MIN, .before = INT64_MAX, .limit = 1 };
-	struct box_page oldest;
-	enum mk_store_status s = box_rows(st, o, &all, &oldest);
+	int64_t since;
+	enum mk_store_status s = keep_complete_since(st, o, &since);
 
 	for (uint32_t k = 0; k < q->known_n && s == MK_STORE_OK; k++)
-		if (oldest.n == 0 || q->known[k] < oldest.e[0].id || q->known[k] > mk_uid())
+		if (q->known[k] < since || q->known[k] > mk_uid())
 			s = MK_STORE_NOTFOUND;
 	return s;
 }

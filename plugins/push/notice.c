@@ -40,12 +40,8 @@ static const struct mk_elem *find_child(const struct mk_elem *message, const str
 
 bool push_is_encrypted(const struct mk_elem *message)
 {
-	static const struct child encrypted[] = {
-		{ "encrypted", "eu.siacs.conversations.axolotl" }, { "encrypted", "urn:xmpp:omemo:1" },
-		{ "encrypted", "urn:xmpp:omemo:2" }, { "openpgp", "urn:xmpp:openpgp:0" },
-		{ "x", "jabber:x:encrypted" }, { "encryption", "urn:xmpp:eme:0" }, { NULL, NULL } };
-
-	return find_child(message, encrypted) != NULL;
+	return mk_message_contains(message, MK_CONTENT_ENCRYPTED) ||
+	       mk_elem_child(message, "encryption", "urn:xmpp:eme:0") != NULL;
 }
 
 bool push_has_encrypted_text(const struct mk_elem *message)
@@ -100,8 +96,10 @@ bool push_is_notable(const struct mk_stanza *s)
 	if (type == MK_TYPE_HEADLINE)
 		return false;
 	e = mk_stanza_elem(s);
-	if (mk_elem_child(e, "no-store", NS_HINTS) != NULL || is_retraction(e) || is_history(s) ||
-	    is_room_status(s))
+	/* A room's message does not wait itself, but the room's archive has it. */
+	const enum mk_message_class found = type == MK_TYPE_GROUPCHAT ? mk_stored_message_class(e)
+		: mk_stanza_class(s);
+	if (found < MK_MESSAGE_PAYLOAD || is_retraction(e) || is_history(s) || is_room_status(s))
 		return false;
 	return mk_elem_child_text(e, "body", NULL).n != 0 || is_invitation(e) ||
 	       push_has_encrypted_text(e) || mk_message_contains(e, MK_CONTENT_FILE);

@@ -8,7 +8,7 @@ from types import SimpleNamespace
 import pytest
 
 import mk
-from mk import certs, child, inbox, others
+from mk import certs, child, inbox, others, push
 from support.mam import ask, query, refused, rsm, talk
 
 ORDER = "<order xmlns='urn:example:shop'/>"
@@ -40,6 +40,10 @@ def expected(state, type_, content, hint, address):
     return when, is_personal and is_history and when != "never"
 
 
+def children_of(content, hint):
+    return CHILDREN[content] + (f"<{hint} xmlns='urn:xmpp:hints'/>" if hint != "none" else "")
+
+
 def send(c, to, id_, children, type_="chat"):
     c.send(f"<message to='{to}' type='{type_}' id='{id_}'>{children}</message>")
 
@@ -67,12 +71,10 @@ def come_online(connect, server, sender, user):
 
 def play(connect, server, sender, user, state):
     """Returns each cell's outcome, her last client, and all messages that she got."""
-    sender.message(user.jid, "first", id_="first")
     if state != "offline":
         phone = connect(user, server=server, resource="phone", presence=STATES[state])
     for k, (type_, content, hint, address) in enumerate(CELLS):
-        send(sender, user.jid + ADDRESSES[address], k,
-             CHILDREN[content] + (f"<{hint} xmlns='urn:xmpp:hints'/>" if hint != "none" else ""), type_)
+        send(sender, user.jid + ADDRESSES[address], k, children_of(content, hint), type_)
     sender.settle(user.jid)
     now = read_all(sender, phone) if state != "offline" else []
     desk, later = come_online(connect, server, sender, user)
@@ -121,6 +123,57 @@ def test_the_table_agrees_with_the_peers(connect, tmp_path):
     for state, cell in itertools.product(STATES, CELLS):
         for one, other, ours in zip(*(t[state][cell] for t in tables), expected(state, *cell)):
             assert one != other or one == ours or is_intended(*cell), (state, cell)
+
+
+@pytest.mark.simulated(only=True)
+def test_copies_and_notifications_follow_the_class(make_server, connect):
+    s = make_server({"host_types": {"people": {"plugins": {"component": {"secret": "shared"}}}}}, start=False)
+    mk.component.listen(s)
+    app, alice, wrong = push.start_app(s.start()), connect(s.account(), server=s), []
+    laptop = connect(alice.account, server=s, presence="")
+    laptop.iq("set", "<enable xmlns='urn:xmpp:carbons:2'/>")
+    with connect(s.account(), server=s) as bob:
+        push.enable(bob)
+    for type_, content, hint, _ in (cell for cell in CELLS if cell[-1] == "bare"):
+        send(alice, bob.bare, "m", children_of(content, hint), type_)
+        time.sleep(1)
+        alice.message(app.domain, "end", "headline")
+        is_pushed = False
+        while mk.name(e := app.recv()) == "iq":
+            is_pushed = True
+            app.answer_to(e, "result", "")
+        is_copied = any(child(m, "sent") is not None for m in laptop.barrier())
+        waits = expected("offline", type_, content, hint, "bare")[0] == "later"
+        copy_is_due = (type_ == "chat" or "state" in content and type_ != "groupchat" or      # XEP-0280 6.1
+                       type_ == "normal" and (content in CONTENT or hint == "store"))
+        if (is_pushed, is_copied) != (waits and content == "body", copy_is_due):
+            wrong.append((type_, content, hint, is_pushed, is_copied))
+    app.close()
+    assert wrong == []
+
+
+def test_a_payload_in_a_light_room_waits_only_if_it_asks_to(light, account, connect):
+    alice, user = light.person(), account()
+    room = light.room(alice, user)
+    for hint in "none", "store":
+        send(alice, room.jid, hint, children_of("own", hint), "groupchat")
+    alice.until(lambda e: e.get("id") == "store")
+    assert {"none", "store"} & set(ids(come_online(connect, light.server, alice, user)[1])) == {"store"}
+
+
+@pytest.mark.simulated(only=True)
+@pytest.mark.parametrize("loss", ["purge", "age"])
+def test_a_page_begins_at_the_first_id_until_later_messages_are_gone(make_server, connect, loss):
+    s = make_server({"host_types": {"people": {"plugins": {"mam": {"retention": "2d", "quota": "1MB"}}}}})
+    a, b = (connect(s.account(), server=s, presence="") for _ in range(2))
+    send(a, b.bare, "m", children_of("body", "no-permanent-store"))
+    page = rsm(5, after=child(b.until(lambda e: e.get("id") == "m"), "stanza-id").get("id"))
+    assert query(b, page).ids == []
+    assert talk(a, b, 2) == query(b, page).ids
+    mk.sim.skip(3 * 86400 if loss == "age" else 1)
+    if loss == "purge":
+        s.ctl("mam", "purge", b.bare, "0")
+    refused(connect(b.account, server=s), page, "item-not-found")
 
 
 def test_a_payload_is_not_unread_and_has_no_id(server, account, connect):
