@@ -7,6 +7,7 @@
  */
 #include "certificates.h"
 
+#include <meerkat/compact.h>
 #include <meerkat/async.h>
 #include <meerkat/account.h>
 #include <meerkat/credential.h>
@@ -401,6 +402,21 @@ static bool may_change(struct mk_iq_req *r)
 	return false;
 }
 
+/* Security considerations: XEP-0077 does not ask for the old password, so a stolen certificate would take
+ * over the account. */
+static enum mk_verdict guard_password(struct mk_inst *i, struct mk_ev_stanza *ev)
+{
+	(void)i;
+	if (ev->session == NULL || mk_session_slot_peek(ev->session, slot) == NULL ||
+	    !mk_str_eq(mk_jid_domain(ev->to), mk_jid_domain(ev->from)))
+		return MK_NEXT;
+	const struct mk_elem *query = mk_stanza_child(ev->stanza, "query", "jabber:iq:register");
+
+	if (query == NULL || mk_elem_child(query, "password", NULL) == NULL)
+		return MK_NEXT;
+	return mk_ev_refuse(ev, MK_ERR_NOT_AUTHORIZED, "Log in with your password to change it.");
+}
+
 static enum mk_verdict on_append(struct mk_inst *i, struct mk_iq_req *r)
 {
 	(void)i;
@@ -430,6 +446,8 @@ int own_start(struct mk_inst *i)
 	static const struct mk_rights_watcher watcher = { sizeof watcher, NULL, delete_ended };
 	int r = mk_on_session_open(i, MK_PRIO_ROUTE, on_open);
 
+	if (r == 0)
+		r = mk_on_stanza_in(i, MK_PRIO_GUARD, MK_M_IQ, guard_password);
 	if (r == 0)
 		r = mk_rights_watch(i, &watcher);
 	if (r == 0)

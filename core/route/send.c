@@ -4,6 +4,7 @@
  * The stanza goes the way of a client's: through the chain stanza_in, into the journal, and to routing. At
  * the sender's home.
  */
+#include <meerkat/address_state.h>
 #include <meerkat/activity.h>
 #include <meerkat/auth.h>
 #include <meerkat/send.h>
@@ -15,6 +16,7 @@
 #include "route/route.h"
 #include "session/sender.h"
 #include "xml/refusal.h"
+#include "xml/delay.h"
 #include "base/ban.h"
 
 struct sending {
@@ -103,6 +105,7 @@ static void send_as(struct mk_inst *i, struct mk_stanza **sp, const struct mk_ji
 	*sp = NULL;
 	mk_stanza_seal(s);
 	mk_refusal_distrust(&s);
+	mk_delay_distrust(&s);
 	mk_stanza_seal(s);
 	mk_stage_sent_as_user(s);
 	*x = (struct sending){ i, mk_jid_ref(s->from), ses != NULL ? mk_session_ref(ses) : NULL,
@@ -146,7 +149,7 @@ struct lookup {
 	struct mk_entity *entity;      /* held, so that messages keep their order */
 	struct mk_stanza *stanza;
 	struct mk_jid *actor;          /* ref                                   */
-	enum mk_auth_answer exists;
+	int has_owner;
 	void (*done)(struct mk_inst *i, uint16_t error, const char *text, void *data);
 	void *data;
 };
@@ -156,17 +159,17 @@ static void lookup_run(struct mk_inst *i, struct mk_store *st, void *data)
 	struct lookup *l = data;
 
 	(void)i;
-	l->exists = mk_account_exists(st, l->stanza->from);
+	l->has_owner = mk_address_has_owner(st, l->stanza->from);
 }
 
 static void lookup_done(struct mk_inst *i, void *data)
 {
 	struct lookup *l = data;
 
-	if (l->exists == MK_AUTH_LATER) {
+	if (l->has_owner < 0) {
 		mk_stanza_unref(&l->stanza);
 		l->done(i, MK_ERR_INTERNAL_SERVER_ERROR, NULL, l->data);
-	} else if (l->exists == MK_AUTH_UNKNOWN) {
+	} else if (l->has_owner == 0) {
 		mk_route(&l->stanza, l->stanza->to != NULL ? l->stanza->to : l->entity->jid);
 		l->done(i, 0, NULL, l->data);
 	} else {
@@ -188,7 +191,7 @@ void mk_send_for(struct mk_inst *i, struct mk_stanza **sp, const struct mk_jid *
 		return;
 	}
 	l = mk_alloc(sizeof *l);
-	*l = (struct lookup){ e, *sp, mk_jid_ref(actor), MK_AUTH_LATER, done, data };
+	*l = (struct lookup){ e, *sp, mk_jid_ref(actor), -MK_EAGAIN, done, data };
 	*sp = NULL;
 	mk_entity_hold(e);
 	mk_job(i, lookup_run, lookup_done, l);

@@ -31,6 +31,7 @@
 #include "store/journal.h"
 #include "store/store.h"
 #include "xml/refusal.h"
+#include "xml/delay.h"
 #include "base/ban.h"
 
 #define SESSIONS_ALWAYS 16             /* of a worker, however full the memory is */
@@ -816,6 +817,7 @@ static void in_now(struct mk_session *ses, struct mk_stanza *s)
 	struct mk_event ev;
 
 	mk_refusal_distrust(&s);
+	mk_delay_distrust(&s);
 	mk_event_init(&ev, MK_HOOK_stanza_in, in_then, NULL);
 	ev.ev = (struct mk_ev_stanza){ .stanza = s, .session = ses, .entity = ses->entity,
 		.from = ses->jid, .to = s->to != NULL ? s->to : ses->entity->jid, .match = s->match };

@@ -16,6 +16,7 @@
 #include "xml/pack.h"
 #include "xml/plain.h"
 #include "xml/refusal.h"
+#include "xml/delay.h"
 #include "base/ban.h"
 
 #define TAG_BYTES 8192                 /* longest start tag of a skipped element that is read */
@@ -386,6 +387,7 @@ int mk_xmlstream_stanza(struct mk_xmlstream *x, struct mk_stanza **out)
 	if (r < 0)
 		return r;
 	mk_refusal_distrust(&x->coming);
+	mk_delay_distrust(&x->coming);
 	*out = x->coming;
 	x->coming = NULL;
 	return 0;

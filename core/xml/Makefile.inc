@@ -1,5 +1,5 @@
 libcore_a_SOURCES += \
-	core/xml/chars.c core/xml/chars.h core/xml/delay.c core/xml/document.c core/xml/elem.c core/xml/elem.h \
+	core/xml/chars.c core/xml/chars.h core/xml/delay.c core/xml/delay.h core/xml/document.c core/xml/elem.c core/xml/elem.h \
 	core/xml/compact.c core/xml/form.c core/xml/retraction.c core/xml/retraction.h core/xml/rsm.c \
 	core/xml/known.c core/xml/known.h core/xml/moved.c core/xml/moved.h core/xml/pack.c core/xml/pack.h \
 	core/xml/parse.c core/xml/parse.h \

@@ -8,6 +8,7 @@
 #include "caps.h"
 #include "workarounds.h"
 
+#include <stdatomic.h>
 #include <meerkat/cursor.h>
 #include <meerkat/retention.h>
 #include <meerkat/svc/caps.h>
@@ -16,6 +17,7 @@
 #include <stdio.h>
 
 #define LINE_MAX   10000               /* clients; more are not told            */
+#define DAY_BYTES  (4 << 20)           /* of answers that are stored in a day   */
 #define TEXT_MAX   16384               /* of an answer                          */
 #define REST_USEC  (60 * 1000000)
 #define DAY_MS     INT64_C(86400000)
@@ -288,6 +290,23 @@ static bool read_answer(struct mk_str key, const struct mk_elem *query, const ch
 	return false;
 }
 
+/* XEP-0390 warns that a client can make up any number of hashes. */
+static bool may_store(struct mk_inst *i, size_t bytes)
+{
+	static _Atomic int64_t day;
+	static _Atomic uint64_t used;
+	const int64_t today = mk_wall_ms() / DAY_MS;
+
+	if (atomic_exchange(&day, today) != today)
+		used = 0;
+	const uint64_t before = atomic_fetch_add(&used, bytes);
+
+	if (before < DAY_BYTES && before + bytes >= DAY_BYTES)
+		mk_log(i, MK_NOTICE, "clients have announced too many capabilities; no more are stored today",
+			NULL);
+	return before < DAY_BYTES;
+}
+
 static void keep(struct mk_inst *i, struct mk_store *st, void *data)
 {
 	const struct question *q = data;
@@ -295,9 +314,9 @@ static void keep(struct mk_inst *i, struct mk_store *st, void *data)
 		mk_text(known_key(q->known)), mk_int(mk_wall_ms() / DAY_MS),
 		mk_blob(q->hashed, q->hashed_n) };
 
-	(void)i;
 	/* If this fails, somebody will be asked again one day. */
-	(void)mk_put(st, &caps_table, row, MK_ANY);
+	if (may_store(i, known_key(q->known).n + q->hashed_n))
+		(void)mk_put(st, &caps_table, row, MK_ANY);
 }
 
 static void kept(struct mk_inst *i, void *data)

@@ -71,6 +71,8 @@ static bool is_forged(const struct mk_jid *room, const struct mk_elem *e)
 
 	if (strncmp(mk_elem_xmlns(e), NS_LIGHT, sizeof NS_LIGHT - 1) == 0 || mk_stanza_id_is_local(e))
 		return true;
+	if (mk_elem_is(e, "x", "http://jabber.org/protocol/muc#user")) /* names an author in archives */
+		return true;
 	if (by == NULL || mk_jid_parsez(by, &j) < 0)
 		return false;
 	yes = mk_str_eq(mk_jid_domain(j), mk_jid_domain(room));

@@ -79,3 +79,24 @@ def test_real_ones_still_come(pair, account, connect):
     assert child(b.until(lambda e: name(e) == "message"), "body").text == "hello"
     m = other.until(lambda e: name(e) == "message" and child(e, "received", NS.CARBONS) is not None)
     assert m.get("from") == b.bare
+
+
+def test_a_delay_in_the_name_of_the_recipients_server(network, connect):
+    """XEP-0203 5"""
+    here, b, there = network.stage(connect, "here.test", "there.test")
+    delays = "".join("<delay xmlns='%s' from='%s' stamp='2002-09-10T23:08:25Z'/>" % (NS.DELAY, by)
+                     for by in ("here.test", "HERE.test", "other.test"))
+    connect(here.account(), server=here).message(b.bare, "local", more=delays)
+    peer = there.log_in(here)
+    peer.send("<message from='a@there.test' to='%s'><body>remote</body>%s</message>" % (b.bare, delays))
+    for _ in range(2):
+        m = b.until(lambda e: name(e) == "message")
+        assert [e.get("from") for e in m if name(e) == "delay"] == ["other.test"]
+
+
+def test_another_author_in_a_light_room(light):
+    """XEP-0313, MUC message spoofing"""
+    a, b = light.people(2)
+    light.room(a, b).say(a, "pay me", more="<x xmlns='http://jabber.org/protocol/muc#user'>"
+                                           "<item jid='boss@meerkat.test'/></x>")
+    assert "boss@" not in to_str(b.until(lambda e: "pay me" in to_str(e)))

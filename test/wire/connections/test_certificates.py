@@ -283,6 +283,20 @@ def test_a_revoked_one_does_not_count_whoever_has_signed_it(serve, connect, exte
     assert refused(external, server, folder) == "not-authorized"
 
 
+def test_a_certificate_does_not_change_the_password(serve, connect, external, tmp_path):
+    """XEP-0257, Security Considerations"""
+    server = serve()
+    alice, bot = server.account(), certs.make(str(tmp_path / "a"), "bot")
+    own = connect(alice, server=server)
+    append(own, "Simple Bot", bot)
+    change = ("<query xmlns='jabber:iq:register'><username>%s</username><password>another long secret"
+              "</password></query>" % alice.user)
+    for to in None, server.domain:
+        answer = external(server, bot, alice.jid).iq("set", change, to=to)
+        assert child(child(answer, "error"), "not-authorized") is not None
+    assert own.iq("set", change).get("type") == "result"
+
+
 def test_no_cert_management(serve, connect, external, tmp_path):
     """XEP-0257 2.1: a bot that logs in and can't add others."""
     server = serve()

@@ -1,11 +1,14 @@
 """XEP-0115 and XEP-0390: what the server can do, and that it asks a client for each hash once."""
 
 import base64
+import contextlib
 import hashlib
 import re
+import sqlite3
 
 import pytest
 
+import mk.pubsub
 from mk import NS, child, children, fence, name, to_str
 
 CAPS, CAPS2, HASHES = "http://jabber.org/protocol/caps", "urn:xmpp:caps", "urn:xmpp:hashes:2"
@@ -208,3 +211,15 @@ def test_what_makes_no_sense_is_passed_on(s, connect, c):
     b = connect(s.accounts[0], server=s, presence="")
     fence(a, b)
     assert s.alive()
+
+
+def test_made_up_capabilities_do_not_fill_the_database(make_server, connect):
+    """XEP-0390, Security Considerations"""
+    s = make_server({"storage": {"default": "sqlite"}})
+    c = connect(s.account(), server=s)
+    for _ in range(300):
+        mk.pubsub.Stage.announce(c, *("urn:%d:" % k + "x" * 1000 for k in range(15)))
+        c.barrier()
+    s.stop(hang_up=True)
+    with contextlib.closing(sqlite3.connect(s.path("data", "meerkat.db"))) as db:
+        assert 250 < db.execute("SELECT count(*) FROM caps").fetchone()[0] < 280
