@@ -5,6 +5,7 @@ arrives, and a write without the right has no effect. Each story has one reader 
 after the change, and again after a restart. The whole table runs with CI_FULL=1.
 """
 
+import functools
 import itertools
 import time
 from dataclasses import dataclass
@@ -13,8 +14,11 @@ import pytest
 
 import mk
 from mk import NS, inbox, push, to_str
+from mk.api import Api, Events, basic
 from mk.blocking import block, unblock
-from mk.muc import Refused, Room
+from mk.graphql import subscribe
+from mk.light import Light
+from mk.muc import MUC, Refused, Room, submit
 from mk.pubsub import OWNER, Node, Stage, ok
 
 pytestmark = pytest.mark.simulated(only=True)
@@ -32,20 +36,35 @@ def everything(c):
 
 
 class Site:
-    def __init__(self, make_server, connect):
-        self.s = make_server({"host_types": {"people": {"plugins": {
-            "muc": {"admins": []}, "pubsub": {"admins": []}, "inbox": {"groupchat": ["muc"]},
-            "push": {"retries": 0, "body": True}, "component": {"secret": "shared"}}}}}, start=False)
+    """With is_remote, her account is on another server."""
+
+    def __init__(self, network, connect, is_remote=False):
+        self.s = network.server(mk.server.DOMAIN, plugins={
+            "muc": {"admins": []}, "pubsub": {"admins": []}, "inbox": {"groupchat": ["muc", "muclight"]},
+            "mam": {"search": True}, "push": {"retries": 0, "body": True}, "component": {"secret": "shared"},
+            "http-api": {"accounts": True}, "client-api": {}, "graphql": {}})
+        self.is_remote, self.home = is_remote, network.server("far.test") if is_remote else self.s
+        self.http = self.s.add_http()
         if self.s.backend_of("rooms") == "memory":
             pytest.skip("the memory backend keeps nothing")
         mk.component.listen(self.s)
-        self.stage = Stage(self.s.start(), connect)
+        network.start()
+        self.stage = Stage(self.s, connect)
         self.app, self.wrong, self.cells = push.start_app(self.s), [], 0
 
     def login(self, account, nick=None):
-        c = self.stage.connect(account, server=self.s, presence="")
+        c = self.stage.connect(account, server=self.s if account.domain == self.s.domain else self.home,
+                               presence="")
         c.nick = nick
         return c
+
+    def api(self, account):
+        return Api(self.http, basic(account.jid, account.password))
+
+    def export(self, account):
+        self.home.ctl("account", "export", file := self.home.path(marked()), "--address", account.jid)
+        with open(file) as f:
+            return f.read() + self.home.ctl("storage", "export", account.jid, "--services").stdout
 
     def set_admins(self, plugin, how, jid):
         getattr(self.s.config["host_types"]["people"]["plugins"][plugin]["admins"], how)(jid)
@@ -74,19 +93,37 @@ class Site:
             stories.append(kind(self, *row))
             stories[-1].probe()
         self.app.close()
+        if self.is_remote:
+            self.home.stop(hang_up=True)
         self.s.stop(hang_up=True)
+        if self.is_remote:
+            self.home.start()
         self.app = push.start_app(self.s.start())
         for story in stories:
             story.come_back()
             story.probe()
+        self.end()
+
+    def end(self):
         self.app.close()
         assert not self.wrong, "%d of %d cells:\n%s" % (len(self.wrong), self.cells, "\n".join(self.wrong))
 
 
-def table(standings, changes, share):
-    return [pytest.param(share, id="share")] + [
-        pytest.param([(s, c) for c in changes if c != "delist" or s == "listed"], id=s,
+def table(standings, changes, share, remote):
+    return [pytest.param(share, False, id="share"), pytest.param(remote[:1], True, id="remote-share"),
+            pytest.param(remote[1:], True, id="remote", marks=pytest.mark.heavy)] + [
+        pytest.param([(s, c) for c in changes if c != "delist" or s == "listed"], False, id=s,
                      marks=pytest.mark.heavy) for s in standings]
+
+
+def by_graphql(api, kind, room):
+    return str(api("POST", "/api/graphql", {
+        "query": '{ %s { getRoomMessages(room: "%s") { stanzas { sender stanza } } } }' % (kind, room.jid)}))
+
+
+def by_search(c, room, word):
+    found = Room(room.jid).query(c, submit(MUC.MAM, {"{urn:xmpp:fulltext:0}fulltext": word}))[1]
+    return "".join(map(to_str, found.values()))
 
 
 # ---- rooms ---------------------------------------------------------------------------------------
@@ -124,10 +161,10 @@ class RoomStory:
 
     def __init__(self, site, standing, change):
         self.site, self.name, self.rooms = site, (standing, change), []
-        self.owner, self.her = site.login(site.s.account(), "host"), site.login(site.s.account(), "her")
-        phone = site.login(self.her.account)
-        push.enable(phone)
-        phone.close()
+        self.owner, self.her = site.login(site.s.account(), "host"), site.login(site.home.account(), "her")
+        if not site.is_remote:
+            with site.login(self.her.account) as phone:
+                push.enable(phone)
         if standing == "listed":
             site.set_admins("muc", "append", self.her.bare)
         for k, (members_only, password, visit) in enumerate(itertools.product(
@@ -198,33 +235,44 @@ class RoomStory:
         return "".join(map(to_str, joined.history))
 
     def probe(self):
-        site, her = self.site, self.her
+        site, her, is_local, marks = self.site, self.her, not self.site.is_remote, []
         for f in self.rooms:
             mark, hers, room = marked(), marked(), f.room
             room.say(her, hers)
             room.got(her)
             room.send_subject(self.owner, mark)
-            room.say(self.owner, mark)
+            room.say(self.owner, mark, more="<reference xmlns='urn:xmpp:reference:0' type='mention' "
+                                            "uri='xmpp:%s'/>" % her.bare)
+            marks.append(mark)
             written, live, pushed = everything(self.owner), everything(her), site.pushes(self.owner)
             archive = "".join(map(to_str, room.query(her)[1].values()))
-            command = str(site.s.request("mam room", room=room.jid, user=her.bare))
+            found, rest, graphql = by_search(her, room, mark), "", ""
+            if is_local:
+                with site.api(her.account) as api:
+                    rest = str(api("GET", "/api/v1/accounts/%s/rooms/%s/messages" % (her.bare, room.jid)))
+                    graphql = by_graphql(api, "muc", room)
+                site.judge(self.name, f, rest=(mark in rest, f.reads()), graphql=(mark in graphql, f.reads()),
+                           push=(mark in pushed, None if f.is_inside else f.is_notified()),
+                           inbox=(mark in inbox.words(her), f.is_notified()))
             people = to_str(her.iq("get", "<query xmlns='%s'/>" % NS.DISCO_ITEMS, to=room.jid))
             site.judge(
                 self.name, f, write=(hers in written, f.is_inside), live=(mark in live, f.is_inside),
-                push=(mark in pushed, None if f.is_inside else f.is_notified()),
-                inbox=(mark in inbox.words(her), f.is_notified()),
-                archive=(mark in archive, f.reads()), command=(mark in command, f.reads()),
+                archive=(mark in archive, f.reads()), search=(mark in found, f.reads()),
                 subject=(mark in str(room.disco(her)), f.reads()),
                 occupants=(room.at("host") in people, f.is_inside or f.is_admin()),
-                address=(self.owner.bare in archive + command + people,
+                address=(self.owner.bare in archive + found + rest + graphql + people,
                          f.reads() and (f.shows_addresses or f.is_admin())),
                 history=(mark in self.history(f), f.is_inside or f.enters()))
+        exported = site.export(her.account)
+        for f, mark in zip(self.rooms, marks):
+            site.judge(self.name, f, export=(mark in exported, None if f.reads() or f.enters() else False))
 
 
-@pytest.mark.parametrize("rows", table(RoomStory.STANDINGS, RoomStory.CHANGES, [
-    ("member", "password"), ("member", "told password"), ("listed", "delist")]))
-def test_rooms(make_server, connect, rows):
-    Site(make_server, connect).play(RoomStory, rows)
+@pytest.mark.parametrize("rows, is_remote", table(RoomStory.STANDINGS, RoomStory.CHANGES, [
+    ("member", "password"), ("member", "told password"), ("listed", "delist")], [
+    ("member", "outcast"), ("member", "password"), ("none", "close"), ("admin", "none")]))
+def test_rooms(network, connect, rows, is_remote):
+    Site(network, connect, is_remote).play(RoomStory, rows)
 
 
 def test_discovery_shows_hidden_occupants_only_to_moderators(muc):
@@ -268,7 +316,7 @@ class NodeStory:
 
     def __init__(self, site, standing, change):
         self.site, self.name, self.nodes = site, (standing, change), []
-        self.owner, self.her = site.login(site.s.account()), site.login(site.s.account())
+        self.owner, self.her = site.login(site.s.account()), site.login(site.home.account())
         if standing == "listed":
             site.set_admins("pubsub", "append", self.her.bare)
         for place, model in itertools.product(("service", "collection", "account", "contacts"), self.MODELS):
@@ -293,7 +341,11 @@ class NodeStory:
 
     def device(self):
         wanted = [node.node for node, _, f in self.nodes if f.place == "contacts"]
-        return self.site.stage.client(self.her.account, *wanted)
+        c = Stage(self.site.home, self.site.stage.connect).client(self.her.account, *wanted)
+        if self.site.is_remote:         # this server asks for her capabilities too
+            time.sleep(1)
+            c.iq("get", "<query xmlns='%s'/>" % NS.DISCO_INFO, to=self.site.s.domain)
+        return c
 
     def subscribe(self, node, f, is_added):
         if is_added:
@@ -315,6 +367,8 @@ class NodeStory:
         if step == "befriend":
             self.set_contact("", "<group>Friends</group>")
             self.site.stage.friends(self.owner, self.her)
+            if self.site.is_remote:
+                self.site.home.ctl("roster", "subscription", self.her.bare, self.owner.bare, "both")
         elif step == "delist":
             self.site.set_admins("pubsub", "remove", self.her.bare)
         elif step == "regroup" or "unfriend" in step:
@@ -365,8 +419,103 @@ class NodeStory:
                 write=(has_written, f.is_subscriber() or f.is_listed or f.affiliation == "publish-only"))
 
 
-@pytest.mark.parametrize("rows", table(NodeStory.STANDINGS, NodeStory.CHANGES, [
+@pytest.mark.parametrize("rows, is_remote", table(NodeStory.STANDINGS, NodeStory.CHANGES, [
     ("stranger", "outcast, befriend"), ("contact", "unfriend while she blocks"),
-    ("contact", "unfriend, authorize"), ("added", "whitelist"), ("listed", "delist")]))
-def test_nodes(make_server, connect, rows):
-    Site(make_server, connect).play(NodeStory, rows)
+    ("contact", "unfriend, authorize"), ("added", "whitelist"), ("listed", "delist")], [
+    ("contact", "outcast"), ("contact", "unfriend"), ("contact", "regroup"), ("member", "none"),
+    ("added", "whitelist")]))
+def test_nodes(network, connect, rows, is_remote):
+    Site(network, connect, is_remote).play(NodeStory, rows)
+
+
+# ---- while she is away ---------------------------------------------------------------------------
+
+# What each way brings her while she has all rights. A PEP event does not wait, nor does a room's message.
+BRINGS = {"resumption": "room light node pep", "offline queue": "light node", "ended session": "light node",
+          "event stream": "light", "subscription": "light", "search": "room light", "graphql": "room light",
+          "rest": "light", "push": "room light", "inbox": "room light", "export": "room light"}
+
+
+class AbsenceStory:
+    """She is a member of a room, a light room and two nodes. The change comes after she has gone."""
+
+    def __init__(self, site, sm):
+        self.site, self.sm, self.owner = site, sm, site.login(site.s.account(), "host")
+        self.her = her = sm(site.s.account(), site.s).login(presence="")
+        with site.login(her.account) as phone:
+            push.enable(phone)
+        self.room = Room("room%d@conference.%s" % (next(numbers), site.s.domain))
+        self.room.create(self.owner, persistentroom=1, membersonly=1)
+        self.light = Light(site.s, None, None).room(self.owner, her)
+        self.nodes = {"node": site.stage.node(), "pep": Node(self.owner.bare, "diary")}
+        ok(self.room.affiliation(self.owner, her.bare, "member"))
+        self.room.join(her, "her")
+        for node in self.nodes.values():
+            ok(node.create(self.owner, access_model="whitelist", notification_type="normal",
+                           send_last_published_item="never"))
+            ok(node.affiliate(self.owner, her=(her, "member")))
+            ok(node.subscribe(her))
+
+    def write(self, affiliation):
+        if affiliation != "member":
+            ok(self.room.affiliation(self.owner, self.her.bare, affiliation))
+            assert self.light.affect(self.owner, none=[self.her]) is None
+        marks = {thing: marked() for thing in ("room", "light", *self.nodes)}
+        for thing, node in self.nodes.items():
+            ok(node.affiliate(self.owner, her=(self.her, affiliation)))
+            ok(node.publish(self.owner, marks[thing]))
+        self.room.say(self.owner, marks["room"])
+        self.light.say(self.owner, marks["light"])
+        return marks
+
+    def leave(self, way):
+        """Returns the function by which she comes back."""
+        her, site = self.her, self.site
+        if way in ("resumption", "ended session"):
+            her.enable(max=5 if way == "ended session" else 300)
+        her.kill()
+        time.sleep(1)
+        if way == "event stream":
+            return functools.partial(self.read, Events(site.http, her.account))
+        if way == "subscription":
+            return functools.partial(self.read, subscribe(
+                site.http, her.account, "subscription { stanza { subscribeForMessages { stanza } } }"))
+        return self.resume if way == "resumption" else lambda: everything(site.login(her.account))
+
+    def resume(self):
+        c = self.sm(self.her.account, self.site.s).authenticate()
+        assert mk.name(c.resume_of(self.her)) == "resumed"
+        return everything(c)
+
+    def read(self, events):
+        self.owner.message(self.her.bare, "the end")
+        while "the end" not in events.text:
+            events.more()
+        events.close()
+        return events.text
+
+    def fetch(self, marks):
+        c, rooms = self.site.login(self.her.account), {"room": self.room, "light": self.light}
+        with self.site.api(c.account) as api:
+            return {"search": "".join(by_search(c, room, marks[thing]) for thing, room in rooms.items()),
+                    "graphql": by_graphql(api, "muc", self.room) + by_graphql(api, "muc_light", self.light),
+                    "rest": str(api("GET", "/api/rooms/%s/messages" % self.light.jid.partition("@")[0])),
+                    "inbox": str(inbox.words(c)), "export": self.site.export(c.account)}
+
+
+@pytest.mark.parametrize("affiliations", [
+    ("member", "none"), pytest.param(("outcast",), marks=pytest.mark.heavy)], ids=["share", "outcast"])
+def test_a_change_while_she_is_away(network, connect, sm, affiliations):
+    site = Site(network, connect)
+    for way, affiliation in itertools.product(list(BRINGS)[:5], affiliations):
+        story = AbsenceStory(site, sm)
+        come_back = story.leave(way)
+        marks = story.write(affiliation)
+        pushed = site.pushes(story.owner)
+        time.sleep(10)
+        got = {way: come_back(), **({"push": pushed, **story.fetch(marks)} if way == "offline queue" else {})}
+        for thing, mark in marks.items():
+            site.judge(affiliation, thing, **{
+                name: (mark in text, affiliation == "member" and (thing in BRINGS[name] or None))
+                for name, text in got.items()})
+    site.end()
