@@ -12,6 +12,8 @@ from mk import child, name, push, text
 from mk.light import Light, users
 from mk.muc import Room
 from mk.pubsub import Node, ok
+from support import outside
+from support.leavers import PASSWORD, Person, minutes_pass, serving, suspended
 
 pytestmark = pytest.mark.simulated(only=True)
 # RFC 6120 8.3.3, and one that it does not have.
@@ -106,3 +108,80 @@ def test_each_plugin_is_stopped_for_a_while(s, connect):
     assert accepted - {text(e, "body") for e in member.barrier()} == set()
     ok(node.publish(owner, "afterwards"))
     member.until(lambda e: e.get("from") == node.at and "afterwards" in mk.to_str(e))
+
+
+class Belongings:
+    """What an outage must not take from a person."""
+
+    def __init__(self, s, person):
+        self.s, self.person, self.friend = s, person, Person(s, "friend")
+        self.room, self.node = Room("club@conference." + s.domain), Node(self.friend.jid, "news")
+        self.saved_login = person.save_login()
+        s.ctl("roster", "subscription", self.friend.jid, person.jid, "both")
+        with self.friend.connect().session as friend, person.connect().session as c:
+            self.room.create(friend, "owner", persistentroom=1, membersonly=1)
+            ok(self.room.affiliation(friend, person.jid, "member"))
+            ok(self.node.create(friend))
+            ok(self.node.subscribe(c))
+            push.enable(c)
+
+    def devices(self):
+        return {row["node"] for row in self.s.ctl_json("push", "list", self.person.jid)}
+
+    def write(self, word):
+        """Returns whether the message was accepted."""
+        with self.friend.connect().session as friend:
+            ok(self.node.publish(friend, word))
+            sent = friend.message(self.person.jid, word)
+            time.sleep(30)
+            errors = [child(e, "error").get("type") for e in friend.barrier() if e.get("id") == sent]
+        assert errors in ([], ["wait"])
+        return not errors
+
+    def check(self, word, was_accepted):
+        assert suspended(self.s) == {} and self.saved_login()
+        with self.friend.connect().session as friend, self.person.connect().session as c:
+            assert self.room.jids(friend, "member") == [c.bare]
+            assert c.roster()[friend.bare].get("subscription") == "both"
+            assert "subscribed" in mk.to_str(self.node.do(c, "subscriptions", type_="get"))
+            c.send("<presence/>")
+            time.sleep(5)
+            assert word in [text(e, "body") for e in c.barrier()] or not was_accepted
+
+
+def answer_to_login(person):
+    with person.client() as c:
+        c.start().auth("PLAIN", ("\0%s\0%s" % (person.user, person.password)).encode())
+        answer = c.recv()
+        return name(answer if name(answer) == "success" else answer[0])
+
+
+@pytest.mark.parametrize("kind", [
+    pytest.param(kind, id=kind.__name__, marks=[] if kind is outside.HttpUsers else [pytest.mark.heavy])
+    for kind in outside.KINDS])
+def test_each_outside_service_fails_for_a_while(kind, tmp_path):
+    def prepare(server):               # some sources claim every name
+        server.start().account("friend", password=PASSWORD)
+        server.stop()
+        server.config["host_types"]["people"]["auth"] += service.auth
+
+    with kind(tmp_path) as service, serving(["internal"], prepare, **service.plugins) as s:
+        if s.backend_of("rooms") == "memory":
+            pytest.skip("the memory backend keeps nothing")
+        if not service.auth:
+            s.account(service.user, password=PASSWORD)
+        person = Person(s, service.user, service.password)
+        hers = Belongings(s, person)
+        service.prepare(person)
+        devices = hers.devices()
+        for fault in outside.FAULTS:
+            service.set(fault)
+            s.restart()                # no cache knows her
+            minutes_pass(2)
+            assert answer_to_login(person) == ("temporary-auth-failure" if service.auth else "success"), fault
+            was_accepted = hers.write(fault)
+            service.set(None)
+            minutes_pass(2)
+            assert hers.devices() == devices, fault
+            hers.check(fault, was_accepted)
+            service.check(person, fault)
