@@ -11,6 +11,7 @@
  */
 #include <stdio.h>
 
+#include <meerkat/address_state.h>
 #include <meerkat/account.h>
 #include <meerkat/buf.h>
 #include <meerkat/credential.h>
@@ -287,12 +288,22 @@ static void vcard_set(struct mk_inst *i, struct mk_store *st, const struct mk_ji
  * lost stays taken, because it still has contacts and rights. */
 static int account_make(struct mk_store *st, const struct mk_jid *user)
 {
-	enum mk_auth_answer exists = mk_account_exists(st, user);
 	char password[40];
 	int r;
 
-	if (exists == MK_AUTH_YES || exists == MK_AUTH_LATER)
-		return exists == MK_AUTH_YES ? -MK_EEXIST : -MK_EAGAIN;
+	switch (mk_address_state(st, user)) {
+	case MK_ADDRESS_IS_ACCOUNT:
+		return -MK_EEXIST;
+	case MK_ADDRESS_IS_HIDDEN:
+	case MK_ADDRESS_IS_DISABLED:
+	case MK_ADDRESS_IS_GUEST:
+		return -MK_EPERM;
+	case MK_ADDRESS_IS_UNDECIDED:
+		return -MK_EAGAIN;
+	case MK_ADDRESS_IS_LOST:       /* or it is being created; the region tells */
+	case MK_ADDRESS_IS_UNUSED:
+		break;
+	}
 	r = mk_region_check_name(st, user);
 	if (r < 0)
 		return r == -MK_EEXIST ? -MK_EPERM : r;

@@ -67,15 +67,40 @@ static void check_attributes(struct mk_inst *i, struct mk_check *c, struct dir_c
 	dir_free(&fresh);
 }
 
-void ldap_check_services(struct mk_inst *i, struct mk_check *c, struct mk_store *st)
+static struct dir_search everybody(struct mk_arena *a, const struct conf *s, struct mk_str domain)
 {
 	static const char *const no_attributes[] = { NULL };
+	const struct tmpl_values anybody = { .domain = domain };
+
+	return (struct dir_search){ s->base, tmpl_filter(a, ldap_conf_filter(a, s), &anybody),
+		s->scope == ONE_LEVEL ? LDAP_SCOPE_ONELEVEL : LDAP_SCOPE_SUBTREE, no_attributes, 1 };
+}
+
+bool ldap_is_empty(struct mk_inst *i, struct mk_store *st)
+{
 	const struct conf *s = mk_inst_conf(i);
 	const struct dir_conf conf = ldap_conf_dir(s);
-	const struct tmpl_values anybody = { .domain = mk_jid_domain(mk_check_user(c)) };
 	struct mk_arena *a = mk_store_arena(st);
-	const struct dir_search users = { s->base, tmpl_filter(a, ldap_conf_filter(a, s), &anybody),
-		s->scope == ONE_LEVEL ? LDAP_SCOPE_ONELEVEL : LDAP_SCOPE_SUBTREE, no_attributes, 1 };
+	struct dir_entry *entries;
+	struct dir_call call;
+	unsigned n = 0;
+
+	if (!ldap_conf_searches(s))
+		return false;
+	struct dir_search users = everybody(a, s, MK_STR(""));
+
+	/* One of several domains may well have nobody, so then only the base is tested. */
+	if (tmpl_has(ldap_conf_filter(a, s), 'd'))
+		users.filter = "(objectClass=*)";
+	dir_begin(&call, mk_inst_data(i), &conf, a);
+	return dir_search(&call, &users, &entries, &n) == DIR_OK && n == 0;
+}
+
+void ldap_check_services(struct mk_inst *i, struct mk_check *c, struct mk_store *st)
+{
+	const struct conf *s = mk_inst_conf(i);
+	const struct dir_conf conf = ldap_conf_dir(s);
+	const struct dir_search users = everybody(mk_store_arena(st), s, mk_jid_domain(mk_check_user(c)));
 	const struct dir_search *search = ldap_conf_searches(s) ? &users : NULL;
 
 	if (dir_health(c, mk_inst_data(i), &conf, search, "its users can't log in") && search != NULL)

@@ -8,5 +8,7 @@
 
 /* mk_checks.services */
 void ldap_check_services(struct mk_inst *i, struct mk_check *c, struct mk_store *st);
+/* mk_source_view_svc.is_empty */
+bool ldap_is_empty(struct mk_inst *i, struct mk_store *st);
 
 #endif

@@ -8,6 +8,7 @@
  */
 #include <stdlib.h>
 
+#include <meerkat/address_state.h>
 #include <meerkat/auth.h>
 #include <meerkat/check.h>
 #include <meerkat/login.h>
@@ -361,6 +362,7 @@ static void warn_of_clear_text(struct mk_inst *i, const struct conf *s)
 
 static int start(struct mk_inst *i)
 {
+	static const struct mk_source_view_svc view = { sizeof view, ldap_is_empty };
 	const struct conf *s = mk_inst_conf(i);
 	struct dir *d = dir_new(i, M_DIR);
 	int64_t period = s->keys_max_age / 2;
@@ -370,6 +372,8 @@ static int start(struct mk_inst *i)
 	int r = mk_source_add(i, &source);
 	if (r == 0)
 		r = mk_service_offer(i, MK_LOGON_NAMES, 1, &logon_names);
+	if (r == 0)
+		r = mk_service_offer(i, MK_SOURCE_VIEW, 1, &view);
 	if (r == 0)
 		r = mk_every(i, period < SWEEP_MOST ? period : SWEEP_MOST, sweep);
 	if (r < 0)

@@ -10,7 +10,7 @@
 #include "domain/domain.h"
 #include "base/ban.h"
 
-struct guest_search {
+struct search {
 	struct mk_store *st;
 	const struct mk_jid *user;
 	int result;
@@ -19,7 +19,7 @@ struct guest_search {
 static bool ask_for_guest(struct mk_inst *i, const void *fns, void *search)
 {
 	const struct mk_guests_svc *svc = fns;
-	struct guest_search *s = search;
+	struct search *s = search;
 
 	s->result = svc->is_guest != NULL ? svc->is_guest(i, s->st, s->user) : 0;
 	return s->result == 0;
@@ -37,11 +37,47 @@ static int is_hidden(struct mk_store *st, const struct mk_jid *user)
 	return r < 0 ? r : !r;
 }
 
+static bool ask_whether_empty(struct mk_inst *i, const void *fns, void *search)
+{
+	const struct mk_source_view_svc *svc = fns;
+	struct search *s = search;
+	const struct mk_dispatch *d = mk_dispatch_of_user(s->user);
+
+	for (uint32_t k = 0; d != NULL && k < d->source_count; k++) {
+		if (d->sources[k].inst != i)
+			continue;
+		s->result = -MK_EAGAIN;
+		if (mk_source_enter(i, MK_ASKS_OTHER) == MK_AUTH_YES) {
+			s->result = svc->is_empty(i, s->st);
+			mk_source_leave(i);
+		}
+	}
+	return s->result == 0;
+}
+
+/* Somebody who has never logged in has no record. So only a source that shows its other people is believed
+ * that a name is unused. */
+static bool is_source_in_doubt(struct mk_store *st, const struct mk_jid *user)
+{
+	const struct mk_value key = mk_text(mk_jid_domain(user));
+	struct search empty = { st, user, 0 };
+	struct mk_row doubt;
+
+	if (mk_outside_source(mk_dispatch_of_user(user)) == NULL)
+		return false;
+	const enum mk_store_status s = mk_get(st, &mk_person_doubt_table, &key, &doubt);
+	if (s > MK_STORE_NOTFOUND ||
+		(s == MK_STORE_OK && doubt.v[MK_DOUBT_MISSING].as.i > doubt.v[MK_DOUBT_PEOPLE].as.i / 2))
+		return true;
+	mk_service_each_stored(mk_jid_domain(user), MK_SOURCE_VIEW, 1, ask_whether_empty, &empty);
+	return empty.result != 0;
+}
+
 static enum mk_address_state state_of(struct mk_store *st, const struct mk_domain *d,
 	const struct mk_jid *user)
 {
 	const enum mk_auth_answer answer = mk_account_exists_in(mk_dispatch(d->type), st, user);
-	struct guest_search guest = { st, user, 0 };
+	struct search guest = { st, user, 0 };
 
 	if (answer == MK_AUTH_YES || answer == MK_AUTH_NO)
 		return d->enabled ? MK_ADDRESS_IS_ACCOUNT : MK_ADDRESS_IS_DISABLED;
@@ -51,6 +87,8 @@ static enum mk_address_state state_of(struct mk_store *st, const struct mk_domai
 	mk_service_each_stored(mk_jid_domain(user), MK_GUESTS, 1, ask_for_guest, &guest);
 	if (guest.result != 0)
 		return guest.result > 0 ? MK_ADDRESS_IS_GUEST : MK_ADDRESS_IS_UNDECIDED;
+	if (is_source_in_doubt(st, user))
+		return MK_ADDRESS_IS_UNDECIDED;
 	return mk_region_has_lost(st, user) ? MK_ADDRESS_IS_LOST : MK_ADDRESS_IS_UNUSED;
 }
 

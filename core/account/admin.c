@@ -189,8 +189,15 @@ static int store_password(struct mk_store *st, const struct mk_jid *user, struct
 		mk_account_changed(user);      /* also after a failure: it may have been written */
 	if (prepared.p != password.p)
 		explicit_bzero((char *)prepared.p, prepared.n);
-	if (r == -MK_ENOENT && (!can || (!create && mk_account_exists_in(d, st, user) == MK_AUTH_YES)))
+	if (r == -MK_ENOENT && !can)
 		return -MK_EPERM;
+	if (r == -MK_ENOENT && !create) {
+		const enum mk_auth_answer a = mk_account_exists_in(d, st, user);
+
+		if (a == MK_AUTH_LATER)
+			return -MK_EAGAIN;
+		return a == MK_AUTH_YES || mk_person_is_recorded(st, user) ? -MK_EPERM : r;
+	}
 	return r < 0 ? r : 0;
 }
 

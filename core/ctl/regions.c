@@ -177,30 +177,38 @@ bool mk_cmd_pass_to_region(struct mk_cmd *c, struct mk_store *st, unsigned regio
 	return region != 0;
 }
 
+/* Whether a command finds the account in that region: 1, 0 or -MK_EAGAIN. */
+static int finds(struct mk_store *st, unsigned region, const char *command, const struct mk_jid *user)
+{
+	json_t *args = json_pack("{s:s}", "jid", mk_jid_full(user));
+	json_t *answer = ask(region, command, args, &(struct mk_cmd_asker){ .size = 0 }, LIMIT_EACH_MS, st);
+	const char *code = json_string_value(json_object_get(answer, "code"));
+	const int r = code == NULL ? 1 : mk_streq(code, "not-found") ? 0 : -MK_EAGAIN;
+
+	json_decref(answer);
+	json_decref(args);
+	return r;
+}
+
 enum mk_auth_answer mk_region_account_exists(struct mk_store *st, const struct mk_jid *user)
 {
-	unsigned region = mk_region_is_remote(user) ? mk_region_of(user) : 0;
-	json_t *args, *answer;
-	const char *code;
-	enum mk_auth_answer result;
+	const unsigned region = mk_region_is_remote(user) ? mk_region_of(user) : 0;
 
 	if (region == 0)
 		return mk_account_exists(st, user);
-	args = json_pack("{s:s}", "jid", mk_jid_full(user));
-	answer = ask(region, "account check", args, &(struct mk_cmd_asker){ .size = 0 }, LIMIT_EACH_MS, st);
-	code = json_string_value(json_object_get(answer, "code"));
-	result = code == NULL ? MK_AUTH_YES : mk_streq(code, "not-found") ? MK_AUTH_UNKNOWN : MK_AUTH_LATER;
-	json_decref(answer);
-	json_decref(args);
-	return result;
+	const int r = finds(st, region, "account check", user);
+	return r < 0 ? MK_AUTH_LATER : r ? MK_AUTH_YES : MK_AUTH_UNKNOWN;
 }
 
 int mk_region_address_has_owner(struct mk_store *st, const struct mk_jid *user)
 {
-	if (!mk_region_is_remote(user))
+	const unsigned region = mk_region_is_remote(user) ? mk_region_of(user) : 0;
+
+	if (region == 0)
 		return mk_address_has_owner(st, user);
-	const enum mk_auth_answer a = mk_region_account_exists(st, user);
-	return a == MK_AUTH_LATER ? -MK_EAGAIN : a != MK_AUTH_UNKNOWN;
+	/* The second command costs more, but also finds a hidden person. */
+	const int r = finds(st, region, "account check", user);
+	return r != 0 ? r : finds(st, region, "account usage", user);
 }
 
 static void add_warning(json_t *answer, json_t *text)

@@ -3,6 +3,7 @@
  *
  * A command that fails half way can be repeated, and then does the rest.
  */
+#include <meerkat/address_state.h>
 #include <meerkat/carry.h>
 #include <meerkat/rights.h>
 
@@ -226,12 +227,10 @@ static int run_remove(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 
 	if (r < 0)
 		return r;
-	enum mk_auth_answer exists = is_account && (g.flags & GROUP_EVERYBODY)
-		? mk_region_account_exists(st, j) : MK_AUTH_UNKNOWN;
-
-	if (exists == MK_AUTH_LATER)
-		return finish(c, -MK_EAGAIN);
-	if (exists != MK_AUTH_UNKNOWN)
+	r = is_account && (g.flags & GROUP_EVERYBODY) ? mk_region_address_has_owner(st, j) : 0;
+	if (r < 0)
+		return finish(c, r);
+	if (r > 0)
 		return mk_cmd_fail(c, -MK_EINVAL, "all accounts of the domain are in the group '%s'",
 			g.id.name);
 	r = (is_account ? group_set_member : group_set_room)(i, st, g.id, address, false);

@@ -1,6 +1,7 @@
 /*
  * invite/commands.c - invitations by clients' menus (XEP-0401) and by meerkatctl
  */
+#include <meerkat/address_state.h>
 #include <meerkat/carry.h>
 #include <meerkat/password.h>
 #include <meerkat/rights.h>
@@ -41,22 +42,21 @@ static int find_name(struct mk_inst *i, struct mk_store *st, struct mk_str domai
 {
 	struct reservation reserved = { .st = st };
 	struct mk_jid *user = NULL;
-	enum mk_auth_answer answer;
 	struct mk_str local;
-	int kept;
+	int has_owner, kept;
 
 	if (mk_jid_make(name, domain, MK_STR_NONE, &user) < 0)
 		return -MK_EJID;
-	answer = mk_account_exists(st, user);
+	has_owner = mk_address_has_owner(st, user);
 	kept = invite_keeps(st, user, NULL);
 	reserved.user = user;
 	mk_service_each(i, domain, "reserved-names", 1, ask_whether_reserved, &reserved);
 	local = mk_jid_local(user);
 	*out = mk_arena_strndup(mk_store_arena(st), local.p, local.n);
 	mk_jid_unref(&user);
-	if (answer == MK_AUTH_LATER || kept < 0 || reserved.result < 0)
+	if (has_owner < 0 || kept < 0 || reserved.result < 0)
 		return -MK_EAGAIN;
-	return answer != MK_AUTH_UNKNOWN || kept > 0 ? -MK_EEXIST : reserved.result > 0 ? -MK_EPERM : 0;
+	return has_owner > 0 || kept > 0 ? -MK_EEXIST : reserved.result > 0 ? -MK_EPERM : 0;
 }
 
 /* ---- in clients' menus ------------------------------------------------------------------------- */

@@ -9,6 +9,7 @@
  */
 #include "last.h"
 
+#include <meerkat/address_state.h>
 #include <meerkat/removal.h>
 #include <meerkat/status.h>
 #include <meerkat/table_home.h>
@@ -141,9 +142,9 @@ static int by_domain(const void *a, const void *b)
 	return r != 0 ? r : (x->time_ms > y->time_ms) - (x->time_ms < y->time_ms);
 }
 
-static enum mk_auth_answer still_exists(struct mk_store *st, const struct one *o)
+static int still_exists(struct mk_store *st, const struct one *o)
 {
-	return o->was_ended ? mk_account_exists(st, o->user) : MK_AUTH_YES;
+	return o->was_ended ? mk_address_has_owner(st, o->user) : 1;
 }
 
 /* Writes one domain's next rows, from index `at`. Returns the number of users, or an error. */
@@ -159,12 +160,12 @@ static int write_some(struct mk_store *st, const struct list *l, uint32_t at)
 		const struct one *o = l->v[at + n];
 		if (!mk_str_eq(mk_jid_domain(o->user), mk_jid_domain(l->v[at]->user)))
 			break;
-		enum mk_auth_answer exists = still_exists(st, o);
+		int exists = still_exists(st, o);
 
-		if (exists == MK_AUTH_LATER)
+		if (exists < 0)
 			return -MK_EAGAIN;
 		/* Of one user's entries only the last is written. */
-		if (exists == MK_AUTH_UNKNOWN ||
+		if (exists == 0 ||
 		    (at + n + 1 < l->n && mk_jid_eq(o->user, l->v[at + n + 1]->user)))
 			continue;
 		row_make(row[rows], o->user, o->time_ms, (struct mk_str){ o->status, o->n });

@@ -87,17 +87,14 @@ static int run_send(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 static int run_write(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 {
 	const struct mk_jid *from = mk_cmd_arg_jid(c, "from");
-	struct mk_jid *user = mk_jid_to_bare(from);
-	enum mk_auth_answer exists = mk_jid_local(user).n != 0 ? mk_account_exists(st, user)
-		: MK_AUTH_UNKNOWN;
+	const int has_owner = mk_domain_type(from) != NULL ? mk_address_has_owner(st, from) : 0;
 	struct mk_stanza *s;
 	const char *why = NULL;
 	int r;
 
-	mk_jid_unref(&user);
-	if (exists == MK_AUTH_UNKNOWN)
+	if (has_owner == 0)
 		return mk_cmd_fail(c, -MK_ENOENT, "%s: no such account", mk_jid_full(from));
-	if (exists == MK_AUTH_LATER)
+	if (has_owner < 0)
 		return mk_cmd_fail(c, -MK_EAGAIN, "the credential source does not answer now");
 	r = check_recipient(c, st);
 	if (r < 0)

@@ -4,6 +4,7 @@
  * A decision is made from memory, at a position of the log, and is appended right behind that position or
  * not at all. So the nodes of the primary need no lock between them.
  */
+#include <meerkat/address_state.h>
 #include "decide.h"
 
 #include <pthread.h>
@@ -63,7 +64,6 @@ int decide_recover(struct mk_store *st)
 static int judge_reserve(struct mk_store *st, const struct request *q)
 {
 	region_id entry = directory_entry(q->address), placed = directory_placed(mk_jid_domain(q->address));
-	enum mk_auth_answer exists;
 
 	if (entry != REGION_NONE)
 		return entry == q->to ? 0 : -MK_EEXIST;
@@ -72,10 +72,10 @@ static int judge_reserve(struct mk_store *st, const struct request *q)
 	if (q->to == REGION_PRIMARY)
 		return 1;
 	/* Accounts that are older than the regions, or come from a directory service, have no entry. */
-	exists = mk_account_exists(st, q->address);
-	if (exists == MK_AUTH_UNKNOWN && removal_is_pending(st, q->address) != 0)
-		return -MK_EAGAIN;
-	return exists == MK_AUTH_UNKNOWN ? 1 : exists == MK_AUTH_LATER ? -MK_EAGAIN : -MK_EEXIST;
+	const int has_owner = mk_address_has_owner(st, q->address);
+	if (has_owner != 0)
+		return has_owner < 0 ? has_owner : -MK_EEXIST;
+	return removal_is_pending(st, q->address) != 0 ? -MK_EAGAIN : 1;
 }
 
 static int judge(struct mk_store *st, const struct request *q)

@@ -10,6 +10,7 @@
  */
 #include "removal.h"
 
+#include <meerkat/address_state.h>
 #include <meerkat/async.h>
 #include <meerkat/map.h>
 #include <meerkat/removal.h>
@@ -164,10 +165,9 @@ static int on_removed(struct mk_inst *i, struct mk_store *st, const struct mk_ji
 		return 0;
 	/* If this plugin was off at the removal, the name may have a new owner, who must keep it. */
 	if (mk_domain_type(user) != NULL && mk_removal_is_unfinished(st, user) != 1) {
-		enum mk_auth_answer exists = mk_account_exists(st, user);
-
-		if (exists != MK_AUTH_UNKNOWN)
-			return exists == MK_AUTH_LATER ? -MK_EAGAIN : 0;
+		r = mk_address_has_owner(st, user);
+		if (r != 0)
+			return r < 0 ? r : 0;
 	}
 	r = get(st, user, &x);
 	if (r < 0 || x.is_pending)
@@ -233,10 +233,8 @@ static int free_name(struct mk_store *st, const struct mk_jid *user)
 	if (r == 0 && x.is_pending && x.waiting != 0)
 		r = -MK_EAGAIN;
 	if (r == 0 && x.is_pending && directory_entry(user) == self) {
-		enum mk_auth_answer exists = mk_account_exists(st, user);
-
-		r = exists == MK_AUTH_UNKNOWN ? directory_change(st, user, self, REGION_NONE, NULL)
-			: exists == MK_AUTH_LATER ? -MK_EAGAIN : 0;
+		r = mk_address_has_owner(st, user);
+		r = r == 0 ? directory_change(st, user, self, REGION_NONE, NULL) : r < 0 ? r : 0;
 	}
 	if ((r == 0 || r == -MK_ECONFLICT) && x.is_pending) {
 		x.is_pending = false;

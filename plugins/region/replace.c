@@ -6,6 +6,7 @@
  */
 #include "replace.h"
 
+#include <meerkat/address_state.h>
 #include <meerkat/account.h>
 #include <meerkat/async.h>
 #include <meerkat/map.h>
@@ -57,7 +58,7 @@ static int suspend_removed(void *arg, struct mk_store *st, const struct mk_jid *
 		return 0;
 	r = mk_account_suspend(st, user, "This account was removed, and a restore has brought it back.");
 	/* The command may have erased it meanwhile. */
-	if (r == 0 && mk_account_exists(st, user) == MK_AUTH_UNKNOWN)
+	if (r == 0 && mk_address_has_owner(st, user) == 0)
 		r = mk_account_resume(st, user);
 	return r == -MK_ENOENT ? 0 : r;
 }
@@ -130,7 +131,7 @@ static int repeat_removal(void *replacing, struct mk_store *st, const struct mk_
 	r = directory_entry(user) == region_self() ? removal_end_contacts(st, user) : 0;
 	if (r < 0 && r != -MK_EVERSION)
 		return r;
-	r = mk_account_exists(st, user) != MK_AUTH_UNKNOWN ? mk_account_remove(st, user) : 0;
+	r = mk_address_has_owner(st, user) != 0 ? mk_account_remove(st, user) : 0;
 	return r == -MK_ENOENT ? 0 : r;
 }
 

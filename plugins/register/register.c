@@ -7,6 +7,7 @@
  * like others, at the account's home. What costs much (each password is hashed
  * several times) is limited by address, by account and in all.
  */
+#include <meerkat/address_state.h>
 #include <meerkat/account.h>
 #include <meerkat/auth.h>
 #include <meerkat/credential.h>
@@ -240,13 +241,10 @@ static int create_or_reset(struct mk_inst *i, struct mk_store *st, const struct 
 
 	if (r != 0)
 		return r;
-	/* An account that exists now could be removed right after the check for removals. */
-	switch (c->reserve_removed != 0 ? mk_account_exists(st, user) : MK_AUTH_UNKNOWN) {
-	case MK_AUTH_UNKNOWN: break;
-	case MK_AUTH_LATER: return -MK_EAGAIN;
-	default: return -MK_EEXIST;
-	}
-	r = on_is_reserved(i, st, user);
+	/* In this order: an account that exists now could be removed right after the check for removals. */
+	r = mk_address_has_owner(st, user);
+	if (r == 0)
+		r = on_is_reserved(i, st, user);
 	if (r != 0)
 		return r < 0 ? r : -MK_EEXIST;
 	r = invited_register(i, st, user, password, token);
@@ -281,7 +279,7 @@ static bool count_registration(struct mk_inst *i, struct mk_store *st, const str
 {
 	const struct register_conf *c = mk_inst_conf(i);
 
-	if (mk_account_exists(st, a->user) == MK_AUTH_YES || on_is_reserved(i, st, a->user) > 0)
+	if (mk_address_has_owner(st, a->user) > 0 || on_is_reserved(i, st, a->user) > 0)
 		return true;
 	return address_may_try(i, c, a->remote) &&
 	       mk_rate_take(mk_inst_data(i), NULL, c->total, c->period, mk_now_usec() / 1000);

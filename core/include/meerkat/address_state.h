@@ -19,7 +19,7 @@ enum mk_address_state {
 	MK_ADDRESS_IS_GUEST,     /* a random name for one session, which may have ended */
 	MK_ADDRESS_IS_LOST,      /* this region should have the account, and has lost it, as by a restore */
 	MK_ADDRESS_IS_UNUSED,    /* nobody's here, which includes other servers' users */
-	MK_ADDRESS_IS_UNDECIDED, /* a source or storage has failed; ask again later */
+	MK_ADDRESS_IS_UNDECIDED, /* a source or storage has failed, or seems misconfigured; ask again later */
 };
 /* A resource is ignored. */
 MK_API enum mk_address_state mk_address_state(struct mk_store *st, const struct mk_jid *user);
@@ -36,6 +36,14 @@ struct mk_guests_svc {
 	int (*is_guest)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user);
 	/* From mk_removal_forget: deletes its own record of the guest's removal. 0 or an error. */
 	int (*forget)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user);
+};
+
+/* Version 1, for a credential source whose settings can hide all its people. */
+#define MK_SOURCE_VIEW "source-view"
+struct mk_source_view_svc {
+	uint32_t size;
+	/* True if it answers, but shows nobody in any domain. Then no name counts as unused. */
+	bool (*is_empty)(struct mk_inst *i, struct mk_store *st);
 };
 
 MK_END_DECLS

@@ -10,9 +10,13 @@ import time
 
 import pytest
 
-from mk import child, sim, to_str
+from mk import Account, child, sim, to_str
 from mk.muc import Room
-from support.leavers import DAY, DOMAIN, PASSWORD, Person, minutes_pass, serving, suspended
+from mk.regions import Regions
+from mk.slapd import BASE, GROUPS, PEOPLE, person as entry, person_dn
+from support.grown.commands import VALUES
+from support.leavers import (
+    DAY, DOMAIN, PASSWORD, Person, Staff, minutes_pass, needs_slapd, serving, settings_for, suspended)
 from support.tombstones import UNARCHIVED
 
 pytestmark = pytest.mark.simulated(only=True)
@@ -25,6 +29,7 @@ STANZAS = {
               "</message>",
     "mediated": "<message to='{room}' id='{id}'><x xmlns='http://jabber.org/protocol/muc#user'>"
                 "<invite to='{to}'><reason>{id}</reason></invite></x></message>"}
+MESSAGES = {"message", "unarchived", "to-device", "direct"}
 names = ("user%d" % k for k in itertools.count())
 
 
@@ -41,7 +46,8 @@ def s(tmp_path_factory):
     file = str(tmp_path_factory.mktemp("source") / "users.db")
     sql("CREATE TABLE users (name TEXT)")
     find = "SELECT '{PLAIN}%s' FROM users WHERE name = :user" % PASSWORD
-    with serving(["internal", "sql"], prepare, sql={"sqlite": file, "find": find}) as server:
+    with serving(["internal", "sql"], prepare, sql={"sqlite": file, "find": find},
+                 register={"registration": True, "without_tls": True}) as server:
         server.sql = sql
         yield server
 
@@ -98,60 +104,158 @@ def refused_of_all(s, sender, person):
         "mediated" for e in answers for x in e if child(x, "decline") is not None}
 
 
-@pytest.mark.parametrize("state",
-                         ["account", "suspended", "hidden", "undecided", "unused", "removed", "guest"])
-def test_stanzas(s, state):
-    sender = Person(s, s.account(password=PASSWORD).user)
-    with in_state(s, state) as person:
-        refused = refused_of_all(s, sender, person)
-    if state == "guest":
-        assert {"message", "unarchived", "to-device", "direct"} <= refused
-        return
-    if state == "unused":
-        s.sql("INSERT INTO users VALUES (?)", person.user)
-    with login(person) as c:
+def arrived_at(client):
+    with client as c:
         c.roster()
         c.send("<presence/>")
         time.sleep(5)
         got = "".join(map(to_str, c.barrier()))
-    arrived = {kind for kind in STANZAS if "sent-" + kind in got}
+    return {kind for kind in STANZAS if "sent-" + kind in got}
+
+
+def new_sender(s):
+    return Person(s, s.account(password=PASSWORD).user)
+
+
+@pytest.mark.parametrize("state",
+                         ["account", "suspended", "hidden", "undecided", "unused", "removed", "guest"])
+def test_stanzas(s, state):
+    sender = new_sender(s)
+    with in_state(s, state) as person:
+        refused = refused_of_all(s, sender, person)
+    if state == "guest":
+        assert MESSAGES <= refused
+        return
+    if state == "unused":
+        s.sql("INSERT INTO users VALUES (?)", person.user)
+    arrived = arrived_at(login(person))
     if state == "undecided":
         assert arrived | refused == set(STANZAS)
     else:
         assert (arrived, refused) == (set() if state in ("unused", "removed") else set(STANZAS), set())
 
 
-def codes(s, state):
-    """Of each command that reads something of one address, and of some that write."""
-    other, found = s.account().jid, {}
-    with in_state(s, state) as person:
-        for c in s.command("commands")["rows"]:
-            needed = [a for a in c["args"] if not a["optional"]]
-            if (c.get("rest") or "").startswith("GET ") and [a["type"] for a in needed] == ["jid"]:
-                found[c["name"]] = s.request(c["name"], **{needed[0]["name"]: person.jid}).get("code")
-        found["message send"] = s.request("message send", to=person.jid, text="x").get("code")
-        for words in ("roster", "add", person.jid, other), ("group", "add", DOMAIN, "team", person.jid):
-            done = s.ctl(*words, check=False)
-            found[" ".join(words[:2])] = done.returncode and (
-                "not-found" if "no such account" in done.stderr else done.stderr) or None
+@needs_slapd
+@pytest.mark.parametrize("wrong", [
+    {"base": "ou=typo," + BASE}, pytest.param({"base": GROUPS}, marks=pytest.mark.heavy),
+    pytest.param({"filter": "(&(uid=%u)(uid=staff0))"}, marks=pytest.mark.heavy)])
+def test_stanzas_for_a_newcomer_whom_a_wrong_setting_hides(wrong):
+    def configure(**changes):
+        s.config["host_types"]["people"]["plugins"]["ldap"] = d.settings(**changes)
+        s.write_config()
+        s.command("reload")
+        minutes_pass(4 if staff else 0)
+
+    staff = ["staff%d" % k for k in range(12) if "filter" in wrong]
+    with contextlib.closing(Staff(["new", *staff])) as d, \
+            serving(["internal", "ldap"], ldap=d.start().settings()) as s:
+        sender = new_sender(s)
+        assert all(Person(s, name).logs_in() for name in staff)
+        configure(**wrong)
+        refused = refused_of_all(s, sender, Person(s, "new"))
+        configure(base=PEOPLE)
+        assert refused | arrived_at(login(Person(s, "new"))) == set(STANZAS)
+        assert refused_of_all(s, sender, Person(s, "unused")) == set()
+
+
+def test_stanzas_for_a_disabled_domain(s):
+    sender = new_sender(s)
+    s.ctl("domain", "add", "off.test", "people")
+    ann = s.account("ann", domain="off.test")
+    s.ctl("domain", "disable", "off.test")
+    for person in ann, Account("unused", "off.test", ""):
+        assert refused_of_all(s, sender, person) == set(STANZAS) - {"mediated"}     # a room ignores errors
+    assert "disabled" in s.request("account usage", jid=ann.jid)["error"]
+    assert {name for name, code in codes_for(s, ann).items() if code is None} <= ANY_ADDRESS
+
+
+@pytest.mark.heavy
+def test_an_account_that_its_region_has_lost(tmp_path):
+    with Regions(2) as regions:
+        senders = [new_sender(s) for s in regions.servers]
+        regions["us"].ctl("backup", tmp_path / "backup")
+        lost = regions["us"].account()
+        regions["us"].ctl("restore", tmp_path / "backup", "--force")
+        regions.until_linked()
+        for sender in senders:
+            assert refused_of_all(sender.server, sender, lost) >= MESSAGES
+            assert refused_of_all(sender.server, sender, Person(None, "unused")) == set()
+        working = {name for name, code in codes_for(regions["eu"], lost).items() if code is None}
+        assert working - ANY_ADDRESS == {"account unregister"}
+
+
+@needs_slapd
+@pytest.mark.heavy
+def test_a_hidden_person_of_another_region():
+    with contextlib.closing(Staff([])) as d, \
+            Regions(2, settings_for(["internal", "ldap"], ldap=d.start().settings())) as regions:
+        d.add(entry("anna", PASSWORD), entry("ben", PASSWORD))
+        anna = Person(regions["eu"], "anna")
+        assert anna.logs_in()
+        d.ldap("ldapdelete", person_dn("anna"))
+        time.sleep(200)
+        assert regions["us"].request("message write", to=anna.jid, text="a",
+                                     **{"from": regions["us"].account().jid})["ok"]
+        assert not regions["us"].request("account register", jid=anna.jid, password=PASSWORD)["ok"]
+
+
+def test_a_stranger_cannot_register_the_name_of_a_hidden_person(s):
+    def register(name):
+        with person.client().start() as c:
+            return c.iq("set", "<query xmlns='jabber:iq:register'><username>%s</username><password>"
+                        "a long secret</password></query>" % name).get("type")
+
+    with in_state(s, "hidden") as person:
+        assert [register(person.user), register(next(names))] == ["error", "result"]
+
+
+# ---- commands ------------------------------------------------------------------------------------
+
+PEOPLE_ARGUMENTS = {"jid", "user", "address", "to", "from", "owner"}
+ORDER = {"muc create": -1, "muc-light create": -1, "account suspend": 1, "account resume": 2,
+         "storage erase": 3, "account unregister": 4}
+# These let her log in, or ask whether she could.
+NEED_HER_SOURCE = {"account check", "account confirm", "invite reset", "device-password create"}
+# These also take a former account, a service, a domain's administrator or a user of another server.
+ANY_ADDRESS = {"storage export", "storage erase", "extdisco list", "pubsub list", "http logins", "admin code",
+               "admin code-prepare", "admin code-status", "admin code-remove", "muc create",
+               "muc-light create", "muc-light member", "muc-light invite", "muc-light configure"}
+# These find nothing to undo if an earlier command has failed.
+UNDO = {"admin revoke", "group remove"}
+
+
+def codes_for(s, person):
+    """Runs each command that needs a person's address, and returns its error code."""
+    group, found = next(names), {}
+    s.ctl("group", "create", DOMAIN, group)
+    values = {**VALUES, "domain": DOMAIN, "group": group, "days": 300, "size": 1,
+              **dict.fromkeys(("to", "contact", "guest"), "other@" + DOMAIN)}
+    for c in sorted(s.command("commands")["rows"], key=lambda c: ORDER.get(c["name"], 0)):
+        needed = [a["name"] for a in c["args"] if not a["optional"] or a["name"] == "text"]
+        hers = [a["name"] for a in c["args"] if a["type"] == "jid" and a["name"] in PEOPLE_ARGUMENTS
+                and not a["optional"]]
+        if hers and c["name"] != "account register":
+            values["room"] = "%s@%s.%s" % (group, "muclight" if "light" in c["name"] else "conference",
+                                           DOMAIN)
+            args = {**{name: values.get(name, "word") for name in needed}, hers[0]: person.jid}
+            found[c["name"]] = s.request(c["name"], **args).get("code")
     return found
 
 
 def test_commands(s):
-    s.ctl("group", "create", DOMAIN, "team")
-    account, hidden, undecided, unused = (codes(s, x) for x in ("account", "hidden", "undecided", "unused"))
+    def codes(state):
+        with in_state(s, state) as person:
+            return codes_for(s, person)
+
+    s.account("other")
+    account, hidden, undecided, unused, guest = map(
+        codes, ("account", "hidden", "undecided", "unused", "guest"))
     working = {name for name, code in account.items() if code is None}
-    assert len({name for name in working if unused[name] == "not-found"}) > 15
-    # This one asks whether she could log in.
-    assert {name for name in working if hidden[name] is not None} <= {"account check"}
-    assert {name for name in working if undecided[name] == "not-found"} == set()
-
-
-def test_a_command_says_that_the_domain_is_disabled(s):
-    s.ctl("domain", "add", "off.test", "people")
-    s.ctl("account", "register", "ann@off.test", PASSWORD)
-    s.ctl("domain", "disable", "off.test")
-    assert "disabled" in s.request("account usage", jid="ann@off.test")["error"]
+    assert len(working) > 50 and guest == unused
+    assert {name for name in working if unused[name] is None} <= ANY_ADDRESS
+    assert {name for name in working if hidden[name] is not None} <= NEED_HER_SOURCE
+    assert {name for name, code in account.items() if code != "not-found" == undecided[name]} <= UNDO
+    assert {name for name, code in account.items() if code != "not-found" == hidden[name]} <= NEED_HER_SOURCE
 
 
 def test_nothing_stays_of_a_guest(s):
