@@ -77,3 +77,21 @@ int mk_logon_name_find(struct mk_store *st, struct mk_str domain, const char *na
 	}
 	return r;
 }
+
+struct admission { const struct mk_jid *account; bool is_denied; };
+
+static bool ask_account_guard(struct mk_inst *i, const void *fns, void *arg)
+{
+	struct admission *a = arg;
+
+	a->is_denied = ((const struct mk_account_guard_svc *)fns)->denies(i, a->account);
+	return !a->is_denied;
+}
+
+bool mk_login_is_denied(const struct mk_jid *account)
+{
+	struct admission a = { account, false };
+
+	mk_service_each(NULL, MK_STR_NONE, MK_ACCOUNT_GUARD, 1, ask_account_guard, &a);
+	return a.is_denied;
+}

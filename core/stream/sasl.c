@@ -873,7 +873,7 @@ static bool admit(struct mk_stream *st, struct mk_sasl *x)
 {
 	if (mk_carry_login(st, true))
 		return false;
-	if (mk_account_is_suspended(x->user)) {
+	if (mk_account_is_suspended(x->user) || mk_login_is_denied(x->user)) {
 		fail_suspended(st, ns_of(x), x->user);
 		return false;
 	}

@@ -8,6 +8,7 @@
  * An invitation through a room, and the addition of a member, also meet the rules as a message from the
  * inviter to the invited user.
  */
+#include <meerkat/login.h>
 #include <meerkat/rate.h>
 #include <meerkat/svc/room-invitations.h>
 #include <pthread.h>
@@ -46,6 +47,8 @@ static const struct mk_conf_schema rule_schema = MK_CONF_SCHEMA(struct rule_conf
 static const struct mk_conf_item items[] = {
 	MK_CONF_ENTRIES_AS(struct settings, rules, &rule_schema, "ordered",
 		"The rules in order, under names of your choice."),
+	MK_CONF_LST(struct settings, deny_logins, NULL, MK_SYNTAX_ADDRESS,
+		"Accounts whose XMPP clients can't log in, whether they exist yet or not."),
 	{ 0 }
 };
 static const struct mk_conf_schema schema = MK_CONF_SCHEMA(struct settings, items);
@@ -306,8 +309,19 @@ static int reload(struct mk_inst *i, const void *conf, struct mk_diag *d)
 	return 0;
 }
 
+static bool denies_login(struct mk_inst *i, const struct mk_jid *account)
+{
+	const struct settings *c = mk_inst_conf(i);
+
+	for (uint32_t k = 0; k < c->deny_logins.n; k++)
+		if (mk_str_eqz(mk_jid_bare(account), c->deny_logins.v[k]))
+			return true;
+	return false;
+}
+
 static int start(struct mk_inst *i)
 {
+	static const struct mk_account_guard_svc logins = { sizeof logins, denies_login };
 	static const struct mk_member_guard_svc guard = { sizeof guard, knows_adder, check_adder };
 	struct firewall *f;
 	int r;
@@ -317,6 +331,7 @@ static int start(struct mk_inst *i)
 	    (r = mk_on_stanza_deliver(i, PRIORITY, MK_M_ALL, to_account)) < 0 ||
 	    (r = mk_on_stanza_service(i, PRIORITY, MK_M_ALL, to_service)) < 0 ||
 	    (r = mk_on_s2s_out(i, PRIORITY, MK_M_ALL, to_remote)) < 0 ||
+	    (r = mk_service_offer(i, MK_ACCOUNT_GUARD, 1, &logins)) < 0 ||
 	    (r = mk_service_offer(i, MK_MEMBER_GUARD, 1, &guard)) < 0)
 		return r;
 	f = mk_alloc(sizeof *f);

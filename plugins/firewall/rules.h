@@ -26,7 +26,7 @@ struct rule_conf {
 	const char *error, *message;
 	bool log;
 };
-struct settings { struct mk_conf_map rules; };
+struct settings { struct mk_conf_map rules; struct mk_conf_list deny_logins; };
 
 struct addresses { uint32_t n; struct address_pattern *v; };
 

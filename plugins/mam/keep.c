@@ -5,7 +5,7 @@
  * begins again PAUSE_MS after it came to the end, or when a limit changes. What is too old goes by mk_expire,
  * which drops partitions where the backend has some: first what is found by search, then
  * the messages and what is noted of their number, then the days on which there are none any
- * more. For quotas all owners are walked over. Rows go in batches, the oldest first, so that
+ * more. For quotas and room_retention all owners are walked over. Rows go in batches, oldest first, so that
  * an archive has no holes. What goes because of one user's quota the other's row takes over;
  * what goes by age is as old in both.
  */
@@ -27,7 +27,7 @@ struct keep {
 	int64_t before;                /* ids of the round that are too old     */
 	int64_t days_done;             /* the day before which none are left    */
 	mk_usec next;                  /* when the next round begins            */
-	int64_t limits[4];             /* the settings when the last one began  */
+	int64_t limits[5];             /* the settings when the last one began  */
 	/* Where the walk stands: n values, of texts copies; 0: it begins. */
 	struct mk_value place[PLACE];
 	uint32_t n;
@@ -93,6 +93,7 @@ struct dropping {
 	struct owner owner;
 	uint32_t *left;                /* deletions of this step                */
 	enum mk_store_status status;
+	enum mam_metric reason;
 };
 
 static bool drop(void *arg, struct box_page *part)
@@ -101,7 +102,7 @@ static bool drop(void *arg, struct box_page *part)
 
 	if ((d->status = box_delete(d->st, d->owner, part->e, part->n)) != MK_STORE_OK)
 		return false;
-	mk_metric_add(d->inst, OVER_QUOTA, part->n);
+	mk_metric_add(d->inst, d->reason, part->n);
 	*d->left -= part->n;
 	return true;
 }
@@ -115,6 +116,8 @@ static enum mk_store_status over_quota(struct mk_store *st, struct owner o,
 	enum mk_store_status s;
 
 	*before = INT64_MIN;
+	if (c->quota == 0 && c->quota_messages == 0)
+		return MK_STORE_OK;
 	/* Most archives are within the quota, and a count reads no message. */
 	if (c->quota == 0) {
 		struct box_range all = { .after = INT64_MIN, .before = INT64_MAX };
@@ -160,13 +163,21 @@ static bool keep_owner(struct mk_inst *i, struct mk_store *st, struct owner o,
 {
 	int64_t before;
 	enum mk_store_status s = over_quota(st, o, c, &before);
+	struct dropping d = { i, st, o, left, MK_STORE_OK, OVER_QUOTA };
+	const uint32_t was_left = *left;
+
+	if (c->room_retention != 0 && owner_is_room(o) && mk_retention_uid(c->room_retention) > before) {
+		before = mk_retention_uid(c->room_retention);
+		d.reason = EXPIRED;
+	}
 	struct box_range oldest = { .after = INT64_MIN, .before = before, .limit = *left };
-	struct dropping d = { i, st, o, left, MK_STORE_OK };
 
 	if (before == INT64_MIN)
 		return s == MK_STORE_OK;
 	if ((s = box_each_part(st, o, &oldest, drop, &d)) == MK_STORE_OK)
 		s = d.status;
+	if (s == MK_STORE_OK && *left == was_left)
+		return true;
 	if (s == MK_STORE_OK)
 		s = days_delete_of(st, o, before);
 	if (s == MK_STORE_OK)
@@ -258,7 +269,8 @@ static bool walk(struct mk_inst *i, struct mk_store *st, struct keep *k, const s
 			expire_copies(i, st, k);
 		break;
 	case QUOTA:
-		return (c->quota != 0 || c->quota_messages != 0) && walk_owners(i, st, k, c);
+		return (c->quota != 0 || c->quota_messages != 0 || c->room_retention != 0) &&
+			walk_owners(i, st, k, c);
 	case END:
 		break;
 	}
@@ -269,7 +281,8 @@ void keep_step(struct mk_inst *i, struct mk_store *st)
 {
 	const struct mam_conf *c = mk_inst_conf(i);
 	struct keep *k = ((struct mam *)mk_inst_data(i))->keep;
-	const int64_t limits[] = { c->retention, c->quota, c->quota_messages, mk_domains_resumed() };
+	const int64_t limits[] = { c->retention, c->quota, c->quota_messages, c->room_retention,
+		mk_domains_resumed() };
 
 	/* A round that has begun must not go on deleting by the former settings. */
 	if (memcmp(k->limits, limits, sizeof limits) != 0) {

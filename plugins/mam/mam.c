@@ -33,6 +33,9 @@ static const struct mk_conf_item items[] = {
 		"Largest number of results of a query."),
 	MK_CONF_KEEP(struct mam_conf, retention, MK_CONF_DURATION, MK_CONF_ZERO_KEEPS_ALL, "0", "0|1m..",
 		"How long messages are kept. 0: forever."),
+	MK_CONF_KEEP(struct mam_conf, room_retention, MK_CONF_DURATION, MK_CONF_ZERO_KEEPS_ALL, "0", "0|1m..",
+		"How long the archives of rooms keep messages, if that is shorter than retention. 0: as "
+		"long as retention."),
 	MK_CONF_KEEP(struct mam_conf, quota, MK_CONF_SIZE, MK_CONF_ZERO_KEEPS_ALL, "0", "0|64KB..",
 		"Bytes of messages kept for one user. The oldest are removed. 0: no limit."),
 	MK_CONF_KEEP(struct mam_conf, quota_messages, MK_CONF_INT, MK_CONF_ZERO_KEEPS_ALL, "0", "0..",
@@ -480,7 +483,7 @@ static bool svc_has_quota(struct mk_inst *i)
 {
 	const struct mam_conf *c = mk_inst_conf(i);
 
-	return c->quota != 0 || c->quota_messages != 0;
+	return c->quota != 0 || c->quota_messages != 0 || c->room_retention != 0;
 }
 
 static void catch_up(struct mk_inst *i, struct mk_store *st)

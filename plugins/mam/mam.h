@@ -37,6 +37,7 @@
 
 struct mam_conf {
 	int64_t page, max_page;        /* results                               */
+	int64_t room_retention;        /* ms; 0 = as retention                  */
 	int64_t retention;             /* ms; 0 = for ever                      */
 	int64_t quota;                 /* bytes of a user's archive; 0 = any    */
 	int64_t quota_messages;        /* 0 = any                               */

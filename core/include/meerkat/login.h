@@ -26,6 +26,15 @@ struct mk_login_guard_svc {
 	void (*succeeded)(struct mk_inst *i, const char *address, const char *mechanism, const char *name);
 };
 
+/* Since 1.71: a global plugin offers this, in version 1, to refuse an account whose client has passed SASL.
+ * The client is told that the account is disabled. */
+#define MK_ACCOUNT_GUARD "account-guard"
+struct mk_account_guard_svc {
+	uint32_t size;
+	bool (*denies)(struct mk_inst *i, const struct mk_jid *account);
+};
+MK_API bool mk_login_is_denied(const struct mk_jid *account);
+
 /*
  * Since 1.71: a transport sets this note (mk_stream_note) on a new stream whose client is no browser. The
  * stream then lists the same mechanisms as TCP does. Other streams over links list no SCRAM while a

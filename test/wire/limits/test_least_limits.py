@@ -23,7 +23,7 @@ ACTS_ON = {"mam.retention": "offline", "mam.quota": "archive", "mam.quota_messag
            "inbox.max_conversations": "inbox", "inbox.bin_ttl": "inbox", "markers.max_markers": "marker",
            "pubsub.max_items": "pubsub", "antispam.keep_held": "antispam", "events.keep": "event",
            "blocking.keep_reports": "report", "upload.keep": None, "unified-push.ttl": None,
-           "muc.history": None}
+           "muc.history": None, "mam.room_retention": "archive"}
 
 
 def least(row):

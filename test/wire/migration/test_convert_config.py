@@ -5,7 +5,7 @@ import itertools
 import pytest
 import yaml
 
-from mk import certs, name, others, text
+from mk import AuthFailed, certs, name, others, text
 from mk.dns import Dns
 from mk.muc import Room, error
 from support.convert_config import Made, serve
@@ -102,18 +102,35 @@ append_host_config:
     ("access: { r: { blocked: deny, all: allow } }", True),
     ("acl: { x: { user: eve@else.test } }\naccess_rules: { r: { deny: x, allow: all } }", True),
     ("acl: { x: { server: a.test } }\naccess_rules: { r: { allow: x } }", True),
-    ("acl: { x: { user: eve } }\naccess_rules: { r: { deny: x, allow: all } }", False),
     ("acl: { x: { user_glob: 'e*' } }\naccess: { r: { x: deny, all: allow } }", False),
     ("acl: { x: { ip: 10.0.0.0/8 } }\naccess_rules: { r: { allow: x } }", False),
-    ("access_rules: { r: { deny: x, allow: all } }\nhost_config: { a.test: { acl: { x: { user: e } } } }",
-     False),
-    ("", False)], ids=range(9))
+    ("", False)], ids=range(7))
 def test_a_listener_that_kept_somebody_out_is_closed(ejabberd, rules, is_open):
     made = ejabberd(rules, C2S + ", access: r }, { port: 5280, module: ejabberd_http, http_bind: true")
     if is_open:
         made.has("port: 5222", "port: 5280")
     else:
         made.lacks("port: 5222", "port: 5280").reports(CLOSED, "port 5222", "access (r)")
+
+
+def test_blocked_names_close_no_port_and_do_not_log_in(config, make_server, connect):
+    s = make_server(start=False)
+    serve(s, config("ejabberd.yml", """
+hosts: [ %s, %s ]
+certfiles: [ %s/*.pem ]
+listen: [ { port: %d, ip: 127.0.0.1, module: ejabberd_c2s, starttls_required: true, access: c2s } ]
+access_rules: { c2s: { deny: blocked, allow: all } }
+host_config: { %s: { acl: { blocked: { user: [ Eve, root ] } } } }
+""" % (s.domain, s.other, s.config["domains"][s.domain]["certificate"], s.port, s.domain)))
+    for account in s.account("anna"), s.account("eve", s.other):
+        assert connect(account, server=s).bare == account.jid
+    with pytest.raises(AuthFailed, match="account-disabled"):
+        connect(s.account("eve"), server=s)
+
+
+def test_data_in_sqlite_is_named(ejabberd):
+    ejabberd("sql_type: sqlite\nsql_database: /e.db", modules="mod_mam: { db_type: sql }").reports(
+        SUPPLY, "meerkatctl import /e.db")
 
 
 @pytest.mark.parametrize("module, rules, has, closed", [
@@ -795,6 +812,28 @@ VirtualHost "b.test"
     made.reports(SUPPLY, "allow_registration", "s2s_secure_auth", "NO_SUCH_PORT", "b.test.authentication")
 
 
+@pytest.mark.parametrize("more, is_open", [
+    ('modules_disabled = { "s2s" }', True), ("", False),
+    ('modules_disabled = { "s2s" }\nVirtualHost "b.test"', False)])
+def test_rooms_for_local_users_stay_open_if_there_are_no_others(config, more, is_open):
+    made = config("prosody.cfg.lua", more + '\nVirtualHost "a.test"\nComponent "rooms.a.test" "muc"\n'
+                  'modules_enabled = { "muc_local_only" }')
+    assert ("muc:" in made.settings) == is_open
+
+
+def test_a_file_that_is_driven_by_its_environment(config):
+    source = """local name = Lua.assert(ENV_CHAT_DOMAIN, "it is missing")
+modules_enabled = { "ping" }
+archive_expires_after = ("%dd"):format(Lua.tonumber(ENV_CHAT_DAYS) or 9)
+if ENV_CHAT_ARCHIVE ~= "0" then modules_enabled:append { "mam" } end
+VirtualHost (name)
+Component ("rooms." .. name) "muc"
+"""
+    config("prosody.cfg.lua", source).reports(SUPPLY, "variable CHAT_DOMAIN", "variable CHAT_ARCHIVE")
+    config("prosody.cfg.lua", source, env={"CHAT_DOMAIN": "a.test"}).has(
+        "a.test: { type", "retention: 9d", "rooms.@HOST@").reports(CHANGED, "count as unset")
+
+
 # ---- running the result ------------------------------------------------------------------------------
 
 
@@ -880,11 +919,18 @@ def test_what_is_no_configuration_is_refused(config, name, content, why):
 # ---- restrictions without a counterpart --------------------------------------------------------------
 
 @pytest.mark.parametrize("users, rooms, kept", [
-    ('"1w"', '"never"', "0"), ('"1w"', '"2w"', "14d"), ('"2w"', '"1d"', "14d"), ('"1d"', "nil", "7d")])
+    ('"1w"', '"never"', "0"), ('"1w"', '"2w"', "14d"), ('"1d"', "nil", "7d")])
 def test_the_longer_retention_of_users_and_rooms_holds(config, users, rooms, kept):
     config("prosody.cfg.lua", 'modules_enabled = { "mam" }\narchive_expires_after = %s\n'
            'VirtualHost "a.test"\nComponent "rooms.a.test" "muc"\nmodules_enabled = { "muc_mam" }\n'
            "muc_log_expires_after = %s" % (users, rooms)).has("retention: " + kept).reports(CHANGED, "longer")
+
+
+@pytest.mark.parametrize("users, kept", [('"never"', "0"), ('"2w"', "14d")])
+def test_rooms_keep_their_shorter_retention(config, users, kept):
+    config("prosody.cfg.lua", 'modules_enabled = { "mam" }\narchive_expires_after = %s\n'
+           'VirtualHost "a.test"\nComponent "rooms.a.test" "muc"\nmodules_enabled = { "muc_mam" }' % users
+           ).has(" retention: " + kept, "room_retention: 7d")
 
 
 def test_a_retention_that_now_covers_offline_messages_is_reported(config):

@@ -6,7 +6,7 @@ import time
 import pytest
 
 from mk import sim
-from mk.muc import Stage, bodies
+from mk.muc import Room, Stage, bodies
 from mk.nodes import Nodes
 from support.tombstones import UNARCHIVED, say, send
 
@@ -166,6 +166,17 @@ def test_imported_history_gets_seven_days(site, limit):
     import_history(s)
     s.restart()
     assert [kept(s, days * DAY) for days in (0, 6, 2)] == [3, 3, 2]
+
+
+def test_rooms_can_keep_less_than_accounts(site, connect):
+    s = site(room_retention="3d")
+    with connect(s.account("olga"), server=s, presence="") as olga:
+        room = Room("club@conference." + s.domain)
+        room.create(olga, "olga", persistentroom=1, enablelogging=1)
+        room.said(olga, "old")
+        send(olga, s.account().jid, "old")
+    assert [(kept(s, 2 * DAY), len(s.command("mam messages", address=room.jid).get("rows", [])))
+            for _ in range(2)] == [(1, 1), (1, 0)]
 
 
 @pytest.mark.parametrize("how", ["reload", "rename", "command", "command again"])

@@ -192,18 +192,23 @@ static bool has_unnamed(const struct rule *r)
 
 void demand_reach(struct node *n, const struct rule *r, enum reach reach)
 {
-	const char *accounts = "";
-
-	if (rule_reach(r) >= reach)
-		return;
-	EACH(user, r->denied.users)
-		accounts = format("%s %s", accounts, user->text);
-	if (*accounts != '\0' && denies_only(r, r->denied.users) && r->allowed.reach >= reach &&
-	    n->key == NULL)
-		shut(n, "%s keeps out%s; open it after `meerkatctl account suspend` for each", r->name,
-			accounts);
-	else
+	if (rule_reach(r) < reach)
 		shut(n, "%s does not let everybody in", r->name);
+}
+
+void take_listener_access(struct node *l, const struct host *h, const struct rule *r, enum reach reach)
+{
+	if (reach != LOCAL_USERS || r->allowed.reach == NOBODY || !denies_only(r, r->denied.users)) {
+		demand_reach(l, r, reach);
+		return;
+	}
+	EACH(user, r->denied.users) {
+		if (h->is_domain && !is(strchr(user->text, '@'), format("@%s", h->name)))
+			continue;
+		include(child(plugin(NULL, "firewall"), "deny_logins", LIST), user->text);
+		note(CHANGED, "accounts that a port kept out are in `deny_logins` of the plugin firewall, "
+			"which holds for all ports");
+	}
 }
 
 void take_admins(struct node *settings, const char *key, const struct rule *r)

@@ -46,6 +46,8 @@ bool rule_admits_server(const struct rule *r, const char *name);
 
 /* Closes a listener or a plugin unless the rule lets in all of that class. */
 void demand_reach(struct node *n, const struct rule *r, enum reach reach);
+/* The same for a listener, except that one for clients stays open if the rule only names accounts of h. */
+void take_listener_access(struct node *l, const struct host *h, const struct rule *r, enum reach reach);
 /* Copies the accounts of a rule to a list of administrators. */
 void take_admins(struct node *settings, const char *key, const struct rule *r);
 /* An account of `here` administers the server if `everywhere` has it, and else at most its own domain. */

@@ -27,7 +27,7 @@ static void take_access(struct node *l, struct node *setting, enum reach reach)
 	EACH_HOST(h) {
 		struct rule r = ejabberd_rule(h->source, setting, EVERYBODY);
 
-		demand_reach(l, &r, reach);
+		take_listener_access(l, h, &r, reach);
 	}
 }
 
@@ -438,6 +438,9 @@ static void take_database(struct node *options)
 {
 	struct sql s = { .driver = peek_text(sql_option(options, "type")) };
 
+	if (is(s.driver, "sqlite") && uses_sql(options))
+		note(SUPPLY, "the data in SQLite, which no dump has: `meerkatctl import %s DOMAIN`",
+			text_or(sql_option(options, "database"), "ejabberd.db"));
 	if (!sql_is_wanted(s.driver) || !uses_sql(options))
 		return;
 	take(sql_option(options, "type"));

@@ -25,6 +25,8 @@ struct script {
 	struct variable *locals;
 	struct node *root, *section;
 	include_fn *include_files;
+	const struct node *from_environment;   /* the last variable that was set */
+	bool has_environment;          /* a variable that the file asserts is set, so we run in Prosody's */
 };
 
 /* What an expression such as a.b(c) gives, and where an assignment to it goes. */
@@ -114,16 +116,23 @@ static void forget(struct node *n)
 }
 
 /* A variable that is not set here may be set for Prosody. It is UNKNOWN, with its name as the text. */
-static struct node *environment(const struct script *s, const char *name)
+static struct node *environment(struct script *s, const char *name)
 {
 	const char *value = getenv(name);
 
+	if (value == NULL && s->has_environment) {
+		note(CHANGED, "environment variables that are not set here count as unset for Prosody, too");
+		return NULL;
+	}
 	if (s->mode != NEVER && value != NULL)
 		note(CHANGED, "the environment variable %s: its present value is written out", name);
 	else if (s->mode != NEVER)
 		note(SUPPLY, "the environment variable %s, if Prosody has it: set it and convert again",
 			name);
-	return value != NULL ? string(s, value) : value_new(s, UNKNOWN, name);
+	struct node *n = value != NULL ? string(s, value) : value_new(s, UNKNOWN, name);
+
+	s->from_environment = value != NULL ? n : NULL;
+	return n;
 }
 
 static void put_field(struct node *table, const char *key, const struct node *value)
@@ -249,6 +258,15 @@ static struct node *arguments(struct script *s)
 	return first;
 }
 
+/* ("...%s..."):format(word); NULL unless it has just one such directive, or %d. */
+static const char *formatted(const char *pattern, const char *word)
+{
+	const char *at = pattern != NULL && word != NULL ? strchr(pattern, '%') : NULL;
+
+	return at != NULL && (at[1] == 's' || at[1] == 'd') && strchr(at + 1, '%') == NULL
+		? format("%.*s%s%s", (int)(at - pattern), pattern, word, at + 2) : NULL;
+}
+
 static struct place call(struct script *s, const struct place *f, const char *method)
 {
 	int line = s->t.line;
@@ -273,6 +291,13 @@ static struct place call(struct script *s, const struct place *f, const char *me
 		result.value = environment(s, word);
 	} else if (is(name, "tonumber") && to_number(argument, &x)) {
 		result.value = numeral(s, x);
+	} else if (is(name, "tonumber") && (argument == NULL || is_unknown(argument))) {
+		result.value = argument;
+	} else if (is(name, "assert") && word != NULL) {
+		s->has_environment |= argument == s->from_environment && s->mode == CERTAINLY;
+		result.value = argument;
+	} else if (is(method, "format") && formatted(peek_text(f->value), word) != NULL) {
+		result.value = string(s, formatted(peek_text(f->value), word));
 	} else if (is(name, "tostring") && word != NULL) {
 		result.value = string(s, word);
 	} else if (is(method, "append") && f->global != NULL && is_table(f->value) && is_table(argument) &&
@@ -293,7 +318,7 @@ static struct place call(struct script *s, const struct place *f, const char *me
 
 /* ---- expressions ------------------------------------------------------------------------------ */
 
-static struct place variable(const struct script *s, const char *name)
+static struct place variable(struct script *s, const char *name)
 {
 	struct node *option = peek(s->section, name);
 

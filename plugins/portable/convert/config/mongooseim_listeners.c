@@ -60,7 +60,7 @@ static void take_access(struct node *l, struct node *setting, enum reach reach)
 	EACH_HOST(h) {
 		struct rule r = mongooseim_rule(h->source, setting, EVERYBODY);
 
-		demand_reach(l, &r, reach);
+		take_listener_access(l, h, &r, reach);
 	}
 }
 

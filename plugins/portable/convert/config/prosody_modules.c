@@ -421,20 +421,22 @@ void prosody_take_modules(struct host *h, struct node *section)
 
 /* ---- components ------------------------------------------------------------------------------- */
 
-/* One retention holds for users and rooms, and it must not delete what Prosody kept. "0": for ever. */
-static void keep_longer(struct node *mam, const char *of_rooms)
+/* That of rooms can only be the shorter one, and neither may delete what Prosody kept. "0": for ever. */
+static void take_room_retention(struct node *mam, const char *of_rooms)
 {
 	const char *of_users = text_or(peek(mam, "retention"), "0");
 	int64_t users = written_ms(of_users), rooms = written_ms(of_rooms);
 
 	if (users == rooms)
 		return;
-	note(CHANGED, "archives were kept %s for users and %s for rooms; the longer time now holds for both",
-		users != 0 ? of_users : "for ever", rooms != 0 ? of_rooms : "for ever");
-	if (users != 0 && (rooms == 0 || rooms > users)) {
-		remove_node(peek(mam, "retention"));
-		set(mam, "retention", of_rooms);
+	if (rooms != 0 && (users == 0 || rooms < users)) {
+		set(mam, "room_retention", of_rooms);
+		return;
 	}
+	note(CHANGED, "archives were kept %s for users and %s for rooms; the longer time now holds for both",
+		of_users, rooms != 0 ? of_rooms : "for ever");
+	remove_node(peek(mam, "retention"));
+	set(mam, "retention", of_rooms);
 }
 
 static void take_room_archive(struct host *h, struct node *muc, struct node *section)
@@ -454,7 +456,7 @@ static void take_room_archive(struct host *h, struct node *muc, struct node *sec
 		section);
 	set(rooms, "retention", "0");
 	if (peek(h->plugins, "mam") != NULL) {
-		keep_longer(plugin(h, "mam"), text_or(peek(rooms, "retention"), "0"));
+		take_room_retention(plugin(h, "mam"), text_or(peek(rooms, "retention"), "0"));
 		return;
 	}
 	set(plugin(h, "mam"), "default", "never");
@@ -466,7 +468,7 @@ static void read_muc(struct host *h, struct node *section)
 {
 	struct node *muc = plugin(h, "muc"), *restriction = prosody_option(section, "restrict_room_creation");
 	const char *guard = prosody_module(section,
-		"muc_access_control muc_restrict_rooms token_verification muc_http_auth muc_local_only");
+		"muc_access_control muc_restrict_rooms token_verification muc_http_auth");
 	struct rule admins = prosody_admins(section);
 
 	if (!flag(prosody_option(section, "muc_tombstones"), true, true))
@@ -498,6 +500,9 @@ static void read_muc(struct host *h, struct node *section)
 		add_room_block_list(h, text(prosody_option(section, "muc_rtbl_jid")),
 			text(prosody_option(section, "muc_rtbl_node")));
 	prosody_take_module(section, "vcard_muc vcard muc_moderation");
+	/* The only domain, without federation, has no other users than local ones. */
+	if (guard == NULL && (peek(h->federation, "federate") == NULL || result.hosts->next != NULL))
+		guard = prosody_module(section, "muc_local_only");
 	if (guard != NULL)
 		shut(muc, "Meerkat has no module %s", guard);
 	if (prosody_module(section, "s2s") == NULL && peek(h->federation, "federate") == NULL)
