@@ -16,6 +16,8 @@ meerkat_convert_SOURCES += plugins/portable/convert/service.c plugins/portable/c
 	plugins/portable/convert/compressed.c plugins/portable/convert/compressed.h
 meerkat_convert_SOURCES += plugins/portable/convert/groups.c plugins/portable/convert/groups.h \
 	plugins/portable/convert/group_sources.c
+meerkat_convert_SOURCES += plugins/portable/convert/sqlite.c plugins/portable/convert/sqlite.h \
+	plugins/portable/convert/hsqldb.c plugins/portable/convert/openfire_db.c
 meerkat_convert_SOURCES += plugins/portable/convert/riak.c $(riak_client)
 # The readers of remote databases share their protocol code with the backends in storage/.
 meerkat_convert_CPPFLAGS = $(CORE_CPPFLAGS) -I$(srcdir)

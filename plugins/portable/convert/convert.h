@@ -165,7 +165,7 @@ struct mk_elem *term_elem(struct mk_arena *a, const struct term *t, const char *
 
 /* ---- rows.c: table rows read from a program's output --------------------------------------------- */
 
-#define COLUMNS 16
+#define COLUMNS 40
 struct rows {
 	pid_t pid;
 	FILE *from;
@@ -174,6 +174,8 @@ struct rows {
 	const char *error;             /* if the program fails                  */
 	bool is_over;
 	bool has_order;                /* the third column is only a sort key */
+	void (*fetch)(struct rows *r); /* sqlite.c: reads from statement, and not from a program */
+	struct sqlite3_stmt *statement;
 };
 /* The domain of rows that name none. */
 extern const char *rows_domain;
@@ -308,9 +310,11 @@ void riak_read(const struct remote *r);
 
 /* ---- sql.c, dump.c ------------------------------------------------------------------------------ */
 
-/* The PostgreSQL or MariaDB database of an ejabberd or a MongooseIM. domain: whose accounts they are, if the
- * database does not tell; or NULL. */
+/* A database in PostgreSQL or MariaDB. domain: whose accounts they are, if the database does not tell; or
+ * NULL. */
 void convert_sql(const char *uri, const char *domain);
+/* The same for ejabberd's SQLite file, or Openfire's embedded database. False if the path is neither. */
+bool convert_sql_file(const char *path, const char *domain);
 /* Converts the output of `ejabberdctl dump` or `mongooseimctl mnesia dump`. False if the file is not
  * such a dump. */
 bool convert_dump(const char *path);

@@ -122,7 +122,7 @@ static void warn_if_ejabberd(const char *name)
 		return;
 	has_warned = true;
 	fputs("warning: 'ejabberdctl export_piefxis' writes no archives, rooms or OMEMO keys. To keep them, "
-		"import the file of 'ejabberdctl dump', or the PostgreSQL or MySQL database\n", stderr);
+		"import the file of 'ejabberdctl dump', or the SQL database\n", stderr);
 }
 
 static void include(struct file *f, const struct mk_elem *e)
@@ -153,6 +153,9 @@ static void convert_openfire(struct file *f)
 
 	if (domain == NULL)
 		fail("%s does not tell whose accounts it has: name the domain behind it", f->path);
+	fputs("warning: Openfire's export does not tell which accounts are locked out, so they can log in "
+		"here. It also lacks block lists, groups and rooms. Import Openfire's database instead\n",
+		stderr);
 	out_host(domain);
 	mk_document_enter(f->doc);
 	while (next(f, a, &e) > 0) {

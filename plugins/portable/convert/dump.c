@@ -20,6 +20,7 @@
 
 static struct mk_arena *forever;
 static const struct term *defs;        /* {Table, [{attributes, [...]}]}        */
+static int64_t last_archived, last_seen;       /* seconds since 1970    */
 
 /* The value that a record of this table has under a name. */
 static const struct term *field(const struct term *record, const char *name)
@@ -154,6 +155,8 @@ static void add_archived(struct mk_arena *a, const struct term *t)
 	const char *when = time_of(a, field(t, "timestamp"));
 	bool is_room = strcmp(term_text(a, field(t, "type")), "groupchat") == 0;
 
+	if (usec_of(field(t, "timestamp")) / 1000000 > last_archived)
+		last_archived = usec_of(field(t, "timestamp")) / 1000000;
 	if (xml != NULL && is_room)
 		row(&tables.said, field(t, "us"), when, when, xml, term_text(a, field(t, "nick")),
 			term_jid(a, field(t, "peer")));
@@ -176,6 +179,8 @@ static void add_last(struct mk_arena *a, const struct term *t)
 {
 	const struct term *when = field(t, "timestamp");
 
+	if (when != NULL && when->number > last_seen)
+		last_seen = when->number;
 	record_last(a, owner_of_term(a, field(t, "us")), when != NULL ? when->number : 0,
 		mk_strz(term_text(a, field(t, "status"))));
 }
@@ -403,6 +408,17 @@ static void read_records(const char *path, const char *p, const char *end, bool 
 	}
 }
 
+/* Mnesia keeps the old table when mod_mam changes to SQL. */
+static void warn_if_archive_is_elsewhere(void)
+{
+	const int64_t week = INT64_C(7) * 86400;
+	const bool is_ejabberd = term_get(defs, "oauth_token") != NULL;
+
+	if (is_ejabberd && (last_archived == 0 || last_archived < last_seen - week))
+		fprintf(stderr, "warning: the dump has no %sarchived messages. If mod_mam keeps them in "
+			"SQLite or another database, import that too\n", last_archived != 0 ? "recent " : "");
+}
+
 #define BEGINNING "{tables,"
 #define DISK_LOG  "\1\2\3\4"           /* begins a binary backup of Mnesia      */
 
@@ -433,6 +449,7 @@ static bool convert_mapped(int fd, const char *path)
 	read_records(path, p, end, false);
 	read_records(path, p, end, true);
 	sorted_convert();
+	warn_if_archive_is_elsewhere();
 	mk_map_fini(&nodes);
 	mk_arena_free(&forever);
 	munmap(all, (size_t)st.st_size);

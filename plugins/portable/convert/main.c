@@ -22,8 +22,9 @@ static const char usage[] =
 	"    has\n"
 	"  - for a file on standard input\n"
 	"  a file that 'ejabberdctl dump' or 'mongooseimctl mnesia dump' has written\n"
-	"  postgresql://... or mysql://..., the database of a Prosody, an ejabberd or a MongooseIM. DOMAIN\n"
-	"    tells whose accounts it has, if the database does not\n"
+	"  postgresql://... or mysql://..., the database of a Prosody, ejabberd, MongooseIM or Openfire;\n"
+	"    ejabberd's SQLite file; or Openfire's folder embedded-db. DOMAIN tells whose accounts it has,\n"
+	"    if the database does not\n"
 	"  cassandra://..., elasticsearch://... or riak://..., other databases of a MongooseIM. The manual\n"
 	"    page has their options\n"
 	"Files may be compressed.\n"
@@ -78,6 +79,10 @@ int main(int argc, char **argv)
 	}
 	if (strcmp(argv[1], "-") != 0 && stat(argv[1], &st) < 0)
 		fail("%s: %s", argv[1], strerror(errno));
+	if ((S_ISREG(st.st_mode) || S_ISDIR(st.st_mode)) && convert_sql_file(argv[1], argv[2])) {
+		out_end();
+		return 0;
+	}
 	if (strcmp(argv[1], "-") == 0 || !S_ISDIR(st.st_mode)) {
 		if (!(S_ISREG(st.st_mode) && convert_prosody_sqlite(argv[1])) && !convert_dump(argv[1]))
 			convert_document(argv[1], argv[2]);

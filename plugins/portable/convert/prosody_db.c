@@ -10,10 +10,10 @@
 #include <fcntl.h>
 #include <unistd.h>
 
+#include "sqlite.h"
 #include "base/ban.h"
 
 #define STATEMENTS 32
-#define BUSY_MS    30000
 
 static sqlite3 *db;
 static struct { const char *sql; sqlite3_stmt *s; } prepared[STATEMENTS];
@@ -138,20 +138,8 @@ static void report_other_tables(void)
 
 void db_load_file(const char *path)
 {
-	sqlite3 *source = NULL;
-	sqlite3_backup *copy;
-	int r = sqlite3_open_v2(path, &source, SQLITE_OPEN_READONLY, NULL);
-
 	execute("COMMIT");
-	if (r == SQLITE_OK) {
-		sqlite3_busy_timeout(source, BUSY_MS);
-		copy = sqlite3_backup_init(db, "main", source, "main");
-		r = copy != NULL ? sqlite3_backup_step(copy, -1) : SQLITE_ERROR;
-		sqlite3_backup_finish(copy);
-	}
-	sqlite3_close(source);
-	if (r != SQLITE_DONE)
-		fail("%s: %s", path, sqlite3_errstr(r));
+	sqlite_copy(db, path);
 	create_tables();
 	report_other_tables();
 }

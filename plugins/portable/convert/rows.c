@@ -39,7 +39,7 @@ static void unescape(char *z)
 	*to = '\0';
 }
 
-void rows_next(struct rows *r)
+static void read_line(struct rows *r)
 {
 	static char nothing[] = "";
 	ssize_t n = r->is_over ? -1 : getline(&r->line, &r->cap, r->from);
@@ -73,6 +73,14 @@ void rows_next(struct rows *r)
 		memmove(r->col + 2, r->col + 3, (COLUMNS - 3) * sizeof *r->col);
 	if (*r->col[0] == '\0')
 		r->col[0] = (char *)(uintptr_t)rows_domain;
+}
+
+void rows_next(struct rows *r)
+{
+	if (r->fetch == NULL)
+		read_line(r);
+	else if (!r->is_over)
+		r->fetch(r);
 }
 
 void rows_run(struct rows *r, const char *const *argv, const char *error, FILE **to)

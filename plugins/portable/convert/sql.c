@@ -1,5 +1,5 @@
 /*
- * convert/sql.c - the database of an ejabberd or a MongooseIM, in PostgreSQL, MariaDB or MySQL
+ * convert/sql.c - the database of an ejabberd or a MongooseIM, in PostgreSQL, MariaDB, MySQL or SQLite
  *
  * psql or mariadb give each table in the order of domains and users (rows.c). The columns show
  * which of the two servers wrote the database.
@@ -8,31 +8,45 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 #include "groups.h"
+#include "sqlite.h"
 #include "base/ban.h"
 
-/* The differences between the two SQL dialects, as format strings that take an expression. */
+/* The differences between the SQL dialects, as format strings that take an expression. */
 struct dialect {
 	const char *ordered;           /* as strcmp() orders them               */
 	const char *local, *host;      /* of an address                         */
 	const char *joined;            /* of many rows, with bytes 1 between    */
 	const char *list;              /* the same as what a list has           */
 	const char *text_hex;          /* of a text's bytes                     */
-	const char *hex, *nothing, *schema;
+	const char *hex, *nothing;
+	const char *columns, *tables;  /* as those of information_schema        */
 	const char *quoted;            /* the name of a table                   */
 };
+#define CATALOG(schema) .columns = "information_schema.columns WHERE table_schema = " schema, \
+	.tables = "information_schema.tables WHERE table_type = 'BASE TABLE' AND table_schema = " schema
+#define SQLITE_TABLES "(SELECT name table_name FROM sqlite_master WHERE type = 'table' " \
+	"AND name NOT GLOB 'sqlite_*')"
 static const struct dialect pgsql = {
 	.ordered = "(%s) COLLATE \"C\"", .local = "split_part(%s, '@', 1)", .host = "split_part(%s, '@', 2)",
 	.joined = "string_agg(%s, chr(1))", .list = "string_agg(%s, ',')", .hex = "encode(%s, 'hex')",
-	.nothing = "''::text", .schema = "ANY (current_schemas(false))", .quoted = "\"%s\"",
+	.nothing = "''::text", CATALOG("ANY (current_schemas(false))"), .quoted = "\"%s\"",
 	.text_hex = "encode(convert_to(%s, 'UTF8'), 'hex')",
 };
 static const struct dialect mysql = {
 	.ordered = "CONVERT(%s USING utf8mb4) COLLATE utf8mb4_bin", .local = "SUBSTRING_INDEX(%s, '@', 1)",
 	.host = "SUBSTRING_INDEX(%s, '@', -1)", .joined = "GROUP_CONCAT(%s SEPARATOR '\x01')",
-	.list = "GROUP_CONCAT(%s SEPARATOR ',')", .hex = "HEX(%s)", .nothing = "''", .schema = "DATABASE()",
+	.list = "GROUP_CONCAT(%s SEPARATOR ',')", .hex = "HEX(%s)", .nothing = "''", CATALOG("DATABASE()"),
 	.quoted = "`%s`", .text_hex = "HEX(%s)",
+};
+static const struct dialect sqlite = {
+	.ordered = "%s", .local = "split_part(%s, '@', 1)", .host = "split_part(%s, '@', 2)",
+	.joined = "group_concat(%s, char(1))", .list = "group_concat(%s, ',')", .hex = "hex(%s)",
+	.nothing = "''", .quoted = "[%s]", .text_hex = "hex(%s)", .tables = SQLITE_TABLES,
+	.columns = "(SELECT table_name, name column_name, type data_type FROM " SQLITE_TABLES
+		", pragma_table_info(table_name))",
 };
 
 static const struct dialect *sql;
@@ -127,6 +141,10 @@ static void use_pgsql(const char *uri)
 
 static void query(struct rows *r, const char *select)
 {
+	if (sql == &sqlite) {
+		sqlite_query(r, select);
+		return;
+	}
 	database[words] = sql == &pgsql ? mk_arena_printf(forever, "COPY (%s) TO STDOUT", select) : select;
 	database[words + 1] = NULL;
 	rows_run(r, database, "the database can't be read", NULL);
@@ -211,7 +229,7 @@ static void look(void)
 	struct mk_buf all = { 0 };
 
 	query(&r, mk_arena_printf(forever, "SELECT '', '', concat(table_name, '.', column_name), data_type "
-		"FROM information_schema.columns WHERE table_schema = %s", sql->schema));
+		"FROM %s", sql->columns));
 	mk_buf_addc(&all, '\n');
 	for (; !r.is_over; rows_next(&r)) {
 		mk_buf_printf(&all, "%s\n", r.col[2]);
@@ -484,10 +502,10 @@ static bool is_unread(const char *table)
 {
 	/* Indexes, copies and caches: nothing is lost without them. */
 	static const char *const derived[] = { "vcard_search", "roster_version", "pubsub_last_item",
-		"pubsub_node_owner", "caps_features" };
+		"pubsub_node_owner", "caps_features", "ofID", "ofVersion" };
 
 	for (size_t k = 0; k < sizeof derived / sizeof *derived; k++)
-		if (strcmp(table, derived[k]) == 0)
+		if (strcasecmp(table, derived[k]) == 0)
 			return false;
 	return strstr(mk_buf_z(&asked), mk_arena_printf(forever, "FROM %s ", table)) == NULL &&
 		strstr(mk_buf_z(&asked), mk_arena_printf(forever, "JOIN %s ", table)) == NULL;
@@ -499,9 +517,7 @@ static void tell_unread(void)
 	struct rows r = { 0 };
 
 	mk_buf_printf(&counts, "SELECT '', '', 0%s", mk_buf_z(&passed_over));
-	query(&r, mk_arena_printf(forever, "SELECT DISTINCT '', '', table_name "
-		"FROM information_schema.tables WHERE table_type = 'BASE TABLE' AND table_schema = %s",
-		sql->schema));
+	query(&r, mk_arena_printf(forever, "SELECT DISTINCT '', '', table_name FROM %s", sql->tables));
 	for (; !r.is_over; rows_next(&r))
 		if (!name_ok(r.col[2]))
 			out_left("tables with unusual names");
@@ -522,20 +538,48 @@ static void query_prosody(struct rows *r, const char *select)
 	query(r, select);
 }
 
-void convert_sql(const char *uri, const char *domain)
+/* Copies a table into the temporary database, unless it is there. Each database has its own letter case. */
+static void copy_table(const char *name)
 {
-	forever = mk_arena_new();
-	if (strncmp(uri, "postgres", 8) == 0)
-		use_pgsql(uri);
-	else if (strncmp(uri, "mysql", 5) == 0 || strncmp(uri, "mariadb", 7) == 0)
-		use_mysql(uri);
-	else
-		fail("this build can't read %.*s://; see meerkat-convert(1)", (int)strcspn(uri, ":"), uri);
+	const char *prefix = mk_arena_printf(forever, "\n%s.", name), *at = strcasestr(columns, prefix);
+	const char *select = "SELECT ''", *create = "";
+	struct rows r = { 0 };
+	unsigned n = 0;
+
+	if (at == NULL)
+		return;
+	name = mk_arena_strndup(forever, at + 1, strlen(name));
+	mk_buf_printf(&asked, "FROM %s ", name);
+	if (sql == &sqlite)
+		return;
+	for (; at != NULL && n < COLUMNS - 1; at = strcasestr(at, prefix)) {
+		at += strlen(prefix);
+		const char *column = mk_arena_strndup(forever, at, strcspn(at, "\n"));
+
+		if (!name_ok(column))
+			continue;
+		select = mk_arena_printf(forever, "%s, coalesce(concat(%s), '')", select,
+			as(sql->quoted, column));
+		create = mk_arena_printf(forever, "%s%s[%s] TEXT", create, n++ != 0 ? ", " : "", column);
+	}
+	sqlite_run(mk_arena_printf(forever, "CREATE TABLE %s (%s)", name, create), NULL, 0);
+	for (query(&r, mk_arena_printf(forever, "%s FROM %s", select, name)); !r.is_over; rows_next(&r))
+		sqlite_insert(name, r.col + 1, n);
+}
+
+static void convert_database(const char *domain)
+{
 	look();
+	if (strcasestr(columns, "\nofUser.username\n") != NULL) {
+		if (sql != &sqlite)
+			sqlite_begin(NULL);
+		for (const char *const *name = openfire_tables; *name != NULL; name++)
+			copy_table(*name);
+		openfire_convert(domain);
+		return;
+	}
 	if (has("prosody.store")) {
 		convert_prosody_sql(query_prosody);
-		tell_unread();
-		mk_arena_free(&forever);
 		return;
 	}
 	tables_begin();
@@ -554,6 +598,44 @@ void convert_sql(const char *uri, const char *domain)
 		open_ejabberd();
 	open_common();
 	tables_convert();
+}
+
+static void convert(const char *domain)
+{
+	convert_database(domain);
 	tell_unread();
+	sqlite_end();
 	mk_arena_free(&forever);
+}
+
+void convert_sql(const char *uri, const char *domain)
+{
+	forever = mk_arena_new();
+	if (strncmp(uri, "postgres", 8) == 0)
+		use_pgsql(uri);
+	else if (strncmp(uri, "mysql", 5) == 0 || strncmp(uri, "mariadb", 7) == 0)
+		use_mysql(uri);
+	else
+		fail("this build can't read %.*s://; see meerkat-convert(1)", (int)strcspn(uri, ":"), uri);
+	convert(domain);
+}
+
+bool convert_sql_file(const char *path, const char *domain)
+{
+	forever = mk_arena_new();
+	const char *script = mk_streq(strrchr(path, '.'), ".script") ? path
+		: mk_arena_printf(forever, "%s/openfire.script", path);
+
+	if (access(script, F_OK) == 0) {
+		sqlite_begin(NULL);
+		hsqldb_load(script);
+	} else if (sqlite_file_has(path, "rosterusers")) {
+		sqlite_begin(path);
+	} else {
+		mk_arena_free(&forever);
+		return false;
+	}
+	sql = &sqlite;
+	convert(domain);
+	return true;
 }

@@ -24,11 +24,14 @@ const char *table_content(const char *table)
 	static const char *const known[][2] = {
 		{ "muc_room_subscribers", " (MUC/Sub subscribers)" },
 		{ "pubsub_subscription_opt", " (options of PubSub subscriptions)" },
+		{ "ofPubsubItem", " (also bookmarks, private data and OMEMO keys)" },
+		{ "ofMucConversationLog", " (history of rooms)" }, { "ofPresence", " (last activity)" },
+		{ "ofRemoteServerConf", " (allowed and blocked servers)" },
 		{ "motd", " (message of the day)" }, { "motd_users", " (message of the day)" },
 	};
 
 	for (size_t k = 0; k < sizeof known / sizeof *known; k++)
-		if (strcmp(table, known[k][0]) == 0)
+		if (strcasecmp(table, known[k][0]) == 0)
 			return known[k][1];
 	return "";
 }
