@@ -1,5 +1,5 @@
 /*
- * groups/portable.c - an account's groups in exports and imports
+ * groups/portable.c - the groups of an account or a room in exports and imports
  *
  *	<groups xmlns='urn:meerkat:portable:groups'>
  *	  <group name='staff' title='Staff' everybody='false'/>
@@ -12,17 +12,38 @@
 
 #include "groups.h"
 
+static bool is_room(const struct mk_jid *member) { return mk_claim_domain(member).n != 0; }
+
+static struct group_id id_in(const struct mk_jid *member, const struct mk_elem *e)
+{
+	return (struct group_id){ is_room(member) ? mk_claim_domain(member) : mk_jid_domain(member),
+		mk_elem_attr(e, "name") };
+}
+
+static bool has(const struct group *g, const struct mk_jid *member)
+{
+	return is_room(member) ? addresses_have(g->rooms, mk_jid_bare(member))
+		: index_has_member(g->id, mk_jid_bare(member));
+}
+
+static int set(struct mk_inst *i, struct mk_store *st, struct group_id id, const struct mk_jid *member,
+	bool is_in)
+{
+	return (is_room(member) ? group_set_room : group_set_member)(i, st, id, mk_jid_full(member), is_in);
+}
+
 static int write_groups(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 	struct mk_portable *p)
 {
-	struct groups all = index_list_for(mk_store_arena(st), user);
+	struct groups all = is_room(user) ? index_list(mk_store_arena(st), mk_claim_domain(user))
+		: index_list_for(mk_store_arena(st), user);
 	struct mk_elem *list = mk_elem_new(mk_store_arena(st), "groups", MK_NS_PORTABLE_GROUPS);
 
 	(void)i;
 	for (uint32_t k = 0; k < all.n; k++) {
 		struct mk_elem *e;
 
-		if (!index_has_member(all.v[k].id, mk_jid_bare(user)))
+		if (!has(&all.v[k], user))
 			continue;
 		e = mk_elem_add(list, "group", NULL);
 		mk_elem_set(e, "name", all.v[k].id.name);
@@ -37,7 +58,7 @@ static int write_groups(struct mk_inst *i, struct mk_store *st, const struct mk_
 static int join(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user, const struct mk_elem *e,
 	bool is_trial)
 {
-	const struct group_id id = { mk_jid_domain(user), mk_elem_attr(e, "name") };
+	const struct group_id id = id_in(user, e);
 	const char *title = mk_elem_attr(e, "title") != NULL ? mk_elem_attr(e, "title") : id.name;
 	uint32_t flags = GROUP_IMPORTED |
 		(mk_streq(mk_elem_attr(e, "everybody"), "true") ? GROUP_EVERYBODY : 0);
@@ -57,12 +78,14 @@ static int join(struct mk_inst *i, struct mk_store *st, const struct mk_jid *use
 	}
 	if (((g.flags | GROUP_IMPORTED) & ~(uint32_t)GROUP_COPY) != flags)
 		return -MK_EEXIST;
+	if (!(g.flags & (GROUP_IMPORTED | GROUP_EVERYBODY)))
+		return has(&g, user) ? 0 : -MK_EEXIST;
 	if (!(g.flags & GROUP_IMPORTED))
-		return (flags & GROUP_EVERYBODY) || index_has_member(id, mk_jid_bare(user)) ? 0 : -MK_EEXIST;
+		return is_room(user) && !is_trial ? set(i, st, id, user, true) : 0;
 	if (is_trial)
 		return 0;
 	r = mk_streq(g.title, title) ? 0 : group_retitle(i, st, &g, title);
-	return r < 0 ? r : group_set_member(i, st, id, mk_jid_full(user), true);
+	return r < 0 ? r : set(i, st, id, user, true);
 }
 
 static int read_groups(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
@@ -89,24 +112,24 @@ static int remove_groups(struct mk_inst *i, struct mk_store *st, const struct mk
 	const struct mk_elem *list, struct mk_portable *p)
 {
 	for (const struct mk_elem *e = mk_elem_first(list); e != NULL; e = mk_elem_next(e)) {
-		const struct group_id id = { mk_jid_domain(user), mk_elem_attr(e, "name") };
+		const struct group_id id = id_in(user, e);
 
-		if (mk_streq(mk_elem_attr(e, "everybody"), "true"))
+		if (mk_streq(mk_elem_attr(e, "everybody"), "true") && !is_room(user))
 			mk_portable_left(p, 1, "a group of everybody stays until 'group delete'");
-		else if (!mk_portable_is_trial(p) &&
-		         group_set_member(i, st, id, mk_jid_full(user), false) < 0)
+		else if (!mk_portable_is_trial(p) && set(i, st, id, user, false) < 0)
 			return -MK_EAGAIN;
 		else
 			mk_portable_took(p, 1);
 	}
-	return mk_portable_is_trial(p) || rooms_update(i, st, user) == 0 ? 0 : -MK_EAGAIN;
+	return mk_portable_is_trial(p) || is_room(user) || rooms_update(i, st, user) == 0 ? 0 : -MK_EAGAIN;
 }
 
 int portable_start(struct mk_inst *i)
 {
 	static const struct mk_portable_takes takes[] = { { "groups", MK_NS_PORTABLE_GROUPS, 1 }, { 0 } };
 	static const struct mk_portable_svc svc = { .size = sizeof svc, .what = "group memberships",
-		.takes = takes, .write = write_groups, .read = read_groups, .remove = remove_groups };
+		.takes = takes, .write = write_groups, .read = read_groups, .remove = remove_groups,
+		.of_rooms = true, .write_room = write_groups };
 
 	return mk_service_offer(i, "portable", 1, &svc);
 }

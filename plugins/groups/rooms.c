@@ -6,6 +6,7 @@
  */
 #include <meerkat/cursor.h>
 #include <meerkat/region.h>
+#include <meerkat/svc/portable.h>
 #include <meerkat/svc/rooms.h>
 #include <pthread.h>
 
@@ -354,11 +355,56 @@ static void on_room_described(struct mk_inst *i, const struct mk_jid *room)
 		mk_job(i, renaming_work, renaming_done, x);
 }
 
+/* ---- the records move with an account, so that she still loses the rooms when she leaves ----- */
+
+static int export_records(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+	struct mk_portable *p)
+{
+	const struct mk_value owner[] = { mk_text(mk_jid_domain(user)), mk_text(mk_jid_local(user)) };
+	struct mk_cursor c = { .table = &given_table, .partition = owner };
+
+	(void)i;
+	MK_EACH_ROW(row, st, &c) {
+		struct mk_elem *e = mk_elem_new(mk_store_arena(st), "given", MK_NS_PORTABLE_GROUPS);
+
+		mk_elem_set_str(e, "jid", mk_value_str(&row->v[C_ROOM]));
+		mk_elem_set_int(e, "id", row->v[C_WHAT].as.i);
+		if (row->v[C_NAME].type != 0)
+			mk_elem_set_str(e, "title", mk_value_str(&row->v[C_NAME]));
+		mk_portable_put(p, e);
+	}
+	return mk_store_code(c.status);
+}
+
+static int import_record(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+	const struct mk_elem *e, struct mk_portable *p)
+{
+	struct mk_jid *room = NULL;
+	int64_t what;
+
+	(void)i;
+	if (mk_parse_int(mk_strz(mk_elem_attr(e, "id")), GIVEN_COMPLETE, GIVEN_PASSWORD, &what) < 0 ||
+	    mk_jid_parse(mk_strz(mk_elem_attr(e, "jid")), &room) < 0)
+		return -MK_EINVAL;
+	const struct update u = { .st = st, .user = user };
+	const int r = mk_portable_is_trial(p) ? 0
+		: record(&u, room, (enum given)what, mk_elem_attr(e, "title"));
+
+	mk_jid_unref(&room);
+	mk_portable_took(p, 1);
+	return r;
+}
+
 int rooms_start(struct mk_inst *i)
 {
+	static const struct mk_portable_takes takes[] = { { "given", MK_NS_PORTABLE_GROUPS, 0 }, { 0 } };
+	static const struct mk_portable_svc records = { .size = sizeof records, .takes = takes,
+		.what = "records of groups' rooms", .write = export_records, .read = import_record };
 	static const struct mk_room_data_svc data = { sizeof data, on_room_gone };
 	static const struct mk_room_description_svc description = { sizeof description, on_room_described };
 	int r = mk_service_offer(i, "room-data", 1, &data);
 
+	if (r == 0)
+		r = mk_service_offer(i, "portable", 1, &records);
 	return r < 0 ? r : mk_service_offer(i, "room-description", 1, &description);
 }

@@ -10,6 +10,7 @@
 #include <meerkat/svc/portable.h>
 
 #define NS_ARCHIVE "urn:xmpp:pie:0#mam"
+#define AUTHOR "meerkat-author"        /* on a room's <result/>, whose message may not tell */
 #define PAGE 500
 #define WRITTEN 2000                   /* entries in a step of an export        */
 
@@ -42,6 +43,8 @@ static void put_result(struct mk_arena *a, struct mk_portable *p, struct owner o
 		mk_elem_set(result, "id", old);
 	else
 		mk_elem_set_int(result, "id", e->id);
+	if (owner_is_room(o) && e->with.n != 0)
+		mk_elem_set_str(result, AUTHOR, e->with);
 	forwarded = mk_elem_add(result, "forwarded", NS_FORWARD);
 	mk_delay_add(forwarded, MK_STR_NONE, mk_uid_time(e->id));
 	mk_elem_adopt(forwarded, message);
@@ -67,7 +70,7 @@ static int write(struct mk_inst *i, struct mk_store *st, const struct mk_jid *us
 	struct place *at = mk_portable_state(p, sizeof *at);
 	struct box_range r = { .after = at->has_begun ? at->after : INT64_MIN, .before = INT64_MAX,
 		.needs_texts = true };
-	struct writing w = { st, owner_of_account(user), p, at, 0 };
+	struct writing w = { st, owner_of(user), p, at, 0 };
 	int err = mk_store_code(box_each(st, w.owner, &r, write_entry, &w));
 
 	(void)i;
@@ -191,6 +194,10 @@ static struct batch batch_parse(struct mk_arena *a, const struct mk_jid *user, c
 			mk_portable_left(p, 1, why);
 			continue;
 		}
+		struct mk_jid *author = NULL;
+
+		if (is_room && mk_jid_parse(mk_strz(mk_elem_attr(c, AUTHOR)), &author) == 0)
+			m.e.with = bare_copy(a, &author);
 		b.names[b.n] = name_of(p, mk_elem_attr(c, "id"), m.wall_ms);
 		b.v[b.n++] = m;
 	}
@@ -378,7 +385,7 @@ int portable_start(struct mk_inst *i)
 	static const struct mk_portable_takes prefs[] = { { "prefs", NS_MAM, 0 }, { 0 } };
 	static const struct mk_portable_svc of_archive = { .size = sizeof of_archive,
 		.what = "archived messages", .takes = archive, .write = write, .read = read,
-		.of_rooms = true, .compare = compare };
+		.of_rooms = true, .write_room = write, .compare = compare };
 	static const struct mk_portable_svc of_prefs = { .size = sizeof of_prefs,
 		.what = "archive preferences", .takes = prefs, .write = put_prefs, .read = import_prefs };
 	int r = mk_service_offer(i, "portable", 1, &of_prefs);

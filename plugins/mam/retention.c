@@ -208,7 +208,7 @@ static int import_all(struct mk_inst *i, struct mk_store *st, const struct mk_ji
 	const struct mk_elem *list, struct mk_portable *p)
 {
 	const struct owner o = owner_of(user);
-	int r = 0;
+	int r = owner_is_room(o) && !mk_portable_is_trial(p) ? mk_removal_track(st, user) : 0;
 
 	(void)i;
 	for (const struct mk_elem *e = mk_elem_first(list); e != NULL && r == 0; e = mk_elem_next(e)) {
@@ -233,4 +233,6 @@ const struct mk_portable_svc retention_portable = {
 	.takes = takes,
 	.write = export_all,
 	.read = import_all,
+	.of_rooms = true,
+	.write_room = export_all,
 };

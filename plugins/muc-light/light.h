@@ -89,6 +89,9 @@ int rooms_each_owned(struct mk_store *st, const struct mk_jid *user,
 /* The addresses of at most limit rooms of the service, starting after `after` (empty: from the first). */
 int rooms_all(struct mk_store *st, const struct mk_jid *service, struct mk_str after, uint32_t limit,
 	struct mk_str **out, uint32_t *n_out);
+/* As mk_portable_svc.each_address. */
+int rooms_each(struct mk_inst *i, struct mk_store *st, struct mk_str domain,
+	int (*fn)(void *arg, struct mk_str room), void *arg);
 int rooms_count_all(struct mk_store *st, const struct mk_jid *service, uint64_t *out);
 /* A room's name and version, from rooms_describe. The version is 0 if the room is gone. */
 struct room_line { struct mk_str room, name; int64_t version; };

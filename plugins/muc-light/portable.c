@@ -1,5 +1,5 @@
 /*
- * muc-light/portable.c - import of rooms and users' block lists
+ * muc-light/portable.c - import and export of rooms and users' block lists
  *
  * A room is represented as the request that would create it. No notifications are sent: its members
  * were in it already.
@@ -199,7 +199,7 @@ int portable_start(struct mk_inst *i)
 	static const struct mk_portable_takes takes[] = { { "query", NS_CREATE, 0 }, { 0 } };
 	static const struct mk_portable_svc svc = { .size = sizeof svc,
 		.what = "settings and people of rooms", .takes = takes, .find = find, .make = make,
-		.write_room = write_room, .remove = remove_people };
+		.write_room = write_room, .remove = remove_people, .each_address = rooms_each };
 	static const struct mk_portable_takes blocked[] = { { "query", NS_BLOCKING, 1 }, { 0 } };
 	static const struct mk_portable_svc of_blocked = { .size = sizeof of_blocked,
 		.what = "blocks of MUC Light", .takes = blocked, .write = write_blocked,

@@ -4,6 +4,7 @@ modules_muc_so_SOURCES = plugins/muc/activity.c plugins/muc/activity.h plugins/m
 	plugins/muc/absent.c plugins/muc/avatar.c plugins/muc/change.c plugins/muc/copy.c plugins/muc/copy.h plugins/muc/ctl.c plugins/muc/disco.c plugins/muc/form.c \
 	plugins/muc/form.h plugins/muc/guard.c plugins/muc/hats.c plugins/muc/hats.h plugins/muc/hats_commands.c plugins/muc/invite.c \
 	plugins/muc/listing.c plugins/muc/mav.c plugins/muc/mav.h plugins/muc/merge.c plugins/muc/message.c plugins/muc/muc.c plugins/muc/nicks.c plugins/muc/nicks.h plugins/muc/pack.c \
+	plugins/muc/export.c plugins/muc/export.h plugins/muc/loaded.h \
 	plugins/muc/owner.c plugins/muc/portable.c plugins/muc/presence.c plugins/muc/register.c plugins/muc/retract.c \
 	plugins/muc/room.c plugins/muc/room.h plugins/muc/rules.c plugins/muc/rules.h \
 	plugins/muc/slow.c plugins/muc/slow.h plugins/muc/store.c \

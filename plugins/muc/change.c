@@ -359,13 +359,13 @@ static void take_over(struct room *r, struct room_change *c)
 	}
 }
 
-/* A new member has the password if she is inside, or gets it with her invitation. Another server's members
- * are taken to have it. */
+/* A new member has the password if she is inside, or gets it with her invitation. An import tells by itself
+ * who has it. */
 static bool brings_password(const struct room *r, const struct room_change *c, const struct affil_change *f)
 {
 	const struct muc_conf *conf = mk_inst_conf(r->inst);
 
-	return f->was < AFFIL_MEMBER && f->affil >= AFFIL_MEMBER && (f->is_inside || c->is_moved ||
+	return !c->is_moved && f->was < AFFIL_MEMBER && f->affil >= AFFIL_MEMBER && (f->is_inside ||
 	       (f->affil == AFFIL_MEMBER && r->conf.is_members_only && conf->password_url == NULL));
 }
 

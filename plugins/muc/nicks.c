@@ -9,9 +9,10 @@
 #include "nicks.h"
 
 #include <meerkat/cache.h>
-#include <meerkat/status.h>
+#include <meerkat/cursor.h>
 #include <meerkat/table_home.h>
 
+#include "export.h"
 #include "room.h"
 
 #define NS_REGISTER "jabber:iq:register"
@@ -82,6 +83,29 @@ int nicks_of(struct mk_store *st, const struct mk_jid *address, const struct mk_
 	*out = s == MK_STORE_OK && rows.n != 0 ? mk_value_str(&rows.row[0].v[N_NICK]) : MK_STR_NONE;
 	return 0;
 }
+
+static int export_others(struct mk_inst *i, struct mk_store *st, const struct mk_jid *service,
+	struct mk_portable *p)
+{
+	const struct mk_value domain = mk_text(mk_claim_domain(service));
+	struct mk_cursor c = { .table = &nicks_table, .partition = &domain };
+
+	(void)i;
+	MK_EACH_ROW(row, st, &c) {
+		struct mk_elem *e = mk_elem_new(mk_store_arena(st), "nickname", MK_NS_PORTABLE_SERVICE);
+
+		mk_elem_set_str(e, "jid", mk_value_str(&row->v[N_JID]));
+		mk_elem_text_add(e, mk_value_str(&row->v[N_NICK]));
+		const char *at = strchr(mk_elem_attr(e, "jid"), '@');
+
+		if (at == NULL || !mk_str_eqz(mk_value_str(&domain), at + 1))
+			mk_portable_put(p, e);
+	}
+	return mk_store_code(c.status);
+}
+
+const struct mk_portable_svc nicks_portable = { .size = sizeof nicks_portable, .what = "registered nicknames",
+	.of_services = true, .write_room = export_others };
 
 /* ---- registering --------------------------------------------------------------------------- */
 

@@ -9,8 +9,8 @@
 #include "admin.h"
 
 #include <stdlib.h>
-#include <meerkat/svc/portable.h>
 
+#include "export.h"
 #include "nicks.h"
 
 static bool is_error(const struct mk_elem *answer)
@@ -41,6 +41,8 @@ static void add_settings(struct mk_inst *i, struct mk_arena *a, const struct mk_
 {
 	const struct config_limits l = muc_limits(i);
 
+	mk_elem_set(to, ATTR_WAS_ANONYMOUS, mk_elem_attr(x, ATTR_WAS_ANONYMOUS));
+	mk_elem_set(to, ATTR_OCCUPANT_KEY, mk_elem_attr(x, ATTR_OCCUPANT_KEY));
 	for (struct mk_elem *f = mk_elem_first(x); f != NULL; f = mk_elem_next(f)) {
 		struct mk_elem *alone = mk_elem_new(a, "x", MK_NS_FORM);
 		struct form_jids admins = { 0 }, owners = { 0 };
@@ -50,7 +52,11 @@ static void add_settings(struct mk_inst *i, struct mk_arena *a, const struct mk_
 		    mk_streq(var, "muc#roomconfig_persistentroom"))
 			continue;
 		mk_elem_add_copy(alone, f);
-		if (form_apply(alone, &l, &c, &admins, &owners, &why) == 0) {
+		const char *lacks = strncmp(var, "muc#", 4) != 0 ? form_find(var, &l).lacks : NULL;
+
+		if (lacks != NULL) {
+			mk_portable_left(p, 1, mk_arena_printf(a, "%.64s needs %s", var, lacks));
+		} else if (form_apply(alone, &l, &c, &admins, &owners, &why) == 0) {
 			mk_elem_add_copy(to, f);
 			mk_portable_took(p, 1);
 		} else {
@@ -112,6 +118,7 @@ static void add_subject(struct mk_inst *i, const struct mk_elem *message, struct
 	const struct muc_conf *c = mk_inst_conf(i);
 	struct mk_str text = mk_elem_child_text(message, "subject", NULL);
 	const char *from = mk_elem_attr(message, "from"), *nick = from != NULL ? strchr(from, '/') : NULL;
+	const struct mk_elem *author = mk_elem_child(message, "occupant-id", NS_OCCUPANT);
 	int64_t ms = 0;
 	struct mk_elem *e;
 
@@ -122,6 +129,7 @@ static void add_subject(struct mk_inst *i, const struct mk_elem *message, struct
 	mk_delay_find(message, MK_STR_NONE, &ms);
 	e = mk_elem_add_text(to, "subject", NULL, text);
 	mk_elem_set(e, "nick", nick != NULL ? nick + 1 : NULL);
+	mk_elem_set(e, "id", author != NULL ? mk_elem_attr(author, "id") : NULL);
 	mk_elem_set_int(e, "time", ms);
 	mk_portable_took(p, 1);
 }
@@ -218,6 +226,10 @@ static int make(struct mk_inst *i, struct mk_store *st, const struct mk_jid *roo
 			n = add_people(i, e, people, n, &has_gap, p);
 		else if (mk_elem_is(e, "vCard", NULL))
 			vcard = e;
+		else if (mk_elem_is(e, "hats", NS_HATS) && mk_portable_is_new(p))
+			mk_elem_add_copy(moved, e);
+		else if (mk_elem_is(e, "hats", NS_HATS))
+			mk_portable_left(p, 1, "a room that exists keeps its hats");
 		else
 			add_subject(i, e, moved, p);
 	}
@@ -235,43 +247,15 @@ static int make(struct mk_inst *i, struct mk_store *st, const struct mk_jid *roo
 	return r == 0 && vcard != NULL ? set_avatar(i, st, room, vcard, p) : r;
 }
 
-/* ---- for a comparison: the room in the form in which it came ------------------------------------------ */
-
-/* The payload of the answer, or NULL. */
-static const struct mk_elem *get(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
-	const char *name, const char *xmlns)
-{
-	const struct mk_elem *answer = operator_question(i, st, room, false,
-		mk_elem_new(mk_store_arena(st), name, xmlns));
-
-	return answer != NULL && !is_error(answer) ? mk_elem_first(answer) : NULL;
-}
+/* ---- comparing ---------------------------------------------------------------------------------------- */
 
 static int write_room(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
 	struct mk_portable *p)
 {
-	const struct mk_elem *info = get(i, st, room, "info", NS_OPERATOR);
-	const struct mk_elem *people = info != NULL ? get(i, st, room, "affiliations", NS_OPERATOR) : NULL;
-	const struct mk_elem *config = people != NULL ? get(i, st, room, "query", NS_MUC_OWNER) : NULL;
-	const struct mk_elem *vcard = config != NULL ? get(i, st, room, "vCard", "vcard-temp") : NULL;
-	struct mk_elem *query = mk_elem_new(mk_store_arena(st), "query", NS_MUC_ADMIN);
-	struct mk_elem *message = mk_elem_new(mk_store_arena(st), "message", "jabber:client");
+	const int r = export_room(i, st, room, p);
 
-	if (vcard == NULL || mk_elem_first(config) == NULL)
-		return -MK_EAGAIN;
-	for (const struct mk_elem *e = mk_elem_first(people); e != NULL; e = mk_elem_next(e)) {
-		struct mk_elem *item = mk_elem_add(query, "item", NULL);
-		mk_elem_set(item, "jid", mk_elem_attr(e, "jid"));
-		mk_elem_set(item, "affiliation", mk_elem_attr(e, "affiliation"));
-	}
-	if (mk_elem_attr(info, "subject") != NULL)
-		mk_elem_add_text(message, "subject", NULL, mk_strz(mk_elem_attr(info, "subject")));
-	mk_portable_put(p, mk_elem_first(config));
-	mk_portable_put(p, query);
-	mk_portable_put(p, message);
-	if (mk_elem_first(vcard) != NULL)
-		mk_portable_put(p, vcard);
-	return unload(i, st, room);
+	/* find has loaded it. */
+	return r == 0 && mk_portable_is_compared(p) ? unload(i, st, room) : r;
 }
 
 /* Servers leave out a text that is empty. Of other settings, the source's default is not known. */
@@ -341,6 +325,8 @@ static void made(struct room *r, struct mk_iq_req *q, struct room_change *c, int
 
 static void take_people(struct room *r, struct room_change *c, const struct mk_elem *people)
 {
+	struct affil_change **added = &c->affils;
+
 	for (const struct mk_elem *e = mk_elem_first(people); e != NULL; e = mk_elem_next(e)) {
 		struct mk_str reason = mk_elem_child_text(e, "reason", NULL);
 		struct mk_jid *who = NULL;
@@ -349,18 +335,22 @@ static void take_people(struct room *r, struct room_change *c, const struct mk_e
 		    affil_parse(mk_elem_attr(e, "affiliation"), &a))
 			room_change_affil(c, r, who, a, mk_elem_attr(e, "nick"),
 				reason.n != 0 ? mk_arena_strndup(c->arena, reason.p, reason.n) : NULL);
+		for (; *added != NULL; added = &(*added)->next)
+			if ((*added)->affil >= AFFIL_MEMBER && mk_elem_attr(e, ATTR_LACKS_PASSWORD) == NULL)
+				(*added)->password_id = r->conf.password_id;
 		mk_jid_unref(&who);
 	}
 }
 
 static void take_subject(struct room_change *c, const struct mk_elem *subject)
 {
-	const char *nick = mk_elem_attr(subject, "nick");
+	const char *nick = mk_elem_attr(subject, "nick"), *id = mk_elem_attr(subject, "id");
 	struct mk_str text = mk_elem_text(subject);
 
 	c->sets_subject = true;
 	c->subject = mk_arena_strndup(c->arena, text.n != 0 ? text.p : "", text.n);
 	c->subject_nick = nick != NULL ? mk_arena_strdup(c->arena, nick) : NULL;
+	c->subject_id = id != NULL ? mk_arena_strdup(c->arena, id) : NULL;
 	mk_parse_int(mk_strz(mk_elem_attr(subject, "time")), 0, INT64_MAX, &c->time_ms);
 }
 
@@ -389,6 +379,22 @@ enum mk_verdict unload_iq(struct room *r, struct mk_iq_req *q)
 	return MK_DONE;
 }
 
+/* What only the export of a Meerkat has. */
+static void take_exported(struct room *r, struct room_change *c, const struct mk_elem *moved)
+{
+	const struct mk_elem *hats = mk_elem_child(moved, "hats", NS_HATS);
+	const struct mk_elem *x = mk_elem_child(moved, "x", MK_NS_FORM);
+	struct mk_str text = mk_strz(mk_elem_attr(x, ATTR_OCCUPANT_KEY));
+	char *key = mk_arena_alloc(c->arena, text.n + 1);
+
+	if (text.n != 0 && mk_base64_decode(key, text.p, text.n) == (int)sizeof r->secret)
+		memcpy(r->secret, key, sizeof r->secret);
+	c->conf->was_anonymous |= mk_elem_attr(x, ATTR_WAS_ANONYMOUS) != NULL;
+	c->sets_hats = hats != NULL;
+	if (hats != NULL)
+		c->hats = mk_elem_write(c->arena, hats);
+}
+
 enum mk_verdict moved_iq(struct mk_inst *i, struct mk_iq_req *q)
 {
 	const struct mk_elem *moved = mk_iq_payload(q), *subject = mk_elem_child(moved, "subject", NULL);
@@ -406,6 +412,7 @@ enum mk_verdict moved_iq(struct mk_inst *i, struct mk_iq_req *q)
 	take_people(r, c, mk_elem_child(moved, "query", NS_MUC_ADMIN));
 	if (subject != NULL)
 		take_subject(c, subject);
+	take_exported(r, c, moved);
 	conf->is_persistent = true;
 	c->unlocks = c->is_moved = true;
 	return room_change_iq(r, q, c, made);
@@ -476,18 +483,20 @@ int portable_start(struct mk_inst *i)
 {
 	static const struct mk_portable_takes takes[] = { { "x", MK_NS_FORM, 0 },
 		{ "query", NS_MUC_ADMIN, 0 }, { "message", "jabber:client", 0 }, { "vCard", "vcard-temp", 0 },
-		{ 0 } };
+		{ "hats", NS_HATS, 0 }, { 0 } };
 	static const struct mk_portable_svc svc = { .size = sizeof svc,
 		.what = "settings and people of rooms", .takes = takes, .find = find, .make = make,
-		.write_room = write_room, .remove = remove_gone };
+		.write_room = write_room, .remove = remove_gone, .each_address = export_addresses };
 	static const struct mk_portable_takes nicks[] = { { "nickname", MK_NS_PORTABLE_SERVICE, 0 }, { 0 } };
 	static const struct mk_portable_svc of_account = { .size = sizeof of_account,
 		.what = "registered nicknames", .takes = nicks, .write = write_nick, .read = read_nick };
 	static const struct mk_portable_svc of_service = { .size = sizeof of_service,
 		.what = "registered nicknames", .takes = nicks, .read = read_nick, .of_services = true };
-	int r = mk_service_offer(i, "portable", 1, &svc);
+	const struct mk_portable_svc *const parts[] = { &svc, &of_account, &of_service, &nicks_portable,
+		&tombstone_portable, NULL };
+	int r = 0;
 
-	if (r == 0)
-		r = mk_service_offer(i, "portable", 1, &of_account);
-	return r < 0 ? r : mk_service_offer(i, "portable", 1, &of_service);
+	for (size_t k = 0; r == 0 && parts[k] != NULL; k++)
+		r = mk_service_offer(i, "portable", 1, parts[k]);
+	return r;
 }

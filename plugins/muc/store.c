@@ -5,7 +5,7 @@
  * one transaction, and rooms are listed by name. Only persistent rooms have rows. What is
  * written is in change.c.
  */
-#include "room.h"
+#include "loaded.h"
 #include "search.h"
 
 #include <meerkat/cursor.h>
@@ -281,25 +281,6 @@ struct mk_str store_pack(struct mk_arena *a, const struct room *r)
 }
 
 /* ---- reading one --------------------------------------------------------------------- */
-
-struct loaded_affil { struct mk_jid *jid; char *nick, *reason; uint8_t affil; int64_t password_id; };
-struct loaded {
-	struct mk_jid *jid;            /* ref                                   */
-	char *domain;
-	bool is_found;                 /* in storage                            */
-	bool is_locked;
-	struct config conf;
-	char *subject, *subject_nick, *subject_id, *vcard, *avatar;
-	int64_t subject_ms;
-	uint8_t secret[32];
-	struct hats *hats;
-	struct activity activity;
-	int64_t affil_version;
-	struct loaded_affil *affils;
-	uint32_t n, size;
-	struct recalled *history;      /* refs; oldest first                    */
-	uint32_t history_n;
-};
 
 static void load_free(struct loaded **lp)
 {
@@ -591,6 +572,21 @@ int store_list(struct mk_store *st, struct mk_str domain, struct mk_str after,
 			value_text(&rows.row[k].v[R_NAME]), rows.row[k].v[R_PUBLIC].as.i != 0, true };
 	*n_out = rows.n;
 	return 0;
+}
+
+int store_each_room(struct mk_store *st, struct mk_str domain, int (*fn)(void *arg, struct mk_str room),
+	void *arg)
+{
+	const struct mk_value key = mk_text(domain);
+	struct mk_cursor c = { .table = &room_table, .partition = &key };
+
+	MK_EACH_ROW(row, st, &c) {
+		const int r = fn(arg, mk_value_str(&row->v[R_ROOM]));
+
+		if (r < 0)
+			return r;
+	}
+	return mk_store_code(c.status);
 }
 
 static const char *text_in(struct mk_store *st, const struct mk_value *v)

@@ -10,10 +10,13 @@
  */
 #include "room.h"
 
+#include <meerkat/cursor.h>
 #include <meerkat/removal.h>
 #include <meerkat/retention.h>
 #include <meerkat/status.h>
 #include <meerkat/table_home.h>
+
+#include "export.h"
 
 enum { T_DOMAIN, T_ROOM, T_JID, T_USER, T_TIME, T_VENUE, T_REASON, T_COLUMNS };
 static const struct mk_column columns[] = {
@@ -202,3 +205,68 @@ void tombstone_refuse(struct mk_inst *i, const struct mk_ev_stanza *ev, const st
 			t->venue);
 	mk_send_refusal(&s, ev->stanza);
 }
+
+/* ---- export and import ------------------------------------------------------------------- */
+
+static void set_if_any(struct mk_elem *e, const char *name, const struct mk_value *v)
+{
+	if (mk_value_str(v).n != 0)
+		mk_elem_set_str(e, name, mk_value_str(v));
+}
+
+static int export_all(struct mk_inst *i, struct mk_store *st, const struct mk_jid *service,
+	struct mk_portable *p)
+{
+	const struct mk_value domain = mk_text(mk_claim_domain(service));
+	struct mk_cursor c = { .table = &tombstone_table, .partition = &domain };
+
+	MK_EACH_ROW(row, st, &c) {
+		const struct mk_value *v = row->v;
+		const struct mk_range behind = { .size = sizeof behind, .after = v + T_ROOM, .limit = 1 };
+		struct mk_elem *e = mk_elem_new(mk_store_arena(st), "destroyed", MK_NS_PORTABLE_SERVICE);
+		struct mk_rows next = { 0 };
+
+		if (mk_value_str(&v[T_JID]).n != 0 || has_expired(mk_inst_conf(i), v))
+			continue;
+		if (mk_query(st, &tombstone_table, &domain, &behind, &next) > MK_STORE_NOTFOUND)
+			return -MK_EAGAIN;
+		set_if_any(e, "jid", &v[T_ROOM]);
+		set_if_any(e, "venue", &v[T_VENUE]);
+		set_if_any(e, "reason", &v[T_REASON]);
+		if (next.n != 0 && mk_str_eq(mk_value_str(&next.row[0].v[T_ROOM]), mk_value_str(&v[T_ROOM])))
+			set_if_any(e, "by", &next.row[0].v[T_JID]);
+		mk_portable_put(p, e);
+	}
+	return mk_store_code(c.status);
+}
+
+/* keep_destroyed counts from now. */
+static int import_one(struct mk_inst *i, struct mk_store *st, const struct mk_jid *service,
+	const struct mk_elem *e, struct mk_portable *p)
+{
+	struct mk_jid *room = NULL, *by = NULL;
+	const char *why = NULL;
+	int r = 0;
+
+	mk_jid_parse(mk_strz(mk_elem_attr(e, "jid")), &room);
+	mk_jid_parse(mk_strz(mk_elem_attr(e, "by")), &by);
+	if (room == NULL || !mk_str_eq(mk_jid_domain(room), mk_jid_domain(service)))
+		why = "they are not of this service";
+	else if (((const struct muc_conf *)mk_inst_conf(i))->keep_destroyed == 0)
+		why = "keep_destroyed is 0, so anybody can create them";
+	else if ((r = store_has_room(i, st, room)) > 0)
+		why = "they exist here";
+	else if (r == 0 && !mk_portable_is_trial(p))
+		r = tombstone_write(i, st, room, by != NULL ? by : room, mk_elem_attr(e, "venue"),
+			mk_elem_attr(e, "reason"));
+	mk_portable_took(p, why == NULL);
+	mk_portable_left(p, why != NULL, why);
+	mk_jid_unref(&room);
+	mk_jid_unref(&by);
+	return r < 0 ? r : 0;
+}
+
+static const struct mk_portable_takes takes[] = { { "destroyed", MK_NS_PORTABLE_SERVICE, 0 }, { 0 } };
+const struct mk_portable_svc tombstone_portable = { .size = sizeof tombstone_portable,
+	.what = "addresses of destroyed rooms", .takes = takes, .read = import_one, .of_services = true,
+	.write_room = export_all };

@@ -11,8 +11,6 @@
 
 #include "items.h"
 
-#define NOT_IMPORTED "left out: they are here already, and no import has made them; --update takes them over"
-
 enum side { BASE, HERE, SOURCE, HERE_AGAIN, SIDES };
 
 /* An item on all sides. A digest of 0: that side does not have it. */

@@ -1,5 +1,5 @@
 /*
- * portable/export.c - writes accounts as XML (XEP-0227)
+ * portable/export.c - writes accounts, rooms and services as XML (XEP-0227)
  *
  * Account by account, and each plugin's part in as many steps as it likes: between two of them, nothing that
  * was read is kept.
@@ -22,10 +22,11 @@ struct exporting {
 	struct mk_buf *error;
 	struct mk_buf out;
 	int fd, write_error;           /* errno of a write that failed          */
-	uint64_t accounts, bytes;
+	uint64_t accounts, rooms, bytes;
+	struct tally left;
 	bool has_host;                 /* its start tag is written              */
-	/* the account under way */
-	const struct mk_jid *user;
+	/* the account, room or service under way */
+	const struct mk_jid *domain, *user;
 	bool is_first;                 /* those in the format's own namespace are written first */
 	int result;
 };
@@ -57,16 +58,23 @@ static bool is_of_format(const struct mk_portable_svc *s)
 	return s->takes != NULL && mk_streq(s->takes->xmlns, NS_PIE);
 }
 
-static bool write_part(struct mk_inst *i, const struct mk_portable_svc *s, void *arg)
+static bool writes_accounts(const struct portable_conf *c, struct mk_inst *i, const struct mk_portable_svc *s)
 {
-	struct exporting *x = arg;
+	return s->write != NULL && !(c->accounts_only && mk_streq(mk_inst_plugin(i), "upload"));
+}
+
+static bool run_part(struct exporting *x, struct mk_inst *i, const struct mk_portable_svc *s, bool is_account)
+{
 	int r = 1;
 
-	if (s->write == NULL || is_of_format(s) != x->is_first)
-		return true;
 	x->p.state = NULL;
+	x->p.user = x->user;
 	while (r > 0 && x->write_error == 0) {
-		r = s->write(i, x->st, x->user, &x->p);
+		r = (is_account ? s->write : s->write_room)(i, x->st, x->user, &x->p);
+		parts_count_as(&x->p, s->what, "written", &x->left);
+		x->p.took = 0;
+		while (x->p.lefts > 0)
+			x->p.left[--x->p.lefts].n = 0;
 		mk_store_job_end(x->st);
 	}
 	while (x->p.open > 1)
@@ -76,6 +84,13 @@ static bool write_part(struct mk_inst *i, const struct mk_portable_svc *s, void 
 			mk_strerror(-r));
 	x->result = r < 0 ? r : x->result;
 	return r >= 0;
+}
+
+static bool write_part(struct mk_inst *i, const struct mk_portable_svc *s, void *arg)
+{
+	struct exporting *x = arg;
+
+	return !writes_accounts(x->c, i, s) || is_of_format(s) != x->is_first || run_part(x, i, s, true);
 }
 
 /* Writes <host> on first use, so that domains without accounts are omitted. */
@@ -190,21 +205,121 @@ static int write_domain(struct exporting *x, const struct mk_jid *d)
 	return r;
 }
 
-struct coverage { const struct domains *domains; const char *plugin; bool writes; };
+/* ---- rooms and services ---------------------------------------------------------------------------- */
+
+/* First come the parts of the plugin that has the address, and then what others keep for a room. */
+static bool write_claimed_part(struct mk_inst *i, const struct mk_portable_svc *s, void *arg)
+{
+	struct exporting *x = arg;
+	const bool is_service = mk_jid_local(x->user).n == 0;
+	const bool is_wanted = PART_HAS(s, write_room) && s->of_services == is_service &&
+		(mk_claim_is_of(i, x->user) ? x->is_first : s->of_rooms && !x->is_first);
+
+	return !is_wanted || run_part(x, i, s, false);
+}
+
+/* An empty service is omitted. So is a room that has just been destroyed, which would come back open. */
+static void write_claimed(struct exporting *x)
+{
+	const bool is_room = mk_jid_local(x->user).n != 0, had_host = x->has_host;
+	struct mk_elem *e = is_room ? mk_elem_new(x->p.arena, "room", MK_NS_PORTABLE_ROOM)
+		: mk_elem_new(x->p.arena, "service", MK_NS_PORTABLE_SERVICE);
+	const size_t before = x->out.n;
+
+	mk_elem_set(e, "jid", mk_jid_full(x->user));
+	begin_host(x, x->domain);
+	mk_portable_open(&x->p, e);
+	const uint64_t empty = x->bytes + x->out.n;
+
+	x->is_first = true;
+	parts_each(x->domain, write_claimed_part, x);
+	if (x->bytes + x->out.n == empty) {
+		x->out.n = before;
+		x->p.open = 0;
+		x->has_host = had_host;
+		return;
+	}
+	x->is_first = false;
+	if (x->result == 0)
+		parts_each(x->domain, write_claimed_part, x);
+	/* Without its end, an import does not take an incomplete room. */
+	if (x->result < 0)
+		return;
+	mk_portable_close(&x->p);
+	MK_BUF_LIT(&x->out, "\n");
+	x->rooms += is_room;
+}
+
+static int write_address(void *arg, struct mk_str address)
+{
+	struct exporting *x = arg;
+	struct mk_jid *jid;
+
+	if (mk_jid_parse(address, &jid) < 0)
+		return 0;
+	x->user = jid;
+	x->p.arena = mk_arena_new();
+	if (mk_str_eq(mk_claim_domain(jid), mk_jid_domain(x->domain)))
+		write_claimed(x);
+	else if (mk_jid_local(jid).n != 0)
+		tally_add(&x->left, "rooms", "left out: their domain is disabled, or their service has "
+			"another address now", 1, jid);
+	mk_arena_free(&x->p.arena);
+	mk_jid_unref(&jid);
+	return goes_on(x) ? x->result : -MK_ECLOSED;
+}
+
+static bool write_addresses(struct mk_inst *i, const struct mk_portable_svc *s, void *arg)
+{
+	struct exporting *x = arg;
+	const int r = PART_HAS(s, each_address)
+		? s->each_address(i, x->st, mk_jid_domain(x->domain), write_address, x) : 0;
+
+	if (r < 0 && x->result == 0 && goes_on(x)) {
+		explain(x->error, "the rooms of %s can't be listed: %s", mk_jid_full(x->domain),
+			mk_strerror(-r));
+		x->result = r;
+	}
+	return r >= 0;
+}
+
+/* They follow the accounts of all domains, because other servers' imports stop at them. */
+static int write_services(struct exporting *x, const struct domains *all)
+{
+	x->result = 0;
+	for (size_t k = 0; k < all->n && x->result == 0 && goes_on(x); k++) {
+		x->domain = all->v[k];
+		x->has_host = false;
+		if (mk_domain_type(x->domain) == NULL)
+			tally_add(&x->left, "disabled domains", "written without rooms and services; "
+				"'domain enable' them for a whole export", 1, x->domain);
+		parts_each(x->domain, write_addresses, x);
+		if (x->has_host)
+			MK_BUF_LIT(&x->out, "</host>\n");
+	}
+	return x->result;
+}
+
+/* ---- what is omitted ------------------------------------------------------------------------------- */
+
+struct coverage { const struct portable_conf *conf; const struct domains *domains;
+	const char *plugin; bool writes; };
 
 static bool note_writer(struct mk_inst *i, const struct mk_portable_svc *s, void *coverage)
 {
 	struct coverage *c = coverage;
 
-	c->writes = s->write != NULL && mk_streq(mk_inst_plugin(i), c->plugin);
+	c->writes = writes_accounts(c->conf, i, s) && mk_streq(mk_inst_plugin(i), c->plugin);
 	return !c->writes;
 }
 
 /* A plugin that writes a part of each account answers for all of its tables. Ours holds only digests. */
-static bool is_covered(const char *plugin, void *domains)
+static bool is_covered(const char *plugin, void *coverage)
 {
-	struct coverage c = { domains, plugin, mk_streq(plugin, "portable") };
+	struct coverage c = *(const struct coverage *)coverage;
 
+	c.plugin = plugin;
+	c.writes = mk_streq(plugin, "portable");
 	for (size_t k = 0; k < c.domains->n && !c.writes; k++)
 		parts_each(c.domains->v[k], note_writer, &c);
 	return c.writes;
@@ -212,13 +327,15 @@ static bool is_covered(const char *plugin, void *domains)
 
 static void warn_of_omitted(const struct exporting *x, struct domains *domains)
 {
+	struct coverage coverage = { .conf = x->c, .domains = domains };
 	struct mk_buf names = { 0 };
 
 	if (x->c->only == NULL || mk_jid_local(x->c->only).n == 0)
-		mk_cmd_warn(x->c->cmd, "the file has only accounts. Rooms, their archives, the nodes of a "
-			"PubSub service and links to a provider of single sign-on are not exported; a "
-			"'backup' has them");
-	if (mk_export_omitted(x->st, x->c->only, is_covered, domains, &names) < 0)
+		mk_cmd_warn(x->c->cmd, "Rooms, their archives, the nodes of a PubSub service and accounts' "
+			"files are %s. Links to a provider of single sign-on, reserved names of removed "
+			"accounts and components' files are not exported; a 'backup --all' has them",
+			x->c->accounts_only ? "left out" : "included, but other servers do not read them");
+	if (mk_export_omitted(x->st, x->c->only, is_covered, &coverage, &names) < 0)
 		mk_buf_printf(&names, "%sthose of plugins that are off", names.n != 0 ? ", and " : "");
 	if (names.n != 0)
 		mk_cmd_warn(x->c->cmd, "these tables are not in the file, because no running plugin "
@@ -238,6 +355,7 @@ int portable_export(struct mk_store *st, int fd, const struct portable_conf *c, 
 			mk_jid_domain(c->only).p);
 		return -MK_ENOENT;
 	}
+	tally_begin(&x.left);
 	/* Flush, to include the newest messages. Continue if that fails: an export may be the way out
 	 * of a full database. */
 	if (mk_append_flush_all(NULL) != MK_STORE_OK)
@@ -252,11 +370,14 @@ int portable_export(struct mk_store *st, int fd, const struct portable_conf *c, 
 			r = 0;
 		}
 	}
+	if (r == 0 && !c->accounts_only && (c->only == NULL || mk_jid_local(c->only).n == 0))
+		r = write_services(&x, &all);
 	/* An incomplete export gets no closing tag, so that it can't pass for a complete one. */
 	if (r == 0 && goes_on(&x)) {
 		MK_BUF_LIT(&x.out, "</server-data>\n");
 		if (write_out(&x))
 			c->row(c->arg, "accounts", x.accounts, "written", NULL);
+		tally_add(&x.left, "rooms", "written", x.rooms, NULL);
 	} else if (r == 0 && x.write_error == 0) {
 		explain(error, CANCELLED);
 		r = -MK_ECLOSED;
@@ -268,6 +389,7 @@ int portable_export(struct mk_store *st, int fd, const struct portable_conf *c, 
 	if (x.out.p != NULL)
 		explicit_bzero(x.out.p, x.out.cap);
 	mk_buf_free(&x.out);
+	tally_end(&x.left, r == 0 ? c->row : NULL, c->arg);
 	if (r == 0)
 		warn_of_omitted(&x, &all);
 	domains_free(&all);

@@ -12,9 +12,6 @@
 #define IMPORT_CONFLICT "left out: they were changed here and at the source; 'import verify' names them"
 #define IMPORT_GONE     "left as they are: they are gone at the source; 'import verify' names them"
 
-/* Whether a plugin, which may be older than the member, has set it. */
-#define PART_HAS(s, member) ((s)->size > offsetof(struct mk_portable_svc, member) && (s)->member)
-
 /* The addresses that a document has (gone.c). */
 struct seen { struct mk_buf hashes; uint64_t last_host; struct domains domains; };
 

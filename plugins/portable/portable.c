@@ -63,6 +63,12 @@ static void add_row(void *arg, const char *what, uint64_t n, const char *result,
 	mk_cmd_str(m->c, "example", example);
 	if (strcmp(what, "accounts") == 0 && strncmp(result, "left ", 5) != 0)
 		m->accounts += n;
+	/* Usually it is the administrator, who has used the invitation of `setup`. */
+	if (strcmp(what, "accounts") == 0 && strcmp(result, NOT_IMPORTED) == 0)
+		mk_cmd_warn(m->c, "%s%s existed before the import, and got no contacts or messages. To "
+			"add them, run 'meerkatctl import SOURCE %s --update'. That keeps the account's "
+			"rights, and restores its password of the old server", example,
+			n > 1 ? " and others" : "", example);
 	/* A plugin names the setting in its reason. */
 	if (!m->has_hit_limit && strstr(result, "(max_") != NULL) {
 		m->has_hit_limit = true;
@@ -81,7 +87,9 @@ static void failed(struct mk_cmd *c, int r, struct mk_buf *error, const char *wh
 static const struct mk_arg args_export[] = {
 	{ "file", MK_ARG_FILE_NEW, false, "the file to write; - for standard output" },
 	{ "address", MK_ARG_JID, true, "an account, or a domain; all accounts if it is left out" },
-	PROGRESS_ARG, { 0 }
+	PROGRESS_ARG,
+	{ "accounts-only", MK_ARG_FLAG, true, "leave out rooms, services and uploaded files" },
+	{ 0 }
 };
 
 static int run_export(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
@@ -89,7 +97,7 @@ static int run_export(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	int fd = mk_cmd_file(c), r;
 	struct moving m = moving_begin(c, -1);
 	struct portable_conf conf = { i, c, .only = mk_cmd_arg_jid(c, "address"), .row = add_row,
-		.progress = progress, .arg = &m };
+		.progress = progress, .arg = &m, .accounts_only = mk_cmd_flag(c, "accounts-only") };
 	struct mk_buf error = { 0 };
 
 	if (fd < 0)
@@ -106,7 +114,8 @@ static int run_export(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 
 static const struct mk_command export_command = { .size = sizeof(struct mk_command), .name = "account export",
 	.doc = "Writes accounts with all that they have as XML (XEP-0227), for this server or another. "
-		"Their passwords are in it as SCRAM keys, so keep the file safe.",
+		"A domain comes with its rooms and services. "
+		"Passwords are in it as SCRAM keys, so keep the file safe.",
 	.args = args_export, .run = run_export, .place = MK_CMD_HERE,
 	.result = "[what, count:int, result, example]" };
 

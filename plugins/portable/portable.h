@@ -14,6 +14,8 @@
 extern const struct mk_table baseline_table;
 extern const struct mk_command csv_command, csv_text_command;
 
+#define NOT_IMPORTED "left out: they are here already, and no import has made them; --update takes them over"
+
 /* One line of the summary, such as how many contacts were stored, or left out, and why. */
 typedef void portable_row_fn(void *arg, const char *what, uint64_t n, const char *result,
 	const char *example);
@@ -23,6 +25,7 @@ struct portable_conf {
 	struct mk_cmd *cmd;
 	const struct mk_jid *only;     /* an account or a domain; NULL: all     */
 	bool is_trial;
+	bool accounts_only;            /* an export without rooms, services and files */
 	bool update;                   /* also import into existing accounts */
 	bool sync;                     /* accounts that were imported get what has changed since */
 	/* Not NULL: nothing is stored, and each difference between the document and what is here is told.

@@ -9,7 +9,13 @@
 #include <meerkat/cursor.h>
 #include <meerkat/svc/portable.h>
 
-enum { TRIES = 8, NODES = 100, ITEMS = 100 };
+enum { TRIES = 8, NODES = 100, ITEMS = 100, SUBSCRIPTIONS = 1000 };
+
+/* On <pubsub/>: the document also has the copies that plugins make of items, such as older bookmarks. */
+#define ATTR_HAS_COPIES "meerkat-has-copies"
+/* On <subscription/>: who has made it. One that an owner has made is a grant. */
+#define ATTR_ORIGIN "meerkat-origin"
+static const char *const origins[] = { [ORIGIN_SUBSCRIBER] = "subscriber", [ORIGIN_OWNER] = "owner" };
 
 /* A node of a service that somebody has created here is not the source's node, and stays as it is. */
 static bool is_foreign(const struct call *c, const struct node *n)
@@ -40,24 +46,32 @@ static struct mk_elem *about(struct call *c, const char *name, const char *xmlns
 	return e;
 }
 
-struct subscribers { struct mk_portable *p; const struct node *node; bool is_open; };
+struct subscribers { struct mk_portable *p; const struct node *node; uint64_t n; };
 
 static int put_subscription(struct call *c, const struct sub *s, void *subscribers)
 {
 	struct subscribers *to = subscribers;
 	struct mk_elem *list = about(c, "subscriptions", NS_OWNER, to->node);
+	struct mk_elem *e = sub_elem(about(c, "subscriptions", NS_OWNER, to->node), s, NULL);
 
-	if (!to->is_open)
+	if (s->is_temporary || (s->expires_ms != 0 && s->expires_ms <= mk_wall_ms()))
+		return 0;
+	/* An import reads each list as a whole. */
+	if (to->n != 0 && to->n % SUBSCRIPTIONS == 0)
+		mk_portable_close(to->p);
+	if (to->n++ % SUBSCRIPTIONS == 0)
 		mk_portable_open(to->p, list);
-	to->is_open = true;
-	mk_portable_put(to->p, sub_elem(list, s, s->is_pending ? "pending" : "subscribed"));
+	mk_elem_set(e, ATTR_ORIGIN, s->origin <= ORIGIN_OWNER ? origins[s->origin] : NULL);
+	if (!options_same(s, &(struct sub){ 0 }))
+		options_add(c, mk_elem_add(e, "options", NULL), s, true, false);
+	mk_portable_put(to->p, e);
 	return 0;
 }
 
 static int put_people(struct call *c, const struct node *n, struct mk_portable *p)
 {
 	struct mk_elem *all = about(c, "affiliations", NS_OWNER, n);
-	struct subscribers subs = { p, n, false };
+	struct subscribers subs = { p, n, 0 };
 	struct affiliate *a;
 	uint32_t count = 0;
 	int err = affils_read(c, n->name, NULL, &a, &count);
@@ -71,7 +85,7 @@ static int put_people(struct call *c, const struct node *n, struct mk_portable *
 		mk_portable_put(p, all);
 	if (err == 0)
 		err = subs_each(c, n->name, put_subscription, &subs);
-	if (subs.is_open)
+	if (subs.n != 0)
 		mk_portable_close(p);
 	return err;
 }
@@ -91,8 +105,10 @@ static int write_configs(struct call *c, struct standing *at, struct mk_portable
 	for (uint32_t k = 0; err == 0 && k < n; k++) {
 		struct mk_elem *e = about(c, "configure", NS_OWNER, &nodes[k]);
 		stand_at(at, nodes[k].name);
-		if (is_foreign(c, &nodes[k]))
+		if (is_foreign(c, &nodes[k]) && mk_portable_is_compared(p))
 			continue;
+		if (!c->at.is_account)
+			mk_elem_set(e, "creator", nodes[k].creator);
 		config_fields(mk_form_add(e, "form", FORM_CONFIG), &nodes[k].config, false);
 		mk_portable_put(p, e);
 		MK_SCRATCH(c->st);
@@ -119,15 +135,18 @@ static int write_items(struct call *c, struct standing *at, struct mk_portable *
 		err = nodes_read(c, NULL, *at->node != '\0' ? at->node : NULL, 1, &node, &n, &more);
 		if (err < 0 || (n == 0 && !at->is_open))
 			return err;
+		struct mk_elem *all = mk_elem_new(c->arena, "pubsub", NS_PUBSUB);
+
+		mk_elem_set(all, ATTR_HAS_COPIES, c->at.is_account ? "true" : NULL);
 		if (!at->is_open)
-			mk_portable_open(p, mk_elem_new(c->arena, "pubsub", NS_PUBSUB));
+			mk_portable_open(p, all);
 		at->is_open = true;
 		if (n == 0) {
 			mk_portable_close(p);
 			return 0;
 		}
 		stand_at(at, node->name);
-		if (is_foreign(c, node))
+		if (is_foreign(c, node) && mk_portable_is_compared(p))
 			return 1;
 		mk_portable_open(p, about(c, "items", NS_PUBSUB, node));
 		at->in_node = true;
@@ -136,6 +155,10 @@ static int write_items(struct call *c, struct standing *at, struct mk_portable *
 	err = items_read(c, at->node, &s, &items, &n, &more);
 	for (uint32_t k = 0; err == 0 && k < n; k++) {
 		struct mk_elem *e = mk_elem_new(c->arena, "item", NS_PUBSUB), *payload;
+		char stamp[32];
+
+		mk_time_format(stamp, mk_uid_time(items[k].seq));
+		mk_elem_set(e, "stamp", c->at.is_account ? NULL : stamp);
 		mk_elem_set(e, "id", items[k].id);
 		mk_elem_set(e, "publisher", items[k].publisher);
 		if (items[k].payload.n != 0 && mk_elem_read(c->arena, items[k].payload, &payload) == 0)
@@ -185,6 +208,31 @@ static int write(struct mk_inst *i, struct mk_store *st, const struct mk_jid *us
 		return r;
 	*at = (struct standing){ .is_second_half = true };
 	return 1;
+}
+
+/* A service has two parts, which are compared one by one. An export gets both from the second. */
+static int write_service_items(struct mk_inst *i, struct mk_store *st, const struct mk_jid *service,
+	struct mk_portable *p)
+{
+	return mk_portable_is_compared(p) ? write_contents(i, st, service, p) : 0;
+}
+
+static int write_service(struct mk_inst *i, struct mk_store *st, const struct mk_jid *service,
+	struct mk_portable *p)
+{
+	return (mk_portable_is_compared(p) ? write_nodes : write)(i, st, service, p);
+}
+
+static int name_service(struct mk_inst *i, struct mk_store *st, struct mk_str domain,
+	mk_portable_address_fn *fn, void *arg)
+{
+	const struct pubsub_conf *conf = mk_inst_conf(i);
+	struct mk_jid *service = NULL;
+	const int r = mk_claim_address(conf->host, domain, &service) == 0 ? fn(arg, mk_jid_bare(service)) : 0;
+
+	(void)st;
+	mk_jid_unref(&service);
+	return r;
 }
 
 /* ---- reading --------------------------------------------------------------------------------------- */
@@ -331,9 +379,10 @@ static int make_node(struct call *c, const char *name, const struct mk_elem *e, 
 }
 
 /* At a service an address may have several subscriptions, which their ids tell apart. */
-static int add_subscription(struct call *c, const char *node, const char *jid, const char *subid,
-	bool is_pending)
+static int add_subscription(struct call *c, const char *node, const char *jid, const struct mk_elem *e)
 {
+	const struct mk_elem *options = mk_elem_child(e, "options", NULL);
+	const char *subid = mk_elem_attr(e, "subid");
 	struct sub s = { .node = node, .jid = jid, .subid = subid }, *there = NULL;
 	bool has_first = false;
 	uint32_t n = 0, k = 0;
@@ -351,8 +400,12 @@ static int add_subscription(struct call *c, const char *node, const char *jid, c
 		s.subid = token;
 	else
 		s.is_further = has_first && !c->at.is_account;
-	s.is_pending = is_pending;
-	return sub_put(c, &s);
+	s.is_pending = mk_streq(mk_elem_attr(e, "subscription"), "pending");
+	for (enum origin origin = ORIGIN_SUBSCRIBER; origin <= ORIGIN_OWNER; origin++)
+		if (mk_streq(mk_elem_attr(e, ATTR_ORIGIN), origins[origin]))
+			s.origin = origin;
+	err = options != NULL ? options_read(c, options, &s) : 0;
+	return err < 0 ? err : sub_put(c, &s);
 }
 
 static int add_person(struct call *c, const char *node, const struct mk_elem *e)
@@ -369,8 +422,7 @@ static int add_person(struct call *c, const char *node, const struct mk_elem *e)
 		    affil_parse(mk_elem_attr(e, "affiliation"), &affil) == 0)
 			err = affil_put(c, node, mk_jid_full(jid), affil);
 	} else if (!mk_streq(state, "none") && !mk_streq(state, "unconfigured")) {
-		err = add_subscription(c, node, mk_jid_full(jid), mk_elem_attr(e, "subid"),
-			mk_streq(state, "pending"));
+		err = add_subscription(c, node, mk_jid_full(jid), e);
 	}
 	mk_jid_unref(&jid);
 	return err == -MK_EINVAL ? REFUSED : err;
@@ -491,12 +543,13 @@ static int read_child(struct call *c, const char *node, const struct mk_elem *e,
 static int each_child(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 	const struct mk_elem *pubsub, struct mk_portable *p, portable_child_fn *fn)
 {
+	const bool has_copies = mk_portable_is_new(p) && mk_elem_attr(pubsub, ATTR_HAS_COPIES) != NULL;
 	struct mk_jid *by = NULL;
 	struct call c;
 	/* Act as a client of the owner, so that plugins make the copies that other clients look for. */
 	int err = mk_jid_local(user).n != 0 ? mk_jid_with_resource(user, MK_STR("import"), &by) : 0;
 
-	if (err < 0 || !call_begin(&c, i, st, user, by)) {
+	if (err < 0 || !call_begin(&c, i, st, user, has_copies ? user : by)) {
 		mk_jid_unref(&by);
 		return -MK_EINVAL;
 	}
@@ -533,9 +586,10 @@ int portable_start(struct mk_inst *i)
 		  .read = read, .remove = remove_gone },
 		/* Items before nodes, as in write(). */
 		{ .size = sizeof *parts, .what = "items of services", .takes = takes + 1, .read = read,
-		  .of_services = true, .write_room = write_contents, .remove = remove_gone },
+		  .of_services = true, .write_room = write_service_items, .remove = remove_gone },
 		{ .size = sizeof *parts, .what = "nodes of services and their people", .takes = nodes,
-		  .read = read, .of_services = true, .write_room = write_nodes, .remove = remove_gone },
+		  .read = read, .of_services = true, .write_room = write_service, .remove = remove_gone,
+		  .each_address = name_service },
 	};
 	int err = 0;
 

@@ -1,5 +1,6 @@
 plugin_PROGRAMS += modules/upload.so
 modules_upload_so_SOURCES = plugins/upload/commands.c plugins/upload/fault.c plugins/upload/get.c \
+	plugins/upload/export.c \
 	plugins/upload/import.c plugins/upload/link.c plugins/upload/link.h plugins/upload/put.c \
 	plugins/upload/health.c plugins/upload/store.c plugins/upload/upload.c plugins/upload/upload.h \
 	plugins/upload/direct.c plugins/upload/moved.c plugins/upload/clean.c plugins/upload/owner.c \

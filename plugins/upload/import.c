@@ -5,6 +5,7 @@
  *	<chunk path='SLOT/NAME' type='image/png' size='300000' offset='0'>BASE64</chunk>
  * path is what followed the old server's prefix in the address. It is not stored: a file's id is a hash of
  * it. These ids are negative, so mk_uid makes none of them, and the quota of a day does not count them.
+ * Meerkat's export adds `expires`, and the `id` of a file that was itself imported.
  * Otherwise the files are like all others. Jobs only, except upload_import_path.
  */
 #include "upload.h"
@@ -13,11 +14,9 @@
 #include <meerkat/auth.h>
 #include <meerkat/domains.h>
 #include <meerkat/retention.h>
-#include <meerkat/svc/portable.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define NS_FILES "urn:meerkat:portable:upload"
 #define DOMAINS  100                   /* that are searched for one address */
 
 static int64_t id_of(const char *path)
@@ -109,6 +108,20 @@ struct chunk {
 	size_t n;
 };
 
+/* A file that returns to the server that has signed its address keeps its id. */
+static void take_exported(struct mk_arena *a, const struct mk_elem *e, struct upload_slot *s)
+{
+	const char *domain, *name;
+	int64_t n;
+
+	if (mk_parse_int(mk_strz(mk_elem_attr(e, "id")), INT64_MIN, -1, &n) == 0 ||
+	    (upload_path_read(a, upload_secret(), mk_elem_attr(e, "path"), &domain, &n, &name) == 0 &&
+	     mk_streq(domain, s->domain)))
+		s->id = n;
+	if (mk_parse_int(mk_strz(mk_elem_attr(e, "expires")), 0, INT64_MAX, &n) == 0)
+		s->expires_ms = n;
+}
+
 static bool parse_chunk(struct mk_inst *i, struct mk_arena *a, const struct mk_jid *user,
 	const struct mk_elem *e, struct chunk *c)
 {
@@ -132,6 +145,7 @@ static bool parse_chunk(struct mk_inst *i, struct mk_arena *a, const struct mk_j
 		.user = mk_arena_strndup(a, local.p, local.n), .name = name_of(a, path), .size = size,
 		.type = type != NULL && upload_type_ok(type) ? type : "application/octet-stream",
 		.expires_ms = conf->keep != 0 ? mk_retention_start_ms() + conf->keep : 0 };
+	take_exported(a, e, &c->slot);
 	return true;
 }
 
@@ -246,7 +260,7 @@ int upload_import_start(struct mk_inst *i)
 {
 	static const struct mk_portable_takes takes[] = { { "files", NS_FILES, 1 }, { 0 } };
 	static const struct mk_portable_svc svc = { .size = sizeof svc, .what = "uploaded files",
-		.takes = takes, .read = read_files, .compare = compare_files };
+		.takes = takes, .write = upload_export, .read = read_files, .compare = compare_files };
 
 	return mk_service_offer(i, "portable", 1, &svc);
 }

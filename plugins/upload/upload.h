@@ -9,6 +9,7 @@
 #include <meerkat/quota.h>
 #include <meerkat/svc/files.h>
 #include <meerkat/svc/http.h>
+#include <meerkat/svc/portable.h>
 #include <pthread.h>
 #include <stdatomic.h>
 
@@ -277,6 +278,9 @@ void upload_forget(struct mk_inst *i, const struct mk_jid *user);
 
 /* ---- import.c: files of other servers ---------------------------------------------------------- */
 
+#define NS_FILES "urn:meerkat:portable:upload"
+/* export.c: as mk_portable_svc.write. */
+int upload_export(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user, struct mk_portable *p);
 int upload_import_start(struct mk_inst *i);
 /* What follows one of `old_paths` in the decoded path of a URL. NULL: it is no address of such a file. */
 const char *upload_import_path(struct mk_inst *i, const char *url_path);

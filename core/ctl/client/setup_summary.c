@@ -185,6 +185,8 @@ static int show_invitation(const struct setup *s)
 			"server,\n   and can log in at /console/.\n\n   %s\n\n",
 			field(row, *field(row, "page") != '\0' ? "page" : "uri"));
 		show_qr(s, field(row, "token"));
+		puts("\nIf you move from another server, use no invitation: run 'meerkatctl import', and\n"
+			"then 'meerkatctl admin grant' for your old account.");
 		printf("\nTo see the DNS records and ports again: meerkatctl setup %s | more\n",
 			outline_at(s, "domain", 0));
 	}

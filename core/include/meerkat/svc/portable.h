@@ -23,6 +23,9 @@ struct mk_portable_takes {
 	uint32_t cut;
 };
 
+/* Since 1.71. It may call mk_store_job_end, as the body of a walk may (cursor.h). */
+typedef int mk_portable_address_fn(void *arg, struct mk_str address);
+
 /* In jobs. user: bare, of this server. 0, or -MK_EAGAIN and -MK_EIO: storage can't be used. */
 struct mk_portable_svc {
 	uint32_t size;
@@ -88,6 +91,12 @@ struct mk_portable_svc {
 	/* As write, for a room or a service. */
 	int (*write_room)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
 		struct mk_portable *p);
+
+	/* Since 1.71, may be NULL: calls fn with the plugin's service below the domain, and with each stored
+	 * room, until fn fails. The export of a domain then has what write_room gives for them. Only one part
+	 * of a plugin sets it. */
+	int (*each_address)(struct mk_inst *i, struct mk_store *st, struct mk_str domain,
+		mk_portable_address_fn *fn, void *arg);
 };
 #define MK_NS_PORTABLE_ROOM "urn:meerkat:portable:room"
 #define MK_NS_PORTABLE_SERVICE "urn:meerkat:portable:service"
@@ -113,7 +122,7 @@ MK_API bool mk_portable_is_trial(const struct mk_portable *p);
 /* Whether the account is new here, so that nobody uses it. */
 MK_API bool mk_portable_is_new(const struct mk_portable *p);
 /* Report that n items were imported, or that n were skipped. why starts with a lower-case letter, and
- * must stay valid until the function returns. */
+ * must stay valid until the function returns. Since 1.71, write may report skipped items, too. */
 MK_API void mk_portable_took(struct mk_portable *p, uint32_t n);
 MK_API void mk_portable_left(struct mk_portable *p, uint32_t n, const char *why);
 /* Makes an id like mk_uid's for an imported item with this time. name distinguishes the item, for

@@ -1,0 +1,25 @@
+/*
+ * muc/export.h - rooms and their service as elements of an export. All of it runs in jobs.
+ */
+#ifndef MUC_EXPORT_H
+#define MUC_EXPORT_H
+
+#include <meerkat/svc/portable.h>
+
+/* On the form: the key of the room's occupant ids, in Base64. */
+#define ATTR_OCCUPANT_KEY "meerkat-occupant-key"
+/* On the form: the archive has messages from when the room hid addresses. */
+#define ATTR_WAS_ANONYMOUS "meerkat-was-anonymous"
+/* On an affiliation: the room's password has changed since the user last had it. */
+#define ATTR_LACKS_PASSWORD "meerkat-lacks-password"
+
+int export_room(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room, struct mk_portable *p);
+int export_addresses(struct mk_inst *i, struct mk_store *st, struct mk_str domain, mk_portable_address_fn *fn,
+	void *arg);
+
+/* nicks.c: those of other domains' users. An account's own is exported with the account. */
+extern const struct mk_portable_svc nicks_portable;
+/* tombstone.c: <destroyed jid='ROOM' by='OWNER' venue='ROOM' reason='TEXT'/> */
+extern const struct mk_portable_svc tombstone_portable;
+
+#endif
