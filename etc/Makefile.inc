@@ -15,6 +15,8 @@ etc/systemd/meerkat.service etc/systemd/meerkat-backup.service: Makefile
 		-e 's|[@]sysconfdir@|$(sysconfdir)|g' \
 		$(srcdir)/$@.in >$@
 
+dist_bin_SCRIPTS = etc/meerkat-export-to
+dist_man_MANS += man/meerkat-export-to.1
 dist_sbin_SCRIPTS = etc/meerkat-backup etc/meerkat-restore-account
 dist_man_MANS += man/meerkat-backup.8 man/meerkat-restore-account.8
 CLEANFILES += etc/systemd/meerkat-backup.service

@@ -67,6 +67,9 @@ Requires:       util-linux
 %{?systemd_requires}
 Recommends:     ca-certificates
 Suggests:       certbot
+# Only meerkat-export-to needs it.
+Suggests:       python3
+%global __requires_exclude_from ^%{_bindir}/meerkat-export-to$
 Provides:       meerkat(abi) = 1
 
 %description
@@ -297,6 +300,7 @@ fi
 %doc NEWS README.md
 %{_bindir}/meerkatctl
 %{_bindir}/meerkat-convert
+%{_bindir}/meerkat-export-to
 %{_sbindir}/meerkatd
 %{_sbindir}/meerkat-backup
 %{_sbindir}/meerkat-certbot
@@ -317,6 +321,7 @@ fi
 %{_datadir}/zsh/site-functions/_meerkatctl
 %{_datadir}/fish/vendor_completions.d/meerkatctl.fish
 %{_mandir}/man1/meerkat-convert.1*
+%{_mandir}/man1/meerkat-export-to.1*
 %{_mandir}/man5/meerkat.yml.5*
 %{_mandir}/man8/meerkat*.8*
 %exclude %{_mandir}/man8/meerkat-turn.8*
