@@ -63,6 +63,7 @@ class SecondSiteSteps(FileSteps):
     def export_and_import(self):
         """The second import must add nothing."""
         first, second = self._second_server()
+        plugins_of(second).pop("s3", None)     # its copies of the files are not the first one's to erase
         with contextlib.closing(second), kept.watching(self):
             first.ctl("account", "export", second.path("all.xml"))
             second.start()

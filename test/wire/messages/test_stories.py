@@ -441,3 +441,12 @@ def test_a_room_message_waits_for_a_block_list_that_cannot_be_read(room, end):
         getattr(s, end)()
         time.sleep(3)
     assert not s.seen.bounced
+
+
+def test_an_imported_copy_of_rooms_and_files_leaves_the_first_site_alone():
+    with Story(bucket=True) as s:
+        s.login("ann/phone")
+        s.join("ann/phone", "club")
+        s.share("ann/phone")
+        s.export_and_import()
+        s.remove("ann")

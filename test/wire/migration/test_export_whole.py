@@ -10,6 +10,7 @@ from mk import child, to_str
 from mk.light import Light
 from mk.muc import Room, error
 from mk.pubsub import OWNER, Node, form, items, ok
+from support.bucket import Bucket
 from support.lived_in import archive, bodies, enter, found
 from support.portable import rows, users
 from support.upload import files_of, get, upload, with_upload
@@ -144,6 +145,16 @@ def test_links_survive_two_moves(sites):
         assert [get(sites.now, path).body for path in paths] == contents
         old.ctl("account", "import", old.path("all.xml"), "--update")
         assert len(files_of(old)) == len(contents)
+
+
+def test_files_come_out_of_a_bucket(sites):
+    with Bucket() as bucket:
+        sites.now.config["host_types"]["people"]["plugins"]["s3"] = bucket.settings
+        sites.now.restart()
+        path = upload(sites.now, sites.people()[0], b"in the bucket")
+        assert b"in the bucket" in bucket.contents()
+        sites.move()
+        assert get(sites.now, path).body == b"in the bucket"
 
 
 def test_what_an_export_leaves_out_is_named(sites, connect):
