@@ -196,7 +196,8 @@ def test_openfire_to_meerkat(start, connect, kind, tmp_path, request):
     if kind is not None:
         db = kind(tls=(str(tmp_path / "fullchain.pem"), str(tmp_path / "privkey.pem")))
         request.addfinalizer(db.close)
-        db.run_sql("SELECT 1")
+        if kind is MySql:
+            db.run_sql("ALTER DATABASE other CHARACTER SET utf8mb4")
         driver, url, user = {PgSql: ("org.postgresql.Driver", "postgresql://127.0.0.1:%d/postgres", "test"),
                              MySql: ("com.mysql.cj.jdbc.Driver", "mysql://127.0.0.1:%d/other", "root")}[kind]
         source, database = db.address(), dict(driver=driver, serverURL="jdbc:" + url % db.port, username=user)
