@@ -455,6 +455,19 @@ enum mk_verdict keep_behind(struct mk_inst *i, struct mk_ev_stanza *ev)
 	return keep(i, ev, true);
 }
 
+/* The message counts as accepted, as in skip(). A client that only reads slowly still gets it. */
+static bool is_left_to_room(const struct mk_inst *i, const struct mk_ev_stanza *ev)
+{
+	if (((const struct offline_conf *)mk_inst_conf(i))->groupchat ||
+	    mk_stanza_type(ev->stanza) != MK_TYPE_GROUPCHAT || !is_for_later(ev->stanza))
+		return false;
+	const struct mk_session *s = ev->entity != NULL ? mk_entity_sessions(ev->entity) : NULL;
+
+	while (s != NULL && !may_get(s))
+		s = mk_session_next(s);
+	return s == NULL;
+}
+
 enum mk_verdict keep_failed(struct mk_inst *i, struct mk_ev_stanza *ev)
 {
 	struct mk_inst *inst;
@@ -462,6 +475,8 @@ enum mk_verdict keep_failed(struct mk_inst *i, struct mk_ev_stanza *ev)
 
 	if (mk_ev_is_taken(ev))
 		return MK_NEXT;
+	if (is_left_to_room(i, ev))
+		return MK_DONE;
 	if (is_for_later(ev->stanza)) {
 		empty_forget(ev->to);
 		mk_reconcile_when_stored(ev->to);

@@ -47,6 +47,9 @@ static const struct mk_conf_item items[] = {
 	MK_CONF_E(struct offline_conf, when_full, "service-unavailable",
 		"service-unavailable|resource-constraint",
 		"Error that senders get then. MongooseIM and ejabberd use the second."),
+	MK_CONF_B(struct offline_conf, groupchat, "yes",
+		"Messages and notices of MUC Light rooms are stored for members who are offline. Otherwise "
+		"their apps read the room's archive; the inbox and push notifications work either way."),
 	MK_CONF_B(struct offline_conf, merge_markers, "no",
 		"Of stored chat markers (XEP-0333) with the same kind, sender and thread, only the last is "
 		"delivered."),
@@ -73,11 +76,14 @@ static const struct mk_table *const tables[] = { &offline_message, NULL };
 
 /* ---- a delivery ---------------------------------------------------------------- */
 
+enum { IN_ROWS, IN_ARCHIVE };
+/* It has room for a page of each place, until the two are merged. */
 struct page {
-	struct mk_stanza *stanza[PAGE];        /* refs of those not sent yet; NULL: damaged,
+	struct mk_stanza *stanza[2 * PAGE];    /* refs of those not sent yet; NULL: damaged,
 	                                        * or no longer of use           */
-	size_t bytes[PAGE];
-	int64_t uid[PAGE];
+	size_t bytes[2 * PAGE];
+	int64_t uid[2 * PAGE];
+	uint8_t place[2 * PAGE];
 };
 struct delivery {
 	struct mk_inst *inst;
@@ -97,7 +103,6 @@ struct delivery {
 	uint32_t n, sent;              /* of it                                 */
 	uint32_t limit;                /* of the next page                      */
 	bool is_over;                  /* there was no more                     */
-	bool is_archive;               /* the page is of the archive            */
 	int64_t after;                 /* the archive was delivered up to here  */
 	enum mk_store_status status;
 };
@@ -221,8 +226,13 @@ static struct mk_stanza *restore(const struct mk_elem *e, struct mk_str domain, 
 	return s;
 }
 
-static void page_add(struct delivery *d, struct mk_stanza *s, int64_t uid, int64_t time, size_t bytes)
+/* Rows are added first. An archived message goes before the rows that are newer. */
+static void page_add(struct delivery *d, struct mk_stanza *s, int64_t uid, int64_t time, size_t bytes,
+	uint8_t place)
 {
+	uint32_t k = d->n++;
+	struct page *p;
+
 	if (s != NULL && is_expired(mk_stanza_root(s), uid, time)) {
 		mk_stanza_unref(&s);
 		mk_metric_add(d->inst, EXPIRED, 1);
@@ -231,9 +241,27 @@ static void page_add(struct delivery *d, struct mk_stanza *s, int64_t uid, int64
 			mk_jid_full(mk_session_jid(d->session)), (long long)uid);
 	if (d->page == NULL)
 		d->page = mk_alloc(sizeof *d->page);
-	d->page->uid[d->n] = uid;
-	d->page->bytes[d->n] = bytes;
-	d->page->stanza[d->n++] = s;
+	for (p = d->page; k > 0 && p->place[k - 1] != place && p->uid[k - 1] > uid; k--) {
+		p->uid[k] = p->uid[k - 1];
+		p->bytes[k] = p->bytes[k - 1];
+		p->place[k] = p->place[k - 1];
+		p->stanza[k] = p->stanza[k - 1];
+	}
+	p->uid[k] = uid;
+	p->bytes[k] = bytes;
+	p->place[k] = place;
+	p->stanza[k] = s;
+}
+
+/* The ids of those among the page's first messages that are from that place. Returns their number. */
+static uint32_t page_ids(const struct delivery *d, uint32_t first, unsigned place, int64_t *ids)
+{
+	uint32_t n = 0;
+
+	for (uint32_t k = 0; k < first; k++)
+		if (d->page->place[k] == place)
+			ids[n++] = d->page->uid[k];
+	return n;
 }
 
 static enum mk_store_status rows_read(struct delivery *d, struct mk_store *st)
@@ -255,7 +283,7 @@ static enum mk_store_status rows_read(struct delivery *d, struct mk_store *st)
 		struct mk_elem *e;
 		if (mk_elem_read(mk_store_arena(st), text, &e) == 0)
 			s = restore(e, mk_jid_domain(to), v[COL_UID].as.i, v[COL_TIME].as.i);
-		page_add(d, s, v[COL_UID].as.i, v[COL_TIME].as.i, text.n);
+		page_add(d, s, v[COL_UID].as.i, v[COL_TIME].as.i, text.n, IN_ROWS);
 	}
 	return status;
 }
@@ -280,16 +308,20 @@ static enum mk_store_status rows_delete(struct delivery *d, struct mk_store *st)
 	const struct mk_jid *to = mk_session_jid(d->session);
 	struct mk_value keys[PAGE][3];
 	struct mk_write writes[PAGE];
+	int64_t ids[PAGE];
+	const uint32_t n = page_ids(d, d->n, IN_ROWS, ids);
 
-	for (uint32_t k = 0; k < d->n; k++) {
+	if (n == 0)
+		return MK_STORE_OK;
+	for (uint32_t k = 0; k < n; k++) {
 		keys[k][0] = mk_text(mk_jid_domain(to));
 		keys[k][1] = mk_text(mk_jid_local(to));
-		keys[k][2] = mk_int(d->page->uid[k]);
+		keys[k][2] = mk_int(ids[k]);
 		writes[k] = (struct mk_write){ MK_WRITE_DELETE, &offline_message, keys[k], MK_ANY };
 	}
 	/* A deletion leaves the note of empty.c true. */
 	mk_cache_bypass(st, true);
-	enum mk_store_status status = mk_write_each(st, writes, d->n, NULL);
+	enum mk_store_status status = mk_write_each(st, writes, n, NULL);
 	mk_cache_bypass(st, false);
 	return status;
 }
@@ -305,7 +337,7 @@ static void entry_add(void *arg, const struct mk_archive_entry *entry)
 		s = restore(entry->message, mk_jid_domain(to), entry->id, mk_uid_time(entry->id));
 	if (s != NULL)
 		mk_stanza_id_add(mk_stanza_root(s), to, entry->id);
-	page_add(d, s, entry->id, mk_uid_time(entry->id), s != NULL ? mk_stanza_bytes(s) : 0);
+	page_add(d, s, entry->id, mk_uid_time(entry->id), s != NULL ? mk_stanza_bytes(s) : 0, IN_ARCHIVE);
 }
 
 static enum mk_store_status status_of(int r)
@@ -321,32 +353,34 @@ static void turn_page(struct mk_inst *i, struct mk_store *st, void *data)
 	const struct mk_jid *to = mk_session_jid(d->session);
 	struct mk_inst *inst;
 	const struct mk_archive_svc *svc = mk_service_get(i, "archive", 1, &inst);
+	int64_t ids[PAGE];
+	const uint32_t archived = page_ids(d, d->n, IN_ARCHIVE, ids);
 	size_t bytes = 0;
 
-	d->status = MK_STORE_OK;
 	if (d->n == 0)
 		reads_announce(d, st, svc, inst);
-	if (d->n != 0 && d->is_archive) {
+	d->status = rows_delete(d, st);
+	if (d->status == MK_STORE_OK && archived != 0) {
 		if (svc != NULL)
-			d->status = status_of(svc->delivered(inst, st, to, d->page->uid, d->n));
-		d->after = d->page->uid[d->n - 1];
-	} else if (d->n != 0) {
-		d->status = rows_delete(d, st);
+			d->status = status_of(svc->delivered(inst, st, to, ids, archived));
+		d->after = ids[archived - 1];
 	}
 	if (d->status != MK_STORE_OK)
 		return;
 	page_clear(d);
-	/* It is over when neither has anything: a message that came meanwhile may be
-	 * in the other. */
-	for (int tries = 0; tries < 2 && d->n == 0 && d->status == MK_STORE_OK; tries++) {
-		if (tries > 0)
-			d->is_archive = !d->is_archive;
-		if (!d->is_archive)
-			d->status = rows_read(d, st);
-		else if (svc != NULL)
-			d->status = status_of(svc->waiting(inst, st, to, d->after, d->limit,
-				entry_add, d));
+	d->status = rows_read(d, st);
+	const uint32_t rows = d->n;
+	if (d->status == MK_STORE_OK && svc != NULL) {
+		int r = svc->waiting(inst, st, to, d->after, d->limit, entry_add, d);
+
+		/* Rows do not wait for an archive that fails. */
+		d->status = d->n == 0 ? status_of(r) : MK_STORE_OK;
 	}
+	if (rows != 0 && d->n != rows && d->limit == PAGE)
+		d->limit--;            /* for the 0 of place_pack               */
+	/* Behind so many, either place may have an older one that was not read. */
+	while (d->n > d->limit)
+		mk_stanza_unref(&d->page->stanza[--d->n]);
 	d->is_over = d->n == 0;
 	if (c->merge_markers && !d->is_over)
 		mk_metric_add(i, MERGED, markers_merge(mk_store_arena(st), d->page->stanza, d->n));
@@ -770,11 +804,16 @@ static int place_pack(struct mk_inst *i, const struct mk_entity *e, const struct
 	mk_pack_jid(p, d != NULL ? mk_session_jid(d->session) : NULL);
 	if (d == NULL)
 		return 0;
-	mk_pack_int(p, d->is_archive);
+	/* Older versions know pages of one place. In a mixed one, a 0 precedes the ids of the archive. */
+	int64_t ids[PAGE + 1] = { 0 };
+	const uint32_t rows = page_ids(d, d->sent, IN_ROWS, ids), gap = rows != 0 && rows != d->sent;
+
+	page_ids(d, d->sent, IN_ARCHIVE, ids + rows + gap);
+	mk_pack_int(p, rows == 0);
 	mk_pack_int(p, d->after);
-	mk_pack_int(p, d->sent);
-	for (uint32_t k = 0; k < d->sent; k++)
-		mk_pack_int(p, d->page->uid[k]);
+	mk_pack_int(p, d->sent + gap);
+	for (uint32_t k = 0; k < d->sent + gap; k++)
+		mk_pack_int(p, ids[k]);
 	return 0;
 }
 
@@ -783,7 +822,7 @@ static void place_read(struct delivery *d, struct mk_unpack *u)
 	uint32_t n;
 
 	d->limit = PAGE_FIRST;
-	d->is_archive = mk_unpack_int(u, 0, 1);
+	uint8_t place = mk_unpack_int(u, 0, 1) ? IN_ARCHIVE : IN_ROWS;
 	d->after = mk_unpack_int(u, INT64_MIN, INT64_MAX);
 	n = mk_unpack_count(u);
 	if (n > PAGE)
@@ -791,8 +830,12 @@ static void place_read(struct delivery *d, struct mk_unpack *u)
 	if (n == 0 || !mk_unpack_ok(u))
 		return;
 	d->page = mk_alloc(sizeof *d->page);
-	for (d->n = d->sent = n; n > 0; n--)
+	for (d->n = d->sent = n; n > 0; n--) {
 		d->page->uid[d->n - n] = mk_unpack_int(u, 0, INT64_MAX);
+		d->page->place[d->n - n] = place;
+		if (d->page->uid[d->n - n] == 0 && n != d->n)
+			place = IN_ARCHIVE;
+	}
 }
 
 static int place_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *s, void *data,
