@@ -67,7 +67,7 @@ uninstall-local:
 dist_dashboard_DATA = etc/grafana/meerkat.json
 dashboarddir = $(datadir)/meerkat/grafana
 # Alerts for Prometheus, which reads them from here if its rule_files say so.
-dist_rules_DATA = etc/prometheus/meerkat.rules.yml
+dist_rules_DATA = etc/prometheus/meerkat.rules.yml etc/prometheus/mongooseim.rules.yml
 rulesdir = $(datadir)/meerkat/prometheus
 EXTRA_DIST += etc/prometheus/meerkat.test.yml
 # A load balancer in front of a cluster.

@@ -22,6 +22,7 @@ RULES = os.path.join(ETC, "prometheus", "meerkat.rules.yml")
 def labels():
     """Of each metric that a server has."""
     plugins = {"mam": {}, "app-push": {"mongoosepush": {"unused": {"url": "http://127.0.0.1:1"}}}}
+    plugins.update({"events": {"url": "http://127.0.0.1:1"}, "register": {}, "muc": {}})
     plugins["acme"] = {"directory": "https://" + NOBODY, "exclude": [
         mk.server.DOMAIN, mk.server.OTHER, mk.server.STRANGE, mk.server.ANON]}
     s = mk.Server({"server": {"measure": 1}, "host_types": {"people": {"plugins": plugins}}})
@@ -75,6 +76,14 @@ def test_alerts_ask_for_metrics_that_exist(labels):
     for r in rules:
         if r["alert"] != "MeerkatDown":            # Prometheus itself has that metric
             check(labels, r["expr"], re.findall(r"\$labels\.(\w+)", " ".join(r["annotations"].values())))
+
+
+def test_mongooseims_names_are_given_to_metrics_that_exist(labels):
+    with open(RULES.replace("meerkat.rules", "mongooseim.rules")) as f:
+        rules = yaml.safe_load(f)["groups"][0]["rules"]
+    assert len(rules) > 20
+    for r in rules:
+        check(labels, r["expr"], re.findall(r'"(type)"', r["expr"]) + re.findall(r"\((kind)\)", r["expr"]))
 
 
 @pytest.mark.heavy
