@@ -8,6 +8,9 @@
  * Tokens are signed, not stored. A row for each account has a number that goes into the signature;
  * a new number ends all tokens. A token from a session with a further password ends with its id
  * (meerkat/credential.h), which goes into the key too, so that older nodes refuse it. All runs in jobs.
+ *
+ * An imported row has MongooseIM's sequence number, which is far below those made here. That server's
+ * tokens are valid only while the row has such a number, so whatever ends our tokens ends them too.
  */
 #include <stdio.h>
 
@@ -20,6 +23,7 @@
 #include <meerkat/plugin.h>
 #include <meerkat/rights.h>
 #include <meerkat/server.h>
+#include <meerkat/svc/portable.h>
 #include <meerkat/svc/self-service.h>
 #include <meerkat/svc/vcard.h>
 #include <meerkat/workaround.h>
@@ -29,15 +33,26 @@
 /* Times in tokens are seconds since the year 0. */
 #define YEAR_1970    INT64_C(62167219200)
 #define TRIES        5
+#define IMPORTED_MAX INT32_MAX         /* of numbers                            */
+#define KEY_MAX      16384             /* bytes of a key file                   */
 
-struct conf { int64_t access, refresh, max_login_age; const char *provision_secret; };
+struct conf {
+	int64_t access, refresh, max_login_age;
+	const char *provision_secret, *provision_key_file, *imported_key_file;
+};
 static const struct mk_conf_item items[] = {
 	MK_CONF_MS(struct conf, access, "1h", "1s..365d", "How long an access token is valid."),
 	MK_CONF_MS(struct conf, refresh, "25d", "1s..3650d", "How long a refresh token is valid."),
 	MK_CONF_MAX_LOGIN_AGE(struct conf),
 	MK_CONF_FIELD(struct conf, provision_secret, const char *, MK_CONF_SECRET, 0, NULL, NULL,
 		"The secret in common with whoever signs provision tokens, which make accounts. Without "
-		"it there are none."),
+		"it, or provision_key_file, there are none."),
+	MK_CONF_FIELD(struct conf, provision_key_file, const char *, MK_CONF_FILE, MK_CONF_RELOAD, NULL, NULL,
+		"Used if provision_secret is not set: a file whose bytes are that secret, up to 16 KB, "
+		"including any line end."),
+	MK_CONF_FIELD(struct conf, imported_key_file, const char *, MK_CONF_FILE, MK_CONF_RELOAD, NULL, NULL,
+		"The file of MongooseIM's key token_secret, with which imported accounts keep their tokens. "
+		"Remove the setting when those have expired."),
 	{ 0 }
 };
 static const struct mk_conf_schema schema = MK_CONF_SCHEMA(struct conf, items);
@@ -118,6 +133,32 @@ static enum mk_store_status number_make(struct mk_store *st, const struct mk_jid
 		s = mk_put(st, &numbers, row, version);
 	}
 	return s;
+}
+
+/* A number that was made here may stand for a revocation, so it is never replaced. */
+static int import(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user, const struct mk_elem *e,
+	struct mk_portable *p)
+{
+	struct mk_account_record record = { .size = sizeof record };
+	int64_t sequence, number;
+	uint64_t version;
+
+	(void)i;
+	if (mk_parse_int(mk_strz(mk_elem_attr(e, "sequence")), 1, IMPORTED_MAX, &sequence) < 0)
+		return -MK_EINVAL;
+	if (mk_account_record(st, user, &record) < 0 ||
+	    number_get(st, user, &number, &version, NULL) > MK_STORE_NOTFOUND)
+		return -MK_EAGAIN;
+	if (number > IMPORTED_MAX || record.password > record.lifetime) {
+		mk_portable_left(p, 1, "the account has had a new password, a revocation or tokens here");
+		return 0;
+	}
+	const struct mk_value row[] = { mk_text(mk_jid_domain(user)), mk_text(mk_jid_local(user)),
+		mk_int(sequence), mk_int(record.generation) };
+
+	mk_portable_took(p, 1);
+	return mk_portable_is_trial(p) || sequence <= number ||
+		mk_put(st, &numbers, row, version) == MK_STORE_OK ? 0 : -MK_EAGAIN;
 }
 
 /* ---- tokens --------------------------------------------------------------------------------- */
@@ -243,9 +284,48 @@ static enum mk_sasl_result refused(struct mk_inst *i, struct mk_sasl *x, const c
 	return mk_sasl_fail(x, condition);
 }
 
-/* Returns NULL if the token is valid, or else a SASL error condition. */
-static const char *check_own(struct mk_store *st, const struct token *t, const struct mk_jid *user,
-	int64_t *number)
+/* The checks return NULL if the token is valid, or else a SASL error condition. */
+static const char *check_key(const struct token *t, struct mk_str key)
+{
+	char mac[MAC_SIZE + 1];
+
+	mac_make(key.p, key.n, t->body, mac);
+	return mk_equal_ct(mac, t->mac.p, MAC_SIZE) && !is_over(t) ? NULL : "not-authorized";
+}
+
+static const char *check_key_file(struct mk_inst *i, const struct token *t, const char *path)
+{
+	if (path == NULL)
+		return "not-authorized";
+	FILE *f = fopen(path, "re");
+	char *key = mk_alloc(KEY_MAX + 1);
+	const size_t n = f != NULL ? fread(key, 1, KEY_MAX + 1, f) : 0;
+	const char *why = "temporary-auth-failure";
+
+	if (n != 0 && n <= KEY_MAX && !ferror(f))
+		why = check_key(t, (struct mk_str){ key, n });
+	else
+		mk_log(i, MK_ERROR, "a key for tokens is unreadable, empty or too long", "file=%s", path);
+	if (f != NULL)
+		fclose(f);
+	explicit_bzero(key, n);
+	mk_free(key);
+	return why;
+}
+
+/* MongooseIM revokes refresh tokens by raising the number. Its access tokens have none. */
+static const char *check_imported(struct mk_inst *i, const struct token *t, int64_t number)
+{
+	int64_t sequence;
+
+	if (number > IMPORTED_MAX ||
+	    (t->kind == REFRESH && mk_parse_int(t->rest, number, IMPORTED_MAX, &sequence) < 0))
+		return "not-authorized";
+	return check_key_file(i, t, ((const struct conf *)mk_inst_conf(i))->imported_key_file);
+}
+
+static const char *check_own(struct mk_inst *i, struct mk_store *st, const struct token *t,
+	const struct mk_jid *user, int64_t *number)
 {
 	char macs[MK_SIGNING_KEYS][MAC_SIZE + 1];
 	bool is_signed = false;
@@ -256,8 +336,11 @@ static const char *check_own(struct mk_store *st, const struct token *t, const s
 		return "temporary-auth-failure";
 	for (unsigned k = token_sign(*number, credential_of(t), t->body, macs); k-- > 0;)
 		is_signed |= mk_equal_ct(macs[k], t->mac.p, MAC_SIZE);
-	if (!is_signed || s != MK_STORE_OK || is_over(t))
+	if (s != MK_STORE_OK || is_over(t))
 		return "not-authorized";
+	const char *why = is_signed ? NULL : check_imported(i, t, *number);
+	if (why != NULL)
+		return why;
 	/* An external directory does not notify us of removed users. */
 	switch (mk_account_exists(st, user)) {
 	case MK_AUTH_YES:
@@ -318,14 +401,12 @@ static int account_make(struct mk_store *st, const struct mk_jid *user)
 static const char *check_provision(struct mk_inst *i, struct mk_store *st, const struct token *t,
 	const struct mk_jid *user)
 {
-	const char *secret = ((const struct conf *)mk_inst_conf(i))->provision_secret;
-	char mac[MAC_SIZE + 1];
+	const struct conf *c = mk_inst_conf(i);
+	const char *why = c->provision_secret != NULL ? check_key(t, mk_strz(c->provision_secret))
+		: check_key_file(i, t, c->provision_key_file);
 
-	if (secret == NULL)
-		return "not-authorized";
-	mac_make(secret, strlen(secret), t->body, mac);
-	if (!mk_equal_ct(mac, t->mac.p, MAC_SIZE) || is_over(t))
-		return "not-authorized";
+	if (why != NULL)
+		return why;
 	int r = account_make(st, user);
 	if (r < 0 && r != -MK_EEXIST)
 		return r == -MK_EAGAIN || r == -MK_EIO ? "temporary-auth-failure" : "not-authorized";
@@ -343,7 +424,7 @@ static enum mk_sasl_result let_in(struct mk_inst *i, struct mk_sasl *x, struct m
 
 	mk_sasl_claim(x, user);
 	const char *why = t->kind == PROVISION ? check_provision(i, st, t, user)
-	                                       : check_own(st, t, user, &number);
+	                                       : check_own(i, st, t, user, &number);
 	enum mk_auth_answer a = why == NULL ? mk_sasl_credential_grant(x, st, user, credential_of(t))
 		: MK_AUTH_YES;
 	if (a != MK_AUTH_YES)
@@ -372,9 +453,11 @@ static enum mk_sasl_result step_stored(struct mk_inst *i, struct mk_sasl *x, str
 	enum mk_sasl_result r;
 	struct token t;
 
-	if (!token_read(data, &t) || mk_jid_parse(t.jid, &user) < 0)
+	/* MongooseIM's tokens name the resource that has asked for them. */
+	if (!token_read(data, &t) ||
+	    mk_jid_parse((struct mk_str){ t.jid.p, strcspn(t.jid.p, "/") }, &user) < 0)
 		return refused(i, x, "not-authorized");
-	r = mk_jid_is_bare(user) && mk_jid_local(user).n != 0 &&
+	r = mk_jid_local(user).n != 0 &&
 	    mk_str_eq(mk_jid_domain(user), mk_sasl_domain(x)) ? let_in(i, x, st, &t, user)
 	                                                      : refused(i, x, "not-authorized");
 	mk_jid_unref(&user);
@@ -506,8 +589,13 @@ static int start(struct mk_inst *i)
 {
 	static const struct mk_iq query = { .size = sizeof query, .flags = MK_IQ_GET | MK_IQ_ACCOUNT,
 		.xmlns = NS_TOKEN, .name = "query", .stored_fn = on_query };
+	static const struct mk_portable_takes takes[] = { { "tokens", NS_TOKEN, 0 }, { 0 } };
+	static const struct mk_portable_svc part = { .size = sizeof part, .what = "refresh tokens",
+		.takes = takes, .read = import };
 	int r = mk_mech_add(i, &mech);
 
+	if (r == 0)
+		r = mk_service_offer(i, "portable", 1, &part);
 	if (r == 0)
 		r = mk_iq_handle(i, &query);
 	if (r == 0)

@@ -1,5 +1,6 @@
 plugin_PROGRAMS += modules/fast.so
-modules_fast_so_SOURCES = auth/fast/fast.c auth/fast/commands.c auth/fast/fast.h auth/fast/mac.c
+modules_fast_so_SOURCES = auth/fast/fast.c auth/fast/commands.c auth/fast/fast.h auth/fast/mac.c \
+	auth/fast/imported.c
 modules_fast_so_CPPFLAGS = $(PLUGIN_CPPFLAGS)
 modules_fast_so_CFLAGS = $(PLUGIN_CFLAGS) $(GNUTLS_CFLAGS)
 modules_fast_so_LDFLAGS = $(PLUGIN_LINK)

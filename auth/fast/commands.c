@@ -53,7 +53,7 @@ static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 		mk_cmd_str(c, "software", text_of(st, &v[SOFTWARE]));
 		mk_cmd_str(c, "device", text_of(st, &v[DEVICE]));
 		mk_cmd_str(c, "mechanism", text_of(st, &newest[MECHANISM]));
-		tell_time(c, "used", v[USED].as.i);
+		tell_time(c, "used", v[USED].as.i != 0 ? v[USED].as.i : newest[MADE].as.i);
 		tell_time(c, "expires", newest[EXPIRES].as.i);
 		mk_cmd_credential(c, v[CREDENTIAL].as.i);
 	}
@@ -69,6 +69,8 @@ static int run_revoke(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 
 	if (user == NULL)
 		return -MK_ENOENT;
+	if (!mk_cmd_flag(c, "dry-run") && revocation_note(st, user) != MK_STORE_OK)
+		return away(c);
 	if (client != NULL) {
 		struct mk_value key[] = { mk_text(mk_jid_domain(user)), mk_text(mk_jid_local(user)),
 			mk_textz(client) };

@@ -21,11 +21,9 @@
 #include <meerkat/svc/self-service.h>
 #include <meerkat/workaround.h>
 
-#define TOKEN_SIZE   48                /* base64 of 32 bytes, and its end       */
 #define HOUR_MS      INT64_C(3600000)
 #define NOTE_CHAIN   "fast-chain"      /* REAL_LOGIN of the token that was used */
 #define TRIES        5                 /* when a row changes meanwhile          */
-#define CLIENTS_MAX  100               /* rows per account; the oldest is evicted */
 
 static struct mk_workaround wa_logins = MK_WORKAROUND("fast.logins", 0,
 	"A login needs no `<fast/>`, a token also has the attribute `expire`, and failures have "
@@ -84,7 +82,7 @@ const struct mk_table fast_tokens = { .size = sizeof fast_tokens, .version = 3,
 	.addresses = MK_ADDRESSES(
 		{ "client software device seed mechanism next_seed next_mechanism",
 		  MK_ADDRESS_NONE, NULL }) };
-static const struct mk_table *const tables[] = { &fast_tokens, NULL };
+static const struct mk_table *const tables[] = { &fast_tokens, &fast_revocations, NULL };
 
 /* ---- mechanisms ------------------------------------------------------------------------- */
 
@@ -125,7 +123,7 @@ static int kind_of(const char *mechanism)
 /* ---- tokens ----------------------------------------------------------------------------- */
 
 /* A client's name in rows and lists: a keyed hash of its id, which is secret (XEP-0388 2.3). */
-static void client_name(const char *id, char out[CLIENT_SIZE + 1])
+void client_name(const char *id, char out[CLIENT_SIZE + 1])
 {
 	uint8_t key[32], mac[32];
 
@@ -303,6 +301,10 @@ static bool fits(const struct login *l, const struct mk_value *place, int64_t cr
 	bool is_there = place[SEED].as.b.n == SEED_LEN && place[SEED].type == MK_BLOB;
 	uint8_t proof[64];
 
+	if (place[SEED].type == MK_BLOB && place[SEED].as.b.n > SEED_LEN)
+		return imported_token(l->user, mk_value_str(&place[SEED]), token) &&
+			sign(l, token, MK_STR("Initiator"), proof) &&
+			mk_equal_ct(proof, l->proof.p, l->proof.n);
 	for (unsigned k = 0, keys_n = 1; k < keys_n; k++) {
 		keys_n = token_make(l->user, l->client, is_there ? place[SEED].as.b.p : none, credential, k,
 			token);
@@ -328,7 +330,9 @@ static enum mk_store_status row_use(const struct login *l, struct mk_store *st,
 	*told = false;
 	if (l->invalidates) {
 		mk_metric_add(l->i, M_REVOKED, 1);
-		enum mk_store_status s = mk_delete(st, &fast_tokens, v);
+		enum mk_store_status s = revocation_note(st, l->user);
+		if (s == MK_STORE_OK)
+			s = mk_delete(st, &fast_tokens, v);
 		return s == MK_STORE_NOTFOUND ? MK_STORE_OK : s;
 	}
 	if (is_next) {
@@ -659,6 +663,8 @@ static int start(struct mk_inst *i)
 		r = mk_inline_handle(i, &fast);
 	if (r == 0)
 		r = mk_inline_handle(i, &request);
+	if (r == 0)
+		r = imported_start(i);
 	if (r == 0)
 		r = mk_cluster_every(i, EXPIRE_MS, expire);
 	return r < 0 ? r : mk_on_password_changed_stored(i, MK_PRIO_ROUTE, on_password);

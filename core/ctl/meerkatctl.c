@@ -830,6 +830,8 @@ static int run(const json_t *table, int argc, char **argv, bool as_json)
 		r = csv_status(answer);
 	if (r == 0 && strcmp(field(c, "name"), "account verify") == 0)
 		r = verify_status(answer);
+	if (r == 0 && strcmp(field(c, "name"), "account import") == 0)
+		r = import_status(answer);
 	json_decref(answer);
 	return r;
 }

@@ -534,6 +534,8 @@ static int start(struct mk_inst *i)
 		r = mk_service_offer(i, "adhoc-commands", 1, &commands);
 	if (r == 0)
 		r = admin_grants_start(i);
+	if (r == 0)
+		r = admin_password_start(i);
 	return r < 0 ? r : admin_code_start(i);
 }
 

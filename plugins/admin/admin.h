@@ -35,6 +35,7 @@ enum mk_auth_answer admin_password(struct mk_inst *i, struct mk_store *st, const
 	struct mk_str password);
 /* Also ends the streams and tokens that rest on it. 0, -MK_ENOENT or -MK_EAGAIN. */
 int admin_password_remove(struct mk_store *st, const struct mk_jid *domain);
+int admin_password_start(struct mk_inst *i);
 extern const struct mk_table *const admin_tables[];
 extern const struct mk_command *const admin_commands[];
 

@@ -6,8 +6,10 @@
  */
 #include "admin.h"
 
+#include <meerkat/account.h>
 #include <meerkat/maker.h>
 #include <meerkat/rights.h>
+#include <meerkat/svc/portable.h>
 #include <meerkat/table_home.h>
 
 #define NAME "admin"
@@ -30,11 +32,14 @@ static bool fits(struct mk_store *st, struct mk_str keys, struct mk_str password
 	struct mk_str prepared;
 	bool is;
 
-	if (mk_scram_keys_find(keys, MK_SHA256, &has) != 1 ||
+	/* MongooseIM's keys are of SHA-512. */
+	const enum mk_hash hash = mk_scram_keys_find(keys, MK_SHA256, &has) == 1 ? MK_SHA256 : MK_SHA512;
+
+	if (mk_scram_keys_find(keys, hash, &has) != 1 ||
 	    mk_saslprep(mk_store_arena(st), password, &prepared) < 0)
 		return false;
-	mk_scram_derive(MK_SHA256, prepared, has.salt, has.salt_n, has.iterations, &given);
-	is = mk_equal_ct(has.stored_key, given.stored_key, mk_hash_len(MK_SHA256));
+	mk_scram_derive(hash, prepared, has.salt, has.salt_n, has.iterations, &given);
+	is = mk_equal_ct(has.stored_key, given.stored_key, mk_hash_len(hash));
 	explicit_bzero(&given, sizeof given);
 	return is;
 }
@@ -64,6 +69,54 @@ int admin_password_remove(struct mk_store *st, const struct mk_jid *domain)
 	    mk_maker_end(st, domain) < 0 || admin_setter_put(st, domain, NULL) < 0)
 		return -MK_EAGAIN;
 	return s == MK_STORE_NOTFOUND ? -MK_ENOENT : 0;
+}
+
+/* Only an import writes the row without changing the domain's record, which so tells whose password it is. */
+static int import(struct mk_inst *i, struct mk_store *st, const struct mk_jid *domain,
+	const struct mk_elem *e, struct mk_portable *p)
+{
+	const struct mk_str text = mk_elem_text(e);
+	uint8_t *keys = mk_arena_alloc(mk_store_arena(st), text.n + 3);
+	const int n = text.n != 0 ? mk_base64_decode(keys, text.p, text.n) : 0;
+	struct mk_account_record record = { .size = sizeof record };
+	struct mk_scram_keys own;
+	struct mk_row old;
+
+	(void)i;
+	if (n < 0 || mk_jid_local(domain).n != 0)
+		return -MK_EINVAL;
+	const struct mk_value row[] = { mk_text(mk_jid_domain(domain)), mk_blob(keys, (size_t)n) };
+	const enum mk_store_status s = mk_get(st, &table, row, &old);
+	const struct mk_str here = s == MK_STORE_OK ? mk_value_str(&old.v[1]) : MK_STR("");
+
+	if (s > MK_STORE_NOTFOUND || mk_account_record(st, domain, &record) < 0)
+		return -MK_EAGAIN;
+	if (mk_str_eq(here, mk_value_str(&row[1])))
+		return 0;
+	/* A password that was set here before there were records has keys of SHA-256. */
+	if (record.password > record.lifetime ||
+	    (here.n != 0 && mk_scram_keys_find(here, MK_SHA256, &own) == 1)) {
+		if (n != 0)
+			mk_portable_left(p, 1, "they were changed here");
+		return 0;
+	}
+	mk_portable_took(p, 1);
+	if (mk_portable_is_trial(p))
+		return 0;
+	if ((n != 0 ? mk_put(st, &table, row, MK_ANY) : mk_delete(st, &table, row)) > MK_STORE_NOTFOUND)
+		return -MK_EAGAIN;
+	if (here.n != 0)
+		mk_rights_changed(domain, MK_CHANGE_CREDENTIALS);
+	return 0;
+}
+
+int admin_password_start(struct mk_inst *i)
+{
+	static const struct mk_portable_takes takes[] = { { "password", MK_NS_PORTABLE_DOMAIN, 0 }, { 0 } };
+	static const struct mk_portable_svc part = { .size = sizeof part, .what = "passwords of domains",
+		.takes = takes, .read = import };
+
+	return mk_service_offer(i, "portable", 1, &part);
 }
 
 /* ---- commands --------------------------------------------------------------------------------- */

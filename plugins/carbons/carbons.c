@@ -12,6 +12,7 @@
 #include <meerkat/hash.h>
 #include <meerkat/plugin.h>
 #include <meerkat/send.h>
+#include <meerkat/svc/archive.h>
 #include <meerkat/workaround.h>
 
 #define NS_CARBONS  "urn:xmpp:carbons:2"
@@ -177,8 +178,11 @@ static bool is_eligible(const struct mk_ev_stanza *ev, int way)
 static void add_id(struct mk_inst *i, const struct mk_ev_stanza *ev, struct mk_elem *message)
 {
 	struct mk_inst *archive;
+	const struct mk_archive_svc *svc = mk_service_get(i, "archive", 1, &archive);
 
-	if (mk_service_get(i, "archive", 1, &archive) == NULL || !mk_stanza_storable(ev->stanza))
+	if (svc == NULL || !mk_stanza_storable(ev->stanza) ||
+	    (svc->size > offsetof(struct mk_archive_svc, wants_no_id) && svc->wants_no_id != NULL &&
+	     svc->wants_no_id(archive, message)))
 		return;
 	mk_stanza_id_add(message, mk_entity_jid(ev->entity), mk_stanza_uid(ev->stanza));
 }

@@ -2,7 +2,8 @@
  * graphql/export.c - the file of retrievePersonalData: a ZIP archive with one JSON file, and CSV files
  *
  * Administrators of a domain choose its name, so it is a new file named *.zip, directly in the server's data
- * directory. It is written in a job. Format: PKWARE's APPNOTE, without compression.
+ * directory or in export_folder. It is written in a job.
+ * Format: PKWARE's APPNOTE, without compression.
  */
 #include "graphql.h"
 
@@ -17,7 +18,7 @@ enum { FILES = 100, NAME_BYTES = 200 };
 
 struct export {
 	struct run *run;
-	const char *name;
+	const char *folder, *name;
 	struct mk_str rows;
 	bool has_run;
 	const char *code, *error;
@@ -166,20 +167,34 @@ static void create(struct export *e, DIR *dir)
 	}
 }
 
-/* A path into the data directory is as good as the name alone. */
-static const char *name_of(const char *path)
+/* The rest of a path that begins with that folder, or NULL. */
+static const char *below(const char *folder, const char *path)
 {
-	size_t n = strlen(mk_data_dir());
+	size_t n = folder != NULL ? strlen(folder) : 0;
 
-	return strncmp(path, mk_data_dir(), n) == 0 && path[n] == '/' ? path + n + 1
-		: strncmp(path, "./", 2) == 0 && path[2] != '\0' ? path + 2 : path;
+	n -= n != 0 && folder[n - 1] == '/';
+	return folder != NULL && strncmp(path, folder, n) == 0 && path[n] == '/' ? path + n + 1 : NULL;
+}
+
+/* A path into the data directory is as good as the name alone. */
+static void set_path(struct export *e, const char *path)
+{
+	const char *folder = ((const struct settings *)mk_inst_conf(e->run->inst))->export_folder;
+	const char *name = below(folder, path);
+
+	if (name == NULL || strchr(name, '/') != NULL)
+		name = below(folder = mk_data_dir(), path);
+	if (name == NULL)
+		name = strncmp(path, "./", 2) == 0 && path[2] != '\0' ? path + 2 : path;
+	e->folder = mk_arena_strdup(e->run->r.arena, folder);
+	e->name = mk_arena_strdup(e->run->r.arena, name);
 }
 
 static void export_job(struct mk_inst *i, struct mk_store *st, void *data)
 {
 	struct export *e = data;
 	size_t n = strlen(e->name);
-	DIR *dir = opendir(mk_data_dir());
+	DIR *dir = opendir(e->folder);
 
 	(void)st;
 	e->has_run = true;
@@ -187,11 +202,12 @@ static void export_job(struct mk_inst *i, struct mk_store *st, void *data)
 		fail(e, "location_is_a_directory_error", "The path names a directory");
 	else if (dir == NULL || strchr(e->name, '/') != NULL)
 		fail(e, "file_creation_permission_denied_error",
-			"Files are only written directly into the server's data directory");
+			"Files are only written directly into the server's data directory, or into "
+			"export_folder of the plugin graphql");
 	else if (!is_zip(e->name) || n > NAME_BYTES)
 		fail(e, "wrong_filename_error", "The name must end in .zip, and have 200 bytes at most");
 	else if (count_files(dir) >= FILES)
-		fail(e, "limit", "The data directory has 100 ZIP files; remove some first");
+		fail(e, "limit", "The directory has 100 ZIP files; remove some first");
 	else
 		create(e, dir);
 	if (dir != NULL)
@@ -221,8 +237,8 @@ void export_begin(struct run *x, const char *name, struct mk_str rows)
 {
 	struct export *e = mk_arena_alloc(x->r.arena, sizeof *e);
 
-	*e = (struct export){ .run = x, .name = mk_arena_strdup(x->r.arena, name_of(name)),
-		.rows = rows.n != 0 ? rows : MK_STR("[]") };
+	*e = (struct export){ .run = x, .rows = rows.n != 0 ? rows : MK_STR("[]") };
+	set_path(e, name);
 	if (x->asker.only_reads) {
 		run_told(x)->code = "not-allowed";
 		run_on(x);

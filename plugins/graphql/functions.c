@@ -472,21 +472,6 @@ static struct mk_json *seconds(struct mk_arena *a, const struct mk_json *v)
 		: mk_json_new_int(ms / 1000);
 }
 
-/* [time, flag]: with the flag, the next millisecond, so that `before` includes the time itself.
- * No time becomes the latest one, so that the archive ends the first page as it ends the others. */
-static struct mk_json *through(struct mk_arena *a, const struct mk_json *v)
-{
-	char stamp[32];
-	int64_t ms;
-
-	if (json_is_null(mk_json_at(v, 0)))
-		return mk_json_new_text(MK_STR("9999-12-31T00:00:00Z"));
-	if (json_is_null(mk_json_at(v, 1)) || mk_time_parse(mk_strz(json_text(a, mk_json_at(v, 0))), &ms) < 0)
-		return json_copy(mk_json_at(v, 0));
-	mk_time_format(stamp, ms + 1);
-	return mk_json_new_text(mk_strz(stamp));
-}
-
 function_fn *function_named(const char *name)
 {
 	static const struct { const char *name; function_fn *fn; } functions[] = {
@@ -498,7 +483,7 @@ function_fn *function_named(const char *name)
 		{ "_jid", address }, { "_bare", bare }, { "_local", local }, { "_resource", resource },
 		{ "_domain", domain }, { "_above", above }, { "_service", service }, { "_here", here },
 		{ "_with_old_users", with_old_users }, { "_among", among },
-		{ "_age", age }, { "_seconds", seconds }, { "_through", through },
+		{ "_age", age }, { "_seconds", seconds },
 		{ "_tags", tags }, { "_attr", attr }, { "_element", element }, { "_total", total },
 		{ "_names", names }, { "_host_types", host_types },
 		{ "_nodes", metrics_nodes }, { "_metrics", metrics_read },

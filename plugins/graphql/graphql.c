@@ -52,6 +52,11 @@ static const struct mk_conf_item items[] = {
 		"stanza takes a little longer, also while nobody does."),
 	MK_CONF_LST(struct settings, allowed_categories, "", MK_HTTP_CATEGORIES,
 		"Categories of operations that may be used over HTTP. Empty: all."),
+	MK_CONF_B(struct settings, refuse_duplicates, "no",
+		"With graphql.answers too, addDomain fails for a domain that exists with that host type, as "
+		"in MongooseIM 6.8."),
+	MK_CONF_FIELD(struct settings, export_folder, const char *, MK_CONF_FILE, MK_CONF_RELOAD, NULL, NULL,
+		"A folder besides the data directory in which retrievePersonalData may create files."),
 	MK_CONF_ENTRIES(struct settings, host_types, &type_schema, "Settings for single host types."),
 	MK_CONF_FIELD(struct settings, graphiql, const char *, MK_CONF_FILE, MK_CONF_RELOAD,
 		"/usr/local/lib/node_modules", NULL,

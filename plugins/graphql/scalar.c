@@ -3,6 +3,8 @@
  */
 #include "scalar.h"
 
+#include <stdio.h>
+
 #include <meerkat/plugin.h>
 
 static bool is_text(const struct gql_value *v) { return v->kind == GQL_TEXT || v->kind == GQL_GIVEN; }
@@ -77,6 +79,11 @@ static const char *date(struct mk_arena *a, const struct gql_value **v)
 	if (mk_time_parse((*v)->text, &ms) < 0)
 		return "failed_to_parse_datetime";
 	mk_time_format(stamp, ms);
+	/* Microseconds tell the messages of a page apart. */
+	const char *dot = memchr((*v)->text.p, '.', (*v)->text.n);
+	const size_t decimals = dot != NULL ? strspn(dot + 1, "0123456789") : 0;
+	if (decimals > 3 && strspn(dot + 4, "0") < decimals - 3)
+		snprintf(strchr(stamp, 'Z'), 5, "%.*sZ", decimals < 6 ? (int)decimals - 3 : 3, dot + 4);
 	*v = text_value(a, mk_strz(stamp));
 	return NULL;
 }

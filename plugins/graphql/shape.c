@@ -129,6 +129,8 @@ static struct mk_json *special(const struct scope *s, const char *name)
 		return mk_json_new_bool(last_answer(s->part) != NULL && last_answer(s->part)->has_more);
 	if (strncmp(name, "_with_", 6) == 0)
 		return json_flag(call_workaround(s->call, workaround_named(name + 6)));
+	if (strcmp(name, "_refuses_duplicates") == 0)
+		return json_flag(((const struct settings *)mk_inst_conf(s->run->inst))->refuse_duplicates);
 	if (strcmp(name, "_now") == 0) {
 		mk_time_format(now, mk_wall_ms());
 		return mk_json_new_text(mk_strz(now));

@@ -38,6 +38,9 @@ static const struct mk_conf_item items[] = {
 		"How often old conversations are removed from bins."),
 	MK_CONF_B(struct inbox_conf, aff_changes, "yes",
 		"Being added to a MUC Light room, or removed, is a message of the conversation."),
+	MK_CONF_B(struct inbox_conf, count_all, "no",
+		"As in MongooseIM, corrections, reactions and receipts count like other messages if they "
+		"have a body or <store/>, and nothing else counts without one of these."),
 	MK_CONF_B(struct inbox_conf, remove_on_kicked, "yes",
 		"The conversation of a MUC Light room goes when the user is no longer in it."),
 	{ 0 }
@@ -114,10 +117,14 @@ static bool is_for_inbox(struct mk_inst *i, const struct mk_stanza *s, struct lo
 		l->read = NULL;
 		return true;
 	}
-	if (l->has_marker || l->is_reaction)
+	if (((const struct inbox_conf *)mk_inst_conf(i))->count_all) {
+		l->has_content = (l->has_content || l->has_store_hint) && !l->has_marker;
+		l->is_correction = false;
+	} else if (l->has_marker || l->is_reaction) {
 		l->has_content = false;
-	else if (!l->has_content)
+	} else if (!l->has_content) {
 		l->has_content = counts_without_body(mk_stanza_elem(s), l);
+	}
 	return (l->has_content || l->read != NULL) && !l->is_not_kept;
 }
 

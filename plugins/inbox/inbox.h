@@ -29,7 +29,7 @@ struct inbox_conf {
 	struct mk_conf_list reset_markers, groupchat, boxes;
 	int64_t max_results, max_conversations;        /* 0 = any               */
 	int64_t bin_ttl, bin_clean_after;      /* ms                            */
-	bool aff_changes, remove_on_kicked;
+	bool aff_changes, remove_on_kicked, count_all;
 };
 
 enum inbox_metric { NEWS, QUERIES, REFUSED, REMOVED, EXPIRED, OVER_QUOTA };

@@ -967,6 +967,27 @@ enum mk_store_status box_replace(struct mk_store *st, struct owner o, const stru
 	return text_put(st, e->is_shared && has_peer ? peer : own, old_id_keep(mk_store_arena(st), e, xml));
 }
 
+enum mk_store_status box_add_sender(struct mk_store *st, struct owner o, int64_t id, const char *from)
+{
+	MK_SCRATCH(st);
+	struct mk_value v[BOX_COLUMNS] = { mk_text(o.domain), mk_text(o.user), mk_int(id) };
+	struct mk_elem *message;
+	struct mk_row row;
+	enum mk_store_status s = mk_get(st, &archive_box, v, &row);
+
+	if (s != MK_STORE_OK)
+		return s == MK_STORE_NOTFOUND ? MK_STORE_OK : s;
+	memcpy(v, row.v, sizeof v);
+	if (mk_elem_read(mk_store_arena(st), mk_value_str(&v[BOX_STANZA]), &message) < 0 ||
+	    mk_elem_attr(message, "from") != NULL)
+		return MK_STORE_OK;
+	mk_elem_set(message, "from", from);
+	v[BOX_STANZA] = mk_text(mk_elem_write(mk_store_arena(st), message));
+	/* The version keeps a retraction or a deletion that has come in between. */
+	s = mk_put(st, &archive_box, v, row.version);
+	return s == MK_STORE_CONFLICT ? MK_STORE_RETRY : s;
+}
+
 enum mk_store_status box_restore(struct mk_store *st, struct owner o, const struct entry *e,
 	struct mk_str text)
 {

@@ -134,19 +134,22 @@ COMMAND(preferences, "mam preferences", "GET /archives/{address}/preferences", U
 	return 0;
 }
 
-struct shown { struct shown *next; struct entry entry; };
+struct shown { struct shown *next; struct entry entry; int usec; };
 struct showing {
 	struct mk_cmd *cmd;
 	struct mk_arena *arena;
 	struct shown *oldest;
 	int64_t left;                  /* -1: there are more                    */
 	int ties;                      /* how many may follow beyond the limit  */
+	int64_t last_ms;               /* messages of this time do not count    */
 	size_t bytes;
 	int err;
 };
 
-static void show_message(struct mk_cmd *c, struct owner o, const struct entry *e, bool hides)
+static void show_message(struct mk_cmd *c, struct owner o, const struct shown *s, bool hides)
 {
+	const struct entry *e = &s->entry;
+	char stamp[32];
 	struct mk_arena *a = mk_arena_new();
 	struct mk_elem *m = entry_message(a, o, e), *author;
 
@@ -155,7 +158,9 @@ static void show_message(struct mk_cmd *c, struct owner o, const struct entry *e
 			mk_elem_remove(m, author);
 		mk_cmd_row(c);
 		mk_cmd_str(c, "id", mk_arena_printf(a, "%lld", (long long)e->id));
-		tell_time(c, "time", e->id);
+		mk_time_format(stamp, mk_uid_time(e->id));
+		mk_cmd_str(c, "time", mk_cmd_flag(c, "microseconds")
+			? mk_arena_printf(a, "%.23s%03dZ", stamp, s->usec) : stamp);
 		mk_cmd_str(c, "from", mk_elem_attr(m, "from"));
 		mk_cmd_str(c, "message", mk_elem_write(a, m).p);
 	}
@@ -163,7 +168,7 @@ static void show_message(struct mk_cmd *c, struct owner o, const struct entry *e
 }
 
 /* The id below which `before` and `after` ask for messages. */
-static int bound_arg(struct mk_cmd *c, int64_t *out)
+static int bound_arg(struct mk_cmd *c, int64_t *last_ms, int64_t *out)
 {
 	const char *before = mk_cmd_arg(c, "before"), *after = mk_cmd_arg(c, "after");
 	int64_t until = 0, cursor = INT64_MAX;
@@ -172,6 +177,8 @@ static int bound_arg(struct mk_cmd *c, int64_t *out)
 		return mk_cmd_fail(c, -MK_EINVAL, "a time is written like 2026-11-24T09:15:00Z");
 	if (after != NULL && mk_parse_int(mk_strz(after), 0, INT64_MAX, &cursor) < 0)
 		return mk_cmd_fail(c, -MK_EINVAL, "'after' must be the id of a message");
+	if (mk_cmd_flag(c, "microseconds"))
+		*last_ms = until++;
 	*out = before != NULL && mk_uid_since(until) < cursor ? mk_uid_since(until) : cursor;
 	return 0;
 }
@@ -181,12 +188,13 @@ static bool add_shown(void *arg, const struct entry *e)
 	struct showing *x = arg;
 
 	/* The next page by time begins before the oldest message's, so a page must not end within a time. */
-	if (x->left == 0 && x->ties > 0 && mk_uid_time(e->id) == mk_uid_time(x->oldest->entry.id))
+	if (x->ties > 0 &&
+	    mk_uid_time(e->id) == (x->left == 0 ? mk_uid_time(x->oldest->entry.id) : x->last_ms))
 		x->ties--;
 	else if (x->left-- == 0)
 		return false;
 	struct shown *s = mk_arena_alloc(x->arena, sizeof *s);
-	*s = (struct shown){ x->oldest, entry_copy(x->arena, e) };
+	*s = (struct shown){ x->oldest, entry_copy(x->arena, e), 0 };
 	x->oldest = s;
 	x->bytes += e->xml.n + SHOWN_OVERHEAD;
 	if (x->bytes > SHOWN_BYTES)
@@ -197,6 +205,37 @@ static bool add_shown(void *arg, const struct entry *e)
 		x->err = mk_cmd_fail(x->cmd, -MK_EAGAIN,
 			"the server has no memory for so many messages now; ask for fewer");
 	return x->err == 0;
+}
+
+/* The fourth to sixth decimal of a time. */
+static int usec_of(const char *stamp)
+{
+	const char *dot = stamp != NULL ? strchr(stamp, '.') : NULL;
+	const size_t decimals = dot != NULL ? strspn(dot + 1, "0123456789") : 0;
+	int usec = 0;
+
+	for (size_t k = 4; k <= 6; k++)
+		usec = usec * 10 + (k <= decimals ? dot[k] - '0' : 0);
+	return usec;
+}
+
+/* Ids have milliseconds, so a message's position within its millisecond stands for the microseconds. The
+ * list has whole milliseconds, and is cut to the page here. */
+static void cut_by_microseconds(struct showing *x, int64_t limit)
+{
+	const int last_usec = usec_of(mk_cmd_arg(x->cmd, "before"));
+	int64_t n = 0;
+
+	for (struct shown *s = x->oldest; s != NULL; s = s->next, n++) {
+		const int64_t ms = mk_uid_time(s->entry.id);
+
+		if (ms == x->last_ms && s->usec == last_usec)
+			s->next = NULL;
+		else if (s->next != NULL && mk_uid_time(s->next->entry.id) == ms)
+			s->next->usec = s->usec + (s->usec < 999);
+	}
+	for (; n > limit && x->oldest != NULL; n--, x->left = -1)
+		x->oldest = x->oldest->next;
 }
 
 /* The newest are read first, and shown last. */
@@ -210,15 +249,17 @@ static int show_messages(struct mk_cmd *c, struct mk_store *st, const struct mk_
 
 	if (x.left < 1)
 		return mk_cmd_fail(c, -MK_EINVAL, "'limit' is a number from 1 on");
-	if (bound_arg(c, &r.before) < 0)
+	if (bound_arg(c, &x.last_ms, &r.before) < 0)
 		return -MK_EINVAL;
 	r.expected = (x.left < 50 ? (uint32_t)x.left : 50) + 1;
 	x.arena = mk_arena_new();
 	enum mk_store_status status = box_each(st, owner_of(owner), &r, add_shown, &x);
 	if (status != MK_STORE_OK)
 		x.err = away(c, status);
+	if (mk_cmd_flag(c, "microseconds"))
+		cut_by_microseconds(&x, mk_cmd_arg_int(c, "limit", 50));
 	for (const struct shown *s = x.oldest; x.err == 0 && s != NULL; s = s->next)
-		show_message(c, owner_of(owner), &s->entry, hides);
+		show_message(c, owner_of(owner), s, hides);
 	if (x.err == 0 && x.left < 0)
 		mk_cmd_more(c, mk_arena_printf(mk_store_arena(st), "%lld", (long long)x.oldest->entry.id));
 	mk_arena_free(&x.arena);
@@ -229,9 +270,11 @@ static int show_messages(struct mk_cmd *c, struct mk_store *st, const struct mk_
 #define LIMIT { "limit", MK_ARG_INT, true, \
 	"so many, the newest (50); with before, also all that have the time of the oldest one" }
 #define AFTER { "after", MK_ARG_TEXT, true, "go on behind a page: the id of its oldest message" }
+#define USEC { "microseconds", MK_ARG_FLAG, true, \
+	"with before: each message has a time of its own, and the one at that time is included" }
 static const struct mk_arg messages_args[] = { ADDRESS,
 	{ "with", MK_ARG_JID | MK_ARG_ANYBODY, true, "only messages exchanged with this address" },
-	BEFORE, LIMIT, AFTER, { 0 } };
+	BEFORE, LIMIT, AFTER, USEC, { 0 } };
 COMMAND(messages, "mam messages", "GET /archives/{address}/messages", USERS_TOO,
 	"Shows the last messages of an archive, the oldest first.", messages_args,
 	.result = "[id, time, from, message]")
@@ -262,7 +305,7 @@ static bool ask_room(struct mk_inst *giver, const void *fns, void *arg)
 /* The room comes first: its home has what is not written yet. */
 static const struct mk_arg room_args[] = {
 	{ "room", MK_ARG_JID | MK_ARG_ANYBODY, false, "the room's address" },
-	{ "user", MK_ARG_JID, false, "the user's bare JID" }, BEFORE, LIMIT, AFTER, { 0 } };
+	{ "user", MK_ARG_JID, false, "the user's bare JID" }, BEFORE, LIMIT, AFTER, USEC, { 0 } };
 COMMAND(room, "mam room", "GET /accounts/{user}/rooms/{room}/messages", USERS_TOO,
 	"Shows the last messages of a room, as far as this user may read them.", room_args,
 	.result = "[id, time, from, message]")

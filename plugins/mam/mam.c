@@ -18,6 +18,7 @@
 #include <meerkat/delivery.h>
 #include <meerkat/reads.h>
 #include <meerkat/rights.h>
+#include <meerkat/sid.h>
 
 #include "history.h"
 #include "moved.h"
@@ -56,6 +57,9 @@ static const struct mk_conf_item items[] = {
 		"Messages from rooms are also kept in the user's own archive."),
 	MK_CONF_B(struct mam_conf, markers, "yes",
 		"Messages that only tell what was received or read are archived, too (XEP-0333)."),
+	MK_CONF_B(struct mam_conf, needs_body, "no",
+		"As in MongooseIM, a message without a body is archived only if it has <store/>, or is a "
+		"retraction or a marker. So most receipts and reactions are not, and get no stanza id."),
 	MK_CONF_FIELD(struct mam_conf, retraction, bool, MK_CONF_BOOL, 0, "yes", NULL,
 		"A retracted message is replaced by a tombstone (XEP-0424). MUC rooms do that in any case "
 		"for urn:xmpp:message-retract:1."),
@@ -87,7 +91,7 @@ static const struct mk_table *const tables[] = { &archive_box, &archive_days,
 /* ---- what is archived ------------------------------------------------------------- */
 
 /* No words, only how far the other side has read. */
-bool is_marker(const struct mk_elem *e)
+static bool is_marker(const struct mk_elem *e)
 {
 	static const char *const markers[] = { "received", "displayed", "acknowledged" };
 	bool is = false;
@@ -95,6 +99,21 @@ bool is_marker(const struct mk_elem *e)
 	for (size_t k = 0; k < sizeof markers / sizeof *markers; k++)
 		is |= mk_elem_child(e, markers[k], "urn:xmpp:chat-markers:0") != NULL;
 	return is && mk_elem_child(e, "body", "jabber:client") == NULL;
+}
+
+bool is_wanted_content(const struct mk_inst *i, const struct mk_elem *e)
+{
+	const struct mam_conf *c = mk_inst_conf(i);
+
+	if (!c->needs_body)
+		return c->markers || !is_marker(e);
+	return mk_elem_child(e, "body", NULL) != NULL || mk_elem_child(e, "store", NS_HINTS) != NULL ||
+	       (c->markers && is_marker(e)) || mk_retraction_target(e, NULL) != NULL;
+}
+
+static bool wants_no_id(struct mk_inst *i, const struct mk_elem *message)
+{
+	return ((const struct mam_conf *)mk_inst_conf(i))->needs_body && !is_wanted_content(i, message);
 }
 
 /* MongooseIM takes a marker beside <result/> or <delay/> for one that is handed on, and skips it. */
@@ -132,7 +151,7 @@ static bool is_archived(const struct mk_inst *i, const struct mk_stanza *s, bool
 		return c->groupchat && !is_in &&
 		       mk_elem_child(mk_stanza_elem(s), "body", "jabber:client") != NULL &&
 		       mk_elem_child(mk_stanza_elem(s), "no-store", NS_HINTS) == NULL;
-	return mk_stanza_storable(s) && (c->markers || !is_marker(mk_stanza_elem(s)));
+	return mk_stanza_storable(s) && is_wanted_content(i, mk_stanza_elem(s));
 }
 
 /* Two accounts here whose rows can share a body. */
@@ -361,11 +380,20 @@ static enum mk_verdict on_accept(struct mk_inst *i, struct mk_ev_stanza *ev)
 	return MK_NEXT;
 }
 
+static bool is_local_id(const struct mk_elem *e, void *arg)
+{
+	(void)arg;
+	return mk_stanza_id_is_local(e);
+}
+
 static enum mk_verdict on_deliver(struct mk_inst *i, struct mk_ev_stanza *ev)
 {
 	/* It was archived the first time. */
 	if (mk_ev_is_redelivery(ev) || ev->from == NULL)
 		return MK_NEXT;
+	if (((const struct mam_conf *)mk_inst_conf(i))->needs_body &&
+	    wants_no_id(i, mk_stanza_elem(ev->stanza)))
+		mk_ev_strip_if(ev, is_local_id, NULL);
 	return waits_was_delivered(i, ev) ? MK_DROP : on_message(i, ev, false);
 }
 
@@ -504,7 +532,7 @@ static int start(struct mk_inst *i)
 		.wait_all = svc_wait_all, .append_sent = svc_append_sent,
 		.retention = svc_retention, .waiting_ahead = svc_waiting_ahead,
 		.append_again = svc_append_again, .wait_inline = svc_wait_inline, .find = svc_find,
-		.prefs = svc_prefs, .load_prefs = svc_load_prefs,
+		.wants_no_id = wants_no_id, .prefs = svc_prefs, .load_prefs = svc_load_prefs,
 		.retracts = svc_retracts, .has_quota = svc_has_quota };
 	struct mam *m = mk_alloc(sizeof *m);
 	int r;

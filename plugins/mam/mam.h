@@ -42,7 +42,7 @@ struct mam_conf {
 	int64_t quota;                 /* bytes of a user's archive; 0 = any    */
 	int64_t quota_messages;        /* 0 = any                               */
 	int dflt;                      /* enum prefs_default                    */
-	bool preferences, search, groupchat, markers, retraction, counts, user_deletion;
+	bool preferences, search, groupchat, markers, retraction, counts, user_deletion, needs_body;
 };
 
 enum mam_metric { STORED, QUERIES, RESULTS, EXPIRED, OVER_QUOTA, RETRACTED, REFUSED, OVERTAKEN };
@@ -177,6 +177,8 @@ enum mk_store_status box_replace(struct mk_store *st, struct owner o, const stru
 /* Gives an entry that box_blank has emptied its message and words again. */
 enum mk_store_status box_restore(struct mk_store *st, struct owner o, const struct entry *e,
 	struct mk_str text);
+/* Sets `from` of an imported entry, unless it has one or is gone. */
+enum mk_store_status box_add_sender(struct mk_store *st, struct owner o, int64_t id, const char *from);
 /* Search no longer finds it. */
 enum mk_store_status text_forget(struct mk_store *st, struct owner o, int64_t id);
 /* The message of an entry, parsed in a, without forged stanza ids. NULL: it is gone or damaged. */
@@ -291,8 +293,8 @@ void waits_late(struct mk_inst *i, const struct mk_ev_stanza *ev);
 
 /* The offered service, but for query(). */
 /* sent.c */
-/* Whether a message only tells what was received or read (XEP-0333). */
-bool is_marker(const struct mk_elem *e);
+/* Whether the settings `markers` and `needs_body` let this message be archived. */
+bool is_wanted_content(const struct mk_inst *i, const struct mk_elem *e);
 void svc_append_sent(struct mk_inst *i, const struct mk_ev_stanza *ev, const struct mk_jid *owner,
 	const struct mk_stanza *sent, struct mk_str with, void (*add)(void *arg, struct mk_elem *message),
 	void *arg);

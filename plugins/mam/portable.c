@@ -358,6 +358,32 @@ static int read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *use
 	return r;
 }
 
+/* Up to 0.2.0, an import from MongooseIM's SQL dropped the sender of outgoing messages. */
+static bool lacks_sender(struct mk_arena *a, struct owner o, const struct incoming *m)
+{
+	const struct mk_elem *here = m->here != NULL ? entry_message(a, o, m->here) : NULL;
+
+	return here != NULL && mk_elem_attr(here, "from") == NULL && mk_elem_attr(m->message, "from") != NULL;
+}
+
+static int add_senders(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+	const struct mk_elem *e, struct mk_portable *p)
+{
+	struct batch b = batch_parse(mk_store_arena(st), user, e, p);
+	const struct owner o = owner_of(user);
+	enum mk_store_status s = batch_find(st, o, &b);
+
+	(void)i;
+	for (uint32_t k = 0; s == MK_STORE_OK && k < b.n; k++) {
+		if (!lacks_sender(mk_store_arena(st), o, &b.v[k]))
+			continue;
+		if (!mk_portable_is_trial(p))
+			s = box_add_sender(st, o, b.v[k].here->id, mk_elem_attr(b.v[k].message, "from"));
+		mk_portable_took(p, 1);
+	}
+	return mk_store_code(s);
+}
+
 static int compare(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user, const struct mk_elem *e,
 	struct mk_portable *p)
 {
@@ -370,6 +396,7 @@ static int compare(struct mk_inst *i, struct mk_store *st, const struct mk_jid *
 		const struct incoming *m = &b.v[k];
 		const struct named *name = &b.names[k];
 		if (m->here != NULL && (name->is_found || name->text.n == 0) &&
+		    !lacks_sender(a, owner_of(user), m) &&
 		    mk_str_eq(words_of(a, m->message), words_here(a, owner_of(user), m)))
 			continue;
 		mk_portable_differs(p, name->text.n != 0 ? name->text.p
@@ -385,7 +412,7 @@ int portable_start(struct mk_inst *i)
 	static const struct mk_portable_takes prefs[] = { { "prefs", NS_MAM, 0 }, { 0 } };
 	static const struct mk_portable_svc of_archive = { .size = sizeof of_archive,
 		.what = "archived messages", .takes = archive, .write = write, .read = read,
-		.of_rooms = true, .write_room = write, .compare = compare };
+		.of_rooms = true, .write_room = write, .compare = compare, .add_senders = add_senders };
 	static const struct mk_portable_svc of_prefs = { .size = sizeof of_prefs,
 		.what = "archive preferences", .takes = prefs, .write = put_prefs, .read = import_prefs };
 	int r = mk_service_offer(i, "portable", 1, &of_prefs);

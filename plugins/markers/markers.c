@@ -16,7 +16,6 @@
 #include <meerkat/removal.h>
 #include <meerkat/svc/blocking.h>
 
-#define TEXT_MAX 1023                  /* bytes of a thread, and of a message's id */
 #define SETTLE "settle"                /* to the home of a peer                 */
 #define FROM_ROOM "from-room"          /* to the region of a MUC Light room     */
 #define NS_MAM   "urn:xmpp:mam:2"
@@ -437,7 +436,7 @@ static int start(struct mk_inst *i)
 	    (r = mk_on_stanza_in(i, MK_PRIO_LAST + 2, MK_M_MESSAGE, on_in)) < 0 ||
 	    (r = mk_on_stanza_recovered(i, MK_PRIO_COPY + 2, MK_M_MESSAGE, on_in)) < 0 ||
 	    (r = mk_on_stanza_deliver(i, MK_PRIO_AFTER_GUARDS, MK_M_MESSAGE, on_deliver)) < 0 ||
-	    (r = mk_quota_add(i, &marker_quota)) < 0 ||
+	    (r = mk_quota_add(i, &marker_quota)) < 0 || (r = portable_start(i)) < 0 ||
 	    (r = mk_cluster_handle(i, SETTLE, 1, on_settle)) < 0 || (r = side_start(i)) < 0 ||
 	    (r = mk_cluster_handle(i, FROM_ROOM, 1, on_from_room)) < 0 ||
 	    (r = mk_service_offer(i, MK_REMOVAL, 1, &removal)) < 0 ||

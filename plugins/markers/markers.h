@@ -12,6 +12,7 @@
 #include <meerkat/svc/rooms.h>
 
 #define ASK_MS 10000
+#define TEXT_MAX 1023                  /* bytes of a thread, and of a message's id */
 #define NS_SMART   "esl:xmpp:smart-markers:0"
 #define NS_MARKERS "urn:xmpp:chat-markers:0"
 
@@ -33,7 +34,7 @@ struct marker {
 	int64_t id;                    /* has the time                          */
 };
 
-/* Stores a marker by write-behind. ev is the stanza that carried it. */
+/* Stores a marker by write-behind. ev is the stanza that carried it, or NULL in the job of an import. */
 void marker_append(struct mk_inst *i, const struct mk_ev_stanza *ev, const struct side *s,
 	const struct marker *m);
 
@@ -57,5 +58,7 @@ void side_ask(struct mk_inst *i, const struct mk_jid *peer, const struct side *s
 	void (*done)(struct mk_inst *i, const struct mk_cluster_reply *replies, size_t n, void *data),
 	void *data);
 int side_start(struct mk_inst *i);
+
+int portable_start(struct mk_inst *i);
 
 #endif

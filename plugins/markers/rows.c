@@ -201,7 +201,7 @@ void marker_append(struct mk_inst *i, const struct mk_ev_stanza *ev, const struc
 	mk_append(i, ev, &marker_table, row);
 	atomic_store(&appended, mk_append_mark(&marker_table));
 	/* Ids are unpredictable, so this is a random sample. */
-	if (m->id % TIDY != 0)
+	if (ev == NULL || m->id % TIDY != 0)
 		return;
 	a = mk_arena_new();
 	t = mk_arena_alloc(a, sizeof *t);

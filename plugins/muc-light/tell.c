@@ -9,6 +9,7 @@
 #include "light.h"
 #include "workarounds.h"
 
+#include <meerkat/sid.h>
 #include <stdio.h>
 
 void tell_version(struct mk_elem *e, const char *name, int64_t version)
@@ -34,7 +35,7 @@ void tell_affs(struct mk_elem *e, const struct affs *l)
 /* What the notices of one change share. */
 struct change {
 	const struct mk_jid *room;
-	const char *id;                /* of the request, or NULL               */
+	const char *id;                /* of the request, if that has one       */
 	int64_t uid;
 };
 
@@ -46,8 +47,7 @@ static struct mk_stanza *notice(const struct change *c, const struct mk_jid *to,
 	struct mk_stanza *s = mk_stanza_new(MK_MESSAGE, "groupchat", c->room, to);
 
 	mk_stanza_set_uid(s, c->uid);
-	if (c->id != NULL)
-		mk_stanza_set_id(s, c->id);
+	mk_stanza_set_id(s, c->id);
 	*x = mk_elem_add(mk_stanza_root(s), "x", xmlns);
 	return s;
 }
@@ -65,9 +65,13 @@ static void archive_notice(struct mk_inst *i, const struct mk_jid *room, const s
 	mk_stanza_unref(&copy);
 }
 
-static void notice_send(struct mk_inst *i, struct mk_stanza **s, const struct affs *to)
+/* For a notice that the archive has, too. Its id there lets apps match the two. */
+static void notice_send_archived(struct mk_inst *i, const struct change *c, struct mk_stanza **s,
+	const struct affs *to)
 {
 	mk_elem_add(mk_stanza_root(*s), "body", NULL);
+	if (mk_workaround(i, &wa_notice_ids))
+		mk_stanza_id_add(mk_stanza_root(*s), c->room, c->uid);
 	send_to_all(i, NULL, s, to);
 }
 
@@ -87,7 +91,8 @@ static void tell_one(struct mk_inst *i, const struct change *c, const struct occ
 	tell_aff(x, &gone);
 	if (is_destroyed)
 		mk_elem_add(mk_stanza_root(s), "x", NS_DESTROY);
-	notice_send(i, &s, &only);
+	mk_elem_add(mk_stanza_root(s), "body", NULL);
+	send_to_all(i, NULL, &s, &only);
 }
 
 static void tell_config(struct mk_inst *i, const struct change *c, const struct wish *w,
@@ -105,7 +110,7 @@ static void tell_config(struct mk_inst *i, const struct change *c, const struct 
 		mk_elem_add_text(x, mk_elem_name(e), NULL, mk_elem_text(e));
 	mk_stanza_unref(&once);
 	archive_notice(i, c->room, s);
-	notice_send(i, &s, all);
+	notice_send_archived(i, c, &s, all);
 }
 
 /* Notifies the members who were in the room before the change and remain. */
@@ -125,7 +130,7 @@ static void tell_changes(struct mk_inst *i, const struct change *c, const struct
 		tell_version(x, "prev-version", o->before->version);
 		tell_version(x, "version", o->after->version);
 		tell_affs(x, &o->changes);
-		notice_send(i, &s, &staying);
+		notice_send_archived(i, c, &s, &staying);
 	}
 	affs_clear(&staying);
 }
@@ -167,9 +172,11 @@ static void tell_plugins(const struct wish *w, const struct mk_jid *user, bool h
 
 void tell_change(struct mk_inst *i, const struct wish *w, const struct outcome *o, const char *id)
 {
-	const struct change c = { w->room, id, mk_uid() };
+	char own_id[40];
+	const struct change c = { w->room, id != NULL ? id : own_id, mk_uid() };
 	int64_t version = 0;
 
+	mk_token(own_id, sizeof own_id, 16);
 	if (w->what == CONFIGURE) {
 		tell_config(i, &c, w, o);
 		return;

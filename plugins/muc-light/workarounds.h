@@ -6,7 +6,7 @@
 
 #include <meerkat/workaround.h>
 
-extern struct mk_workaround wa_service, wa_existence, wa_silent_creation, wa_room_preferences;
+extern struct mk_workaround wa_service, wa_existence, wa_silent_creation, wa_notice_ids, wa_room_preferences;
 extern struct mk_workaround *const workarounds[];
 
 #endif

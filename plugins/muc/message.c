@@ -344,7 +344,8 @@ void subject_send(struct room *r, struct seat *s)
 {
 	struct mk_stanza *st = subject_stanza(r);
 
-	if (r->subject != NULL)
+	/* Earlier imports have stored no time. */
+	if (r->subject != NULL && r->subject_ms != 0)
 		mk_delay_add(mk_stanza_root(st), mk_strz(mk_jid_full(r->jid)), r->subject_ms);
 	seat_send(s, st);
 	mk_stanza_unref(&st);

@@ -126,7 +126,8 @@ static void add_subject(struct mk_inst *i, const struct mk_elem *message, struct
 		mk_portable_left(p, 1, "a subject is too long");
 		return;
 	}
-	mk_delay_find(message, MK_STR_NONE, &ms);
+	if (mk_delay_find(message, MK_STR_NONE, &ms) < 0)
+		ms = mk_wall_ms();
 	e = mk_elem_add_text(to, "subject", NULL, text);
 	mk_elem_set(e, "nick", nick != NULL ? nick + 1 : NULL);
 	mk_elem_set(e, "id", author != NULL ? mk_elem_attr(author, "id") : NULL);

@@ -208,6 +208,8 @@ static bool store_part(struct mk_inst *i, const struct mk_portable_svc *s, void 
 
 static void not_taken(struct storing *t)
 {
+	if (mk_elem_is(t->e, "tokens", NS_FAST) && mk_elem_first(t->e) == NULL)
+		return;
 	/* The shipped configuration lacks this plugin, and operators do not know the element. */
 	if (mk_elem_is(t->e, "groups", MK_NS_PORTABLE_GROUPS)) {
 		tally_add(&t->x->tally, "members of shared roster groups",
@@ -337,7 +339,9 @@ static int begin(struct storing *t)
 	struct account *a = t->a;
 	int r = 0;
 
-	if (a->is_service)
+	if (t->x->c->senders)
+		a->state = IS_REFUSED;
+	else if (a->is_service)
 		a->state = IS_HERE;
 	else
 		r = a->is_claimed ? ask_for_room(t) : ask(t);
@@ -378,6 +382,28 @@ static int note_running(struct storing *t)
 	return r;
 }
 
+static bool add_senders(struct mk_inst *i, const struct mk_portable_svc *s, void *arg)
+{
+	struct storing *t = arg;
+	const struct last_uid last = t->a->last;
+	uint32_t cut;
+
+	if (!PART_HAS(s, add_senders) || !import_takes(s, t->e, &cut))
+		return true;
+	t->result = -MK_EAGAIN;
+	for (int k = 0; import_retries(t->result, k); k++) {
+		struct mk_portable p = HANDLE(.user = t->a->user, .is_trial = t->x->c->is_trial,
+			.last = &t->a->last);
+
+		t->a->last = last;
+		t->result = s->add_senders(i, t->st, t->a->user, t->e, &p);
+		if (t->result == 0)
+			parts_count(&p, "senders", &t->x->tally);
+		mk_store_job_end(t->st);
+	}
+	return false;
+}
+
 static void piece_run(struct mk_inst *i, struct mk_store *st, void *piece)
 {
 	struct piece *p = piece;
@@ -389,6 +415,9 @@ static void piece_run(struct mk_inst *i, struct mk_store *st, void *piece)
 		t.result = begin(&t);
 	if (t.result == 0 && x->failed == 0 && mk_elem_first(p->all) != NULL)
 		t.result = note_running(&t);
+	if (x->c->senders && !p->a->is_claimed && x->failed == 0)
+		for (t.e = mk_elem_first(p->all); t.e != NULL && t.result == 0; t.e = mk_elem_next(t.e))
+			parts_each(p->a->domain, add_senders, &t);
 	if (!p->a->is_claimed)
 		suspension_take(p->all, &p->a->suspended);
 	if (is_wanted(x, p->a) && t.result == 0 && x->failed == 0)
@@ -1157,7 +1186,7 @@ static int read_host(struct importing *x, const struct mk_elem *shown)
 		else if (r > 0 && !mk_streq(mk_elem_name(e), "user"))
 			tally_add(&x->tally, "other elements", "left out: they are no accounts", 1, NULL);
 		else if (r > 0 && (d == NULL || mk_domain_type(d) == NULL))
-			tally_add(&x->tally, "accounts", why, 1, NULL);
+			tally_add(&x->tally, "accounts", why, is_asked, NULL);
 		else if (r > 0 && is_asked && (r = read_user(x, e)) == 0)
 			r = 1;
 		mk_arena_wipe(tag);
@@ -1167,6 +1196,48 @@ static int read_host(struct importing *x, const struct mk_elem *shown)
 	mk_jid_unref(&x->domain);
 	/* A batch of accounts must belong to one domain. */
 	return r < 0 ? r : settle(x);
+}
+
+/* Counts the accounts and rooms of the current host, without reading them. */
+static int count_host(struct importing *x, const struct mk_jid *host, const char *result)
+{
+	int r;
+
+	mk_document_enter(x->doc);
+	do {
+		struct mk_arena *a = mk_arena_new();
+		struct mk_elem *e;
+
+		if ((r = mk_document_next(x->doc, a, &e)) > 0)
+			tally_add(&x->tally, mk_streq(mk_elem_name(e), "user") ? "accounts"
+				: mk_streq(mk_elem_name(e), "room") ? "rooms" : "services", result, 1, host);
+		mk_arena_wipe(a);
+		mk_arena_free(&a);
+	} while (r > 0);
+	return r;
+}
+
+/* read_host, also for a domain that the document has added or disabled. */
+static int read_any_host(struct importing *x, const struct mk_elem *shown)
+{
+	struct mk_jid *host = parse_domain(mk_elem_attr(shown, "jid"));
+	const struct mk_jid *disabled = tenant_of(&x->disabled, host);
+	int r;
+
+	if (tenant_of(&x->planned, host) != NULL) {
+		r = count_host(x, host, "would be stored with their new domain");
+	} else if (disabled == NULL) {
+		r = read_host(x, shown);
+	} else if (x->c->is_trial) {
+		r = count_host(x, host, "not compared: their domain is disabled");
+	} else if ((r = tenant_enable(x, disabled, true)) == 0) {
+		if ((r = read_host(x, shown)) < 0)
+			release_accounts(x);
+		int closed = tenant_enable(x, disabled, false);
+		r = r < 0 ? r : closed;
+	}
+	mk_jid_unref(&host);
+	return r;
 }
 
 static bool is_format(const struct mk_elem *e, const char *name)
@@ -1190,7 +1261,9 @@ static int read_document(struct importing *x)
 					"this leads to another file (%s), which 'meerkatctl "
 					"import' reads", mk_elem_attr(e, "href"));
 			else if (mk_streq(mk_elem_name(e), "host"))
-				r = read_host(x, e);
+				r = read_any_host(x, e);
+			else if (mk_elem_is(e, "domain", MK_NS_PORTABLE_DOMAIN) && !x->c->senders)
+				r = tenant_read(x);
 			if (r < 0)
 				break;
 		}
@@ -1240,6 +1313,8 @@ int portable_import(struct mk_store *st, int fd, const struct portable_conf *c, 
 	release_accounts(x);
 	tally_end(&x->tally, c->row, c->arg);
 	gone_fini(&x->seen);
+	domains_free(&x->disabled);
+	domains_free(&x->planned);
 	mk_document_free(&x->doc);
 	pthread_mutex_destroy(&x->lock);
 	pthread_cond_destroy(&x->done);

@@ -61,6 +61,8 @@ struct importing {
 	uint64_t flushed;              /* mk_document_used at the last flush    */
 	_Atomic bool cannot_note;      /* storage has failed in release_accounts */
 	struct seen seen;
+	struct domains disabled;       /* at the source and here                */
+	struct domains planned;        /* a trial has not added them            */
 	pthread_mutex_t lock;
 	pthread_cond_t done;
 	unsigned at_work;              /* pieces                                */
@@ -126,6 +128,15 @@ int import_after_password(struct mk_store *st, const struct importing *x, const 
 int import_replace_password(struct mk_store *st, const struct importing *x, struct account *a);
 /* With --sync, it drops the account's password and suspension unless they are to be stored. */
 int compare_login(struct storing *t, const struct baseline *base);
+
+/* ---- tenants.c; those that return a number: 0, or an error with a line in x->error ------------ */
+
+/* Imports the current element, a <domain/>. */
+int tenant_read(struct importing *x);
+/* The domain of l that is host, or is directly above it; or NULL. */
+const struct mk_jid *tenant_of(const struct domains *l, const struct mk_jid *host);
+/* A disabled domain has no plugins or credential sources, so it is enabled while its data is stored. */
+int tenant_enable(struct importing *x, const struct mk_jid *domain, bool is_enabled);
 
 /* ---- gone.c --------------------------------------------------------------------------------- */
 

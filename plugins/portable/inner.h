@@ -13,6 +13,7 @@
 /* Of the first drafts; older versions of ejabberd write it. */
 #define NS_PIE_OLD "http://www.xmpp.org/extensions/xep-0227.html#ns"
 #define NS_SCRAM NS_PIE "#scram"
+#define NS_FAST  "urn:xmpp:fast:0"
 /* With the value "true" on <user/> or <room/>: the children are additions to an account or a room that
  * exists. It is never created, and keeps its password or its settings. */
 #define MK_PORTABLE_EXISTING "meerkat-existing"

@@ -126,6 +126,7 @@ static const struct mk_arg args_import[] = {
 	{ "update", MK_ARG_FLAG, true, "accounts that are here already get the file's data and "
 		"password, too" },
 	{ "sync", MK_ARG_FLAG, true, "accounts that an earlier import has made get what has changed since" },
+	{ "senders", MK_ARG_FLAG, true, "only add the sender to archived messages that lack one here" },
 	PROGRESS_ARG,
 	{ 0 }
 };
@@ -136,18 +137,20 @@ static int run_import(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	struct moving m = moving_begin(c, fd);
 	struct portable_conf conf = { i, c, .only = mk_cmd_arg_jid(c, "address"), .row = add_row,
 		.arg = &m, .is_trial = mk_cmd_flag(c, "dry-run"), .update = mk_cmd_flag(c, "update"),
-		.sync = mk_cmd_flag(c, "sync"), .progress = progress };
+		.sync = mk_cmd_flag(c, "sync"), .senders = mk_cmd_flag(c, "senders"), .progress = progress };
 	struct mk_buf error = { 0 };
 
 	if (fd < 0)
 		return fd;
+	if (conf.senders && (conf.sync || conf.update))
+		return mk_cmd_fail(c, -MK_EINVAL, "give --senders without --sync and --update");
 	if (conf.sync && conf.update)
 		return mk_cmd_fail(c, -MK_EINVAL, "give either --sync or --update");
 	r = portable_import(st, fd, &conf, &error);
 	if (r < 0)
 		failed(c, r, &error, "an import of accounts ended early", m.accounts != 0);
 	else if (!m.has_rows)
-		mk_cmd_none(c, "there are no accounts in it");
+		mk_cmd_none(c, conf.senders ? "no message lacks its sender" : "there are no accounts in it");
 	else if (!conf.is_trial)
 		mk_log(NULL, MK_NOTICE, "accounts were imported", "accounts=%llu",
 			(unsigned long long)m.accounts);

@@ -19,6 +19,9 @@ static const struct mk_conf_item items[] = {
 		"presence at the same time (rooms, for instance)."),
 	MK_CONF_BYTES(struct presence_conf, max_request, "8KB", "256..64KB",
 		"Largest subscription request that is kept whole until the user answers."),
+	MK_CONF_FIELD(struct presence_conf, preapproval, bool, MK_CONF_BOOL, 0, "yes", NULL,
+		"An approval that nobody has asked for answers that contact's next request (RFC 6121 3.4). "
+		"Otherwise it has no effect."),
 	MK_CONF_MS(struct presence_conf, grace, "1m", "1s..1h",
 		"How long contacts still see the users of a cluster's node that is lost as available."),
 	{ 0 }
@@ -688,9 +691,9 @@ static const struct mk_presence_svc service = { sizeof service, last, tell, leav
 
 static void features(struct mk_inst *i, struct mk_stream *st, struct mk_elem *e)
 {
-	(void)i;
 	(void)st;
-	mk_elem_add(e, "sub", "urn:xmpp:features:pre-approval");
+	if (((const struct presence_conf *)mk_inst_conf(i))->preapproval)
+		mk_elem_add(e, "sub", "urn:xmpp:features:pre-approval");
 }
 
 static int start(struct mk_inst *i)

@@ -22,7 +22,7 @@
 #include <meerkat/svc/blocking.h>
 #include <meerkat/svc/roster.h>
 
-struct presence_conf { int64_t max_directed, max_request, grace; };
+struct presence_conf { int64_t max_directed, max_request, grace; bool preapproval; };
 
 enum presence_metric { BROADCASTS, PROBES, REQUESTS, REQUESTS_REFUSED, REPLICAS };
 

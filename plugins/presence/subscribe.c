@@ -60,6 +60,10 @@ static int change(struct mk_roster_item *item, void *arg)
 		if (has_owner == 0)
 			return MK_ROSTER_KEEP;
 	}
+	if (s->way == OUTBOUND && s->type == MK_TYPE_SUBSCRIBED &&
+	    !(item->flags & (MK_ROSTER_PENDING | MK_ROSTER_FROM)) &&
+	    !((const struct presence_conf *)mk_inst_conf(s->inst))->preapproval)
+		return MK_ROSTER_KEEP;
 	s->step = subscription_step(s->way, s->type, item->flags);
 	if (s->step.flags == item->flags)
 		return MK_ROSTER_KEEP;

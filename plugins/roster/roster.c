@@ -305,7 +305,9 @@ static int set_stored(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *s
 	int err = s->is_remove ? roster_change(i, st, mk_iq_to(r), s->contact, remove_item, NULL, &s->change)
 		: roster_name(i, st, mk_iq_to(r), s->contact, &wish, &s->change);
 
-	if (err == -MK_ENOENT)
+	if (err == -MK_ENOENT && s->is_remove && mk_workaround(i, &wa_requests))
+		mk_iq_result(r, NULL);
+	else if (err == -MK_ENOENT)
 		mk_iq_error(r, MK_ERR_ITEM_NOT_FOUND, NULL);
 	else if (err == -MK_ELIMIT)
 		mk_iq_error(r, MK_ERR_RESOURCE_CONSTRAINT, "The roster is full.");

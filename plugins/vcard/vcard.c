@@ -22,6 +22,8 @@ static const struct mk_conf_item items[] = {
 	MK_CONF_B(struct vcard_conf, hashes, "yes",
 		"Adds the hash of a user's picture to presence, and tells contacts when the picture changes "
 		"(XEP-0153)."),
+	MK_CONF_B(struct vcard_conf, empty_if_missing, "yes",
+		"A user who has no vCard yet gets an empty one. Otherwise the answer is item-not-found."),
 	{ 0 }
 };
 static const struct mk_conf_schema schema = MK_CONF_SCHEMA(struct vcard_conf, items);
@@ -73,9 +75,9 @@ static int get(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 		mk_iq_result(r, mk_elem_copy(mk_iq_arena(r), vcard));
 	} else if (err != -MK_ENOENT) {
 		return err;
-	} else if (is_own) {
+	} else if (is_own && ((const struct vcard_conf *)mk_inst_conf(i))->empty_if_missing) {
 		mk_iq_result(r, mk_elem_new(mk_iq_arena(r), "vCard", NS_VCARD));
-	} else if (!mk_workaround(i, &wa_answers)) {
+	} else if (!is_own && !mk_workaround(i, &wa_answers)) {
 		mk_iq_error(r, MK_ERR_SERVICE_UNAVAILABLE, NULL);      /* 3.3       */
 	} else if (mk_jid_local(mk_iq_to(r)).n == 0) {
 		mk_iq_result(r, server_vcard(mk_iq_arena(r)));

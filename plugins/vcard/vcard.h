@@ -14,7 +14,7 @@
 #define NS_VCARD  "vcard-temp"
 #define NS_UPDATE "vcard-temp:x:update"
 
-struct vcard_conf { bool hashes; };
+struct vcard_conf { bool hashes; bool empty_if_missing; };
 enum { READ, STORED, TOLD };
 
 /* ---- fields.c; any thread --------------------------------------------------------------- */

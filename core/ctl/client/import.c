@@ -10,6 +10,7 @@
 #define TERMINAL_S 1                   /* between two reports of progress       */
 #define LINES_S    30
 
+static bool is_converting;             /* the command is `import`, which moves a whole site */
 static bool is_line_open;              /* progress stands in the terminal's last line */
 
 void progress_ask(const json_t *command, json_t *args)
@@ -51,6 +52,21 @@ int verify_status(const json_t *answer)
 	return n != 0 ? EXIT_FAILED : 0;
 }
 
+int import_status(const json_t *answer)
+{
+	json_t *rows = json_object_get(answer, "rows"), *row;
+	long long n = 0;
+	size_t i;
+
+	json_array_foreach(rows, i, row)
+		if (is_converting && strstr(field(row, "result"), "has no enabled domain") != NULL)
+			n += json_integer_value(json_object_get(row, "count"));
+	if (n != 0)
+		fprintf(stderr, "meerkatctl: %lld %s no domain here. Add or enable it and import again, or "
+			"name the domain to import\n", n, n == 1 ? "account has" : "accounts have");
+	return n != 0 ? EXIT_FAILED : 0;
+}
+
 /* Moves an option and its value from words to the arguments of meerkat-convert. Returns 2, or 0. */
 static int take_option(const char *option, char **words, int *n, char **convert)
 {
@@ -77,7 +93,7 @@ static void put_path_first(char **words, int n)
 		char *first = words[0];
 
 		if (strcmp(first, "--sync") != 0 && strcmp(first, "--update") != 0 &&
-		    strcmp(first, "--dry-run") != 0)
+		    strcmp(first, "--dry-run") != 0 && strcmp(first, "--senders") != 0)
 			return;
 		memmove(words, words + 1, (size_t)(n - 1) * sizeof *words);
 		words[n - 1] = first;
@@ -94,7 +110,7 @@ pid_t import_begin(char **words, int *n)
 	put_path_first(words + at, *n - at);
 	if (*n <= at || words[at][0] == '\0' || strncmp(words[at], "--", 2) == 0 ||
 	    (*n == 2 && strcmp(words[1], "verify") == 0)) {
-		fputs("usage: meerkatctl import PATH [ADDRESS] [--dry-run] [--sync | --update]\n"
+		fputs("usage: meerkatctl import PATH [ADDRESS] [--dry-run] [--sync | --update | --senders]\n"
 		      "                         [--uploads DIR] [--groups FILE]\n"
 		      "PATH is Prosody's data folder, what another server has exported, or the database\n"
 		      "of an ejabberd or a MongooseIM: postgresql://..., mysql://..., cassandra://...,\n"
@@ -140,5 +156,6 @@ pid_t import_begin(char **words, int *n)
 	words[1] = (char *)(is_verify ? "verify" : "import");
 	words[2] = (char *)"-";
 	*n += 2 - at;
+	is_converting = true;
 	return pid;
 }

@@ -48,6 +48,8 @@ bool beside(const char *name, char *path, size_t size);
 pid_t import_begin(char **words, int *n);
 /* The status to end with after `account verify`. */
 int verify_status(const json_t *answer);
+/* The same after `account import`. */
+int import_status(const json_t *answer);
 /* Asks for reports of progress, if the command has them and the caller has not said how often. */
 void progress_ask(const json_t *command, json_t *args);
 /* False if the line from the server (may be NULL) is no such report. */

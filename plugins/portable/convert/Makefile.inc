@@ -54,3 +54,4 @@ plugins_portable_convert_lua_fuzz_CFLAGS = $(CORE_CFLAGS)
 plugins_portable_convert_lua_fuzz_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_LDFLAGS)
 plugins_portable_convert_lua_fuzz_LDADD = libcore.a $(CORE_LIBS)
 EXTRA_DIST += plugins/portable/convert/lua_fuzz.c plugins/portable/convert/lua_fuzz.seeds
+meerkat_convert_SOURCES += plugins/portable/convert/app_state.c

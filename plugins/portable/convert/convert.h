@@ -213,18 +213,24 @@ struct tables {
 	struct rows lists;             /* of privacy: name, type, value, action, order, all, iq, message,
 	                                * presence in and out, the default list */
 	struct rows offline;           /* XML, time and end in microseconds, sender */
-	struct rows archive;           /* id, message, I or O (MongooseIM), the other address */
+	struct rows archive;           /* id, message, I or O (MongooseIM), the other address,
+	                                * MongooseIM's short form of the sender */
 	struct rows prefs;             /* "", default, two terms; MongooseIM: address, A|N|R */
+	struct rows markers;           /* sender, recipient, thread, R|D|A, id, time in microseconds */
+	struct rows token_numbers;     /* the lowest that a refresh token may have */
+	struct rows fast_tokens;       /* user agent; twice: token, end in seconds, count, mechanism */
 	struct node_tables personal;
 	struct rows rooms;             /* options as a term                     */
 	struct rows people;            /* of rooms: address, number of the affiliation */
 	struct rows said;              /* in rooms: id, message, nickname, whose it is */
+	struct rows room_markers;      /* as markers                            */
 	struct rows light;             /* rooms of MUC Light                    */
 	struct rows light_people;      /* address, 1 for an owner               */
 	struct rows light_settings;    /* name, value                           */
 	struct rows nicknames;         /* of a service: address, nickname       */
 	struct node_tables service;
 	bool is_mongooseim;            /* the ids in its archives are MongooseIM's */
+	bool has_fast_tokens;          /* that table exists, even if it is empty */
 };
 #define TABLES (offsetof(struct tables, is_mongooseim) / sizeof(struct rows))
 extern struct tables tables;
@@ -236,12 +242,22 @@ void tables_convert(void);
 /* The request that has enabled a push device (XEP-0357 5). options: pairs, or NULL. */
 struct mk_elem *push_device(struct mk_arena *a, const char *jid, const char *node,
 	const struct term *options);
+/* Writes the SCRAM keys of a column pass_details, which it modifies. */
+void put_mongooseim_keys(struct mk_arena *a, char *details);
 /* Describes a table with an obscure name, as " (...)"; otherwise returns "". */
 const char *table_content(const char *table);
 /* Parses stored XML. On failure, calls out_left and returns NULL. */
 struct mk_elem *stored_elem(struct mk_arena *a, const char *xml);
 /* A stanza from its stored bytes: XML, or an Erlang term in the external format. NULL after out_left. */
 struct mk_elem *stored_stanza(struct mk_arena *a, struct mk_str bytes);
+
+/* ---- app_state.c: what MongooseIM keeps for apps and tenants -------------------------------------- */
+
+/* These write into the account or room that is open. */
+void put_markers(struct rows *r, const char *host, const char *name);
+void put_tokens(struct mk_arena *a, const char *host, const char *name);
+/* Before any host. The columns behind domain and "": host type, status, the keys of its password. */
+void put_domains(struct rows *r);
 
 /* ---- nodes.c -------------------------------------------------------------------------------------- */
 

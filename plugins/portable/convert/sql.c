@@ -427,8 +427,62 @@ static void open_mongooseim_rooms(void)
 			NULL);
 }
 
+/* " OR" the condition that marker x went to a room of that table. */
+static const char *or_in_room(const char *table, const char *host, const char *name)
+{
+	return !has(mk_arena_printf(forever, "%s.%s", table, name)) ? "" : mk_arena_printf(forever,
+		" OR EXISTS (SELECT 1 FROM %s r WHERE r.%s = %s AND r.%s = %s)", table, host,
+		as(sql->host, "x.to_jid"), name, as(sql->local, "x.to_jid"));
+}
+
+/* A new room erases the markers that its name has, so these must come with the room. */
+static void open_mongooseim_markers(void)
+{
+	const char *values = "concat(x.luser, '@', x.lserver), x.to_jid, x.thread, x.type, x.msg_id, "
+		"x.timestamp";
+	const char *in_room = mk_arena_printf(forever, "1 = 0%s%s",
+		or_in_room("muc_light_rooms", "lserver", "luser"),
+		or_in_room("muc_rooms", "muc_host", "room_name"));
+
+	rows_from(&tables.markers, "x.lserver", "x.luser", values,
+		as("smart_markers x WHERE NOT (%s)", in_room), NULL);
+	rows_from(&tables.room_markers, as(sql->host, "x.to_jid"), as(sql->local, "x.to_jid"), values,
+		as("smart_markers x WHERE %s", in_room), NULL);
+}
+
+static void read_mongooseim_domains(void)
+{
+	bool has_admins = has("domain_admins.pass_details");
+	struct rows r = { 0 };
+
+	rows_from(&r, "x.domain", sql->nothing, !has_admins ? "x.host_type, x.status" : "x.host_type, "
+		"x.status, coalesce((SELECT a.pass_details FROM domain_admins a WHERE a.domain = x.domain), "
+		"'')", "domain_settings x", NULL);
+	put_domains(&r);
+	if (!has_admins)
+		return;
+	r = (struct rows){ 0 };
+	rows_from(&r, "a.domain", sql->nothing, "'', 1, a.pass_details", "domain_admins a WHERE NOT EXISTS "
+		"(SELECT 1 FROM domain_settings x WHERE a.domain = x.domain)", NULL);
+	put_domains(&r);
+}
+
+#define FAST_TOKEN(which) "coalesce(x." which "_token, ''), x." which "_expire, coalesce(x." which \
+	"_count, 0), x." which "_mech_id"
+
 static void open_mongooseim(void)
 {
+	if (has("domain_settings.status"))
+		read_mongooseim_domains();
+	if (has("smart_markers.luser"))
+		open_mongooseim_markers();
+	if (has("auth_token.seq_no"))
+		rows_from(&tables.token_numbers, as(sql->host, "x.owner"), as(sql->local, "x.owner"),
+			"x.seq_no", "auth_token x", NULL);
+	tables.has_fast_tokens = has("fast_auth_token.username");
+	table_open(&tables.fast_tokens, "fast_auth_token",
+		"x.user_agent_id, " FAST_TOKEN("current") ", " FAST_TOKEN("new"),
+		"coalesce(x.new_expire, x.current_expire) DESC");
 	table_open(&tables.users, "users", "x.password, coalesce(x.pass_details, '')", NULL);
 	if (has("blocklist.luser"))
 		rows_from(&tables.suspended, "x.lserver", "x.luser", "coalesce(x.reason, '')", "blocklist x",
@@ -436,7 +490,7 @@ static void open_mongooseim(void)
 	table_open(&tables.offline, "offline_message", "x.packet, x.timestamp, x.expire, x.from_jid", "x.id");
 	if (has("mam_server_user.user_name")) {
 		rows_from(&tables.archive, "u.server", "u.user_name", mk_arena_printf(forever,
-			"x.id, %s, x.direction, x.remote_bare_jid", as(sql->hex, "x.message")),
+			"x.id, %s, x.direction, x.remote_bare_jid, x.from_jid", as(sql->hex, "x.message")),
 			joined("mam_message x", "mam_server_user u", "u.id = x.user_id"), "x.id");
 		rows_from(&tables.prefs, "u.server", "u.user_name", "x.remote_jid, x.behaviour",
 			joined("mam_config x", "mam_server_user u", "u.id = x.user_id"), NULL);
@@ -502,7 +556,8 @@ static bool is_unread(const char *table)
 {
 	/* Indexes, copies and caches: nothing is lost without them. */
 	static const char *const derived[] = { "vcard_search", "roster_version", "pubsub_last_item",
-		"pubsub_node_owner", "caps_features", "ofID", "ofVersion" };
+		"pubsub_node_owner", "caps_features", "domain_events", "discovery_nodes",
+		"mongoose_cluster_id", "ofID", "ofVersion" };
 
 	for (size_t k = 0; k < sizeof derived / sizeof *derived; k++)
 		if (strcasecmp(table, derived[k]) == 0)

@@ -85,7 +85,7 @@ static void put_ejabberd_keys(struct mk_arena *a, const struct rows *r)
 
 /* MongooseIM: "==MULTI_SCRAM==,ITERATIONS,===SHA1===SALT|STORED|SERVER,..." or
  * "==SCRAM==,STORED,SERVER,SALT,ITERATIONS". */
-static void put_mongooseim_keys(struct mk_arena *a, char *details)
+void put_mongooseim_keys(struct mk_arena *a, char *details)
 {
 	static const char *const hashes[][2] = { { "===SHA1===", "SCRAM-SHA-1" },
 		{ "==SHA224==", "SCRAM-SHA-224" }, { "==SHA256==", "SCRAM-SHA-256" },
@@ -282,8 +282,24 @@ static const char *whole_jid(struct mk_arena *a, const char *jid, const char *ho
 
 	return strchr(jid, '@') != NULL ? jid : *jid == '\0' ? mk_arena_printf(a, "%s@%s", name, host)
 		: colon == NULL ? mk_arena_printf(a, "%s@%s", jid, host)
+		: strcmp(jid, ":") == 0 ? host
 		: colon[1] == '\0' ? mk_arena_strndup(a, jid, (size_t)(colon - jid))
 		: mk_arena_printf(a, "%s@%.*s", colon + 1, (int)(colon - jid), jid);
+}
+
+/* MongooseIM stores a stanza as its client sent it, and the addresses in columns. Each of its formats for
+ * the sender ends with the resource. */
+static void add_addresses(struct mk_arena *a, struct mk_elem *message, const struct rows *r,
+	const char *owner)
+{
+	const char *peer = whole_jid(a, r->col[5], r->col[0], r->col[1]), *resource = strchr(r->col[6], '/');
+	bool is_incoming = mk_streq(r->col[4], "I");
+
+	if (mk_elem_attr(message, "from") == NULL)
+		mk_elem_setf(message, "from", "%s%s", is_incoming ? peer : owner,
+			resource != NULL ? resource : "");
+	if (!is_incoming && mk_elem_attr(message, "to") == NULL)
+		mk_elem_set(message, "to", peer);
 }
 
 static void put_waiting(const char *host, const char *name)
@@ -377,9 +393,8 @@ static void put_archive(const char *host, const char *name)
 	for (struct rows *r = &tables.archive; rows_of(r, host, name); rows_next(r)) {
 		struct mk_arena *row = mk_arena_new();
 		struct mk_elem *e = message_in(row, r->col[3], owner, r->col[5]);
-		const char *other = mk_streq(r->col[4], "I") ? "from" : "to";
-		if (e != NULL && *r->col[4] != '\0' && mk_elem_attr(e, other) == NULL)
-			mk_elem_set(e, other, whole_jid(row, r->col[5], host, name));
+		if (e != NULL && *r->col[4] != '\0')
+			add_addresses(row, e, r, owner);
 		if (e != NULL && !is_open)
 			mk_portable_open(out, mk_elem_new(a, "archive", NS_PIE "#mam"));
 		is_open = is_open || e != NULL;
@@ -511,6 +526,7 @@ static void put_options(struct mk_arena *a, const struct term *options)
 
 static void put_said(const char *host, const char *name)
 {
+	put_markers(&tables.room_markers, host, name);
 	for (struct rows *r = &tables.said; rows_of(r, host, name); rows_next(r)) {
 		struct mk_arena *row = mk_arena_new();
 		struct mk_elem *e = message_in(row, r->col[3], mk_arena_printf(row, "%s@%s", name, host),
@@ -585,6 +601,8 @@ static void put_parts(struct mk_arena *a, const char *host, const char *name)
 	put_private(a, host, name);
 	put_lists(a, host, name);
 	put_waiting(host, name);
+	put_markers(&tables.markers, host, name);
+	put_tokens(a, host, name);
 	put_prefs(a, host, name);
 	put_archive(host, name);
 	put_nodes(&tables.personal, host, name);

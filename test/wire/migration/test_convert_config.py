@@ -600,7 +600,8 @@ path_prefix = "/rooms/"
      ["type: number", "type: boolean", "means: all_can_invite"]),
     ('mod_register.access = "none"\n[auth.password]\nhash = ["sha", "sha384"]',
      ["removal: false", "hashes: [ SHA-1, SHA-384 ]"]),
-    ("mod_mam.muc = {}\nmod_muc = {}\nmod_muc_light = {}", ["muc-light: { is_logged: false }"]),
+    ("mod_mam.muc = {}\nmod_muc = {}\nmod_muc_light = {}",
+     ["muc-light: { message_rate: 0, is_logged: false }"]),
     ('mod_extdisco.service = [{ type = "turn", host = "t.test", secret = "%s", ttl = 100 }]' % ("s" * 20),
      ["valid: 100s"]),
     ('mod_http_upload.s3 = { bucket_url = "https://b.test", access_key_id = "k", secret_access_key = "s", '

@@ -179,6 +179,9 @@ struct mk_archive_svc {
 	bool (*retracts)(struct mk_inst *i);
 	/* Since 1.71, any thread: whether the oldest entries of a large archive are deleted. */
 	bool (*has_quota)(struct mk_inst *i);
+	/* Since 1.71, any thread: true if this message is to get no <stanza-id/>. The archive leaves it out,
+	 * and apps would take its id for one that they can continue from. */
+	bool (*wants_no_id)(struct mk_inst *i, const struct mk_elem *message);
 };
 #define MK_NS_ARCHIVED "urn:meerkat:muc:archived"
 

@@ -97,9 +97,17 @@ struct mk_portable_svc {
 	 * of a plugin sets it. */
 	int (*each_address)(struct mk_inst *i, struct mk_store *st, struct mk_str domain,
 		mk_portable_address_fn *fn, void *arg);
+
+	/* Since 1.71, for `import --senders`; may be NULL. Gives the stored messages of e that lack a sender
+	 * the one that they have in e, and changes nothing else. */
+	int (*add_senders)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+		const struct mk_elem *e, struct mk_portable *p);
 };
 #define MK_NS_PORTABLE_ROOM "urn:meerkat:portable:room"
 #define MK_NS_PORTABLE_SERVICE "urn:meerkat:portable:service"
+/* Since 1.71. A part that takes <password/> of this namespace is called with a domain as user. The text is
+ * the base64 of its administrator's keys (mk_scram_keys_make), or empty if it has none. */
+#define MK_NS_PORTABLE_DOMAIN "urn:meerkat:portable:domain"
 
 /* ---- in write ---- */
 

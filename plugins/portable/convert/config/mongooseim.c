@@ -293,7 +293,8 @@ static void add_host(const char *name, bool is_domain)
 	h->type_name = h->name;
 	set(h->type, "compatibility", "mongooseim");
 	if (!is_domain)
-		note(SUPPLY, "the domains of the host type '%s': `meerkatctl domain add` adds them", name);
+		note(SUPPLY, "the domains of the host type '%s': `meerkatctl import` takes them from the "
+			"database, and `meerkatctl domain add` adds others", name);
 }
 
 void read_mongooseim(struct node *root)

@@ -198,7 +198,7 @@ static void take_graphql(struct node *l, struct node *handler)
 			"give it a port of its own", listener_name(l));
 		return;
 	}
-	plugin(NULL, "graphql");
+	set(plugin(NULL, "graphql"), "refuse_duplicates", "true");
 	listener_route(l, is(schema, "user") ? "graphql-user" : "graphql-admin");
 	if (is(schema, "admin"))
 		take_administrator(l, handler);

@@ -148,6 +148,7 @@ static void read_muc_light(struct host *h, struct node *module)
 		RANGE("rooms_per_page", "rooms_per_page", AS_NUMBER, 1, 1000, "1000")), module);
 	EACH(field, get(module, "config_schema"))
 		take_room_field(light, field);
+	set(light, "message_rate", "0");
 }
 
 static void take_hidden_ids(struct host *h, struct node *module)
@@ -180,6 +181,7 @@ static void read_mam(struct host *h, struct node *module)
 	if (!is(peek_text(peek(module, "backend")), "cassandra"))
 		set(mam, "search", "true");
 	set(mam, "markers", "false");
+	set(mam, "needs_body", "true");
 	if (pm == NULL && muc != NULL) {
 		set(mam, "default", "never");
 		if (peek(muc, "user_prefs_store") == NULL && peek(module, "user_prefs_store") == NULL)
@@ -357,6 +359,8 @@ static void read_offline(struct host *h, struct node *module)
 		"1000000"), mongooseim_limit(options_of(module), rule));
 	set(plugin(h, "offline"), "max_messages", "1000000");
 	set(plugin(h, "offline"), "when_full", "resource-constraint");
+	set(plugin(h, "offline"), "groupchat",
+		flag(get(module, "store_groupchat_messages"), false, false) ? "true" : "false");
 }
 
 static void read_offline_markers(struct host *h, struct node *module)
@@ -384,7 +388,7 @@ static void read_disco(struct host *h, struct node *module)
 
 static void read_vcard(struct host *h, struct node *module)
 {
-	plugin(h, "vcard");
+	set(plugin(h, "vcard"), "empty_if_missing", "false");
 	if (is(peek_text(peek(module, "backend")), "ldap"))
 		mongooseim_read_profiles(h, module);
 	if (flag(get(module, "search"), true, false) && service(h, module, "search") != NULL)
@@ -414,19 +418,48 @@ static void read_filter(struct host *h, struct node *module)
 			module->key);
 }
 
+static void take_period(struct node *to, const char *name, struct node *period, int64_t min)
+{
+	if (period != NULL)
+		take_option(to, &(struct option)RANGE(NULL, name, AS_SECONDS, min, 365 * DAY, NULL),
+			add_text(NULL, path_of(period), format("%s %s", text_or(get(period, "value"), ""),
+			text_or(get(period, "unit"), ""))));
+}
+
 static void read_tokens(struct host *h, struct node *module)
 {
 	struct node *tokens = plugin(h, "auth-token");
 
 	EACH(period, get(module, "validity_period")) {
 		const char *kind = period->key != NULL ? period->key : peek_text(peek(period, "token"));
-		const char *time = format("%s %s", text_or(get(period, "value"), ""),
-			text_or(get(period, "unit"), ""));
 
 		if (is(kind, "access") || is(kind, "refresh"))
-			take_option(tokens, &(struct option)RANGE(NULL, kind, AS_SECONDS, SECOND, 365 * DAY,
-				NULL), add_text(NULL, path_of(period), time));
+			take_period(tokens, kind, period, SECOND);
 	}
+	EACH(key, get(module->parent, "mod_keystore.keys")) {
+		const char *name = peek_text(peek(key, "name"));
+
+		if (is_among(name, "token_secret provision_pre_shared") && take(key))
+			set_file(tokens,
+				is(name, "token_secret") ? "imported_key_file" : "provision_key_file",
+				peek_text(peek(key, "path")));
+	}
+	if (peek(tokens, "imported_key_file") == NULL)
+		note(CHANGED, "%s: the key token_secret is in no file, so its tokens end with the move, as "
+			"with a restart of all nodes", module->key);
+}
+
+static void read_fast_tokens(struct host *h, struct node *module)
+{
+	struct node *fast = plugin(h, "fast"), *theirs = add(NULL, NULL, MAP);
+	int64_t age;
+
+	take_period(fast, "lifetime", get(module, "validity_period.access"), 60 * SECOND);
+	set(fast, "lifetime", "3d");
+	take_period(theirs, "rest", get(module, "validity_period.rotate_before_expire"), 0);
+	set(theirs, "rest", "6h");
+	age = written_ms(peek_text(peek(fast, "lifetime"))) - written_ms(peek_text(peek(theirs, "rest")));
+	set(fast, "rotation", format("%llds", (long long)(age > 0 ? age / SECOND : 0)));
 }
 
 static const struct module modules[] = {
@@ -449,7 +482,7 @@ static const struct module modules[] = {
 	{ "mod_event_pusher", .read = mongooseim_read_event_pusher },
 	{ "mod_extdisco", .read = read_extdisco },
 	{ "mod_external_filter", .read = read_filter },
-	{ "mod_fast_auth_token", .ours = "fast" },
+	{ "mod_fast_auth_token", .read = read_fast_tokens },
 	{ "mod_http_upload", .read = read_upload },
 	{ "mod_inbox", .ours = "inbox", OPTIONS(OPTION("reset_markers", "reset_markers", AS_LIST),
 		OPTION("groupchat", "groupchat", AS_LIST), OPTION("boxes", "boxes", AS_LIST),
@@ -526,6 +559,13 @@ void mongooseim_take_modules(struct host *h, struct node *options)
 	if (peek(h->plugins, "mam") == NULL && get(options, "modules.mod_stanzaid") == NULL) {
 		set(plugin(h, "stanza-id"), "hide", "all");
 		note(CHANGED, "stanza-id: `hide` is on, as no module gave ids; remove it if you enable mam");
+	}
+	set(plugin(h, "presence"), "preapproval", "false");
+	if (peek(h->plugins, "inbox") != NULL) {
+		set(plugin(h, "inbox"), "count_all", "true");
+		/* Only that backend moves a room to the bin. The other one deletes it. */
+		if (!is(peek_text(get(options, "modules.mod_inbox.backend")), "rdbms_async"))
+			include(child(h->type, "workarounds_off", LIST), "inbox.bin-rooms");
 	}
 	if (!take(get(options, "modules.mod_blocklist")))
 		switch_off_category(h, "blocklist");

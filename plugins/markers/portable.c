@@ -1,0 +1,61 @@
+/*
+ * markers/portable.c - imports markers
+ *
+ * <markers/> has children such as <displayed jid='...' id='...' thread='...' stamp='...'/>. In an account,
+ * jid is the recipient, and in a room the sender. A marker keeps its time, so a newer one here still counts.
+ */
+#include "markers.h"
+
+#include <meerkat/svc/portable.h>
+
+static bool import_marker(struct mk_inst *i, const struct mk_jid *from, const struct mk_jid *to,
+	const struct mk_elem *e, bool is_trial)
+{
+	const bool is_room = mk_domain_type(to) == NULL && mk_claim_domain(to).n != 0;
+	const struct side side = { .domain = is_room ? mk_claim_domain(to) : mk_jid_domain(from),
+		.to = mk_jid_bare(to),
+		.thread = mk_strz(mk_elem_attr(e, "thread")) };
+	struct marker m = { mk_jid_bare(from), mk_strz(mk_elem_name(e)), mk_strz(mk_elem_attr(e, "id")), 0 };
+	int64_t ms;
+
+	if (m.marked.n > TEXT_MAX || side.thread.n > TEXT_MAX ||
+		mk_time_parse(mk_strz(mk_elem_attr(e, "stamp")), &ms) < 0)
+		return false;
+	/* The source's clock may have been ahead. */
+	m.id = mk_uid_since(ms < mk_wall_ms() ? ms : mk_wall_ms());
+	if (!is_trial)
+		marker_append(i, NULL, &side, &m);
+	return true;
+}
+
+static int import(struct mk_inst *i, struct mk_store *st, const struct mk_jid *owner,
+	const struct mk_elem *all, struct mk_portable *p)
+{
+	const bool is_room = mk_claim_domain(owner).n != 0;
+
+	(void)st;
+	for (const struct mk_elem *e = mk_elem_first(all); e != NULL; e = mk_elem_next(e)) {
+		struct mk_jid *other = NULL;
+
+		if (mk_jid_parse(mk_strz(mk_elem_attr(e, "jid")), &other) == 0 &&
+			import_marker(i, is_room ? other : owner, is_room ? owner : other, e,
+				mk_portable_is_trial(p)))
+			mk_portable_took(p, 1);
+		else
+			mk_portable_left(p, 1, "they are malformed");
+		mk_jid_unref(&other);
+	}
+	return 0;
+}
+
+int portable_start(struct mk_inst *i)
+{
+	static const struct mk_portable_takes takes[] = { { "markers", NS_SMART, 1 }, { 0 } };
+	static const struct mk_portable_svc part = { .size = sizeof part,
+		.what = "read markers",
+		.takes = takes,
+		.read = import,
+		.of_rooms = true };
+
+	return mk_service_offer(i, "portable", 1, &part);
+}
