@@ -39,6 +39,8 @@ def labels():
         client = s.client(s.account()).login(presence="")
         client.message(client.jid, "Hello")
         client.expect("message")
+        with s.client(client.account) as stranger, pytest.raises(mk.AuthFailed):
+            stranger.start().plain(password="wrong")
         found = {}
         for name, said in re.findall(r"^(\w+)(?:\{(.*)\})? \S+$", s.ctl("metrics").stdout, re.M):
             found.setdefault(name, set()).update(re.findall(r'(\w+)="', said))
