@@ -344,6 +344,8 @@ static const struct mk_inbox_svc *inbox_of(struct mk_inst *i, struct mk_inst **g
 {
 	const struct mk_inbox_svc *svc = mk_service_get(i, "inbox", 1, giver);
 
+	if (((const struct push_conf *)mk_inst_conf(i))->muted)
+		return NULL;
 	return svc != NULL && svc->size > offsetof(struct mk_inbox_svc, is_muted) ? svc : NULL;
 }
 

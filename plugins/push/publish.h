@@ -13,7 +13,7 @@
 
 struct push_conf {
 	int when, count, detached, calls;
-	bool inactive, rooms, sender, body, standby;
+	bool inactive, rooms, sender, body, standby, muted;
 	const char *text;
 	int64_t max_devices, max_errors, retries, max_room_members;
 	struct mk_conf_map rules;

@@ -62,6 +62,8 @@ static const struct mk_conf_item items[] = {
 	MK_CONF_I(struct push_conf, max_room_members, "1000", "1..1000000",
 		"The largest room whose absent members are notified. Each message looks up the devices of "
 		"all of them."),
+	MK_CONF_B(struct push_conf, muted, "no",
+		"Conversations that are muted in the inbox notify too, for apps that silence them."),
 	MK_CONF_B(struct push_conf, sender, "no", "The app server is told who sent the message."),
 	MK_CONF_B(struct push_conf, body, "no", "The app server is told what the message says."),
 	MK_CONF_STR(struct push_conf, text, "New message", "What it is told instead. Empty: nothing."),

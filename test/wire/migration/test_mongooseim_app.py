@@ -7,6 +7,7 @@ import pytest
 
 import mk
 from mk import child, inbox, light, text
+from mk.push_services import enable
 from support.mam import query
 from support.mongooseim.servers import DOMAIN, Converted
 from support.mongooseim.story import MARKER, REACTION, RECEIPT, STORE
@@ -151,3 +152,13 @@ def test_a_room_that_was_left_is_not_in_the_bin(site, online):
     assert room.affect(bob, none=[bob]) is None
     bob.until(lambda e: e.get("from") == room.jid)
     assert inbox.entries(bob, box="all") == []
+
+
+def test_a_muted_conversation_still_notifies(site, online):
+    ann, bob = online(), online()
+    inbox.say(ann, bob)
+    inbox.change(bob, ann, "<mute>3600</mute>")
+    bob.iq("set", enable({"service": "fcm", "device_id": "muted"}, "push." + DOMAIN))
+    bob.close()
+    ann.message(bob.bare, "Hello again")
+    site.web.wait(lambda requests: "/v3/notification/muted" in [r.path for r in requests], "requests")

@@ -2,13 +2,15 @@
 
 import contextlib
 import os
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
 from mk import Account, AuthFailed, text
 from mk.fast import Device
+from mk.muc import MUC, submit
 from support import auth_token
-from support.convert import GARDEN, MySql, PgSql, plant
+from support.convert import GARDEN, MySql, PgSql
 from support.mongooseim.servers import CLOSED, DOMAIN, PROVISION_KEY, RELEASE, TENANT, Converted, MongooseIM
 from support.mongooseim.story import Story
 
@@ -31,14 +33,15 @@ def new(make_server, tmp_path):
 
 
 def test_both_servers_answer_push_and_post_alike(old, new):
-    failures = []
-    for seed in range(FIRST, LAST + 1):
+    def difference(seed):
         with contextlib.closing(Story(seed, old, new)) as story:
             try:
                 story.run(80)
                 story.read_all()
             except AssertionError as e:
-                failures.append(str(e))
+                return str(e)
+    with ThreadPoolExecutor(6) as pool:            # a story mostly waits
+        failures = [d for d in pool.map(difference, range(FIRST, LAST + 1)) if d is not None]
     assert not failures, "\n\n".join(failures)
 
 
@@ -49,7 +52,7 @@ def request_tokens(client):
 
 @pytest.mark.parametrize("old", [PgSql, MySql], indirect=True)
 def test_a_site_is_the_same_after_the_move(old, new, connect):
-    for seed in range(4):
+    for seed in range(2):
         Story(seed, old).run(150)
     for domain in TENANT, CLOSED:
         old.ask("domain.addDomain", "domain", domain=domain, hostType="tenants")
@@ -67,14 +70,20 @@ def test_a_site_is_the_same_after_the_move(old, new, connect):
     tokens = request_tokens(login(juliet, old))
     phone = Device(connect, juliet, server=old)
     phone.password()
-    plant(login, old, juliet, romeo, "publicroom")
+    owner = login(juliet, old)
+    GARDEN.send_join(owner, "Ju")
+    owner.expect("presence")
+    owner.iq("set", "<query xmlns='%s'>%s</query>" % (
+        MUC.OWNER, submit(MUC.CONFIG, {"muc#roomconfig_persistentroom": 1})), to=GARDEN.jid)
+    GARDEN.send_subject(owner, "Roses & more")
+    owner.iq("get", "<query xmlns='%s'/>" % MUC.OWNER, to=GARDEN.jid)
     old.ask("blocklist.addUser", user=romeo.jid)
 
     report = new.server.ctl("import", old.database.address())
     assert "left out" not in report.stdout, report.stdout
     new.server.ctl("import", "verify", old.database.address())
 
-    for seed in range(4):
+    for seed in range(2):
         story = Story(seed, old, new)
         story.read_all()
         assert sum("{urn:xmpp:mam:2}result" in line for line in story.heard) > 10

@@ -121,6 +121,8 @@ static void take_push(struct host *h, struct node *theirs)
 		take_rules(push, get(theirs, "rules"));
 	else
 		take_plugin_module(push, get(theirs, "plugin_module"));
+	if (peek(theirs->parent->parent, "mod_inbox") != NULL)
+		set(push, "muted", "true");
 }
 
 /* Meerkat has one address for events, and can't run a callback module. Other handlers stay in the report. */

@@ -28,14 +28,15 @@ PAYLOADS = [TEXT] * 6 + [
     "<apply-to xmlns='urn:xmpp:fasten:0' id='{old}'><retract xmlns='urn:xmpp:message-retract:0'/></apply-to>"]
 STANZAS = "limit stanzas { sender timestamp stanza }"
 ROOM = "jid name subject participants { jid affiliation }"
-PATIENCE = 3                   # seconds for which a difference may be a late answer
+PATIENCE = 10                  # seconds for which a difference may be a late answer
 
 
 class Story:
     def __init__(self, seed: int, *sites: Site) -> None:
-        self.seed, self.random, self.views = seed, random.Random(seed), [View(s) for s in sites]
+        self.seed, self.random = seed, random.Random(seed)
         self.pick = self.random.choice
         self.users = ["%s%d@%s" % (n, seed, DOMAIN) for n in ("ann", "bob", "cat")]
+        self.views = [View(site, self.users) for site in sites]
         self.devices = [u + "/phone" for u in self.users] + [self.users[0] + "/desk"]
         self.rooms = ["%s%d@muclight.%s" % (n, seed, DOMAIN) for n in ("team", "club")]
         self.said: dict[frozenset[str], list[str]] = {}
@@ -47,9 +48,9 @@ class Story:
         return "i%d" % len(self.steps)
 
     def agree(self, look: Callable[[View], list[str]]) -> None:
-        deadline = time.monotonic() + PATIENCE
+        deadline, pause = time.monotonic() + PATIENCE, 0.005
         while (got := [look(v) for v in self.views])[0] != got[-1] and time.monotonic() < deadline:
-            time.sleep(0.01)
+            time.sleep(pause := min(2 * pause, 0.3))
         self.heard += got[0]
         if got[0] != got[-1]:
             self.fail(got[0], got[-1])

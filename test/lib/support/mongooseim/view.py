@@ -57,15 +57,16 @@ def without_known_in_answer(request: str, to: str | None, answer: Element) -> No
 
 
 class View:
-    def __init__(self, site: Site) -> None:
+    def __init__(self, site: Site, users: list[str]) -> None:
         self.site = site
+        self.users = re.compile(rb"(%s)\b" % b"|".join(u.split("@")[0].encode() for u in users))
         self.clients: dict[str, Client] = {}
         self.lines: list[tuple[str, str]] = []                 # who has got it, and what
         self.names: dict[str, str] = {}                        # of archive ids: the id of the message
         self.cursors: dict[tuple[str, str], str] = {}          # by archive and the id of the message
         self.shown: dict[str, dict[str, str]] = {}             # each client's contacts and their presence
         self.is_connecting = False                             # the step is setMutualSubscription
-        self.site.web.requests.clear()
+        self.first_post = len(site.web.requests)
 
     def mask(self, key: str, value: str) -> str:
         if key in ("id", "first", "last", "stanza_id") and not OWN_ID.fullmatch(value):
@@ -177,7 +178,7 @@ class View:
         """All events and push notifications of the story."""
         return sorted("%s %s %s" % (r.method, r.path, self.plain("", json.loads(r.body) if r.body[:1] == b"{"
                                     else dict(urllib.parse.parse_qsl(r.body.decode(), True))))
-                      for r in list(self.site.web.requests))
+                      for r in self.site.web.requests[self.first_post:] if self.users.search(r.body))
 
     def close(self) -> None:
         for client in self.clients.values():
