@@ -49,7 +49,7 @@ class FullClusterModel(ClusterModel, FullModel):
     def purge_offline(self, name: str) -> None:
         super().purge_offline(name)
         for m in self.messages if name in self.never_page else ():
-            if m.text in self.waiting[name]:
+            if m.to == name:
                 m.excuse(name)
 
 
