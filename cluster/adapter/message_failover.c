@@ -11,6 +11,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include <meerkat/server.h>
+
 #include "base/log.h"
 #include "base/metric.h"
 #include "cluster/adapter/spool.h"
@@ -135,6 +137,7 @@ struct taken { struct decoded d; char xml[]; };
 static struct mk_buf taken_from[MK_NODES_MAX]; /* by all workers so far         */
 static _Atomic uint64_t lost_process[MK_NODES_MAX];
 static _Atomic mk_usec replayed_at[MK_NODES_MAX];      /* 0: not since its last loss */
+static _Atomic bool was_up[MK_NODES_MAX];      /* during this process           */
 static _Atomic unsigned routing;               /* replays                       */
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 
@@ -275,6 +278,9 @@ bool mk_message_failover_is_done(int peer)
 {
 	mk_usec at = atomic_load(&replayed_at[peer]);
 
+	/* This node has restarted since, and replays its spool before it is ready. */
+	if (at == 0 && !atomic_load(&was_up[peer]))
+		return mk_server_is_ready(&(const char *){ NULL });
 	return at != 0 && (!mk_adapter_is_up(peer) || mk_now_usec() - at < JUST_NOW_USEC);
 }
 
@@ -285,7 +291,11 @@ void mk_message_failover_peer_down(int peer)
 	atomic_store(&lost_process[peer], mk_node_peer_epoch(peer));
 }
 
-void mk_message_failover_peer_up(int peer) { mk_replayed_send(peer); }
+void mk_message_failover_peer_up(int peer)
+{
+	atomic_store(&was_up[peer], true);
+	mk_replayed_send(peer);
+}
 
 static void prepare(struct replay *r)
 {

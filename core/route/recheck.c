@@ -10,7 +10,6 @@
 #include "base/log.h"
 #include "domain/region.h"
 #include "loop/worker.h"
-#include "route/stage.h"
 #include "store/store.h"
 #include "store/outage.h"
 #include "base/ban.h"
@@ -101,7 +100,7 @@ static bool passes_in_outage(const struct mk_parcel *p, int64_t since)
 	const mk_usec outage = atomic_load(&mk_outage_since);
 	const int64_t age_ms = mk_wall_ms() - mk_uid_wall_ms(mk_stanza_uid(p->stanza));
 
-	return mk_cluster != NULL && outage != 0 && !mk_stage_is_received(p->stanza, NULL) &&
+	return mk_cluster != NULL && outage != 0 &&
 	       age_ms <= (mk_now_usec() - outage + MK_BEFORE_OUTAGE_USEC) / 1000 &&
 	       !mk_may_be_erased(p->to, since) && !mk_may_be_purged(since) &&
 	       !mk_may_be_retracted(p->to, since);

@@ -90,6 +90,17 @@ def test_a_restart_right_after_the_loss_of_the_owner(nodes, fetch, end, after):
     assert not spool(a)
 
 
+def test_logins_do_not_wait_for_a_backup_node_that_has_restarted(nodes, login):
+    a, b, c = nodes
+    c.kill()
+    time.sleep(1)
+    a.stop()
+    a.start()
+    since = time.monotonic()
+    login(b, nodes.ben)
+    assert time.monotonic() - since < 1.5
+
+
 @pytest.mark.heavy
 def test_a_replica_is_on_disk_only_while_it_is_needed(nodes, fetch):
     a, b, c = nodes
