@@ -1,5 +1,6 @@
 // The account page: its login and its views.
 
+import { keepLoginPassword } from "./lib/ask-again.js";
 import { start } from "./lib/frame.js";
 import { get, part } from "./lib/server.js";
 import { sharedLogin } from "./lib/shared-login.js";
@@ -11,8 +12,13 @@ import { invitations } from "./invitations.js";
 import { profile } from "./profile.js";
 import { usage } from "./usage.js";
 
+async function open(typed, password, isTemporary) {
+	await sharedLogin.open(typed, password, isTemporary);
+	keepLoginPassword(sharedLogin.name(), password);
+}
+
 start({
-	login: sharedLogin,
+	login: { ...sharedLogin, open },
 	languages: ["en", "de"],
 	async identify(name) {
 		const { jid, ...features } = await get(`/accounts/${part(name)}/features`);

@@ -28,7 +28,7 @@ const showPassword = (me, { name, password }) => modal(t("device_password_for", 
 
 // Gives a function that shows the new password.
 export async function createDevice(me, name) {
-	const made = await ask("POST", path(me), { name }, { resume: { add: name } });
+	const made = await ask("POST", path(me), { name }, { resume: { add: name }, afterLogin: true });
 
 	return () => showPassword(me, made);
 }

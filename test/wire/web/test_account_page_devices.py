@@ -29,8 +29,6 @@ def test_a_device_has_one_row_and_one_button(connect):
         keyboard.fill(b, "Password", ann.password + keyboard.ENTER)
         keyboard.press(b, "Add a device")
         keyboard.fill(b, "Name of the device", MARKUP + keyboard.ENTER)
-        b.until("document.activeElement.name == 'current'")
-        keyboard.write(b, ann.password + keyboard.ENTER)
         phone = mk.Account(ann.user, ann.domain, b.until("document.querySelector('dialog code')?.innerText"))
         axe.check(b)
         keyboard.press(b, "Close")
@@ -45,6 +43,8 @@ def test_a_device_has_one_row_and_one_button(connect):
         keyboard.press(b, "Remove")
         b.until("!!document.querySelector('dialog')")
         keyboard.press(b, "Remove")
+        b.until("document.activeElement.name == 'current'")
+        keyboard.write(b, ann.password + keyboard.ENTER)
         c.expect_stream_error("not-authorized")
         b.until("!document.querySelector('dialog, %s')" % ROWS)
         assert attempt(s, phone) == "not-authorized" and rows(s, "push list", ann) == []

@@ -15,13 +15,14 @@ export function forgetProof() {
 }
 
 // Timers stop while a computer sleeps, so the clock is checked as well.
-function keep(name, authorization) {
+function keep(name, authorization, isFromLogin = false) {
 	forgetProof();
-	proof = { name, authorization, until: Date.now() + PROOF_MS };
+	proof = { name, authorization, isFromLogin, until: Date.now() + PROOF_MS };
 	timer = setTimeout(forgetProof, PROOF_MS);
 }
 
 export const acceptProof = (login) => keep(login.name, bySession(login));
+export const keepLoginPassword = (name, password) => keep(name, byPassword(name, password), true);
 
 // A dialog that gives the result of attempt(value). It stays open while the server refuses the value.
 // Without an input, it has only `more`.
@@ -82,10 +83,10 @@ async function askForProof(name, byProvider, send, resume) {
 }
 
 // Gives the result of send(authorization) with a recent proof. Parallel requests share one dialog.
-export function withProof(login, send, resume) {
+export function withProof(login, send, { resume, afterLogin }) {
 	const name = login.name();
 	const result = queue.then(async () => {
-		if (proof?.name === name && Date.now() < proof.until) {
+		if (proof?.name === name && Date.now() < proof.until && (afterLogin || !proof.isFromLogin)) {
 			const { authorization } = proof;
 			try {
 				return await withCode(() => send(authorization));

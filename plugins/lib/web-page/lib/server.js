@@ -19,19 +19,20 @@ export function useLogin(pageLogin) {
 // raw     gives the text, in which large numbers stay exact
 // resume  the view's draw() gets it as `resumed` after a confirmation at the provider. The chat can forge
 //         it, so it must not lead to a loss of data, or give anybody access.
-export async function ask(method, path, args = {}, { again, as, raw, resume } = {}) {
+// afterLogin  a password that was typed into this page's login form in the last minutes is enough
+export async function ask(method, path, args = {}, { again, as, raw, ...asking } = {}) {
 	const send = (authorization) => request(method, "/api/v1" + path, authorization, args, raw);
 	const authorization = login.authorization();
 
 	if (as)
 		return withCode(() => send(byPassword(...as)));
 	if (again)
-		return withProof(login, send, resume);
+		return withProof(login, send, asking);
 	try {
 		return await withCode(() => send(authorization));
 	} catch (problem) {
 		if (problem.code === "password-needed")
-			return withProof(login, send, resume);
+			return withProof(login, send, asking);
 		if (problem.status === 401 && authorization === login.authorization() &&
 		    await login.hasEnded())
 			dispatchEvent(new Event("unauthorized"));
