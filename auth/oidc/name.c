@@ -48,6 +48,18 @@ static struct mk_jid *user_from(const struct mk_json *claims, const char *key, c
 	return user;
 }
 
+/* For a message. Only a valid domain is shown, because a stranger may have chosen the name. */
+static const char *describe_suffix(struct mk_arena *a, const char *name)
+{
+	const char *at = strrchr(name, '@'), *text = "";
+	struct mk_jid *domain = NULL;
+
+	if (at != NULL && mk_jid_make(MK_STR_NONE, mk_strz(at + 1), MK_STR_NONE, &domain) == 0)
+		text = mk_arena_printf(a, ", which ends in @%s,", mk_jid_full(domain));
+	mk_jid_unref(&domain);
+	return text;
+}
+
 struct refusal name_find(struct mk_inst *i, struct mk_arena *a, struct identity *id, struct mk_str domain,
 	struct mk_jid **user_out, bool *may_link_out)
 {
@@ -81,6 +93,6 @@ struct refusal name_find(struct mk_inst *i, struct mk_arena *a, struct identity 
 	if (*user_out != NULL)
 		return ACCEPTED;
 	return INVALID(mk_arena_printf(a,
-		"the claim '%s' gives no address: " CLAIMS_NO_USER "; oidc.domains accepts further domains",
-		key));
+		"the claim '%s'%s gives no address: " CLAIMS_NO_USER "; oidc.domains accepts further domains",
+		key, describe_suffix(a, name)));
 }
