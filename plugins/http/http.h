@@ -161,6 +161,8 @@ struct http_who {
 	struct mk_cmd_asker asker;     /* of a token; for http_asker_fini       */
 };
 void http_check_here(struct mk_inst *i, struct mk_store *st, struct http_who *w);
+/* Checks the second factor of an administrator other than the listener's. In a job. */
+enum mk_auth_answer http_check_code(struct mk_inst *i, struct http_who *w, struct mk_store *st);
 
 /* ---- session.c: sessions of web pages -------------------------------------------------------- */
 

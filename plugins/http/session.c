@@ -25,6 +25,7 @@
 /* The secrets of session_open_for begin with their kind, which the HMAC covers. */
 #define LIMITED "limited."
 #define FULL    "full."
+#define FULL_WITH_CODE FULL "code."    /* the account had a second factor       */
 
 /* A domain's own password has the user "". A listener's administrator has the domain "", too. */
 enum { C_DOMAIN, C_ID, C_USER, C_RIGHTS, C_EXPIRES, C_GENERATION, COLUMNS };
@@ -73,6 +74,16 @@ static struct mk_value domain_of(const struct mk_http_req *r)
 	const struct mk_jid *j = r->account != NULL ? r->account : r->asker.domain;
 
 	return mk_text(j != NULL ? mk_jid_domain(j) : MK_STR_NONE);
+}
+
+static enum mk_auth_answer has_second_factor(struct mk_inst *i, struct mk_store *st,
+	const struct mk_jid *account)
+{
+	struct http_who w = { .arena = mk_store_arena(st), .account = account };
+
+	if (http_check_code(i, &w, st) == MK_AUTH_LATER)
+		return MK_AUTH_LATER;
+	return w.lacks_code ? MK_AUTH_YES : MK_AUTH_NO;
 }
 
 /* ---- opening and closing ------------------------------------------------------------------- */
@@ -151,7 +162,7 @@ static int open_full(struct mk_store *st, const struct mk_jid *account, struct m
 int http_session_open_for(struct mk_http_req *r, struct mk_store *st, const struct mk_jid *account,
 	bool is_limited, const char **secret_out)
 {
-	char *secret = mk_arena_alloc(r->arena, sizeof LIMITED + SECRET_TEXT);
+	char *secret = mk_arena_alloc(r->arena, sizeof FULL_WITH_CODE + SECRET_TEXT);
 	struct mk_account_record record = { .size = sizeof record };
 
 	if (mk_jid_local(account).n == 0 || !mk_jid_is_bare(account))
@@ -164,7 +175,11 @@ int http_session_open_for(struct mk_http_req *r, struct mk_store *st, const stru
 		return a == MK_AUTH_LATER ? -MK_EAGAIN : -MK_EPERM;
 	if (mk_account_record(st, account, &record) < 0 || has_outdated_password(r, st, account, &record))
 		return -MK_EAGAIN;
-	mk_token(stpcpy(secret, is_limited ? LIMITED : FULL), SECRET_TEXT, SECRET_BYTES);
+	const enum mk_auth_answer factor = is_limited ? MK_AUTH_NO : has_second_factor(r->giver, st, account);
+	if (factor == MK_AUTH_LATER)
+		return -MK_EAGAIN;
+	const char *kind = is_limited ? LIMITED : factor == MK_AUTH_YES ? FULL_WITH_CODE : FULL;
+	mk_token(stpcpy(secret, kind), SECRET_TEXT, SECRET_BYTES);
 	const char *agent = http_functions.header(r, "User-Agent");
 	if (is_limited ? http_limited_open(st, account, mk_strz(secret), record.generation, agent) < 0
 		       : open_full(st, account, mk_strz(secret), record.generation) < 0)
@@ -248,6 +263,13 @@ enum mk_auth_answer http_session_check(struct mk_inst *i, struct mk_store *st, s
 	if (has_prefix(r->secret, FULL) && row.v[C_RIGHTS].as.i == MK_RIGHTS_NONE &&
 	    mk_account_rights(r->account) != MK_RIGHTS_NONE)
 		return MK_AUTH_NO;
+	/* It may have been opened only because each request needs a code. */
+	if (has_prefix(r->secret, FULL_WITH_CODE)) {
+		const enum mk_auth_answer factor = has_second_factor(i, st, r->account);
+
+		if (factor != MK_AUTH_YES)
+			return factor;
+	}
 	r->is_recent = has_prefix(r->secret, FULL) &&
 		mk_wall_ms() < row.v[C_EXPIRES].as.i - LIFETIME_MS + RECENT_MS;
 	/* The account comes first, because a directory's answer can change the generation. */

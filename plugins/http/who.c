@@ -172,8 +172,7 @@ static bool ask_for_code(struct mk_inst *giver, const void *fns, void *arg)
 	return x->answer == MK_AUTH_YES;
 }
 
-/* Checks the second factor of an administrator other than the listener's. In a job. */
-static enum mk_auth_answer look_for_code_of(struct mk_inst *i, struct http_who *w, struct mk_store *st)
+enum mk_auth_answer http_check_code(struct mk_inst *i, struct http_who *w, struct mk_store *st)
 {
 	struct search x = { w, st, MK_AUTH_YES };
 
@@ -329,7 +328,7 @@ void http_check_here(struct mk_inst *i, struct mk_store *st, struct http_who *w)
 	if (as_domain == MK_AUTH_LATER && w->known == MK_AUTH_NO)
 		w->known = MK_AUTH_LATER;
 	if (w->known == MK_AUTH_YES && w->account != NULL && (w->is_domains || w->needs_code))
-		w->known = look_for_code_of(i, w, st);
+		w->known = http_check_code(i, w, st);
 	/* The request may have come to another region. */
 	if (w->known == MK_AUTH_YES && !w->is_domains)
 		mk_account_used(w->account);
@@ -360,7 +359,7 @@ static void ask_storage(struct mk_inst *i, struct mk_store *st, void *data)
 		w.known = http_session_check(i, st, r, &w.is_domains);
 		r->has_ended_session = w.known == MK_AUTH_NO;
 		if (w.known == MK_AUTH_YES && (w.is_domains || w.needs_code))
-			w.known = look_for_code_of(i, &w, st);
+			w.known = http_check_code(i, &w, st);
 	}
 	take_result(r, &w);
 }

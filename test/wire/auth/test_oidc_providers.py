@@ -2,9 +2,11 @@
 
 import contextlib
 import json
+import time
 
 import pytest
 
+from mk.api import Api, basic, code_of
 from mk.server import OTHER
 from support.oidc import GOOGLE, Provider, Refused, Visitor
 from support.oidc_site import BOSS, Employee, serve
@@ -63,6 +65,24 @@ def test_google(make_server, p):
         anna.log_in()
 
 
+def test_a_providers_session_ends_with_the_second_factor(make_server, p):
+    p.metadata, p.claims = GOOGLE, {"auth_time": None}
+    s = serve(make_server, p, google_workspace=True, **AUTO)
+    anna = Employee(s, email="anna@" + s.domain, email_verified=True, hd=s.domain)
+    s.ctl("admin", "grant", anna.jid)
+    secret = s.ctl_json("admin", "code", anna.jid)[0]["secret"]
+    chat, console, without_code = anna.log_in(), anna.log_in("full"), anna.log_in("full")
+
+    def status(code):
+        with Api(s.http, basic(anna.jid, console.session).replace("Basic", "Session", 1)) as api:
+            return api.ask("GET", "/api/v1/status", Meerkat_Code=code)
+    grant = status(code_of(secret, time.time()))["meerkat-grant"]
+    assert status(grant).status == 200
+    s.ctl("admin", "code-remove", anna.jid)
+    assert status(grant).status == without_code.api("GET", "/status")[0] == 401
+    assert chat.has_access()
+
+
 def test_metadata_alone_waives_nothing(make_server, p):
     p.metadata, p.claims = GOOGLE, {"auth_time": None}
     s = serve(make_server, p, username_key="email")
@@ -91,7 +111,7 @@ def test_check_tells_what_a_trial_login_has_lacked(make_server, p):
     s = serve(make_server, p, **AUTO)
     with pytest.raises(Refused):
         Employee(s, "anna@firma.test")
-    assert "oidc.domains" in warnings(s)
+    assert "oidc.domains" in warnings(s) and "ends in @firma.test" in warnings(s)
     p.tokens = {"refresh_token": None}
     anna = Employee(s)
     assert "(720 hours) if they leave" in warnings(s)
