@@ -474,7 +474,7 @@ static void open_mongooseim(void)
 {
 	if (has("domain_settings.status"))
 		read_mongooseim_domains();
-	if (has("smart_markers.luser"))
+	if (has("smart_markers.msg_id"))
 		open_mongooseim_markers();
 	if (has("auth_token.seq_no"))
 		rows_from(&tables.token_numbers, as(sql->host, "x.owner"), as(sql->local, "x.owner"),

@@ -162,3 +162,22 @@ def test_a_muted_conversation_still_notifies(site, online):
     bob.close()
     ann.message(bob.bare, "Hello again")
     site.web.wait(lambda requests: "/v3/notification/muted" in [r.path for r in requests], "requests")
+
+
+def test_a_reload_within_a_mixed_page_repeats_and_loses_nothing(make_server, connect):
+    s = make_server({"host_types": {"people": {"plugins": {
+        "mam": {"markers": False}, "sm": {"max_unacked": 20}}}}})
+    ann, bob = connect(s.account(), server=s), connect(s.account(), server=s)
+    for k in range(30):
+        send(ann, bob.bare, k, "<body/>" if k % 2 else MARKER)
+    bob.send("<enable xmlns='urn:xmpp:sm:3'/><presence/>")
+    got, handled = [], 0
+    while len(got) < 30:
+        e = bob.recv()
+        handled += mk.name(e) in ("message", "presence", "iq")
+        if mk.name(e) == "message":
+            got.append(int(e.get("id")))
+            if len(got) == 1:
+                s.ctl("plugin", "reload", "offline")
+            bob.send("<a xmlns='urn:xmpp:sm:3' h='%d'/>" % handled)
+    assert got == list(range(30))
