@@ -3,7 +3,7 @@
  *
  * A document has <domain jid='...' type='...' disabled='true'/> before its hosts, with the keys of the
  * password as children. As with suspensions, no import leaves a disabled domain enabled, and none disables a
- * domain again that was enabled here; the domain's baseline tells that. On the thread that reads the document.
+ * domain again that was enabled here; the domain's baseline tells that. On the reading thread.
  */
 #include "import.h"
 
