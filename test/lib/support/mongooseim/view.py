@@ -30,6 +30,8 @@ def drop(stanza: Element, parents: str, children: str) -> None:
 def without_known(stanza: Element) -> None:
     if stanza.get("type") == "error":
         stanza[:] = stanza.findall("{*}error")
+    if stanza.findall("{urn:xmpp:delay}delay"):
+        stanza.attrib.pop("to", None)
     if name(stanza) == "presence":
         drop(stanza, ".", "{*}delay")
         stanza.attrib.pop("id", None)
