@@ -199,8 +199,8 @@ void mk_type_settings(struct mk_host_type *t, const struct mk_config_type *c)
 	atomic_store(&t->resource_conflict, c->resource_conflict);
 	atomic_store(&t->hides_session, !c->legacy_session);
 	t->workarounds_off = c->workarounds_off;
-	mk_type_set_emulation(t, c->compatibility == 1);
 	atomic_store(&t->max_resources, c->max_resources);
+	mk_type_set_emulation(t, c->compatibility == 1);
 	t->auth = c->auth;
 	t->mechanisms = c->mechanisms;
 }
@@ -320,5 +320,6 @@ void mk_type_end(struct mk_host_type *t)
 			mk_running_stop(run);
 	}
 	t->auth.n = t->mechanisms.n = t->workarounds_off.n = 0;
+	atomic_store(&t->max_resources, 0);
 	mk_type_set_emulation(t, false);
 }

@@ -36,6 +36,12 @@ bool mk_inst_workaround_at(const struct mk_inst *i, size_t index)
 
 /* ---- following the settings --------------------------------------------------------------- */
 
+/* A host type that has left the configuration stays in the list, and allows no sessions. */
+static bool has_clients(const struct mk_host_type *t)
+{
+	return t != mk_global_type && atomic_load(&t->max_resources) != 0;
+}
+
 static void update(struct mk_workaround *w, uint32_t index)
 {
 	bool is_on_for_any = false;
@@ -44,8 +50,7 @@ static void update(struct mk_workaround *w, uint32_t index)
 		is_for_apps[index] = w->flags & MK_FOR_APPS;
 	MK_LIST_EACH(n, &mk_host_types) {
 		struct mk_host_type *t = MK_CONTAINER(n, struct mk_host_type, node);
-		bool applies = is_for_apps[index] ? t != mk_global_type
-			: atomic_load(&t->emulates_mongooseim);
+		bool applies = is_for_apps[index] ? has_clients(t) : atomic_load(&t->emulates_mongooseim);
 		bool is_on = applies && !mk_config_list_has(&t->workarounds_off, w->name);
 
 		atomic_store(&t->workarounds[index], is_on);

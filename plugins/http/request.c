@@ -6,6 +6,7 @@
  * time: the connection's worker, or the job.
  */
 #include "http.h"
+#include "workarounds.h"
 
 #include <stdio.h>
 #include <strings.h>
@@ -61,6 +62,13 @@ static char *lower(struct mk_arena *a, struct mk_str s)
 	return z;
 }
 
+static bool is_download_by_dino(struct mk_http_req *r)
+{
+	const char *agent = r->method == MK_HTTP_GET ? http_functions.header(r, "User-Agent") : NULL;
+
+	return agent != NULL && strncmp(agent, "Dino/", strlen("Dino/")) == 0;
+}
+
 struct mk_http_req *http_req_new(struct conn *c, const char *head, size_t n, int *status_out)
 {
 	struct mk_arena *a = mk_arena_new();
@@ -87,7 +95,8 @@ struct mk_http_req *http_req_new(struct conn *c, const char *head, size_t n, int
 		*(char *)(r->head.field[i].value.p + r->head.field[i].value.n) = '\0';
 	r->method = http_method(r->head.method);
 	r->is_head = r->method == MK_HTTP_HEAD;
-	r->closes = !r->head.keep_alive;
+	r->closes = !r->head.keep_alive ||
+		(is_download_by_dino(r) && mk_any_type_workaround(&wa_dino_downloads));
 	r->path = mk_arena_alloc(a, r->head.path.n + 1);
 	if (!http_path_decode(r->head.path, r->path)) {
 		*status_out = 400;

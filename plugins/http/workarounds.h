@@ -6,7 +6,7 @@
 
 #include <meerkat/workaround.h>
 
-extern struct mk_workaround wa_unknown_paths;
+extern struct mk_workaround wa_unknown_paths, wa_dino_downloads;
 extern struct mk_workaround *const workarounds[];
 
 #endif

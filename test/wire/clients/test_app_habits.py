@@ -7,10 +7,12 @@ import pytest
 import mk
 from mk import NS, child, name
 from mk.bosh import BoshClient
+from mk.http import Http
 from mk.muc import codes
 from mk.pubsub import Node, items, ok, refused
 from mk.push import enable
 from support.mam import form, query, rsm
+from support.upload import upload
 
 BOOKMARKS = "urn:xmpp:bookmarks:1"
 
@@ -100,6 +102,18 @@ def test_dino_learns_that_its_new_room_has_become_private(muc):
     room.join(muc.owner)
     room.configure(muc.owner, membersonly=1, whois="anyone")
     assert any(name(e) == "message" and 104 in codes(e) for e in room.got(muc.owner))
+
+
+@pytest.mark.workaround("http.dino-downloads")
+def test_only_dinos_download_ends_its_connection(make_server, online):
+    s, content = make_server(start=False), b"x" * 79557
+    s.http = s.add_http()
+    path = upload(s, online(s.start(), 1)[0], content)
+    with Http(s.http) as h:
+        assert h.get(path, User_Agent="Gajim/2.1").body == content
+        assert h.get(path, method="HEAD", User_Agent="Dino/0.5 libsoup/3.6.5").status == 200
+        assert h.get(path, User_Agent="Dino/0.5 libsoup/3.6.5").body == content
+        h.expect_end()
 
 
 @pytest.mark.parametrize("holds_a_request", [False, True])

@@ -155,3 +155,4 @@ def test_a_removed_host_type_has_no_workarounds(s):
     del s.config["host_types"]["passing"]
     turn_off(s)
     assert types_with(s, "core.stream-errors") == "people,strangers"
+    assert "passing" not in types_with(s, "core.login-retry")
