@@ -193,3 +193,5 @@ class CredentialSteps(BaseStory):
         fields = element("username", None, LOCAL[me])
         fields += element("password", None, self.model.accounts[me].password)
         self.devices[name].result("set", element("query", "jabber:iq:register", fields))
+        if self.expected:
+            self._sessions_ended(self.expected)

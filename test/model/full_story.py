@@ -11,6 +11,7 @@ from .erasure import ErasureModel, ErasureSteps
 from .federation import TwoServers
 from .history import HistoryModel, HistorySteps
 from .invitations import InvitationModel, InvitationSteps
+from .kinds import KindModel, ServerOfKind
 from .machine import MachineModel, MachineSteps
 from .plugins import PluginModel, PluginSteps
 from .profiles import ProfileModel, ProfileSteps
@@ -26,11 +27,11 @@ PLUGINS = {
 }
 
 
-class FullModel(HistoryModel, MachineModel, InvitationModel, ProfileModel, ErasureModel, PluginModel,
-                SecondSiteModel):
-    def __init__(self, *args, tight=False):
+class FullModel(KindModel, HistoryModel, MachineModel, InvitationModel, ProfileModel, ErasureModel,
+                PluginModel, SecondSiteModel):
+    def __init__(self, *args, tight=False, kind=None):
         super().__init__(*args)
-        self.tight = tight
+        self.tight, self.kind = tight, kind
 
 
 class Story(BackupSteps, MachineSteps, InvitationSteps, ProfileSteps, SecondSiteSteps, HistorySteps,
@@ -38,10 +39,10 @@ class Story(BackupSteps, MachineSteps, InvitationSteps, ProfileSteps, SecondSite
     """database: sqlite or pgsql. plugins: see OneServer. patience: the deadline of checks, in seconds.
     federated: each domain has a server of its own. regions: three regions; "home", clients connect to
     their own, or "carried", laptops connect to another one. mongooseim: `compatibility: mongooseim`.
-    short_writes, delay: see MachineSteps. tight: tiny limits. bucket: uploads go to S3."""
+    short_writes, delay: see MachineSteps. tight: tiny limits. bucket: uploads go to S3. kind: of `setup`."""
 
     def __init__(self, database="sqlite", plugins=None, patience=TIMEOUT, federated=False, regions=None,
-                 mongooseim=False, short_writes=False, delay=0, tight=False, bucket=False):
+                 mongooseim=False, short_writes=False, delay=0, tight=False, bucket=False, kind=None):
         plugins = {**PLUGINS, **(plugins or {})}
         for name, limits in tight_limits.PLUGINS.items() if tight else ():
             plugins[name] = {**plugins.get(name, {}), **limits}
@@ -50,10 +51,12 @@ class Story(BackupSteps, MachineSteps, InvitationSteps, ProfileSteps, SecondSite
             plugins["s3"] = self.bucket.settings
         if regions:
             deployment = ThreeRegions(plugins, regions == "carried")
+        elif kind:
+            deployment = ServerOfKind(kind, database, plugins)
         else:
             deployment = (TwoServers if federated else OneServer)(database, plugins)
         for server in deployment.nodes() if mongooseim else ():
             server.config["host_types"]["people"]["compatibility"] = "mongooseim"
         self.short_writes, self.delay = short_writes, delay
-        model = FullModel(database, federated, regions, mongooseim, tight=tight)
+        model = FullModel(database, federated, regions, mongooseim, tight=tight, kind=kind)
         super().__init__(model, deployment, patience)

@@ -18,13 +18,14 @@ from .cluster_story import ClusterStory
 from .credential_kinds import REVOCABLE, TOKENS
 from .credentials import ENDED_BY
 from .full_story import FullModel, Story
+from .kinds import kind_of
 from .model import NotNow
 from .plugins import RELOADABLE, RESTARTABLE, STOPPABLE, WITH_SESSIONS
 
 Plot = collections.namedtuple(
     "Plot", "database steps federated cluster session_copies regions mongooseim short_writes delay "
-    "default_wait tight bucket default_grace two_nodes standby power_cuts never_page",
-    defaults=[False, False, False, None, False, False, 0, *[False] * 7, ()])
+    "default_wait tight bucket default_grace two_nodes standby power_cuts never_page kind",
+    defaults=[False, False, False, None, False, False, 0, *[False] * 7, (), None])
 
 LENGTH = 70
 PEOPLE = list(ACCOUNTS)
@@ -174,7 +175,8 @@ NEVER_PAGE = ("cat", "dan")
 def model_for(plot):
     if plot.cluster:
         return FullClusterModel(plot.two_nodes, plot.standby, plot.power_cuts, plot.never_page)
-    return FullModel(plot.database, plot.federated, plot.regions, plot.mongooseim, tight=plot.tight)
+    return FullModel(plot.database, plot.federated, plot.regions, plot.mongooseim, tight=plot.tight,
+                     kind=plot.kind)
 
 
 def take(model, step, avoided):
@@ -264,7 +266,7 @@ def generate(seed, length=LENGTH, avoided=None, federated=False, cluster=False, 
         plot = plot._replace(mongooseim=rng.random() < 0.2, short_writes=rng.random() < 0.15,
                              delay=rng.choice([0.002, 0.03]) if rng.random() < 0.15 else 0)
     if not (cluster or regions or federated):
-        plot = plot._replace(tight=seed % 4 == 3, bucket=seed % 3 == 0)
+        plot = plot._replace(tight=seed % 4 == 3, bucket=seed % 3 == 0, kind=kind_of(seed))
     model = model_for(plot)
     # Each seed stresses some kinds of steps and neglects others, which finds more than an even mix.
     table = [(row, row[1] * (1 if row[0] == "login" else rng.choice([0.3, 1, 1, 2])))
@@ -301,6 +303,8 @@ def play(plot, trace=None, **options):
     simulated = NEED_SIMULATION | (set(OPERATION_NAMES) if plot.cluster else set())
     if not sim.is_active() and any(step[0] in simulated for step in plot.steps):
         plot = possible(plot._replace(steps=[s for s in plot.steps if s[0] not in simulated]), ())
+    if plot.kind and not sim.is_active():
+        plot = possible(plot._replace(kind=None), ())
     if plot.cluster:
         story = (FullClusterStory if sim.is_active() else ClusterStory)(**properties(plot), **options)
     else:

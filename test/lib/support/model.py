@@ -1,4 +1,4 @@
 """The seeds that the tests of the model play."""
 
 # Together they take every kind of step (test_harness.py).
-SEEDS = [*range(1, 13), 19, 81]
+SEEDS = [*range(1, 14), 16, 17, 19, 81]

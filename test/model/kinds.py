@@ -1,0 +1,70 @@
+"""One server with the settings that `meerkatctl setup --kind` adds to the shipped configuration."""
+
+import contextlib
+import glob
+import pathlib
+
+import yaml
+
+from mk.installed import Installed
+from mk.server import DOMAIN
+
+from .cast import devices_of, owner
+from .credential_kinds import KINDS
+from .credentials import CredentialModel
+from .deployment import PLUGINS, OneServer, plugins_of
+from .plugins import RELOADABLE, RESTARTABLE, STOPPABLE, WITH_SESSIONS
+
+# Steps use these plugins, so a kind that lacks one gets it.
+NEEDED = {*PLUGINS, *RELOADABLE, *RESTARTABLE, *STOPPABLE, *WITH_SESSIONS, "events", "groups", "search",
+          *(kind.plugin for kind in KINDS.values())}
+# The model has a temporary room, and a listener of its own for uploads.
+OVERRIDES = {"muc": {"is_persistent": False}, "upload": {"url": "https://@HOST@:5281"}}
+
+
+def kind_of(seed):
+    return {13: "family", 16: "company", 17: "app"}.get(seed % 20)
+
+
+def plugins_after_setup(kind):
+    """{name: settings}. `setup` tries the usual ports, so this needs the network of a simulation."""
+    found = {}
+    with contextlib.closing(Installed(DOMAIN)) as site:
+        site.setup(DOMAIN, "--kind", kind, "--resolver", "127.0.0.1")
+        for path in site.path("meerkat.yml"), *sorted(glob.glob(site.path("conf.d", "*.yml"))):
+            for host_type in yaml.safe_load(pathlib.Path(path).read_text()).get("host_types", {}).values():
+                for name, settings in host_type["plugins"].items():
+                    found.setdefault(name, {}).update(settings or {})
+    return found
+
+
+class ServerOfKind(OneServer):
+    """Its listeners, domains and storage remain those of the model."""
+
+    def __init__(self, kind, storage, plugins):
+        super().__init__(storage, plugins)
+        server, = self.nodes()
+        chosen, real = plugins_of(server), plugins_after_setup(kind)
+        for name in set(chosen) - NEEDED - set(plugins):
+            del chosen[name]
+        for name, settings in real.items():
+            chosen[name] = {**settings, **{**PLUGINS, **plugins}.get(name, {}), **OVERRIDES.get(name, {})}
+
+
+def others_of(device):
+    return [d for d in devices_of(owner(device)) if d != device]
+
+
+class KindModel(CredentialModel):
+    """All kinds have `end_other_sessions`."""
+
+    def change_password(self, device):
+        if self.kind:
+            self._need_plugin("push")
+        super().change_password(device)
+        for other in others_of(device) if self.kind else ():
+            self._end_session(other)
+            self.accounts[owner(device)].push.discard(other)
+            for m in self.messages:
+                m.pushes.discard(other)
+        return others_of(device) if self.kind else []
