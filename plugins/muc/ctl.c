@@ -318,7 +318,9 @@ enum mk_verdict operator_make(struct mk_inst *i, struct mk_iq_req *q, const char
 	r->is_unused = true;
 	mk_metric_add(i, CREATED, 1);
 	c = room_change_new(r);
-	room_change_affil(c, r, bare, AFFIL_OWNER, nick, NULL);
+	/* Apps would try to encrypt for a room that is listed as its own owner. */
+	if (!mk_jid_eq(bare, r->jid))
+		room_change_affil(c, r, bare, AFFIL_OWNER, nick, NULL);
 	room_change_conf(c, r)->is_persistent = true;
 	c->unlocks = c->is_announced = true;
 	c->is_created_by_user = mk_elem_attr(mk_iq_payload(q), "for") != NULL;
@@ -689,7 +691,7 @@ COMMAND_AT(MK_CMD_HERE | MK_CMD_THIS_REGION, service, "muc service", "GET /domai
 }
 
 static const struct mk_arg create_args[] = { ROOM_ARG,
-	{ "owner", MK_ARG_JID | MK_ARG_ANYBODY, false, "the owner's bare JID" },
+	{ "owner", MK_ARG_JID | MK_ARG_ANYBODY, false, "the owner's bare JID; the room's own, for no owner" },
 	{ "fields", MK_ARG_WORDS, true, "FIELD=VALUE, as for muc config" }, { 0 } };
 COMMAND(create, "muc create", "POST /rooms", "Creates a persistent room.", create_args)
 {

@@ -50,6 +50,8 @@ int setup_check_options(struct setup *s);
 void setup_ask(struct setup *s, const char *name, const char *question);
 /* Asks for the kind of a new server, and for consent to ACME. */
 int setup_ask_kind(struct setup *s);
+/* Whether the plugin's file is there. */
+bool setup_is_installed(const struct setup *s, const char *plugin);
 /* Whether to download Converse. It asks only in a run that names a kind and has a running server. */
 bool setup_wants_converse(const struct setup *s);
 /* Likewise, whether to enable the timer for backups. */

@@ -149,7 +149,7 @@ static int store_secret(struct setup *s)
 	return r;
 }
 
-static bool is_installed(const struct setup *s, const char *plugin)
+bool setup_is_installed(const struct setup *s, const char *plugin)
 {
 	char path[PATH_MAX];
 	const char *folder;
@@ -169,7 +169,7 @@ int logins_prepare(struct setup *s)
 			logins_source(s));
 		return EXIT_FAILED;
 	}
-	if (is_ldap(s) && !is_installed(s, "ldap")) {
+	if (is_ldap(s) && !setup_is_installed(s, "ldap")) {
 		fputs("meerkatctl: install the package meerkat-ldap, and repeat the command\n", stderr);
 		return EXIT_FAILED;
 	}

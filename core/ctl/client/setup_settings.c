@@ -50,6 +50,7 @@ static const struct feature {
 	{ PEOPLE, SETUP_KIND, false, "groups", "", "members see each other, and share rooms" },
 	{ PEOPLE, SETUP_SELF_SERVICE, true, "account-page", "", "each user's own page at /account/" },
 	{ PEOPLE, SETUP_WEB, true, "webchat", "", "Converse at /chat/, if it is installed" },
+	{ PEOPLE, SETUP_WEB, false, "webpush", "", "its notifications, for users who turn them on" },
 	{ COMPANY, SETUP_SEARCH, false, "search", "", "colleagues find each other" },
 	{ APP, SETUP_WEB, false, "bosh", "", "web clients without WebSocket" },
 	{ APP, SETUP_WEB, true, "client-api", "", "messages, rooms and contacts over HTTP" },
@@ -160,6 +161,9 @@ static void put_features(struct draft *d)
 		bool is_on = is_enabled(d->s, x->plugin, x->is_global);
 
 		if (!(x->kinds & d->kind) || (is_on && *x->settings == '\0'))
+			continue;
+		/* A build with an old libcurl lacks it. */
+		if (strcmp(x->plugin, "webpush") == 0 && !setup_is_installed(d->s, x->plugin))
 			continue;
 		if (is_on || outline_has(d->s, "off", x->plugin)) {
 			if (d->parts & 1U << SETUP_KIND)

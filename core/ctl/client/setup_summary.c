@@ -37,6 +37,33 @@ static json_int_t count_accounts(const struct setup *s)
 	return n;
 }
 
+/* It has no owner, as there is no account yet. A room of that name that exists is not opened to the group. */
+static int make_common_room(const struct setup *s)
+{
+	json_t *rows = rows_of("muc service", domain_args(s));
+	char room[1100];
+
+	if (rows == NULL)
+		return EXIT_FAILED;
+	snprintf(room, sizeof room, "family@%s", field(json_array_get(rows, 0), "address"));
+	json_decref(rows);
+	json_t *answer = ask("muc create", json_pack("{s:s, s:s, s:s}", "room", room, "owner", room, "fields",
+		"roomname=Family\nmembersonly=1\nwhois=anyone\npublicroom=0\nchangesubject=1"));
+	bool is_made = json_is_true(json_object_get(answer, "ok"));
+
+	if (!is_made)
+		printf("%s: not made: %s\n", room, field(answer, "error"));
+	json_decref(answer);
+	if (!is_made)
+		return 0;
+	rows = rows_of("group add", json_pack("{s:s, s:s, s:s}", "domain", outline_at(s, "domain", 0),
+		"group", "everybody", "jid", room));
+	if (rows == NULL)
+		return EXIT_FAILED;
+	json_decref(rows);
+	return 0;
+}
+
 /* The group shows everybody's presence to all, so a domain that has accounts gets it only on request. */
 int setup_group(struct setup *s)
 {
@@ -63,7 +90,7 @@ int setup_group(struct setup *s)
 	if (rows == NULL)
 		return EXIT_FAILED;
 	json_decref(rows);
-	return 0;
+	return outline_has(s, "plugin", "muc") && !access_has_accounts(s, domain) ? make_common_room(s) : 0;
 }
 
 static void show_groups(const struct setup *s)

@@ -54,6 +54,11 @@ def test_a_family_has_contacts_and_an_administrator_also_in_a_new_domain(s, conn
         s.setup(DOMAIN, user, input="a long secret")
     alice = connect(mk.Account("alice", DOMAIN, "a long secret"), server=s)
     assert "bob@" + DOMAIN in mk.to_str(alice.iq("get", "<query xmlns='jabber:iq:roster'/>"))
+    room = Room("family@conference." + DOMAIN)
+    room.join(alice, "alice")
+    (identity,), features, _ = room.disco(alice)
+    assert identity[2] == "Family" and {"muc_membersonly", "muc_nonanonymous", "muc_hidden"} <= set(features)
+    assert room.jids(alice, "owner") == [] and room.jids(alice, "member") == [alice.bare]
     s.ctl("admin", "grant", alice.bare)
     s.ctl("group", "delete", DOMAIN, "everybody")
     assert "4. Invite people" in s.setup(DOMAIN, "--kind", "family")
