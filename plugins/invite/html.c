@@ -31,8 +31,12 @@ static void add_form(const struct page *p, const struct invite *v)
 {
 	const char *shortest = mk_arena_printf(p->arena, "%lld", (long long)p->password_min);
 
-	ADD(p, "<form method=\"post\" class=\"stack sheet\">"
-		"<label><span>%s <small>@%s</small></span><input name=\"username\" value=\"%s\" "
+	ADD(p, "<form method=\"post\" class=\"stack sheet\">");
+	if (p->full_name != NULL)
+		ADD(p, "<label><span>%s</span><input name=\"name\" value=\"%s\" autocomplete=\"name\" "
+			"maxlength=\"%d\"></label>\n",
+			p->texts[T_FULL_NAME], html_escape(&p->html, p->full_name), FULL_NAME_MAX);
+	ADD(p, "<label><span>%s <small>@%s</small></span><input name=\"username\" value=\"%s\" "
 		"autocomplete=\"username\" autocapitalize=\"none\" spellcheck=\"false\" %s></label>\n",
 		p->texts[T_USERNAME], html_escape(&p->html, p->domain), html_escape(&p->html, p->username),
 		v->username[0] != '\0' ? "readonly" : "required");

@@ -6,6 +6,7 @@
  */
 #include <meerkat/carry.h>
 #include <meerkat/fair.h>
+#include <meerkat/json.h>
 
 #include "../lib/web-page/shared-login.h"
 #include "page.h"
@@ -28,6 +29,7 @@ struct visit {
 	struct page page;
 	const char *token, *address;
 	const char *password, *repeat; /* of a POST                             */
+	const char *account;           /* that the form has made or reset       */
 	bool is_written;
 };
 
@@ -51,14 +53,22 @@ static const char *normal_domain(struct mk_arena *a, struct mk_str name)
 	return domain;
 }
 
-/* Phones add a space after a word, and people type their whole address. */
+/* Phones add a space after a word. */
+static struct mk_str trimmed(const char *text)
+{
+	struct mk_str s = mk_strz(text + strspn(text, " "));
+
+	while (s.n != 0 && s.p[s.n - 1] == ' ')
+		s.n--;
+	return s;
+}
+
+/* People also type their whole address. */
 static int parse_user(const struct page *p, struct mk_jid **out)
 {
-	struct mk_str name = mk_strz(p->username + strspn(p->username, " "));
+	struct mk_str name = trimmed(p->username);
 	const char *at = strchr(name.p, '@');
 
-	while (name.n != 0 && name.p[name.n - 1] == ' ')
-		name.n--;
 	if (at != NULL && mk_streq(p->domain,
 	    normal_domain(p->arena, (struct mk_str){ at + 1, (size_t)(name.p + name.n - at - 1) })))
 		name.n = (size_t)(at - name.p);
@@ -77,7 +87,7 @@ static const char *open_session(const struct page *p, struct mk_store *st, const
 	return secret;
 }
 
-static void submit(struct mk_inst *i, struct mk_store *st, const struct visit *x, const struct invite *v,
+static void submit(struct mk_inst *i, struct mk_store *st, struct visit *x, const struct invite *v,
 	unsigned region)
 {
 	const struct page *p = &x->page;
@@ -89,6 +99,11 @@ static void submit(struct mk_inst *i, struct mk_store *st, const struct visit *x
 		html_form(p, v, p->texts[T_DIFFERENT]);
 		return;
 	}
+	if (p->full_name != NULL && strlen(p->full_name) > (size_t)3 * FULL_NAME_MAX) {
+		p->html.http->status(p->html.req, 400);
+		html_form(p, v, p->texts[T_FULL_NAME_INVALID]);
+		return;
+	}
 	if (!p->has_form)
 		r = MK_REGISTRATION_REFUSED;
 	else if (parse_user(p, &s.user) < 0)
@@ -98,6 +113,7 @@ static void submit(struct mk_inst *i, struct mk_store *st, const struct visit *x
 	if ((size_t)r >= sizeof refusals / sizeof *refusals)
 		r = MK_REGISTRATION_REFUSED;
 	if (r == MK_REGISTRATION_OK) {
+		x->account = mk_arena_strdup(p->arena, mk_jid_full(s.user));
 		html_done(p, v, s.user, open_session(p, st, s.user));
 	} else {
 		p->html.http->status(p->html.req, refusals[r].status);
@@ -122,6 +138,8 @@ static void look_up(struct mk_inst *i, struct mk_store *st, void *data)
 	}
 	p->link = invite_link(i, p->arena, &v);
 	p->has_form = p->has_form && (v.flags & INVITE_SETS_PASSWORD);
+	if (v.flags & INVITE_RESET)
+		p->full_name = NULL;
 	if (v.username[0] != '\0')
 		p->username = v.username;
 	if (p->html.http->method(p->html.req) == MK_HTTP_POST)
@@ -132,17 +150,44 @@ static void look_up(struct mk_inst *i, struct mk_store *st, void *data)
 		html_invitation(p, &v);
 }
 
-static void looked_up(struct mk_inst *i, void *data)
+static void name_is_set(struct mk_inst *i, const struct mk_json *answer, void *data)
 {
 	const struct visit *x = data;
+	const char *error = answer != NULL ? mk_json_text(mk_json_get(answer, "error"), NULL) : NULL;
 
-	(void)i;
+	if (error != NULL)
+		mk_log(i, MK_WARN, "a new account's name could not be stored", "user=%s reason=%s",
+			x->account, error);
+	x->page.html.http->answer(x->page.html.req);
+}
+
+/* By the command, because the account may be in another region. */
+static void set_name(struct mk_inst *i, struct visit *x)
+{
+	struct mk_elem *vcard = mk_elem_new(x->page.arena, "vCard", "vcard-temp");
+	struct mk_json *args = mk_json_object();
+
+	mk_elem_add_text(vcard, "FN", NULL, mk_strz(x->page.full_name));
+	mk_elem_add_text(vcard, "NICKNAME", NULL, mk_strz(x->page.full_name));
+	mk_json_put(args, "user", mk_json_new_text(mk_strz(x->account)));
+	mk_json_put(args, "vcard", mk_json_new_text(mk_elem_write(x->page.arena, vcard)));
+	mk_json_put(args, "publish-name", mk_json_new_bool(true));
+	mk_command_run(i, "vcard set", args, name_is_set, x);
+}
+
+static void looked_up(struct mk_inst *i, void *data)
+{
+	struct visit *x = data;
+
 	if (!x->is_written)
 		html_failure(&x->page, -MK_ECLOSED);
 	invite_wipe(mk_strz(x->password));
 	invite_wipe(mk_strz(x->repeat));
 	invite_wipe(x->page.html.http->body(x->page.html.req));
-	x->page.html.http->answer(x->page.html.req);
+	if (x->account != NULL && x->page.full_name != NULL && *x->page.full_name != '\0')
+		set_name(i, x);
+	else
+		x->page.html.http->answer(x->page.html.req);
 }
 
 static void read_form(struct mk_inst *i, struct visit *x)
@@ -156,6 +201,11 @@ static void read_form(struct mk_inst *i, struct visit *x)
 		x->address = mk_arena_strdup(p->arena, mk_link_remote(link));
 		p->has_form = rules->is_open_for(giver, x->address, p->html.http->is_encrypted(p->html.req));
 		p->password_min = rules->password_min(giver);
+	}
+	if (mk_service_get(i, "vcard", 1, &giver) != NULL) {
+		const struct mk_str name = trimmed(field(p, "name"));
+
+		p->full_name = mk_arena_strndup(p->arena, name.p, name.n);
 	}
 	p->username = field(p, "username");
 	p->stays_logged_in = p->html.http->method(p->html.req) != MK_HTTP_POST || *field(p, "stay") != '\0';

@@ -8,6 +8,8 @@
 #include "invite.h"
 #include "texts.h"
 
+#define FULL_NAME_MAX 60               /* UTF-16 units, as browsers count; each takes up to 3 bytes */
+
 struct page {
 	struct html html;
 	const struct mk_http_page_link *pages;
@@ -16,6 +18,7 @@ struct page {
 	const char *domain;
 	const char *link;              /* for the QR code                       */
 	const char *username;          /* for the form                          */
+	const char *full_name;         /* likewise; NULL: the form does not ask for it */
 	/* The path of the web chat, and of a page with the shared login; or NULL. */
 	const char *chat, *login_page;
 	bool has_form, stays_logged_in;

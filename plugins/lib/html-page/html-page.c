@@ -37,6 +37,9 @@ static const struct { const char *install, *more_apps, *contact, *terms, *privac
 		"Conditions d’utilisation", "Confidentialité" },
 };
 
+static const char *const translation_notes[LANGUAGE_COUNT] = { [LANGUAGE_DE] = "Maschinell übersetzt",
+	[LANGUAGE_ES] = "Traducción automática", [LANGUAGE_FR] = "Traduction automatique" };
+
 struct html html_for(const struct mk_http *h, struct mk_http_req *r)
 {
 	struct mk_jid *domain = h->size > offsetof(struct mk_http, domain) ? h->domain(r) : NULL;
@@ -106,8 +109,9 @@ static void add_link(const struct html *p, const char *url, const char *text)
 static void add_footer(const struct html *p)
 {
 	const struct mk_branding *b = &p->branding;
+	const char *note = translation_notes[p->language];
 
-	if (b->contact == NULL && b->terms_url == NULL && b->privacy_url == NULL)
+	if (b->contact == NULL && b->terms_url == NULL && b->privacy_url == NULL && note == NULL)
 		return;
 	HTML_ADD(p, "<footer>");
 	if (b->contact != NULL) {
@@ -118,6 +122,8 @@ static void add_footer(const struct html *p)
 	}
 	add_link(p, b->terms_url, texts[p->language].terms);
 	add_link(p, b->privacy_url, texts[p->language].privacy);
+	if (note != NULL)
+		HTML_ADD(p, "<span>%s</span>", note);
 	HTML_ADD(p, "</footer>");
 }
 

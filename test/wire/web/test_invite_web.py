@@ -13,6 +13,7 @@ from mk import browser
 from mk.api import Api, basic
 from mk.blocking import condition
 from mk.http import Http
+from mk.pubsub import Node, items
 from mk.server import DOMAIN
 
 GOOD = "correct horse+&=ü"
@@ -44,8 +45,9 @@ def get(s, token, **headers):
         return h.get("/invite/" + token, **headers)
 
 
-def post(s, token, username="", password=GOOD, repeat=None, source=None):
-    body = urllib.parse.urlencode({"username": username, "password": password, "repeat": repeat or password})
+def post(s, token, username="", password=GOOD, repeat=None, source=None, **more):
+    body = urllib.parse.urlencode(
+        {"username": username, "password": password, "repeat": repeat or password, **more})
     with Http(s.http, source=source) as h:
         h.send("POST /invite/%s HTTP/1.1\r\nHost: %s\r\nContent-Length: %d\r\n\r\n%s" % (
             token, s.domain, len(body), body))
@@ -73,6 +75,21 @@ def administrator(s):
 
 
 # ---- registration -----------------------------------------------------------------------------
+
+def test_the_form_gives_a_new_account_its_name(s, connect):
+    token, rosa = invite(s), mk.Account("rosa", DOMAIN, GOOD)
+    refusal = post(s, token, "rosa", name='"' + "x" * 180)
+    assert refusal.status == 400 and b"shorter name" in refusal.body and b'value="&#34;x' in refusal.body
+    assert post(s, token, "rosa", name=" Rosa <Müller> ").status == 200
+    assert post(s, reset(s, rosa), name="Another").status == 200
+    c = connect(rosa, server=s)
+    assert mk.text(c.iq("get", "<vCard xmlns='vcard-temp'/>")[0], "FN") == "Rosa <Müller>"
+    assert items(Node(c.bare, "http://jabber.org/protocol/nick").items(c)) == [("current", "Rosa <Müller>")]
+
+
+def test_a_translated_page_says_so(s):
+    assert b"Traduction automatique" in get(s, invite(s), **{"Accept-Language": "fr"}).body
+
 
 def test_an_account_from_the_page(s, connect):
     romeo = s.account()
