@@ -2,6 +2,7 @@
 
 import { keepLoginPassword } from "./lib/ask-again.js";
 import { start } from "./lib/frame.js";
+import { USER_LANGUAGES } from "./lib/parts.js";
 import { get, part } from "./lib/server.js";
 import { sharedLogin } from "./lib/shared-login.js";
 import { account } from "./account.js";
@@ -19,7 +20,7 @@ async function open(typed, password, isTemporary) {
 
 start({
 	login: { ...sharedLogin, open },
-	languages: ["en", "de"],
+	languages: USER_LANGUAGES,
 	async identify(name) {
 		const { jid, ...features } = await get(`/accounts/${part(name)}/features`);
 		return { name: jid, path: "/accounts/" + part(jid), features };

@@ -26,6 +26,7 @@ for file; do
 	*.html) type='text/html; charset=utf-8' ;;
 	*.css) type='text/css; charset=utf-8' ;;
 	*.js) type='text/javascript; charset=utf-8' ;;
+	*.png) type='image/png' ;;
 	*.svg) type='image/svg+xml' ;;
 	*) echo "$0: $file has an unknown type" >&2; exit 1 ;;
 	esac

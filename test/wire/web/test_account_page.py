@@ -80,10 +80,12 @@ def page():
         yield p
 
 
-def test_both_languages_have_the_same_texts():
-    en, de = (re.findall(r'(?m)^\t(?:\w+|".+?"):|\{\w+\}', (TEXTS / f).read_text("utf-8"))
-              for f in ("en.js", "de.js"))
-    assert len(en) > 50 and en == de
+@pytest.mark.parametrize("page", ["account-page/page", "webchat/page", "lib/web-page/lib"])
+def test_all_languages_have_the_same_texts(page):
+    en, *others = (re.findall(r'(?m)^\t(?:\w+|".+?"):|\{\w+\}',
+                              (TEXTS.parents[2] / page / "texts" / f).read_text("utf-8"))
+                   for f in ("en.js", "de.js", "es.js", "fr.js"))
+    assert len(en) > 30 and others == 3 * [en]
 
 
 def test_a_configuration_without_logins_of_accounts_gets_a_warning(s, server):

@@ -1,6 +1,6 @@
 // The domain's name, logo, contact and legal links, as the plugin branding has them.
 
-import { el, loadTexts, t } from "./parts.js";
+import { USER_LANGUAGES, el, language, loadTexts, t } from "./parts.js";
 import { hasProvider } from "./providers.js";
 
 let branding = {};
@@ -24,7 +24,8 @@ export async function loadBranding(address) {
 	}
 	footer.replaceChildren(...[branding.contact && el("span", {}, t("contact_label"), " ", contact()),
 		branding.terms && outward(branding.terms, t("terms_of_use")),
-		branding.privacy && outward(branding.privacy, t("privacy_notice"))].filter(Boolean));
+		branding.privacy && outward(branding.privacy, t("privacy_notice")),
+		language !== "en" && el("span", {}, t("translated"))].filter(Boolean));
 	footer.hidden = !footer.hasChildNodes();
 	document.querySelector("link[rel=icon]")?.setAttribute("href", logo());
 }
@@ -46,7 +47,7 @@ export const foldedFooter = () => !footer.hidden && el("details", {}, el("summar
 
 // All of it, below a login form that is not ours.
 export async function loginNote() {
-	await loadTexts(["en", "de"]);
+	await loadTexts(USER_LANGUAGES);
 	await loadBranding();
 	return el("div", { id: "login-note" }, brand(), forgotPassword(), footer);
 }

@@ -2,15 +2,19 @@
 
 const PASSWORD_MIN = 8;                        // characters
 
+// Those of the users' pages; html-page/language.h has the same.
+export const USER_LANGUAGES = ["en", "de", "es", "fr"];
+
 let texts = {};
 export let language = "en";
 
 // Loads the shared texts and the page's own, in the first of the browser's languages that is among `known`.
 export async function loadTexts(known) {
 	language = navigator.languages.map((l) => l.slice(0, 2).toLowerCase()).find((l) => known.includes(l)) ?? "en";
-	const files = await Promise.all(["en", language].flatMap((l) =>
+	const files = await Promise.allSettled(["en", language].flatMap((l) =>
 		[import(`./texts/${l}.js`), import(`../texts/${l}.js`)]));
-	texts = Object.assign(Object.create(null), ...files.map((f) => f.default));
+	// An older node behind the same load balancer lacks some languages.
+	texts = Object.assign(Object.create(null), ...files.map((f) => f.value?.default));
 	document.documentElement.lang = language;
 }
 

@@ -49,6 +49,7 @@ export default {
 	skip: "Zum Inhalt",
 	stay: "Auf diesem Gerät angemeldet bleiben",
 	terms_of_use: "Nutzungsbedingungen",
+	translated: "Maschinell übersetzt",
 	type_again: "Zur Bestätigung den Namen eingeben",
 	unavailable: "Diese Seite ist zurzeit nicht verfügbar.",
 	wrong_code: "Name, Passwort oder Code ist falsch. Jeder Code gilt einmal.",

@@ -49,6 +49,7 @@ export default {
 	skip: "Skip to the content",
 	stay: "Stay logged in on this device",
 	terms_of_use: "Terms of use",
+	translated: "Machine-translated",
 	type_again: "Type the name to confirm",
 	unavailable: "This page is not available at the moment.",
 	wrong_code: "Name, password or code are wrong. Each code counts once.",
