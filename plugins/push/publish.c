@@ -4,6 +4,7 @@
 #include "publish.h"
 
 #include <meerkat/async.h>
+#include <meerkat/running.h>
 #include <meerkat/svc/inbox.h>
 #include <meerkat/svc/sm.h>
 
@@ -253,16 +254,33 @@ static struct mk_elem *request_make(struct mk_inst *i, const struct device *d, c
 	return mk_elem_add(publish, "item", NULL);
 }
 
+/* Our own service for browsers encrypts each notification, so no app server learns its details. */
+static bool wants_details(const struct request *q, const struct device *d)
+{
+	struct mk_jid *service = NULL;
+	bool wants = mk_elem_child(d->enable, "details", "urn:xmpp:webpush:0") != NULL &&
+		mk_plugin_service("webpush", q->sent->user, &service) == 0 &&
+		mk_streq(mk_jid_full(service), d->service);
+
+	mk_jid_unref(&service);
+	return wants;
+}
+
 /* Returns the <notification/>. */
 static const struct mk_elem *request_fill(const struct request *q, struct mk_elem *item,
 	const struct device *d, const struct payload *payload)
 {
 	struct mk_elem *notification = mk_elem_add(item, "notification", NS);
+	struct payload p = *payload;
 
+	if (!q->is_for_sender && p.message != NULL && wants_details(q, d)) {
+		p.shows_sender = true;
+		p.shows_body = !push_is_encrypted(mk_stanza_elem(p.message));
+	}
 	if (q->is_for_sender)
-		payload_write_plain(notification, payload);
+		payload_write_plain(notification, &p);
 	else
-		payload_write(notification, d->enable, payload);
+		payload_write(notification, d->enable, &p);
 	return notification;
 }
 

@@ -51,10 +51,14 @@ static const char policy[] = "default-src 'self'; script-src 'self' 'wasm-unsafe
  */
 static const char client_page[] =
 	"<!DOCTYPE html>\n<html lang=\"en\">\n<meta charset=\"utf-8\">\n<title>Chat</title>\n"
-	"<meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\n"
+	"<meta name=\"viewport\" content=\"width=device-width, initial-scale=1, "
+	"interactive-widget=resizes-content\">\n"
+	"<link rel=\"manifest\" href=\"manifest.json\">\n"
+	"<link rel=\"apple-touch-icon\" href=\"app-icon.png\">\n"
 	"<link rel=\"icon\" href=\"data:,\">\n"
 	"<link rel=\"stylesheet\" href=\"dist/converse.min.css\">\n"
 	"<link rel=\"stylesheet\" href=\"chat.css\">\n"
+	"<link rel=\"stylesheet\" href=\"theme.css\">\n"
 	"<script type=\"module\" async src=\"dist/converse.min.js\"></script>\n"
 	"<script type=\"module\" src=\"start.js\"></script>\n"
 	"<body class=\"converse-fullscreen\"><noscript>The chat needs JavaScript.</noscript></body>\n"
@@ -171,6 +175,22 @@ static const char *config_text(struct mk_inst *i, const struct mk_http *h, struc
 	return mk_arena_strndup(a, text.p, text.n);
 }
 
+/* ---- the web app manifest ----------------------------------------------------------------- */
+
+static void send_manifest(const struct mk_http *h, struct mk_http_req *r)
+{
+	const char *site = html_for(h, r).branding.name;
+	struct mk_json *name = mk_json_new_text(mk_strz(site != NULL ? site : "Meerkat"));
+	const struct mk_str quoted = mk_json_write(h->arena(r), name);
+
+	mk_json_free(&name);
+	static_file_serve_text(h, r, ".json", mk_arena_printf(h->arena(r),
+		"{\"name\":%.*s,\"start_url\":\"./\",\"scope\":\"./\",\"display\":\"standalone\","
+		"\"background_color\":\"#f7f5f2\",\"theme_color\":\"#95490f\",\"icons\":[{\"src\":"
+		"\"app-icon.png\",\"sizes\":\"512x512\",\"purpose\":\"any maskable\"}]}",
+		(int)quoted.n, quoted.p));
+}
+
 /* ---- routes ----------------------------------------------------------------------------- */
 
 static void send_config(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r, bool is_known)
@@ -192,6 +212,8 @@ static void on_generated(struct mk_inst *i, const struct mk_http *h, struct mk_h
 		mk_job(i, find_converse, send_page, p);
 	} else if (mk_streq(name, "/login")) {
 		web_page_send(h, r, "login.html");
+	} else if (mk_streq(name, "/manifest.json")) {
+		send_manifest(h, r);
 	} else if (mk_streq(name, "/config.json")) {
 		password_ask_nodes(i, h, r, send_config);
 	} else {

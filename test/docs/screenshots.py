@@ -50,7 +50,7 @@ class Visitor(Console):
         self.act("a[href$='%s/']" % page, "click")
 
     def log_in(self, home: str, user: str, password: str) -> None:
-        self.emulate(900, 560)
+        self.emulate(1000, 622)
         self.follow(home, "chat")
         self.act(".login [name=name]", "value", user)
         self.act(".login [name=password]", "value", password + ENTER)
@@ -72,7 +72,7 @@ def chat(alice: Visitor, bob: Visitor, picture: pathlib.Path) -> None:
     bob.write("converse-chat", "Since this morning.")
     alice.says("Since this morning.")
     for visitor in alice, bob:
-        visitor.act("converse-rooms-list .open-room", "click")
+        visitor.act("#recent [data-jid*='@conference.']", "click")
     alice.write("converse-muc", "How was the Kalahari?")
     bob.says("How was the Kalahari?")
     bob.write("converse-muc", "Hot! This was our last evening:")

@@ -1,9 +1,15 @@
 // Connects Converse to the shared login, and draws the bar above it.
 
 import { brand, foldedFooter, loadBranding, siteName } from "./lib/branding.js";
-import { button, el, loadTexts, t } from "./lib/parts.js";
+import { USER_LANGUAGES, button, el, loadTexts, t } from "./lib/parts.js";
 import { request } from "./lib/request.js";
 import { sharedLogin } from "./lib/shared-login.js";
+import { catchUp } from "./catch-up.js";
+import { addLabels } from "./labels.js";
+import { nextSteps } from "./next-steps.js";
+import { endNotifications, notifications } from "./notifications.js";
+import { showRecent } from "./recent.js";
+import { followReading } from "./unread.js";
 import { addUserSearch } from "./user-search.js";
 
 const LOGOUT_MS = 2000, RETRY_MAX_MS = 30000, REFUSED_MAX_MS = 600000;
@@ -18,7 +24,8 @@ let refusals = 0;                              // of XMPP logins, in a row
 function leave(reason) {
 	isLeaving = true;
 	sessionStorage.clear();                // On a shared computer, Converse has its messages there.
-	location.replace(reason ? "login?" + reason : "login");
+	Promise.race([endNotifications(), sleep(LOGOUT_MS)])
+		.finally(() => location.replace(reason ? "login?" + reason : "login"));
 }
 
 function logOut() {
@@ -100,7 +107,7 @@ function drawBar(api, pages) {
 async function adapt(converse, config, pages) {
 	const { AUTHFAIL, CONNECTED } = converse.env.Strophe.Status;
 
-	await loadTexts(["en", "de"]);
+	await loadTexts(USER_LANGUAGES);
 	await loadBranding(sharedLogin.name());
 	// No password is typed into this page.
 	replaceElement("converse-login-form",
@@ -111,6 +118,10 @@ async function adapt(converse, config, pages) {
 	Object.assign(config, { jid: sharedLogin.name(), auto_login: true, credentials_url: "password",
 		reuse_scram_keys: false,
 		whitelisted_plugins: [...config.whitelisted_plugins ?? [], "meerkat"] });
+	config.hide_muc_participants ??= true;
+	config.muc_show_info_messages ??= Object.values(converse.MUC.INFO_CODES).flat()
+		.filter((code) => !["entered", "exited"].includes(code));
+	config.notification_icon ??= "app-icon.png";
 	converse.plugins.add("meerkat", { initialize() {
 		const { api, state, storage } = this._converse;
 
@@ -129,6 +140,10 @@ async function adapt(converse, config, pages) {
 			({ data }) => clearChats(state.chatboxes, data);
 		drawBar(api, pages);
 		addUserSearch(this._converse, converse.env);
+		addLabels();
+		catchUp(this._converse, converse.env, followReading(this._converse, converse.env));
+		showRecent(this._converse, converse.env, notifications(this._converse, converse.env),
+			nextSteps(this._converse, converse.env, pages));
 	} });
 }
 

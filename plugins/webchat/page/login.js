@@ -1,7 +1,7 @@
 // The login in front of the chat. It is a page of its own, so that no script in a chat sees the password.
 
 import { start } from "./lib/frame.js";
-import { el, t } from "./lib/parts.js";
+import { USER_LANGUAGES, el, t } from "./lib/parts.js";
 import { sharedLogin } from "./lib/shared-login.js";
 
 const config = await (await fetch("config.json")).json();
@@ -16,7 +16,7 @@ addEventListener("loginfailed", ({ target, detail }) => {
 });
 
 start({
-	languages: ["en", "de"],
+	languages: USER_LANGUAGES,
 	login: { ...sharedLogin, open: (name, ...rest) => sharedLogin.open(complete(name), ...rest) },
 	message: () => ["login_ended", "logout_failed"].includes(reason) && t(reason),
 	// This page has no views, so the promise stays open until the chat has replaced it.

@@ -4,6 +4,8 @@
 async function loadConfig() {
 	const config = await (await fetch("config.json")).json();
 
+	if (!config.theme && !config.dark_theme)
+		config.theme = config.dark_theme = "meerkat";          // theme.css
 	for (const key of ["assets_path", "sounds_path", "bosh_service_url", "websocket_url"])
 		config[key] &&= new URL(config[key], location).href;
 	config.websocket_url &&= config.websocket_url.replace(/^http/, "ws");

@@ -1,122 +1,26 @@
 """Web Push (RFC 8030, 8291, 8292): the server's own app server for browsers, as XEP-0357 has them.
 The push service is one of the test's, on loopback."""
 
-import base64
-import hashlib
-import hmac
-import http.server
 import json
 import os
-import queue
-import ssl
-import threading
 import time
 
 import pytest
 
 import mk
-from mk import certs, child, name, text
-from mk.xml import children, esc, to_str
+from mk import child, name, text
+from mk.xml import children, to_str
 
 crypto = pytest.importorskip("cryptography.hazmat.primitives.asymmetric.ec")
-from cryptography.hazmat.primitives import hashes, serialization  # noqa: E402
+from cryptography.hazmat.primitives import hashes  # noqa: E402
 from cryptography.hazmat.primitives.asymmetric.utils import encode_dss_signature  # noqa: E402
-from cryptography.hazmat.primitives.ciphers.aead import AESGCM  # noqa: E402
+from support.webpush import Browser, PushService, b64, unb64  # noqa: E402
 
 NS = "urn:xmpp:push:0"
 OPTIONS = "http://jabber.org/protocol/pubsub#publish-options"
 
 pytestmark = pytest.mark.skipif(not os.path.exists(os.path.join(mk.server.BUILD, "modules", "webpush.so")),
                                 reason="built without libcurl")
-
-
-def unb64(s):
-    return base64.urlsafe_b64decode(s + "=" * (-len(s) % 4))
-
-
-def b64(b):
-    return base64.urlsafe_b64encode(b).rstrip(b"=").decode()
-
-
-class PushService:
-    """Takes messages for browsers, and answers what the test says. Its answers are late, and it closes a
-    connection after five of them."""
-
-    def __init__(self, folder):
-        self.got, self.status, self.peers = queue.Queue(), 201, set()
-        self.go_on = threading.Event()         # for requests to /slow
-        service = self
-
-        class Handler(http.server.BaseHTTPRequestHandler):
-            protocol_version, answered = "HTTP/1.1", 0
-
-            def do_POST(self):
-                body = self.rfile.read(int(self.headers["Content-Length"]))
-                status = service.status
-                service.peers.add(self.client_address)
-                service.got.put((self.path, self.headers, body))
-                if self.path == "/slow":
-                    service.go_on.wait(120)
-                time.sleep(0.02)
-                self.answered += 1
-                self.send_response(status)
-                if self.answered == 5:
-                    self.send_header("Connection", "close")
-                self.send_header("Content-Length", "0")
-                self.end_headers()
-
-            def log_message(self, *args):
-                pass
-
-        self.cafile = os.path.join(certs.make(folder, "127.0.0.1"), "fullchain.pem")
-        self.server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler)
-        self.server.daemon_threads = True
-        self.server.socket.listen(64)
-        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-        context.load_cert_chain(self.cafile, os.path.join(folder, "privkey.pem"))
-        self.server.socket = context.wrap_socket(self.server.socket, server_side=True,
-                                                 do_handshake_on_connect=False)
-        self.origin = "https://127.0.0.1:%d" % self.server.server_port
-        threading.Thread(target=self.server.serve_forever, daemon=True).start()
-
-    def take(self):
-        return self.got.get(timeout=mk.client.TIMEOUT)
-
-    def close(self):
-        self.server.shutdown()
-        self.server.server_close()
-
-
-class Browser:
-    """A subscription, and the keys to read what comes for it."""
-
-    def __init__(self, service, path="/push/abc"):
-        self.endpoint = service.origin + path
-        self.key = crypto.generate_private_key(crypto.SECP256R1())
-        self.public = self.key.public_key().public_bytes(
-            serialization.Encoding.X962, serialization.PublicFormat.UncompressedPoint)
-        self.secret = os.urandom(16)
-
-    def form(self, **changed):
-        fields = dict({"FORM_TYPE": OPTIONS, "endpoint": self.endpoint, "p256dh": b64(self.public),
-                       "auth": b64(self.secret)}, **changed)
-        return "<x xmlns='jabber:x:data' type='submit'>%s</x>" % "".join(
-            "<field var='%s'><value>%s</value></field>" % (k, esc(v)) for k, v in fields.items())
-
-    def read(self, body):
-        """RFC 8291 3.4, RFC 8188 2"""
-        salt, sender = body[:16], body[21:21 + body[20]]
-        shared = self.key.exchange(crypto.ECDH(), crypto.EllipticCurvePublicKey.from_encoded_point(
-            crypto.SECP256R1(), sender))
-
-        def derive(salt, key, info, n):
-            return hmac.new(hmac.new(salt, key, hashlib.sha256).digest(), info + b"\1",
-                            hashlib.sha256).digest()[:n]
-        key = derive(self.secret, shared, b"WebPush: info\0" + self.public + sender, 32)
-        plain = AESGCM(derive(salt, key, b"Content-Encoding: aes128gcm\0", 16)).decrypt(
-            derive(salt, key, b"Content-Encoding: nonce\0", 12), body[21 + len(sender):], None)
-        assert plain.rstrip(b"\0")[-1:] == b"\2"
-        return json.loads(plain.rstrip(b"\0")[:-1])
 
 
 def with_webpush(service, **settings):
@@ -185,6 +89,17 @@ def test_a_browser_is_notified(service, romeo, juliet):
     crypto.EllipticCurvePublicKey.from_encoded_point(crypto.SECP256R1(), unb64(parts["k"])).verify(
         encode_dss_signature(int.from_bytes(raw[:32], "big"), int.from_bytes(raw[32:], "big")),
         signed.encode(), crypto.ECDSA(hashes.SHA256()))
+
+
+@pytest.mark.parametrize("more, shown", [
+    ("", "Hello"),
+    ("<encrypted xmlns='eu.siacs.conversations.axolotl'><payload>AA</payload></encrypted>", "New message")])
+def test_a_browser_can_ask_for_the_sender_and_the_text(service, romeo, juliet, more, shown):
+    browser = Browser(service)
+    account = juliet(browser.form() + "<details xmlns='urn:xmpp:webpush:0'/>")
+    romeo.send("<message type='chat' to='%s'><body>Hello</body>%s</message>" % (account.jid, more))
+    got = browser.read(service.take()[2])
+    assert (got["last-message-sender"], got["last-message-body"]) == (romeo.bare, shown)
 
 
 def test_the_token_is_reused(service, romeo, juliet):

@@ -1,0 +1,56 @@
+// Finds the conversations that have had messages while the chat was closed. Converse then fetches their history.
+
+const PAGE = 250, MAX_PAGES = 4, MAX_CHATS = 50;
+const MARKERS = "urn:xmpp:chat-markers:0", ROOM_USER = "http://jabber.org/protocol/muc#user";
+
+// The archive's messages since a time, as [{message, time}], the newest first.
+async function readArchive(api, start) {
+	const entries = [];
+
+	for (let before = "", n = 0; before !== undefined && n < MAX_PAGES; n++) {
+		const page = await api.archive.query({ mam: { start }, rsm: { before, max: PAGE } });
+
+		if (page.error)
+			throw page.error;
+		entries.push(...page.messages.reverse().map((stanza) => ({
+			message: stanza.querySelector("forwarded > message"),
+			time: stanza.querySelector("forwarded > delay").getAttribute("stamp") })));
+		before = page.complete ? undefined : page.rsm?.result.first;
+	}
+	return entries;
+}
+
+// noteRead(jid, id) is called with the last marker that another device has sent in each conversation.
+export function catchUp(_converse, { Strophe }, noteRead) {
+	const { api, state } = _converse;
+
+	async function run() {
+		await api.waitUntil("chatBoxesFetched");
+		await api.waitUntil("rosterContactsFetched");
+		// Converse stores this model with the conversations, and clears it with them.
+		const list = state.chatboxes.get("controlbox"), since = list.get("caught_up");
+		const entries = await readArchive(api, since), blocked = await api.blocklist.get();
+		const peers = new Set(), markers = new Map();
+
+		for (const { message, time } of entries) {
+			const [from, to] = ["from", "to"].map((a) => Strophe.getBareJidFromJid(message.getAttribute(a)));
+			const isOwn = from === _converse.session.get("bare_jid"), peer = isOwn ? to : from;
+			const marker = isOwn && message.getElementsByTagNameNS(MARKERS, "displayed")[0];
+
+			if (time === since || !peer?.includes("@") || blocked.get(peer) ||
+			    !["chat", "normal", null].includes(message.getAttribute("type")) ||
+			    message.getElementsByTagNameNS(ROOM_USER, "x").length > 0)
+				continue;
+			if (marker && !markers.has(peer))
+				markers.set(peer, marker.getAttribute("id"));
+			if (message.querySelector(":scope > body, :scope > encrypted > payload") && peers.size < MAX_CHATS)
+				peers.add(peer);
+		}
+		markers.forEach((id, peer) => noteRead(peer, id));
+		for (const peer of peers)
+			(await api.chats.get(peer, {}, true))?.save({ closed: false });
+		list.save({ caught_up: entries[0]?.time ?? since });
+	}
+	for (const event of ["connected", "reconnected"])
+		api.listen.on(event, () => void run().catch(console.warn));
+}

@@ -1,0 +1,18 @@
+// Gives names to those of Converse's controls that a screen reader or a keyboard could not use.
+
+import { t } from "./lib/parts.js";
+
+function label() {
+	for (const arrow of document.querySelectorAll("converse-controlbox-navback > :not([role])")) {
+		Object.assign(arrow, { role: "button", tabIndex: 0, ariaLabel: t("back") });
+		arrow.addEventListener("keydown", ({ key }) => ["Enter", " "].includes(key) && arrow.click());
+	}
+	// Their labels name the field, where HTML wants an id.
+	for (const text of document.querySelectorAll(".modal label[for]"))
+		if (text.control === null)
+			text.parentElement.querySelector("input:not([type=hidden])")?.setAttribute("aria-label", text.textContent);
+	for (const dialog of document.querySelectorAll(".modal"))
+		dialog.ariaLabel = dialog.querySelector(".modal-title")?.textContent;
+}
+
+export const addLabels = () => new MutationObserver(label).observe(document.body, { childList: true, subtree: true });

@@ -1,0 +1,84 @@
+// Lists chats and rooms together above the contacts, the newest first.
+
+import { el, language, t } from "./lib/parts.js";
+import { isRoom, messagesOf, unreadOf } from "./unread.js";
+
+const isNarrow = () => matchMedia("(max-width: 767.98px)").matches;
+
+function shortTime(time) {
+	const date = new Date(time), isToday = date.toDateString() === new Date().toDateString();
+
+	return date.toLocaleString(language, isToday ? { timeStyle: "short" } : { day: "numeric", month: "short" });
+}
+
+function preview(chat, message) {
+	const text = message.get("is_encrypted") ? message.get("plaintext") ?? t("encrypted") : message.get("body");
+	const isFile = text === message.get("oob_url") || text.startsWith("aesgcm://");
+
+	return (isRoom(chat) ? message.getDisplayName() + ": " : "") +
+		(message.get("is_spoiler") ? "…" : isFile ? t("attachment") : text.slice(0, 200));
+}
+
+// above and below: elements around the list.
+export function showRecent({ api, state, exports, labels }, { html, render }, above, below) {
+	const list = el("ul"), section = el("section", { id: "recent" }, el("h2", {}, t("chats")), above, list, below);
+	let timer;
+
+	const row = ({ chat, last }) => html`<button type="button" data-jid=${chat.get("jid")}
+			aria-current=${!chat.get("hidden")} @click=${() => chat.maybeShow(true)}>
+		<converse-avatar aria-hidden="true" class="avatar" .model=${chat.contact ?? chat} height="40" width="40"
+			name=${chat.getDisplayName()} nonce=${(chat.contact ?? chat).vcard?.get("vcard_updated")}>
+		</converse-avatar>
+		<bdi class="name">${chat.getDisplayName()}</bdi>
+		<time>${last && shortTime(last.get("time"))}</time>
+		<bdi class="preview">${last && preview(chat, last)}</bdi>
+		${unreadOf(chat) ? html`<span class="count" role="img" aria-label=${t("unread", { n: unreadOf(chat) })}
+			>${unreadOf(chat)}</span>` : ""}
+	</button>`;
+
+	// Each chat keeps its own elements, so the focus stays with it when the order changes.
+	const places = new WeakMap();
+	function draw() {
+		const timeOf = ({ last }) => last?.get("time") ?? "", focused = document.activeElement;
+		const items = state.chatboxes
+			.filter((chat) => (isRoom(chat) || chat.get("type") === "chatbox") && chat.messages && !chat.get("closed"))
+			.map((chat) => ({ chat, last: messagesOf(chat).at(-1) }))
+			.sort((a, b) => timeOf(b).localeCompare(timeOf(a)))
+			.map((entry) => {
+				places.set(entry.chat, places.get(entry.chat) ?? el("li"));
+				render(row(entry), places.get(entry.chat));
+				return places.get(entry.chat);
+			});
+
+		timer = null;
+		if (items.length !== list.children.length || items.some((item, k) => item !== list.children[k])) {
+			list.replaceChildren(...items);
+			if (list.contains(focused))
+				focused.focus();
+		}
+	}
+	const drawSoon = () => timer ??= setTimeout(draw, 100);
+
+	api.waitUntil("chatBoxesInitialized").then(() => state.chatboxes.on("all", drawSoon));
+	api.listen.on("afterMessagesFetched", (chat) => {
+		chat.messages.on("all", drawSoon);
+		drawSoon();
+	});
+
+	// Converse's list of rooms stays for its menu; chat.css hides the rest.
+	const rooms = api.elements.registry["converse-rooms-list"].prototype, renderRooms = rooms.render;
+	rooms.render = function () {
+		return [renderRooms.call(this), section];
+	};
+
+	// Its group of contacts with new messages would repeat our list.
+	api.listen.once("rosterInitialized", () => document.head.append(el("style", {},
+		`.roster-group[data-group="${CSS.escape(labels.HEADER_UNREAD)}"] { display: none; }`)));
+
+	// On a phone, a bookmarked room would cover the list at each start.
+	const { maybeShow } = exports.MUC.prototype;
+	exports.MUC.prototype.maybeShow = function (force) {
+		return force || !isNarrow() || location.hash.endsWith("=" + this.get("jid"))
+			? maybeShow.call(this, force) : this;
+	};
+}
