@@ -381,6 +381,7 @@ def being_removed_from_a_group():
 
 @journey(25)
 def name_subject_and_picture_of_a_group():
+    cara.show(group)  # Gajim asks for the new name only when it shows the room
     until("the details open", lambda: anna.retitle(group, "Our family"))
     anna.set_subject(group, "Sunday")
     path, sha = w.picture("group.png")
