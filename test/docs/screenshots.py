@@ -67,7 +67,7 @@ class Visitor(Console):
 def chat(alice: Visitor, bob: Visitor, picture: pathlib.Path) -> None:
     alice.act("converse-roster .open-chat[data-jid^=bob]", "click")
     alice.write("converse-chat", "Are you back?")
-    bob.act("converse-roster .open-chat[data-jid^=alice]", "click")
+    bob.act("#recent [data-jid^=alice]", "click")
     bob.says("Are you back?")
     bob.write("converse-chat", "Since this morning.")
     alice.says("Since this morning.")

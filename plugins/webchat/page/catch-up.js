@@ -1,4 +1,4 @@
-// Finds the conversations that have had messages while the chat was closed. Converse then fetches their history.
+// Finds the conversations that have had messages while the chat was closed. Converse fetches their history.
 
 const PAGE = 250, MAX_PAGES = 4, MAX_CHATS = 50;
 const MARKERS = "urn:xmpp:chat-markers:0", ROOM_USER = "http://jabber.org/protocol/muc#user";
@@ -33,7 +33,8 @@ export function catchUp(_converse, { Strophe }, noteRead) {
 		const peers = new Set(), markers = new Map();
 
 		for (const { message, time } of entries) {
-			const [from, to] = ["from", "to"].map((a) => Strophe.getBareJidFromJid(message.getAttribute(a)));
+			const [from, to] = ["from", "to"].map((a) =>
+				Strophe.getBareJidFromJid(message.getAttribute(a)));
 			const isOwn = from === _converse.session.get("bare_jid"), peer = isOwn ? to : from;
 			const marker = isOwn && message.getElementsByTagNameNS(MARKERS, "displayed")[0];
 
@@ -43,7 +44,8 @@ export function catchUp(_converse, { Strophe }, noteRead) {
 				continue;
 			if (marker && !markers.has(peer))
 				markers.set(peer, marker.getAttribute("id"));
-			if (message.querySelector(":scope > body, :scope > encrypted > payload") && peers.size < MAX_CHATS)
+			if (message.querySelector(":scope > body, :scope > encrypted > payload") &&
+				peers.size < MAX_CHATS)
 				peers.add(peer);
 		}
 		markers.forEach((id, peer) => noteRead(peer, id));

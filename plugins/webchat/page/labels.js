@@ -10,9 +10,15 @@ function label() {
 	// Their labels name the field, where HTML wants an id.
 	for (const text of document.querySelectorAll(".modal label[for]"))
 		if (text.control === null)
-			text.parentElement.querySelector("input:not([type=hidden])")?.setAttribute("aria-label", text.textContent);
+			text.parentElement.querySelector("input:not([type=hidden])")
+				?.setAttribute("aria-label", text.textContent);
+	for (const item of document.querySelectorAll("converse-muc-occupant-list-item > li:not([role])")) {
+		item.role = "none";
+		item.parentElement.role = "listitem";
+	}
 	for (const dialog of document.querySelectorAll(".modal"))
 		dialog.ariaLabel = dialog.querySelector(".modal-title")?.textContent;
 }
 
-export const addLabels = () => new MutationObserver(label).observe(document.body, { childList: true, subtree: true });
+export const addLabels = () => new MutationObserver(label).observe(document.body,
+	{ childList: true, subtree: true });

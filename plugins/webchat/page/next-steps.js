@@ -13,11 +13,13 @@ async function invitation(pages) {
 	if (!pages.account)
 		return "";
 	const { invitations } = await request("GET",
-		`/api/v1/accounts/${encodeURIComponent(sharedLogin.name())}/features`, sharedLogin.authorization());
+		`/api/v1/accounts/${encodeURIComponent(sharedLogin.name())}/features`,
+			sharedLogin.authorization());
 
 	if (invitations)
 		return link(pages.account + "#/invitations", t("invite"), "step");
-	return (await fetch("/console/", { method: "HEAD" })).ok ? link("/console/#/invitations", t("invite_as_admin")) : "";
+	return (await fetch("/console/", { method: "HEAD" })).ok
+		? link("/console/#/invitations", t("invite_as_admin")) : "";
 }
 
 async function startGroup(api, u) {
@@ -30,7 +32,8 @@ async function startGroup(api, u) {
 	if (name === "")
 		return;
 	await api.rooms.open(`${u.getUniqueId().slice(-12)}@${service}`, { name,
-		hidden_occupants: false, auto_configure: true, roomconfig: { ...PRIVATE_ROOM, roomname: name } }, true);
+		hidden_occupants: false, auto_configure: true,
+			roomconfig: { ...PRIVATE_ROOM, roomname: name } }, true);
 }
 
 // Gives the element for the list.
@@ -46,6 +49,7 @@ export function nextSteps({ api }, { Model, u }, pages) {
 		invite.then((e) => e && steps.append(e.cloneNode(true)));
 		return steps;
 	}
-	document.body.append(el("main", { id: "welcome" }, el("h1", {}, t("welcome")), el("p", {}, t("welcome_help")), draw()));
+	document.body.append(el("main", { id: "welcome" }, el("h1", {}, t("welcome")),
+		el("p", {}, t("welcome_help")), draw()));
 	return draw();
 }

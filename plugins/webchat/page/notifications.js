@@ -1,5 +1,5 @@
-// Notifications: by Web Push and worker.js if the server has the plugin webpush, otherwise by Converse while the
-// chat is open. The server ends a registration with the login that has made it.
+// Notifications: by Web Push and worker.js if the server has the plugin webpush, otherwise by Converse while
+// the chat is open. The server ends a registration with the login that has made it.
 
 import { el, t } from "./lib/parts.js";
 import { sharedLogin } from "./lib/shared-login.js";
@@ -39,7 +39,8 @@ export async function endNotifications() {
 async function findService({ api, session }) {
 	for (const entity of await api.disco.features.get(PUSH, session.get("domain"))) {
 		const jid = entity.get("jid");
-		const key = (await api.disco.info(jid)).querySelector("field[var=vapid-key] > value")?.textContent;
+		const info = await api.disco.info(jid);
+		const key = info.querySelector("field[var=vapid-key] > value")?.textContent;
 
 		if (key)
 			return { jid, key: bytesOf(key) };
@@ -49,7 +50,8 @@ async function findService({ api, session }) {
 // Gives {endpoint, keys}.
 async function subscribe(key) {
 	await navigator.serviceWorker.register("worker.js");
-	const { pushManager } = await navigator.serviceWorker.ready, old = await pushManager.getSubscription();
+	const { pushManager } = await navigator.serviceWorker.ready;
+	const old = await pushManager.getSubscription();
 
 	if (old && String(new Uint8Array(old.options.applicationServerKey)) !== String(key))
 		await old.unsubscribe();
@@ -74,8 +76,10 @@ function followClicks(api) {
 // Gives the element with the switch.
 export function notifications(_converse, { stx }) {
 	const { api, state } = _converse;
-	const toggle = el("button", { type: "button", class: "step", hidden: true, click: () => attempt(change) });
-	const status = el("p", { role: "status" }), whileOpen = api.settings.get("show_desktop_notifications");
+	const toggle = el("button", { type: "button", class: "step", hidden: true, click: () =>
+		attempt(change) });
+	const status = el("p", { role: "status" });
+	const whileOpen = api.settings.get("show_desktop_notifications");
 	let service, node = null;              // node: of the registration, while it is on
 
 	const tellState = (isActive) => api.connection.connected() &&
@@ -83,13 +87,16 @@ export function notifications(_converse, { stx }) {
 
 	// Each session registers anew, so that the server knows when this browser sees the messages itself.
 	async function enable() {
-		const { endpoint, keys } = await subscribe(service.key), name = "web-" + keys.p256dh.slice(2, 18);
-		const fields = { FORM_TYPE: "http://jabber.org/protocol/pubsub#publish-options", endpoint, ...keys };
+		const { endpoint, keys } = await subscribe(service.key);
+		const name = "web-" + keys.p256dh.slice(2, 18);
+		const fields = { FORM_TYPE: "http://jabber.org/protocol/pubsub#publish-options", endpoint,
+			...keys };
 
 		await api.sendIQ(stx`<iq type="set" xmlns="jabber:client">
-			<enable xmlns="${PUSH}" jid="${service.jid}" node="${name}"><details xmlns="${WEBPUSH}"/>
-			<x xmlns="jabber:x:data" type="submit">${Object.entries(fields).map(
-				([key, value]) => stx`<field var="${key}"><value>${value}</value></field>`)}</x>
+			<enable xmlns="${PUSH}" jid="${service.jid}" node="${name}">
+			<details xmlns="${WEBPUSH}"/>
+			<x xmlns="jabber:x:data" type="submit">${Object.entries(fields).map(([key, value]) =>
+				stx`<field var="${key}"><value>${value}</value></field>`)}</x>
 			</enable></iq>`);
 		node = name;
 		storage("localStorage")?.setItem(CHOICE, sharedLogin.name());
@@ -136,7 +143,8 @@ export function notifications(_converse, { stx }) {
 	// A phone freezes a hidden page without closing its connection.
 	document.addEventListener("visibilitychange", () => node !== null && tellState(!document.hidden));
 	api.waitUntil("chatBoxesInitialized").then(() =>
-		state.chatboxes.on("change:read_id", (chat) => node !== null && closeShown({ tag: chat.get("jid") })));
+		state.chatboxes.on("change:read_id", (chat) => node !== null &&
+			closeShown({ tag: chat.get("jid") })));
 	followClicks(api);
 	return el("div", { id: "notifications" }, toggle, status);
 }

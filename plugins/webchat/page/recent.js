@@ -1,18 +1,20 @@
 // Lists chats and rooms together above the contacts, the newest first.
 
 import { el, language, t } from "./lib/parts.js";
-import { isRoom, messagesOf, unreadOf } from "./unread.js";
+import { isRoom, isVisible, messagesOf, unreadOf } from "./unread.js";
 
 const isNarrow = () => matchMedia("(max-width: 767.98px)").matches;
 
 function shortTime(time) {
 	const date = new Date(time), isToday = date.toDateString() === new Date().toDateString();
 
-	return date.toLocaleString(language, isToday ? { timeStyle: "short" } : { day: "numeric", month: "short" });
+	return date.toLocaleString(language, isToday ? { timeStyle: "short" }
+		: { day: "numeric", month: "short" });
 }
 
 function preview(chat, message) {
-	const text = message.get("is_encrypted") ? message.get("plaintext") ?? t("encrypted") : message.get("body");
+	const text = message.get("is_encrypted") ? message.get("plaintext") ?? t("encrypted")
+		: message.get("body");
 	const isFile = text === message.get("oob_url") || text.startsWith("aesgcm://");
 
 	return (isRoom(chat) ? message.getDisplayName() + ": " : "") +
@@ -21,19 +23,21 @@ function preview(chat, message) {
 
 // above and below: elements around the list.
 export function showRecent({ api, state, exports, labels }, { html, render }, above, below) {
-	const list = el("ul"), section = el("section", { id: "recent" }, el("h2", {}, t("chats")), above, list, below);
+	const list = el("ul");
+	const section = el("section", { id: "recent" }, el("h2", {}, t("chats")), above, list, below);
 	let timer;
 
 	const row = ({ chat, last }) => html`<button type="button" data-jid=${chat.get("jid")}
 			aria-current=${!chat.get("hidden")} @click=${() => chat.maybeShow(true)}>
-		<converse-avatar aria-hidden="true" class="avatar" .model=${chat.contact ?? chat} height="40" width="40"
-			name=${chat.getDisplayName()} nonce=${(chat.contact ?? chat).vcard?.get("vcard_updated")}>
+		<converse-avatar aria-hidden="true" class="avatar" .model=${chat.contact ?? chat}
+			height="40" width="40" name=${chat.getDisplayName()}
+			nonce=${(chat.contact ?? chat).vcard?.get("vcard_updated")}>
 		</converse-avatar>
 		<bdi class="name">${chat.getDisplayName()}</bdi>
 		<time>${last && shortTime(last.get("time"))}</time>
 		<bdi class="preview">${last && preview(chat, last)}</bdi>
-		${unreadOf(chat) ? html`<span class="count" role="img" aria-label=${t("unread", { n: unreadOf(chat) })}
-			>${unreadOf(chat)}</span>` : ""}
+		${unreadOf(chat) ? html`<span class="count" role="img"
+			aria-label=${t("unread", { n: unreadOf(chat) })}>${unreadOf(chat)}</span>` : ""}
 	</button>`;
 
 	// Each chat keeps its own elements, so the focus stays with it when the order changes.
@@ -41,8 +45,9 @@ export function showRecent({ api, state, exports, labels }, { html, render }, ab
 	function draw() {
 		const timeOf = ({ last }) => last?.get("time") ?? "", focused = document.activeElement;
 		const items = state.chatboxes
-			.filter((chat) => (isRoom(chat) || chat.get("type") === "chatbox") && chat.messages && !chat.get("closed"))
-			.map((chat) => ({ chat, last: messagesOf(chat).at(-1) }))
+			.filter((chat) => (isRoom(chat) || chat.get("type") === "chatbox") && chat.messages &&
+				!chat.get("closed"))
+			.map((chat) => ({ chat, last: messagesOf(chat).findLast(isVisible) }))
 			.sort((a, b) => timeOf(b).localeCompare(timeOf(a)))
 			.map((entry) => {
 				places.set(entry.chat, places.get(entry.chat) ?? el("li"));
@@ -51,7 +56,8 @@ export function showRecent({ api, state, exports, labels }, { html, render }, ab
 			});
 
 		timer = null;
-		if (items.length !== list.children.length || items.some((item, k) => item !== list.children[k])) {
+		if (items.length !== list.children.length ||
+			items.some((item, k) => item !== list.children[k])) {
 			list.replaceChildren(...items);
 			if (list.contains(focused))
 				focused.focus();

@@ -2,7 +2,8 @@
 // user's other devices what she has read (XEP-0490).
 
 const NODE = "urn:xmpp:mds:displayed:0", PUBSUB = "http://jabber.org/protocol/pubsub";
-const OPTIONS = { FORM_TYPE: PUBSUB + "#publish-options", "pubsub#persist_items": "true", "pubsub#max_items": "max",
+const OPTIONS = { FORM_TYPE: PUBSUB + "#publish-options", "pubsub#persist_items": "true",
+	"pubsub#max_items": "max",
 	"pubsub#send_last_published_item": "never", "pubsub#access_model": "whitelist" };
 const SETTLE_MS = 300;
 
@@ -10,7 +11,8 @@ export const isRoom = (chat) => chat.get("type") === "chatroom";
 export const unreadOf = (chat) => chat.get(isRoom(chat) ? "num_unread_general" : "num_unread") ?? 0;
 // Without notices, errors and the placeholders for older history.
 export const messagesOf = (chat) => chat.messages.filter((m) =>
-	chat.isChatMessage(m) && (m.get("body") || m.get("plaintext")) && !m.get("retracted"));
+	chat.isChatMessage(m) && (m.get("body") || m.get("plaintext")));
+export const isVisible = (message) => !message.get("retracted") && !message.get("moderated");
 
 // Gives noteRead(jid, id), for a marker (XEP-0333) that another device has sent.
 export function followReading(_converse, { stx }) {
@@ -38,7 +40,7 @@ export function followReading(_converse, { stx }) {
 		const at = messages.findLastIndex((m) => m.get("sender") === "me" ||
 			ids.includes(idOf(chat, m)) || ids.includes(m.get("msgid")) || ids.includes(m.id));
 		const isShown = !chat.isHidden(), read = isShown ? messages.at(-1) : messages[at];
-		const n = isShown ? 0 : messages.length - 1 - at;
+		const n = isShown ? 0 : messages.slice(at + 1).filter(isVisible).length;
 
 		if (read !== messages[at] && idOf(chat, read))
 			publish(chat, idOf(chat, read));
@@ -46,7 +48,8 @@ export function followReading(_converse, { stx }) {
 			return;
 		// A room's num_unread counts only mentions.
 		chat.save({ read_id: read?.id, ...isRoom(chat)
-			? { num_unread_general: n, num_unread: Math.min(n, chat.get("num_unread")) } : { num_unread: n } });
+			? { num_unread_general: n, num_unread: Math.min(n, chat.get("num_unread")) }
+				: { num_unread: n } });
 	}
 
 	function countSoon(chat) {
@@ -68,9 +71,12 @@ export function followReading(_converse, { stx }) {
 	}
 
 	function readItems(stanza) {
+		const items = stanza.querySelectorAll(`:scope > * > items[node="${NODE}"] > item`);
+
 		if ((stanza.getAttribute("from") ?? me()) === me())
-			for (const item of stanza.querySelectorAll(`:scope > * > items[node="${NODE}"] > item`))
-				note(published, item.getAttribute("id"), item.querySelector("stanza-id")?.getAttribute("id"));
+			for (const item of items)
+				note(published, item.getAttribute("id"),
+					item.querySelector("stanza-id")?.getAttribute("id"));
 		return true;
 	}
 
