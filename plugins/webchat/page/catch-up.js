@@ -20,6 +20,18 @@ async function readArchive(api, start) {
 	return entries;
 }
 
+// Converse lists a new chat only when it is ready. A message or a click before that would make a second one,
+// which is never shown.
+function createOnce({ chatboxes }) {
+	const { create } = chatboxes, pending = new Map();
+
+	chatboxes.create = (jid, ...rest) => {
+		if (!pending.has(jid))
+			pending.set(jid, create(jid, ...rest).finally(() => pending.delete(jid)));
+		return pending.get(jid);
+	};
+}
+
 // noteRead(jid, id) is called with the last marker that another device has sent in each conversation.
 export function catchUp(_converse, { Strophe }, noteRead) {
 	const { api, state } = _converse;
@@ -53,6 +65,7 @@ export function catchUp(_converse, { Strophe }, noteRead) {
 			(await api.chats.get(peer, {}, true))?.save({ closed: false });
 		list.save({ caught_up: entries[0]?.time ?? since });
 	}
+	createOnce(api);
 	for (const event of ["connected", "reconnected"])
 		api.listen.on(event, () => void run().catch(console.warn));
 }
