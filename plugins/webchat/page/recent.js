@@ -81,6 +81,9 @@ export function showRecent({ api, state, exports, labels }, { html, render }, ab
 	api.listen.once("rosterInitialized", () => document.head.append(el("style", {},
 		`.roster-group[data-group="${CSS.escape(labels.HEADER_UNREAD)}"] { display: none; }`)));
 
+	// A logout would close the conversation on the screen, and so take it off the list.
+	state.chatboxviews.closeAllChatBoxes = async () => {};
+
 	// On a phone, a bookmarked room would cover the list at each start.
 	const { maybeShow } = exports.MUC.prototype;
 	exports.MUC.prototype.maybeShow = function (force) {

@@ -28,6 +28,15 @@ async function findPeople(api, { $iq }, service, field, words) {
 		.map((item) => ({ jid: value(item, "jid"), name: value(item, "fn") }));
 }
 
+// The contacts whose name or address has all the words, whatever their case and accents.
+function findContacts({ state }, field, words) {
+	const fold = (text) => text.normalize("NFD").replace(/\p{M}/gu, "").toLowerCase();
+	const matches = (text) => fold(words).split(/\s+/).every((word) => fold(text).includes(word));
+
+	return state.roster.map((contact) => ({ jid: contact.get("jid"), name: contact.getDisplayName() }))
+		.filter(({ jid, name }) => matches(field === "fn" ? name : jid));
+}
+
 // find(field, words) gives people. Choosing one fills in the dialog's form.
 function searchBox(dialog, find) {
 	const status = el("p", { role: "status" }), results = el("div");
@@ -75,15 +84,20 @@ function searchBox(dialog, find) {
 	return [el("label", { class: "form-label" }, t("search_name"), input), status, results];
 }
 
-// For a plugin's initialize(). On a server without a user search, the dialogs stay as they are.
+// For a plugin's initialize(). On a server without a user search, the dialogs search the contacts.
 export function addUserSearch(_converse, env) {
 	const { api } = _converse;
 
 	function draw(dialog) {
 		const place = el("div", { class: "user-search" });
 
-		findService(_converse).then((service) => service && place.append(...searchBox(dialog,
-			(field, words) => findPeople(api, env, service, field, words))), console.warn);
+		findService(_converse).then((service) => {
+			const find = (field, words) => service ? findPeople(api, env, service, field, words)
+				: findContacts(_converse, field, words);
+
+			if (service || dialog.localName !== "converse-add-contact-modal")
+				place.append(...searchBox(dialog, find));
+		}, console.warn);
 		return place;
 	}
 	for (const { prototype } of DIALOGS.flatMap((name) => api.elements.registry[name] ?? [])) {

@@ -110,6 +110,50 @@ def test_the_empty_pane_leads_to_a_private_group(s, b, online):
     axe.check(b)
 
 
+def test_the_open_conversation_is_still_listed_after_a_logout(s, b, online):
+    phone, bob = online(s, 2)
+    send(bob, phone.bare, "Lunch?")
+    log_in(b, s, phone.account)
+    lists(b, (bob, 1))
+    b.run("document.querySelector('#recent li button').click()")
+    lists(b, (bob, 0))
+    b.press("Log out")
+    b.says("Stay logged in")
+    log_in(b, s, phone.account)
+    lists(b, (bob, 0))
+
+
+def test_a_family_finds_contacts_by_name_and_the_way_to_invite(s, b, make_server, online):
+    site = make_server({"host_types": {"people": {"plugins": {
+        "http-api": {"accounts": True}, "webchat": s.config["host_types"]["people"]["plugins"]["webchat"],
+        "invite": {"accounts": False}, "search": mk.off("setup gives a family none")}}}}, start=False)
+    site.url = "http://localhost:%d" % site.add_http(unsafe_plain_without_tls=True)
+    phone, helene, tom = online(site.start(), 3)
+    for c, name in (helene, "Hélène Dupont"), (tom, "Tom Dupont"):
+        ok(phone.iq("set", f"<query xmlns='jabber:iq:roster'><item jid='{c.bare}' name='{name}'/></query>"))
+    log_in(b, site, phone.account)
+    b.says("Tom Dupont")
+    b.press("Find somebody")
+    b.until("document.activeElement.name === 'jid'")
+    keyboard.fill(b, "Search by name", "dup helene")
+    b.says("People found: 1")
+    keyboard.write(b, keyboard.TAB + keyboard.ENTER + keyboard.ENTER)
+    lists(b, (helene, 0))
+    # The common room opens by itself, so a family does not see the empty pane with its link.
+    b.until("document.querySelector('#recent a[href^=\"/console/\"]')?.checkVisibility()")
+
+
+def test_the_french_header_of_the_account_page_has_two_rows_on_a_phone(s, b):
+    ann = s.account()
+    b.emulate(360, 640)
+    devtools(b, "Emulation.setUserAgentOverride", userAgent="test", acceptLanguage="fr")
+    b.open(s.url + "/account/")
+    b.submit("main", name=ann.jid, password=ann.password)
+    b.says("Déconnexion")
+    b.until("!!document.querySelector('header a[href=\"/chat/\"]')")
+    assert b.run("return document.querySelector('header').offsetHeight") < 105
+
+
 def test_it_is_installable_and_notifies_while_closed_until_the_logout(s, b, service, online):
     ann, (bob,), subscription = s.account(), online(s, 1), Browser(service)
     log_in(b, s, ann)
