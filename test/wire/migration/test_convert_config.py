@@ -401,6 +401,31 @@ def test_optional_certificates_of_mongooseim(config):
         LEFT, "sasl_external").passes_check()
 
 
+def test_a_list_of_mechanisms_keeps_logins_by_token(config):
+    def mechanisms(auth, modules):
+        made = config("mongooseim.toml", HOSTS + "[auth]\ninternal = {}\n%s\n[modules]\n%s" % (auth, modules))
+        return yaml.safe_load(made.stdout)["host_types"]["a.test"]["mechanisms"]
+    tokens = "mod_auth_token = {}\nmod_sasl2 = {}\nmod_fast_auth_token = {}\n"
+    theirs = 'sasl_mechanisms = ["oauth", "ht_sha256_none", "ht_sha3_512_expr", "plain"]'
+    ours = ["X-OAUTH", "HT-SHA-256-NONE", "HT-SHA-3-512-EXPR", "PLAIN"]
+    assert mechanisms(theirs, tokens) == ours
+    assert mechanisms(theirs, "") == ["PLAIN"]
+    assert mechanisms('sasl_mechanisms = ["plain"]', tokens) == ["PLAIN"]
+    assert set(mechanisms("anonymous = {}", tokens)) > {"ANONYMOUS", *ours}
+
+
+@pytest.mark.parametrize("service, archived", [("muclight", "muc-light"), ("conference", "muc")])
+def test_room_archives_of_a_host_type_with_a_space(config, service, archived):
+    made = config("mongooseim.toml", HOSTS + """host_types = ["my tenants"]
+[modules]
+  mod_muc = {}
+  mod_muc_light = {}
+  mod_mam.muc.host = "%s.@HOST@"
+""" % service)
+    plugins = yaml.safe_load(made.stdout)["host_types"]["my tenants"]["plugins"]
+    assert [name for name in ("muc", "muc-light") if plugins[name].get("is_logged", True)] == [archived]
+
+
 def test_a_mongooseim_with_host_types(config):
     made = config("mongooseim.toml", HOSTS + """host_types = ["test type"]
 language = "en"

@@ -10,7 +10,10 @@
 
 static const char *const mechanisms[] = { "SCRAM-SHA-512-PLUS", "SCRAM-SHA-512", "SCRAM-SHA-384-PLUS",
 	"SCRAM-SHA-384", "SCRAM-SHA-256-PLUS", "SCRAM-SHA-256", "SCRAM-SHA-224-PLUS", "SCRAM-SHA-224",
-	"SCRAM-SHA-1-PLUS", "SCRAM-SHA-1", "PLAIN", "EXTERNAL" };
+	"SCRAM-SHA-1-PLUS", "SCRAM-SHA-1", "PLAIN", "EXTERNAL", "X-OAUTH", "HT-SHA-512-EXPR",
+	"HT-SHA-512-ENDP", "HT-SHA-512-NONE", "HT-SHA-384-EXPR", "HT-SHA-384-NONE", "HT-SHA-256-EXPR",
+	"HT-SHA-256-ENDP", "HT-SHA-256-NONE", "HT-SHA-3-512-EXPR", "HT-SHA-3-512-NONE", "HT-SHA-3-384-EXPR",
+	"HT-SHA-3-384-NONE", "HT-SHA-3-256-EXPR", "HT-SHA-3-256-NONE" };
 
 struct node *source_add(struct host *h, const char *name)
 {
@@ -55,6 +58,8 @@ static const char *mechanism_of(const char *name)
 	for (size_t k = 0; k < COUNT(mechanisms); k++)
 		if (is(upper, replaced(mechanisms[k], "-", "")))
 			return mechanisms[k];
+	if (is(upper, "OAUTH"))
+		return "X-OAUTH";
 	return is(upper, "ANONYMOUS") ? "ANONYMOUS" : NULL;
 }
 
@@ -159,6 +164,14 @@ struct node *source_ldap(struct host *h, const struct directory *d)
 	return ldap;
 }
 
+/* The mechanisms for tokens exist only with their plugins. */
+static bool is_available(const struct host *h, const char *mechanism)
+{
+	if (strncmp(mechanism, "HT-", 3) == 0)
+		return peek(h->plugins, "fast") != NULL;
+	return !is(mechanism, "X-OAUTH") || peek(h->plugins, "auth-token") != NULL;
+}
+
 void logins_finish(struct host *h)
 {
 	struct node *auth = peek(h->type, "auth"), *list, *reg = peek(h->plugins, "register");
@@ -166,6 +179,9 @@ void logins_finish(struct host *h)
 	if (peek(h->plugins, "anonymous") != NULL)
 		all_mechanisms(h);
 	list = peek(h->type, "mechanisms");
+	EACH(m, list)
+		if (!is_available(h, m->text))
+			remove_node(m);
 	if (is_empty(peek(h->plugins, "internal")))
 		remove_node(peek(h->plugins, "internal"));
 	if (list != NULL && is_empty(list))

@@ -3,6 +3,7 @@
  */
 #include <meerkat/url.h>
 #include <string.h>
+#include <strings.h>
 
 #include "mongooseim.h"
 #include "base/ban.h"
@@ -532,8 +533,8 @@ static void take_room_archive(struct host *h, struct node *all, const char *modu
 	if (mam == NULL || peek(h->plugins, name) == NULL)
 		return;
 	if (peek(mam, "muc") != NULL &&
-	    is_among(replaced(host != NULL ? host : default_host, "@HOST@", h->name),
-		replaced(text_or(get(mam, "muc.host"), "conference.@HOST@"), "@HOST@", h->name)))
+	    strcasecmp(replaced(host != NULL ? host : default_host, "@HOST@", h->name),
+		replaced(text_or(get(mam, "muc.host"), "conference.@HOST@"), "@HOST@", h->name)) == 0)
 		return;
 	set(plugin(h, name), "is_logged", "false");
 	note(CHANGED, "%s: `is_logged` is off, since mod_mam.muc is not for this service", module);
