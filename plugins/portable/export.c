@@ -292,7 +292,8 @@ static int write_services(struct exporting *x, const struct domains *all)
 		x->has_host = false;
 		if (mk_domain_type(x->domain) == NULL)
 			tally_add(&x->left, "disabled domains", "written without rooms and services; "
-				"'domain enable' them for a whole export", 1, x->domain);
+				"'domain enable' them for a whole export. Disable them again after "
+				"the import", 1, x->domain);
 		parts_each(x->domain, write_addresses, x);
 		if (x->has_host)
 			MK_BUF_LIT(&x->out, "</host>\n");

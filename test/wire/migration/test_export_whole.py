@@ -169,6 +169,7 @@ def test_what_an_export_leaves_out_is_named(sites, connect):
     s.ctl("domain", "disable", "off.test")
     assert sorted(what for what, result in rows(s.ctl_json("account", "export", s.path("all.xml")))
                   if result != "written") == ["disabled domains", "rooms", "uploaded files"]
+    assert "Disable them again" in s.ctl("account", "export", s.path("off.xml"), "off.test").stdout
 
 
 def test_the_invited_administrator_is_told_how_to_get_her_data(sites, connect):
