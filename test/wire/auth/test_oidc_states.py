@@ -209,6 +209,7 @@ def test_a_login_at_one_node_ends_a_thiefs_at_another(p, connect):
         assert not thief.chats() and not thief.browser.has_access()
 
 
+@pytest.mark.heavy
 @pytest.mark.skipif(not releases.RELEASES, reason="no build of an older release")
 def test_the_last_release_shares_the_rows(make_server, p):
     def run(build):

@@ -69,8 +69,8 @@ def test_all_languages_have_the_same_texts():
         found = []
         for path in glob.glob(os.path.join(PLUGINS, folder, "texts", "*.js")):
             with open(path) as f:
-                found.append({key: set(re.findall(r"{\w+}", text))
-                              for key, text in re.findall(r'\t(\w+|".+?"): (.*)', f.read())})
+                found.append({key: set(re.findall(r"{\w+}", text)) for key, text in
+                              re.findall(r'(?m)^\t(\w+|".+?"):(.*(?:\n\t\t.*)*)', f.read())})
         assert len(found) > 1 and all(texts == found[0] for texts in found)
 
 
