@@ -139,9 +139,10 @@ def test_nobody_waits_for_what_an_upgrade_ends(nodes, connect):
 def test_a_node_stops_while_somebody_waits(nodes, connect):
     """Its client has asked it, and it has asked another node."""
     c = connect(nodes[0].account(), server=nodes[2])
-    c.send("<iq type='get' id='late' to='%s'><ask xmlns='urn:test:nodes' name='late' to='b'>at the end"
+    c.send("<iq type='get' id='late' to='%s'><ask xmlns='urn:test:nodes' name='late' to='b'>at-the-end"
            "</ask></iq>" % nodes[0].domain)
-    notes(connect(nodes[0].account(), server=nodes[0]), b="late:at the end")
+    # Other notes may follow it, since the upgrade of c makes b empty its caches a moment later.
+    until_noted(connect(nodes[0].account(), server=nodes[1]), "b", "late:at-the-end")
     nodes[2].stop()
 
 
