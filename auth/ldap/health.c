@@ -61,7 +61,7 @@ static void check_attributes(struct mk_inst *i, struct mk_check *c, struct dir_c
 	for (size_t k = 0; k < sizeof products / sizeof *products; k++)
 		if (is_product(&call, &products[k]) && hides_attribute(&call, &products[k], users))
 			mk_check_report(c, MK_CHECK_WARNING, "ldap", users->base,
-				"let bind_dn read the attributes that docs/leavers.md lists",
+				"let bind_dn read the attributes that docs/people/leavers.md lists",
 				"does not show %s, so people who are locked or replaced may keep access",
 				products[k].attribute);
 	dir_free(&fresh);

@@ -27,7 +27,7 @@ static int read_features(const char *list, struct mk_diag *d, uint32_t *out)
 		int feature = mk_feature_find(name);
 
 		if (feature < 0)
-			mk_diag_add(d, "there is no feature '%s'; docs/storage.md lists them", name);
+			mk_diag_add(d, "there is no feature '%s'; docs/operate/storage.md lists them", name);
 		p += strlen(name);
 		mk_free(name);
 		if (feature < 0)

@@ -129,7 +129,8 @@ def commands(build: Path) -> str:
 def workarounds(build: Path) -> str:
     text = ("# Workarounds\n\nThe workarounds for apps are on by default, and `compatibility: mongooseim` "
             "turns the others on.\n`workarounds_off` "
-            "[turns single ones off](../mongooseim.md#turning-workarounds-off).\nA name begins with `core` "
+            "[turns single ones off](../develop/mongooseim.md#turning-workarounds-off).\n"
+            "A name begins with `core` "
             "or with the plugin that declares it.\n")
     rows = described(build, "workarounds")
     for heading, chosen in (("Workarounds that weaken a protection", [w for w in rows if w["weakens"]]),
@@ -260,13 +261,14 @@ def headers() -> str:
     users = {name: [folder for folder in includes if name in includes[folder]] for name in texts}
     common = included(texts["plugin.h"])
     common |= {indirect for name in common for indirect in included(texts[name])}
-    taught = texts.keys() & re.findall(r"`(\S+\.h)`", (HERE.parent / "plugin-tutorial.md").read_text())
+    tutorial = (HERE.parent / "develop/plugin-tutorial.md").read_text()
+    taught = texts.keys() & re.findall(r"`(\S+\.h)`", tutorial)
     everyday = common | taught | included_in(ROOT / "plugins/examples")
     services = {name for name in texts if name.startswith("svc/")} - everyday
     special = {name for name in texts if len(users[name]) <= 1} - everyday - services
     page = ("# Headers for plugins\n\nInclude them as `<meerkat/NAME>`. They are installed in "
             "`/usr/include/meerkat`, and the source tree has them in `core/include/meerkat`. Each function's "
-            "contract is above its declaration. Start with [the guide](../plugins.md).\n")
+            "contract is above its declaration. Start with [the guide](../develop/plugins.md).\n")
     for title, sentence, names in (
             ("Everyday headers", "`plugin.h` includes the first ones. The tutorial and the examples "
              "introduce the rest.", everyday),

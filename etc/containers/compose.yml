@@ -1,4 +1,4 @@
-# Three nodes and PostgreSQL on one machine (docs/containers.md). Needs Compose 2.30 or newer.
+# Three nodes and PostgreSQL on one machine (docs/install/containers.md). Needs Compose 2.30 or newer.
 name: meerkat
 
 x-node: &node

@@ -1,4 +1,4 @@
-# Three nodes behind a load balancer (docs/containers.md). They need a PostgreSQL and the Secret `meerkat`.
+# Three nodes behind a load balancer (docs/install/containers.md). They need a PostgreSQL and the Secret `meerkat`.
 # Set the image, MEERKAT_DOMAIN and MEERKAT_DB_HOST.
 apiVersion: v1
 kind: ConfigMap
@@ -106,7 +106,7 @@ spec:
                 command: [ meerkatctl, cluster, drain, --force ]
           resources:
             requests: { cpu: 250m, memory: 256Mi }
-            limits: { memory: 1Gi }     # the server keeps within it (docs/memory.md)
+            limits: { memory: 1Gi }     # the server keeps within it (docs/install/memory.md)
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

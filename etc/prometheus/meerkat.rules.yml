@@ -107,7 +107,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} has found damage in its SQLite database."
-          description: "The log tells what is damaged, and docs/durability.md what to do."
+          description: "The log tells what is damaged, and docs/trouble/durability.md what to do."
 
       - alert: MeerkatCertificateExpires
         expr: meerkat_certificate_expiry_timestamp_seconds - time() < 7 * 86400

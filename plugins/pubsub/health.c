@@ -10,7 +10,7 @@
 enum { MOST_NAMED = 20, MOST_ROWS_UNATTENDED = 5000 };
 
 #define ADVICE \
-	"let an owner of the node add the subscriber again, or end the subscription; see docs/pubsub.md"
+	"let an owner of the node add the subscriber again, or end the subscription; see docs/chat/pubsub.md"
 
 struct survey {
 	struct mk_check *check;

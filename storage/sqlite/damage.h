@@ -1,12 +1,12 @@
 /*
- * sqlite/damage.h - what the backend does about damaged files (docs/durability.md)
+ * sqlite/damage.h - what the backend does about damaged files (docs/trouble/durability.md)
  */
 #ifndef SQLITE_DAMAGE_H
 #define SQLITE_DAMAGE_H
 
 #include "sqlite.h"
 
-#define DAMAGE_ADVICE "restore a backup; a new one saves all that can be read (docs/durability.md)"
+#define DAMAGE_ADVICE "restore a backup; a new one saves all that can be read (docs/trouble/durability.md)"
 #define ASIDE "meerkat_aside_"         /* before the name of a table            */
 
 /* ---- damage.c -------------------------------------------------------------- */

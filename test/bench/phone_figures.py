@@ -62,7 +62,7 @@ def plot(rounds: Rounds) -> str:
 
 def write_manual(root: pathlib.Path, rounds: Rounds) -> None:
     texts = {PLOT: plot(rounds)}
-    for page, with_ranges in ("README.md", False), ("docs/performance.md", True):
+    for page, with_ranges in ("README.md", False), ("docs/cluster/performance.md", True):
         parts = re.split(f"(?s){BEGIN}.*?{END}", (root / page).read_text())
         if len(parts) != 2:
             raise ValueError(f"{page} must have one table between {BEGIN} and {END}")

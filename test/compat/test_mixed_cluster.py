@@ -1,4 +1,4 @@
-"""Nodes of this version beside nodes of earlier releases (docs/cluster-upgrade.md)."""
+"""Nodes of this version beside nodes of earlier releases (docs/cluster/cluster-upgrade.md)."""
 
 import contextlib
 import time

@@ -22,9 +22,10 @@ needs_all_plugins = pytest.mark.skipif(bool(generate.unbuilt(BUILD)),
 
 # The hand-written pages. While packages are built, debian/ has copies of them in its subfolders.
 PAGES = sorted(str(path.relative_to(ROOT)) for pattern in (
-    "*.md", "docs/*.md", "debian/*.md", "rpm/*.md",
+    "*.md", "docs/**/*.md", "debian/*.md", "rpm/*.md",
     *(top + "/**/*.md" for top in ("auth", "cluster", "core", "etc", "plugins", "storage", "test")))
-    for path in ROOT.glob(pattern) if "/." not in str(path.relative_to(ROOT)))
+    for path in ROOT.glob(pattern)
+    if "/." not in str(path.relative_to(ROOT)) and path.parent != ROOT / "docs/reference")
 
 
 @dataclass

@@ -9,8 +9,9 @@ from docs import manual
 
 def test_new_figures_replace_only_the_old_ones(tmp_path):
     (tmp_path / "docs/images").mkdir(parents=True)
+    (tmp_path / "docs/cluster").mkdir()
     rows = {"README.md": "| CPU per login | 2.0 ms | 40 ms |",
-            "docs/performance.md": "| CPU per login | 2.0 ms (0.50 to 9.0) | 40 ms |"}
+            "docs/cluster/performance.md": "| CPU per login | 2.0 ms (0.50 to 9.0) | 40 ms |"}
     for page in rows:
         shutil.copy(manual.ROOT / page, tmp_path / page)
     phone_figures.write_manual(tmp_path, {

@@ -54,7 +54,7 @@ def test_the_doap_file_names_the_specifications():
 
 
 def test_a_manual_page_has_the_sections_that_its_readme_names():
-    title = manual.text("docs/push.md").splitlines()[0].lstrip("# ")
+    title = manual.text("docs/chat/push.md").splitlines()[0].lstrip("# ")
     page = (BUILD / "man/meerkat-push.7").read_text()
     assert ".SS " + title in page and ".SH SETTINGS" in page and "```" not in page
 

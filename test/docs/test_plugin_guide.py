@@ -11,7 +11,7 @@ import mk
 from docs import manual
 from docs.manual import BUILD, ROOT, generate
 
-TUTORIAL = ["docs/plugin-tutorial.md"]
+TUTORIAL = ["docs/develop/plugin-tutorial.md"]
 INCLUDE = ROOT / "core/include"
 SOURCE = "\n".join(block.text for block in manual.blocks("c", TUTORIAL))
 
@@ -74,7 +74,7 @@ def test_the_compiler_warns_of_exactly_the_hooks_that_the_server_refuses(start, 
 def test_the_guide_has_each_function_that_sends_a_stanza():
     declared = {name for path in INCLUDE.rglob("*.h")
                 for name in re.findall(r"MK_API \w+ (mk_(?:session_)?send\w*)\(", path.read_text())}
-    assert set(re.findall(r"`(mk_(?:session_)?send\w*)`", manual.text("docs/plugins.md"))) == declared
+    assert set(re.findall(r"`(mk_(?:session_)?send\w*)`", manual.text("docs/develop/plugins.md"))) == declared
 
 
 def test_the_index_has_each_header_once():

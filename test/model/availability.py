@@ -1,4 +1,4 @@
-"""Measures for how long users of a cluster cannot chat, against the table in docs/cluster-faults.md.
+"""Measures for how long users of a cluster cannot chat, against the table in docs/cluster/cluster-faults.md.
 
 Each node has a user of its own, whom the model does not know. Chat works when each of them on the nodes that
 should serve gets a message from the next one.
@@ -18,7 +18,7 @@ from mk import AuthFailed, StreamClosed, Timeout, sim, text, to_str
 
 from .failure import Failure
 
-MANUAL = pathlib.Path(__file__).parents[2] / "docs" / "cluster-faults.md"
+MANUAL = pathlib.Path(__file__).parents[2] / "docs/cluster/cluster-faults.md"
 TEXT = "availability-"       # begins each message of these users
 DEFAULT_WAIT = 180           # takeover_wait, for which the table's minutes stand
 # For the measurement itself, and for the stalls that a simulation adds.

@@ -57,7 +57,7 @@ ip address add 10.0.0.9/24 dev lan
 echo "listen_addresses = '10.0.0.9'" >"$(echo /etc/postgresql/*/main/conf.d)/lan.conf"
 echo 'host meerkat meerkat 10.0.0.0/24 trust' >>"$(echo /etc/postgresql/*/main/pg_hba.conf)"
 service postgresql restart
-sed -n '/^CREATE \(ROLE\|DATABASE\) meerkat/p' docs/storage.md | runuser -u postgres -- psql -q
+sed -n '/^CREATE \(ROLE\|DATABASE\) meerkat/p' docs/operate/storage.md | runuser -u postgres -- psql -q
 echo 'storage: { default: pgsql, backends: { pgsql: { host: 10.0.0.9, sslmode: disable } } }' \
 	>/etc/meerkat/conf.d/storage.yml
 meerkatctl setup chat.example
@@ -72,7 +72,7 @@ mkdir -p /run/sshd
 on one /usr/sbin/sshd
 
 for node in one two three; do
-	on "$node" sh -ec "$(grep "meerkatctl cluster ca $node " docs/cluster-setup.md)"
+	on "$node" sh -ec "$(grep "meerkatctl cluster ca $node " docs/cluster/cluster-setup.md)"
 	start "$node"
 done
 for node in one two three; do

@@ -123,7 +123,7 @@ part_pgsql() {
 	with_storage pgsql ''
 }
 
-# The rules are those of docs/install.md.
+# The rules are those of docs/install/install.md.
 part_local_rules() {
 	wipe
 	cat >/etc/apparmor.d/local/usr.sbin.meerkatd <<-END

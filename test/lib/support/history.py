@@ -1,4 +1,4 @@
-"""Deletes history and files as a user does (docs/self-service.md)."""
+"""Deletes history and files as a user does (docs/chat/self-service.md)."""
 
 import time
 from typing import Any

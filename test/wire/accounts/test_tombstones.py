@@ -1,4 +1,4 @@
-"""Retracted, purged and erased messages stay so, in all their copies (docs/messages.md)."""
+"""Retracted, purged and erased messages stay so, in all their copies (docs/chat/messages.md)."""
 
 import contextlib
 import os

@@ -1,4 +1,4 @@
-"""Whoever is locked, deleted or replaced in a directory loses all access (docs/leavers.md)."""
+"""Whoever is locked, deleted or replaced in a directory loses all access (docs/people/leavers.md)."""
 
 import contextlib
 import shutil

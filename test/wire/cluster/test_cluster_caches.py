@@ -1,4 +1,4 @@
-"""docs/plugin-caches.md: each copy in memory follows its table, whoever writes it.
+"""docs/develop/plugin-caches.md: each copy in memory follows its table, whoever writes it.
 
 test/plugins/raw-rows.c makes the calls with which imports, moves and erasures write.
 """

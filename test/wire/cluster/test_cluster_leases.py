@@ -1,4 +1,4 @@
-"""One owner at a time: each row of the table in docs/cluster-faults.md."""
+"""One owner at a time: each row of the table in docs/cluster/cluster-faults.md."""
 
 import contextlib
 import functools

@@ -1,4 +1,4 @@
-"""Setting up a cluster as docs/cluster-setup.md describes it: tokens, the CA, certificates, backups."""
+"""Setting up a cluster by docs/cluster/cluster-setup.md: tokens, the CA, certificates, backups."""
 
 import contextlib
 import os

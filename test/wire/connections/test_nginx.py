@@ -1,4 +1,4 @@
-"""Behind a real nginx, with the configuration that docs/http.md gives."""
+"""Behind a real nginx, with the configuration that docs/install/http.md gives."""
 
 import os
 import re
@@ -28,7 +28,7 @@ pytestmark = pytest.mark.skipif(not NGINX, reason="no nginx")
 
 def nginx_conf(s):
     """s.front has the manual's location and TLS; s.bare has nothing but proxy_pass."""
-    with open(os.path.join(ROOT, "docs", "http.md")) as f:
+    with open(os.path.join(ROOT, "docs/install/http.md")) as f:
         location = re.search(r"(?ms)^location / \{.*?^\}", f.read()).group()
     folders = "".join("%s_temp_path %s;" % (kind, s.path("nginx-" + kind))
                       for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
@@ -42,7 +42,7 @@ def nginx_conf(s):
 
 
 def manual_has(setting):
-    with open(os.path.join(ROOT, "docs", "http.md")) as f:
+    with open(os.path.join(ROOT, "docs/install/http.md")) as f:
         return setting in f.read()
 
 

@@ -1,4 +1,4 @@
-"""docs/spam.md: what becomes of strangers' messages and requests."""
+"""docs/security/spam.md: what becomes of strangers' messages and requests."""
 
 import re
 

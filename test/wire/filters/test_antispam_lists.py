@@ -1,4 +1,4 @@
-"""docs/spam.md: block lists that other servers publish by PubSub (RTBL)."""
+"""docs/security/spam.md: block lists that other servers publish by PubSub (RTBL)."""
 
 import hashlib
 

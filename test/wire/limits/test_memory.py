@@ -1,4 +1,4 @@
-"""The node's memory budget: limits.memory and limits.backlog_total (docs/memory.md)."""
+"""The node's memory budget: limits.memory and limits.backlog_total (docs/install/memory.md)."""
 
 import contextlib
 import re

@@ -1,4 +1,4 @@
-"""Retention, a purge and a retraction reach every copy of a text, and no other (docs/messages.md)."""
+"""Retention, a purge and a retraction reach every copy of a text, and no other (docs/chat/messages.md)."""
 
 import contextlib
 import json

@@ -1,4 +1,4 @@
-"""Users and room owners delete their own history and files, and nobody else's (docs/self-service.md)."""
+"""Users and room owners delete their own history and files, and nobody else's (docs/chat/self-service.md)."""
 
 import time
 

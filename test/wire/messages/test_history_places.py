@@ -1,4 +1,4 @@
-"""Users' deletions in a cluster and in regions (docs/self-service.md)."""
+"""Users' deletions in a cluster and in regions (docs/chat/self-service.md)."""
 
 import contextlib
 

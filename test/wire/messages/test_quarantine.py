@@ -1,4 +1,4 @@
-"""A message on which a plugin crashes does not keep the server down (docs/durability.md)."""
+"""A message on which a plugin crashes does not keep the server down (docs/trouble/durability.md)."""
 
 import contextlib
 import glob

@@ -1,4 +1,4 @@
-"""gdb finds the symbols of plugins (docs/operate.md, "Backtraces").
+"""gdb finds the symbols of plugins (docs/operate/operate.md, "Backtraces").
 
 gdb starts the server, because many systems let only root attach to a process."""
 

@@ -1,4 +1,4 @@
-"""A setting that keeps less applies after seven days (docs/retention.md)."""
+"""A setting that keeps less applies after seven days (docs/security/retention.md)."""
 
 import contextlib
 import time

@@ -1,4 +1,4 @@
-"""meerkatctl setup --kind company with a directory or a provider, as docs/company.md has it."""
+"""meerkatctl setup --kind company with a directory or a provider, as docs/install/company.md has it."""
 
 import contextlib
 import os

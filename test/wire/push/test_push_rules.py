@@ -1,4 +1,4 @@
-"""The operator's `rules` choose the messages that notify (docs/push.md)."""
+"""The operator's `rules` choose the messages that notify (docs/chat/push.md)."""
 
 import pytest
 

@@ -164,7 +164,7 @@ def test_the_recipe_for_restic(s, tmp_path):
     def shell(lines):
         done = run(s, "sh", "-ec", 'meerkatctl() { command meerkatctl -c meerkat.yml "$@"; }\n' + lines)
         assert done.returncode == 0, done.stderr
-    page = (TOP / "docs/backup.md").read_text().split("with restic\n")[1].split("\n## ")[0]
+    page = (TOP / "docs/operate/backup.md").read_text().split("with restic\n")[1].split("\n## ")[0]
     page = re.sub(r"sftp:\S+:|(?<=[ =>])(?=/root/|/var/)|(?<=restored)(?=/var/)", str(tmp_path), page)
     settings, init, unit, recovery = re.findall(r"```\w+\n(.*?)```", page, re.S)
     file = pathlib.Path(re.search("EnvironmentFile=(.*)", unit)[1])

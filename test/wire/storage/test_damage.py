@@ -1,4 +1,4 @@
-"""A damaged SQLite database, its checksums and its backups (docs/durability.md).
+"""A damaged SQLite database, its checksums and its backups (docs/trouble/durability.md).
 
 storage/sqlite/pages_test.c damages every page in turn."""
 

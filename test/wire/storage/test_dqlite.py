@@ -1,4 +1,4 @@
-"""Storage in dqlite: one server, and clusters with no other database (docs/cluster-setup.md)."""
+"""Storage in dqlite: one server, and clusters with no other database (docs/cluster/cluster-setup.md)."""
 
 import contextlib
 import glob

@@ -1,4 +1,4 @@
-"""The disk of the data folder is full (docs/durability.md)."""
+"""The disk of the data folder is full (docs/trouble/durability.md)."""
 
 import contextlib
 import os

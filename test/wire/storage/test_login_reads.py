@@ -1,4 +1,4 @@
-"""What a login reads about its own account and its contacts, on three nodes (docs/cluster-database.md)."""
+"""What a login reads about its account and contacts, on three nodes (docs/cluster/cluster-database.md)."""
 
 import re
 import time

@@ -1,4 +1,4 @@
-"""A backend that is full (docs/storage.md): dqlite, which has a reserve, and backends that have none."""
+"""A backend that is full (docs/operate/storage.md): dqlite, which has a reserve, and others without one."""
 
 import contextlib
 import os

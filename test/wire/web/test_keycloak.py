@@ -178,7 +178,7 @@ def test_a_stolen_login_ends_at_the_owners_next_one(keycloak, make_server, user,
 
 
 def test_the_manuals_example_of_jwt(keycloak, make_server):
-    manual = pathlib.Path(mk.server.ROOT, "docs/authentication.md").read_text()
+    manual = pathlib.Path(mk.server.ROOT, "docs/people/authentication.md").read_text()
     example = re.search(r"## Tokens.*?```yaml(.*?)```", manual, re.S)[1]
     s = make_server(yaml.safe_load(example.replace("https://id.example.org", keycloak.url)))
     s.command("account register", jid="carl@" + s.domain, password="a long secret")

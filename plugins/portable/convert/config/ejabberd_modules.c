@@ -288,7 +288,7 @@ static void read_fail2ban(struct host *h, struct node *module)
 	set(bans, "duration", "1h");
 	set(bans, "window", "1h");
 	note(CHANGED, "mod_fail2ban: login-bans first bans single names at an address, and exempts only "
-		"the networks in `allow` (docs/abuse.md)");
+		"the networks in `allow` (docs/security/abuse.md)");
 }
 
 static void read_conversejs(struct host *h, struct node *module)

@@ -158,7 +158,7 @@ static void serve_web_clients(struct node *l, struct node *root, bool is_direct)
 		if (!is_direct && web_logins(root, name) < (has_plain ? ALL_LOGINS : WITHOUT_PLAIN)) {
 			if (!listener_is_local(l)) {
 				note(CLOSED, "%s: %s would take logins that needed TLS; for a proxy, see "
-					"docs/http.md", listener_name(l), name);
+					"docs/install/http.md", listener_name(l), name);
 				continue;
 			}
 			note(CHANGED, "%s: %s takes logins from this machine even if no proxy did TLS; "

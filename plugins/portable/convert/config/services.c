@@ -104,7 +104,7 @@ void report_temporary_archives(const struct node *muc)
 
 struct node *add_webchat(void)
 {
-	note(SUPPLY, "Converse, which the plugin webchat serves from this machine (docs/web.md)");
+	note(SUPPLY, "Converse, which the plugin webchat serves from this machine (docs/chat/web.md)");
 	return plugin(NULL, "webchat");
 }
 

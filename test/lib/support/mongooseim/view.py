@@ -1,7 +1,7 @@
 """What clients, scripts and web services get from one server, as lines that can be compared.
 
 Times, generated ids and wording are masked. Contacts and presence are compared as a client would show them.
-The functions `without_known*` remove differences that docs/mongooseim.md lists.
+The functions `without_known*` remove differences that docs/develop/mongooseim.md lists.
 """
 
 import json
