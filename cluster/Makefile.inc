@@ -47,7 +47,7 @@ libcluster_a_SOURCES += cluster/replica/backup.c cluster/replica/confirm.c clust
 libcluster_a_SOURCES += cluster/adapter/saved_replicas.c cluster/adapter/spool.c cluster/adapter/spool.h \
 	cluster/adapter/spool_review.c cluster/adapter/kept_records.c
 libcluster_a_SOURCES += cluster/wire/delta.c cluster/wire/delta.h
-EXTRA_DIST += cluster/replica/README.md
+EXTRA_DIST += cluster/replica/README.md cluster/FAILOVER.md
 libcluster_a_SOURCES += cluster/adapter/counts.c cluster/adapter/counts.h \
 	cluster/adapter/isolation.c cluster/adapter/isolation.h
 libcluster_a_SOURCES += cluster/node/promise.c cluster/node/promise.h

@@ -14,7 +14,6 @@ nobase_dist_manual_DATA += docs/chat/self-service.md
 nobase_dist_manual_DATA += docs/chat/web.md
 nobase_dist_manual_DATA += docs/cluster/capacity.md
 nobase_dist_manual_DATA += docs/cluster/cluster-database.md
-nobase_dist_manual_DATA += docs/cluster/cluster-failover.md
 nobase_dist_manual_DATA += docs/cluster/cluster-faults.md
 nobase_dist_manual_DATA += docs/cluster/cluster-setup.md
 nobase_dist_manual_DATA += docs/cluster/cluster-upgrade.md
