@@ -17,6 +17,7 @@ FIGURES = {"memory": ("memory per person", "KiB"), "message": ("CPU per message"
            "login-pgsql": ("CPU per login, with PostgreSQL", "ms"),
            "resume-pgsql": ("CPU per resumption, with PostgreSQL", "ms"),
            "latency-pgsql": ("delivery time, p99, with PostgreSQL", "ms")}
+HEADLINES = {key: FIGURES[key] for key in ("memory", "message", "login", "latency")}
 PLOT = "docs/images/peers.svg"
 BEGIN, END = "<!-- written by test/bench/peers.py -->", "<!-- end of the table -->"
 # in pixels
@@ -62,10 +63,12 @@ def plot(rounds: Rounds) -> str:
 
 def write_manual(root: pathlib.Path, rounds: Rounds) -> None:
     texts = {PLOT: plot(rounds)}
-    for page, with_ranges in ("README.md", False), ("docs/cluster/performance.md", True):
+    tables = {"README.md": table(rounds, False, HEADLINES),
+              "docs/cluster/performance.md": table(rounds, True)}
+    for page, rows in tables.items():
         parts = re.split(f"(?s){BEGIN}.*?{END}", (root / page).read_text())
         if len(parts) != 2:
             raise ValueError(f"{page} must have one table between {BEGIN} and {END}")
-        texts[page] = f"{BEGIN}\n\n{table(rounds, with_ranges)}\n\n{END}".join(parts)
+        texts[page] = f"{BEGIN}\n\n{rows}\n\n{END}".join(parts)
     for path, text in texts.items():
         (root / path).write_text(text)

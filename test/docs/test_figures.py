@@ -20,5 +20,6 @@ def test_new_figures_replace_only_the_old_ones(tmp_path):
     for page, row in rows.items():
         changed = set((tmp_path / page).read_text().splitlines()) ^ set(manual.text(page).splitlines())
         assert row in changed and all(line.startswith("|") for line in changed)
+    assert "| CPU per resumption" not in (tmp_path / "README.md").read_text()
     bars = ET.parse(tmp_path / phone_figures.PLOT).findall("{*}rect[@x]")
     assert [int(bar.get("width")) for bar in bars] == [10, 200] * len(phone_figures.FIGURES)
