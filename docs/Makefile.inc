@@ -43,6 +43,7 @@ nobase_dist_manual_DATA += docs/operate/moving.md
 nobase_dist_manual_DATA += docs/operate/new-machine.md
 nobase_dist_manual_DATA += docs/operate/operate.md
 nobase_dist_manual_DATA += docs/operate/storage.md
+nobase_dist_manual_DATA += docs/operate/upgrading.md
 nobase_dist_manual_DATA += docs/people/accounts.md
 nobase_dist_manual_DATA += docs/people/authentication.md
 nobase_dist_manual_DATA += docs/people/clients.md

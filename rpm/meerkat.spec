@@ -430,4 +430,4 @@ fi
 
 %changelog
 * Sun Dec 20 2026 Meerkat authors <maintainers@meerkat.invalid> - 0-1
-- NEWS lists the changes and upgrade steps.
+- NEWS lists the changes.
