@@ -138,7 +138,8 @@ static int db_open(struct mk_inst *i, const void *conf, const struct mk_table *c
 		if (r == 0)
 			r = schema_open(db, tables, d);
 		if (r < 0 && (db->writer.met_damage || is_damage(sqlite3_errcode(db->writer.h))))
-			mk_diag_add(d, "%s is damaged: restore a backup (docs/trouble/durability.md)", db->path);
+			mk_diag_add(d, "%s is damaged: restore a backup (docs/trouble/durability.md)",
+				db->path);
 		if (r == 0) {
 			space_refill(db);
 			set_aside_restore(&db->writer);
