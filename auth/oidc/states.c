@@ -1,7 +1,7 @@
 /*
  * oidc/states.c - a person's states, and the events that change them
  *
- * docs/people/single-sign-on.md has the same table, and test_oidc_states.py tries each of its cells.
+ * README.md has the same table, and test_oidc_states.py tries each of its cells.
  */
 #include "oidc.h"
 

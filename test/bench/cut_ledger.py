@@ -260,7 +260,7 @@ class Check:
 
     def compare_ids(self) -> None:
         """A message has one id for its recipient, however often it is delivered, and in the archive. The one
-        exception is in docs/trouble/durability.md: a cut has undone the new id of an overtaken message."""
+        exception is in cluster/FAILOVER.md: a cut has undone the new id of an overtaken message."""
         for item, ids in self.stanza_ids.items():
             if len(ids) == 1 or item.id not in self.acknowledged:
                 continue

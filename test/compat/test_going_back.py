@@ -1,4 +1,4 @@
-"""The last two releases go on with this version's database and journals (docs/operate/operate.md).
+"""The last two releases go on with this version's database and journals (docs/operate/upgrading.md).
 
 If one of these fails, a format has changed too early: see "Versions of the format" in storage/README.md.
 """

@@ -82,7 +82,7 @@ class ErasureModel(Model):
         super().kill()
         resent = {m.text for m in self.messages if m.may_be_resent}
         self.erased = {copy: step for copy, step in self.erased.items() if copy.text not in resent}
-        if self.regions:         # a message from another region can arrive twice (docs/cluster/regions.md)
+        if self.regions:         # a message from another region can arrive twice (plugins/region/README.md)
             self.erased = {copy: step for copy, step in self.erased.items() if step != "purge_offline"}
 
     def last_versions(self, device, peer):

@@ -23,7 +23,7 @@ class MachineModel(Model):
         messages = [self.chat(device, to) for _ in range(MESSAGES_ON_A_BROKEN_DISK)]
         if then == "kill":
             self.kill()
-            # For a region, lost writes and a crash are a loss of power (docs/cluster/regions.md).
+            # For a region, lost writes and a crash are a loss of power (plugins/region/README.md).
             for m in messages if self.regions else ():
                 self._allow_second_id(m)
         else:

@@ -30,7 +30,7 @@ def s(make_server, p):
 
 def manual():
     """{event: {state: the next state}}"""
-    text = pathlib.Path(mk.server.ROOT, "docs/people/single-sign-on.md").read_text()
+    text = pathlib.Path(mk.server.ROOT, "auth/oidc/README.md").read_text()
     head, _, *rows = [line.replace("`", "").strip("| ").split(" | ")
                       for line in re.search(r"(?s)\| event \|.*?\n\n", text)[0].strip().split("\n")]
     return {row[0]: dict(zip(head[2:], row[2:])) for row in rows}

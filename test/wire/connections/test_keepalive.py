@@ -1,4 +1,4 @@
-"""Quiet connections with default settings (docs/cluster/load-balancers.md)."""
+"""Quiet connections with default settings (core/stream/README.md)."""
 
 import os
 

@@ -1,4 +1,4 @@
-"""The operator's `rules` choose the messages that notify (docs/chat/push.md)."""
+"""The operator's `rules` choose the messages that notify (plugins/push/README.md)."""
 
 import pytest
 

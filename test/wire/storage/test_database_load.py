@@ -1,4 +1,4 @@
-"""What a node costs its database, by counts (docs/cluster/cluster-database.md)."""
+"""What a node costs its database, by counts (storage/sql/README.md)."""
 
 import threading
 import time

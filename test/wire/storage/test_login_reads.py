@@ -1,4 +1,4 @@
-"""What a login reads about its account and contacts, on three nodes (docs/cluster/cluster-database.md)."""
+"""What a login reads about its account and contacts, on three nodes (storage/sql/README.md)."""
 
 import re
 import time
