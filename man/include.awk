@@ -32,8 +32,9 @@ function copy(page, section,    line, level, is_fenced) {
 }
 
 /^\*\*Manual\*\*/ { links = links $0; next }
+/^## / || details != "" { details = details $0 "\n"; next }
 { print }
-# The sections come last, so that the README's own paragraphs do not stand under their headings.
+# The manual has the usual tasks, so it stands between the README's introduction and its sections.
 END {
 	folder = FILENAME
 	sub(/[^\/]*$/, "", folder)
@@ -43,4 +44,5 @@ END {
 		links = substr(links, RSTART + RLENGTH)
 		copy(folder target[1], target[2])
 	}
+	printf "%s", details
 }

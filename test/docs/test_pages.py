@@ -57,6 +57,7 @@ def test_a_manual_page_has_the_sections_that_its_readme_names():
     title = manual.text("docs/chat/push.md").splitlines()[0].lstrip("# ")
     page = (BUILD / "man/meerkat-push.7").read_text()
     assert ".SS " + title in page and ".SH SETTINGS" in page and "```" not in page
+    assert page.index(".SS " + title) < page.index(".SS When the push service fails")
 
 
 def test_a_manual_page_keeps_the_column_headings_of_a_table():
