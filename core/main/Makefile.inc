@@ -46,7 +46,7 @@ plugin_names = $(patsubst modules/%.so,%,$(plugin_PROGRAMS))
 nodist_man7_MANS = $(plugin_names:%=man/meerkat-%.7)
 man/plugins.stamp: meerkatd $(plugin_PROGRAMS) $(srcdir)/man/plugins.sh $(srcdir)/man/readme.awk \
 		$(srcdir)/man/include.awk $(srcdir)/man/settings.sed \
-		$(wildcard $(srcdir)/*/*/README.md $(srcdir)/docs/*.md)
+		$(wildcard $(srcdir)/*/*/README.md $(srcdir)/docs/*/*.md)
 	$(AM_V_GEN)sh $(srcdir)/man/plugins.sh $(srcdir) man $(plugin_names) && touch $@
 $(plugin_names:%=man/meerkat-%.7): man/plugins.stamp
 CLEANFILES += man/plugins.stamp man/meerkat-*.7
