@@ -1,4 +1,4 @@
-"""Paging with <after/> skips no message, although rows are written late (docs/archive-order.md)."""
+"""Paging with <after/> skips no message, although rows are written late (cluster/FAILOVER.md)."""
 
 import contextlib
 import os
