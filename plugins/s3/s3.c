@@ -19,7 +19,8 @@
 
 static const struct mk_conf_item items[] = {
 	MK_CONF_FIELD(struct s3_conf, url, const char *, MK_CONF_STRING, MK_CONF_REQUIRED | MK_CONF_RELOAD,
-		NULL, NULL, "The bucket: https://s3.example.org/bucket, or https://bucket.s3.example.org."),
+		NULL, NULL, "The bucket: https://s3.example.org/bucket, or https://bucket.s3.example.org. "
+		"A folder may follow."),
 	MK_CONF_STR(struct s3_conf, public_url, NULL,
 		"With upload.direct, where anybody can get the bucket's files. Not set: url."),
 	MK_CONF_STR(struct s3_conf, region, "us-east-1", "Its region, which is part of signatures."),
@@ -79,9 +80,9 @@ static bool is_temporary(int status, const char *code)
 	                     : status == 400 && mk_streq(code, "RequestTimeout");
 }
 
-/* range: a header, or NULL. res_out may be NULL; the response is in a. */
-static int ask(struct mk_inst *i, struct mk_arena *a, struct mk_http_client_request q, const char *range,
-	const struct mk_http_client_response **res_out)
+/* range: a header, or NULL. The response is in a. */
+static const struct mk_http_client_response *send_request(struct mk_inst *i, struct mk_arena *a,
+	struct mk_http_client_request q, const char *range)
 {
 	/* TLS guards what is sent, and a file is not read twice to be hashed. */
 	const char *headers[4] = { "x-amz-content-sha256: UNSIGNED-PAYLOAD", range };
@@ -113,8 +114,15 @@ static int ask(struct mk_inst *i, struct mk_arena *a, struct mk_http_client_requ
 		mk_metric_add(i, REQUESTS, res->attempts);
 		code = code_of(a, &q, res);
 	} while (is_temporary(res->status, code) && repeated++ < RETRIES);
-	if (res_out != NULL)
-		*res_out = res;
+	return res;
+}
+
+/* Logs and counts a failure. */
+static int result_of(struct mk_inst *i, struct mk_arena *a, struct mk_http_client_request q,
+	const struct mk_http_client_response *res)
+{
+	const char *code = code_of(a, &q, res);
+
 	if (res->error == 0 && res->status >= 200 && res->status < 300 && code == NULL)
 		return 0;
 	if (res->status == 404 && q.file == NULL && !mk_streq(q.method, "POST") &&
@@ -125,6 +133,17 @@ static int ask(struct mk_inst *i, struct mk_arena *a, struct mk_http_client_requ
 		"request=%s url=%s status=%d reason=%s", q.method != NULL ? q.method
 		: q.file != NULL ? "PUT" : "GET", q.url, res->status, code != NULL ? code : res->reason);
 	return -MK_EIO;
+}
+
+/* res_out may be NULL. */
+static int ask(struct mk_inst *i, struct mk_arena *a, struct mk_http_client_request q, const char *range,
+	const struct mk_http_client_response **res_out)
+{
+	const struct mk_http_client_response *res = send_request(i, a, q, range);
+
+	if (res_out != NULL)
+		*res_out = res;
+	return result_of(i, a, q, res);
 }
 
 static int unreadable(struct mk_inst *i, const char *url, const char *why)
@@ -256,36 +275,67 @@ static int delete(struct mk_inst *i, const char *name)
 	return r == -MK_ENOENT ? 0 : r;
 }
 
+struct listing {
+	const char *prefix, *after;
+	int max;
+	int64_t timeout_ms;
+	/* Results. xml is NULL if there is no list; res then tells why. */
+	const char *xml, *folder;
+	const struct mk_http_client_response *res;
+};
+
+/* Only a bucket can be listed. A URL does not show whether its path names a bucket, a folder or both, so this
+ * shortens the path until the store answers with a list. */
+static void fetch_listing(struct mk_inst *i, struct mk_arena *a, struct listing *l)
+{
+	const struct s3_conf *c = mk_inst_conf(i);
+	char *bucket = mk_arena_strdup(a, c->url);
+
+	l->folder = "";
+	do {
+		const char *folder = escape(a, l->folder, "");
+		const char *after = *l->after == '\0' ? ""
+			: mk_arena_printf(a, "&start-after=%s%s", folder, escape(a, l->after, ""));
+		/* The parameters are sorted, as the signature requires. */
+		const struct mk_http_client_request q = { .timeout_ms = l->timeout_ms,
+			.url = mk_arena_printf(a, "%s?list-type=2&max-keys=%d&prefix=%s%s%s", bucket, l->max,
+				folder, escape(a, l->prefix, ""), after), .max_response_bytes = TEXT_MAX };
+		const struct mk_http_client_response *res = send_request(i, a, q, NULL);
+		const bool is_down = res->error < 0 || res->status >= 500 || res->status == 429;
+
+		if (is_down || l->res == NULL || (l->res->status != 403 && res->status == 403))
+			l->res = res;
+		if (is_down)
+			return;
+		l->xml = res->status == 200 ? strstr(res->body.p, "<ListBucketResult") : NULL;
+	} while (l->xml == NULL && split_folder(a, bucket, &l->folder));
+}
+
 static int list(struct mk_inst *i, struct mk_arena *a, const char *prefix, const char *after,
 	struct mk_files_entry **out, uint32_t *n_out)
 {
 	const struct s3_conf *c = mk_inst_conf(i);
-	/* The parameters are sorted, as the signature requires. */
-	const char *url = mk_arena_printf(a, "%s?list-type=2&max-keys=%d&prefix=%s%s%s", c->url, LIST_MAX,
-		escape(a, prefix, ""), *after != '\0' ? "&start-after=" : "", escape(a, after, ""));
-	const struct mk_http_client_response *res;
-	int r = ask(i, a, (struct mk_http_client_request){ .url = url, .max_response_bytes = TEXT_MAX }, NULL,
-		&res);
+	struct listing l = { .prefix = prefix, .after = after, .max = LIST_MAX };
 	struct mk_elem *all;
-	const char *begin;
+	size_t skip;
 
 	*n_out = 0;
-	if (r < 0)
-		return r == -MK_ENOENT ? unreadable(i, url, "the setting url is not that of a bucket") : r;
-	begin = strstr(res->body.p, "<ListBucketResult");
-	if (begin == NULL || mk_elem_read(a, mk_strz(begin), &all) < 0) {
-		mk_log(i, MK_ERROR, "the store's list can't be read", "url=%s", url);
+	fetch_listing(i, a, &l);
+	if (l.xml == NULL &&
+	    result_of(i, a, (struct mk_http_client_request){ .url = c->url }, l.res) == -MK_EIO)
 		return -MK_EIO;
-	}
+	if (l.xml == NULL || mk_elem_read(a, mk_strz(l.xml), &all) < 0)
+		return unreadable(i, c->url, "it is not the list of a bucket");
+	skip = strlen(l.folder);
 	*out = mk_arena_alloc(a, LIST_MAX * sizeof **out);
 	for (const struct mk_elem *e = mk_elem_first(all); e != NULL && *n_out < LIST_MAX;
 	     e = mk_elem_next(e)) {
 		struct mk_str name = mk_elem_child_text(e, "Key", NULL);
 		int64_t written;
-		if (mk_elem_is(e, "Contents", NULL) && name.n != 0 &&
+		if (mk_elem_is(e, "Contents", NULL) && name.n > skip && memcmp(name.p, l.folder, skip) == 0 &&
 		    mk_time_parse(mk_elem_child_text(e, "LastModified", NULL), &written) == 0)
-			(*out)[(*n_out)++] = (struct mk_files_entry){ mk_arena_strndup(a, name.p, name.n),
-				written };
+			(*out)[(*n_out)++] = (struct mk_files_entry){
+				mk_arena_strndup(a, name.p + skip, name.n - skip), written };
 	}
 	return 0;
 }
@@ -332,20 +382,18 @@ static void check_versioning(struct mk_inst *i, struct mk_check *c, const struct
 			"the bucket is versioned, so it keeps erased and expired files");
 }
 
-/* Uploads and downloads also work with a key that may not list, and with a folder in url. */
+/* Uploads and downloads also work with a key that may not list. */
 static void check_listing(struct mk_inst *i, struct mk_check *c, struct mk_arena *a)
 {
 	const struct s3_conf *conf = mk_inst_conf(i);
-	const struct mk_http_client_request q = { .timeout_ms = mk_check_timeout_ms(c),
-		.url = mk_arena_printf(a, "%s?list-type=2&max-keys=1&prefix=upload%%2F", conf->url) };
-	const struct mk_http_client_response *res;
+	struct listing l = { .prefix = "upload/", .after = "", .max = 1,
+		.timeout_ms = mk_check_timeout_ms(c) };
 
-	if (ask(i, a, q, NULL, &res) < 0 || strstr(res->body.p, "<ListBucketResult") == NULL)
-		mk_check_report(c, MK_CHECK_WARNING, "s3", conf->url,
-			"let the key list objects; if s3.url ends with a folder, move its objects to the top "
-			"of a bucket, and name that bucket",
+	fetch_listing(i, a, &l);
+	if (l.xml == NULL)
+		mk_check_report(c, MK_CHECK_WARNING, "s3", conf->url, "let the key list objects",
 			"the bucket can't be listed, so the files of removed accounts stay in it: %s",
-			res->error < 0 ? res->reason : mk_arena_printf(a, "status %d", res->status));
+			l.res->error < 0 ? l.res->reason : mk_arena_printf(a, "status %d", l.res->status));
 }
 
 /* Deleting a file that does not exist needs the bucket, and a key that may write. */

@@ -144,7 +144,7 @@ class _Seaweed(_Store):
         for e in entries:
             name = e["FullPath"][len(top):]
             found += self.files(name + "/") if e["Mode"] & 1 << 31 else [name]     # Go's bit for a folder
-        return sorted(name for name in found if not name.startswith("upload/owner-"))
+        return sorted(name for name in found if "upload/owner-" not in name)
 
 
 Store = _Seaweed if WEED else _S3rver

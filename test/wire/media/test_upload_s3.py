@@ -77,6 +77,21 @@ def test_storage_erase_removes_files(s, store, connect):
     assert store.files() == before
 
 
+@pytest.mark.parametrize("folder", ["chat", "sites/our%20chat"])
+def test_files_are_erased_in_a_folder_of_the_bucket(store, connect, folder):
+    before = store.files()
+    with contextlib.closing(with_store(store)) as s:
+        s.config["host_types"]["people"]["plugins"]["s3"]["url"] += "/" + folder
+        s.start()
+        leaves, stays = s.account(), s.account()
+        upload(s, connect(leaves, server=s), b"12345")
+        kept = upload(s, connect(stays, server=s), b"54321")
+        s.ctl("storage", "erase", leaves.jid)
+        assert len(store.files()) == len(before) + 1 and get(s, kept).body == b"54321"
+        s.ctl("storage", "erase", stays.jid)
+        assert store.files() == before and "the store did not" not in s.log()
+
+
 def test_what_was_in_the_folder_stays(store, connect):
     """The store comes later: files are served from both places, and removed there."""
     s = with_upload().start()
