@@ -249,6 +249,23 @@ def test_the_next_owner_of_a_name_inherits_nothing(s, connect, erasure, neighbou
     until(lambda: room.jids(owner, "member") == ["unsold.test"], TIMEOUT)
 
 
+@pytest.mark.parametrize("end", [("disable",), ("remove", "--keep-data")], ids=" ".join)
+def test_the_users_of_a_moved_domain_keep_their_contacts_and_rooms(s, connect, end):
+    moves, stays = (customer(s, connect, d) for d in ("moved.test", "stays.test"))
+    befriend(moves, stays)
+    room = Room("private@conference.stays.test")
+    room.create(stays, "owner", persistentroom=1, membersonly=1)
+    room.set(stays, jid=moves.bare, affiliation="member")
+    s.ctl("admin", "grant", moves.bare)
+    s.ctl("domain", *end, "moved.test")
+    assert s.ctl_json("storage", "drop-domain", "moved.test", "--moved")[0]["rows"] > 0
+    s.restart()
+    assert s.ctl_json("storage", "drop-domain", "moved.test", "--dry-run")[0]["rows"] == 0
+    assert [r["subscription"] for r in s.ctl_json("roster", "list", stays.bare)] == ["both"]
+    assert room.jids(plain(connect, s, stays.account, "stays.test"), "member") == [moves.bare]
+    assert moves.bare not in s.ctl("admin", "grants").stdout
+
+
 def in_file(s, name_, value):
     s.config["domains"][name_] = value
     s.write_config()

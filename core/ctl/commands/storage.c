@@ -447,7 +447,8 @@ static int erase_former_accounts(struct mk_store *st, const struct mk_jid *domai
 	return all.result;
 }
 
-int mk_cmd_drop_domain(struct mk_store *st, struct mk_str domain, uint64_t *rows_out)
+/* The accounts of a domain that has moved still exist, so other domains keep what they have of them. */
+static int drop_domain(struct mk_store *st, struct mk_str domain, bool has_moved, uint64_t *rows_out)
 {
 	uint64_t rest = 0;
 	struct mk_jid *j = NULL;
@@ -455,7 +456,7 @@ int mk_cmd_drop_domain(struct mk_store *st, struct mk_str domain, uint64_t *rows
 
 	if (r == 0)
 		r = mk_erased_mark(st, j);
-	if (r == 0)
+	if (r == 0 && !has_moved)
 		r = mk_account_erase_all(st, domain, rows_out);
 	if (r == -MK_ENOENT)
 		r = erase_former_accounts(st, j, rows_out);
@@ -468,8 +469,16 @@ int mk_cmd_drop_domain(struct mk_store *st, struct mk_str domain, uint64_t *rows
 	return r;
 }
 
+int mk_cmd_drop_domain(struct mk_store *st, struct mk_str domain, uint64_t *rows_out)
+{
+	return drop_domain(st, domain, false, rows_out);
+}
+
 static const struct mk_arg drop_args[] = { { "domain", MK_ARG_DOMAIN, false, "the domain" },
-	{ "dry-run", MK_ARG_FLAG, true, "only count its rows in each table" }, { 0 } };
+	{ "dry-run", MK_ARG_FLAG, true, "only count its rows in each table" },
+	{ "moved", MK_ARG_FLAG, true,
+		"it is on another server now, so its users keep their contacts and rooms at other domains" },
+	{ 0 } };
 /* A served domain is refused: its sessions and rooms would continue without their data. */
 COMMAND(storage_drop_domain, "storage drop-domain", "DELETE /domains/{domain}/data",
 	"Erases all data of a domain that is disabled or was removed.", drop_args,
@@ -487,7 +496,7 @@ COMMAND(storage_drop_domain, "storage drop-domain", "DELETE /domains/{domain}/da
 		return mk_cmd_show_rows(c, st, d);
 	r = mk_rights_revoke(st, d, MK_CHANGE_REMOVED);
 	if (r == 0)
-		r = mk_cmd_drop_domain(st, mk_jid_domain(d), &rows);
+		r = drop_domain(st, mk_jid_domain(d), mk_cmd_flag(c, "moved"), &rows);
 	if (r < 0)
 		return mk_cmd_fail(c, r, "storage does not answer");
 	mk_account_forget_all();
