@@ -13,6 +13,7 @@
 #include <meerkat/jid.h>
 #include <meerkat/json.h>
 #include <meerkat/pool.h>
+#include <meerkat/removal.h>
 #include "account/rights.h"
 #include "base/cluster_ops.h"
 #include "ctl/cmd.h"
@@ -223,6 +224,19 @@ static bool is_cancelled(const void *cmd)
 	       (caller.fd >= 0 && mk_cmd_only_reads(c->command, c->args) && poll(&caller, 1, 0) > 0);
 }
 
+#define REMOVAL_WARNINGS_MAX 20
+
+static _Thread_local struct running { struct mk_cmd *cmd; unsigned warnings; } running;
+
+/* Over HTTP, a warning would turn status 204 into 200, and might tell of another domain. */
+void mk_removal_warn(const char *line)
+{
+	if (running.cmd == NULL || running.cmd->connection < 0 || running.warnings > REMOVAL_WARNINGS_MAX)
+		return;
+	mk_cmd_warn(running.cmd, "%s",
+		running.warnings++ < REMOVAL_WARNINGS_MAX ? line : "the log has further warnings");
+}
+
 static json_t *run_here(const struct search *s, const struct mk_caller *from, struct mk_store *st)
 {
 	struct mk_cmd c;
@@ -239,9 +253,12 @@ static json_t *run_here(const struct search *s, const struct mk_caller *from, st
 	if (r == 0 && refuse_if_moving(&c) == 0) {
 		unsigned broadcasts = mk_rights_broadcast_count();
 		const struct mk_cancel outer = mk_cancel;
+		const struct running outer_command = running;
 
 		mk_cancel = (struct mk_cancel){ is_cancelled, &c };
+		running = (struct running){ .cmd = &c };
 		r = run_command(s, &c, st);
+		running = outer_command;
 		mk_cancel = outer;
 		if (r < 0 && c.err == 0)
 			c.err = r;

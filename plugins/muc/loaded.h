@@ -33,5 +33,8 @@ struct loaded {
 /* In a job: calls fn with the address of each stored room, until it fails. */
 int store_each_room(struct mk_store *st, struct mk_str domain, int (*fn)(void *arg, struct mk_str room),
 	void *arg);
+/* mk_checks.health: names the stored rooms that have no owner. */
+struct mk_check;
+void store_check_owners(struct mk_inst *i, struct mk_check *c, struct mk_store *st);
 
 #endif

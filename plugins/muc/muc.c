@@ -7,6 +7,7 @@
  * where they are needed, so that a reload counts at once; but for the host's name,
  * which is claimed at start and stays until then (no MK_CONF_RELOAD).
  */
+#include "loaded.h"
 #include "members.h"
 #include "placement.h"
 #include "room.h"
@@ -503,7 +504,7 @@ static const struct mk_outline_item outline[] = {
 	{ "is_persistent", MK_OUTLINE_KEY, "muc" }, { 0 }
 };
 static const struct mk_checks checks = { .size = sizeof checks, .services = password_check_service,
-	.outline = outline };
+	.health = store_check_owners, .outline = outline };
 
 MK_PLUGIN(muc, "muc", .flags = MK_PLUGIN_PER_TYPE,
 	.version = "1.0", .license = "BSD-2-Clause",

@@ -8,6 +8,7 @@
 #include "loaded.h"
 #include "search.h"
 
+#include <meerkat/check.h>
 #include <meerkat/cursor.h>
 #include <meerkat/removal.h>
 #include <meerkat/svc/rooms.h>
@@ -664,6 +665,87 @@ int store_each_owned(struct mk_store *st, const struct mk_jid *user,
 	return mk_store_code(c.status);
 }
 
+/* ---- rooms without an owner ---------------------------------------------------------- */
+
+#define NAME_AN_OWNER "name a new one with `meerkatctl muc affiliation ROOM USER owner`"
+
+enum { OWNERLESS_NAMED = 20 };
+
+/* The owners of the room with this key, and of the rooms that follow it in its domain. */
+static enum mk_store_status read_owners(struct mk_store *st, const struct mk_value *key, uint32_t limit,
+	struct mk_rows *out)
+{
+	const struct mk_value first[] = { key[R_ROOM], mk_textz("") };
+	const struct mk_value equals[A_COLUMNS] = { [A_AFFILIATION] = mk_int(AFFIL_OWNER) };
+	const struct mk_range r = { .size = sizeof r, .after = first, .equals = equals, .limit = limit };
+
+	return mk_query(st, &affil_table, &key[R_DOMAIN], &r, out);
+}
+
+static bool is_of_room(const struct mk_row *affiliation, const struct mk_value *key)
+{
+	return mk_str_eq(mk_value_str(&affiliation->v[A_ROOM]), mk_value_str(&key[R_ROOM]));
+}
+
+static bool has_owner_among(const struct mk_rows *owners, const struct mk_value *key)
+{
+	for (uint32_t k = 0; k < owners->n; k++)
+		if (is_of_room(&owners->row[k], key))
+			return true;
+	return false;
+}
+
+static bool is_checked(struct mk_inst *i, struct mk_check *c, struct mk_str name)
+{
+	struct mk_jid *domain = NULL;
+	bool is = mk_jid_parse(name, &domain) == 0 && mk_streq(mk_domain_type(domain), mk_inst_type(i)) &&
+		mk_check_covers(c, mk_jid_full(domain));
+
+	mk_jid_unref(&domain);
+	return is;
+}
+
+/* Adds to *found, and reports the first ones. False: storage has failed. */
+static bool report_ownerless(struct mk_inst *i, struct mk_check *c, struct mk_store *st,
+	const struct mk_rows *rooms, unsigned *found)
+{
+	struct mk_rows owners = { 0 };
+
+	for (uint32_t k = 0; k < rooms->n && *found <= OWNERLESS_NAMED; k++) {
+		const struct mk_value *v = rooms->row[k].v;
+
+		if (has_owner_among(&owners, v) || !is_checked(i, c, mk_value_str(&v[R_DOMAIN])))
+			continue;
+		if (read_owners(st, v, 100, &owners) != MK_STORE_OK)
+			return false;
+		if (has_owner_among(&owners, v))
+			continue;
+		mk_check_report(c, MK_CHECK_WARNING, "muc", text_in(st, &v[R_ROOM]), NAME_AN_OWNER,
+			"has no owner%s", ++*found > OWNERLESS_NAMED ? "; no further rooms were read" : "");
+	}
+	return true;
+}
+
+void store_check_owners(struct mk_inst *i, struct mk_check *c, struct mk_store *st)
+{
+	const struct muc_conf *conf = mk_inst_conf(i);
+	struct mk_cursor rooms = { .table = &room_table,
+		.until = mk_now_usec() + 1000 * mk_check_timeout_ms(c) };
+	unsigned found = 0;
+	bool is_read = true;
+
+	/* The admins own every room. Reading all rooms is too much for the run of every few minutes. */
+	if (conf->admins.n != 0 || !mk_check_may_probe(c))
+		return;
+	MK_EACH_PAGE(page, st, &rooms)
+		if (!(is_read = report_ownerless(i, c, st, page, &found)) || found > OWNERLESS_NAMED)
+			break;
+	if (!is_read || rooms.status != MK_STORE_OK)
+		mk_check_report(c, MK_CHECK_SKIPPED, "muc", mk_inst_type(i), NULL,
+			"not all rooms were checked for an owner, because %s",
+			rooms.has_timed_out ? "that takes longer than check.timeout" : "storage has failed");
+}
+
 /* ---- an account that is no more ------------------------------------------------------ */
 
 #define REMOVED      "removed"         /* message to the home of a stored room  */
@@ -721,18 +803,16 @@ static void tell_room(struct mk_inst *i, struct mk_str address, const struct mk_
 /* v is the affiliation of a removed account, which is still stored. */
 static void warn_if_last_owner(struct mk_inst *i, struct mk_store *st, const struct mk_value *v)
 {
-	const struct mk_value first[] = { v[A_ROOM], mk_textz("") };
-	const struct mk_value equals[A_COLUMNS] = { [A_AFFILIATION] = mk_int(AFFIL_OWNER) };
-	const struct mk_range range = { .size = sizeof range, .after = first, .equals = equals, .limit = 2 };
 	struct mk_str room = mk_value_str(&v[A_ROOM]);
 	struct mk_rows owners;
 
-	if (v[A_AFFILIATION].as.i != AFFIL_OWNER ||
-	    mk_query(st, &affil_table, &v[A_DOMAIN], &range, &owners) != MK_STORE_OK)
+	if (v[A_AFFILIATION].as.i != AFFIL_OWNER || read_owners(st, v, 2, &owners) != MK_STORE_OK ||
+	    (owners.n == 2 && is_of_room(&owners.row[1], v)))
 		return;
-	if (owners.n < 2 || !mk_str_eq(mk_value_str(&owners.row[1].v[A_ROOM]), room))
-		mk_log(i, MK_WARN, "a removed account was a room's only owner; name a new one with "
-			"`meerkatctl muc affiliation ROOM USER owner`", "room=%.*s", (int)room.n, room.p);
+	mk_log(i, MK_WARN, "a removed account was a room's only owner; " NAME_AN_OWNER, "room=%.*s",
+		(int)room.n, room.p);
+	mk_removal_warn(mk_arena_printf(mk_store_arena(st), "%.*s has lost its only owner; " NAME_AN_OWNER,
+		(int)room.n, room.p));
 }
 
 static int tell_stored_rooms(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,

@@ -29,6 +29,10 @@ struct mk_removal_svc {
 	int (*removed)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user);
 };
 
+/* Since 1.71, for the handlers of a removal or an erasure: a line for the operator who has asked for it on
+ * the control socket. Nobody else sees it, so log the fact too. */
+MK_API void mk_removal_warn(const char *line);
+
 /* Since 1.68, version 1: a struct mk_removal_svc that `storage erase` calls before it erases rows. The
  * account stays. After an error the rows stay too, and the operator repeats the command. */
 #define MK_ERASURE "account-erasure"
