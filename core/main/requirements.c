@@ -116,6 +116,22 @@ bool mk_require_route(struct mk_requirements *r, const char *name, const char *c
 	return false;
 }
 
+void mk_require_route_without(struct mk_requirements *r, const char *name, const char *key)
+{
+	for (size_t i = 0; i < r->config->listener_count; i++) {
+		const struct mk_config_listener *l = &r->config->listeners[i];
+		const struct mk_node *n = mk_node_get(l->node, key);
+		struct mk_requirements of_listener = *r;
+
+		of_listener.node = l->node;
+		if (n != NULL && !n->is_null && (n->first != NULL || mk_strz(n->text).n != 0) &&
+		    mk_listener_has_route(l, name))
+			mk_require_warn(&of_listener, key, "give the listener a list of 'routes' without it",
+				"'%s' of port %u does not limit the route '%s'", key, (unsigned)l->port,
+				name);
+	}
+}
+
 static bool may_get_port(const struct mk_config_listener *l, uint16_t port, const char *route)
 {
 	if (route != NULL)

@@ -460,7 +460,13 @@ static const char *const needs[] = { "http", "?api-token", NULL };
 
 static void requirements(struct mk_requirements *r, const void *conf)
 {
-	(void)conf;
+	const struct settings *s = conf;
+
+	if (s->allowed_categories.n != 0 && mk_require_plugin(r, "http-api", NULL) &&
+	    mk_require_route(r, "api", NULL))
+		mk_require_warn(r, "allowed_categories",
+			"turn http-api off, or move the setting to listeners whose 'routes' lack api",
+			"'allowed_categories' does not limit the route 'api'");
 	if (!mk_require_route(r, "graphql-admin", NULL) && !mk_require_route(r, "graphql-user", NULL) &&
 	    !mk_require_route(r, "admin-rest", NULL))
 		mk_require_route(r, "graphql", "only meerkatctl can run queries");

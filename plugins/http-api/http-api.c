@@ -192,6 +192,7 @@ static void requirements(struct mk_requirements *r, const void *conf)
 	const struct settings *s = conf;
 
 	mk_require_route(r, "api", "the API can't be called");
+	mk_require_route_without(r, "api", "allowed_categories");
 	if (!s->accounts && mk_require_plugin(r, "account-page", NULL))
 		mk_require_warn(r, "accounts", "set 'accounts: yes'",
 			"users can't log in to the account page");

@@ -85,6 +85,9 @@ MK_API bool mk_require_public_port(struct mk_requirements *r, uint16_t port, con
 	const char *consequence);
 /* A listener of any kind that has `key: yes`. */
 MK_API bool mk_require_listener_with(struct mk_requirements *r, const char *key, const char *consequence);
+/* Since 1.71. Warns of each listener that serves the route and has the setting `key`, which the route
+ * ignores. */
+MK_API void mk_require_route_without(struct mk_requirements *r, const char *name, const char *key);
 /* Any other warning. key is the setting that it is about, or NULL; advice says what to do. */
 MK_API void mk_require_warn(struct mk_requirements *r, const char *key, const char *advice,
 	const char *fmt, ...) __attribute__((format(printf, 4, 5)));

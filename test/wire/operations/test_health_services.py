@@ -366,3 +366,14 @@ def test_a_service_that_does_not_start_at_boot(make_server, tmp_path):
     assert "after a reboot -> run 'systemctl enable meerkat.service'" in problems(s)[1]
     (wants / "meerkat.service").touch()
     finds(s, "open files: are limited to 1024")
+
+
+@pytest.mark.parametrize("of_plugin, of_listener, routes, warns", [
+    (["stat"], [], [], True), ([], ["stat"], [], True), ([], "stat", ["api", "graphql"], True),
+    ([], [], [], False), (["stat"], ["stat"], ["graphql"], False)])
+def test_categories_that_do_not_limit_the_api(make_server, of_plugin, of_listener, routes, warns):
+    s = make_plain(make_server(start=False))
+    s.config["host_types"]["people"]["plugins"].update({
+        "http-api": {}, "graphql": {"allowed_categories": of_plugin}})
+    s.add_http(allowed_categories=of_listener, routes=routes)
+    assert sum("does not limit the route 'api'" in line for line in problems(s.start())) == warns
