@@ -8,6 +8,9 @@ modules_memory_so_LDFLAGS = $(PLUGIN_LINK)
 
 EXTRA_DIST += storage/memory/README.md
 
+memoryexampledir = $(devdocdir)/examples/memory
+memoryexample_DATA = $(memory_sources)
+
 if HAVE_CMOCKA
 check_PROGRAMS += storage/memory/memory_suite
 storage_memory_memory_suite_SOURCES = $(memory_sources) storage/memory/memory_suite.c \

@@ -81,3 +81,13 @@ def test_the_index_has_each_header_once():
     listed = re.findall(r"(?m)^\| `(\S+\.h)` \| \S", generate.headers())
     assert listed[0] == "plugin.h"
     assert sorted(listed) == sorted(str(p.relative_to(INCLUDE / "meerkat")) for p in INCLUDE.rglob("*.h"))
+
+
+def test_the_first_functions_are_few_and_in_the_headers_that_the_guide_names():
+    section = manual.text("docs/develop/plugins.md").split("\n## ")[1]
+    named = [(name, header) for calls, header in re.findall(r"(?m)^(.*)`(\w+\.h)` \|$", section)
+             for name in re.findall(r"mk_\w+", calls)]
+    assert 24 <= len(named) <= 48
+    for name, header in named:
+        assert name + "(" in (INCLUDE / "meerkat" / header).read_text(), name
+        assert "<meerkat/%s>" % header in (INCLUDE / "meerkat/plugin.h").read_text()

@@ -6,6 +6,10 @@ dist_man_MANS += man/meerkat-test.1
 
 devdocdir = $(datadir)/doc/meerkat-dev
 dist_devdoc_DATA = test/lib/README.md plugins/JOBS.md plugins/HOOKS.md plugins/QUOTAS.md plugins/LIMITS.md
+dist_devdoc_DATA += storage/BACKENDS.md
+# A failure of meerkat-storage-suite names a line of this file.
+suitesourcedir = $(devdocdir)/examples/storage-suite
+dist_suitesource_DATA = storage/suite/suite.c
 
 install-data-hook:
 	$(MKDIR_P) "$(DESTDIR)$(testkitdir)/mk" "$(DESTDIR)$(bindir)"

@@ -9,8 +9,6 @@ import sys
 
 import pytest
 
-from mk.server import ROOT
-
 PLUGINS = "usr/lib/any/meerkat/1"
 
 
@@ -38,10 +36,10 @@ def example(installed, tmp_path):
 
 
 @pytest.fixture
-def build_backend(author, tmp_path):
+def build_backend(author, example, tmp_path):
     """Builds mystore.so, which is the backend `memory` under another name."""
     def build(*changes):
-        shutil.copytree(os.path.join(ROOT, "storage", "memory"), tmp_path, dirs_exist_ok=True)
+        example("memory")
         source = (tmp_path / "memory.c").read_text()
         for old, new in (('(memory, "memory"', '(mystore, "mystore"'), *changes):
             assert old in source
@@ -95,10 +93,13 @@ def test_a_backend_passes_the_suite(author, build_backend):
     assert int(re.search(r"PASSED +\] (\d+) test", author("meerkat-storage-suite mystore.so"))[1]) > 40
 
 
-def test_a_backend_that_loses_rows_fails_the_suite(author, build_backend):
+def test_a_backend_that_loses_rows_fails_the_suite(author, build_backend, example, tmp_path):
     build_backend((".caps = ", ".caps = MK_CAP_DURABLE | "))
     output = author("meerkat-storage-suite --only '*outlive*' mystore.so", succeeds=False)
     assert "FAILED  ] test_rows_outlive_a_restart" in output
+    example("storage-suite")
+    line = int(re.search(r"suite\.c:(\d+)", output)[1])
+    assert "mk_get" in (tmp_path / "suite.c").read_text().splitlines()[line - 1]
 
 
 def test_a_durable_backend_gets_its_settings(installed, author):

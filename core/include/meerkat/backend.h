@@ -7,7 +7,7 @@
  * Functions are called on job threads, several at once, each with a
  * connection that the core pools (open/close); they block, with a deadline.
  * With MK_CAP_SHARED, a connection may be used by another thread in each call.
- * storage/suite proves a backend.
+ * BACKENDS.md of the test kit is the guide, and meerkat-storage-suite tests this contract.
  */
 #ifndef MK_BACKEND_H
 #define MK_BACKEND_H
@@ -20,7 +20,7 @@ MK_BEGIN_DECLS
 
 enum mk_backend_cap {
 	MK_CAP_SEARCH = 1,             /* MK_COL_SEARCH                         */
-	MK_CAP_RANGE = 2,              /* ordered ranges                        */
+	MK_CAP_RANGE = 2,              /* tables with SORT columns; a server needs it */
 	MK_CAP_DURABLE = 4,            /* survives the process                  */
 	MK_CAP_SHARED = 8,             /* since 1.25: other nodes of a cluster see the same data */
 	/*
@@ -86,7 +86,8 @@ MK_API const char *mk_table_feature(const struct mk_table *t);
  * and opens another one, at growing intervals.
  *
  * Two tables of one name are versions of one table: the columns of the older
- * are the first columns of the newer.
+ * are the first columns of the newer. Both may be in use at once. A row is read with the columns of the
+ * caller's version, and a put by the older version keeps the values of the newer columns.
  *
  * Every read sees all writes that have returned OK, on any connection. A value that the database can't hold
  * makes the call INVALID; log why. The core then repeats an append in parts, until only that row is lost.
@@ -111,8 +112,10 @@ struct mk_backend {
 	uint32_t size, caps;
 	/* One database from its settings (the plugin's schema); conf and tables
 	 * (NULL-terminated) live as long as db. Creates and migrates the tables
-	 * (each in a transaction; a newer version than declared is refused).
-	 * dry_run: only says in d what would be done (db_out stays NULL).
+	 * (each in a transaction). The stored and the declared version may differ by MK_COL_NULL columns at
+	 * the end, whichever is newer. Other changes of columns are refused; name table and column in d.
+	 * dry_run: only says in d which tables and columns would be added (db_out stays NULL). This process
+	 * may have the database open meanwhile. i may be NULL.
 	 * -MK_EAGAIN (since 1.1): it can't be reached, and may be later: the
 	 * start waits for it (storage.start_wait) and calls again. Anything that
 	 * a person has to mend first is another error. */
@@ -135,7 +138,7 @@ struct mk_backend {
 	enum mk_store_status (*count)(struct mk_backend_conn *, const struct mk_table *,
 		const struct mk_value *partition, const struct mk_range *, uint64_t *out);
 	/* With MK_CAP_EXPLICIT, take and add may be NULL. The backend then gets no table with MK_NEED_TAKE,
-	 * and the core adds by get and a conditional write. */
+	 * and the core adds by get and a conditional write. add sets *out only if it returns OK. */
 	enum mk_store_status (*take)(struct mk_backend_conn *, const struct mk_table *,
 		const struct mk_value *partition, const struct mk_range *,
 		struct mk_arena *, struct mk_rows *out);
