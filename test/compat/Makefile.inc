@@ -1,7 +1,7 @@
 # Plugins built with the public headers of earlier versions: abi/MAJOR.MINOR/.
 EXTRA_DIST += test/compat/README.md test/compat/data test/compat/story.py \
 	test/compat/write.py test/compat/test_data.py test/compat/test_abi.py \
-	test/compat/releases test/compat/all_plugins.py test/compat/write_release.py \
+	test/compat/releases test/compat/releases.txt test/compat/all_plugins.py test/compat/write_release.py \
 	test/compat/test_release.py test/compat/test_abi_1_59.py test/compat/test_mixed_cluster.py \
 	test/compat/backup-2 test/compat/test_backup_2.py test/compat/test_abi_1_67.py \
 	test/compat/faults.py test/compat/newer_plugins.py test/compat/two_regions.py test/compat/company.py
@@ -83,7 +83,8 @@ EXTRA_DIST += test/compat/test_mixed_caches.py test/compat/test_going_back.py
 
 
 ABI_1_68 = test/compat/abi/1.68
-EXTRA_DIST += $(ABI_1_68)/meerkat test/compat/test_abi_1_68.py test/compat/postponed.py test/compat/build.sh
+EXTRA_DIST += $(ABI_1_68)/meerkat test/compat/test_abi_1_68.py test/compat/postponed.py test/compat/build.sh \
+	test/compat/commit.sh
 
 TEST_MODULES += modules-test/old-jotter.so
 modules_test_old_jotter_so_SOURCES = test/compat/abi/1.68/jotter.c

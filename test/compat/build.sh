@@ -1,15 +1,19 @@
 #!/usr/bin/env bash
 #
-# build.sh FOLDER COMMIT... - builds earlier releases, each into FOLDER/COMMIT/build
+# build.sh FOLDER VERSION... - builds releases of releases.txt, each into FOLDER/VERSION/build
 #
 # A release that is already there is kept. The builds are not optimised, which saves time.
 
 set -euo pipefail
 umask 022
-[ $# -ge 2 ] || { echo 'usage: build.sh FOLDER COMMIT...' >&2; exit 2; }
+[ $# -ge 2 ] || { echo 'usage: build.sh FOLDER VERSION...' >&2; exit 2; }
 
-for commit in "${@:2}"; do
+mkdir -p "$1"
+for version in "${@:2}"; do
+	commit=$("$(dirname "$0")/commit.sh" "$version")
+	# By its commit, so that a corrected line of the table gets a new build.
 	tree=$1/$commit
+	ln -sfn "$commit" "$1/$version"
 	[ ! -e "$tree/complete" ] || continue
 	rm -rf "$tree"
 	mkdir -p "$tree/build"

@@ -27,6 +27,12 @@ FOLDERS = "wire", "security"
 COMPLETE = 0, 1, 5
 
 
+def commit_of(release: str) -> str:
+    """A name that releases.txt lacks is taken as a commit."""
+    lines = Path(__file__).with_name("releases.txt").read_text().splitlines()
+    return dict(line.split() for line in lines if not line.startswith("#")).get(release, release)
+
+
 def expected_failures(text: str, release: str) -> set[str]:
     """The release's tests in the list. Each must stand below a reason."""
     tests = set()
@@ -35,7 +41,7 @@ def expected_failures(text: str, release: str) -> set[str]:
         if lines and lines[0].startswith(" "):
             raise ValueError("no reason is given for " + lines[0].strip())
         rows = [line.split(None, 1) for line in lines if line.startswith(" ")]
-        tests |= {test for commit, test in rows if release.startswith(commit)}
+        tests |= {test for name, test in rows if release.startswith(commit_of(name))}
     return tests
 
 
@@ -107,7 +113,7 @@ def judge(results: dict[str, tuple[str, str]], expected: set[str]) -> int:
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("release", help="its commit")
+    parser.add_argument("release", help="its version in releases.txt, or a commit")
     parser.add_argument("tests", nargs="*", metavar="FILE[::TEST]", help="relative to test/ (default: all)")
     parser.add_argument("--part", metavar="K/N", default="1/1",
                         help="one of N shares of the files, and the tests that have changed since")
@@ -119,7 +125,7 @@ def main() -> int:
     args = parser.parse_intermixed_args()
 
     git = ["git", "-C", str(ROOT)]
-    release = subprocess.run([*git, "rev-parse", "--verify", "-q", args.release + "^{commit}"],
+    release = subprocess.run([*git, "rev-parse", "--verify", "-q", commit_of(args.release) + "^{commit}"],
                              stdout=subprocess.PIPE, text=True).stdout.strip()
     if not release:
         parser.error("git has no commit " + args.release)

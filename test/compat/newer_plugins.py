@@ -1,4 +1,4 @@
-"""Extends all_plugins.py with the tables that came after release d453a44."""
+"""Extends all_plugins.py with the tables that came after release 0.1.0-2."""
 
 import base64
 import contextlib

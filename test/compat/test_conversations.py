@@ -46,3 +46,10 @@ def test_adapted_and_removed_tests_are_in_every_share(tmp_path, monkeypatch):
     monkeypatch.setattr(conversations, "ROOT", tree_with(tmp_path / "new", TESTS.replace("1, 2", "1")))
     assert sorted(list(conversations.share_of(old, part)) for part in ("1/2", "2/2")) == [
         [FILE], [FILE + "::test_broken", FILE + "::test_gone"]]
+
+
+def test_releases_are_named_by_the_versions_of_the_table():
+    for version in os.listdir(conversations.ROOT / "test/compat/releases"):
+        commit = conversations.commit_of(version)
+        assert commit != version
+        assert conversations.expected_failures("A reason.\n  %s test_a\n" % version, commit) == {"test_a"}

@@ -21,7 +21,6 @@ sys.path.insert(0, HERE)
 import newer_plugins  # noqa: E402
 
 SQLITE = {"storage": {"default": "sqlite", "backends": None}}
-DATA = {BEFORE_0_2: BEFORE_0_2, LAST: "0.2.0"}             # their folders in releases/
 
 pytestmark = [pytest.mark.heavy, pytest.mark.skipif(not RELEASES, reason="no build of an older release")]
 
@@ -63,7 +62,7 @@ def assert_delivered(clients):
 @pytest.mark.parametrize("end", ["stop", "kill"])
 def test_a_server_with_rows_in_every_table(make_server, sm, release, old_build, end):
     server = newer_plugins.configure(make_server(SQLITE, start=False))
-    shutil.unpack_archive(os.path.join(HERE, "releases", DATA[release], "stopped.tar.xz"), server.folder)
+    shutil.unpack_archive(os.path.join(HERE, "releases", release, "stopped.tar.xz"), server.folder)
     with open(server.path("notes.json")) as f:
         notes = json.load(f)
 

@@ -9,7 +9,7 @@ from mk.backends import until
 from mk.nodes import Nodes
 
 RELEASES = os.environ.get("MEERKAT_RELEASES", "")          # the folder that build.sh fills
-OLD_BUILD = os.path.join(RELEASES, "d919c7bd", "build")
+OLD_BUILD = os.path.join(RELEASES, "0.1.0-4", "build")
 
 pytestmark = [pytest.mark.heavy, pytest.mark.simulated(only=True),
               pytest.mark.skipif(not RELEASES, reason="no build of an older release")]

@@ -24,10 +24,10 @@ import postponed  # noqa: E402
 import two_regions  # noqa: E402
 
 # How many tables the core and all shipped plugins of a release declare, without those of regions, and for
-# d453a44 without those of a cluster.
-TABLES = {"d453a44": 64, "819628ff": 97, "d919c7bd": 107, "0.2.0": 119}
+# 0.1.0-2 without those of a cluster.
+TABLES = {"0.1.0-2": 64, "0.1.0-3": 97, "0.1.0-4": 107, "0.2.0": 119}
 # The module that has written a release's data, and checks it.
-CONTENT = {"d453a44": all_plugins, "819628ff": newer_plugins, "d919c7bd": newer_plugins,
+CONTENT = {"0.1.0-2": all_plugins, "0.1.0-3": newer_plugins, "0.1.0-4": newer_plugins,
            "0.2.0": newer_plugins}
 # The journal holds a few unacknowledged messages. When it is replayed, antispam notes their senders again.
 # acme asks the CA every few hours when to renew.
@@ -37,9 +37,9 @@ REWRITTEN = {"antispam_known": ("since", "_version"), "acme_certificate": ("ask_
 TRANSIENT = {"archive_retracting", "http_session", "sm_spool", "unified_push_message", "acme_order",
              "tombstone"}
 # A release declares these only to open older data.
-UNUSED = {"d919c7bd": {"archive_writers"}, "0.2.0": {"archive_writers"}}
+UNUSED = {"0.1.0-4": {"archive_writers"}, "0.2.0": {"archive_writers"}}
 # A single server of that release left a cluster's tables out of its backup.
-NOT_IN_BACKUP = {"d919c7bd": {"cluster_node", "session_ended"}}
+NOT_IN_BACKUP = {"0.1.0-4": {"cluster_node", "session_ended"}}
 # These have their rows in the other archives of a release.
 ELSEWHERE = postponed.TABLES | company.TABLES | {"upload_moved"}
 # The rows that the unfinished retraction changes or merges.
@@ -48,9 +48,9 @@ RETRACTED = {("archive_box", "rita"), ("archive_text", "rita"), ("archive_text",
 SQLITE = {"storage": {"default": "sqlite", "backends": None}}
 
 RELEASES = sorted(os.listdir(os.path.join(HERE, "releases")))
-WITH_POSTPONED = [r for r in RELEASES if r not in ("d453a44", "819628ff")]
-WITH_COMPANY = [r for r in WITH_POSTPONED if r != "d919c7bd"]
-with_regions = pytest.mark.parametrize("release", [r for r in RELEASES if r != "d453a44"])
+WITH_POSTPONED = [r for r in RELEASES if r not in ("0.1.0-2", "0.1.0-3")]
+WITH_COMPANY = [r for r in WITH_POSTPONED if r != "0.1.0-4"]
+with_regions = pytest.mark.parametrize("release", [r for r in RELEASES if r != "0.1.0-2"])
 
 
 @pytest.fixture(params=RELEASES)

@@ -23,7 +23,7 @@ def old(make_server, connect):
     for host_type in s.config["host_types"].values():
         host_type["plugins"] = {p: {} for p in ("disco", "message", "offline", "ping", "stanza-id")}
     s.mam = s.config["host_types"]["people"]["plugins"]["mam"] = {"retention": "3d"}
-    install(s, os.path.join(RELEASES, "d919c7bd", "build"))
+    install(s, os.path.join(RELEASES, "0.1.0-4", "build"))
     s.absent = s.start().account()
     with connect(s.account(), server=s) as c:
         send(c, s.absent.jid, "waits", UNARCHIVED)
@@ -66,7 +66,7 @@ def test_data_without_its_settings_gets_seven_days(old, how):
 def test_a_file_that_is_overwritten_during_the_upgrade(old):
     file = pathlib.Path(old.path("conf.d", "site.yml"))
     file.parent.mkdir(exist_ok=True)
-    for build, retention in (os.path.join(RELEASES, "c0f0b9bf", "build"), "365d"), (BUILD, "1h"):
+    for build, retention in (os.path.join(RELEASES, "0.2.0", "build"), "365d"), (BUILD, "1h"):
         old.stop()
         file.write_text("host_types: { people: { plugins: { mam: { retention: %s } } } }\n" % retention)
         install(old, build)

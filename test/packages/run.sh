@@ -86,7 +86,8 @@ step_dist() {
 }
 
 step_old() {
-	local earlier=819628ff
+	local earlier
+	earlier=$(test/compat/commit.sh 0.1.0-3)
 	git cat-file -e "$earlier" || { echo "git does not know the commit $earlier"; return 1; }
 	[ ! -f "$work/old/$earlier" ] || return 0
 	rm -rf "$work/old" "$work/old-source"
