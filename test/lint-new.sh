@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 #
-# lint-new.sh - clang-tidy, flake8 and mypy on files that are younger than these checks
+# lint-new.sh - clang-format, clang-tidy, flake8 and mypy on files that are younger than these checks
 #
 #     test/lint-new.sh [FILE...]
 #     test/lint-new.sh --part K/N COMMIT
@@ -10,6 +10,8 @@
 # paths through each function: that takes a third of the time. The folder
 # build/ must be configured, and what is generated must be built. Ends with 1 if there is a
 # finding. .clang-tidy and test/flake8 tell what is asked for; mypy reads no tests.
+#
+# The formatter checks the C files and headers that git did not have at the commit `formatted_since`.
 #
 # --part also checks all those files. But the static analyzer, which takes nearly all of the time, gets only
 # those that have changed since COMMIT, and the Kth of N shares of the others.
@@ -22,7 +24,10 @@
 
 set -uo pipefail
 cd "$(dirname "$0")/.." || exit 2
-since=a179b0e
+since=$(test/compat/commit.sh 0.1.0-1) || exit 2
+formatted_since=488d97de
+# Versions format differently. Debian 12 and 13 both have this one.
+formatter=clang-format-19
 
 if [ "${1-}" = --samples ]; then
 	bad=0
@@ -56,16 +61,11 @@ if [ $# = 0 ]; then
 	mapfile -t found < <(git diff -M --diff-filter=A --name-only "$since" -- \
 		'*.c' '*.py' 'test/*/run' ':!test/compat/abi' ':!test/lint/refused')
 	[ ${#found[@]} -gt 0 ] || { echo "no file is newer than $since, or git lacks that commit"; exit 2; }
-	set -- "${found[@]}"
+	mapfile -t headers < <(git diff -M --diff-filter=A --name-only "$formatted_since" -- '*.h' ':!test/compat/abi')
+	set -- "${found[@]}" "${headers[@]}"
 fi
 
-# clang-tidy takes the flags of all C files from here.
-{
-	printf '%s\n' -std=gnu17 -D_GNU_SOURCE -DMK_PLUGIN_DIR='"/"' -DMK_SYSCONF_DIR='"/"' \
-		-DMK_VERSION='"0"' "-I$PWD/core/include" "-I$PWD/core" "-I$PWD" "-I$PWD/build" \
-		-include "$PWD/test/tidy.h"
-	sed -n 's/^[A-Z]*_CFLAGS = //p' build/Makefile | tr ' ' '\n' | grep '^-I/' | sort -u
-} >build/compile_flags.txt
+test/lint/flags.sh build || exit 2
 
 c=() unanalyzed=() python=() sources=() tools=()
 for f; do
@@ -121,7 +121,19 @@ tidy_all() {
 	[ $# = 0 ] || unchecked "$@" | xargs -r -d '\n' -n 1 -P "$(nproc)" bash -c 'tidy "$@"' tidy "${paths[@]}"
 }
 
+# format FILE...: a file that was only moved is not new.
+format() {
+	local old
+	old=$(git ls-tree -r --name-only "$formatted_since" &&
+		git diff -M --diff-filter=R --name-only "$formatted_since" -- '*.[ch]') || return
+	realpath --relative-to=. "$@" | { grep '[.][ch]$' | grep -vxFf <(echo "$old") || true; } |
+		xargs -r -d '\n' $formatter --dry-run --Werror && return
+	echo "format these files with: $formatter -i FILE"
+	return 1
+}
+
 bad=0
+format "$@" || bad=1
 tidy_all "${c[@]}" || bad=1
 paths=('--checks=-clang-analyzer-*')
 tidy_all "${unanalyzed[@]}" || bad=1
