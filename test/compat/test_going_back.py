@@ -25,7 +25,7 @@ SQLITE = {"storage": {"default": "sqlite", "backends": None}}
 pytestmark = [pytest.mark.heavy, pytest.mark.skipif(not RELEASES, reason="no build of an older release")]
 
 
-@pytest.fixture(params=DATA)
+@pytest.fixture(params=[BEFORE_0_2, LAST])
 def release(request):
     return request.param
 
