@@ -740,23 +740,30 @@ static enum mk_store_status count_with(struct mk_store *st, struct owner o,
 	return days.cursor.status;
 }
 
-/* Of one owner: the rows from *at on that are as the first one's. */
-static enum mk_store_status days_erase(struct mk_store *st, const struct mk_rows *rows,
-	uint32_t *at, int64_t first, bool is_wanted)
+static bool have_same_owner(const struct mk_value *a, const struct mk_value *b)
 {
-	struct mk_write *w = mk_arena_alloc(mk_store_arena(st), rows->n * sizeof *w);
-	const struct mk_value *v = rows->row[*at].v;
+	return mk_str_eq(mk_value_str(&a[0]), mk_value_str(&b[0])) &&
+	       mk_str_eq(mk_value_str(&a[1]), mk_value_str(&b[1]));
+}
+
+/* Deletes the days before `first`, in the domains that are wanted (NULL: in all). */
+static enum mk_store_status days_erase(struct mk_store *st, const struct mk_rows *rows, int64_t first,
+	bool (*wanted)(void *arg, struct mk_str domain), void *arg)
+{
+	struct mk_write *w = mk_arena_alloc(mk_store_arena(st), (rows->n + 1) * sizeof *w);
+	enum mk_store_status s = MK_STORE_OK;
 	uint32_t n = 0;
 
-	for (; *at < rows->n; (*at)++) {
-		const struct mk_value *x = rows->row[*at].v;
-		if (!mk_str_eq(mk_value_str(&x[0]), mk_value_str(&v[0])) ||
-		    !mk_str_eq(mk_value_str(&x[1]), mk_value_str(&v[1])))
-			break;
-		if (is_wanted && x[3].as.i < first)
+	for (uint32_t k = 0; k < rows->n && s == MK_STORE_OK; k++) {
+		const struct mk_value *x = rows->row[k].v;
+		if (x[3].as.i < first && (wanted == NULL || wanted(arg, mk_value_str(&x[0]))))
 			w[n++] = (struct mk_write){ MK_WRITE_DELETE, &archive_days, x, MK_ANY };
+		if (k + 1 == rows->n || !have_same_owner(x, rows->row[k + 1].v)) {
+			s = mk_write_each(st, w, n, NULL);
+			n = 0;
+		}
 	}
-	return mk_write_each(st, w, n, NULL);
+	return s;
 }
 
 enum mk_store_status days_delete_of(struct mk_store *st, struct owner o, int64_t before)
@@ -766,7 +773,7 @@ enum mk_store_status days_delete_of(struct mk_store *st, struct owner o, int64_t
 	enum mk_store_status s;
 
 	MK_EACH_PAGE(page, st, &c)
-		if ((s = days_erase(st, page, &(uint32_t){ 0 }, day_of(before), true)) != MK_STORE_OK)
+		if ((s = days_erase(st, page, day_of(before), NULL, NULL)) != MK_STORE_OK)
 			return s;
 	return c.status;
 }
@@ -778,7 +785,7 @@ enum mk_store_status days_delete_with(struct mk_store *st, struct owner o, struc
 	struct days days;
 
 	MK_EACH_PAGE(page, st, days_of(&days, o, &r))
-		if ((s = days_erase(st, page, &(uint32_t){ 0 }, day_of(before), true)) != MK_STORE_OK)
+		if ((s = days_erase(st, page, day_of(before), NULL, NULL)) != MK_STORE_OK)
 			return s;
 	count_forget();
 	return days.cursor.status;
@@ -805,11 +812,9 @@ enum mk_store_status days_delete(struct mk_store *st, int64_t before,
 {
 	struct mk_rows rows;
 	enum mk_store_status s = mk_scan(st, &archive_days, MK_STR_NONE, *after, DAYS_STEP, &rows);
-	uint32_t at = 0;
 
-	while (s == MK_STORE_OK && at < rows.n)
-		s = days_erase(st, &rows, &at, day_of(before),
-			wanted(arg, mk_value_str(&rows.row[at].v[0])));
+	if (s == MK_STORE_OK)
+		s = days_erase(st, &rows, day_of(before), wanted, arg);
 	if (s != MK_STORE_OK)
 		return s;
 	*more = rows.more && rows.n != 0;
