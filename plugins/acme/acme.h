@@ -60,6 +60,7 @@ struct stored_order {
 	int64_t created_at;
 };
 extern const struct mk_table records, *const tables[];
+void record_read(struct mk_store *st, const char *domain, struct mk_row row, struct record *out);
 int record_load(struct mk_store *st, const char *domain, struct record *out);
 int record_save(struct mk_store *st, const struct record *from);
 int record_delete(struct mk_store *st, const char *domain);

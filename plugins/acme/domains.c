@@ -12,6 +12,7 @@
 
 #define CACHE "certificates"
 #define REQUEST "renew"
+#define BATCH 100
 
 struct entry {
 	struct mk_map_item item;
@@ -77,37 +78,59 @@ static bool install_if_new(struct mk_inst *i, struct entry *e, const struct reco
 	return true;
 }
 
-static int refresh(struct mk_inst *i, struct mk_store *st, const char *domain)
+/* record: NULL if the domain gets no certificate. */
+static void apply(struct mk_inst *i, const char *domain, struct record *record)
 {
 	struct acme *acme = mk_inst_data(i);
-	struct record record = { .chain = "" };
-	bool is_wanted, is_new;
 	struct entry *e;
-	int r;
+	bool is_new;
 
 	pthread_mutex_lock(&acme->lock);
 	e = entry_get(acme, mk_strz(domain));
 	pthread_mutex_unlock(&acme->lock);
 
-	is_wanted = wanted_is_domain(mk_inst_conf(i), domain);
-	r = is_wanted ? record_load(st, domain, &record) : 0;
-	is_new = r == 0 && install_if_new(i, e, &record);
+	is_new = install_if_new(i, e, record != NULL ? record : &(struct record){ .chain = "" });
 
 	pthread_mutex_lock(&acme->lock);
-	if (r == 0 && is_wanted) {
+	if (record != NULL) {
 		if (e->texts == NULL)
 			acme->has_work = true;
 		if (is_new)
 			e->domain.examined_at = 0;
 		mk_free(e->texts);
-		e->texts = copy_texts(&record, NULL);
-		e->domain.record = record;
-	} else if (!is_wanted) {
+		e->texts = copy_texts(record, NULL);
+		e->domain.record = *record;
+	} else {
 		mk_map_remove(&acme->domains, &e->item.node);
 		entry_free(e);
 	}
 	pthread_mutex_unlock(&acme->lock);
-	return r;
+}
+
+/* Reads n domains in one round trip. */
+static int refresh(struct mk_inst *i, struct mk_store *st, const char *const *domains, uint32_t n)
+{
+	struct mk_value names[BATCH];
+	const struct mk_value *keys[BATCH];
+	struct mk_row rows[BATCH];
+	uint32_t wanted = 0;
+
+	for (uint32_t k = 0; k < n; k++)
+		if (wanted_is_domain(mk_inst_conf(i), domains[k])) {
+			names[k] = mk_textz(domains[k]);
+			keys[wanted++] = &names[k];
+		} else {
+			apply(i, domains[k], NULL);
+		}
+	if (wanted != 0 && mk_get_many(st, &records, keys, wanted, rows) != MK_STORE_OK)
+		return -MK_EIO;
+	for (uint32_t k = 0; k < wanted; k++) {
+		struct record record = { 0 };
+
+		record_read(st, mk_value_str(keys[k]).p, rows[k], &record);
+		apply(i, record.domain, &record);
+	}
+	return 0;
 }
 
 static void add_if_missing(void *arg, const char *domain)
@@ -141,12 +164,17 @@ static struct mk_buf list_names(struct mk_inst *i, bool lists_all)
 static int load(struct mk_inst *i, struct mk_store *st, const char *domain)
 {
 	if (*domain != '\0')
-		return refresh(i, st, domain);
+		return refresh(i, st, &domain, 1);
 	struct mk_buf names = list_names(i, true);
 	int r = 0;
 
-	for (size_t at = 0; at < names.n && r == 0; at += strlen(names.p + at) + 1) {
-		r = mk_inst_deadline(i) == 0 ? refresh(i, st, names.p + at) : -MK_EAGAIN;
+	for (size_t at = 0; at < names.n && r == 0;) {
+		const char *batch[BATCH];
+		uint32_t n = 0;
+
+		for (; at < names.n && n < BATCH; at += strlen(names.p + at) + 1)
+			batch[n++] = names.p + at;
+		r = mk_inst_deadline(i) == 0 ? refresh(i, st, batch, n) : -MK_EAGAIN;
 		mk_store_job_end(st);
 	}
 	mk_buf_free(&names);

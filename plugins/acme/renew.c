@@ -211,7 +211,8 @@ static bool is_resting(const struct acme *acme, const struct settings *s, const 
 		now - d->examined_at < clamp((now - d->waiting_since) / 100, interval / 2, 10 * interval);
 }
 
-enum priority { REQUESTED, RENEWAL, OTHER };
+/* After a start, thousands of domains may be due for a lookup, or for a question to the CA. */
+enum priority { REQUESTED, RENEWAL, NEW_DOMAIN, OTHER };
 struct task { struct domain *domain; enum priority priority; bool asks; };
 
 static int by_priority(const void *left, const void *right)
@@ -242,6 +243,8 @@ static size_t plan(struct client *c, struct task **out)
 			tasks[n].priority = REQUESTED;
 		else if (*r->names != '\0' && s.now >= r->renew_at && s.now >= r->retry_at)
 			tasks[n].priority = RENEWAL;
+		else if (*r->names == '\0' && r->attempted_at == 0 && *r->unresolved == '\0')
+			tasks[n].priority = NEW_DOMAIN;
 		n += tasks[n].asks || policy_is_useful(a, r, &s, s.wanted);
 		mk_arena_free(&a);
 	}

@@ -65,17 +65,23 @@ static int64_t int_at(const struct mk_row *row, int column)
 	return row->v != NULL ? row->v[column].as.i : 0;
 }
 
+void record_read(struct mk_store *st, const char *domain, struct mk_row row, struct record *out)
+{
+	int column = 1;
+
+	out->domain = domain;
+	RECORD_COLUMNS(READ_TEXT, READ_INT)
+	policy_forget_future(out, mk_wall_ms());
+}
+
 int record_load(struct mk_store *st, const char *domain, struct record *out)
 {
 	const struct mk_value key = mk_textz(domain);
 	struct mk_row row = { 0 };
-	int column = 1;
 
 	if (mk_get(st, &records, &key, &row) > MK_STORE_NOTFOUND)
 		return -MK_EIO;
-	out->domain = domain;
-	RECORD_COLUMNS(READ_TEXT, READ_INT)
-	policy_forget_future(out, mk_wall_ms());
+	record_read(st, domain, row, out);
 	return 0;
 }
 

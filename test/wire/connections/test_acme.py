@@ -622,3 +622,15 @@ def test_more_domains_than_one_job_reads(site, ca):
     s.restart()
     assert all(names_in(shown(s, domain)) == {domain} for domain in domains)
     assert len(ca.orders) == 550
+
+
+def test_a_new_domain_goes_before_those_that_were_looked_up_already(ca, site):
+    s = site("waiting.test", orders_per_hour=1).start()
+    waiting = ["waiting%d.test" % k for k in range(20)]
+    s.command("domain import", type="people", domains=" ".join(waiting))
+    until(s, lambda: sum("no address" in row["problem"] for row in rows(s).values()) == 21)
+    s.stop()
+    ca.point("newcomer.test", *waiting)
+    s.config["domains"]["newcomer.test"] = {"type": "people"}
+    s.start()
+    assert until(s, lambda: ca.orders)[0] in ordered(ca, "newcomer.test")
