@@ -15,6 +15,7 @@
 
 #include "account/record.h"
 #include "domain/domain.h"
+#include "store/filter.h"
 #include "store/store.h"
 #include "store/tombstone.h"
 #include "base/ban.h"
@@ -315,24 +316,34 @@ void mk_removal_notify_end(struct mk_store *st, const struct mk_jid *user)
 	mk_service_each(NULL, MK_STR_NONE, MK_REMOVAL_END, 1, notify_end, &(struct ended){ st, user });
 }
 
-struct visit { struct mk_inst *inst; const struct mk_jid *user; mk_removal_fn *fn; bool of_enabled; };
+struct visit { struct mk_inst *inst; const struct mk_jid *user; mk_removal_fn *enabled, *disabled; };
 
 static int visit_domain(void *arg, struct mk_store *st, struct mk_str domain)
 {
 	const struct visit *v = arg;
 	const struct mk_domain *d = mk_domain_find_any(domain.p, domain.n);
 
-	if (d == NULL || (v->inst->type != mk_global_type && d->type != v->inst->type) ||
-	    atomic_load(&d->enabled) != v->of_enabled ||
-	    (!v->of_enabled && mk_str_eq(domain, mk_jid_domain(v->user))))
+	if (d == NULL || (v->inst->type != mk_global_type && d->type != v->inst->type))
 		return 0;
-	return v->fn(v->inst, st, v->user, domain);
+	mk_removal_fn *fn = atomic_load(&d->enabled) ? v->enabled
+		: mk_str_eq(domain, mk_jid_domain(v->user)) ? NULL : v->disabled;
+
+	return fn != NULL ? fn(v->inst, st, v->user, domain) : 0;
+}
+
+int mk_removal_each_domain_naming(struct mk_inst *i, struct mk_store *st, const struct mk_table *t,
+	uint32_t column, const struct mk_jid *user, mk_removal_fn *enabled, mk_removal_fn *disabled)
+{
+	const struct mk_row_filter f = { .column = column, .equals = mk_jid_bare(user) };
+	struct visit v = { i, user, enabled, disabled };
+
+	return mk_store_each_domain_where(st, t, &f, visit_domain, &v);
 }
 
 int mk_removal_each_domain(struct mk_inst *i, struct mk_store *st, const struct mk_table *t,
 	const struct mk_jid *user, mk_removal_fn *fn)
 {
-	return mk_store_each_domain(st, t, visit_domain, &(struct visit){ i, user, fn, true });
+	return mk_store_each_domain(st, t, visit_domain, &(struct visit){ i, user, fn, NULL });
 }
 
 struct disabled_search { struct mk_str but; bool is_found; };
@@ -352,7 +363,7 @@ int mk_removal_each_disabled_domain(struct mk_inst *i, struct mk_store *st, cons
 
 	/* Most servers have none, and need no query. */
 	mk_domain_each(find_disabled, &s);
-	return s.is_found ? mk_store_each_domain(st, t, visit_domain, &(struct visit){ i, user, fn, false })
+	return s.is_found ? mk_store_each_domain(st, t, visit_domain, &(struct visit){ i, user, NULL, fn })
 		: 0;
 }
 

@@ -17,11 +17,13 @@
 #include "store/erase.h"
 #include "store/filter.h"
 #include "store/notes.h"
+#include "store/page.h"
 #include "store/reserve.h"
 #include "base/ban.h"
 
 #define HAND_OVER_BYTES (128 << 10)    /* that exist twice while linked rows are erased */
 #define EXPORT_FIRST 4                 /* rows of an export's first page        */
+#define INDEX_FROM_PAGE 16             /* fewer domains are not worth an index over all of them */
 
 struct work {
 	struct mk_store *st;
@@ -128,35 +130,86 @@ static int each_mixed_domain(struct mk_store *st, const struct mk_table_info *t,
 	return result < 0 ? result : walked(&c);
 }
 
-int mk_store_each_domain(struct mk_store *st, const struct mk_table *t,
+struct domain_walk {
+	struct mk_filter_walk scan;
+	int (*fn)(void *arg, struct mk_store *st, struct mk_str domain);
+	void *arg;
+	uint32_t pages, limit;
+	int result;
+};
+
+static enum mk_store_status read_domains(struct mk_store *st, struct domain_walk *w,
+	const struct mk_value *after, struct mk_rows *page)
+{
+	if (w->scan.filter != NULL && !w->scan.has_no_index && w->pages++ >= INDEX_FROM_PAGE) {
+		enum mk_store_status s = mk_filter_page_by_index(st, &w->scan, after, 1, page);
+
+		if (s != MK_STORE_NOTFOUND)
+			return s;
+		w->scan.has_no_index = true;
+	}
+	return mk_scan(st, w->scan.table, MK_STR_NONE, after, w->limit, page);
+}
+
+static void visit_domains(struct mk_store *st, struct domain_walk *w, const struct mk_rows *page)
+{
+	const struct mk_row *last = &page->row[page->n - 1], *visited = NULL;
+
+	for (const struct mk_row *row = page->row; row <= last; row++) {
+		/* The last domain may have further rows, which the walk skips. */
+		if ((visited != NULL && mk_values_equal(row->v, visited->v, 1)) ||
+		    !(mk_filter_selects(w->scan.filter, row) || (row == last && page->more)))
+			continue;
+		MK_SCRATCH(st);
+		int r = w->fn(w->arg, st, mk_value_str(&row->v[0]));
+
+		w->result = w->result < 0 ? w->result : r;
+		visited = row;
+	}
+	/* Small domains share a page, and a large one costs a short one. */
+	w->limit = mk_values_equal(page->row->v, last->v, 1) ? MK_PAGE_FIRST : mk_page_after(page);
+}
+
+int mk_store_each_domain_where(struct mk_store *st, const struct mk_table *t, const struct mk_row_filter *f,
 	int (*fn)(void *arg, struct mk_store *st, struct mk_str domain), void *arg)
 {
 	const struct mk_table_info *found = mk_table_find(t);
 
+	if (!mk_filter_is_valid(f, t))
+		return -MK_EINVAL;
 	if (found != NULL && !(found->backend->caps & MK_CAP_KEY_ORDER))
 		return each_mixed_domain(st, found, fn, arg);
 	MK_SCRATCH(st);
+	struct domain_walk w = { .scan = { .table = t, .filter = f }, .fn = fn, .arg = arg, .limit = 1 };
 	struct mk_value key[MK_COLUMNS_MAX], *after = NULL;
 	struct mk_buf domain = { 0 };
 	struct mk_table_info info;
 	enum mk_store_status s;
-	struct mk_rows rows;
-	int result = 0, r;
+	struct mk_rows page;
 
 	mk_table_measure(t, &info);
-	while ((s = mk_scan(st, t, MK_STR_NONE, after, 1, &rows)) == MK_STORE_OK && rows.n != 0) {
-		domain.n = 0;
-		mk_buf_add(&domain, rows.row[0].v[0].as.b.p, rows.row[0].v[0].as.b.n);
-		r = fn(arg, st, (struct mk_str){ domain.p, domain.n });
-		result = result < 0 ? result : r;
-		mk_store_job_end(st);
+	while ((s = read_domains(st, &w, after, &page)) == MK_STORE_OK && page.n != 0) {
+		const struct mk_str last = mk_value_str(&page.row[page.n - 1].v[0]);
+
+		visit_domains(st, &w, &page);
+		if (!page.more)
+			break;
 		/* This name sorts behind the domain, and before the next one. */
+		domain.n = 0;
+		mk_buf_add(&domain, last.p, last.n);
 		mk_buf_addz(&domain, "\x01");
+		mk_store_job_end(st);
 		lowest_key(&(struct work){ .domain = { domain.p, domain.n } }, &info, key);
 		after = key;
 	}
 	mk_buf_free(&domain);
-	return result < 0 || s == MK_STORE_OK || s == MK_STORE_NOTFOUND ? result : -MK_EIO;
+	return w.result < 0 || s == MK_STORE_OK || s == MK_STORE_NOTFOUND ? w.result : -MK_EIO;
+}
+
+int mk_store_each_domain(struct mk_store *st, const struct mk_table *t,
+	int (*fn)(void *arg, struct mk_store *st, struct mk_str domain), void *arg)
+{
+	return mk_store_each_domain_where(st, t, NULL, fn, arg);
 }
 
 int mk_store_each_row(struct mk_store *st, const struct mk_table *t,
@@ -182,16 +235,16 @@ static void erase_named(struct work *w, const struct mk_table_info *t)
 {
 	struct mk_value values[MK_COLUMNS_MAX];
 	struct erasing e = { .w = w, .table = t->table };
-	uint32_t column = 0;
+	struct mk_row_filter f = { .equals = w->bare };
 
 	if (!range_of_user(w, t, values, &e.range))
 		return;
 	e.range.limit = 0;
-	while (values[column].type == 0)
-		column++;
-	if ((mk_table_address(t->table, column).use == MK_ADDRESS_HOME
+	while (values[f.column].type == 0)
+		f.column++;
+	if ((mk_table_address(t->table, f.column).use == MK_ADDRESS_HOME
 	     ? erase_in_domain(&e, w->st, w->domain)
-	     : mk_store_each_domain(w->st, t->table, erase_in_domain, &e)) < 0)
+	     : mk_store_each_domain_where(w->st, t->table, &f, erase_in_domain, &e)) < 0)
 		w->result = -MK_EIO;
 }
 

@@ -42,7 +42,7 @@ bool mk_filter_selects(const struct mk_row_filter *f, const struct mk_row *row)
 }
 
 /* The earlier pages have checked the arguments, and waited for appended rows. */
-static enum mk_store_status page_by_index(struct mk_store *st, const struct mk_filter_walk *w,
+enum mk_store_status mk_filter_page_by_index(struct mk_store *st, const struct mk_filter_walk *w,
 	const struct mk_value *after, uint32_t limit, struct mk_rows *rows_out)
 {
 	MK_FIND_TABLE(i, w->table);
@@ -65,7 +65,7 @@ enum mk_store_status mk_filter_page(struct mk_store *st, struct mk_filter_walk *
 	enum mk_store_status s;
 
 	if (w->filter != NULL && !w->has_no_index && w->scanned >= INDEX_FROM) {
-		s = page_by_index(st, w, after, limit, rows_out);
+		s = mk_filter_page_by_index(st, w, after, limit, rows_out);
 		if (s != MK_STORE_NOTFOUND)
 			return s;
 		w->has_no_index = true;

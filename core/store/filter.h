@@ -20,5 +20,12 @@ struct mk_filter_walk {
 /* As mk_scan. The page may include rows that the filter does not select. */
 enum mk_store_status mk_filter_page(struct mk_store *st, struct mk_filter_walk *w,
 	const struct mk_value *after, uint32_t limit, struct mk_rows *rows_out);
+/* The same, but only selected rows, and never for the first page. NOTFOUND: the backend has no index. */
+enum mk_store_status mk_filter_page_by_index(struct mk_store *st, const struct mk_filter_walk *w,
+	const struct mk_value *after, uint32_t limit, struct mk_rows *rows_out);
+
+/* admin.c: mk_store_each_domain, but it may leave out domains in which f selects no row. */
+int mk_store_each_domain_where(struct mk_store *st, const struct mk_table *t, const struct mk_row_filter *f,
+	int (*fn)(void *arg, struct mk_store *st, struct mk_str domain), void *arg);
 
 #endif

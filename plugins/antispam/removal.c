@@ -41,17 +41,17 @@ static int erase_held(struct mk_inst *i, struct mk_store *st, const struct mk_ji
 
 /* The rows of a domain that is being removed go with it, and must not be read for each of its accounts. */
 static int erase_everywhere(struct mk_inst *i, struct mk_store *st, const struct mk_table *t,
-	const struct mk_jid *user, mk_removal_fn *erase)
+	uint32_t column, const struct mk_jid *user, mk_removal_fn *erase)
 {
 	return mk_domain_type(user) != NULL ? erase(i, st, user, MK_STR_NONE)
-		: mk_removal_each_domain(i, st, t, user, erase);
+		: mk_removal_each_domain_naming(i, st, t, column, user, erase, NULL);
 }
 
 /* The core erases the account's own rows. */
 static int account_removed(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)
 {
-	int held = erase_everywhere(i, st, &held_table, user, erase_held);
-	int known = erase_everywhere(i, st, &known_table, user, erase_known);
+	int held = erase_everywhere(i, st, &held_table, HELD_SENDER, user, erase_held);
+	int known = erase_everywhere(i, st, &known_table, KNOWN_OTHER, user, erase_known);
 
 	return held < 0 ? held : known;
 }

@@ -14,6 +14,7 @@
 #include <meerkat/cluster.h>
 #include <meerkat/region.h>
 #include <meerkat/removal.h>
+#include <meerkat/row_filter.h>
 #include <meerkat/svc/blocking.h>
 
 #define SETTLE "settle"                /* to the home of a peer                 */
@@ -124,7 +125,8 @@ static int erase_markers_to(struct mk_inst *i, struct mk_store *st, const struct
 static int account_removed(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)
 {
 	return markers_settle(st) != MK_STORE_OK ? -MK_EIO
-		: mk_removal_each_domain(i, st, &marker_table, user, erase_markers_to);
+		: mk_removal_each_domain_naming(i, st, &marker_table, marker_peer_column, user,
+			erase_markers_to, NULL);
 }
 
 /* ---- rooms of MUC Light, which write to all their users' bare addresses -------------------------- */

@@ -17,6 +17,7 @@
 #define NS_MARKERS "urn:xmpp:chat-markers:0"
 
 extern const struct mk_table marker_table;
+extern const uint32_t marker_peer_column;
 extern const struct mk_quota marker_quota;
 
 enum markers_metric { STORED, QUERIES, OVER_QUOTA };

@@ -32,6 +32,7 @@ static const struct mk_column columns[] = {
 	{ 0 }
 };
 enum { DOMAIN, PEER, THREAD, SENDER, TYPE, ID, USER, MARKED, COLUMNS };
+const uint32_t marker_peer_column = PEER;
 const struct mk_table marker_table = { .size = sizeof marker_table, .version = 1, .name = "marker",
 	.columns = columns, .user = "user",
 	.needs = MK_NEEDS(0), .duplicates = MK_DUPLICATES_OVERWRITE,

@@ -10,6 +10,7 @@
 #include <meerkat/carry.h>
 #include <meerkat/cursor.h>
 #include <meerkat/rights.h>
+#include <meerkat/row_filter.h>
 #include <strings.h>
 
 enum { LIST = 100, LIST_MOST = 10000 };
@@ -90,7 +91,8 @@ static int leave_rooms(struct mk_inst *i, struct mk_store *st, const struct mk_j
 
 static int account_removed(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)
 {
-	return mk_removal_each_domain(i, st, &occupant_table, user, leave_rooms);
+	return mk_removal_each_domain_naming(i, st, &occupant_table, occupant_user_column, user, leave_rooms,
+		NULL);
 }
 const struct mk_removal_svc light_removal = { sizeof light_removal, account_removed };
 

@@ -70,6 +70,7 @@ void room_unref(struct room **r);
 /* ---- store.c ------------------------------------------------------------------------- */
 
 extern const struct mk_table occupant_table;
+extern const uint32_t occupant_user_column;
 extern const struct mk_table *const light_tables[];
 /* These run in jobs, and return 0, -MK_EAGAIN, -MK_EIO, or the errors listed. */
 

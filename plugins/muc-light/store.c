@@ -35,6 +35,7 @@ static const struct mk_column occupant_columns[] = {
 	{ "since", MK_INT, 0 },                    /* struct occupant                */
 	{ 0 }
 };
+const uint32_t occupant_user_column = O_USER;
 const struct mk_table occupant_table = {
 	.size = sizeof occupant_table, .version = 1, .name = "muc_light_occupant",
 	.columns = occupant_columns, .user = "user",

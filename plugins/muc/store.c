@@ -833,7 +833,7 @@ static int tell_stored_rooms(struct mk_inst *i, struct mk_store *st, const struc
 static int account_removed(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)
 {
 	mk_cluster_forget(i, AFFILIATIONS, mk_jid_bare(user));
-	return mk_removal_each_domain(i, st, &affil_table, user, tell_stored_rooms);
+	return mk_removal_each_domain_naming(i, st, &affil_table, A_USER, user, tell_stored_rooms, NULL);
 }
 
 /* `storage erase`. A ban is the room's decision, and stays. */
@@ -857,13 +857,17 @@ static int erase_affiliations(struct mk_inst *i, struct mk_store *st, const stru
 	return mk_store_code(c.status);
 }
 
+static int erase_in_all_domains(struct mk_inst *i, struct mk_store *st, const struct mk_jid *who)
+{
+	return mk_removal_each_domain_naming(i, st, &affil_table, A_USER, who, erase_affiliations,
+		erase_affiliations);
+}
+
 static int account_erased(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)
 {
 	int err = mk_domain_type(user) == NULL ? erase_affiliations(i, st, user, mk_jid_domain(user)) : 0;
 
-	if (err == 0)
-		err = mk_removal_each_disabled_domain(i, st, &affil_table, user, erase_affiliations);
-	return err < 0 ? err : mk_removal_each_domain(i, st, &affil_table, user, erase_affiliations);
+	return err < 0 ? err : erase_in_all_domains(i, st, user);
 }
 
 static void forget_hats(struct mk_inst *i, const struct mk_rights_change *c)
@@ -924,8 +928,7 @@ static int revoke_grants(struct mk_inst *i, struct mk_store *st, const struct mk
 	if (err < 0 || c->reason != MK_CHANGE_REMOVED || mk_jid_local(c->who).n != 0)
 		return err;
 	mk_cluster_forget(i, AFFILIATIONS, mk_jid_bare(c->who));
-	err = mk_removal_each_disabled_domain(i, st, &affil_table, c->who, erase_affiliations);
-	return err < 0 ? err : mk_removal_each_domain(i, st, &affil_table, c->who, erase_affiliations);
+	return erase_in_all_domains(i, st, c->who);
 }
 
 int removal_start(struct mk_inst *i)

@@ -5,6 +5,7 @@
 #include "pubsub.h"
 
 #include <meerkat/removal.h>
+#include <meerkat/row_filter.h>
 #include <meerkat/retention.h>
 
 #include "pep.h"
@@ -141,9 +142,8 @@ static int on_removed(struct mk_inst *i, struct mk_store *st, const struct mk_ji
 	int err = mk_streq(mk_domain_type(user), mk_inst_type(i)) && call_begin(&c, i, st, user, NULL)
 		? people_erase(&c) : 0;
 
-	if (err >= 0)
-		err = mk_removal_each_disabled_domain(i, st, &node_table, user, nodes_orphan);
-	return err < 0 ? err : mk_removal_each_domain(i, st, &node_table, user, disown_at);
+	return err < 0 ? err : mk_removal_each_domain_naming(i, st, &node_table, node_creator_column, user,
+		disown_at, nodes_orphan);
 }
 static const struct mk_removal_svc removal = { sizeof removal, on_removed };
 

@@ -147,6 +147,7 @@ int items_add_bytes(struct call *c, const char *node, int64_t *sum);
 
 
 extern const struct mk_table node_table;
+extern const uint32_t node_creator_column;
 extern const struct mk_table *const pubsub_tables[];
 int table_start(void);
 

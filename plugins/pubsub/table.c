@@ -18,6 +18,7 @@
 #include <meerkat/move.h>
 #include <meerkat/reads.h>
 #include <meerkat/removal.h>
+#include <meerkat/row_filter.h>
 #include <meerkat/reconcile.h>
 #include <meerkat/retention.h>
 #include <meerkat/table_home.h>
@@ -37,6 +38,7 @@ static const struct mk_column node_columns[] = {
 	{ "unrestricted", MK_INT, MK_COL_NULL },   /* node.unrestricted_seq     */
 	{ 0 }
 };
+const uint32_t node_creator_column = N_CREATOR;
 const struct mk_table node_table = { .size = sizeof node_table, .version = 2,
 	.name = "pubsub_node", .columns = node_columns, .flags = MK_TABLE_OWNED,
 	.needs = MK_NEEDS(MK_NEED_BATCH | MK_NEED_CONDITIONS), .group = "pubsub", .feature = "pubsub",
@@ -1299,9 +1301,8 @@ int affils_erase_user(struct mk_inst *i, struct mk_store *st, const struct mk_ji
 {
 	int err = mk_domain_type(user) == NULL ? erase_affils_at(i, st, user, mk_jid_domain(user)) : 0;
 
-	if (err == 0)
-		err = mk_removal_each_disabled_domain(i, st, &affil_table, user, erase_affils_at);
-	return err < 0 ? err : mk_removal_each_domain(i, st, &affil_table, user, erase_affils_at);
+	return err < 0 ? err : mk_removal_each_domain_naming(i, st, &affil_table, A_USER, user,
+		erase_affils_at, erase_affils_at);
 }
 
 /* ---- a user's nodes and items at the service (meerkat/export.h) --------------------------- */

@@ -191,6 +191,9 @@ enum mk_store_status op_scan_where(struct mk_backend_conn *c, const struct mk_ta
 		return MK_STORE_NOTFOUND;
 	const bool has_index = filter_index_request(c, t, f);
 
+	/* The core asks for one row to find the next domain. Skipping domains costs less than reading all. */
+	if (!has_index && limit == 1)
+		return MK_STORE_NOTFOUND;
 	sql_begin(&c->gen, &sqlite_dialect);
 	sql_scan_where(&c->gen, t, f, has_index, domain.n != 0, after != NULL);
 	int rc = sqlite3_prepare_v2(c->h, c->gen.text.p, -1, &stmt, NULL);

@@ -9,6 +9,7 @@
 #ifndef MK_ROW_FILTER_H
 #define MK_ROW_FILTER_H
 
+#include <meerkat/removal.h>
 #include <meerkat/rights.h>
 #include <meerkat/store.h>
 
@@ -32,6 +33,13 @@ MK_API int mk_each_row_where(struct mk_store *st, const struct mk_table *t, stru
 /* mk_rights_search in f's column, among the rows that f selects. */
 MK_API int mk_rights_search_where(struct mk_inst *i, struct mk_store *st, const struct mk_rights_change *c,
 	const struct mk_table *t, const struct mk_row_filter *f, mk_rights_row_fn *fn);
+/*
+ * Since 1.71: mk_removal_each_domain with `enabled`, and mk_removal_each_disabled_domain with `disabled`,
+ * which may be NULL. It leaves out most domains that have no row with user's bare address in `column`, a key
+ * or INDEX column. Prefer it to those two, as a site may have thousands of domains.
+ */
+MK_API int mk_removal_each_domain_naming(struct mk_inst *i, struct mk_store *st, const struct mk_table *t,
+	uint32_t column, const struct mk_jid *user, mk_removal_fn *enabled, mk_removal_fn *disabled);
 
 MK_END_DECLS
 #endif
