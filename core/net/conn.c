@@ -30,6 +30,7 @@
 #include "base/ban.h"
 
 #define GATHER_BYTES 3072              /* one more presence still fits a block of 4 KB */
+#define TLS_STATE_BYTES 320            /* about the size of struct mk_tls       */
 
 enum {
 	STARTED   = 1 << 0,
@@ -1144,6 +1145,8 @@ static void on_soon(struct mk_watch *w, unsigned step)
 {
 	struct mk_conn *c = MK_CONTAINER(w, struct mk_conn, watch);
 
+	if (step == 1 && c->tls != NULL)
+		mk_prefetch(c->tls, TLS_STATE_BYTES);
 	/* One that closes has no ops any more. */
 	if (step == 0)
 		mk_prefetch(c, sizeof *c);

@@ -121,12 +121,13 @@ static void next_key(struct mk_record *r, int way)
 /* The nonce of the next record, whose number is used up by that (5.3). */
 static void take_nonce(struct mk_record_way *w, uint8_t nonce[IV_SIZE])
 {
-	uint64_t number = htobe64(w->next++);
-	const uint8_t *b = (const uint8_t *)&number;
+	uint64_t tail;
+	const size_t head_n = IV_SIZE - sizeof tail;
 
-	memcpy(nonce, w->iv, IV_SIZE);
-	for (size_t i = 0; i < sizeof number; i++)
-		nonce[IV_SIZE - sizeof number + i] ^= b[i];
+	memcpy(&tail, w->iv + head_n, sizeof tail);
+	tail ^= htobe64(w->next++);
+	memcpy(nonce, w->iv, head_n);
+	memcpy(nonce + head_n, &tail, sizeof tail);
 }
 
 void mk_record_secret(struct mk_record *r, const char *label, const gnutls_datum_t *secret)
