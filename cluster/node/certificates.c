@@ -359,6 +359,11 @@ static bool read_local(struct domain *d, const struct mk_tls_cert_conf *conf)
 	return true;
 }
 
+static bool serves_choice(const struct domain *d)
+{
+	return memcmp(d->served, to_serve(&d->local, &d->received)->id, sizeof(d->served)) == 0;
+}
+
 static void choose_one(struct mk_tls_cert_conf *conf)
 {
 	struct domain *d = find_or_add(mk_strz(conf->domain));
@@ -369,6 +374,15 @@ static void choose_one(struct mk_tls_cert_conf *conf)
 	d->next_local = all.is_applying ? d->local : (struct certificate){ 0 };
 	if (d->is_removed)
 		return;
+	if (all.is_applying) {
+		conf->is_unchanged = serves_choice(d);
+		conf->files_hash = 0;  /* the node's own files are not read */
+	}
+	if (conf->is_unchanged) {
+		d->next_local = d->local;
+		memcpy(d->next_served.id, d->served, sizeof(d->served));
+		return;
+	}
 	if (!all.is_applying && !read_local(d, conf)) {
 		d->next_local = d->local;
 		return;
@@ -454,12 +468,8 @@ void mk_certificates_apply(void)
 {
 	struct mk_diag d = { 0 };
 
-	MK_MAP_EACH(n, &all.domains) {
-		const struct domain *x = domain_of(n);
-		const struct certificate *c = to_serve(&x->local, &x->received);
-
-		all.is_applying |= memcmp(x->served, c->id, sizeof(x->served)) != 0;
-	}
+	MK_MAP_EACH(n, &all.domains)
+		all.is_applying |= !serves_choice(domain_of(n));
 	if (all.is_applying && mk_server->renew(ignore_change, NULL, &d) < 0)
 		mk_log(NULL, MK_ERROR, "certificates from other nodes can't be used", "reason=%s",
 			mk_diag_text(&d));

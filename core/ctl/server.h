@@ -45,6 +45,7 @@ struct mk_server {
 	struct mk_tls_store *(*tls)(void);             /* NULL: no certificate  */
 	int  (*certificate)(const char *domain, const char *certificate, const char *key,
 		bool is_trial, struct mk_diag *d);
+	int  (*renew_stored)(struct mk_diag *d);
 	int  (*renew)(void (*fn)(void *arg, const char *domain, int64_t from_not_after_s,
 		int64_t to_not_after_s), void *arg, struct mk_diag *d);
 	void (*reopen_log)(void);

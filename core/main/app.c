@@ -370,6 +370,7 @@ static const struct mk_server for_ctl = {
 	.module = mk_app_module, .plugin_start = mk_app_plugin_start,
 	.plugin_stop = mk_app_plugin_stop, .plugin_reload = mk_app_plugin_reload,
 	.tls = mk_app_tls, .certificate = mk_app_certificate, .renew = mk_app_renew,
+	.renew_stored = mk_app_renew_stored,
 	.reopen_log = mk_app_reopen_log, .turn_away = mk_app_turn_away,
 	.restore = mk_app_restore, .upgrade = mk_app_upgrade, .upgrade_forecast = mk_app_upgrade_forecast,
 	.tables = mk_app_tables_each, .requirements = mk_requirements_report,

@@ -89,6 +89,10 @@ int  mk_app_certificate(const char *domain, const char *certificate, const char 
  * in mk_tls_change_each. What is wrong with one, told in d, changes none. */
 int  mk_app_renew(void (*fn)(void *arg, const char *domain, int64_t from_not_after_s,
 	int64_t to_not_after_s), void *arg, struct mk_diag *d);
+/* The same, but it reads only those whose paths or files have changed. */
+int  mk_app_renew_changed(struct mk_diag *d);
+/* Likewise, for the domains that were added at run time. Their faults are logged, with a warning in d. */
+int  mk_app_renew_stored(struct mk_diag *d);
 /* Also from jobs, until they return. */
 const struct mk_config *mk_app_config(void);
 struct mk_tls_store *mk_app_tls(void);

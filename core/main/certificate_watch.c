@@ -50,6 +50,15 @@ static uint64_t hash_path(const char *path)
 	return sum;
 }
 
+uint64_t mk_certificate_files_hash(const struct mk_tls_cert_conf *conf)
+{
+	uint64_t sum = hash_path(conf->certificate) + hash_path(conf->key);
+
+	for (const char *const *more = conf->more; more != NULL && *more != NULL; more++)
+		sum += hash_path(*more);
+	return mk_fnv64(mk_fnv64(sum, mk_strz(conf->certificate)), mk_strz(conf->key));
+}
+
 static bool add_stored_domain(struct mk_domain *d, void *sum)
 {
 	if (d->stored_type != NULL)
@@ -66,18 +75,11 @@ static uint64_t hash_all(void)
 	for (size_t i = 0; i < c->domain_count; i++) {
 		const struct mk_config_domain *d = &c->domains[i];
 
-		sum += hash_path(d->certificate) + hash_path(d->key);
-		for (const char *const *more = d->more_certificates; more != NULL && *more != NULL; more++)
-			sum += hash_path(*more);
+		sum += mk_certificate_files_hash(&(struct mk_tls_cert_conf){
+			.certificate = d->certificate, .key = d->key, .more = d->more_certificates });
 	}
 	mk_domain_each(add_stored_domain, &sum);
 	return sum;
-}
-
-/* The store logs each new certificate itself. */
-static void ignore_change(void *arg, const char *domain, int64_t from_s, int64_t to_s)
-{
-	(void)arg, (void)domain, (void)from_s, (void)to_s;
 }
 
 static void reload(void)
@@ -86,7 +88,7 @@ static void reload(void)
 
 	watch.tried = watch.seen;
 	watch.retry_at = 0;
-	if (mk_app_renew(ignore_change, NULL, &d) < 0) {
+	if (mk_app_renew_changed(&d) < 0) {
 		mk_log(NULL, MK_ERROR, "changed certificate files can't be loaded; the old ones stay in use",
 			"reason=%s", mk_diag_text(&d));
 		watch.retry_at = mk_now_usec() + RETRY_USEC;

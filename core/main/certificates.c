@@ -9,6 +9,7 @@
 #include "base/cluster_ops.h"
 #include "domain/domain.h"
 #include "loop/waiting.h"
+#include "main/certificate_watch.h"
 #include "tls/installed.h"
 #include "base/ban.h"
 
@@ -33,7 +34,9 @@ static bool add_stored_certificate(struct mk_domain *d, void *arg)
 	return true;
 }
 
-struct mk_tls_cert_conf *mk_app_certificates(const struct mk_config *c, size_t *n_out)
+enum reading { READ_ALL, READ_CHANGED, READ_CHANGED_STORED };
+
+static struct mk_tls_cert_conf *list_certificates(const struct mk_config *c, enum reading what, size_t *n_out)
 {
 	struct certificates all = { .c = c };
 
@@ -46,11 +49,23 @@ struct mk_tls_cert_conf *mk_app_certificates(const struct mk_config *c, size_t *
 				.file = d->node != NULL ? d->node->file : c->path,
 				.line = d->node != NULL ? d->node->line : 0 });
 	}
+	const size_t configured = all.n;
+
 	mk_domain_each(add_stored_certificate, &all);
+	for (size_t i = 0; i < all.n; i++) {
+		all.v[i].files_hash = mk_certificate_files_hash(&all.v[i]);
+		all.v[i].is_unchanged = (what == READ_CHANGED_STORED && i < configured) ||
+			(what != READ_ALL && mk_tls_store_has_read(mk_app.tls, &all.v[i]));
+	}
 	if (mk_cluster != NULL)
 		mk_cluster->certificates_choose(c, all.v, all.n, true);
 	*n_out = all.n;
 	return all.v;
+}
+
+struct mk_tls_cert_conf *mk_app_certificates(const struct mk_config *c, size_t *n_out)
+{
+	return list_certificates(c, READ_ALL, n_out);
 }
 
 static bool has_tls_listener(const struct mk_config *c)
@@ -218,6 +233,30 @@ int mk_app_renew(void (*fn)(void *arg, const char *domain, int64_t from_not_afte
 	return mk_app_renew_node(mk_app.config, d);
 }
 
+static int renew_some(enum reading what, struct mk_diag *d)
+{
+	size_t n;
+	struct mk_tls_cert_conf *certs = list_certificates(mk_app.config, what, &n);
+	struct mk_tls_change *change = NULL;
+	int r = mk_tls_change_new(mk_app.tls, certs, n, d, &change);
+
+	mk_free(certs);
+	if (r != 0)
+		return r;
+	mk_tls_change_make(&change);
+	mk_app_share_certificates();
+	return 0;
+}
+
+int mk_app_renew_changed(struct mk_diag *d)
+{
+	int r = renew_some(READ_CHANGED, d);
+
+	return r != 0 ? r : mk_app_renew_node(mk_app.config, d);
+}
+
+int mk_app_renew_stored(struct mk_diag *d) { return renew_some(READ_CHANGED_STORED, d); }
+
 int mk_app_certificate(const char *domain, const char *certificate, const char *key, bool is_trial,
 	struct mk_diag *d)
 {
@@ -228,6 +267,7 @@ int mk_app_certificate(const char *domain, const char *certificate, const char *
 
 	if (certificate == NULL && (dom == NULL || dom->certificate == NULL))
 		return 0;
+	conf.files_hash = mk_certificate_files_hash(&conf);
 	if (mk_cluster != NULL && !is_trial)
 		mk_cluster->certificates_choose(mk_app.config, &conf, 1, false);
 	if ((r = mk_tls_change_one(mk_app.tls, &conf, d, &change)) < 0)

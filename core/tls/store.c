@@ -25,14 +25,15 @@
 
 struct cert_name {
 	struct mk_map_node node;
-	struct mk_tls_cred *cred;      /* borrowed from the set's list          */
+	const struct cert_entry *entry;
 	char name[];
 };
 struct cert_entry {
 	char *domain;                  /* normalised                            */
 	char *from;                    /* what the configuration says of it     */
 	struct mk_tls_cred *cred;      /* a reference                           */
-	bool is_shared;                /* an entry before it has the same cred  */
+	uint64_t files_hash;
+	bool is_kept;                  /* from the set before, without reading  */
 };
 struct cert_set {
 	struct mk_map names;           /* of cert_name                          */
@@ -93,16 +94,31 @@ static bool name_eq(const struct mk_map_node *n, const void *key, size_t key_n)
 	return strlen(c->name) == key_n && memcmp(c->name, key, key_n) == 0;
 }
 
-static struct mk_tls_cred *set_get(const struct cert_set *s, const char *name)
+static const struct cert_entry *set_find(const struct cert_set *s, const char *name)
 {
 	size_t n = strlen(name);
 	struct mk_map_node *node = mk_map_find(&s->names, mk_hash_bytes(name, n), name, n);
 
-	return node != NULL ? MK_CONTAINER(node, struct cert_name, node)->cred : NULL;
+	return node != NULL ? MK_CONTAINER(node, struct cert_name, node)->entry : NULL;
+}
+
+static struct mk_tls_cred *set_get(const struct cert_set *s, const char *name)
+{
+	const struct cert_entry *e = set_find(s, name);
+
+	return e != NULL ? e->cred : NULL;
+}
+
+/* Not that of another domain whose certificate has this name too. */
+static const struct cert_entry *own_entry(const struct cert_set *s, const char *domain)
+{
+	const struct cert_entry *e = set_find(s, domain);
+
+	return e != NULL && mk_streq(e->domain, domain) ? e : NULL;
 }
 
 /* The first to claim a name has it. */
-static void set_name(struct cert_set *s, const char *name, struct mk_tls_cred *cred)
+static void set_name(struct cert_set *s, const char *name, const struct cert_entry *entry)
 {
 	size_t n = strlen(name);
 	struct cert_name *c;
@@ -110,7 +126,7 @@ static void set_name(struct cert_set *s, const char *name, struct mk_tls_cred *c
 	if (set_get(s, name) != NULL)
 		return;
 	c = mk_alloc(sizeof *c + n + 1);
-	c->cred = cred;
+	c->entry = entry;
 	memcpy(c->name, name, n);
 	mk_map_insert(&s->names, &c->node, mk_hash_bytes(name, n));
 }
@@ -406,6 +422,13 @@ static char *places(const struct mk_tls_cert_conf *conf)
 	return mk_buf_z(&b);           /* mk_free, as the buffer is the text    */
 }
 
+static void entry_keep(struct cert_set *s, const struct cert_entry *e)
+{
+	if (e != NULL)
+		s->list[s->n++] = (struct cert_entry){ .domain = mk_strdup(e->domain), .is_kept = true,
+			.cred = mk_tls_cred_ref(e->cred), .files_hash = e->files_hash };
+}
+
 /* One certificate into s->list. False if it is bad (told in d). */
 static bool entry_add(struct cert_set *s, const struct mk_tls_cert_conf *conf,
                       const struct cert_set *old, struct mk_map *seen, struct mk_diag *d)
@@ -420,12 +443,16 @@ static bool entry_add(struct cert_set *s, const struct mk_tls_cert_conf *conf,
 			"name");
 		return conf->may_fail;
 	}
+	if (conf->is_unchanged && old != NULL) {
+		entry_keep(s, own_entry(old, domain));
+		return true;
+	}
+	e->files_hash = conf->files_hash;
 	e->from = places(conf);
 	hash = mk_hash_bytes(e->from, strlen(e->from));
 	node = mk_map_find(seen, hash, e->from, strlen(e->from));
 	if (node != NULL) {
 		e->cred = mk_tls_cred_ref(MK_CONTAINER(node, struct path_seen, node)->cred);
-		e->is_shared = true;
 	} else if (cred_read(conf, d, &e->cred) < 0) {
 		struct mk_tls_cred *had = old != NULL ? set_get(old, domain) : NULL;
 		/* A few, so that d keeps room for errors. */
@@ -438,6 +465,7 @@ static bool entry_add(struct cert_set *s, const struct mk_tls_cert_conf *conf,
 			return conf->may_fail;
 		}
 		e->cred = mk_tls_cred_ref(had);
+		e->files_hash = 0;
 	} else if (!e->cred->is_of_domain) {
 		struct path_seen *p = mk_alloc(sizeof *p);
 		p->from = e->from;
@@ -450,31 +478,29 @@ static bool entry_add(struct cert_set *s, const struct mk_tls_cert_conf *conf,
 }
 
 /* Clients may resume with the certificate that they know, and with no other. */
-static void take_ticket_keys(struct cert_set *s, const struct cert_set *old)
+static void take_ticket_key(const struct cert_entry *e, const struct cert_set *old)
 {
-	for (size_t i = 0; i < s->n; i++) {
-		struct mk_tls_cred *c = s->list[i].cred, *had = set_get(old, s->list[i].domain);
-		if (!s->list[i].is_shared && had != NULL && had != c && cred_eq(had, c))
-			memcpy(c->ticket_key.data, had->ticket_key.data, c->ticket_key.size);
-	}
+	const struct mk_tls_cred *had = set_get(old, e->domain);
+
+	if (had != NULL && had != e->cred && cred_eq(had, e->cred))
+		memcpy(e->cred->ticket_key.data, had->ticket_key.data, had->ticket_key.size);
 }
 
-/* What s had before, but for the domain that changes. */
-static void take_others(struct cert_set *s, const struct cert_set *old, const char *domain)
+/* Domains come first, then the names in their certificates. Many entries may share one of those. */
+static void set_finish(struct cert_set *s, const struct cert_set *old)
 {
-	const struct mk_tls_cred *gone = NULL;
-
-	for (size_t i = 0; i < old->n; i++) {
-		const struct cert_entry *e = &old->list[i];
-		if (strcmp(e->domain, domain) == 0) {
-			gone = e->is_shared ? NULL : e->cred;
+	for (const struct cert_entry *e = s->list; e < s->list + s->n; e++) {
+		set_name(s, e->domain, e);
+		e->cred->is_listed = false;
+	}
+	for (const struct cert_entry *e = s->list; e < s->list + s->n; e++) {
+		if (e->cred->is_listed)
 			continue;
-		}
-		s->list[s->n++] = (struct cert_entry){ .domain = mk_strdup(e->domain),
-			.from = mk_strdup(e->from), .cred = mk_tls_cred_ref(e->cred),
-			.is_shared = e->is_shared && e->cred != gone };
-		if (e->cred == gone)
-			gone = NULL;
+		e->cred->is_listed = true;
+		if (old != NULL && !e->is_kept)
+			take_ticket_key(e, old);
+		for (size_t k = 0; k < e->cred->name_n; k++)
+			set_name(s, e->cred->names[k], e);
 	}
 }
 
@@ -489,20 +515,15 @@ static int set_new(const struct mk_tls_cert_conf *certs, size_t n, const char *c
 	mk_map_init(&s->names, name_eq);
 	mk_map_init(&seen, path_eq);
 	s->list = mk_alloc((n + (changed != NULL ? old->n : 0) + 1) * sizeof *s->list);
-	if (changed != NULL)
-		take_others(s, old, changed);
+	for (size_t i = 0; changed != NULL && i < old->n; i++)
+		if (!mk_streq(old->list[i].domain, changed))
+			entry_keep(s, &old->list[i]);
 	for (size_t i = 0; i < n; i++)
 		if (!entry_add(s, &certs[i], old, &seen, d))
 			r = -MK_EINVAL;
 	mk_map_each(&seen, path_free, NULL);
 	mk_map_fini(&seen);
-	if (old != NULL)
-		take_ticket_keys(s, old);
-	for (size_t i = 0; i < s->n; i++)
-		set_name(s, s->list[i].domain, s->list[i].cred);
-	for (size_t i = 0; i < s->n; i++)
-		for (size_t k = 0; !s->list[i].is_shared && k < s->list[i].cred->name_n; k++)
-			set_name(s, s->list[i].cred->names[k], s->list[i].cred);
+	set_finish(s, old);
 	if (r < 0)
 		set_free(s);
 	else
@@ -510,7 +531,7 @@ static int set_new(const struct mk_tls_cert_conf *certs, size_t n, const char *c
 	return r;
 }
 
-static void warn_each(const struct cert_set *s)
+static void warn_each(const struct cert_set *s, bool skips_kept)
 {
 	static const int steps[] = { 1, 7, 21 };
 	int64_t now = mk_wall_ms() / 1000;
@@ -520,7 +541,7 @@ static void warn_each(const struct cert_set *s)
 		int64_t left = e->cred->not_after_s - now;
 		int step = 0;
 
-		if (is_replaced(e))
+		if ((skips_kept && e->is_kept) || is_replaced(e))
 			continue;
 		for (size_t k = sizeof steps / sizeof *steps; k-- > 0;)
 			if (left < (int64_t)steps[k] * DAY)
@@ -649,7 +670,7 @@ void mk_tls_change_make(struct mk_tls_change **cp)
 	struct cert_set *old = c->store->set;
 
 	mk_tls_change_each(c, log_one, NULL);
-	warn_each(c->set);
+	warn_each(c->set, true);
 	pthread_mutex_lock(&c->store->lock);
 	c->store->set = c->set;
 	pthread_mutex_unlock(&c->store->lock);
@@ -669,9 +690,17 @@ void mk_tls_change_free(struct mk_tls_change **cp)
 	mk_free(c);
 }
 
+bool mk_tls_store_has_read(const struct mk_tls_store *s, const struct mk_tls_cert_conf *conf)
+{
+	char domain[MK_TLS_NAME_MAX];
+	const struct cert_entry *e = mk_tls_name(conf->domain, domain) ? own_entry(s->set, domain) : NULL;
+
+	return e != NULL && e->files_hash != 0 && e->files_hash == conf->files_hash;
+}
+
 void mk_tls_store_warn(struct mk_tls_store *s)
 {
-	warn_each(s->set);             /* main thread, see above                */
+	warn_each(s->set, false);      /* main thread, see above                */
 }
 
 void mk_tls_store_log(struct mk_tls_store *s)
@@ -684,7 +713,7 @@ void mk_tls_store_log(struct mk_tls_store *s)
 		mk_log(NULL, MK_INFO, "certificate", "domain=%s serial=%s not_after=%s",
 			e->domain, e->cred->serial, when);
 	}
-	warn_each(s->set);
+	warn_each(s->set, false);
 }
 
 struct mk_tls_store *mk_tls_store_ref(struct mk_tls_store *s)

@@ -33,6 +33,7 @@ struct mk_tls_cred {
 	char **names;                  /* subjectAltName's, normalised          */
 	size_t name_n;
 	bool is_of_domain;             /* chosen among others by its name       */
+	bool is_listed;                /* main thread, while it builds a set    */
 	_Atomic uint32_t refs;
 };
 /* chain: leaf first. NULL with a static text in *why_out. */

@@ -30,6 +30,8 @@ struct mk_tls_cert_conf {
 	int line;
 	bool may_fail;                 /* then it is logged, and the old one kept */
 	bool is_awaited;               /* with may_fail: another node may send it */
+	bool is_unchanged;             /* a change reads nothing, and keeps what the domain has */
+	uint64_t files_hash;           /* for mk_tls_store_has_read; 0 = unknown */
 };
 struct mk_client_ca;
 struct mk_tls_conf {
@@ -67,6 +69,8 @@ void mk_tls_change_each(const struct mk_tls_change *c, void (*fn)(void *arg,
 	const char *domain, int64_t from_not_after_s, int64_t to_not_after_s), void *arg);
 void mk_tls_change_make(struct mk_tls_change **c);
 void mk_tls_change_free(struct mk_tls_change **c);     /* without making it */
+/* Whether the domain's certificate was read with this files_hash. Main thread. */
+bool mk_tls_store_has_read(const struct mk_tls_store *s, const struct mk_tls_cert_conf *conf);
 /* Logs the certificates that expire within 21 days, as a reload does; main/ calls it
  * once a day. Main thread. */
 void mk_tls_store_warn(struct mk_tls_store *s);

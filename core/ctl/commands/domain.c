@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include <meerkat/cursor.h>
+#include <meerkat/map.h>
 
 #include "account/record.h"
 #include "base/cluster_ops.h"
@@ -23,6 +24,16 @@
 
 /* One change at a time, so that storage and memory stay consistent. */
 static pthread_mutex_t domain_lock = PTHREAD_MUTEX_INITIALIZER;
+/* Erasing a domain's data takes long, so only changes of that domain and other removals wait for it. */
+static const struct mk_domain *being_erased;
+static pthread_cond_t erased = PTHREAD_COND_INITIALIZER;
+
+/* Under the lock. */
+static void wait_for_erasure(struct mk_str name)
+{
+	while (being_erased != NULL && mk_str_eq(mk_jid_domain(being_erased->jid), name))
+		pthread_cond_wait(&erased, &domain_lock);
+}
 
 /* The domains in memory change on the main thread, as in a reload. */
 struct domain_change {
@@ -32,6 +43,7 @@ struct domain_change {
 	bool enabled;
 	const char *certificate, *key;         /* may be NULL                   */
 	bool is_trial;                 /* only reads the certificate            */
+	const struct mk_rows *page;    /* of mk_domain_certificate_table        */
 	int64_t stored;                /* enabled, as the table has it          */
 	struct mk_diag d;              /* what is wrong with it                 */
 	int r;
@@ -185,16 +197,25 @@ static int no_storage(struct mk_cmd *c)
 	return c != NULL ? mk_cmd_fail(c, -MK_EAGAIN, "storage does not answer now") : -MK_EAGAIN;
 }
 
-static int refresh(struct mk_cmd *c, struct mk_store *st, struct mk_str name)
+static const char *text_of(struct mk_store *st, const struct mk_value *v)
 {
+	return mk_value_str(v).n != 0 ? mk_str_copy(mk_store_arena(st), mk_value_str(v)).p : NULL;
+}
+
+/* fn: do_domain_refresh, or do_refresh_of_many. */
+static int refresh(struct mk_cmd *c, struct mk_store *st, struct mk_str name,
+	void (*fn)(struct domain_change *x))
+{
+	MK_SCRATCH(st);
 	const char *z = mk_arena_strndup(mk_store_arena(st), name.p, name.n);
 	struct mk_value key[] = { mk_textz(z) };
-	struct domain_change x = { .fn = do_domain_refresh, .name = mk_strz(z) };
+	struct domain_change x = { .fn = fn, .name = mk_strz(z) };
 	struct mk_row row;
-	enum mk_store_status s = mk_get(st, &mk_domain_table, key, &row);
+	enum mk_store_status s;
 	int r;
 
-	if (s == MK_STORE_OK) {
+	wait_for_erasure(name);
+	if ((s = mk_get(st, &mk_domain_table, key, &row)) == MK_STORE_OK) {
 		struct mk_str type = mk_value_str(&row.v[1]);
 		x.type = mk_arena_strndup(mk_store_arena(st), type.p, type.n);
 		x.stored = row.v[2].as.i;
@@ -202,9 +223,8 @@ static int refresh(struct mk_cmd *c, struct mk_store *st, struct mk_str name)
 	if (s <= MK_STORE_NOTFOUND)
 		s = mk_get(st, &mk_domain_certificate_table, key, &row);
 	if (s == MK_STORE_OK) {
-		struct mk_str file = mk_value_str(&row.v[1]), its_key = mk_value_str(&row.v[2]);
-		x.certificate = mk_arena_strndup(mk_store_arena(st), file.p, file.n);
-		x.key = its_key.n != 0 ? mk_arena_strndup(mk_store_arena(st), its_key.p, its_key.n) : NULL;
+		x.certificate = text_of(st, &row.v[1]);
+		x.key = text_of(st, &row.v[2]);
 	}
 	if (s > MK_STORE_NOTFOUND)
 		return no_storage(c);
@@ -219,58 +239,117 @@ static int refresh(struct mk_cmd *c, struct mk_store *st, struct mk_str name)
 	return r;
 }
 
+/* Each change of the certificate store takes time for all domains. So a refresh of many only notes their
+ * paths, and ends with one change. Main thread. */
+static bool paths_have_changed;
+
+static void note_paths(struct mk_str name, struct mk_str certificate, struct mk_str key)
+{
+	const struct mk_domain *d = mk_domain_find_any(name.p, name.n);
+
+	if (d == NULL || d->is_static ||
+	    (mk_str_eq(certificate, mk_strz(d->certificate)) && mk_str_eq(key, mk_strz(d->key))))
+		return;
+	struct mk_arena *a = mk_arena_new();
+
+	mk_domain_set_certificate(name, mk_str_copy(a, certificate).p, mk_str_copy(a, key).p);
+	mk_arena_free(&a);
+	paths_have_changed = true;
+}
+
+static void do_refresh_of_many(struct domain_change *x)
+{
+	if (x->type == NULL)
+		note_paths(x->name, MK_STR_NONE, MK_STR_NONE);
+	mk_domain_stored(x->name, x->type, x->stored);
+	note_paths(x->name, mk_strz(x->certificate), mk_strz(x->key));
+}
+
+static void do_note_page(struct domain_change *x)
+{
+	for (const struct mk_row *row = x->page->row; row < x->page->row + x->page->n; row++)
+		note_paths(mk_value_str(&row->v[0]), mk_value_str(&row->v[1]), mk_value_str(&row->v[2]));
+}
+
+static void do_renew(struct domain_change *x)
+{
+	x->r = mk_server->renew_stored(&x->d);
+	paths_have_changed = false;
+}
+
+static void do_renew_if_noted(struct domain_change *x)
+{
+	if (paths_have_changed)
+		do_renew(x);
+}
+
+/* Ends a refresh of many, whose result is r so far. An operator's also looks for changed files. */
+static int load_certificates(struct mk_cmd *c, int r)
+{
+	struct domain_change x = { .fn = c != NULL && !c->is_from_node ? do_renew : do_renew_if_noted };
+	const int loaded = change_domain(&x);
+
+	if (r == 0 && c != NULL && x.d.text.n != 0)
+		r = mk_cmd_fail(c, -MK_EINVAL, "%s", mk_diag_text(&x.d));
+	mk_diag_fini(&x.d);
+	return r < 0 ? r : loaded;
+}
+
 static bool differs(const struct mk_domain *d, const struct mk_value *row)
 {
 	return !d->is_static && (atomic_load(&d->enabled) != (row[2].as.i != 0) ||
 	                         !mk_str_eqz(mk_value_str(&row[1]), d->type->name));
 }
 
-/* A domain that fails, for example for a missing certificate, does not block the others. Only
- * -MK_EAGAIN stops them all. */
-static int worse(int r, int next) { return next < 0 ? next : r; }
-
-/* Refreshes the domains whose row differs from memory, or all of them. served_out: how many domains
- * this table accounts for here. */
-static int refresh_table(struct mk_cmd *c, struct mk_store *st, const struct mk_table *t, bool all,
-	uint32_t *served_out)
+/* Refreshes the domains whose row differs from memory, and adds all that have a row to `stored`. */
+static int refresh_stored(struct mk_cmd *c, struct mk_store *st, struct mk_map *stored)
 {
-	struct mk_cursor rows = { .table = t };
-	int r = 0;
+	struct mk_cursor rows = { .table = &mk_domain_table };
+	struct mk_arena *a = mk_store_arena(st);
+	int r;
 
 	MK_EACH_ROW(row, st, &rows) {
-		struct mk_str name = mk_value_str(&row->v[0]);
+		struct mk_str name = mk_str_copy(a, mk_value_str(&row->v[0]));
 		const struct mk_domain *d = mk_domain_find_any(name.p, name.n);
 
-		if ((all || d == NULL || differs(d, row->v)) &&
-		    (r = worse(r, refresh(c, st, name))) == -MK_EAGAIN)
+		if ((d == NULL || differs(d, row->v)) && (r = refresh(c, st, name, do_refresh_of_many)) < 0)
 			return r;
-		d = mk_domain_find_any(name.p, name.n);
-		*served_out += d != NULL && !d->is_static;
+		mk_map_add(stored, mk_arena_alloc(a, sizeof(struct mk_map_item)), name);
 	}
-	return rows.status == MK_STORE_OK ? r : no_storage(c);
+	return rows.status == MK_STORE_OK ? 0 : no_storage(c);
+}
+
+static int refresh_paths(struct mk_cmd *c, struct mk_store *st)
+{
+	struct mk_cursor rows = { .table = &mk_domain_certificate_table };
+
+	MK_EACH_PAGE(page, st, &rows)
+		if (change_domain(&(struct domain_change){ .fn = do_note_page, .page = page }) < 0)
+			return -MK_EAGAIN;
+	return rows.status == MK_STORE_OK ? 0 : no_storage(c);
 }
 
 static int refresh_all(struct mk_cmd *c, struct mk_store *st)
 {
 	struct domain_list l = { .is_stored = true };
-	uint32_t served = 0, certificates = 0;
-	int r = refresh_table(c, st, &mk_domain_table, false, &served);
+	struct mk_map stored = { 0 };
+	int r = refresh_stored(c, st, &stored);
 
-	if (r != -MK_EAGAIN)
-		r = worse(r, refresh_table(c, st, &mk_domain_certificate_table, true, &certificates));
 	mk_domain_each(list_domain, &l);
-	/* If memory has more domains than storage, some were removed. */
-	for (size_t k = 0; k < l.n && l.n > served && r != -MK_EAGAIN; k++)
-		r = worse(r, refresh(c, st, mk_jid_domain(l.v[k]->jid)));
+	for (size_t k = 0; k < l.n && r == 0; k++)
+		if (mk_map_get(&stored, mk_jid_domain(l.v[k]->jid)) == NULL)
+			r = refresh(c, st, mk_jid_domain(l.v[k]->jid), do_refresh_of_many);
 	mk_free(l.v);
-	return r;
+	mk_map_fini(&stored);
+	return load_certificates(c, r < 0 ? r : refresh_paths(c, st));
 }
 
 static int load(struct mk_inst *i, struct mk_store *st, const char *domain)
 {
 	(void)i;
 	pthread_mutex_lock(&domain_lock);
-	int r = *domain != '\0' ? refresh(NULL, st, mk_strz(domain)) : refresh_all(NULL, st);
+	int r = *domain != '\0' ? refresh(NULL, st, mk_strz(domain), do_domain_refresh)
+		: refresh_all(NULL, st);
 	pthread_mutex_unlock(&domain_lock);
 	return r == -MK_EAGAIN ? r : 0;
 }
@@ -288,19 +367,23 @@ void mk_domains_follow(void)
 
 static int refresh_words(struct mk_cmd *c, struct mk_store *st, const char *p)
 {
+	bool has_many = false;
 	int r = 0;
 
-	for (p += strspn(p, " \t\r\n"); *p != '\0' && r != -MK_EAGAIN; p += strspn(p, " \t\r\n")) {
+	for (p += strspn(p, " \t\r\n"); *p != '\0' && r == 0;) {
 		struct mk_str word = { p, strcspn(p, " \t\r\n") };
 		struct mk_jid *j = NULL;
 
-		p += word.n;
+		p += word.n + strspn(p + word.n, " \t\r\n");
+		has_many |= *p != '\0';
 		if (mk_jid_parse(word, &j) < 0)
-			return mk_cmd_fail(c, -MK_EJID, "no domain: %.*s", (int)word.n, word.p);
-		r = worse(r, refresh(c, st, mk_jid_domain(j)));
+			r = mk_cmd_fail(c, -MK_EJID, "no domain: %.*s", (int)word.n, word.p);
+		else
+			r = refresh(c, st, mk_jid_domain(j),
+				has_many ? do_refresh_of_many : do_domain_refresh);
 		mk_jid_unref(&j);
 	}
-	return r;
+	return has_many ? load_certificates(c, r) : r;
 }
 
 static const struct mk_arg args_domain_refresh[] = {
@@ -671,6 +754,7 @@ COMMAND(domain_certificate, "domain certificate", "PUT /domains/{domain}/certifi
 {
 	UNUSED;
 	pthread_mutex_lock(&domain_lock);
+	wait_for_erasure(mk_jid_domain(mk_cmd_arg_jid(c, "domain")));
 	int r = domain_certificate(c, st);
 	pthread_mutex_unlock(&domain_lock);
 	return r < 0 ? r : tell_nodes(c, st, mk_jid_full(mk_cmd_arg_jid(c, "domain")));
@@ -695,6 +779,7 @@ static int domain_enable(struct mk_cmd *c, struct mk_store *st, bool enabled)
 static int domain_enable_locked(struct mk_cmd *c, struct mk_store *st, bool enabled)
 {
 	pthread_mutex_lock(&domain_lock);
+	wait_for_erasure(mk_jid_domain(mk_cmd_arg_jid(c, "domain")));
 	int r = domain_enable(c, st, enabled);
 	pthread_mutex_unlock(&domain_lock);
 	if (r < 0)
@@ -718,6 +803,24 @@ COMMAND(domain_disable, "domain disable", "POST /domains/{domain}/disable",
 	return domain_enable_locked(c, st, false);
 }
 
+/* Under the lock, which it releases meanwhile. */
+static int erase_data(struct mk_cmd *c, struct mk_store *st, const struct mk_domain *d, uint64_t *rows)
+{
+	int r;
+
+	being_erased = d;
+	pthread_mutex_unlock(&domain_lock);
+	if ((r = mk_rights_revoke(st, d->jid, MK_CHANGE_REMOVED)) < 0)
+		mk_cmd_fail(c, r, "its tokens can't be revoked now; the domain is disabled");
+	else if (!mk_cmd_flag(c, "keep-data") &&
+	         (r = mk_cmd_drop_domain(st, mk_jid_domain(d->jid), rows)) < 0)
+		mk_cmd_fail(c, r, "its data can't be removed now; the domain is disabled");
+	pthread_mutex_lock(&domain_lock);
+	being_erased = NULL;
+	pthread_cond_broadcast(&erased);
+	return r;
+}
+
 /* A crash on the way leaves a disabled domain, which can be removed again. */
 static int domain_remove(struct mk_cmd *c, struct mk_store *st)
 {
@@ -730,10 +833,8 @@ static int domain_remove(struct mk_cmd *c, struct mk_store *st)
 	struct mk_str name = mk_jid_domain(d->jid);
 	struct mk_value key[] = { mk_text(name) };
 	struct domain_change x = { .fn = do_domain_remove, .name = name };
-	if ((r = mk_rights_revoke(st, d->jid, MK_CHANGE_REMOVED)) < 0)
-		return mk_cmd_fail(c, r, "its tokens can't be revoked now; the domain is disabled");
-	if (!mk_cmd_flag(c, "keep-data") && (r = mk_cmd_drop_domain(st, name, &rows)) < 0)
-		return mk_cmd_fail(c, r, "its data can't be removed now; the domain is disabled");
+	if ((r = erase_data(c, st, d, &rows)) < 0)
+		return r;
 	if (put_certificate(st, &x) < 0 || mk_delete(st, &mk_domain_table, key) > MK_STORE_NOTFOUND)
 		return mk_cmd_fail(c, -MK_EIO, "the domain can't be removed from storage now");
 	mk_account_forget_all();
@@ -772,6 +873,8 @@ COMMAND(domain_remove, "domain remove", "DELETE /domains/{domain}",
 	if (r < 0)
 		return r;
 	pthread_mutex_lock(&domain_lock);
+	while (being_erased != NULL)
+		pthread_cond_wait(&erased, &domain_lock);
 	r = domain_remove(c, st);
 	pthread_mutex_unlock(&domain_lock);
 	/* Plugins may have copies of its rows. */
