@@ -238,6 +238,43 @@ void conn_flush(struct bench *b, struct conn *c)
 
 /* ---- TLS ---- */
 
+/*
+ * By itself, GnuTLS calls recv for a record's header, for its body, and once more to find the socket empty.
+ * That would make the generator slower than the server. Each read_input uses up this buffer.
+ */
+static struct {
+	char data[READ_BYTES];
+	size_t at, len;
+	bool is_last;           /* the socket had no more                    */
+} ahead;
+
+static bool has_read_all(void)
+{
+	return ahead.at == ahead.len && ahead.is_last;
+}
+
+static ssize_t pull(gnutls_transport_ptr_t fd, void *data, size_t len)
+{
+	if (has_read_all()) {
+		errno = EAGAIN;
+		return -1;
+	}
+	if (ahead.at == ahead.len) {
+		ssize_t r = recv((int)(intptr_t)fd, ahead.data, sizeof(ahead.data), 0);
+
+		if (r <= 0)
+			return r;
+		ahead.at = 0;
+		ahead.len = (size_t)r;
+		ahead.is_last = ahead.len < sizeof(ahead.data);
+	}
+	if (len > ahead.len - ahead.at)
+		len = ahead.len - ahead.at;
+	memcpy(data, ahead.data + ahead.at, len);
+	ahead.at += len;
+	return (ssize_t)len;
+}
+
 static void note_tls(struct bench *b, struct conn *c)
 {
 	char *text;
@@ -277,6 +314,7 @@ static void handshake(struct bench *b, struct conn *c)
 		return;
 	}
 	c->is_secure = true;
+	gnutls_transport_set_pull_function(c->tls, pull);
 	note_tls(b, c);
 	watch(b, c, EPOLLIN);
 	begin(b, c);
@@ -328,7 +366,7 @@ static ssize_t receive_some(struct conn *c, char *data, size_t len)
 	do {
 		r = gnutls_record_recv(c->tls, data, len);
 		/* a ticket or a key update is handled inside */
-	} while (r < 0 && r != GNUTLS_E_AGAIN && !gnutls_error_is_fatal((int)r));
+	} while (r < 0 && (r != GNUTLS_E_AGAIN || ahead.at < ahead.len) && !gnutls_error_is_fatal((int)r));
 	if (r == GNUTLS_E_AGAIN)
 		return -EAGAIN;
 	return r == GNUTLS_E_PREMATURE_TERMINATION ? 0 : r < 0 ? -EPIPE : r;
@@ -379,6 +417,8 @@ static void read_input(struct bench *b, struct conn *c)
 	ssize_t r;
 	bool was_secure;
 
+	ahead.at = ahead.len = 0;
+	ahead.is_last = false;
 	for (;;) {
 		kept = c->in.len;
 		if (kept > STANZA_MAX) {
@@ -409,7 +449,7 @@ static void read_input(struct bench *b, struct conn *c)
 		    c->state == CONN_TLS)
 			return;
 		/* decrypted bytes don't wake epoll: read on until there are none */
-		if (!c->is_secure && r < READ_BYTES)
+		if (c->is_secure ? has_read_all() : r < READ_BYTES)
 			break;
 	}
 	if (b->o.bosh)
