@@ -11,7 +11,7 @@ import pytest
 from mk import certs, database
 from support.grown import commands, queries
 from support.grown.site import PLUGINS, Site
-from support.grown.watch import LIMIT_MB, Watch, can_write
+from support.grown.watch import LIMIT_MB, CountingWatch, Watch, can_write
 from support.mam import query, rsm, until
 from support.passing_time import DAY, PassingTime
 
@@ -44,7 +44,7 @@ def run_periodic_jobs(site, watch, clock):
         until(lambda: can_write(a))    # a leap of the clock may have made a storage call time out
 
 
-def check_site(make_server, kind, divisor):
+def check_site(make_server, kind, divisor, domains=0):
     s = make_server({"limits": {"memory": "%dMB" % LIMIT_MB}, "server": {"jobs": None},
                      "host_types": {"people": {"plugins": PLUGINS}}}, start=False)
     if s.sanitized:
@@ -53,8 +53,8 @@ def check_site(make_server, kind, divisor):
     certs.recycle(s.path("added"), "added.test")
     site = Site(s, database.shared(kind) if kind == "pgsql" else None,
                 int(os.environ.get("MEERKAT_GROWN_SEED", "1")), divisor)
-    site.generate()
-    watch = Watch(site)
+    site.generate(domains)
+    watch = (CountingWatch if domains else Watch)(site)
     run_periodic_jobs(site, watch, clock)
     table = commands.Commands(site, watch)
     with watch.chatting():
@@ -75,6 +75,7 @@ def check_site(make_server, kind, divisor):
         table.run(commands.COPY)
     s.kill()
     assert not watch.faults, "\n".join(watch.faults)
+    return watch
 
 
 def test_a_small_site(make_server, kind):
@@ -84,3 +85,26 @@ def test_a_small_site(make_server, kind):
 @pytest.mark.heavy
 def test_grown_to_full_size(make_server, kind):
     check_site(make_server, kind, 1)
+
+
+# The calls to storage that a step may make for each further domain. Others may only read tables in pages.
+CALLS_PER_DOMAIN = {
+    # These work on the data of all domains.
+    "periodic jobs": 20, "account export": 60, "account count": 2, "storage copy": 3,
+    # These read some pages for each account that they remove: one, three, or 25.
+    "account unregister": 1.5, "storage erase": 1.5, "last remove-old": 3, "domain remove": 20,
+}
+
+
+@pytest.mark.heavy
+def test_grown_to_many_domains(make_server, kind):
+    few, many = (check_site(make_server, kind, 200, domains).costs for domains in (10, 1000))
+    faults = []
+    for step, cost in many.items():
+        line = "%6d and %6d calls, %3d and %3d MB, %5.2f and %5.2f s of CPU: %s" % (
+            *(n for pair in zip(few[step], cost) for n in pair), step)
+        print(line)
+        allowed = 990 * CALLS_PER_DOMAIN.get(" ".join(step.split()[:2]), 0.9)
+        if cost.calls - few[step].calls > allowed or cost.megabytes - few[step].megabytes > 12:
+            faults.append(line)
+    assert not faults, "\n".join(faults)

@@ -71,7 +71,8 @@ class Site:
             db.executescript("PRAGMA synchronous = OFF; PRAGMA cache_size = -200000")
             return [str(row[0]) for row in db.execute(statement)]
 
-    def generate(self) -> None:
+    def generate(self, domains: int = 0) -> None:
+        """domains: how many small ones are added beside the large one."""
         self._leave_samples()
         self.s.stop(hang_up=True)
         if self.postgres:
@@ -80,6 +81,8 @@ class Site:
         self._grow_archives()
         self._grow_rooms()
         self._grow_nodes()
+        if domains:
+            self._add_domains(domains)
         self.s.start()
 
     def _leave_samples(self) -> None:
@@ -209,6 +212,38 @@ class Site:
             self._copy(tables[0], rooms, room=room)
             self._copy(tables[1], rooms, f"jid = '{ANN}'", room=room)
             self._copy(tables[1], 10 * rooms, member, room=room, jid=jid(somebody), user=jid(somebody))
+
+    def _add_domains(self, n: int) -> None:
+        """Each has a certificate, an account with an old and a new message, and rooms and nodes."""
+        domain = "'d' || k || '.test'"
+        address, own = f"'{SAMPLE}@' || {domain}", f"\"user\" = '{SAMPLE}'"
+
+        def copy(table: str, where: str = "true", **changes: str) -> None:
+            self._copy(table, n, f"domain = '{DOMAIN}' AND {where}", domain=domain, **changes)
+
+        copy("domain")
+        self.sql("INSERT INTO domain_certificate (domain, certificate, key, _version) "
+                 f"SELECT domain, '{self.s.certs}', '', 1 FROM domain")
+        for table in "account", "private", "privacy_lists", "pubsub_used":
+            copy(table, own)
+        for table in "pubsub_node", "pubsub_item", "pubsub_place":
+            copy(table, own)
+        for table in "vcard", "vcard_person", "last":
+            copy(table, name=f"'{SAMPLE}'", user=address)
+        copy("antispam_known", own, other=address)
+        copy("marker", user=address, sender=address, peer=address)
+        copy("offline_message", own)
+        copy("pubsub_node", "node = 'news'", creator=address, items="0", last="0")
+        for table in "pubsub_subscription", "pubsub_affiliation":
+            copy(table, "node = 'news'", jid=address, user=address)
+        for rooms, members, service in (("muc_room", "muc_affiliation", "conference"),
+                                        ("muc_light_room", "muc_light_occupant", "muclight")):
+            room = f"'room@{service}.' || {domain}"
+            copy(rooms, room=room)
+            copy(members, f"jid = '{ANN}'", room=room, jid=address, user=address)
+        for ms in self.first_ms, self.first_ms + DAYS * DAY_MS:
+            copy("archive_box", own + " AND stanza IS NOT NULL", id=f"{uid_at(ms)} + k", peer=address)
+            copy("archive_days", own, day=str(ms // DAY_MS), peer=address)
 
     def _grow_nodes(self) -> None:
         for node, items in (NEWS, 4 * self.accounts), (BLOG, self.contacts):

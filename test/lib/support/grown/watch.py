@@ -5,11 +5,12 @@ import threading
 import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from typing import NamedTuple
 
 from mk import Client
 from mk.inbox import say
 from support.grown.site import Site
-from support.passing_time import take_peak
+from support.passing_time import megabytes, take_peak
 
 LIMIT_MB = 128
 
@@ -76,8 +77,43 @@ class Watch:
             self.faults.append(f"{what}: {str(e)[:400]}")
             print("FAULT", self.faults[-1])
         assert s.alive(), f"{what}: {s.log()[-3000:]}"
-        peak = max(self.peak, take_peak(s.pid))
+        peak = self.peak = max(self.peak, take_peak(s.pid))
         print(f"{peak:4.0f} MB {time.monotonic() - began:6.1f} s; others' message {self.slowest:4.1f} s, "
               f"write {self.slowest_write:4.1f} s: {what}", flush=True)
         if peak >= LIMIT_MB:
             self.faults.append(f"{what}: {peak:.0f} MB")
+
+
+class Cost(NamedTuple):
+    calls: int                         # to storage
+    megabytes: float
+    cpu_seconds: float
+
+
+class CountingWatch(Watch):
+    """Records what each step costs. Nobody chats, since that would add calls for as long as a step takes."""
+
+    def __init__(self, site: Site) -> None:
+        super().__init__(site)
+        self.costs: dict[str, Cost] = {}
+
+    @contextlib.contextmanager
+    def chatting(self) -> Iterator[None]:
+        yield
+
+    def _calls(self) -> int:
+        lines = self.site.s.request("metrics")["text"].split("\nmeerkat_storage_operations_total")[1:]
+        assert lines
+        return sum(int(line.split(None, 2)[1]) for line in lines)
+
+    @contextlib.contextmanager
+    def step(self, what: str) -> Iterator[None]:
+        s = self.site.s
+        is_start = what.split()[0] in ("upgrade", "restart", "restore") and "--dry-run" not in what
+        calls, seconds = (0, 0) if is_start else (self._calls(), s.cpu_seconds())
+        with super().step(what):
+            yield
+        seconds = s.cpu_seconds() - seconds
+        # After a start, the peak may or may not be that of the process before.
+        memory = megabytes(s.pid)["RssAnon"] if is_start else self.peak
+        self.costs[what] = Cost(self._calls() - calls, memory, seconds)
