@@ -14,6 +14,8 @@ from mk import certs, database
 from mk.backends import metric, until
 from mk.nodes import Nodes
 
+pytestmark = pytest.mark.simulated(only=True)
+
 
 def calls(s, command, **args):
     before = metric(s, "storage_operations_total")
@@ -63,7 +65,6 @@ def test_a_removal_visits_only_the_domains_that_name_the_account(make_server, ki
     assert sql("SELECT count(*) FROM muc_affiliation") == [str(300 * members)]
 
 
-@pytest.mark.simulated(only=True)
 def test_domains_change_while_one_is_erased(make_server):
     s, sql = start_on(make_server, "pgsql")
     s.command("domain add", domain="old.test", type="people")
@@ -94,6 +95,7 @@ def shows(s, domain, folder):
 
 def readings(s):
     """The certificate of kept.test has another name, which the server logs whenever it reads it."""
+    time.sleep(1)                      # a write of its row is followed by a read in the background
     return sum("does not name the domain" in line and "kept.test" in line for line in s.log().splitlines())
 
 
@@ -118,7 +120,6 @@ def test_a_refresh_reads_only_changed_certificates(make_server):
     assert readings(s) == before > 0
 
 
-@pytest.mark.simulated(only=True)
 def test_nodes_read_only_the_renewed_certificate(tmp_path):
     with contextlib.closing(Nodes(2)) as nodes:
         a, b = nodes.servers
