@@ -49,6 +49,7 @@ def test_each_plugin_is_in_a_package_that_has_its_libraries(installed):
     programs = files_of(installed, "usr/lib/any/meerkat/1") | files_of(installed, "usr/*bin/*")
     assert len(programs) > 50
     scripts = {"usr/sbin/meerkat-" + name for name in ("backup", "certbot", "restore-account")}
+    scripts.add("usr/bin/meerkat-export-to")
     for path in sorted(programs - others - scripts):
         strange = {lib for lib in needs(os.path.join(installed, path))
                    if lib not in LIBRARIES and not re.search("lib(a|t|ub)san", lib)}
