@@ -190,13 +190,14 @@ def test_the_files_of_a_disabled_domain_are_kept_but_not_served(site):
         assert get(s, path.split("?")[0]).status == status
 
 
-def test_files_without_an_account_go_with_their_domain(site):
+@pytest.mark.parametrize("flags", [[], ["--moved"]])
+def test_files_without_an_account_go_with_their_domain(site, flags):
     s = site().start()
     s.ctl("domain", "add", "gone.test", "people")
     url = s.ctl_json("upload", "slot", "gone.test", "a", "1")[0]["put"]
     assert put(s, url.split(":5281")[1], b"x").status == 201
     s.ctl("domain", "disable", "gone.test")
-    s.ctl("storage", "drop-domain", "gone.test")
+    s.ctl("storage", "drop-domain", "gone.test", *flags)
     assert clean(s) == 1 and files_of(s) == []
 
 

@@ -179,6 +179,15 @@ def test_a_folder_in_place_of_a_bucket(s, web, answer):
     finds(s, "^warning s3 .*can't be listed")
 
 
+@pytest.mark.skipif("s3" not in BUILT, reason="built without libcurl")
+def test_a_folder_of_a_bucket_that_the_host_names(s, web_service):
+    listing = "/?list-type=2&max-keys=1&prefix=hook%2Fupload%2F"
+    web_service.answer(404, "<ListBucketResult/>")
+    web_service.status_for = lambda body: 200 if web_service.requests[-1].path == listing else None
+    use(s, {"s3": {**BROKEN["s3"], "url": web_service.url}})
+    assert problems(s) == []
+
+
 def test_a_hook_that_does_not_take_events(s, web):
     web.answer = 404, ""
     use(s, {"events": {"url": web.url}})
