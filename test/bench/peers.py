@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
-"""Measures Meerkat, Prosody and ejabberd in one run, and prints a Markdown table.
+"""Measures Meerkat and other servers in one run, and prints a Markdown table.
 
     test/bench/peers.py --phones [--root DIR] [--set users=2000] [--rounds 3] [--write] [SERVER...]
+    test/bench/peers.py --phones --mongooseim DIR [--data DIR] [--set users=320] [--rounds 3] [--write]
     test/bench/peers.py [--tls] [SERVER...]
 
 With --phones, the load is the phone scenario of meerkat-bench. The server is restarted after the set-up, so
@@ -11,8 +12,12 @@ table has the median and the range of the rounds. If a server breaks a limit of 
 is 1, and --write writes nothing. Each server runs with its built-in storage, and again with this machine's
 PostgreSQL, whose CPU time counts too. install-peers puts the other servers into a folder for --root.
 
-Without it, the load comes from a generator that is not ours: Tsung. Each server has the first core and no
-archive; Tsung has the second core. Clients log in by PLAIN. The last column is the same chat by
+With --mongooseim, the servers are Meerkat and that release of MongooseIM (tried with 6.8), on PostgreSQL with
+one and with three nodes. They have their own table in the manual. Empty the folder of --data when PostgreSQL
+or MongooseIM has a new version.
+
+Without --phones, the load comes from a generator that is not ours: Tsung. Each server has the first core and
+no archive; Tsung has the second core. Clients log in by PLAIN. The last column is the same chat by
 meerkat-bench, which is faster than Tsung and so can keep a server busy. It needs Debian's tsung, nsd,
 prosody, lua-unbound and ejabberd.
 
@@ -209,6 +214,25 @@ def measure(server: Measured) -> tuple[float, float, float, float]:
             by_our_generator(server))
 
 
+def compare_phones() -> bool:
+    """Whether all servers kept the scenario's limits."""
+    variables = {"rate": "100", **dict(setting.split("=", 1) for setting in options.set)}
+    if options.reports:
+        os.makedirs(options.reports, exist_ok=True)
+    if options.mongooseim:
+        figures, write = phone_figures.HEADLINES, phone_figures.write_clusters
+        rounds, have_passed = phone_costs.compare_clusters(options.build, options.mongooseim, options.data,
+                                                           variables, options.reports, options.rounds)
+    else:
+        figures, write = phone_figures.FIGURES, phone_figures.write_manual
+        rounds, have_passed = phone_costs.compare(options.servers or list(SERVERS), options.build,
+                                                  options.root, variables, options.reports, options.rounds)
+    print(phone_figures.table(rounds, with_ranges=True, figures=figures))
+    if options.write and have_passed:
+        write(pathlib.Path(ROOT), rounds)
+    return have_passed
+
+
 def main() -> None:
     os.sched_setaffinity(0, {1})
     print("| server | KiB of an idle session | logins | messages | messages by meerkat-bench |")
@@ -227,6 +251,9 @@ if __name__ == "__main__":
                         help="phones: a variable of scenarios/phones.yml; here rate is 100 unless set")
     parser.add_argument("--root", type=os.path.realpath, default="/", metavar="DIR",
                         help="phones: the system in which Prosody and ejabberd are installed")
+    parser.add_argument("--mongooseim", type=os.path.realpath, metavar="DIR",
+                        help="phones: the folder of a MongooseIM release, which has bin/ and erts-*/")
+    parser.add_argument("--data", metavar="DIR", help="with --mongooseim: keep the prepared databases there")
     parser.add_argument("--reports", metavar="FOLDER", help="phones: write SERVER.html there")
     parser.add_argument("--rounds", type=int, default=1, help="phones: how often each server is measured")
     parser.add_argument("--write", action="store_true", help="phones: put table and plot into the manual")
@@ -241,20 +268,19 @@ if __name__ == "__main__":
         parser.error("servers are " + ", ".join(SERVERS))
     if options.rounds < 1:
         parser.error("--rounds must be at least 1")
-    for option in ("tls users rate messages" if options.phones else "root set reports rounds write").split():
+    if options.mongooseim and (options.servers or options.root != "/"):
+        parser.error("--mongooseim takes neither servers nor --root")
+    if options.data and not options.mongooseim:
+        parser.error("--data needs --mongooseim")
+    misplaced = "tls users rate messages" if options.phones else "root mongooseim set reports rounds write"
+    for option in misplaced.split():
         if getattr(options, option) != parser.get_default(option):
             parser.error(f"--{option} " + ("is for Tsung" if options.phones else "needs --phones"))
     if not all("=" in setting for setting in options.set):
         parser.error("--set takes NAME=VALUE")
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     if options.phones:
-        variables = {"rate": "100", **dict(setting.split("=", 1) for setting in options.set)}
-        rounds, have_passed = phone_costs.compare(options.servers or list(SERVERS), options.build,
-                                                  options.root, variables, options.reports, options.rounds)
-        print(phone_figures.table(rounds, with_ranges=True))
-        if options.write and have_passed:
-            phone_figures.write_manual(pathlib.Path(ROOT), rounds)
-        sys.exit(not have_passed)
+        sys.exit(not compare_phones())
     elif options.inside:
         main()
     else:

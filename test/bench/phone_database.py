@@ -45,6 +45,19 @@ class Database(Postgres):
         os.rename(self.path("data"), self.path("saved"))
         self.settings.append("fsync=on")
 
+    def export_saved(self, folder: str) -> None:
+        """Copies the saved data into a new folder, which appears only when it is complete."""
+        shutil.rmtree(folder + ".part", ignore_errors=True)
+        shutil.copytree(self.path("saved"), folder + ".part")
+        os.rename(folder + ".part", folder)
+
+    def import_saved(self, folder: str) -> None:
+        """Like save(), but with the data that export_saved() has left in the folder."""
+        self.stop()
+        shutil.copytree(folder, self.path("saved"))
+        self.own(self.path("saved"))
+        self.settings.append("fsync=on")
+
     def restore(self) -> None:
         """Starts it on a copy of the saved data."""
         self.stop()

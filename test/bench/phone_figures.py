@@ -18,8 +18,9 @@ FIGURES = {"memory": ("memory per person", "KiB"), "message": ("CPU per message"
            "resume-pgsql": ("CPU per resumption, with PostgreSQL", "ms"),
            "latency-pgsql": ("delivery time, p99, with PostgreSQL", "ms")}
 HEADLINES = {key: FIGURES[key] for key in ("memory", "message", "login", "latency")}
-PLOT = "docs/images/peers.svg"
+PAGE, PLOT = "docs/cluster/performance.md", "docs/images/peers.svg"
 BEGIN, END = "<!-- written by test/bench/peers.py -->", "<!-- end of the table -->"
+BEGIN_CLUSTERS = "<!-- written by test/bench/peers.py with MongooseIM -->"
 # in pixels
 PANEL_WIDTH, LABEL_WIDTH, LONGEST_BAR, LINE = 400, 125, 200, 22
 
@@ -61,14 +62,20 @@ def plot(rounds: Rounds) -> str:
     return "\n".join([*lines, "</svg>\n"])
 
 
+def with_table(page: pathlib.Path, begin: str, rows: str) -> str:
+    """The page's text, with these rows in place of the table that follows the marker `begin`."""
+    parts = re.split(f"(?s){begin}.*?{END}", page.read_text())
+    if len(parts) != 2:
+        raise ValueError(f"{page} must have one table between {begin} and {END}")
+    return f"{begin}\n\n{rows}\n\n{END}".join(parts)
+
+
 def write_manual(root: pathlib.Path, rounds: Rounds) -> None:
-    texts = {PLOT: plot(rounds)}
-    tables = {"README.md": table(rounds, False, HEADLINES),
-              "docs/cluster/performance.md": table(rounds, True)}
-    for page, rows in tables.items():
-        parts = re.split(f"(?s){BEGIN}.*?{END}", (root / page).read_text())
-        if len(parts) != 2:
-            raise ValueError(f"{page} must have one table between {BEGIN} and {END}")
-        texts[page] = f"{BEGIN}\n\n{rows}\n\n{END}".join(parts)
+    texts = {PLOT: plot(rounds), PAGE: with_table(root / PAGE, BEGIN, table(rounds, True)),
+             "README.md": with_table(root / "README.md", BEGIN, table(rounds, False, HEADLINES))}
     for path, text in texts.items():
         (root / path).write_text(text)
+
+
+def write_clusters(root: pathlib.Path, rounds: Rounds) -> None:
+    (root / PAGE).write_text(with_table(root / PAGE, BEGIN_CLUSTERS, table(rounds, True, HEADLINES)))

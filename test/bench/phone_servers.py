@@ -1,4 +1,4 @@
-"""Meerkat, Prosody and ejabberd with the settings that the phone scenario needs.
+"""Meerkat, Prosody, ejabberd and MongooseIM with the settings that the phone scenario needs.
 
 Each serves DOMAIN by direct TLS on loopback, with one worker or scheduler, and has stream management,
 carbons, block lists, PEP, archives and archived rooms. Anybody may register, and no rate limit applies: all
@@ -9,6 +9,7 @@ in path("data"), or in the database that it is given.
 import glob
 import json
 import os
+import shutil
 import tempfile
 from collections.abc import Mapping
 from typing import Any
@@ -18,6 +19,8 @@ from mk.server import DOMAIN
 from phone_database import Database
 
 SCENARIO = os.path.join(os.path.dirname(os.path.realpath(__file__)), "scenarios", "phones.yml")
+# Idle Erlang schedulers spin by default, which would count as CPU time.
+NO_BUSY_WAIT = ("+sbwt", "none", "+sbwtdcpu", "none", "+sbwtdio", "none")
 
 
 def scenario_command(build: str, port: int, variables: Mapping[str, object]) -> list[str]:
@@ -48,7 +51,7 @@ class Meerkat(Server):
 
 
 class Peer(others.Other):
-    """A server from Debian's packages, which are installed under `root`."""
+    """Another server, which runs in the system that is installed under `root`."""
 
     # The mounts end with the server's namespace.
     CHROOT = """
@@ -137,8 +140,6 @@ class Ejabberd(Peer):
         "roster": {"versioning": True},
         "stream_mgmt": {"max_ack_queue": 100000},
     }
-    # Idle Erlang schedulers spin by default, which would count as CPU time.
-    NO_BUSY_WAIT = ("+sbwt", "none", "+sbwtdcpu", "none", "+sbwtdio", "none")
 
     def storage(self) -> dict[str, Any]:
         if not self.database:
@@ -159,8 +160,87 @@ class Ejabberd(Peer):
                         "shaper": "none", "backlog": 4096}],
             "modules": {"mod_" + name: settings for name, settings in self.MODULES.items()}}, indent=1))
         self.write("log", "")
-        self.run("erl", "-noinput", "+S", "1", *self.NO_BUSY_WAIT, "-mnesia", "dir", f'"{self.path("data")}"',
+        self.run("erl", "-noinput", "+S", "1", *NO_BUSY_WAIT, "-mnesia", "dir", f'"{self.path("data")}"',
                  "-s", "ejabberd", "-eval", 'io:format("ejabberd is ready~n").', HOME=self.folder,
                  ERL_LIBS=libraries, ERL_CRASH_DUMP="/dev/null", EJABBERD_CONFIG_PATH=config,
                  EJABBERD_LOG_PATH=self.path("ejabberd.log"))
         self.wait("ejabberd is ready")
+
+
+class MongooseIM(Peer):
+    """A node of a release that includes Erlang. The release's folder is only read.
+
+    To save it work, it has no block lists, for which it would query the database at each stanza, and no
+    search in archives. Its connections hibernate after two seconds of silence, not after each stanza.
+    """
+
+    NEEDS = "lib/mongooseim-*/priv/pg.sql"
+    MODULES = {
+        **dict.fromkeys("adhoc cache_users caps carboncopy csi disco ping presence register time "
+                        "version".split(), ""),
+        **dict.fromkeys("last offline private pubsub vcard".split(), 'backend = "rdbms"'),
+        "event_pusher": 'push = { backend = "rdbms" }',
+        "mam": "full_text_search = false, async_writer = { enabled = true }, pm = {}, muc = {}",
+        "muc": 'backend = "rdbms", online_backend = "cets"',
+        "roster": 'backend = "rdbms", versioning = true, store_current_id = true',
+        "stream_management": 'backend = "cets", buffer_max = 100000, ack_freq = 10',
+    }
+    # Waits until each replicated table is on this number of nodes.
+    AWAIT_NODES = """spawn(fun Wait() ->
+        case lists:usort([length(N) || #{nodes := N} <- cets_discovery:info(mongoose_cets_discovery)]) of
+            [%d] -> io:format("all nodes have ~s~n", [joined]);
+            _ -> timer:sleep(100), Wait()
+        end end)."""
+
+    def __init__(self, release: str, database: Database, cluster_size: int, epmd_port: int,
+                 cookie: str) -> None:
+        super().__init__(database=database)
+        self.cluster_size, self.epmd_port = cluster_size, epmd_port
+        for folder in "bin", "etc":
+            shutil.copytree(os.path.join(release, folder), self.path("release", folder))
+        for folder in "lib", "releases", *glob.glob("erts-*", root_dir=release):
+            os.symlink(os.path.join(release, folder), self.path("release", folder))
+        self.write("release/etc/vm.dist.args",
+                   "-start_epmd false\n-kernel inet_dist_use_interface {127,0,0,1}\n")
+        self.write("release/etc/vm.args", f"-sname node{self.port}@localhost\n-setcookie {cookie}\n"
+                                          f"+S 1 {' '.join(NO_BUSY_WAIT)}\n")
+        self.write("release/etc/mongooseim.toml", f"""
+[general]
+loglevel = "error"
+hosts = ["{DOMAIN}"]
+default_server_domain = "{DOMAIN}"
+registration_timeout = "infinity"
+sm_backend = "cets"
+component_backend = "cets"
+s2s_backend = "cets"
+[internal_databases.cets]
+[s2s]
+default_policy = "deny"
+[[listen.c2s]]
+ip_address = "127.0.0.1"
+port = {self.port}
+backlog = 4096
+state_timeout = 300000
+backwards_compatible_session = false
+hibernate_after = 2000
+tls = {{ mode = "tls", verify_mode = "none", certfile = "{self.pem}", keyfile = "{self.pem}" }}
+[auth]
+password = {{ format = "scram", hash = ["sha"], scram_iterations = 4096 }}
+[auth.rdbms]
+[outgoing_pools.rdbms.default]
+workers = 5
+[outgoing_pools.rdbms.default.connection]
+driver = "pgsql"
+host = "127.0.0.1"
+port = {database.port}
+database = "postgres"
+username = "test"
+password = "none"
+[modules]
+""" + "".join(f"mod_{name} = {{{settings}}}\n" for name, settings in self.MODULES.items()))
+
+    def start(self) -> None:
+        """Returns when the cluster is complete, so all nodes must be started at the same time."""
+        self.run(self.path("release/bin/mongooseim"), "foreground", "-eval",
+                 self.AWAIT_NODES % self.cluster_size, HOME=self.folder, ERL_EPMD_PORT=str(self.epmd_port))
+        self.wait("all nodes have joined")

@@ -23,3 +23,15 @@ def test_new_figures_replace_only_the_old_ones(tmp_path):
     assert "| CPU per resumption" not in (tmp_path / "README.md").read_text()
     bars = ET.parse(tmp_path / phone_figures.PLOT).findall("{*}rect[@x]")
     assert [int(bar.get("width")) for bar in bars] == [10, 200] * len(phone_figures.FIGURES)
+
+
+def test_the_table_of_clusters_leaves_the_other_table_alone(tmp_path):
+    page = tmp_path / phone_figures.PAGE
+    page.parent.mkdir(parents=True)
+    before = f"{phone_figures.BEGIN}\n| other |\n{phone_figures.END}\n{phone_figures.BEGIN_CLUSTERS}\n"
+    page.write_text(f"{before}| old |\n{phone_figures.END}\nafter")
+    phone_figures.write_clusters(tmp_path, {
+        "three nodes": [dict.fromkeys(phone_figures.HEADLINES, value) for value in (9, 0.5, 2)]})
+    text = page.read_text()
+    assert text.startswith(before) and text.endswith("after") and "| old |" not in text
+    assert "| CPU per login | 2.0 ms (0.50 to 9.0) |" in text
