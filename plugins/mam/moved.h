@@ -1,5 +1,5 @@
 /*
- * mam/moved.h - the order of an archive in a cluster (docs/cluster-failover.md)
+ * mam/moved.h - the order of an archive in a cluster (cluster/FAILOVER.md)
  *
  * Ids don't change in a cluster, so a row can arrive after one with a higher id. Such a row is moved: an
  * entry in archive_moved puts it behind all rows that were there before it. All other rows are in the order

@@ -1,5 +1,5 @@
 /*
- * muc/cluster.h - what a room needs in a cluster (docs/cluster-rooms.md); included by room.h
+ * muc/cluster.h - what a room needs in a cluster (cluster/FAILOVER.md); included by room.h
  *
  * cluster.c    node events and reconciliation: decides which of the files below acts
  * replica.c    keeps the room's replica on the backup node up to date
