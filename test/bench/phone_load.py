@@ -77,10 +77,12 @@ def stepwise(*phases: Json) -> list[Json]:
     return steps
 
 
-def talk_phase(name: str, rate: float, seconds: float, chat: Json = CHAT, settle: str = "0s") -> Json:
-    """Every fifth message goes to a room."""
-    return phase(name, {"rate": rate * 0.8, "duration": f"{seconds}s", "steps": [chat]},
-                 {"rate": rate * 0.2, "duration": f"{seconds}s", "steps": [ROOM_MESSAGE]}, settle=settle)
+def talk_phase(name: str, rate: float, seconds: float, chat: Json = CHAT, settle: str = "0s",
+               **senders: int) -> Json:
+    """Every fifth message goes to a room. senders: `skip` and `users`."""
+    common = {**senders, "duration": f"{seconds}s"}
+    return phase(name, {**common, "rate": rate * 0.8, "steps": [chat]},
+                 {**common, "rate": rate * 0.2, "steps": [ROOM_MESSAGE]}, settle=settle)
 
 
 class Generator:
