@@ -41,12 +41,14 @@ DEFAULT_GRACE = 60       # seconds
 
 
 def wait_for(what, condition, takeover_wait=SHORT_WAIT):
+    """Returns the first true value of the condition, which may not hold any more."""
     began = time.monotonic()
     deadline = began + takeover_wait + 2 * TIMEOUT
-    while not condition():
+    while not (result := condition()):
         if time.monotonic() > deadline:
             raise Failure("cluster", "waited in vain until " + what)
         time.sleep(0.1 if time.monotonic() - began < 10 else 1)
+    return result
 
 
 @functools.lru_cache(None)
@@ -183,8 +185,8 @@ class Cluster(OneServer):
         return all(self._members_if_ready(name) == set(part) for name in part)
 
     def first_ready(self, names):
-        wait_for("one of %s is ready" % names, lambda: any(map(self.is_ready, names)), self.takeover_wait)
-        return next(filter(self.is_ready, names))
+        return wait_for("one of %s is ready" % names, lambda: next(filter(self.is_ready, names), None),
+                        self.takeover_wait)
 
     def until_faults_are_noticed(self):
         """Returns the part that goes on. If none can, it is empty, and all nodes have paused."""
@@ -192,8 +194,8 @@ class Cluster(OneServer):
         if not parts:
             wait_for("all nodes pause", lambda: not any(map(self._serves, running)))
             return ()
-        wait_for("one of %s serves alone" % parts, lambda: any(map(self._has_won, parts)), self.takeover_wait)
-        winner = next(filter(self._has_won, parts))
+        winner = wait_for("one of %s serves alone" % parts, lambda: next(filter(self._has_won, parts), None),
+                          self.takeover_wait)
         for name in running:
             if name not in winner and self._serves(name):
                 raise Failure("two owners", "%s serves, although %s have taken over" % (name, winner))

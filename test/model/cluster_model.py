@@ -20,6 +20,7 @@ class Network:
 
     def repair(self):
         self.down, self.paused, self.without_database = set(), set(), set()
+        self.without_lease_row = set()       # those of the last for which more than messages hang
         self.left, self.without_disk = set(), set()      # of the nodes that are down
         self.cuts = set()                    # (source, target): packets are lost in that direction
         self.members = set(self.nodes)       # the nodes that have neither stopped nor been taken over
@@ -44,10 +45,10 @@ class Network:
         return tuple(sorted(part))
 
     def possible_winners(self):
-        """The parts of which one must go on: the majority, or else any that has the database."""
+        """The parts of which one must go on: the majority, or else any that can write its lease."""
         parts = sorted({self._part_of(n) for n in self.running() if n in self.members})
         return ([p for p in parts if 2 * len(p) > len(self.members)] or
-                [p for p in parts if set(p) - self.without_database])
+                [p for p in parts if set(p) - self.without_lease_row])
 
     def has_storage(self):
         """Any serving node may be the home of an account, so all of them need the database."""
@@ -287,6 +288,8 @@ class ClusterModel(Model):
         self._fault("takeover")
         for m in self.messages:
             m.crashed = m.may_repeat = True
+            # A replay passes the room again, which the sender may have left.
+            m.may_bounce |= m.kind == "private" and m.text in self.orphans
             self._may_reach_next_owner(m)
 
     def guess_takeover(self):
@@ -364,6 +367,8 @@ class ClusterModel(Model):
         nodes = {node} if node else set(self.network.nodes)
         need(nodes - self.network.without_database and nodes & set(self.network.serving()))
         self.network.without_database |= nodes
+        if how != "holds messages":
+            self.network.without_lease_row |= nodes
         self.network.has_hanging_database |= how != "refuses"
         self._storage_fails()
         for m in self.in_flight():
@@ -373,6 +378,7 @@ class ClusterModel(Model):
     def database_back(self):
         need(self.network.without_database)
         self.network.without_database.clear()
+        self.network.without_lease_row.clear()
         self.network.has_hanging_database = False
         self.database_up = self.network.has_storage()
 
