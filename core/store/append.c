@@ -553,8 +553,12 @@ static enum mk_store_status backend_wait(struct mk_store_backend *b, uint64_t ma
 	mk_usec began = mk_now_usec();
 	pthread_mutex_lock(&b->append_lock);
 	want(b, mark, is_flush);
+	/* While only the writes hang, as behind a table lock, each read would hold a thread for WAIT_MAX. */
+	uint64_t before = atomic_load(reached);
 	while (may_wait && atomic_load(reached) < mark)
-		may_wait = await_batch(b, began);
+		may_wait = (is_flush || atomic_load(reached) >= b->append_overdue) && await_batch(b, began);
+	if (!is_flush && mk_now_usec() >= began + WAIT_MAX * INT64_C(1000) && atomic_load(reached) == before)
+		b->append_overdue = before + 1;
 	pthread_mutex_unlock(&b->append_lock);
 	return may_wait ? MK_STORE_OK : MK_STORE_RETRY;
 }

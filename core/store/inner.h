@@ -79,6 +79,7 @@ struct mk_store_backend {
 	_Atomic uint64_t append_inherited;     /* queue->last when a plugin last stopped */
 	uint64_t append_flush_wanted;  /* somebody waits for append_stored to get there */
 	uint64_t append_reserve_wanted;        /* rows up to here may use the reserve */
+	uint64_t append_overdue;       /* a reader has waited in vain for this many rows */
 	_Atomic uint64_t append_durable;       /* rows ever written or deferred: any thread */
 	_Atomic uint64_t append_stored;        /* up to here none is deferred any more: any thread */
 	struct mk_deferred *deferred;  /* NULL: this backend defers no rows     */

@@ -429,3 +429,18 @@ def test_a_node_without_its_database_keeps_unarchived_messages_up_to_the_limit(c
     c = come_online(sm, a, ben)
     b.proxy.refuse = False
     assert bodies(c, 8) == ["1", "2"]
+
+
+def test_only_the_first_reader_waits_for_rows_that_hang(cluster, sm):
+    a, = cluster(1, mam={})
+    anna, ben = login(sm, a), login(sm, a)
+
+    def ask_archive():
+        began = time.monotonic()
+        ben.send("<iq type='set' id='q'><query xmlns='urn:xmpp:mam:2'/></iq>")
+        return ben.answer("q").get("type"), time.monotonic() - began < 2
+    with statements_held(a, b"slow words"):
+        anna.message(ben.jid, "slow words")
+        assert next_body(ben) == "slow words"
+        assert [ask_archive(), ask_archive()] == [("error", False), ("error", True)]
+    until(lambda: ask_archive() == ("result", True))
