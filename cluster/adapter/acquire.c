@@ -170,8 +170,10 @@ static void on_home_found(void *arg, struct mk_away *node)
 	/* Another node opened it at the same time, and was first. */
 	if (node != NULL && e != NULL)
 		mk_slots_let_go(e);
-	if (node == NULL)
+	if (node == NULL) {
+		mk_replicas_home_acquired();
 		mk_adapter_login_ended(who);
+	}
 	mk_jid_unref(&who);
 }
 

@@ -29,6 +29,7 @@ static _Thread_local struct {
 	struct mk_replica *writing;    /* inside write; NULL if that has ended it */
 	int next_node;                 /* the backup of items without an address */
 	uint32_t epoch[MK_NODES_MAX];  /* grows when the peer has lost its replicas */
+	bool has_unowned;              /* an item's address had its home on another node */
 	bool has_ended;
 } here;
 
@@ -69,6 +70,7 @@ static int backup_for(const struct mk_replica *r)
 {
 	int peer = r->about != NULL ? mk_node_successor_of(r->about) : here.next_node;
 
+	here.has_unowned |= peer == MK_NODE_HERE;
 	return !here.has_ended && can_back_up(peer) ? peer : MK_NODE_NONE;
 }
 
@@ -218,9 +220,16 @@ void mk_primary_recheck(int peer)
 	init_worker();
 	if (peer >= 0)
 		here.epoch[peer]++;
+	here.has_unowned = false;
 	here.next_node = find_next_node();
 	mk_list_move(&here.unchecked, &here.checked);
 	mk_worker_at_turn_end(&here.task);
+}
+
+void mk_replicas_home_acquired(void)
+{
+	if (here.has_unowned && !here.has_ended)
+		mk_primary_recheck(MK_NODE_NONE);
 }
 
 /* ---- life cycle -------------------------------------------------------------------------- */

@@ -31,6 +31,9 @@ void mk_replicas_peer_up(int peer);    /* control thread                        
 void mk_replicas_peer_down(int peer);  /* control thread, after mk_channel_down */
 /* Items may have another backup node now. Any thread. */
 void mk_replicas_rebalance(void);
+/* This node has become the home of an address that this worker had opened before. Until then the node may
+ * have been its own successor, which leaves an item without a backup node. */
+void mk_replicas_home_acquired(void);
 /* Frames to or from the peer were lost. Any thread. */
 void mk_replicas_resynchronize(int peer);
 /* Handles a frame of type MK_FRAME_REPLICA or MK_FRAME_REPLICA_BATCH. False: it is malformed. */
