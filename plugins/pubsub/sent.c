@@ -10,6 +10,7 @@
  */
 #include "sent.h"
 
+#include <meerkat/cache.h>
 #include <meerkat/compact.h>
 #include <meerkat/hash.h>
 #include <meerkat/reconcile.h>
@@ -44,14 +45,21 @@ static uint64_t add_field(uint64_t hash, const char *text)
 }
 
 /* item NULL: the node as a whole, whose version is that of its last purge. */
-static uint64_t key_of(const struct mk_session *s, const struct mk_jid *from, const struct mk_elem *what,
-	const struct mk_elem *item)
+static uint64_t key_of_names(const struct mk_session *s, const struct mk_jid *from, const char *node,
+	const char *item)
 {
 	uint64_t hash = mk_fnv64_step(MK_FNV64_INIT, (uint64_t)mk_session_since_ms(s));
 
 	hash = add_field(add_field(hash, mk_jid_full(mk_session_jid(s))), mk_jid_full(from));
-	hash = add_field(hash, mk_elem_attr(what, "node"));
-	return item != NULL ? add_field(hash, mk_elem_attr(item, "id")) : hash;
+	hash = add_field(hash, node);
+	return item != NULL ? add_field(hash, item) : hash;
+}
+
+static uint64_t key_of(const struct mk_session *s, const struct mk_jid *from, const struct mk_elem *what,
+	const struct mk_elem *item)
+{
+	return key_of_names(s, from, mk_elem_attr(what, "node"),
+		item != NULL ? mk_elem_attr(item, "id") : NULL);
 }
 
 static bool is_catch_up(const struct mk_stanza *event)
@@ -216,15 +224,69 @@ static enum mk_verdict note_event(struct mk_inst *i, struct mk_ev_stanza *ev, co
 	return MK_NEXT;
 }
 
+/*
+ * Each of an account's contacts gets the same last item, which comes as text. So that it is parsed only once,
+ * a cache has what a note needs, by the hash of that text.
+ */
+#define CACHE "events"
+enum { CACHE_BYTES = 1 << 20, CACHE_MS = 600000 };
+struct parsed { uint32_t version; const char *item; char node[]; };
+
+static void remember(struct mk_inst *i, struct mk_str key, const struct mk_stanza *event)
+{
+	const struct mk_elem *what = sent_content_of(event), *e = what != NULL ? mk_elem_first(what) : NULL;
+	struct mk_str node, item;
+	struct parsed *p;
+
+	if (e == NULL || mk_elem_next(e) != NULL || !mk_elem_is(what, "items", NULL))
+		return;
+	node = mk_strz(mk_elem_attr(what, "node"));
+	item = mk_strz(mk_elem_attr(e, "id"));
+	if (node.n == 0 || item.n == 0)
+		return;
+	p = mk_alloc(sizeof *p + node.n + item.n + 2);
+	p->version = version_of(event, e);
+	memcpy(p->node, node.p, node.n);
+	p->item = memcpy(p->node + node.n + 1, item.p, item.n);
+	if (!mk_cache_put(i, CACHE, key, p, sizeof *p + node.n + item.n, mk_cache_ticket(i, CACHE, key)))
+		mk_free(p);
+}
+
+/* False if the event is not in the cache, or may be a repeat. */
+static bool note_remembered(struct mk_inst *i, struct mk_str key, const struct mk_ev_stanza *ev)
+{
+	const struct parsed *p;
+	struct note n;
+	void *found;
+
+	if (!mk_cache_get(i, CACHE, key, &found))
+		return false;
+	p = found;
+	n = (struct note){ .key = key_of_names(ev->session, ev->from, p->node, p->item),
+		.version = p->version };
+	if (mk_reconcile_was_sent(n.key, n.version))
+		return false;
+	add_note(i, ev->session, n);
+	return true;
+}
+
 /* A last item is compact, and must not keep a tree until the client acknowledges it. Hence the clone. */
 static enum mk_verdict on_out(struct mk_inst *i, struct mk_ev_stanza *ev)
 {
+	uint64_t hash = 0;
+	const struct mk_str key = { (const char *)&hash, sizeof hash };
 	struct mk_stanza *clone;
 	enum mk_verdict v;
 
 	if (ev->from == NULL || !mk_jid_is_bare(ev->from))
 		return MK_NEXT;
+	if (mk_stanza_type(ev->stanza) == MK_TYPE_HEADLINE && !is_catch_up(ev->stanza))
+		hash = mk_hash_str(mk_stanza_write(mk_turn_arena(), ev->stanza));
+	if (hash != 0 && note_remembered(i, key, ev))
+		return MK_NEXT;
 	clone = mk_stanza_clone(ev->stanza);
+	if (hash != 0)
+		remember(i, key, clone);
 	v = note_event(i, ev, sent_content_of(clone));
 	mk_stanza_unref(&clone);
 	return v;
@@ -283,6 +345,13 @@ int sent_load(struct mk_module *m)
 
 int sent_start(struct mk_inst *i)
 {
+	static const struct mk_cache_spec cache = { .size = sizeof cache, .name = CACHE,
+		.max_bytes = CACHE_BYTES, .max_age_ms = CACHE_MS, .free = mk_free };
+	int r;
+
+	if (!mk_reconcile_is_active())
+		return 0;
+	r = mk_cache_add(i, &cache);
 	/* Before that of sm: handlers of equal priority run in the order of their plugins' names. */
-	return mk_reconcile_is_active() ? mk_on_stanza_out(i, MK_PRIO_LAST, MK_M_MESSAGE, on_out) : 0;
+	return r < 0 ? r : mk_on_stanza_out(i, MK_PRIO_LAST, MK_M_MESSAGE, on_out);
 }
