@@ -26,9 +26,12 @@
 #include "ctl/cmd.h"
 #include "route/nodes.h"
 #include "session/session.h"
+#include "tls/record.h"
 #include "base/ban.h"
 
 #define DIRECTORY_WAIT_USEC mk_nodes_timeout(5000000)
+
+static bool is_tls_compact;
 
 static void on_up(int peer, const char *name, uint64_t epoch)
 {
@@ -40,9 +43,11 @@ static void on_up(int peer, const char *name, uint64_t epoch)
 }
 
 /* Only now is the peer's protocol version known, which decides whether it can be a backup node. */
-static void on_channel(int peer, unsigned worker, bool is_ours, int fd, void *tls)
+static void on_channel(int peer, unsigned worker, bool is_ours, int fd, void *tls,
+	const struct mk_record *secrets)
 {
-	mk_channel_link(peer, worker, is_ours, fd, tls);
+	/* Without the secrets, the link stays with GnuTLS. */
+	mk_channel_link(peer, worker, is_ours, fd, tls, is_tls_compact ? secrets : &(struct mk_record){ 0 });
 	if (is_ours && worker == 0)
 		mk_replicas_rebalance();
 }
@@ -89,10 +94,11 @@ static int mk_adapter_open(const struct mk_config *c, struct mk_diag *d)
 	mk_adapter_move_begin();
 	mk_exchange_start(c);
 	is_open = true;
+	is_tls_compact = c->tls_compact;
 	mk_adapter_drain_begin(c->cluster.public_address);
 	mk_bad_disk_init();
 	mk_replicas_init();
-	mk_message_replicas_init(c->cluster.copies);
+	mk_message_replicas_init(c->cluster.copies, c->cluster.session_copies);
 	mk_session_replicas_init(c->cluster.session_copies);
 	return 0;
 }

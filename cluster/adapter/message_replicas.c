@@ -6,7 +6,8 @@
  * to it. So a message is on two nodes before a client or a peer gets its acknowledgement.
  *
  * On a busy worker, changes for which nobody waits leave with the next new record, or at the next tick. Those
- * are stages, ends, and the records of stanzas that their sending node still keeps.
+ * are stages, ends, and the records of stanzas that their sending node still keeps. The record of a stanza
+ * that a client still keeps leaves at the next group commit.
  *
  * An item belongs to the worker that wrote the record. Other threads change its atomic fields, and post.
  */
@@ -19,6 +20,7 @@
 #include "domain/domain.h"
 #include "store/journal.h"
 #include "store/journal_marks.h"
+#include "store/journal_delay.h"
 #include "base/ban.h"
 
 /* Most records end within this time of their recipient's acknowledgement, which then needs no frame. */
@@ -45,7 +47,7 @@ struct message {
 };
 
 static struct mk_replica_set *set;
-static bool is_enabled;
+static bool is_enabled, may_group_commits;
 static _Atomic bool has_stopped;
 static _Thread_local struct {
 	struct mk_list all;
@@ -53,7 +55,7 @@ static _Thread_local struct {
 	struct mk_list unconfirmed;    /* by position                           */
 	struct mk_list received;       /* it lacks only MK_STAGE_RECEIVED; by time */
 	struct mk_wtimer received_timer;
-	struct mk_task send, send_batched;
+	struct mk_task send, send_batched, send_at_commit;
 	uint64_t last_key;
 } here;
 
@@ -141,6 +143,7 @@ static void send_changes(struct mk_task *t)
 	(void)t;
 	mk_list_remove(&here.send.node);
 	mk_list_remove(&here.send_batched.node);
+	mk_list_remove(&here.send_at_commit.node);
 	while ((n = mk_list_pop(&here.changed)) != NULL) {
 		struct message *m = MK_CONTAINER(n, struct message, changed);
 
@@ -186,7 +189,7 @@ static void open_message(struct message *m)
 		mk_list_init(&here.changed);
 		mk_list_init(&here.unconfirmed);
 		mk_list_init(&here.received);
-		here.send.run = here.send_batched.run = send_changes;
+		here.send.run = here.send_batched.run = here.send_at_commit.run = send_changes;
 	}
 	atomic_fetch_add(&m->refs, 1);
 	mk_list_push(&here.all, &m->node);
@@ -221,6 +224,8 @@ static void update(struct message *m)
 		mk_list_push(&here.changed, &m->changed);
 	if (is_new ? mk_channel_record_may_wait() : mk_batching_is_on())
 		mk_batching_defer(&here.send_batched);
+	else if (is_new && may_group_commits && mk_journal_writes_for_ack() && mk_batching_groups_commits())
+		mk_batching_at_commit(&here.send_at_commit);
 	else
 		mk_worker_at_turn_end(&here.send);
 }
@@ -307,12 +312,14 @@ void mk_adapter_message_retired(void *replica)
 	unref(m);
 }
 
-void mk_message_replicas_init(bool is_on)
+void mk_message_replicas_init(bool is_on, bool has_session_replicas)
 {
 	static struct mk_replica_ops ops = { .size = sizeof ops, .version = 1, .name = "journal",
 		.write = write_message };
 
 	is_enabled = is_on;
+	/* The replica of a session must not be ahead of its messages, and costs a packet anyway. */
+	may_group_commits = !has_session_replicas;
 	set = mk_message_failover_init(&ops);
 }
 

@@ -125,6 +125,47 @@ void mk_adapter_message_dequeued(int peer, const struct mk_parcel *p)
 		mk_nodes_event(MK_CLUSTER_MISSED, peer);
 }
 
+enum { TAG_ADDRESS = 16 };             /* the same message is for this address, too */
+
+static struct mk_str write_message(struct mk_buf *b, const struct mk_parcel *p)
+{
+	const struct mk_node_message *s = p->data;
+
+	mk_field_add_int(b, s->kind);
+	mk_field_add_int(b, s->is_for_home);
+	mk_field_add_int(b, s->err);
+	mk_field_add_int(b, s->worker);
+	mk_field_add_int(b, s->id);
+	mk_field_add_int(b, s->version);
+	mk_field_add_int(b, p->hops);
+	add_origin(b, s->from);
+	mk_field_add_str(b, p->to != NULL ? mk_jid_bare(p->to) : MK_STR_NONE);
+	mk_field_add_str(b, s->plugin);
+	mk_field_add_str(b, s->type);
+	mk_field_add_str(b, s->name);
+	mk_field_add_str(b, s->bytes);
+	return (struct mk_str){ b->p, b->n };
+}
+
+/* A message to the home of an address, for which nobody waits. A login sends one to each contact. */
+static bool is_plain_notice(const struct mk_parcel *p)
+{
+	const struct mk_node_message *s = p->data;
+
+	return s->kind == MK_NODE_NOTIFY && s->is_for_home && p->hops == 0 && p->ticket == NULL;
+}
+
+static bool differ_only_in_address(const struct mk_parcel *last, const struct mk_parcel *p)
+{
+	const struct mk_node_message *a, *b = p->data;
+
+	if (last == NULL || last->kind != p->kind)
+		return false;
+	a = last->data;
+	return a->from == b->from && a->version == b->version && mk_str_eq(a->plugin, b->plugin) &&
+	       mk_str_eq(a->type, b->type) && mk_str_eq(a->name, b->name) && mk_str_eq(a->bytes, b->bytes);
+}
+
 void mk_adapter_send_message(int peer, struct mk_parcel *p)
 {
 	struct mk_node_message *s = p->data;
@@ -143,23 +184,35 @@ void mk_adapter_send_message(int peer, struct mk_parcel *p)
 		s->bytes.n = 0;
 	}
 	atomic_fetch_add(&queued[peer], size_of(s));
-	mk_field_add_int(&b, s->kind);
-	mk_field_add_int(&b, s->is_for_home);
-	mk_field_add_int(&b, s->err);
-	mk_field_add_int(&b, s->worker);
-	mk_field_add_int(&b, s->id);
-	mk_field_add_int(&b, s->version);
-	mk_field_add_int(&b, p->hops);
-	add_origin(&b, s->from);
-	mk_field_add_str(&b, p->to != NULL ? mk_jid_bare(p->to) : MK_STR_NONE);
-	mk_field_add_str(&b, s->plugin);
-	mk_field_add_str(&b, s->type);
-	mk_field_add_str(&b, s->name);
-	mk_field_add_str(&b, s->bytes);
-	mk_channel_send(peer, MK_FRAME_MESSAGE, (struct mk_str){ b.p, b.n }, p, MK_ACK_RECEIVED);
+	if (!is_plain_notice(p) || !mk_node_knows(peer, MK_SHARED_FRAMES_SINCE)) {
+		mk_channel_send(peer, MK_FRAME_MESSAGE, write_message(&b, p), p, MK_ACK_RECEIVED);
+	} else if (!differ_only_in_address(mk_channel_open_context(peer), p)) {
+		mk_channel_send_open(peer, MK_FRAME_MESSAGE, write_message(&b, p), p, MK_ACK_BATCHED);
+	} else {
+		mk_field_add_int(&b, TAG_ADDRESS);
+		mk_field_add_str(&b, mk_jid_bare(p->to));
+		mk_channel_extend(peer, MK_FRAME_MESSAGE, (struct mk_str){ b.p, b.n }, p);
+	}
 	if (s->is_for_home)
 		mk_channel_track(peer, p);
 	mk_buf_free(&b);
+}
+
+static bool receive_for_others(const struct mk_node_message *s, struct mk_fields more, unsigned hops)
+{
+	while (more.p < more.end) {
+		const uint64_t tag = mk_field_int(&more, UINT64_MAX);
+		const struct mk_str address = mk_field_str(&more, SIZE_MAX);
+		struct mk_jid *about;
+
+		if (tag != TAG_ADDRESS)
+			continue;
+		if (mk_jid_parse(address, &about) < 0)
+			return false;
+		mk_message_arrived(mk_node_message_new(s), about, hops);
+		mk_jid_unref(&about);
+	}
+	return true;
 }
 
 bool mk_adapter_receive_message(int peer, const struct mk_frame *f)
@@ -168,6 +221,7 @@ bool mk_adapter_receive_message(int peer, const struct mk_frame *f)
 	struct mk_node_message s = { .kind = (uint8_t)mk_field_int(&b, MK_NODE_REPLY), .from = peer };
 	struct mk_jid *about = NULL;
 	struct mk_str origin, to;
+	struct mk_fields more;
 	unsigned hops;
 
 	s.is_for_home = mk_field_int(&b, 1);
@@ -182,6 +236,7 @@ bool mk_adapter_receive_message(int peer, const struct mk_frame *f)
 	s.type = mk_field_str(&b, UINT16_MAX);
 	s.name = mk_field_str(&b, UINT16_MAX);
 	s.bytes = mk_field_str(&b, MK_CLUSTER_BYTES);
+	more = b;
 	if (mk_fields_end(&b) < 0 || (to.n != 0 && mk_jid_parse(to, &about) < 0) ||
 	    (s.is_for_home && about == NULL))
 		return false;
@@ -189,7 +244,7 @@ bool mk_adapter_receive_message(int peer, const struct mk_frame *f)
 		s.from = mk_node_named(origin);
 	mk_message_arrived(mk_node_message_new(&s), about, hops);
 	mk_jid_unref(&about);
-	return true;
+	return receive_for_others(&s, more, hops);
 }
 
 /* ---- cluster-wide timers ------------------------------------------------------- */

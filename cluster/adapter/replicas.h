@@ -12,7 +12,7 @@
 /* ---- message_replicas.c: the primary's side ------------------------------------------- */
 
 /* is_on: the setting cluster.copies. Without it, this node still keeps the replicas of others. */
-void mk_message_replicas_init(bool is_on);
+void mk_message_replicas_init(bool is_on, bool has_session_replicas);
 void mk_message_replicas_worker_end(void);
 void mk_adapter_message_journaled(struct mk_stanza *s, int64_t position);
 void mk_adapter_message_advanced(void *replica, uint8_t stage);

@@ -8,13 +8,16 @@
  *
  * A login brings many compact stanzas: the presence of occupants, and contacts' last items. Their frames
  * carry a summary, with which the receiver makes them again without parsing. Older nodes skip the summary.
+ * Stanzas that are neither journaled nor waited for are appended to the open frame as a whole.
  */
 #include "cluster/adapter/adapter.h"
 
 #include "base/uid.h"
+#include "cluster/channel/batching.h"
 #include "cluster/channel/channel.h"
 #include "cluster/wire/field.h"
 #include "loop/worker.h"
+#include "route/nodes.h"
 #include "route/route.h"
 #include "route/shared.h"
 #include "route/stage.h"
@@ -33,14 +36,19 @@ enum {
 	/* In a FANOUT frame, with the address of a recipient. */
 	TAG_SHARED = 16,               /* it gets the same stanza as the recipient before it */
 	TAG_COPY = 17,                 /* it gets a copy that is addressed to it */
+	TAG_STANZA = 18,               /* with the body of a STANZA frame; more recipients may follow */
 };
 enum { FANOUT_MINOR = 3, JID_MAX = 3071 };
 /* Of the addresses in one journal record. They count as memory of the stanza for each recipient. */
 enum { RECIPIENTS_BYTES = 512 };
 
-static _Thread_local struct mk_buf body;
+static _Thread_local struct mk_buf body, part;
 
-void mk_adapter_stanza_frames_end(void) { mk_buf_free(&body); }
+void mk_adapter_stanza_frames_end(void)
+{
+	mk_buf_free(&body);
+	mk_buf_free(&part);
+}
 
 /* ---- sending ------------------------------------------------------------------- */
 
@@ -143,25 +151,41 @@ static enum mk_channel_ack ack_of(const struct mk_parcel *p)
 {
 	if (awaited_of(p) != MK_AWAITED_NOT)
 		return MK_ACK_PROCESSED;
-	if (p->ticket != NULL || p->stanza->kind == MK_IQ || p->hops != 0 || !is_first_delivery(p))
+	if (p->stanza->kind == MK_IQ || p->hops != 0 || !is_first_delivery(p))
 		return MK_ACK_RECEIVED;
-	return MK_ACK_BATCHED;
+	return p->ticket != NULL ? MK_ACK_COMMITTED : MK_ACK_BATCHED;
+}
+
+static bool may_share_frame(const struct mk_parcel *p)
+{
+	return p != NULL && p->kind != &mk_messages && ack_of(p) == MK_ACK_BATCHED &&
+	       !mk_stanza_is_kept(p->stanza);
+}
+
+static void extend(int peer, int tag, struct mk_str text, struct mk_parcel *p)
+{
+	if (tag == TAG_STANZA)
+		mk_batching_count_frame();
+	mk_buf_clear(&part);
+	mk_field_add_int(&part, (uint64_t)tag);
+	mk_field_add_str(&part, text);
+	mk_channel_extend(peer, MK_FRAME_FANOUT, (struct mk_str){ part.p, part.n }, p);
 }
 
 void mk_adapter_send_stanza(int peer, struct mk_parcel *p)
 {
-	int tag;
+	const struct mk_parcel *last = mk_channel_open_context(peer);
+	const bool fans_out = may_fan_out(p) && mk_node_knows(peer, FANOUT_MINOR);
+	const int tag = fans_out ? tag_after(last, p) : 0;
 
-	if (!may_fan_out(p) || !mk_node_knows(peer, FANOUT_MINOR)) {
-		mk_channel_send(peer, MK_FRAME_STANZA, write_stanza(p), p, ack_of(p));
-	} else if ((tag = tag_after(mk_channel_open_context(peer), p)) == 0) {
+	if (tag != 0)
+		extend(peer, tag, mk_strz(mk_jid_full(p->to)), p);
+	else if (may_share_frame(last) && may_share_frame(p) && mk_node_knows(peer, MK_SHARED_FRAMES_SINCE))
+		extend(peer, TAG_STANZA, write_stanza(p), p);
+	else if (fans_out)
 		mk_channel_send_open(peer, MK_FRAME_STANZA, write_stanza(p), p, ack_of(p));
-	} else {
-		mk_buf_clear(&body);
-		mk_field_add_int(&body, (uint64_t)tag);
-		mk_field_add_str(&body, mk_strz(mk_jid_full(p->to)));
-		mk_channel_extend(peer, MK_FRAME_FANOUT, (struct mk_str){ body.p, body.n }, p);
-	}
+	else
+		mk_channel_send(peer, MK_FRAME_STANZA, write_stanza(p), p, ack_of(p));
 	mk_channel_track(peer, p);
 }
 
@@ -240,7 +264,7 @@ static uint64_t next_recipient(struct received *r)
 		uint64_t tag = mk_field_int(&r->more, UINT64_MAX);
 
 		r->to = mk_field_str(&r->more, SIZE_MAX);
-		if (tag == TAG_SHARED || tag == TAG_COPY)
+		if (tag == TAG_SHARED || tag == TAG_COPY || tag == TAG_STANZA)
 			return tag;
 	}
 	return 0;
@@ -352,13 +376,32 @@ static bool route_stanza(struct received *r, uint64_t *tag)
 	return true;
 }
 
+/* Replaces r with the stanza whose text is in r->to. */
+static bool read_next_stanza(struct received *r)
+{
+	const struct mk_fields more = r->more;
+	bool is_valid = read_frame(&(struct mk_frame){ .type = MK_FRAME_STANZA, .body = r->to }, r);
+
+	r->more = more;
+	return is_valid;
+}
+
 bool mk_adapter_receive_stanza(const struct mk_frame *f)
 {
 	struct received r;
 	uint64_t tag = 0;
-	bool is_valid = read_frame(f, &r) && route_stanza(&r, &tag);
+	bool is_valid = true;
 
-	while (is_valid && tag != 0)
-		is_valid = route_stanza(&r, &tag);
+	if (!read_frame(f, &r))
+		return false;
+	do {
+		if ((tag != TAG_STANZA || read_next_stanza(&r)) && route_stanza(&r, &tag))
+			continue;
+		/* The frame is not sent again, so a malformed stanza must not take the others with it. */
+		is_valid = false;
+		do
+			tag = next_recipient(&r);
+		while (tag != 0 && tag != TAG_STANZA);
+	} while (tag != 0);
 	return is_valid;
 }

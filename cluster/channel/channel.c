@@ -21,7 +21,9 @@
 #include "net/conn.h"
 #include "route/nodes.h"
 #include "store/journal.h"
+#include "store/journal_delay.h"
 #include "store/store.h"
+#include "tls/record.h"
 #include "tls/tls.h"
 #include "base/ban.h"
 
@@ -31,6 +33,7 @@
 #define JOURNAL_RETRY 100              /* ms until a failed journal write is retried */
 #define PART_COST 256                  /* bytes that a part of an extended frame counts in the queue */
 #define BATCH_MAX (1u << 20)           /* bytes at which a batch is closed */
+#define OPEN_KEPT (16u << 10)          /* bytes up to which the buffer of an open frame is reused */
 #define UNASKED_MAX (64u << 10)        /* bytes after which a frame asks for its ack at once */
 #define SEQ_GAP   (1u << 24)           /* the old process may still send frames after it packed its state */
 
@@ -64,7 +67,7 @@ struct sender {
 	struct mk_list unacked;        /* oldest first */
 	size_t bytes;
 	uint64_t seq;
-	size_t unasked;                /* bytes of the last frames, which have MK_FRAME_ACK_LATER */
+	size_t unasked;                /* bytes of the last frames, whose acknowledgement may wait */
 	struct mk_buf open;            /* the body of frame seq while it can be extended */
 	uint8_t open_type;             /* 0: no frame is open */
 	enum mk_channel_ack open_ack;
@@ -99,10 +102,13 @@ struct receiver {
 	uint64_t syncing;              /* the frame that waits for a journal sync; 0: none */
 	uint64_t synced;
 	uint64_t due;                  /* the last frame whose acknowledgement must not wait */
+	uint64_t due_at_commit;        /* it becomes that at the next group commit */
+	uint8_t flags;                 /* of the frame that is being handled */
+	bool confirms_at_commit;
 	bool must_confirm;             /* a frame since the last ACK asks for it */
 	struct mk_list unjournaled;    /* stanzas that the journal refused, until they are on disk */
 	struct mk_wtimer retry, grace;         /* grace runs while the peer is lost */
-	struct mk_task ack, batched_ack, sync;
+	struct mk_task ack, batched_ack, commit_ack, sync;
 	struct mk_commits commits;
 	struct mk_forwarded forwarded;
 	uint64_t reported[MK_ORDER_HOPS];
@@ -346,16 +352,27 @@ static struct unacked *last_unacked(struct sender *tx)
 	return MK_CONTAINER(tx->unacked.prev, struct unacked, node);
 }
 
+/* Older nodes know only MK_FRAME_ACK_LATER, and never delay a confirmation. */
+static uint8_t delay_flags(enum mk_channel_ack ack)
+{
+	if (ack == MK_ACK_RECEIVED || !mk_batching_is_on())
+		return 0;
+	return (ack == MK_ACK_BATCHED || ack == MK_ACK_CONFIRMED ? MK_FRAME_ACK_LATER : 0) |
+	       (ack != MK_ACK_BATCHED && mk_batching_groups_commits() ? MK_FRAME_ACK_SOON : 0);
+}
+
 /* Queues the frame with the number tx->seq, and sends it if there is a link. */
 static struct unacked *send_frame(struct sender *tx, uint8_t type, struct mk_str body,
 	enum mk_channel_ack ack)
 {
 	struct unacked *s = unacked_add(tx, tx->seq, MK_FRAME_HEAD + body.n);
-	bool may_wait = ack == MK_ACK_BATCHED && mk_batching_is_on() && tx->unasked + s->n < UNASKED_MAX;
+	uint8_t flags = tx->unasked + s->n < UNASKED_MAX ? delay_flags(ack) : 0;
 
-	tx->unasked = may_wait ? tx->unasked + s->n : 0;
+	tx->unasked = flags != 0 ? tx->unasked + s->n : 0;
+	if (ack == MK_ACK_PROCESSED && mk_journal_acks_may_wait())
+		flags |= MK_FRAME_UNHURRIED;
 	mk_batching_count_frame();
-	mk_frame_head(s->frame, &(struct mk_frame){ .type = type, .flags = may_wait ? MK_FRAME_ACK_LATER : 0,
+	mk_frame_head(s->frame, &(struct mk_frame){ .type = type, .flags = flags,
 		.seq = tx->seq, .body = body });
 	memcpy(s->frame + MK_FRAME_HEAD, body.p, body.n);
 	if (tx->link == NULL)
@@ -377,7 +394,10 @@ static void close_frame(struct sender *tx)
 	send_frame(tx, type, (struct mk_str){ tx->open.p, tx->open.n }, tx->open_ack)->has_parts =
 		!tx->is_batch;
 	tx->is_batch = false;
-	mk_buf_free(&tx->open);
+	if (tx->open.n > OPEN_KEPT)
+		mk_buf_free(&tx->open);
+	else
+		mk_buf_clear(&tx->open);
 }
 
 static void close_at_turn_end(struct mk_task *t) { close_frame(MK_CONTAINER(t, struct sender, close)); }
@@ -426,7 +446,9 @@ void *mk_channel_open_context(int peer)
 {
 	struct sender *tx = senders[peer];
 
-	return tx != NULL && tx->open_type != 0 && !tx->is_batch ? last_unacked(tx)->context : NULL;
+	if (tx == NULL || tx->open_type == 0 || tx->is_batch || tx->open.n >= BATCH_MAX)
+		return NULL;
+	return last_unacked(tx)->context;
 }
 
 void mk_channel_extend(int peer, uint8_t type, struct mk_str bytes, void *context)
@@ -485,8 +507,6 @@ static bool on_ack(struct sender *tx, const struct mk_frame *f)
 	ops.confirmed(tx->peer, confirmed > received ? confirmed : received);
 	if (received > tx->received)
 		tx->received = received;
-	if (received == tx->seq)
-		tx->unasked = 0;
 	MK_LIST_EACH(n, &tx->unacked) {
 		struct unacked *s = MK_CONTAINER(n, struct unacked, node);
 		void *context = s->context;
@@ -499,6 +519,8 @@ static bool on_ack(struct sender *tx, const struct mk_frame *f)
 		if (context != NULL)
 			ops.acked(context);
 	}
+	if (tx->unasked > tx->bytes)
+		tx->unasked = tx->bytes;
 	mk_flights_arrived(&tx->flights, tx->received, tx->forwarded);
 	return true;
 }
@@ -617,9 +639,9 @@ static void send_ack(struct mk_task *t)
 	at = mk_frame_begin(b, &(struct mk_frame){ .type = MK_FRAME_ACK });
 	mk_field_add_int(b, received);
 	mk_field_add_int(b, done);
-	if (rx->must_confirm && received < rx->seq)
+	if ((rx->must_confirm || rx->confirms_at_commit) && received < rx->seq)
 		mk_field_add_tagged(b, TAG_CONFIRMED, rx->seq);
-	rx->must_confirm = false;
+	rx->must_confirm = rx->confirms_at_commit = false;
 	mk_frame_end(b, at);
 	mk_conn_send(&rx->link->conn, b->p, b->n);
 }
@@ -642,17 +664,38 @@ static void send_batched_ack(struct mk_task *t)
 	send_ack(&rx->ack);
 }
 
+static void send_commit_ack(struct mk_task *t)
+{
+	struct receiver *rx = MK_CONTAINER(t, struct receiver, commit_ack);
+
+	if (rx->due < rx->due_at_commit)
+		rx->due = rx->due_at_commit;
+	rx->must_confirm |= rx->confirms_at_commit;
+	send_ack(&rx->ack);
+}
+
 static void on_processed(struct mk_commits *c)
 {
 	mk_worker_at_turn_end(&MK_CONTAINER(c, struct receiver, commits)->ack);
 }
 
-void mk_channel_confirm(void) { current->must_confirm = true; }
+void mk_channel_confirm(void)
+{
+	if (current->flags & MK_FRAME_ACK_SOON)
+		current->confirms_at_commit = true;
+	else
+		current->must_confirm = true;
+}
 
 void mk_channel_await(struct mk_stanza *s)
 {
 	struct mk_stanza *original = mk_stanza_ref(mk_stanza_ticket(s));
 
+	if (!(current->flags & MK_FRAME_ACK_SOON))
+		mk_journal_hurry();
+	/* Only the client's own node asks for this. Otherwise the nodes would keep each other in a hurry. */
+	if (!(current->flags & MK_FRAME_UNHURRIED))
+		mk_batching_hurry();
 	original->awaiter = (uint16_t)(mk_self->index + 1);
 	mk_commits_add(&current->commits, (uint32_t)current->seq, original);
 	mk_stanza_ticket_done(original);
@@ -709,16 +752,8 @@ static void retry_journal(struct mk_wtimer *t)
 	mk_worker_at_turn_end(&rx->ack);
 }
 
-/* A batched record needs a sync soon. If clients wait for one, it comes now, and serves both. */
-static void share_sync(struct mk_task *t)
-{
-	(void)t;
-	mk_journal_end_ack_delay();
-}
-
 void mk_channel_journal(struct mk_stanza *s)
 {
-	static _Thread_local struct mk_task share = { .run = share_sync };
 	struct receiver *rx = current;
 	struct unjournaled *u;
 	int64_t position;
@@ -727,8 +762,6 @@ void mk_channel_journal(struct mk_stanza *s)
 		return;
 	record_may_wait = rx->due < rx->seq;
 	position = journal_write(rx, s);
-	if (record_may_wait)
-		mk_worker_at_turn_end(&share);
 	record_may_wait = false;
 	if (position >= 0)
 		return;
@@ -766,7 +799,7 @@ static bool on_begin(struct receiver *rx, const struct mk_frame *f)
 		forget_unjournaled(rx);
 		mk_forwarded_end(&rx->forwarded);
 		mk_journal_unwait(&rx->sync);
-		rx->seq = rx->due = rx->synced = rx->syncing = 0;
+		rx->seq = rx->due = rx->due_at_commit = rx->synced = rx->syncing = 0;
 		rx->generation = generation;
 	}
 	rx->acked = UINT64_MAX;
@@ -795,8 +828,13 @@ static bool on_frame(struct link *l, const struct mk_frame *f)
 	if (f->seq <= rx->seq)
 		return true;
 	rx->seq = f->seq;
+	rx->flags = f->flags;
+	if (f->flags & MK_FRAME_ACK_SOON)
+		mk_batching_at_commit(&rx->commit_ack);
 	if (f->flags & MK_FRAME_ACK_LATER)
 		mk_batching_defer(&rx->batched_ack);
+	else if (f->flags & MK_FRAME_ACK_SOON)
+		rx->due_at_commit = f->seq;
 	else
 		rx->due = f->seq;
 	current = rx;
@@ -856,6 +894,7 @@ struct event {
 	unsigned worker;
 	bool is_ours;
 	void *tls;
+	struct mk_record secrets;
 };
 
 static void post_event(unsigned worker, void (*fn)(struct mk_msg *tx), struct event what)
@@ -873,6 +912,7 @@ static void receiver_free(struct receiver *rx)
 		link_end(rx->link);
 	mk_list_remove(&rx->ack.node);
 	mk_list_remove(&rx->batched_ack.node);
+	mk_list_remove(&rx->commit_ack.node);
 	mk_journal_unwait(&rx->sync);
 	mk_list_remove(&rx->commits.node);
 	mk_commits_end(&rx->commits);
@@ -982,6 +1022,7 @@ static struct receiver *receiver_new(int peer, unsigned worker)
 	rx->worker = worker;
 	rx->ack.run = send_ack;
 	rx->batched_ack.run = send_batched_ack;
+	rx->commit_ack.run = send_commit_ack;
 	rx->sync.run = on_synced;
 	rx->commits.again = on_processed;
 	mk_list_init(&rx->unjournaled);
@@ -1015,6 +1056,8 @@ static void on_link(struct mk_msg *msg)
 
 	mk_conn_init(&l->conn, n->fd, &conn_ops, 0);
 	mk_conn_adopt_tls(&l->conn, mk_tls_adopt(n->tls, n->fd));
+	mk_tls_take_over_records(l->conn.tls, &n->secrets, n->is_ours);
+	mk_record_wipe(&n->secrets);
 	if (n->is_ours)
 		start_sending(sender_of(n->peer), l);
 	else
@@ -1050,10 +1093,11 @@ void mk_channel_down(int peer)
 		post_event(k, on_down, (struct event){ .peer = peer });
 }
 
-void mk_channel_link(int peer, unsigned worker, bool is_ours, int fd, void *tls)
+void mk_channel_link(int peer, unsigned worker, bool is_ours, int fd, void *tls,
+	const struct mk_record *secrets)
 {
 	post_event(is_ours ? worker : worker % mk_worker_count, on_link, (struct event){ .peer = peer,
-		.worker = worker, .is_ours = is_ours, .fd = fd, .tls = tls });
+		.worker = worker, .is_ours = is_ours, .fd = fd, .tls = tls, .secrets = *secrets });
 }
 
 /* ---- handover in an upgrade ----------------------------------------------------- */
@@ -1157,6 +1201,7 @@ void mk_channels_close(struct mk_worker *w, void *arg)
 		}
 		mk_flights_end(&senders[k]->flights);
 		mk_flights_end(&senders[k]->unfinished);
+		mk_buf_free(&senders[k]->open);
 		mk_free(senders[k]);
 		senders[k] = NULL;
 	}

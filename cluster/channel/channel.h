@@ -13,6 +13,8 @@
 #include "session/commit.h"
 #include "session/parcel.h"
 
+struct mk_record;
+
 #define MK_CHANNEL_GRACE_MS mk_nodes_timeout(100) /* to read the last frames and acks of a lost peer */
 
 struct mk_channel_ops {
@@ -60,15 +62,18 @@ void mk_channel_up(int peer);
 void mk_channel_redial(int peer);
 /*
  * Hands a link to its worker after the handshake. is_ours: this node's worker sends on it; otherwise the
- * peer's worker does. For fd and tls see node/node.h. Control thread.
+ * peer's worker does. For the rest see node/node.h. Control thread.
  */
-void mk_channel_link(int peer, unsigned worker, bool is_ours, int fd, void *tls);
+void mk_channel_link(int peer, unsigned worker, bool is_ours, int fd, void *tls,
+	const struct mk_record *secrets);
 
 /* When the peer acknowledges a frame. */
 enum mk_channel_ack {
 	MK_ACK_RECEIVED,               /* as soon as it has received it         */
 	MK_ACK_PROCESSED,              /* when it has processed it, too (mk_channel_await) */
 	MK_ACK_BATCHED,                /* after receiving it, perhaps with a delay (batching.h) */
+	MK_ACK_COMMITTED,              /* the same, but a client's acknowledgement waits for it */
+	MK_ACK_CONFIRMED,              /* batched, and its confirmation may wait for a group commit */
 };
 /*
  * Sends a frame from this worker, now or as soon as there is a link. The body is copied. context is passed to
@@ -81,7 +86,7 @@ uint64_t mk_channel_send(int peer, uint8_t type, struct mk_str body, void *conte
  * which must not be NULL, and is acknowledged or rerouted like a frame.
  */
 void mk_channel_send_open(int peer, uint8_t type, struct mk_str body, void *context, enum mk_channel_ack ack);
-/* The context of the open frame's last part, or NULL if no frame is open. */
+/* The context of the open frame's last part, or NULL if no frame is open, or it is full. */
 void *mk_channel_open_context(int peer);
 void mk_channel_extend(int peer, uint8_t type, struct mk_str bytes, void *context);
 /*
@@ -90,7 +95,7 @@ void mk_channel_extend(int peer, uint8_t type, struct mk_str bytes, void *contex
  * known then.
  */
 struct mk_buf *mk_channel_batch(int peer, uint8_t type, uint64_t *seq_out);
-/* In received: the sender hears at once that this frame was read, even if its acknowledgement has to wait for
+/* In received: the sender hears that this frame was read, even if its acknowledgement has to wait for
  * earlier frames. Those may wait for a replica of their own, so two nodes would wait for each other. */
 void mk_channel_confirm(void);
 /*

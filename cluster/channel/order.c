@@ -294,10 +294,26 @@ static struct mk_flight *flight_new(struct mk_flights *t, int peer, const struct
 
 void mk_flights_keep(struct mk_flights *t, int peer, const struct mk_parcel *p) { flight_new(t, peer, p); }
 
+/* Parcels of this node that follow each other in a frame, and are for the same entity, arrive together. */
+static struct mk_flight *shared_flight(struct mk_flights *t, uint64_t seq, const struct mk_parcel *p)
+{
+	struct mk_flight *last;
+
+	if (p->hops != 0 || mk_list_empty(&t->of[0]))
+		return NULL;
+	last = MK_CONTAINER(t->of[0].prev, struct mk_flight, node);
+	if (last->seq != seq || last->path->is_closed)
+		return NULL;
+	return last->path->by_key.hash == key_of(fingerprint_of(mk_parcel_entity(p)), 0) ? last : NULL;
+}
+
 struct mk_flight *mk_flights_add(struct mk_flights *t, int peer, uint64_t seq, const struct mk_parcel *p)
 {
-	struct mk_flight *flight = flight_new(t, peer, p);
+	struct mk_flight *flight = shared_flight(t, seq, p);
 
+	if (flight != NULL)
+		return flight;
+	flight = flight_new(t, peer, p);
 	if (flight != NULL) {
 		flight->seq = seq;
 		flight->forward = forward_of(p);

@@ -148,6 +148,14 @@ static int exchange_proofs(struct mk_pipe *p)
 	return 1;
 }
 
+static int on_secret(gnutls_session_t tls, const char *label, const gnutls_datum_t *secret)
+{
+	struct mk_pipe *p = gnutls_session_get_ptr(tls);
+
+	mk_record_secret(&p->secrets, label, secret);
+	return 0;
+}
+
 int mk_pipe_handshake(struct mk_pipe *p)
 {
 	int r = 1;
@@ -168,7 +176,11 @@ int mk_pipe_handshake(struct mk_pipe *p)
 		event_add(p->readable, NULL);
 	}
 	if (p->stage == HANDSHAKE) {
+		gnutls_session_set_ptr(p->tls, p);
+		gnutls_session_set_keylog_function(p->tls, on_secret);
 		r = tls_handshake(p);
+		/* The session may outlive p. */
+		gnutls_session_set_keylog_function(p->tls, NULL);
 		if (r > 0)
 			p->stage = AUTHENTICATE;
 	}

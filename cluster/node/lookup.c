@@ -4,11 +4,22 @@
 #include <poll.h>
 #include "base/map.h"
 #include "cluster/node/local.h"
+#include "jid/jid.h"
 #include "base/ban.h"
 
 uint64_t mk_node_hash(struct mk_str text) { return mk_hash_keyed(mk_local.key, text.p, text.n) >> 8; }
 
-uint64_t mk_node_fingerprint(const struct mk_jid *bare) { return mk_node_hash(mk_jid_bare(bare)); }
+/* A stanza needs it several times. The address's own hash has a secret key, and more bits than the result. */
+uint64_t mk_node_fingerprint(const struct mk_jid *bare)
+{
+	static _Thread_local struct known { uint64_t hash, fingerprint; } recent[64];
+	const uint64_t hash = bare->bare_hash ^ mk_local.key[0];
+	struct known *k = &recent[hash % (sizeof recent / sizeof *recent)];
+
+	if (k->hash != hash)
+		*k = (struct known){ hash, mk_node_hash(mk_jid_bare(bare)) };
+	return k->fingerprint;
+}
 
 int mk_node_look_for(uint64_t account, bool *is_open_out)
 {

@@ -16,6 +16,8 @@
 #include "conf/config.h"
 #include "loop/worker.h"
 
+struct mk_record;
+
 #define MK_NODE_HERE MK_HOME_HERE      /* instead of a peer: this node      */
 #define MK_NODE_NONE (-2)              /* no node at all                    */
 
@@ -34,9 +36,10 @@ struct mk_node_events {
 	/*
 	 * A channel link is open. If is_ours, this node's worker sends on it; otherwise the peer's worker
 	 * does. The callee takes fd, which is non-blocking, and tls, a gnutls_session_t on fd with no
-	 * buffered input.
+	 * buffered input. It borrows the traffic secrets of that session.
 	 */
-	void (*channel)(int peer, unsigned worker, bool is_ours, int fd, void *tls);
+	void (*channel)(int peer, unsigned worker, bool is_ours, int fd, void *tls,
+		const struct mk_record *secrets);
 	/*
 	 * Another node is about to own the account. Finish the work in progress for it, flush its writes to
 	 * storage, then call mk_node_settled(ticket).

@@ -304,7 +304,7 @@ static bool on_channel(void *arg, int peer, unsigned worker, bool is_ours, struc
 		return false;
 	mk_local.peer[peer].is_relayed |= is_relayed;
 	atomic_store(&mk_local.minor[peer], mk_dialer_minor(mk_local.dialer, peer));
-	mk_local.events->channel(peer, worker, is_ours, fd, tls);
+	mk_local.events->channel(peer, worker, is_ours, fd, tls, mk_sockets_secrets(pipe));
 	return true;
 }
 

@@ -23,6 +23,7 @@ void mk_pipe_drop_socket(struct mk_pipe *p)
 		gnutls_deinit(p->tls);
 	if (p->fd >= 0)
 		close(p->fd);
+	mk_record_wipe(&p->secrets);
 	p->readable = p->writable = NULL;
 	p->tls = NULL;
 	p->fd = -1;
@@ -205,6 +206,8 @@ void mk_pipe_close(struct mk_pipe *p)
 	else
 		event_active(p->writable, EV_WRITE, 0);
 }
+
+const struct mk_record *mk_sockets_secrets(const struct mk_pipe *p) { return &p->secrets; }
 
 int mk_sockets_take(struct mk_pipe *p, gnutls_session_t *tls_out)
 {

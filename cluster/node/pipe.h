@@ -12,6 +12,7 @@
 #include <event2/event.h>
 #include "base/list.h"
 #include "cluster/node/sockets.h"
+#include "tls/record.h"
 
 #define MS            INT64_C(1000)
 #define RECORD_MAX    16384
@@ -50,6 +51,7 @@ struct mk_pipe {
 	int fd;                        /* -1: no socket yet */
 	struct sockaddr_storage other; /* the remote address */
 	gnutls_session_t tls;
+	struct mk_record secrets;      /* of tls; nothing else is set in it */
 	struct event *readable, *writable;
 	uint8_t proof_in[MK_PEER_PROOF], proof_out[MK_PEER_PROOF];
 	size_t proof_in_n;

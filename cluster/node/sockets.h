@@ -62,6 +62,8 @@ void mk_sockets_drain(struct mk_sockets *s);
  * Returns -MK_EAGAIN while output is still buffered; `ready` is called once it is sent.
  */
 int  mk_sockets_take(struct mk_pipe *p, gnutls_session_t *tls_out);
+/* The traffic secrets of its session. After mk_sockets_take they are valid until the callback returns. */
+const struct mk_record *mk_sockets_secrets(const struct mk_pipe *p);
 /* True if this node has dialled the connection through a third one. */
 bool mk_sockets_is_relayed(const struct mk_pipe *p);
 

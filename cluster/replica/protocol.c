@@ -57,7 +57,7 @@ void mk_replica_post(void (*fn)(int peer), int peer)
 static struct mk_str text_of(const struct mk_buf *b) { return (struct mk_str){ b->p, b->n }; }
 
 /* Sends here.body, and returns the number of its frame. */
-static uint64_t send_body(int peer, bool is_batched)
+static uint64_t send_body(int peer, bool is_batched, enum mk_channel_ack ack)
 {
 	uint64_t seq = 0;
 	struct mk_buf *batch = is_batched && mk_node_knows(peer, MK_REPLICA_BATCHES_SINCE)
@@ -65,7 +65,7 @@ static uint64_t send_body(int peer, bool is_batched)
 	struct mk_buf last = here.batched;
 
 	if (batch == NULL)
-		return mk_channel_send(peer, MK_FRAME_REPLICA, text_of(&here.body), NULL, MK_ACK_BATCHED);
+		return mk_channel_send(peer, MK_FRAME_REPLICA, text_of(&here.body), NULL, ack);
 	mk_field_add_delta(batch, batch->n != 0 && here.batched_peer == peer ? text_of(&last) : MK_STR_NONE,
 		text_of(&here.body));
 	here.batched = here.body;
@@ -76,6 +76,8 @@ static uint64_t send_body(int peer, bool is_batched)
 
 void mk_replica_send(const struct mk_replica_change *c)
 {
+	/* The confirmation of a plugin's item holds up only acknowledgements (mk_confirm_hold_ack). */
+	const bool may_wait = c->set != NULL && c->set->inst != NULL;
 	struct mk_buf *b = &here.body;
 
 	if (here.has_ended || !mk_replica_peer_is_up(c->peer) || !mk_node_knows(c->peer, MK_REPLICAS_SINCE))
@@ -89,7 +91,8 @@ void mk_replica_send(const struct mk_replica_change *c)
 		mk_field_add_str(b, c->key);
 		mk_field_add_str(b, c->bytes);
 	}
-	mk_confirm_sent(c->peer, send_body(c->peer, c->is_batched));
+	mk_confirm_sent(c->peer,
+		send_body(c->peer, c->is_batched, may_wait ? MK_ACK_CONFIRMED : MK_ACK_BATCHED));
 	if (b->n > MK_READ_BUF)
 		mk_buf_free(b);
 }

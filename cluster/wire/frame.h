@@ -18,6 +18,8 @@
 enum mk_frame_flag {
 	MK_FRAME_CRITICAL = 1,         /* an unknown type closes the link instead of being skipped */
 	MK_FRAME_ACK_LATER = 2,        /* on a channel: nobody waits for its acknowledgement */
+	MK_FRAME_ACK_SOON = 4,         /* its acknowledgement or confirmation may wait for a group commit */
+	MK_FRAME_UNHURRIED = 8,        /* no client of its node waits for each acknowledgement */
 };
 
 struct mk_frame {

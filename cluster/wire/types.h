@@ -15,12 +15,13 @@
 
 /* Both nodes need the same major version. They use the highest minor version that both know. */
 #define MK_WIRE_MAJOR 1
-#define MK_WIRE_MINOR 6
+#define MK_WIRE_MINOR 7
 #define MK_WIRE_MINOR_MIN 1            /* the oldest that is still understood */
 #define MK_REPLICAS_SINCE 3            /* the first with the replica service */
 #define MK_LEASES_SINCE 4
 #define MK_REPLICA_BATCHES_SINCE 5
 #define MK_PROOFS_SINCE 6              /* a process proves that it shares the database */
+#define MK_SHARED_FRAMES_SINCE 7       /* a FANOUT has several stanzas, a MESSAGE several addresses */
 
 enum mk_frame_type {
 	/* The first frames of every connection (control.h). */

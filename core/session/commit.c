@@ -16,6 +16,7 @@
 #include <meerkat/relay.h>
 #include "loop/worker.h"
 #include "session/tables.h"
+#include "store/journal_delay.h"
 #include "base/ban.h"
 
 void mk_commits_add(struct mk_commits *c, uint32_t count, struct mk_stanza *original)
@@ -189,9 +190,6 @@ static struct keeping *keeping_add(int64_t position, struct mk_stanza *waiter)
 
 	k->position = position;
 	k->original = waiter != NULL ? mk_stanza_ref(mk_stanza_ticket(waiter)) : NULL;
-	/* Another node's channel waits, and with it all messages behind this one. */
-	if (waiter != NULL && k->original->awaiter != 0)
-		mk_journal_hurry();
 	mk_list_push(&t->keeping, &k->node);
 	if (!t->is_keeping)
 		keeping_wait(t);
@@ -210,7 +208,7 @@ struct mk_stanza *mk_ev_keep(const struct mk_ev_stanza *ev, struct mk_stanza *s)
 	}
 	if (awaited == MK_AWAITED_NOT || !mk_journal_is_open())
 		return ev->stanza;
-	position = mk_journal_write(s);
+	position = awaited == MK_AWAITED_SYNCED ? mk_journal_write_for_ack(s) : mk_journal_write(s);
 	/* The sender waits for the rows. The record covers work that has no row yet (mk_append_late). */
 	if (awaited == MK_AWAITED_ROWS)
 		return ev->stanza;

@@ -32,6 +32,7 @@
 #include "store/store.h"
 #include "xml/refusal.h"
 #include "xml/delay.h"
+#include "store/journal_delay.h"
 #include "base/ban.h"
 
 #define SESSIONS_ALWAYS 16             /* of a worker, however full the memory is */
@@ -767,6 +768,13 @@ static bool is_held_groupchat(const struct mk_stanza *s)
 	       atomic_load_explicit(&s->refs, memory_order_relaxed) > 1);
 }
 
+static int64_t journal_input(const struct mk_session *ses, struct mk_stanza *s)
+{
+	if (!mk_journal_is_open())
+		return 0;
+	return ses->durability == MK_DURABLE_ASYNC ? mk_journal_write(s) : mk_journal_write_for_ack(s);
+}
+
 static void in_then(struct mk_event *e, enum mk_verdict v)
 {
 	struct mk_session *ses = e->ev.session;
@@ -775,7 +783,7 @@ static void in_then(struct mk_event *e, enum mk_verdict v)
 	if (v == MK_NEXT) {
 		mk_stanza_seal(s);
 		if ((ses->flags & MK_SES_ACKS) && ((s->flags & MK_STANZA_STORABLE) || is_held_groupchat(s))) {
-			int64_t pos = mk_journal_is_open() ? mk_journal_write(s) : 0;
+			int64_t pos = journal_input(ses, s);
 			if (pos > 0) {
 				ses->acks->last_pos = pos;
 			} else if (pos < 0) {

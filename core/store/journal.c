@@ -558,6 +558,20 @@ int64_t mk_journal_write(struct mk_stanza *s)
 	return write_record(s, 0);
 }
 
+static _Thread_local bool writes_for_ack;
+
+int64_t mk_journal_write_for_ack(struct mk_stanza *s)
+{
+	int64_t position;
+
+	writes_for_ack = true;
+	position = mk_journal_write(s);
+	writes_for_ack = false;
+	return position;
+}
+
+bool mk_journal_writes_for_ack(void) { return writes_for_ack; }
+
 int64_t mk_journal_write_own(struct mk_stanza *s)
 {
 	int64_t position = mk_journal_is_open() ? write_record(s, 0) : -MK_ECLOSED;
@@ -915,7 +929,8 @@ static void wait_for(int64_t position, struct mk_task *t, _Atomic bool *request)
 	w->task = t;
 	mk_list_push(&l->waits, &w->node);
 	atomic_store(&l->has_waits, true);
-	tell_holder(l, position);
+	if (request == &j->wants_round || !mk_journal_acks_may_wait())
+		tell_holder(l, position);
 	/* A round that ended meanwhile may not have seen it, and be the last one. */
 	if (atomic_load(&l->synced) >= position)
 		end_waits(l);
@@ -943,23 +958,35 @@ void mk_journal_end_ack_delay(void)
 		mk_journal_wake(&j->wants_round);
 }
 
+/* All workers read *until, so it is not written more often than necessary. */
+static void extend(_Atomic mk_usec *until, mk_usec usec)
+{
+	if (atomic_load_explicit(until, memory_order_relaxed) < mk_self->now + usec - j->short_delay_usec / 2)
+		atomic_store(until, mk_self->now + usec);
+}
+
 void mk_journal_hurry(void)
 {
-	mk_usec now = mk_self->now;
-
-	/* All workers read this, so it is not written more often than necessary. */
-	if (atomic_load_explicit(&j->hurry_until, memory_order_relaxed) < now + j->short_delay_usec / 2)
-		atomic_store(&j->hurry_until, now + j->short_delay_usec);
+	extend(&j->hurry_until, j->short_delay_usec);
 	mk_journal_end_ack_delay();
+}
+
+bool mk_journal_acks_may_wait(void)
+{
+	return j->short_delay_usec >= MK_SHORT_ACK_DELAY_USEC &&
+	       mk_self->now >= atomic_load_explicit(&j->prompt_until, memory_order_relaxed);
 }
 
 void mk_journal_ack_wanted(mk_usec previous_ack, uint8_t *in_a_row)
 {
-	if (!mk_journal_is_open() || mk_self->now - previous_ack >= j->short_delay_usec)
+	if (!mk_journal_is_open() || mk_self->now - previous_ack >= j->short_delay_usec) {
 		*in_a_row = 0;
-	else if (*in_a_row == PROMPT_IF_BUSY ||
-	         ++*in_a_row >= (mk_journal_is_busy(mk_self->now) ? PROMPT_IF_BUSY : PROMPT))
+	} else if (*in_a_row == PROMPT_IF_BUSY ||
+	           ++*in_a_row >= (mk_journal_is_busy(mk_self->now) ? PROMPT_IF_BUSY : PROMPT)) {
+		/* Long enough for the client's next message, although another node may delay this one. */
+		extend(&j->prompt_until, 2 * j->short_delay_usec);
 		mk_journal_hurry();
+	}
 }
 
 void mk_journal_unwait(struct mk_task *t)

@@ -4,10 +4,10 @@
 
 #include <pthread.h>
 #include "store/journal.h"
+#include "store/journal_delay.h"
 #include "store/journal_marks.h"
 #include "store/segment.h"
 
-#define SHORT_DELAY_USEC 50000
 #define RETRY_USEC     1000000         /* after a file couldn't be made     */
 
 /* With MK_STAGE_FINISHED, in marks only: nothing that a crash of the machine can undo has caused it. */
@@ -84,6 +84,7 @@ struct mk_journal {
 	_Atomic bool wants_late_round; /* within ack_delay_usec                 */
 	_Atomic mk_usec late_since;    /* when that was set                     */
 	_Atomic mk_usec hurry_until;   /* no acknowledgement is delayed before  */
+	_Atomic mk_usec prompt_until;  /* a client waits for each of its own    */
 	/* under round */
 	mk_usec backoff;
 	struct mk_list replaced;

@@ -232,9 +232,9 @@ static int first_segment(struct log *l)
 
 static int64_t short_delay(int64_t ack_delay_usec)
 {
-	if (ack_delay_usec < SHORT_DELAY_USEC)
+	if (ack_delay_usec < MK_SHORT_ACK_DELAY_USEC)
 		return ack_delay_usec;
-	return ack_delay_usec / 4 > SHORT_DELAY_USEC ? ack_delay_usec / 4 : SHORT_DELAY_USEC;
+	return ack_delay_usec / 4 > MK_SHORT_ACK_DELAY_USEC ? ack_delay_usec / 4 : MK_SHORT_ACK_DELAY_USEC;
 }
 
 int mk_journal_open(const struct mk_journal_conf *c, struct mk_diag *d)

@@ -74,6 +74,9 @@ void mk_journal_sync_round(void)
 	atomic_store(&j->wants_late_round, false);
 	for (unsigned i = 0; i < j->workers; i++)
 		acks += atomic_exchange(&j->logs[i].acks, 0);
+	/* The rounds of a node are shorter, so it also counts most of those that shared the previous ones. */
+	if (mk_cluster != NULL && began - atomic_load(&j->round_end) < j->ack_delay_usec)
+		acks += atomic_load(&j->round_acks) * 3 / 4;
 	atomic_store(&j->round_acks, acks);
 	mk_journal_replaced_take();
 	/* Who has something to save, then positions, then what is dirty, then the
@@ -322,8 +325,14 @@ static mk_usec late_round_at(void)
 {
 	mk_usec since = atomic_load(&j->late_since);
 
-	return since + (mk_journal_is_busy(since) ? j->ack_delay_usec : j->short_delay_usec);
+	/* In a cluster, other nodes and their clients wait for this sync too. */
+	if (mk_cluster != NULL || !mk_journal_is_busy(since))
+		return since + j->short_delay_usec;
+	return since + j->ack_delay_usec;
 }
+
+/* A busy node asks for a round after each short delay, by a timer that may be a little late. */
+static mk_usec frequent_usec(void) { return j->short_delay_usec * (mk_cluster != NULL ? 17 : 16) / 16; }
 
 void *mk_journal_sync_main(void *arg)
 {
@@ -351,8 +360,8 @@ void *mk_journal_sync_main(void *arg)
 			late_at = 0;
 			/* While rounds are frequent, the next one comes before any late one is due. So the
 			 * thread sets one timer, and is not woken for each request of a late round. */
-			if (now - atomic_load(&j->round_end) < j->short_delay_usec)
-				look_at = now + j->short_delay_usec;
+			if (now - atomic_load(&j->round_end) < frequent_usec())
+				look_at = now + frequent_usec();
 			pthread_mutex_unlock(&j->lock);
 			pthread_mutex_lock(&j->round);
 			atomic_store(&busy_since, now);
@@ -374,7 +383,7 @@ void *mk_journal_sync_main(void *arg)
 
 			if (house_at != 0 && (until == 0 || house_at < until))
 				until = house_at;
-			j->wakes_soon = until != 0 && until - now <= j->short_delay_usec;
+			j->wakes_soon = until != 0 && until - now <= frequent_usec();
 			sleep_until(until);
 		}
 	}

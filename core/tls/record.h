@@ -54,6 +54,10 @@ bool mk_record_begin(struct mk_record *r, gnutls_session_t s);
 /* The same for a client's session, between two records. It also fails after a KeyUpdate, whose secrets GnuTLS
  * does not tell. The server's tickets must have been read, as a later one ends the connection. */
 bool mk_record_begin_as_client(struct mk_record *r, gnutls_session_t s);
+/* In tls.c: an adopted session (mk_tls_adopt) goes on without GnuTLS, if that is possible. It must be between
+ * two records, and use no tickets. secrets has got those of its handshake. */
+struct mk_tls;
+void mk_tls_take_over_records(struct mk_tls *t, const struct mk_record *secrets, bool is_client);
 /* Frees the cipher handles, which are recreated on demand. Call it before another thread uses r. */
 void mk_record_rest(struct mk_record *r);
 /* The same for all connections of this thread. */

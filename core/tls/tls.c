@@ -357,6 +357,15 @@ struct mk_tls *mk_tls_adopt(void *session, int fd)
 	return t;
 }
 
+void mk_tls_take_over_records(struct mk_tls *t, const struct mk_record *secrets, bool is_client)
+{
+	t->record = *secrets;
+	if (!(is_client ? mk_record_begin_as_client : mk_record_begin)(&t->record, t->session))
+		return;
+	gnutls_deinit(t->session);
+	t->session = NULL;
+}
+
 static void begin_free(struct begin **bp)
 {
 	struct begin *b = *bp;
