@@ -35,10 +35,12 @@ def test_a_block_holds_at_the_last_node_without_the_database(connect):
             a.stop()
             c.stop()
             until_sees(b, a="left", c="left")
-            errors = []
             for to in *(client.bare for client in blockers), other.jid:
                 eve.message(to, "hello")
-                errors.append([condition(e) for e in eve.settle(to) if name(e) == "message"])
+                assert not [e for e in eve.settle(to) if name(e) == "message"]
         finally:
             db.start()
-        assert errors == [["internal-server-error"]] * len(blockers) + [[]]
+        errors = [eve.until(lambda e: name(e) == "message") for _ in blockers]
+        assert {e.get("from"): condition(e) for e in errors} == {
+            client.bare: "service-unavailable" for client in blockers}
+        assert not [e for e in eve.settle(other.jid) if name(e) == "message"]
