@@ -9,6 +9,7 @@ import { addLabels } from "./labels.js";
 import { nextSteps } from "./next-steps.js";
 import { endNotifications, notifications } from "./notifications.js";
 import { showRecent } from "./recent.js";
+import { adaptRooms } from "./rooms.js";
 import { followReading } from "./unread.js";
 import { addUserSearch } from "./user-search.js";
 
@@ -141,6 +142,7 @@ async function adapt(converse, config, pages) {
 		drawBar(api, pages);
 		addUserSearch(this._converse, converse.env);
 		addLabels();
+		adaptRooms(this._converse);
 		catchUp(this._converse, converse.env, followReading(this._converse, converse.env));
 		showRecent(this._converse, converse.env, notifications(this._converse, converse.env),
 			nextSteps(this._converse, converse.env, pages));

@@ -17,6 +17,12 @@ from support.webpush import Browser, PushService, b64
 pytestmark = [pytest.mark.outside("starts a browser"), pytest.mark.heavy]
 
 MDS = "urn:xmpp:mds:displayed:0"
+BOOKMARKS = "urn:xmpp:bookmarks:1"
+# Notices disappear after some seconds.
+RECORD_NOTICES = """window.notices = new Set();
+    new MutationObserver(() => document.querySelectorAll('.chat-info__message').forEach((e) =>
+        e.textContent.trim() && notices.add(e.textContent.trim())))
+        .observe(document, { subtree: true, childList: true })"""
 # A browser subscribes only at its maker's push service, which a test can't reach.
 SUBSCRIBE = "PushManager.prototype.subscribe = async () => ({ toJSON: () => arguments[0] })"
 CLICK = """registration.getNotifications().then(([notification]) =>
@@ -54,6 +60,10 @@ def b():
 
 def devtools(b, command, **params):
     return b.call("POST", b.session + "/goog/cdp/execute", {"cmd": command, "params": params})
+
+
+def workers(b):
+    return [t for t in devtools(b, "Target.getTargets")["targetInfos"] if t["url"].endswith("/worker.js")]
 
 
 def log_in(b, s, account):
@@ -102,12 +112,32 @@ def test_the_empty_pane_leads_to_a_private_group(s, b, online):
     b.until("!!document.querySelector('#welcome a[href=\"/account/#/invitations\"]')?.checkVisibility()")
     axe.check(b)
     b.press("Start a group")
-    b.until("[...document.querySelectorAll('form.confirm')].some((f) => "
+    # A dialog that is still fading in does not close, and its backdrop stays.
+    b.until("[...document.querySelectorAll('.modal[aria-hidden=false] form.confirm')].some((f) => "
             "(f.elements.reason.value = 'Garden') && !f.requestSubmit())")
     b.until("!!document.querySelector('converse-muc .chat-textarea')")
     room = Room(b.until("document.querySelector('#recent li button')?.dataset.jid"))
     until(lambda: {"muc_membersonly", "muc_nonanonymous", "muc_persistent"} <= set(room.disco(phone)[1]))
     axe.check(b)
+
+
+@pytest.mark.parametrize("name,nick,is_private", [
+    ("Hélène 🌻", "Hélène 🌻", True), ("Bob", "Bob-2", False), ("", None, True)])
+def test_a_bookmarked_room_shows_her_name_and_no_routine_notices(s, b, online, name, nick, is_private):
+    phone, bob = online(s, 2)
+    room = Room(f"{phone.account.user}@conference.{s.domain}")
+    room.create(bob, "Bob", membersonly=int(is_private), whois="anyone", persistentroom=1)
+    room.affiliation(bob, phone.bare, "member")
+    room.send_subject(bob, "Sunday")
+    room.said(bob, "Welcome home")
+    ok(phone.iq("set", f"<vCard xmlns='vcard-temp'><NICKNAME>{name}</NICKNAME></vCard>"))
+    ok(Node(phone.bare, BOOKMARKS).publish(phone, room.jid,
+                                           f"<conference xmlns='{BOOKMARKS}' autojoin='true'/>"))
+    devtools(b, "Page.addScriptToEvaluateOnNewDocument", source=RECORD_NOTICES)
+    log_in(b, s, phone.account)
+    bob.until(lambda e: e.get("from") == room.at(nick or phone.account.user))
+    b.until("document.querySelector('converse-muc')?.innerText.includes('Welcome home')")
+    assert b.run("return [...notices]") == ([] if is_private else ["This groupchat is not anonymous"])
 
 
 def test_the_open_conversation_is_still_listed_after_a_logout(s, b, online):
@@ -178,7 +208,10 @@ def test_it_is_installable_and_notifies_while_closed_until_the_logout(s, b, serv
     # Only a person's click lets the worker open a window, so this one finds the chat open.
     b.open(s.url + "/chat/")
     lists(b, (bob, 1))
-    worker, = (t for t in devtools(b, "Target.getTargets")["targetInfos"] if t["url"].endswith("/worker.js"))
+    # The browser stops a worker that has been idle for 30 seconds.
+    devtools(b, "ServiceWorker.startWorker", scopeURL=s.url + "/chat/")
+    until(lambda: workers(b))
+    worker, = workers(b)
     devtools(b, "Target.sendMessageToTarget",
              **devtools(b, "Target.attachToTarget", targetId=worker["targetId"]),
              message=json.dumps({"id": 1, "method": "Runtime.evaluate", "params": {"expression": CLICK}}))
