@@ -18,6 +18,9 @@ static const struct mk_conf_item items[] = {
 	MK_CONF_I(struct groups_conf, max_members, "1000", "1..100000",
 		"Largest number of members of a group. Each of them gets the presence of all others."),
 	MK_CONF_I(struct groups_conf, max_rooms, "100", "0..1000", "Largest number of rooms of a group."),
+	MK_CONF_B(struct groups_conf, admin_as_owner, "no",
+		"If a group's room has no owner, a member who administers the whole server becomes its owner "
+		"at her next login."),
 	{ 0 }
 };
 static const struct mk_conf_schema schema = MK_CONF_SCHEMA(struct groups_conf, items);

@@ -9,7 +9,7 @@
 #include <meerkat/svc/groups.h>
 #include <meerkat/svc/roster.h>
 
-struct groups_conf { int64_t max_groups, max_members, max_rooms; };
+struct groups_conf { int64_t max_groups, max_members, max_rooms; bool admin_as_owner; };
 
 /* These numbers are stored. */
 enum group_flag { GROUP_EVERYBODY = 1, GROUP_IMPORTED = 2, GROUP_COPY = 4 /* of another region's */ };

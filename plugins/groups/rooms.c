@@ -6,6 +6,7 @@
  */
 #include <meerkat/cursor.h>
 #include <meerkat/region.h>
+#include <meerkat/rights.h>
 #include <meerkat/svc/portable.h>
 #include <meerkat/svc/rooms.h>
 #include <pthread.h>
@@ -26,6 +27,7 @@ const struct mk_table given_table = { .size = sizeof given_table, .version = 2, 
 	.addresses = MK_ADDRESSES({ "room name", MK_ADDRESS_NONE, NULL }) };
 
 struct update {
+	struct mk_inst *inst;
 	struct mk_store *st;
 	const struct mk_jid *user;
 	struct groups groups;          /* that the user is in                   */
@@ -105,6 +107,22 @@ static int update_bookmark(const struct update *u, const struct mk_jid *room)
 	return r == 0 && is_renamed ? record(u, room, GIVEN_BOOKMARK, name) : r;
 }
 
+/* `setup` creates a family's room before there is an account that could own it. */
+static int give_ownership(const struct update *u, const struct mk_jid *room)
+{
+	const struct groups_conf *conf = mk_inst_conf(u->inst);
+
+	if (!conf->admin_as_owner || mk_account_rights(u->user) != MK_RIGHTS_SERVER ||
+	    u->muc->size <= offsetof(struct mk_room_members_svc, set_missing_owner))
+		return 0;
+	const int r = u->muc->set_missing_owner(u->muc_inst, u->st, room, u->user);
+
+	if (r > 0)
+		mk_log(u->inst, MK_INFO, "an administrator now owns a room that had no owner",
+			"user=%s room=%s", mk_jid_full(u->user), mk_jid_full(room));
+	return r;
+}
+
 /* The room is asked each time, because a membership can end there, as it does with a registration. */
 static int give(const struct update *u, const struct mk_jid *room)
 {
@@ -116,6 +134,8 @@ static int give(const struct update *u, const struct mk_jid *room)
 	/* The record comes first, so that a membership is never left behind. */
 	if (r == MK_ROOM_STRANGER && (r = record(u, room, GIVEN_MEMBERSHIP, NULL)) == 0)
 		r = u->muc->set_member(u->muc_inst, u->st, room, u->user, true);
+	if (r >= 0)
+		r = give_ownership(u, room);
 	if (r < 0 || (r = read_record(u, room, GIVEN_COMPLETE, &row)) < 0)
 		return r;
 	if (r > 0)
@@ -190,7 +210,7 @@ static int update_user(struct mk_inst *i, struct mk_store *st, const struct mk_j
 	const struct mk_jid *destroyed)
 {
 	struct groups all = index_list_for(mk_store_arena(st), user);
-	struct update u = { .st = st, .user = user, .groups.v = all.v, .destroyed = destroyed };
+	struct update u = { .inst = i, .st = st, .user = user, .groups.v = all.v, .destroyed = destroyed };
 	int r;
 
 	if (mk_region_is_remote(user))

@@ -68,16 +68,37 @@ void members_answer(struct room *r, const struct mk_elem *question, struct mk_el
 	mk_jid_unref(&user);
 }
 
-static int set_member(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
-	const struct mk_jid *user, bool is_member)
+static int set_affiliation(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
+	const struct mk_jid *user, const char *affiliation)
 {
 	struct mk_elem *query = mk_elem_new(mk_store_arena(st), "query", NS_MUC_ADMIN);
 	struct mk_elem *item = mk_elem_add(query, "item", NULL);
 	const struct mk_elem *answer;
 
 	mk_elem_set(item, "jid", mk_jid_full(user));
-	mk_elem_set(item, "affiliation", is_member ? "member" : "none");
+	mk_elem_set(item, "affiliation", affiliation);
 	return ask(i, st, room, true, query, &answer);
+}
+
+static int set_member(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
+	const struct mk_jid *user, bool is_member)
+{
+	return set_affiliation(i, st, room, user, is_member ? "member" : "none");
+}
+
+static int set_missing_owner(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
+	const struct mk_jid *user)
+{
+	struct mk_elem *query = mk_elem_new(mk_store_arena(st), "query", NS_MUC_ADMIN);
+	const struct mk_elem *owners;
+
+	mk_elem_set(mk_elem_add(query, "item", NULL), "affiliation", "owner");
+	int r = ask(i, st, room, false, query, &owners);
+
+	if (r < 0 || mk_elem_child(owners, "item", NULL) != NULL)
+		return r;
+	r = set_affiliation(i, st, room, user, "owner");
+	return r < 0 ? r : 1;
 }
 
 static int describe(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room, const char **name_out,
@@ -101,7 +122,7 @@ static int describe(struct mk_inst *i, struct mk_store *st, const struct mk_jid 
 int members_start(struct mk_inst *i)
 {
 	static const struct mk_room_members_svc svc = { sizeof svc, is_persistent, standing, set_member,
-		describe };
+		describe, set_missing_owner };
 
 	return mk_service_offer(i, "room-members", 1, &svc);
 }

@@ -37,7 +37,7 @@ static json_int_t count_accounts(const struct setup *s)
 	return n;
 }
 
-/* It has no owner, as there is no account yet. A room of that name that exists is not opened to the group. */
+/* Its owner comes later, by admin_as_owner. A room of that name that exists is not opened to the group. */
 static int make_common_room(const struct setup *s)
 {
 	json_t *rows = rows_of("muc service", domain_args(s));
@@ -93,6 +93,20 @@ int setup_group(struct setup *s)
 	return outline_has(s, "plugin", "muc") && !access_has_accounts(s, domain) ? make_common_room(s) : 0;
 }
 
+static void show_everybody(const struct setup *s)
+{
+	json_t *args = domain_args(s), *rows, *row;
+	size_t i;
+
+	puts("All accounts are each other's contacts, as members of the group 'everybody'.");
+	json_object_set_new(args, "group", json_string("everybody"));
+	rows = rows_of("group show", args);
+	json_array_foreach(rows, i, row)
+		if (strcmp(field(row, "kind"), "room") == 0)
+			printf("Their apps join the room %s.\n", field(row, "jid"));
+	json_decref(rows);
+}
+
 static void show_groups(const struct setup *s)
 {
 	json_t *rows = rows_of("group list", domain_args(s)), *row;
@@ -101,7 +115,7 @@ static void show_groups(const struct setup *s)
 	json_array_foreach(rows, i, row)
 		if (json_is_true(json_object_get(row, "everybody")) &&
 		    strcmp(field(row, "group"), "everybody") == 0)
-			puts("All accounts are each other's contacts, as members of the group 'everybody'.");
+			show_everybody(s);
 	json_decref(rows);
 }
 
@@ -128,13 +142,20 @@ static void show_ports(const struct setup *s)
 	static const char *const uses[][2] = { { "c2s", "clients" }, { "http", "web pages and files" },
 		{ "s2s", "other servers and push services" }, { "proxy65", "file transfers" } };
 	const char *port;
+	int shown = 0;
 
-	puts("\n2. Open these ports:\n");
 	for (size_t k = 0; k < sizeof uses / sizeof *uses; k++)
 		for (size_t i = 0; (port = outline_at(s, "public", i)) != NULL; i++)
 			if (outline_has_listener(s, uses[k][0], (int)strtol(port, NULL, 10)) &&
-			    !is_unused(s, port))
+			    !is_unused(s, port)) {
+				if (shown++ == 0)
+					puts("\n2. Open these ports:\n");
 				printf("   TCP %-5s  %s\n", port, uses[k][1]);
+			}
+	if (shown == 0)
+		puts("\n2. The server listens only on loopback, so other machines can't reach it. Unless a\n"
+			"   proxy forwards to it, change each 'address' under 'listeners', and repeat this "
+			"command.\n");
 	if (setup_exists(s, SETUP_TURN))
 		puts("   TCP 3478, UDP 3478 and 49152-65535  calls; behind NAT, see 'man meerkat-turn'");
 	else if (!outline_has(s, "plugin", "extdisco"))

@@ -232,6 +232,18 @@ def test_rooms_come_and_go_with_the_group(s, connect):
     assert second.addresses() == [b.bare]
 
 
+@pytest.mark.parametrize("settings,expected", [({}, "member"), ({"admin_as_owner": True}, "owner")])
+def test_an_administrator_gets_only_a_room_without_an_owner(make_server, settings, expected):
+    s = make_server({"host_types": {"people": {"plugins": {"groups": settings}}}})
+    owned, ownerless = private_room(s), Room("ownerless@conference." + DOMAIN)
+    user, admin = s.account(), s.account()
+    s.command("muc create", room=ownerless.jid, owner=ownerless.jid)
+    s.command("admin grant", jid=admin.jid)
+    Group(s, owned.jid, ownerless.jid, user.jid, admin.jid)
+    assert affiliation(s, owned, admin.jid) == affiliation(s, ownerless, user.jid) == "member"
+    assert affiliation(s, ownerless, admin.jid) == expected
+
+
 def test_a_lost_membership_comes_back(s, connect):
     """Some apps end their registration with a room to turn off its notifications."""
     room, a = private_room(s), online(connect, s)

@@ -49,7 +49,7 @@ def test_it_ends_with_records_ports_and_one_invitation(s, kind, federates):
 def test_a_family_has_contacts_and_an_administrator_also_in_a_new_domain(s, connect):
     s.setup(DOMAIN, "--kind", "family", "--resolver", "127.0.0.1")
     s.start()
-    assert "group 'everybody'" in s.setup(DOMAIN)
+    assert "group 'everybody'.\nTheir apps join the room family@conference." in s.setup(DOMAIN)
     for user in "alice", "bob":
         s.setup(DOMAIN, user, input="a long secret")
     alice = connect(mk.Account("alice", DOMAIN, "a long secret"), server=s)
@@ -59,13 +59,28 @@ def test_a_family_has_contacts_and_an_administrator_also_in_a_new_domain(s, conn
     (identity,), features, _ = room.disco(alice)
     assert identity[2] == "Family" and {"muc_membersonly", "muc_nonanonymous", "muc_hidden"} <= set(features)
     assert room.jids(alice, "owner") == [] and room.jids(alice, "member") == [alice.bare]
-    s.ctl("admin", "grant", alice.bare)
+    for user in "alice", "bob":
+        s.ctl("admin", "grant", f"{user}@{DOMAIN}")
+        admin = connect(mk.Account(user, DOMAIN, "a long secret"), server=s)
+        assert room.jids(admin, "owner") == [alice.bare]
     s.ctl("group", "delete", DOMAIN, "everybody")
     assert "4. Invite people" in s.setup(DOMAIN, "--kind", "family")
     assert s.ctl_json("group", "list", DOMAIN) == []
     os.remove(s.path("conf.d", DOMAIN + ".yml"))
     said = s.setup("new.test")
     assert "https://new.test/invite/" in said and "group 'everybody'" in said
+
+
+def test_it_says_so_if_no_port_is_public(s):
+    s.setup(DOMAIN, "--kind", "app")
+    for path in ("meerkat.yml",), ("conf.d", "00-setup.yml"):
+        config = yaml.safe_load(s.read(*path))
+        for listener in config["listeners"]:
+            listener["address"] = "127.0.0.1"
+        s.write(yaml.safe_dump(config), *path)
+    s.start()
+    said = s.setup(DOMAIN)
+    assert "2. The server listens only on loopback" in said and "Open these ports" not in said
 
 
 @pytest.mark.real_time("uses a terminal")

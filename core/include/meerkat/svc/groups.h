@@ -40,6 +40,9 @@ struct mk_room_members_svc {
 	/* Since 1.68: what a member's bookmark has. The texts are in the store's arena, or NULL. */
 	int (*describe)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
 		const char **name_out, const char **password_out);
+	/* Since 1.71: makes user the owner if the room has none. 1 if it did, or 0. */
+	int (*set_missing_owner)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
+		const struct mk_jid *user);
 };
 
 /* "room-description/1", since 1.68: a stored room tells the plugins that offer it when describe() has a new
