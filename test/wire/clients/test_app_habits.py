@@ -104,6 +104,17 @@ def test_dino_learns_that_its_new_room_has_become_private(muc):
     assert any(name(e) == "message" and 104 in codes(e) for e in room.got(muc.owner))
 
 
+def test_conversations_joins_again_while_it_changes_its_nickname(muc):
+    """At its first login, it follows a group's invitation before it knows the user's name."""
+    room, ben = muc.room(), muc.person()
+    room.join(ben, "ben")
+    ben.send("<presence to='%s'/>" % room.at("Ben"))
+    room.send_join(ben, "ben")
+    own = [(e.get("from"), e.get("type")) for e in room.got(ben) if name(e) == "presence" and 110 in codes(e)]
+    assert own == [(room.at("ben"), "unavailable"), (room.at("Ben"), None),
+                   (room.at("Ben"), "unavailable"), (room.at("ben"), None)]
+
+
 @pytest.mark.workaround("http.dino-downloads")
 def test_only_dinos_download_ends_its_connection(make_server, online):
     s, content = make_server(start=False), b"x" * 79557
