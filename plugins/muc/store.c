@@ -705,6 +705,18 @@ static bool is_checked(struct mk_inst *i, struct mk_check *c, struct mk_str name
 	return is;
 }
 
+/* Nobody can enter a members-only room without members. `setup` makes one before there are accounts. */
+static bool is_unused(struct mk_store *st, const struct mk_value *room)
+{
+	const struct mk_value first[] = { room[R_ROOM], mk_textz("") };
+	const struct mk_range r = { .size = sizeof r, .after = first, .limit = 1 };
+	struct mk_rows rows;
+
+	return room[R_MEMBERS_ONLY].as.i != 0 &&
+	       mk_query(st, &affil_table, &room[R_DOMAIN], &r, &rows) == MK_STORE_OK &&
+	       (rows.n == 0 || !is_of_room(rows.row, room));
+}
+
 /* Adds to *found, and reports the first ones. False: storage has failed. */
 static bool report_ownerless(struct mk_inst *i, struct mk_check *c, struct mk_store *st,
 	const struct mk_rows *rooms, unsigned *found)
@@ -718,7 +730,7 @@ static bool report_ownerless(struct mk_inst *i, struct mk_check *c, struct mk_st
 			continue;
 		if (read_owners(st, v, 100, &owners) != MK_STORE_OK)
 			return false;
-		if (has_owner_among(&owners, v))
+		if (has_owner_among(&owners, v) || is_unused(st, v))
 			continue;
 		mk_check_report(c, MK_CHECK_WARNING, "muc", text_in(st, &v[R_ROOM]), NAME_AN_OWNER,
 			"has no owner%s", ++*found > OWNERLESS_NAMED ? "; no further rooms were read" : "");

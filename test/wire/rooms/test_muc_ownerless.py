@@ -55,3 +55,11 @@ def test_a_removal_over_http_keeps_its_status(s):
     with Api(s.http, basic("root", "a long secret")) as api:
         assert api("DELETE", "/api/v1/accounts/" + leaves.jid)[0] == 204
     assert ownerless(s) == [room]
+
+
+def test_a_private_room_is_named_only_once_it_has_members(s):
+    room = "family@conference." + s.domain
+    s.ctl("muc", "create", room, room, "membersonly=1")
+    assert ownerless(s) == []
+    s.ctl("muc", "affiliation", room, s.account().jid, "member")
+    assert ownerless(s) == [room]
