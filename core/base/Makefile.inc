@@ -9,6 +9,7 @@ libcore_a_SOURCES += \
 libcore_a_SOURCES += core/base/cluster_ops.c core/base/cluster_ops.h core/base/intern.c core/base/rate.h
 libcore_a_SOURCES += core/base/cpus.c core/base/cpus.h core/base/version.c core/base/version.h
 libcore_a_SOURCES += core/base/cgroup.c core/base/cgroup.h core/base/memory.c core/base/memory.h
+libcore_a_SOURCES += core/base/map_scan.h
 libcore_a_SOURCES += core/base/arena_cache.h
 pkginclude_HEADERS += core/include/meerkat/memory.h
 EXTRA_DIST += core/base/README.md

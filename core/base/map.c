@@ -4,13 +4,19 @@
  * Chains in a power-of-two table: doubled when it holds one per slot, halved
  * at an eighth. A map belongs to one thread at a time; the hash key is made
  * before there are threads, and only read afterwards.
+ *
+ * Rehashing a million nodes at once would stall the thread. So doubling only copies the slots: each slot and
+ * its twin in the other half share one chain, which lookups can use as it is. A pair is split before it is
+ * changed, and each insert splits one more, so all are split before the next doubling.
  */
 #include <string.h>
 #include <meerkat/types.h>
 #include "base/assert.h"
 #include "base/map.h"
+#include "base/map_scan.h"
 
 #define SLOTS_MIN 16u
+#define LAZY_SLOTS 4096u               /* a smaller table is split at once      */
 
 static uint64_t hash_key[2];
 
@@ -126,29 +132,72 @@ struct mk_map_node *mk_map_find_next(const struct mk_map *m, const struct mk_map
 	return find_from(m, n->next, n->hash, key, key_n);
 }
 
-static void resize(struct mk_map *m, uint32_t slots)
+static void split(struct mk_map *m, uint64_t hash)
 {
-	struct mk_map_node **old = m->slot, *n, *next;
-	uint32_t old_slots = old != NULL ? m->mask + 1 : 0;
+	const uint32_t half = m->mask / 2 + 1;
+	struct mk_map_node **low = &m->slot[hash & (half - 1)], **high = low + half;
 
-	m->slot = mk_alloc(slots * sizeof(*m->slot));
-	m->mask = slots - 1;
-	for (uint32_t i = 0; i < old_slots; i++) {
-		for (n = old[i]; n != NULL; n = next) {
-			next = n->next;
-			n->next = m->slot[n->hash & m->mask];
-			m->slot[n->hash & m->mask] = n;
+	if (*low != *high)
+		return;
+	for (struct mk_map_node *n = *low; n != NULL; n = n->next) {
+		if (n->hash & half) {
+			*high = n;
+			high = &n->next;
+		} else {
+			*low = n;
+			low = &n->next;
 		}
 	}
-	mk_free(old);
+	*low = *high = NULL;
+}
+
+static void grow(struct mk_map *m)
+{
+	const size_t slots = (size_t)m->mask + 1;
+
+	m->slot = mk_realloc(m->slot, 2 * slots * sizeof(*m->slot));
+	memcpy(m->slot + slots, m->slot, slots * sizeof(*m->slot));
+	m->mask = 2 * m->mask + 1;
+	for (size_t i = 0; slots < LAZY_SLOTS && i < slots; i++)
+		split(m, i);
+}
+
+/* Most slots are empty, so few nodes are touched. */
+static void halve(struct mk_map *m)
+{
+	const uint32_t half = m->mask / 2 + 1;
+
+	for (uint32_t i = 0; i < half; i++) {
+		struct mk_map_node **end = &m->slot[i], *twin = m->slot[i + half];
+
+		if (twin == NULL || twin == *end)
+			continue;
+		while (*end != NULL)
+			end = &(*end)->next;
+		*end = twin;
+	}
+	m->slot = mk_realloc(m->slot, half * sizeof(*m->slot));
+	m->mask = half - 1;
+}
+
+static inline void shrink(struct mk_map *m)
+{
+	while (m->mask >= SLOTS_MIN && m->count <= m->mask / 8 && !m->is_walked)
+		halve(m);
 }
 
 void mk_map_insert(struct mk_map *m, struct mk_map_node *n, uint64_t hash)
 {
-	if (m->slot == NULL)
-		resize(m, SLOTS_MIN);
-	else if (m->count > m->mask && m->mask < UINT32_MAX / 2)
-		resize(m, (m->mask + 1) * 2);
+	if (m->slot == NULL) {
+		m->slot = mk_alloc(SLOTS_MIN * sizeof(*m->slot));
+		m->mask = SLOTS_MIN - 1;
+	} else if (m->count > m->mask && m->mask < UINT32_MAX / 2) {
+		grow(m);
+	}
+	if (m->mask >= LAZY_SLOTS) {
+		split(m, m->count);
+		split(m, hash);
+	}
 	n->hash = hash;
 	n->next = m->slot[hash & m->mask];
 	m->slot[hash & m->mask] = n;
@@ -160,21 +209,34 @@ void mk_map_remove(struct mk_map *m, struct mk_map_node *n)
 	struct mk_map_node **at;
 
 	mk_assert(m->slot != NULL);
+	if (m->mask >= LAZY_SLOTS)
+		split(m, n->hash);
 	for (at = &m->slot[n->hash & m->mask]; *at != n; at = &(*at)->next)
 		mk_assert(*at != NULL);
 	*at = n->next;
 	n->next = NULL;
 	m->count--;
-	if (m->mask + 1 > SLOTS_MIN && m->count < (m->mask + 1) / 8 && !m->is_walked)
-		resize(m, (m->mask + 1) / 2);
+	shrink(m);
+}
+
+/* The chain of slot i. A shared one counts for the lower twin alone. */
+static struct mk_map_node *own_chain(const struct mk_map *m, uint32_t i)
+{
+	const uint32_t low = i & m->mask / 2;
+
+	return i == low || m->slot[i] != m->slot[low] ? m->slot[i] : NULL;
 }
 
 struct mk_map_node *mk_map_next(const struct mk_map *m, const struct mk_map_node *n)
 {
+	uint64_t i = 0;
+
 	if (n != NULL && n->next != NULL)
 		return n->next;
-	for (uint64_t i = n != NULL ? (n->hash & m->mask) + 1 : 0; m->slot != NULL && i <= m->mask; i++)
-		if (m->slot[i] != NULL)
+	if (n != NULL)
+		i = (n->hash & (own_chain(m, n->hash & m->mask) != NULL ? m->mask : m->mask / 2)) + 1;
+	for (; m->slot != NULL && i <= m->mask; i++)
+		if (own_chain(m, (uint32_t)i) != NULL)
 			return m->slot[i];
 	return NULL;
 }
@@ -188,12 +250,46 @@ void mk_map_each(struct mk_map *m, bool (*fn)(struct mk_map_node *n, void *arg),
 		return;
 	m->is_walked = true;
 	for (uint32_t i = 0; go_on && i <= m->mask; i++) {
+		split(m, i);
 		for (n = m->slot[i]; go_on && n != NULL; n = next) {
 			next = n->next;
 			go_on = fn(n, arg);
 		}
 	}
 	m->is_walked = outer;
-	while (!outer && m->mask + 1 > SLOTS_MIN && m->count < (m->mask + 1) / 8)
-		resize(m, (m->mask + 1) / 2);
+	shrink(m);
+}
+
+static uint32_t reversed(uint32_t x)
+{
+	x = (x & 0x55555555) << 1 | (x >> 1 & 0x55555555);
+	x = (x & 0x33333333) << 2 | (x >> 2 & 0x33333333);
+	return __builtin_bswap32((x & 0x0f0f0f0f) << 4 | (x >> 4 & 0x0f0f0f0f));
+}
+
+/* The cursor is a hash with its bits reversed. In that order, a slot is one range at any size of table. */
+bool mk_map_scan(struct mk_map *m, uint32_t *cursor, unsigned slots,
+	bool (*fn)(struct mk_map_node *n, void *arg), void *arg)
+{
+	bool outer = m->is_walked, go_on = true;
+
+	if (m->count == 0) {
+		*cursor = 0;
+		return true;
+	}
+	m->is_walked = true;
+	do {
+		const uint32_t i = reversed(*cursor) & m->mask, last = *cursor | reversed(~m->mask);
+
+		split(m, i);
+		for (struct mk_map_node *n = m->slot[i], *next; go_on && n != NULL; n = next) {
+			next = n->next;
+			go_on = reversed((uint32_t)n->hash) < *cursor || fn(n, arg);
+		}
+		if (go_on)
+			*cursor = last + 1;
+	} while (go_on && *cursor != 0 && --slots > 0);
+	m->is_walked = outer;
+	shrink(m);
+	return go_on;
 }

@@ -11,6 +11,7 @@
 #include <meerkat/types.h>
 #include "base/assert.h"
 #include "base/map.h"
+#include "base/map_scan.h"
 
 struct thing {
 	char key[16];
@@ -232,6 +233,72 @@ static void test_equal_keys_are_all_found(void **state)
 	mk_map_fini(&m);
 }
 
+struct counted { struct mk_map_node node; int visits; };
+
+static bool count_visit(struct mk_map_node *n, void *arg)
+{
+	(void)arg;
+	MK_CONTAINER(n, struct counted, node)->visits++;
+	return true;
+}
+
+static void insert_range(struct mk_map *m, struct counted *v, int from, int to)
+{
+	for (int k = from; k < to; k++)
+		mk_map_insert(m, &v[k].node, mk_hash_bytes(&k, sizeof k));
+}
+
+static void test_a_large_table_doubles_without_moving_its_nodes(void **state)
+{
+	enum { N = 16384 };
+	struct counted *v = mk_alloc((N + 1) * sizeof *v), *before = mk_alloc(N * sizeof *v);
+	struct mk_map m = { 0 };
+	int moved = 0;
+
+	(void)state;
+	insert_range(&m, v, 0, N);
+	memcpy(before, v, N * sizeof *v);
+	insert_range(&m, v, N, N + 1);
+	assert_int_equal(m.mask + 1, 2 * N);
+	for (int k = 0; k < N; k++) {
+		moved += v[k].node.next != before[k].node.next;
+		assert_ptr_equal(mk_map_find_hash(&m, v[k].node.hash), &v[k].node);
+	}
+	assert_in_range(moved, 0, 40);
+	for (int k = 0; k < N; k += 3)
+		mk_map_remove(&m, &v[k].node);
+	MK_MAP_EACH(n, &m)
+		count_visit(n, NULL);
+	mk_map_each(&m, count_visit, NULL);
+	for (int k = 0; k < N; k++)
+		assert_int_equal(v[k].visits, k % 3 != 0 ? 2 : 0);
+	mk_map_fini(&m);
+	mk_free(before);
+	mk_free(v);
+}
+
+static void test_a_scan_visits_each_node_once_while_the_table_changes(void **state)
+{
+	enum { STAYING = 500, N = 9000 };
+	struct counted *v = mk_alloc(N * sizeof *v);
+	struct mk_map m = { 0 };
+	uint32_t cursor = 0;
+
+	(void)state;
+	insert_range(&m, v, 0, STAYING);
+	for (int step = 0; step == 0 || cursor != 0; step++) {
+		if (step % 2 == 0)
+			insert_range(&m, v, STAYING, N);
+		for (int k = STAYING; step % 2 == 1 && k < N; k++)
+			mk_map_remove(&m, &v[k].node);
+		assert_true(mk_map_scan(&m, &cursor, 23, count_visit, NULL));
+	}
+	for (int k = 0; k < N; k++)
+		assert_in_range(v[k].visits, k < STAYING, 1);
+	mk_map_fini(&m);
+	mk_free(v);
+}
+
 /* Databases and other nodes hold these values. */
 static void test_fnv_has_the_published_values(void **state)
 {
@@ -248,6 +315,8 @@ static void test_fnv_has_the_published_values(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_a_large_table_doubles_without_moving_its_nodes),
+		cmocka_unit_test(test_a_scan_visits_each_node_once_while_the_table_changes),
 		cmocka_unit_test(test_a_zeroed_map_takes_items),
 		cmocka_unit_test(test_a_loop_visits_each_node_once),
 		cmocka_unit_test(test_equal_keys_are_all_found),

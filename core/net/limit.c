@@ -4,16 +4,16 @@
  *
  * Sharded by hash, a mutex each. An entry lives while its address has a
  * connection, its bucket isn't full again or a wrong password not forgiven; the latter
- * are swept, at most once a second and shard, by those that add entries.
+ * are swept, a few at a time, by those that add entries.
  */
 #include <pthread.h>
 #include "base/assert.h"
-#include "base/map.h"
+#include "base/map_scan.h"
 #include "net/limit.h"
 #include "base/ban.h"
 
 #define SHARDS 64
-#define SWEEP_USEC 1000000
+#define SWEEP_SLOTS 8
 #define MINUTE_USEC 60000000
 
 struct addr_entry {
@@ -26,7 +26,7 @@ struct addr_entry {
 struct shard {
 	pthread_mutex_t lock;
 	struct mk_map map;
-	mk_usec swept;
+	uint32_t sweep_cursor;
 };
 static struct shard shards[SHARDS];
 static pthread_once_t once = PTHREAD_ONCE_INIT;
@@ -111,11 +111,7 @@ static struct addr_entry *entry_made(const struct mk_addr *a, uint32_t rate, mk_
 	*s_out = s;
 	if (e != NULL)
 		return e;
-	if (now - s->swept >= SWEEP_USEC) {
-		struct sweep w = { &s->map, now };
-		mk_map_each(&s->map, sweep_one, &w);
-		s->swept = now;
-	}
+	mk_map_scan(&s->map, &s->sweep_cursor, SWEEP_SLOTS, sweep_one, &(struct sweep){ &s->map, now });
 	e = mk_alloc(sizeof *e);
 	e->net = net;
 	mk_shaper_init(&e->bucket, rate, rate);
