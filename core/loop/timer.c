@@ -11,6 +11,7 @@
 
 #define LEVELS 4
 #define SLOTS 64u
+#define TURN_DEALT 16384               /* timers, of one tick in one turn       */
 
 /* The tick at which a time has surely come. */
 static uint64_t tick_after(mk_usec t)
@@ -85,25 +86,14 @@ int mk_wheel_wait(const struct mk_wheel *w, mk_usec now)
 	return due <= now ? 0 : (int)((due - now + 999) / 1000);
 }
 
-static void deal(struct mk_wheel *w, struct mk_list *slot)
-{
-	struct mk_list all;
-	struct mk_list *n;
-
-	mk_list_init(&all);
-	mk_list_move(&all, slot);
-	while ((n = mk_list_pop(&all)) != NULL)
-		place(w, MK_CONTAINER(n, struct mk_wtimer, node), w->tick);
-}
-
-/* One tick on. What is due at this very tick is dealt into its slot first. */
+/* One tick on. A slot of a higher level may hold a million timers, so run_due deals them out. */
 static void step(struct mk_wheel *w)
 {
 	uint64_t tick = ++w->tick;
 
-	for (unsigned l = 1; l < LEVELS && (tick & ((UINT64_C(1) << 6 * l) - 1)) == 0; l++)
-		deal(w, &w->slot[l][tick >> 6 * l & (SLOTS - 1)]);
 	mk_list_move(&w->due, &w->slot[0][tick & (SLOTS - 1)]);
+	for (unsigned l = 1; l < LEVELS && (tick & ((UINT64_C(1) << 6 * l) - 1)) == 0; l++)
+		mk_list_move(&w->due, &w->slot[l][tick >> 6 * l & (SLOTS - 1)]);
 }
 
 /* After a long pause: moves the hand over the ticks at which no timer is due or dealt out. */
@@ -123,10 +113,17 @@ static void skip_idle(struct mk_wheel *w, uint64_t until)
 static bool run_due(struct mk_wheel *w, mk_usec deadline)
 {
 	struct mk_list *n;
+	unsigned dealt = 0;
 
 	while ((n = mk_list_pop(&w->due)) != NULL) {
 		struct mk_wtimer *t = MK_CONTAINER(n, struct mk_wtimer, node);
 
+		if (tick_after(t->due) > w->tick) {
+			place(w, t, w->tick);
+			if (++dealt == TURN_DEALT)
+				return false;
+			continue;
+		}
 		w->count--;
 		t->fn(t);
 		if (!mk_list_empty(&w->due) && mk_now_usec() > deadline)

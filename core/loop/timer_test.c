@@ -217,6 +217,25 @@ static void test_slow_timers_of_one_tick_take_several_turns(void **state)
 	assert_int_equal(mk_wheel_wait(&fake.wheel, fake.now), -1);
 }
 
+static void test_a_full_slot_is_dealt_out_in_several_turns(void **state)
+{
+	enum { N = 40000 };
+	struct probe *many = mk_alloc(N * sizeof *many);
+
+	(void)state;
+	for (int i = 0; i < N; i++)
+		start(&many[i], 300000);
+	fake.now += 299900000;
+	mk_wheel_run(&fake.wheel, fake.now);
+	assert_int_equal(mk_wheel_wait(&fake.wheel, fake.now), 0);
+	mk_wtimer_stop(&many[N - 1].t);
+	advance(0);
+	advance(200);
+	for (int i = 0; i < N; i++)
+		assert_int_equal(many[i].fired, i != N - 1);
+	mk_free(many);
+}
+
 /* A small generator with a fixed seed: a failure can be repeated. */
 static uint64_t seed;
 static uint64_t draw(uint64_t below)
@@ -324,6 +343,8 @@ static void test_exact_timers_do_not_wait_for_a_tick(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_setup_teardown(test_a_full_slot_is_dealt_out_in_several_turns,
+			set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_they_fire_in_order_and_not_early, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_stop_and_restart, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_a_timer_may_stop_its_neighbour_and_free_itself,
