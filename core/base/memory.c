@@ -35,6 +35,7 @@
 #define MAPPED_MIN       (256 << 10)
 #define MAPPED_MAX       (4 << 20)     /* with more memory, glibc's own thresholds will do */
 #define FEW_ARENAS_BYTES (128 << 20)
+#define LARGE_HEAP_BYTES (1 << 30)
 #define NO_HEAP_BYTES    (4 << 20)     /* stacks, and the data of libraries     */
 /* The next measurement is due when the headroom could be used up at this rate. */
 #define BYTES_PER_USEC   500
@@ -248,6 +249,18 @@ static int64_t process_bytes(void)
 	for (int k = 0; k < COLUMNS; k++)
 		pages[k] = strtoll(rest, &rest, 10);
 	return (pages[RESIDENT] - pages[OF_FILES]) * sysconf(_SC_PAGESIZE);
+}
+
+/* malloc_trim visits every free block of an arena under its lock, and a large heap has millions. */
+void mk_memory_trim(int64_t freed_bytes)
+{
+	const int64_t heap = process_bytes();
+
+	if (heap > LARGE_HEAP_BYTES && freed_bytes < heap / 8 && state.pressure < MK_MEMORY_CRITICAL)
+		return;
+#ifdef __GLIBC__
+	malloc_trim(0);
+#endif
 }
 
 /* After a peak, much of the heap consists of gaps, which a new process does not have. */

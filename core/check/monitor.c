@@ -6,8 +6,8 @@
  */
 #include "check/monitor.h"
 
-#include <malloc.h>
 #include <pthread.h>
+#include "base/memory.h"
 #include "base/metric.h"
 #include "check/checks.h"
 #include "ctl/cmd.h"
@@ -97,10 +97,8 @@ bool mk_monitor_run(const struct mk_domain *only, const char *peer, bool probes,
 		fn(arg, f);
 	}
 	mk_check_free(&c);
-#ifdef __GLIBC__
 	if (probes)
-		malloc_trim(0);        /* the authorities have taken megabytes  */
-#endif
+		mk_memory_trim(0);     /* the authorities have taken megabytes  */
 	return is_done;
 }
 

@@ -10,8 +10,6 @@
  */
 #include "main/reclaim.h"
 
-#include <malloc.h>
-
 #include "base/memory.h"
 #include "base/metric.h"
 #include "cache/cache.h"
@@ -55,9 +53,7 @@ static bool take_turn(_Atomic mk_usec *next, mk_usec later)
 static void give_back(struct mk_job *j, void *thread_data)
 {
 	(void)j, (void)thread_data;
-#ifdef __GLIBC__
-	malloc_trim(0);
-#endif
+	mk_memory_trim(0);
 }
 
 static void trim(struct mk_job *j, void *thread_data)

@@ -23,7 +23,6 @@
 #include "store/deferred.h"
 
 #include <meerkat/backoff.h>
-#include <malloc.h>
 #include <time.h>
 
 #include "base/cluster_ops.h"
@@ -869,7 +868,7 @@ static void peak_end(struct peak *p)
 		return;
 	spares_free();
 	if (p->bytes >= TRIM_BYTES)
-		malloc_trim(0);
+		mk_memory_trim(p->bytes);
 	p->bytes = 0;
 }
 

@@ -3,7 +3,7 @@
  */
 #include "client.h"
 
-#include <malloc.h>
+#include <meerkat/memory.h>
 #include <meerkat/backoff.h>
 #include <meerkat/server.h>
 
@@ -41,10 +41,8 @@ void client_begin(struct client *c, const char *domain)
 
 void client_end(struct client *c)
 {
-#ifdef __GLIBC__
 	if (c->response != NULL)
-		malloc_trim(0);        /* each connection has parsed the CA bundle */
-#endif
+		mk_memory_trim(0);     /* each connection has parsed the CA bundle */
 	c->response = NULL;
 	mk_json_free(&c->body);
 	mk_arena_free(&c->arena);

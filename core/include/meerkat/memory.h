@@ -53,6 +53,13 @@ MK_API int64_t mk_memory_limit(void);
 MK_API bool mk_memory_is_short(void);
 
 /*
+ * Since 1.71, instead of malloc_trim: returns free pages to the kernel, unless the heap is so large that the
+ * workers would wait too long. freed_bytes: about how much the caller has freed, or 0 for a few megabytes.
+ * It blocks, so it is not for workers.
+ */
+MK_API void mk_memory_trim(int64_t freed_bytes);
+
+/*
  * Declares that the peer can ask again for whatever l sends. If it stops reading while memory is short, the
  * server may then end l with MK_LINK_SLOW before limits.write_timeout. The link's worker only.
  */
