@@ -20,7 +20,7 @@
 #include "net/listen.h"
 #include "base/ban.h"
 
-#define YOURS_MS 60000                 /* the old one is long dead then         */
+#define WAIT_MS  60000                 /* at a time                             */
 #define END_MS   10000                 /* for it to tell other nodes that it ends */
 
 static int old = -1;                   /* the old server                        */
@@ -68,6 +68,17 @@ bool mk_takeover_is_due(void) { return old >= 0; }
 pid_t mk_takeover_first(void) { return first != 0 ? first : getpid(); }
 int mk_takeover_first_fd(void) { return first_fd; }
 
+/* Packing millions of sessions can take minutes. If the old server ends or gives up, the socket closes. */
+static int hear_without_limit(struct mk_said *said)
+{
+	int r;
+
+	do
+		r = mk_hear(old, WAIT_MS, said);
+	while (r == -MK_EAGAIN);
+	return r;
+}
+
 int mk_takeover_begin(struct mk_diag *d)
 {
 	struct mk_said *said = mk_alloc(sizeof *said);
@@ -76,7 +87,7 @@ int mk_takeover_begin(struct mk_diag *d)
 	if (r == 0)
 		r = mk_say(old, MK_WORD_READY, MK_HANDOVER_VERSION, mk_version, NULL, 0);
 
-	while (r == 0 && (r = mk_hear(old, YOURS_MS, said)) == 0 && said->word != MK_WORD_YOURS) {
+	while (r == 0 && (r = hear_without_limit(said)) == 0 && said->word != MK_WORD_YOURS) {
 		if (said->word == MK_WORD_LISTENER)
 			mk_listener_inherit(said->text, (uint16_t)said->number, said->fds, said->fds_n);
 		else if (said->word == MK_WORD_NODE && said->fds_n == 1)
@@ -103,8 +114,8 @@ static bool is_committed(void)
 	int r;
 
 	do
-		r = mk_hear(old, YOURS_MS, said);
-	while (r == -MK_EAGAIN || (r == 0 && said->word != MK_WORD_COMMIT));
+		r = hear_without_limit(said);
+	while (r == 0 && said->word != MK_WORD_COMMIT);
 	mk_free(said);
 	return r == 0 || r == -MK_ECLOSED;
 }

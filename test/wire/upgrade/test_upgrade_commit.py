@@ -7,6 +7,7 @@ import os
 import socket
 import struct
 import subprocess
+import time
 
 import pytest
 
@@ -26,7 +27,7 @@ def hear(old, flags=0):
 
 
 @pytest.fixture
-def taken(make_server):
+def taken(make_server, request):
     """A new program that has said TAKEN, which is still unread, and a client that waits for it."""
     s = make_server()
     s.stop()
@@ -41,6 +42,7 @@ def taken(make_server):
         old.settimeout(START_TIMEOUT)
         while hear(old) != READY:
             pass
+        time.sleep(getattr(request, "param", 0))       # the old program packs
         say(old, YOURS)
         assert hear(old, socket.MSG_PEEK) == TAKEN
         with socket.create_connection(("127.0.0.1", s.port), START_TIMEOUT) as client:
@@ -65,5 +67,14 @@ def test_it_serves_once_the_old_program_has_confirmed(taken, says_commit):
         say(old, COMMIT)
     else:
         old.close()
+    assert client.recv(1) == b"<"
+    s.wait_log("server is ready(.|\n)*server is ready")
+
+
+@pytest.mark.simulated(only=True)
+@pytest.mark.parametrize("taken", [130], indirect=True)
+def test_it_waits_for_an_old_program_that_packs_for_minutes(taken):
+    s, old, client = taken
+    say(old, COMMIT)
     assert client.recv(1) == b"<"
     s.wait_log("server is ready(.|\n)*server is ready")
