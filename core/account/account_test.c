@@ -15,6 +15,7 @@
 #include "account/activity.h"
 #include "account/credential.h"
 #include "account/missing_keys.h"
+#include "session/walk.h"
 #include "store/cursor.h"
 #include <meerkat/credential.h>
 #include <meerkat/full.h>
@@ -272,6 +273,12 @@ void mk_entity_unkeep(struct mk_entity *e) { (void)e; }
 void mk_entities_each(struct mk_worker *w, bool (*fn)(struct mk_entity *e, void *arg), void *arg)
 {
 	(void)w, (void)fn, (void)arg;
+}
+uint32_t *mk_call_cursor(void) { return NULL; }
+bool mk_entities_slice(uint32_t *cursor, bool (*fn)(struct mk_entity *e, void *arg), void *arg)
+{
+	(void)cursor, (void)fn, (void)arg;
+	return true;
 }
 struct mk_session *mk_entity_sessions(const struct mk_entity *e) { (void)e; return &sessions[0]; }
 struct mk_session *mk_session_next(const struct mk_session *s)

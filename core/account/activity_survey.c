@@ -11,6 +11,7 @@
 #include <meerkat/retention.h>
 
 #include "session/session.h"
+#include "session/walk.h"
 #include "store/store.h"
 #include "base/ban.h"
 
@@ -62,7 +63,8 @@ static bool add_if_online(struct mk_entity *e, void *uses)
 
 static void add_online(struct mk_worker *w, void *uses)
 {
-	mk_entities_each(w, add_if_online, uses);
+	(void)w;
+	mk_entities_slice(mk_call_cursor(), add_if_online, uses);
 }
 
 /* A guest has a session, but must get no row. */

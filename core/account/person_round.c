@@ -12,6 +12,7 @@
 #include "base/cluster_ops.h"
 #include "plugin/async.h"
 #include "session/session.h"
+#include "session/walk.h"
 #include "store/cursor.h"
 #include "store/store.h"
 #include "base/ban.h"
@@ -248,7 +249,8 @@ static bool add_if_online(struct mk_entity *e, void *accounts)
 
 static void add_online(struct mk_worker *w, void *accounts)
 {
-	mk_entities_each(w, add_if_online, accounts);
+	(void)w;
+	mk_entities_slice(mk_call_cursor(), add_if_online, accounts);
 }
 
 static bool may_be_guest(const struct mk_jid *user)

@@ -23,6 +23,7 @@
 #include "plugin/dispatch.h"
 #include "route/nodes.h"
 #include "session/session.h"
+#include "session/walk.h"
 #include "store/store.h"
 #include "base/ban.h"
 
@@ -461,7 +462,7 @@ static void on_forget(struct mk_inst *i, const char *name, struct mk_str key)
 	if (c->spec.forgotten != NULL)
 		c->spec.forgotten(i, key);
 	if (c->spec.entity_forgotten != NULL && key.n == 0)
-		mk_entities_each(mk_self, forget_entity, c);
+		mk_entities_walk(i, forget_entity, NULL, c);
 	else if (c->spec.entity_forgotten != NULL && bare != NULL && (e = mk_entity_find(bare)) != NULL)
 		c->spec.entity_forgotten(i, e, true);
 	mk_jid_unref(&bare);

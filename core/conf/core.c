@@ -58,7 +58,7 @@ static const struct mk_conf_item server_items[] = {
 		"One of so many calls of plugins' handlers is measured, for the metric "
 		"meerkat_handler_seconds. 0: none."),
 	TIME(C, "shutdown", shutdown_ms, LIVE, "10s", "0..10m",
-		"Time that an orderly stop may take."),
+		"Time that an orderly stop may wait for clients and other servers."),
 	{ 0 }
 };
 SCHEMA(mk_server_schema, C, server_items);

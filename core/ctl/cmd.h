@@ -65,9 +65,9 @@ const struct mk_arg_values *mk_cmd_values(const struct mk_command *command, cons
 json_t *mk_cmd_end(struct mk_cmd *c);
 /* What is no UTF-8 becomes '?'. */
 json_t *mk_text_json(const char *p, size_t n);
-/* A command that only looks at what workers have. look adds what this worker has; false: that is enough. So
+/* A command that only looks at what workers have. look adds a slice of that (session/walk.h). So
  * it needs no job for who asks on a worker. */
-struct mk_look { const struct mk_command *command; bool (*look)(struct mk_cmd *c); };
+struct mk_look { const struct mk_command *command; void (*look)(struct mk_cmd *c, uint32_t *cursor); };
 extern const struct mk_look mk_looks[];        /* ends with command == NULL             */
 
 /* Who called. */

@@ -389,6 +389,7 @@ struct asked {
 	bool is_missing;
 	const struct mk_look *look;    /* without a job, and then:              */
 	struct mk_cmd cmd;
+	uint32_t cursor;
 	unsigned looked;               /* workers                               */
 	void (*done)(struct mk_inst *i, const struct mk_json *answer, void *data);
 	void (*told)(struct mk_inst *i, const struct mk_cmd_told *told, void *data);   /* or this */
@@ -492,17 +493,18 @@ static void looked(struct asked *a, json_t *answer)
 	mk_wait_end(&a->wait, a);
 }
 
-/* From one worker to the next, as long as the command wants more. */
+/* Slice by slice, and from one worker to the next. */
 static void look_here(struct mk_msg *m)
 {
 	struct asked *a = MK_CONTAINER(m, struct asked, job.msg);
 
-	if (!a->look->look(&a->cmd) || a->cmd.err != 0 || ++a->looked == mk_worker_count) {
+	a->look->look(&a->cmd, &a->cursor);
+	if (a->cmd.err != 0 || (a->cursor == 0 && ++a->looked == mk_worker_count)) {
 		looked(a, mk_cmd_end(&a->cmd));
 		return;
 	}
 	m->fn = look_here;
-	mk_worker_post(mk_worker((mk_self->index + 1) % mk_worker_count), m);
+	mk_worker_post(a->cursor != 0 ? mk_self : mk_worker((mk_self->index + 1) % mk_worker_count), m);
 }
 
 static void look_begin(struct asked *a)

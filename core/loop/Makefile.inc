@@ -7,6 +7,7 @@ libcore_a_SOURCES += \
 	core/loop/worker.c core/loop/worker.h
 libcore_a_SOURCES += core/loop/pause.c core/loop/pause.h core/loop/waiting.c core/loop/waiting.h
 pkginclude_HEADERS += core/include/meerkat/lease.h core/include/meerkat/waiting.h
+libcore_a_SOURCES += core/loop/slices.h
 EXTRA_DIST += core/loop/README.md
 
 if HAVE_CMOCKA

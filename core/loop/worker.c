@@ -17,6 +17,7 @@
 #include "loop/gather.h"
 #include "loop/pause.h"
 #include "loop/quiesce.h"
+#include "loop/slices.h"
 #include "loop/worker.h"
 
 #define LAST_ROUNDS 4                  /* while stopping: each may have so many turns */
@@ -24,6 +25,8 @@
 #define LONG_TURN_USEC 4000            /* the next turn then does less deferred work */
 #define INPUT_REST_USEC 100000         /* input waits for lagging workers for so long at most */
 #define MEMORY_TURNS 8                 /* between looks at the memory, so timers alone cause few */
+#define SLICE_USEC 4000                /* of a turn, for all sliced work together */
+#define SLICE_STEPS 4                  /* of MK_SLICE_ITEMS each, at most       */
 #define BATCH_POSTS 256                /* then the other workers begin on a large broadcast */
 
 struct own {
@@ -498,13 +501,54 @@ struct call {
 	pthread_mutex_t lock;
 	pthread_cond_t cond;
 };
-struct call_msg { struct mk_msg msg; struct call *call; };
+struct call_msg { struct mk_msg msg; struct mk_task again; struct call *call; uint32_t cursor; };
+
+static _Thread_local struct call_msg *running_call;
+
+uint32_t *mk_call_cursor(void)
+{
+	mk_assert(running_call != NULL);
+	return &running_call->cursor;
+}
+
+bool mk_slice_is_over(void)
+{
+	static _Thread_local struct { uint64_t turn; mk_usec until; unsigned steps; } slice;
+	const mk_usec now = mk_now_usec();
+
+	if (slice.turn != mk_self->turns) {
+		slice.turn = mk_self->turns;
+		slice.until = now + SLICE_USEC;
+		slice.steps = 0;
+	}
+	return ++slice.steps >= SLICE_STEPS || now >= slice.until;
+}
+
+void mk_worker_note_progress(void)
+{
+	static _Thread_local unsigned items;
+
+	if (++items % MK_SLICE_ITEMS == 0)
+		atomic_store_explicit(&mk_self->busy_since, mk_now_usec(), memory_order_relaxed);
+}
+
+static void call_again(struct mk_task *t)
+{
+	mk_worker_post(mk_self, &MK_CONTAINER(t, struct call_msg, again)->msg);
+}
 
 static void call_run(struct mk_msg *m)
 {
-	struct call *c = MK_CONTAINER(m, struct call_msg, msg)->call;
+	struct call_msg *own = MK_CONTAINER(m, struct call_msg, msg);
+	struct call *c = own->call;
 
+	running_call = own;
 	c->fn(mk_self, c->arg);
+	running_call = NULL;
+	if (own->cursor != 0) {
+		mk_worker_run(&own->again);
+		return;
+	}
 	pthread_mutex_lock(&c->lock);
 	if (--c->left == 0)
 		pthread_cond_signal(&c->cond);
@@ -521,7 +565,7 @@ static void call(unsigned first, unsigned n, void (*fn)(struct mk_worker *w, voi
 	pthread_mutex_init(&c.lock, NULL);
 	pthread_cond_init(&c.cond, NULL);
 	for (unsigned i = 0; i < n; i++) {
-		msgs[i] = (struct call_msg){ .msg.fn = call_run, .call = &c };
+		msgs[i] = (struct call_msg){ .msg.fn = call_run, .again.run = call_again, .call = &c };
 		mk_worker_post(mk_worker(first + i), &msgs[i].msg);
 	}
 	pthread_mutex_lock(&c.lock);

@@ -65,6 +65,7 @@
 #include "base/ban.h"
 
 #define CLOCK_NOTICE_MS 2000
+#define LONG_STOP_USEC 5000000
 #define DAY_MS 86400000
 
 struct mk_app mk_app;
@@ -660,7 +661,8 @@ void mk_app_run(void)
 static void close_streams(struct mk_worker *w, void *arg)
 {
 	(void)w;
-	*(bool *)arg |= mk_streams_close_some();
+	if (mk_streams_close_some())
+		*(_Atomic bool *)arg = true;
 }
 
 static void close_links(struct mk_worker *w, void *arg)
@@ -692,10 +694,16 @@ void mk_app_wait_for_streams(int64_t limit_ms)
 /* Streams get system-shutdown; what is written to slow ones may take a while. */
 static void end_streams(bool drains, mk_usec until)
 {
-	for (bool has_more = true; has_more;) {
+	const mk_usec began = mk_now_usec();
+
+	for (_Atomic bool has_more = true; has_more;) {
 		has_more = false;
-		mk_workers_call(close_streams, &has_more);
+		mk_workers_call_together(close_streams, (void *)&has_more);
+		if (mk_now_usec() - began > LONG_STOP_USEC)
+			mk_notify_busy("Closing sessions");
 	}
+	/* The limit is for waiting, and the last client gets as much time as the first. */
+	until += mk_now_usec() - began;
 	if (drains)
 		mk_drain_close(mk_app.config->shutdown_ms / 2);
 	mk_app_stop_listeners(false);

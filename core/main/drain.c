@@ -10,6 +10,7 @@
 
 #include "base/log.h"
 #include "loop/worker.h"
+#include "session/walk.h"
 #include "stream/stream.h"
 #include "base/ban.h"
 
@@ -87,7 +88,11 @@ static bool release_handled(struct mk_session *s, void *arg)
 	return true;
 }
 
-static void release_all(struct mk_worker *w, void *arg) { mk_sessions_each(w, release_handled, arg); }
+static void release_all(struct mk_worker *w, void *arg)
+{
+	(void)w;
+	mk_sessions_slice(mk_call_cursor(), release_handled, arg);
+}
 
 /* A session holds the messages that it has sent to other domains until its client asks for an acknowledgement
  * (session/commit.h). That keeps them in the journal, which would route them a second time. */

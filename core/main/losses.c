@@ -7,6 +7,7 @@
 #include "loop/worker.h"
 #include "main/inside.h"
 #include "session/pack.h"
+#include "session/walk.h"
 #include "stream/carry.h"
 #include "tls/tls.h"
 #include "base/ban.h"
@@ -85,12 +86,14 @@ static void count_worker(struct mk_worker *w, void *arg)
 {
 	struct count *c = arg;
 
+	(void)w;
 	c->scratch = mk_pack_new(true);
-	c->losses->clients[MK_LOSS_LOGIN] += mk_streams_logging_in();
-	c->losses->clients[MK_LOSS_REGION] += mk_entries_count();
-	mk_entities_each(w, count_entity, c);
-	if (mk_cluster != NULL)
-		mk_cluster->proxies_each_unpacked(count_proxy, c);
+	if (mk_entities_slice(mk_call_cursor(), count_entity, c)) {
+		c->losses->clients[MK_LOSS_LOGIN] += mk_streams_logging_in();
+		c->losses->clients[MK_LOSS_REGION] += mk_entries_count();
+		if (mk_cluster != NULL)
+			mk_cluster->proxies_each_unpacked(count_proxy, c);
+	}
 	mk_pack_free(&c->scratch);
 }
 

@@ -20,6 +20,7 @@
 
 #include "base/cluster_ops.h"
 #include "base/log.h"
+#include "loop/slices.h"
 #include "loop/worker.h"
 #include "main/handover.h"
 #include "route/route.h"
@@ -76,6 +77,7 @@ static bool pack_one(struct mk_entity *e, void *arg)
 	struct load *l = arg;
 	int r = mk_entity_pack(e, l->pack);
 
+	mk_worker_note_progress();
 	if (r == -MK_EAGAIN) {
 		l->busy++;
 		l->pack->is_forced = true;
@@ -193,6 +195,7 @@ int64_t mk_moving_give(int to)
 static bool keep_one(struct mk_entity *e, void *arg)
 {
 	(void)arg;
+	mk_worker_note_progress();
 	mk_entity_stays_here(e);
 	return true;
 }
@@ -266,6 +269,7 @@ static void find_records(struct part *part)
 	part->records = mk_alloc(((size_t)part->n + 1) * sizeof *part->records);
 	for (struct head h; k < part->n && (size_t)(end - p) >= sizeof h; k++) {
 		struct record *r = &part->records[k];
+		mk_worker_note_progress();
 		memcpy(&h, p, sizeof h);
 		p += sizeof h;
 		if (h.bytes_n > (size_t)(end - p) || h.fds_n > (size_t)(fds_end - fds))
@@ -332,6 +336,7 @@ static void unpack_mine(struct mk_worker *w, void *arg)
 	for (unsigned k = 0; k < came.n && came.parts[k].word != MK_WORD_SLOTS; k++)
 		for (int64_t i = 0; i < came.parts[k].n; i++) {
 			struct record *r = &came.parts[k].records[i];
+			mk_worker_note_progress();
 			if (r->home == w && unpack(&came.parts[k], r) < 0)
 				came.damaged++;
 		}

@@ -14,8 +14,10 @@
 
 #include <meerkat/gauge.h>
 #include "base/metric.h"
+#include "loop/slices.h"
 #include "plugin/async.h"
 #include "plugin/dispatch.h"
+#include "plugin/drop.h"
 #include "store/store.h"
 #include "base/ban.h"
 
@@ -525,23 +527,41 @@ void mk_inst_ends(enum mk_ending which, void (*fn)(struct mk_inst *i))
 	atomic_store(&ends[which], fn);
 }
 
+bool mk_inst_may_keep_sessions(const struct mk_inst *i)
+{
+	MK_LIST_EACH(n, &i->hooks)
+		if (MK_CONTAINER(n, struct mk_reg_hook, node)->hook == MK_HOOK_session_lost)
+			return true;
+	return false;
+}
+
+/* An ending that has a lot to visit sets mk_call_cursor, and the next call goes on with it. */
 static void call_drop(struct mk_worker *w, void *arg)
 {
+	static _Thread_local int ending;
 	const struct worker_call *c = arg;
 
 	(void)w;
 	mk_retries_hurry(c->i);
-	for (int k = 0; k < MK_ENDINGS; k++) {
-		void (*fn)(struct mk_inst *) = atomic_load(&ends[k]);
+	mk_dropped_inst = c->i;
+	while (ending < MK_ENDINGS) {
+		void (*fn)(struct mk_inst *) = atomic_load(&ends[ending]);
 		if (fn != NULL)
 			fn(c->i);
+		if (*mk_call_cursor() == 0)
+			ending++;
+		else if (!mk_inst_may_keep_sessions(c->i))
+			return;
 	}
+	ending = 0;
+	mk_dropped_inst = NULL;
 }
 
 static void call_drop_timers(struct mk_worker *w, void *inst)
 {
 	(void)w;
 	mk_timers_drop(inst);
+	mk_dropped_inst = *mk_call_cursor() != 0 ? inst : NULL;
 }
 
 static void call_worker_stop(struct mk_worker *w, void *arg)
@@ -549,8 +569,17 @@ static void call_worker_stop(struct mk_worker *w, void *arg)
 	const struct worker_call *c = arg;
 
 	call_drop(w, arg);
-	if (c->i->module->plugin->worker_stop != NULL)
+	if (*mk_call_cursor() == 0 && c->i->module->plugin->worker_stop != NULL)
 		c->i->module->plugin->worker_stop(c->i);
+}
+
+/* Returns how long it took, which grows with the number of sessions. */
+static mk_usec timed_call(void (*fn)(struct mk_worker *w, void *arg), struct worker_call *c)
+{
+	const mk_usec began = mk_now_usec();
+
+	mk_workers_call(fn, c);
+	return mk_now_usec() - began;
 }
 
 static bool wind_down(struct mk_inst *i, int64_t wait_ms);
@@ -642,13 +671,13 @@ static bool wind_down(struct mk_inst *i, int64_t wait_ms)
 	mk_everies_stop(i);
 	mk_dispatch_build(i->type, NULL);
 	struct worker_call c = { i, 0 };
-	mk_workers_call(call_worker_stop, &c);
+	until += timed_call(call_worker_stop, &c);
 	if (!wait_until_left(i, until))
 		mk_log(i, MK_WARN, "a plugin still works while it stops", "calls=%u",
 			atomic_load(&i->busy));
 	/* Jobs that came back meanwhile may have started timers, asked, or left a
 	 * request for later. */
-	mk_workers_call(call_drop, &c);
+	until += timed_call(call_drop, &c);
 	/* Who did not return in time still uses what stop() would free. That memory, and
 	 * the instance's, then stay, as the code does. */
 	bool is_left = wait_until_left(i, until);

@@ -5,6 +5,8 @@
  * those of an instance that stops are found. Periodic jobs tick on worker 0.
  */
 #include "plugin/async.h"
+#include "loop/slices.h"
+#include "plugin/drop.h"
 #include "plugin/inst.h"
 
 #include <meerkat/fair.h>
@@ -27,6 +29,13 @@ struct mk_timer {
 	bool is_exact;
 };
 static _Thread_local struct mk_list timers;
+_Thread_local const struct mk_inst *mk_dropped_inst;
+
+static void make_orphan(struct mk_timer *t)
+{
+	t->inst = NULL;
+	mk_orphan_add(&t->node);
+}
 
 static void timer_fire(struct mk_wtimer *w)
 {
@@ -35,6 +44,10 @@ static void timer_fire(struct mk_wtimer *w)
 	mk_timer_fn *fn = t->fn;
 	void *data = t->data;
 
+	if (MK_UNLIKELY(mk_dropped_inst != NULL && i == mk_dropped_inst)) {
+		make_orphan(t);
+		return;
+	}
 	mk_suspect.inherited = t->suspect;
 	mk_list_remove(&t->node);
 	mk_free(t);
@@ -111,16 +124,24 @@ int64_t mk_timer_left(const struct mk_timer *t)
 
 void mk_timers_drop(struct mk_inst *i)
 {
-	if (timers.next == NULL)
-		return;
-	MK_LIST_EACH(n, &timers) {
+	static _Thread_local struct mk_list mark;      /* in timers, between two slices */
+	struct mk_list *n = mk_list_linked(&mark) ? mark.next : timers.next;
+
+	mk_list_remove(&mark);
+	for (unsigned k = 1; n != NULL && n != &timers; k++) {
 		struct mk_timer *t = MK_CONTAINER(n, struct mk_timer, node);
-		if (t->inst != i)
-			continue;
-		timer_cancel(t);
-		t->inst = NULL;
-		mk_orphan_add(&t->node);
+
+		if (k % MK_SLICE_ITEMS == 0 && mk_slice_is_over()) {
+			mk_list_insert_before(n, &mark);
+			break;
+		}
+		n = n->next;
+		if (t->inst == i) {
+			timer_cancel(t);
+			make_orphan(t);
+		}
 	}
+	*mk_call_cursor() = mk_list_linked(&mark);
 }
 
 /* ---- mk_job --------------------------------------------------------------------- */

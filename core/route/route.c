@@ -28,6 +28,7 @@
 #include "session/event.h"
 #include "quarantine/quarantine.h"
 #include "session/sender.h"
+#include "session/tables.h"
 #include "route/unchecked.h"
 #include "store/journal.h"
 #include "base/ban.h"
@@ -718,6 +719,14 @@ static __attribute__((noinline)) void run_redelivery(struct mk_event *ev, const 
 		ev->taken ? MK_PRIO_ROUTE : INT32_MAX);
 }
 
+/* At a stop, all users tell their contacts that they leave. No session gets that any more, but the guards
+ * would read the block list of each contact who has gone. */
+static bool is_for_nobody(const struct mk_stanza *s)
+{
+	return s->type == MK_TYPE_UNAVAILABLE && mk_tables()->is_closing && mk_cluster == NULL &&
+	       s->from != NULL && mk_domain_of(s->from) != NULL;
+}
+
 /* At the home of p->to: runs stanza_deliver and what follows. */
 static void deliver(struct mk_parcel *p, struct mk_entity *e)
 {
@@ -765,7 +774,7 @@ static void deliver(struct mk_parcel *p, struct mk_entity *e)
 		return;
 	}
 	/* The answer to a request of the server is not for the user, so the user's guards don't apply. */
-	if (s->match == MK_M_ANSWER && mk_iq_answered(s)) {
+	if ((s->match == MK_M_ANSWER && mk_iq_answered(s)) || is_for_nobody(s)) {
 		mk_parcel_free(p);
 		return;
 	}

@@ -4,6 +4,7 @@ libcore_a_SOURCES += core/session/delivered.c core/session/delivered.h
 libcore_a_SOURCES += core/session/erased.c core/session/erased.h
 libcore_a_SOURCES += core/session/order.c core/session/order.h core/session/sender.h
 libcore_a_SOURCES += core/session/reload.c core/session/reload.h
+libcore_a_SOURCES += core/session/walk.c core/session/walk.h
 EXTRA_DIST += core/session/README.md
 
 if HAVE_CMOCKA

@@ -60,13 +60,16 @@ struct mk_worker *mk_home_of(const struct mk_jid *j)
 	return mk_worker((unsigned)(j->bare_hash % mk_worker_count));
 }
 
+/* The low bits have chosen the worker. With 64 workers, they would leave 63 of 64 slots empty. */
+static uint64_t table_hash(uint64_t bare_hash) { return bare_hash >> 32 | bare_hash << 32; }
+
 struct mk_entity *mk_entity_find(const struct mk_jid *bare)
 {
 	struct mk_map_node *n;
 
 	if (mk_self == NULL)
 		return NULL;
-	n = mk_map_find(&mk_tables()->entities, bare->bare_hash, bare->text, bare->bare_n);
+	n = mk_map_find(&mk_tables()->entities, table_hash(bare->bare_hash), bare->text, bare->bare_n);
 	return n != NULL ? MK_CONTAINER(n, struct mk_entity, node) : NULL;
 }
 
@@ -77,8 +80,8 @@ void mk_entity_soon(uint64_t hash)
 	const struct mk_entity *e;
 
 	memmove(t->soon + 1, t->soon, sizeof t->soon - sizeof t->soon[0]);
-	t->soon[0] = hash;
-	mk_map_prefetch(&t->entities, hash);
+	t->soon[0] = table_hash(hash);
+	mk_map_prefetch(&t->entities, t->soon[0]);
 	if ((n = mk_map_first(&t->entities, t->soon[1])) != NULL)
 		mk_prefetch(MK_CONTAINER(n, struct mk_entity, node), sizeof *e);
 	if ((n = mk_map_first(&t->entities, t->soon[2])) != NULL) {
@@ -113,7 +116,7 @@ struct mk_entity *mk_entity_get(const struct mk_jid *j)
 		(size_t)(j->bare_n - mk_jid_domain_at(j)));
 	if (e->domain == NULL && !(mk_claim_find(j, &at) && at.is_elsewhere))
 		e->domain = mk_claim_parent(j);
-	mk_map_insert(&mk_tables()->entities, &e->node, e->jid->bare_hash);
+	mk_map_insert(&mk_tables()->entities, &e->node, table_hash(e->jid->bare_hash));
 	return e;
 }
 
@@ -404,102 +407,6 @@ void mk_entity_post(struct mk_inst *i, const struct mk_jid *bare, mk_post_fn *fn
 	mk_parcel_send(p);
 	if (keeper != NULL)
 		mk_worker_post(home, &keeper->msg);
-}
-
-struct each_e { bool (*fn)(struct mk_entity *, void *); void *arg; };
-
-static bool one_entity(struct mk_map_node *n, void *arg)
-{
-	struct each_e *x = arg;
-	return x->fn(MK_CONTAINER(n, struct mk_entity, node), x->arg);
-}
-
-void mk_entities_each(struct mk_worker *w, bool (*fn)(struct mk_entity *e, void *arg), void *arg)
-{
-	struct mk_tables *t = w->core;
-	struct each_e x = { fn, arg };
-
-	if (t != NULL)
-		mk_map_each(&t->entities, one_entity, &x);
-}
-
-struct each { bool (*fn)(struct mk_session *, void *); void *arg; bool go; };
-
-static bool each_entity(struct mk_map_node *n, void *arg)
-{
-	struct each *x = arg;
-	struct mk_entity *e = MK_CONTAINER(n, struct mk_entity, node);
-
-	e->kept++;
-	for (struct mk_session *s = e->sessions, *next; s != NULL && x->go; s = next) {
-		next = s->next;
-		x->go = x->fn(s, x->arg);
-	}
-	e->kept--;
-	mk_entity_check(e);
-	return x->go;
-}
-
-void mk_sessions_each(struct mk_worker *w, bool (*fn)(struct mk_session *s, void *arg),
-	void *arg)
-{
-	struct mk_tables *t = w->core;
-	struct each x = { fn, arg, true };
-
-	mk_map_each(&t->entities, each_entity, &x);
-}
-
-/* ---- for plugins ------------------------------------------------------------------- */
-
-struct visit {
-	_Atomic unsigned left;         /* workers                               */
-	struct mk_inst *inst;
-	void (*fn)(struct mk_inst *i, struct mk_session *s, void *data);
-	void *data;
-	void (*drop)(void *data);
-};
-
-static bool visit_one(struct mk_session *s, void *arg)
-{
-	const struct visit *v = arg;
-
-	if (mk_session_is_open(s))
-		v->fn(v->inst, s, v->data);
-	return true;
-}
-
-static void visit_worker(struct mk_inst *i, void *arg)
-{
-	struct visit *v = arg;
-
-	(void)i;
-	mk_sessions_each(mk_self, visit_one, v);
-	if (atomic_fetch_sub(&v->left, 1) > 1)
-		return;
-	if (v->drop != NULL)
-		v->drop(v->data);
-	mk_free(v);
-}
-
-static void visit_now(struct mk_worker *w, void *arg) { mk_sessions_each(w, visit_one, arg); }
-
-void mk_sessions_visit(struct mk_inst *i,
-	void (*fn)(struct mk_inst *i, struct mk_session *s, void *data), void *data,
-	void (*drop)(void *data))
-{
-	struct visit now = { .inst = i, .fn = fn, .data = data }, *v;
-	unsigned n = mk_worker_count;
-
-	if (mk_self == NULL) {
-		mk_workers_call(visit_now, &now);
-		if (drop != NULL)
-			drop(data);
-		return;
-	}
-	v = mk_alloc(sizeof *v);
-	*v = (struct visit){ .left = n, .inst = i, .fn = fn, .data = data, .drop = drop };
-	for (unsigned k = 0; k < n; k++)
-		mk_worker_ask(i, k, visit_worker, v);
 }
 
 uint32_t mk_sessions_count(const struct mk_worker *w)

@@ -9,6 +9,7 @@
 
 #include "base/cluster_ops.h"
 #include "domain/region.h"
+#include "loop/slices.h"
 #include "loop/worker.h"
 #include "session/backlog.h"
 #include "session/busy.h"
@@ -587,6 +588,7 @@ static bool go_on(struct mk_session *s, void *arg)
 	uint16_t flags = s->flags;
 
 	(void)arg;
+	mk_worker_note_progress();
 	s->flags &= (uint16_t)~(MK_SES_DAMAGED | MK_SES_ORPHAN);
 	mk_credential_recheck(s->jid, mk_session_credential(s));       /* it may have ended on the way */
 	if (flags & MK_SES_DAMAGED) {

@@ -9,7 +9,9 @@
 #include <meerkat/backlog.h>
 #include "domain/claim.h"
 #include "loop/worker.h"
+#include "plugin/drop.h"
 #include "session/pack.h"
+#include "session/walk.h"
 #include "base/ban.h"
 
 #define REBUILT_SINCE 60 /* before this minor version, a slot without pack counts as rebuilt */
@@ -125,7 +127,8 @@ static void try_worker(struct mk_worker *w, void *trial)
 void mk_reload_try(struct mk_reload *r)
 {
 	r->busy_sessions = r->busy_entities = r->unpackable = 0;
-	mk_workers_call_together(try_worker, &(struct trial){ r, false });
+	if (mk_module_has_slots(r->module))
+		mk_workers_call_together(try_worker, &(struct trial){ r, false });
 }
 
 void mk_reload_end_unfit(struct mk_reload *r)
@@ -182,6 +185,14 @@ static bool pack_entity(struct mk_entity *e, void *arg)
 	return true;
 }
 
+static bool may_have_owners(const struct mk_module *m)
+{
+	MK_LIST_EACH(n, &m->insts)
+		if (mk_inst_may_keep_sessions(MK_CONTAINER(n, struct mk_inst, module_node)))
+			return true;
+	return mk_module_has_slots(m);
+}
+
 static void pack_worker(struct mk_worker *w, void *arg)
 {
 	const struct mk_reload *r = arg;
@@ -192,7 +203,8 @@ static void pack_worker(struct mk_worker *w, void *arg)
 	if (!is_transport(r->module))
 		mk_worker_slots_pack_of(r->module, packed);
 	mk_pack_part_end(packed, part);
-	mk_entities_each(w, pack_entity, arg);
+	if (may_have_owners(r->module))
+		mk_entities_each(w, pack_entity, arg);
 }
 
 void mk_reload_pack(struct mk_reload *r)
@@ -301,13 +313,15 @@ static bool count_session(struct mk_session *s, void *arg)
 
 static void count_worker(struct mk_worker *w, void *count)
 {
-	mk_sessions_each(w, count_session, count);
+	(void)w;
+	mk_sessions_slice(mk_call_cursor(), count_session, count);
 }
 
 unsigned mk_sessions_with_state(const struct mk_inst *i)
 {
 	struct count c = { i, 0 };
 
-	mk_workers_call(count_worker, &c);
+	if (mk_module_has_slots(i->module))
+		mk_workers_call(count_worker, &c);
 	return c.sessions;
 }

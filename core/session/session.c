@@ -28,6 +28,7 @@
 #include "session/sender.h"
 #include "session/tables.h"
 #include "session/trace.h"
+#include "session/walk.h"
 #include "store/journal.h"
 #include "store/store.h"
 #include "xml/refusal.h"
@@ -416,8 +417,7 @@ static bool drop_kept(struct mk_session *s, void *arg)
 
 void mk_sessions_drop(struct mk_inst *i)
 {
-	if (mk_tables() != NULL)
-		mk_sessions_each(mk_self, drop_kept, i);
+	mk_sessions_slice(mk_call_cursor(), drop_kept, i);
 }
 
 static void notified(struct mk_event *e, enum mk_verdict v)

@@ -5,6 +5,7 @@
 
 #include "base/cluster_ops.h"
 #include "loop/worker.h"
+#include "session/walk.h"
 #include "base/ban.h"
 
 void *mk_session_slot(struct mk_session *s, uint32_t slot)
@@ -92,9 +93,19 @@ static bool drop_entity(struct mk_entity *e, void *arg)
 	return true;
 }
 
+bool mk_module_has_slots(const struct mk_module *m)
+{
+	for (enum mk_slot_scope scope = MK_SLOT_SESSION; scope <= MK_SLOT_ENTITY; scope++)
+		for (uint32_t k = 0; k < mk_slot_count(scope); k++)
+			if (mk_slot_is_of(scope, k, m))
+				return true;
+	return false;
+}
+
 void mk_slots_drop(struct mk_inst *i)
 {
-	mk_entities_each(mk_self, drop_entity, i);
+	if (mk_module_has_slots(i->module) || i->module->skip_bit != 0)
+		mk_entities_slice(mk_call_cursor(), drop_entity, i);
 }
 
 void mk_slots_let_go(struct mk_entity *e)

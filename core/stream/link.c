@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "base/metric.h"
+#include "loop/slices.h"
 #include "net/connect.h"
 #include "loop/worker.h"
 #include "net/keepalive.h"
@@ -120,12 +121,12 @@ void mk_link_stream_ended(struct mk_link *l, bool lost)
 	mk_conn_close(&l->conn, l->is_apart ? 0 : 2000, stream_done);
 }
 
-static struct mk_link *first(const struct mk_inst *i, bool with_streams)
+static struct mk_link *first_without_stream(const struct mk_inst *i)
 {
 	if (is_ready)
 		MK_LIST_EACH(n, &links) {
 			struct mk_link *l = MK_CONTAINER(n, struct mk_link, list);
-			if ((i == NULL || l->inst == i) && (with_streams || l->stream == NULL))
+			if ((i == NULL || l->inst == i) && l->stream == NULL)
 				return l;
 		}
 	return NULL;
@@ -136,7 +137,7 @@ void mk_links_close_all(const struct mk_inst *i)
 	struct mk_link *l;
 
 	is_ending |= i == NULL;
-	while ((l = first(i, false)) != NULL)
+	while ((l = first_without_stream(i)) != NULL)
 		end_telling(l, MK_LINK_STOPPED);
 }
 
@@ -146,19 +147,41 @@ void mk_links_part(void)
 
 	for (; is_ready && n != &links; n = next) {
 		next = n->next;
+		mk_worker_note_progress();
 		mk_xmlstream_part(MK_CONTAINER(n, struct mk_link, list));
 	}
 }
 
+/* The end of one link may end others, so a mark in the list keeps the position. */
 void mk_links_drop(struct mk_inst *i)
 {
-	struct mk_link *l;
+	static _Thread_local struct mk_link *mark;
 
-	while ((l = first(i, true)) != NULL)
-		if (l->stream != NULL)
+	if (!is_ready)
+		return;
+	if (mark == NULL) {
+		mark = mk_alloc(sizeof *mark);
+		mk_list_unshift(&links, &mark->list);
+	}
+	*mk_call_cursor() = 1;
+	for (unsigned k = 1; mark->list.next != &links; k++) {
+		struct mk_link *l = MK_CONTAINER(mark->list.next, struct mk_link, list);
+
+		if (k % MK_SLICE_ITEMS == 0 && mk_slice_is_over())
+			return;
+		if (l->inst != i) {
+			mk_list_remove(&l->list);
+			mk_list_insert_before(&mark->list, &l->list);
+		} else if (l->stream != NULL) {
 			mk_stream_fail(l->stream, "system-shutdown", NULL);
-		else
+		} else {
 			end_telling(l, MK_LINK_STOPPED);
+		}
+	}
+	*mk_call_cursor() = 0;
+	mk_list_remove(&mark->list);
+	mk_free(mark);
+	mark = NULL;
 }
 
 /* ---- the connection's events -------------------------------------------------------- */

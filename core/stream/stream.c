@@ -22,6 +22,7 @@
 #include "session/backlog.h"
 #include "session/credential.h"
 #include "session/tables.h"
+#include "session/walk.h"
 #include "store/store.h"
 #include "stream/carry.h"
 #include "stream/alpn.h"
@@ -1061,7 +1062,7 @@ static bool stop_reading(struct mk_session *s, void *arg)
 	return true;
 }
 
-void mk_streams_stop_reading(void) { mk_sessions_each(mk_self, stop_reading, NULL); }
+void mk_streams_stop_reading(void) { mk_sessions_slice(mk_call_cursor(), stop_reading, NULL); }
 
 static void do_nothing(struct mk_task *t) { (void)t; }
 
@@ -1078,18 +1079,26 @@ static unsigned closed_at_once(void)
 bool mk_streams_close_some(void)
 {
 	static _Thread_local struct mk_task barrier = { .run = do_nothing };
-	unsigned left = closed_at_once();
+	static _Thread_local uint32_t cursor;
+	static _Thread_local bool needs_another_pass;
+	const bool is_first_slice = cursor == 0;
+	const unsigned most = closed_at_once();
+	unsigned left = most;
 
 	if (mk_list_linked(&barrier.node))
 		return true;
 	if (!is_ending)
 		close_logins("system-shutdown");
-	if (mk_tables()->sessions > left && !mk_tables()->is_closing) {
+	if (mk_tables()->sessions > most && !mk_tables()->is_closing) {
+		if (!mk_sessions_slice(&cursor, stop_reading, NULL))
+			return true;
 		mk_tables()->is_closing = true;
-		mk_streams_stop_reading();
 	}
-	mk_sessions_each(mk_self, close_counted, &left);
-	if (left > 0)
+	const bool is_last_slice = mk_sessions_slice(&cursor, close_counted, &left);
+
+	/* Between two slices, a session may arrive from another node. */
+	needs_another_pass = !is_first_slice && (needs_another_pass || left != most);
+	if (is_last_slice && !needs_another_pass)
 		return false;
 	mk_worker_run(&barrier);
 	return true;
@@ -1100,6 +1109,7 @@ static bool let_go(struct mk_session *s, void *arg)
 	struct mk_stream *st = s->stream;
 
 	(void)arg;
+	mk_worker_note_progress();
 	if (st == NULL || (s->flags & MK_SES_PACKED))
 		return true;
 	mk_stream_send_error(st, "system-shutdown", NULL, NULL, NULL);

@@ -11,7 +11,7 @@
 #include "loop/worker.h"
 #include "plugin/workaround.h"
 #include "session/credential.h"
-#include "session/session.h"
+#include "session/walk.h"
 #include "stream/stream.h"
 #include "base/ban.h"
 
@@ -52,6 +52,17 @@ static bool wanted(const struct session_list *l, const struct mk_session *s)
 		return false;
 	return l->jid == NULL || (mk_jid_is_bare(l->jid) ? mk_jid_bare_eq(s->jid, l->jid)
 	                                                  : mk_jid_eq(s->jid, l->jid));
+}
+
+/* Visits a slice of this worker's sessions, or only those of the account that l names. */
+static void visit(struct session_list *l, uint32_t *cursor, bool (*fn)(struct mk_session *s, void *arg))
+{
+	struct mk_entity *e;
+
+	if (l->jid == NULL)
+		mk_sessions_slice(cursor, fn, l);
+	else if ((e = mk_entity_find(l->jid)) != NULL)
+		mk_entity_each_session(e, fn, l);
 }
 
 void mk_cmd_credential(struct mk_cmd *c, int64_t id)
@@ -98,7 +109,11 @@ static bool list_one(struct mk_session *s, void *arg)
 	return true;
 }
 
-static void list_worker(struct mk_worker *w, void *arg) { mk_sessions_each(w, list_one, arg); }
+static void list_worker(struct mk_worker *w, void *arg)
+{
+	(void)w;
+	visit(arg, mk_call_cursor(), list_one);
+}
 
 static bool kick_one(struct mk_session *s, void *arg)
 {
@@ -110,7 +125,11 @@ static bool kick_one(struct mk_session *s, void *arg)
 	}
 	return true;
 }
-static void kick_worker(struct mk_worker *w, void *arg) { mk_sessions_each(w, kick_one, arg); }
+static void kick_worker(struct mk_worker *w, void *arg)
+{
+	(void)w;
+	visit(arg, mk_call_cursor(), kick_one);
+}
 int64_t mk_kick(struct mk_cmd *c, struct mk_store *st, const struct mk_jid *jid, const char *why)
 {
 	struct session_list l = { .jid = jid, .why = why,
@@ -144,7 +163,7 @@ static const struct mk_arg args_session_list[] = {
 	{ "limit", MK_ARG_INT, true, "the largest number of lines (1000)" },
 	{ "after", MK_ARG_TEXT, true, "begin after this full JID" }, ACTIVITY_ARGS, { 0 }
 };
-static bool look_list(struct mk_cmd *c)
+static void look_list(struct mk_cmd *c, uint32_t *cursor)
 {
 	struct session_list l = { .c = c, .domain = mk_cmd_arg_jid(c, "domain"),
 		.jid = mk_cmd_arg_jid(c, "user"), .limit = mk_cmd_limit(c) };
@@ -153,17 +172,18 @@ static bool look_list(struct mk_cmd *c)
 	    strlen(mk_jid_full(l.domain))) == NULL)
 		mk_cmd_no_domain(c, l.domain);
 	else if (l.limit > 0 && read_activity(c, &l) == 0)
-		mk_sessions_each(mk_self, list_one, &l);
-	return true;
+		visit(&l, cursor, list_one);
+	if (c->err != 0)
+		*cursor = 0;
 }
 
-struct look_all { struct mk_cmd *c; bool more; };
 static void look_worker(struct mk_worker *w, void *arg)
 {
-	struct look_all *x = arg;
+	struct mk_cmd *c = arg;
 
 	(void)w;
-	x->more = x->more && x->c->err == 0 && look_list(x->c);
+	if (c->err == 0)
+		look_list(c, mk_call_cursor());
 }
 
 DOMAIN_COMMAND(MK_CMD_ALL, session_list, "session list", "GET /sessions",
@@ -171,10 +191,8 @@ DOMAIN_COMMAND(MK_CMD_ALL, session_list, "session list", "GET /sessions",
 	.result = "[jid, since, available:bool, priority:int, address, connected:bool, encrypted:bool, "
 		"port:int]")
 {
-	struct look_all x = { c, true };
-
 	UNUSED;
-	mk_workers_call(look_worker, &x);
+	mk_workers_call(look_worker, c);
 	return c->err;
 }
 const struct mk_look mk_looks[] = { { &command_session_list, look_list }, { NULL, NULL } };
@@ -195,7 +213,11 @@ static bool count_one(struct mk_session *s, void *arg)
 	l->n += l->counts_accounts ? is_first_wanted(l, s) : wanted(l, s);
 	return true;
 }
-static void count_worker(struct mk_worker *w, void *arg) { mk_sessions_each(w, count_one, arg); }
+static void count_worker(struct mk_worker *w, void *arg)
+{
+	(void)w;
+	visit(arg, mk_call_cursor(), count_one);
+}
 
 static const struct mk_arg args_session_count[] = {
 	{ "domain", MK_ARG_DOMAIN, true, "only those of this domain" }, ACTIVITY_ARGS,
