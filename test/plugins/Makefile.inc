@@ -184,6 +184,12 @@ modules_test_bearer_so_CPPFLAGS = $(TEST_MODULE_CPPFLAGS)
 modules_test_bearer_so_CFLAGS = $(PLUGIN_CFLAGS)
 modules_test_bearer_so_LDFLAGS = $(PLUGIN_LINK)
 
+TEST_MODULES += modules-test/crowd.so
+modules_test_crowd_so_SOURCES = test/plugins/crowd.c
+modules_test_crowd_so_CPPFLAGS = $(TEST_MODULE_CPPFLAGS) -D_GNU_SOURCE
+modules_test_crowd_so_CFLAGS = $(PLUGIN_CFLAGS)
+modules_test_crowd_so_LDFLAGS = $(PLUGIN_LINK)
+
 TEST_MODULES += modules-test/desk.so
 modules_test_desk_so_SOURCES = test/plugins/desk.c
 modules_test_desk_so_CPPFLAGS = $(TEST_MODULE_CPPFLAGS)
