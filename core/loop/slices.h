@@ -1,7 +1,7 @@
 /*
  * loop/slices.h - work that grows with the number of sessions, divided among loop iterations
  *
- * Workers only.
+ * Workers only, unless stated.
  */
 #ifndef MK_LOOP_SLICES_H
 #define MK_LOOP_SLICES_H
@@ -20,5 +20,7 @@ bool mk_slice_is_over(void);
 uint32_t *mk_call_cursor(void);
 /* For long work while the workers are paused anyway: tells the watchdog that this worker does not hang. */
 void mk_worker_note_progress(void);
+/* Whether a job has yet to come back to its worker. Any thread. */
+bool mk_workers_await_jobs(void);
 
 #endif

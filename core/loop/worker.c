@@ -391,6 +391,8 @@ void mk_worker_job_home(void)
 	pthread_mutex_unlock(&ready_lock);
 }
 
+bool mk_workers_await_jobs(void) { return atomic_load(&jobs_away) > 0; }
+
 static void wait_for_jobs(void)
 {
 	mk_usec until = mk_now_usec() + MK_STOP_WAIT_MS * INT64_C(1000);

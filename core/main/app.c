@@ -35,6 +35,7 @@
 #include "loop/budget.h"
 #include "loop/pause.h"
 #include "loop/waiting.h"
+#include "loop/slices.h"
 #include "loop/worker.h"
 #include "main/certificate_watch.h"
 #include "main/delays.h"
@@ -691,6 +692,17 @@ void mk_app_wait_for_streams(int64_t limit_ms)
 	}
 }
 
+/* Plugins store something for each session that ends, and may lag far behind when millions do. */
+static void wait_for_jobs(mk_usec limit)
+{
+	const mk_usec until = mk_now_usec() + limit;
+
+	while (mk_workers_await_jobs() && mk_now_usec() < until) {
+		mk_notify_busy("Closing sessions");
+		poll(NULL, 0, 100);
+	}
+}
+
 /* Streams get system-shutdown; what is written to slow ones may take a while. */
 static void end_streams(bool drains, mk_usec until)
 {
@@ -702,6 +714,8 @@ static void end_streams(bool drains, mk_usec until)
 		if (mk_now_usec() - began > LONG_STOP_USEC)
 			mk_notify_busy("Closing sessions");
 	}
+	if (mk_now_usec() - began > LONG_STOP_USEC)
+		wait_for_jobs(mk_now_usec() - began);
 	/* The limit is for waiting, and the last client gets as much time as the first. */
 	until += mk_now_usec() - began;
 	if (drains)

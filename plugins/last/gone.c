@@ -82,6 +82,9 @@ void gone_free(struct gone **gp)
 	*gp = NULL;
 	if (g == NULL)
 		return;
+	if (g->waiting.n + g->written.n != 0)
+		mk_log(NULL, MK_WARN, "logout times were not stored before 'last' stopped", "accounts=%u",
+			g->waiting.n + g->written.n);
 	list_clear(&g->waiting);
 	list_clear(&g->written);
 	pthread_mutex_destroy(&g->lock);
@@ -286,7 +289,7 @@ void gone_add(struct mk_inst *i, const struct mk_jid *user, int64_t time_ms, str
 	struct gone *g = mk_inst_data(i);
 	struct list *l = &g->waiting;
 	struct one *o;
-	bool is_first = false;
+	bool is_first = false, is_full = false;
 
 	status = cut(status);
 	o = mk_alloc(sizeof *o + status.n + 1);
@@ -304,6 +307,7 @@ void gone_add(struct mk_inst *i, const struct mk_jid *user, int64_t time_ms, str
 		}
 		l->v[l->n++] = o;
 		o = NULL;
+		is_full = l->n == MOST;
 		is_first = !g->is_at_work;
 		g->is_at_work = true;
 	}
@@ -313,6 +317,9 @@ void gone_add(struct mk_inst *i, const struct mk_jid *user, int64_t time_ms, str
 		mk_free(o);
 		return;
 	}
+	if (is_full)
+		mk_log(i, MK_WARN, "too many logout times wait for storage, so further ones are dropped",
+			"limit=%d", MOST);
 	mk_metric_add(i, STORED, 1);
 	if (is_first)
 		again(i, g);
