@@ -34,7 +34,7 @@
 #define PART_COST 256                  /* bytes that a part of an extended frame counts in the queue */
 #define BATCH_MAX (1u << 20)           /* bytes at which a batch is closed */
 #define OPEN_KEPT (16u << 10)          /* bytes up to which the buffer of an open frame is reused */
-#define UNASKED_MAX (64u << 10)        /* bytes after which a frame asks for its ack at once */
+#define UNASKED_MAX (512u << 10)       /* bytes after which a frame asks for its ack at once */
 #define SEQ_GAP   (1u << 24)           /* the old process may still send frames after it packed its state */
 
 enum { TAG_CONFIRMED = 1 };            /* of an ACK */

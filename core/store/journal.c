@@ -947,7 +947,8 @@ void mk_journal_wait_for_ack(int64_t position, struct mk_task *t)
 {
 	bool may_delay = mk_self->now >= atomic_load_explicit(&j->hurry_until, memory_order_relaxed);
 
-	if (may_delay && mk_journal_is_open() && position > durable(self_log()))
+	/* Other nodes make a node hurry. If it then seemed idle, its own clients would keep it hurrying. */
+	if ((may_delay || mk_cluster != NULL) && mk_journal_is_open() && position > durable(self_log()))
 		atomic_fetch_add_explicit(&self_log()->acks, 1, memory_order_relaxed);
 	wait_for(position, t, may_delay ? &j->wants_late_round : &j->wants_round);
 }

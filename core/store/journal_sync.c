@@ -62,6 +62,23 @@ static bool marks_are_due(struct mk_segment *g, mk_usec now)
 	return true;
 }
 
+/* Other nodes cause rounds too, so a node counts the acknowledgements of a whole ack_delay instead. */
+static void note_acks(unsigned acks, mk_usec now)
+{
+	static struct { mk_usec since; int64_t acks; } window;
+
+	if (mk_cluster == NULL) {
+		atomic_store(&j->round_acks, acks);
+		return;
+	}
+	window.acks += acks;
+	if (now - window.since <= j->ack_delay_usec)
+		return;
+	atomic_store(&j->round_acks, (unsigned)(window.acks * j->ack_delay_usec / (now - window.since)));
+	window.since = now;
+	window.acks = 0;
+}
+
 /* Under round. */
 void mk_journal_sync_round(void)
 {
@@ -74,10 +91,7 @@ void mk_journal_sync_round(void)
 	atomic_store(&j->wants_late_round, false);
 	for (unsigned i = 0; i < j->workers; i++)
 		acks += atomic_exchange(&j->logs[i].acks, 0);
-	/* The rounds of a node are shorter, so it also counts most of those that shared the previous ones. */
-	if (mk_cluster != NULL && began - atomic_load(&j->round_end) < j->ack_delay_usec)
-		acks += atomic_load(&j->round_acks) * 3 / 4;
-	atomic_store(&j->round_acks, acks);
+	note_acks(acks, began);
 	mk_journal_replaced_take();
 	/* Who has something to save, then positions, then what is dirty, then the
 	 * news: a position may stand for a record in another worker's log. */
