@@ -35,7 +35,7 @@ static struct shared {
 	_Atomic int64_t to_join, to_send, to_close, to_drop; /* orders, which the plugin counts down */
 	_Atomic int64_t begun, joined, ended, sent, received, announced, presences;
 	_Atomic int64_t longest_cpu_ns, longest_held_ns; /* between two ticks of a worker */
-} * shared;
+} *shared;
 
 enum step { OPENED, CHALLENGED, PROVED, REOPENED, BOUND, ENABLED, ASKED, PRESENT, ONLINE };
 
