@@ -13,7 +13,7 @@ check_PROGRAMS += core/session/acks_test
 core_session_acks_test_SOURCES = core/session/acks_test.c
 core_session_acks_test_CPPFLAGS = $(TEST_CPPFLAGS)
 core_session_acks_test_CFLAGS = $(TEST_CFLAGS)
-core_session_acks_test_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=mk_journal_is_open,--wrap=mk_journal_write,--wrap=mk_journal_synced,--wrap=mk_journal_wait,--wrap=mk_journal_wait_for_ack,--wrap=mk_journal_ack_wanted,--wrap=mk_journal_flush,--wrap=mk_event_run,--wrap=mk_journal_is_frozen,--wrap=mk_inst_enter,--wrap=mk_inst_leave,--wrap=mk_worker_run,--wrap=mk_job
+core_session_acks_test_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=mk_journal_is_open,--wrap=mk_journal_write,--wrap=mk_journal_write_for_ack,--wrap=mk_journal_synced,--wrap=mk_journal_wait,--wrap=mk_journal_wait_for_ack,--wrap=mk_journal_ack_wanted,--wrap=mk_journal_flush,--wrap=mk_event_run,--wrap=mk_journal_is_frozen,--wrap=mk_inst_enter,--wrap=mk_inst_leave,--wrap=mk_worker_run,--wrap=mk_job
 core_session_acks_test_LDADD = $(TEST_LIBS)
 
 # Real workers, plugins of the test's own.

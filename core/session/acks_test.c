@@ -28,6 +28,8 @@ bool __wrap_mk_journal_is_open(void);
 bool __wrap_mk_journal_is_open(void) { return true; }
 int64_t __wrap_mk_journal_write(struct mk_stanza *s);
 int64_t __wrap_mk_journal_write(struct mk_stanza *s) { (void)s; return ++written; }
+int64_t __wrap_mk_journal_write_for_ack(struct mk_stanza *s);
+int64_t __wrap_mk_journal_write_for_ack(struct mk_stanza *s) { return __wrap_mk_journal_write(s); }
 int64_t __wrap_mk_journal_synced(enum mk_durability mode);
 int64_t __wrap_mk_journal_synced(enum mk_durability mode)
 {
