@@ -273,7 +273,7 @@ class ClusterStory(BaseStory):
         """The device gives up its connection without closing it, since a stalled node would never do so."""
         with contextlib.suppress(Failure):
             device.read_available()
-            device.write("<iq type='get' id='stranded'><ping xmlns='%s'/></iq>" % NS.PING)
+            device.send("<iq type='get' id='stranded'><ping xmlns='%s'/></iq>" % NS.PING)
             self.stranded.append((device.name, device.client))
             device.client = None
         self._drop(device)

@@ -98,6 +98,7 @@ class Device(Connection):
         self.jid = client.bind(self.name.split("/")[1])
         if sm:
             self.write(enable)
+            self.sent = 0        # XEP-0198: what the device answers before <enabled/> counts too
             self.read_until(lambda: self.sm)
         self.result("set", carbons)
 
@@ -113,8 +114,8 @@ class Device(Connection):
             answer = client.recv()
         if answer is None or name(answer) != "resumed":
             raise Failure("not resumed", "%s: %s" % (self.name, answer is not None and to_str(answer)))
-        self.sent = int(answer.get("h"))
-        self._acked(self.sent)
+        self._acked(int(answer.get("h")))
+        self.sent = self.acked
         self.seen.unhandled.update(self.unacked.values())
         self.unacked, self.unfenced = {}, []
 
@@ -177,7 +178,7 @@ class Device(Connection):
     # ---- sending --------------------------------------------------------------
 
     def send(self, stanza):
-        self.sent += self.sm
+        self.sent += 1
         self.write(stanza)
 
     def message(self, to, type_, body, more=""):
@@ -264,6 +265,8 @@ class Device(Connection):
     # ---- receiving ------------------------------------------------------------
 
     def _acked(self, h):
+        if h > self.sent:
+            raise Failure("wrong count", "%s has sent %d stanzas, not %d" % (self.name, self.sent, h))
         self.acked = h
         self.seen.acked.update(self.unacked.pop(n) for n in list(self.unacked) if n <= h)
 
