@@ -9,6 +9,7 @@
 #include "presence.h"
 #include "workarounds.h"
 
+#include <meerkat/cluster.h>
 #include <meerkat/svc/presence.h>
 
 #define NS_STANZAS "urn:ietf:params:xml:ns:xmpp-stanzas"
@@ -466,6 +467,12 @@ static bool expects_unavailable(const struct mk_jid *asker)
 	return mk_jid_is_bare(asker) || !mk_domain_workaround(asker, &wa_skip_offline);
 }
 
+/* A user can log in at another node while a probe waits for storage here. That node then sends her presence. */
+static bool has_moved(const struct mk_jid *user)
+{
+	return mk_cluster_home(user) != MK_CLUSTER_HERE && mk_cluster_is_open(user);
+}
+
 static void answer(struct mk_inst *i, const struct mk_ev_stanza *ev, int flags)
 {
 	struct mk_entity *e = mk_entity_find(ev->to);
@@ -483,7 +490,7 @@ static void answer(struct mk_inst *i, const struct mk_ev_stanza *ev, int flags)
 			any |= mk_session_is_open(s) && mk_session_is_available(s);
 		if (any)
 			presence_send_all(i, e, ev->from);
-		else if (expects_unavailable(ev->from))
+		else if (expects_unavailable(ev->from) && !has_moved(user))
 			presence_send(user, "unavailable", ev->from);
 	}
 	mk_jid_unref(&user);

@@ -1,13 +1,14 @@
 """RFC 6121 4.5.2: contacts get unavailable presence of a client that ends without a word, also if its
 node does."""
 
+import contextlib
 import time
 
 import pytest
 
-from mk import name
+from mk import database, name
 from mk.contacts import befriend
-from mk.nodes import Nodes
+from mk.nodes import Nodes, where
 
 
 @pytest.fixture(scope="module")
@@ -88,3 +89,28 @@ def test_an_answer_that_waits_behind_a_slow_request_counts(nodes, person, connec
         time.sleep(8)
     time.sleep(5)
     assert {e.get("type") for e in alice.barrier() if e.get("from") == bob.jid} == {None}
+
+
+@pytest.mark.simulated(only=True)
+def test_a_late_answer_to_a_probe_hides_no_contact_who_has_logged_in_elsewhere(connect):
+    """Node b looks up whether Alice may see Bob, and its database answers after he has logged in at a."""
+    n = Nodes(2)
+    with contextlib.closing(database.Proxy(n.db)) as proxy, contextlib.closing(n):
+        backend = n[1].config["storage"]["backends"][database.KIND]
+        backend.update(n.db.settings_for(n.schema, host=proxy.host))
+        n.start().agree()
+        local = next(x for x in map("bob{}".format, range(99)) if where(n[0], x + "@" + n[0].domain) == "b")
+        alice, bob = (connect(account, server=n[0]) for account in (n[0].account(), n[0].account(local)))
+        befriend(alice, bob)
+        alice.close()
+        bob.close()
+        time.sleep(15)
+        assert where(n[0], bob.bare) == "b"
+        alice = connect(alice.account, server=n[0])
+        proxy.when_sent = lambda data: time.sleep(8) if local.encode() in data else None
+        alice.send("<presence/>")
+        time.sleep(0.5)
+        bob = connect(bob.account, server=n[0], presence="")
+        time.sleep(15)
+        types = [e.get("type") for e in alice.barrier() if e.get("from") in (bob.bare, bob.jid)]
+        assert types[-1] is None, types
