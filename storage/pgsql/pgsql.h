@@ -88,6 +88,7 @@ struct mk_backend_conn {
 	bool lost;                     /* of no use any more                    */
 	bool refused;                  /* connecting: only a person can mend it */
 	bool is_open;                  /* inside a transaction of several trips */
+	bool is_migrating;             /* schema_run waits much longer          */
 	bool is_held_back;             /* by standby_admits                     */
 	bool again;                    /* deadlock and the like: try once more  */
 	unsigned failed;               /* number of the statement that failed   */

@@ -115,7 +115,7 @@ static bool is_blocked(const struct mk_backend_conn *c)
 int schema_run(struct mk_backend_conn *c, const char *what, const char *sql, int n,
 	const char *const *v, trip_fn *fn, void *arg, struct mk_diag *d)
 {
-	if (trip_begin(c, TRIP_OTHER, PATIENCE)) {
+	if (trip_begin(c, TRIP_OTHER, c->is_migrating ? PATIENCE : 1)) {
 		trip_text(c, sql, n, v);
 		if (trip_end(c, END_OPEN, fn, arg) == MK_STORE_OK)
 			return 0;
@@ -430,9 +430,13 @@ int schema_end(struct mk_backend_conn *c, int r, struct mk_diag *d)
 static int attempt(struct mk_backend_conn *c, const struct mk_table *const *tables,
 	bool dry_run, struct mk_diag *d)
 {
+	c->is_migrating = true;
 	int r = begin(c, dry_run ? "BEGIN READ ONLY" : "BEGIN", d);
 
-	return r < 0 ? r : schema_end(c, apply(c, tables, dry_run, d), d);
+	if (r == 0)
+		r = schema_end(c, apply(c, tables, dry_run, d), d);
+	c->is_migrating = false;
+	return r;
 }
 
 int schema_apply(struct mk_backend_conn *c, const struct mk_table *const *tables,
