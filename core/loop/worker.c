@@ -54,6 +54,7 @@ static pthread_mutex_t ready_lock = PTHREAD_MUTEX_INITIALIZER;
 static pthread_cond_t ready_cond = PTHREAD_COND_INITIALIZER;
 static unsigned ready;
 static _Atomic unsigned jobs_away;
+static _Atomic unsigned posters;       /* threads that may still wake a worker  */
 static uint32_t turn_metric;
 
 /* The mailbox is emptied after the events, kick or no kick. Each kick is an edge, so none has to be read. */
@@ -423,6 +424,9 @@ void mk_workers_stop(void)
 	else
 		mk_quiet_drain();
 	mk_worker_count = 0;
+	/* A job's message can be handled before its thread has finished with the mailbox. */
+	while (atomic_load(&posters) != 0)
+		poll(NULL, 0, 1);
 	/* A job that is still away holds a pointer to its worker. */
 	for (unsigned i = 0; away == 0 && i < n; i++)
 		worker_free(workers[i]);
@@ -445,8 +449,10 @@ void mk_worker_post(struct mk_worker *w, struct mk_msg *m)
 	if (mk_self != NULL && mk_self->before_output != NULL) {
 		mk_buf_add(&mk_self->held_posts, &(struct held_post){ w, m }, sizeof(struct held_post));
 	} else {
+		atomic_fetch_add(&posters, 1);
 		mk_mailbox_add(&w->mailbox, m);
 		mk_mailbox_wake(&w->mailbox);
+		atomic_fetch_sub(&posters, 1);
 	}
 }
 
