@@ -22,7 +22,6 @@
 #define GROW_WAITS  20                     /* within a second                       */
 #define WAIT_USEC   (10 * 1000 * 1000)     /* for a connection, at the limit        */
 #define SLICE_USEC  (100 * 1000)           /* until a waiter looks at the breaker   */
-#define REFUSAL_USEC (2 * 1000 * 1000)     /* a slower failure to connect is taken as an outage */
 
 struct idle { struct mk_backend_conn *conn; mk_usec since; };
 
@@ -172,7 +171,7 @@ static struct mk_backend_conn *open_or_reuse(struct mk_conns *p)
 		return conn;
 	p->open--;
 	pthread_cond_broadcast(&p->released);
-	if (mk_now_usec() - began >= REFUSAL_USEC)
+	if (mk_now_usec() - began >= MK_REFUSAL_USEC)
 		return NULL;
 	while (p->idle_n == 0 && p->open > p->opening && may_wait(p, mk_now_usec() - began))
 		mk_cond_wait(&p->released, &p->lock, mk_now_usec() + SLICE_USEC);

@@ -43,6 +43,7 @@ enum mk_store_op { MK_OP_GET, MK_OP_QUERY, MK_OP_COUNT, MK_OP_TAKE, MK_OP_ERASE,
 
 struct mk_append_row;
 #define MK_BREAKER_AFTER 5             /* failures in a row that open the breaker */
+#define MK_REFUSAL_USEC 2000000        /* a slower failure to connect is taken as an outage */
 
 struct mk_store_backend {
 	/* fixed at open */

@@ -661,6 +661,7 @@ static bool breaker_pass(struct mk_store_backend *b)
  */
 #define OWNER_NONE   0                 /* about no user or room: always counts  */
 #define OWNER_SEARCH 1                 /* never counts: one sender can make the searches of many fail */
+#define OWNER_HANG   4                 /* a connection has timed out: suffices after any other failure */
 
 static uint64_t owner_of(const struct mk_table_info *i, const struct mk_value *partition)
 {
@@ -672,7 +673,7 @@ static uint64_t owner_of(const struct mk_table_info *i, const struct mk_value *p
 	for (uint32_t k = 0; k < i->parts; k++)
 		h = mk_fnv64_step(h, partition[k].type == MK_INT ? (uint64_t)partition[k].as.i
 			: mk_hash_str(mk_value_str(&partition[k])));
-	return h | 2;                  /* neither of the two above              */
+	return h | 2;                  /* none of those above                   */
 }
 
 /* Under breaker_lock. Returns true if there are now enough failures for an open breaker. */
@@ -684,6 +685,10 @@ static bool failure_count(struct mk_store_backend *b, uint64_t owner)
 		return true;
 	if (owner == OWNER_SEARCH)
 		return false;
+	if (owner == OWNER_HANG && n != 0) {
+		atomic_store(&b->failures, MK_BREAKER_AFTER);
+		return true;
+	}
 	for (uint32_t k = 0; owner != OWNER_NONE && k < n; k++)
 		if (b->failed_owner[k] == owner)
 			return false;
@@ -755,6 +760,15 @@ static void breaker_note(struct mk_store_backend *b, bool failed, uint64_t owner
 	}
 }
 
+/* Who is to blame for the error r of a call that has tried to get a connection since `asked`. */
+static uint64_t connect_owner(const struct mk_store_backend *b, int r, mk_usec asked)
+{
+	/* Slow calls of one user can hold all connections, which is no outage. */
+	if (b->conns != NULL && r == -MK_ETIMEOUT)
+		return OWNER_SEARCH;
+	return mk_now_usec() - asked >= MK_REFUSAL_USEC ? OWNER_HANG : OWNER_NONE;
+}
+
 struct mk_backend_conn *mk_store_enter(struct mk_store *st, struct mk_store_backend *b,
 	mk_usec *began_out)
 {
@@ -766,6 +780,7 @@ struct mk_backend_conn *mk_store_enter(struct mk_store *st, struct mk_store_back
 		return NULL;
 	if (st->conn == NULL)
 		st->conn = mk_alloc(set.count * sizeof *st->conn);
+	mk_usec asked = mk_now_usec();
 	if (b->conns != NULL)
 		r = mk_conns_take(b->conns, st->is_writer, &st->conn[b->index]);
 	else if (st->conn[b->index] == NULL)
@@ -773,8 +788,7 @@ struct mk_backend_conn *mk_store_enter(struct mk_store *st, struct mk_store_back
 	if (r < 0) {
 		st->conn[b->index] = NULL;
 		mk_metric_bump(b->metric_failures, 1);
-		/* Slow calls of one user can hold all connections, which is no outage. */
-		breaker_note(b, true, b->conns != NULL && r == -MK_ETIMEOUT ? OWNER_SEARCH : OWNER_NONE);
+		breaker_note(b, true, connect_owner(b, r, asked));
 		return NULL;
 	}
 	*began_out = mk_now_usec();

@@ -20,7 +20,7 @@
 
 static struct {
 	_Atomic int status;            /* what calls answer                     */
-	_Atomic bool refuses_conn;
+	_Atomic bool refuses_conn, connects_slowly;
 	_Atomic unsigned calls, conns, open_conns, rows;
 	_Atomic uint64_t sum;          /* of appended numbers, in order         */
 	_Atomic bool ordered;
@@ -55,6 +55,8 @@ static void fake_close(struct mk_backend_db *db)
 static int fake_conn_open(struct mk_backend_db *db, struct mk_backend_conn **out)
 {
 	(void)db;
+	if (fake.connects_slowly)
+		usleep(2100 * 1000);
 	if (fake.refuses_conn)
 		return -MK_EIO;
 	fake.conns++;
@@ -360,6 +362,24 @@ static void test_no_connection_is_a_failure_too(void **state)
 	fake.refuses_conn = false;
 	atomic_store(&b->open_until, 1);
 	assert_int_equal(get(st), MK_STORE_OK);
+	mk_store_free(&st);
+}
+
+static void test_a_connection_that_times_out_opens_the_breaker_after_one_failure(void **state)
+{
+	struct mk_store *st = mk_store_new();
+	struct mk_store_backend *b = mk_store_backend("first");
+
+	(void)state;
+	fake.refuses_conn = fake.connects_slowly = true;
+	assert_int_equal(get(st), MK_STORE_RETRY);
+	assert_int_equal(atomic_load(&b->open_until), 0);
+	assert_int_equal(get(st), MK_STORE_RETRY);
+	assert_true(atomic_load(&b->open_until) > 0);
+	fake.refuses_conn = fake.connects_slowly = false;
+	atomic_store(&b->open_until, 1);
+	assert_int_equal(get(st), MK_STORE_OK);
+	assert_int_equal(atomic_load(&b->open_until), 0);
 	mk_store_free(&st);
 }
 
@@ -933,6 +953,7 @@ int main(void)
 		TEST(test_a_failing_backend_is_left_alone_and_tried_again),
 		TEST(test_no_connection_is_a_failure_too),
 		TEST(test_failures_of_one_user_count_once),
+		TEST(test_a_connection_that_times_out_opens_the_breaker_after_one_failure),
 		TEST(test_conflicts_do_not_trip_the_breaker),
 		TEST(test_appended_rows_wait_for_the_backend_in_order),
 		TEST(test_a_mark_covers_the_rows_of_all_threads),
