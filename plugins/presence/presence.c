@@ -467,7 +467,7 @@ static bool expects_unavailable(const struct mk_jid *asker)
 	return mk_jid_is_bare(asker) || !mk_domain_workaround(asker, &wa_skip_offline);
 }
 
-/* A user can log in at another node while a probe waits for storage here. That node then sends her presence. */
+/* A user can log in at another node while a probe waits for storage here. That node sends her presence. */
 static bool has_moved(const struct mk_jid *user)
 {
 	return mk_cluster_home(user) != MK_CLUSTER_HERE && mk_cluster_is_open(user);
