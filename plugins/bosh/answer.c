@@ -209,6 +209,7 @@ struct request *session_respond(struct session *s, bool with_payload, bool ends)
 	s->answered = mk_now_usec();
 	if (payload.n > 0) {
 		mk_buf_free(&s->out);
+		mk_buf_free(&s->unfetched);
 		s->says_stream = false;
 		s->polled = 0;
 	}

@@ -46,6 +46,24 @@ static struct mk_str start_tag(struct mk_str s)
 	return MK_STR_NONE;
 }
 
+size_t body_element_size(struct mk_str text)
+{
+	const char *at = text.p, *end = text.p + text.n;
+	int depth = 0;
+
+	while ((at = memchr(at, '<', (size_t)(end - at))) != NULL) {
+		struct mk_str tag = start_tag((struct mk_str){ at, (size_t)(end - at) });
+
+		if (tag.n == 0)
+			break;
+		at += tag.n;
+		depth += tag.p[1] == '/' ? -1 : at[-2] != '/';
+		if (depth <= 0)
+			return (size_t)(at - text.p);
+	}
+	return text.n;
+}
+
 /* Cuts the end tag, which has to be that of tag, off s. */
 static bool cut_end_tag(struct mk_str *s, struct mk_str tag)
 {

@@ -37,6 +37,8 @@ struct body {
 /* Parses text, which must live as long as the arena a. -MK_EXML: it is not a <body/>, or has no valid
  * rid. */
 int body_read(struct mk_arena *a, struct mk_str text, struct body *out);
+/* The size of the first element of text, which the server has written, or text.n if it is incomplete. */
+size_t body_element_size(struct mk_str text);
 
 /* ---- answer.c: answers, on the worker of their request -------------------------------- */
 

@@ -74,9 +74,12 @@ static void *unpack(struct mk_inst *i, struct mk_link *l, struct mk_stream *st, 
 	s->missed = mk_unpack_int(u, 0, INT64_MAX);
 	s->polled = mk_unpack_usec(u);
 	s->says_stream = mk_unpack_int(u, 0, 1);
-	text = mk_unpack_str(u);
-	if (text.n > 0)
-		mk_buf_add(&s->out, text.p, text.n);
+	for (text = mk_unpack_str(u); text.n > 0;) {
+		size_t n = body_element_size(text);
+
+		session_add_output(s, (struct mk_str){ text.p, n });
+		text = (struct mk_str){ text.p + n, text.n - n };
+	}
 	while ((text = mk_unpack_str(u)).p != NULL) {
 		int64_t rid = mk_unpack_int(u, 0, s->rid);
 		mk_usec at = mk_unpack_usec(u);

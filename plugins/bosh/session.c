@@ -8,10 +8,13 @@
 
 #include <meerkat/backlog.h>
 #include <meerkat/certificates.h>
+#include <meerkat/compact.h>
+#include <meerkat/content.h>
 #include <meerkat/login.h>
 
 #define VERSION_MINOR 11               /* XEP-0124 1.11                     */
 #define AWAY_MS       3000             /* without a request, after an answer */
+#define RECENT_MS     (24 * 60 * 60 * 1000)
 
 static bool domain_workaround(const char *domain, const struct mk_workaround *w)
 {
@@ -39,6 +42,7 @@ void session_free(struct session *s)
 	mk_free(s->type);
 	mk_free(s->from);
 	mk_buf_free(&s->out);
+	mk_buf_free(&s->unfetched);
 	mk_free(s);
 }
 
@@ -179,7 +183,13 @@ void session_give_up(struct session *s, int64_t rid)
 		set_clock(s);
 }
 
-/* ---- the stream's side -------------------------------------------------------------- */
+/* ---- output that no answer has carried ---------------------------------------------- */
+
+/* A stanza in the pending output. Only its text is here, as the XMPP session may be on another node. */
+struct unfetched {
+	size_t at, n;
+	int64_t uid;                   /* made when it was written              */
+};
 
 static bool begins(const char *p, size_t n, const char *with)
 {
@@ -187,6 +197,103 @@ static bool begins(const char *p, size_t n, const char *with)
 
 	return n >= m && memcmp(p, with, m) == 0;
 }
+
+/* Whether the server writes this element only with stream management. SASL 2 has it inside <success/>. */
+static bool shows_management(struct mk_str xml)
+{
+	static const char ns[] = "urn:xmpp:sm:3";
+	const struct mk_elem *bound;
+	struct mk_elem *e;
+
+	if (begins(xml.p, xml.n, "<presence") || mk_elem_read(mk_turn_arena(), xml, &e) < 0)
+		return false;
+	bound = mk_elem_child(e, "bound", "urn:xmpp:bind:0");
+	return mk_elem_is(e, "enabled", ns) || mk_elem_is(e, "resumed", ns) || mk_elem_is(e, "r", ns) ||
+	       mk_elem_is(e, "a", ns) || mk_elem_child(e, "resumed", ns) != NULL ||
+	       (bound != NULL && mk_elem_child(bound, "enabled", ns) != NULL);
+}
+
+void session_add_output(struct session *s, struct mk_str xml)
+{
+	if (s->is_managed) {
+		/* Stream management keeps the stanzas until the client acknowledges them. */
+	} else if (begins(xml.p, xml.n, "<message") || begins(xml.p, xml.n, "<iq")) {
+		const struct unfetched u = { s->out.n, xml.n, mk_uid() };
+
+		mk_buf_add(&s->unfetched, &u, sizeof u);
+	} else {
+		s->is_managed = shows_management(xml);
+	}
+	mk_buf_add(&s->out, xml.p, xml.n);
+}
+
+/* Whether somebody else can take st, or its sender expects an error. Copies and pushes from the account
+ * itself were made for this session alone. */
+static bool needs_routing(const struct session *s, const struct mk_stanza *st)
+{
+	const struct mk_jid *from = mk_stanza_from(st);
+	enum mk_stanza_type type = mk_stanza_type(st);
+
+	if (from == NULL || mk_jid_eq(from, s->account))
+		return mk_stanza_may_wait(st);
+	if (mk_stanza_kind(st) == MK_IQ)
+		return type == MK_TYPE_GET || type == MK_TYPE_SET;
+	return mk_stanza_may_wait(st) ||
+	       (type != MK_TYPE_ERROR && type != MK_TYPE_GROUPCHAT && type != MK_TYPE_HEADLINE);
+}
+
+/*
+ * With the uid in its <stanza-id/>, a message is not repeated to the sessions that have it. But an XMPP
+ * session on another node may still be open, and would drop it as a repeat. An old number may be the id of
+ * an imported message.
+ */
+static int64_t uid_of(const struct session *s, const struct mk_stanza *st, int64_t written)
+{
+	const int64_t oldest = mk_uid_at(mk_uid_wall_ms(written) - RECENT_MS);
+	int64_t uid;
+
+	if (!s->is_local)
+		return written;
+	for (const struct mk_elem *e = mk_elem_first(mk_stanza_elem(st)); e != NULL; e = mk_elem_next(e))
+		if (mk_elem_is(e, "stanza-id", "urn:xmpp:sid:0") &&
+		    mk_streq(mk_elem_attr(e, "by"), mk_jid_full(s->account)) &&
+		    mk_parse_int(mk_strz(mk_elem_attr(e, "id")), oldest, written, &uid) == 0 && uid > 0)
+			return uid;
+	return written;
+}
+
+/* The stream has ended. The text stays, since the client may still come for the reason. */
+static void give_back(struct session *s)
+{
+	if (s->is_managed || s->account == NULL)
+		return;
+	for (size_t k = 0; k < s->unfetched.n; k += sizeof(struct unfetched)) {
+		const struct mk_str domain = mk_jid_domain(s->account);
+		struct unfetched u;
+		struct mk_stanza *st;
+		int64_t since;
+
+		memcpy(&u, s->unfetched.p + k, sizeof u);
+		if (mk_stanza_read((struct mk_str){ s->out.p + u.at, u.n }, NULL, &st) < 0) {
+			mk_log(s->inst, MK_WARN, "an undelivered stanza could not be routed again", "user=%s",
+				mk_jid_full(s->account));
+			continue;
+		}
+		if (needs_routing(s, st)) {
+			const struct mk_jid *to = mk_stanza_to(st);
+
+			mk_stanza_set_uid(st, uid_of(s, st, u.uid));
+			if (mk_stanza_kind(st) == MK_MESSAGE &&
+			    mk_delay_find(mk_stanza_root(st), domain, &since) < 0)
+				mk_delay_add(mk_stanza_root(st), domain, mk_uid_time(u.uid));
+			mk_stanza_keep(st);
+			mk_redeliver(st, to != NULL && mk_jid_bare_eq(to, s->account) ? to : s->account);
+		}
+		mk_stanza_unref(&st);
+	}
+}
+
+/* ---- the stream's side -------------------------------------------------------------- */
 
 /* Maps a stream error to a BOSH terminal condition (XEP-0124 17.2). */
 static void on_error(struct session *s, const char *xml, size_t n)
@@ -217,7 +324,7 @@ static void on_write(struct mk_link *l, const char *xml, size_t n)
 		s->says_stream = true;
 	if (begins(xml, n, "<stream:error"))
 		on_error(s, xml, n);
-	mk_buf_add(&s->out, xml, n);
+	session_add_output(s, (struct mk_str){ xml, n });
 }
 
 static uint32_t on_unsent(struct mk_link *l)
@@ -241,13 +348,17 @@ static bool must_respond(const struct session *s)
 static void on_flush(struct mk_link *l)
 {
 	struct session *s = mk_link_data(l);
+	const struct mk_session *bound = mk_stream_session(s->stream);
 
 	if (s->account == NULL && mk_stream_jid(s->stream) != NULL)
 		session_set_known(s);
+	s->is_local = bound != NULL;
+	/* An upgrade does not hand this over. */
+	s->is_managed |= bound != NULL && mk_session_has_acks(bound);
 	s->busy++;
 	while (s->stream != NULL && !s->moves && must_respond(s))
 		answer_at_once(s->inst, session_respond(s, s->held->body.pause < 0, false));
-	/* The pause may run out, and what is in s->out then is lost. */
+	/* The pause may run out, so further stanzas wait in the backlog, where the journal has them. */
 	if (s->stream != NULL && !s->moves && s->pause_ms >= 0 && s->held == NULL && !s->is_away)
 		session_set_away(s, true);
 	if (!s->is_over && !s->moves)
@@ -281,6 +392,7 @@ static void on_end(struct mk_link *l, bool lost)
 		s->answered = mk_now_usec();
 		set_clock(s);
 	}
+	give_back(s);
 	session_leave(s);
 }
 

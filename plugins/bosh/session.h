@@ -45,6 +45,7 @@ struct session {
 	int64_t missed;                /* rid whose answer the client lacks; 0: none */
 	char key[41];                  /* the next key must hash to this        */
 	struct mk_buf out;             /* the stream's pending output           */
+	struct mk_buf unfetched;       /* of struct unfetched: its messages and IQs */
 	char *from;
 	const char *condition;         /* of its end                            */
 	bool has_begun;                /* the first answer is out               */
@@ -52,6 +53,8 @@ struct session {
 	bool says_stream;              /* out has elements of the prefix stream */
 	bool is_broken;                /* ends without telling the client       */
 	bool is_away;                  /* mk_stream_set_away                    */
+	bool is_managed;               /* the client acknowledges stanzas (XEP-0198) */
+	bool is_local;                 /* the XMPP session is on this node      */
 	int64_t pause_ms;              /* -1: none                              */
 	mk_usec answered, polled;      /* last answer; last empty request, if nothing came of it */
 	struct mk_timer *timer;
@@ -73,6 +76,8 @@ void session_leave(struct session *s);
 void session_fail(struct session *s, struct request *r, const char *condition);
 /* Answers the held requests up to rid without a payload, since the client no longer waits for them. */
 void session_give_up(struct session *s, int64_t rid);
+/* Appends one element to the pending output. */
+void session_add_output(struct session *s, struct mk_str xml);
 /* s must have a stream. */
 void session_set_away(struct session *s, bool is_away);
 /* Answers a held request with the reason why the session has ended. */

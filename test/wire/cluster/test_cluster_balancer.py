@@ -212,6 +212,28 @@ def test_messages_wait_for_a_closed_page_at_another_node(nodes, connect, returns
         assert body(again) == "are you there?"
 
 
+@pytest.mark.parametrize("acks", [False, True])
+def test_unfetched_stanzas_at_another_node_go_back_once(nodes, connect, acks):
+    desk = connect(nodes[0].account(), server=nodes[0])
+    until_home(nodes[1], desk.bare, nodes[0].name)
+    friend = connect(nodes[0].account(), server=nodes[1])
+    with BoshClient(nodes[1], desk.account) as c:
+        c.login("page")
+        if acks:
+            c.send("<enable xmlns='urn:xmpp:sm:3'/>")
+            c.until(lambda e: e.tag.endswith("enabled"))
+        c.ping()
+        assert not c.waiting
+        friend.message(c.jid, "are you there?")
+        friend.send("<iq type='get' id='asked' to='%s'><ping xmlns='urn:xmpp:ping'/></iq>" % c.jid)
+        friend.settle(c.bare)
+        c.away(1)
+        assert friend.until(lambda e: e.get("id") == "asked").get("type") == "error"
+        assert friend.settle(c.bare) == []
+        desk.send("<presence/>")
+        assert body(desk) == "are you there?"
+
+
 def test_a_forwarded_request_is_answered_after_wait(nodes):
     sid = read(post(nodes[0].http, wrapper(rid=1, to="meerkat.test", ver="1.6", wait=1, hold=1))).get("sid")
     for rid in (2, 3):

@@ -6,6 +6,7 @@ import pathlib
 import re
 import select
 import socket
+import time
 
 import pytest
 
@@ -243,6 +244,83 @@ def test_10_a_message_outlasts_a_pause_that_runs_out(own, bosh, pauses):
         until(lambda: not s.request("session info", jid=c.bare)["ok"])
         later.login().send("<presence/>")
         assert text(later.until(lambda e: name(e) == "message"), "body") == "waits"
+
+
+def between_requests(c):
+    """Returns when the server holds no request of c, which has not paused."""
+    c.ping()
+    while c.waiting:
+        c.post("<iq type='get' id='last'><ping xmlns='urn:xmpp:ping'/></iq>")
+        while c.waiting:
+            c.take()
+
+
+def bodies_at_login(s, account):
+    with s.client(account) as c:
+        c.login().send("<presence/>")
+        got = [c.until(lambda e: name(e) == "message")]
+        return [text(m, "body") for m in got + c.barrier() if name(m) == "message"]
+
+
+@pytest.mark.parametrize("end", ["silence", "pause", "kick", "bad rid", "login"])
+def test_10_messages_between_two_requests_outlast_the_session(own, bosh, end):
+    s = own(inactivity="5s")
+    c = bosh(s.account(), on=s).login("page", presence="")
+    with s.client(s.account()) as sender:
+        sender.login().message(c.bare, "fetched")
+        c.until(lambda e: name(e) == "message")
+        between_requests(c)
+        sender.message(c.bare, "one")
+        sender.send("<message to='%s' type='chat'><body>two</body><x xmlns='urn:example' a='/>'/>"
+                    "<no-permanent-store xmlns='urn:xmpp:hints'/></message>" % c.jid)
+        sender.send("<iq type='get' id='asked' to='%s'><ping xmlns='urn:xmpp:ping'/></iq>" % c.jid)
+        sender.settle(c.bare)
+        if end == "pause":
+            c.away(2)
+        elif end == "kick":
+            s.ctl("session", "kick", c.jid)
+        elif end == "bad rid":
+            c.post(rid=c.rid + 100)
+        elif end == "login":
+            again = bosh(c.account, on=s).login("page", presence="")
+            got = [text(again.until(lambda e: name(e) == "message"), "body") for _ in range(2)]
+            assert sorted(got) == ["one", "two"]
+            return
+        else:
+            time.sleep(3.5)
+            sender.message(c.bare, "three")
+        assert sender.until(lambda e: e.get("id") == "asked").get("type") == "error"
+        sender.settle(c.bare)
+    assert bodies_at_login(s, c.account) == ["one", "two"] + ["three"] * (end == "silence")
+
+
+def test_10_another_session_gets_unfetched_messages_once(own, bosh):
+    s = own(inactivity="2s")
+    c = bosh(s.account(), on=s).login(presence="")
+    with s.client(s.account()) as sender, s.client(c.account) as desk:
+        sender.login()
+        desk.login(presence="")
+        between_requests(c)
+        sender.message(c.bare, "both")
+        sender.message(c.jid, "page")
+        assert text(desk.until(lambda e: name(e) == "message"), "body") == "both"
+        late = desk.until(lambda e: name(e) == "message")
+        if s.nodes and text(late, "body") == "both":       # the session may be at another node
+            late = desk.until(lambda e: name(e) == "message")
+        assert text(late, "body") == "page" and child(late, "delay") is not None
+
+
+def test_10_stream_management_alone_answers_for_unfetched_messages(own, bosh):
+    s = own(inactivity="2s")
+    c = bosh(s.account(), on=s).login(presence="")
+    c.send("<enable xmlns='urn:xmpp:sm:3'/>")
+    c.until(lambda e: name(e) == "enabled")
+    with s.client(s.account()) as sender:
+        sender.login()
+        between_requests(c)
+        sender.send("<iq type='get' id='asked' to='%s'><ping xmlns='urn:xmpp:ping'/></iq>" % c.jid)
+        assert sender.until(lambda e: e.get("id") == "asked").get("type") == "error"
+        assert sender.settle(c.bare) == []
 
 
 def test_10_who_hangs_up_is_gone(own, bosh):

@@ -7,6 +7,7 @@ import ssl
 import pytest
 
 from mk import NS, child, name, text, to_str
+from mk.backends import until
 from mk.bosh import BoshClient, keys, post, read, wrapper
 from mk.muc import Stage, delay, error, nick
 from mk.sm import failed
@@ -130,6 +131,23 @@ def test_bosh_keeps_answers_and_what_waits(over_bosh, connect):
     in_clear = read(post(s.plain_port, wrapper(rid=c.rid + 1, sid=c.sid)))
     assert in_clear.get("condition") == "item-not-found"
     c.ping()
+
+
+@pytest.mark.parametrize("event", ["upgrade", "restart"])
+def test_what_a_bosh_client_never_fetches_is_stored(make_server, connect, event):
+    s = make_server({"host_types": {"people": {"plugins": {"bosh": {"inactivity": "3s"}}}}}, start=False)
+    s.bosh_port = s.add_http(unsafe_plain_without_tls=True)
+    bob = connect(s.start().account("bob"), server=s)
+    with BoshClient(s, s.account("alice")) as c:
+        c.login().ping()
+        assert not c.waiting
+        bob.send("<presence to='%s'/><message to='%s' type='chat'><x xmlns='urn:example' a='/>'><y/></x>"
+                 "<body>one &lt;</body></message>" % (c.jid, c.jid))
+        bob.message(c.jid, "two")
+        bob.settle(c.bare)
+        upgrade(s) if event == "upgrade" else s.restart()
+        until(lambda: c.jid not in online(s))
+        assert bodies(connect(c.account, server=s, presence=""), 2) == ["one <", "two"]
 
 
 class WithKeys(BoshClient):
