@@ -100,6 +100,9 @@ static bool drop(void *arg, struct box_page *part)
 {
 	struct dropping *d = arg;
 
+	/* The note outlasts a change of room_retention. A full backend takes none, but must still delete. */
+	if (d->reason == EXPIRED && part->n != 0)
+		purged_note(d->st, d->owner, part->e[part->n - 1].id);
 	if ((d->status = box_delete(d->st, d->owner, part->e, part->n)) != MK_STORE_OK)
 		return false;
 	mk_metric_add(d->inst, d->reason, part->n);
@@ -316,9 +319,11 @@ enum mk_store_status keep_complete_since(struct mk_store *st, struct owner o, in
 	const struct mk_inst *i = instance_of(o);
 	int64_t since = mk_uid_at(FIRST_ID_MS), purged, excess = INT64_MIN;
 	struct box_page oldest;
+	bool is_imported;
 	enum mk_store_status s = i != NULL ? box_rows(st, o, &first, &oldest) : MK_STORE_RETRY;
 
-	if (s != MK_STORE_OK || (s = purged_last(st, o, &purged)) > MK_STORE_NOTFOUND)
+	if (s != MK_STORE_OK || (s = purged_last(st, o, &purged)) > MK_STORE_NOTFOUND ||
+	    (s = old_ids_exist(st, o, &is_imported)) != MK_STORE_OK)
 		return s;
 	const struct mam_conf *c = mk_inst_conf(i);
 	/* A quota's deletions leave no record, but they leave the archive nearly full. */
@@ -329,8 +334,13 @@ enum mk_store_status keep_complete_since(struct mk_store *st, struct owner o, in
 		return s;
 	if (c->retention != 0 && mk_retention_uid(c->retention) > since)
 		since = mk_retention_uid(c->retention);
+	if (c->room_retention != 0 && owner_is_room(o) && mk_retention_uid(c->room_retention) > since)
+		since = mk_retention_uid(c->room_retention);
 	if (purged >= since)
 		since = purged < INT64_MAX ? purged + 1 : purged;
-	*id_out = oldest.n != 0 && (oldest.e[0].id < since || excess != INT64_MIN) ? oldest.e[0].id : since;
+	/* An export does not tell what its source had deleted before the first entry. */
+	if (oldest.n != 0 && (oldest.e[0].id < since || excess != INT64_MIN || is_imported))
+		since = oldest.e[0].id;
+	*id_out = is_imported && since < mk_uid_at(FIRST_ID_MS) ? mk_uid_at(FIRST_ID_MS) : since;
 	return MK_STORE_OK;
 }

@@ -219,8 +219,11 @@ bool named_parse(struct named *name, struct mk_str text);
 enum mk_store_status old_ids_find(struct mk_store *st, struct owner o, struct named *v, uint32_t n);
 /* The same for an import, whose ids tell the time at which to look. */
 enum mk_store_status old_ids_match(struct mk_store *st, struct owner o, struct named *v, uint32_t n);
-/* Adds those that have a text, and were not found. */
+/* Adds those that have a text, and were not found. If none has a text, it adds the last one, so that each
+ * import leaves a row. */
 void old_ids_append(struct mk_inst *i, struct mk_arena *a, struct owner o, const struct named *v, uint32_t n);
+/* Whether the archive has imported entries. */
+enum mk_store_status old_ids_exist(struct mk_store *st, struct owner o, bool *exist_out);
 /* Entries with ids below before were deleted. */
 enum mk_store_status old_ids_delete(struct mk_store *st, struct owner o, int64_t before);
 /* A client was given this id, and is likely to name it. */
@@ -485,7 +488,7 @@ struct keep *keep_new(void);
 void keep_free(struct keep **k);
 /* mk_every: a step of the walk over archives. */
 void keep_step(struct mk_inst *i, struct mk_store *st);
-/* In a job: the id from which neither age, quota nor a purge can have taken entries of the owner. */
+/* In a job: the id from which neither age, quota, a purge nor an import can have left out entries. */
 enum mk_store_status keep_complete_since(struct mk_store *st, struct owner o, int64_t *id_out);
 /* For `account usage`. Nothing is refused: keep_step removes the oldest messages. */
 extern const struct mk_quota archive_quota;

@@ -83,11 +83,17 @@ void old_ids_append(struct mk_inst *i, struct mk_arena *a, struct owner o, const
 	uint8_t *pairs = mk_arena_alloc(a, (size_t)n * PAIR + 1);
 	int64_t last = 0;
 	size_t used = 0;
+	bool has_text = false;
 
 	for (uint32_t k = 0; k < n; k++) {
-		if (v[k].text.n == 0 || v[k].is_found)
+		struct mk_str text = v[k].text;
+
+		has_text |= text.n != 0;
+		if (!has_text && k == n - 1)
+			text = mk_strz(mk_arena_printf(a, "%lld", (long long)v[k].id));
+		if (text.n == 0 || v[k].is_found)
 			continue;
-		put64(pairs + used, hash_of(v[k].text));
+		put64(pairs + used, hash_of(text));
 		put64(pairs + used + 8, (uint64_t)v[k].id);
 		used += PAIR;
 		last = v[k].id > last ? v[k].id : last;
@@ -98,6 +104,23 @@ void old_ids_append(struct mk_inst *i, struct mk_arena *a, struct owner o, const
 		mk_blob(pairs, used) };
 	mk_append_deferred(i, NULL, &archive_old_ids, row, MK_REPLAY_NONE);
 	box_note_appended(o, &archive_old_ids);
+}
+
+enum mk_store_status old_ids_exist(struct mk_store *st, struct owner o, bool *exist_out)
+{
+	const struct mk_value partition[] = { mk_text(o.domain), mk_text(o.user) };
+	struct mk_cursor c = { .table = &archive_old_ids, .partition = partition, .first_page = 1 };
+	enum mk_store_status s = see_appended(st, o);
+
+	if (s != MK_STORE_OK)
+		return s;
+	*exist_out = false;
+	MK_EACH_PAGE(page, st, &c) {
+		*exist_out = page->n != 0;
+		if (*exist_out)
+			break;
+	}
+	return c.status;
 }
 
 enum mk_store_status old_ids_delete(struct mk_store *st, struct owner o, int64_t before)

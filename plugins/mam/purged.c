@@ -1,5 +1,5 @@
 /*
- * mam/purged.c - the last id that was purged from an archive
+ * mam/purged.c - the last id that a purge or room_retention has deleted from an archive
  *
  * A repeated import leaves out the messages up to it. A replay does, too, because a purge by an earlier
  * version has left no tombstone (meerkat/tombstone.h).

@@ -361,9 +361,18 @@ static enum mk_store_status check_unarchived(const struct query *q, struct mk_st
 	int64_t since;
 	enum mk_store_status s = keep_complete_since(st, o, &since);
 
-	for (uint32_t k = 0; k < q->known_n && s == MK_STORE_OK; k++)
+	for (uint32_t k = 0; k < q->known_n && s == MK_STORE_OK; k++) {
 		if (q->known[k] < since || q->known[k] > mk_uid())
-			s = MK_STORE_NOTFOUND;
+			return MK_STORE_NOTFOUND;
+		const struct box_range r = { .after = q->known[k] - 1, .before = mk_uid(), .limit = 1 };
+		struct box_page next;
+
+		/* While another server had the archive, none of our ids was made for it. */
+		s = box_rows(st, o, &r, &next);
+		if (s == MK_STORE_OK && next.n != 0 && next.e[0].id != q->known[k] &&
+		    (next.e[0].flags & BOX_OLD_ID))
+			return MK_STORE_NOTFOUND;
+	}
 	return s;
 }
 

@@ -15,7 +15,7 @@ from mk.backends import until
 from mk.client import AuthFailed
 from mk.light import Light
 from mk.muc import Room
-from support.mam import MAM, ask, form, query, rsm
+from support.mam import MAM, ask, form, query, refused, rsm
 from support.portable import DOCUMENT, HEAD, PIE, rows, scram, users
 
 DOMAIN = "meerkat.test"
@@ -154,6 +154,49 @@ def test_old_ids_name_the_same_messages(s, run, connect):
     s.ctl("mam", "purge", c.bare, 0)
     assert "archive_old_ids" not in tables_of(s, c.bare)
     assert condition(c, rsm(after="k1499")) == "item-not-found"
+
+
+def uid(seconds):
+    """An id of ours from that time."""
+    return str(int(seconds - 1577836800) * 1000 << 22)
+
+
+def sent_at(user_, id_, seconds):
+    return sent(user_, id_).replace("2024-01-01T00:00:00", time.strftime("%FT%T", time.gmtime(seconds)))
+
+
+@pytest.mark.parametrize("source", ["meerkat", "other"])
+def test_no_page_begins_before_the_imported_history(s, run, connect, source):
+    """The source may have had messages between such an id and the first one of the export."""
+    now, who = time.time(), "gap-" + source
+    times = [now - 3000, now - 1000]
+    ids = [uid(t) for t in times] if source == "meerkat" else ["a", "b"]
+    for words in [], ["--update"]:
+        run(users(user(who, archive(*(sent_at(who, *pair) for pair in zip(ids, times))))), *words)
+    c = connect(Account(who, DOMAIN, "old"), server=s, presence="")
+    refused(c, rsm(after=uid(now - 4000)), "item-not-found")
+    refused(c, form(after_id=uid(now - 4000)), "item-not-found")
+    if source == "meerkat":
+        assert query(c, rsm(after=uid(now - 2000))).ids == ids[1:]
+    else:
+        refused(c, rsm(after=uid(now - 2000)), "item-not-found")
+    assert query(c, rsm(after=ids[0])).ids == ids[1:]
+
+    friend = connect(s.account(), server=s)
+    friend.send("<message to='%s' type='chat'><body>seen</body>"
+                "<no-permanent-store xmlns='urn:xmpp:hints'/></message>" % c.bare)
+    seen = child(c.until(lambda e: name(e) == "message"), "stanza-id").get("id")
+    friend.message(c.bare, "missed")
+    c.until(lambda e: name(e) == "message")
+    assert query(c, rsm(after=seen)).bodies == ["missed"]
+
+
+def test_an_unknown_number_of_mongooseim_is_no_point_in_time(s, run, connect):
+    """Read as one of ours, an id of 2022 is from 2023, and the page would skip a message."""
+    times = [1640000000, 1650000000]
+    run(users(user("mia", archive(*(sent_at("mia", str(t * 10 ** 6 << 8), t) for t in times)))))
+    c = connect(Account("mia", DOMAIN, "old"), server=s)
+    refused(c, rsm(after=1645000000 * 10 ** 6 << 8), "item-not-found")
 
 
 def test_old_ids_expire_with_their_messages(make_server, tmp_path):

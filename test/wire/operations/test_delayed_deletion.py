@@ -8,6 +8,7 @@ import pytest
 from mk import sim
 from mk.muc import Room, Stage, bodies
 from mk.nodes import Nodes
+from support.mam import query, refused, rsm
 from support.tombstones import UNARCHIVED, say, send
 
 pytestmark = pytest.mark.simulated(only=True)
@@ -177,6 +178,23 @@ def test_rooms_can_keep_less_than_accounts(site, connect):
         send(olga, s.account().jid, "old")
     assert [(kept(s, 2 * DAY), len(s.command("mam messages", address=room.jid).get("rows", [])))
             for _ in range(2)] == [(1, 1), (1, 0)]
+
+
+@pytest.mark.parametrize("is_lifted", [False, True])
+def test_a_page_from_an_expired_message_of_a_room_is_refused(site, connect, is_lifted):
+    s = site(room_retention="3d")
+    account, room = s.account("olga"), Room("club@conference." + s.domain)
+    with connect(account, server=s, presence="") as olga:
+        room.create(olga, "olga", persistentroom=1, enablelogging=1)
+        room.said(olga, "seen")
+        room.said(olga, "missed")
+        page = rsm(5, after=query(olga, to=room.jid).ids[-2])
+    wait(4 * DAY)
+    if is_lifted:
+        reload(s)
+    olga = connect(account, server=s)
+    assert query(olga, to=room.jid).ids == []
+    refused(olga, page, "item-not-found", to=room.jid)
 
 
 @pytest.mark.parametrize("how", ["reload", "rename", "command", "command again"])
