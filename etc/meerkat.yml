@@ -107,7 +107,7 @@ host_types:
       # sic:                          # tells clients their own IP address
       # register:                     # accounts made by clients
       # device-passwords:             # a password for each device, which can be revoked alone
-      # auth-token:                   # tokens for clients that come from MongooseIM
+      # auth-token: { for_certificates: no }             # tokens for clients that come from MongooseIM
       # events: { url: "https://example.org/hook" }      # tells another system what happens
       # graphql:                      # MongooseIM's GraphQL API; needs a listener of kind http
       # invite: { accounts: yes }     # by those whom a user has invited; needs register and adhoc

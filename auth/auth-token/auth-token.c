@@ -17,12 +17,14 @@
 #include <meerkat/address_state.h>
 #include <meerkat/account.h>
 #include <meerkat/buf.h>
+#include <meerkat/check.h>
 #include <meerkat/credential.h>
 #include <meerkat/person.h>
 #include <meerkat/placement.h>
 #include <meerkat/plugin.h>
 #include <meerkat/rights.h>
 #include <meerkat/server.h>
+#include <meerkat/svc/certificates.h>
 #include <meerkat/svc/portable.h>
 #include <meerkat/svc/self-service.h>
 #include <meerkat/svc/vcard.h>
@@ -36,7 +38,9 @@
 #define IMPORTED_MAX INT32_MAX         /* of numbers                            */
 #define KEY_MAX      16384             /* bytes of a key file                   */
 
+enum { CERTIFICATES_WARN, CERTIFICATES_YES, CERTIFICATES_NO };
 struct conf {
+	int for_certificates;
 	int64_t access, refresh, max_login_age;
 	const char *provision_secret, *provision_key_file, *imported_key_file;
 };
@@ -44,6 +48,9 @@ static const struct mk_conf_item items[] = {
 	MK_CONF_MS(struct conf, access, "1h", "1s..365d", "How long an access token is valid."),
 	MK_CONF_MS(struct conf, refresh, "25d", "1s..3650d", "How long a refresh token is valid."),
 	MK_CONF_MAX_LOGIN_AGE(struct conf),
+	MK_CONF_E(struct conf, for_certificates, "warn", "warn|yes|no",
+		"Whether a session that has logged in by a client certificate gets tokens, which outlive the "
+		"certificate. warn: it does, and 'meerkatctl check' warns if certificates can log in."),
 	MK_CONF_FIELD(struct conf, provision_secret, const char *, MK_CONF_SECRET, 0, NULL, NULL,
 		"The secret in common with whoever signs provision tokens, which make accounts. Without "
 		"it, or provision_key_file, there are none."),
@@ -497,7 +504,7 @@ static enum mk_store_status tokens_give(struct mk_inst *i, struct mk_store *st,
 	return s;
 }
 
-static int on_query(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
+static int answer_query(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 {
 	struct mk_jid *user = mk_jid_to_bare(mk_iq_from(r));
 	struct mk_str token[2];
@@ -511,6 +518,20 @@ static int on_query(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 	mk_elem_add_text(answer, "refresh_token", NS_TOKEN, token[REFRESH]);
 	mk_iq_result(r, answer);
 	return 0;
+}
+
+static enum mk_verdict on_query(struct mk_inst *i, struct mk_iq_req *r)
+{
+	const struct conf *c = mk_inst_conf(i);
+	const struct mk_session *s = mk_iq_session(r);
+	struct mk_inst *giver;
+	const struct mk_certificates_svc *svc = mk_service_get(i, "certificates", 1, &giver);
+
+	if (c->for_certificates != CERTIFICATES_NO || svc == NULL || s == NULL ||
+	    !svc->is_certificate_session(giver, s))
+		return mk_iq_job(r, answer_query);
+	mk_iq_error(r, MK_ERR_FORBIDDEN, "A login by a certificate gets no tokens.");
+	return MK_DONE;
 }
 
 static enum mk_store_status revoke(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)
@@ -583,12 +604,25 @@ static const struct mk_command *const commands[] = { &request_command, &revoke_c
 static const struct mk_mech mech = { .size = sizeof(struct mk_mech), .flags = MK_MECH_PLAINTEXT,
 	.name = "X-OAUTH", .strength = 0, .step = step, .step_stored = step_stored };
 
-static const char *const needs[] = { "?svc:vcard/1", NULL };
+static const char *const needs[] = { "?svc:certificates/1", "?svc:vcard/1", NULL };
+
+static void requirements(struct mk_requirements *r, const void *conf)
+{
+	const struct conf *c = conf;
+
+	if (c->for_certificates == CERTIFICATES_WARN && mk_require_plugin(r, "certificates", NULL) &&
+	    mk_require_listener_with(r, "client_certificates", NULL))
+		mk_require_warn(r, "for_certificates",
+			"set 'for_certificates: no', or 'yes' if such clients need tokens",
+			"a login by a client certificate gets tokens, which outlive its revocation");
+}
+
+static const struct mk_checks checks = { .size = sizeof checks, .requirements = requirements };
 
 static int start(struct mk_inst *i)
 {
 	static const struct mk_iq query = { .size = sizeof query, .flags = MK_IQ_GET | MK_IQ_ACCOUNT,
-		.xmlns = NS_TOKEN, .name = "query", .stored_fn = on_query };
+		.xmlns = NS_TOKEN, .name = "query", .fn = on_query };
 	static const struct mk_portable_takes takes[] = { { "tokens", NS_TOKEN, 0 }, { 0 } };
 	static const struct mk_portable_svc part = { .size = sizeof part, .what = "refresh tokens",
 		.takes = takes, .read = import };
@@ -617,4 +651,5 @@ MK_PLUGIN(auth_token, "auth-token",
 	.metrics = metrics,
 	.commands = commands,
 	.workarounds = workarounds,
-	.start = start)
+	.start = start,
+	.checks = &checks)

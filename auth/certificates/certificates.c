@@ -404,6 +404,8 @@ static int start(struct mk_inst *i)
 	r = mk_mech_add(i, &mech);
 	if (r == 0)
 		r = mk_source_add(i, &source);
+	if (r == 0)
+		r = own_mark_sessions(i);
 	if (r == 0 && c->additions)
 		r = own_start(i);
 	if (r < 0) {
@@ -418,6 +420,7 @@ static const struct mk_metric
 	refused = { sizeof(struct mk_metric), MK_COUNTER, "refused_total", "Logins refused." };
 static const struct mk_metric *const metrics[] = { [M_LOGINS] = &logins, [M_REFUSED] = &refused, NULL };
 static const struct mk_table *const tables[] = { &own_table, NULL };
+static const char *const gives[] = { "svc:certificates/1", NULL };
 
 static void requirements(struct mk_requirements *r, const void *conf)
 {
@@ -432,6 +435,7 @@ MK_PLUGIN(certificates, "certificates",
 	.summary = "Login by a certificate (SASL EXTERNAL, XEP-0178), which users can manage (XEP-0257)",
 	.license = "BSD-2-Clause",
 	.flags = MK_PLUGIN_PER_TYPE,
+	.gives = gives,
 	.conf = &schema,
 	.tables = tables,
 	.metrics = metrics,

@@ -18,6 +18,8 @@ int own_find(struct mk_store *st, const struct mk_jid *user, struct mk_str der, 
 /* In load(), and in start(). */
 int own_load(struct mk_module *m);
 int own_start(struct mk_inst *i);
+/* In start(), also without `additions`: each session remembers the certificate of its login. */
+int own_mark_sessions(struct mk_inst *i);
 /* What the session of this login may do: a text for mk_sasl_note, in a. */
 #define OWN_NOTE "certificate"
 const char *own_note(struct mk_arena *a, struct mk_str der, enum own what);

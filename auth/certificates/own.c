@@ -12,6 +12,7 @@
 #include <meerkat/account.h>
 #include <meerkat/credential.h>
 #include <meerkat/rights.h>
+#include <meerkat/svc/certificates.h>
 
 #define CERTIFICATES_MAX 50            /* of an account                     */
 #define BYTES_MAX 16384                /* of a certificate                  */
@@ -145,6 +146,20 @@ int own_load(struct mk_module *m)
 		.unpack = unpack };
 
 	return mk_slot_register(m, &shown, &slot);
+}
+
+static bool is_certificate_session(struct mk_inst *i, const struct mk_session *s)
+{
+	(void)i;
+	return mk_session_slot_peek(s, slot) != NULL;
+}
+
+int own_mark_sessions(struct mk_inst *i)
+{
+	static const struct mk_certificates_svc svc = { sizeof svc, is_certificate_session };
+	int r = mk_on_session_open(i, MK_PRIO_ROUTE, on_open);
+
+	return r < 0 ? r : mk_service_offer(i, "certificates", 1, &svc);
 }
 
 /* Ends the sessions that logged in with this certificate. */
@@ -444,10 +459,8 @@ int own_start(struct mk_inst *i)
 		{ sizeof(struct mk_iq), MK_IQ_SET | MK_IQ_ACCOUNT, NS_SASLCERT, "revoke", on_revoke, NULL },
 	};
 	static const struct mk_rights_watcher watcher = { sizeof watcher, NULL, delete_ended };
-	int r = mk_on_session_open(i, MK_PRIO_ROUTE, on_open);
+	int r = mk_on_stanza_in(i, MK_PRIO_GUARD, MK_M_IQ, guard_password);
 
-	if (r == 0)
-		r = mk_on_stanza_in(i, MK_PRIO_GUARD, MK_M_IQ, guard_password);
 	if (r == 0)
 		r = mk_rights_watch(i, &watcher);
 	if (r == 0)

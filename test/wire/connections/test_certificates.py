@@ -10,7 +10,7 @@ import ssl
 
 import pytest
 
-from mk import AuthFailed, Server, StreamClosed, StreamError, bosh, certs, child, children, fast, text
+from mk import AuthFailed, Server, StreamClosed, StreamError, bosh, certs, child, children, fast, name, text
 from mk.http import Http
 from support.certificates import NS, append, named, x509
 
@@ -71,9 +71,11 @@ def authority(tmp_path):
 
 @pytest.fixture
 def serve(make_server):
-    def make(auth=("internal",), **settings):
+    def make(auth=("internal",), auth_token=None, **settings):
         s = make_server({"host_types": {"people": {"auth": list(auth), "plugins": {
             "certificates": settings}}}}, start=False)
+        for host_type in s.config["host_types"].values() if auth_token else ():
+            host_type["plugins"]["auth-token"] = dict(auth_token)
         for listener in s.config["listeners"][:2]:
             listener["client_certificates"] = True
         return s.start()
@@ -309,6 +311,60 @@ def test_a_certificate_gets_no_token(serve, connect, tmp_path):
                    "</initial-response>%s%s</authenticate>"
                    % (base64.b64encode(alice.jid.encode()).decode(), device.agent, device.request()))
     assert child(c.expect("success"), "token") is None
+
+
+def ask_for_auth_tokens(c, to=None):
+    """Returns "result", or the condition of the error."""
+    answer = c.iq("get", "<query xmlns='erlang-solutions.com:xmpp:token-auth:0'/>", to=to)
+    return "result" if answer.get("type") == "result" else name(child(answer, "error")[0])
+
+
+def warns_of_auth_tokens(server):
+    return any("for_certificates" in row["advice"] for row in server.command("check")["rows"]
+               if row["status"] == "warning")
+
+
+@pytest.mark.parametrize("additions", [True, False])
+def test_auth_tokens_can_be_refused_to_a_certificate(serve, connect, external, authority, additions):
+    server = serve(auth_token={"for_certificates": "no"}, ca_file=authority.ca_file, additions=additions)
+    alice = server.account()
+    bot, own = external(server, authority.sign(alice.jid)), connect(alice, server=server)
+    assert ask_for_auth_tokens(bot) == ask_for_auth_tokens(bot, alice.jid) == "forbidden"
+    assert ask_for_auth_tokens(own) == "result"
+    assert not warns_of_auth_tokens(server)
+
+
+@pytest.mark.parametrize("settings", [{}, {"for_certificates": "yes"}])
+def test_a_certificate_gets_auth_tokens_until_they_are_refused(serve, connect, external, tmp_path, settings):
+    server = serve(auth_token=settings)
+    alice, folder = server.account(), certs.make(str(tmp_path / "a"), "bot")
+    append(connect(alice, server=server), "Simple Bot", folder)
+    bot = external(server, folder, alice.jid)
+    assert ask_for_auth_tokens(bot) == "result"
+    assert warns_of_auth_tokens(server) == (not settings)
+
+    server.config["host_types"]["people"]["plugins"]["auth-token"] = {"for_certificates": "no"}
+    server.write_config()
+    server.ctl("reload")
+    assert ask_for_auth_tokens(bot) == "forbidden"
+    server.ctl("plugin", "stop", "auth-token")
+    server.ctl("plugin", "start", "auth-token")
+    assert ask_for_auth_tokens(bot) == "forbidden"
+    server.ctl("plugin", "reload", "certificates")
+    assert ask_for_auth_tokens(bot) == "forbidden"
+
+
+@pytest.mark.parametrize("lacks", ["plugin", "listener"])
+def test_auth_tokens_where_no_certificate_can_log_in(make_server, connect, lacks):
+    server = make_server({"host_types": {"people": {"plugins": {"auth-token": {"for_certificates": "no"}}}}},
+                         start=False)
+    if lacks == "plugin":
+        server.config["listeners"][0]["client_certificates"] = True
+        for host_type in server.config["host_types"].values():
+            host_type["plugins"].pop("certificates", None)
+    server.start()
+    assert ask_for_auth_tokens(connect(server.account(), server=server)) == "result"
+    assert not warns_of_auth_tokens(server)
 
 
 def test_no_cert_management(serve, connect, external, tmp_path):
