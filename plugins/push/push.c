@@ -965,7 +965,7 @@ static void tell_of_ended_notifications(const struct mk_jid *client)
 
 	if (mk_jid_parse(mk_jid_domain(client), &server) < 0)
 		return;
-	struct mk_stanza *s = mk_stanza_new(MK_MESSAGE, "chat", server, client);
+	struct mk_stanza *s = mk_stanza_new(MK_MESSAGE, "headline", server, client);
 
 	mk_elem_add_text(mk_stanza_root(s), "body", NULL,
 		MK_STR("Your new password has ended the push notifications of your devices. If you no longer "

@@ -168,14 +168,19 @@ def test_a_new_password_locks_the_lost_phone_out(make_server, connect, ends):
 
 def test_a_user_is_told_if_a_new_password_has_ended_all_her_notifications(make_server, connect):
     """One of them may be her own app's, from a session with another resource."""
-    s = with_plugins(make_server, register={"end_other_sessions": True})
+    s = with_plugins(make_server, register={"end_other_sessions": True}, inbox={})
     earlier = connect(s.account(), server=s)
     enable(earlier, "phone")
     earlier.close()
     c = connect(earlier.account, server=s)
     c.send("<iq type='set' id='change'><query xmlns='jabber:iq:register'><username>%s</username><password>"
            "river stone 88</password></query></iq>" % c.account.user)
-    assert "turn them on again" in mk.text(c.until(lambda e: name(e) == "message"), "body")
+    notice = c.until(lambda e: name(e) == "message")
+    assert "turn them on again" in mk.text(notice, "body") and notice.get("type") == "headline"
+    c.ping()
+    assert not query(c).results
+    box = c.iq("set", "<inbox xmlns='erlang-solutions.com:xmpp:inbox:0'/>")
+    assert mk.text(child(box, "fin"), "count") == "0"
 
 
 @pytest.mark.simulated(only=True)
