@@ -7,6 +7,7 @@
 
 #include <meerkat/credential.h>
 #include <meerkat/password.h>
+#include <meerkat/rights.h>
 
 #include "account/record.h"
 #include "base/cluster_ops.h"
@@ -131,13 +132,23 @@ static bool end_other_grants(struct mk_inst *giver, const void *fns, void *arg)
 	return true;
 }
 
-/* All sessions of an account are on one node. They end first, so that none renews its grants. */
+/*
+ * All sessions of an account are on one node. They end first, so that none renews its grants. The record is
+ * for the plugins that do not run now. It comes last, because it would also end those grants of the client
+ * that a plugin has failed to renew. It gets the generation of the new password, which older nodes know too.
+ */
 int mk_account_end_other_clients(struct mk_store *st, const struct mk_jid *client)
 {
 	struct other_clients x = { st, client, mk_jid_to_bare(client), 0 };
+	struct mk_account_record record = { .size = sizeof record };
 
 	mk_workers_call(end_other_sessions, &x);
+	x.err = mk_account_record(st, x.user, &record);
 	mk_service_each(NULL, mk_jid_domain(client), "client-grants", 1, end_other_grants, &x);
+	if (x.err == 0) {
+		x.err = mk_record_end_clients(st, x.user, record.credentials);
+		mk_rights_changed(x.user, MK_CHANGE_OTHER);
+	}
 	mk_jid_unref(&x.user);
 	return x.err;
 }

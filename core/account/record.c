@@ -218,6 +218,8 @@ int mk_account_record(struct mk_store *st, const struct mk_jid *account, struct 
 	out->demotion = later(out->lifetime, g.of[MK_RECORD_DEMOTED]);
 	out->rank = mk_account_rank(account);
 	out->is_suspended = mk_account_is_suspended(account);
+	if (out->size > offsetof(struct mk_account_record, clients))
+		out->clients = later(out->reset, g.of[MK_RECORD_CLIENTS]);
 	/* A grant may use its own id as its generation, so ids from now on must be higher. */
 	mk_uid_seen(out->generation);
 	return 0;
@@ -239,6 +241,11 @@ int mk_record_change(struct mk_store *st, const struct mk_jid *account, enum mk_
 	int r = mk_record_next_generation(st, account, &generation);
 
 	return r < 0 ? r : store(st, account, change, generation);
+}
+
+int mk_record_end_clients(struct mk_store *st, const struct mk_jid *account, int64_t generation)
+{
+	return store(st, account, MK_RECORD_CLIENTS, generation);
 }
 
 /* Each region stores its own time for a removal. The grants of the name's next owner must be newer than all

@@ -17,12 +17,15 @@ enum mk_record_change {
 	MK_RECORD_SUSPENDED,
 	MK_RECORD_CREATED,             /* ends no grant                         */
 	MK_RECORD_DEMOTED,             /* mk_maker_end                          */
+	MK_RECORD_CLIENTS,             /* begins none; see mk_record_end_clients */
 	MK_RECORD_CHANGES
 };
 extern const struct mk_table mk_generation_table;
 
 /* Begins a generation. The caller tells the other nodes, by mk_rights_changed. */
 int mk_record_change(struct mk_store *st, const struct mk_jid *account, enum mk_record_change change);
+/* Ends the grants of clients that are older than this generation, which has begun already. */
+int mk_record_end_clients(struct mk_store *st, const struct mk_jid *account, int64_t generation);
 /* An id above all stored generations of the account. */
 int mk_record_next_generation(struct mk_store *st, const struct mk_jid *account, int64_t *generation_out);
 /* Before an account is created. */

@@ -8,6 +8,7 @@
 #include "publish.h"
 
 #define DEVICES_READ 1000
+#define TRIES        5
 #define ENABLE_MAX   16384             /* bytes of the element                  */
 
 enum { D_DOMAIN, D_USER, D_SERVICE, D_NODE, D_CLIENT, D_ENABLE, D_SINCE, D_ERRORS, D_GENERATION,
@@ -81,7 +82,7 @@ const char *device_parse(struct mk_arena *a, const struct mk_elem *enable, struc
 	return payload_check(enable);
 }
 
-/* Deletes the devices that a password reset or a removal has ended, and returns the others. */
+/* Deletes the devices that a new password or a removal has ended, and returns the others. */
 static enum mk_store_status read_all(struct mk_store *st, const struct mk_jid *user, struct mk_rows *rows)
 {
 	const struct mk_value partition[] = { mk_text(mk_jid_domain(user)), mk_text(mk_jid_local(user)) };
@@ -99,8 +100,9 @@ static enum mk_store_status read_all(struct mk_store *st, const struct mk_jid *u
 	valid = mk_arena_alloc(mk_store_arena(st), rows->n * sizeof *valid);
 	for (uint32_t k = 0; k < rows->n; k++) {
 		const struct mk_value *v = rows->row[k].v;
+		const int64_t oldest = v[D_CREDENTIAL].as.i == 0 ? record.clients : record.reset;
 
-		if (mk_generation_of(&v[D_GENERATION], v[D_SINCE].as.i) >= record.reset)
+		if (mk_generation_of(&v[D_GENERATION], v[D_SINCE].as.i) >= oldest)
 			valid[n++] = rows->row[k];
 		else
 			mk_delete(st, &device_table, v);       /* or else at the next read */
@@ -247,23 +249,42 @@ int device_disable(struct mk_store *st, const struct mk_jid *user, const char *s
 	return r;
 }
 
+/* Gives a device this generation, unless it has been disabled meanwhile. */
+static int renew(struct mk_store *st, struct mk_row found, int64_t generation)
+{
+	struct mk_value row[D_COLUMNS];
+
+	for (int tries = 0; tries < TRIES; tries++) {
+		memcpy(row, found.v, sizeof row);
+		row[D_GENERATION] = mk_int(generation);
+		enum mk_store_status s = mk_put(st, &device_table, row, found.version);
+
+		if (s != MK_STORE_CONFLICT || (s = mk_get(st, &device_table, row, &found)) != MK_STORE_OK)
+			return mk_store_failure(s);
+	}
+	return -MK_EAGAIN;
+}
+
 int device_disable_others(struct mk_store *st, const struct mk_jid *user, struct mk_str client)
 {
+	struct mk_account_record record = { .size = sizeof record };
 	struct mk_rows rows;
-	int r = mk_store_failure(read_all(st, user, &rows));
-	bool has_kept = false, has_deleted = false;
+	bool has_kept = false, has_deleted = false, has_failed = false;
 
-	for (uint32_t n = 0; r == 0 && n < rows.n; n++) {
+	if (mk_account_record(st, user, &record) < 0 || read_all(st, user, &rows) != MK_STORE_OK)
+		return -MK_EIO;
+	for (uint32_t n = 0; n < rows.n; n++) {
 		const struct mk_value *v = rows.row[n].v;
 
 		if (mk_str_eq(mk_value_str(&v[D_CLIENT]), client)) {
+			has_failed |= renew(st, rows.row[n], record.generation) < 0;
 			has_kept = true;
 		} else if (v[D_CREDENTIAL].as.i == 0) {
-			r = mk_store_failure(mk_delete(st, &device_table, v));
+			has_failed |= mk_store_failure(mk_delete(st, &device_table, v)) < 0;
 			has_deleted = true;
 		}
 	}
-	return r < 0 ? r : has_deleted && !has_kept;
+	return has_failed ? -MK_EIO : has_deleted && !has_kept;
 }
 
 int device_is_newer(struct mk_store *st, const struct mk_jid *user, const char *service, const char *node,

@@ -44,8 +44,8 @@ int device_has_room(struct mk_store *st, const struct mk_jid *user, const struct
 int device_enable(struct mk_store *st, const struct mk_jid *user, const struct device *d, int64_t max);
 /* node NULL: all at that service. */
 int device_disable(struct mk_store *st, const struct mk_jid *user, const char *service, const char *node);
-/* Disables the devices that other clients have enabled after a login with the account's own password.
- * Returns 1 if there were some and this client has none, otherwise 0 or an error. */
+/* Disables the devices that other clients have enabled after a login with the account's own password, and
+ * renews this client's. Returns 1 if there were some and this client has none, otherwise 0 or an error. */
 int device_disable_others(struct mk_store *st, const struct mk_jid *user, struct mk_str client);
 /* Whether a client has enabled the device after that time: 1, 0 or -MK_EIO. An import does not count. */
 int device_is_newer(struct mk_store *st, const struct mk_jid *user, const char *service, const char *node,

@@ -34,6 +34,8 @@ struct mk_account_record {
 	int64_t demotion;              /* the removal, or mk_maker_end (meerkat/maker.h) */
 	uint32_t rank;                 /* mk_account_rank                       */
 	bool is_suspended;
+	/* Since 1.71, likewise the oldest valid generation for a grant that ends with: */
+	int64_t clients;               /* `reset`, or mk_account_end_other_clients (meerkat/password.h) */
 };
 
 /*

@@ -24,7 +24,11 @@ MK_API int mk_account_end_other_clients(struct mk_store *st, const struct mk_jid
 /* "client-grants/1", since 1.71: offered by a plugin whose grants belong to a resource. */
 struct mk_client_grants_svc {
 	uint32_t size;
-	/* Deletes the grants of the account's other resources that have no credential. 0 or an error. */
+	/*
+	 * Deletes the grants of the account's other resources that have no credential, and gives the client's
+	 * own the current generation. 0 or an error. A plugin that is off misses this call, so check grants
+	 * without a credential against mk_account_record.clients (meerkat/account.h).
+	 */
 	int (*end_others)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *client);
 };
 
