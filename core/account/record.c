@@ -7,6 +7,7 @@
 #include "account/record.h"
 
 #include <meerkat/cache.h>
+#include <meerkat/rights.h>
 #include <stdatomic.h>
 
 #include "account/account.h"
@@ -220,6 +221,8 @@ int mk_account_record(struct mk_store *st, const struct mk_jid *account, struct 
 	out->is_suspended = mk_account_is_suspended(account);
 	if (out->size > offsetof(struct mk_account_record, clients))
 		out->clients = later(out->reset, g.of[MK_RECORD_CLIENTS]);
+	if (out->size > offsetof(struct mk_account_record, second_factor))
+		out->second_factor = later(out->lifetime, g.of[MK_RECORD_FACTOR]);
 	/* A grant may use its own id as its generation, so ids from now on must be higher. */
 	mk_uid_seen(out->generation);
 	return 0;
@@ -241,6 +244,14 @@ int mk_record_change(struct mk_store *st, const struct mk_jid *account, enum mk_
 	int r = mk_record_next_generation(st, account, &generation);
 
 	return r < 0 ? r : store(st, account, change, generation);
+}
+
+int mk_account_end_second_factor(struct mk_store *st, const struct mk_jid *account)
+{
+	int r = mk_record_change(st, account, MK_RECORD_FACTOR);
+
+	mk_rights_changed(account, MK_CHANGE_OTHER);
+	return r;
 }
 
 int mk_record_end_clients(struct mk_store *st, const struct mk_jid *account, int64_t generation)

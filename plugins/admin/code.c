@@ -8,6 +8,7 @@
  */
 #include "admin.h"
 
+#include <meerkat/account.h>
 #include <meerkat/rate.h>
 #include <meerkat/rights.h>
 #include <pthread.h>
@@ -282,12 +283,18 @@ static int run_remove(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 {
 	const struct mk_jid *who = mk_cmd_arg_jid(c, "jid");
 	const struct mk_value key[] = KEY(who);
-	enum mk_store_status s = mk_delete(st, &admin_code_table, key);
+	const char *secret;
+	enum mk_auth_answer has = secret_of(st, who, &secret);
 
 	(void)i;
-	if (s == MK_STORE_NOTFOUND)
+	if (has == MK_AUTH_UNKNOWN)
 		return mk_cmd_fail(c, -MK_ENOENT, "%s needs no code", mk_jid_full(who));
-	return s == MK_STORE_OK ? 0 : away(c);
+	/* The secret goes only once its sessions have ended. The second call ends those opened meanwhile. */
+	if (has != MK_AUTH_YES || mk_account_end_second_factor(st, who) < 0 ||
+	    mk_delete(st, &admin_code_table, key) > MK_STORE_NOTFOUND ||
+	    mk_account_end_second_factor(st, who) < 0)
+		return away(c);
+	return 0;
 }
 
 #define JID_ARG { "jid", MK_ARG_JID, false, "the account, or admin@DOMAIN for the password of a domain" }

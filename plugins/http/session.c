@@ -212,7 +212,7 @@ enum mk_auth_answer http_session_check_account(struct mk_store *st, const struct
 
 /* name: an account, or admin@DOMAIN. */
 static enum mk_auth_answer check_generation(struct mk_store *st, const struct mk_jid *name,
-	const struct mk_value *row)
+	const struct mk_value *row, bool had_factor)
 {
 	struct mk_jid *owner = row[C_USER].as.b.n != 0 ? mk_jid_ref(name) : mk_jid_to_domain(name);
 	struct mk_account_record record = { .size = sizeof record };
@@ -223,6 +223,8 @@ static enum mk_auth_answer check_generation(struct mk_store *st, const struct mk
 	mk_jid_unref(&owner);
 	if (r < 0)
 		return MK_AUTH_LATER;
+	if (had_factor && made < record.second_factor)
+		return MK_AUTH_NO;
 	return made < record.credentials || (had_rights && made < record.demotion) ? MK_AUTH_NO : MK_AUTH_YES;
 }
 
@@ -264,7 +266,9 @@ enum mk_auth_answer http_session_check(struct mk_inst *i, struct mk_store *st, s
 	    mk_account_rights(r->account) != MK_RIGHTS_NONE)
 		return MK_AUTH_NO;
 	/* It may have been opened only because each request needs a code. */
-	if (has_prefix(r->secret, FULL_WITH_CODE)) {
+	const bool had_factor = has_prefix(r->secret, FULL_WITH_CODE);
+
+	if (had_factor) {
 		const enum mk_auth_answer factor = has_second_factor(i, st, r->account);
 
 		if (factor != MK_AUTH_YES)
@@ -276,7 +280,7 @@ enum mk_auth_answer http_session_check(struct mk_inst *i, struct mk_store *st, s
 	const bool is_accounts = row.v[C_USER].as.b.n != 0;
 	const enum mk_auth_answer of_account = is_accounts
 		? http_session_check_account(st, r->account, row.v[C_RIGHTS].as.i) : MK_AUTH_YES;
-	const enum mk_auth_answer is_current = check_generation(st, r->account, row.v);
+	const enum mk_auth_answer is_current = check_generation(st, r->account, row.v, had_factor);
 
 	if (is_current != MK_AUTH_YES)
 		return is_current;

@@ -36,6 +36,7 @@ struct mk_account_record {
 	bool is_suspended;
 	/* Since 1.71, likewise the oldest valid generation for a grant that ends with: */
 	int64_t clients;               /* `reset`, or mk_account_end_other_clients (meerkat/password.h) */
+	int64_t second_factor;         /* the removal, or mk_account_end_second_factor */
 };
 
 /*
@@ -60,6 +61,9 @@ static inline int64_t mk_generation_of(const struct mk_value *column, int64_t ma
  * administrators runs. Use it to protect the account, and mk_account_rights to authorize it. Any thread.
  */
 MK_API enum mk_rights mk_account_rank(const struct mk_jid *account);
+
+/* Since 1.71: ends the grants that rest on the account's second factor. 0 or -MK_EAGAIN. Jobs only. */
+MK_API int mk_account_end_second_factor(struct mk_store *st, const struct mk_jid *account);
 
 /*
  * For a plugin that offers "administrators" (svc/logins.h): replaces the stored list of a host type, or with

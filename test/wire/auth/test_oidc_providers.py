@@ -83,6 +83,35 @@ def test_a_providers_session_ends_with_the_second_factor(make_server, p):
     assert chat.has_access()
 
 
+@pytest.mark.parametrize("is_same_secret", [False, True])
+def test_a_new_second_factor_brings_no_session_back(make_server, p, is_same_secret):
+    p.metadata, p.claims = GOOGLE, {"auth_time": None}
+    s = serve(make_server, p, google_workspace=True, **AUTO)
+    anna = Employee(s, email="anna@" + s.domain, email_verified=True, hd=s.domain)
+    s.ctl("admin", "grant", anna.jid)
+    secret = s.ctl_json("admin", "code", anna.jid)[0]["secret"]
+    chat, ended = anna.log_in(), anna.log_in("full")
+
+    def status(page, code):
+        with Api(s.http, basic(anna.jid, page.session).replace("Basic", "Session", 1)) as api:
+            return api.ask("GET", "/api/v1/status", Meerkat_Code=code).status
+
+    def add_factor(secret=None):
+        secret = secret or s.ctl_json("admin", "code-prepare", anna.jid)[0]["secret"]
+        made = s.command("admin code", jid=anna.jid, secret=secret, code=code_of(secret, time.time()))
+        return made["rows"][0]["grant"]
+    s.ctl("admin", "code-remove", anna.jid)
+    grant = add_factor(secret if is_same_secret else None)
+    console = anna.log_in("full")
+    assert (status(ended, grant), status(console, grant)) == (401, 200)
+
+    grant = add_factor()        # a replacement ends nothing
+    assert (status(ended, grant), status(console, grant)) == (401, 200)
+    assert chat.has_access()
+    s.restart()
+    assert (status(ended, grant), status(console, grant)) == (401, 200)
+
+
 def test_metadata_alone_waives_nothing(make_server, p):
     p.metadata, p.claims = GOOGLE, {"auth_time": None}
     s = serve(make_server, p, username_key="email")
