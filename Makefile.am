@@ -35,7 +35,10 @@ noinst_LIBRARIES = libcore.a
 check_PROGRAMS =
 dist_man_MANS =
 EXTRA_DIST = quickstart README.md COPYING NEWS .ci/run .ci/search .ci/share rpm/README.md rpm/meerkat.rpmlintrc \
-	rpm/meerkat.spec rpm/firewalld/meerkat.xml CONTRIBUTING.md SECURITY.md .clang-format .clangd .editorconfig
+	rpm/meerkat.spec rpm/firewalld/meerkat.xml CONTRIBUTING.md SECURITY.md .clang-format .clangd .editorconfig \
+	.github/workflows/test.yml
+# Automake would distribute this page only from a build that has cmocka.
+EXTRA_DIST += man/meerkat-storage-suite.1
 # The time of all files in a release: that of the last commit, or of the release it is made from.
 SOURCE_DATE_EPOCH ?= $(shell git -C $(srcdir) log -1 --format=%ct 2>/dev/null || \
 	stat -c %Y $(srcdir)/configure)

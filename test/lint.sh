@@ -139,6 +139,9 @@ rule 'a folder without README.md' "$(
 			echo "  $folder"
 		fi
 	done)"
+# An unpacked tarball also has generated files.
+rule 'a file is missing from the tarball (add it to the nearest Makefile.inc)' "$(
+	[ ! -f Makefile.am ] || [ -f .tarball-version ] || named '*' | python3 test/lint/tarball.py)"
 rule 'a check could not run' "$(sed 's/^/  /' "$errors")"
 
 [ $broken = 0 ] && echo 'all rules hold'

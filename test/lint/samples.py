@@ -48,7 +48,7 @@ ACCEPTED = {
 }
 
 # The samples of these rules disturb other rules, so each gets a tree of its own.
-ALONE = ("a table of folders", "a check could not run")
+ALONE = ("a table of folders", "a file is missing", "a check could not run")
 
 REFUSED = {
     "banned: unbounded": calls(
@@ -119,5 +119,8 @@ REFUSED = {
         "core/util/a.c", "plugins/ping/common/a.h", "misc/a.c", "core/utils/a.c", "test/helpers/a.py"), ""),
     "a folder without": {root + "/new/a.c": "" for root in (
         "core", "cluster", "plugins", "plugins/lib", "plugins/portable", "auth", "storage")},
+    "a file is missing": {"Makefile.am": "if A\ndist_man_MANS = man/a.1\nendif\nnodist_a_SOURCES = a.c\n"
+                                         "b = b.txt\n# EXTRA_DIST = c.txt\nEXTRA_DIST = d\n"}
+    | dict.fromkeys(("man/a.1", "a.c", "b.txt", "c.txt", "d.txt", ".github/a.yml"), ""),
     "a check could not run": bodies("("),
 }

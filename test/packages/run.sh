@@ -71,8 +71,7 @@ step_dist() {
 	local tree files=$work/new/files left
 	tree=$(echo "$work"/new/source/meerkat-*)
 	tar -tf "$work"/new/meerkat_*.orig.tar.xz | cut -d / -f 2- >"$files"
-	left=$(git ls-files ':!debian' ':!.gitignore' ':!.clang-tidy' ':!test/flake8' ':!test/tidy.h' \
-		':!test/lint-new.sh' ':!test/newer.sh' ':!test/packages' | grep -vxFf "$files" || true)
+	left=$(git ls-files | grep -vEf test/lint/checkout-only.txt | grep -vxFf "$files" || true)
 	grep -qx test/packages/chat.py "$files" || left+=' test/packages/chat.py'
 	[ -z "$left" ] || { printf 'not in the tarball:\n%s\n' "$left"; return 1; }
 	left=$(grep / "$files" | grep -vE '/$|^build-aux/' | grep -vxFf <(git ls-files) || true)
