@@ -4,6 +4,7 @@ import contextlib
 import os
 import shutil
 import sqlite3
+import re
 import subprocess
 import sys
 
@@ -83,9 +84,15 @@ def export_to(kind, folder):
     done = subprocess.run([sys.executable, EXPORT_TO, kind, folder / "all.xml", folder / "out"],
                           capture_output=True, text=True)
     assert done.returncode == 0, done.stderr
-    for what in "uploaded files", "shared groups", "nodes of the PubSub service", "suspended":
-        assert what in done.stderr
+    for what in "uploaded files", "nodes of the PubSub service", "suspended":
+        assert re.search("(?m)^left out: .*" + what, done.stderr)
+    assert "converted: 2 memberships in shared groups" in done.stderr
     return done.stderr
+
+
+@pytest.mark.parametrize("kind", ["prosody", "ejabberd"])
+def test_the_report_tells_what_is_converted_from_what_is_left_out(exported, tmp_path, kind):
+    assert not re.search("(?m)^left out: .*memberships", export_to(kind, tmp_path))
 
 
 def test_members_come_from_groups_and_need_the_password(start, connect, tmp_path):
@@ -106,6 +113,7 @@ def test_members_come_from_groups_and_need_the_password(start, connect, tmp_path
     done = subprocess.run([sys.executable, EXPORT_TO, "prosody", tmp_path / "all.xml", tmp_path / "out"],
                           capture_output=True, text=True)
     assert done.returncode == 0 and "1 members who lack their room's password" in done.stderr, done.stderr
+    assert re.findall(r"(?m)^(.*): (\d+) memberships in shared groups", done.stderr) == [("converted", "5")]
     config, = (path.read_text() for path in tmp_path.glob("out/*/config/club.dat"))
     assert '["%s"]="member"' % carl.jid in config and bert.jid not in config
     roster, = (path.read_text() for path in tmp_path.glob("out/*/roster/%s.dat" % anna.user))
