@@ -193,8 +193,9 @@ static void domain_health(struct mk_inst *i, struct mk_check *c, const struct mk
 		"invite.page (usually https://@HOST@/invite/)", MK_CHECK_ERROR);
 }
 
+static const struct mk_outline_item outline[] = { { "page", MK_OUTLINE_KEY, "invite" }, { 0 } };
 static const struct mk_checks checks = { .size = sizeof checks, .requirements = requirements,
-	.domain_health = domain_health };
+	.domain_health = domain_health, .outline = outline };
 
 MK_PLUGIN(invite, "invite", .flags = MK_PLUGIN_PER_TYPE, .version = "1.0",
 	.license = "BSD-2-Clause",

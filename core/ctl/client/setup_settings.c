@@ -20,6 +20,7 @@
 #define TURN_HOST    "host: \"%s\""
 #define TURN_HEADER  "# Generated for the package meerkat-turn. Override it in another file of this folder.\n"
 #define ONLY_INVITED "      register: { password_change: no, removal: no }  # only for invitations\n"
+#define WITHOUT_PAGE "      invite:                         # gets its page with --open web\n"
 
 enum { NOTHING_TO_ADD = -1 };          /* instead of an exit status */
 enum { FAMILY = 1, COMPANY = 2, APP = 4, PEOPLE = FAMILY | COMPANY, ALL = PEOPLE | APP };
@@ -177,19 +178,26 @@ static void put_features(struct draft *d)
 	}
 }
 
+static bool kind_has_line(const struct setup *s, const char *line)
+{
+	char path[PATH_MAX], *text = setup_read(setup_path(s, SETUP_KIND, path));
+	bool is_found = text != NULL && strstr(text, line) != NULL;
+
+	free(text);
+	return is_found;
+}
+
 /* Invitations need `register`, so a kind without self-service gets it with the rest turned off. That would
  * also take away what another plugin offers, so beside one it waits for --open. */
 static void put_self_service(struct draft *d)
 {
 	const struct setup *s = d->s;
-	char path[PATH_MAX], *text = setup_read(setup_path(s, SETUP_KIND, path));
 
-	if (text != NULL && strstr(text, ONLY_INVITED) != NULL && !setup_exists(s, SETUP_SELF_SERVICE) &&
+	if (kind_has_line(s, ONLY_INVITED) && !setup_exists(s, SETUP_SELF_SERVICE) &&
 	    adds(d, SETUP_SELF_SERVICE))
 		fprintf(d->f,
 			"      register: { password_change: yes, end_other_sessions: yes, removal: %s }\n",
 			d->kind == COMPANY ? "no" : "yes");
-	free(text);
 	if ((d->parts & 1U << SETUP_KIND) && !(d->parts & 1U << SETUP_SELF_SERVICE) &&
 	    !is_enabled(s, "register", false) && !outline_has(s, "off", "register") &&
 	    !is_enabled(s, "account-page", true) && !is_enabled(s, "graphql", true))
@@ -226,6 +234,22 @@ static void put_rooms(FILE *f, const struct setup *s)
 		fputs("        is_persistent: yes            # new rooms stay, and have an archive\n", f);
 }
 
+/* Invitations get their page together with its port, unless the operator has set them up. */
+static void put_invitations(struct draft *d, const char *url, bool has_port)
+{
+	const struct setup *s = d->s;
+	bool lacks_page = kind_has_line(s, WITHOUT_PAGE) && is_enabled(s, "invite", false) &&
+		!outline_has(s, "invite", "page") && !setup_exists(s, SETUP_WEB);
+
+	if (d->parts & 1U << SETUP_KIND ? !setup_may_configure(s, "invite", false)
+					: !(lacks_page && adds(d, SETUP_WEB)))
+		return;
+	if (has_port)
+		fprintf(d->f, "      invite: { page: \"%s/invite/\" }\n", url);
+	else
+		fputs(WITHOUT_PAGE, d->f);
+}
+
 static void put_plugins(struct draft *d, bool adds_https)
 {
 	const struct setup *s = d->s;
@@ -243,8 +267,7 @@ static void put_plugins(struct draft *d, bool adds_https)
 		put_names(d->f, s);
 	if (is_first && (d->kind & PEOPLE))
 		put_rooms(d->f, s);
-	if (is_first && setup_may_configure(s, "invite", false))
-		fprintf(d->f, "      invite: { page: \"%s/invite/\" }\n", url);
+	put_invitations(d, url, adds_https || outline_has_listener(s, "http", d->port));
 	if (!outline_has(s, "off", "upload") &&
 	    (outline_at(s, "upload_url", 0) == NULL || outline_has(s, "upload_url", SHIPPED_URL)) &&
 	    (is_enabled(s, "upload", false) ? moves_links : adds(d, SETUP_UPLOADS)))

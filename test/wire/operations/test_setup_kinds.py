@@ -210,13 +210,55 @@ def test_the_kind_is_completed_once_the_server_is_known_to_be_empty(s, connect, 
     assert what_is_open(alice) == opened | {"uploads"}
 
 
-def test_a_server_on_a_private_address_gets_no_public_port(s):
+def start_on_a_private_address(s):
     s.write(s.read("meerkat.yml").replace("kind: c2s,", "kind: c2s, address: 127.0.0.1,"), "meerkat.yml")
     start_with_accounts(s)
+
+
+def test_a_server_on_a_private_address_gets_no_public_port(s):
+    start_on_a_private_address(s)
     assert "web" in left_out(s.setup(DOMAIN, "--kind", "family", "--resolver", "127.0.0.1"))
     assert not listens(443) and "upload:" not in s.read("conf.d", "00-setup.yml")
     s.setup(DOMAIN, "--open", "web")
     assert listens(443) and not listens(5269)
+
+
+def invitation_page(s):
+    """Without the token."""
+    invitation, = s.ctl_json("invite", "create", DOMAIN)
+    assert invitation["uri"].startswith("xmpp:")
+    return invitation["page"].removesuffix(invitation["token"])
+
+
+@pytest.mark.parametrize("options,before,after", [
+    ("", "", "https://home.test/invite/"),
+    ("--https-port 8443", "", "https://home.test:8443/invite/"),
+    ("--https-port 5281", "https://home.test:5281/invite/", "https://home.test:5281/invite/"),
+    ("--open web", "https://home.test/invite/", "https://home.test/invite/")])
+def test_invitations_have_a_page_only_when_its_port_is_open(s, options, before, after):
+    start_on_a_private_address(s)
+    s.setup(DOMAIN, "--kind", "family", "--resolver", "127.0.0.1", *options.split())
+    assert invitation_page(s) == before
+    s.setup(DOMAIN, "--open", "self-service")
+    assert invitation_page(s) == before
+    s.setup(DOMAIN, "--open", "web")
+    assert invitation_page(s) == after
+
+
+@pytest.mark.parametrize("is_earlier,own,page", [
+    (True, "{}", ""), (False, '{ page: "https://a.test/" }', "https://a.test/")])
+def test_opening_the_port_leaves_the_operators_invitations_alone(s, is_earlier, own, page):
+    def edit():
+        s.write(s.read("meerkat.yml").replace("      muc: ", "      invite: %s\n      muc: " % own),
+                "meerkat.yml")
+    start_on_a_private_address(s)
+    if is_earlier:
+        edit()
+    s.setup(DOMAIN, "--kind", "family", "--resolver", "127.0.0.1")
+    if not is_earlier:
+        edit()
+    s.setup(DOMAIN, "--open", "web")
+    assert listens(443) and invitation_page(s) == page
 
 
 @pytest.mark.parametrize("own,added", [
