@@ -112,6 +112,7 @@ static const struct field fields[] = {
 /* Hidden: what the form has shown. The room's settings are already the new ones if it is submitted twice. */
 #define VAR_SHOWS_ARCHIVING "{urn:meerkat:muc}shows_archiving"
 #define VAR_SHOWS_PASSWORD  "{urn:meerkat:muc}shows_password"
+#define VAR_SHOWS_PRIVATE   "{urn:meerkat:muc}shows_private_messages"
 
 static const char *lacking(unsigned needs, const struct config_limits *l)
 {
@@ -380,8 +381,10 @@ struct mk_elem *form_build(struct mk_elem *parent, const char *room, const struc
 		else
 			build_field(x, f, c);
 	}
-	if (l->may_miss_checkbox && c->password != NULL)
-		mk_form_add_field(x, VAR_SHOWS_PASSWORD, "hidden", NULL, "1");
+	if (l->may_miss_checkbox)
+		mk_form_add_field(x, VAR_SHOWS_PASSWORD, "hidden", NULL, c->password != NULL ? "1" : "0");
+	if (l->has_extra_fields && l->is_for_app)
+		mk_form_add_field(x, VAR_SHOWS_PRIVATE, "hidden", NULL, c->allow_pm != PM_NONE ? "1" : "0");
 	if (l->has_extra_fields)
 		mk_form_add_field(x, VAR_PRIVATE, "boolean", "Allow Private Messages?",
 			c->allow_pm != PM_NONE ? "1" : "0");
@@ -515,13 +518,13 @@ void config_protect(struct config *c)
 	set_text(&c->password, mk_strz(token));
 }
 
-/* The value of one of the hidden fields, or the room's if the app has not returned it. */
-static bool was_shown(const struct mk_elem *x, const char *var, bool is_set)
+/* The value of a boolean field. An app may leave out any field, even a hidden one. */
+static bool bool_or(const struct mk_elem *x, const char *var, bool otherwise)
 {
-	bool shown;
+	bool value;
 
-	return mk_form_field(x, var) != NULL && mk_form_bool(mk_form_value(x, var, 0), &shown) == 0 ? shown
-		: is_set;
+	return mk_form_field(x, var) != NULL && mk_form_bool(mk_form_value(x, var, 0), &value) == 0 ? value
+		: otherwise;
 }
 
 /* The boolean and the secret are two fields of one thing. Where only the secret is given, it
@@ -536,7 +539,7 @@ static const char *apply_protection(const struct mk_elem *x, bool was_protected,
 	    mk_form_bool(mk_form_value(x, ROOM("passwordprotectedroom"), 0), &is_protected) < 0)
 		return "a value must be 0 or 1";
 	/* Apps submit the whole form, also if their user has typed a password and missed the checkbox. */
-	if (l->may_miss_checkbox && !was_shown(x, VAR_SHOWS_PASSWORD, was_protected) && c->password != NULL)
+	if (l->may_miss_checkbox && !bool_or(x, VAR_SHOWS_PASSWORD, was_protected) && c->password != NULL)
 		is_protected = true;
 	if (is_protected && c->password == NULL && l->has_password_url)
 		config_protect(c);
@@ -547,6 +550,13 @@ static const char *apply_protection(const struct mk_elem *x, bool was_protected,
 	return NULL;
 }
 
+/* With `password_url`, the checkbox alone protects a room. A new random password would be a change. */
+static bool keeps_password(const struct mk_elem *x, const struct config_limits *l)
+{
+	return l->has_password_url && mk_form_value(x, ROOM("roomsecret"), 0).n == 0 &&
+	       bool_or(x, ROOM("passwordprotectedroom"), false);
+}
+
 /* A form that comes back whole has allowpm too, so only a changed value counts. */
 static const char *apply_private(const struct mk_elem *x, bool was_allowed, struct config *c)
 {
@@ -555,7 +565,7 @@ static const char *apply_private(const struct mk_elem *x, bool was_allowed, stru
 	if (mk_form_field(x, VAR_PRIVATE) != NULL &&
 	    mk_form_bool(mk_form_value(x, VAR_PRIVATE, 0), &is_allowed) < 0)
 		return "a value must be 0 or 1";
-	if (is_allowed != was_allowed)
+	if (is_allowed != was_allowed && is_allowed != (c->allow_pm != PM_NONE))
 		c->allow_pm = is_allowed ? PM_ANYONE : PM_NONE;
 	return NULL;
 }
@@ -576,7 +586,7 @@ static const char *apply_archiving(const struct mk_elem *x, const struct config_
 	bool logs;
 
 	if (!l->is_for_app || !l->has_archive || mk_form_field(x, VAR_LOGGING) == NULL ||
-	    c->is_logged != was_shown(x, VAR_SHOWS_ARCHIVING, l->shows_archiving))
+	    c->is_logged != bool_or(x, VAR_SHOWS_ARCHIVING, l->shows_archiving))
 		return NULL;
 	if (mk_form_bool(mk_form_value(x, VAR_LOGGING, 0), &logs) < 0)
 		return "a value must be 0 or 1";
@@ -600,7 +610,7 @@ uint16_t form_apply(const struct mk_elem *x, const struct config_limits *l,
 	for (size_t k = 0; k < FIELDS; k++) {
 		const struct field *f = &fields[k];
 		e = submitted(x, f->var);
-		if (e == NULL || !is_offered(f, l))
+		if (e == NULL || !is_offered(f, l) || (f->kind == SECRET && keeps_password(x, l)))
 			continue;
 		*text_out = apply_field(f, e, l, c);
 		if (*text_out != NULL)
@@ -610,7 +620,7 @@ uint16_t form_apply(const struct mk_elem *x, const struct config_limits *l,
 	if (*text_out == NULL)
 		*text_out = apply_archiving(x, l, c);
 	if (*text_out == NULL && l->has_extra_fields)
-		*text_out = apply_private(x, had_private, c);
+		*text_out = apply_private(x, bool_or(x, VAR_SHOWS_PRIVATE, had_private), c);
 	if (*text_out != NULL)
 		return MK_ERR_NOT_ACCEPTABLE;
 	/* The service's default for logging applies to persistent rooms only. */

@@ -8,6 +8,9 @@
 
 #include "admin.h"
 
+/* Hidden: the owners whom the form has shown, with spaces between them; see was_shown_as_owner. */
+#define VAR_SHOWS_OWNERS "{urn:meerkat:muc}shows_owners"
+
 struct config_limits muc_limits(struct mk_inst *i)
 {
 	const struct muc_conf *m = mk_inst_conf(i);
@@ -60,6 +63,20 @@ static void collect_affil(const struct room *r, enum affil a, struct form_jids *
 	room_affils_each(r, collect, &c);
 }
 
+/* One value, because some apps return only one of each field. A form can't demote the only owner twice. */
+static void add_shown_owners(struct mk_elem *x, const struct form_jids *owners)
+{
+	struct mk_buf text = { 0 };
+
+	if (owners->n < 2 || mk_form_field(x, "muc#roomconfig_roomowners") == NULL)
+		return;
+	for (uint32_t k = 0; k < owners->n; k++)
+		mk_buf_printf(&text, "%s%s", k != 0 ? " " : "", mk_jid_full(owners->v[k]));
+	mk_form_add_value(mk_form_add_field(x, VAR_SHOWS_OWNERS, "hidden", NULL, NULL),
+		(struct mk_str){ text.p, text.n });
+	mk_buf_free(&text);
+}
+
 static void owner_get(struct room *r, struct mk_iq_req *q)
 {
 	struct form_jids admins = { 0 }, owners = { 0 };
@@ -71,8 +88,8 @@ static void owner_get(struct room *r, struct mk_iq_req *q)
 	shown.is_logged = l.shows_archiving;
 	collect_affil(r, AFFIL_ADMIN, &admins);
 	collect_affil(r, AFFIL_OWNER, &owners);
-	form_build(query, mk_arena_strndup(mk_iq_arena(q), local.p, local.n), &shown, &l, &admins,
-		&owners);
+	add_shown_owners(form_build(query, mk_arena_strndup(mk_iq_arena(q), local.p, local.n), &shown, &l,
+		&admins, &owners), &owners);
 	form_jids_clear(&admins);
 	form_jids_clear(&owners);
 	mk_iq_result(q, query);
@@ -87,6 +104,7 @@ struct configuring {
 	uint8_t broadcast;             /* as it was                             */
 	bool whois_changes;
 	bool has_cut_list;             /* of admins or owners                   */
+	const char *shown_owners;      /* each between spaces; NULL: the form does not tell */
 };
 
 static bool has_jid(const struct form_jids *j, const struct mk_jid *jid)
@@ -95,6 +113,14 @@ static bool has_jid(const struct form_jids *j, const struct mk_jid *jid)
 		if (mk_jid_eq(j->v[k], jid))
 			return true;
 	return false;
+}
+
+/* An owner whom a form leaves out becomes an admin, and must stay one if the form is submitted again. */
+static bool was_shown_as_owner(const struct room_change *c, const struct mk_jid *jid)
+{
+	const char *shown = ((const struct configuring *)c->data)->shown_owners;
+
+	return shown != NULL && strstr(shown, mk_arena_printf(c->arena, " %s ", mk_jid_full(jid))) != NULL;
 }
 
 /* Those of the list get the affiliation a, and those who have it and are not listed
@@ -113,7 +139,8 @@ static uint16_t set_list(const struct room *r, struct room_change *c,
 
 	((struct configuring *)c->data)->has_cut_list |= is_cut;
 	for (uint32_t k = 0; k < now.n && !is_cut; k++)
-		if (!has_jid(listed, now.v[k]) && !has_jid(above, now.v[k]))
+		if (!has_jid(listed, now.v[k]) && !has_jid(above, now.v[k]) &&
+		    !(a == AFFIL_ADMIN && was_shown_as_owner(c, now.v[k])))
 			room_change_affil(c, r, now.v[k], otherwise,
 				otherwise == AFFIL_NONE ? "" : NULL, NULL);
 	for (uint32_t k = 0; k < listed->n && error == 0; k++) {
@@ -218,6 +245,7 @@ static enum mk_verdict configure(struct room *r, struct mk_iq_req *q, const stru
 	struct room_change *c = room_change_new(r);
 	struct config_limits l = limits_for(r, q);
 	struct configuring *d = mk_arena_alloc(c->arena, sizeof *d);
+	struct mk_str shown = mk_form_value(x, VAR_SHOWS_OWNERS, 0);
 	const char *text = NULL;
 	uint16_t error;
 
@@ -225,6 +253,8 @@ static enum mk_verdict configure(struct room *r, struct mk_iq_req *q, const stru
 	c->data = d;
 	room_change_conf(c, r);
 	error = form_apply(x, &l, c->conf, &admins, &owners, &text);
+	if (owners.is_given && shown.n != 0)
+		d->shown_owners = mk_arena_printf(c->arena, " %.*s ", (int)shown.n, shown.p);
 	if (error == 0)
 		error = set_lists(r, c, &admins, &owners, &text);
 	form_jids_clear(&admins);

@@ -98,6 +98,17 @@ def test_the_owner_switches_protection_without_a_password(stage, room):
     assert error(room.refused(stage.person("ben"), password="old")) == ("auth", "not-authorized")
 
 
+def test_a_form_that_switches_protection_on_can_be_sent_twice(stage, room):
+    """Another password would stop the members' notifications."""
+    room.configure(stage.owner, passwordprotectedroom="0")
+    room.configure(stage.owner, passwordprotectedroom="1", roomsecret="")
+    first = room.config(stage.owner)
+    room.configure(stage.owner, passwordprotectedroom="1", roomsecret="")
+    assert room.config(stage.owner) == first
+    room.configure(stage.owner, roomsecret="")
+    assert "muc_unsecured" in room.disco(stage.owner)[1]
+
+
 def test_an_invitation_has_no_password(stage, room):
     anna = stage.person("anna")
     stage.owner.send("<message to='%s'><x xmlns='http://jabber.org/protocol/muc#user'><invite to='%s'/></x>"

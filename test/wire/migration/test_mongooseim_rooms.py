@@ -17,6 +17,7 @@ from mk.server import ANON, STRANGE
 INFO = "http://jabber.org/protocol/disco#info"
 ITEMS = "http://jabber.org/protocol/disco#items"
 CONFIG = "http://jabber.org/protocol/muc#roomconfig"
+ALLOW_PM = "muc#roomconfig_allowpm"
 RSM = "http://jabber.org/protocol/rsm"
 MAM = "urn:xmpp:mam:2"
 RETRACT_0 = "urn:xmpp:message-retract:0"
@@ -234,6 +235,20 @@ def test_mongooseims_own_options_are_enforced_and_stored(house, stage, connect):
     again = room.owner_iq(connect(stage.owner.account, server=house), "get")
     values = {f.get("var"): text(f[0]) for f in every(again, "field") if f.get("type") == "boolean"}
     assert [values[k] for k in ("public_list", "allow_query_users", "allow_private_messages")] == list("100")
+
+
+@pytest.mark.workaround("muc.form")
+@pytest.mark.parametrize("before,changes,after", [
+    ("anyone", {"allow_private_messages": "0"}, "none"), ("none", {"allow_private_messages": "1"}, "anyone"),
+    ("anyone", {ALLOW_PM: "none"}, "none"), ("none", {ALLOW_PM: "moderators"}, "moderators"),
+    ("none", {ALLOW_PM: "moderators", "allow_private_messages": "1"}, "moderators")])
+def test_a_form_with_both_fields_for_private_messages_can_be_sent_twice(stage, before, changes, after):
+    room = stage.room(allowpm=before)
+    values = {var: value for var, value in room.config(stage.owner).items() if var != "FORM_TYPE"}
+    for _ in range(2):
+        answer = room.owner_iq(stage.owner, "set", submit(CONFIG, {**values, **changes}))
+        assert answer.get("type") == "result"
+        assert room.config(stage.owner)[ALLOW_PM] == [after]
 
 
 @pytest.mark.workaround("muc.discovery")

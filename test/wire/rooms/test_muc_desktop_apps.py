@@ -4,7 +4,7 @@ import time
 
 import pytest
 
-from mk import child, element, to_str
+from mk import child, children, element, text, to_str
 from mk.muc import MUC, Room, config_var, error, is_subject, item, submit
 
 MAV = "urn:xmpp:muc:affiliations:1"
@@ -70,6 +70,57 @@ def test_a_form_that_removes_the_password_can_be_sent_twice(muc):
     for _ in range(2):
         room.owner_iq(muc.owner, "set", submit(MUC.CONFIG, values))
         assert "muc_unsecured" in room.disco(muc.owner)[1]
+
+
+def after_each_of_two_submissions(muc, room, changes):
+    """The owner changes these fields of the whole form. Returns the room's form, which must not differ."""
+    values = {var: value for var, value in room.config(muc.owner).items() if var != "FORM_TYPE"}
+    results = []
+    for _ in range(2):
+        answer = room.owner_iq(muc.owner, "set", submit(MUC.CONFIG, {**values, **changes}))
+        assert answer.get("type") == "result", to_str(answer)
+        results.append(room.config(muc.owner))
+    assert results[1] == results[0]
+    return results[1]
+
+
+@pytest.mark.workaround("muc.password-checkbox")
+@pytest.mark.parametrize("checkbox", [0, 1])
+def test_a_form_that_sets_a_password_can_be_sent_twice(muc, checkbox):
+    room = muc.room()
+    after_each_of_two_submissions(muc, room, {config_var("passwordprotectedroom"): checkbox,
+                                              config_var("roomsecret"): "sesame"})
+    assert "not-authorized" in to_str(room.refused(muc.person()))
+    room.join(muc.person(), password="sesame")
+
+
+@pytest.mark.parametrize("members_only", [0, 1])
+def test_a_form_that_demotes_an_owner_can_be_sent_twice(muc, members_only):
+    room = muc.room(membersonly=members_only)
+    stays, goes, admin = ("%s@%s" % (user, muc.server.domain) for user in ("stays", "goes", "es"))
+    room.configure(muc.owner, roomowners=[muc.owner.bare, stays, goes], roomadmins=[admin])
+    now = after_each_of_two_submissions(muc, room, {config_var("roomowners"): [muc.owner.bare, stays],
+                                                    config_var("roomadmins"): []})
+    assert now[config_var("roomadmins")] == [goes]
+    now = after_each_of_two_submissions(muc, room, {config_var("roomadmins"): []})
+    assert now[config_var("roomadmins")] == []
+
+
+@pytest.mark.parametrize("persistent", [0, 1])
+def test_a_form_with_any_one_change_can_be_sent_twice(muc, persistent):
+    form = muc.room(persistentroom=persistent).form(muc.owner)
+    others = {"text-single": ["7", ""], "text-private": ["sesame"], "boolean": ["0", "1"],
+              "jid-multi": [[muc.owner.bare, "other@" + muc.server.domain]]}
+    for field in children(form, "field"):
+        options = [text(o, "value", MUC.DATA) for o in children(field, "option")]
+        for value in options or others.get(field.get("type"), []):
+            room = muc.room(persistentroom=persistent)
+            whole = {var: v for var, v in room.config(muc.owner).items() if var != "FORM_TYPE"}
+            filled = submit(MUC.CONFIG, {**whole, field.get("var"): value})
+            first, second = [(room.owner_iq(muc.owner, "set", filled).get("type"), room.config(muc.owner))
+                             for _ in range(2)]
+            assert second == first, (field.get("var"), value)
+            room.destroy(muc.owner)
 
 
 def test_a_notice_of_a_new_member_is_not_stored(muc):
