@@ -147,14 +147,15 @@ static struct mk_str write_message(struct mk_buf *b, const struct mk_parcel *p)
 	return (struct mk_str){ b->p, b->n };
 }
 
-/* A message to the home of an address, for which nobody waits. A login sends one to each contact. */
+/* Nobody waits for its acknowledgement. A prompt one would make the peer sync for all earlier frames. */
 static bool is_plain_notice(const struct mk_parcel *p)
 {
 	const struct mk_node_message *s = p->data;
 
-	return s->kind == MK_NODE_NOTIFY && s->is_for_home && p->hops == 0 && p->ticket == NULL;
+	return s->kind == MK_NODE_NOTIFY && p->hops == 0 && p->ticket == NULL;
 }
 
+/* Such notices share a frame. A login sends one to the home of each contact. */
 static bool differ_only_in_address(const struct mk_parcel *last, const struct mk_parcel *p)
 {
 	const struct mk_node_message *a, *b = p->data;
@@ -186,6 +187,8 @@ void mk_adapter_send_message(int peer, struct mk_parcel *p)
 	atomic_fetch_add(&queued[peer], size_of(s));
 	if (!is_plain_notice(p) || !mk_node_knows(peer, MK_SHARED_FRAMES_SINCE)) {
 		mk_channel_send(peer, MK_FRAME_MESSAGE, write_message(&b, p), p, MK_ACK_RECEIVED);
+	} else if (!s->is_for_home) {
+		mk_channel_send(peer, MK_FRAME_MESSAGE, write_message(&b, p), p, MK_ACK_BATCHED);
 	} else if (!differ_only_in_address(mk_channel_open_context(peer), p)) {
 		mk_channel_send_open(peer, MK_FRAME_MESSAGE, write_message(&b, p), p, MK_ACK_BATCHED);
 	} else {

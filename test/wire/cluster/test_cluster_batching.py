@@ -48,6 +48,24 @@ def test_the_recipients_node_does_not_sync_for_each_message(nodes, sm):
     assert 0 < metric(nodes[2], "journal_syncs_total") - before < len(TEXTS) / 3
 
 
+@pytest.mark.simulated(only=True)
+def test_the_counts_of_a_rate_limit_cause_no_syncs(sm):
+    """antispam counts each message from a stranger, and a node sends its first 100 counts at once.
+    With one worker, they share a channel with the messages in the other direction."""
+    def chat_both_ways(texts):
+        for words in texts:
+            chat(alice, bob, [words])
+            chat(carol, dave, [words])
+
+    with contextlib.closing(Nodes(3, {"server": {"workers": 1}})) as nodes:
+        nodes.start().agree()
+        alice, bob, carol, dave = (forgetful(sm, nodes[k]) for k in (0, 2, 2, 0))
+        chat_both_ways(TEXTS[:45])
+        before = metric(nodes[2], "journal_syncs_total")
+        chat_both_ways(TEXTS[45:90])
+        assert 0 < metric(nodes[2], "journal_syncs_total") - before < 45 / 3
+
+
 @pytest.mark.parametrize("lost", [0, 2], ids=["sender's", "recipient's"])
 def test_a_busy_node_is_lost_right_after_the_acknowledgement(nodes, sm, connect, lost):
     alice, bob = forgetful(sm, nodes[0]), forgetful(sm, nodes[2])
