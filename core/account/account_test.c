@@ -130,6 +130,16 @@ int mk_record_change(struct mk_store *st, const struct mk_jid *user, enum mk_rec
 	(void)st, (void)user, (void)change;
 	return 0;
 }
+int mk_account_record(struct mk_store *st, const struct mk_jid *user, struct mk_account_record *out)
+{
+	(void)st, (void)user, (void)out;
+	return 0;
+}
+int mk_record_end_clients(struct mk_store *st, const struct mk_jid *user, int64_t generation)
+{
+	(void)st, (void)user, (void)generation;
+	return 0;
+}
 int mk_erased_mark(struct mk_store *st, const struct mk_jid *who) { (void)st, (void)who; return 0; }
 _Thread_local bool mk_store_erases_domain;
 int64_t mk_tombstone_now(void) { return mk_uid(); }
