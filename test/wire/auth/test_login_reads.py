@@ -63,12 +63,13 @@ def test_a_resumption_brings_what_was_imported_meanwhile(make_server: MakeServer
 def test_a_login_does_not_look_for_lists_that_are_known_to_be_absent(make_server: MakeServer,
                                                                      connect: Any) -> None:
     """Those of the user, who has asked for her block list, and those of her offline contact."""
-    server = make_server()
+    server = make_server({"log": {"level": "debug"}})
     juliet, romeo = (connect(server.account(), server=server) for _ in range(2))
     befriend(juliet, romeo)
     juliet.close()
     romeo.close()
     server.restart()
+    server.wait_log("accounts with lists are known")
     juliet = connect(juliet.account, server=server)
     juliet.send("<iq type='get' id='b'><blocklist xmlns='urn:xmpp:blocking'/></iq>")
     juliet.until(lambda e: e.get("id") == "b")
