@@ -337,6 +337,8 @@ class ClusterModel(Model):
         need(self.power_cuts)
         self.kill_node(node)
         self.unsynced = list(self.messages)
+        for m in self.unsynced:
+            m.may_bounce |= m.kind == "private"
 
     def lose_majority(self, node):
         """The node loses its disk, and only its backup node goes on running. Returns the third node."""
