@@ -29,4 +29,5 @@ def apply_environment(config, build):
         names = [n for n, weakens in declared(build).items() if weakens] if word == "weakening" else [word]
         settings.setdefault("workarounds_off", []).extend(sorted(names))
     for host_type in config.get("host_types", {}).values() if settings else ():
-        host_type.update(settings | host_type)
+        off = host_type.get("workarounds_off", []) + settings.get("workarounds_off", [])
+        host_type.update(settings | host_type | ({"workarounds_off": off} if off else {}))

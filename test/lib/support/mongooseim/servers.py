@@ -13,7 +13,7 @@ from typing import Any
 
 import yaml
 
-from mk import certs
+from mk import certs, workarounds
 from mk.graphql import GraphQL
 from mk.hook import Hook
 from mk.server import Ports
@@ -136,6 +136,7 @@ class Converted(Site):
         assert made.returncode == 0, made.stderr
         own = {key: server.config[key] for key in ("server", "storage")}
         server.config, server.app_server = {**yaml.safe_load(made.stdout), **own}, None
+        workarounds.apply_environment(server.config, server.build)
         self.server = server.start()
 
 
