@@ -21,7 +21,7 @@ pkgincludesvcdir = $(pkgincludedir)/svc
 pkgincludesvc_HEADERS = core/include/meerkat/svc/adhoc.h core/include/meerkat/svc/archive.h \
 	core/include/meerkat/svc/amp.h core/include/meerkat/svc/branding.h \
 	core/include/meerkat/svc/blocking.h core/include/meerkat/svc/caps.h \
-	core/include/meerkat/svc/certificates.h \
+	core/include/meerkat/svc/client-certificates.h \
 	core/include/meerkat/svc/csi.h core/include/meerkat/svc/disco.h core/include/meerkat/svc/events.h \
 	core/include/meerkat/svc/files.h core/include/meerkat/svc/http.h core/include/meerkat/svc/inbox.h \
 	core/include/meerkat/svc/groups.h core/include/meerkat/svc/registration.h \

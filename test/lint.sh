@@ -123,6 +123,13 @@ rule 'helpers are imported from a test file (move them to test/lib/support)' "$(
 rule 'a unit test asserts a constant' "$(places \
 	'\bassert_(true\(([^;]*\|\|)?\s*(1|true)|false\(\s*(0|false))\s*\)' "${code[@]}")"
 
+# A header names its service in its second line or in a macro. The daemon would take one for the other.
+rule 'two public headers have a service of the same name' "$(
+	perl -ne '
+		if ($ARGV =~ m{^core/include/} && ($. == 2 || /^#define/) && m{"(svc:[\w.-]+/\d+)"}) {
+			print "  $first{$1}: $1\n  $ARGV: $1\n" if ($first{$1} //= $ARGV) ne $ARGV;
+		}
+		close ARGV if eof;' "${files[@]}")"
 rule 'a mutant of the simulator has lost its line' "$(bash cluster/sim/mutants.sh | sed 's/^/  /')"
 rule 'promises instead of code' "$(
 	grep -HnE '\b(TODO|FIXME|XXX)\b|(/\*|//) *(todo|fixme)\b|[Nn]ot (yet )?implemented' "${all[@]}" | sed 's/^/  /')"

@@ -24,7 +24,7 @@
 #include <meerkat/plugin.h>
 #include <meerkat/rights.h>
 #include <meerkat/server.h>
-#include <meerkat/svc/certificates.h>
+#include <meerkat/svc/client-certificates.h>
 #include <meerkat/svc/portable.h>
 #include <meerkat/svc/self-service.h>
 #include <meerkat/svc/vcard.h>
@@ -525,7 +525,7 @@ static enum mk_verdict on_query(struct mk_inst *i, struct mk_iq_req *r)
 	const struct conf *c = mk_inst_conf(i);
 	const struct mk_session *s = mk_iq_session(r);
 	struct mk_inst *giver;
-	const struct mk_certificates_svc *svc = mk_service_get(i, "certificates", 1, &giver);
+	const struct mk_client_certificates_svc *svc = mk_service_get(i, "client-certificates", 1, &giver);
 
 	if (c->for_certificates != CERTIFICATES_NO || svc == NULL || s == NULL ||
 	    !svc->is_certificate_session(giver, s))
@@ -604,7 +604,7 @@ static const struct mk_command *const commands[] = { &request_command, &revoke_c
 static const struct mk_mech mech = { .size = sizeof(struct mk_mech), .flags = MK_MECH_PLAINTEXT,
 	.name = "X-OAUTH", .strength = 0, .step = step, .step_stored = step_stored };
 
-static const char *const needs[] = { "?svc:certificates/1", "?svc:vcard/1", NULL };
+static const char *const needs[] = { "?svc:client-certificates/1", "?svc:vcard/1", NULL };
 
 static void requirements(struct mk_requirements *r, const void *conf)
 {

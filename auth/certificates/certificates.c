@@ -420,7 +420,7 @@ static const struct mk_metric
 	refused = { sizeof(struct mk_metric), MK_COUNTER, "refused_total", "Logins refused." };
 static const struct mk_metric *const metrics[] = { [M_LOGINS] = &logins, [M_REFUSED] = &refused, NULL };
 static const struct mk_table *const tables[] = { &own_table, NULL };
-static const char *const gives[] = { "svc:certificates/1", NULL };
+static const char *const gives[] = { "svc:client-certificates/1", NULL };
 
 static void requirements(struct mk_requirements *r, const void *conf)
 {

@@ -12,7 +12,7 @@
 #include <meerkat/account.h>
 #include <meerkat/credential.h>
 #include <meerkat/rights.h>
-#include <meerkat/svc/certificates.h>
+#include <meerkat/svc/client-certificates.h>
 
 #define CERTIFICATES_MAX 50            /* of an account                     */
 #define BYTES_MAX 16384                /* of a certificate                  */
@@ -156,10 +156,10 @@ static bool is_certificate_session(struct mk_inst *i, const struct mk_session *s
 
 int own_mark_sessions(struct mk_inst *i)
 {
-	static const struct mk_certificates_svc svc = { sizeof svc, is_certificate_session };
+	static const struct mk_client_certificates_svc svc = { sizeof svc, is_certificate_session };
 	int r = mk_on_session_open(i, MK_PRIO_ROUTE, on_open);
 
-	return r < 0 ? r : mk_service_offer(i, "certificates", 1, &svc);
+	return r < 0 ? r : mk_service_offer(i, "client-certificates", 1, &svc);
 }
 
 /* Ends the sessions that logged in with this certificate. */

@@ -111,6 +111,8 @@ REFUSED = {
                                    "import os, test_a as b", "from . import test_a"),
     "a unit test asserts": each("core/route/*_test.c", "assert_true(1);", "assert_false(false);",
                                 "assert_true(f(a) == 0 ||\n\ttrue);"),
+    "two public headers": {"core/include/meerkat/svc/a.h": '/*\n * a.h - "svc:a/1"\n */\n',
+                           "core/include/meerkat/z.h": '#define MK_GIVES_A "svc:a/1"\n'},
     "a mutant": {"cluster/home/home.c": ""},
     "promises": code("/* TODO: x */", "// FIXME", "/* XXX */", "/* todo */", 'f("Not yet implemented");',
                      'f("feature-not-implemented"); /* TODO */'),
