@@ -36,6 +36,7 @@ struct call {
 
 static struct {
 	struct mk_env *env;            /* NULL: stopped                         */
+	struct mk_pool *names;         /* runs the DNS lookups of env           */
 	struct mk_list calls;
 	char name[MK_NODE_NAME_MAX + 1];
 	struct mk_node_state known;    /* the addresses to dial; none if it has nothing to offer */
@@ -165,7 +166,7 @@ static void on_woken(void *node)
 			call_free(c);
 	}
 	/* A slow resolver must not collect lookups without end. */
-	bool is_slow = mk_pool_queued(early.sockets != NULL ? early.names : mk_local.pool) != 0;
+	bool is_slow = mk_pool_queued(here.names) != 0;
 	for (size_t k = 0; !is_slow && may_promise() && k < here.known.n; k++) {
 		struct call *c = call_new();
 
@@ -178,11 +179,12 @@ static void on_woken(void *node)
 
 /* ---- start and stop -------------------------------------------------------------------- */
 
-static void attach(struct mk_sockets *s)
+static void attach(struct mk_sockets *s, struct mk_pool *names)
 {
 	static const struct mk_env_events events = { on_woken, on_accepted, on_ready };
 
 	mk_list_init(&here.calls);
+	here.names = names;
 	here.env = mk_sockets_env(s, MK_PEER_PROMISE);
 	here.env->events = &events;
 	if (here.known.n != 0)
@@ -235,7 +237,7 @@ void mk_promises_start_early(const struct mk_config *c)
 		mk_node_new_sockets(early.auth, early.names, c->cluster.patience, &d, &early.sockets);
 	}
 	if (early.sockets != NULL) {
-		attach(early.sockets);
+		attach(early.sockets, early.names);
 		early.is_running = mk_thread_start(&early.thread, "promise", run_early, early.sockets) == 0;
 	}
 	mk_diag_fini(&d);
@@ -246,7 +248,7 @@ void mk_promises_start(void)
 {
 	detach();
 	mk_lease_note_promise(mk_local.lease, here.promised_at);
-	attach(mk_local.sockets);
+	attach(mk_local.sockets, mk_local.pool);
 }
 
 void mk_promises_stop(void)
