@@ -567,8 +567,8 @@ static bool step_tombstones(struct mk_store *st, const struct batch *b, struct b
 	return true;
 }
 
-/* Job: the others are stored here, as far as there is room. */
-static void step_rows(struct mk_inst *i, struct mk_store *st, struct batch_one *one, uint32_t n,
+/* Job: the others are stored here, as far as there is room. False: the write has failed. */
+static bool step_rows(struct mk_inst *i, struct mk_store *st, struct batch_one *one, uint32_t n,
 	bool ignores_count, struct used *have)
 {
 	struct used then = *have;
@@ -593,14 +593,15 @@ static void step_rows(struct mk_inst *i, struct mk_store *st, struct batch_one *
 		w[m] = (struct mk_write){ MK_WRITE_PUT, &offline_message, row[m], MK_ANY };
 		m++;
 	}
-	if (m == 0 || mk_write_each(st, w, m, NULL) != MK_STORE_OK)
-		return;
+	if (m != 0 && mk_write_each(st, w, m, NULL) != MK_STORE_OK)
+		return false;
 	for (uint32_t k = 0, x = 0; k < n && x < m; k++)
 		if (!one[k].is_kept && mk_stanza_uid(one[k].stanza) == row[x][COL_UID].as.i) {
 			one[k].is_kept = true;
 			x++;
 		}
 	*have = then;
+	return true;
 }
 
 static void batch_store(struct mk_inst *i, struct mk_store *st, void *data)
@@ -631,7 +632,10 @@ static void batch_store(struct mk_inst *i, struct mk_store *st, void *data)
 			have = (struct used){ .bytes = have.bytes };
 		b->had_room |= limit_has_room(i, (struct used){ .messages = have.messages,
 			.bytes = have.bytes }, 0, SHARE_PERSONAL);
-		step_rows(i, st, &b->one[at], n, b->ignores_count, &have);
+		if (!step_rows(i, st, &b->one[at], n, b->ignores_count, &have)) {
+			b->had_room = false;   /* a new session would wait for a second try too */
+			return;
+		}
 	}
 }
 

@@ -376,6 +376,24 @@ def test_a_message_whose_archiving_is_decided_late_is_delivered(cluster, sm):
     assert_nothing_waits(sm, c, a)
 
 
+def test_a_new_session_waits_for_one_write_of_what_the_old_one_left(cluster, sm):
+    a, _ = cluster(2, mam=None)
+    ben, anna = account_at(a, "a"), login(sm, a)
+    old = sm(ben, server=a).login("phone", presence="")
+    old.enable()
+    old.answers = False
+    anna.message(old.jid, "left words")
+    assert next_body(old) == "left words"
+    with statements_held(a, b"left words"):
+        new, began = sm(ben, server=a), time.monotonic()
+        new.login("phone")
+        new.ping()
+        assert time.monotonic() - began < 15
+    new.enable()
+    new.send("<presence/>")
+    assert bodies(new, 10) == ["left words"]
+
+
 @pytest.mark.parametrize("after_login", [0.05, 0.8])
 def test_a_late_write_is_delivered_although_its_node_crashes_right_after_it(cluster, sm, after_login):
     a, b = cluster(2, detector=True, mam={})
