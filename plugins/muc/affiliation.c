@@ -131,6 +131,8 @@ void affils_changed(struct room *r, struct room_change *c)
 	for (const struct affil_change *a = c->affils; a != NULL; a = a->next) {
 		struct telling t = { .by = c->by, .change = a };
 
+		if (a->was >= AFFIL_ADMIN)
+			r->last_form = 0;
 		if (mk_jid_local(a->jid).n == 0) {
 			/* room_affil knows whom the domain's affiliation concerns. */
 			room_occupants_each(r, occupant_update, &t);

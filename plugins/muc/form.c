@@ -578,15 +578,16 @@ static const struct mk_elem *submitted(const struct mk_elem *x, const char *var)
 }
 
 /*
- * If a form has both names of the setting, the changed one counts. But Conversations and Monal take
- * enablelogging for a public log, and clear it in each private group.
+ * If a form has both names of the setting, the changed one counts; without the hidden field that tells which,
+ * enablearchiving does. Conversations and Monal take enablelogging for a public log, and clear it in each
+ * private group.
  */
 static const char *apply_archiving(const struct mk_elem *x, const struct config_limits *l, struct config *c)
 {
 	bool logs;
 
 	if (!l->is_for_app || !l->has_archive || mk_form_field(x, VAR_LOGGING) == NULL ||
-	    c->is_logged != bool_or(x, VAR_SHOWS_ARCHIVING, l->shows_archiving))
+	    c->is_logged != bool_or(x, VAR_SHOWS_ARCHIVING, !c->is_logged))
 		return NULL;
 	if (mk_form_bool(mk_form_value(x, VAR_LOGGING, 0), &logs) < 0)
 		return "a value must be 0 or 1";

@@ -84,7 +84,6 @@ struct config_limits {
 	bool is_for_app;               /* not for a command or an export        */
 	/* The workarounds muc.cut-lists, muc.password-checkbox and muc.private-archive. */
 	bool may_cut_lists, may_miss_checkbox, keeps_private_archive;
-	bool shows_archiving;          /* is_logged in the form that the app has got */
 };
 
 struct form_field {

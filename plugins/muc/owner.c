@@ -4,11 +4,13 @@
  * What the form changes of configuration, admins and owners is one room_change: all
  * of it is written, or nothing.
  */
+#include <meerkat/hash.h>
 #include <meerkat/svc/archive.h>
 
 #include "admin.h"
 
-/* Hidden: the owners whom the form has shown, with spaces between them; see was_shown_as_owner. */
+/* Hidden: the admins and owners whom the form has shown, with spaces between them; see was_shown. */
+#define VAR_SHOWS_ADMINS "{urn:meerkat:muc}shows_admins"
 #define VAR_SHOWS_OWNERS "{urn:meerkat:muc}shows_owners"
 
 struct config_limits muc_limits(struct mk_inst *i)
@@ -33,8 +35,6 @@ static struct config_limits limits_for(const struct room *r, struct mk_iq_req *q
 	l.may_cut_lists = l.is_for_app && mk_workaround(r->inst, &wa_cut_lists);
 	l.may_miss_checkbox = l.is_for_app && mk_workaround(r->inst, &wa_password_checkbox);
 	l.keeps_private_archive = mk_workaround(r->inst, &wa_private_archive);
-	/* The form of a locked room proposes the default. Later it shows what the room does. */
-	l.shows_archiving = r->conf.is_logged && (r->is_locked || room_has_archive(r));
 	return l;
 }
 
@@ -63,17 +63,16 @@ static void collect_affil(const struct room *r, enum affil a, struct form_jids *
 	room_affils_each(r, collect, &c);
 }
 
-/* One value, because some apps return only one of each field. A form can't demote the only owner twice. */
-static void add_shown_owners(struct mk_elem *x, const struct form_jids *owners)
+/* One value, because some apps return only one of each field. */
+static void add_shown(struct mk_elem *x, const char *var, const struct form_jids *list)
 {
 	struct mk_buf text = { 0 };
 
-	if (owners->n < 2 || mk_form_field(x, "muc#roomconfig_roomowners") == NULL)
+	if (list->n == 0 || mk_form_field(x, "muc#roomconfig_roomowners") == NULL)
 		return;
-	for (uint32_t k = 0; k < owners->n; k++)
-		mk_buf_printf(&text, "%s%s", k != 0 ? " " : "", mk_jid_full(owners->v[k]));
-	mk_form_add_value(mk_form_add_field(x, VAR_SHOWS_OWNERS, "hidden", NULL, NULL),
-		(struct mk_str){ text.p, text.n });
+	for (uint32_t k = 0; k < list->n; k++)
+		mk_buf_printf(&text, "%s%s", k != 0 ? " " : "", mk_jid_full(list->v[k]));
+	mk_form_add_value(mk_form_add_field(x, var, "hidden", NULL, NULL), (struct mk_str){ text.p, text.n });
 	mk_buf_free(&text);
 }
 
@@ -85,11 +84,16 @@ static void owner_get(struct room *r, struct mk_iq_req *q)
 	struct mk_str local = mk_jid_local(r->jid);
 	struct config shown = r->conf;
 
-	shown.is_logged = l.shows_archiving;
+	/* The form of a locked room proposes the default. Later it shows what the room does. */
+	shown.is_logged = r->conf.is_logged && (r->is_locked || room_has_archive(r));
 	collect_affil(r, AFFIL_ADMIN, &admins);
 	collect_affil(r, AFFIL_OWNER, &owners);
-	add_shown_owners(form_build(query, mk_arena_strndup(mk_iq_arena(q), local.p, local.n), &shown, &l,
-		&admins, &owners), &owners);
+	struct mk_elem *x = form_build(query, mk_arena_strndup(mk_iq_arena(q), local.p, local.n), &shown, &l,
+		&admins, &owners);
+
+	add_shown(x, VAR_SHOWS_ADMINS, &admins);
+	if (owners.n > 1)              /* the only owner can submit the form only while she is one */
+		add_shown(x, VAR_SHOWS_OWNERS, &owners);
 	form_jids_clear(&admins);
 	form_jids_clear(&owners);
 	mk_iq_result(q, query);
@@ -104,7 +108,8 @@ struct configuring {
 	uint8_t broadcast;             /* as it was                             */
 	bool whois_changes;
 	bool has_cut_list;             /* of admins or owners                   */
-	const char *shown_owners;      /* each between spaces; NULL: the form does not tell */
+	const char *shown_admins, *shown_owners;       /* each between spaces   */
+	uint64_t form;                 /* hash of those and of its sender       */
 };
 
 static bool has_jid(const struct form_jids *j, const struct mk_jid *jid)
@@ -115,12 +120,22 @@ static bool has_jid(const struct form_jids *j, const struct mk_jid *jid)
 	return false;
 }
 
-/* An owner whom a form leaves out becomes an admin, and must stay one if the form is submitted again. */
-static bool was_shown_as_owner(const struct room_change *c, const struct mk_jid *jid)
+static const char *read_shown(struct room_change *c, const struct mk_elem *x, const char *var,
+	const struct form_jids *submitted)
 {
-	const char *shown = ((const struct configuring *)c->data)->shown_owners;
+	struct mk_str shown = mk_form_value(x, var, 0);
 
-	return shown != NULL && strstr(shown, mk_arena_printf(c->arena, " %s ", mk_jid_full(jid))) != NULL;
+	if (!submitted->is_given || shown.n == 0)
+		return "";
+	return mk_arena_printf(c->arena, " %.*s ", (int)shown.n, shown.p);
+}
+
+static bool was_shown(const struct room_change *c, const struct mk_jid *jid, enum affil a)
+{
+	const struct configuring *d = c->data;
+
+	return strstr(a == AFFIL_OWNER ? d->shown_owners : d->shown_admins,
+		mk_arena_printf(c->arena, " %s ", mk_jid_full(jid))) != NULL;
 }
 
 /* Those of the list get the affiliation a, and those who have it and are not listed
@@ -129,6 +144,7 @@ static uint16_t set_list(const struct room *r, struct room_change *c,
 	const struct form_jids *listed, enum affil a, const struct form_jids *above,
 	enum affil otherwise, const char **text_out)
 {
+	struct configuring *d = c->data;
 	struct form_jids now = { 0 };
 	uint16_t error = 0;
 
@@ -137,10 +153,11 @@ static uint16_t set_list(const struct room *r, struct room_change *c,
 	collect_affil(r, a, &now);
 	bool is_cut = listed->may_be_cut && now.n > 1;
 
-	((struct configuring *)c->data)->has_cut_list |= is_cut;
+	d->has_cut_list |= is_cut;
+	/* An owner whom a form leaves out becomes an admin, and stays one if the form is submitted again. */
 	for (uint32_t k = 0; k < now.n && !is_cut; k++)
 		if (!has_jid(listed, now.v[k]) && !has_jid(above, now.v[k]) &&
-		    !(a == AFFIL_ADMIN && was_shown_as_owner(c, now.v[k])))
+		    !(a == AFFIL_ADMIN && was_shown(c, now.v[k], AFFIL_OWNER)))
 			room_change_affil(c, r, now.v[k], otherwise,
 				otherwise == AFFIL_NONE ? "" : NULL, NULL);
 	for (uint32_t k = 0; k < listed->n && error == 0; k++) {
@@ -149,6 +166,12 @@ static uint16_t set_list(const struct room *r, struct room_change *c,
 		/* The form does not show bans, and may be older than one. Only muc#admin lifts a ban. */
 		if (room_affil(r, listed->v[k]) == AFFIL_OUTCAST) {
 			*text_out = "a listed user is banned; reload the form, or lift the ban first";
+			error = MK_ERR_NOT_ACCEPTABLE;
+			break;
+		}
+		/* A program may use one form to demote somebody, and then to promote him again. */
+		if (was_shown(c, listed->v[k], a) && d->form != r->last_form) {
+			*text_out = "the admins or owners have changed meanwhile; reload the form";
 			error = MK_ERR_NOT_ACCEPTABLE;
 			break;
 		}
@@ -223,6 +246,8 @@ static void configured(struct room *r, struct mk_iq_req *q, struct room_change *
 		room_tell_codes(r, d->codes);
 	room_show_anew(r, d->broadcast, d->whois_changes && !mk_workaround(r->inst, &wa_fewer_notices));
 	affils_changed(r, c);
+	if (c->affils != NULL)
+		r->last_form = d->form;
 	room_occupants_each(r, occupant_review, NULL);
 	if (d->has_cut_list)
 		warn_of_cut_list(r, c->by);
@@ -245,7 +270,6 @@ static enum mk_verdict configure(struct room *r, struct mk_iq_req *q, const stru
 	struct room_change *c = room_change_new(r);
 	struct config_limits l = limits_for(r, q);
 	struct configuring *d = mk_arena_alloc(c->arena, sizeof *d);
-	struct mk_str shown = mk_form_value(x, VAR_SHOWS_OWNERS, 0);
 	const char *text = NULL;
 	uint16_t error;
 
@@ -253,8 +277,10 @@ static enum mk_verdict configure(struct room *r, struct mk_iq_req *q, const stru
 	c->data = d;
 	room_change_conf(c, r);
 	error = form_apply(x, &l, c->conf, &admins, &owners, &text);
-	if (owners.is_given && shown.n != 0)
-		d->shown_owners = mk_arena_printf(c->arena, " %.*s ", (int)shown.n, shown.p);
+	d->shown_admins = read_shown(c, x, VAR_SHOWS_ADMINS, &admins);
+	d->shown_owners = read_shown(c, x, VAR_SHOWS_OWNERS, &owners);
+	d->form = mk_hash_str(mk_strz(mk_arena_printf(c->arena, "%s/%s/%s", d->shown_admins, d->shown_owners,
+		mk_jid_full(mk_iq_from(q)))));
 	if (error == 0)
 		error = set_lists(r, c, &admins, &owners, &text);
 	form_jids_clear(&admins);

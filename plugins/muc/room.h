@@ -237,6 +237,7 @@ struct room {
 	struct slow *asked[ASKED_KINDS];       /* and who had others bothered   */
 	struct hats *hats;             /* or NULL (XEP-0317)                    */
 	int64_t affil_version;         /* XEP-0463; stored                      */
+	uint64_t last_form;            /* hash of the form that has set admins and owners last, or 0 */
 	struct mav *mav;               /* how it came to that, or NULL          */
 	struct mk_timer *idle;
 	struct mk_timer *alone;        /* for muc_conf.idle_owner               */

@@ -302,6 +302,51 @@ def test_a_form_from_before_a_ban_does_not_lift_it(muc, rank):
     assert x.bare in room.jids(muc.owner, rank)
 
 
+def send_form(room, c, form, **changes):
+    values = {var: value for var, value in form.items() if var != "FORM_TYPE"}
+    changes = {"muc#roomconfig_" + var: value for var, value in changes.items()}
+    return room.owner_iq(c, "set", submit(MUC.CONFIG, {**values, **changes}))
+
+
+def room_with_two(muc, rank):
+    """Lists with one address would be taken for Movim's."""
+    room, x, y, z = muc.populated("x", "y", "z")
+    for c in x, y:
+        room.affiliation(muc.owner, c.bare, rank)
+    room.affiliation(muc.owner, z.bare, "owner")
+    return room, x, z
+
+
+@pytest.mark.parametrize("rank", ["admin", "owner"])
+@pytest.mark.parametrize("removed_by", ["affiliation", "form"])
+def test_a_form_from_before_a_demotion_does_not_undo_it(muc, rank, removed_by):
+    room, x, other_owner = room_with_two(muc, rank)
+    stale = room.config(muc.owner)
+    assert send_form(room, muc.owner, stale).get("type") == "result"
+    rest = [jid for jid in room.jids(muc.owner, rank) if jid != x.bare]
+    if removed_by == "form":
+        assert send_form(room, other_owner, stale, **{"room%ss" % rank: rest}).get("type") == "result"
+    else:
+        room.affiliation(muc.owner, x.bare, "none")
+    answer = send_form(room, muc.owner, stale, roomname="New")
+    assert room.jids(muc.owner, rank) == rest
+    assert error(answer)[1] == "not-acceptable" and "reload the form" in to_str(answer)
+    send_form(room, muc.owner, room.config(muc.owner), **{"room%ss" % rank: rest + [x.bare]})
+    assert x.bare in room.jids(muc.owner, rank)
+
+
+@pytest.mark.parametrize("rank", ["admin", "owner"])
+def test_one_form_can_demote_somebody_and_promote_him_again(muc, rank):
+    room, x, _ = room_with_two(muc, rank)
+    form, everybody = room.config(muc.owner), room.jids(muc.owner, rank)
+    for listed in [jid for jid in everybody if jid != x.bare], everybody:
+        assert send_form(room, muc.owner, form, **{"room%ss" % rank: listed}).get("type") == "result"
+        assert sorted(room.jids(muc.owner, rank)) == sorted(listed)
+        room.affiliation(muc.owner, "member-%d@example.org" % len(listed), "member")
+    room.affiliation(muc.owner, x.bare, "none")
+    assert send_form(room, muc.owner, form).get("type") == "error"
+
+
 def test_becoming_moderated(muc):
     """Who comes in afterwards has no voice; the password holds at once, too."""
     room, x = muc.populated("x")

@@ -163,7 +163,7 @@ def submit(form_type, values, type_="submit"):
 
 def config_var(short):
     """'moderatedroom' -> 'muc#roomconfig_moderatedroom'"""
-    if "#" in short:
+    if "#" in short or short.startswith("{"):
         return short
     return "muc#" + short if short == "maxhistoryfetch" else "muc#roomconfig_" + short
 

@@ -44,7 +44,7 @@ def test_by_default_only_whole_lists_have_versions(muc):
 def test_the_changed_name_of_the_archives_setting_counts(muc, private, before):
     room, names = muc.room(persistentroom=1, membersonly=private), ("enablelogging", "enablearchiving")
     for changed in names:
-        for rest in {}, dict.fromkeys(names, before):
+        for rest in {}, dict.fromkeys((*names, "{urn:meerkat:muc}shows_archiving"), before):
             room.configure(muc.owner, enablearchiving=before)
             room.configure(muc.owner, **{**rest, changed: 1 - before})
             is_monal = private and rest and changed == "enablelogging"
@@ -60,6 +60,14 @@ def test_a_form_that_is_sent_twice_keeps_its_effect(muc, field, wanted):
     for _ in range(2):
         answer = room.owner_iq(muc.owner, "set", submit(MUC.CONFIG, {**values, config_var(field): wanted}))
         assert answer.get("type") == "result"
+        assert room.config(muc.owner)[config_var("enablearchiving")] == [str(wanted)]
+
+
+@pytest.mark.parametrize("wanted", [0, 1])
+def test_enablearchiving_decides_in_a_form_without_hidden_fields(muc, wanted):
+    room = muc.room(persistentroom=1, enablearchiving=1 - wanted)
+    for _ in range(2):
+        room.configure(muc.owner, enablearchiving=wanted, enablelogging=1 - wanted)
         assert room.config(muc.owner)[config_var("enablearchiving")] == [str(wanted)]
 
 
