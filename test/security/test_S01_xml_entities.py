@@ -193,14 +193,10 @@ def test_memory_is_given_back(make_server, connect):
             refused(c, LAUGHS, False)
             c.kill()
 
-    def allocated():
-        """Not rss(): the program's pages count as private as soon as the servers of other tests end."""
-        with open("/proc/%d/smaps_rollup" % s.pid) as f:
-            return next(int(line.split()[1]) * 1024 for line in f if line.startswith("Anonymous:"))
     round_()
-    before = allocated()
+    before = s.rss()
     round_()
-    assert allocated() - before < 2 << 20 or s.sanitized
+    assert s.rss() - before < 2 << 20 or s.sanitized
     connect(s.account(), server=s).ping()
 
 

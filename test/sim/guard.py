@@ -12,7 +12,7 @@ import mk.sim
 # Runtimes that spin or handle signals themselves, debuggers, and programs that use the outside network.
 PROGRAMS = re.compile(r"chrom.*|java|opensearch|mariadb.*|mysqld|erl|escript|ejabberdctl|rabbitmq.*|npm|node|"
                       r"pebble.*|nats-server|weed|promtool|gdb|valgrind|unshare|mount|ip|meerkat-bench")
-MEMORY = re.compile(r"/proc/\d+/(status|smaps_rollup)")
+MEMORY = re.compile(r"/proc/\d+/(status|smaps|smaps_rollup)")
 
 
 def _audit(event: str, arguments: tuple[Any, ...]) -> None:

@@ -376,12 +376,15 @@ class Server:
         return is_sanitized(self.build)
 
     def rss(self):
-        """Bytes of its own (private) memory."""
-        total = 0
-        with open("/proc/%d/smaps_rollup" % self.pid) as f:
-            for line in f:
-                if line.startswith(("Private_Clean", "Private_Dirty")):
-                    total += int(line.split()[1]) * 1024
+        """Bytes of its own memory, with mapped data files such as the journal. Code is left out, because the
+        kernel calls its pages private whenever no other server runs."""
+        total, counted = 0, ()
+        with open("/proc/%d/smaps" % self.pid) as f:
+            for name, value, *_ in map(str.split, f):
+                if not name.endswith(":"):         # a mapping's addresses and permissions
+                    counted = ("Private_Clean:", "Private_Dirty:") if value.endswith("s") else ("Anonymous:",)
+                elif name in counted:
+                    total += int(value) * 1024
         return total
 
     def descriptors(self):
