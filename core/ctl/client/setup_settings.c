@@ -256,22 +256,29 @@ static void put_plugins(struct draft *d, bool adds_https)
 	bool is_first = d->parts & 1U << SETUP_KIND;
 	/* The links of an existing service move only to a port that is open. */
 	bool moves_links = adds_https || (is_first && outline_has_listener(s, "http", d->port));
+	bool has_port = adds_https || outline_has_listener(s, "http", d->port);
 	char url[32] = "https://@HOST@";
 
 	if (d->port != 443)
 		snprintf(url, sizeof url, "https://@HOST@:%d", d->port);
 	begin_plugins(d->f, s);
+	if (is_first && !adds_https && !outline_has_listener(s, "http", 0) &&
+	    setup_may_configure(s, "http", true))
+		fputs("      http:                           # gets its port with --open web\n", d->f);
 	put_features(d);
 	put_self_service(d);
 	if (is_first)
 		put_names(d->f, s);
 	if (is_first && (d->kind & PEOPLE))
 		put_rooms(d->f, s);
-	put_invitations(d, url, adds_https || outline_has_listener(s, "http", d->port));
-	if (!outline_has(s, "off", "upload") &&
-	    (outline_at(s, "upload_url", 0) == NULL || outline_has(s, "upload_url", SHIPPED_URL)) &&
-	    (is_enabled(s, "upload", false) ? moves_links : adds(d, SETUP_UPLOADS)))
-		fprintf(d->f, "      upload: { url: \"%s\" }\n", url);
+	put_invitations(d, url, has_port);
+	if (outline_has(s, "off", "upload") ||
+	    (outline_at(s, "upload_url", 0) != NULL && !outline_has(s, "upload_url", SHIPPED_URL)) ||
+	    !(is_enabled(s, "upload", false) ? moves_links : adds(d, SETUP_UPLOADS)))
+		return;
+	fprintf(d->f, "      upload: { url: \"%s\" }\n", url);
+	if (!has_port && !(s->opened & 1U << SETUP_WEB))
+		printf("uploads: they fail while port %d is closed; add --open web\n", d->port);
 }
 
 static int put_draft(struct draft *d)

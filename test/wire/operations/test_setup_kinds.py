@@ -223,6 +223,17 @@ def test_a_server_on_a_private_address_gets_no_public_port(s):
     assert listens(443) and not listens(5269)
 
 
+@pytest.mark.parametrize("kind", ["family", "company", "app"])
+def test_a_server_without_http_gets_its_kind_and_is_told_what_uploads_need(s, kind):
+    s.write(re.sub("(upload:|websocket:|- { kind: http).*", "", s.read("meerkat.yml")), "meerkat.yml")
+    start_on_a_private_address(s)
+    assert "web" in left_out(s.setup(DOMAIN, "--kind", kind, "--resolver", "127.0.0.1"))
+    assert "port 443 is closed; add --open web" in s.setup(DOMAIN, "--open", "uploads,self-service")
+    assert not listens(443)
+    s.setup(DOMAIN, "--open", "web")
+    assert listens(443)
+
+
 def invitation_page(s):
     """Without the token."""
     invitation, = s.ctl_json("invite", "create", DOMAIN)
