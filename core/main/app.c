@@ -572,6 +572,8 @@ int mk_app_start(const char *conf_path, struct mk_diag *d)
 	if (mk_is_rejoining())
 		p.until = INT64_MAX;
 	r = start_all(&p, d);
+	if (r == -MK_EAGAIN && mk_is_rejoining() && !p.is_asked_to_stop)
+		mk_rejoin_repeat_start(mk_diag_text(d));
 	mk_slow_start_end();
 	if (p.is_asked_to_stop)
 		mk_notify("STOPPING=1");

@@ -21,6 +21,7 @@
 
 #define ORDER        "MEERKAT_REJOIN"  /* "<pid of the first process> <bytes in base64>" */
 #define POLL_MS      10
+#define REPEAT_MS    1000
 #define CHILDREN_MAX 4096              /* bytes of their list                   */
 
 static char **arguments;
@@ -155,6 +156,18 @@ static bool wait_for_stop_signal(void)
 	if (sig == SIGUSR1)
 		mk_app_reopen_log();
 	return sig == SIGTERM || sig == SIGINT;
+}
+
+_Noreturn void mk_rejoin_repeat_start(const char *why)
+{
+	mk_log(NULL, MK_WARN, "storage was lost during the start, which is repeated", "reason=%.*s",
+		(int)strcspn(why, "\n"), why);
+	for (int ms = 0; ms < REPEAT_MS; ms += POLL_MS)
+		if (wait_for_stop_signal())
+			exit_paused();
+	if (for_next == NULL)
+		mk_rejoin_hand_on(from_former);
+	execute_again();
 }
 
 void mk_rejoin_await_lease(void)

@@ -28,6 +28,8 @@ void mk_rejoin_before_end(void (*fn)(void));
 void mk_rejoin_find_order(char **argv);
 /* True if this program was executed for a rejoin. Nobody would start it again if it gave up. */
 bool mk_is_rejoining(void);
+/* For a start that has lost its storage. Executes the program again after a pause. */
+_Noreturn void mk_rejoin_repeat_start(const char *why);
 /* Returns when the node has its first lease. */
 void mk_rejoin_await_lease(void);
 /* Before an orderly stop. Does not return if a rejoin was requested, or if the node is paused. is_signalled:

@@ -462,3 +462,25 @@ def test_only_the_first_reader_waits_for_rows_that_hang(cluster, sm):
         assert next_body(ben) == "slow words"
         assert [ask_archive(), ask_archive()] == [("error", False), ("error", True)]
     until(lambda: ask_archive() == ("result", True))
+
+
+@pytest.mark.parametrize("table", ["cluster_node", "tombstone", "erasure_missed"])
+def test_a_node_that_restarts_itself_outlasts_a_loss_of_the_database(cluster, sm, table):
+    nodes = cluster(3)
+    s, is_starting = nodes[2], threading.Event()
+
+    def cut_once(data):
+        if b"pg_catalog" in data:
+            is_starting.set()
+        if not is_starting.is_set() or ('FROM "%s"' % table).encode() not in data:
+            return None
+        s.proxy.when_sent = lambda data: None
+        cut_database(s)
+        threading.Timer(5, setattr, (s.proxy, "refuse", False)).start()
+        return "cut before"
+    with nodes.lost(s):
+        s.proxy.when_sent = cut_once
+    assert "storage was lost during the start" in s.log()
+    anna = login(sm, s)
+    anna.message(anna.jid, "served")
+    assert next_body(anna) == "served"
