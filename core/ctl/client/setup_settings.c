@@ -278,7 +278,8 @@ static void put_plugins(struct draft *d, bool adds_https)
 		return;
 	fprintf(d->f, "      upload: { url: \"%s\" }\n", url);
 	if (!has_port && !(s->opened & 1U << SETUP_WEB))
-		printf("uploads: they fail while port %d is closed; add --open web\n", d->port);
+		printf("uploads: their links lead to port %d; unless a reverse proxy serves that port, "
+			"add --open web\n", d->port);
 }
 
 static int put_draft(struct draft *d)

@@ -12,8 +12,10 @@ import yaml
 
 import mk
 from mk.browser import Pages
+from mk.http import Http
 from mk.installed import DOMAIN, Installed, own_network
 from mk.muc import Room, bodies
+from support import upload
 
 pytestmark = pytest.mark.real_time("uses network namespaces")
 
@@ -224,14 +226,19 @@ def test_a_server_on_a_private_address_gets_no_public_port(s):
 
 
 @pytest.mark.parametrize("kind", ["family", "company", "app"])
-def test_a_server_without_http_gets_its_kind_and_is_told_what_uploads_need(s, kind):
+def test_a_server_without_http_gets_its_kind_and_is_told_what_uploads_need(s, connect, kind):
     s.write(re.sub("(upload:|websocket:|- { kind: http).*", "", s.read("meerkat.yml")), "meerkat.yml")
     start_on_a_private_address(s)
     assert "web" in left_out(s.setup(DOMAIN, "--kind", kind, "--resolver", "127.0.0.1"))
-    assert "port 443 is closed; add --open web" in s.setup(DOMAIN, "--open", "uploads,self-service")
-    assert not listens(443)
+    said = s.setup(DOMAIN, "--open", "uploads,self-service")
+    assert "reverse proxy serves that port, add --open web" in said and not listens(443)
     s.setup(DOMAIN, "--open", "web")
-    assert listens(443)
+    alice = connect(mk.Account("alice", DOMAIN, "a long secret"), server=s)
+    url = mk.child(upload.ask(alice, type_=None)[0], "put").get("url")
+    with Http(443, s.cafile, DOMAIN) as h:
+        h.send("PUT %s HTTP/1.1\r\nHost: %s\r\nContent-Length: 5\r\n\r\nhello" % (
+            url.removeprefix("https://" + DOMAIN), DOMAIN))
+        assert h.answer().status == 201
 
 
 def invitation_page(s):
