@@ -28,7 +28,8 @@ struct setup {
 	bool needs_reload;
 	bool is_new[SETUP_FILES];      /* this run has created the file         */
 	char new_secret[PATH_MAX];     /* likewise, the file of a secret; or "" */
-	unsigned opened, left_out;     /* parts, as bits: named by --open; lacking it */
+	unsigned opened;               /* the parts that --open names, as bits  */
+	bool lacks_contacts;           /* a family's group was left out         */
 };
 
 /* An argument or an answer; NULL if there is none. */
@@ -91,6 +92,8 @@ bool setup_is_kind(const char *name);
 bool setup_is_family(const struct setup *s);
 /* Writes the settings of the kind, of logins and of ACME, as far as they are asked for and missing. */
 int setup_settings(struct setup *s);
+/* As bits: the parts of the kind that the configuration lacks, and that --open does not name. */
+unsigned setup_left_out(const struct setup *s);
 /* Makes the settings of extdisco follow the package meerkat-turn, and a changed domain. */
 int setup_calls(struct setup *s);
 

@@ -86,8 +86,7 @@ bool access_has_accounts(const struct setup *s, const char *domain)
 /* One more port lets in nobody new if clients and browsers can connect from anywhere already. */
 static bool is_reachable(const struct setup *s)
 {
-	return outline_has(s, "unrestricted", "c2s") &&
-		(outline_has(s, "unrestricted", "http") || !outline_has_listener(s, "http", 0));
+	return outline_has(s, "unrestricted", "c2s") && outline_has(s, "unrestricted", "http");
 }
 
 unsigned access_allowed(const struct setup *s)
@@ -110,20 +109,22 @@ bool access_open_rest(struct setup *s)
 	for (enum setup_file part = SETUP_FIRST_PART; part < SETUP_FILES; part++)
 		s->opened |= part != SETUP_CONTACTS ? 1U << part : 0;
 	json_object_set_new(s->args, "open", json_string("all"));
-	s->left_out = 0;
 	return true;
 }
 
 void access_summary(const struct setup *s)
 {
 	const char *first = NULL;
+	unsigned left_out = s->lacks_contacts ? 1U << SETUP_CONTACTS : 0;
 
-	if (s->left_out == 0)
+	if (setup_exists(s, SETUP_KIND) && (s->lacks_contacts || setup_has_arg(s, "kind") || s->opened != 0))
+		left_out |= setup_left_out(s);
+	if (left_out == 0 || !access_has_accounts(s, NULL))
 		return;
 	printf("\nThis server %s accounts, so setup has left out what would widen access:\n\n",
 		s->is_running ? "has" : "may have");
 	for (enum setup_file part = SETUP_FIRST_PART; part < SETUP_FILES; part++)
-		if (s->left_out & 1U << part) {
+		if (left_out & 1U << part) {
 			printf("   %-13s %s\n", parts[part].name, parts[part].effect);
 			first = first != NULL ? first : parts[part].name;
 		}

@@ -313,22 +313,44 @@ static char *kind_option(const struct setup *s, const char *name)
 	return setup_has_arg(s, name) ? strdup(setup_arg(s, name)) : setup_recorded(s, SETUP_KIND, name);
 }
 
-/* Writes the kind as far as it is allowed, or one part that is added later. */
-static int put_kind(FILE *f, struct setup *s, enum setup_file file)
+static struct draft make_draft(FILE *f, const struct setup *s, unsigned parts)
 {
 	char *kind = kind_option(s, "kind"), *port = kind_option(s, "https-port");
 	struct draft d = { .f = f, .s = s, .kind = kind != NULL ? kind_of(kind) : 0,
-		.port = port != NULL ? (int)strtol(port, NULL, 10) : 443,
-		.parts = file == SETUP_KIND ? access_allowed(s) : 1U << file };
-	int r = put_draft(&d);
+		.port = port != NULL ? (int)strtol(port, NULL, 10) : 443, .parts = parts };
 
 	free(kind);
 	free(port);
-	s->left_out = d.lacking & ~(d.parts | s->opened | 1U << SETUP_KIND);
+	return d;
+}
+
+static unsigned left_out(const struct draft *d)
+{
+	return d->lacking & ~(d->parts | d->s->opened | 1U << SETUP_KIND);
+}
+
+unsigned setup_left_out(const struct setup *s)
+{
+	char *text = NULL;
+	size_t n;
+	struct draft d = make_draft(setup_buffer(&text, &n), s, 0);
+
+	put_draft(&d);
+	fclose(d.f);
+	free(text);
+	return left_out(&d);
+}
+
+/* Writes the kind as far as it is allowed, or one part that is added later. */
+static int put_kind(FILE *f, const struct setup *s, enum setup_file file)
+{
+	struct draft d = make_draft(f, s, file == SETUP_KIND ? access_allowed(s) : 1U << file);
+	int r = put_draft(&d);
+
 	if (file != SETUP_KIND)
 		return r == 0 && !(d.lacking & d.parts) ? NOTHING_TO_ADD : r;
 	fputs("check: { probe_interval: 1h }         # logs wrong DNS records, failing calls, ...\n", f);
-	if (s->left_out != 0 && !s->is_running)
+	if (left_out(&d) != 0 && !s->is_running)
 		fputs(ACCESS_UNCOUNTED, f);
 	return r;
 }

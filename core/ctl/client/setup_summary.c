@@ -83,7 +83,7 @@ int setup_group(struct setup *s)
 	if (exists || (groups != 0 && !(s->opened & 1U << SETUP_CONTACTS)))
 		return 0;
 	if (!(s->opened & 1U << SETUP_CONTACTS) && access_has_accounts(s, domain)) {
-		s->left_out |= 1U << SETUP_CONTACTS;
+		s->lacks_contacts = true;
 		return 0;
 	}
 	rows = rows_of("group create", json_pack("{s:s, s:s, s:s, s:b}", "domain", domain,

@@ -175,7 +175,10 @@ def test_a_server_with_accounts_opens_only_what_is_asked_for(s, connect, kind, o
     assert what_is_open(alice) == set() and listens(443)
     assert left_out(said) == own | {"uploads", "self-service"} and "setup home.test --open " in said
     assert "warning" not in said
-    assert left_out(s.setup(DOMAIN, "--open", "uploads,self-service")) == own
+    assert left_out(s.setup(DOMAIN, "--kind", kind)) == left_out(said)
+    assert left_out(s.setup(DOMAIN)) == (left_out(said) if kind == "family" else set())
+    for _ in range(2):
+        assert left_out(s.setup(DOMAIN, "--open", "uploads,self-service")) == own
     assert what_is_open(alice) == {"uploads", "self-service"}
     assert left_out(s.setup(DOMAIN, "--open", "all")) == set()
     assert what_is_open(alice) == own | {"uploads", "self-service"}
@@ -228,7 +231,7 @@ def test_a_server_on_a_private_address_gets_no_public_port(s):
 @pytest.mark.parametrize("kind", ["family", "company", "app"])
 def test_a_server_without_http_gets_its_kind_and_is_told_what_uploads_need(s, connect, kind):
     s.write(re.sub("(upload:|websocket:|- { kind: http).*", "", s.read("meerkat.yml")), "meerkat.yml")
-    start_on_a_private_address(s)
+    start_with_accounts(s)
     assert "web" in left_out(s.setup(DOMAIN, "--kind", kind, "--resolver", "127.0.0.1"))
     said = s.setup(DOMAIN, "--open", "uploads,self-service")
     assert "reverse proxy serves that port, add --open web" in said and not listens(443)
