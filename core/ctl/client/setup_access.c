@@ -117,6 +117,10 @@ void access_summary(const struct setup *s)
 	const char *first = NULL;
 	unsigned left_out = s->lacks_contacts ? 1U << SETUP_CONTACTS : 0;
 
+	if (!s->is_running && (s->opened & 1U << SETUP_CONTACTS) && setup_is_family(s) &&
+	    access_has_accounts(s, NULL))
+		puts("\ncontacts: only a running server can add them; if they are missing, "
+			"repeat --open contacts after its start");
 	if (setup_exists(s, SETUP_KIND) && (s->lacks_contacts || setup_has_arg(s, "kind") || s->opened != 0))
 		left_out |= setup_left_out(s);
 	if (left_out == 0 || !access_has_accounts(s, NULL))

@@ -192,6 +192,7 @@ def test_the_accounts_of_another_domain_count_also_on_a_stopped_server(s, is_run
     said = s.setup("new.test", "--kind", "family", "--resolver", "127.0.0.1", "--open", "self-service")
     assert left_out(said) == {"federation"}
     assert "s2s" not in s.read("conf.d", "00-setup.yml")
+    assert ("repeat --open contacts" in s.setup(DOMAIN, "--open", "all")) != is_running
 
 
 @pytest.mark.parametrize("has_accounts", [False, True])
