@@ -7,6 +7,7 @@
 #include "announce.h"
 
 #include <meerkat/carry.h>
+#include <meerkat/compact.h>
 #include <meerkat/status.h>
 
 #define PAGE 500                       /* accounts that are asked for at a time */
@@ -101,8 +102,11 @@ static struct call *call_read(struct mk_str bytes)
 		mk_free(c);
 		c = NULL;
 	} else if ((text = mk_json_text(mk_json_get(o, "text"), NULL)) != NULL) {
-		c->s = announcement(c->domain, mk_strz(mk_json_text(mk_json_get(o, "subject"), "")),
-			mk_strz(text));
+		struct mk_stanza *open = announcement(c->domain,
+			mk_strz(mk_json_text(mk_json_get(o, "subject"), "")), mk_strz(text));
+
+		c->s = mk_stanza_compact(open);        /* seals it, because all workers send it */
+		mk_stanza_unref(&open);
 	} else {
 		c->id = mk_json_int(mk_json_get(o, "id"), 0);
 	}
