@@ -152,6 +152,15 @@ static void written(struct mk_inst *i, void *data)
 		refuse(x, 503, "internal_server_error", "The server is stopping");
 }
 
+/* Deferred until the core has freed the last command's answer. The run shares values with that answer, and
+ * jansson does not order a value's deletion after its use by another thread. */
+static void start_writing(struct mk_inst *i, void *data)
+{
+	struct run *x = data;
+
+	mk_job_for(i, x->asker.account, write_job, written, x);
+}
+
 /* Whether the last step of the subscription's single field has failed. */
 static bool has_failed(const struct run *x)
 {
@@ -167,7 +176,7 @@ void run_done(struct run *x, bool is_stopping)
 	else if (x->is_stream && x->r.problem.code == NULL && !has_failed(x))
 		events_begin(x);
 	else
-		mk_job_for(x->inst, x->asker.account, write_job, written, x);
+		mk_worker_ask(x->inst, mk_worker_here(), start_writing, x);
 }
 
 /* ---- requests --------------------------------------------------------------------------- */

@@ -523,6 +523,12 @@ static void written(struct mk_inst *i, void *data)
 		run_done(x, true);
 }
 
+/* Deferred for the same reason as its namesake in graphql.c. */
+static void start_writing(struct mk_inst *i, void *data)
+{
+	mk_job(i, write_job, written, data);
+}
+
 void run_on(struct run *x)
 {
 	while (x->now != NULL && x->r.problem.code == NULL) {
@@ -538,7 +544,7 @@ void run_on(struct run *x)
 			/* Large rows make way for those of the next call. */
 			if (x->now != NULL && x->held > SMALL) {
 				x->is_written = false;
-				mk_job(x->inst, write_job, written, x);
+				mk_worker_ask(x->inst, mk_worker_here(), start_writing, x);
 				return;
 			}
 		} else if (c->step == NULL) {
