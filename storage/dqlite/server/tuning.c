@@ -18,7 +18,7 @@
 #define SNAPSHOT_EVERY 256             /* if neither the settings nor snapshots.c decide */
 #define ENDS_ANSWERS   11802           /* the first version that needs no guard in sqlite3_finalize */
 
-static const struct raft *raft;        /* NULL with an unknown version */
+static const struct raft *_Atomic raft; /* NULL with an unknown version */
 static bool schedules_snapshots, needs_guard;
 static union { void *address; int (*call)(sqlite3_stmt *s); } next_finalize;
 
