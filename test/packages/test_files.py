@@ -9,7 +9,7 @@ import os
 import re
 import subprocess
 
-from mk.server import ROOT
+from mk.server import BUILD, ROOT, is_sanitized
 
 # What the package `meerkat` may need. All of them are small, or on every system anyway.
 LIBRARIES = {"ld-linux-x86", "libc", "libcurl-gnutls", "libevent", "libgmp", "libgnutls", "libhogweed",
@@ -50,9 +50,10 @@ def test_each_plugin_is_in_a_package_that_has_its_libraries(installed):
     assert len(programs) > 50
     scripts = {"usr/sbin/meerkat-" + name for name in ("backup", "certbot", "restore-account")}
     scripts.add("usr/bin/meerkat-export-to")
+    of_sanitizers = "lib(a|t|ub)san|libgcc_s" if is_sanitized(BUILD) else "lib(a|t|ub)san"
     for path in sorted(programs - others - scripts):
         strange = {lib for lib in needs(os.path.join(installed, path))
-                   if lib not in LIBRARIES and not re.search("lib(a|t|ub)san", lib)}
+                   if lib not in LIBRARIES and not re.search(of_sanitizers, lib)}
         assert not strange, (
             "%s needs %s, which users of the package meerkat should not have to install. Give it a "
             "package of its own: debian/README.md tells how." % (path, ", ".join(sorted(strange))))

@@ -262,10 +262,13 @@ modules_test_http_caller_so_CPPFLAGS = $(TEST_MODULE_CPPFLAGS)
 modules_test_http_caller_so_CFLAGS = $(PLUGIN_CFLAGS)
 modules_test_http_caller_so_LDFLAGS = $(PLUGIN_LINK)
 
+# LD_PRELOAD also reaches ThreadSanitizer's symbolizer, which can't load an instrumented library.
+PRELOAD_CFLAGS = $(PLUGIN_CFLAGS) -fno-sanitize=thread
+
 TEST_MODULES += modules-test/silent-dns.so
 modules_test_silent_dns_so_SOURCES = test/plugins/silent-dns.c
 modules_test_silent_dns_so_CPPFLAGS = $(TEST_MODULE_CPPFLAGS) -D_GNU_SOURCE
-modules_test_silent_dns_so_CFLAGS = $(PLUGIN_CFLAGS)
+modules_test_silent_dns_so_CFLAGS = $(PRELOAD_CFLAGS)
 modules_test_silent_dns_so_LDFLAGS = $(PLUGIN_LINK)
 
 TEST_MODULES += modules-test/passing-time.so
@@ -277,7 +280,7 @@ modules_test_passing_time_so_LDFLAGS = $(PLUGIN_LINK)
 TEST_MODULES += modules-test/kill-at-call.so
 modules_test_kill_at_call_so_SOURCES = test/plugins/kill-at-call.c
 modules_test_kill_at_call_so_CPPFLAGS = $(TEST_MODULE_CPPFLAGS) -D_GNU_SOURCE
-modules_test_kill_at_call_so_CFLAGS = $(PLUGIN_CFLAGS)
+modules_test_kill_at_call_so_CFLAGS = $(PRELOAD_CFLAGS)
 modules_test_kill_at_call_so_LDFLAGS = $(PLUGIN_LINK)
 
 TEST_MODULES += modules-test/observer-global.so

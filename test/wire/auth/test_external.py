@@ -88,6 +88,13 @@ def attempt(connect):
     return login
 
 
+def is_symbolizer(pid):
+    """ThreadSanitizer starts one to match its suppressions."""
+    with contextlib.suppress(FileNotFoundError, ProcessLookupError), open("/proc/%s/comm" % pid) as f:
+        return f.read().startswith("llvm-symbolizer")
+    return False
+
+
 def processes(server):
     """Those of the program: its children."""
     with open("/proc/%d/task/%d/children" % (server.pid, server.pid)) as f:
@@ -97,7 +104,7 @@ def processes(server):
         with contextlib.suppress(FileNotFoundError, ProcessLookupError), \
                 open("/proc/%d/task/%s/children" % (server.pid, task)) as f:
             own += f.read().split()
-    return set(own)
+    return {pid for pid in own if not is_symbolizer(pid)}
 
 
 @pytest.mark.real_time("uses a terminal")
