@@ -98,6 +98,7 @@ struct delivery {
 	bool is_in_job;                /* page_turned will come                 */
 	bool awaits_batch;             /* it has to deliver that, too           */
 	bool is_loose;                 /* the slot ended, the job did not       */
+	bool reads_again;              /* from the start, when it is through    */
 	/* the page: of the job while that runs, of the worker else */
 	struct page *page;             /* NULL while nothing was found          */
 	uint32_t n, sent;              /* of it                                 */
@@ -529,6 +530,10 @@ static void page_turned(struct mk_inst *i, void *data)
 	} else if (d->status != MK_STORE_OK) {
 		mk_metric_add(i, FAILED, 1);
 		wait(d, RETRY_MS);
+	} else if (d->is_over && d->reads_again) {
+		d->reads_again = false;
+		d->after = 0;
+		go_on(d);
 	} else if (d->is_over && !d->awaits_batch) {
 		report_done(d);
 		end(d);
@@ -603,16 +608,18 @@ static bool may_lack_report(const struct mk_reconcile *r, const struct mk_sessio
 static int reconcile(struct mk_inst *i, struct mk_reconcile *r)
 {
 	struct mk_session *s = somebody(r->entity);
+	struct delivery *d = delivery_of(r->entity);
 
 	if (r->causes & MK_RECONCILE_STORING)
 		mk_entity_slot(r->entity, other_writer_slot);
 	if (!(r->causes & (MK_RECONCILE_CUT_OFF | MK_RECONCILE_STORED)) &&
 	    !((r->causes & MK_RECONCILE_ANY) && may_lack_report(r, s)))
 		return 0;
-	/* A delivery that is under way may have read its last page already. */
-	if (s != NULL && delivery_of(r->entity) != NULL)
-		return -MK_EAGAIN;
-	if (s != NULL)
+	/* A delivery that is under way may be past them. It can wait long for its client, and an unfinished
+	 * visit would block reloads and upgrades meanwhile. */
+	if (d != NULL)
+		d->reads_again = true;
+	else if (s != NULL)
 		prepare(i, s);
 	return 0;
 }
@@ -822,6 +829,7 @@ static void place_read(struct delivery *d, struct mk_unpack *u)
 	uint32_t n;
 
 	d->limit = PAGE_FIRST;
+	d->reads_again = true;         /* the pack does not tell                */
 	uint8_t place = mk_unpack_int(u, 0, 1) ? IN_ARCHIVE : IN_ROWS;
 	d->after = mk_unpack_int(u, INT64_MIN, INT64_MAX);
 	n = mk_unpack_count(u);

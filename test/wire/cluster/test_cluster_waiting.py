@@ -350,6 +350,33 @@ def test_a_slow_write_is_delivered_although_a_later_message_has_passed_it(cluste
     assert_nothing_waits(sm, c, a)
 
 
+@pytest.mark.parametrize("plugin", ["sm", "offline"])
+def test_a_slow_write_behind_a_slow_client_is_delivered_and_blocks_no_reload(cluster, sm, plugin):
+    a, b = cluster(2, mam={}, sm={"max_unacked": 10})
+    ben, anna = account_at(a, "b"), login(sm, a)
+    later, got = [str(k) for k in range(90)], []
+    anna.message(ben.jid, "early")
+    time.sleep(2)
+    with statements_held(b, b"slow words"):
+        anna.message(ben.jid, "slow words")
+        time.sleep(0.6)
+        c = sm(ben, server=a).login()
+        c.enable()
+        for body in later:
+            anna.message(ben.jid, body)
+        time.sleep(0.3)
+        c.send("<presence/>")
+        for _ in range(16):            # into the second page, so that the cursor has passed the slow one
+            got += bodies(c, 0.3)
+    assert 64 < len(got) < 85
+    time.sleep(1)
+    a.ctl("plugin", "reload", plugin)
+    got += [body for _ in range(10) for body in bodies(c, 0.5)]
+    got.remove("slow words")
+    assert got == ["early", *later]
+    assert_nothing_waits(sm, c, a)
+
+
 @pytest.mark.parametrize("mam", [{}, None], ids=["mam", "offline"])
 def test_a_message_that_has_waited_in_a_lookup_is_delivered(cluster, sm, mam):
     """Its write is quick, but begins after the login."""
