@@ -5,6 +5,7 @@ import contextlib
 import hashlib
 import hmac
 import ssl
+import time
 import urllib.parse
 from typing import Any
 
@@ -93,6 +94,7 @@ def fill(server: mk.Server) -> tuple[Notes, list[mk.Client]]:
     """As all_plugins.fill(). It leaves faults in the database, for faults.remove()."""
     late = write_cluster_backup(server.path("cluster.backup"))
     server.ctl("restore", "--force", server.path("cluster.backup"))
+    time.sleep(6)                      # five seconds after that restart, the inbox merges its rows
     notes, clients = all_plugins.fill(server)
     notes["late"] = late
     for user in "root", "gina", "gus", "uma", "sleeper", "rita", "ralf", "half":
@@ -186,6 +188,7 @@ def fill_phones(server: mk.Server, notes: Notes) -> None:
         UNIFIED_PUSH, b64(b"a" * 32), b64(b"i" * 32)), to=DOMAIN))
     notes["endpoint"] = urllib.parse.urlsplit(answer[0].get("endpoint")).path
     uma.close()
+    server.ctl("fast", "revoke", uma.bare)
     call(server, None, "POST", notes["endpoint"], b"waited", TTL="2419200")
 
     sleeper = online(server, "sleeper")

@@ -49,7 +49,8 @@ def test_adapted_and_removed_tests_are_in_every_share(tmp_path, monkeypatch):
 
 
 def test_releases_are_named_by_the_versions_of_the_table():
+    """A release can't name its own commit, so the version of this tree may be missing."""
     for version in os.listdir(conversations.ROOT / "test/compat/releases"):
         commit = conversations.commit_of(version)
-        assert commit != version
+        assert commit != version or "[%s]" % version in (conversations.ROOT / "configure.ac").read_text()
         assert conversations.expected_failures("A reason.\n  %s test_a\n" % version, commit) == {"test_a"}

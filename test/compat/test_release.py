@@ -25,10 +25,10 @@ import two_regions  # noqa: E402
 
 # How many tables the core and all shipped plugins of a release declare, without those of regions, and for
 # 0.1.0-2 without those of a cluster.
-TABLES = {"0.1.0-2": 64, "0.1.0-3": 97, "0.1.0-4": 107, "0.2.0": 119}
+TABLES = {"0.1.0-2": 64, "0.1.0-3": 97, "0.1.0-4": 107, "0.2.0": 119, "0.3.0": 121}
 # The module that has written a release's data, and checks it.
 CONTENT = {"0.1.0-2": all_plugins, "0.1.0-3": newer_plugins, "0.1.0-4": newer_plugins,
-           "0.2.0": newer_plugins}
+           "0.2.0": newer_plugins, "0.3.0": newer_plugins}
 # The journal holds a few unacknowledged messages. When it is replayed, antispam notes their senders again.
 # acme asks the CA every few hours when to renew.
 REWRITTEN = {"antispam_known": ("since", "_version"), "acme_certificate": ("ask_at", "_version"),
@@ -37,7 +37,7 @@ REWRITTEN = {"antispam_known": ("since", "_version"), "acme_certificate": ("ask_
 TRANSIENT = {"archive_retracting", "http_session", "sm_spool", "unified_push_message", "acme_order",
              "tombstone"}
 # A release declares these only to open older data.
-UNUSED = {"0.1.0-4": {"archive_writers"}, "0.2.0": {"archive_writers"}}
+UNUSED = {release: {"archive_writers"} for release in ("0.1.0-4", "0.2.0", "0.3.0")}
 # A single server of that release left a cluster's tables out of its backup.
 NOT_IN_BACKUP = {"0.1.0-4": {"cluster_node", "session_ended"}}
 # These have their rows in the other archives of a release.
