@@ -353,8 +353,10 @@ static void *serve(void *arg)
 			until = mk_now_usec() + LAST_WORDS_MS * 1000;
 		if (stop && !at_work && (!unread || mk_now_usec() > until))
 			break;
-		if (poll(f, k, ctl.no_files || stop ? 100 : -1) < 0)
+		if (poll(f, k, ctl.no_files || stop ? 100 : -1) < 0) {
+			poll(NULL, 0, 100);    /* the next call would fail at once, too */
 			continue;
+		}
 		ctl.no_files = false;
 		if (f[1].revents != 0)
 			(void)!read(ctl.wake_fd, &wakes, sizeof wakes);

@@ -609,6 +609,20 @@ static void on_hup(void)
 	mk_diag_fini(&d);
 }
 
+/* poll fails if the kernel lacks memory, or if the limit on descriptors is below n. Neither is a reason to
+ * stop, so the caller then looks for its events at short intervals. */
+static void wait_for_events(struct pollfd *p, nfds_t n, int wait_ms)
+{
+	static bool has_failed;
+	bool fails = poll(p, n, wait_ms) < 0 && errno != EINTR;
+
+	if (fails && !has_failed)
+		mk_log(NULL, MK_ERROR, "the main thread can't wait for events", "error=%s", strerror(errno));
+	has_failed = fails;
+	if (fails)
+		poll(NULL, 0, 100);
+}
+
 void mk_app_run(void)
 {
 	sigset_t set;
@@ -631,8 +645,7 @@ void mk_app_run(void)
 
 		if (mk_app.serves)
 			wait_ms = mk_app_tick_delays(wait_ms);
-		if (poll(p, 4, mk_upgrade_wait_ms(wait_ms)) < 0 && errno != EINTR)
-			break;
+		wait_for_events(p, 4, mk_upgrade_wait_ms(wait_ms));
 		/* Whoever started the server takes it for gone. */
 		quit = p[3].revents != 0;
 		if (mk_app.serves && mk_now_usec() - warned >= DAY_MS * INT64_C(1000)) {

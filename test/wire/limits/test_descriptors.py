@@ -1,7 +1,9 @@
 """The budget of file descriptors: the largest consumer gives way, and the reserve stays free."""
 
 import contextlib
+import os
 import resource
+import signal
 import socket
 
 import pytest
@@ -160,3 +162,17 @@ def test_connections_to_silent_servers_give_way(network, connect, kind, backlog)
             c.message("nobody@" + d, "Hello")
         s.wait_log("large consumer loses connections.* kind=" + kind)
         connect(s.account(), server=s).ping()
+
+
+def test_a_limit_below_the_open_descriptors_does_not_stop_the_server(make_server, connect):
+    """poll(2) then fails, as it may when the kernel lacks memory."""
+    s = make_server()
+    c = connect(s.account(), server=s)
+    before = resource.prlimit(s.pid, resource.RLIMIT_NOFILE)
+    resource.prlimit(s.pid, resource.RLIMIT_NOFILE, (1, before[1]))
+    os.kill(s.pid, signal.SIGHUP)
+    s.wait_log("the main thread can't wait for events|server has stopped")
+    c.ping()
+    resource.prlimit(s.pid, resource.RLIMIT_NOFILE, before)
+    s.ctl("reload")
+    assert s.log().count("the main thread can't wait for events") == 1
