@@ -30,6 +30,7 @@ enum { MOST_NODES = 100 /* per client */, MOST_FAR = 10000, GREETED = 4096 };
 
 struct client {
 	uint64_t asked;                /* hash of the nodes it asked for; 0: has not */
+	int64_t asked_ms;              /* wall clock; 0 if it asked in another process */
 	/* Their features, a line each and interned, if the session has come from another process; or NULL.
 	 * They stand in for its capabilities until those are known here. */
 	const char *carried;
@@ -123,6 +124,13 @@ void pep_session_each_node(struct mk_inst *i, const struct mk_session *s,
 	read_wanted(i, s, &w);
 	for (uint32_t k = 0; k < w.n; k++)
 		fn(arg, w.v[k]);
+}
+
+bool pep_session_is_new(const struct mk_session *s, int64_t since_ms)
+{
+	const struct client *of = mk_session_slot_peek(s, client_slot);
+
+	return mk_session_since_ms(s) >= since_ms || (of != NULL && of->asked_ms >= since_ms);
 }
 
 /* ---- events for contacts here ---------------------------------------------------------------- */
@@ -289,6 +297,7 @@ static void look(struct mk_inst *i, struct mk_session *s)
 	if (of->asked == w.hash)
 		return;
 	of->asked = w.hash;
+	of->asked_ms = mk_wall_ms();
 	ask_contacts(i, s, &w);
 }
 

@@ -21,6 +21,8 @@ bool pep_session_wants(struct mk_inst *i, const struct mk_session *s, const char
  * returns. */
 void pep_session_each_node(struct mk_inst *i, const struct mk_session *s,
 	void (*fn)(void *arg, const char *node), void *arg);
+/* Whether the session has begun, or has asked its contacts for last items, since that time. */
+bool pep_session_is_new(const struct mk_session *s, int64_t since_ms);
 /* The enum show bits of the clients at a federated address; 0 if unknown. e: as in far_send. */
 int64_t far_shows(const struct mk_entity *e, const struct mk_jid *who);
 /* Sends an event to the interested clients of a federated contact. e: the account, at its home, or NULL. */

@@ -283,7 +283,7 @@ static void give(struct mk_inst *i, const struct mk_reconcile *r, const struct e
 
 	for (struct mk_session *s = mk_entity_sessions(r->entity), *next; s != NULL; s = next) {
 		next = mk_session_next(s);
-		if (e->is_for_new_sessions && mk_session_since_ms(s) < r->since_ms)
+		if (e->is_for_new_sessions && !pep_session_is_new(s, r->since_ms))
 			continue;
 		if (!mk_session_is_open(s) || !hears(i, s, e, mk_elem_attr(what, "node")) ||
 		    (!e->follows_purge && sent_has(s, e->message)))
@@ -327,12 +327,21 @@ static void note_if_lost(const struct mk_jid *contact, uint32_t flags, void *is_
 	*(bool *)is_any_lost |= mk_cluster_was_at(contact, MK_CLUSTER_ALL);
 }
 
-/* A lost node may not have sent its accounts' last events, nor replicated the sessions that got some. */
+static bool has_new_session(const struct mk_reconcile *r)
+{
+	for (const struct mk_session *s = mk_entity_sessions(r->entity); s != NULL; s = mk_session_next(s))
+		if (pep_session_is_new(s, r->since_ms))
+			return true;
+	return false;
+}
+
+/* A lost node may not have sent its accounts' last events, nor replicated the sessions that got some. A new
+ * session may have asked it for the last items of a contact whose account was not open. */
 static bool may_have_missed(struct mk_inst *i, const struct mk_reconcile *r)
 {
 	struct mk_inst *ri;
 	const struct mk_roster_svc *roster = mk_service_get(i, "roster", 1, &ri);
-	bool has_missed = (r->causes & (MK_RECONCILE_CUT_OFF | MK_RECONCILE_DROPPED)) ||
+	bool has_missed = (r->causes & (MK_RECONCILE_CUT_OFF | MK_RECONCILE_DROPPED)) || has_new_session(r) ||
 		mk_cluster_was_at(mk_entity_jid(r->entity), MK_CLUSTER_ALL);
 
 	if (!has_missed && roster != NULL)
@@ -354,11 +363,10 @@ static int run(struct mk_inst *i, struct mk_reconcile *r)
 	u->since = mk_uid_at(r->since_ms);
 	u->end = &u->first;
 	u->err = -MK_ECLOSED;
-	for (const struct mk_session *s = mk_entity_sessions(r->entity); s != NULL; s = mk_session_next(s)) {
-		u->has_new_session |= mk_session_since_ms(s) >= r->since_ms;
+	u->has_new_session = has_new_session(r);
+	for (const struct mk_session *s = mk_entity_sessions(r->entity); s != NULL; s = mk_session_next(s))
 		if (mk_session_is_available(s))
 			pep_session_each_node(i, s, add_wanted, u);
-	}
 	return mk_reconcile_job(r, find_events, have_events, u);
 }
 

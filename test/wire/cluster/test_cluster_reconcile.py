@@ -16,7 +16,7 @@ import pytest
 from mk import NS, child, name, server as mk_server, text, to_str
 from mk.blocking import block, pushes, unblock
 from mk.light import Light
-from mk.nodes import Nodes
+from mk.nodes import Nodes, where
 from mk.pubsub import EVENT, Node, Stage, ok
 from mk.sm import SmClient
 from support.cluster_plugins import CHANGES, tell, with_plugin
@@ -340,6 +340,36 @@ def test_contacts_who_got_the_same_last_item_do_not_get_it_again(nodes, connect)
             view.wait(event(mood, "item", "new"))
             assert view.all(event(mood, "item", "old")) == []
         old.kill()
+
+
+@pytest.mark.simulated(only=True)
+@pytest.mark.parametrize("cause", ["login", "capabilities", "subscription"])
+def test_a_client_that_asked_a_lost_node_gets_an_absent_contacts_last_item(nodes, connect, cause):
+    nodes.meet()
+    nodes.agree()
+    a, _, c = nodes
+    reader, author = a.account(), next(x for x in iter(a.account, None) if where(a, x.jid) == c.name)
+    mood = Node(author.jid, MOOD)
+    with connect(author, server=c) as client:
+        ok(mood.publish(client, "last"))
+    phone = connect(reader, server=a) if cause != "login" else None
+    steps = [lambda: a.ctl("roster", "subscription", author.jid, reader.jid, "both"),
+             lambda: Stage.announce(phone, MOOD)]
+    earlier, asking = reversed(steps) if cause == "subscription" else steps
+    earlier()
+    time.sleep(40)                     # until no node remembers that the author was open
+    phone = phone or connect(reader, server=a)
+    with nodes.detector():
+        try:
+            with nodes.db.locked(nodes.schema, "pubsub_node"):
+                asking()
+                time.sleep(1)          # c has confirmed the question, so a does not repeat it
+                c.kill()
+            View(phone).wait(event(mood, "item", "last"))
+        finally:
+            c.restart(hard=True)
+    nodes.meet()
+    assert [to_str(e) for e in phone.settle(phone.bare) if event(mood, "item", "last")(e)] == []
 
 
 # ---- caches that only some nodes hear about -----------------------------------------------------
