@@ -293,9 +293,11 @@ def test_a_password_reset_ends_an_endpoint_on_all_nodes(connect):
         assert post(two, url).status == 404
 
         # Another node turns that row into a generation first, after this one has cached that there is none.
+        for node in one, two:
+            node.stop()                # a refresh that has read the row would store the generation again
         run_sql("UPDATE account_generation SET kind = -kind; UPDATE session_ended SET id = -id",
                 schema=cluster.schema)
-        two.restart()
+        cluster.start().agree()
         time.sleep(5)                  # for the refresh that follows a return
         assert post(two, url).status == 201
         run_sql("UPDATE account_generation SET kind = -kind; UPDATE session_ended SET id = -id",
