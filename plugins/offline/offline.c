@@ -829,7 +829,7 @@ static void place_read(struct delivery *d, struct mk_unpack *u)
 	uint32_t n;
 
 	d->limit = PAGE_FIRST;
-	d->reads_again = true;         /* the pack does not tell                */
+	d->reads_again = true;         /* it is not packed, and may have been set */
 	uint8_t place = mk_unpack_int(u, 0, 1) ? IN_ARCHIVE : IN_ROWS;
 	d->after = mk_unpack_int(u, INT64_MIN, INT64_MAX);
 	n = mk_unpack_count(u);
