@@ -103,4 +103,13 @@ modules_test_old_clips_so_CPPFLAGS = -I$(srcdir)/$(ABI_1_70)
 modules_test_old_clips_so_CFLAGS = $(PLUGIN_CFLAGS)
 modules_test_old_clips_so_LDFLAGS = $(PLUGIN_LINK)
 
+ABI_1_71 = test/compat/abi/1.71
+EXTRA_DIST += $(ABI_1_71)/meerkat test/compat/test_abi_1_71.py
+
+TEST_MODULES += modules-test/old-door.so
+modules_test_old_door_so_SOURCES = test/compat/abi/1.71/door.c
+modules_test_old_door_so_CPPFLAGS = -I$(srcdir)/$(ABI_1_71)
+modules_test_old_door_so_CFLAGS = $(PLUGIN_CFLAGS)
+modules_test_old_door_so_LDFLAGS = $(PLUGIN_LINK)
+
 EXTRA_DIST += test/compat/conversations.py test/compat/expected-failures.txt test/compat/test_conversations.py

@@ -1,0 +1,60 @@
+/*
+ * meerkat/login.h - refusing logins by the client's address (since 1.66)
+ *
+ * The core does this for SASL, and the plugin http for routes that need a login. A plugin with another way
+ * to log in calls mk_login_wait, and then mk_login_succeeded or mk_raise_login_failed. Workers only.
+ */
+#ifndef MK_LOGIN_H
+#define MK_LOGIN_H
+
+#include <meerkat/hook.h>
+
+MK_BEGIN_DECLS
+
+/*
+ * Seconds until the client may try; 0: now. The arguments are as in struct mk_ev_login, and name is NULL
+ * while it is not known. A refusal must not reveal whether the credentials were right.
+ */
+MK_API uint32_t mk_login_wait(const char *address, const char *mechanism, const char *name);
+MK_API void mk_login_succeeded(const char *address, const char *mechanism, const char *name);
+
+/* A global plugin offers this, in version 1, to get those calls. wait runs several times for one login. */
+#define MK_LOGIN_GUARD "login-guard"
+struct mk_login_guard_svc {
+	uint32_t size;
+	uint32_t (*wait)(struct mk_inst *i, const char *address, const char *mechanism, const char *name);
+	void (*succeeded)(struct mk_inst *i, const char *address, const char *mechanism, const char *name);
+};
+
+/* Since 1.71: a global plugin offers this, in version 1, to refuse an account whose client has passed SASL.
+ * The client is told that the account is disabled. */
+#define MK_ACCOUNT_GUARD "account-guard"
+struct mk_account_guard_svc {
+	uint32_t size;
+	bool (*denies)(struct mk_inst *i, const struct mk_jid *account);
+};
+MK_API bool mk_login_is_denied(const struct mk_jid *account);
+
+/*
+ * Since 1.71: a transport sets this note (mk_stream_note) on a new stream whose client is no browser. The
+ * stream then lists the same mechanisms as TCP does. Other streams over links list no SCRAM while a
+ * credential source needs PLAIN.
+ */
+#define MK_NOTE_NO_BROWSER "no-browser"
+
+/*
+ * Since 1.71, version 1: a credential source offers this if its people also have names such as COMPANY\anna.
+ * find runs in a job. It returns 0 with a reference to her address at domain, -MK_ENOENT or -MK_EAGAIN.
+ */
+#define MK_LOGON_NAMES "logon-names"
+struct mk_logon_names_svc {
+	uint32_t size;
+	int (*find)(struct mk_inst *i, struct mk_store *st, struct mk_str domain, const char *name,
+		struct mk_jid **user_out);
+};
+/* Since 1.71: asks those sources, and returns as find does. Jobs only. */
+MK_API int mk_logon_name_find(struct mk_store *st, struct mk_str domain, const char *name,
+	struct mk_jid **user_out);
+
+MK_END_DECLS
+#endif

@@ -1,0 +1,122 @@
+/*
+ * meerkat/removal.h - what a removed account has left at other domains of this server (since 1.60)
+ *
+ * The hook account_removed runs only for the host type of the account. But the account may own a room
+ * or a node at any domain, and the next user of its name must not inherit that. The core erases the rows
+ * that mk_table.user finds, in all domains. A plugin that has to do more offers this service:
+ *
+ *	static const struct mk_removal_svc removal = { sizeof removal, on_removed };
+ *	mk_service_offer(i, MK_REMOVAL, 1, &removal);
+ *
+ * Since 1.68, a plugin that was off gets these calls right after its next start, as well as its stored
+ * handler of account_removed, its `revoke` (rights.h) and MK_REMOVAL_MISSED. By then the core has erased the
+ * account's rows, and the name may have a new owner.
+ */
+#ifndef MK_REMOVAL_H
+#define MK_REMOVAL_H
+
+#include <meerkat/store.h>
+
+MK_BEGIN_DECLS
+
+#define MK_REMOVAL "account-removal"
+
+struct mk_removal_svc {
+	uint32_t size;
+	/* Called for each instance, whatever the host type of user, in the job that removes the account:
+	 * after account_removed, and before the core erases rows. Returns 0, or an error that the removal
+	 * reports. It may be called again for the same account. */
+	int (*removed)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user);
+};
+
+/* Since 1.71, for the handlers of a removal or an erasure: a line for the operator who has asked for it on
+ * the control socket. Nobody else sees it, so log the fact too. */
+MK_API void mk_removal_warn(const char *line);
+
+/* Since 1.68, version 1: a struct mk_removal_svc that `storage erase` calls before it erases rows. The
+ * account stays. After an error the rows stay too, and the operator repeats the command. */
+#define MK_ERASURE "account-erasure"
+/* Since 1.68, version 1: a further struct mk_removal_svc of a plugin that offers MK_ERASURE. It is called
+ * only for an instance that was off at the erasure, and so can't rely on the account's rows. */
+#define MK_ERASURE_MISSED "account-erasure-missed"
+/* Since 1.68, in jobs. The mk_uid of the account's last erasure or removal; 0: none. 0 or -MK_EAGAIN. */
+MK_API int mk_erasure_time(struct mk_store *st, const struct mk_jid *user, int64_t *uid_out);
+
+/*
+ * Since 1.68, a removal ends with a sweep: if a table declares further columns as MK_ADDRESS_ERASED or
+ * MK_ADDRESS_HOME, the core reads all rows, and deletes those that still have the address there. Within a
+ * longer text it counts only if the plugin has no handler for removals. MK_TRAIT_NO_SWEEP spares that.
+ */
+
+/* Since 1.64. A global plugin offers this in start(), version 1. */
+#define MK_REMOVAL_END "account-removal-end"
+struct mk_removal_end_svc {
+	uint32_t size;
+	/* In the job that has removed one account, after all of its data was erased. */
+	void (*ended)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user);
+};
+
+/* Since 1.64, version 1. For a plugin that learns of the removals in other regions by stanzas, whose effect a
+ * restore undoes. */
+#define MK_REMOVAL_MISSED "account-removal-missed"
+struct mk_map;
+struct mk_removal_missed_svc {
+	uint32_t size;
+	/* In a job, for each instance. The keys of names are the bare addresses of the removed accounts.
+	 * Returns 0, or an error, after which it is called again. */
+	int (*missed)(struct mk_inst *i, struct mk_store *st, const struct mk_map *names);
+};
+/* Calls that service of all instances. 0, or -MK_EIO. */
+MK_API int mk_removal_missed(struct mk_store *st, const struct mk_map *names);
+
+/* Since 1.64, in jobs. Whether a removal of the account is under way, or was interrupted: 1, 0 or
+ * -MK_EAGAIN. */
+MK_API int mk_removal_is_unfinished(struct mk_store *st, const struct mk_jid *user);
+/* For a name that no source knows: erases what such a removal has left. 0, or -MK_EAGAIN if data may still be
+ * there. */
+MK_API int mk_removal_finish(struct mk_store *st, const struct mk_jid *user);
+/* Another region has removed the account: erases the rights and rows that its name has here, as a removal
+ * does. Its domain may be gone. 0, or an error, after which it can be repeated. */
+MK_API int mk_removal_repeat(struct mk_store *st, const struct mk_jid *user);
+/* Since 1.70, for a random name that is never given out again, at least 30 days after its removal: deletes
+ * the records of that removal. 0 or -MK_EAGAIN. */
+MK_API int mk_removal_forget(struct mk_store *st, const struct mk_jid *user);
+
+/*
+ * Since 1.70, in jobs; 0 or -MK_EAGAIN. An import stores an account's data before it creates the account. For
+ * an hour after RUNNING, the name can't be registered. Later, and after FAILED, a registration first erases
+ * the data. mk_account_add_many and mk_account_add_imported keep it.
+ */
+enum mk_import_state { MK_IMPORT_RUNNING, MK_IMPORT_FAILED, MK_IMPORT_DONE };
+MK_API int mk_import_note(struct mk_store *st, const struct mk_jid *user, enum mk_import_state state);
+/* As mk_account_set_password with `create`. */
+MK_API int mk_account_add_imported(struct mk_store *st, const struct mk_jid *user, struct mk_str password);
+
+/*
+ * Since 1.66, in jobs; 0 or -MK_EAGAIN. A plugin that stores a grant for a room may be off when the room is
+ * destroyed. It calls mk_removal_track first, and mk_account_removed_since then works for that address. Other
+ * rooms leave no record, since users can destroy any number of them.
+ */
+MK_API int mk_removal_track(struct mk_store *st, const struct mk_jid *room);
+/* For mk_room_data_erase. */
+MK_API int mk_removal_mark_tracked(struct mk_store *st, const struct mk_jid *room);
+
+/*
+ * Calls fn for each enabled domain of i's host type that has rows in t, at the cost of one query a
+ * domain. Rows that fn reads last until it returns. Returns 0, or the first error: fn's or -MK_EIO.
+ */
+typedef int mk_removal_fn(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+	struct mk_str domain);
+MK_API int mk_removal_each_domain(struct mk_inst *i, struct mk_store *st, const struct mk_table *t,
+	const struct mk_jid *user, mk_removal_fn *fn);
+/* Since 1.61: the same for disabled domains other than user's. Their services do not run, so fn can only
+ * change rows. */
+MK_API int mk_removal_each_disabled_domain(struct mk_inst *i, struct mk_store *st, const struct mk_table *t,
+	const struct mk_jid *user, mk_removal_fn *fn);
+/* Since 1.64: calls fn for each row of t in all domains, until it returns an error. What fn reads lasts until
+ * it returns. Returns 0, or fn's error, or -MK_EIO. */
+MK_API int mk_removal_each_row(struct mk_store *st, const struct mk_table *t,
+	int (*fn)(void *arg, struct mk_store *st, const struct mk_row *row), void *arg);
+
+MK_END_DECLS
+#endif

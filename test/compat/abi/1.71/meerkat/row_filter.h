@@ -1,0 +1,45 @@
+/*
+ * meerkat/row_filter.h - finds a few rows among all partitions of a table (since 1.68)
+ *
+ * For rare work, such as the removal of an account that other users' rows may name. Once a search has read a
+ * thousand rows, the backend may create an index for its filter, without stopping writes: pgsql does so in
+ * the background, and sqlite at the next start. The index stays, so the column and the word of a filter must
+ * be constants. Other backends read the whole table.
+ */
+#ifndef MK_ROW_FILTER_H
+#define MK_ROW_FILTER_H
+
+#include <meerkat/removal.h>
+#include <meerkat/rights.h>
+#include <meerkat/store.h>
+
+MK_BEGIN_DECLS
+
+/* The layout never changes. */
+struct mk_row_filter {
+	uint32_t column;               /* of type TEXT                          */
+	const char *contains;          /* a word of the letters a to z, which few rows contain; or NULL */
+	struct mk_str equals;          /* without `contains`: the whole value, of a key or INDEX column */
+};
+
+/*
+ * In jobs. Calls fn for each row in the domain (n 0: in all domains) that f selects (NULL: all rows), until
+ * fn returns an error. fn may change or delete its row, and what it reads lasts until it returns. Returns 0,
+ * fn's error, -MK_EINVAL for a bad filter, or -MK_EIO.
+ */
+MK_API int mk_each_row_where(struct mk_store *st, const struct mk_table *t, struct mk_str domain,
+	const struct mk_row_filter *f, int (*fn)(void *arg, struct mk_store *st, const struct mk_row *row),
+	void *arg);
+/* mk_rights_search in f's column, among the rows that f selects. */
+MK_API int mk_rights_search_where(struct mk_inst *i, struct mk_store *st, const struct mk_rights_change *c,
+	const struct mk_table *t, const struct mk_row_filter *f, mk_rights_row_fn *fn);
+/*
+ * Since 1.71: mk_removal_each_domain with `enabled`, and mk_removal_each_disabled_domain with `disabled`,
+ * which may be NULL. It leaves out most domains that have no row with user's bare address in `column`, a key
+ * or INDEX column. Prefer it to those two, as a site may have thousands of domains.
+ */
+MK_API int mk_removal_each_domain_naming(struct mk_inst *i, struct mk_store *st, const struct mk_table *t,
+	uint32_t column, const struct mk_jid *user, mk_removal_fn *enabled, mk_removal_fn *disabled);
+
+MK_END_DECLS
+#endif

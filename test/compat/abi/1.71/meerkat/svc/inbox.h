@@ -1,0 +1,51 @@
+/*
+ * meerkat/svc/inbox.h - "svc:inbox/1": what is unread in a user's conversations; since 1.43
+ */
+#ifndef MK_SVC_INBOX_H
+#define MK_SVC_INBOX_H
+
+#include <meerkat/plugin.h>
+
+MK_BEGIN_DECLS
+
+struct mk_inbox_state {
+	uint32_t size;
+	int64_t unread;
+	int64_t muted;                 /* muted until this time (ms since 1970); 0: not muted */
+	int64_t latest;                /* since 1.67: mk_stanza_uid of the newest message that counts */
+};
+
+struct mk_inbox_svc {
+	uint32_t size;
+	/* In a job: reads the state of the account's conversation with an address, including all
+	 * messages received so far. All fields are 0 if there is none. Returns 0, -MK_EAGAIN or
+	 * -MK_EIO. i: as mk_service_get gave it. */
+	int (*state)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
+		const struct mk_jid *with, struct mk_inbox_state *out);
+	/* Since 1.60, in a job: whether the account has muted the conversation that an incoming message
+	 * belongs to. Cheaper than state(): it writes nothing. 1, 0, -MK_EAGAIN or -MK_EIO. */
+	int (*is_muted)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
+		const struct mk_stanza *message);
+};
+
+/* Since 1.68, any thread: storage has inboxes, but no plugin keeps those of this account's or room's host
+ * type. The core then postpones (tombstone.h) the retractions that accounts get, so rooms must still send
+ * those to their members. It does the same with each message that has an mk_light_affiliation. */
+MK_API bool mk_inbox_is_off(const struct mk_jid *owner);
+
+#define MK_NS_LIGHT_AFFILIATIONS "urn:xmpp:muclight:0#affiliations"
+
+/* Since 1.68: the user's new affiliation in a <message/> from a MUC Light room, or NULL. */
+static inline const char *mk_light_affiliation(const struct mk_elem *message, const struct mk_jid *user)
+{
+	const struct mk_elem *x = mk_elem_child(message, "x", MK_NS_LIGHT_AFFILIATIONS);
+
+	for (const struct mk_elem *u = x != NULL ? mk_elem_first(x) : NULL; u != NULL; u = mk_elem_next(u))
+		if (mk_elem_is(u, "user", MK_NS_LIGHT_AFFILIATIONS) &&
+		    mk_str_eq(mk_elem_text(u), mk_jid_bare(user)))
+			return mk_elem_attr(u, "affiliation");
+	return NULL;
+}
+
+MK_END_DECLS
+#endif

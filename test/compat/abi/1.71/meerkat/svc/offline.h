@@ -1,0 +1,37 @@
+/*
+ * meerkat/svc/offline.h - "svc:offline/1": storing messages for offline users
+ *
+ * Messages that no session takes reach the plugin automatically (stanza_failed). This service is
+ * for plugins that return many undelivered messages of one account at once. Functions take the
+ * instance that mk_service_get gave.
+ */
+#ifndef MK_SVC_OFFLINE_H
+#define MK_SVC_OFFLINE_H
+
+#include <meerkat/plugin.h>
+
+MK_BEGIN_DECLS
+
+struct mk_offline_item { struct mk_stanza *stanza; const struct mk_jid *to; };
+
+struct mk_offline_svc {
+	uint32_t size;
+	/*
+	 * Since 1.15. Stores n messages that went to a session of e and were not acknowledged, oldest
+	 * first, in one job. Meanwhile e is held. What can't be stored goes back to routing
+	 * (mk_redeliver). Only when no session of e could take them, or while is_delivering. e's worker;
+	 * borrows.
+	 */
+	void (*store)(struct mk_inst *i, struct mk_entity *e, const struct mk_offline_item *items,
+		uint32_t n);
+	/* Since 1.68, in a job: stores a message that has waited in the archive and can't stay there. It was
+	 * accepted already, so no limit applies. 0 or -MK_EAGAIN. */
+	int (*put)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account, int64_t uid,
+		const struct mk_elem *message);
+	/* Since 1.68: whether e's only available session is being given stored messages, so that further ones
+	 * are stored behind those. e's worker. */
+	bool (*is_delivering)(struct mk_inst *i, const struct mk_entity *e);
+};
+
+MK_END_DECLS
+#endif

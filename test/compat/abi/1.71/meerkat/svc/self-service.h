@@ -1,0 +1,95 @@
+/*
+ * meerkat/svc/self-service.h - limits what users may do to their own accounts (since 1.66)
+ *
+ * A plugin offers struct mk_self_service_svc in start(), version 1, under one of the two names.
+ */
+#ifndef MK_SVC_SELF_SERVICE_H
+#define MK_SVC_SELF_SERVICE_H
+
+#include <meerkat/jid.h>
+#include <meerkat/slot.h>
+
+MK_BEGIN_DECLS
+
+/* The core asks these before it runs `account password` or `account unregister` for a user who is no
+ * administrator, by any API. */
+#define MK_SELF_SERVICE "self-service"
+/* The rules for XMPP clients (plugin register). The plugin account-page extends them to commands. */
+#define MK_SELF_SERVICE_IN_BAND "self-service-in-band"
+
+/* Since 1.68, for mk_plugin.gives: the plugin has the commands behind that field of `account features`, which
+ * is then true for the domains that it serves. The account page shows a section for each. */
+#define MK_GIVES_ACCOUNT_FEATURE(field) ("svc:account-feature." field "/1")
+
+enum mk_self_service_action {
+	MK_SELF_PASSWORD_CHANGE = 1,
+	MK_SELF_REMOVAL,
+	/* Since 1.68, asked of MK_SELF_SERVICE_IN_BAND by the core: a change that is allowed is about to be
+	 * made. The plugin counts it, and refuses it if there were too many. */
+	MK_SELF_PASSWORD_COUNT,
+	/* Since 1.70, only for MK_SELF_SERVICE_PERMIT. */
+	MK_SELF_DELETION,              /* of history and files; also a shorter retention */
+	MK_SELF_INVITATION,            /* to a new account                      */
+};
+
+struct mk_self_service_request {
+	uint32_t size;
+	uint32_t action;               /* enum mk_self_service_action           */
+	const struct mk_jid *account;
+	const char *password;          /* the new one; NULL: ask for any        */
+};
+struct mk_self_service_svc {
+	uint32_t size;
+	/* A static text for the user, or NULL if it is allowed or the action is unknown. Runs in a job. */
+	const char *(*refusal)(struct mk_inst *i, const struct mk_self_service_request *r);
+};
+
+#define MK_SELF_SERVICE_IS_OFF "on this server only administrators may do that"
+/* Since 1.70: the refusal of MK_SELF_PASSWORD_COUNT. */
+#define MK_SELF_TOO_MANY_CHANGES "too many password changes; try again later"
+
+struct mk_self_service_walk_ { const struct mk_self_service_request *request; const char *refusal; };
+static inline bool mk_self_service_ask_(struct mk_inst *giver, const void *fns, void *arg)
+{
+	struct mk_self_service_walk_ *w = (struct mk_self_service_walk_ *)arg;
+
+	w->refusal = ((const struct mk_self_service_svc *)fns)->refusal(giver, w->request);
+	return w->refusal == NULL;
+}
+/* The first refusal among the services of that name for the account's domain, or NULL. Jobs only. */
+static inline const char *mk_self_service_refusal(struct mk_inst *i, const char *name,
+	const struct mk_self_service_request *r)
+{
+	struct mk_self_service_walk_ w = { r, NULL };
+
+	mk_service_each(i, mk_jid_domain(r->account), name, 1, mk_self_service_ask_, &w);
+	return w.refusal;
+}
+
+/* Since 1.70, version 1: for actions that are forbidden unless a plugin of the domain allows them. */
+#define MK_SELF_SERVICE_PERMIT "self-service-permit"
+struct mk_self_service_permit_svc {
+	uint32_t size;
+	bool (*allows)(struct mk_inst *i, uint32_t action);
+};
+
+struct mk_self_service_permit_ { uint32_t action; bool is_allowed; };
+static inline bool mk_self_service_permit_ask_(struct mk_inst *giver, const void *fns, void *arg)
+{
+	struct mk_self_service_permit_ *p = (struct mk_self_service_permit_ *)arg;
+
+	p->is_allowed = ((const struct mk_self_service_permit_svc *)fns)->allows(giver, p->action);
+	return !p->is_allowed;
+}
+/* Workers and jobs. */
+static inline bool mk_self_service_allows(const struct mk_jid *account, enum mk_self_service_action action)
+{
+	struct mk_self_service_permit_ p = { (uint32_t)action, false };
+
+	mk_service_each(NULL, mk_jid_domain(account), MK_SELF_SERVICE_PERMIT, 1, mk_self_service_permit_ask_,
+		&p);
+	return p.is_allowed;
+}
+
+MK_END_DECLS
+#endif
