@@ -1,4 +1,4 @@
-"""The last two releases go on with this version's database and journals (docs/operate/upgrading.md).
+"""The last releases go on with this version's database and journals (docs/operate/upgrading.md).
 
 If one of these fails, a format has changed too early: see "Versions of the format" in storage/README.md.
 """
@@ -14,7 +14,7 @@ import pytest
 
 from mk import text
 from mk.light import Light
-from support.releases import BEFORE_0_2, LAST, RELEASES, Cluster, install, send_acknowledged
+from support.releases import BEFORE_0_2, BEFORE_0_3, LAST, RELEASES, Cluster, install, send_acknowledged
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, HERE)
@@ -25,7 +25,7 @@ SQLITE = {"storage": {"default": "sqlite", "backends": None}}
 pytestmark = [pytest.mark.heavy, pytest.mark.skipif(not RELEASES, reason="no build of an older release")]
 
 
-@pytest.fixture(params=[BEFORE_0_2, LAST])
+@pytest.fixture(params=[BEFORE_0_2, BEFORE_0_3, LAST])
 def release(request):
     return request.param
 

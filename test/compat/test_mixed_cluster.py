@@ -13,7 +13,8 @@ from mk.light import Light
 from mk.muc import Room
 from mk.nodes import count_starts, until_rejoined, until_sees, where
 from mk.server import BUILD
-from support.releases import BEFORE_0_2, LAST, RELEASES, WITHOUT_LEASES, Cluster, install, send_acknowledged
+from support.releases import (BEFORE_0_2, BEFORE_0_3, LAST, RELEASES, WITHOUT_LEASES, Cluster, install,
+                              send_acknowledged)
 
 LEASES_BIND = "all nodes support leases"
 
@@ -39,7 +40,7 @@ def read_bodies(c):
     return got
 
 
-@pytest.mark.parametrize("release", [WITHOUT_LEASES, BEFORE_0_2, LAST])
+@pytest.mark.parametrize("release", [WITHOUT_LEASES, BEFORE_0_2, BEFORE_0_3, LAST])
 def test_a_rolling_upgrade_disconnects_nobody_and_ends_with_leases(cluster, release):
     w = cluster("abc", release)
     clients = [w.login(k, w.nodes[0].account()) for k in range(3)]
@@ -77,14 +78,14 @@ def test_a_rolling_upgrade_disconnects_nobody_and_ends_with_leases(cluster, rele
 
 def test_a_node_that_goes_back_in_place_gets_the_stanzas_that_shared_a_frame(cluster):
     """The older process does not know such frames, and would skip all but their first stanza."""
-    w = cluster("", LAST)
+    w = cluster("", BEFORE_0_3)
     a, _, c = w.nodes
     alice, bob = w.login(0, a.account()), w.login(2, a.account())
     bob.send("<presence to='%s' type='subscribe'/>" % alice.bare)
     alice.until(lambda e: e.get("type") == "subscribe")
     alice.send("<presence to='%s' type='subscribed'/>" % bob.bare)
     bob.until(lambda e: name(e) == "presence" and e.get("from") == alice.jid)
-    install(c, os.path.join(RELEASES, LAST, "build"))
+    install(c, os.path.join(RELEASES, BEFORE_0_3, "build"))
     said = []
     with concurrent.futures.ThreadPoolExecutor(1) as pool:
         upgrade = pool.submit(c.ctl, "upgrade")
@@ -168,7 +169,7 @@ def test_the_copies_of_a_light_message_have_replicas_across_versions(cluster, ol
         w.login(1, c.account).until(lambda e: text(e, "body") == "to all")
 
 
-@pytest.mark.parametrize("release", [WITHOUT_LEASES, BEFORE_0_2, LAST])
+@pytest.mark.parametrize("release", [WITHOUT_LEASES, BEFORE_0_2, BEFORE_0_3, LAST])
 def test_a_node_that_restarts_at_once_into_this_version_stays_up(cluster, release):
     """The others notice the end of the former process only when they meet the new one."""
     w = cluster("abc", release)
