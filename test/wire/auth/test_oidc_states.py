@@ -220,7 +220,7 @@ def test_a_login_at_one_node_ends_a_thiefs_at_another(p, connect):
 
 @pytest.mark.heavy
 @pytest.mark.skipif(not releases.RELEASES, reason="no build of an older release")
-def test_the_last_release_shares_the_rows(make_server, p):
+def test_release_0_2_shares_the_rows(make_server, p):
     def run(build):
         s.stop()
         releases.install(s, build)
@@ -230,7 +230,7 @@ def test_the_last_release_shares_the_rows(make_server, p):
     anna.gets(TOO_OLD)
     ben.gets(TOO_OLD)
     wait(45)
-    run(os.path.join(releases.RELEASES, releases.LAST, "build"))
+    run(os.path.join(releases.RELEASES, releases.BEFORE_0_3, "build"))
     assert anna.chats()
     anna.log_in()
     anna.gets(None)
