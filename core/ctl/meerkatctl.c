@@ -27,7 +27,7 @@
 
 static const char default_path[] = "/run/meerkat/meerkat.sock";
 static FILE *to, *from;
-static bool was_answered;              /* so we are not a stranger              */
+static bool is_stranger;               /* neither root nor the server's user    */
 
 static void usage(FILE *f)
 {
@@ -58,6 +58,7 @@ static struct sockaddr_un connected;   /* the server's socket                   
 int connect_server(const char *path, bool is_quiet)
 {
 	struct sockaddr_un a = { .sun_family = AF_UNIX };
+	struct ucred server;
 	int fd;
 
 	if (strlen(path) >= sizeof a.sun_path) {
@@ -81,6 +82,9 @@ int connect_server(const char *path, bool is_quiet)
 		fclose(from);
 	}
 	connected = a;
+	is_stranger = geteuid() != 0 &&
+		getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &server, &(socklen_t){ sizeof server }) == 0 &&
+		server.uid != geteuid();
 	to = fdopen(fd, "w");
 	from = fdopen(dup(fd), "r");
 	return to != NULL && from != NULL ? 0 : EXIT_FAILED;
@@ -122,12 +126,12 @@ json_t *ask(const char *command, json_t *args)
 		json_decref(answer);
 		if (!is_sent || getline(&line, &cap, from) <= 0) {
 			progress_show(NULL);
-			fprintf(stderr, was_answered ? "meerkatctl: the server hung up\n"
+			fprintf(stderr, !is_stranger ? "meerkatctl: the server hung up\n"
 				: "meerkatctl: the server refused you: only root and the server's user may "
 				"ask it\n");
-			exit(was_answered ? EXIT_NO_SERVER : EXIT_FAILED);
+			exit(is_stranger ? EXIT_FAILED : EXIT_NO_SERVER);
 		}
-		was_answered = true;
+		is_stranger = false;
 		answer = json_loads(line, 0, &e);
 	} while (progress_show(answer));
 	free(line);

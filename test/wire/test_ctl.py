@@ -19,6 +19,7 @@ import pytest
 
 import mk
 from mk import StreamError
+from mk.process import freeze
 from mk.server import Account
 
 FAILED, USAGE, NO_SERVER = 1, 2, 3
@@ -785,6 +786,17 @@ def test_a_missing_right_is_told(make_server):
     assert "you may not use %s: Permission denied" % s.path("ctl") in answer()
     os.chmod(s.path("ctl"), 0o777)
     assert "the server refused you" in answer()
+
+
+def test_a_server_that_ends_before_its_answer_has_not_refused(make_server):
+    s = make_server()
+    freeze(s.pid)
+    with subprocess.Popen([os.path.join(s.build, "meerkatctl"), "-s", s.path("ctl"), "status"],
+                          stderr=subprocess.PIPE, text=True) as p:
+        time.sleep(2)
+        s.kill()
+        assert "refused you" not in p.stderr.read()
+    assert p.returncode == NO_SERVER
 
 
 def test_a_bad_request_is_answered_and_the_connection_goes_on(raw):
