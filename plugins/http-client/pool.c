@@ -8,6 +8,7 @@
  */
 #include "pool.h"
 
+#include <poll.h>
 #include <pthread.h>
 #include <signal.h>
 #include <sys/eventfd.h>
@@ -254,7 +255,9 @@ static void *run(void *arg)
 		}
 		if (run_transfers(p))
 			continue;
-		curl_multi_poll(p->multi, &wake, 1, mk_list_empty(&p->requests) ? IDLE_MS : SWEEP_MS, NULL);
+		if (curl_multi_poll(p->multi, &wake, 1, mk_list_empty(&p->requests) ? IDLE_MS : SWEEP_MS,
+				NULL) != CURLM_OK)
+			poll(NULL, 0, 100);    /* the next call would fail at once, too */
 		eventfd_read(p->wake_fd, &count);
 	}
 	MK_LIST_EACH(n, &p->requests)

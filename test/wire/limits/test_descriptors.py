@@ -5,6 +5,7 @@ import os
 import resource
 import signal
 import socket
+import time
 
 import pytest
 
@@ -14,6 +15,7 @@ from mk.bosh import BoshClient
 from mk.client import Client, StreamClosed
 from mk.http import Http
 from mk.inbox import until
+from mk.process import cpu_of_tree
 from support.upload import get, slot, upload, with_upload
 
 ROOM = 96                              # descriptors beyond those of the idle server
@@ -176,3 +178,21 @@ def test_a_limit_below_the_open_descriptors_does_not_stop_the_server(make_server
     resource.prlimit(s.pid, resource.RLIMIT_NOFILE, before)
     s.ctl("reload")
     assert s.log().count("the main thread can't wait for events") == 1
+
+
+@pytest.mark.real_time
+def test_no_thread_spins_while_poll_fails(make_server, connect):
+    s = make_server()
+    c, absent = connect(s.account(), server=s), s.account()
+    c.message(absent.jid, "starts the thread that calls the web hook")
+    time.sleep(1)
+    with socket.socket(socket.AF_UNIX) as ctl:
+        before = resource.prlimit(s.pid, resource.RLIMIT_NOFILE)
+        resource.prlimit(s.pid, resource.RLIMIT_NOFILE, (1, before[1]))
+        ctl.connect(s.path("ctl"))
+        c.message(absent.jid, "wakes it")
+        cpu = cpu_of_tree(s.pid)
+        time.sleep(3)
+        cpu = cpu_of_tree(s.pid) - cpu
+    resource.prlimit(s.pid, resource.RLIMIT_NOFILE, before)
+    assert cpu < 0.5
