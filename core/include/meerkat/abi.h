@@ -188,6 +188,7 @@
  *  1.69 cursor.h. Other headers mark their additions with "1.69".
  *  1.70 activity.h, copies.h, retention.h. Other headers mark their additions with "1.70".
  *  1.71 MK_CONF_DELETES, MK_CONF_PER_NODE. Other headers mark their additions with "1.71".
+ *  1.72 The headers mark their additions with "1.72".
  */
 #ifndef MK_ABI_H
 #define MK_ABI_H
@@ -197,7 +198,7 @@
 #include <stdint.h>
 
 #define MK_ABI_MAJOR     1u    /* changes when an old plugin can't run    */
-#define MK_ABI_MINOR     71u   /* grows with every addition               */
+#define MK_ABI_MINOR     72u   /* grows with every addition               */
 #ifndef MK_ABI_TARGET          /* oldest core minor the author needs      */
 #define MK_ABI_TARGET MK_ABI_MINOR
 #endif
