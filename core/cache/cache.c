@@ -444,7 +444,23 @@ static bool forget_entity(struct mk_entity *e, void *cache)
 	return true;
 }
 
-/* On each worker of each node that is told. */
+static struct mk_worker *worker_of_key(struct mk_str key)
+{
+	struct mk_jid *bare = NULL;
+	struct mk_worker *w = key.n != 0 && mk_worker_count != 0 && mk_jid_parse(key, &bare) == 0
+		? mk_home_of(bare) : NULL;
+
+	mk_jid_unref(&bare);
+	return w;
+}
+
+static mk_nodes_where_fn *where_to_forget(const struct mk_cache_spec *s)
+{
+	return (s->flags & MK_CACHE_HOME_WORKER) || ((s->flags & MK_CACHE_AT_HOME) && s->forgotten == NULL)
+		? worker_of_key : NULL;
+}
+
+/* On each node that is told, on the workers that where_to_forget chooses. */
 static void on_forget(struct mk_inst *i, const char *name, struct mk_str key)
 {
 	struct cache *c = cache_of(i, name);
@@ -483,7 +499,7 @@ static void on_message(struct mk_inst *i, const struct mk_cluster_msg *m, struct
 static void forget(struct cache *c, struct mk_str key)
 {
 	invalidate(c, affected(c, key));
-	mk_nodes_drop_here(c->inst, c->spec.name, on_forget, key);
+	mk_nodes_drop_here(c->inst, c->spec.name, on_forget, where_to_forget(&c->spec), key);
 	if (mk_cluster != NULL)
 		tell_peers(c, key);
 }
@@ -553,18 +569,21 @@ int mk_cache_add(struct mk_inst *i, const struct mk_cache_spec *spec)
 		return MK_REGISTRATION_INVALID(i, "size, name and max_bytes are required");
 	if (s.max_age_ms < 0)
 		return MK_REGISTRATION_INVALID(i, "max_age_ms must not be negative");
-	if (s.flags >= 2 * MK_CACHE_DURING_LOGIN)
+	if (s.flags >= 2 * MK_CACHE_HOME_WORKER)
 		return MK_REGISTRATION_INVALID(i, "this server does not know one of the flags");
 	if ((s.flags & MK_CACHE_AT_HOME) && (s.flags & (MK_CACHE_SHARED | MK_CACHE_FORGET_ALL)))
 		return MK_REGISTRATION_INVALID(i,
 			"MK_CACHE_AT_HOME excludes MK_CACHE_SHARED and MK_CACHE_FORGET_ALL");
+	if ((s.flags & MK_CACHE_HOME_WORKER) && (s.flags & (MK_CACHE_SHARED | MK_CACHE_FORGET_ALL)))
+		return MK_REGISTRATION_INVALID(i,
+			"MK_CACHE_HOME_WORKER excludes MK_CACHE_SHARED and MK_CACHE_FORGET_ALL");
 	if ((s.flags & MK_CACHE_SHARED) && s.free != NULL && s.copy == NULL)
 		return MK_REGISTRATION_INVALID(i, "a shared cache with free also needs copy");
 	fault = mk_cache_tables_init(&tables, i, s.name, s.tables, s.flags & MK_CACHE_FORGET_ALL ? 0 : 2,
 		!(s.flags & MK_CACHE_IGNORE_APPENDS));
 	if (fault != NULL)
 		return MK_REGISTRATION_INVALID(i, fault);
-	r = mk_nodes_cache(i, s.name, on_forget, tables.n != 0);
+	r = mk_nodes_cache(i, s.name, on_forget, where_to_forget(&s), tables.n != 0);
 	if (r == 0 && s.message != NULL)
 		r = mk_cluster_handle(i, s.message, 1, on_message);
 	if (r == 0 && (s.flags & MK_CACHE_AT_HOME))

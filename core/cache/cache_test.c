@@ -251,6 +251,42 @@ static void test_each_worker_has_its_own_part(void **state)
 	end();
 }
 
+static void fill_address(struct mk_worker *w, void *arg)
+{
+	(void)w, (void)arg;
+	put("juliet@localhost", "1");
+}
+
+static void count_address(struct mk_worker *w, void *count)
+{
+	struct mk_jid *juliet = NULL;
+	const bool has_it = !mk_streq(get("juliet@localhost"), "-");
+
+	mk_assert(mk_jid_parsez("juliet@localhost", &juliet) == 0 && !(has_it && mk_home_of(juliet) == w));
+	*(_Atomic int *)count += has_it;
+	mk_jid_unref(&juliet);
+}
+
+static void test_only_the_worker_of_an_address_forgets_it(void **state)
+{
+	(void)state;
+	begin("home", MK_CACHE_HOME_WORKER, 0);
+	for (int is_remote = 0; is_remote <= 1; is_remote++) {
+		_Atomic int left = 0;
+
+		told = 0;
+		mk_workers_call(fill_address, NULL);
+		(is_remote ? mk_cluster_forget : mk_cache_forget)(inst, spec.name, MK_STR("juliet@localhost"));
+		until(told != 0);
+		mk_workers_call(count_address, &left);
+		assert_int_equal(left, 1);
+		assert_int_equal(told, 1);
+	}
+	mk_cache_forget(inst, spec.name, MK_STR_NONE);
+	until(told == 3);
+	end();
+}
+
 static _Atomic int row;
 static _Atomic bool is_written;
 
@@ -374,6 +410,7 @@ int main(void)
 		cmocka_unit_test(test_a_value_from_before_an_invalidation_is_refused),
 		cmocka_unit_test(test_a_shared_cache_forgets_at_once),
 		cmocka_unit_test(test_each_worker_has_its_own_part),
+		cmocka_unit_test(test_only_the_worker_of_an_address_forgets_it),
 		cmocka_unit_test(test_a_reader_never_puts_back_an_old_row),
 		cmocka_unit_test(test_a_wrong_spec_is_refused),
 		cmocka_unit_test(test_a_cache_shrinks_only_while_memory_is_short),

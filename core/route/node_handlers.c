@@ -58,10 +58,11 @@ int mk_cluster_cache(struct mk_inst *i, const char *name,
 	return add(__func__, (struct mk_node_handler){ .inst = i, .name = name, .drop = drop });
 }
 
-int mk_nodes_cache(struct mk_inst *i, const char *name, mk_nodes_drop_fn *drop, bool follows_writes)
+int mk_nodes_cache(struct mk_inst *i, const char *name, mk_nodes_drop_fn *drop, mk_nodes_where_fn *where,
+	bool follows_writes)
 {
 	return add("mk_cache_add", (struct mk_node_handler){ .inst = i, .name = name, .drop_named = drop,
-		.follows_writes = follows_writes });
+		.where = where, .follows_writes = follows_writes });
 }
 
 static bool is_cache(const struct mk_node_handler *h) { return h->drop != NULL || h->drop_named != NULL; }
@@ -176,22 +177,26 @@ struct posted {
 	char key[];
 };
 
+static void post(struct mk_worker *to, const struct posted *what, struct mk_str key,
+	void (*fn)(struct mk_msg *m))
+{
+	struct posted *x = mk_alloc(sizeof *x + key.n);
+
+	*x = *what;
+	x->msg.fn = fn;
+	x->n = key.n;
+	if (key.n != 0)
+		memcpy(x->key, key.p, key.n);
+	/* The caller holds a reference to the instance, so we can take another even while the instance stops. */
+	if (x->cache.inst != NULL)
+		atomic_fetch_add(&x->cache.inst->busy, 1);
+	mk_worker_post(to, &x->msg);
+}
+
 static void post_to_all(const struct posted *what, struct mk_str key, void (*fn)(struct mk_msg *m))
 {
-	for (unsigned k = 0; k < mk_worker_count; k++) {
-		struct posted *x = mk_alloc(sizeof *x + key.n);
-
-		*x = *what;
-		x->msg.fn = fn;
-		x->n = key.n;
-		if (key.n != 0)
-			memcpy(x->key, key.p, key.n);
-		/* The caller holds a reference to the instance, so we can take another even while the
-		 * instance stops. */
-		if (x->cache.inst != NULL)
-			atomic_fetch_add(&x->cache.inst->busy, 1);
-		mk_worker_post(mk_worker(k), &x->msg);
-	}
+	for (unsigned k = 0; k < mk_worker_count; k++)
+		post(mk_worker(k), what, key, fn);
 }
 
 static void drop_here(struct mk_msg *m)
@@ -205,14 +210,21 @@ static void drop_here(struct mk_msg *m)
 
 void mk_node_cache_drop(const struct mk_node_handler *h, struct mk_str key)
 {
-	post_to_all(&(struct posted){ .cache = *h }, key, drop_here);
+	struct mk_worker *only = h->where != NULL ? h->where(key) : NULL;
+
+	if (only != NULL)
+		post(only, &(struct posted){ .cache = *h }, key, drop_here);
+	else
+		post_to_all(&(struct posted){ .cache = *h }, key, drop_here);
 }
 
-void mk_nodes_drop_here(struct mk_inst *i, const char *name, mk_nodes_drop_fn *drop, struct mk_str key)
+void mk_nodes_drop_here(struct mk_inst *i, const char *name, mk_nodes_drop_fn *drop, mk_nodes_where_fn *where,
+	struct mk_str key)
 {
 	if (!enter(i))
 		return;
-	mk_node_cache_drop(&(struct mk_node_handler){ .inst = i, .name = name, .drop_named = drop }, key);
+	mk_node_cache_drop(&(struct mk_node_handler){ .inst = i, .name = name, .drop_named = drop,
+		.where = where }, key);
 	mk_node_handler_leave(i);
 }
 

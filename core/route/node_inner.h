@@ -15,6 +15,7 @@ struct mk_node_handler {
 	uint32_t version;
 	bool follows_writes;           /* of drop_named                         */
 	bool is_read_only;             /* of fn                                 */
+	mk_nodes_where_fn *where;      /* of drop_named; may be NULL            */
 	/* one of these */
 	mk_cluster_fn *fn;
 	void (*drop)(struct mk_inst *i, struct mk_str key);
@@ -28,7 +29,7 @@ struct mk_str mk_node_type_of(const struct mk_inst *i);
 /* Returns 0, -MK_ENOENT or -MK_EVERSION. After 0 the caller must call mk_node_handler_leave(out->inst). */
 int  mk_node_handler_find(const struct mk_node_message *s, struct mk_node_handler *out);
 void mk_node_handler_leave(struct mk_inst *i);
-/* Has every worker drop the key from the cache that h stands for. */
+/* Has the workers drop the key from the cache that h stands for. */
 void mk_node_cache_drop(const struct mk_node_handler *h, struct mk_str key);
 void mk_node_handlers_remove(const struct mk_inst *i);
 

@@ -49,9 +49,14 @@ bool mk_region_message_take(struct mk_stanza *s, const struct mk_jid *to, struct
 
 /* mk_cluster_cache for a function that serves several caches. */
 typedef void mk_nodes_drop_fn(struct mk_inst *i, const char *name, struct mk_str key);
-int mk_nodes_cache(struct mk_inst *i, const char *name, mk_nodes_drop_fn *drop, bool follows_writes);
-/* Calls drop on each worker, before whatever this thread posts there later. Any thread. */
-void mk_nodes_drop_here(struct mk_inst *i, const char *name, mk_nodes_drop_fn *drop, struct mk_str key);
+/* The only worker that has to drop a key, or NULL for all. Any thread. */
+typedef struct mk_worker *mk_nodes_where_fn(struct mk_str key);
+/* where may be NULL. */
+int mk_nodes_cache(struct mk_inst *i, const char *name, mk_nodes_drop_fn *drop, mk_nodes_where_fn *where,
+	bool follows_writes);
+/* Calls drop on those workers, before whatever this thread posts there later. Any thread. */
+void mk_nodes_drop_here(struct mk_inst *i, const char *name, mk_nodes_drop_fn *drop, mk_nodes_where_fn *where,
+	struct mk_str key);
 /* The core has written rows of plugins: empties the caches that don't follow writes. Any thread. */
 void mk_nodes_written(void);
 

@@ -43,7 +43,7 @@ int known_start(struct mk_inst *i)
 	static const struct mk_table *const cached[] = { &device_table, NULL };
 	static const struct mk_cache_spec cache = { .size = sizeof cache, .name = CACHE, .max_bytes = 4 << 20,
 		.max_entries = 1024, .max_age_ms = 60 * 1000, .free = cached_free, .tables = cached,
-		.entity_forgotten = forget_slot, .message = "changed" };
+		.flags = MK_CACHE_HOME_WORKER, .entity_forgotten = forget_slot, .message = "changed" };
 
 	return mk_cache_add(i, &cache);
 }

@@ -54,6 +54,11 @@ enum mk_cache_flags {
 	 * mk_cache_forget; mk_cache_remove is not enough.
 	 */
 	MK_CACHE_DURING_LOGIN = 32,
+	/*
+	 * Since 1.72; not with SHARED or FORGET_ALL. Keys are bare addresses, and only the worker of an address
+	 * forgets it and runs `forgotten`, so a write wakes no other. AT_HOME without `forgotten` implies this.
+	 */
+	MK_CACHE_HOME_WORKER = 64,
 };
 
 struct mk_cache_spec {
