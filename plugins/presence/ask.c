@@ -105,9 +105,8 @@ static void go_on(struct mk_inst *i, void *session)
 }
 
 struct first {
-	struct mk_inst *inst;
 	struct mk_session *session;
-	struct mk_stanza *probe;
+	struct mk_stanza *probe, *checked_probe;
 	struct veil veil;
 	uint32_t n;
 	struct absent *absent;
@@ -119,14 +118,14 @@ static void ask_one(const struct mk_jid *contact, uint32_t flags, void *arg)
 {
 	struct first *f = arg;
 	const struct presence *p = presence_peek(f->session);
+	const bool is_checked = absent_next_is_checked(f->absent, contact);
 
 	(void)flags;
 	if ((p != NULL && names_has(p->stopped, contact)) || !veil_lets(&f->veil, contact))
 		return;
 	if (f->n < PROBES_AT_A_TIME) {
 		f->n++;
-		if (!absent_add(f->inst, &f->absent, contact))
-			mk_send_to(f->probe, contact);
+		mk_send_to(is_checked ? f->checked_probe : f->probe, contact);
 		return;
 	}
 	push(mk_session_slot(f->session, slot), contact);
@@ -152,9 +151,10 @@ static void choose_request(const struct mk_jid *contact, uint32_t flags, void *a
 	}
 }
 
-void ask_contacts(struct mk_inst *i, struct mk_session *s)
+void ask_contacts(struct mk_inst *i, struct mk_session *s, struct absent *absent)
 {
-	struct first f = { .inst = i, .session = s, .probe = probe_new(s),
+	struct first f = { .session = s, .probe = probe_new(s), .absent = absent,
+		.checked_probe = absent != NULL ? absent_probe_new(s) : NULL,
 		.veil = veil_of(i, s, MK_BLOCKING_PRESENCE_IN) };
 	struct mk_inst *ri;
 	const struct mk_roster_svc *r = rosters(i, &ri);
@@ -170,8 +170,7 @@ void ask_contacts(struct mk_inst *i, struct mk_session *s)
 		mk_jid_unref(&f.repeated[k]);
 	}
 	mk_stanza_unref(&f.probe);
-	if (f.absent != NULL)
-		absent_probe(i, f.absent, s);
+	mk_stanza_unref(&f.checked_probe);
 	a = mk_session_slot_peek(s, slot);
 	if (a != NULL)
 		a->timer = mk_timer_start(i, WAIT_MS, go_on, s);

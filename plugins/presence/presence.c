@@ -151,7 +151,7 @@ static void echo(struct mk_inst *i, struct mk_session *s, struct mk_stanza *st, 
 }
 
 static void become_available(struct mk_inst *i, struct mk_session *s, struct mk_stanza *st,
-	int priority)
+	int priority, struct absent *absent)
 {
 	bool is_first = !mk_session_is_available(s);
 
@@ -167,7 +167,8 @@ static void become_available(struct mk_inst *i, struct mk_session *s, struct mk_
 	replica_changed(i, s, NULL);
 	seen_new_session(mk_session_entity(s));
 	own_clients_note(mk_session_entity(s));
-	ask_contacts(i, s);
+	absent_note(mk_session_jid(s), true);
+	ask_contacts(i, s, absent);
 	if (!mk_workaround(i, &wa_echo))        /* else it follows the echo          */
 		greet(s);
 }
@@ -225,6 +226,14 @@ static void gone_done(struct mk_inst *i, void *data)
 	mk_free(g);
 }
 
+static bool is_online(const struct mk_entity *e)
+{
+	for (struct mk_session *s = e != NULL ? mk_entity_sessions(e) : NULL; s != NULL; s = mk_session_next(s))
+		if (mk_session_is_open(s) && mk_session_is_available(s))
+			return true;
+	return false;
+}
+
 /* st is of type unavailable, from s. */
 static void become_unavailable(struct mk_inst *i, struct mk_session *s, struct mk_stanza *st)
 {
@@ -239,6 +248,7 @@ static void become_unavailable(struct mk_inst *i, struct mk_session *s, struct m
 			mk_job(i, gone_work, gone_done, g);
 		}
 		mk_session_set_presence(s, false, 0);
+		absent_note(mk_session_jid(s), is_online(mk_session_entity(s)));
 		tell_others(s, st);
 		if (mk_session_is_open(s) && !mk_workaround(i, &wa_echo))
 			mk_session_send(s, st);
@@ -266,23 +276,26 @@ static bool read_priority(const struct mk_stanza *s, int *out)
 	return true;
 }
 
-static enum mk_verdict tell_all(struct mk_inst *i, struct mk_ev_stanza *ev)
+static enum mk_verdict tell_all(struct mk_inst *i, struct mk_ev_stanza *ev, struct absent *absent)
 {
 	int priority = 0;
 
 	if (mk_stanza_type(ev->stanza) == MK_TYPE_UNAVAILABLE)
 		become_unavailable(i, ev->session, ev->stanza);
 	else if (read_priority(ev->stanza, &priority))
-		become_available(i, ev->session, ev->stanza, priority);
+		become_available(i, ev->session, ev->stanza, priority, absent);
 	return MK_DONE;
 }
 
 /* What tell_all() may need from storage: the roster, unless it is in memory, and then,
- * for a session that comes to be available, the requests that wait. */
+ * for a session that comes to be available, the requests that wait and the
+ * subscriptions to offline contacts. */
 struct load {
 	struct mk_jid *user;           /* ref                                   */
 	struct mk_roster *roster;
 	struct requests *requests;
+	struct absent *absent;
+	bool has_requests;
 	int err;
 };
 
@@ -309,34 +322,51 @@ static enum mk_verdict load_end(struct load *l, struct mk_ev_stanza *ev)
 	return mk_session_is_open(ev->session) ? MK_NEXT : MK_DROP;    /* on_close() saw to it */
 }
 
-static void requests_work(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_store *st,
+static void initial_work(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_store *st,
 	void *data)
 {
 	struct load *l = data;
 
 	(void)ev;
-	l->err = requests_read(i, st, l->user, &l->requests);
+	if (l->has_requests)
+		l->err = requests_read(i, st, l->user, &l->requests);
+	if (l->err >= 0)
+		absent_check(i, st, l->absent, l->user);
 }
 
-static enum mk_verdict requests_done(struct mk_inst *i, struct mk_ev_stanza *ev, void *data)
+static enum mk_verdict initial_done(struct mk_inst *i, struct mk_ev_stanza *ev, void *data)
 {
 	struct requests *q = ((struct load *)data)->requests;
+	struct absent *absent = ((struct load *)data)->absent;
 	enum mk_verdict v = load_end(data, ev);
 
 	if (v == MK_NEXT) {
-		v = tell_all(i, ev);
-		requests_send(q, ev->session);
+		v = tell_all(i, ev, absent);
+		if (q != NULL)
+			requests_send(q, ev->session);
 	}
 	requests_free(&q);
+	absent_free(&absent);
 	return v;
 }
 
+/* The reads come first, so that the broadcast and all probes wake the contacts' workers only once. */
 static enum mk_verdict with_roster(struct mk_inst *i, struct mk_ev_stanza *ev)
 {
-	if (mk_stanza_type(ev->stanza) != MK_TYPE_UNAVAILABLE &&
-	    !mk_session_is_available(ev->session) && requests_wait(i, ev->entity))
-		return mk_ev_job_then(ev, requests_work, requests_done, load_new(ev));
-	return tell_all(i, ev);
+	if (mk_stanza_type(ev->stanza) == MK_TYPE_UNAVAILABLE || mk_session_is_available(ev->session))
+		return tell_all(i, ev, NULL);
+	const bool has_requests = requests_wait(i, ev->entity);
+	struct absent *absent = absent_find(i, ev->entity);
+
+	if (!has_requests && absent == NULL)
+		return tell_all(i, ev, NULL);
+	struct load *l = load_new(ev);
+
+	l->absent = absent;
+	l->has_requests = has_requests;
+	if (!has_requests)
+		l->err = 0;
+	return mk_ev_job_then(ev, initial_work, initial_done, l);
 }
 
 static void roster_work(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_store *st, void *data)
@@ -477,21 +507,16 @@ static void answer(struct mk_inst *i, const struct mk_ev_stanza *ev, int flags)
 {
 	struct mk_entity *e = mk_entity_find(ev->to);
 	struct mk_jid *user = mk_jid_to_bare(ev->to), *asker = mk_jid_to_bare(ev->from);
-	bool any = false;
 
 	mk_metric_add(i, PROBES, 1);
 	if (!(flags & MK_ROSTER_FROM) && !mk_jid_bare_eq(ev->from, ev->to)) {
 		/* The same whether the user is there, is not, or never was (S-16). */
 		if (!answer_directed(e, ev->from))
 			presence_send(user, "unsubscribed", asker);
-	} else {
-		for (struct mk_session *s = e != NULL ? mk_entity_sessions(e) : NULL; s != NULL;
-		     s = mk_session_next(s))
-			any |= mk_session_is_open(s) && mk_session_is_available(s);
-		if (any)
-			presence_send_all(i, e, ev->from);
-		else if (expects_unavailable(ev->from) && !has_moved(user))
-			presence_send(user, "unavailable", ev->from);
+	} else if (is_online(e)) {
+		presence_send_all(i, e, ev->from);
+	} else if (expects_unavailable(ev->from) && !has_moved(user)) {
+		presence_send(user, "unavailable", ev->from);
 	}
 	mk_jid_unref(&user);
 	mk_jid_unref(&asker);
@@ -657,7 +682,7 @@ static struct mk_stanza *last(struct mk_inst *i, const struct mk_session *s)
 static void tell(struct mk_inst *i, struct mk_session *s, struct mk_stanza *st)
 {
 	if (mk_session_is_open(s) && mk_session_is_available(s))
-		become_available(i, s, st, mk_session_priority(s));
+		become_available(i, s, st, mk_session_priority(s), NULL);
 }
 
 static void leave(struct mk_inst *i, struct mk_session *s,

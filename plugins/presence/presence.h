@@ -6,6 +6,7 @@
  * session.c    what is known of a session: its presence, who was told
  * retry.c      repeats an initial presence that failed because storage was away
  * ask.c        asks for the presence of contacts
+ * absent.c     checks the subscriptions to offline contacts in one read
  * seen.c       in a cluster, the clients of others that an account has seen
  * lost.c       contacts whose node of the cluster is lost
  * replica.c    who else has to hear of a client's end if its node is lost
@@ -109,17 +110,24 @@ const struct mk_stanza *retry_presence(const struct mk_session *s);
 /* ---- ask.c ------------------------------------------------------------------------- */
 
 int  ask_load_slots(struct mk_module *m);
-/* Those whose presence s may see. */
-void ask_contacts(struct mk_inst *i, struct mk_session *s);
+/* Those whose presence s may see. absent may be NULL. */
+struct absent;
+void ask_contacts(struct mk_inst *i, struct mk_session *s, struct absent *absent);
 
 /* ---- absent.c ---------------------------------------------------------------------- */
 
 enum { PROBES_AT_A_TIME = 500 };
-/* Collects up to that many contacts; *list begins as NULL. False: the caller probes this one itself. */
-struct absent;
-bool absent_add(struct mk_inst *i, struct absent **list, const struct mk_jid *contact);
-/* Probes them for s. Takes the list. */
-void absent_probe(struct mk_inst *i, struct absent *list, struct mk_session *s);
+/* An account at this node has an available session, or has none any more. */
+void absent_note(const struct mk_jid *account, bool is_online);
+/* Those of the first PROBES_AT_A_TIME contacts of e who seem to be offline. NULL: none. The functions below
+ * accept that. */
+struct absent *absent_find(struct mk_inst *i, const struct mk_entity *e);
+/* In a job: reads which of them have the user as a subscriber. After a failure, their homes try themselves. */
+void absent_check(struct mk_inst *i, struct mk_store *st, struct absent *a, const struct mk_jid *user);
+/* Call it for each contact, in the order of the roster. True: send this one absent_probe_new. */
+bool absent_next_is_checked(struct absent *a, const struct mk_jid *contact);
+struct mk_stanza *absent_probe_new(const struct mk_session *s);
+void absent_free(struct absent **a);
 /* Whether a probe is for an account without sessions, and its sender is known to be subscribed. */
 bool absent_is_checked(const struct mk_inst *i, const struct mk_ev_stanza *ev);
 

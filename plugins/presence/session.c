@@ -118,9 +118,10 @@ static int unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *s, 
 
 	(void)i;
 	(void)e;
-	(void)s;
 	(void)version;
 	of->last = mk_intern(mk_unpack_str(u));
+	if (of->last != NULL)
+		absent_note(mk_session_jid(s), true);
 	names_unpack(&of->directed, u);
 	names_unpack(&of->stopped, u);
 	return 0;
