@@ -1,7 +1,9 @@
 plugin_PROGRAMS += modules/pubsub.so
 modules_pubsub_so_SOURCES = plugins/pubsub/access.c plugins/pubsub/collection.c \
+	plugins/pubsub/crossing.c plugins/pubsub/crossing.h \
 	plugins/pubsub/ctl.c plugins/pubsub/disco.c plugins/pubsub/hometree.c \
 	plugins/pubsub/item.c plugins/pubsub/last.c plugins/pubsub/last.h \
+	plugins/pubsub/last_batch.c plugins/pubsub/last_batch.h \
 	plugins/pubsub/last_read.c plugins/pubsub/last_read.h plugins/pubsub/model.c \
 	plugins/pubsub/model.h plugins/pubsub/node.c plugins/pubsub/notify.c plugins/pubsub/owners.c \
 	plugins/pubsub/options.c plugins/pubsub/shows.c plugins/pubsub/shows.h plugins/pubsub/tie.c \

@@ -10,6 +10,7 @@
 #include <meerkat/retention.h>
 #include <meerkat/rights.h>
 
+#include "crossing.h"
 #include "tie.h"
 
 enum { TRIES = 8 };
@@ -173,6 +174,8 @@ static void tell(struct call *c, const struct node *n, const struct item *item, 
 	mk_elem_set(items, "node", n->name);
 	if (has_item)
 		item_elem(mk_stanza_arena(s), items, n, item, n->config.has_payloads);
+	if (c->at.is_account)
+		crossing_mark(s, CROSSING_EVENT, item->seq);
 	event_send(c, n, &s);
 	/* In a node with one item, the new item implies that the old one is gone. */
 	if (l->n == l->replaced || n->config.when_full != FULL_RETRACTS || !n->config.tells_retract ||

@@ -13,7 +13,7 @@
 #include <meerkat/map.h>
 #include <meerkat/svc/blocking.h>
 
-#include "last_read.h"
+#include "last_batch.h"
 #include "pep.h"
 #include "pubsub.h"
 
@@ -142,69 +142,20 @@ static void load_done(struct mk_inst *i, void *data)
 	account_unref(a);
 }
 
-/*
- * A client that comes online asks about all its contacts at once. The first account is read at once. Those
- * that it asks about meanwhile share a job, which starts when it is full or the first has ended. So no client
- * waits for the reads of another.
- */
-struct batch {
-	struct mk_inst *inst;
-	struct batch *next;            /* has not started                       */
-	bool is_read;
-	uint32_t n;
-	struct last_read *reads[LAST_READS_MAX];
-};
-static _Thread_local struct { struct batch *first; uint64_t client; } latest;
-
-static void batch_work(struct mk_inst *i, struct mk_store *st, void *data)
+static void batch_done(struct mk_inst *i, struct last_read *r, bool is_read)
 {
-	struct batch *b = data;
+	struct load *l = MK_CONTAINER(r, struct load, read);
 
-	b->is_read = last_read_all(i, st, b->reads, b->n);
-}
-
-static void batch_done(struct mk_inst *i, void *data)
-{
-	struct batch *b = data;
-
-	if (latest.first == b)
-		latest.first = NULL;
-	if (b->next != NULL)
-		mk_job(i, batch_work, batch_done, b->next);
-	for (uint32_t k = 0; k < b->n; k++) {
-		struct load *l = MK_CONTAINER(b->reads[k], struct load, read);
-
-		/* Alone, because one account's rows may be the cause of the failure. */
-		if (!b->is_read)
-			mk_job_retried(i, load_work, load_done, l);
-		else
-			load_done(i, l);
-	}
-	mk_free(b);
-}
-
-static void batch_add(struct mk_inst *i, struct load *l, uint64_t client)
-{
-	const bool follows = latest.first != NULL && latest.first->inst == i && latest.client == client;
-	struct batch *b = follows && latest.first->next != NULL ? latest.first->next : mk_alloc(sizeof *b);
-
-	b->inst = i;
-	b->reads[b->n++] = &l->read;
-	if (follows) {
-		latest.first->next = b->n < LAST_READS_MAX ? b : NULL;
-	} else {
-		latest.first = b;
-		latest.client = client;
-	}
-	if (!follows || b->n == LAST_READS_MAX)
-		mk_job(i, batch_work, batch_done, b);
+	/* Alone, because one account's rows may be the cause of the failure. */
+	if (!is_read)
+		mk_job_retried(i, load_work, load_done, l);
+	else
+		load_done(i, l);
 }
 
 /* Reads what the waiting clients want, and again the items that old has. old may be NULL. */
 static void load_begin(struct mk_inst *i, struct load *l, const struct account *old)
 {
-	const uint64_t client = mk_jid_hash(l->waiting->client);
-
 	for (uint32_t k = 0; old != NULL && k < old->n; k++)
 		if (old->v[k].is_loaded)
 			last_read_want(&l->read, old->v[k].node);
@@ -214,7 +165,7 @@ static void load_begin(struct mk_inst *i, struct load *l, const struct account *
 	l->read.result = NULL;
 	l->is_stale = false;
 	l->tries++;
-	batch_add(i, l, client);
+	last_batch_read(i, &l->read, l->waiting->client, batch_done);
 }
 
 /* ---- giving ---------------------------------------------------------------------------------- */
@@ -459,7 +410,8 @@ int last_start(struct mk_inst *i)
 	/* Each change of its items also writes a node's row. */
 	static const struct mk_table *const cached[] = { &node_table, NULL };
 	static const struct mk_cache_spec cache = { .size = sizeof cache, .name = CACHE,
-		.flags = MK_CACHE_AT_HOME | MK_CACHE_DURING_LOGIN, .max_bytes = BYTES_MIN,
+		.flags = MK_CACHE_AT_HOME | MK_CACHE_DURING_LOGIN | MK_CACHE_HOME_WORKER,
+		.max_bytes = BYTES_MIN,
 		.free = account_unref, .copy = account_ref, .forgotten = forgotten, .tables = cached };
 
 	return mk_cache_add(i, &cache);

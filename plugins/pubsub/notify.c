@@ -17,6 +17,7 @@
 #include <meerkat/svc/blocking.h>
 #include <meerkat/svc/roster.h>
 
+#include "crossing.h"
 #include "last.h"
 #include "pep.h"
 #include "shows.h"
@@ -711,6 +712,8 @@ struct mk_stanza *event_of_item(struct call *c, const struct node *n, const stru
 	mk_elem_set(items, "node", n->name);
 	item_elem(mk_stanza_arena(s), items, n, item, n->config.has_payloads);
 	mk_delay_add(mk_stanza_root(s), MK_STR_NONE, mk_uid_time(item->seq));
+	if (c->at.is_account)
+		crossing_mark(s, CROSSING_LAST, item->seq);
 	return s;
 }
 

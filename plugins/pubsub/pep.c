@@ -18,6 +18,7 @@
 #include <meerkat/svc/roster-gained.h>
 #include <stdio.h>
 
+#include "crossing.h"
 #include "last.h"
 #include "pubsub.h"
 #include "sent.h"
@@ -181,6 +182,14 @@ static struct parts parts_of(const struct mk_stanza *s)
 	return p;
 }
 
+/* Whether last items may be on their way to the session. Without a slot, it is about to ask for them. */
+static bool awaits_last(const struct mk_session *s)
+{
+	const struct client *of = mk_session_slot_peek(s, client_slot);
+
+	return of == NULL || of->asked_ms > mk_wall_ms() - CROSSING_MS;
+}
+
 /* Handles an event between two bare account addresses. Explicit subscribers, recognised by the
  * subscription id, always get it. */
 static enum mk_verdict on_event(struct mk_inst *i, struct mk_ev_stanza *ev)
@@ -199,8 +208,10 @@ static enum mk_verdict on_event(struct mk_inst *i, struct mk_ev_stanza *ev)
 			: MK_NEXT;
 	if (mk_stanza_child(ev->stanza, NULL, NS_OWN) != NULL)
 		return shows_is_marked(ev->stanza) ? shows_deliver(i, ev) : tie_message(ev);
-	if (!mk_jid_is_bare(ev->to) || mk_jid_local(ev->from).n == 0)
+	if (mk_jid_local(ev->from).n == 0)
 		return MK_NEXT;
+	if (!mk_jid_is_bare(ev->to))
+		return crossing_repeats_event(i, ev) ? MK_DROP : MK_NEXT;
 	p = parts_of(ev->stanza);
 	n = p.node != NULL ? strlen(p.node) : 0;
 	if (n == 0 || n > LONGEST_NAME)
@@ -220,7 +231,8 @@ static enum mk_verdict on_event(struct mk_inst *i, struct mk_ev_stanza *ev)
 		if (wants == MK_CAPS_UNKNOWN)
 			wants = carried_has(s, p.node);
 		if (wants == MK_CAPS_YES) {
-			mk_ev_deliver(ev, s);
+			if (!crossing_repeats_last(i, s, ev, p.node, awaits_last(s)))
+				mk_ev_deliver(ev, s);
 			any = true;
 		} else if (wants == MK_CAPS_UNKNOWN && mk_session_slot_peek(s, client_slot) != NULL) {
 			/* Its capabilities have changed. It gets the last items once they are known. */
@@ -333,6 +345,7 @@ static enum mk_verdict on_presence(struct mk_inst *i, struct mk_ev_stanza *ev)
 	if (mk_stanza_type(ev->stanza) == MK_TYPE_UNAVAILABLE) {
 		if (of != NULL)
 			mk_session_slot_clear(ev->session, client_slot);
+		crossing_forget(ev->session);
 		tie_leave(ev->session);
 		return MK_NEXT;
 	}
@@ -342,6 +355,8 @@ static enum mk_verdict on_presence(struct mk_inst *i, struct mk_ev_stanza *ev)
 	/* For MongooseIM, a presence without a hash ends the client's capabilities. */
 	if (of != NULL && (is_known || mk_workaround(i, &wa_caps_forget)))
 		mk_intern_release(&of->carried);
+	if (of != NULL && (!is_known || of->asked != w.hash))
+		crossing_forget(ev->session);
 	if (!is_known)
 		return MK_NEXT;
 	/* The client misses events from now on, so it needs the last items when it wants a node again. */
@@ -370,6 +385,7 @@ static void greet_contact(struct mk_inst *i, struct mk_entity *e, const struct m
 		    w.n == 0)
 			continue;
 		struct asking a = question(i, s, &w);
+		crossing_expect(i, s, contact);
 		ask_one(contact, 0, &a);
 	}
 	mk_jid_unref(&contact);
@@ -758,6 +774,8 @@ int pep_load(struct mk_module *m)
 		r = mk_slot_register(m, &greeted, &greeted_slot);
 	if (r >= 0)
 		r = sent_load(m);
+	if (r >= 0)
+		r = crossing_load(m);
 	return r >= 0 ? tie_load(m) : r;
 }
 
