@@ -234,7 +234,7 @@ static int make_file(const char *dir, struct mk_str piece, struct mk_str progres
 		return r;
 	/* What is there already counts as well. */
 	struct mk_segment *g = mk_segment_new(&all, (uint32_t)bytes, INT64_MAX, &r);
-	if (g != NULL && (r = mk_segment_arm(&all, g, 0)) == 0) {
+	if (g != NULL && (r = mk_segment_arm(&all, g)) == 0) {
 		while (piece.n != 0 && take_stanza(&piece, &s)) {
 			mk_uid_seen(s.uid);
 			mk_segment_put(g, &s, take_progress(&progress, &s));

@@ -3,6 +3,7 @@ libcore_a_SOURCES += core/store/move.c
 libcore_a_SOURCES += core/store/append_queue.c core/store/append_queue.h
 libcore_a_SOURCES += core/store/crc32c.c core/store/crc32c.h core/store/journal.c \
 	core/store/journal_inner.h core/store/journal_open.c core/store/journal_sync.c \
+	core/store/journal_append.c core/store/journal_move.c \
 	core/store/journal.h core/store/segment.c core/store/segment.h core/store/segment_file.c \
 	core/store/segment_file.h core/store/segment_load.c core/store/segment_load.h core/store/store.h
 libcore_a_SOURCES += core/store/address.c core/store/admin.c core/store/append.c \

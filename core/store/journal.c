@@ -1,25 +1,17 @@
 /*
- * store/journal.c - the workers' side of the journal: writing, retiring, moving, waiting
+ * store/journal.c - the workers' side of the journal: writing, retiring, waiting
  *
- * A worker has a log: the segment it writes, positions, tasks that wait. One
- * sync thread serves all logs: it syncs what has been written (a round), and
- * keeps house (makes spare segments, reuses empty ones, has crowded ones
- * moved). Retiring sets the record's mark, on whatever thread.
+ * All workers append to one segment, so a sync serves them all. Each has a log:
+ * its positions, and tasks that wait. One sync thread syncs what has been written
+ * (a round), and keeps house (makes spare segments, reuses empty ones, moves
+ * records). Retiring sets the record's mark, on whatever thread.
  *
  * A worker collects the records of a turn, and writes them before its first output, or at the end of the
  * turn (flush). Records that it retires meanwhile stay live until then, because a new record may be what
  * replaces them. A round writes what the workers have not written yet.
  *
- * Moving: live records of a segment are copied to the end of the log, and the
- * segment gets a table of where they went, for those who are tied to the old
- * ones. It saves what a failed fdatasync has made doubtful, and the rest of a
- * segment that only a few long-lived stanzas hold. The old file goes after the
- * copies have been synced. A copy is written as retired, and becomes live only
- * if its record still is. Otherwise a crash during the move would replay a
- * record that was retired meanwhile.
- *
  * Locks: round (what the sync thread does; freeze and close do it as well),
- * then lock (waking, posting), or the lock of the segments, or that of one segment.
+ * then switching, then lock (waking, posting), or the lock of the segments, or that of one segment.
  */
 #include "store/journal_inner.h"
 
@@ -31,9 +23,6 @@
 #include "base/probe.h"
 #include "base/uid.h"
 #include "base/ban.h"
-
-#define SPARE_AT(bytes)  ((bytes) / 4) /* used so far: ask for the next     */
-#define READ_MANY (64 * 1024)          /* and for records in their order    */
 
 enum { PROMPT = 2, PROMPT_IF_BUSY = 4 };       /* see mk_journal_ack_wanted */
 
@@ -75,8 +64,7 @@ void mk_journal_count_error(void)
 	mk_metric_bump(j->metric_errors, 1);
 }
 
-/* One stanza less; the last one to let a segment go has it looked after. */
-static void let_go(struct mk_segment *g)
+void mk_journal_let_go(struct mk_segment *g)
 {
 	if (atomic_fetch_sub(&g->live, 1) == 1)
 		mk_journal_wake(&j->wants_house);
@@ -119,7 +107,7 @@ void mk_journal_retire_record(mk_mark *r)
 			copy = f->is_handed_over ? f->to : NULL;
 			pthread_mutex_unlock(&g->lock);
 		}
-		let_go(g);
+		mk_journal_let_go(g);
 		r = copy;
 	}
 }
@@ -129,7 +117,7 @@ void mk_journal_on_retire(const struct mk_stanza_record *r)
 	if (!atomic_load_explicit(&j->is_open, memory_order_relaxed) ||
 	    atomic_load_explicit(&j->is_frozen, memory_order_relaxed))
 		return;
-	if (mk_self != NULL && mk_self->index < j->workers && self_log()->has_unwritten)
+	if (mk_self != NULL && mk_self->index < j->workers && self_log()->unwritten != NULL)
 		mk_buf_add(&self_log()->to_retire, &r->journal, sizeof(r->journal));
 	else
 		mk_journal_retire_record(r->journal);
@@ -142,10 +130,9 @@ void mk_journal_flush_log(struct log *l)
 	mk_mark **marks = (mk_mark **)l->to_retire.p;
 	size_t n = l->to_retire.n / sizeof(*marks);
 
-	/* The round finds the segment torn, and has its records copied. */
-	if (!mk_segment_flush(l->current))
-		mk_journal_wake(&j->wants_round);
-	l->has_unwritten = false;
+	if (l->unwritten != NULL)
+		mk_journal_flush_record(l->unwritten);
+	l->unwritten = NULL;
 	for (size_t i = 0; i < n; i++)
 		mk_journal_retire_record(marks[i]);
 	mk_buf_clear(&l->to_retire);
@@ -153,8 +140,21 @@ void mk_journal_flush_log(struct log *l)
 
 void mk_journal_flush(void)
 {
-	if (mk_journal_is_open() && self_log()->has_unwritten)
+	if (mk_journal_is_open() && self_log()->unwritten != NULL)
 		mk_journal_flush_log(self_log());
+}
+
+/* The worker's next flush includes this record. */
+static void flush_later(struct log *l, mk_mark *r)
+{
+	if (l->unwritten != NULL &&
+	    MK_UNLIKELY(mk_segment_of(&j->segments, l->unwritten) != mk_segment_of(&j->segments, r))) {
+		mk_journal_flush_record(l->unwritten);
+		l->unwritten = NULL;
+	}
+	if (l->unwritten == NULL || l->unwritten < r)
+		l->unwritten = r;
+	mk_worker_before_output(mk_journal_flush);
 }
 
 /* ---- stages -------------------------------------------------------------------- */
@@ -181,7 +181,7 @@ static const uint8_t stage_marks[] = {
 	[STAGE_TENTATIVE] = 0xdb,
 };
 
-static bool is_live(uint8_t mark)
+bool mk_journal_is_live(uint8_t mark)
 {
 	return mark != MK_MARK_NONE && mark != MK_MARK_RETIRED && mark != MK_MARK_MOVED;
 }
@@ -238,7 +238,7 @@ static mk_mark *update_stage(mk_mark *r, uint8_t stage)
 		struct mk_forwards *fs;
 		struct mk_forward *f;
 
-		if (is_live(mark)) {
+		if (mk_journal_is_live(mark)) {
 			if (atomic_compare_exchange_strong(r, &mark,
 				stage_marks[stage_after(stage_of_mark(mark), stage)]))
 				return r;
@@ -301,7 +301,7 @@ static void replace_received_in(struct mk_segment *g, uint8_t stage)
 	for (uint32_t at = mk_records_begin(g->bytes); at < end; at += MK_RECORD_ALIGN) {
 		mk_mark *r = mk_segment_mark(g, at);
 		uint8_t mark = atomic_load(r);
-		uint8_t before = is_live(mark) ? stage_of_mark(mark) : MK_STAGE_UNKNOWN;
+		uint8_t before = mk_journal_is_live(mark) ? stage_of_mark(mark) : MK_STAGE_UNKNOWN;
 
 		if ((before & ~MK_STAGE_RECIPIENT_ONLY) != (MK_STAGE_RECEIVED | MK_STAGE_ACCEPTED))
 			continue;
@@ -398,80 +398,7 @@ void mk_journal_forget_account(const struct mk_jid *user, int64_t until_ms)
 
 void mk_journal_settle_account(const struct mk_jid *user) { forget_account(user, INT64_MAX, true); }
 
-/* ---- the end of a log ------------------------------------------------------------ */
-
-/* The log goes on in a new segment, if all stay within limit bytes. Its worker,
- * or open and close. */
-int mk_journal_next_segment(struct log *l, int64_t limit)
-{
-	struct mk_segment *g = atomic_exchange(&l->spare, NULL), *old = l->current;
-	mk_usec now;
-	int r = -MK_EIO;
-
-	if (g == NULL) {
-		now = mk_now_usec();
-		if (now < l->retry_at)
-			return -MK_EIO;
-		g = mk_segment_new(&j->segments, j->segments.segment_bytes, limit, &r);
-		if (g != NULL && mk_segment_arm(&j->segments, g, l->index) < 0) {
-			mk_segment_free(&j->segments, g);
-			g = NULL;
-		}
-		if (g == NULL) {
-			if (r == -MK_EIO)
-				l->retry_at = now + RETRY_USEC;
-			return r;
-		}
-	}
-	mk_assert(g->worker == l->index);
-	atomic_store(&g->live, 1);             /* the log itself                */
-	atomic_store(&g->is_current, true);
-	atomic_store(&g->state, MK_SEGMENT_USED);
-	l->current = g;
-	if (old != NULL) {
-		if (!mk_segment_flush(old))
-			mk_journal_wake(&j->wants_round);
-		atomic_store(&old->is_current, false);
-		let_go(old);
-	}
-	atomic_store(&l->has_asked, false);
-	mk_journal_set_starved(l, false);
-	return 0;
-}
-
-static void ask_for_spare(struct log *l)
-{
-	if (atomic_load_explicit(&l->has_asked, memory_order_relaxed))
-		return;
-	atomic_store(&l->has_asked, true);
-	mk_journal_wake(&j->wants_house);
-}
-
-/* What is written there doesn't reach the disk. */
-static bool is_torn(const struct mk_segment *g)
-{
-	return atomic_load_explicit(&g->is_torn, memory_order_relaxed);
-}
-
-static int room_for(struct log *l, size_t bytes)
-{
-	struct mk_segment *g = l->current;
-	int r;
-
-	if (MK_UNLIKELY(mk_segment_room(g) < bytes || is_torn(g))) {
-		if (bytes > mk_segments_capacity(&j->segments))
-			return -MK_ELIMIT;
-		r = mk_journal_next_segment(l, j->segments.max_bytes);
-		/* What was moved here may have filled it past where one asks. */
-		if (r < 0)
-			ask_for_spare(l);
-		/* On a full disk, the new segment is small. */
-		return r == 0 && mk_segment_room(l->current) < bytes ? -MK_EIO : r;
-	}
-	if (MK_UNLIKELY(g->used > SPARE_AT(g->bytes)))
-		ask_for_spare(l);
-	return 0;
-}
+/* ---- writing ------------------------------------------------------------------- */
 
 /* After the record: whoever syncs finds the segment dirty once it knows the
  * position. */
@@ -493,24 +420,15 @@ static int put(struct log *l, struct mk_stanza *s, const struct mk_buf *xml, int
 {
 	const struct mk_record_data d = { mk_stanza_uid(s), s->time_ms, text_of(s->from), text_of(s->to),
 		{ xml->p, xml->n }, mk_stanza_stage(s) & MK_STAGE_RECIPIENT_ONLY, replaces };
+	int err = mk_journal_append(&d, stage_marks[mk_stanza_stage(s)], j->segments.max_bytes, out);
 
-	for (int tries = 0; tries < 2; tries++) {
-		int err = room_for(l, mk_record_bytes(&d));
-
-		if (err < 0)
-			return err;
-		*out = mk_segment_put(l->current, &d, stage_marks[mk_stanza_stage(s)]);
-		if (MK_LIKELY(*out != NULL)) {
-			atomic_fetch_add_explicit(&l->current->live, 1, memory_order_relaxed);
-			/* A replay would not find this stage in the record. */
-			if ((mk_stanza_stage(s) & ~MK_STAGE_RECIPIENT_ONLY) > MK_STAGE_ROUTED)
-				atomic_store(&l->current->is_dirty, true);
-			l->has_unwritten = true;
-			mk_worker_before_output(mk_journal_flush);
-			return 0;
-		}
-	}
-	return -MK_EIO;
+	if (err < 0)
+		return err;
+	/* A replay would not find this stage in the record. */
+	if ((mk_stanza_stage(s) & ~MK_STAGE_RECIPIENT_ONLY) > MK_STAGE_ROUTED)
+		atomic_store(&mk_segment_of(&j->segments, *out)->is_dirty, true);
+	flush_later(l, *out);
+	return 0;
 }
 
 static int64_t write_record(struct mk_stanza *s, int64_t replaces)
@@ -521,7 +439,7 @@ static int64_t write_record(struct mk_stanza *s, int64_t replaces)
 	void *none = NULL;
 	int err;
 
-	if (MK_UNLIKELY(atomic_load_explicit(&l->is_stuck, memory_order_relaxed)))
+	if (MK_UNLIKELY(atomic_load_explicit(&j->is_stuck, memory_order_relaxed)))
 		return -MK_EIO;
 	mk_buf_clear(xml);
 	mk_elem_render(xml, mk_stanza_elem(s), "");
@@ -547,12 +465,12 @@ int64_t mk_journal_write(struct mk_stanza *s)
 	/* Another worker may hold it, and be writing it too: it has one record (or
 	 * its original has), and a position here that is durable when that is. */
 	for (const struct mk_stanza *o = s; o != NULL; o = o->original) {
-		const mk_mark *r = __atomic_load_n(&o->journal, __ATOMIC_ACQUIRE);
+		mk_mark *r = __atomic_load_n(&o->journal, __ATOMIC_ACQUIRE);
 
 		if (r == NULL)
 			continue;
-		if (mk_segment_of(&j->segments, r)->worker != mk_self->index)
-			mk_segment_flush(mk_segment_of(&j->segments, r));
+		if (!mk_segment_is_written(mk_segment_of(&j->segments, r), r))
+			flush_later(self_log(), r);
 		return next_position(self_log());
 	}
 	return write_record(s, 0);
@@ -664,148 +582,6 @@ void mk_journal_replaced_advance(void)
 		p->is_marked = true;
 		mk_journal_wake(&j->wants_late_round);
 	}
-}
-
-/* ---- moving ------------------------------------------------------------------------- */
-
-/* The records that are live in g, as forwards without a target; their size in *bytes_out. NULL: one of
- * them is damaged. */
-static struct mk_forwards *live_records(struct mk_segment *g, struct mk_segment_reader *reader,
-	size_t *bytes_out)
-{
-	/* A record leaves g->live after its mark has changed, so no more than these are found. */
-	uint32_t most = atomic_load(&g->live);
-	struct mk_forwards *fs = mk_alloc(sizeof(*fs) + most * sizeof(fs->of[0]));
-
-	*bytes_out = 0;
-	for (uint32_t at = mk_records_begin(g->bytes); at < reader->end; at += MK_RECORD_ALIGN) {
-		struct mk_record_data d;
-
-		if (!is_live(atomic_load(mk_segment_mark(g, at))))
-			continue;
-		if (fs->n == most || mk_segment_read_at(reader, at, &d) < 0) {
-			mk_journal_count_error();
-			mk_log(NULL, MK_ERROR, "a journal record is damaged, so its file can't be copied",
-			       "file=%s/%s offset=%u", j->segments.dir, g->name, at);
-			mk_free(fs);
-			return NULL;
-		}
-		fs->of[fs->n++].from = mk_segment_mark(g, at);
-		*bytes_out += mk_record_bytes(&d);
-	}
-	return fs;
-}
-
-/* Writes a copy of each record to the segment `to`, which has room for them. false: it has failed, and the
- * copies are retired. */
-static bool copy_records(struct mk_segment *g, struct mk_segment_reader *reader, struct mk_forwards *fs,
-	struct mk_segment *to)
-{
-	struct mk_record_data d;
-	uint32_t n = 0;
-
-	while (n < fs->n && mk_segment_read_at(reader, mk_segment_offset(g, fs->of[n].from), &d) == 0 &&
-	       (fs->of[n].to = mk_segment_put(to, &d, MK_MARK_RETIRED)) != NULL) {
-		atomic_fetch_add(&to->live, 1);
-		n++;
-	}
-	if (mk_segment_flush(to) && n == fs->n)
-		return true;
-	while (n > 0)
-		mk_journal_retire_record(fs->of[--n].to);
-	return false;
-}
-
-/*
- * The copy gets the stage, and the record is marked as moved, unless it has been retired. A thread that
- * retires the record meanwhile waits for the lock, so it never returns while the copy is live.
- */
-static void hand_over(struct mk_segment *g, struct mk_forward *f)
-{
-	uint8_t mark;
-
-	pthread_mutex_lock(&g->lock);
-	mark = atomic_load(f->from);
-	while (is_live(mark) && !f->is_handed_over) {
-		atomic_store(f->to, mark);
-		f->is_handed_over = atomic_compare_exchange_strong(f->from, &mark, MK_MARK_MOVED);
-	}
-	if (!f->is_handed_over)
-		atomic_store(f->to, MK_MARK_RETIRED);
-	pthread_mutex_unlock(&g->lock);
-	if (!f->is_handed_over)
-		mk_journal_retire_record(f->to);
-}
-
-/*
- * Copies what is live in g to the end of l, whose g is. A suspect one has been
- * saved then, as soon as what this makes dirty is synced. -MK_ELIMIT, -MK_EIO:
- * no room, later perhaps; -MK_EINVAL: g is damaged, or too big. l's worker, or
- * close.
- */
-int mk_journal_move(struct log *l, struct mk_segment *g)
-{
-	struct mk_segment_reader reader;
-	struct mk_forwards *fs;
-	size_t bytes;
-	int err = 0;
-
-	mk_assert(g->worker == l->index);
-	atomic_fetch_add(&g->live, 1);         /* it stays until we are done    */
-	reader = mk_segment_reader(g, READ_MANY);
-	fs = live_records(g, &reader, &bytes);
-	if (fs == NULL || bytes > mk_segments_capacity(&j->segments))
-		err = -MK_EINVAL;
-	/* A segment has all that a segment had. What is being moved may exceed
-	 * max_bytes a little, for a while: it makes room. */
-	else if (atomic_load(&l->current->is_suspect) || is_torn(l->current) ||
-	         mk_segment_room(l->current) < bytes)
-		err = mk_journal_next_segment(l, j->segments.max_bytes +
-			(int64_t)j->segments.segment_bytes * 2 * j->workers);
-	if (err == 0 && (mk_segment_room(l->current) < bytes || !copy_records(g, &reader, fs, l->current)))
-		err = -MK_EIO;
-	mk_buf_free(&reader.window);
-	if (err < 0) {
-		mk_free(fs);
-		goto done;
-	}
-	atomic_store(&g->forwards, fs);
-	for (uint32_t i = 0; i < fs->n; i++)
-		hand_over(g, &fs->of[i]);
-	atomic_store(&l->current->is_dirty, true);
-	g->moved_at = next_position(l);
-	atomic_store(&g->is_moved, true);
-	mk_journal_wake(&j->wants_round);
-done:
-	let_go(g);
-	return err;
-}
-
-void mk_journal_save_suspects(struct log *l)
-{
-	int err = 0;
-
-	atomic_store(&l->has_suspects, false);
-	MK_SEGMENTS_EACH(g, &j->segments) {
-		if (err < 0)
-			break;
-		if (atomic_load(&g->state) != MK_SEGMENT_USED || !atomic_load(&g->is_suspect) ||
-		    atomic_load(&g->is_moved) || g->worker != l->index)
-			continue;
-		err = mk_journal_move(l, g);
-		mk_log(NULL, err < 0 ? MK_ERROR : MK_NOTICE, err < 0 ?
-		       "stanzas of a journal file that can't be synced could not be copied" :
-		       "stanzas of a journal file that can't be synced have been copied",
-		       "file=%s/%s reason=%s", j->segments.dir, g->name,
-		       err < 0 ? mk_strerror(-err) : "none");
-	}
-	/* What is damaged has no whole copy: nothing of this worker is promised
-	 * any more. */
-	if (err == -MK_EINVAL)
-		atomic_store(&l->is_lost, true);
-	else if (err < 0)
-		atomic_store(&l->has_suspects, true);  /* the house comes back  */
-	atomic_store(&l->is_stuck, err < 0);
 }
 
 /* ---- waiting -------------------------------------------------------------------- */
@@ -1009,23 +785,9 @@ void mk_journal_unwait(struct mk_task *t)
 void mk_journal_on_message(struct mk_msg *m)
 {
 	struct log *l = MK_CONTAINER(m, struct log, msg);
-	struct mk_segment *victim;
 
 	/* First: what is put there after we have looked is posted again. */
 	atomic_store(&l->is_posted, false);
-	victim = atomic_load(&l->victim);
-	if (atomic_load(&l->has_suspects) && !atomic_load(&l->is_lost))
-		mk_journal_save_suspects(l);
-	if (victim != NULL) {
-		int r = atomic_load(&victim->is_suspect) ? 0 : mk_journal_move(l, victim);
-
-		if (r == -MK_EINVAL)
-			atomic_store(&victim->is_pinned, true);
-		atomic_store(&l->victim, NULL);
-		/* There may be another; without room now, in a while. */
-		if (r == 0 || r == -MK_EINVAL)
-			mk_journal_wake(&j->wants_house);
-	}
 	end_waits(l);
 }
 
@@ -1047,7 +809,7 @@ bool mk_journal_is_open(void)
 /* It reads no log, because the writers of the backends also call it while the journal is being closed. */
 bool mk_journal_full(void)
 {
-	return mk_journal_is_open() && atomic_load_explicit(&j->starved_logs, memory_order_relaxed) > 0;
+	return mk_journal_is_open() && atomic_load_explicit(&j->is_starved, memory_order_relaxed);
 }
 
 void mk_journal_stats(struct mk_journal_stats *out)

@@ -1,7 +1,7 @@
 /*
  * store/journal.h - stanzas this node has taken responsibility for
  *
- * Append-only segments per worker. The records of a turn are appended by one write, before the turn's output
+ * All workers append to one segment. The records of a turn are appended by one write, before the turn's output
  * is sent. From then on they survive the death of the process, and that of the machine after a
  * group fdatasync. A record is retired when the stanza's last reference goes;
  * a segment with no live record is reused. At start, live records are handed
@@ -18,7 +18,7 @@ enum mk_durability { MK_DURABLE_ASYNC, MK_DURABLE_WAL, MK_DURABLE_COMMIT };
 
 struct mk_journal_conf {
 	const char *dir;               /* made if missing, mode 0700            */
-	int64_t segment_bytes;         /* 16 MB; less if 2 per worker exceed max_bytes */
+	int64_t segment_bytes;         /* 16 MB; less if 2 exceed max_bytes     */
 	int64_t max_bytes;             /* all segments; beyond: mk_journal_full */
 	int64_t sync_ms;               /* longest wait for company              */
 	unsigned workers;
@@ -60,7 +60,7 @@ void mk_journal_lend(void);
 int  mk_journal_take_back(void);
 bool mk_journal_is_waited_for(void);
 bool mk_journal_is_open(void);
-/* Push back: a worker is in the last segment that max_bytes allows. Any thread. */
+/* Push back: the journal is in the last segment that max_bytes allows. Any thread. */
 bool mk_journal_full(void);
 /*
  * Writes s (sealed) and ties the record to it; its position (grows, > 0) on

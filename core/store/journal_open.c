@@ -29,13 +29,10 @@ static struct mk_journal *const j = &mk_journal;
 
 static void on_loaded(void *arg, mk_mark *r, const struct mk_record_data *d)
 {
-	struct mk_segment *g = mk_segment_of(&j->segments, r);
 	char *addresses = mk_alloc(d->from.n + d->to.n + 1);
 
 	(void)arg;
 	mk_journal_check_mark(r, d);
-	/* Somebody must move what old files hold, whoever wrote them. */
-	g->worker = (unsigned)(g - j->segments.of) % j->workers;
 	if (j->live_n == j->live_cap) {
 		j->live_cap = j->live_cap == 0 ? 1024 : j->live_cap * 2;
 		j->live = mk_realloc(j->live, j->live_cap * sizeof(*j->live));
@@ -190,10 +187,10 @@ static void metrics_make(void)
 	is_made = true;
 }
 
-/* Two segments per worker must fit in max_bytes: smaller ones, if need be. */
+/* Two segments must fit in max_bytes: smaller ones, if need be. */
 static int64_t segment_size(const struct mk_journal_conf *c)
 {
-	int64_t most = c->max_bytes / (2 * (int64_t)c->workers);
+	int64_t most = c->max_bytes / 2;
 	int64_t bytes = c->segment_bytes < most ? c->segment_bytes : most;
 
 	bytes = bytes < MK_SEGMENT_MAX ? bytes : MK_SEGMENT_MAX;
@@ -218,15 +215,15 @@ static void logs_free(void)
 
 /* On a full disk the server has to start, so that space can be freed. Writes fail until there is room. An
  * upgrade fails instead, because the old process can go on. */
-static int first_segment(struct log *l)
+static int first_segment(void)
 {
-	int r = mk_journal_next_segment(l, INT64_MAX);
+	int r = mk_journal_next_segment(INT64_MAX);
 
 	if (r == 0 || !atomic_load(&j->segments.met_full_disk) || atomic_load(&j->is_lent))
 		return r;
-	atomic_store(&l->spare, mk_segment_placeholder(&j->segments, l->index));
-	r = mk_journal_next_segment(l, INT64_MAX);
-	atomic_store(&l->has_asked, true);
+	atomic_store(&j->spare, mk_segment_placeholder(&j->segments));
+	r = mk_journal_next_segment(INT64_MAX);
+	atomic_store(&j->has_asked, true);
 	return r;
 }
 
@@ -246,8 +243,8 @@ int mk_journal_open(const struct mk_journal_conf *c, struct mk_diag *d)
 
 	mk_assert(!mk_journal_is_open() && c->workers > 0);
 	if (bytes < MK_SEGMENT_MIN) {
-		mk_diag_add(d, "the journal's size (%lld bytes) must hold two files of %d bytes "
-			"for each of %u workers", (long long)c->max_bytes, MK_SEGMENT_MIN, c->workers);
+		mk_diag_add(d, "the journal's size (%lld bytes) must hold two files of %d bytes",
+			(long long)c->max_bytes, MK_SEGMENT_MIN);
 		return -MK_EINVAL;
 	}
 	memset(j, 0, sizeof(*j));
@@ -264,6 +261,7 @@ int mk_journal_open(const struct mk_journal_conf *c, struct mk_diag *d)
 	memset(j->logs, 0, c->workers * sizeof(*j->logs));
 	metrics_make();
 	pthread_mutex_init(&j->round, NULL);
+	pthread_mutex_init(&j->switching, NULL);
 	pthread_mutex_init(&j->lock, NULL);
 	mk_list_init(&j->replaced);
 	pthread_condattr_init(&attr);
@@ -286,14 +284,11 @@ int mk_journal_open(const struct mk_journal_conf *c, struct mk_diag *d)
 	sync_loaded();
 	drop_doubles();
 	if (c->has_reserve)
-		mk_segments_open_reserve(&j->segments, c->workers);
-	for (unsigned i = 0; i < j->workers; i++) {
-		r = first_segment(&j->logs[i]);
-		if (r < 0) {
-			mk_diag_add(d, "no journal file of %lld bytes can be made in %s",
-				(long long)bytes, c->dir);
-			goto fail;
-		}
+		mk_segments_open_reserve(&j->segments);
+	r = first_segment();
+	if (r < 0) {
+		mk_diag_add(d, "no journal file of %lld bytes can be made in %s", (long long)bytes, c->dir);
+		goto fail;
 	}
 	finish_replaced();
 	/* Files of version 1 have been copied, and can go. */
@@ -367,10 +362,11 @@ int mk_journal_replay(void (*fn)(void *arg, struct mk_stanza *s), void *arg)
 {
 	for (size_t i = 0; i < j->live_n; i++)
 		replay_record(&j->live[i], fn, arg);
-	/* Until now nothing was moved: the list points at records. */
+	/* Until now no file with records was removed: the list points at records. */
 	pthread_mutex_lock(&j->round);
 	live_free();
 	pthread_mutex_unlock(&j->round);
+	mk_journal_wake(&j->wants_house);
 	return 0;
 }
 
@@ -422,15 +418,13 @@ void mk_journal_lend(void)
 }
 
 /* Its file may be gone, as the other process removes those that hold nothing. */
-static void give_up_spares(void)
+static void give_up_spare(void)
 {
-	for (unsigned i = 0; i < j->workers; i++) {
-		struct mk_segment *g = atomic_exchange(&j->logs[i].spare, NULL);
+	struct mk_segment *g = atomic_exchange(&j->spare, NULL);
 
-		if (g != NULL)
-			mk_segment_free(&j->segments, g);
-		atomic_store(&j->logs[i].has_asked, false);
-	}
+	if (g != NULL)
+		mk_segment_free(&j->segments, g);
+	atomic_store(&j->has_asked, false);
 }
 
 /* What is live gets a new place. was: the segments of before, n of them. */
@@ -441,7 +435,7 @@ static int write_anew(struct mk_segment **was, unsigned n)
 	for (unsigned i = 0; i < n; i++) {
 		if (atomic_load(&was[i]->live) == 0)
 			mk_segment_free(&j->segments, was[i]);
-		else if (mk_journal_move(&j->logs[was[i]->worker], was[i]) < 0)
+		else if (mk_journal_move(was[i], INT64_MAX) < 0)
 			r = -MK_EIO;
 	}
 	return r;
@@ -454,13 +448,13 @@ int mk_journal_take_back(void)
 	unsigned n = 0;
 
 	if (r == 0)
-		give_up_spares();
+		give_up_spare();
 	MK_SEGMENTS_EACH(g, &j->segments) {
 		if (atomic_load(&g->state) == MK_SEGMENT_USED && !atomic_load(&g->is_moved))
 			was[n++] = g;
 	}
-	for (unsigned i = 0; i < j->workers && r == 0; i++)
-		r = mk_journal_next_segment(&j->logs[i], INT64_MAX);
+	if (r == 0)
+		r = mk_journal_next_segment(INT64_MAX);
 	if (r == 0)
 		r = write_anew(was, n);
 	mk_free(was);
@@ -489,27 +483,22 @@ void mk_journal_close(void)
 	for (unsigned i = 0; i < j->workers; i++)
 		mk_journal_flush_log(&j->logs[i]);
 	mk_journal_sync_round();
-	for (unsigned i = 0; i < j->workers; i++)
-		if (atomic_load(&j->logs[i].has_suspects) && !atomic_load(&j->logs[i].is_lost)) {
-			mk_journal_save_suspects(&j->logs[i]);
-			mk_journal_sync_round();
-		}
+	if (mk_journal_has_suspects()) {
+		mk_journal_save_suspects();
+		mk_journal_sync_round();
+	}
 	atomic_store(&j->is_open, false);
 	MK_LIST_EACH(n, &j->replaced)
 		mk_journal_replaced_free(MK_CONTAINER(n, struct replaced, node));
 	/* The marks go with the files; what holds nothing goes as a whole. */
-	for (unsigned i = 0; i < j->workers; i++) {
-		struct mk_segment *g = j->logs[i].current;
-
-		atomic_store(&g->is_current, false);
-		atomic_fetch_sub(&g->live, 1);
-	}
+	mk_segment_end_current(atomic_load(&j->current));
+	atomic_fetch_sub(&atomic_load(&j->current)->live, 1);
 	MK_SEGMENTS_EACH(g, &j->segments) {
 		uint8_t state = atomic_load(&g->state);
 
 		if (state == MK_SEGMENT_FREE || g->is_dropped)
 			continue;
-		if (atomic_load(&g->is_moved) ? g->moved_at <= atomic_load(&j->logs[g->worker].synced) :
+		if (atomic_load(&g->is_moved) ? g->moved_at < j->good_rounds :
 		    state != MK_SEGMENT_USED || atomic_load(&g->live) == 0)
 			mk_segment_drop(&j->segments, g);
 		else if (!atomic_load(&g->is_suspect) && mk_journal_fdatasync(g->fd) < 0)
@@ -520,6 +509,7 @@ void mk_journal_close(void)
 	mk_segments_close(&j->segments);
 	pthread_mutex_unlock(&j->round);
 	pthread_mutex_destroy(&j->round);
+	pthread_mutex_destroy(&j->switching);
 	pthread_mutex_destroy(&j->lock);
 	pthread_cond_destroy(&j->wake);
 }

@@ -1,4 +1,4 @@
-/* store/journal_sync.c - the journal's thread: rounds of syncs, spare segments, and which segments to move */
+/* store/journal_sync.c - the journal's thread: rounds of syncs, and spare segments */
 #include "store/journal_inner.h"
 
 #include <errno.h>
@@ -15,8 +15,6 @@
 #define MARKS_USEC     INT64_C(200000)
 #define MARKS_BURST    16
 #define MANY_ACKS      4               /* more than a message and its receipts cause */
-#define SPARSE(bytes)    ((bytes) / 4) /* live: worth moving                */
-#define CROWDED(bytes)   ((bytes) / 4 * 3)     /* and when there is no room */
 
 static struct mk_journal *const j = &mk_journal;
 
@@ -39,14 +37,10 @@ int64_t mk_journal_stalled_ms(void)
 
 static void suspect(struct mk_segment *g, int error)
 {
-	struct log *l = &j->logs[g->worker];
-
 	mk_journal_count_error();
 	mk_log(NULL, MK_ERROR, "a journal file can't be synced: its stanzas are copied to another",
 	       "file=%s/%s error=%s", j->segments.dir, g->name, strerror(error));
-	l->round_ok = false;
 	atomic_store(&g->is_suspect, true);
-	atomic_store(&l->has_suspects, true);
 }
 
 /*
@@ -82,7 +76,7 @@ static void note_acks(unsigned acks, mk_usec now)
 /* Under round. */
 void mk_journal_sync_round(void)
 {
-	bool ok = true, any_moved = false, any_suspect = false, any_synced = false, all_ok = true;
+	bool ok = true, any_moved = false, any_suspect = false, any_synced = false, all_ok;
 	mk_usec began = mk_now_usec();
 	unsigned acks = 0;
 	int error;
@@ -93,15 +87,7 @@ void mk_journal_sync_round(void)
 		acks += atomic_exchange(&j->logs[i].acks, 0);
 	note_acks(acks, began);
 	mk_journal_replaced_take();
-	/* Who has something to save, then positions, then what is dirty, then the
-	 * news: a position may stand for a record in another worker's log. */
-	for (unsigned i = 0; i < j->workers; i++)
-		j->logs[i].round_ok = true;
-	MK_SEGMENTS_EACH(g, &j->segments) {
-		if (atomic_load(&g->state) == MK_SEGMENT_USED && atomic_load(&g->is_suspect) &&
-		    !atomic_load(&g->is_moved))
-			j->logs[g->worker].round_ok = false;
-	}
+	/* Positions first, then what is dirty: all that they stand for is synced then. */
 	for (unsigned i = 0; i < j->workers; i++)
 		j->logs[i].round_position = atomic_load(&j->logs[i].written);
 	if (atomic_load(&j->segments.dir_is_dirty) && atomic_exchange(&j->segments.dir_is_dirty, false) &&
@@ -133,13 +119,13 @@ void mk_journal_sync_round(void)
 		atomic_fetch_add(&j->syncs, 1);
 		mk_metric_bump(j->metric_syncs, 1);
 	}
+	all_ok = ok && !any_suspect && !mk_journal_has_suspects();
+	j->good_rounds += all_ok;
 	for (unsigned i = 0; i < j->workers; i++) {
 		struct log *l = &j->logs[i];
 
-		if (ok && l->round_ok)
+		if (all_ok)
 			atomic_store(&l->synced, l->round_position);
-		else
-			all_ok = false;
 		if (atomic_load(&l->has_waits))
 			mk_journal_post(l);
 	}
@@ -166,30 +152,6 @@ void mk_journal_sync_round(void)
 
 /* ---- the house ------------------------------------------------------------------- */
 
-/* Who waits for a spare; NULL = nobody. */
-static struct log *needy(void)
-{
-	for (unsigned i = 0; i < j->workers; i++)
-		if (atomic_load(&j->logs[i].has_asked) && atomic_load(&j->logs[i].spare) == NULL)
-			return &j->logs[i];
-	return NULL;
-}
-
-void mk_journal_set_starved(struct log *l, bool is_starved)
-{
-	if (atomic_exchange(&l->is_starved, is_starved) != is_starved)
-		atomic_fetch_add(&j->starved_logs, is_starved ? 1 : -1);
-}
-
-static bool give_spare(struct mk_segment *g, struct log *l)
-{
-	if (mk_segment_arm(&j->segments, g, l->index) < 0)
-		return false;
-	mk_journal_set_starved(l, false);
-	atomic_store(&l->spare, g);
-	return true;
-}
-
 /* Not one that a full disk has made small. */
 static bool is_reusable(const struct mk_segment *g)
 {
@@ -201,85 +163,35 @@ static bool is_reusable(const struct mk_segment *g)
 static void sweep(void)
 {
 	MK_SEGMENTS_EACH(g, &j->segments) {
-		struct log *l;
-
 		if (atomic_load(&g->state) != MK_SEGMENT_USED)
 			continue;
-		l = &j->logs[g->worker];
-		/* Before is_moved: a move that ends between the two would make g look empty. */
-		if (atomic_load(&l->victim) == g)
-			continue;
 		if (atomic_load(&g->is_moved)) {
-			if (g->moved_at <= atomic_load(&l->synced))
+			/* The replay reads the records where they were loaded. */
+			if (g->moved_at < j->good_rounds && j->live == NULL)
 				mk_segment_drop(&j->segments, g);
 			if (atomic_load(&g->live) == 0)
 				mk_segment_free(&j->segments, g);
 		} else if (atomic_load(&g->live) == 0 && !atomic_load(&g->is_suspect)) {
-			l = needy();
-			if (l == NULL || !is_reusable(g) || !give_spare(g, l))
+			if (!mk_journal_needs_spare() || !is_reusable(g) || mk_journal_give_spare(g) < 0)
 				mk_segment_free(&j->segments, g);
 		}
 	}
 }
 
-/* Makes a spare for a log that needs one. true: there is more to do. */
-static bool make_spare(void)
+static void make_spare(void)
 {
-	struct log *l = needy();
 	struct mk_segment *g;
-	int r = -MK_EIO;
+	int r = 0;
 
-	if (l == NULL || mk_now_usec() < atomic_load(&j->retry_at))
-		return false;
-	g = mk_segment_new(&j->segments, j->segments.segment_bytes, j->segments.max_bytes, &r);
-	if (g != NULL && give_spare(g, l))
-		return needy() != NULL;
-	if (g != NULL) {
-		mk_journal_count_error();
-		mk_segment_free(&j->segments, g);
-	}
-	if (r == -MK_EIO)
-		atomic_store(&j->retry_at, mk_now_usec() + RETRY_USEC);
-	return false;
-}
-
-/* The log's segment that moving frees most of, if there is one worth it. */
-static struct mk_segment *sparsest(const struct log *l)
-{
-	struct mk_segment *best = NULL;
-	uint64_t best_bytes = mk_segments_has_room(&j->segments) ?
-		SPARSE(j->segments.segment_bytes) : CROWDED(j->segments.segment_bytes);
-
-	MK_SEGMENTS_EACH(g, &j->segments) {
-		uint64_t bytes;
-
-		if (atomic_load(&g->state) != MK_SEGMENT_USED || atomic_load(&g->is_current) ||
-		    atomic_load(&g->is_suspect) || atomic_load(&g->is_moved) ||
-		    atomic_load(&g->is_pinned) || g->worker != l->index || g->records == 0)
-			continue;
-		bytes = (uint64_t)g->used * atomic_load(&g->live) / g->records;
-		if (bytes < best_bytes) {
-			best = g;
-			best_bytes = bytes;
-		}
-	}
-	return best;
-}
-
-/* Above half of what is allowed, few stanzas must not hold a whole file; at the
- * end of it, what is live must fill most of it. */
-static void choose_victims(void)
-{
-	if (atomic_load(&j->segments.bytes) <= j->segments.max_bytes / 2 || j->live != NULL)
+	if (!mk_journal_needs_spare() || mk_now_usec() < atomic_load(&j->retry_at))
 		return;
-	for (unsigned i = 0; i < j->workers; i++) {
-		struct log *l = &j->logs[i];
-		struct mk_segment *g;
-
-		if (atomic_load(&l->victim) != NULL || (g = sparsest(l)) == NULL)
-			continue;
-		atomic_store(&l->victim, g);
-		mk_journal_post(l);
+	g = mk_segment_new(&j->segments, j->segments.segment_bytes, j->segments.max_bytes, &r);
+	if (g != NULL && (r = mk_journal_give_spare(g)) < 0)
+		mk_segment_free(&j->segments, g);
+	if (r == -MK_EIO) {
+		if (g != NULL)
+			mk_journal_count_error();
+		atomic_store(&j->retry_at, mk_now_usec() + RETRY_USEC);
 	}
 }
 
@@ -290,32 +202,20 @@ static bool keep_house(void)
 
 	atomic_store(&j->wants_house, false);
 	if (atomic_load(&j->is_lent))
-		return false;
+		return mk_journal_move_some();
 	sweep();
-	more = make_spare();
-	choose_victims();
-	for (unsigned i = 0; i < j->workers; i++) {
-		struct log *l = &j->logs[i];
-
-		mk_journal_set_starved(l, atomic_load(&l->has_asked) &&
-			atomic_load(&l->spare) == NULL && !mk_segments_has_room(&j->segments));
-		if (atomic_load(&l->has_suspects))
-			mk_journal_post(l);
-	}
+	make_spare();
+	more = mk_journal_move_some();
+	atomic_store(&j->is_starved, mk_journal_needs_spare() && !mk_segments_has_room(&j->segments));
 	return more;
 }
 
 /* ---- the sync thread ---------------------------------------------------------------- */
 
-/* Under round. Not by has_suspects, which is false while a worker tries to copy them and may still fail. */
+/* Under round. */
 static bool has_trouble(void)
 {
-	MK_SEGMENTS_EACH(g, &j->segments) {
-		if (atomic_load(&g->state) == MK_SEGMENT_USED && atomic_load(&g->is_suspect) &&
-		    !atomic_load(&g->is_moved) && !atomic_load(&j->logs[g->worker].is_lost))
-			return true;
-	}
-	return needy() != NULL;
+	return (mk_journal_has_suspects() && !j->is_lost) || mk_journal_needs_spare();
 }
 
 /* Under lock. until 0 = for ever. */
@@ -351,7 +251,7 @@ static mk_usec frequent_usec(void) { return j->short_delay_usec * (mk_cluster !=
 void *mk_journal_sync_main(void *arg)
 {
 	mk_usec now, due, house_at = 0, late_at = 0, look_at = 0;
-	bool more = false, is_wanted;
+	bool more = false, had_round = false, is_wanted, is_house_due;
 
 	(void)arg;
 	pthread_mutex_lock(&j->lock);
@@ -370,7 +270,10 @@ void *mk_journal_sync_main(void *arg)
 		if (!is_wanted && due < late_at)
 			due = late_at;
 		is_wanted |= late_at != 0;
-		if (is_wanted && now >= due) {
+		is_house_due = atomic_load(&j->wants_house) || more || (house_at != 0 && now >= house_at);
+		/* They take turns, or rounds without a pause would leave the workers without a spare. */
+		had_round = is_wanted && now >= due && !(had_round && is_house_due);
+		if (had_round) {
 			late_at = 0;
 			/* While rounds are frequent, the next one comes before any late one is due. So the
 			 * thread sets one timer, and is not woken for each request of a late round. */
@@ -383,7 +286,7 @@ void *mk_journal_sync_main(void *arg)
 			atomic_store(&busy_since, 0);
 			pthread_mutex_unlock(&j->round);
 			pthread_mutex_lock(&j->lock);
-		} else if (atomic_load(&j->wants_house) || more || (house_at != 0 && now >= house_at)) {
+		} else if (is_house_due) {
 			pthread_mutex_unlock(&j->lock);
 			pthread_mutex_lock(&j->round);
 			atomic_store(&busy_since, now);

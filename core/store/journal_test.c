@@ -640,8 +640,8 @@ static void test_a_directory_is_one_process_s(void **state)
 	close(pipe_fd[0]);
 	close(pipe_fd[1]);
 	mk_journal_close();
-	/* Too small for two segments per worker; odd sizes are made to fit. */
-	assert_int_equal(try_open(4, 16384, 16384, 1), -MK_EINVAL);
+	/* Too small for two segments; odd sizes are made to fit. */
+	assert_int_equal(try_open(4, 16384, 8191, 1), -MK_EINVAL);
 	open_with(4, 1 << 20, 100000, 1);
 	mk_journal_close();
 }
@@ -1161,12 +1161,11 @@ static void fail_reset(void)
 /* The lock makes one round answer both the move and the wait. */
 static void move_and_wait(void *task)
 {
-	struct log *l = &mk_journal.logs[0];
-	struct mk_segment *old = l->current;
+	struct mk_segment *old = atomic_load(&mk_journal.current);
 
 	pthread_mutex_lock(&mk_journal.round);
-	assert_int_equal(mk_journal_next_segment(l, INT64_MAX), 0);
-	assert_int_equal(mk_journal_move(l, old), 0);
+	assert_int_equal(mk_journal_next_segment(INT64_MAX), 0);
+	assert_int_equal(mk_journal_move(old, INT64_MAX), 0);
 	atomic_store(&fail_next, 1);
 	task_wait_newest(task);
 	pthread_mutex_unlock(&mk_journal.round);
@@ -1358,15 +1357,12 @@ static void test_records_of_a_failed_write_go_to_another_file(void **state)
 	assert_int_equal(look(1), 45);
 }
 
-/* The worker's next write fails, after the sync thread has looked for work in the middle of it. */
-static ssize_t slowly_failing_pwrite(int fd, const void *p, size_t n, off_t offset)
+/* The first write of copies fails. */
+static ssize_t failing_copy_pwrite(int fd, const void *p, size_t n, off_t offset)
 {
-	if (mk_self == NULL || atomic_load(&failed) == 0 || atomic_exchange(&writes_to_fail, 0) == 0)
+	if (atomic_load(&failed) == 0 || memmem(p, n, "juliet", 6) == NULL ||
+	    atomic_exchange(&writes_to_fail, 0) == 0)
 		return pwrite(fd, p, n, offset);
-	mk_journal_wake(&mk_journal.wants_house);
-	WAIT_FOR(!atomic_load(&mk_journal.wants_house));
-	pthread_mutex_lock(&mk_journal.round);
-	pthread_mutex_unlock(&mk_journal.round);
 	errno = EIO;
 	return -1;
 }
@@ -1378,7 +1374,7 @@ static void test_a_failed_copy_is_tried_again(void **state)
 
 	(void)state;
 	fail_reset();
-	mk_journal_pwrite = slowly_failing_pwrite;
+	mk_journal_pwrite = failing_copy_pwrite;
 	atomic_store(&writes_to_fail, 1);
 	assert_int_equal(mk_workers_start(1, NULL, NULL), 0);
 	open_with(1, 1 << 17, 1 << 20, 0);
@@ -1696,6 +1692,231 @@ static void test_letting_go_and_moving_at_once(void **state)
 	assert_int_equal(look(1), 0);
 }
 
+/* ---- many workers ------------------------------------------------------------------- */
+
+enum { MANY = 16 };
+
+static void test_one_file_and_one_sync_serve_all_workers(void **state)
+{
+	struct mk_journal_conf c = { dir, 1 << 17, 1 << 24, 0, MANY, false, 3600000, false };
+	struct mk_journal_stats st;
+	struct task t[MANY];
+
+	(void)state;
+	assert_int_equal(mk_workers_start(MANY, NULL, NULL), 0);
+	assert_int_equal(mk_journal_open(&c, NULL), 0);
+	for (unsigned i = 0; i < MANY; i++) {
+		struct range r = { i, i + 1, 0, 0 };
+
+		on_worker(i, write_range, &r);
+		t[i] = task_for(r.last);
+		on_worker(i, ack_wait, &t[i]);
+	}
+	mk_journal_end_ack_delay();
+	for (unsigned i = 0; i < MANY; i++)
+		WAIT_FOR(atomic_load(&t[i].done));
+	mk_journal_stats(&st);
+	mk_journal_freeze();
+	drop_range(0, MANY, 1);
+	mk_workers_stop();
+	mk_journal_close();
+	assert_int_equal(st.syncs, 1);
+	assert_int_equal(st.bytes, 1 << 17);
+	assert_int_equal(look(3), MANY);
+}
+
+/* It writes a range on a worker and waits for it, without involving the other workers. */
+struct order {
+	struct mk_msg m;
+	struct range r;
+	struct task t;
+};
+static void on_order(struct mk_msg *m)
+{
+	struct order *o = MK_CONTAINER(m, struct order, m);
+
+	write_range(&o->r);
+	mk_journal_flush();
+	task_wait_newest(&o->t);
+}
+static void order_post(struct order *o, unsigned worker, unsigned from, unsigned to)
+{
+	*o = (struct order){ .m.fn = on_order, .r = { from, to, 0, 0 } };
+	mk_worker_post(mk_worker(worker), &o->m);
+}
+
+static _Atomic bool may_stall, is_stalled;
+
+/* Worker 0 loses its CPU just before it writes. */
+static ssize_t stalling_pwrite(int fd, const void *p, size_t n, off_t offset)
+{
+	while (mk_self != NULL && mk_self->index == 0 && atomic_load(&may_stall)) {
+		atomic_store(&is_stalled, true);
+		usleep(100);
+	}
+	return pwrite(fd, p, n, offset);
+}
+
+static void stall_with_record(struct order *o, unsigned number)
+{
+	atomic_store(&is_stalled, false);
+	atomic_store(&may_stall, true);
+	order_post(o, 0, number, number + 1);
+	WAIT_FOR(atomic_load(&is_stalled));
+}
+
+static void count_record(void *arg, uint32_t offset, uint8_t mark, const struct mk_record_data *d)
+{
+	(void)offset, (void)mark;
+	*(unsigned *)arg += d != NULL;
+}
+
+/* As a start would find it after a crash. */
+static void assert_current_file_has(unsigned live)
+{
+	struct mk_segment *g = atomic_load(&mk_journal.current);
+	struct mk_segment_scan scan;
+	unsigned n = 0;
+
+	assert_int_equal(mk_segment_scan_head(g->fd, g->bytes, &scan), 0);
+	assert_int_equal(mk_segment_scan(g->fd, g->bytes, &scan, count_record, &n), 0);
+	assert_int_equal(n, live);
+	assert_false(scan.gaps != 0 || scan.has_torn_tail || scan.has_damaged_head);
+}
+
+static void start_a_new_segment(void)
+{
+	assert_int_equal(mk_journal_next_segment(INT64_MAX), 0);
+}
+
+/* The journal goes on in the file that was current, which held a few blocks of retired records. */
+static void use_the_file_again(void)
+{
+	struct mk_segment *g = atomic_load(&mk_journal.current);
+
+	on_worker(1, write_range, &(struct range){ .to = 40 });
+	start_a_new_segment();
+	atomic_store(&mk_journal.has_asked, true);
+	pthread_mutex_lock(&mk_journal.round);
+	drop_range(0, 40, 1);
+	pthread_mutex_unlock(&mk_journal.round);
+	WAIT_FOR(atomic_load(&mk_journal.spare) != NULL);
+	start_a_new_segment();
+	assert_ptr_equal(atomic_load(&mk_journal.current), g);
+}
+
+static void test_a_stalled_worker_holds_no_other_up_and_leaves_no_gap(void **state)
+{
+	struct order stalled, other;
+
+	(void)state;
+	mk_journal_pwrite = stalling_pwrite;
+	assert_int_equal(mk_workers_start(MANY, NULL, NULL), 0);
+	for (int is_reused = 0; is_reused < 2; is_reused++) {
+		open_with(MANY, 1 << 18, 2 << 18, 0);
+		if (is_reused)
+			use_the_file_again();
+		/* Workers take turns there if the file system can't clear a file. */
+		if (!atomic_load(&mk_journal.current)->has_old_bytes)
+			stall_with_record(&stalled, 0);
+		else
+			order_post(&stalled, 0, 0, 1);
+		order_post(&other, 1, 1, 20);
+		WAIT_FOR(atomic_load(&other.t.done));
+		WAIT_FOR(atomic_load(&may_stall) || atomic_load(&stalled.t.done));
+		assert_current_file_has(20);
+		atomic_store(&may_stall, false);
+		WAIT_FOR(atomic_load(&stalled.t.done));
+		assert_current_file_has(20);
+		drop_range(0, 20, 1);
+		mk_journal_freeze();
+		on_worker(0, write_range, &(struct range){ 0 });
+		mk_journal_close();
+	}
+	mk_workers_stop();
+}
+
+static void test_a_late_write_does_not_reach_the_next_use_of_its_file(void **state)
+{
+	struct order stalled, other;
+	struct mk_segment *g;
+
+	(void)state;
+	mk_journal_pwrite = stalling_pwrite;
+	assert_int_equal(mk_workers_start(MANY, NULL, NULL), 0);
+	open_with(MANY, 1 << 18, 2 << 18, 0);
+	g = atomic_load(&mk_journal.current);
+	stall_with_record(&stalled, 0);
+	order_post(&other, 1, 1, 2);
+	WAIT_FOR(atomic_load(&other.t.done));
+	start_a_new_segment();
+	atomic_store(&mk_journal.has_asked, true);
+	drop_range(0, 2, 1);
+	WAIT_FOR(mk_journal_blocked_ms() > 50 || atomic_load(&mk_journal.spare) != NULL);
+	atomic_store(&may_stall, false);
+	WAIT_FOR(atomic_load(&stalled.t.done) && atomic_load(&mk_journal.spare) != NULL);
+	start_a_new_segment();
+	assert_ptr_equal(atomic_load(&mk_journal.current), g);
+	assert_current_file_has(0);
+	mk_journal_freeze();
+	mk_workers_stop();
+	mk_journal_close();
+}
+
+static void write_and_keep_some(struct mk_worker *w, void *round)
+{
+	unsigned from = (*(unsigned *)round * MANY + w->index) * 8;
+
+	for (unsigned i = from; i < from + 8; i++) {
+		struct mk_stanza *s = stanza_make(i);
+		int64_t position = mk_journal_write(s);
+
+		assert_true(position > 0 || position == -MK_EIO || position == -MK_ELIMIT);
+		if (position > 0 && i % 61 == 0)
+			held[i] = s;
+		else
+			mk_stanza_unref(&s);
+		if (i % 3 == 0)
+			mk_journal_flush();
+	}
+}
+
+/* Files are filled, reused, moved and given up under the workers' hands. */
+static void test_all_workers_write_while_syncs_fail_and_records_move(void **state)
+{
+	enum { TURNS = 150, ALL = TURNS * MANY * 8 };
+	static bool is_kept[ALL];
+	struct mk_journal_stats st;
+	unsigned kept = 0;
+
+	(void)state;
+	fail_reset();
+	assert_int_equal(mk_workers_start(MANY, NULL, NULL), 0);
+	open_with(MANY, 32768, 32 * 32768, 0);
+	for (unsigned round = 0; round < TURNS; round++) {
+		struct task task = task_for(0);
+
+		if (round % 20 == 10)
+			atomic_store(&fail_next, 1);
+		on_worker(round % MANY, task_wait_newest, &task);
+		mk_workers_call_together(write_and_keep_some, &round);
+		WAIT_FOR(atomic_load(&task.done));
+	}
+	mk_journal_stats(&st);
+	atomic_store(&fail_next, 0);
+	mk_journal_freeze();
+	for (unsigned i = 0; i < ALL; i++)
+		kept += is_kept[i] = held[i] != NULL;
+	drop_range(0, ALL, 1);
+	mk_workers_stop();
+	mk_journal_close();
+	assert_true(st.errors > 0 && kept > ALL / 61 / 2);
+	assert_int_equal(atomic_load(&synced_again), 0);
+	assert_int_equal(look(2), kept);
+	for (unsigned i = 0; i < ALL; i++)
+		assert_int_equal(seen[i], is_kept[i]);
+}
+
 /* ---- machines that stop ------------------------------------------------------------ */
 
 static int no_sync(int fd)
@@ -1997,7 +2218,7 @@ static void test_another_version_is_refused(void **state)
 
 /* ---- processes that die -------------------------------------------------------------- */
 
-enum { ROUNDS = 200, CHILD_STANZAS = 40000 };
+enum { ROUNDS = 200, CHILD_STANZAS = 40000, CHILD_WORKERS = 8 };
 enum { NONE, WRITTEN, RETIRING, RETIRED };
 static _Atomic uint8_t *fate;          /* shared with the child             */
 static _Atomic uint32_t *begun;
@@ -2019,14 +2240,14 @@ struct child {
 	struct mk_stanza *ring[64];
 	unsigned number[64];
 };
-static struct child children[2];
+static struct child children[CHILD_WORKERS];
 
 static void child_write(struct mk_task *t)
 {
 	struct child *c = MK_CONTAINER(t, struct child, t);
 	unsigned written[20], n = 0;
 
-	for (unsigned i = 0; i < 20 && c->next < c->from + CHILD_STANZAS / 2; i++) {
+	for (unsigned i = 0; i < 20 && c->next < c->from + CHILD_STANZAS / mk_worker_count; i++) {
 		unsigned slot = (c->seed = c->seed * 1103515245 + 12345) >> 16 & 63;
 		struct mk_stanza *s = stanza_make(c->next);
 
@@ -2037,7 +2258,7 @@ static void child_write(struct mk_task *t)
 			p->s = c->ring[slot];
 			p->number = c->number[slot];
 			atomic_store(&fate[p->number], RETIRING);
-			mk_worker_post(mk_worker(c->seed >> 24 & 1), &p->m);
+			mk_worker_post(mk_worker((c->seed >> 24) % mk_worker_count), &p->m);
 			c->ring[slot] = NULL;
 		}
 		if (mk_journal_write(s) > 0) {
@@ -2057,24 +2278,22 @@ static void child_write(struct mk_task *t)
 	mk_worker_at_turn_end(&c->t);
 }
 
-static void child_begin(void *arg)
+static void child_begin(struct mk_worker *w, void *seed)
 {
-	struct child *c = arg;
+	struct child *c = &children[w->index];
 
-	c->from = c->next = mk_self->index * (CHILD_STANZAS / 2);
+	c->seed = *(unsigned *)seed + w->index;
+	c->from = c->next = mk_self->index * (CHILD_STANZAS / mk_worker_count);
 	c->t.run = child_write;
 	child_write(&c->t);
 }
 
-static void child_run(unsigned seed)
+static void child_run(unsigned seed, unsigned workers)
 {
-	mk_workers_start(2, NULL, NULL);
-	if (try_open(2, 16384, 16 * 16384, 1) < 0)
+	mk_workers_start(workers, NULL, NULL);
+	if (try_open(workers, 16384, (int64_t)workers * 8 * 16384, 1) < 0)
 		_exit(1);
-	for (unsigned i = 0; i < 2; i++) {
-		children[i].seed = seed + i;
-		on_worker(i, child_begin, &children[i]);
-	}
+	mk_workers_call_together(child_begin, &seed);
 	for (;;)
 		pause();
 }
@@ -2096,7 +2315,7 @@ static void test_what_was_written_survives_kill(void **state)
 		memset((void *)fate, 0, CHILD_STANZAS + 64);
 		child = fork();
 		if (child == 0)
-			child_run(seed);
+			child_run(seed, round % 2 == 0 ? 2 : CHILD_WORKERS);
 		WAIT_FOR(atomic_load(begun) != 0);
 		nanosleep(&moment, NULL);      /* any moment will do            */
 		kill(child, SIGKILL);
@@ -2191,6 +2410,10 @@ int main(void)
 		T(test_a_mark_without_a_place_on_disk),
 		cmocka_unit_test_setup_teardown(test_a_full_btrfs, setup, teardown_btrfs),
 		T(test_letting_go_and_moving_at_once),
+		T(test_one_file_and_one_sync_serve_all_workers),
+		T(test_a_stalled_worker_holds_no_other_up_and_leaves_no_gap),
+		T(test_a_late_write_does_not_reach_the_next_use_of_its_file),
+		T(test_all_workers_write_while_syncs_fail_and_records_move),
 		T(test_a_record_retired_during_its_move_stays_retired),
 		T(test_a_torn_tail_is_left_out),
 		T(test_a_flipped_bit_is_reported_and_costs_one_record_at_most),

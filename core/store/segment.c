@@ -2,7 +2,7 @@
  * store/segment.c - the journal's files: making, appending, removing
  *
  * A slot is taken under the lock; after that a segment is its maker's until its
- * state is SPARE or USED. Records are put by one thread, the segment's worker.
+ * state is SPARE or USED. A slot's lock and its base outlive its files.
  */
 #include "store/journal.h"
 #include "store/segment.h"
@@ -24,6 +24,7 @@
 #include "base/ban.h"
 
 #define SLOTS_PER_FILE 32
+#define EXTRA_SLOTS 4                  /* for files beyond max_bytes            */
 #define BLOCK 4096u                    /* what a file system writes at least    */
 #define FLUSH_AT (256u * 1024)         /* unwritten bytes that don't wait for the end of the turn */
 #define BUFFER_KEPT (32u * 1024)       /* a larger buffer is freed after its write */
@@ -57,77 +58,179 @@ static uint32_t block_end(const struct mk_segment *g, uint32_t offset)
 	return end < mk_records_end(g->bytes) ? end : mk_records_end(g->bytes);
 }
 
+/* Under g->lock. A write of the records before end has returned this errno, or 0. */
+static void note_write(struct mk_segment *g, uint32_t end, int error)
+{
+	struct mk_buf *b = &g->unwritten;
+	uint32_t written = atomic_load_explicit(&g->written, memory_order_relaxed);
+
+	if (g->write_error != 0)
+		return;
+	if (error != 0) {
+		g->write_error = error;
+		atomic_store(&g->is_torn, true);
+	} else if (end > written) {
+		b->n -= end - written;
+		memmove(b->p, b->p + (end - written), b->n);
+		if (b->n == 0 && b->cap > BUFFER_KEPT)
+			mk_buf_free(b);
+		atomic_store_explicit(&g->written, end, memory_order_release);
+	}
+}
+
 /*
  * Under g->lock. A write that enters a new block is padded with zeros to the end of it. The zeros mark the
- * end of the records, and the kernel need not read the block first.
+ * end of the records, and the kernel need not read the block first. The lock is kept, because the zeros
+ * could otherwise overwrite the records of a later write.
  */
-static void write_unwritten(struct mk_segment *g)
+static void write_over_old_bytes(struct mk_segment *g)
 {
 	struct mk_buf *b = &g->unwritten;
 	size_t padding = 0;
 
-	if (b->n == 0 || g->write_error != 0)
-		return;
 	if (g->used >= g->zeroed) {
 		g->zeroed = block_end(g, g->used);
 		padding = g->zeroed - g->used;
 		memset(mk_buf_need(b, padding), 0, padding);
 	}
-	g->write_error = write_fully(g->fd, b->p, b->n + padding, g->used - (uint32_t)b->n);
-	if (g->write_error != 0)
-		atomic_store(&g->is_torn, true);
-	else if (b->cap > BUFFER_KEPT)
-		mk_buf_free(b);
-	else
-		mk_buf_clear(b);
+	note_write(g, g->used, write_fully(g->fd, b->p, b->n + padding, g->used - (uint32_t)b->n));
+}
+
+/* Under g->lock, which is released during the write. */
+static void write_over_zeros(struct mk_segment *g)
+{
+	uint32_t end = g->used, n = (uint32_t)g->unwritten.n;
+	char *copy = memcpy(mk_realloc(NULL, n), g->unwritten.p, n);
+	int error;
+
+	g->writers++;
+	pthread_mutex_unlock(&g->lock);
+	error = write_fully(g->fd, copy, n, end - n);
+	mk_free(copy);
+	pthread_mutex_lock(&g->lock);
+	g->writers--;
+	note_write(g, end, error);
+	pthread_cond_broadcast(&g->write_ended);
+}
+
+/* Under g->lock, which may be released meanwhile. Writes the records that begin before this offset. */
+static void write_before(struct mk_segment *g, uint32_t offset)
+{
+	while (g->unwritten.n != 0 && g->write_error == 0 && g->used - g->unwritten.n < offset) {
+		if (g->has_old_bytes)
+			write_over_old_bytes(g);
+		else if (g->writers < MK_SEGMENT_WRITERS && (g->zeroing == 0 || g->used <= g->zeroing))
+			write_over_zeros(g);
+		else
+			pthread_cond_wait(&g->write_ended, &g->lock);
+	}
+}
+
+/* Afterwards no thread writes to g's file, until g gets new records. */
+static void end_writes(struct mk_segment *g)
+{
+	pthread_mutex_lock(&g->lock);
+	while (g->writers != 0)
+		pthread_cond_wait(&g->write_ended, &g->lock);
+	mk_buf_free(&g->unwritten);
+	atomic_store(&g->written, g->used);
+	g->write_error = 0;
+	pthread_mutex_unlock(&g->lock);
+}
+
+static mk_mark *put_locked(struct mk_segment *g, const struct mk_record_data *d, uint8_t mark)
+{
+	size_t bytes = mk_record_bytes(d);
+	mk_mark *m = mk_segment_mark(g, g->used);
+
+	if (MK_UNLIKELY(atomic_load_explicit(&g->is_torn, memory_order_relaxed) ||
+	                bytes > mk_records_end(g->bytes) - g->used))
+		return NULL;
+	mk_record_encode(&g->unwritten, d, g->seed);
+	g->used += (uint32_t)bytes;
+	g->records++;
+	atomic_fetch_add_explicit(&g->live, 1, memory_order_relaxed);
+	atomic_store_explicit(m, mark, memory_order_relaxed);
+	atomic_store_explicit(&g->has_new_records, true, memory_order_release);
+	if (g->unwritten.n >= FLUSH_AT)
+		write_before(g, g->used);
+	return m;
 }
 
 mk_mark *mk_segment_put(struct mk_segment *g, const struct mk_record_data *d, uint8_t mark)
 {
-	mk_mark *m = NULL;
+	mk_mark *m;
 
 	pthread_mutex_lock(&g->lock);
-	if (MK_LIKELY(!atomic_load_explicit(&g->is_torn, memory_order_relaxed))) {
-		m = mk_segment_mark(g, g->used);
-		mk_record_encode(&g->unwritten, d, g->seed);
-		g->used += (uint32_t)mk_record_bytes(d);
-		g->records++;
-		atomic_store_explicit(m, mark, memory_order_relaxed);
-		atomic_store_explicit(&g->has_new_records, true, memory_order_release);
-		if (g->unwritten.n >= FLUSH_AT)
-			write_unwritten(g);
-	}
+	m = put_locked(g, d, mark);
 	pthread_mutex_unlock(&g->lock);
 	return m;
 }
 
-bool mk_segment_flush(struct mk_segment *g)
+mk_mark *mk_segment_put_current(struct mk_segment *g, const struct mk_record_data *d, uint8_t mark)
+{
+	mk_mark *m;
+
+	pthread_mutex_lock(&g->lock);
+	m = atomic_load(&g->is_current) ? put_locked(g, d, mark) : NULL;
+	pthread_mutex_unlock(&g->lock);
+	return m;
+}
+
+uint32_t mk_segment_room(struct mk_segment *g)
+{
+	uint32_t room;
+
+	pthread_mutex_lock(&g->lock);
+	room = mk_records_end(g->bytes) - g->used;
+	pthread_mutex_unlock(&g->lock);
+	return room;
+}
+
+void mk_segment_end_current(struct mk_segment *g)
 {
 	pthread_mutex_lock(&g->lock);
-	write_unwritten(g);
+	atomic_store(&g->is_current, false);
 	pthread_mutex_unlock(&g->lock);
+}
+
+bool mk_segment_flush(struct mk_segment *g, const mk_mark *last)
+{
+	if (last == NULL || !mk_segment_is_written(g, last)) {
+		pthread_mutex_lock(&g->lock);
+		write_before(g, last != NULL ? mk_segment_offset(g, last) + 1 : g->used);
+		pthread_mutex_unlock(&g->lock);
+	}
 	return !atomic_load(&g->is_torn);
 }
 
 /*
- * Under g->lock. The first write to a preallocated block changes the file's metadata, which the next sync
- * must write too. While syncs are small, that would cost more than the records, so zeros are written ahead
- * for many syncs at once. One large write would be cached as a large folio, hence one write per block.
+ * Under g->lock, which is released during each write. The first write to a preallocated block changes the
+ * file's metadata, which the next sync must write too. While syncs are small, that would cost more than the
+ * records, so zeros are written ahead for many syncs at once. One large write would be cached as a large
+ * folio, hence one write per block. They begin well ahead, as records that reach such a block have to wait.
  */
 static void fill_ahead(struct mk_segment *g)
 {
 	static const char zeros[BLOCK];
-	uint32_t until = block_end(g, g->used + FILL_AHEAD);
+	uint32_t until = block_end(g, g->used + FILL_AHEAD + FILL_AHEAD / 8);
+	int error = 0;
 
-	if (g->is_reused || g->used - g->synced > FILL_AHEAD / 4 || g->zeroed - g->used > BLOCK)
+	if (g->has_old_bytes || g->used - g->synced > FILL_AHEAD / 4 || g->zeroed > g->used + FILL_AHEAD / 8)
 		return;
-	while (g->zeroed < until) {
-		uint32_t end = block_end(g, g->zeroed);
+	/* If the disk has failed, the next record will find out. */
+	while (error == 0) {
+		uint32_t from = g->zeroed > g->used ? g->zeroed : block_end(g, g->used);
 
-		/* If the disk has failed, the next record will find out. */
-		if (write_fully(g->fd, zeros, end - g->zeroed, g->zeroed) != 0)
+		if (from >= until)
 			return;
-		g->zeroed = end;
+		g->zeroing = from;
+		pthread_mutex_unlock(&g->lock);
+		error = write_fully(g->fd, zeros, block_end(g, from) - from, from);
+		pthread_mutex_lock(&g->lock);
+		g->zeroing = 0;
+		g->zeroed = block_end(g, from);
+		pthread_cond_broadcast(&g->write_ended);
 	}
 }
 
@@ -155,7 +258,7 @@ static int sync_file(struct mk_segment *g, bool with_marks)
 	int error;
 
 	pthread_mutex_lock(&g->lock);
-	write_unwritten(g);
+	write_before(g, g->used);
 	error = g->write_error;
 	if (error == 0 && atomic_load(&g->is_current))
 		fill_ahead(g);
@@ -174,21 +277,25 @@ struct mk_segment_reader mk_segment_reader(struct mk_segment *g, uint32_t ahead)
 	struct mk_segment_reader r = { .fd = g->fd, .seed = g->seed, .ahead = ahead };
 
 	pthread_mutex_lock(&g->lock);
-	write_unwritten(g);
 	r.end = g->used;
-	r.tail = (struct mk_str){ g->unwritten.p, g->unwritten.n };
+	write_before(g, r.end);
+	if (g->write_error != 0) {
+		r.end = g->used;
+		r.tail = (struct mk_str){ g->unwritten.p, g->unwritten.n };
+	}
 	pthread_mutex_unlock(&g->lock);
 	return r;
 }
 
 /* ---- making and removing ---------------------------------------------------- */
 
-static void name_make(struct mk_segment *g, unsigned worker, uint64_t seq)
+static void name_make(struct mk_segment *g, uint64_t seq)
 {
-	snprintf(g->name, sizeof(g->name), "w%u-%012llu.mkj", worker, (unsigned long long)seq);
+	g->seq = seq;
+	snprintf(g->name, sizeof(g->name), "w0-%012llu.mkj", (unsigned long long)seq);
 }
 
-/* "w<worker>-<seq>.mkj" */
+/* "w<worker>-<seq>.mkj". Releases up to 0.3.0 had files for each worker. */
 bool mk_segment_name_parse(const char *name, uint64_t *seq_out)
 {
 	char *end;
@@ -207,6 +314,19 @@ static uint64_t next_seq(struct mk_segments *s)
 	return atomic_fetch_add(&s->seq, 1) + 1;
 }
 
+/* All workers take the lock, each for less time than it takes to sleep and wake. */
+static void slot_init(struct mk_segment *g, char *base)
+{
+	pthread_mutexattr_t attr;
+
+	pthread_mutexattr_init(&attr);
+	pthread_mutexattr_settype(&attr, PTHREAD_MUTEX_ADAPTIVE_NP);
+	pthread_mutex_init(&g->lock, &attr);
+	pthread_mutexattr_destroy(&attr);
+	pthread_cond_init(&g->write_ended, NULL);
+	g->base = base;
+}
+
 static struct mk_segment *slot_take(struct mk_segments *s, uint32_t bytes, int64_t limit)
 {
 	struct mk_segment *g = NULL;
@@ -219,10 +339,9 @@ static struct mk_segment *slot_take(struct mk_segments *s, uint32_t bytes, int64
 			i++;
 		if (i < s->slots) {
 			g = &s->of[i];
-			g->base = s->area + ((size_t)i << s->shift);
 			g->fd = -1;
 			if (i >= atomic_load(&s->top)) {
-				pthread_mutex_init(&g->lock, NULL);
+				slot_init(g, s->area + ((size_t)i << s->shift));
 				atomic_store(&s->top, i + 1);
 			}
 			atomic_fetch_add(&s->taken, 1);
@@ -266,6 +385,7 @@ void mk_segment_drop(struct mk_segments *s, struct mk_segment *g)
 {
 	if (g->is_dropped)
 		return;
+	end_writes(g);
 	if (g->name[0] != '\0' && unlinkat(s->dir_fd, g->name, 0) < 0 && errno != ENOENT)
 		mk_log(NULL, MK_WARN, "a journal file can't be removed", "file=%s/%s error=%s",
 		       s->dir, g->name, strerror(errno));
@@ -274,10 +394,6 @@ void mk_segment_drop(struct mk_segments *s, struct mk_segment *g)
 	 * file's blocks stay until the slot is free. */
 	(void)mmap(g->base, mk_records_begin(g->bytes), PROT_READ | PROT_WRITE,
 	           MAP_FIXED | MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
-	pthread_mutex_lock(&g->lock);
-	mk_buf_free(&g->unwritten);
-	g->write_error = 0;
-	pthread_mutex_unlock(&g->lock);
 	unmap_whole(g);
 	if (g->fd >= 0)
 		close(g->fd);
@@ -313,7 +429,7 @@ void mk_segment_free(struct mk_segments *s, struct mk_segment *g)
 	atomic_store(&g->is_suspect, false);
 	atomic_store(&g->is_pinned, false);
 	atomic_store(&g->is_moved, false);
-	g->is_dropped = g->is_reused = g->is_loaded = false;
+	g->is_dropped = g->is_loaded = false;
 	g->name[0] = '\0';
 	atomic_store(&g->state, MK_SEGMENT_FREE);
 	atomic_fetch_sub(&s->taken, 1);
@@ -341,7 +457,7 @@ struct mk_segment *mk_segment_new(struct mk_segments *s, uint32_t bytes, int64_t
 		*err_out = -MK_ELIMIT;
 		return NULL;
 	}
-	name_make(g, 0, next_seq(s));
+	name_make(g, next_seq(s));
 	g->fd = openat(s->dir_fd, g->name, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
 	if (g->fd < 0) {
 		g->name[0] = '\0';
@@ -366,15 +482,24 @@ fail:
 	return NULL;
 }
 
-struct mk_segment *mk_segment_placeholder(struct mk_segments *s, unsigned worker)
+/* It takes the lock, because a worker may still flush the records that g had before. */
+static void begin_records(struct mk_segment *g, uint32_t offset)
+{
+	pthread_mutex_lock(&g->lock);
+	g->used = g->zeroed = g->synced = offset;
+	atomic_store(&g->written, offset);
+	g->records = 0;
+	pthread_mutex_unlock(&g->lock);
+}
+
+struct mk_segment *mk_segment_placeholder(struct mk_segments *s)
 {
 	struct mk_segment *g = slot_take(s, MK_SEGMENT_MIN, INT64_MAX);
 
-	mk_assert(g != NULL);                  /* each worker has slots         */
+	mk_assert(g != NULL);                  /* EXTRA_SLOTS                   */
 	mk_segment_drop(s, g);
-	g->worker = worker;
-	g->used = g->zeroed = g->synced = mk_records_end(g->bytes);
-	g->records = 0;
+	g->seq = 0;
+	begin_records(g, mk_records_end(g->bytes));
 	atomic_store(&g->state, MK_SEGMENT_SPARE);
 	return g;
 }
@@ -404,15 +529,29 @@ static int clear_marks(struct mk_segment *g)
 	return atomic_load(&g->is_torn) ? ENOSPC : 0;
 }
 
-int mk_segment_arm(struct mk_segments *s, struct mk_segment *g, unsigned worker)
+/*
+ * Writes over old bytes take turns, which would hold many workers up. So for them the file system makes the
+ * old records read as zeros, if it can. That writes no data and keeps the blocks, but costs some metadata.
+ */
+static bool clear_records(const struct mk_segments *s, const struct mk_segment *g)
+{
+	uint32_t begin = mk_records_begin(g->bytes);
+
+	return s->has_many_workers &&
+	       fallocate(g->fd, FALLOC_FL_ZERO_RANGE, begin, mk_records_end(g->bytes) - begin) == 0;
+}
+
+int mk_segment_arm(struct mk_segments *s, struct mk_segment *g)
 {
 	char old[sizeof(g->name)];
 	uint64_t seq = next_seq(s);
-	struct mk_segment_head h = mk_segment_head_make(worker, seq, g->bytes);
+	struct mk_segment_head h = mk_segment_head_make(seq, g->bytes);
+	bool is_reused = atomic_load(&g->state) == MK_SEGMENT_USED;
 	int error;
 
+	end_writes(g);
 	memcpy(old, g->name, sizeof(old));
-	name_make(g, worker, seq);
+	name_make(g, seq);
 	if (renameat(s->dir_fd, old, s->dir_fd, g->name) < 0) {
 		mk_log(NULL, MK_ERROR, "a journal file can't be renamed",
 		       "dir=%s from=%s to=%s error=%s", s->dir, old, g->name, strerror(errno));
@@ -420,9 +559,8 @@ int mk_segment_arm(struct mk_segments *s, struct mk_segment *g, unsigned worker)
 		return -MK_EIO;
 	}
 	atomic_store(&s->dir_is_dirty, true);
-	g->is_reused = atomic_load(&g->state) == MK_SEGMENT_USED;
 	error = write_heads(g, &h);
-	if (error == 0 && g->is_reused)
+	if (error == 0 && is_reused)
 		error = clear_marks(g);
 	if (error != 0) {
 		mk_log(NULL, MK_ERROR, "a journal file can't be prepared", "file=%s/%s error=%s", s->dir,
@@ -430,9 +568,8 @@ int mk_segment_arm(struct mk_segments *s, struct mk_segment *g, unsigned worker)
 		return -MK_EIO;
 	}
 	g->seed = h.seed;
-	g->worker = worker;
-	g->used = g->zeroed = g->synced = mk_records_begin(g->bytes);
-	g->records = 0;
+	g->has_old_bytes = is_reused && !clear_records(s, g);
+	begin_records(g, mk_records_begin(g->bytes));
 	atomic_store(&g->live, 0);
 	atomic_store(&g->is_dirty, true);
 	atomic_store(&g->state, MK_SEGMENT_SPARE);
@@ -505,6 +642,7 @@ int mk_segments_open(struct mk_segments *s, const char *dir, uint32_t segment_by
 	s->dir = mk_strdup(dir);
 	s->segment_bytes = segment_bytes;
 	s->max_bytes = max_bytes;
+	s->has_many_workers = workers > MK_SEGMENT_WRITERS;
 	pthread_mutex_init(&s->lock, NULL);
 	if (mkdir(dir, 0700) < 0 && errno != EEXIST) {
 		mk_diag_add(d, "journal directory %s can't be made: %s", dir, strerror(errno));
@@ -533,10 +671,10 @@ int mk_segments_open(struct mk_segments *s, const char *dir, uint32_t segment_by
 	files *= 2;
 	/* Slots whose file is gone may still have stanzas tied to them, hence
 	 * many more than files can be: addresses cost nothing. */
-	s->slots = (unsigned)(max_bytes / segment_bytes) * SLOTS_PER_FILE + workers * 4 + files;
+	s->slots = (unsigned)(max_bytes / segment_bytes) * SLOTS_PER_FILE + EXTRA_SLOTS + files;
 	do {
 		s->area = reserve(NULL, (size_t)s->slots << s->shift);
-	} while (s->area == MAP_FAILED && (s->slots /= 2) > workers * 4 + files);
+	} while (s->area == MAP_FAILED && (s->slots /= 2) > EXTRA_SLOTS + files);
 	if (s->area == MAP_FAILED) {
 		mk_diag_add(d, "there is no address space for the journal: %s", strerror(errno));
 		goto fail;
@@ -583,6 +721,7 @@ void mk_segments_close(struct mk_segments *s)
 		mk_free((void *)(uintptr_t)s->of[i].replaced);
 		mk_buf_free(&s->of[i].unwritten);
 		pthread_mutex_destroy(&s->of[i].lock);
+		pthread_cond_destroy(&s->of[i].write_ended);
 	}
 	if (s->area != NULL)
 		mk_guard_remove(s->area);

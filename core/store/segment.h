@@ -4,6 +4,10 @@
  * Records are collected in memory and appended by one write. They are not written through a mapping: a
  * small store there dirties a whole folio, which can be 2 MB, and each sync writes all of it.
  *
+ * All workers append to one segment. A thread that needs its records in the file writes all that no finished
+ * write has covered, without a lock. It may repeat the bytes of a write that is still under way. So it does not
+ * wait for a thread that has lost its CPU, and the file never has a gap.
+ *
  * Only the marks are mapped, in single pages. Any thread can change one without a system call, and the change
  * survives the process at once. A stanza points to its record's mark. All marks are mapped into slots of one
  * reserved range, so a shift finds the segment.
@@ -11,9 +15,9 @@
  * A segment is torn if a write has failed, or if a mark has found no place on the disk, even though the
  * file's blocks exist (btrfs; base/guard.c puts memory in the place of that page). Its records must be moved.
  *
- * States: FREE (no file), MAKING (no header yet), SPARE (ready for its worker),
- * USED. The sync thread makes, reuses and removes; a worker without a spare
- * makes one for itself. A slot is free again once no stanza is tied to one of
+ * States: FREE (no file), MAKING (no header yet), SPARE (ready to be written),
+ * USED. The sync thread makes, reuses and removes; a worker that finds no spare
+ * makes one. A slot is free again once no stanza is tied to one of
  * its records.
  */
 #ifndef MK_STORE_SEGMENT_H
@@ -24,6 +28,8 @@
 #include "store/segment_file.h"
 
 struct mk_diag;
+
+#define MK_SEGMENT_WRITERS 4           /* at a time, which bounds the bytes that are repeated */
 
 enum mk_segment_state { MK_SEGMENT_FREE, MK_SEGMENT_MAKING, MK_SEGMENT_SPARE,
 	MK_SEGMENT_USED };
@@ -43,20 +49,23 @@ struct mk_segment {
 	/* fixed while USED */
 	char name[48];                 /* in the directory                      */
 	uint32_t seed;
-	unsigned worker;               /* who writes it, or moves its records   */
+	uint64_t seq;                  /* the number in its name, unless it is loaded */
 	bool is_loaded;                /* an earlier process wrote it: never reused */
-	/* Under lock. Only its worker changes used and records, so it may read them without. */
+	bool has_old_bytes;            /* behind its records; otherwise there are zeros */
+	/* Under lock. used and records do not change once is_current has ended. */
 	pthread_mutex_t lock;
+	pthread_cond_t write_ended;
 	uint32_t used, records;        /* used: the offset of the next record   */
-	struct mk_buf unwritten;       /* the records just before used          */
-	uint32_t zeroed;               /* the file has zeros from its last record up to here */
+	struct mk_buf unwritten;       /* the records from written to used      */
+	_Atomic uint32_t written;      /* may be read without the lock          */
+	unsigned writers;              /* threads that write without the lock   */
+	uint32_t zeroed;               /* zeros have been written up to here    */
+	uint32_t zeroing;              /* the block that is getting them, or 0  */
 	int write_error;               /* errno of a failed write; unwritten then stays as it is */
-	/* its worker's */
-	int64_t moved_at;              /* position of its worker; set before is_moved */
 	/* any thread */
 	_Atomic uint8_t state;
 	_Atomic uint32_t live;         /* stanzas tied to it, one more while it is written */
-	_Atomic bool is_current;       /* being written                         */
+	_Atomic bool is_current;       /* being written; cleared under lock     */
 	_Atomic bool has_new_records;  /* since it was last synced              */
 	_Atomic bool is_dirty;         /* its header or marks must be synced    */
 	_Atomic bool is_suspect;       /* could not be synced; never tried again */
@@ -69,7 +78,7 @@ struct mk_segment {
 	uint32_t synced;               /* used, at the last sync                */
 	char *whole;                   /* the file, mapped only for msync; or NULL */
 	mk_usec marks_paid_at;         /* each sync of the marks moves it ahead */
-	bool is_reused;                /* it has been filled before             */
+	uint64_t moved_at;             /* the journal's good_rounds at its move */
 	bool is_dropped;               /* the file is gone, the slot is not     */
 };
 
@@ -81,6 +90,7 @@ struct mk_segments {
 	struct mk_segment *of;         /* slots of them                         */
 	uint32_t segment_bytes;
 	int64_t max_bytes;
+	bool has_many_workers;         /* more than MK_SEGMENT_WRITERS          */
 	pthread_mutex_t lock;          /* taking a slot                         */
 	_Atomic int64_t bytes;         /* of all files                          */
 	_Atomic unsigned taken, top;   /* slots; those from top on never were   */
@@ -96,8 +106,7 @@ extern int (*mk_journal_fdatasync)(int fd);
 extern ssize_t (*mk_journal_pwrite)(int fd, const void *p, size_t n, off_t offset);
 
 /* Makes the directory if it is missing and locks it; -MK_ECONFLICT: another
- * process has it, -MK_EIO. workers bounds how many segments may be beyond
- * max_bytes. Messages go to d (may be NULL). */
+ * process has it, -MK_EIO. Messages go to d (may be NULL). */
 int  mk_segments_open(struct mk_segments *s, const char *dir, uint32_t segment_bytes,
 	int64_t max_bytes, unsigned workers, struct mk_diag *d);
 /* Another process may open the directory. */
@@ -120,11 +129,6 @@ static inline mk_mark *mk_segment_mark(const struct mk_segment *g, uint32_t offs
 static inline uint32_t mk_segment_offset(const struct mk_segment *g, const mk_mark *m)
 {
 	return (uint32_t)((const char *)m - g->base - MK_SEGMENT_HEAD) * MK_RECORD_ALIGN;
-}
-/* Bytes of records that still fit. Its worker. */
-static inline uint32_t mk_segment_room(const struct mk_segment *g)
-{
-	return mk_records_end(g->bytes) - g->used;
 }
 /* Bytes of records that fit into a new segment. */
 static inline uint32_t mk_segments_capacity(const struct mk_segments *s)
@@ -151,24 +155,36 @@ static inline bool mk_segments_has_room(struct mk_segments *s)
  * be segment_bytes, and on a full disk the file is smaller. */
 struct mk_segment *mk_segment_new(struct mk_segments *s, uint32_t bytes, int64_t limit, int *err_out);
 /* A SPARE segment without a file and without room, for a start on a full disk. */
-struct mk_segment *mk_segment_placeholder(struct mk_segments *s, unsigned worker);
+struct mk_segment *mk_segment_placeholder(struct mk_segments *s);
 /* A slot in state USED for an existing file; takes fd. NULL: its marks can't be mapped (errno). */
 struct mk_segment *mk_segment_adopt(struct mk_segments *s, const char *name, int fd, uint32_t bytes);
 /* Whether name is that of a segment, and its number. */
 bool mk_segment_name_parse(const char *name, uint64_t *seq_out);
-/* Empty, under a new name and seed, for this worker; state SPARE. -MK_EIO if it
+/* Empty, under a new name and seed; state SPARE. -MK_EIO if it
  * can't be renamed, or written to. */
-int  mk_segment_arm(struct mk_segments *s, struct mk_segment *g, unsigned worker);
+int  mk_segment_arm(struct mk_segments *s, struct mk_segment *g);
 /* Removes the file. The slot stays taken, and its memory may still be written. */
 void mk_segment_drop(struct mk_segments *s, struct mk_segment *g);
 /* Drops it, unless that is done, and frees the slot. Nobody is tied to it. */
 void mk_segment_free(struct mk_segments *s, struct mk_segment *g);
 
-/* Adds a record to the end of g, which has room for it. It is in memory until mk_segment_flush. NULL: g is
- * torn. Its worker. */
+/* Adds a record to the end of g, and counts it in g->live. It is in memory until mk_segment_flush. NULL: g is
+ * torn, or has no room. For a segment that only the caller knows. */
 mk_mark *mk_segment_put(struct mk_segment *g, const struct mk_record_data *d, uint8_t mark);
-/* Writes the records that are in memory. false: g is torn. Any thread. */
-bool mk_segment_flush(struct mk_segment *g);
+/* The same for any thread, even if g has been freed meanwhile. Also NULL if g is not current. */
+mk_mark *mk_segment_put_current(struct mk_segment *g, const struct mk_record_data *d, uint8_t mark);
+/* Bytes of records that still fit. */
+uint32_t mk_segment_room(struct mk_segment *g);
+/* g gets no further record. */
+void mk_segment_end_current(struct mk_segment *g);
+/* Whether the record with this mark is in the file. */
+static inline bool mk_segment_is_written(const struct mk_segment *g, const mk_mark *m)
+{
+	return mk_segment_offset(g, m) < atomic_load_explicit(&g->written, memory_order_acquire);
+}
+/* Writes the records up to the one with this mark, or all for NULL. false: g is torn. Any thread, even if g has
+ * been freed meanwhile. */
+bool mk_segment_flush(struct mk_segment *g, const mk_mark *last);
 /* Flushes and syncs. 0, or an errno: then g must never be synced again. One thread at a time. */
 int  mk_segment_sync(struct mk_segment *g);
 /* The same, but the header and the marks may stay unsynced. */
@@ -178,8 +194,8 @@ struct mk_segment_reader mk_segment_reader(struct mk_segment *g, uint32_t ahead)
 
 /* ---- segment_space.c ------------------------------------------------------- */
 
-/* Keeps disk space for a few small segments of each worker, in the file DIR.reserve. */
-void mk_segments_open_reserve(struct mk_segments *s, unsigned workers);
+/* Keeps disk space for a few small segments, in the file DIR.reserve. */
+void mk_segments_open_reserve(struct mk_segments *s);
 void mk_segments_refill_reserve(struct mk_segments *s);
 /* Allocates the blocks of a new file, and may lower g->bytes for that. 0 or an errno. */
 int  mk_segment_allocate(struct mk_segments *s, struct mk_segment *g);

@@ -66,9 +66,9 @@ void mk_record_encode(struct mk_buf *out, const struct mk_record_data *d, uint32
 	out->n += bytes;
 }
 
-struct mk_segment_head mk_segment_head_make(unsigned worker, uint64_t seq, uint32_t file_bytes)
+struct mk_segment_head mk_segment_head_make(uint64_t seq, uint32_t file_bytes)
 {
-	struct mk_segment_head h = { .magic = MAGIC, .version = MK_SEGMENT_VERSION, .worker = worker,
+	struct mk_segment_head h = { .magic = MAGIC, .version = MK_SEGMENT_VERSION,
 		.seq = seq, .bytes = file_bytes, .created_ms = mk_wall_ms() };
 
 	mk_random(&h.seed, sizeof h.seed);

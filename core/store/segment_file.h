@@ -27,7 +27,7 @@
 
 struct mk_segment_head {
 	uint64_t magic;                /* 0: the file was created, but never used */
-	uint32_t version, worker;
+	uint32_t version, worker;      /* worker: 0 after 0.3.0                 */
 	uint64_t seq;
 	int64_t bytes, created_ms;
 	uint32_t seed;
@@ -92,7 +92,7 @@ static inline size_t mk_record_bytes(const struct mk_record_data *d)
 /* Appends mk_record_bytes(d) bytes to out, which holds only whole records. */
 void mk_record_encode(struct mk_buf *out, const struct mk_record_data *d, uint32_t seed);
 /* A valid header with a new seed. */
-struct mk_segment_head mk_segment_head_make(unsigned worker, uint64_t seq, uint32_t file_bytes);
+struct mk_segment_head mk_segment_head_make(uint64_t seq, uint32_t file_bytes);
 
 /* Read-ahead would cache the marks in large folios, and one changed mark dirties a whole folio. */
 void mk_segment_file_no_readahead(int fd);

@@ -65,7 +65,6 @@ static void copy_to_new_file(void *arg, uint32_t offset, uint8_t mark, const str
 	/* A torn segment fails its sync, and the start with it. */
 	if (m == NULL)
 		return;
-	atomic_fetch_add(&f->segment->live, 1);
 	f->fn(f->arg, m, d);
 }
 
@@ -93,6 +92,7 @@ static int load_in_place(struct file *f)
 		return -MK_EIO;
 	g->seed = f->scan.head.seed;
 	g->used = f->scan.used;
+	atomic_store(&g->written, g->used);
 	g->records = f->scan.records;
 	f->segment = g;
 	return scan_again(f, g->fd, keep_in_place);
@@ -104,7 +104,7 @@ static int convert(struct file *f)
 	int r = -MK_EIO;
 	struct mk_segment *g = mk_segment_new(f->all, mk_segment_bytes_for(f->live_bytes), INT64_MAX, &r);
 
-	if (g == NULL || mk_segment_arm(f->all, g, 0) < 0)
+	if (g == NULL || mk_segment_arm(f->all, g) < 0)
 		return -MK_EIO;
 	g->is_loaded = true;
 	atomic_store(&g->state, MK_SEGMENT_USED);

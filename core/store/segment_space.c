@@ -14,7 +14,7 @@
 #include "base/ban.h"
 
 #define SMALL_BYTES      (1u << 20)
-#define SMALL_PER_WORKER 3             /* one that drains, one in use, and a spare */
+#define SMALL_FILES      3             /* one that drains, one in use, and a spare */
 #define STEP_BYTES       (64 << 10)
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
@@ -48,14 +48,19 @@ void mk_segments_refill_reserve(struct mk_segments *s)
 	pthread_mutex_unlock(&lock);
 }
 
-void mk_segments_open_reserve(struct mk_segments *s, unsigned workers)
+void mk_segments_open_reserve(struct mk_segments *s)
 {
 	struct mk_buf path = { 0 };
+	struct stat st;
 
 	mk_buf_printf(&path, "%s.reserve", s->dir);
 	s->reserve_fd = open(mk_buf_z(&path), O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
 	if (s->reserve_fd >= 0)
-		s->reserve_bytes = (int64_t)small_bytes(s) * SMALL_PER_WORKER * workers;
+		s->reserve_bytes = (int64_t)small_bytes(s) * SMALL_FILES;
+	/* Releases up to 0.3.0 kept as much for each worker. */
+	if (s->reserve_fd >= 0 && fstat(s->reserve_fd, &st) == 0 &&
+	    st.st_blocks * 512 > s->reserve_bytes + SMALL_BYTES)
+		(void)!ftruncate(s->reserve_fd, 0);
 	mk_buf_free(&path);
 	mk_segments_refill_reserve(s);
 }

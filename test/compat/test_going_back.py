@@ -13,7 +13,10 @@ import time
 import pytest
 
 from mk import text
+from mk.backends import metric
 from mk.light import Light
+from mk.server import BUILD
+from support.journal import assert_received, send_to_silent_reader
 from support.releases import BEFORE_0_2, BEFORE_0_3, LAST, RELEASES, Cluster, install, send_acknowledged
 
 HERE = os.path.dirname(os.path.abspath(__file__))
@@ -81,6 +84,21 @@ def test_a_server_with_rows_in_every_table(make_server, sm, release, old_build, 
     server.start()
     assert_delivered([login(reader.account)])
     newer_plugins.check(server, notes)
+
+
+@pytest.mark.parametrize("is_back, before, after", [(True, 16, 3), (False, 16, 3), (False, 1, 16)])
+def test_a_killed_server_with_another_number_of_workers(make_server, sm, is_back, before, after):
+    """The last release has files for each worker, and this version has one for all."""
+    builds = [BUILD, os.path.join(RELEASES, LAST, "build")][::1 if is_back else -1]
+    server = make_server({"storage": {**SQLITE["storage"], "journal": {"segment": "64KB"}},
+                          "server": {"workers": before}}, start=False)
+    install(server, builds[0])
+    reader, bodies = send_to_silent_reader(server.start(), sm)
+    server.kill()
+    install(server, builds[1])
+    server.config["server"]["workers"] = after
+    assert_received(server.start(), sm, reader, bodies)
+    assert metric(server, "journal_errors_total") == 0
 
 
 @pytest.mark.simulated(only=True)

@@ -58,7 +58,8 @@ PARTS = {
                "region_features", "upgrade_plugins", only="block|privacy")]),
     "journal": Part(
         [f"core/store/{name}.c"
-         for name in ("journal", "journal_open", "journal_sync", "segment", "segment_file", "segment_load")],
+         for name in ("journal", "journal_append", "journal_move", "journal_open", "journal_sync", "segment",
+                      "segment_file", "segment_load")],
         ["core/store/journal_test", *wire("kill9"), *wire("power_cut", only="journal")]),
     "erasure": Part(
         ["core/account/admin.c::remov|erase", "core/account/removal.c",

@@ -288,6 +288,27 @@ SHOWN int posix_fallocate(int fd, off_t offset, off_t bytes)
 	return resized(fd, REAL(posix_fallocate)(fd, offset, bytes));
 }
 
+/* Only FALLOC_FL_ZERO_RANGE changes what a file holds. */
+SHOWN int fallocate(int fd, int mode, off_t offset, off_t bytes)
+{
+	uint64_t inode = mode == FALLOC_FL_ZERO_RANGE ? inode_of(fd) : 0;
+	char *zeros;
+	int r;
+
+	if (inode == 0)
+		return REAL(fallocate)(fd, mode, offset, bytes);
+	zeros = calloc(1, (size_t)bytes);
+	if (zeros == NULL)
+		abort();
+	lock();
+	r = REAL(fallocate)(fd, mode, offset, bytes);
+	if (r == 0)
+		record_write(inode, (size_t)offset, zeros, (size_t)bytes);
+	free(zeros);
+	unlock();
+	return r;
+}
+
 /* ---- syncs --------------------------------------------------------------------------- */
 
 /* Syncs the bytes from `begin` to before `end`. */

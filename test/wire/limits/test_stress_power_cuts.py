@@ -24,6 +24,11 @@ def test_nothing_acknowledged_is_lost(tmp_path):
     assert p.returncode == 0 and "40 cuts without a loss" in p.stdout, p.stdout + p.stderr
 
 
+def test_nothing_acknowledged_is_lost_with_many_workers(tmp_path):
+    p = power_cuts(tmp_path, "--short", "--patience", "30", "--workers", "16")
+    assert p.returncode == 0 and "40 cuts without a loss" in p.stdout, p.stdout + p.stderr
+
+
 def test_a_disk_that_ignores_syncs_fails(tmp_path):
     p = power_cuts(tmp_path, "--cuts", "40", "--steps", "20", "--ignore-syncs", "--fail-fast", "--patience=0")
     assert p.returncode == 1 and "1 cuts that FAILED" in p.stdout, p.stdout + p.stderr
