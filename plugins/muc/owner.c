@@ -9,6 +9,8 @@
 
 #include "admin.h"
 
+#include <strings.h>
+
 /* Hidden: the admins and owners whom the form has shown, with spaces between them; see was_shown. */
 #define VAR_SHOWS_ADMINS "{urn:meerkat:muc}shows_admins"
 #define VAR_SHOWS_OWNERS "{urn:meerkat:muc}shows_owners"
@@ -27,12 +29,20 @@ struct config_limits muc_limits(struct mk_inst *i)
 	};
 }
 
+/* Its resource begins with "movim", or with "Movim." after Bind 2. */
+static bool is_movim(const struct mk_jid *client)
+{
+	const struct mk_str resource = mk_jid_resource(client), name = MK_STR("movim");
+
+	return resource.n >= name.n && strncasecmp(resource.p, name.p, name.n) == 0;
+}
+
 static struct config_limits limits_for(const struct room *r, struct mk_iq_req *q)
 {
 	struct config_limits l = muc_limits(r->inst);
 
 	l.is_for_app = !mk_jid_eq(mk_iq_from(q), r->jid);
-	l.may_cut_lists = l.is_for_app && mk_workaround(r->inst, &wa_cut_lists);
+	l.may_cut_lists = is_movim(mk_iq_from(q)) && mk_workaround(r->inst, &wa_cut_lists);
 	l.may_miss_checkbox = l.is_for_app && mk_workaround(r->inst, &wa_password_checkbox);
 	l.keeps_private_archive = mk_workaround(r->inst, &wa_private_archive);
 	return l;
@@ -255,12 +265,13 @@ static void configured(struct room *r, struct mk_iq_req *q, struct room_change *
 		room_occupants_each(r, give_voice, NULL);
 }
 
-static bool can_encrypt(const struct config *c) { return c->is_members_only && c->whois == WHOIS_ANYONE; }
-
 /* Dino asks for the features of a locked room when it enters, and again only after a notice. */
 static bool tells_first_settings(const struct room *r, const struct config *c)
 {
-	return can_encrypt(c) != can_encrypt(&r->conf) && mk_workaround(r->inst, &wa_first_settings) &&
+	int codes[4];
+
+	config_changes(&r->conf, c, codes);
+	return codes[0] != 0 && mk_workaround(r->inst, &wa_first_settings) &&
 	       !mk_workaround(r->inst, &wa_fewer_notices);
 }
 

@@ -41,11 +41,11 @@ struct mk_workaround wa_temporary_archives = MK_WORKAROUND("muc.temporary-archiv
 struct mk_workaround wa_room_preferences = MK_WORKAROUND_REF("mam.room-preferences");
 struct mk_workaround wa_nfkc_resources = MK_WORKAROUND_REF("core.nfkc-resources");
 struct mk_workaround wa_cut_lists = MK_WORKAROUND("muc.cut-lists", MK_FOR_APPS,
-	"A form with at most one admin and one owner demotes nobody from a longer list, since Movim submits "
-	"only one address of each.");
+	"Movim submits only one address of a room's admins and of its owners. So such a form demotes nobody "
+	"if its sender's resource begins with `movim`.");
 struct mk_workaround wa_first_settings = MK_WORKAROUND("muc.first-settings", MK_FOR_APPS,
-	"If its first form makes a room private, the room announces the change, since Dino offers encryption "
-	"only then.");
+	"If its first form changes a room's settings, the room announces that, since Dino shows the name and "
+	"offers encryption only then.");
 struct mk_workaround wa_password_checkbox = MK_WORKAROUND("muc.password-checkbox", MK_FOR_APPS,
 	"A new password protects a room even if its checkbox in the form is not set.");
 struct mk_workaround wa_private_archive = MK_WORKAROUND("muc.private-archive", MK_FOR_APPS,

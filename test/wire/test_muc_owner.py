@@ -309,7 +309,6 @@ def send_form(room, c, form, **changes):
 
 
 def room_with_two(muc, rank):
-    """Lists with one address would be taken for Movim's."""
     room, x, y, z = muc.populated("x", "y", "z")
     for c in x, y:
         room.affiliation(muc.owner, c.bare, rank)

@@ -140,26 +140,38 @@ def test_a_notice_of_a_new_member_is_not_stored(muc):
 
 
 @pytest.mark.workaround("muc.cut-lists")
-def test_a_form_with_one_value_in_each_field_demotes_nobody(muc):
+@pytest.mark.parametrize("resource", ["movim8fK2", "Movim.Xq3a9b/0123"])
+def test_a_form_with_one_value_in_each_field_demotes_nobody(muc, resource):
     """Movim submits the last address of each list."""
-    room = muc.room()
+    room, movim = muc.room(), muc.person(account=muc.owner.account, resource=resource)
     people = {a: ["%s%d@%s" % (a, k, muc.server.domain) for k in (1, 2)] for a in ("admin", "owner")}
     room.configure(muc.owner, roomadmins=people["admin"], roomowners=people["owner"] + [muc.owner.bare])
-    room.configure(muc.owner, **{var.split("_")[1]: values[-1:]
-                                 for var, values in room.config(muc.owner).items() if "config_room" in var})
+    room.configure(movim, **{var.split("_")[1]: values[-1:]
+                             for var, values in room.config(muc.owner).items() if "config_room" in var})
     assert room.jids(muc.owner, "admin") == people["admin"]
     assert room.jids(muc.owner, "owner") == sorted(people["owner"] + [muc.owner.bare])
-    assert "keep their rank" in "".join(map(to_str, room.got(muc.owner)))
-    room.configure(muc.owner, roomadmins=people["admin"][:1])
+    assert "keep their rank" in "".join(map(to_str, room.got(movim)))
+    room.configure(movim, roomadmins=people["admin"][:1])
     assert room.jids(muc.owner, "admin") == people["admin"][:1]
 
 
 @pytest.mark.workaround("muc.cut-lists")
-def test_an_owner_outside_the_room_learns_that_nobody_was_demoted(muc):
-    room, absent = muc.room(), muc.person()
-    room.configure(muc.owner, roomowners=[muc.owner.bare, absent.bare])
-    room.configure(absent, roomadmins=[], roomowners=[absent.bare])
-    assert "keep their rank" in "".join(map(to_str, room.got(absent)))
+def test_an_owner_inside_the_room_learns_that_nobody_was_demoted(muc):
+    room, movim = muc.room(), muc.person(resource="movim1")
+    room.join(movim)
+    room.configure(muc.owner, roomowners=[muc.owner.bare, movim.bare])
+    room.configure(movim, roomadmins=[], roomowners=[movim.bare])
+    assert "keep their rank" in "".join(map(to_str, room.got(movim)))
+
+
+@pytest.mark.parametrize("rank", ["admin", "owner"])
+def test_the_form_of_any_other_app_demotes_down_to_one_address(muc, rank):
+    """XEP-0045 10.2"""
+    room, (stays, goes) = muc.room(), ("%s@%s" % (user, muc.server.domain) for user in ("stays", "goes"))
+    lists = {"roomadmins": [stays], "roomowners": [muc.owner.bare]}
+    room.configure(muc.owner, **{**lists, "room%ss" % rank: lists["room%ss" % rank] + [goes]})
+    room.configure(muc.owner, **lists)
+    assert goes not in room.jids(muc.owner, rank)
 
 
 @pytest.mark.parametrize("type_", ["groupchat", "chat"])
