@@ -223,10 +223,8 @@ static int may_replace(struct call *c, const struct node *n, const struct who *w
 static int find_or_make(struct call *c, const struct publication *p, struct node *n)
 {
 	struct who w;
-	int err = node_get(c, p->node, n);
+	int err = node_get_or_make(c, p->node, &p->wish, n);
 
-	if (err == -MK_ENOENT)
-		err = node_make(c, p->node, &p->wish, n);
 	if (err == REFUSED && p->preconditions != NULL && mk_workaround(c->inst, &wa_errors) &&
 	    (c->refusal.error == MK_ERR_NOT_ACCEPTABLE || c->refusal.error == MK_ERR_BAD_REQUEST))
 		return refuse(c, MK_ERR_CONFLICT, "precondition-not-met", NULL);

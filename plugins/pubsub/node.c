@@ -104,8 +104,8 @@ int node_make(struct call *c, const char *name, const struct wish *w, struct nod
 	if (!is_admin(c) &&
 	    mk_quota_fits(c->inst, quota, (struct mk_quota_amount){ (int64_t)there, -1 }, 1, 0) < 0)
 		return refuse_quota(c, quota, "max-nodes-exceeded");
-	*out = (struct node){ .name = name, .creator = creator, .created_ms = mk_wall_ms(),
-		.version = MK_NEW };
+	*out = (struct node){ .name = name, .creator = creator, .version = MK_NEW,
+		.created_ms = w->is_placeholder ? 0 : mk_wall_ms() };
 	config_of_new(c, &out->config);
 	if (c->at.is_account)
 		config_suit(&out->config, name);
@@ -116,6 +116,19 @@ int node_make(struct call *c, const char *name, const struct wish *w, struct nod
 	}
 	err = apply(c, w, &out->config);
 	return err == 0 ? collections_check(c, out, NULL) : err;
+}
+
+int node_get_or_make(struct call *c, const char *name, const struct wish *w, struct node *out)
+{
+	int err = node_get(c, name, out);
+
+	if (err == 0 ? !is_placeholder(c, out) : err != -MK_ENOENT)
+		return err;
+	const uint64_t version = err == 0 ? out->version : MK_NEW;
+
+	err = node_make(c, name, w, out);
+	out->version = version;
+	return err;
 }
 
 struct node_write { struct call *call; struct node *node; node_write_fn *write; void *arg; };
@@ -160,6 +173,17 @@ static int put_empty(struct call *c, struct node *n, void *arg)
 	return node_put(c, n, NULL);
 }
 
+static int replace_placeholder(struct call *c, struct node *n)
+{
+	struct node old;
+	const int err = node_get(c, n->name, &old);
+
+	if (err < 0 || !is_placeholder(c, &old))
+		return err < 0 && err != -MK_ENOENT ? err : -MK_ECONFLICT;
+	n->version = old.version;
+	return node_put(c, n, &old.config.collections);
+}
+
 /* XEP-0248 5.3: what became of a node. */
 static void tell_collections(struct call *c, const struct node *n, const char *what)
 {
@@ -182,8 +206,8 @@ int node_create(struct call *c, const char *name, const struct wish *w)
 
 	if (err == 0)
 		err = children_check(c, &n, w->form, &moves);
-	if (err == 0)
-		err = node_store(c, &n, put_empty, NULL);
+	if (err == 0 && (err = node_store(c, &n, put_empty, NULL)) == -MK_ECONFLICT && c->at.is_account)
+		err = replace_placeholder(c, &n);
 	if (err == -MK_ECONFLICT)
 		return refuse(c, MK_ERR_CONFLICT, NULL, NULL);
 	if (err < 0)
@@ -292,6 +316,8 @@ int node_configure(struct call *c, const char *name, const struct wish *w)
 	for (int k = 0; err == -MK_ECONFLICT && k < TRIES; k++) {
 		err = node_own(c, name, &n);
 		before = n.config;
+		if (err == 0 && is_placeholder(c, &n))
+			n.created_ms = mk_wall_ms();
 		if (err == 0)
 			err = apply(c, w, &n.config);
 		if (err == 0)

@@ -283,15 +283,12 @@ static void configure(struct call *c, struct config *config, const struct mk_ele
 	}
 }
 
-static int node_get_or_make(struct call *c, const char *name, struct node *n)
+static int node_for_import(struct call *c, const char *name, struct node *n)
 {
 	static const struct wish nothing;
-	int err = node_get(c, name, n);
+	const int err = node_get_or_make(c, name, &nothing, n);
 
-	if (err != -MK_ENOENT)
-		return err;
-	err = node_make(c, name, &nothing, n);
-	if (err == 0 && !c->at.is_account) {
+	if (err == 0 && n->version == MK_NEW && !c->at.is_account) {
 		n->created_ms = 0;
 		n->config.access = ACCESS_WHITELIST;   /* unless its configuration says more */
 	}
@@ -307,7 +304,7 @@ static int make_collections(struct call *c, const struct texts *names)
 	for (uint32_t k = 0; err == 0 && k < names->n; k++) {
 		if (*names->v[k] == '\0')
 			continue;
-		err = node_get_or_make(c, names->v[k], &n);
+		err = node_for_import(c, names->v[k], &n);
 		if (err == 0 && is_foreign(c, &n))
 			return REFUSED;
 		if (err == 0 && n.version == MK_NEW) {
@@ -359,7 +356,7 @@ static int make_node(struct call *c, const char *name, const struct mk_elem *e, 
 	int err = -MK_ECONFLICT;
 
 	for (int k = 0; err == -MK_ECONFLICT && k < TRIES; k++) {
-		err = node_get_or_make(c, name, &n);
+		err = node_for_import(c, name, &n);
 		if (err < 0)
 			break;
 		if (is_foreign(c, &n)) {

@@ -155,7 +155,7 @@ struct node {
 	const char *name;
 	struct config config;
 	const char *creator;           /* bare JID; NULL for an account's node  */
-	int64_t created_ms;            /* 0: a service's node that was imported */
+	int64_t created_ms;            /* 0: imported at a service; placeholder */
 	int64_t items, last;           /* number of items; seq of the newest    */
 	uint64_t version;              /* of the row; MK_NEW: there is none yet */
 	/* At an account: an item that was published while the node had no affiliations, or 0. While it is the
@@ -167,6 +167,11 @@ struct node {
 static inline bool keeps_items(const struct node *n)
 {
 	return n->config.persists != 0 && n->config.node_type == TYPE_LEAF;
+}
+/* An empty node that the server has created for a reader. It gives way to the one that the owner creates. */
+static inline bool is_placeholder(const struct call *c, const struct node *n)
+{
+	return c->at.is_account && n->created_ms == 0 && n->items == 0;
 }
 /* Whether contacts get its events without a subscription. */
 static inline bool goes_to_contacts(const struct call *c, const struct node *n)
@@ -323,9 +328,12 @@ struct wish {
 	const struct mk_pubsub_option *options;
 	uint32_t n;
 	bool is_push;                  /* a new node is a push node (push.h)    */
+	bool is_placeholder;           /* the server creates it for a reader    */
 };
 /* Initialises a new node with this name, without storing it. */
 int node_make(struct call *c, const char *name, const struct wish *w, struct node *out);
+/* The node as it is stored, or a new one as from node_make. */
+int node_get_or_make(struct call *c, const char *name, const struct wish *w, struct node *out);
 /* Returns write(c, n, arg), which stores n. If n is new at a service, its creator's quota is enforced. */
 typedef int node_write_fn(struct call *c, struct node *n, void *arg);
 int node_store(struct call *c, struct node *n, node_write_fn *write, void *arg);

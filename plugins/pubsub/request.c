@@ -399,7 +399,7 @@ static int find_for_reading(struct call *c, const char *name, struct node *out)
 	if (err != REFUSED || !needs_empty_bookmarks(c, name))
 		return err;
 	/* This is refused if another request has just created it. */
-	err = node_create(c, name, &(struct wish){ 0 });
+	err = node_create(c, name, &(struct wish){ .is_placeholder = true });
 	return err == 0 || err == REFUSED ? node_find(c, name, out) : err;
 }
 

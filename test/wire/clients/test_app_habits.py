@@ -96,6 +96,33 @@ def test_a_new_account_has_an_empty_list_of_bookmarks(server, online):
                         access_model="whitelist").get("type") == "result"
 
 
+@pytest.mark.parametrize("by", ["publish", "create", "configure"])
+def test_the_empty_list_of_bookmarks_gives_way_to_the_first_node_of_an_app(server, online, by):
+    anna, = online(server, 1)
+    node, item = Node(anna.bare, BOOKMARKS), "<conference xmlns='%s'/>" % BOOKMARKS
+    ok(node.items(anna))
+    if by != "publish":
+        ok(getattr(node, by)(anna, max_items="128"))
+        assert node.create(anna).get("type") == "error"
+    ok(node.publish(anna, "a@rooms.test", item, max_items="128"))
+    assert node.create(anna).get("type") == "error"
+    assert node.publish(anna, "b@rooms.test", item, max_items="64").get("type") == "error"
+    assert len(items(ok(node.items(anna)))) == 1
+
+
+@pytest.mark.workaround("muc.first-settings")
+@pytest.mark.parametrize("by", ["owner", "operator"])
+@pytest.mark.parametrize("field", ["roomname", "roomdesc"])
+def test_dino_learns_the_first_name_of_its_room(muc, by, field):
+    room = muc.address()
+    room.join(muc.owner)
+    if by == "owner":
+        room.configure(muc.owner, **{field: "Garden"})
+    else:
+        muc.server.ctl("muc", "config", room.jid, field + "=Garden")
+    assert any(name(e) == "message" and 104 in codes(e) for e in room.got(muc.owner))
+
+
 @pytest.mark.workaround("muc.first-settings")
 def test_dino_learns_that_its_new_room_has_become_private(muc):
     room = muc.address()
