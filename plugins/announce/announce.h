@@ -7,6 +7,11 @@
 #include <meerkat/plugin.h>
 
 struct announce_conf { int64_t rate; };
+/* An instance's data, which broadcast_start allocates. */
+struct announce_state {
+	uint64_t seen_news;            /* broadcast.c                           */
+	_Atomic int64_t next_due_ns;   /* line.c: when the rate allows a message */
+};
 
 enum { SENT, MOTDS };                  /* metrics                               */
 

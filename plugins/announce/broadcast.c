@@ -48,7 +48,6 @@ static const char *const states[] = { "running", "finished", "abort-error", "abo
 /* Counts the hints that a new broadcast may exist. Each instance remembers the last value that it has
  * seen. */
 static _Atomic uint64_t news = 1;
-struct seen { uint64_t news; };
 
 /* ---- sending ---------------------------------------------------------------------------------- */
 
@@ -122,12 +121,12 @@ static bool is_ours(const struct mk_inst *i, const struct mk_row *row)
 
 static void step(struct mk_inst *i, struct mk_store *st)
 {
-	struct seen *seen = mk_inst_data(i);
+	struct announce_state *state = mk_inst_data(i);
 	uint64_t now = atomic_load(&news);
 	struct mk_cursor c = { .table = &broadcast_table };
 	uint32_t running = 0;
 
-	if (seen->news == now)
+	if (state->seen_news == now)
 		return;
 	MK_EACH_ROW(row, st, &c)
 		if (row->v[B_STATE].as.i == RUNNING && is_ours(i, row)) {
@@ -135,7 +134,7 @@ static void step(struct mk_inst *i, struct mk_store *st)
 			go_on(i, st, row);
 		}
 	if (c.status == MK_STORE_OK && running == 0)
-		seen->news = now;
+		state->seen_news = now;
 }
 
 static void on_news(struct mk_inst *i, struct mk_str key)
@@ -148,7 +147,7 @@ int broadcast_start(struct mk_inst *i)
 {
 	int r = mk_cluster_cache(i, "broadcast", on_news);
 
-	mk_inst_set_data(i, mk_alloc(sizeof(struct seen)));
+	mk_inst_set_data(i, mk_alloc(sizeof(struct announce_state)));
 	return r < 0 ? r : mk_cluster_every(i, STEP_MS, step);
 }
 

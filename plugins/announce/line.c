@@ -2,7 +2,8 @@
  * announce/line.c - each worker's queue of announcements
  *
  * Sending a hundred thousand at once would delay users' own messages. So ten times a second, a
- * timer sends as many as the rate allows.
+ * timer sends as many as the rate allows. The workers share the rate, because one of them may have all
+ * the work.
  */
 #include "announce.h"
 
@@ -23,7 +24,6 @@ struct line {
 	struct mk_inst *inst;
 	struct item *first, **end;
 	struct mk_timer *timer;
-	int64_t credit;                /* thousandths of a message              */
 	int64_t newest;                /* the highest id announced              */
 };
 static uint32_t slot;                  /* struct line *: one for each host type */
@@ -134,16 +134,28 @@ static bool serve(struct line *l, const struct item *one)
 	return true;
 }
 
-static void run_line(struct mk_inst *i, void *data)
+/* Whether the rate allows another message now. Time that a late timer has left unused is made up for. */
+static bool take_from_rate(struct mk_inst *i)
 {
 	const struct announce_conf *c = mk_inst_conf(i);
+	struct announce_state *s = mk_inst_data(i);
+	const int64_t now_ns = mk_now_usec() * 1000, oldest_ns = now_ns - INT64_C(2000000) * TICK_MS;
+	int64_t due_ns = atomic_load(&s->next_due_ns);
+
+	while (due_ns <= now_ns)
+		if (atomic_compare_exchange_weak(&s->next_due_ns, &due_ns,
+		    (due_ns > oldest_ns ? due_ns : oldest_ns) + INT64_C(1000000000) / c->rate))
+			return true;
+	return false;
+}
+
+static void run_line(struct mk_inst *i, void *data)
+{
 	struct line *l = data;
 	struct item *one;
 
 	l->timer = NULL;
-	l->credit += c->rate * TICK_MS / atomic_load(&workers);
-	while ((one = l->first) != NULL && l->credit >= 1000 && serve(l, one)) {
-		l->credit -= 1000;
+	while ((one = l->first) != NULL && (one->after != NULL || take_from_rate(i)) && serve(l, one)) {
 		l->first = one->next;
 		if (l->first == NULL)
 			l->end = &l->first;
@@ -151,8 +163,6 @@ static void run_line(struct mk_inst *i, void *data)
 	}
 	if (l->first != NULL)
 		l->timer = mk_timer_start(i, TICK_MS, run_line, l);
-	else
-		l->credit = 0;
 }
 
 static void add(struct mk_inst *i, struct item one)

@@ -1,5 +1,7 @@
 """Words of the administrators to all users: those online, all accounts, a message of the day."""
 
+import time
+
 import pytest
 
 import mk
@@ -46,6 +48,18 @@ def test_who_is_offline_gets_it_later(s, connect):
     s.ctl("announce", "all", DOMAIN, "Our address changes.")
     assert heard(here) == "Our address changes."
     assert heard(connect(away, server=s, presence="")) == "Our address changes."
+
+
+@pytest.mark.simulated(only=True)
+@pytest.mark.parametrize("command", ["all", "online"])
+def test_the_rate_holds_for_the_node_however_many_workers_it_has(make_server, connect, command):
+    s = make_server({"server": {"workers": 16},
+                     "host_types": {"people": {"plugins": {"announce": {"rate": 5}}}}})
+    people = [connect(s.account(), server=s, presence="") for _ in range(20)]
+    began = time.monotonic()
+    s.ctl("announce", command, DOMAIN, "Hello")
+    assert [heard(c) for c in people] == ["Hello"] * 20
+    assert 3.5 < time.monotonic() - began < 4.5
 
 
 def test_each_user_gets_the_message_of_the_day_once(s, connect):
