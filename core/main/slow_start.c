@@ -6,6 +6,9 @@
  */
 #include "main/slow_start.h"
 
+#include <signal.h>
+#include <unistd.h>
+
 #include "base/cluster_ops.h"
 #include "base/log.h"
 #include "base/thread.h"
@@ -21,6 +24,7 @@
 #define SILENT_USEC INT64_C(6000000)   /* longer than a join takes after a crash */
 #define POLL_USEC   INT64_C(50000)
 #define EXTEND_USEC INT64_C(30000000)  /* between two requests for more time    */
+#define STOP_USEC   INT64_C(3000000)   /* for the main thread to obey a stop    */
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static pthread_cond_t ended = PTHREAD_COND_INITIALIZER;
@@ -29,6 +33,7 @@ static struct {
 	bool has_thread, is_open;
 	const char *step;              /* in which the main thread is, or NULL  */
 	mk_usec opens_at, extends_at;
+	mk_usec stops_at;              /* 0: nobody has asked for a stop        */
 	enum mk_waiting cause;
 	mk_usec announces_at;          /* that cause; INT64_MAX: it is announced */
 } start;
@@ -123,13 +128,38 @@ void mk_slow_start_poll(void)
 	mk_calls_run();
 }
 
+static bool is_asked_to_stop(void)
+{
+	sigset_t pending;
+
+	sigpending(&pending);
+	return mk_calls_quit() || sigismember(&pending, SIGTERM) || sigismember(&pending, SIGINT);
+}
+
+/* A call to storage can't be interrupted. Nobody is served yet, and each step is safe against a crash. */
+static void exit_if_asked(void)
+{
+	if (!is_asked_to_stop())
+		return;
+	if (start.stops_at == 0)
+		start.stops_at = mk_now_usec() + STOP_USEC;
+	if (mk_now_usec() < start.stops_at)
+		return;
+	mk_log(NULL, MK_NOTICE, "server has stopped during its start; the next start repeats the step", "step=%s",
+		start.step);
+	mk_notify("STOPPING=1");
+	_exit(0);
+}
+
 static void *stand_in(void *arg)
 {
 	(void)arg;
 	pthread_mutex_lock(&lock);
 	while (start.has_thread)
-		if (!mk_cond_wait(&ended, &lock, mk_now_usec() + POLL_USEC) && start.step != NULL)
+		if (!mk_cond_wait(&ended, &lock, mk_now_usec() + POLL_USEC) && start.step != NULL) {
+			exit_if_asked();
 			mk_slow_start_poll();
+		}
 	pthread_mutex_unlock(&lock);
 	mk_jid_thread_end();
 	return NULL;

@@ -173,6 +173,22 @@ def test_a_start_that_hangs_in_one_call_says_so(make_server):
     assert is_ready(s)
 
 
+@pytest.mark.parametrize("by", [signal.SIGTERM, signal.SIGINT, "command"])
+def test_a_start_that_hangs_in_one_call_can_be_stopped(make_server, connect, by):
+    s = make_server({"storage": {"default": "sqlite", "backends": {"sqlite": {}}}}, start=False)
+    sim.break_disk(s.path("data", "meerkat.db-wal"), sim.Disk.HANGS)
+    try:
+        hear(s.start(wait=False), "EXTEND_TIMEOUT_USEC", "connects to storage")
+        if by == "command":
+            s.ctl("stop")
+        else:
+            s.process.send_signal(by)
+        assert s.process.wait(5) == 0
+    finally:
+        sim.repair_disk(s.path("data"))
+    connect(s.start().account(), server=s).ping()
+
+
 def test_a_node_without_a_lease_names_the_missing_nodes(cluster):
     a, b, c = cluster(3, detector=True)
     b.kill()
