@@ -1,5 +1,6 @@
 libcore_a_SOURCES += core/domain/running.c core/domain/claim.c core/domain/claim.h core/domain/domain.c core/domain/domain.h \
-	core/domain/former.c core/domain/named.c core/domain/region.c core/domain/region.h core/domain/reserved.c \
+	core/domain/former.c core/domain/known_services.c \
+	core/domain/named.c core/domain/region.c core/domain/region.h core/domain/reserved.c \
 	core/domain/service.c core/domain/sid.c core/domain/traffic.c core/domain/traffic.h
 pkginclude_HEADERS += core/include/meerkat/compatibility.h core/include/meerkat/region.h core/include/meerkat/reserve.h \
 	core/include/meerkat/running.h

@@ -80,6 +80,7 @@ int mk_claim_add(struct mk_inst *i, const struct mk_claim *c)
 		return MK_REGISTRATION_INVALID(i,
 			"size and stanza are required; needs_load, load and loaded go together");
 	mk_list_push(&i->claims, &r->node);
+	mk_known_services_add(mk_strz(host));
 	return 0;
 }
 
@@ -158,8 +159,8 @@ bool mk_claim_may_return(const struct mk_jid *j)
 {
 	const struct mk_str name = mk_jid_domain(j);
 
-	return !mk_claim_is_here(j) && (mk_domain_find_any(name.p, name.n) != NULL ||
-	       mk_claim_parent(j) != NULL || mk_claim_is_reserved(j) || mk_claim_elsewhere_has_ended());
+	return !mk_claim_is_here(j) && (mk_domain_find_any(name.p, name.n) != NULL || mk_claim_is_reserved(j) ||
+	       mk_claim_elsewhere_has_ended() || (mk_claim_parent(j) != NULL && mk_known_services_have(name)));
 }
 
 bool mk_claim_any(const struct mk_jid *j, struct mk_claim_at *out)

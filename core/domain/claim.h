@@ -19,6 +19,10 @@ struct mk_claim_at {
 bool mk_claim_find(const struct mk_jid *j, struct mk_claim_at *out);
 /* Whether nobody here serves j, and the reason may be a stopped plugin or component, or a disabled domain. */
 bool mk_claim_may_return(const struct mk_jid *j);
+/* known_services.c. host is a domain or "LABEL.@HOST@", and name a domain. fn runs under a lock. */
+void mk_known_services_add(struct mk_str host);
+bool mk_known_services_have(struct mk_str name);
+void mk_known_services_each(void (*fn)(void *arg, const char *host), void *arg);
 /* Finds the claim on the address of a user of d. This costs nothing as long as nobody claims any. */
 extern _Atomic uint32_t mk_claimed_users;
 bool mk_claim_of_user(const struct mk_jid *j, struct mk_domain *d, struct mk_claim_at *out);

@@ -202,6 +202,8 @@ static void add(struct named *x, bool is_elsewhere)
 		add_row(now, k + (k >= at), all->row[k]);
 	if (!is_elsewhere)
 		add_row(now, at, x);
+	if (!is_elsewhere && !is_users(x))
+		mk_known_services_add(mk_strz(x->entry.r->claim.host));
 	publish(now, all);
 }
 

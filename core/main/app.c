@@ -473,6 +473,7 @@ static int start_all(struct mk_patience *p, struct mk_diag *d)
 		mk_cluster_linked->promises_start(c);
 	if ((r = mk_app_check_plugins(c, d)) < 0 || (r = mk_last_run_check_settings(c, d)) < 0)
 		return r;
+	mk_last_run_load_services(c);
 	mk_commands_start(&for_ctl);
 	if (!takes_over)
 		mk_slow_start_begin();

@@ -3,7 +3,7 @@
  *
  * The file has a line for each file with settings. If such a file, other than the main one, sets a host
  * type's retention, a further line is "retention TYPE MS FILE". That line is needed only until the database
- * has this node's values (retention/delay.h).
+ * has this node's values (retention/delay.h). A line "service HOST" names a service that a plugin has offered.
  */
 #include "main/last_run.h"
 
@@ -16,6 +16,7 @@
 #include "base/log.h"
 #include "conf/value.h"
 #include "conf/yaml.h"
+#include "domain/claim.h"
 #include "main/retention_clock.h"
 #include "retention/delay.h"
 #include "store/copy.h"
@@ -24,6 +25,7 @@
 #include "base/ban.h"
 
 #define FILE_MAX (16 << 20)
+#define SERVICE  "service "
 
 static const char *path_of(const struct mk_config *c, struct mk_arena *a)
 {
@@ -166,6 +168,20 @@ int mk_last_run_check_storage(const struct mk_config *c, struct mk_diag *d)
 	return -MK_ECONFLICT;
 }
 
+void mk_last_run_load_services(const struct mk_config *c)
+{
+	struct mk_arena *a = mk_arena_new();
+	const char *at = read_record(c, a);
+
+	while (at != NULL && (at = strstr(at, "\n" SERVICE)) != NULL) {
+		at += strlen("\n" SERVICE);
+		mk_known_services_add((struct mk_str){ at, strcspn(at, "\n") });
+	}
+	mk_arena_free(&a);
+}
+
+static void add_service(void *text, const char *host) { mk_buf_printf(text, SERVICE "%s\n", host); }
+
 void mk_last_run_record(const struct mk_config *c)
 {
 	struct mk_arena *a = mk_arena_new();
@@ -186,6 +202,7 @@ void mk_last_run_record(const struct mk_config *c)
 			mk_buf_printf(&text, "retention %s %lld %s\n", c->types[i].name, (long long)ms,
 				n->file);
 	}
+	mk_known_services_each(add_service, &text);
 	const char *path = path_of(c, a);
 
 	if (!mk_streq(mk_buf_z(&text), read_record(c, a)) && mk_file_replace(path, text.p, text.n) < 0) {

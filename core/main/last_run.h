@@ -18,6 +18,8 @@ int  mk_last_run_check_settings(const struct mk_config *c, struct mk_diag *d);
 int  mk_last_run_check_storage(const struct mk_config *c, struct mk_diag *d);
 /* Whether the last run had a longer retention, and did not store it in the database. */
 bool mk_last_run_kept_longer(const struct mk_config *c);
+/* Reads which services earlier runs have offered (domain/claim.h). */
+void mk_last_run_load_services(const struct mk_config *c);
 /* c is in force now. */
 void mk_last_run_record(const struct mk_config *c);
 

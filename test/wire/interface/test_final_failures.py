@@ -70,6 +70,19 @@ def test_a_stopped_plugin_of_a_federated_server(network, connect, plugin, addres
     assert error_types(c, address) == {"wait"}
 
 
+def test_only_a_service_that_has_existed_may_return(make_server, connect):
+    s = make_server()
+    account = s.account()
+    assert error_types(connect(account, server=s), "a@never." + s.domain) == {"cancel"}
+    s.stop()
+    del s.config["host_types"]["people"]["plugins"]["muc"]
+    for _ in range(2):
+        c = connect(account, server=s.start())
+        assert error_types(c, "a@conference." + s.domain) == {"wait"}
+        assert error_types(c, "a@never.conference." + s.domain) == {"cancel"}
+        s.stop()
+
+
 def test_each_plugin_is_stopped_for_a_while(s, connect):
     owner, member = (connect(s.account(), server=s, presence="") for _ in range(2))
     room, node = Room("club@conference." + s.domain), Node("pubsub." + s.domain, "news")
