@@ -4,6 +4,7 @@ modules_presence_so_SOURCES = plugins/presence/own_clients.c plugins/presence/ba
 	plugins/presence/lost.c plugins/presence/session.c plugins/presence/state.c plugins/presence/subscribe.c \
 	plugins/presence/failover.c plugins/presence/retry.c plugins/presence/replica.c \
 	plugins/presence/regions.c plugins/presence/seen.c plugins/presence/seen.h
+modules_presence_so_SOURCES += plugins/presence/unstored.c
 modules_presence_so_SOURCES += plugins/presence/workarounds.c plugins/presence/workarounds.h
 modules_presence_so_CPPFLAGS = $(PLUGIN_CPPFLAGS)
 modules_presence_so_CFLAGS = $(PLUGIN_CFLAGS)

@@ -59,6 +59,15 @@ int  requests_read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *
 void requests_send(const struct requests *q, struct mk_session *s);
 void requests_free(struct requests **q);
 
+/* ---- unstored.c; e may be NULL ----------------------------------------------------- */
+
+int  unstored_load_slots(struct mk_module *m);
+bool unstored_has(const struct mk_entity *e, const struct mk_jid *contact);
+/* contact is a bare address. False if e has no available client, or too many such requests. */
+bool unstored_add(struct mk_entity *e, const struct mk_jid *contact);
+/* Returns whether there was such a request. */
+bool unstored_remove(struct mk_entity *e, const struct mk_jid *contact);
+
 /* ---- session.c --------------------------------------------------------------------- */
 
 /* Addresses, few; references, so that whoever is told by presence (a room) may keep
@@ -69,6 +78,8 @@ bool names_has(const struct names *s, const struct mk_jid *j);
 void names_add(struct names **s, const struct mk_jid *j);
 void names_free(struct names **sp);
 void names_remove(struct names **s, const struct mk_jid *j);
+void names_pack(const struct names *s, struct mk_pack *p);
+void names_unpack(struct names **s, struct mk_unpack *u);
 
 struct presence {
 	const char *last;              /* the last one sent to all: interned XML without 'from', or NULL */

@@ -80,14 +80,14 @@ static void fini(void *data)
 	names_free(&p->stopped);
 }
 
-static void names_pack(const struct names *s, struct mk_pack *p)
+void names_pack(const struct names *s, struct mk_pack *p)
 {
 	mk_pack_int(p, names_count(s));
 	for (uint32_t k = 0; k < names_count(s); k++)
 		mk_pack_jid(p, s->v[k]);
 }
 
-static void names_unpack(struct names **s, struct mk_unpack *u)
+void names_unpack(struct names **s, struct mk_unpack *u)
 {
 	for (uint32_t n = mk_unpack_count(u); n > 0; n--) {
 		struct mk_jid *j = mk_unpack_jid(u);
@@ -142,6 +142,8 @@ int presence_load_slots(struct mk_module *m)
 		r = replica_load_slots(m);
 	if (r >= 0)
 		r = own_clients_load_slots(m);
+	if (r >= 0)
+		r = unstored_load_slots(m);
 	return r < 0 ? r : mk_slot_register(m, &s, &slot);
 }
 

@@ -18,6 +18,7 @@ struct sub {
 	struct mk_store *st;           /* while the job runs                    */
 	const struct mk_jid *user;     /* whose roster                          */
 	bool has_session;              /* in: so she may be a guest, too        */
+	bool answers_unstored;         /* out: a request of unstored.c          */
 	enum way way;
 	enum mk_stanza_type type;
 	struct mk_str request;         /* in: what is kept of it                */
@@ -60,11 +61,14 @@ static int change(struct mk_roster_item *item, void *arg)
 		if (has_owner == 0)
 			return MK_ROSTER_KEEP;
 	}
+	const bool has_asked = s->answers_unstored && !(item->flags & MK_ROSTER_FROM);
+	const uint32_t flags = item->flags | (has_asked ? MK_ROSTER_PENDING : 0);
+
 	if (s->way == OUTBOUND && s->type == MK_TYPE_SUBSCRIBED &&
-	    !(item->flags & (MK_ROSTER_PENDING | MK_ROSTER_FROM)) &&
+	    !(flags & (MK_ROSTER_PENDING | MK_ROSTER_FROM)) &&
 	    !((const struct presence_conf *)mk_inst_conf(s->inst))->preapproval)
 		return MK_ROSTER_KEEP;
-	s->step = subscription_step(s->way, s->type, item->flags);
+	s->step = subscription_step(s->way, s->type, flags);
 	if (s->step.flags == item->flags)
 		return MK_ROSTER_KEEP;
 	item->flags = s->step.flags;
@@ -215,6 +219,8 @@ static enum mk_verdict out_done(struct mk_inst *i, struct mk_ev_stanza *ev, void
 		v = refuse(ev, s->err);
 		goto end;
 	}
+	if (s->answers_unstored)
+		unstored_remove(e, ev->to);
 	/* The roster sends presence: `unavailable` while the contact may still see it (3.2.1), and the
 	 * current presence after the approval (3.1.5). */
 	if (s->type == MK_TYPE_UNSUBSCRIBED)
@@ -237,7 +243,10 @@ enum mk_verdict subscription_out(struct mk_inst *i, struct mk_ev_stanza *ev)
 		ev->error = MK_ERR_NOT_ALLOWED;
 		return MK_FAIL;
 	}
-	return mk_ev_job_then(ev, work, out_done, sub_new(i, OUTBOUND, ev->stanza));
+	struct sub *s = sub_new(i, OUTBOUND, ev->stanza);
+	s->answers_unstored = (s->type == MK_TYPE_SUBSCRIBED || s->type == MK_TYPE_UNSUBSCRIBED) &&
+		unstored_has(mk_entity_find(ev->from), ev->to);
+	return mk_ev_job_then(ev, work, out_done, s);
 }
 
 /* ---- in ----------------------------------------------------------------------------- */
@@ -275,6 +284,18 @@ static enum mk_verdict in_done(struct mk_inst *i, struct mk_ev_stanza *ev, void 
 	struct mk_jid *user = mk_jid_to_bare(ev->to), *contact = mk_jid_to_bare(ev->from);
 	enum mk_verdict v = MK_DONE;
 
+	if (s->err == -MK_ELIMIT && s->type == MK_TYPE_SUBSCRIBE && !s->step.is_answered && e != NULL &&
+	    requests_wait(i, e)) {
+		/* Too many wait, but a user who is online can answer at once. If none waits, max_requests
+		 * is 0, which forbids requests. */
+		s->step.passes = !unstored_has(e, contact);
+		if (!s->step.passes || unstored_add(e, contact))
+			s->err = 0;
+	} else if (s->err == 0 && (s->type == MK_TYPE_SUBSCRIBE || s->type == MK_TYPE_UNSUBSCRIBE) &&
+	           unstored_remove(e, contact)) {
+		/* Her clients have the request already, which is now stored or withdrawn. */
+		s->step.passes = s->type == MK_TYPE_UNSUBSCRIBE;
+	}
 	if (s->err == -MK_ELIMIT) {
 		/* Too many wait: as if the user had not seen it. */
 		mk_metric_add(i, REQUESTS_REFUSED, 1);

@@ -18,7 +18,8 @@ static const struct mk_conf_item items[] = {
 	MK_CONF_I(struct roster_conf, max_items, "1000", "1..100000",
 		"Largest number of contacts of a user."),
 	MK_CONF_I(struct roster_conf, max_requests, "200", "0..1000",
-		"Largest number of subscription requests that may wait for a user's answer."),
+		"Largest number of subscription requests that are stored until a user answers them. "
+		"A user who is online also gets further ones, unless this is 0."),
 	MK_CONF_I(struct roster_conf, max_groups, "50", "0..1000",
 		"Largest number of groups of a contact."),
 	MK_CONF_I(struct roster_conf, max_name, "1023", "1..65535",

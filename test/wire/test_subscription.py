@@ -202,12 +202,12 @@ def test_only_so_many_requests_wait(make_server, connect):
     s = make_server({"host_types": {"people": {"plugins": {"roster": {"max_requests": 3}}}}})
     b = connect(s.account(), server=s)
     b.roster()
-    b.available()
     for _ in range(5):
         a = connect(s.account(), server=s)
         send(a, "subscribe", b.bare)
-        assert [n for n in kinds(settled(a)[0]) if len(n) == 2] == []   # silence
+        assert [n for n in kinds(settled(a, b)[0]) if len(n) == 2] == []   # silence
         a.close()
+    b.available()
     waits = [k for k in kinds(settled(b)[0])]
     assert len(waits) == 3
     assert 'meerkat_presence_requests_refused_total{type="people"} 2' in s.ctl("metrics").stdout
@@ -218,6 +218,29 @@ def test_only_so_many_requests_wait(make_server, connect):
     # They don't take the place of contacts, nor the other way round.
     r = b.iq("set", "<query xmlns='jabber:iq:roster'><item jid='x@y.test'/></query>")
     assert r.get("type") == "result"
+
+
+@pytest.mark.parametrize("has_upgrade", [False, True])
+def test_a_user_who_is_online_gets_and_answers_requests_beyond_the_limit(make_server, ready, has_upgrade):
+    s = make_server({"host_types": {"people": {"plugins": {"roster": {"max_requests": 1}}}}})
+    b, stored, approved, denied, withdrawn = (ready(s.account(), server=s) for _ in range(5))
+    for a in stored, approved, denied, withdrawn:
+        send(a, "subscribe", b.bare)
+        send(a, "subscribe", b.bare)
+        to_a, to_b = settled(a, b)
+        assert kinds(to_b) == [(a.bare, "subscribe")] and all(len(k) == 3 for k in kinds(to_a))
+    if has_upgrade:
+        s.ctl("upgrade")
+    send(b, "subscribed", approved.bare)
+    assert {(b.bare, "to", None), (b.jid, None)} <= set(kinds(settled(b, approved)[1]))
+    send(b, "unsubscribed", denied.bare)
+    assert (b.bare, "none", None) in kinds(settled(b, denied)[1])
+    send(withdrawn, "unsubscribe", b.bare)
+    assert kinds(settled(withdrawn, b)[1]) == [(withdrawn.bare, "unsubscribe")]
+    for a in denied, withdrawn:
+        send(b, "subscribed", a.bare)
+        assert kinds(settled(b, a)[1]) == []
+    assert {jid for jid, item in b.roster().items() if item.get("subscription") == "from"} == {approved.bare}
 
 
 def test_requests_of_blocked_senders_give_way(make_server, connect):
