@@ -12,6 +12,7 @@
 #include <stdatomic.h>
 
 #include <meerkat/address_state.h>
+#include <meerkat/rights.h>
 #include <meerkat/async.h>
 #include <meerkat/compact.h>
 #include <meerkat/placement.h>
@@ -211,7 +212,7 @@ static enum mk_store_status count(struct mk_inst *i, struct mk_store *st, const 
 
 /* ---- one message ----------------------------------------------------------------- */
 
-enum answer { NOT_ASKED, ARCHIVED, KEPT, ROOM, NO_ROOM, NO_USER, LOST_USER, AWAY };
+enum answer { NOT_ASKED, ARCHIVED, KEPT, ROOM, NO_ROOM, NO_USER, REPORT_NO_USER, AWAY };
 struct question {
 	enum answer answer;
 	enum mk_store_status status;   /* of AWAY                               */
@@ -228,6 +229,26 @@ static enum answer away(struct question *q, enum mk_store_status status)
 {
 	q->status = status;
 	return AWAY;
+}
+
+/* For a name without an account. Silence looks like a stored message (S-16, RFC 6121 8.5.1). */
+static enum answer no_user(struct mk_inst *i, const struct mk_ev_stanza *ev, struct mk_store *st,
+	struct question *q)
+{
+	const struct offline_conf *c = mk_inst_conf(i);
+	int reports = mk_workaround(i, &wa_unknown_account);
+
+	if (reports == 0 && c->report_removed) {
+		struct mk_jid *user = mk_jid_to_bare(ev->to);
+
+		reports = mk_account_removed_since(st, user, 0);
+		mk_jid_unref(&user);
+	}
+	/* A guest of the domain has no account, and is a stranger. */
+	if (reports == 0 && c->report_unknown && ev->from != NULL &&
+	    mk_str_eq(mk_jid_domain(ev->from), mk_jid_domain(ev->to)))
+		reports = mk_region_address_has_owner(st, ev->from);
+	return reports < 0 ? away(q, MK_STORE_RETRY) : reports > 0 ? REPORT_NO_USER : NO_USER;
 }
 
 static enum answer ask(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_store *st,
@@ -253,9 +274,9 @@ static enum answer ask(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_sto
 		break;
 	case MK_ADDRESS_IS_GUEST:
 	case MK_ADDRESS_IS_LOST:
-		return LOST_USER;
+		return REPORT_NO_USER; /* nothing else tells its contacts that it is gone */
 	case MK_ADDRESS_IS_UNUSED:
-		return NO_USER;
+		return no_user(i, ev, st, q);
 	case MK_ADDRESS_IS_UNDECIDED:
 		return away(q, MK_STORE_RETRY);
 	}
@@ -367,13 +388,10 @@ static enum mk_verdict looked(struct mk_inst *i, struct mk_ev_stanza *ev, void *
 		return MK_DONE;
 	case KEPT:
 		return MK_DONE;
-	case LOST_USER:
+	case REPORT_NO_USER:
 	case NO_USER:
-		/* Dropped silently, so that it looks like a stored message (S-16, RFC 6121 8.5.1). But
-		 * nothing else tells the contacts of a lost account or a guest that it is gone. */
 		mk_metric_add(i, NOBODY, 1);
-		if ((q.answer == LOST_USER || mk_workaround(i, &wa_unknown_account)) &&
-		    mk_stanza_type(ev->stanza) != MK_TYPE_GROUPCHAT)
+		if (q.answer == REPORT_NO_USER && mk_stanza_type(ev->stanza) != MK_TYPE_GROUPCHAT)
 			return mk_ev_refuse(ev, MK_ERR_SERVICE_UNAVAILABLE, "There is no such account.");
 		return MK_DROP;
 	case AWAY:

@@ -17,6 +17,7 @@
 #include <meerkat/reads.h>
 
 #include <meerkat/backlog.h>
+#include <meerkat/check.h>
 #include <meerkat/compatibility.h>
 #include <meerkat/delivery.h>
 #include <meerkat/fair.h>
@@ -53,6 +54,12 @@ static const struct mk_conf_item items[] = {
 	MK_CONF_B(struct offline_conf, merge_markers, "no",
 		"Of stored chat markers (XEP-0333) with the same kind, sender and thread, only the last is "
 		"delivered."),
+	MK_CONF_B(struct offline_conf, report_removed, "yes",
+		"A message to a removed account is answered with an error, which reveals that the account once "
+		"existed. Otherwise it is treated like one to a name that never had an account."),
+	MK_CONF_B(struct offline_conf, report_unknown, "no",
+		"The domain's own users get an error for a message to a name without an account, and so "
+		"can learn who has one. Otherwise, and for all other senders, it is dropped silently."),
 	{ 0 }
 };
 static const struct mk_conf_schema schema = MK_CONF_SCHEMA(struct offline_conf, items);
@@ -917,10 +924,13 @@ static int start(struct mk_inst *i)
 static const char *const needs[] = { "?svc:archive/1", "?svc:sm/1", NULL };
 static const char *const gives[] = { "svc:offline/1", NULL };
 
+static const struct mk_outline_item outline[] = { { "report_unknown", MK_OUTLINE_KEY, "offline" }, { 0 } };
+static const struct mk_checks checks = { .size = sizeof checks, .outline = outline };
+
 MK_PLUGIN(offline, "offline", .flags = MK_PLUGIN_PER_TYPE, .version = "1.0",
 	.license = "BSD-2-Clause",
 	.summary = "Keeps messages for users who are not available (XEP-0160).", .needs = needs,
 	.gives = gives,
 	.conf = &schema, .tables = tables, .metrics = metrics, .commands = offline_commands,
-	.workarounds = workarounds,
+	.workarounds = workarounds, .checks = &checks,
 	.load = load, .start = start)

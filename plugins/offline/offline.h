@@ -23,7 +23,7 @@
 struct offline_conf {
 	int64_t max_messages, max_waiting, max_size;
 	int when_full;
-	bool merge_markers, groupchat;
+	bool merge_markers, groupchat, report_removed, report_unknown;
 };
 
 enum { STORED, DELIVERED, FULL, NOBODY, FAILED, EXPIRED, MERGED, SKIPPED };

@@ -271,6 +271,10 @@ static void put_plugins(struct draft *d, bool adds_https)
 		put_names(d->f, s);
 	if (is_first && (d->kind & PEOPLE))
 		put_rooms(d->f, s);
+	/* Not on a server that has accounts, whose users would learn more than before. */
+	if (d->parts == ~0U && (d->kind & PEOPLE) && is_enabled(s, "offline", false) &&
+	    !outline_has(s, "offline", "report_unknown"))
+		fputs("      offline: { report_unknown: yes } # users learn of a mistyped name\n", d->f);
 	put_invitations(d, url, has_port);
 	if (outline_has(s, "off", "upload") ||
 	    (outline_at(s, "upload_url", 0) != NULL && !outline_has(s, "upload_url", SHIPPED_URL)) ||

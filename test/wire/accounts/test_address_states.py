@@ -131,8 +131,10 @@ def test_stanzas(s, state):
     arrived = arrived_at(login(person))
     if state == "undecided":
         assert arrived | refused == set(STANZAS)
+    elif state == "removed":
+        assert (arrived, refused) == (set(), MESSAGES)
     else:
-        assert (arrived, refused) == (set() if state in ("unused", "removed") else set(STANZAS), set())
+        assert (arrived, refused) == (set() if state == "unused" else set(STANZAS), set())
 
 
 @needs_slapd

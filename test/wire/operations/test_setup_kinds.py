@@ -294,6 +294,18 @@ def test_rooms_are_private_unless_the_operator_has_decided(s, own, added):
     assert plugins.get("muc") == added
 
 
+@pytest.mark.parametrize("kind, own, has_accounts, is_added", [
+    ("family", "", False, True), ("company", "", False, True), ("app", "", False, False),
+    ("family", "{ report_unknown: no }", False, False), ("company", "", True, False)])
+def test_the_people_of_a_new_site_learn_of_a_mistyped_name(s, kind, own, has_accounts, is_added):
+    s.write(s.read("meerkat.yml").replace("      offline:", "      offline: " + own), "meerkat.yml")
+    if has_accounts:
+        start_with_accounts(s)
+    s.setup(DOMAIN, "--kind", kind, "--resolver", "127.0.0.1")
+    plugins = yaml.safe_load(s.read("conf.d", "00-setup.yml"))["host_types"]["people"]["plugins"]
+    assert plugins.get("offline") == ({"report_unknown": True} if is_added else None)
+
+
 def test_a_room_outlasts_its_occupants_if_the_app_does_not_decide(s, connect):
     s.setup(DOMAIN, "--kind", "family", "--resolver", "127.0.0.1")
     s.start()
