@@ -112,4 +112,5 @@ modules_test_old_door_so_CPPFLAGS = -I$(srcdir)/$(ABI_1_71)
 modules_test_old_door_so_CFLAGS = $(PLUGIN_CFLAGS)
 modules_test_old_door_so_LDFLAGS = $(PLUGIN_LINK)
 
+EXTRA_DIST += test/compat/released_commands.py
 EXTRA_DIST += test/compat/conversations.py test/compat/expected-failures.txt test/compat/test_conversations.py

@@ -22,6 +22,7 @@ from xml.etree import ElementTree
 
 ROOT = Path(__file__).absolute().parents[2]
 EXPECTED = ROOT / "test/compat/expected-failures.txt"
+PLUGIN = ROOT / "test/compat/released_commands.py"
 FOLDERS = "wire", "security"
 # The exit statuses of pytest after a complete run: all passed, some failed, none was selected.
 COMPLETE = 0, 1, 5
@@ -63,10 +64,13 @@ def changed_tests(old: Path, new: Path) -> list[str]:
 
 
 def share_of(tree: Path, part: str) -> Iterator[str]:
-    """A break hides best where its author has adapted the test, so such tests are in every share."""
+    """A break hides best where its author has adapted the test, so such tests are in every share.
+
+    So are the tests of rights, which any new command can affect.
+    """
     k, n = map(int, part.split("/"))
     for file in files_of(tree):
-        if zlib.crc32(file.encode()) % n == k - 1:
+        if zlib.crc32(file.encode()) % n == k - 1 or file.endswith("/test_rights.py"):
             yield file
         else:
             for name in changed_tests(tree / "test" / file, ROOT / "test" / file):
@@ -136,6 +140,9 @@ def main() -> int:
         tree.mkdir(parents=True)
         subprocess.run(["tar", "-x", "--no-same-permissions"], cwd=tree, check=True,
                        input=subprocess.check_output([*git, "archive", release]))
+        shutil.copy(PLUGIN, tree / "test")
+        with open(tree / "test/conftest.py", "a") as conftest:
+            conftest.write("from %s import pytest_runtest_call\n" % PLUGIN.stem)
 
     chosen = collections.defaultdict(list)
     # A failure often takes a long time-out, so a share leaves out the changed tests that are explained.
