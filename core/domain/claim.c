@@ -159,8 +159,9 @@ bool mk_claim_may_return(const struct mk_jid *j)
 {
 	const struct mk_str name = mk_jid_domain(j);
 
-	return !mk_claim_is_here(j) && (mk_domain_find_any(name.p, name.n) != NULL || mk_claim_is_reserved(j) ||
-	       mk_claim_elsewhere_has_ended() || (mk_claim_parent(j) != NULL && mk_known_services_have(name)));
+	return !mk_claim_is_here(j) && (mk_domain_find_any(name.p, name.n) != NULL ||
+	       (mk_claim_parent(j) != NULL && mk_known_services_have(name)) || mk_claim_is_reserved(j) ||
+	       mk_claim_elsewhere_has_ended());
 }
 
 bool mk_claim_any(const struct mk_jid *j, struct mk_claim_at *out)

@@ -3,7 +3,8 @@
  *
  * The file has a line for each file with settings. If such a file, other than the main one, sets a host
  * type's retention, a further line is "retention TYPE MS FILE". That line is needed only until the database
- * has this node's values (retention/delay.h). A line "service HOST" names a service that a plugin has offered.
+ * has this node's values (retention/delay.h). A line "service HOST" names a service that a plugin has
+ * offered.
  */
 #include "main/last_run.h"
 

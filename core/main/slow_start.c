@@ -145,8 +145,8 @@ static void exit_if_asked(void)
 		start.stops_at = mk_now_usec() + STOP_USEC;
 	if (mk_now_usec() < start.stops_at)
 		return;
-	mk_log(NULL, MK_NOTICE, "server has stopped during its start; the next start repeats the step", "step=%s",
-		start.step);
+	mk_log(NULL, MK_NOTICE, "server has stopped during its start; the next start repeats the step",
+		"step=%s", start.step);
 	mk_notify("STOPPING=1");
 	_exit(0);
 }

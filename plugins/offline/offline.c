@@ -55,8 +55,8 @@ static const struct mk_conf_item items[] = {
 		"Of stored chat markers (XEP-0333) with the same kind, sender and thread, only the last is "
 		"delivered."),
 	MK_CONF_B(struct offline_conf, report_removed, "yes",
-		"A message to a removed account is answered with an error, which reveals that the account once "
-		"existed. Otherwise it is treated like one to a name that never had an account."),
+		"A message to a removed account is answered with an error, which reveals that the account "
+		"once existed. Otherwise it is treated like one to a name that never had an account."),
 	MK_CONF_B(struct offline_conf, report_unknown, "no",
 		"The domain's own users get an error for a message to a name without an account, and so "
 		"can learn who has one. Otherwise, and for all other senders, it is dropped silently."),
