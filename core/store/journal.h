@@ -1,8 +1,8 @@
 /*
  * store/journal.h - stanzas this node has taken responsibility for
  *
- * All workers append to one segment. The records of a turn are appended by one write, before the turn's output
- * is sent. From then on they survive the death of the process, and that of the machine after a
+ * All workers append to one segment. The records of a turn are appended by one write, before the turn's
+ * output is sent. From then on they survive the death of the process, and that of the machine after a
  * group fdatasync. A record is retired when the stanza's last reference goes;
  * a segment with no live record is reused. At start, live records are handed
  * back in order; damaged ones are reported and skipped. An fdatasync error is never

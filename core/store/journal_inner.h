@@ -131,13 +131,13 @@ int mk_journal_make_room(size_t bytes, int64_t limit);
 int mk_journal_append(const struct mk_record_data *d, uint8_t mark, int64_t limit, mk_mark **out);
 /* Writes the records of r's segment up to r. false: that segment is torn. */
 bool mk_journal_flush_record(const mk_mark *r);
-/* Makes g the spare. -MK_EIO, or -MK_ECONFLICT if it comes too late; the caller frees it then. Under round. */
+/* Makes g the spare. -MK_EIO, or -MK_ECONFLICT if it is too late; the caller frees it then. Under round. */
 int mk_journal_give_spare(struct mk_segment *g);
 bool mk_journal_needs_spare(void);
 
 /* journal_move.c. Under round. */
-/* Copies what is live in g to the end of the journal. g may go after the next good round. -MK_ELIMIT, -MK_EIO:
- * no room, later perhaps; -MK_EINVAL: g is damaged, or too big. */
+/* Copies what is live in g to the end of the journal. g may go after the next good round. -MK_ELIMIT,
+ * -MK_EIO: no room, later perhaps; -MK_EINVAL: g is damaged, or too big. */
 int mk_journal_move(struct mk_segment *g, int64_t limit);
 /* Whether a segment that could not be synced is still to be moved. */
 bool mk_journal_has_suspects(void);

@@ -212,7 +212,7 @@ bool mk_journal_move_some(void)
 	}
 	atomic_store(&j->is_stuck, false);
 	if (atomic_load(&j->is_lent) || j->live != NULL || mk_now_usec() < j->move_at ||
-	    (g = sparsest()) == NULL)
+		(g = sparsest()) == NULL)
 		return false;
 	err = mk_journal_move(g, move_limit());
 	if (err == -MK_EINVAL)

@@ -1805,6 +1805,20 @@ static void use_the_file_again(void)
 	assert_ptr_equal(atomic_load(&mk_journal.current), g);
 }
 
+static bool can_clear_files(void)
+{
+	char path[128];
+	bool can;
+	int fd;
+
+	snprintf(path, sizeof(path), "%s/probe", dir);
+	fd = open(path, O_RDWR | O_CREAT, 0600);
+	can = fallocate(fd, FALLOC_FL_ZERO_RANGE, 0, 4096) == 0;
+	close(fd);
+	unlink(path);
+	return can;
+}
+
 static void test_a_stalled_worker_holds_no_other_up_and_leaves_no_gap(void **state)
 {
 	struct order stalled, other;
@@ -1817,7 +1831,7 @@ static void test_a_stalled_worker_holds_no_other_up_and_leaves_no_gap(void **sta
 		if (is_reused)
 			use_the_file_again();
 		/* Workers take turns there if the file system can't clear a file. */
-		if (!atomic_load(&mk_journal.current)->has_old_bytes)
+		if (!is_reused || can_clear_files())
 			stall_with_record(&stalled, 0);
 		else
 			order_post(&stalled, 0, 0, 1);
@@ -1830,6 +1844,7 @@ static void test_a_stalled_worker_holds_no_other_up_and_leaves_no_gap(void **sta
 		assert_current_file_has(20);
 		drop_range(0, 20, 1);
 		mk_journal_freeze();
+		/* The workers outlive this journal, so they first take what it has posted. */
 		on_worker(0, write_range, &(struct range){ 0 });
 		mk_journal_close();
 	}

@@ -5,8 +5,8 @@
  * small store there dirties a whole folio, which can be 2 MB, and each sync writes all of it.
  *
  * All workers append to one segment. A thread that needs its records in the file writes all that no finished
- * write has covered, without a lock. It may repeat the bytes of a write that is still under way. So it does not
- * wait for a thread that has lost its CPU, and the file never has a gap.
+ * write has covered, without a lock. It may repeat the bytes of a write that is still under way. So it does
+ * not wait for a thread that has lost its CPU, and the file never has a gap.
  *
  * Only the marks are mapped, in single pages. Any thread can change one without a system call, and the change
  * survives the process at once. A stanza points to its record's mark. All marks are mapped into slots of one
@@ -182,8 +182,8 @@ static inline bool mk_segment_is_written(const struct mk_segment *g, const mk_ma
 {
 	return mk_segment_offset(g, m) < atomic_load_explicit(&g->written, memory_order_acquire);
 }
-/* Writes the records up to the one with this mark, or all for NULL. false: g is torn. Any thread, even if g has
- * been freed meanwhile. */
+/* Writes the records up to the one with this mark, or all for NULL. false: g is torn. Any thread, even if g
+ * has been freed meanwhile. */
 bool mk_segment_flush(struct mk_segment *g, const mk_mark *last);
 /* Flushes and syncs. 0, or an errno: then g must never be synced again. One thread at a time. */
 int  mk_segment_sync(struct mk_segment *g);
