@@ -12,6 +12,7 @@ pkginclude_HEADERS += core/include/meerkat/abi.h core/include/meerkat/auth.h \
 	core/include/meerkat/slot.h core/include/meerkat/stanza.h core/include/meerkat/store.h \
 	core/include/meerkat/step.h core/include/meerkat/transport.h core/include/meerkat/types.h core/include/meerkat/xml.h \
 	core/include/meerkat/xmlstream.h
+pkginclude_HEADERS += core/include/meerkat/update.h
 pkginclude_HEADERS += core/include/meerkat/backoff.h core/include/meerkat/cache.h core/include/meerkat/hash.h \
 	core/include/meerkat/list.h core/include/meerkat/map.h
 pkginclude_HEADERS += core/include/meerkat/backlog.h core/include/meerkat/sid.h

@@ -10,6 +10,7 @@ libcore_a_SOURCES += core/store/address.c core/store/admin.c core/store/append.c
 	core/store/conns.c core/store/inner.h core/store/login.c core/store/reads.c \
 	core/store/append_row.h core/store/deferred.c core/store/deferred.h core/store/shared.c core/store/shared.h \
 	core/store/copy.c core/store/mapping.c core/store/mapping.h core/store/turns.c core/store/turns.h \
+	core/store/update.c \
 	core/store/usage.c core/store/write.c core/store/needs.c core/store/store.c core/store/table.c \
 	core/store/words.c
 EXTRA_DIST += core/store/README.md \

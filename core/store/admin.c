@@ -13,6 +13,7 @@
 #include <meerkat/export.h>
 #include <meerkat/jid.h>
 #include <meerkat/table_home.h>
+#include <meerkat/update.h>
 
 #include "store/erase.h"
 #include "store/filter.h"
@@ -347,7 +348,7 @@ static enum mk_store_status hand_over(struct work *w, const struct mk_table_info
 
 	if (!l->back(row->v, key) || (mk_store_erases_domain && mk_values_equal(key, row->v, 1)))
 		return MK_STORE_OK;
-	for (int tries = 0; tries < 5 && s == MK_STORE_CONFLICT; tries++) {
+	MK_UPDATE(t->table, mk_value_str(&key[0]), mk_value_str(&key[1]), s == MK_STORE_CONFLICT) {
 		s = mk_get(w->st, t->table, key, &other);
 		if (s == MK_STORE_NOTFOUND)
 			return MK_STORE_OK;

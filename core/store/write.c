@@ -6,9 +6,7 @@
  */
 #include "store/turns.h"
 
-#include <unistd.h>
-
-#include <meerkat/backoff.h>
+#include <meerkat/update.h>
 
 #include "loop/budget.h"
 #include "loop/cause.h"
@@ -17,7 +15,6 @@
 #include "base/ban.h"
 
 #define CONDITIONS (MK_NEED_CONDITIONS | MK_NEED_HOME_CONDITIONS)
-#define ADD_TRIES  100
 /* A larger write, as of an import, may take longer than a lease lasts. */
 #define LEASED_ROWS 100
 
@@ -425,14 +422,11 @@ static enum mk_store_status try_add(struct mk_store *st, const struct mk_table_i
 static enum mk_store_status add_by_versions(struct mk_store *st, const struct mk_table_info *i,
 	const struct mk_value *key, uint32_t column, int64_t n, int64_t *sum_out)
 {
-	for (int64_t tries = 1; tries <= ADD_TRIES; tries++) {
-		enum mk_store_status s = try_add(st, i, key, column, n, sum_out);
+	enum mk_store_status s = MK_STORE_OK;
 
-		if (s != MK_STORE_CONFLICT)
-			return s;
-		usleep((useconds_t)mk_jitter(tries * 200));
-	}
-	return MK_STORE_RETRY;
+	MK_UPDATE(i->table, mk_value_str(&key[0]), mk_value_str(&key[i->keys - 1]), s == MK_STORE_CONFLICT)
+		s = try_add(st, i, key, column, n, sum_out);
+	return s == MK_STORE_CONFLICT ? MK_STORE_RETRY : s;
 }
 
 enum mk_store_status mk_add(struct mk_store *st, const struct mk_table *t, const struct mk_value *key,
