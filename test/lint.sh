@@ -86,6 +86,10 @@ rule 'FNV is written once (use <meerkat/hash.h>)' "$(places \
 rule 'a loop pages through rows by hand (use <meerkat/cursor.h>)' "$(places \
 	'\bmk_rows \w+ = \{[^}]*\btrue\b|\b(while|for) \([^{\n]*\brows(\.|->)more\b' "${wrapped[@]}" |
 	grep -vE '^  (core/store/|test/|auth/internal/internal\.c:)')"
+# A region's move waits for another move, and not for a row.
+rule 'a loop counts its attempts after a conflict (use <meerkat/update.h>)' "$(places \
+	'\bfor \([^;]*;[^;]*\bMK_(E|STORE_)CONFLICT\b[^;]*;[^;]*\+\+\)' "${wrapped[@]}" |
+	grep -vE '^  (storage/|test/|plugins/region/move\.c:)')"
 rule 'libevent: evhttp, evdns, evtag and OpenSSL bufferevents are not for us' "$(places \
 	'\b(evhttp_|evdns_|evtag_|bufferevent_openssl)\w+' "${code[@]}")"
 

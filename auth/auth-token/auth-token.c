@@ -29,12 +29,12 @@
 #include <meerkat/svc/self-service.h>
 #include <meerkat/svc/vcard.h>
 #include <meerkat/workaround.h>
+#include <meerkat/update.h>
 
 #define NS_TOKEN     "erlang-solutions.com:xmpp:token-auth:0"
 #define MAC_SIZE     96                /* hexadecimal digits of HMAC-SHA-384    */
 /* Times in tokens are seconds since the year 0. */
 #define YEAR_1970    INT64_C(62167219200)
-#define TRIES        5
 #define IMPORTED_MAX INT32_MAX         /* of numbers                            */
 #define KEY_MAX      16384             /* bytes of a key file                   */
 
@@ -129,7 +129,7 @@ static enum mk_store_status number_make(struct mk_store *st, const struct mk_jid
 	uint64_t version;
 	int64_t generation;
 
-	for (int tries = 0; tries < TRIES && s == MK_STORE_CONFLICT; tries++) {
+	MK_UPDATE(&numbers, mk_jid_domain(user), mk_jid_local(user), s == MK_STORE_CONFLICT) {
 		s = number_get(st, user, number, &version, &generation);
 		if (s != MK_STORE_NOTFOUND && (s != MK_STORE_OK || !is_new))
 			return s;

@@ -20,10 +20,10 @@
 #include <meerkat/server.h>
 #include <meerkat/svc/self-service.h>
 #include <meerkat/workaround.h>
+#include <meerkat/update.h>
 
 #define HOUR_MS      INT64_C(3600000)
 #define NOTE_CHAIN   "fast-chain"      /* REAL_LOGIN of the token that was used */
-#define TRIES        5                 /* when a row changes meanwhile          */
 
 static struct mk_workaround wa_logins = MK_WORKAROUND("fast.logins", 0,
 	"A login needs no `<fast/>`, a token also has the attribute `expire`, and failures have "
@@ -390,7 +390,7 @@ static enum mk_sasl_result login(const struct login *l, struct mk_store *st)
 	uint64_t version;
 
 	/* Another login of the same client may change the row: then its count is looked at again. */
-	for (int tries = 0; tries < TRIES && s == MK_STORE_CONFLICT; tries++) {
+	MK_UPDATE(&fast_tokens, mk_jid_bare(l->user), mk_strz(l->client), s == MK_STORE_CONFLICT) {
 		bool told;
 		s = row_read(st, l->user, l->client, v, &version);
 		if (s != MK_STORE_OK)
@@ -529,7 +529,7 @@ static void issue_work(struct mk_inst *i, struct mk_store *st, void *data)
 	struct mk_value v[COLUMNS];
 	uint64_t version;
 
-	for (int tries = 0; tries < TRIES && s == MK_STORE_CONFLICT; tries++) {
+	MK_UPDATE(&fast_tokens, mk_jid_bare(q->user), mk_strz(q->client), s == MK_STORE_CONFLICT) {
 		s = row_read(st, q->user, q->client, v, &version);
 		if (s != MK_STORE_OK)
 			break;

@@ -14,6 +14,7 @@
 #include <meerkat/removal.h>
 #include <meerkat/status.h>
 #include <meerkat/table_home.h>
+#include <meerkat/update.h>
 
 struct conf { struct mk_conf_list hashes; int64_t iterations, max_accounts; };
 
@@ -110,7 +111,7 @@ static int check_limit(struct mk_inst *i, struct mk_store *st, const struct mk_j
 	return most != 0 && n >= most ? -MK_ELIMIT : r;
 }
 
-static int set_password(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+static int put_password(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 	struct mk_str password, bool create)
 {
 	const struct settings *set = mk_inst_data(i);
@@ -135,9 +136,17 @@ static int set_password(struct mk_inst *i, struct mk_store *st, const struct mk_
 	v[COL_KEYS] = mk_blob(blob, (size_t)r);
 	s = mk_put(st, &account, v, create ? MK_NEW : row.version);
 	explicit_bzero(blob, sizeof blob);
-	if (s == MK_STORE_CONFLICT)    /* or: changed, or removed, meanwhile    */
-		return create ? -MK_EEXIST : -MK_EAGAIN;
-	return mk_store_code(s);
+	return s == MK_STORE_CONFLICT && create ? -MK_EEXIST : mk_store_code(s);
+}
+
+static int set_password(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+	struct mk_str password, bool create)
+{
+	int r = 0;
+
+	MK_UPDATE(&account, mk_jid_domain(user), mk_jid_local(user), r == -MK_ECONFLICT)
+		r = put_password(i, st, user, password, create);
+	return r == -MK_ECONFLICT ? -MK_EAGAIN : r;
 }
 
 static int add_keys(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,

@@ -14,8 +14,7 @@
 #include <meerkat/person.h>
 #include <meerkat/placement.h>
 #include <meerkat/status.h>
-
-#define WRITE_ATTEMPTS 3
+#include <meerkat/update.h>
 
 int account_link(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user, const char *subject,
 	uint64_t expect)
@@ -210,10 +209,7 @@ struct refusal account_log_in(struct mk_inst *i, struct mk_store *st, struct mk_
 		no = first_login(i, st, domain, &l->id, &l->user);
 	if (no.code != NULL)
 		return no;
-	for (int attempt = 0; attempt < WRITE_ATTEMPTS; attempt++) {
+	MK_UPDATE(&people, mk_jid_domain(l->user), mk_jid_local(l->user), mk_streq(no.code, AGAIN.code))
 		no = record_login(i, st, l);
-		if (!mk_streq(no.code, AGAIN.code))
-			return no;
-	}
-	return NO_STORAGE;
+	return mk_streq(no.code, AGAIN.code) ? NO_STORAGE : no;
 }

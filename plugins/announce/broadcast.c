@@ -12,6 +12,7 @@
 #include <meerkat/auth.h>
 #include <meerkat/cursor.h>
 #include <meerkat/table_home.h>
+#include <meerkat/update.h>
 #include <stdatomic.h>
 
 #define STEP_MS 1000
@@ -186,7 +187,8 @@ static int read_rows(struct mk_cmd *c, struct mk_store *st, struct mk_rows *out)
 		: mk_cmd_fail(c, -MK_ENOENT, "%s has no such broadcast", mk_jid_full(domain));
 }
 
-static int run_begin(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+/* 1: another command has taken the id. */
+static int try_begin(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 {
 	const struct mk_jid *domain = mk_cmd_arg_jid(c, "domain"), *from = mk_cmd_arg_jid(c, "from");
 	const char *subject = mk_cmd_arg(c, "subject");
@@ -223,13 +225,22 @@ static int run_begin(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	case MK_STORE_OK:
 		break;
 	case MK_STORE_CONFLICT:
-		return mk_cmd_fail(c, -MK_EAGAIN, "another one was begun at the same moment");
+		return 1;
 	default:
 		return away(c);
 	}
 	mk_cluster_forget(i, "broadcast", MK_STR_NONE);
 	mk_cmd_int(c, "id", v[B_ID].as.i);
 	return 0;
+}
+
+static int run_begin(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+{
+	int r = 0;
+
+	MK_UPDATE(&broadcast_table, mk_strz(mk_cmd_arg(c, "domain")), MK_STR_NONE, r > 0)
+		r = try_begin(i, c, st);
+	return r > 0 ? mk_cmd_fail(c, -MK_EAGAIN, "another one was begun at the same moment") : r;
 }
 
 static void tell_time(struct mk_cmd *c, const char *key, int64_t ms)
@@ -276,7 +287,7 @@ static int run_end(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 
 	(void)i;
 	/* Retry on conflicts: the running broadcast keeps updating its row. */
-	for (int tries = 0; tries < 10 && s == MK_STORE_CONFLICT; tries++) {
+	MK_UPDATE(&broadcast_table, mk_strz(mk_cmd_arg(c, "domain")), MK_STR_NONE, s == MK_STORE_CONFLICT) {
 		if ((r = read_rows(c, st, &rows)) < 0)
 			return r;
 		memcpy(v, rows.row[0].v, sizeof v);
@@ -312,7 +323,7 @@ static int run_remove(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 
 		if (v[B_STATE].as.i == RUNNING || !is_among(ids, v[B_ID].as.i))
 			continue;
-		if (!mk_cmd_flag(c, "dry-run") && mk_delete(st, &broadcast_table, v) != MK_STORE_OK)
+		if (!mk_cmd_flag(c, "dry-run") && mk_delete(st, &broadcast_table, v) > MK_STORE_NOTFOUND)
 			return away(c);
 		mk_cmd_row(c);
 		mk_cmd_int(c, "id", v[B_ID].as.i);

@@ -7,13 +7,12 @@
  */
 #include <meerkat/quota.h>
 #include <meerkat/full.h>
+#include <meerkat/update.h>
 #include <meerkat/svc/presence.h>
 #include <meerkat/svc/roster.h>
 
 #include "blocking.h"
 #include "workarounds.h"
-
-#define TRIES    8
 
 /* ---- the request --------------------------------------------------------------------------- */
 
@@ -148,7 +147,7 @@ static int work(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 	struct mk_elem *before = NULL, *after = NULL;
 	int err;
 
-	for (int k = 0; k < TRIES && s == MK_STORE_CONFLICT; k++)
+	MK_UPDATE(&blocking_table, mk_jid_domain(c->account), mk_jid_local(c->account), s == MK_STORE_CONFLICT)
 		s = try(i, st, c, &before, &after);
 	if (s != MK_STORE_OK)
 		return s == MK_STORE_RETRY || s == MK_STORE_CONFLICT ? -MK_EAGAIN : -MK_EIO;

@@ -8,9 +8,8 @@
 #include <stdlib.h>
 
 #include <meerkat/status.h>
+#include <meerkat/update.h>
 #include <meerkat/svc/portable.h>
-
-#define TRIES 8
 
 static void add_item(const char *jid, void *list)
 {
@@ -129,7 +128,7 @@ static int read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *use
 	enum mk_store_status s = MK_STORE_CONFLICT;
 	struct result r = { 0 };
 
-	for (int k = 0; k < TRIES && s == MK_STORE_CONFLICT; k++) {
+	MK_UPDATE(&blocking_table, mk_jid_domain(user), mk_jid_local(user), s == MK_STORE_CONFLICT) {
 		struct mk_elem *d;
 		uint64_t version;
 		r = (struct result){ 0 };

@@ -8,12 +8,12 @@
 #include <meerkat/removal.h>
 #include <meerkat/rights.h>
 #include <meerkat/row_filter.h>
+#include <meerkat/update.h>
 #include <meerkat/svc/roster.h>
 
 #include "blocking.h"
 
 #define LISTS 2                        /* the column of blocking_table          */
-#define TRIES 8
 
 static bool allows_removed(const struct mk_elem *item, const struct mk_rights_change *c)
 {
@@ -71,7 +71,7 @@ static int on_row(struct mk_inst *i, struct mk_store *st, const struct mk_rights
 	(void)i;
 	if (mk_jid_make(mk_value_str(&row->v[1]), mk_value_str(&row->v[0]), MK_STR_NONE, &account) < 0)
 		return 0;
-	for (int k = 0; k < TRIES && s == MK_STORE_CONFLICT; k++)
+	MK_UPDATE(&blocking_table, mk_jid_domain(account), mk_jid_local(account), s == MK_STORE_CONFLICT)
 		s = rewrite(st, account, c);
 	mk_jid_unref(&account);
 	return s == MK_STORE_OK ? 0 : -MK_EAGAIN;

@@ -8,11 +8,11 @@
  * nodes they are on, one must retry.
  */
 #include <meerkat/cursor.h>
+#include <meerkat/update.h>
 
 #include "inbox.h"
 
 #define PAGE  200                      /* news in a transaction                 */
-#define TRIES 8
 
 #define OWNER { "domain", MK_TEXT, MK_COL_PARTITION }, { "user", MK_TEXT, MK_COL_PARTITION }
 
@@ -376,22 +376,18 @@ enum mk_store_status settle(struct mk_store *st, const struct mk_jid *account,
 {
 	enum mk_store_status s = mk_append_wait(st, &inbox_news, news_mark(account));
 	bool more = true;
-	int tries = 0;
 
 	if (s == MK_STORE_OK)
 		s = missed_catch_up(st);
-	while (s == MK_STORE_OK && more) {
-		if (w == NULL && left == NULL) {
-			MK_SCRATCH(st);
-			s = settle_page(st, account, NULL, NULL, NULL, NULL, &more);
-		} else {
-			s = settle_page(st, account, w, out, left, left_n, &more);
+	while (s == MK_STORE_OK && more)
+		MK_UPDATE(&inbox_owner, mk_jid_bare(account), MK_STR_NONE, s == MK_STORE_CONFLICT) {
+			if (w == NULL && left == NULL) {
+				MK_SCRATCH(st);
+				s = settle_page(st, account, NULL, NULL, NULL, NULL, &more);
+			} else {
+				s = settle_page(st, account, w, out, left, left_n, &more);
+			}
 		}
-		if (s == MK_STORE_CONFLICT && ++tries < TRIES) {
-			s = MK_STORE_OK;
-			more = true;
-		}
-	}
 	return s;
 }
 
@@ -453,7 +449,7 @@ enum mk_store_status entries_forget(struct mk_store *st, const struct mk_jid *ac
 {
 	enum mk_store_status s = MK_STORE_CONFLICT;
 
-	for (int tries = 0; tries < TRIES && s == MK_STORE_CONFLICT; tries++)
+	MK_UPDATE(&inbox_owner, mk_jid_bare(account), MK_STR_NONE, s == MK_STORE_CONFLICT)
 		s = forget_once(st, account, d, rows, n, count);
 	return s;
 }

@@ -10,10 +10,10 @@
 #include <meerkat/cursor.h>
 #include <meerkat/retention.h>
 #include <meerkat/table_home.h>
+#include <meerkat/update.h>
 
 #define HOUR_MS (60 * 60 * 1000)
 #define DAY_MS  (24 * HOUR_MS)
-#define TRIES   8
 
 static const struct mk_column columns[] = {
 	{ "domain", MK_TEXT, MK_COL_PARTITION },
@@ -219,7 +219,7 @@ int invite_use(struct mk_store *st, struct mk_str domain, const char *token, int
 	int r = -MK_EAGAIN;
 
 	/* Again if somebody else used it meanwhile. */
-	for (int k = 0; k < TRIES && (r == -MK_EAGAIN || r == -MK_ECONFLICT); k++) {
+	MK_UPDATE(&invite_table, domain, mk_strz(token), r == -MK_ECONFLICT) {
 		r = invite_read(st, domain, token, &v);
 		if (r < 0)
 			return r;

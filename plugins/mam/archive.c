@@ -17,6 +17,7 @@
 #include <meerkat/reads.h>
 #include <meerkat/status.h>
 #include <meerkat/words.h>
+#include <meerkat/update.h>
 #include <stdatomic.h>
 
 #include "moved.h"
@@ -946,7 +947,7 @@ static enum mk_store_status text_put(struct mk_store *st, const struct mk_value 
 	struct mk_value v[BOX_COLUMNS];
 	struct mk_row row;
 
-	for (int tries = 0; tries < 5 && s == MK_STORE_CONFLICT; tries++) {
+	MK_UPDATE(&archive_box, mk_value_str(&key[0]), mk_value_str(&key[1]), s == MK_STORE_CONFLICT) {
 		s = mk_get(st, &archive_box, key, &row);
 		if (s != MK_STORE_OK)
 			return s;
@@ -1058,8 +1059,7 @@ static enum mk_store_status hand_over(struct mk_store *st, struct owner o, const
 			end++;
 		if (!peer_key(mk_text(o.domain), sent[from].with, 0, key))
 			continue;
-		s = MK_STORE_CONFLICT;
-		for (int tries = 0; tries < 5 && s == MK_STORE_CONFLICT; tries++)
+		MK_UPDATE(&archive_box, o.domain, mk_value_str(&key[1]), s == MK_STORE_CONFLICT)
 			s = hand_over_to(st, (struct owner){ o.domain, mk_value_str(&key[1]) }, sent + from,
 				end - from);
 	}

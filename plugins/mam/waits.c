@@ -23,6 +23,7 @@
 #include <meerkat/delivery.h>
 #include <meerkat/hash.h>
 #include <meerkat/reads.h>
+#include <meerkat/update.h>
 #include <pthread.h>
 #include <stdatomic.h>
 
@@ -800,15 +801,15 @@ static enum mk_store_status take_out(struct mk_store *st, struct owner o, const 
 int svc_delivered(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
 	const int64_t *id, uint32_t n)
 {
-	enum mk_store_status s = n != 0 ? MK_STORE_CONFLICT : MK_STORE_OK;
+	enum mk_store_status s = MK_STORE_OK;
 	uint64_t hash = account_hash(account);
 
 	/* What is on its way with a lower id does not wait by itself then. */
 	if (n != 0)
 		is_newest(hash, id[n - 1]);
 	/* Another node may have moved a cursor. */
-	for (int tries = 0; tries < 5 && s == MK_STORE_CONFLICT; tries++)
-		s = take_out(st, owner_of_account(account), id, n);
+	MK_UPDATE(&archive_box, mk_jid_domain(account), mk_jid_local(account), s == MK_STORE_CONFLICT)
+		s = n != 0 ? take_out(st, owner_of_account(account), id, n) : MK_STORE_OK;
 	if (s == MK_STORE_OK)
 		note_delivered(i, hash, id, n);
 	return mk_store_code(s);

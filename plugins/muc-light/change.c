@@ -10,11 +10,10 @@
 #include <meerkat/address_state.h>
 #include <meerkat/auth.h>
 #include <meerkat/copies.h>
+#include <meerkat/update.h>
 
 #include <meerkat/svc/blocking.h>
 #include <meerkat/svc/room-invitations.h>
-
-enum { TRIES = 10 };
 
 void wish_clear(struct wish *w)
 {
@@ -339,7 +338,7 @@ int change_make(struct mk_inst *i, struct mk_store *st, struct mk_arena *a, cons
 
 	if (mk_claim_domain(w->room).n == 0)
 		return -MK_EAGAIN;     /* the domain is gone, and its rows          */
-	for (int k = 0; k < TRIES && err == -MK_ECONFLICT; k++) {
+	MK_UPDATE(&occupant_table, mk_jid_bare(w->room), MK_STR_NONE, err == -MK_ECONFLICT) {
 		*o = (struct outcome){ 0 };
 		err = attempt(i, st, a, w, o);
 		if (err < 0)

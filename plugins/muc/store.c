@@ -15,6 +15,7 @@
 #include <meerkat/rights.h>
 #include <meerkat/row_filter.h>
 #include <meerkat/table_home.h>
+#include <meerkat/update.h>
 
 enum { R_DOMAIN, R_ROOM, R_NAME, R_DESC, R_LANG, R_PUBSUB, R_PASSWORD, R_MAX_USERS, R_HISTORY,
 	R_SLOW, R_PUBLIC, R_MEMBERS_ONLY, R_MODERATED, R_LOGGED, R_SUBJECT_BY_ALL, R_INVITE,
@@ -908,7 +909,7 @@ static int erase_hats_of_room(struct mk_inst *i, struct mk_store *st, const stru
 	struct mk_row row;
 
 	(void)i;
-	for (int k = 0; k < 8 && s == MK_STORE_CONFLICT; k++) {
+	MK_UPDATE(&room_table, mk_value_str(&found->v[1]), MK_STR_NONE, s == MK_STORE_CONFLICT) {
 		struct hats *hats;
 
 		if ((s = mk_get(st, &room_table, found->v, &row)) != MK_STORE_OK)

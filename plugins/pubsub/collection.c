@@ -9,7 +9,7 @@
 #include "pubsub.h"
 
 #define CHILDREN "pubsub#children"
-enum { MOST_ABOVE = 100, MOST_IN_FORM = 1000, TRIES = 8 };
+enum { MOST_ABOVE = 100, MOST_IN_FORM = 1000 };
 
 static void add_above(struct above *v, uint32_t *n, const struct texts *collections, int64_t depth)
 {
@@ -178,7 +178,7 @@ static int move(struct call *c, const char *collection, const char *name, enum m
 	struct node n;
 	int err = -MK_ECONFLICT;
 
-	for (int k = 0; err == -MK_ECONFLICT && k < TRIES; k++) {
+	NODE_UPDATE(c, name, err == -MK_ECONFLICT) {
 		struct config was;
 		err = node_get(c, name, &n);
 		if (err < 0)

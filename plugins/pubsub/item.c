@@ -13,8 +13,6 @@
 #include "crossing.h"
 #include "tie.h"
 
-enum { TRIES = 8 };
-
 static int64_t oldest_at(const struct node *n, int64_t now_ms)
 {
 	const int64_t seconds = n->config.expires_s;
@@ -258,7 +256,7 @@ int publish(struct call *c, const struct publication *p, const char **id_out)
 		return refuse(c, MK_ERR_BAD_REQUEST, "nodeid-required", NULL);
 	mk_token(token, sizeof token, 16);
 	item.id = p->id != NULL ? p->id : mk_arena_strdup(c->arena, token);
-	for (int k = 0; err == -MK_ECONFLICT && k < TRIES; k++) {
+	NODE_UPDATE(c, p->node, err == -MK_ECONFLICT) {
 		err = find_or_make(c, p, &n);
 		if (err == 0)
 			err = check(c, &n, p, &item.payload);
@@ -342,7 +340,7 @@ int retract(struct call *c, const char *node, const char *id, bool tells)
 	struct node n;
 	int err = -MK_ECONFLICT;
 
-	for (int k = 0; err == -MK_ECONFLICT && k < TRIES; k++)
+	NODE_UPDATE(c, node, err == -MK_ECONFLICT)
 		err = take_out(c, node, id, &n);
 	if (err < 0)
 		return err == -MK_ECONFLICT ? -MK_EAGAIN : err;

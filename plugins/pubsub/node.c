@@ -8,8 +8,6 @@
 
 #include "tie.h"
 
-enum { TRIES = 8 };
-
 static void set_defaults(struct mk_arena *a, const struct mk_conf_list *l, struct config *out,
 	const char **bad_out)
 {
@@ -313,7 +311,7 @@ int node_configure(struct call *c, const char *name, const struct wish *w)
 	struct config before;
 	int err = -MK_ECONFLICT;
 
-	for (int k = 0; err == -MK_ECONFLICT && k < TRIES; k++) {
+	NODE_UPDATE(c, name, err == -MK_ECONFLICT) {
 		err = node_own(c, name, &n);
 		before = n.config;
 		if (err == 0 && is_placeholder(c, &n))
@@ -405,19 +403,17 @@ int node_purge(struct call *c, const char *name)
 
 	if (err == 0 && !keeps_items(&n))
 		return refuse(c, MK_ERR_FEATURE_NOT_IMPLEMENTED, "unsupported", "persistent-items");
-	if (err == 0)
-		err = items_erase(c, name);
-	for (int k = 0; err == 0 && k < TRIES; k++) {
-		n.items = n.last = 0;
-		err = node_put(c, &n, NULL);
-		if (err != -MK_ECONFLICT)
-			break;
-		err = node_get(c, name, &n);   /* published meanwhile: that goes, too */
+	NODE_UPDATE(c, name, err == -MK_ECONFLICT) {
+		if (err == -MK_ECONFLICT)
+			err = node_get(c, name, &n);   /* published meanwhile: that goes, too */
 		if (err == 0)
 			err = items_erase(c, name);
+		n.items = n.last = 0;
+		if (err == 0)
+			err = node_put(c, &n, NULL);
 	}
 	if (err < 0)
-		return err;
+		return err == -MK_ECONFLICT ? -MK_EAGAIN : err;
 	s = event_new(c, &n, &event);
 	removed_note(c, name, NULL, mk_stanza_id(s));
 	mk_elem_set(mk_elem_add(event, "purge", NULL), "node", name);

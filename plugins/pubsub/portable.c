@@ -9,7 +9,7 @@
 #include <meerkat/cursor.h>
 #include <meerkat/svc/portable.h>
 
-enum { TRIES = 8, NODES = 100, ITEMS = 100, SUBSCRIPTIONS = 1000 };
+enum { NODES = 100, ITEMS = 100, SUBSCRIPTIONS = 1000 };
 
 /* On <pubsub/>: the document also has the copies that plugins make of items, such as older bookmarks. */
 #define ATTR_HAS_COPIES "meerkat-has-copies"
@@ -355,7 +355,7 @@ static int make_node(struct call *c, const char *name, const struct mk_elem *e, 
 	struct node n;
 	int err = -MK_ECONFLICT;
 
-	for (int k = 0; err == -MK_ECONFLICT && k < TRIES; k++) {
+	NODE_UPDATE(c, name, err == -MK_ECONFLICT) {
 		err = node_for_import(c, name, &n);
 		if (err < 0)
 			break;

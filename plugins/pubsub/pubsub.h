@@ -11,6 +11,7 @@
 #include <meerkat/plugin.h>
 #include <meerkat/quota.h>
 #include <meerkat/svc/pubsub.h>
+#include <meerkat/update.h>
 
 #include "model.h"
 #include "workarounds.h"
@@ -223,6 +224,9 @@ struct affiliate { const char *node, *jid; enum affil affil; };
 int node_get(struct call *c, const char *name, struct node *out);
 /* node.last of a row of node_table. */
 int64_t node_row_last(const struct mk_row *row);
+/* The loop around reading a node and writing it (meerkat/update.h). */
+#define NODE_UPDATE(c, name, has_conflict) \
+	MK_UPDATE(&node_table, mk_jid_bare((c)->at.jid), mk_strz(name), has_conflict)
 /* Writes the node's row. -MK_ECONFLICT, here and below: it has changed since it was read. before: its
  * previous collections, or NULL if they are unchanged. */
 int node_put(struct call *c, const struct node *n, const struct texts *before);

@@ -8,7 +8,7 @@
 
 #include <meerkat/reconcile.h>
 
-enum { KEPT = 100, KEPT_MS = 24 * 3600 * 1000, TRIES = 8 };
+enum { KEPT = 100, KEPT_MS = 24 * 3600 * 1000 };
 
 enum { R_DOMAIN, R_USER, R_NODE, R_REMOVED, R_COLUMNS };
 static const struct mk_column columns[] = {
@@ -64,9 +64,11 @@ static enum mk_store_status add(struct call *c, const char *node, const char *id
 
 void removed_note(struct call *c, const char *node, const char *id, const char *event)
 {
-	enum mk_store_status s = mk_reconcile_is_active() ? MK_STORE_CONFLICT : MK_STORE_OK;
+	enum mk_store_status s = MK_STORE_OK;
 
-	for (int k = 0; k < TRIES && s == MK_STORE_CONFLICT; k++)
+	if (!mk_reconcile_is_active())
+		return;
+	NODE_UPDATE(c, node, s == MK_STORE_CONFLICT)
 		s = add(c, node, id, event);
 	if (s != MK_STORE_OK)
 		mk_log(c->inst, MK_WARN, "a retraction could not be recorded for clients that miss its event",

@@ -651,10 +651,29 @@ static int used_change(struct call *c, int64_t more, struct mk_value *v, struct 
 	return err;
 }
 
+/* Makes the writes together with the change of the owner's sum of bytes, for which w has room. All nodes of
+ * an owner share that row, so only a conflict over another row is the caller's. */
+static int write_with_sum(struct call *c, const struct node *n, struct mk_write *w, uint32_t writes,
+	int64_t more)
+{
+	const struct mk_str owner = c->at.is_account ? c->at.user : mk_strz(n->creator);
+	struct mk_value used[U_COLUMNS];
+	uint32_t failed = 0;
+	int err = 0;
+
+	MK_UPDATE(&used_table, c->at.domain, owner, err == -MK_ECONFLICT && failed == writes) {
+		err = c->at.is_account ? used_change(c, more, used, &w[writes])
+			: service_used_change(c, n->creator, more, &w[writes]);
+		if (err == 0)
+			err = status(c, mk_batch(c->st, w, writes + 1, &failed));
+	}
+	return err;
+}
+
 int items_change(struct call *c, const struct node *n, const struct item *add, const struct item *gone,
 	uint32_t gone_n)
 {
-	struct mk_value node[N_COLUMNS], item[I_COLUMNS], place[P_COLUMNS], used[U_COLUMNS];
+	struct mk_value node[N_COLUMNS], item[I_COLUMNS], place[P_COLUMNS];
 	struct mk_write *w = mk_arena_alloc(c->arena, (2 * gone_n + 4 + n->config.collections.n) * sizeof *w);
 	uint32_t writes = node_writes(c, n, NULL, node, w);
 	int64_t more = add != NULL ? (int64_t)add->payload.n : 0;
@@ -674,12 +693,8 @@ int items_change(struct call *c, const struct node *n, const struct item *add, c
 	}
 	for (uint32_t k = 0; k < gone_n; k++)
 		more -= (int64_t)gone[k].stored_bytes;
-	if (more != 0 && (c->at.is_account || n->creator != NULL)) {
-		int err = c->at.is_account ? used_change(c, more, used, &w[writes++])
-			: service_used_change(c, n->creator, more, &w[writes++]);
-		if (err < 0)
-			return err;
-	}
+	if (more != 0 && (c->at.is_account || n->creator != NULL))
+		return write_with_sum(c, n, w, writes, more);
 	return status(c, mk_batch(c->st, w, writes, NULL));
 }
 
@@ -899,11 +914,14 @@ int affils_of_subs(struct call *c, const char *node, const struct sub *subs, uin
 static int node_restrict(struct call *c, const char *name)
 {
 	struct node n;
-	int err = node_get(c, name, &n);
+	int err = 0;
 
-	n.unrestricted_seq = 0;
-	if (err == 0)
-		err = node_put(c, &n, NULL);
+	NODE_UPDATE(c, name, err == -MK_ECONFLICT) {
+		err = node_get(c, name, &n);
+		n.unrestricted_seq = 0;
+		if (err == 0)
+			err = node_put(c, &n, NULL);
+	}
 	return err == -MK_ENOENT ? 0 : err == -MK_ECONFLICT ? -MK_EAGAIN : err;
 }
 

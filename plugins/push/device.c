@@ -4,11 +4,11 @@
 #include <meerkat/person.h>
 #include <meerkat/cache.h>
 #include <meerkat/status.h>
+#include <meerkat/update.h>
 
 #include "publish.h"
 
 #define DEVICES_READ 1000
-#define TRIES        5
 #define ENABLE_MAX   16384             /* bytes of the element                  */
 
 enum { D_DOMAIN, D_USER, D_SERVICE, D_NODE, D_CLIENT, D_ENABLE, D_SINCE, D_ERRORS, D_GENERATION,
@@ -250,19 +250,19 @@ int device_disable(struct mk_store *st, const struct mk_jid *user, const char *s
 }
 
 /* Gives a device this generation, unless it has been disabled meanwhile. */
-static int renew(struct mk_store *st, struct mk_row found, int64_t generation)
+static int renew(struct mk_store *st, const struct mk_jid *user, struct mk_row found, int64_t generation)
 {
 	struct mk_value row[D_COLUMNS];
+	enum mk_store_status s = MK_STORE_OK;
 
-	for (int tries = 0; tries < TRIES; tries++) {
+	MK_UPDATE(&device_table, mk_jid_domain(user), mk_jid_local(user), s == MK_STORE_CONFLICT) {
+		if (s == MK_STORE_CONFLICT && (s = mk_get(st, &device_table, row, &found)) != MK_STORE_OK)
+			break;
 		memcpy(row, found.v, sizeof row);
 		row[D_GENERATION] = mk_int(generation);
-		enum mk_store_status s = mk_put(st, &device_table, row, found.version);
-
-		if (s != MK_STORE_CONFLICT || (s = mk_get(st, &device_table, row, &found)) != MK_STORE_OK)
-			return mk_store_failure(s);
+		s = mk_put(st, &device_table, row, found.version);
 	}
-	return -MK_EAGAIN;
+	return s == MK_STORE_CONFLICT ? -MK_EAGAIN : mk_store_failure(s);
 }
 
 int device_disable_others(struct mk_store *st, const struct mk_jid *user, struct mk_str client)
@@ -277,7 +277,7 @@ int device_disable_others(struct mk_store *st, const struct mk_jid *user, struct
 		const struct mk_value *v = rows.row[n].v;
 
 		if (mk_str_eq(mk_value_str(&v[D_CLIENT]), client)) {
-			has_failed |= renew(st, rows.row[n], record.generation) < 0;
+			has_failed |= renew(st, user, rows.row[n], record.generation) < 0;
 			has_kept = true;
 		} else if (v[D_CREDENTIAL].as.i == 0) {
 			has_failed |= mk_store_failure(mk_delete(st, &device_table, v)) < 0;
@@ -307,16 +307,16 @@ int64_t device_count_error(struct mk_store *st, const struct mk_jid *user, const
 		mk_textz(service), mk_textz(node) };
 	struct mk_value row[D_COLUMNS];
 	struct mk_row found;
-	enum mk_store_status s;
-	int64_t before;
+	enum mk_store_status s = MK_STORE_OK;
+	int64_t before = 0;
 
-	do {
+	MK_UPDATE(&device_table, mk_jid_domain(user), mk_jid_local(user), s == MK_STORE_CONFLICT) {
 		if (mk_get(st, &device_table, key, &found) != MK_STORE_OK)
 			return -1;
 		memcpy(row, found.v, sizeof row);
 		before = row[D_ERRORS].as.i;
 		row[D_ERRORS] = mk_int(is_error ? before + 1 : 0);
 		s = is_error || before != 0 ? mk_put(st, &device_table, row, found.version) : MK_STORE_OK;
-	} while (s == MK_STORE_CONFLICT);      /* another answer came meanwhile     */
+	}
 	return before;
 }

@@ -5,13 +5,13 @@
 
 #include <meerkat/cache.h>
 #include <meerkat/table_home.h>
+#include <meerkat/update.h>
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdio.h>
 
 #define CACHE "members"
 #define LOADED "members-loaded"        /* from a job to worker 0 of this node   */
-#define WRITE_ATTEMPTS 20
 
 enum { SCOPE, NAME, BYTES };
 static const struct mk_column columns[] = {
@@ -208,12 +208,14 @@ static int write_row(struct mk_store *st, const struct membership *m, uint64_t v
 
 int registry_change(struct mk_store *st, int (*fn)(struct membership *m, void *arg), void *arg)
 {
-	for (int k = 0; k < WRITE_ATTEMPTS; k++) {
+	bool was_overtaken = false;
+
+	MK_UPDATE(&registry_table, MK_STR_NONE, MK_STR_NONE, was_overtaken) {
 		struct membership *m = membership_new();
-		bool was_overtaken = false;
 		uint64_t version;
 		int r = read_row(st, m, &version);
 
+		was_overtaken = false;
 		if (r == 0 && (r = fn(m, arg)) > 0) {
 			r = write_row(st, m, version);
 			was_overtaken = r == -MK_ECONFLICT;

@@ -11,6 +11,7 @@
 #include <meerkat/cache.h>
 #include <meerkat/cursor.h>
 #include <meerkat/rights.h>
+#include <meerkat/update.h>
 
 static const struct mk_column roster_columns[] = {
 	{ "domain", MK_TEXT, MK_COL_PARTITION },
@@ -51,7 +52,6 @@ const struct mk_table roster_version_table = { .size = sizeof roster_version_tab
 
 #define LIVE (MK_ROSTER_TO | MK_ROSTER_FROM | MK_ROSTER_ASK | MK_ROSTER_APPROVED)
 #define SEEN (LIVE | MK_ROSTER_LISTED)
-#define TRIES 8
 
 struct mk_roster_item *roster_item_keep(struct mk_arena *a, const struct mk_roster_item *item)
 {
@@ -411,7 +411,7 @@ int roster_change_own(struct mk_inst *i, struct mk_store *st, const struct mk_ji
 	struct mk_roster_change *c = NULL;
 	int r = -MK_ECONFLICT;
 
-	for (int k = 0; k < TRIES && r == -MK_ECONFLICT; k++)
+	MK_UPDATE(&roster_version_table, mk_jid_domain(user), mk_jid_local(user), r == -MK_ECONFLICT)
 		r = change_once(i, st, user, contact, fn, arg, &c);
 	if (r == -MK_ECONFLICT)
 		r = -MK_EAGAIN;
@@ -513,7 +513,7 @@ int roster_put_all(struct mk_inst *i, struct mk_store *st, const struct mk_jid *
 	struct mk_roster_change **changes = mk_arena_alloc(mk_store_arena(st), n * sizeof *changes);
 	int r = -MK_ECONFLICT;
 
-	for (int k = 0; k < TRIES && r == -MK_ECONFLICT; k++)
+	MK_UPDATE(&roster_version_table, mk_jid_domain(user), mk_jid_local(user), r == -MK_ECONFLICT)
 		r = put_once(i, st, user, v, n, is_new, changes, full_out);
 	for (int k = 0; k < r; k++)
 		roster_apply_later(i, &changes[k]);

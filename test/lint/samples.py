@@ -63,6 +63,8 @@ REFUSED = {
                 "h = UINT64_C(14695981039346656037);"),
     "a loop pages": code("struct mk_rows page = { .more = true };", "struct mk_rows r = { NULL, 0, true };",
                          "} while (r == 0 && rows.more);", "for (n = 0; rows->more; n++)"),
+    "a loop counts": code("for (int k = 0; k < 8 && s == MK_STORE_CONFLICT; k++)",
+                          "for (k = 0; r == -MK_ECONFLICT && k < TRIES; k++)"),
     "libevent: evhttp": calls("evhttp_new evdns_base_new evtag_init bufferevent_openssl_socket_new"),
     "only core/xml/parse.c": calls("xmlCreatePushParserCtxt xmlNewParserCtxt xmlReadMemory xmlCtxtReadDoc "
                                    "xmlParseDoc xmlSAXUserParseMemory xmlSAXParseDoc xmlReaderForMemory"),
