@@ -120,6 +120,19 @@ def test_members_come_from_groups_and_need_the_password(start, connect, tmp_path
     assert roster.count('["subscription"]="both"') == 2
 
 
+@pytest.mark.parametrize("kind", ["prosody", "ejabberd"])
+def test_odd_namespaces_of_one_message_do_not_stop_the_conversion(start, connect, tmp_path, kind):
+    old, odd = start(), ["${namespace}", "}", "a b", "{"]
+    sender, recipient = connect(old.account(), server=old), old.account().jid
+    sender.message(recipient, "waits", more="".join("<build xmlns='%s'/>" % ns for ns in odd))
+    sender.settle(recipient)
+    old.ctl("account", "export", tmp_path / "all.xml")
+    subprocess.run([sys.executable, EXPORT_TO, kind, tmp_path / "all.xml", tmp_path / "out"], check=True)
+    files = [tmp_path / "out"] if kind == "ejabberd" else (tmp_path / "out").rglob("*.list")
+    result = "".join(path.read_text() for path in files)
+    assert [ns for ns in odd if '"%s"' % ns not in result] == []
+
+
 class Prosody(others.Prosody):
     def configure(self, dns):
         self.auth, self.modules = "internal_hashed", ["pep", "private", "vcard", "blocklist", "bookmarks"]
