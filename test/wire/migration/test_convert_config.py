@@ -1054,3 +1054,24 @@ def test_the_path_of_prosodys_uploads_stays_valid(config, module):
     with_path("/f/").has("old_paths: [ /f ]")
     for path in "/", "/$host":
         with_path(path).lacks("old_paths").reports(SUPPLY, "old_paths")
+
+
+@pytest.mark.parametrize("more, mode", [('tls.verify_mode = "none"', "prefer"), ("", "verify-full")])
+def test_optional_tls_to_postgresql_stays_optional_unless_it_verifies(config, more, mode):
+    made = config("mongooseim.toml", """[general]
+hosts = ["a.test"]
+[auth.rdbms]
+[outgoing_pools.rdbms.default.connection]
+driver = "pgsql"
+host = "db.test"
+tls.required = false
+""" + more)
+    assert yaml.safe_load(made.stdout)["storage"]["backends"]["pgsql"].get("sslmode") == mode
+
+
+def test_a_thousand_hosts_of_ejabberd(config):
+    hosts = ["d%d.test" % k for k in range(1000)]
+    made = config("ejabberd.yml", "hosts: [ %s ]\nmodules: { mod_muc: {}, mod_configure: {} }\n"
+                  "acl: { admin: { user: root@d0.test } }\naccess_rules: { configure: { allow: admin } }\n"
+                  % ", ".join(hosts))
+    assert list(yaml.safe_load(made.stdout)["domains"]) == hosts

@@ -31,7 +31,8 @@ void set_sql(const struct sql *s)
 	if (is(name, "pgsql")) {
 		set(backend, "database", s->database);
 		set(backend, "schema", "meerkat");
-		set(backend, "sslmode", !s->has_tls ? "prefer" : s->verifies ? "verify-full" : "require");
+		set(backend, "sslmode", !s->has_tls || s->is_tls_optional ? "prefer"
+			: s->verifies ? "verify-full" : "require");
 		note(SUPPLY, "PostgreSQL at %s, where the role may create the schema meerkat; the start "
 			"waits for it. `meerkatctl import postgresql://...` brings the data", host);
 	} else {

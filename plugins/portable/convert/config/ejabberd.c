@@ -384,8 +384,29 @@ struct node *ejabberd_administrators(const struct host *h)
 	return rule_users(&r);
 }
 
+static void keep_common(struct node *users, const struct node *others)
+{
+	EACH(user, users)
+		if (!contains(others, user->text))
+			remove_node(user);
+}
+
+static const struct node *administrators_of_each_host(void)
+{
+	struct node *users = NULL;
+
+	EACH_HOST(h) {
+		const struct node *here = ejabberd_administrators(h);
+
+		if (users == NULL)
+			users = add_copy(NULL, NULL, here);
+		keep_common(users, here);
+	}
+	return users;
+}
+
 /* The whole server is administered by those who may do so globally and at each host. */
-static void take_administrators(struct host *h, struct node *root)
+static void take_administrators(struct host *h, struct node *root, const struct node *at_each_host)
 {
 	struct rule global = configure_rule(h, root);
 	struct node *everywhere = add(NULL, "admin", MAP), *here = ejabberd_administrators(h);
@@ -393,13 +414,7 @@ static void take_administrators(struct host *h, struct node *root)
 
 	take_admins(everywhere, "administrators", &global);
 	users = peek(everywhere, "administrators");
-	EACH_HOST(other) {
-		const struct node *there = ejabberd_administrators(other);
-
-		EACH(user, users)
-			if (!contains(there, user->text))
-				remove_node(user);
-	}
+	keep_common(users, at_each_host);
 	take_server_admins(h, here, users);
 	EACH(user, named != NULL ? ejabberd_acl(h->source, "admin").users : NULL)
 		if (!contains(here, user->text))
@@ -471,13 +486,15 @@ void read_ejabberd(struct node *root, const char *file)
 	}
 	set_log_level(get(root, "loglevel"));
 	take_listeners(root);
+	const struct node *at_each_host = administrators_of_each_host();
+
 	EACH_HOST(h) {
 		struct node *options = h->source;
 
 		take_logins(h, options);
 		take_s2s_policy(h, options);
 		ejabberd_take_modules(h, options);
-		take_administrators(h, root);
+		take_administrators(h, root, at_each_host);
 		take_database(options);
 		take_common_defaults(h);
 	}

@@ -155,7 +155,12 @@ static void take_sql(struct node *pool)
 	s.ca_file = s.verifies ? text(get(tls, "cacertfile")) : NULL;
 	s.certificate = text(get(tls, "certfile"));
 	s.key = s.certificate != NULL ? text(get(tls, "keyfile")) : NULL;
-	take(get(tls, "required"));
+	if (tls != NULL && !flag(get(tls, "required"), true, true)) {
+		s.is_tls_optional = !s.verifies;
+		if (s.verifies)
+			note(CHANGED, "the database's tls.required = false: TLS is required now, because "
+				"its certificate is to be verified");
+	}
 	set_sql(&s);
 }
 

@@ -103,7 +103,7 @@ struct rule prosody_admins(struct node *section)
 
 /* ---- each host -------------------------------------------------------------------------------- */
 
-static void take_administrators(struct host *h, struct node *section)
+static void take_administrators(struct host *h, struct node *section, bool has_adhoc_everywhere)
 {
 	struct rule global = prosody_admins(section->parent), here = prosody_admins(section);
 
@@ -114,9 +114,8 @@ static void take_administrators(struct host *h, struct node *section)
 		return;
 	}
 	plugin(h, "adhoc");
-	EACH_HOST(other)
-		if (prosody_module(other->source, "admin_adhoc") == NULL)
-			global = rule_new("admins");
+	if (!has_adhoc_everywhere)
+		global = rule_new("admins");
 	take_server_admins(h, rule_users(&here), rule_users(&global));
 }
 
@@ -321,6 +320,10 @@ void read_prosody(struct node *root)
 		}
 	}
 	take_log(get(root, "log"));
+	bool has_adhoc_everywhere = true;
+
+	EACH_HOST(h)
+		has_adhoc_everywhere &= prosody_module(h->source, "admin_adhoc") != NULL;
 	EACH_HOST(h) {
 		struct node *section = h->source;
 
@@ -328,7 +331,7 @@ void read_prosody(struct node *root)
 		take_certificate(h, section);
 		take_s2s_policy(h, section);
 		prosody_take_modules(h, section);
-		take_administrators(h, section);
+		take_administrators(h, section, has_adhoc_everywhere);
 		take_database(section);
 	}
 	EACH(n, root)

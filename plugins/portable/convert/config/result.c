@@ -113,10 +113,12 @@ bool is_service_of(const struct host *h, const char *address)
 {
 	if (address == NULL || label_below(h, address) != NULL)
 		return true;
+	if (h != result.hosts)
+		return false;
 	EACH_HOST(other)
 		if (label_below(other, address) != NULL)
 			return false;
-	return h == result.hosts;
+	return true;
 }
 
 void set_service_address(const struct host *h, struct node *settings, const char *address)

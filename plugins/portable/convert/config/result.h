@@ -203,7 +203,7 @@ struct node *add_proxy(const struct host *h, struct node *allowed);
 
 struct sql {
 	const char *driver, *host, *port, *database, *user, *password, *ca_file, *certificate, *key;
-	bool has_tls, verifies;
+	bool has_tls, verifies, is_tls_optional;
 };
 /* Whether Meerkat has a backend for this driver, and has none chosen yet. */
 bool sql_is_wanted(const char *driver);
