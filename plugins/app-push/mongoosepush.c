@@ -60,6 +60,7 @@ static struct verdict judge(int status, const struct mk_json *json)
 	return v;
 }
 
-/* It may speak HTTP/1.1, where each request needs a connection. */
+/* It may speak HTTP/1.1, where each request needs a connection. Or a proxy may allow a new HTTP/2 connection
+ * only one stream. */
 const struct service mongoosepush_service = { write_post, judge,
-	{ .size = sizeof(struct mk_http_policy), .max_connections = 64 } };
+	{ .size = sizeof(struct mk_http_policy), .max_connections = 64, .first_requests = 60 } };

@@ -44,6 +44,9 @@ struct pool {
 	struct shares shares;
 	struct origins origins;
 	uint32_t first_streams;        /* of the policy                         */
+	size_t first_requests;         /* likewise                              */
+	uint32_t openers;              /* running attempts that have opened a socket */
+	bool was_idle;                 /* no attempt has ended since it had no requests */
 	bool is_cold;                  /* no attempt has ended since a socket was opened */
 };
 
@@ -128,6 +131,7 @@ static void adopt_policy(struct pool *p, const struct mk_http_policy *policy)
 		return;
 	curl_multi_setopt(p->multi, CURLMOPT_MAX_HOST_CONNECTIONS, (long)policy->max_connections);
 	p->first_streams = policy->first_streams;
+	p->first_requests = policy->first_requests;
 }
 
 /* It is the turn of r. False: it did not start, and has ended or waits again. */
@@ -152,6 +156,7 @@ static bool attempt(struct pool *p, struct request *r)
 	}
 	adopt_policy(p, &r->policy);
 	r->has_connected = &p->is_cold;
+	r->openers = &p->openers;
 	if (!transfer_start(r, p->multi, limit_ms)) {
 		finish(p, r);
 		return false;
@@ -192,6 +197,7 @@ static bool take_inbox(struct pool *p)
 	while ((n = mk_list_pop(&taken)) != NULL) {
 		struct request *r = MK_CONTAINER(n, struct request, node);
 
+		p->was_idle |= mk_list_empty(&p->requests);
 		mk_list_push(&p->requests, n);
 		if (share_join(&p->shares, r))
 			share_enqueue(&p->shares, r);
@@ -214,6 +220,14 @@ static void sweep(struct pool *p, mk_usec now)
 	}
 }
 
+/* libcurl sends the requests that wait for a connection on each new one, before it knows the server's limit
+ * of streams. It closes a connection that refuses one, so they would ruin one connection after another. */
+static bool may_start_more(const struct pool *p)
+{
+	return p->first_requests == 0 || p->shares.active < p->first_requests ||
+		(p->openers == 0 && !p->was_idle);
+}
+
 /* True if an attempt has ended, so that another may start. */
 static bool run_transfers(struct pool *p)
 {
@@ -221,14 +235,14 @@ static bool run_transfers(struct pool *p)
 	struct request *r;
 	int running;
 
-	while ((r = share_next(&p->shares)) != NULL)
+	while (may_start_more(p) && (r = share_next(&p->shares)) != NULL)
 		if (attempt(p, r))
 			share_activate(&p->shares, r);
 	curl_multi_perform(p->multi, &running);
 	while ((r = transfer_next_ended(p->multi, &is_transient)) != NULL) {
 		attempt_ended(p, r, is_transient);
 		has_ended = true;
-		p->is_cold = false;
+		p->is_cold = p->was_idle = false;
 	}
 #if LIBCURL_VERSION_NUM >= 0x074300
 	/* libcurl does not wait for the server's limit, and closes a connection that refuses a stream. */

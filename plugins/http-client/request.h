@@ -35,6 +35,7 @@ struct request {
 	mk_usec retry_at;                      /* 0 unless it waits for a retry */
 	mk_usec started;                       /* its first attempt             */
 	bool *has_connected;                   /* the pool's; set when a socket is opened */
+	uint32_t *openers;                     /* the pool's; counts running attempts that have opened one */
 	struct share *share;                   /* share.c                       */
 	struct mk_list share_node;
 	struct transfer *transfer;             /* transfer.c; NULL between attempts */

@@ -151,6 +151,7 @@ static curl_socket_t open_socket(void *data, curlsocktype purpose, struct curl_s
 		note_address(r, a);
 		return CURL_SOCKET_BAD;
 	}
+	*r->openers += !r->transfer->has_opened;
 	r->transfer->has_opened = *r->has_connected = true;
 	fd = mk_descriptor_admit(socket(a->family, a->socktype | SOCK_CLOEXEC, a->protocol));
 	/* A timeout ends only a stream of HTTP/2, so a dead connection would be reused for a long time. */
@@ -302,6 +303,7 @@ static void transfer_free(struct request *r, CURLM *multi)
 
 	curl_multi_remove_handle(multi, t->handle);
 	curl_easy_cleanup(t->handle);
+	*r->openers -= t->has_opened;
 	if (t->own_dns != NULL)
 		curl_share_cleanup(t->own_dns);
 	curl_slist_free_all(t->headers);

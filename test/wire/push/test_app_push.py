@@ -508,6 +508,20 @@ def test_a_burst_after_a_pause_uses_few_connections(make_server, phone, romeo, t
     apns.close()
 
 
+def test_a_burst_to_a_mongoosepush_does_not_replace_connections(make_server, phone, romeo, tmp_path):
+    """A proxy in front of it allows a new connection one stream."""
+    relay = MongoosePush(tmp_path)
+    relay.first_streams, relay.answer_delay, relay.refuses_every = 1, 1, 0
+    s = make_server(config({"mongoosepush": {RELAYED: relay.settings()}}))
+    accounts = [s.account() for _ in range(20)]
+    phones = [phone(s, account, node=str(k), topic=RELAYED) for account in accounts for k in range(5)]
+    romeo(s).send("".join("<message to='%s' type='chat'><body>hi</body></message>" % a.jid for a in accounts))
+    for p in phones:
+        relay.take(p.token)
+    assert len(relay.connections) <= 70 and count(s, "failed") == 0
+    relay.close()
+
+
 def test_check_shows_a_failure_until_a_notification_is_taken(services, private, phone):
     p = phone(private, service="fcm")
     services.fcm.scripts[p.token] = [Fcm.error("INTERNAL")]

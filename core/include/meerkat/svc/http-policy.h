@@ -45,6 +45,10 @@ struct mk_http_policy {
 	/* For a service that refuses more streams than this on a new HTTP/2 connection. From the opening of a
 	 * connection until the next result, it limits each connection of the group. 0: no such limit. */
 	uint32_t first_streams;
+	/* Since 1.72, for a group with one host whose limit of streams is unknown. Only so many requests are
+	 * under way until the first result after a pause, and while a new connection has had none. 0: no such
+	 * limit. */
+	size_t first_requests;
 };
 
 struct mk_http_policy_svc {
