@@ -4,6 +4,8 @@ SAFETY checks look for what must never happen, and fail at once. PROGRESS checks
 happened when the server has settled; some of that work is done in the background, so they have a deadline.
 """
 
+import collections
+
 from .cast import ACCOUNTS, ADDRESS, LIGHT_ROOMS, MUC_ROOMS, PERSISTENT, name_of, owner
 from .failure import Failure
 
@@ -51,6 +53,31 @@ def one_id(story):
             yield Failure("twice", "%s came to %s" % (describe(m), sorted(live)))
         if sightings and m.text in story.seen.unhandled:
             yield Failure("twice", "%s was delivered, but <resumed/> asked for it again" % describe(m))
+
+
+def overtaken(story, texts, where):
+    """texts: in the order in which they came."""
+    sent = {m.text: (number, m) for number, m in enumerate(story.model.messages)}
+    latest = {}
+    for number, m in (sent[text] for text in texts if text in sent):
+        before = latest.setdefault((m.sender, m.kind, m.to), (number, m))
+        if number >= before[0]:
+            latest[m.sender, m.kind, m.to] = number, m
+        elif not (m.may_be_overtaken or m.may_be_resent):
+            yield Failure("order", "%s came after %s %s" % (describe(m), before[1].text, where))
+
+
+def order(story):
+    """A device's messages to one address keep their order, in each session and in each archive."""
+    sessions = collections.defaultdict(dict)
+    for m in story.model.messages:
+        for s in story.seen.sightings[m.text]:
+            if s.where == "live":
+                sessions[s.device, s.session].setdefault(m.text, s.time)
+    for (device, _), times in sessions.items():
+        yield from overtaken(story, sorted(times, key=times.get), "to " + device)
+    for device, archive, texts in story.seen.listings:
+        yield from overtaken(story, texts, "in the archive of %s, read by %s" % (archive, device))
 
 
 def no_needless_errors(story):
@@ -203,7 +230,7 @@ def archives(story):
                 yield Failure("not archived", "%s is not in the archive of %s" % (describe(m), account))
 
 
-SAFETY = [nothing_forbidden, one_id, no_needless_errors]
+SAFETY = [nothing_forbidden, one_id, order, no_needless_errors]
 PROGRESS = [delivery, delivery_without_paging, rosters, block_lists, presence, pep, occupants, inboxes,
             pushes]
 # These come last: events are sent late, and a whole archive would hide what paging has missed.

@@ -137,6 +137,7 @@ class ClusterModel(Model):
     def _weaken(self, m):
         """What the faults so far mean for a message that is in flight."""
         m.pushes.clear()
+        m.may_be_overtaken = True
         m.may_repeat |= self.lost_nodes > 0
         if m.kind == "private" and self.lost_nodes:
             self._may_bounce(m)

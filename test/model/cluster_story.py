@@ -21,6 +21,7 @@ from .cast import ADDRESS, DEVICES, NODES, owner
 from .cluster import DEFAULT_GRACE, PAUSE_LIMIT, Cluster, wait_for
 from .cluster_model import ClusterModel
 from .cluster_outage import Outage
+from .deployment import set_workers
 from .device import Device
 from .failure import Failure
 from .model import NotNow, need
@@ -63,9 +64,10 @@ class ClusterStory(BaseStory):
     MODEL, PLUGINS = ClusterModel, {}
 
     def __init__(self, session_copies=False, plugins=None, patience=TIMEOUT, cluster=None,
-                 default_wait=False, default_grace=False, **site):
+                 default_wait=False, default_grace=False, workers=(), **site):
         model, cluster = self.MODEL(**site), {"session_copies": session_copies, **(cluster or {})}
         deployment = Cluster(model, {**self.PLUGINS, **(plugins or {})}, cluster, default_wait, default_grace)
+        set_workers(deployment.members.values(), workers)
         super().__init__(model, deployment, patience + DEFAULT_GRACE * default_grace)
         self.nodes = model.network.nodes
         self.without_lists = set()                   # devices that have logged in during a database outage

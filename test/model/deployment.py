@@ -66,6 +66,12 @@ def change_a_setting(server):
     server.write_config()
 
 
+def set_workers(servers, workers):
+    """Also lets storage's threads and connections follow them. Servers beyond `workers` stay as they are."""
+    for server, n in zip(servers, workers):
+        server.config["server"].update(workers=n, jobs=0)
+
+
 class OneServer:
     """plugins: {name: settings} that replace the usual ones; None leaves a plugin out.
 

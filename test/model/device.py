@@ -246,6 +246,7 @@ class Device(Connection):
         if not from_start:
             self.last_id[archive] = after
         self.synced.add(archive)
+        self.seen.listings.append((self.name, archive, list(self.page)))
         return self.page
 
     def finds(self, body):

@@ -6,7 +6,7 @@ from support.bucket import Bucket
 from . import tight as tight_limits
 from .aging import RETENTION_DAYS
 from .backup import BackupSteps
-from .deployment import OneServer
+from .deployment import OneServer, set_workers
 from .erasure import ErasureModel, ErasureSteps
 from .federation import TwoServers
 from .history import HistoryModel, HistorySteps
@@ -39,10 +39,12 @@ class Story(BackupSteps, MachineSteps, InvitationSteps, ProfileSteps, SecondSite
     """database: sqlite or pgsql. plugins: see OneServer. patience: the deadline of checks, in seconds.
     federated: each domain has a server of its own. regions: three regions; "home", clients connect to
     their own, or "carried", laptops connect to another one. mongooseim: `compatibility: mongooseim`.
-    short_writes, delay: see MachineSteps. tight: tiny limits. bucket: uploads go to S3. kind: of `setup`."""
+    short_writes, delay: see MachineSteps. tight: tiny limits. bucket: uploads go to S3. kind: of `setup`.
+    workers: their number for each server."""
 
     def __init__(self, database="sqlite", plugins=None, patience=TIMEOUT, federated=False, regions=None,
-                 mongooseim=False, short_writes=False, delay=0, tight=False, bucket=False, kind=None):
+                 mongooseim=False, short_writes=False, delay=0, tight=False, bucket=False, kind=None,
+                 workers=()):
         plugins = {**PLUGINS, **(plugins or {})}
         for name, limits in tight_limits.PLUGINS.items() if tight else ():
             plugins[name] = {**plugins.get(name, {}), **limits}
@@ -55,6 +57,7 @@ class Story(BackupSteps, MachineSteps, InvitationSteps, ProfileSteps, SecondSite
             deployment = ServerOfKind(kind, database, plugins)
         else:
             deployment = (TwoServers if federated else OneServer)(database, plugins)
+        set_workers(deployment.nodes(), workers)
         for server in deployment.nodes() if mongooseim else ():
             server.config["host_types"]["people"]["compatibility"] = "mongooseim"
         self.short_writes, self.delay = short_writes, delay

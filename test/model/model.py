@@ -45,6 +45,7 @@ class Message:
     may_vanish: bool = False     # it may have bounced, with an error that its sender has not read yet
     may_repeat: bool = False     # in a new session: one ended without acknowledging it, or the server crashed
     may_repeat_in_session: bool = False
+    may_be_overtaken: bool = False  # by its sender's later ones: it was under way during a fault
     may_be_resent: bool = False  # it went to another server, and its own was killed: it may get a second id
     crashed: bool = False        # the server was killed later, so only an XEP-0198 ack is a promise
 
@@ -254,7 +255,8 @@ class Model:
     # ---- messages -----------------------------------------------------------
 
     def _message(self, kind, device, to):
-        m = Message(self._new_text("msg"), kind, device, to, self.epoch, may_bounce=not self.database_up)
+        m = Message(self._new_text("msg"), kind, device, to, self.epoch, may_bounce=not self.database_up,
+                    may_be_overtaken=not self.database_up)
         m.may_wake = {d for account in self.accounts.values() for d in account.push}
         self.messages.append(m)
         return m
@@ -592,7 +594,7 @@ class Model:
     def _storage_fails(self):
         self.database_up = False
         for m in self.in_flight():
-            m.may_bounce = True
+            m.may_bounce = m.may_be_overtaken = True
             m.may_vanish |= m.sender not in self.sessions
             self._may_reach_next_owner(m)
         for m in self.messages:

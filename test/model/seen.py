@@ -16,6 +16,7 @@ class Seen:
         self.unhandled = set()   # texts that <resumed/> did not cover
         self.bounced = {}        # text -> condition of the error
         self.sent_events = set()
+        self.listings = []       # (device, archive, texts) of each reading of an archive
 
     def add(self, text, account, device, where, by=None, id_=None, session=None):
         self.time += 1

@@ -24,10 +24,11 @@ from .plugins import RELOADABLE, RESTARTABLE, STOPPABLE, WITH_SESSIONS
 
 Plot = collections.namedtuple(
     "Plot", "database steps federated cluster session_copies regions mongooseim short_writes delay "
-    "default_wait tight bucket default_grace two_nodes standby power_cuts never_page kind",
-    defaults=[False, False, False, None, False, False, 0, *[False] * 7, (), None])
+    "default_wait tight bucket default_grace two_nodes standby power_cuts never_page kind workers",
+    defaults=[False, False, False, None, False, False, 0, *[False] * 7, (), None, ()])
 
 LENGTH = 70
+WORKERS = 1, 2, 7, 24
 PEOPLE = list(ACCOUNTS)
 ROOMS = MUC_ROOMS + LIGHT_ROOMS
 BLOCKABLE = 2 * PEOPLE + [PERSISTENT, LIGHT_ROOMS[0]]
@@ -267,6 +268,9 @@ def generate(seed, length=LENGTH, avoided=None, federated=False, cluster=False, 
                              delay=rng.choice([0.002, 0.03]) if rng.random() < 0.15 else 0)
     if not (cluster or regions or federated):
         plot = plot._replace(tight=seed % 4 == 3, bucket=seed % 3 == 0, kind=kind_of(seed))
+    servers = 3 - plot.two_nodes if cluster or regions else 1 + federated
+    # With a generator of its own, so that the steps of a seed do not depend on it.
+    plot = plot._replace(workers=tuple(random.Random("workers %d" % seed).choices(WORKERS, k=servers)))
     model = model_for(plot)
     # Each seed stresses some kinds of steps and neglects others, which finds more than an even mix.
     table = [(row, row[1] * (1 if row[0] == "login" else rng.choice([0.3, 1, 1, 2])))

@@ -76,6 +76,21 @@ def test_a_message_under_two_ids_fails():
 
 
 @pytest.mark.simulated
+@pytest.mark.parametrize("is_online, where", [(True, "to bob/phone"), (False, "in the archive of ann")])
+def test_a_message_that_overtakes_another_fails(is_online, where):
+    with pytest.raises(Failure, match="order: msg-1 .* came after msg-2 " + where), Story() as s:
+        s.login("ann/phone")
+        if is_online:
+            s.login("bob/phone")
+        for m in reversed([s.model.chat("ann/phone", "bob") for _ in range(2)]):
+            s.devices["ann/phone"].message("bob@meerkat.test", "chat", m.text)
+        if not is_online:
+            s.settle()
+            s.devices["ann/phone"].read_archive("ann", from_start=True)
+            s.verify([])
+
+
+@pytest.mark.simulated
 def test_a_lost_connection_fails():
     with pytest.raises(Failure, match="disconnected: ann/phone"), Story() as s:
         s.login("ann/phone")
