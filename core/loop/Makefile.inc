@@ -1,7 +1,7 @@
 libcore_a_SOURCES += core/loop/budget.c core/loop/budget.h core/loop/cause.c core/loop/cause.h
 libcore_a_SOURCES += \
 	core/loop/defer.c core/loop/defer.h core/loop/gather.c core/loop/gather.h \
-	core/loop/job.c core/loop/job.h core/loop/mailbox.c core/loop/mailbox.h \
+	core/loop/job.c core/loop/job.h core/loop/job_wait.h core/loop/mailbox.c core/loop/mailbox.h \
 	core/loop/quiesce.c core/loop/quiesce.h core/loop/timer.c core/loop/timer.h \
 	core/loop/watch.c core/loop/watch.h core/loop/watchdog.c \
 	core/loop/worker.c core/loop/worker.h

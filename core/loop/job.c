@@ -3,6 +3,7 @@
  *
  * Threads are started one by one, whenever a job comes and none is idle, up to
  * the pool's bound; they stay until the pool is freed. Any thread submits.
+ * A thread whose job has stepped aside (job_wait.h) does not count. It ends with that job if it was replaced.
  *
  * A job wakes the thread that has slept for the shortest time. That one has warm caches, in the processor
  * and in its database connection, and under a light load the others need no memory for theirs.
@@ -19,10 +20,14 @@
 #include "jid/jid.h"
 #include "loop/budget.h"
 #include "loop/cause.h"
-#include "loop/job.h"
+#include "loop/job_wait.h"
 #include "loop/quiesce.h"
 
+#define CONGESTED_USEC (1000 * 1000)
+
 struct thread {
+	enum { UNUSED, STARTED, ENDED } state;
+	bool is_aside;
 	struct mk_pool *pool;
 	pthread_t id;
 	pthread_cond_t wake;
@@ -35,15 +40,17 @@ struct mk_pool {
 	void *(*thread_init)(void *arg);
 	void (*thread_fini)(void *data);
 	void *arg;
-	unsigned max;
+	unsigned max, aside_max;
 	uint32_t wait_metric;
-	struct thread *thread;         /* max of them                           */
+	struct thread *thread;         /* max + aside_max of them               */
+	_Atomic mk_usec congested_at;
 	/* under the lock */
 	pthread_mutex_t lock;
 	struct mk_list sleepers;       /* of thread, the latest first           */
 	struct mk_list queue;          /* of mk_job, FIFO                       */
 	struct mk_map flows;
-	unsigned queued, deferred, started, idle;
+	unsigned queued, deferred, idle;
+	unsigned started, aside;       /* threads; the first is without the second */
 	unsigned waking;               /* idle, but no longer in sleepers       */
 	bool is_closing;
 };
@@ -56,6 +63,7 @@ struct flow {
 };
 
 static _Thread_local const struct mk_pool *pool_of_thread;
+static _Thread_local struct thread *this_thread;
 
 bool mk_in_job(void)
 {
@@ -123,8 +131,11 @@ static void run(struct mk_pool *p, struct mk_job *j, void *data)
 {
 	struct mk_worker *home = j->home;
 	bool has_done = j->done != NULL;
+	mk_usec now = mk_now_usec();
 
-	mk_metric_see(p->wait_metric, mk_now_usec() - j->since);
+	mk_metric_see(p->wait_metric, now - j->since);
+	if (now - j->since > CONGESTED_USEC)
+		p->congested_at = now;
 	mk_cause = j->cause;
 	mk_fan_out = 0;
 	mk_suspect.inherited = j->suspect;
@@ -142,21 +153,36 @@ static void run(struct mk_pool *p, struct mk_job *j, void *data)
 
 static void *job_thread(void *arg);
 
-/* False if the job needs a new thread, and that could not be started. */
+/* False if the queue needs a new thread, and that could not be started. */
+static bool grow(struct mk_pool *p)
+{
+	struct thread *t = p->thread, *end = t + p->max + p->aside_max;
+
+	if (p->queued <= p->idle || p->started == p->max || p->is_closing)
+		return true;
+	while (t < end && t->state == STARTED)
+		t++;
+	if (t == end)                  /* one is ending; the next job tries again */
+		return true;
+	if (t->state == ENDED)
+		pthread_join(t->id, NULL);
+	t->state = UNUSED;
+	if (mk_thread_start(&t->id, p->name, job_thread, t) != 0) {
+		/* Without a first one nothing would ever be done. No message is to blame (base/crash.c). */
+		errno = ENOMEM;
+		mk_assert(p->started + p->aside > 0);
+		return false;
+	}
+	t->state = STARTED;
+	p->started++;
+	return true;
+}
+
 static bool enqueue(struct mk_pool *p, struct mk_list *job)
 {
 	mk_list_push(&p->queue, job);
 	p->queued++;
-	if (p->queued <= p->idle || p->started == p->max || p->is_closing)
-		return true;
-	if (mk_thread_start(&p->thread[p->started].id, p->name, job_thread, &p->thread[p->started]) != 0) {
-		/* Without a first one nothing would ever be done. No message is to blame (base/crash.c). */
-		errno = ENOMEM;
-		mk_assert(p->started > 0);
-		return false;
-	}
-	p->started++;
-	return true;
+	return grow(p);
 }
 
 /* The thread to wake for a new job, or NULL if none sleeps or enough are waking. */
@@ -245,6 +271,21 @@ static void flow_go_on(struct mk_pool *p, struct flow *f)
 	}
 }
 
+/* After a job that has stepped aside. False: another thread has taken this one's place. */
+static bool step_back(struct thread *t)
+{
+	struct mk_pool *p = t->pool;
+
+	t->is_aside = false;
+	p->aside--;
+	if (p->started < p->max) {
+		p->started++;
+		return true;
+	}
+	wake(take_sleeper(p));         /* for the job that flow_go_on has left to this thread */
+	return false;
+}
+
 /* ---- pools ------------------------------------------------------------------------ */
 
 static void *job_thread(void *arg)
@@ -257,6 +298,7 @@ static void *job_thread(void *arg)
 	void *data;
 
 	pool_of_thread = p;
+	this_thread = self;
 	mk_arena_mark_job_thread();
 	mk_jid_use_small_cache();
 	mk_quiet_join(&quiet, NULL);
@@ -282,12 +324,33 @@ static void *job_thread(void *arg)
 		pthread_mutex_lock(&p->lock);
 		if (f != NULL)
 			flow_go_on(p, f);
+		if (self->is_aside && !step_back(self))
+			break;
 	}
 	pthread_mutex_unlock(&p->lock);
 	if (p->thread_fini != NULL)
 		p->thread_fini(data);
 	mk_quiet_leave(&quiet);
+	pthread_mutex_lock(&p->lock);
+	self->state = ENDED;
+	pthread_mutex_unlock(&p->lock);
 	return NULL;
+}
+
+static void threads_make(struct mk_pool *p)
+{
+	p->thread = mk_alloc((p->max + p->aside_max) * sizeof(*p->thread));
+	for (unsigned i = 0; i < p->max + p->aside_max; i++) {
+		p->thread[i].pool = p;
+		pthread_cond_init(&p->thread[i].wake, NULL);
+	}
+}
+
+static void threads_free(struct mk_pool *p)
+{
+	for (unsigned i = 0; i < p->max + p->aside_max; i++)
+		pthread_cond_destroy(&p->thread[i].wake);
+	mk_free(p->thread);
 }
 
 struct mk_pool *mk_pool_new(const char *name, unsigned threads,
@@ -302,12 +365,8 @@ struct mk_pool *mk_pool_new(const char *name, unsigned threads,
 	p->thread_fini = thread_fini;
 	p->arg = arg;
 	p->max = threads;
-	p->thread = mk_alloc(threads * sizeof(*p->thread));
+	threads_make(p);
 	pthread_mutex_init(&p->lock, NULL);
-	for (unsigned i = 0; i < threads; i++) {
-		p->thread[i].pool = p;
-		pthread_cond_init(&p->thread[i].wake, NULL);
-	}
 	mk_list_init(&p->sleepers);
 	mk_list_init(&p->queue);
 	mk_metric_label(&label, "pool", mk_strz(name));
@@ -318,26 +377,60 @@ struct mk_pool *mk_pool_new(const char *name, unsigned threads,
 	return p;
 }
 
+void mk_pool_allow_aside(struct mk_pool *p, unsigned jobs)
+{
+	mk_assert(p->started == 0);
+	threads_free(p);
+	p->aside_max = p->max > 1 ? jobs : 0;
+	threads_make(p);
+}
+
+enum mk_aside_result mk_job_step_aside(void)
+{
+	struct thread *t = this_thread;
+
+	if (t == NULL || t->pool->aside_max == 0)
+		return MK_ASIDE_NOT_ALLOWED;
+	pthread_mutex_lock(&t->pool->lock);
+	if (!t->is_aside && t->pool->aside < t->pool->aside_max) {
+		t->is_aside = true;
+		t->pool->aside++;
+		t->pool->started--;
+	}
+	grow(t->pool);
+	pthread_mutex_unlock(&t->pool->lock);
+	return t->is_aside ? MK_ASIDE_DONE : MK_ASIDE_AT_LIMIT;
+}
+
+mk_usec mk_pool_congested_at(const struct mk_pool *p)
+{
+	return p->congested_at;
+}
+
 void mk_pool_free(struct mk_pool **p)
 {
 	struct mk_pool *gone = *p;
+	unsigned used = 0;
 
 	if (gone == NULL)
 		return;
 	*p = NULL;
+	pthread_t *ids = mk_alloc((gone->max + gone->aside_max) * sizeof *ids);
 	pthread_mutex_lock(&gone->lock);
 	gone->is_closing = true;
-	for (unsigned i = 0; i < gone->started; i++)
-		wake(&gone->thread[i]);
+	for (unsigned i = 0; i < gone->max + gone->aside_max; i++)
+		if (gone->thread[i].state != UNUSED) {
+			ids[used++] = gone->thread[i].id;
+			wake(&gone->thread[i]);
+		}
 	pthread_mutex_unlock(&gone->lock);
-	for (unsigned i = 0; i < gone->started; i++)
-		pthread_join(gone->thread[i].id, NULL);
+	for (unsigned i = 0; i < used; i++)
+		pthread_join(ids[i], NULL);
+	mk_free(ids);
 	mk_assert(mk_list_empty(&gone->queue));
 	mk_map_fini(&gone->flows);
-	for (unsigned i = 0; i < gone->max; i++)
-		pthread_cond_destroy(&gone->thread[i].wake);
+	threads_free(gone);
 	pthread_mutex_destroy(&gone->lock);
-	mk_free(gone->thread);
 	mk_free(gone->name);
 	mk_free(gone);
 }
