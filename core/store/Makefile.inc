@@ -1,6 +1,8 @@
 libcore_a_SOURCES += core/store/segment_space.c
 libcore_a_SOURCES += core/store/move.c
 libcore_a_SOURCES += core/store/append_queue.c core/store/append_queue.h
+libcore_a_SOURCES += core/store/writers.c core/store/writers.h core/store/split.c core/store/split.h \
+	core/store/call_size.c core/store/call_size.h core/store/lag.c core/store/lag.h core/store/capacity.h
 libcore_a_SOURCES += core/store/crc32c.c core/store/crc32c.h core/store/journal.c \
 	core/store/journal_inner.h core/store/journal_open.c core/store/journal_sync.c \
 	core/store/journal_append.c core/store/journal_move.c \
@@ -35,7 +37,11 @@ libcore_a_SOURCES += core/store/replicated.c core/store/replicated.h
 pkginclude_HEADERS += core/include/meerkat/replicated.h
 
 if HAVE_CMOCKA
-check_PROGRAMS += core/store/store_test
+check_PROGRAMS += core/store/store_test core/store/writers_test
+core_store_writers_test_SOURCES = core/store/writers_test.c
+core_store_writers_test_CPPFLAGS = $(TEST_CPPFLAGS)
+core_store_writers_test_CFLAGS = $(TEST_CFLAGS)
+core_store_writers_test_LDADD = $(TEST_LIBS)
 check_PROGRAMS += core/store/journal_test
 core_store_journal_test_SOURCES = core/store/journal_test.c
 core_store_journal_test_CPPFLAGS = $(TEST_CPPFLAGS)

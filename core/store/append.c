@@ -10,7 +10,7 @@
  * until it is durable (xml/pin.h): a crash
  * replays it, and the same key again is left as it is. A row stays queued, in
  * its order, for as long as the backend fails. The values of a late row
- * (mk_append_late) are made when that thread takes it.
+ * (mk_append_late) are made when that thread takes it. For a large batch it gets help (writers.h).
  *
  * Rows of mk_append_deferred take the same way, but that thread then sets them aside (deferred.h). It writes
  * a partition when a call needs it, and all of them after storage.archive_wait or when they are too many.
@@ -26,11 +26,15 @@
 #include <time.h>
 
 #include "base/cluster_ops.h"
+#include "store/call_size.h"
 #include "store/journal.h"
+#include "store/lag.h"
 #include "store/reserve.h"
 #include "store/overdue.h"
 #include "store/postponed.h"
+#include "store/split.h"
 #include "store/tombstone.h"
+#include "store/writers.h"
 #include "xml/stanza.h"
 #include "base/assert.h"
 #include "base/log.h"
@@ -38,9 +42,10 @@
 #include "base/metric.h"
 #include "loop/budget.h"
 #include "loop/cause.h"
+#include "loop/job_wait.h"
 #include "base/ban.h"
 
-#define APPEND_BATCH   32000
+#define APPEND_BATCH   MK_CALL_ROWS_MAX
 #define SWEEP_BATCH    1000            /* other writes wait for the database meanwhile */
 #define LIMITED_BATCH  (2 << 20)       /* bytes; a size limit is checked between batches */
 #define DEFERRED_BYTES (32 << 20)      /* at most                           */
@@ -50,6 +55,8 @@
 #define APPEND_BACKOFF_MAX (2 * 1000)  /* ms                                */
 #define WAIT_MAX       (10 * 1000)     /* ms, of mk_append_wait             */
 #define WAIT_SLICE     100             /* ms, until it looks at the breaker */
+#define WAIT_ASIDE     10              /* ms, until another thread runs the pool's next jobs */
+#define LAG_REFUSED    (2 * 1000)      /* ms; a wait that can't step aside then fails */
 /* Above half of the memory, who sends waits unless this many stanzas of that size fit. */
 #define ROOM_FOR       1024
 /* After a queue of this size memory is given back to the system, so long after it. */
@@ -79,7 +86,6 @@ struct mk_append_late {
 	void (*fill)(void *data, struct mk_value *row);
 	void (*free)(void *data);
 	void *data;
-	bool is_made, is_void;         /* void: the values do not fit           */
 };
 
 /* Of a row of mk_append_watched; lies behind its values. */
@@ -475,9 +481,8 @@ static void late_make(struct mk_store_backend *b, struct mk_append_row *row)
 
 	memset(row->v, 0, info->columns * sizeof *row->v);
 	row->late->fill(row->late->data, row->v);
-	row->late->is_made = true;
-	row->late->is_void = !mk_values_ok(row->table, row->v, 0, info->columns);
-	if (row->late->is_void)
+	row->is_void = !mk_values_ok(row->table, row->v, 0, info->columns);
+	if (row->is_void)
 		mk_log(b->inst, MK_ERROR, "append refused", "table=%s reason=\"the row does not fit the "
 			"declaration\"", row->table->name);
 }
@@ -528,15 +533,21 @@ static enum mk_store_status unless_freeing(const struct mk_store_backend *b, enu
 }
 
 /* Under the lock: waits for the end of a batch, or a short while. False: the caller has to give up. */
-static bool await_batch(struct mk_store_backend *b, mk_usec began)
+static bool await_batch(struct mk_store_backend *b, mk_usec began, bool is_flush)
 {
+	bool is_long = mk_now_usec() >= began + WAIT_ASIDE * INT64_C(1000);
+	bool is_lagging = mk_lag_of(b) > LAG_REFUSED * INT64_C(1000);
 	struct timespec slice;
 
 	/* Of one that is known to be away nobody waits: its threads are few. */
 	if (atomic_load(&b->open_until) != 0 || (mk_usage_is_full(b) && !may_use_reserve(b)) ||
 	    atomic_load(&b->is_read_only) || mk_now_usec() >= began + WAIT_MAX * INT64_C(1000))
 		return false;
-	deadline(&slice, WAIT_SLICE);
+	/* Logins need the same threads. A local database has one writer, which senders wait for instead. */
+	if ((is_long || is_lagging) && mk_job_step_aside() == MK_ASIDE_AT_LIMIT && is_lagging && !is_flush &&
+	    b->conns != NULL)
+		return false;
+	deadline(&slice, is_long ? WAIT_SLICE : WAIT_ASIDE);
 	pthread_cond_timedwait(&b->append_written, &b->append_lock, &slice);
 	return true;
 }
@@ -555,7 +566,8 @@ static enum mk_store_status backend_wait(struct mk_store_backend *b, uint64_t ma
 	/* While only the writes hang, as behind a table lock, each read would hold a thread for WAIT_MAX. */
 	uint64_t before = atomic_load(reached);
 	while (may_wait && atomic_load(reached) < mark)
-		may_wait = (is_flush || atomic_load(reached) >= b->append_overdue) && await_batch(b, began);
+		may_wait = (is_flush || atomic_load(reached) >= b->append_overdue) &&
+			await_batch(b, began, is_flush);
 	if (!is_flush && mk_now_usec() >= began + WAIT_MAX * INT64_C(1000) && atomic_load(reached) == before)
 		b->append_overdue = before + 1;
 	pthread_mutex_unlock(&b->append_lock);
@@ -616,7 +628,7 @@ enum mk_store_status mk_append_wait_partitions(struct mk_store *st, const struct
 	wake_writer(b);
 	for (uint32_t k = 0; k < wanted; k++)
 		while (may_wait && !mk_deferred_is_written(b->deferred, &waits[k]))
-			may_wait = await_batch(b, began);
+			may_wait = await_batch(b, began, false);
 	pthread_mutex_unlock(&b->append_lock);
 	return may_wait ? MK_STORE_OK : unless_freeing(b, MK_STORE_RETRY);
 }
@@ -706,91 +718,42 @@ enum mk_store_status mk_append_flush_all(const struct mk_jid *about)
 
 /* ---- the writer ----------------------------------------------------------------- */
 
-static uint64_t expect_of(const struct mk_store_backend *b, const struct mk_append_row *row)
-{
-	return mk_append_expect(b, row->table, row->v, row->has_event);
-}
+struct freeing { struct mk_append_row **rows; _Atomic int64_t bytes; };
 
-static enum mk_store_status write_rows(struct mk_store *st, struct mk_store_backend *b,
-	struct mk_append_row *const *rows, unsigned n)
+/* Leaves the late rows whose functions need the backend's own thread, and clears the others' places. */
+static void free_range(void *arg, unsigned first, unsigned end)
 {
-	struct mk_write *w = mk_alloc(n * sizeof *w);
-	bool has_times = (b->caps & MK_CAP_APPEND_TIMES) != 0;
-	uint32_t m = 0;
-
-	for (unsigned i = 0; i < n; i++)
-		if (!rows[i]->is_left_out && (late_of(rows[i]) == NULL || !rows[i]->late->is_void))
-			w[m++] = (struct mk_write){ .op = MK_WRITE_PUT, .table = rows[i]->table,
-				.row = rows[i]->v,
-				.expect = has_times ? expect_of(b, rows[i]) : MK_NEW };
-	if (m == 0) {
-		mk_free(w);
-		return MK_STORE_OK;
-	}
-	mk_journal_await_copies();
-	enum mk_store_status s = mk_store_append(st, b, w, m);
-	b->append_may_be_written |= s == MK_STORE_OK || s == MK_STORE_UNCERTAIN ||
-		(s != MK_STORE_RETRY && !(b->caps & MK_CAP_TRANSACTIONS));
-	mk_store_job_end(st);
-	mk_free(w);
-	return s;
-}
-
-static void rows_free(struct mk_store_backend *b, struct mk_append_row **rows, unsigned n)
-{
+	struct freeing *f = arg;
+	struct mk_append_row **rows = f->rows;
 	int64_t bytes = 0;
 
-	for (unsigned i = 0; i < n; i++) {
+	for (unsigned i = first; i < end; i++) {
 		/* They have left the processor's cache long ago. */
-		if (i + 8 < n) {
+		if (i + 8 < end) {
 			mk_prefetch(rows[i + 8], sizeof **rows);
 			mk_prefetch(rows[i + 4]->pin, 1);
 		}
 		bytes += (int64_t)rows[i]->bytes;
-		row_free(rows[i]);
+		if (late_of(rows[i]) == NULL || mk_split_is_independent(rows[i]->table)) {
+			row_free(rows[i]);
+			rows[i] = NULL;
+		}
 	}
-	mk_append_queue_release(b->queue, n, bytes);
+	f->bytes += bytes;
+}
+
+static void rows_free(struct mk_store_backend *b, struct mk_writers *ws, struct mk_append_row **rows,
+	unsigned n)
+{
+	struct freeing f = { .rows = rows };
+
+	mk_writers_each(ws, n, free_range, &f);
+	for (unsigned i = 0; i < n; i++)
+		if (rows[i] != NULL)
+			row_free(rows[i]);
+	mk_append_queue_release(b->queue, n, f.bytes);
 	note_crowding();
 	mk_metric_bump(b->metric_queued, -(int64_t)n);
-}
-
-static void log_lost(const struct mk_store_backend *b, const struct mk_append_row *row,
-	enum mk_store_status s)
-{
-	struct mk_str domain = mk_value_str(&row->v[0]);
-	struct mk_buf owner = { 0 };
-
-	if (row->table->flags & MK_TABLE_OWNED)
-		mk_buf_printf(&owner, "%.*s@", (int)row->v[1].as.b.n, (const char *)row->v[1].as.b.p);
-	mk_buf_add(&owner, domain.p, domain.n);
-	mk_log(b->inst, MK_ERROR, "a backend refused a row; the row is lost",
-		"backend=%s table=%s status=%d owner=%s", b->name, row->table->name, (int)s,
-		mk_buf_z(&owner));
-	mk_buf_free(&owner);
-}
-
-/*
- * True: the rows are durable (or, one by one, given up as impossible: a row
- * that no attempt can write must not stop those behind it).
- */
-static bool batch_write(struct mk_store *st, struct mk_store_backend *b,
-	struct mk_append_row **rows, unsigned n)
-{
-	/* After a refusal the parts are halved, until the row that causes it is alone. */
-	for (unsigned at = 0, part = n; at < n;) {
-		enum mk_store_status s = write_rows(st, b, rows + at, part);
-		if (s == MK_STORE_RETRY || s == MK_STORE_UNCERTAIN)
-			return false;      /* all again: the same key twice is once  */
-		if (s != MK_STORE_OK && part > 1) {
-			part /= 2;
-			continue;
-		}
-		if (s != MK_STORE_OK)
-			log_lost(b, rows[at], s);
-		at += part;
-		part = (unsigned)least(s == MK_STORE_OK ? 2 * (int64_t)part : 1, n - at);
-	}
-	return true;
 }
 
 /* Shows the watched rows to their functions, each function's together. False: the batch has to be
@@ -825,9 +788,11 @@ static bool batch_show(struct mk_store *st, struct mk_append_row **rows, unsigne
 	return !has_failed;
 }
 
-static bool batch_attempt(struct mk_store *st, struct mk_store_backend *b, struct mk_append_row **rows,
-	unsigned n)
+static bool batch_attempt(struct mk_store *st, struct mk_store_backend *b, struct mk_writers *ws,
+	struct mk_append_row **rows, unsigned n)
 {
+	/* The old version of a plugin may have kept an order that the new one does not declare. */
+	bool may_split = atomic_load(&b->append_durable) >= atomic_load(&b->append_inherited);
 	enum mk_append_stage stage = b->append_may_be_written ? MK_APPEND_UNCERTAIN : MK_APPEND_UNWRITTEN;
 	bool is_watched = atomic_load_explicit(&has_watched_rows, memory_order_relaxed);
 
@@ -838,7 +803,8 @@ static bool batch_attempt(struct mk_store *st, struct mk_store_backend *b, struc
 	for (unsigned k = 0; !may_be_overdue && k < n; k++)
 		may_be_overdue = rows[k]->is_overdue;
 	bool is_done = (!may_be_overdue || mk_overdue_check(st, rows, n, false)) &&
-		(!is_watched || batch_show(st, rows, n, stage)) && batch_write(st, b, rows, n) &&
+		(!is_watched || batch_show(st, rows, n, stage)) &&
+		mk_writers_write(ws, st, rows, n, may_split) &&
 		(!is_watched || batch_show(st, rows, n, MK_APPEND_WRITTEN)) &&
 		(!may_be_overdue || mk_overdue_check(st, rows, n, true));
 
@@ -875,6 +841,9 @@ static void peak_end(struct peak *p)
 /* The state of a backend's writing thread. */
 struct writer {
 	struct mk_store_backend *b;
+	struct mk_writers *writers;
+	mk_usec queue_since;           /* the queue has no older row; 0: it was seen empty */
+	struct mk_append_batch late;   /* rows that any thread may make         */
 	struct mk_list taken;          /* out of the queue all at once          */
 	struct mk_append_batch arrived, batch;
 	uint64_t handled;              /* rows ever put into a batch or deferred */
@@ -932,13 +901,18 @@ static void await_work(struct writer *w, mk_usec *gather_until)
 		b->queue->is_watched = true;
 		bool has_rows = b->queue->newest != NULL;
 
+		if (!has_rows || w->queue_since == 0)
+			w->queue_since = has_rows ? now : 0;
+		/* A database server need not rest after a long batch. A local one gains by larger batches. */
 		if (has_rows && *gather_until == NEVER)
-			*gather_until = now + gather_ms * 1000;
+			*gather_until = (b->conns != NULL ? w->queue_since : now) + gather_ms * 1000;
 		if (has_rows && mk_list_empty(&w->taken) &&
 		    (is_enough(b) || b->append_stop || now >= *gather_until)) {
 			b->queue->is_watched = false;  /* or workers would wait for the lock meanwhile */
 			mk_append_queue_take(b->queue, &w->taken);
 			*gather_until = NEVER;
+			b->append_since = w->queue_since;
+			w->queue_since = now;
 		}
 		if (has_work(w) || now >= check)
 			break;
@@ -955,21 +929,37 @@ static void await_work(struct writer *w, mk_usec *gather_until)
 	pthread_mutex_unlock(&b->append_lock);
 }
 
+static void make_range(void *arg, unsigned first, unsigned end)
+{
+	const struct writer *w = arg;
+
+	for (unsigned k = first; k < end; k++)
+		late_make(w->b, w->late.rows[k]);
+}
+
 /* Moves the next rows that were taken out of the queue to `to`. Returns their memory. */
 static int64_t rows_take(struct writer *w, struct mk_append_batch *to)
 {
 	struct mk_list *node;
 	bool is_limited = MK_BACKEND_HAS(w->b->be, usage) && w->b->deferred == NULL;
 	int64_t bytes = 0, max_bytes = is_limited ? LIMITED_BATCH : INT64_MAX;
+	struct mk_batch_limits left = mk_writers_limits(w->writers);
 
-	while (to->n < APPEND_BATCH && bytes < max_bytes && (node = mk_list_pop(&w->taken)) != NULL) {
+	w->late.n = 0;
+	while (to->n < left.rows && left.ordered > 0 && bytes < max_bytes &&
+	       (node = mk_list_pop(&w->taken)) != NULL) {
 		struct mk_append_row *row = MK_CONTAINER(node, struct mk_append_row, node);
+		bool is_independent = mk_split_is_independent(row->table);
 
-		if (late_of(row) != NULL && !row->late->is_made)
+		if (late_of(row) != NULL && is_independent)
+			mk_append_batch_add(&w->late, row);
+		else if (late_of(row) != NULL)
 			late_make(w->b, row);
+		left.ordered -= !is_independent;
 		bytes += row->bytes;
 		mk_append_batch_add(to, row);
 	}
+	mk_writers_each(w->writers, w->late.n, make_range, w);
 	w->handled += to->n;
 	return bytes;
 }
@@ -1023,7 +1013,7 @@ static void batch_done(struct writer *w)
 	if (b->deferred != NULL && atomic_load(&deferred) != 0)
 		count_deferred(w->batch.rows, w->batch.n, -1);
 	mk_postponed_release(&w->batch);
-	rows_free(b, w->batch.rows, w->batch.n);
+	rows_free(b, w->writers, w->batch.rows, w->batch.n);
 	if (b->deferred != NULL)
 		mk_deferred_written(b->deferred);
 	pthread_mutex_lock(&b->append_lock);
@@ -1034,6 +1024,9 @@ static void batch_done(struct writer *w)
 	atomic_store(&b->append_durable, w->handled);
 	pthread_cond_broadcast(&b->append_written);
 	pthread_mutex_unlock(&b->append_lock);
+	if (mk_list_empty(&w->taken))
+		b->append_since = b->queue->newest != NULL ? w->queue_since : 0;
+	mk_lag_note(b, false);
 }
 
 /* Like deferred rows, postponed ones are no backlog for which senders are slowed down. */
@@ -1052,7 +1045,8 @@ static void batch_postpone(struct writer *w, struct mk_store *st, unsigned failu
 	if (failures != 0 || w->stop)
 		w->postponed.due = 0;
 	count_postponed(w, -1);
-	w->b->append_may_be_written |= mk_postponed_exchange(&w->postponed, st, w->b, &w->batch) != 0;
+	if (mk_postponed_exchange(&w->postponed, st, w->b, &w->batch) != 0)
+		w->b->append_may_be_written = true;
 	count_postponed(w, 1);
 }
 
@@ -1065,8 +1059,9 @@ static bool writer_attempt(struct writer *w, struct mk_store *st)
 	bool has_reserve = w->stop || may_use_reserve(b);
 	pthread_mutex_unlock(&b->append_lock);
 	mk_reserve_for_batch(has_reserve);
-	if (batch_attempt(st, b, w->batch.rows, w->batch.n))
+	if (batch_attempt(st, b, w->writers, w->batch.rows, w->batch.n))
 		return true;
+	mk_lag_note(b, true);
 	if (has_reserve && mk_usage_is_full(b)) {
 		pthread_mutex_lock(&b->append_lock);
 		b->append_reserve_wanted = 0;
@@ -1106,7 +1101,7 @@ static bool back_off(struct mk_store_backend *b, int64_t ms)
 
 static void *writer(void *arg)
 {
-	struct writer w = { .b = arg };
+	struct writer w = { .b = arg, .writers = mk_writers_new(arg) };
 	struct mk_store_backend *b = arg;
 	struct mk_store *st = mk_store_new();
 	mk_usec gather_until = NEVER;
@@ -1142,12 +1137,14 @@ static void *writer(void *arg)
 	lost += w.postponed.rows.n;
 	count_postponed(&w, -1);
 	mk_postponed_release(&w.postponed.rows);
-	rows_free(b, w.postponed.rows.rows, w.postponed.rows.n);
+	rows_free(b, w.writers, w.postponed.rows.rows, w.postponed.rows.n);
 	mk_postponed_fini(&w.postponed);
 	if (lost > 0)
 		mk_log(b->inst, MK_WARN, "a backend did not answer at the end; the journal keeps "
 			"its rows for the next start",
 			"backend=%s rows=%u", b->name, lost);
+	mk_writers_free(&w.writers);
+	mk_free(w.late.rows);
 	mk_free(w.arrived.rows);
 	mk_free(w.batch.rows);
 	mk_store_free(&st);

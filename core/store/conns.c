@@ -4,7 +4,7 @@
  * A thread holds a connection for one call. The connection that was used last is handed out first, so that
  * surplus ones become idle, and a thread of the pool closes them. One connection within the limit is
  * reserved for write-behind, which holds up all senders if it can't write. A node reserves another one for
- * its lease.
+ * its lease. Write-behind may borrow those that no job uses, for one batch and up to half of all.
  *
  * Backends without MK_CAP_SHARED, or built before ABI 1.62, have no pool: each thread keeps a connection of
  * its own.
@@ -35,7 +35,7 @@ struct mk_conns {
 	pthread_mutex_t lock;
 	pthread_cond_t released, changed;
 	unsigned open;                 /* including those that are being opened */
-	unsigned opening, used_by_jobs, reserved;
+	unsigned opening, used_by_jobs, reserved, lent;
 	unsigned recent_waits;
 	mk_usec recent_since;
 	bool is_stopping, has_logins;
@@ -107,7 +107,7 @@ static bool is_busy(struct mk_conns *p, mk_usec now)
 
 static bool may_take(const struct mk_conns *p, bool is_writer)
 {
-	return is_writer || p->used_by_jobs + p->reserved < p->limit;
+	return is_writer || p->used_by_jobs + p->reserved + p->lent < p->limit;
 }
 
 /* False if the caller has waited too long, or the backend has stopped answering meanwhile. */
@@ -202,6 +202,45 @@ void mk_conns_release(struct mk_conns *p, bool is_writer, struct mk_backend_conn
 		mk_metric_bump(p->metric_open, -1);
 	}
 	put_back(p, has_failed ? NULL : conn, is_writer);
+}
+
+/* ---- further connections for write-behind -------------------------------------------------- */
+
+unsigned mk_conns_limit(const struct mk_conns *p) { return p->limit; }
+
+/* Under the lock. */
+static unsigned lendable(const struct mk_conns *p)
+{
+	unsigned taken = p->used_by_jobs + p->reserved;
+	unsigned unused = taken < p->limit ? p->limit - taken : 0, share = (p->limit - p->reserved - 1) / 2;
+
+	return unused < share ? unused : share;
+}
+
+unsigned mk_conns_lendable(struct mk_conns *p)
+{
+	pthread_mutex_lock(&p->lock);
+	unsigned n = lendable(p);
+	pthread_mutex_unlock(&p->lock);
+	return n;
+}
+
+unsigned mk_conns_lend(struct mk_conns *p, unsigned n)
+{
+	pthread_mutex_lock(&p->lock);
+	if (n > lendable(p))
+		n = lendable(p);
+	p->lent = n;
+	pthread_mutex_unlock(&p->lock);
+	return n;
+}
+
+void mk_conns_end_loan(struct mk_conns *p)
+{
+	pthread_mutex_lock(&p->lock);
+	p->lent = 0;
+	pthread_cond_broadcast(&p->released);
+	pthread_mutex_unlock(&p->lock);
 }
 
 /* ---- the pool ----------------------------------------------------------------------------- */

@@ -2,7 +2,7 @@
  * store/inner.h - what the files of this folder share
  *
  * table.c checks declarations and values, store.c holds backends and makes
- * calls (with write.c), append.c writes behind (with deferred.c), admin.c works over all declarations.
+ * calls (with write.c), append.c writes behind (with writers.c), admin.c works over all declarations.
  */
 #ifndef MK_STORE_INNER_H
 #define MK_STORE_INNER_H
@@ -59,7 +59,7 @@ struct mk_store_backend {
 	struct mk_pool *pool;
 	struct mk_append_queue *queue; /* of write-behind                       */
 	uint32_t metric_ops[MK_OP_COUNT_], metric_usec, metric_failures,
-		metric_open, metric_queued, metric_bytes, metric_limit;
+		metric_open, metric_queued, metric_bytes, metric_limit, metric_lag;
 	/* size limit: any thread */
 	_Atomic bool is_nearly_full;
 	_Atomic bool is_full;          /* the last append found it so           */
@@ -91,7 +91,11 @@ struct mk_store_backend {
 	bool append_started;
 	bool append_was_full;          /* at the writer's last attempt          */
 	uint64_t append_stuck;         /* rows up to this one have waited for space */
-	bool append_may_be_written;    /* the writer's: of its current batch    */
+	_Atomic bool append_may_be_written;    /* of the current batch          */
+	/* lag.c */
+	_Atomic mk_usec append_since;  /* no older row is queued; 0: none is */
+	mk_usec append_late_since;     /* all batches since then were late, and succeeded */
+	_Atomic bool is_behind;
 };
 
 struct mk_store {
@@ -102,6 +106,7 @@ struct mk_store {
 	struct mk_walk *walk;          /* the innermost, or NULL                */
 	struct mk_backend_conn **conn; /* by backend index; NULL = none is held */
 	bool is_writer;                /* of write-behind or the lease: it may use the reserved connection */
+	bool is_further_writer;        /* of write-behind: it writes beside the first */
 	bool ignores_pause;
 	bool bypasses_caches;
 	struct mk_reads_ahead *ahead;  /* in the arena, or NULL                 */
@@ -250,6 +255,12 @@ int  mk_conns_start(struct mk_store_backend *b, unsigned limit, int64_t idle_ms)
 /* Keeps one more connection from jobs, if that leaves them two. */
 void mk_conns_reserve_for_lease(struct mk_conns *p);
 void mk_conns_stop(struct mk_store_backend *b);
+unsigned mk_conns_limit(const struct mk_conns *p);
+/* How many more connections write-behind could have now, without a job having to give one up. */
+unsigned mk_conns_lendable(struct mk_conns *p);
+/* Keeps up to n of those from jobs until the loan ends, and returns their number. One loan at a time. */
+unsigned mk_conns_lend(struct mk_conns *p, unsigned n);
+void mk_conns_end_loan(struct mk_conns *p);
 /* Blocks while all are in use. -MK_ETIMEOUT: none became free. -MK_EIO: a new one can't be opened. */
 int  mk_conns_take(struct mk_conns *p, bool is_writer, struct mk_backend_conn **out);
 /* A connection that has failed is closed. */

@@ -5,6 +5,8 @@
  */
 #include "store/inner.h"
 
+#include <meerkat/table_home.h>
+
 #include "base/ban.h"
 
 #define ALL_NEEDS (MK_NEED_BATCH | MK_NEED_CONDITIONS | MK_NEED_KEY_ORDER | \
@@ -56,6 +58,8 @@ const char *mk_table_needs_fault(const struct mk_table *t)
 		return "duplicates is not a value of enum mk_duplicates";
 	if (t->duplicates == MK_DUPLICATES_BACKDATE && !(t->flags & MK_TABLE_TIME))
 		return "MK_DUPLICATES_BACKDATE needs a TIME table";
+	if ((mk_table_traits(t) & MK_TRAIT_INDEPENDENT_OWNERS) && mk_table_has_unique(t))
+		return "the owners of a table with a UNIQUE column are not independent";
 	return NULL;
 }
 

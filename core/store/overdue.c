@@ -95,7 +95,7 @@ static bool erase(struct check *c, struct mk_append_row *row)
 		return true;
 	}
 	return is_final(mk_store_hand_over(c->st, mk_table_find(row->table), row->v)) &&
-	       (row->is_left_out || is_final(mk_delete(c->st, row->table, row->v)));
+	       ((row->is_left_out && !row->may_be_stored) || is_final(mk_delete(c->st, row->table, row->v)));
 }
 
 /* Writes the row without the content of its message, if that was retracted. */

@@ -23,7 +23,9 @@
 #include "conf/node.h"
 #include "loop/budget.h"
 #include "loop/cause.h"
+#include "loop/job_wait.h"
 #include "loop/pause.h"
+#include "store/lag.h"
 #include "store/reserve.h"
 #include "store/outage.h"
 #include "store/tombstone.h"
@@ -33,6 +35,10 @@
 #define CONFIRM_POLL_MS 10
 #define BREAKER_FIRST   (100 * 1000)   /* usec it stays open at first ...   */
 #define BREAKER_LONGEST (4 * 1000 * 1000)      /* ... and at most           */
+
+/* Jobs that may wait for queued rows without holding up others. */
+#define ASIDE_POOLED    256
+#define ASIDE_LOCAL     32             /* each may have the database's files open */
 
 #define IDLE_MS         4000           /* if the configuration names no idle_timeout */
 
@@ -320,6 +326,7 @@ static void metrics_make(struct mk_store_backend *b)
 	b->metric_queued = mk_metric_id("meerkat_storage_append_queued",
 		"Rows waiting for write-behind", MK_GAUGE, l);
 	mk_usage_open(b, l);
+	mk_lag_open(b, l);
 	mk_buf_free(&own);
 	mk_buf_free(&label);
 }
@@ -429,6 +436,9 @@ int mk_stores_open(const struct mk_config *c, const struct mk_store_backend_conf
 		if ((x->be->caps & MK_CAP_SHARED) && x->be->size > offsetof(struct mk_backend, read_many))
 			r = mk_conns_start(x, b[i].connections != 0 ? b[i].connections : x->threads + 2,
 				b[i].idle_ms > 0 ? b[i].idle_ms : IDLE_MS);
+		/* With a connection for each thread, a database server would get more than it expects. */
+		if (x->conns != NULL || !(x->caps & MK_CAP_SHARED))
+			mk_pool_allow_aside(x->pool, x->conns != NULL ? ASIDE_POOLED : ASIDE_LOCAL);
 		if (r == 0)
 			r = mk_append_start(x);
 		if (r < 0)
@@ -836,7 +846,8 @@ enum mk_store_status mk_store_leave(struct mk_store *st, struct mk_store_backend
 {
 	if (op == MK_OP_DROP)
 		mk_login_reads_forget(NULL);
-	return leave(st, b, op, began, s, OWNER_NONE);
+	/* A batch that fails on several connections counts once. */
+	return leave(st, b, op, began, s, st->is_further_writer ? OWNER_SEARCH : OWNER_NONE);
 }
 
 enum mk_store_status mk_store_leave_at(struct mk_store *st, const struct mk_table_info *i,

@@ -13,7 +13,7 @@
 #include "base/metric.h"
 #include "loop/budget.h"
 #include "loop/cause.h"
-#include "loop/job.h"
+#include "loop/job_wait.h"
 #include "store/store.h"
 #include "stream/stream.h"
 #include "base/ban.h"
@@ -197,8 +197,11 @@ static void await_rows(struct mk_job *j, void *thread_data)
 	const struct sender *x = MK_CONTAINER(j, struct sender, job);
 
 	(void)thread_data;
-	while (!mk_append_is_past(&x->awaited) && mk_now_usec() - j->since < ROWS_WAIT_USEC)
+	for (int ms = 0; !mk_append_is_past(&x->awaited) && mk_now_usec() - j->since < ROWS_WAIT_USEC; ms++) {
+		if (ms == 10)
+			mk_job_step_aside();
 		poll(NULL, 0, 1);
+	}
 }
 
 static void awaited_rows(struct mk_job *j)

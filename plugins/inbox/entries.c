@@ -7,6 +7,7 @@
  * deltas. The row of inbox_owner changes with each, so of two jobs at the same account, whichever
  * nodes they are on, one must retry.
  */
+#include <meerkat/append.h>
 #include <meerkat/cursor.h>
 #include <meerkat/update.h>
 
@@ -28,7 +29,7 @@ static const struct mk_column news_columns[] = { OWNER,
 	{ 0 }
 };
 const struct mk_table inbox_news = { .size = sizeof inbox_news, .version = 2, .name = "inbox_news",
-	.columns = news_columns, .flags = MK_TABLE_OWNED,
+	.columns = news_columns, .flags = MK_TABLE_OWNED, .traits = MK_TRAIT_INDEPENDENT_OWNERS,
 	.needs = MK_NEEDS(MK_NEED_BATCH), .group = "inbox", .feature = "inbox",
 	.addresses = MK_ADDRESSES(
 		{ "peer message", MK_ADDRESS_KEPT, "another user's inbox" },

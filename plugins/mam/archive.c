@@ -53,7 +53,7 @@ static const struct mk_column text_columns[] = {
 enum { TEXT_WORDS = 4, TEXT_COLUMNS };
 const struct mk_table archive_text = { .size = sizeof archive_text, .version = 1,
 	.name = "archive_text", .columns = text_columns,
-	.flags = MK_TABLE_OWNED | MK_TABLE_TIME,
+	.flags = MK_TABLE_OWNED | MK_TABLE_TIME, .traits = MK_TRAIT_INDEPENDENT_OWNERS,
 	.needs = MK_NEEDS(0), .duplicates = MK_DUPLICATES_BACKDATE, .feature = "archive",
 	.addresses = MK_ADDRESSES(
 		{ "peer words", MK_ADDRESS_KEPT, "the archive of another user or of a room" }) };
@@ -72,6 +72,7 @@ static const struct mk_column days_columns[] = {
 };
 const struct mk_table archive_days = { .size = sizeof archive_days, .version = 1,
 	.name = "archive_days", .columns = days_columns, .flags = MK_TABLE_OWNED,
+	.traits = MK_TRAIT_INDEPENDENT_OWNERS,
 	.needs = MK_NEEDS(0), .duplicates = MK_DUPLICATES_OVERWRITE, .feature = "archive",
 	.addresses = MK_ADDRESSES({ "peer", MK_ADDRESS_KEPT, "the archive of another user or of a room" }) };
 
@@ -119,7 +120,7 @@ static const struct mk_table_link box_link = { .size = sizeof box_link, .key = l
 	.back = link_back, .take = link_take };
 const struct mk_table archive_box = { .size = sizeof archive_box, .version = 1,
 	.name = "archive_box", .columns = box_columns, .flags = MK_TABLE_OWNED | MK_TABLE_TIME,
-	.link = &box_link,
+	.link = &box_link, .traits = MK_TRAIT_INDEPENDENT_OWNERS,
 	.needs = MK_NEEDS(MK_NEED_CONDITIONS), .duplicates = MK_DUPLICATES_BACKDATE, .feature = "archive",
 	.addresses = MK_ADDRESSES(
 		{ "peer stanza", MK_ADDRESS_KEPT, "the archive of another user or of a room" }) };

@@ -33,6 +33,7 @@ static const struct mk_column columns[] = {
 };
 const struct mk_table archive_old_ids = { .size = sizeof archive_old_ids, .version = 1,
 	.name = "archive_old_ids", .columns = columns, .flags = MK_TABLE_OWNED | MK_TABLE_TIME,
+	.traits = MK_TRAIT_INDEPENDENT_OWNERS,
 	.needs = MK_NEEDS(0), .duplicates = MK_DUPLICATES_BACKDATE, .feature = "archive",
 	.addresses = MK_ADDRESSES({ "pairs", MK_ADDRESS_NONE, NULL }) };
 

@@ -8,6 +8,8 @@
  * ignored. An entry that arrives late (from a journal, after a crash) writes an empty run as a
  * marker. The next count sees it and rebuilds the runs.
  */
+#include <meerkat/append.h>
+
 #include "mam.h"
 
 #define RUN        128
@@ -28,6 +30,7 @@ static const struct mk_column columns[] = {
 enum { ID = 2, LAST, N, COLUMNS };
 const struct mk_table archive_runs = { .size = sizeof archive_runs, .version = 1,
 	.name = "archive_runs", .columns = columns, .flags = MK_TABLE_OWNED | MK_TABLE_TIME,
+	.traits = MK_TRAIT_INDEPENDENT_OWNERS,
 	.needs = MK_NEEDS(MK_NEED_CONDITIONS), .feature = "archive" };
 
 void runs_see(struct mk_inst *i, const struct mk_ev_stanza *ev, struct owner o, int64_t id)

@@ -6,6 +6,7 @@
  * those rows are decided, so they keep their places. The rest of them are decided every few seconds.
  */
 #include <meerkat/address_state.h>
+#include <meerkat/append.h>
 #include <meerkat/reconcile.h>
 #include <meerkat/svc/offline.h>
 #include <meerkat/svc/roster.h>
@@ -30,6 +31,7 @@ static const struct mk_column columns[] = {
 };
 const struct mk_table archive_undecided = { .size = sizeof archive_undecided, .version = 1,
 	.name = "archive_undecided", .columns = columns, .flags = MK_TABLE_OWNED | MK_TABLE_TIME,
+	.traits = MK_TRAIT_INDEPENDENT_OWNERS,
 	.needs = MK_NEEDS(0), .feature = "archive", .addresses = MK_ADDRESSES(
 		{ "peer address stanza", MK_ADDRESS_KEPT, "the archive of another user or of a room" }) };
 

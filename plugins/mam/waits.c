@@ -55,6 +55,7 @@ static const struct mk_column waiting_columns[] = {
 };
 const struct mk_table archive_waiting = { .size = sizeof archive_waiting, .version = 1,
 	.name = "archive_waiting", .columns = waiting_columns, .flags = MK_TABLE_OWNED,
+	.traits = MK_TRAIT_INDEPENDENT_OWNERS,
 	.needs = MK_NEEDS(MK_NEED_BATCH), .group = "archive_queue", .duplicates = MK_DUPLICATES_OVERWRITE };
 
 /* ---- what was appended as waiting ------------------------------------------------- */

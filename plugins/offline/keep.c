@@ -13,6 +13,7 @@
 
 #include <meerkat/address_state.h>
 #include <meerkat/rights.h>
+#include <meerkat/append.h>
 #include <meerkat/async.h>
 #include <meerkat/compact.h>
 #include <meerkat/placement.h>
@@ -31,7 +32,7 @@ static const struct mk_column columns[] = {
 };
 const struct mk_table offline_message = {
 	.size = sizeof offline_message, .version = 1, .name = "offline_message",
-	.columns = columns, .flags = MK_TABLE_OWNED,
+	.columns = columns, .flags = MK_TABLE_OWNED, .traits = MK_TRAIT_INDEPENDENT_OWNERS,
 	.needs = MK_NEEDS(0), .duplicates = MK_DUPLICATES_OVERWRITE, .feature = "offline",
 	.addresses = MK_ADDRESSES({ "stanza", MK_ADDRESS_KEPT, "a message that waits for another user" }),
 };

@@ -7,6 +7,7 @@
  */
 #include "inner.h"
 
+#include <meerkat/append.h>
 #include <stdio.h>
 
 static int with_connection(struct mk_backend_db *db, const struct mk_table *const *tables,
@@ -118,7 +119,7 @@ static int check(const struct mk_conf_view *v, struct mk_diag *d)
 
 static const struct mk_backend backend = {
 	.size = sizeof backend,
-	.caps = MK_CAP_SEARCH | MK_CAP_RANGE | MK_CAP_DURABLE | MK_CAP_SHARED,
+	.caps = MK_CAP_SEARCH | MK_CAP_RANGE | MK_CAP_DURABLE | MK_CAP_SHARED | MK_CAP_PARALLEL_APPEND,
 	.db_open = db_open, .db_declare = db_declare, .db_close = db_close,
 	.conn_open = conn_open, .conn_close = conn_close,
 	.get = op_get, .query = op_query, .count = op_count, .take = op_take,

@@ -12,6 +12,20 @@
 
 MK_BEGIN_DECLS
 
+/*
+ * Since 1.72, for mk_table.traits. A backend's appended rows become durable in their order. With this trait,
+ * a row keeps that order only among the rows of its owner in the tables that have it, and after the row that
+ * it links to. The first two PARTITION columns name the owner. The row may overtake any other but a
+ * tombstone, so a busy server can write through several connections. mk_append_wait and flushes still cover
+ * all earlier rows.
+ *
+ * A linking row may be stored as mk_table_link.take makes it. The functions of the table's late rows may run
+ * on several threads at once, while a mk_append_watch_fn stays on one. No column may be UNIQUE.
+ */
+#define MK_TRAIT_INDEPENDENT_OWNERS UINT64_C(0x10000)
+/* Since 1.72, for mk_backend.caps, with MK_CAP_SHARED: several connections append faster than one. */
+#define MK_CAP_PARALLEL_APPEND 0x2000u
+
 struct mk_appended {
 	const struct mk_value *row;
 	void *data;                    /* the row's copy; may be changed        */
