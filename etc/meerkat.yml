@@ -14,7 +14,7 @@ server:
   run_dir: /run/meerkat               # control socket, meerkat.sock
   # plugin_dirs: [ the one of the installation ]
   # workers: 0                        # threads that serve sessions; 0 = one per CPU
-  # jobs: 4                           # threads per storage backend or directory
+  # jobs: 4                           # 0 = storage's threads follow the workers
   # shutdown: 10s                     # for an orderly stop
   # measure: 0                        # 100: measures one of 100 calls of plugins' handlers
 

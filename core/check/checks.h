@@ -16,6 +16,7 @@ void mk_check_server(struct mk_check *c, struct mk_store *st);
  * memory, and returns true. */
 bool mk_check_blocked(struct mk_check *c);
 void mk_check_quarantine(struct mk_check *c, struct mk_store *st);
+void mk_check_capacity(struct mk_check *c);
 void mk_probe_config_files(struct mk_check *c);
 
 /* login.c */

@@ -250,6 +250,7 @@ void mk_check_server(struct mk_check *c, struct mk_store *st)
 		mk_check_report(c, MK_CHECK_WARNING, "server", "meerkatd", "run 'meerkatctl upgrade'",
 			"the installed program is not the one that runs");
 	mk_stores_ping(st, report_backend, c);
+	mk_check_capacity(c);
 	mk_check_quarantine(c, st);
 	mk_check_people(c, st);
 	check_stored_domains(c, st);

@@ -182,8 +182,8 @@ static const struct mistake mistakes[] = {
 	  "begin with a letter\n" },
 	{ "storage: { backends: { Fast: } }\n", "m.yml:1:24: setting 'storage.backends.Fast': not a name: "
 	  "use a-z, 0-9, '_' and '-', begin with a letter, at most 64 characters\n" },
-	{ "storage: { backends: { fast: { threads: 0 } } }\n", "m.yml:1:41: setting "
-	  "'storage.backends.fast.threads': 0 is out of range (1..256)\n" },
+	{ "storage: { backends: { fast: { threads: 257 } } }\n", "m.yml:1:41: setting "
+	  "'storage.backends.fast.threads': 257 is out of range (0..256)\n" },
 	{ "storage: { backends: [fast] }\n", "m.yml:1:22: setting 'storage.backends': expected entries "
 	  "by name, found a list\n" },
 	{ "storage: { tables: { roster: [a] } }\n", "m.yml:1:30: setting 'storage.tables.roster': "

@@ -16,6 +16,7 @@
 #include "domain/domain.h"
 #include "main/notify.h"
 #include "main/slow_start.h"
+#include "store/capacity.h"
 #include "store/copy.h"
 #include "store/replicated.h"
 #include "main/diagnose.h"
@@ -183,8 +184,12 @@ int mk_app_open_stores(const struct mk_config *c, struct mk_patience *p, struct 
 			.backend = m->plugin->backend, .inst = inst, .conf = values,
 			.connections = (unsigned)c->backends[i].connections,
 			.idle_ms = c->backends[i].idle_ms,
-			.threads = (unsigned)(c->backends[i].threads != 0 ? c->backends[i].threads
-			                                                  : c->jobs) };
+			.threads = (unsigned)c->backends[i].threads };
+		if (b[i].threads == 0) {
+			b[i].threads = mk_threads_for_workers(mk_app_workers(c));
+			if (b[i].connections == 0)
+				b[i].connections = mk_connections_for_threads(b[i].threads);
+		}
 	}
 	mk_replicated_prepare(c, mk_takeover_is_due());
 	mk_slow_start_enter("it connects to storage, and brings the tables up to date");

@@ -87,6 +87,16 @@ groups:
           summary: "{{ $value | humanize1024 }}B wait on {{ $labels.instance }} to be written to the database."
           description: "The database is slower than people write. Clients are held back when too much waits."
 
+      - alert: MeerkatStorageLags
+        expr: >
+          max by (instance, backend) (meerkat_storage_append_lag_seconds) >= 5
+          unless on (instance, backend) meerkat_storage_breaker_open == 1
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "Messages wait {{ $value | humanizeDuration }} on {{ $labels.instance }} to be written to {{ $labels.backend }}."
+          description: "Storage limits this server, and archive queries wait as long. `meerkatctl check` says what to change."
+
       - alert: MeerkatJournalFails
         expr: increase(meerkat_journal_errors_total[10m]) > 0
         labels: { severity: critical }

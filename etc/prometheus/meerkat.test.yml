@@ -14,6 +14,7 @@ tests:
       - { series: 'process_max_fds{instance="a"}', values: '1000x60' }
       - { series: 'meerkat_storage_breaker_open{instance="a", backend="sqlite"}', values: '0x60' }
       - { series: 'meerkat_storage_append_bytes{instance="a"}', values: '1000x60' }
+      - { series: 'meerkat_storage_append_lag_seconds{instance="a", backend="sqlite"}', values: '0x49 9 0x10' }
       - { series: 'meerkat_journal_errors_total{instance="a"}', values: '0x60' }
       - { series: 'meerkat_log_lost_lines_total{instance="a"}', values: '0x60' }
       - { series: 'meerkat_region_link_up{instance="a", region="us"}', values: '1x49 0 1x10' }
@@ -37,6 +38,7 @@ tests:
       - { eval_time: 50m, alertname: MeerkatRestarts }
       - { eval_time: 50m, alertname: MeerkatStorageAway }
       - { eval_time: 50m, alertname: MeerkatWritesWait }
+      - { eval_time: 50m, alertname: MeerkatStorageLags }
       - { eval_time: 50m, alertname: MeerkatJournalFails }
       - { eval_time: 50m, alertname: MeerkatCertificateExpires }
       - { eval_time: 50m, alertname: MeerkatFilesRunOut }
@@ -56,6 +58,7 @@ tests:
       - { series: 'process_max_fds{instance="a"}', values: '1000x60' }
       - { series: 'meerkat_storage_breaker_open{instance="a", backend="pgsql"}', values: '0x40 1x20' }
       - { series: 'meerkat_storage_append_bytes{instance="a"}', values: '134217728x60' }
+      - { series: 'meerkat_storage_append_lag_seconds{instance="a", backend="mysql"}', values: '0x40 9x20' }
       - { series: 'meerkat_deletion_due_timestamp_seconds{instance="a", subject="x"}', values: '604800x60' }
       - { series: 'meerkat_storage_used_bytes{instance="a", backend="dqlite"}', values: '81x60' }
       - { series: 'meerkat_storage_limit_bytes{instance="a", backend="dqlite"}', values: '100x60' }
@@ -112,6 +115,7 @@ tests:
           - { labels: '{alertname="MeerkatStorageNearlyFull"}', value: 1 }
           - { labels: '{alertname="MeerkatDeletionPending"}', value: 1 }
           - { labels: '{alertname="MeerkatWritesWait"}', value: 1 }
+          - { labels: '{alertname="MeerkatStorageLags"}', value: 1 }
           - { labels: '{alertname="MeerkatJournalFails"}', value: 1 }
           - { labels: '{alertname="MeerkatCertificateExpires"}', value: 1 }
           - { labels: '{alertname="MeerkatCertificateExpired"}', value: 1 }

@@ -354,6 +354,9 @@ static int put_kind(FILE *f, const struct setup *s, enum setup_file file)
 	if (file != SETUP_KIND)
 		return r == 0 && !(d.lacking & d.parts) ? NOTHING_TO_ADD : r;
 	fputs("check: { probe_interval: 1h }         # logs wrong DNS records, failing calls, ...\n", f);
+	/* It needs a restart, and the database of an older site may have no connections to spare. */
+	if (d.parts == ~0U && !s->is_running)
+		fputs("server: { jobs: 0 }                   # storage's threads follow the processors\n", f);
 	if (left_out(&d) != 0 && !s->is_running)
 		fputs(ACCESS_UNCOUNTED, f);
 	return r;

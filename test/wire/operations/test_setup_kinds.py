@@ -33,6 +33,16 @@ def generated(s):
     return sorted(os.path.basename(path) for path in glob.glob(s.path("conf.d", "*")))
 
 
+@pytest.mark.parametrize("is_new", [True, False])
+def test_storage_follows_the_workers_only_on_a_new_site(s, is_new):
+    """The database of an older site may allow no more connections."""
+    if not is_new:
+        s.setup(DOMAIN)
+        s.start()
+    s.setup(DOMAIN, "--kind", "app", "--resolver", "127.0.0.1")
+    assert yaml.safe_load(s.read("conf.d", "00-setup.yml")).get("server") == ({"jobs": 0} if is_new else None)
+
+
 @pytest.mark.parametrize("kind,federates", [("team", True), ("app", False)])
 def test_it_ends_with_records_ports_and_one_invitation(s, kind, federates):
     assert "warning" not in s.setup(DOMAIN, "--kind", kind, "--resolver", "127.0.0.1")
