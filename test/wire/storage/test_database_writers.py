@@ -5,7 +5,7 @@ import time
 
 import pytest
 
-from mk import database
+from mk import database, name
 from mk.backends import metric
 from support.mam import all_bodies
 
@@ -65,6 +65,32 @@ def test_several_connections_write_and_each_archive_is_whole_and_in_order(make_s
     assert int(s.sql("SELECT count(*) FROM calls a, calls b WHERE a.pid < b.pid AND a.during && b.during"))
     for other in others:
         assert all_bodies(other) == [str(n) for n in (*range(5), *range(45))]
+
+
+def test_a_crash_between_the_commits_of_a_batch_loses_nothing(make_server, connect):
+    s = on_postgres(make_server)
+    accounts = [s.account() for _ in range(13)]
+    sender, *others = (connect(a, server=s, presence="") for a in accounts)
+    slow_down(s, 0.004)
+    send(sender, others, 5)
+    await_rows(s)
+    sender.send("<enable xmlns='urn:xmpp:sm:3'/>")
+    send(sender, others, 45)
+    sender.send("<r xmlns='urn:xmpp:sm:3'/>")
+    sender.until(lambda e: name(e) == "a")
+    # The sender's own part is the largest, so the others have rows that it lacks.
+    ahead = ("SELECT count(*) FROM archive_box WHERE id NOT IN "
+             "(SELECT id FROM archive_box WHERE \"user\" = '%s')" % accounts[0].user)
+    while s.sql(ahead) == "0":
+        assert s.request("stats")["rows"][0]["rows_to_be_written"]
+        time.sleep(0.05)
+    s.kill()
+    s.sql("DROP TRIGGER slow ON archive_box")
+    s.start()
+    texts = [str(n) for n in (*range(5), *range(45))]
+    assert all_bodies(connect(accounts[0], server=s)) == [text for text in texts for _ in others]
+    for account in accounts[1:]:
+        assert all_bodies(connect(account, server=s)) == texts
 
 
 def test_a_batch_that_outlasts_the_time_limit_is_written_in_parts(make_server, connect):
