@@ -147,7 +147,8 @@ static int work(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 	struct mk_elem *before = NULL, *after = NULL;
 	int err;
 
-	MK_UPDATE(&blocking_table, mk_jid_domain(c->account), mk_jid_local(c->account), s == MK_STORE_CONFLICT)
+	MK_UPDATE(&blocking_table, mk_jid_domain(c->account), mk_jid_local(c->account),
+		s == MK_STORE_CONFLICT)
 		s = try(i, st, c, &before, &after);
 	if (s != MK_STORE_OK)
 		return s == MK_STORE_RETRY || s == MK_STORE_CONFLICT ? -MK_EAGAIN : -MK_EIO;

@@ -101,7 +101,8 @@ FAMILIES: dict[str, list[Any]] = {
     "api-token": [Command("api-token create", {"domain": "{domain}"}), ...],
     "blocking": [*(Iq(None, f"<{what} xmlns='urn:xmpp:blocking'><item jid='{{other}}'/></{what}>")
                    for what in ("block", "unblock")),
-                 query(None, "jabber:iq:privacy", "<list name='l{k}'><item action='deny' order='1'/></list>")],
+                 query(None, "jabber:iq:privacy",
+                       "<list name='l{k}'><item action='deny' order='1'/></list>")],
     "bookmarks": [query(None, "jabber:iq:private",
                         "<storage xmlns='storage:bookmarks'><conference jid='{room}'/></storage>"), ...],
     "domain": [Command("domain add", {"domain": "a{k}.{domain}", "type": "people"}),
