@@ -217,6 +217,8 @@ static enum mk_auth_answer scram(struct mk_inst *i, struct mk_store *st, const s
 	enum mk_auth_answer a = MK_AUTH_YES;
 	struct mk_str password;
 
+	/* Also for an unknown name, or the time of the answer would reveal which names exist. */
+	remember(i);
 	if (ask(i, st, &r) < 0)
 		return MK_AUTH_LATER;
 	if (r.status != OK || r.text.n == 0)

@@ -325,6 +325,8 @@ static enum mk_auth_answer scram(struct mk_inst *i, struct mk_store *st, const s
 	struct mk_str stored = MK_STR_NONE, clear, prepared;
 	enum mk_auth_answer found = find(i, a, user, &stored);
 
+	/* Also for an unknown name, or the time of the answer would reveal which names exist. */
+	mk_account_remember(c->remember);
 	if (found != MK_AUTH_YES)
 		return found;
 	if (stored.n == 0)

@@ -83,6 +83,16 @@ enum mk_auth_answer mk_account_heard(void)
 
 /* ---- asking the sources ------------------------------------------------------------ */
 
+static _Thread_local int64_t remember_ms;
+
+void mk_account_remember(int64_t ms) { remember_ms = ms > 0 ? ms : 0; }
+
+/* How long the answer to the current question may be cached. */
+static uint32_t remembered_seconds(void)
+{
+	return remember_ms / 1000 < MK_CACHE_SECONDS ? (uint32_t)(remember_ms / 1000) : MK_CACHE_SECONDS;
+}
+
 enum mk_auth_answer mk_account_exists_in(const struct mk_dispatch *d, struct mk_store *st,
 	const struct mk_jid *user)
 {
@@ -168,6 +178,7 @@ enum mk_auth_answer mk_account_scram_long(struct mk_store *st, const struct mk_j
 
 	if (d == NULL)
 		return MK_AUTH_UNKNOWN;
+	remember_ms = INT64_MAX;
 	for (uint32_t i = mk_source_first(d, MK_ASKS_SCRAM, &moved);
 	     i < d->source_count && a == MK_AUTH_UNKNOWN; i++) {
 		if (!has_keys(d->sources[i].s))
@@ -194,7 +205,8 @@ enum mk_auth_answer mk_account_scram_long(struct mk_store *st, const struct mk_j
 	if (a != MK_AUTH_LATER) {
 		uint8_t packed[MK_PACKED_MAX];
 		*out = k;
-		mk_login_cache_put_keys(user, h, k.keys.is_fake, packed, mk_keys_pack(&k, packed), ticket);
+		mk_login_cache_put_keys(user, h, k.keys.is_fake, packed, mk_keys_pack(&k, packed), ticket,
+			remembered_seconds());
 		explicit_bzero(packed, sizeof packed);
 	}
 	if (finder != NULL)
@@ -372,10 +384,6 @@ static enum mk_auth_answer ask_plain(struct mk_inst *i, const struct mk_source *
 
 /* ---- passwords ---------------------------------------------------------------------- */
 
-static _Thread_local int64_t remember_ms;
-
-void mk_account_remember(int64_t ms) { remember_ms = ms > 0 ? ms : 0; }
-
 static bool is_light(const struct mk_source *s)
 {
 	return s->size > offsetof(struct mk_source, flags) && (s->flags & MK_SOURCE_LIGHT);
@@ -394,13 +402,12 @@ static bool has_right_size(const struct mk_dispatch *d, struct mk_str password)
 
 static void remember(const struct mk_jid *user, struct mk_str password, uint64_t ticket)
 {
-	int64_t seconds = remember_ms / 1000;
+	const uint32_t seconds = remembered_seconds();
 	uint8_t verifier[32];
 
 	if (seconds == 0 || !mk_verifier_make(user, password, verifier))
 		return;
-	mk_login_cache_put_for(user, MK_CACHED_VERIFIER, verifier, MK_VERIFIER_LEN, ticket,
-		seconds < MK_CACHE_SECONDS ? (uint32_t)seconds : MK_CACHE_SECONDS);
+	mk_login_cache_put_for(user, MK_CACHED_VERIFIER, verifier, MK_VERIFIER_LEN, ticket, seconds);
 	explicit_bzero(verifier, sizeof verifier);
 }
 

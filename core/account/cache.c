@@ -125,13 +125,6 @@ static bool admits_keys(const struct mk_jid *u, unsigned kind, bool fake)
 	return admits;
 }
 
-void mk_login_cache_put_keys(const struct mk_jid *u, unsigned kind, bool fake, const void *data,
-	size_t n, uint64_t ticket)
-{
-	if (admits_keys(u, kind, fake))
-		mk_login_cache_put(u, kind, fake, data, n, ticket);
-}
-
 /* Under the lock: evicts the oldest entry of a real user, or of a nonexistent one, if there are too many. */
 static void trim(struct entry **at, bool fake)
 {
@@ -182,6 +175,13 @@ void mk_login_cache_put_for(const struct mk_jid *u, unsigned kind, const void *d
 	uint64_t ticket, uint32_t seconds_left)
 {
 	put(u, kind, false, data, n, ticket, seconds_left);
+}
+
+void mk_login_cache_put_keys(const struct mk_jid *u, unsigned kind, bool fake, const void *data,
+	size_t n, uint64_t ticket, uint32_t seconds_left)
+{
+	if (seconds_left != 0 && admits_keys(u, kind, fake))
+		put(u, kind, fake, data, n, ticket, seconds_left);
 }
 
 /* Under the lock. */

@@ -29,9 +29,9 @@ void mk_login_cache_put(const struct mk_jid *u, unsigned kind, bool fake, const 
 void mk_login_cache_put_for(const struct mk_jid *u, unsigned kind, const void *data, size_t n,
 	uint64_t ticket, uint32_t seconds);
 #define MK_CACHE_SECONDS 600u
-/* Like mk_login_cache_put, for keys. A busy cache takes them only if u was seen before. */
+/* Like mk_login_cache_put_for, for keys. A busy cache takes them only if u was seen before. */
 void mk_login_cache_put_keys(const struct mk_jid *u, unsigned kind, bool fake, const void *data,
-	size_t n, uint64_t ticket);
+	size_t n, uint64_t ticket, uint32_t seconds);
 /* Drops the cached keys after an uncached password was accepted, since the source may now have new
  * keys. The caller's result is newer, so its ticket stays valid. */
 void mk_login_cache_forget_keys(const struct mk_jid *u, uint64_t *ticket);

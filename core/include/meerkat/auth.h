@@ -217,8 +217,8 @@ MK_API enum mk_auth_answer mk_account_scram_long(struct mk_store *st,
  * or prepared by mk_saslprep, which a core of 1.1 needs. */
 MK_API enum mk_auth_answer mk_account_plain(struct mk_store *st,
 	const struct mk_jid *user, struct mk_str password);
-/* Since 1.49, of a source within plain or plain_typed: a right password is remembered for so many
- * milliseconds, 0 for not at all, and ten minutes at most. */
+/* Since 1.49, of a source within plain or plain_typed: a right password is remembered for so many ms, 0 for
+ * not at all, and ten minutes at most. Since 1.72 also within scram or keys, for any answer. */
 MK_API void mk_account_remember(int64_t ms);
 /* Since 1.49: whose token this is, by the first source that knows it. *user_out is the caller's
  * reference, with MK_AUTH_YES alone. Nothing is remembered. */

@@ -4,6 +4,7 @@ import base64
 import contextlib
 import http.server
 import threading
+import time
 import urllib.parse
 
 import pytest
@@ -173,6 +174,25 @@ def test_each_login_asks_if_nothing_is_remembered(service, serve, attempt):
         assert s.asked("check_password") == n
     s.users["alice"] = "another"
     assert attempt(server, ALICE) == "not-authorized"
+
+
+@pytest.mark.parametrize("mechanism", ["SCRAM-SHA-256", "PLAIN"])
+@pytest.mark.parametrize("passwords", ["plain", "scram"])
+@pytest.mark.parametrize("seconds", [0, 3])
+def test_keys_are_remembered_no_longer_than_passwords(service, serve, attempt, mechanism, passwords, seconds):
+    s = service()
+    server = serve(s, remember="%ds" % seconds, passwords=passwords, hashes=["SHA-256"])
+    old, new, leaver = server.account(), server.account(), server.account()
+    newcomer = Account("newcomer", DOMAIN, new.password)
+    for _ in range(2):
+        assert [attempt(server, a, mechanism) for a in (old, leaver)] == [None, None]
+        assert attempt(server, newcomer, mechanism) == "not-authorized"
+    s.users[old.user] = s.users[newcomer.user] = s.users[new.user]
+    del s.users[leaver.user]
+    time.sleep(seconds)
+    assert [attempt(server, a, mechanism) for a in (old, leaver)] == ["not-authorized"] * 2
+    assert attempt(server, old, mechanism, password=new.password) is None
+    assert attempt(server, newcomer, mechanism) is None
 
 
 def test_values_arrive_as_they_are(service, serve, attempt):

@@ -142,6 +142,15 @@ def test_passwords_in_clear_text(shop, serve, attempt):
         assert attempt(server, ALICE, mechanism, password="wrong") == "not-authorized"
 
 
+def test_scram_asks_at_each_login_if_nothing_is_remembered(shop, serve, attempt):
+    server = serve(shop, plain_passwords=True, hashes=["SHA-1"], remember=0)
+    for password in "first", "first", "second":
+        shop.run("UPDATE customers SET hash = ? WHERE login = 'alice'", password)
+        assert attempt(server, ALICE, "SCRAM-SHA-1", password=password) is None
+    shop.run("DELETE FROM customers")
+    assert attempt(server, ALICE, "SCRAM-SHA-1", password="second") == "not-authorized"
+
+
 def test_a_query_that_the_database_refuses(shop, serve, attempt):
     server = serve(shop, find="SELECT hash FROM customer WHERE login = :user")
     assert attempt(server, ALICE) == "temporary-auth-failure"
