@@ -5,6 +5,9 @@
  */
 #include "oidc.h"
 
+#include <meerkat/restored.h>
+#include <meerkat/start.h>
+
 #define THREADS 6
 #define KEYS_MS (60 * MINUTE_MS)
 
@@ -134,6 +137,17 @@ static void stop(struct mk_inst *i)
 	mk_free(o);
 }
 
+/* Without an answer, any row may be from a backup. */
+static int read_restore_time(struct mk_inst *i, struct mk_store *st, void *data)
+{
+	struct oidc *o = data;
+	const int64_t ms = mk_store_restored_ms(st);
+
+	(void)i;
+	o->restored_ms = ms >= 0 ? ms : o->started_ms;
+	return 0;
+}
+
 static int start(struct mk_inst *i)
 {
 	struct oidc *o = mk_alloc(sizeof *o);
@@ -144,6 +158,8 @@ static int start(struct mk_inst *i)
 	o->started_ms = mk_wall_ms();
 	pthread_mutex_init(&o->lock, NULL);
 	mk_inst_set_data(i, o);
+	if (r == 0)
+		r = mk_start_job(i, read_restore_time, o);
 	if (r == 0)
 		r = people_start(i);
 	if (r == 0)

@@ -39,7 +39,7 @@ struct conf {
 struct oidc {
 	struct key_cache *keys; /* their metadata is a struct provider */
 	struct mk_breaker *log_limit;
-	int64_t started_ms;
+	int64_t started_ms, restored_ms;
 	_Atomic mk_usec paused_until;   /* the provider has asked for fewer requests */
 	_Atomic bool has_seen_userinfo; /* that names somebody */
 	pthread_mutex_t lock;
@@ -167,7 +167,7 @@ enum state {
 /* What may be wrong with the stored token. */
 enum doubt {
 	DOUBT_NONE,
-	DOUBT_OUTAGE,  /* its renewal has failed */
+	DOUBT_OUTAGE,  /* its renewal has failed, or this server was down */
 	DOUBT_USED,    /* the provider may have replaced it */
 	DOUBT_USELESS, /* it has lapsed. It stays, or 0.2.0 would give her login_lifetime. */
 };
@@ -236,7 +236,7 @@ struct renewal {
 
 enum doubt renewal_doubt(struct mk_inst *i, const struct person *p);
 /* Whether an outage has kept the token unused for long enough to explain a lapse. */
-bool renewal_was_prevented(const struct person *p);
+bool renewal_was_prevented(const struct renewal *r);
 /* Claims the row, because a provider may accept a token only once. NULL: it has changed, or storage fails. */
 struct mk_http_client_request *renewal_begin(struct mk_inst *i, struct mk_store *st, const struct conf *c,
 	const struct provider *provider, struct renewal *r);

@@ -64,7 +64,8 @@ static void store_answer(const struct round *x, struct renewal *r)
 /* Spares the provider a request whose answer is foreseeable. False: it has to be sent. */
 static bool skip_request(const struct round *x, struct renewal *r)
 {
-	if (x->lapses >= LAPSES_MAX && x->renewals == 0 && renewal_was_prevented(&r->person)) {
+	r->doubt = renewal_doubt(x->inst, &r->person);
+	if (x->lapses >= LAPSES_MAX && x->renewals == 0 && renewal_was_prevented(r)) {
 		r->event = EVENT_LAPSE;
 		r->why = "the tokens have lapsed during an outage";
 		store_answer(x, r);
@@ -73,7 +74,6 @@ static bool skip_request(const struct round *x, struct renewal *r)
 	if (x->provider != NULL && x->failures < FAILURES_MAX && mk_now_usec() >= x->oidc->paused_until)
 		return false;
 	r->event = EVENT_NO_ANSWER;
-	r->doubt = renewal_doubt(x->inst, &r->person);
 	if (r->person.v[C_DOUBT].as.i == DOUBT_NONE)
 		store_answer(x, r);
 	return true;
@@ -115,7 +115,7 @@ static void on_tokens(struct round *x, struct refresh *f, const struct mk_http_c
 	x->failures = r->event != EVENT_NO_ANSWER || res->status == 400 ? 0 : x->failures + 1;
 	x->renewals += r->event == EVENT_CONFIRMED;
 	x->lapses += r->event == EVENT_LAPSE && r->cause == CAUSE_UNKNOWN &&
-		r->person.state == STATE_ACTIVE && renewal_was_prevented(&r->person);
+		r->person.state == STATE_ACTIVE && renewal_was_prevented(r);
 	if (r->event == EVENT_NO_ANSWER) {
 		const int64_t ms = res->status == 429 && res->retry_after_ms == 0 ? RETRY_MS
 										  : res->retry_after_ms;

@@ -11,15 +11,22 @@
 /* Keycloak also refuses tokens while its directory is down, so a refused one is tried for this long. */
 #define REFUSED_MS (96 * HOUR_MS)
 #define FREQUENT_RETRIES 36
+/* A restore with other tools looks like downtime, and must not give a day to people who left long ago. */
+#define DOWNTIME_MAX_MS (7 * 24 * HOUR_MS)
 
 enum doubt renewal_doubt(struct mk_inst *i, const struct person *p)
 {
 	const struct oidc *o = mk_inst_data(i);
+	const int64_t due_ms = p->v[C_DUE].as.i, late_ms = mk_wall_ms() - due_ms;
 
 	if (p->v[C_DOUBT].as.i != DOUBT_NONE)
 		return (enum doubt)p->v[C_DOUBT].as.i;
-	/* A restore restarts the server. A token that was due by then may have been used since the backup. */
-	return p->v[C_DUE].as.i < o->started_ms ? DOUBT_USED : DOUBT_NONE;
+	/* While the server is stopped or lacks its database, it neither renews nor takes notes. */
+	if (due_ms >= o->started_ms && late_ms <= REFRESH_MS)
+		return DOUBT_NONE;
+	/* A token from a backup may have been used since. */
+	return p->v[C_CONFIRMED].as.i <= o->restored_ms || late_ms > DOWNTIME_MAX_MS ? DOUBT_USED
+										     : DOUBT_OUTAGE;
 }
 
 struct mk_http_client_request *renewal_begin(struct mk_inst *i, struct mk_store *st, const struct conf *c,
@@ -78,9 +85,9 @@ static bool has_just_passed(const struct person *p, int64_t time_ms)
 	return time_ms > p->v[C_CONFIRMED].as.i - ROUND_MS && time_ms < mk_wall_ms() + ROUND_MS;
 }
 
-bool renewal_was_prevented(const struct person *p)
+bool renewal_was_prevented(const struct renewal *r)
 {
-	return p->v[C_DOUBT].as.i == DOUBT_OUTAGE && mk_wall_ms() - p->v[C_CONFIRMED].as.i > HOUR_MS;
+	return r->doubt == DOUBT_OUTAGE && mk_wall_ms() - r->person.v[C_CONFIRMED].as.i > HOUR_MS;
 }
 
 static enum event event_of_refusal(const struct conf *c, const struct renewal *r)
@@ -90,16 +97,17 @@ static enum event event_of_refusal(const struct conf *c, const struct renewal *r
 
 	if (r->cause == CAUSE_PERSON)
 		return EVENT_REFUSAL;
+	/* An old copy gets this answer too. A doubt that is not stored comes from downtime or a restore. */
 	if (r->cause == CAUSE_LOGOUT)
-		return r->doubt == DOUBT_USED ? EVENT_OUTDATED : EVENT_REFUSAL;
+		return r->doubt == DOUBT_USED || r->doubt != p->v[C_DOUBT].as.i ? EVENT_OUTDATED
+										: EVENT_REFUSAL;
 	/* An old backup must not give a day to those who have left since. */
 	if (r->doubt == DOUBT_USED && now - p->v[C_CONFIRMED].as.i > GRACE_MS)
 		return EVENT_OUTDATED;
-	if (r->cause == CAUSE_AGE || renewal_was_prevented(p) || has_just_passed(p, p->v[C_ENDS].as.i) ||
+	if (r->cause == CAUSE_AGE || renewal_was_prevented(r) || has_just_passed(p, p->v[C_ENDS].as.i) ||
 		has_just_passed(p, p->v[C_ISSUED].as.i + c->token_lifetime))
 		return EVENT_LAPSE;
-	/* Without its database, the server neither renews nor takes notes. */
-	return r->doubt != DOUBT_NONE || now - p->v[C_DUE].as.i > REFRESH_MS ? EVENT_OUTDATED : EVENT_REFUSAL;
+	return r->doubt != DOUBT_NONE ? EVENT_OUTDATED : EVENT_REFUSAL;
 }
 
 void renewal_read(struct mk_arena *a, const struct conf *c, struct renewal *r,

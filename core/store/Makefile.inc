@@ -64,4 +64,6 @@ endif
 libcore_a_SOURCES += core/store/watch.c core/store/watch.h
 libcore_a_SOURCES += core/store/erase.h core/store/sweep.c
 libcore_a_SOURCES += core/store/former_values.c core/store/former_values.h
+libcore_a_SOURCES += core/store/restored.c core/store/restored.h
+pkginclude_HEADERS += core/include/meerkat/restored.h
 libcore_a_SOURCES += core/store/journal_marks.h core/store/journal_delay.h core/store/outage.h

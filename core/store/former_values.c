@@ -8,6 +8,7 @@
 #include <meerkat/full.h>
 #include <meerkat/retention.h>
 #include <meerkat/table_home.h>
+#include "store/restored.h"
 #include "store/store.h"
 #include "base/ban.h"
 
@@ -217,6 +218,8 @@ int mk_former_restored(struct mk_diag *d)
 			f->since_ms = 0;
 			r = mk_former_put(st, f);
 		}
+	if (r == 0)
+		r = mk_store_note_restore(st);
 	mk_store_free(&st);
 	if (r < 0)
 		mk_diag_add(d, "table %s can't be updated: %s", mk_former_table.name, mk_strerror(-r));

@@ -24,6 +24,7 @@ enum mk_former_kind {
 	MK_FORMER_SETTING = 1,   /* of a setting, a number */
 	MK_FORMER_HOST_TYPE = 2, /* of a domain, the name of its host type */
 	MK_FORMER_UPGRADE = 3,   /* one row, which never expires (retention/upgrade.h) */
+	MK_FORMER_RESTORE = 16,  /* likewise, with the time of the last restore (restored.h) */
 };
 
 struct mk_former {

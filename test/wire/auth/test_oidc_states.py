@@ -56,6 +56,8 @@ def test_each_cell(make_server, p, event):
         e.gets({"no answer": DOWN, "a day": DOWN, "lapse": TOO_OLD, "old copy": UNEXPLAINED,
                 "refusal": UNEXPLAINED}.get(event))
     if event == "old copy":
+        s.ctl("backup", s.path("backup"))
+        s.ctl("restore", s.path("backup"), "--force", "--rows-only")
         s.stop()
         mk.sim.skip(45 * 60)
         s.start()
@@ -132,6 +134,37 @@ def test_a_short_outage_or_a_named_cause_gives_no_day(s, minutes, answer):
     anna.gets(answer)
     wait(15, 5)
     assert not anna.chats()
+
+
+@pytest.mark.parametrize("hours, state", [(8, "lapsed"), (65, "lapsed"), (8 * 24, "expired")])
+def test_tokens_that_lapse_while_the_server_is_stopped(s, p, hours, state):
+    """A restore before her last renewal, and a second start before the first round, change nothing."""
+    s.ctl("backup", s.path("backup"))
+    s.ctl("restore", s.path("backup"), "--force", "--rows-only")
+    time.sleep(20)
+    answers = UNEXPLAINED, TOO_OLD, DISABLED, SIGNED_OUT, None
+    people = [Employee(s) for _ in answers]
+    for e, answer in zip(people, answers):
+        e.gets(answer)
+    s.stop()
+    mk.sim.skip(hours * 3600)
+    s.start().restart()
+    wait(15, 5)
+    assert [e.state() for e in people] == [state, state, "revoked", "expired", "active"]
+    assert [e.chats() for e in people] == [state == "lapsed"] * 2 + [False, False, True]
+    wait(24 * 60, 12 * 60)
+    assert not any(e.chats() for e in people[:4])
+
+
+def test_tokens_that_downtime_has_outlasted_are_not_all_tried(s, p):
+    people = [Employee(s) for _ in range(40)]
+    s.stop()
+    p.repair()
+    p.grants.clear()
+    mk.sim.skip(8 * 3600)
+    s.start()
+    wait(15, 5)
+    assert {e.state() for e in people} == {"lapsed"} and len(p.requests) < 25
 
 
 def test_it_backs_off(s, p):
