@@ -520,15 +520,21 @@ static int answer_query(struct mk_inst *i, struct mk_iq_req *r, struct mk_store 
 	return 0;
 }
 
+/* The session knows it even after `certificates` has stopped. One from version 0.3.0 has only the slot. */
+static bool is_certificate_session(struct mk_inst *i, const struct mk_session *s)
+{
+	struct mk_inst *giver;
+	const struct mk_client_certificates_svc *svc = mk_service_get(i, "client-certificates", 1, &giver);
+
+	return mk_session_gets_no_token(s) || (svc != NULL && svc->is_certificate_session(giver, s));
+}
+
 static enum mk_verdict on_query(struct mk_inst *i, struct mk_iq_req *r)
 {
 	const struct conf *c = mk_inst_conf(i);
 	const struct mk_session *s = mk_iq_session(r);
-	struct mk_inst *giver;
-	const struct mk_client_certificates_svc *svc = mk_service_get(i, "client-certificates", 1, &giver);
 
-	if (c->for_certificates != CERTIFICATES_NO || svc == NULL || s == NULL ||
-	    !svc->is_certificate_session(giver, s))
+	if (c->for_certificates != CERTIFICATES_NO || s == NULL || !is_certificate_session(i, s))
 		return mk_iq_job(r, answer_query);
 	mk_iq_error(r, MK_ERR_FORBIDDEN, "A login by a certificate gets no tokens.");
 	return MK_DONE;

@@ -100,15 +100,19 @@ const char *own_note(struct mk_arena *a, struct mk_str der, enum own what)
 	return mk_arena_printf(a, "%c%s", what == OWN_NO_MANAGEMENT ? '-' : '+', print);
 }
 
-static void on_open(struct mk_inst *i, const struct mk_ev_session *ev)
+/* A session has the limits of the login that has opened it, or resumed it last. */
+static void on_login(struct mk_inst *i, const struct mk_ev_session *ev)
 {
 	struct mk_stream *st = mk_session_stream(ev->session);
 	const char *note = st != NULL ? mk_stream_noted(st, OWN_NOTE) : NULL;
 	struct shown *s;
 
 	(void)i;
-	if (note == NULL || strlen(note) != X509_PRINT)
+	if (note == NULL || strlen(note) != X509_PRINT) {
+		if (st != NULL && mk_session_slot_peek(ev->session, slot) != NULL)
+			mk_session_slot_clear(ev->session, slot);
 		return;
+	}
 	s = mk_session_slot(ev->session, slot);
 	s->may_manage = note[0] == '+';
 	memcpy(s->print, note + 1, X509_PRINT);
@@ -157,8 +161,10 @@ static bool is_certificate_session(struct mk_inst *i, const struct mk_session *s
 int own_mark_sessions(struct mk_inst *i)
 {
 	static const struct mk_client_certificates_svc svc = { sizeof svc, is_certificate_session };
-	int r = mk_on_session_open(i, MK_PRIO_ROUTE, on_open);
+	int r = mk_on_session_open(i, MK_PRIO_ROUTE, on_login);
 
+	if (r == 0)
+		r = mk_on_session_resumed(i, MK_PRIO_GUARD, on_login);
 	return r < 0 ? r : mk_service_offer(i, "client-certificates", 1, &svc);
 }
 

@@ -6,6 +6,8 @@
  */
 #include "session/credential.h"
 
+#include <meerkat/person.h>
+
 #include "loop/worker.h"
 #include "session/session.h"
 #include "base/ban.h"
@@ -41,6 +43,8 @@ int64_t mk_session_credential(const struct mk_session *s)
 
 	return h != NULL ? h->id : 0;
 }
+
+bool mk_session_gets_no_token(const struct mk_session *s) { return (s->flags & MK_SES_NO_TOKEN) != 0; }
 
 void mk_session_set_credential(const struct mk_session *s, int64_t id)
 {

@@ -75,15 +75,16 @@ static int pack_slot(const struct mk_entity *e, const struct mk_session *s, uint
 
 /* It has the form of a slot, which older versions skip. No plugin can have this name. */
 #define CREDENTIAL MK_STR(":credential")
+#define NO_TOKEN MK_STR(":no-token")
 
-static void pack_credential(const struct mk_session *s, struct mk_pack *p)
+static void pack_of_login(struct mk_str name, int64_t value, struct mk_pack *p)
 {
 	size_t part = mk_pack_part(p);
 
-	mk_pack_str(p, CREDENTIAL);
+	mk_pack_str(p, name);
 	mk_pack_str(p, MK_STR("id"));
 	mk_pack_int(p, 1);
-	mk_pack_int(p, mk_session_credential(s));
+	mk_pack_int(p, value);
 	mk_pack_part_end(p, part);
 }
 
@@ -100,7 +101,9 @@ static int pack_slots(const struct mk_module *m, const struct mk_entity *e, cons
 			return r;
 	}
 	if (m == NULL && mk_session_credential(s) != 0)
-		pack_credential(s, p);
+		pack_of_login(CREDENTIAL, mk_session_credential(s), p);
+	if (m == NULL && s != NULL && (s->flags & MK_SES_NO_TOKEN))
+		pack_of_login(NO_TOKEN, 1, p);
 	*has_any |= p->n != start;
 	mk_pack_part_end(p, mk_pack_part(p));          /* an empty one is the end */
 	return 0;
@@ -397,6 +400,8 @@ static bool unpack_slot(struct mk_entity *e, struct mk_session *s, struct mk_unp
 		mk_session_set_credential(s, mk_unpack_int(u, 1, INT64_MAX));
 		s->flags |= u->has_failed ? MK_SES_DAMAGED : 0;
 	}
+	if (s != NULL && mk_str_eq(plugin, NO_TOKEN))
+		s->flags |= MK_SES_NO_TOKEN;
 	if (i == NULL || slot < 0 || u->has_failed)
 		return true;
 	clear(e, s, (uint32_t)slot);

@@ -18,6 +18,7 @@
 #include "route/limits.h"
 #include "route/route.h"
 #include <meerkat/move.h>
+#include <meerkat/person.h>
 #include "account/account.h"
 #include "session/backlog.h"
 #include "session/credential.h"
@@ -347,7 +348,8 @@ static void login_free(struct mk_stream *st)
 
 void mk_login_over(struct mk_stream *st)
 {
-	if (st->login != NULL && st->phase == MK_PHASE_BOUND && st->login->success == NULL)
+	if (st->login != NULL && st->phase == MK_PHASE_BOUND && st->login->success == NULL &&
+	    !(st->flags & MK_ST_RESUMED))
 		login_free(st);
 }
 
@@ -479,6 +481,10 @@ static void transport_carry(struct mk_stream *st, struct mk_session *s)
 {
 	mk_assert(st->session == NULL && st->phase != MK_PHASE_CLOSED);
 	mk_session_set_credential(s, mk_stream_credential(st));
+	if (mk_stream_noted(st, MK_NOTE_NO_TOKEN) != NULL)
+		s->flags |= MK_SES_NO_TOKEN;
+	else if (st->login != NULL)
+		s->flags &= (uint16_t)~MK_SES_NO_TOKEN;
 	st->session = mk_session_ref(s);
 }
 
@@ -626,8 +632,8 @@ int mk_stream_attach(struct mk_stream *st, struct mk_session *s)
 	s->keeper = NULL;
 	s->flags &= (uint16_t)~MK_SES_AWAY;
 	transport_carry(st, s);
-	mk_stream_bound(st);
 	st->flags |= MK_ST_RESUMED;
+	mk_stream_bound(st);
 	return 0;
 }
 
@@ -639,6 +645,7 @@ void mk_stream_after_handler(struct mk_stream *st)
 		return;
 	st->flags &= (uint16_t)~MK_ST_RESUMED;
 	mk_session_is_resumed(s);
+	mk_login_over(st);             /* the handlers have read its notes      */
 }
 
 static void closed(struct mk_stream *st, enum mk_conn_close why)

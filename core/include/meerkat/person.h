@@ -52,6 +52,9 @@ MK_API uint64_t mk_people_count_missing(struct mk_str domain);
 #define MK_NOTE_SAVED_LOGIN "saved-login"
 /* Since 1.71: a mechanism sets this note if the login has limits that a token for later logins would lack. */
 #define MK_NOTE_NO_TOKEN "no-token"
+/* Since 1.72: whether the login that has opened s, or resumed it last, had that note. On the worker of s. */
+struct mk_session;
+MK_API bool mk_session_gets_no_token(const struct mk_session *s);
 /* The core sets this note if the login rests on such a source: when the real login was, in ms since 1970. */
 #define MK_NOTE_REAL_LOGIN "real-login"
 /*

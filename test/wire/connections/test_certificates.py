@@ -354,6 +354,62 @@ def test_a_certificate_gets_auth_tokens_until_they_are_refused(serve, connect, e
     assert ask_for_auth_tokens(bot) == "forbidden"
 
 
+def resume(sm, server, old, folder=None, inline=False):
+    """With the certificate in folder, or else with the password."""
+    c = sm(old.account, server)
+    c.certificate = folder
+    c.start()
+    if inline:
+        c.send("<authenticate xmlns='urn:xmpp:sasl:2' mechanism='EXTERNAL'><initial-response>%s"
+               "</initial-response><resume xmlns='urn:xmpp:sm:3' h='%d' previd='%s'/></authenticate>"
+               % (base64.b64encode(old.bare.encode()).decode(), old.handled, old.id))
+        assert child(c.expect("success"), "resumed") is not None
+        c.take_over(old)
+        return c
+    if folder:
+        c.auth("EXTERNAL", old.bare.encode())
+        c.sasl_result()
+    else:
+        c.scram()
+    assert name(c.resume_of(old)) == "resumed"
+    return c
+
+
+@pytest.mark.parametrize("inline", [False, True])
+def test_a_resumed_session_has_the_limits_of_its_new_login(serve, sm, tmp_path, inline):
+    server = serve(auth_token={"for_certificates": "no"})
+    alice, folder = server.account(), certs.make(str(tmp_path / "a"), "bot")
+    first = sm(alice, server).login()
+    append(first, "Simple Bot", folder, "<no-cert-management/>")
+    first.enable()
+
+    def rights(c):
+        password = c.iq("set", "<query xmlns='jabber:iq:register'><username>%s</username><password>%s"
+                        "</password></query>" % (alice.user, "x"))
+        return (ask_for_auth_tokens(c), name(child(password, "error")[0]),
+                name(child(named(c, "disable", "no such one"), "error")[0]))
+    by_password = rights(first)
+    assert by_password[0] == "result"
+    bot = resume(sm, server, first, folder, inline)
+    assert rights(bot) == ("forbidden", "not-authorized", "forbidden")
+    again = resume(sm, server, bot)
+    assert rights(again) == by_password
+    bot = resume(sm, server, again, folder, inline)
+    named(sm(alice, server).login(), "revoke", "Simple Bot")
+    bot.expect_stream_error("not-authorized")
+
+
+def test_auth_tokens_stay_refused_while_the_plugin_for_certificates_is_off(serve, external, authority):
+    server = serve(auth_token={"for_certificates": "no"}, ca_file=authority.ca_file)
+    bot = external(server, authority.sign(server.account().jid))
+    server.ctl("plugin", "stop", "auth-token")
+    server.ctl("plugin", "stop", "certificates")
+    server.ctl("plugin", "start", "auth-token")
+    assert ask_for_auth_tokens(bot) == "forbidden"
+    server.ctl("upgrade")
+    assert ask_for_auth_tokens(bot) == "forbidden"
+
+
 @pytest.mark.parametrize("lacks", ["plugin", "listener"])
 def test_auth_tokens_where_no_certificate_can_log_in(make_server, connect, lacks):
     server = make_server({"host_types": {"people": {"plugins": {"auth-token": {"for_certificates": "no"}}}}},

@@ -10,7 +10,7 @@ MK_BEGIN_DECLS
 
 struct mk_client_certificates_svc {
 	uint32_t size;
-	/* True if the login that opened s was by a certificate. At the home of s. */
+	/* True if the login that has opened s, or resumed it last, was by a certificate. At its home. */
 	bool (*is_certificate_session)(struct mk_inst *i, const struct mk_session *s);
 };
 
