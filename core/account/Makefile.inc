@@ -15,6 +15,7 @@ libcore_a_SOURCES += core/account/missing_keys.c core/account/missing_keys.h
 libcore_a_SOURCES += core/account/person.c core/account/person.h core/account/person_ask.c \
 	core/account/person_login.c core/account/person_round.c
 libcore_a_SOURCES += core/account/rights.c core/account/rights.h
+libcore_a_SOURCES += core/account/self_service.c core/account/self_service.h
 pkginclude_HEADERS += core/include/meerkat/removal.h core/include/meerkat/rights.h
 libcore_a_SOURCES += core/account/record.c core/account/record.h core/account/record_cache.c \
 	core/account/record_cache.h core/account/ranks.c

@@ -9,6 +9,7 @@
 #include <meerkat/upgrade.h>
 #include "account/account.h"
 #include "account/erasers.h"
+#include "account/self_service.h"
 #include "base/log.h"
 #include "domain/domain.h"
 #include "plugin/async.h"
@@ -125,6 +126,7 @@ int mk_running_start(const struct mk_config *c, struct mk_module *m, struct mk_h
 	settings_are_new(c, m, t->name);
 	mk_running_add(m, place, i);
 	mk_eraser_started(i);
+	mk_self_service_release(i);
 	mk_app_point_listeners(m, i);
 	return 1;
 }
@@ -164,6 +166,7 @@ unsigned mk_running_stop(struct mk_running *x)
 	mk_list_remove(&x->node);
 	mk_app_point_listeners(x->module, NULL);
 	mk_eraser_stops(x->inst);
+	mk_self_service_keep(x->inst);
 	mk_delay_forget(x->inst);
 	mk_inst_stop(&x->inst, 5000);
 	mk_retiring_keeper = NULL;
@@ -193,6 +196,7 @@ void mk_app_stop_backends(void)
 {
 	struct mk_list *n;
 
+	mk_self_service_release(NULL);
 	while ((n = mk_list_first(&mk_all_running)) != NULL)
 		mk_running_stop(MK_CONTAINER(n, struct mk_running, node));
 }

@@ -8,6 +8,7 @@
 #include <errno.h>
 #include "account/account.h"
 #include "account/rights.h"
+#include "account/self_service.h"
 #include "base/cluster_ops.h"
 #include "base/log.h"
 #include "base/memory.h"
@@ -355,6 +356,7 @@ int mk_app_reload(unsigned how, struct mk_diag *d,
 		mk_cluster->admin_plugins_changed();
 	mk_missed_after_plugins();
 	mk_unarchived_note_plugins();
+	mk_self_service_release(NULL);
 	mk_rights_check_all();
 	mk_log(NULL, failed < 0 ? MK_ERROR : MK_NOTICE, "settings reloaded", "result=%s",
 		failed < 0 ? "partly" : "all");

@@ -27,7 +27,7 @@ static const char *refusal(struct mk_inst *i, const struct mk_self_service_reque
 	if ((r->action == MK_SELF_PASSWORD_CHANGE && !c->password_change) ||
 	    (r->action == MK_SELF_REMOVAL && !c->removal))
 		return MK_SELF_SERVICE_IS_OFF;
-	return mk_self_service_refusal(i, MK_SELF_SERVICE_IN_BAND, r);
+	return NULL;
 }
 
 static void requirements(struct mk_requirements *r, const void *conf)
@@ -52,7 +52,7 @@ static int start(struct mk_inst *i)
 	static const struct mk_http_route route[] = { WEB_PAGE_ROUTES("account", "/account", &page),
 		SHARED_LOGIN_ROUTES("account", "/account/session") };
 	static const struct mk_http_routes routes = MK_HTTP_ROUTES(route);
-	static const struct mk_self_service_svc self_service = { sizeof self_service, refusal };
+	static const struct mk_self_service_svc self_service = { sizeof self_service, refusal, true };
 	int r = mk_service_offer(i, MK_SELF_SERVICE, 1, &self_service);
 
 	return r < 0 ? r : mk_service_offer(i, "http-routes", 1, &routes);

@@ -574,16 +574,36 @@ static int tell(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 	return 0;
 }
 
+/* False after an error was answered. password may be NULL. */
+static bool is_allowed(struct mk_iq_req *r, enum mk_self_service_action action, const char *password)
+{
+	struct mk_jid *user = mk_jid_to_bare(mk_iq_from(r));
+	const struct mk_self_service_request request = { sizeof request, action, user, password };
+	const char *why;
+	const int err = mk_self_service_check(&request, MK_SELF_BY_STANZA, &why);
+
+	mk_jid_unref(&user);
+	if (err < 0)
+		mk_iq_error(r, err == -MK_EINVAL ? MK_ERR_NOT_ACCEPTABLE
+			: err == -MK_ELIMIT ? MK_ERR_RESOURCE_CONSTRAINT : MK_ERR_NOT_ALLOWED, why);
+	return err == 0;
+}
+
 static int change(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 {
 	const struct register_conf *c = mk_inst_conf(i);
-	struct mk_jid *user = mk_jid_to_bare(mk_iq_from(r));
+	const struct mk_str given = mk_elem_child_text(mk_iq_payload(r), "password", NS);
+	char *password = mk_arena_strndup(mk_store_arena(st), given.p, given.n);
+	const bool may_change = is_allowed(r, MK_SELF_PASSWORD_CHANGE, password);
 	const char *text = NULL;
 	uint16_t error;
 	int err;
 
-	err = mk_account_set_password(st, user,
-		mk_elem_child_text(mk_iq_payload(r), "password", NS), false);
+	explicit_bzero(password, given.n);
+	if (!may_change)
+		return 0;
+	struct mk_jid *user = mk_jid_to_bare(mk_iq_from(r));
+	err = mk_account_set_password(st, user, given, false);
 	mk_jid_unref(&user);
 	if (err == 0 && c->end_other_sessions)
 		err = mk_account_end_other_clients(st, mk_iq_from(r));
@@ -602,6 +622,8 @@ static int change(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 
 static int unregister(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 {
+	if (!is_allowed(r, MK_SELF_REMOVAL, NULL))
+		return 0;
 	const struct mk_stanza *request = mk_iq_stanza(r);
 	struct mk_jid *user = mk_jid_to_bare(mk_iq_from(r));
 	enum mk_auth_answer known = mk_account_exists(st, user);
@@ -676,9 +698,8 @@ static enum mk_verdict on_change(struct mk_inst *i, struct mk_iq_req *r)
 	const struct mk_elem *q = mk_iq_payload(r);
 	struct mk_str user = mk_elem_child_text(q, "username", NS);
 	struct mk_str password = mk_elem_child_text(q, "password", NS);
-	const char *text = NULL;
-	uint16_t error;
 
+	/* So that the client is not told to repair a request that is forbidden anyway. */
 	if (!c->password_change)
 		return fail(r, MK_ERR_NOT_ALLOWED, NULL);
 	if (!c->without_tls && (s == NULL || mk_session_stream(s) == NULL ||
@@ -688,17 +709,11 @@ static enum mk_verdict on_change(struct mk_inst *i, struct mk_iq_req *r)
 		return fail(r, MK_ERR_BAD_REQUEST, "username and password are needed");
 	if (!is_own_name(user, mk_iq_from(r)))
 		return fail(r, MK_ERR_NOT_ACCEPTABLE, "you can change only your own password");
-	error = password_error(c, password, &text);
-	if (error != 0)
-		return fail(r, error, text);
-	if (!count_change(i, mk_iq_from(r)))
-		return fail(r, MK_ERR_RESOURCE_CONSTRAINT, MK_SELF_TOO_MANY_CHANGES);
 	return mk_iq_job(r, change);
 }
 
 static enum mk_verdict on_iq(struct mk_inst *i, struct mk_iq_req *r)
 {
-	const struct register_conf *c = mk_inst_conf(i);
 	const struct mk_jid *from = mk_iq_from(r);
 	const struct mk_elem *q = mk_iq_payload(r), *remove;
 
@@ -715,8 +730,6 @@ static enum mk_verdict on_iq(struct mk_inst *i, struct mk_iq_req *r)
 		return on_change(i, r);
 	if (mk_elem_first(q) != remove || mk_elem_next(remove) != NULL)
 		return fail(r, MK_ERR_BAD_REQUEST, NULL);
-	if (!c->removal)
-		return fail(r, MK_ERR_NOT_ALLOWED, NULL);
 	return mk_iq_job(r, unregister);
 }
 
@@ -753,7 +766,7 @@ static const char *self_service_refusal(struct mk_inst *i, const struct mk_self_
 		return MK_SELF_SERVICE_IS_OFF;
 	return r->password != NULL && password_error(c, mk_strz(r->password), &text) != 0 ? text : NULL;
 }
-static const struct mk_self_service_svc self_service = { sizeof self_service, self_service_refusal };
+static const struct mk_self_service_svc self_service = { sizeof self_service, self_service_refusal, true };
 
 static int check(const struct mk_conf_view *v, struct mk_diag *d)
 {

@@ -53,20 +53,10 @@ static int check_self_service(struct mk_cmd *c, enum mk_self_service_action acti
 {
 	const struct mk_self_service_request r = { sizeof r, action, mk_cmd_asked_by(c)->account,
 		action == MK_SELF_PASSWORD_CHANGE ? mk_cmd_arg(c, "password") : NULL };
-	const char *refusal = r.account != NULL ? mk_self_service_refusal(NULL, MK_SELF_SERVICE, &r) : NULL;
+	const char *why;
+	const int err = r.account != NULL ? mk_self_service_check(&r, MK_SELF_BY_COMMAND, &why) : 0;
 
-	return refusal == NULL ? 0 : mk_cmd_fail(c, -MK_EPERM, "%s", refusal);
-}
-
-/* A user's changes count together, by whatever protocol they are made. */
-static int count_password_change(struct mk_cmd *c)
-{
-	const struct mk_self_service_request r = { sizeof r, MK_SELF_PASSWORD_COUNT,
-		mk_cmd_asked_by(c)->account, NULL };
-	const char *refusal = r.account != NULL ? mk_self_service_refusal(NULL, MK_SELF_SERVICE_IN_BAND, &r)
-		: NULL;
-
-	return refusal == NULL ? 0 : mk_cmd_fail(c, -MK_ELIMIT, "%s", refusal);
+	return err == 0 ? 0 : mk_cmd_fail(c, err == -MK_ELIMIT ? err : -MK_EPERM, "%s", why);
 }
 
 /* An administrator resets a password when somebody else may know the old one, so the sessions end. Users
@@ -171,7 +161,7 @@ OWNER_COMMAND(account_password, "account password", "PUT /accounts/{jid}/passwor
 	UNUSED;
 	if (mk_cmd_flag(c, "keep-logins") && mk_cmd_flag(c, "end-sessions"))
 		return mk_cmd_fail(c, -MK_EINVAL, "'keep-logins' and 'end-sessions' exclude each other");
-	if (check_self_service(c, MK_SELF_PASSWORD_CHANGE) < 0 || count_password_change(c) < 0)
+	if (check_self_service(c, MK_SELF_PASSWORD_CHANGE) < 0)
 		return c->err;
 	return set_password(c, st, false);
 }
@@ -291,8 +281,9 @@ COMMAND_FOR(MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT | MK_CMD_FOR_LIMITED, MK_CMD_
 static bool is_self_service(const struct mk_jid *account, enum mk_self_service_action action)
 {
 	const struct mk_self_service_request r = { sizeof r, action, account, NULL };
+	const char *why;
 
-	return mk_self_service_refusal(NULL, MK_SELF_SERVICE, &r) == NULL;
+	return mk_self_service_check(&r, MK_SELF_BY_COMMAND, &why) == 0;
 }
 
 static bool has_feature(const struct mk_jid *account, const char *field, struct mk_arena *a)
@@ -325,8 +316,8 @@ COMMAND_FOR(MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT | MK_CMD_FOR_LIMITED, MK_CMD_
 	mk_cmd_bool(c, "password_change",
 		is_self_service(j, MK_SELF_PASSWORD_CHANGE) && mk_account_can_set_password(st, j));
 	mk_cmd_bool(c, "removal", is_self_service(j, MK_SELF_REMOVAL) && mk_account_can_remove(st, j));
-	mk_cmd_bool(c, "deletion", mk_self_service_allows(j, MK_SELF_DELETION));
-	mk_cmd_bool(c, "invitations", mk_self_service_allows(j, MK_SELF_INVITATION));
+	mk_cmd_bool(c, "deletion", is_self_service(j, MK_SELF_DELETION));
+	mk_cmd_bool(c, "invitations", is_self_service(j, MK_SELF_INVITATION));
 	for (size_t k = 0; k < sizeof fields / sizeof fields[0]; k++)
 		mk_cmd_bool(c, fields[k], has_feature(j, fields[k], mk_store_arena(st)));
 	return 0;

@@ -1,7 +1,8 @@
 /*
  * meerkat/svc/self-service.h - limits what users may do to their own accounts (since 1.66)
  *
- * A plugin offers struct mk_self_service_svc in start(), version 1, under one of the two names.
+ * A plugin that forbids something offers struct mk_self_service_svc in start(), version 1, under one of the
+ * two names. Code that does something for a user asks mk_self_service_check first.
  */
 #ifndef MK_SVC_SELF_SERVICE_H
 #define MK_SVC_SELF_SERVICE_H
@@ -11,10 +12,9 @@
 
 MK_BEGIN_DECLS
 
-/* The core asks these before it runs `account password` or `account unregister` for a user who is no
- * administrator, by any API. */
+/* Rules only for commands that a user runs who is no administrator, by any API or page. */
 #define MK_SELF_SERVICE "self-service"
-/* The rules for XMPP clients (plugin register). The plugin account-page extends them to commands. */
+/* Rules for XMPP clients. Since 1.72 they also hold for those commands. */
 #define MK_SELF_SERVICE_IN_BAND "self-service-in-band"
 
 /* Since 1.68, for mk_plugin.gives: the plugin has the commands behind that field of `account features`, which
@@ -42,7 +42,20 @@ struct mk_self_service_svc {
 	uint32_t size;
 	/* A static text for the user, or NULL if it is allowed or the action is unknown. Runs in a job. */
 	const char *(*refusal)(struct mk_inst *i, const struct mk_self_service_request *r);
+	/* Since 1.72: refusal uses nothing of i but mk_inst_conf, and does not block. Then it is still asked
+	 * after the plugin has stopped, until the configuration is reloaded, except for
+	 * MK_SELF_PASSWORD_COUNT. */
+	bool outlasts_plugin;
 };
+
+enum mk_self_service_way { MK_SELF_BY_STANZA = 1, MK_SELF_BY_COMMAND };
+/*
+ * Since 1.72, in a job: whether the user may do that, by the rules of all plugins. A password change that
+ * has a password is counted. Returns 0, or with a static text in *why_out: -MK_EPERM if the action is
+ * forbidden, -MK_EINVAL if this password is, or -MK_ELIMIT after too many changes.
+ */
+MK_API int mk_self_service_check(const struct mk_self_service_request *r, enum mk_self_service_way way,
+	const char **why_out);
 
 #define MK_SELF_SERVICE_IS_OFF "on this server only administrators may do that"
 /* Since 1.70: the refusal of MK_SELF_PASSWORD_COUNT. */
