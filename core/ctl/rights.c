@@ -11,6 +11,7 @@
 #include <meerkat/jid.h>
 #include <meerkat/rights.h>
 #include <meerkat/svc/room-owners.h>
+#include <meerkat/svc/send-guard.h>
 #include "domain/domain.h"
 #include "base/ban.h"
 
@@ -141,6 +142,35 @@ static const char *refusal_by_account(const struct mk_command *c, const json_t *
 	return why;
 }
 
+struct way { const struct mk_jid *user; struct mk_jid *room; bool is_barred; };
+
+static bool ask_guard(struct mk_inst *giver, const void *fns, void *arg)
+{
+	struct way *w = arg;
+
+	w->is_barred = ((const struct mk_send_guard_svc *)fns)->stops_all(giver, w->user, w->room);
+	return !w->is_barred;
+}
+
+/* Whether the arguments name a room that the user's stanzas can't reach. */
+static bool has_barred_room(const struct mk_command *c, const json_t *args, const struct mk_jid *user)
+{
+	struct way w = { user, NULL, false };
+
+	for (const struct mk_arg *a = c->args; a != NULL && a->name != NULL && !w.is_barred; a++) {
+		const char *text = json_string_value(json_object_get(args, a->name));
+		const bool is_room = mk_streq(a->name, "room") ||
+			((mk_cmd_who(c) & MK_CMD_FOR_ROOM_OWNER) && !(a->type & MK_ARG_ANYBODY));
+
+		if (!is_room || !mk_arg_is_address(a) || text == NULL || mk_jid_parsez(text, &w.room) < 0)
+			continue;
+		if (mk_claim_domain(w.room).n != 0)
+			mk_service_each(NULL, mk_jid_domain(user), MK_SEND_GUARD, 1, ask_guard, &w);
+		mk_jid_unref(&w.room);
+	}
+	return w.is_barred;
+}
+
 /* "message send, account": one of these, or one that begins with the word. */
 static bool is_among(const char *commands, const char *name)
 {
@@ -203,6 +233,8 @@ const char *mk_cmd_refusal(const struct mk_command *c, const json_t *args,
 	const char *why = mk_streq(asker->commands, MK_CMD_LIMITED) ? refusal_of_limited(c, args, asker)
 		: refusal_by_kind(c, args, asker);
 
+	if (why == NULL && asker->account != NULL && has_barred_room(c, args, asker->account))
+		why = "this server does not let you reach that room";
 	return why != NULL ? why : refusal_by_account(c, args, asker);
 }
 

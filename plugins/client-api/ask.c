@@ -75,7 +75,7 @@ static void on_reply(struct mk_inst *i, const struct mk_cluster_reply *reply, si
 
 static void ask_home(struct ask *a, struct mk_stanza **s)
 {
-	as_account_send(a->inst, a->me, *s, on_reply, a);
+	as_account_send(a->inst, a->me, *s, true, on_reply, a);
 	mk_stanza_unref(s);
 }
 

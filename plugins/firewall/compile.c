@@ -115,6 +115,7 @@ static const char *compile_rule(struct mk_arena *a, const struct mk_conf_entry *
 		.message = copy_part(a, mk_strz(c->message)),
 		.directions = mask_of(&c->direction, DIRECTIONS), .kinds = mask_of(&c->kind, KINDS),
 		.types = mask_of(&c->type, TYPES), .has_text = c->text.n != 0,
+		.has_only_addresses = c->kind.n + c->type.n + c->payload.n + c->text.n == 0,
 		.logs = c->log || c->action == LOG, .action = (enum action)c->action,
 		.per = (enum scope)c->per, .rate = c->rate, .period_ms = c->period };
 	if (c->direction.n == 0)

@@ -11,6 +11,7 @@
 #include <meerkat/login.h>
 #include <meerkat/rate.h>
 #include <meerkat/svc/room-invitations.h>
+#include <meerkat/svc/send-guard.h>
 #include <pthread.h>
 
 #include "rules.h"
@@ -71,15 +72,15 @@ struct firewall {
 
 /* ---- stanzas ---------------------------------------------------------------------------- */
 
-static bool is_within_rate(const struct firewall *f, const struct rule *r, const struct mk_ev_stanza *ev)
+static bool is_within_rate(const struct firewall *f, const struct rule *r, const struct candidate *c)
 {
-	struct mk_str who = r->per == PER_SENDER ? mk_jid_bare(ev->from)
-		: r->per == PER_DOMAIN ? mk_jid_domain(ev->from)
-		: r->per == PER_RECIPIENT ? mk_jid_bare(ev->to) : MK_STR("");
+	struct mk_str who = r->per == PER_SENDER ? mk_jid_bare(c->from)
+		: r->per == PER_DOMAIN ? mk_jid_domain(c->from)
+		: r->per == PER_RECIPIENT ? mk_jid_bare(c->to) : MK_STR("");
 
 	return mk_rate_take_written(f->limits,
 		mk_arena_printf(mk_turn_arena(), "%.*s/%s", (int)who.n, who.p, r->name),
-		r->rate, r->period_ms, mk_stanza_time(ev->stanza));
+		r->rate, r->period_ms, mk_stanza_time(c->stanza));
 }
 
 static void log_match(struct mk_inst *i, const struct rule *r, const struct candidate *c)
@@ -95,22 +96,25 @@ static void log_match(struct mk_inst *i, const struct rule *r, const struct cand
 			"rule=%s", r->name);
 }
 
+enum occasion { FIRST_CHECK, REPLAY, INVITER };
+
 /*
- * The rule that stops c, or NULL. The caller holds the lock. ev is NULL for the check of an inviter: limit
- * and log rules are skipped then, because they have counted the stanza that asked for the invitation.
+ * The rule that stops c, or NULL. The caller holds the lock. For the check of an inviter, limit
+ * and log rules are skipped, because they have counted the stanza that asked for the invitation.
  */
-static const struct rule *run_rules(struct mk_inst *i, struct candidate *c, const struct mk_ev_stanza *ev)
+static const struct rule *run_rules(struct mk_inst *i, struct candidate *c, enum occasion occasion)
 {
 	const struct firewall *f = mk_inst_data(i);
 
 	for (uint32_t k = 0; k < f->rules->n; k++) {
 		struct rule *r = &f->rules->v[k];
 
-		if ((ev == NULL && (r->action == LIMIT || r->action == LOG)) || !rule_matches(f->rules, k, c))
+		if ((occasion == INVITER && (r->action == LIMIT || r->action == LOG)) ||
+		    !rule_matches(f->rules, k, c))
 			continue;
 		r->matched++;
 		/* A replayed stanza may be in the count already, which other nodes keep over a crash. */
-		if (ev != NULL && r->action == LIMIT && (mk_ev_is_replay(ev) || is_within_rate(f, r, ev)))
+		if (r->action == LIMIT && (occasion == REPLAY || is_within_rate(f, r, c)))
 			continue;
 		mk_metric_add(i, r->action, 1);
 		if (r->logs)
@@ -147,7 +151,7 @@ static enum mk_verdict filter(struct mk_inst *i, struct mk_ev_stanza *ev, enum d
 	    (direction == FROM_COMPONENT && !is_component(i, ev->from)))
 		return MK_NEXT;
 	pthread_rwlock_rdlock(&f->lock);
-	verdict = verdict_of(run_rules(i, &c, ev), ev);
+	verdict = verdict_of(run_rules(i, &c, mk_ev_is_replay(ev) ? REPLAY : FIRST_CHECK), ev);
 	pthread_rwlock_unlock(&f->lock);
 	return verdict;
 }
@@ -165,10 +169,10 @@ static const struct rule *judge_inviter(struct mk_inst *i, const struct mk_stanz
 		: is_component(i, inviter) ? FROM_COMPONENT : FROM_REMOTE;
 	/* An operator's invitation is from the room service, which enters the server nowhere. */
 	if (c.direction != FROM_REMOTE || !mk_claim_is_here(inviter))
-		r = run_rules(i, &c, NULL);
+		r = run_rules(i, &c, INVITER);
 	c.direction = mk_domain_type(user) != NULL ? TO_ACCOUNT : mk_claim_is_here(user) ? TO_SERVICE
 		: TO_REMOTE;
-	return r != NULL ? r : run_rules(i, &c, NULL);
+	return r != NULL ? r : run_rules(i, &c, INVITER);
 }
 
 /* A forged inviter gains nothing, because the stanza has passed the rules with its real sender. */
@@ -209,6 +213,35 @@ static int check_adder(struct mk_inst *i, struct mk_store *st, const struct mk_r
 	pthread_rwlock_unlock(&f->lock);
 	mk_stanza_unref(&invitation);
 	return passes;
+}
+
+/* ---- what users do over HTTP ------------------------------------------------------------ */
+
+static bool stops_all(struct mk_inst *i, const struct mk_jid *user, const struct mk_jid *room)
+{
+	struct firewall *f = mk_inst_data(i);
+	bool is_stopped;
+
+	pthread_rwlock_rdlock(&f->lock);
+	is_stopped = rules_stop_all(f->rules, FROM_CLIENT, user, room) ||
+		rules_stop_all(f->rules, TO_SERVICE, user, room);
+	pthread_rwlock_unlock(&f->lock);
+	return is_stopped;
+}
+
+static uint16_t iq_refusal(struct mk_inst *i, const struct mk_stanza *iq)
+{
+	struct firewall *f = mk_inst_data(i);
+	struct candidate c = { .stanza = iq, .from = mk_stanza_from(iq), .to = mk_stanza_to(iq),
+		.direction = FROM_CLIENT };
+	const struct rule *r;
+	uint16_t error;
+
+	pthread_rwlock_rdlock(&f->lock);
+	r = run_rules(i, &c, FIRST_CHECK);
+	error = r != NULL ? r->error : 0;
+	pthread_rwlock_unlock(&f->lock);
+	return error;
 }
 
 /* ---- hooks ------------------------------------------------------------------------------ */
@@ -323,6 +356,7 @@ static int start(struct mk_inst *i)
 {
 	static const struct mk_account_guard_svc logins = { sizeof logins, denies_login };
 	static const struct mk_member_guard_svc guard = { sizeof guard, knows_adder, check_adder };
+	static const struct mk_send_guard_svc sending = { sizeof sending, stops_all, iq_refusal };
 	struct firewall *f;
 	int r;
 
@@ -332,6 +366,7 @@ static int start(struct mk_inst *i)
 	    (r = mk_on_stanza_service(i, PRIORITY, MK_M_ALL, to_service)) < 0 ||
 	    (r = mk_on_s2s_out(i, PRIORITY, MK_M_ALL, to_remote)) < 0 ||
 	    (r = mk_service_offer(i, MK_ACCOUNT_GUARD, 1, &logins)) < 0 ||
+	    (r = mk_service_offer(i, MK_SEND_GUARD, 1, &sending)) < 0 ||
 	    (r = mk_service_offer(i, MK_MEMBER_GUARD, 1, &guard)) < 0)
 		return r;
 	f = mk_alloc(sizeof *f);

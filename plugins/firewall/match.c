@@ -101,3 +101,18 @@ bool rule_matches(const struct rules *rules, uint32_t index, struct candidate *c
 	}
 	return !r->has_text || rule_set_has(&c->with_phrase, index);
 }
+
+bool rules_stop_all(const struct rules *rules, enum direction direction, const struct mk_jid *from,
+	const struct mk_jid *to)
+{
+	for (const struct rule *r = rules->v; r < rules->v + rules->n; r++) {
+		if (!(r->directions & 1U << direction) || !address_matches(&r->from, from) ||
+		    !address_matches(&r->to, to))
+			continue;
+		if (r->action == PASS)
+			return false;
+		if (r->has_only_addresses && (r->action == DROP || r->action == BOUNCE))
+			return true;
+	}
+	return false;
+}

@@ -37,6 +37,7 @@ struct rule {
 	struct payload_pattern *payloads;
 	uint32_t payloads_n;
 	bool has_text, logs;
+	bool has_only_addresses;       /* no condition on the stanza itself     */
 	enum action action;
 	enum scope per;
 	int64_t rate, period_ms;
@@ -77,5 +78,8 @@ struct address_pattern {
 struct payload_pattern { const char *xmlns, *name; /* NULL: any */ };
 
 bool rule_matches(const struct rules *rules, uint32_t index, struct candidate *c);
+/* Whether the rules stop every stanza between the two addresses in that direction. */
+bool rules_stop_all(const struct rules *rules, enum direction direction, const struct mk_jid *from,
+	const struct mk_jid *to);
 
 #endif

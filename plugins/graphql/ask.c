@@ -242,7 +242,7 @@ void ask_begin(struct run *x, const char *xml, const struct envelope *given)
 				"account=%s operation=%s by=%s from=%s", mk_jid_full(who),
 				x->now->chosen->field->name, x->asker.name != NULL ? x->asker.name : "",
 				x->asker.address != NULL ? x->asker.address : "");
-		as_account_send(x->inst, who, s, on_reply, x);
+		as_account_send(x->inst, who, s, x->asker.account != NULL, on_reply, x);
 		mk_stanza_unref(&s);
 		mk_jid_unref(&who);
 		return;

@@ -6,6 +6,7 @@
 #include <meerkat/region.h>
 #include <meerkat/send.h>
 #include <meerkat/svc/blocking.h>
+#include <meerkat/svc/send-guard.h>
 
 #define ANSWER_MS 20000 /* for an IQ */
 #define HOME_MS 30000   /* for the account's home */
@@ -91,10 +92,34 @@ int as_account_start(struct mk_inst *i)
 	return mk_cluster_handle(i, "stanza", 1, on_stanza);
 }
 
-void as_account_send(struct mk_inst *i, const struct mk_jid *account, const struct mk_stanza *s,
+struct refused {
+	void (*done)(struct mk_inst *i, const struct mk_cluster_reply *reply, size_t n, void *data);
+	void *data;
+	uint16_t error;
+};
+
+static void report_refusal(struct mk_inst *i, void *data)
+{
+	struct refused *r = data;
+
+	r->done(i, &(struct mk_cluster_reply){ .bytes = mk_strz(as_account_refusal(r->error, NULL)) }, 1,
+		r->data);
+	mk_free(r);
+}
+
+void as_account_send(struct mk_inst *i, const struct mk_jid *account, const struct mk_stanza *s, bool is_own,
 	void (*done)(struct mk_inst *i, const struct mk_cluster_reply *reply, size_t n, void *data),
 	void *data)
 {
+	const uint16_t error = is_own && mk_stanza_kind(s) == MK_IQ ? mk_send_guard_refusal(i, s) : 0;
+
+	if (error != 0) {
+		struct refused *r = mk_alloc(sizeof *r);
+
+		*r = (struct refused){ done, data, error };
+		mk_worker_ask(i, mk_worker_here(), report_refusal, r);
+		return;
+	}
 	const struct mk_cluster_msg m = { .size = sizeof m,
 		.version = 1,
 		.name = "stanza",

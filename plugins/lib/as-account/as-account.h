@@ -13,8 +13,9 @@ int as_account_start(struct mk_inst *i);
 /*
  * Has s, which is borrowed, sent at the home of the bare address account. The reply's bytes are empty if a
  * message or presence was accepted. Otherwise they are the XML of an IQ's answer, or as_account_refusal.
+ * is_own: the user herself asks, and no administrator, so an IQ has to pass the filters of what she sends.
  */
-void as_account_send(struct mk_inst *i, const struct mk_jid *account, const struct mk_stanza *s,
+void as_account_send(struct mk_inst *i, const struct mk_jid *account, const struct mk_stanza *s, bool is_own,
 	void (*done)(struct mk_inst *i, const struct mk_cluster_reply *reply, size_t n, void *data),
 	void *data);
 
