@@ -187,7 +187,8 @@ static void post(struct mk_worker *to, const struct posted *what, struct mk_str 
 	x->n = key.n;
 	if (key.n != 0)
 		memcpy(x->key, key.p, key.n);
-	/* The caller holds a reference to the instance, so we can take another even while the instance stops. */
+	/* The caller holds a reference to the instance, so we can take another even while the
+	 * instance stops. */
 	if (x->cache.inst != NULL)
 		atomic_fetch_add(&x->cache.inst->busy, 1);
 	mk_worker_post(to, &x->msg);

@@ -1,9 +1,9 @@
 /*
  * presence/absent.c - checks a client's subscriptions to its offline contacts before the probes
  *
- * Each worker of each node would otherwise read for its share of them (batch.c), so a login would cost more on
- * a larger machine. The probes for which storage has a subscription carry an id that says so. It only ever
- * leads to the answer `unavailable`, and older nodes ignore it.
+ * Each worker of each node would otherwise read for its share of them (batch.c), so a login would cost more
+ * on a larger machine. The probes for which storage has a subscription carry an id that says so. It only
+ * ever leads to the answer `unavailable`, and older nodes ignore it.
  */
 #include "presence.h"
 

@@ -228,7 +228,8 @@ static void gone_done(struct mk_inst *i, void *data)
 
 static bool is_online(const struct mk_entity *e)
 {
-	for (struct mk_session *s = e != NULL ? mk_entity_sessions(e) : NULL; s != NULL; s = mk_session_next(s))
+	for (struct mk_session *s = e != NULL ? mk_entity_sessions(e) : NULL; s != NULL;
+	     s = mk_session_next(s))
 		if (mk_session_is_open(s) && mk_session_is_available(s))
 			return true;
 	return false;

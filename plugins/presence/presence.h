@@ -133,7 +133,7 @@ void absent_note(const struct mk_jid *account, bool is_online);
 /* Those of the first PROBES_AT_A_TIME contacts of e who seem to be offline. NULL: none. The functions below
  * accept that. */
 struct absent *absent_find(struct mk_inst *i, const struct mk_entity *e);
-/* In a job: reads which of them have the user as a subscriber. After a failure, their homes try themselves. */
+/* In a job: reads which of them have the user as a subscriber. After a failure, their homes do that. */
 void absent_check(struct mk_inst *i, struct mk_store *st, struct absent *a, const struct mk_jid *user);
 /* Call it for each contact, in the order of the roster. True: send this one absent_probe_new. */
 bool absent_next_is_checked(struct absent *a, const struct mk_jid *contact);

@@ -19,10 +19,10 @@ void crossing_mark(struct mk_stanza *message, enum crossing_kind kind, int64_t s
 
 /* The rest runs at the client's home. */
 
-/* Whether s has had the item of this event as a last item. awaits_last: s has asked lately, or is about to. */
+/* Whether s has had the item of this event as a last item. awaits_last: s has just asked, or will. */
 bool crossing_repeats_last(struct mk_inst *i, struct mk_session *s, const struct mk_ev_stanza *ev,
 	const char *node, bool awaits_last);
-/* Whether a message to a full address is a last item of which that client has had the event, or a later one. */
+/* Whether ev is a last item for a client that has had the event of that item, or of a later one. */
 bool crossing_repeats_event(struct mk_inst *i, const struct mk_ev_stanza *ev);
 /* s asks a new contact for last items, and is to get them whatever it has had of that contact. */
 void crossing_expect(struct mk_inst *i, struct mk_session *s, const struct mk_jid *contact);

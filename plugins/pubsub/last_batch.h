@@ -1,5 +1,5 @@
 /*
- * pubsub/last_batch.h - the accounts that one client asks about share their reads, whichever workers they are on
+ * pubsub/last_batch.h - the accounts that one client asks about share their reads across workers
  */
 #ifndef PUBSUB_LAST_BATCH_H
 #define PUBSUB_LAST_BATCH_H

@@ -55,8 +55,9 @@ enum mk_cache_flags {
 	 */
 	MK_CACHE_DURING_LOGIN = 32,
 	/*
-	 * Since 1.72; not with SHARED or FORGET_ALL. Keys are bare addresses, and only the worker of an address
-	 * forgets it and runs `forgotten`, so a write wakes no other. AT_HOME without `forgotten` implies this.
+	 * Since 1.72; not with SHARED or FORGET_ALL. Keys are bare addresses, and only the worker of an
+	 * address forgets it and runs `forgotten`, so a write wakes no other. AT_HOME without `forgotten`
+	 * implies this.
 	 */
 	MK_CACHE_HOME_WORKER = 64,
 };

@@ -40,7 +40,8 @@ def test_an_item_comes_once_and_the_newest_comes_last(pubsub, config, count):
         balcony, orchard = couple(pubsub, **config)
         for k in range(4):
             ids = ["%d-%d" % (k, n) for n in range(count)]
-            steps = [(balcony, "".join(map(publication, ids))), (orchard, "<presence>%s</presence>" % orchard.caps)]
+            steps = [(balcony, "".join(map(publication, ids))),
+                     (orchard, "<presence>%s</presence>" % orchard.caps)]
             for c, text in steps[::-1] if k % 2 else steps:
                 c.send(text)
             got = heard(orchard)
