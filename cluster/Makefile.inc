@@ -8,6 +8,7 @@ libcluster_a_SOURCES = cluster/env.h cluster/node/health.c cluster/node/health.h
 	cluster/adapter/invalidate.c cluster/adapter/nodes.c cluster/adapter/init.c cluster/adapter/forward.c \
 	cluster/adapter/stanza_frames.c \
 	cluster/channel/batching.c cluster/channel/batching.h \
+	cluster/channel/shared_acks.c cluster/channel/shared_acks.h \
 	cluster/channel/channel.c cluster/channel/channel.h cluster/channel/order.c cluster/channel/order.h \
 	cluster/link/mesh.c cluster/link/mesh.h cluster/member/member.c cluster/member/member.h \
 	cluster/node/ca.c cluster/node/ca.h cluster/node/commands.c cluster/node/files.c cluster/node/inner.h \

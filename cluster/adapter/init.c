@@ -13,6 +13,7 @@
 #include "cluster/adapter/replicas.h"
 #include "cluster/adapter/spool.h"
 #include "cluster/admin/admin.h"
+#include "cluster/channel/batching.h"
 #include "cluster/channel/channel.h"
 #include "cluster/node/certificates.h"
 #include "cluster/node/exchange.h"
@@ -98,6 +99,8 @@ static int mk_adapter_open(const struct mk_config *c, struct mk_diag *d)
 	is_tls_compact = c->tls_compact;
 	mk_adapter_drain_begin(c->cluster.public_address);
 	mk_bad_disk_init();
+	/* With session_copies, delivery waits for the replicas. */
+	mk_batching_init(!c->cluster.session_copies);
 	mk_replicas_init();
 	mk_message_replicas_init(c->cluster.copies, c->cluster.session_copies);
 	mk_session_replicas_init(c->cluster.session_copies);

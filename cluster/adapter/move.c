@@ -13,7 +13,7 @@
 #include <stdio.h>
 
 #include "base/log.h"
-#include "cluster/channel/batching.h"
+#include "cluster/channel/channel.h"
 #include "cluster/channel/order.h"
 #include "cluster/proxy/proxy.h"
 #include "cluster/table/counts.h"
@@ -265,7 +265,7 @@ static void begin(const struct mk_entity *e, bool is_room, void (*go)(struct mk_
 	l->who = mk_jid_ref(e->jid);
 	l->account = account;
 	l->is_room = is_room;
-	mk_batching_hurry();
+	mk_channels_hurry();
 	l->since = mk_now_usec();
 	mk_append_point(&l->rows);
 	mk_counts_increment(&leaving, account);

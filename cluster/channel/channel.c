@@ -8,6 +8,8 @@
  * sequence numbers: the last frame that it received (and journaled, if the sender asked for that), and the
  * last one up to which all awaited frames are processed. If it forwarded frames to a third node and they are
  * still in flight, a FORWARDED frame before the ACK names the first of them.
+ *
+ * An acknowledgement that can wait may leave with those of other workers instead (shared_acks.h).
  */
 #include "cluster/channel/channel.h"
 
@@ -15,6 +17,7 @@
 
 #include "cluster/channel/batching.h"
 #include "cluster/channel/order.h"
+#include "cluster/channel/shared_acks.h"
 #include "cluster/wire/control.h"
 #include "cluster/wire/field.h"
 #include "loop/worker.h"
@@ -38,6 +41,7 @@
 #define SEQ_GAP   (1u << 24)           /* the old process may still send frames after it packed its state */
 
 enum { TAG_CONFIRMED = 1 };            /* of an ACK */
+enum { TAG_TAKES_ACKS = 1 };           /* of a BEGIN: the sender understands MK_FRAME_ACKS */
 
 /* A frame, or a part of one that can be extended. A part has no bytes, and comes before its frame. */
 struct unacked {
@@ -92,6 +96,9 @@ struct unjournaled {
 	bool is_handled;               /* nothing else refers to the stanza     */
 };
 
+/* A frame, and the position in the journal of its last stanza. */
+struct unsynced { uint64_t seq; int64_t position; };
+
 struct receiver {
 	struct receiver *next;
 	int peer;
@@ -99,9 +106,10 @@ struct receiver {
 	struct link *link;
 	uint64_t generation;           /* the sender's */
 	uint64_t seq, acked, done;     /* the last frame; the numbers of the last ACK */
-	int64_t position;              /* in the journal, of the last stanza written */
-	uint64_t syncing;              /* the frame that waits for a journal sync; 0: none */
-	uint64_t synced;
+	struct mk_buf unsynced;        /* of struct unsynced, oldest first */
+	uint64_t synced;               /* the last frame before those */
+	enum { NO_SYNC, SYNC_AT_COMMIT, SYNC_NOW } waits_for;
+	bool shares;                   /* acknowledgements that can wait leave through worker 0 */
 	uint64_t due;                  /* the last frame whose acknowledgement must not wait */
 	uint64_t due_at_commit;        /* it becomes that at the next group commit */
 	uint8_t flags;                 /* of the frame that is being handled */
@@ -121,6 +129,8 @@ static struct mk_channel_ops ops;
  * each peer was lost, and rerouted how many of those losses this worker has handled.
  */
 static _Atomic uint32_t rerouting, losses[MK_NODES_MAX];
+/* Worker 0 has a link from that peer on which it can send MK_FRAME_ACKS. */
+static _Atomic bool takes_acks[MK_NODES_MAX];
 static _Thread_local uint32_t rerouted[MK_NODES_MAX];
 static _Thread_local bool is_down[MK_NODES_MAX];
 static _Thread_local struct sender *senders[MK_NODES_MAX];
@@ -128,7 +138,14 @@ static _Thread_local struct receiver *receivers;
 static _Thread_local struct receiver *current; /* the receiver whose frame is being handled */
 static _Thread_local bool record_may_wait;
 
-void mk_channels_init(const struct mk_channel_ops *o) { ops = *o; }
+static void send_shared_acks(int peer, struct mk_str frame);
+static void on_shared_ack(int peer, const struct mk_channel_acked *a);
+
+void mk_channels_init(const struct mk_channel_ops *o)
+{
+	ops = *o;
+	mk_shared_acks_init(&(struct mk_shared_acks_ops){ send_shared_acks, on_shared_ack });
+}
 
 /* ---- links --------------------------------------------------------------------- */
 
@@ -290,6 +307,7 @@ static void wait_for_link(struct sender *tx)
 }
 
 static void receiver_drop(struct receiver *rx);
+static void stop_sharing_on(const struct receiver *rx);
 
 static void link_break(struct link *l)
 {
@@ -297,6 +315,8 @@ static void link_break(struct link *l)
 	struct receiver *rx = l->receiver;
 
 	link_end(l);
+	if (rx != NULL)
+		stop_sharing_on(rx);
 	if (rx != NULL && mk_wtimer_is_running(&rx->grace))
 		receiver_drop(rx);
 	if (tx == NULL)
@@ -496,14 +516,11 @@ static bool on_forwarded(struct sender *tx, const struct mk_frame *f)
 	return true;
 }
 
-static bool on_ack(struct sender *tx, const struct mk_frame *f)
+/* Returns false if it names frames that were never sent. */
+static bool apply_ack(struct sender *tx, uint64_t received, uint64_t done, uint64_t confirmed)
 {
-	struct mk_fields b = mk_fields_of(f->body);
-	uint64_t received = mk_field_int(&b, UINT64_MAX), done = mk_field_int(&b, UINT64_MAX);
-	uint64_t confirmed = mk_field_tagged(&b, TAG_CONFIRMED);
-
 	close_frame(tx);
-	if (mk_fields_end(&b) < 0 || received > tx->seq || confirmed > tx->seq)
+	if (received > tx->seq || confirmed > tx->seq)
 		return false;
 	ops.confirmed(tx->peer, confirmed > received ? confirmed : received);
 	if (received > tx->received)
@@ -526,13 +543,49 @@ static bool on_ack(struct sender *tx, const struct mk_frame *f)
 	return true;
 }
 
+static bool on_ack(struct sender *tx, const struct mk_frame *f)
+{
+	struct mk_fields b = mk_fields_of(f->body);
+	uint64_t received = mk_field_int(&b, UINT64_MAX), done = mk_field_int(&b, UINT64_MAX);
+	uint64_t confirmed = mk_field_tagged(&b, TAG_CONFIRMED);
+
+	return mk_fields_end(&b) == 0 && apply_ack(tx, received, done, confirmed);
+}
+
+static void on_shared_ack(int peer, const struct mk_channel_acked *a)
+{
+	struct sender *tx = senders[peer];
+
+	if (tx != NULL && tx->generation == a->generation &&
+	    !apply_ack(tx, a->received, a->done, a->confirmed))
+		ops.malformed(peer);
+}
+
+static void acknowledge_directly(int peer);
+
+/* Ends the delays of this worker, and those that its peers have for it. */
+static void flush(struct mk_task *t)
+{
+	(void)t;
+	acknowledge_directly(-1);
+	mk_batching_flush();
+	ask_for_acks(NULL);
+}
+
+void mk_channels_hurry(void)
+{
+	static _Thread_local struct mk_task task = { .run = flush };
+
+	mk_batching_hurry();
+	mk_worker_run(&task);
+}
+
 static void read_acks(struct mk_worker *w, void *arg)
 {
 	bool holds = mk_order_holds(NULL);
 
 	(void)w;
-	mk_batching_flush();
-	ask_for_acks(NULL);
+	flush(NULL);
 	for (int k = 0; k < MK_NODES_MAX; k++) {
 		const struct sender *tx = senders[k];
 
@@ -564,7 +617,7 @@ static void stop_batching(struct mk_worker *w, void *arg)
 {
 	(void)w, (void)arg;
 	mk_batching_stop();
-	ask_for_acks(NULL);
+	flush(NULL);
 }
 
 void mk_channels_stop_batching(void) { mk_workers_call(stop_batching, NULL); }
@@ -599,24 +652,86 @@ static void add_forwarded(struct receiver *rx, struct mk_buf *b)
 	mk_frame_end(b, at);
 }
 
+/* Updates rx->synced. Returns true if a record has become durable. */
+static bool note_synced(struct receiver *rx)
+{
+	const int64_t durable = mk_journal_is_open() ? mk_journal_synced(MK_DURABLE_WAL) : INT64_MAX;
+	struct unsynced *all = (struct unsynced *)rx->unsynced.p;
+	const size_t n = rx->unsynced.n / sizeof *all;
+	size_t k = 0;
+
+	while (k < n && all[k].position <= durable)
+		k++;
+	if (k == n)
+		rx->synced = rx->seq;
+	else if (all[k].seq > rx->synced)
+		rx->synced = all[k].seq - 1;
+	if (k == 0)
+		return false;
+	memmove(all, all + k, (n - k) * sizeof *all);
+	rx->unsynced.n -= k * sizeof *all;
+	return true;
+}
+
+/* A receiver that does not share has timers, which make its frames due. */
+static void wait_for_sync(struct receiver *rx)
+{
+	const struct unsynced *all = (const struct unsynced *)rx->unsynced.p;
+
+	if (rx->unsynced.n == 0 || rx->waits_for == SYNC_NOW)
+		return;
+	if (rx->due > rx->synced) {
+		if (rx->waits_for == SYNC_AT_COMMIT)
+			mk_journal_unwait(&rx->sync);
+		rx->waits_for = SYNC_NOW;
+		mk_journal_wait(all[rx->unsynced.n / sizeof *all - 1].position, &rx->sync);
+	} else if (rx->shares) {
+		if (rx->waits_for == NO_SYNC)
+			mk_journal_wait_for_commit(all[0].position, &rx->sync);
+		rx->waits_for = SYNC_AT_COMMIT;
+		mk_batching_request_sync(rx->due_at_commit > rx->synced ? MK_BATCH_COMMIT : MK_BATCH_LATER);
+	}
+}
+
+/* A shared acknowledgement could overtake the FORWARDED frame that limits it. */
+static bool may_share_ack(const struct receiver *rx)
+{
+	for (int k = 0; k < MK_ORDER_HOPS; k++)
+		if (rx->reported[k] != 0)
+			return false;
+	return rx->shares && !rx->must_confirm && rx->due <= rx->done && atomic_load(&takes_acks[rx->peer]);
+}
+
+static void share_ack(struct receiver *rx, uint64_t received, uint64_t done)
+{
+	const bool is_awaited = rx->confirms_at_commit || rx->due_at_commit > rx->acked;
+
+	if (received == rx->acked && done == rx->done && !rx->confirms_at_commit)
+		return;
+	mk_shared_acks_add(rx->peer, &(struct mk_channel_acked){ rx->worker, rx->generation, received, done,
+		rx->confirms_at_commit ? rx->seq : 0, is_awaited });
+	rx->acked = received;
+	rx->done = done;
+	rx->confirms_at_commit = false;
+}
+
 static void send_ack(struct mk_task *t)
 {
 	struct receiver *rx = MK_CONTAINER(t, struct receiver, ack);
+	const uint32_t processing = rx->commits.n;
 	uint64_t received, done;
 	struct mk_buf *b = &mk_self->scratch;
+	/* A client's acknowledgement that has waited for one group commit must not wait for a second one. */
+	bool has_waited = note_synced(rx) && rx->due_at_commit > rx->done;
 	size_t at;
 
-	if (rx->position <= mk_journal_synced(MK_DURABLE_WAL)) {
-		rx->synced = rx->seq;
-	} else if (rx->syncing == 0 && rx->due > rx->synced) {
-		rx->syncing = rx->seq;
-		mk_journal_wait(rx->position, &rx->sync);
-	}
+	wait_for_sync(rx);
 	received = rx->synced;
 	/*
 	 * mk_commits has 32-bit numbers, which wrap. That is safe, as only thousands are pending at a time.
 	 */
 	done = rx->seq - (uint32_t)((uint32_t)rx->seq - mk_commits_reached(&rx->commits, (uint32_t)rx->seq));
+	has_waited |= rx->commits.n < processing;
 	if (done < rx->seq)
 		mk_commits_wait(&rx->commits);
 	if (!mk_list_empty(&rx->unjournaled)) {
@@ -633,6 +748,10 @@ static void send_ack(struct mk_task *t)
 		return;
 	mk_buf_clear(b);
 	add_forwarded(rx, b);
+	if (b->n == 0 && !has_waited && may_share_ack(rx)) {
+		share_ack(rx, received, done);
+		return;
+	}
 	if (b->n == 0 && received == rx->acked && done == rx->done && !rx->must_confirm)
 		return;
 	rx->acked = received;
@@ -651,10 +770,29 @@ static void on_synced(struct mk_task *t)
 {
 	struct receiver *rx = MK_CONTAINER(t, struct receiver, sync);
 
-	if (rx->syncing > rx->synced)
-		rx->synced = rx->syncing;
-	rx->syncing = 0;
+	rx->waits_for = NO_SYNC;
 	mk_worker_at_turn_end(&rx->ack);
+}
+
+/* Each receiver of that peer (below 0: of all) acknowledges on its own link, also what it has shared. */
+static void acknowledge_directly(int peer)
+{
+	for (struct receiver *rx = receivers; rx != NULL; rx = rx->next) {
+		if (!rx->shares || (peer >= 0 && rx->peer != peer))
+			continue;
+		rx->shares = false;
+		rx->due = rx->seq;
+		rx->must_confirm = true;
+		send_ack(&rx->ack);
+	}
+}
+
+static void send_shared_acks(int peer, struct mk_str frame)
+{
+	const struct receiver *rx = receiver_of(peer, 0);
+
+	if (rx != NULL && rx->link != NULL && atomic_load(&takes_acks[peer]))
+		mk_conn_send(&rx->link->conn, frame.p, frame.n);
 }
 
 static void send_batched_ack(struct mk_task *t)
@@ -714,8 +852,8 @@ static int64_t journal_write(struct receiver *rx, struct mk_stanza *s)
 {
 	int64_t position = mk_journal_write(s);
 
-	if (position > rx->position)
-		rx->position = position;
+	if (position >= 0)
+		mk_buf_add(&rx->unsynced, &(struct unsynced){ rx->seq, position }, sizeof(struct unsynced));
 	return position;
 }
 
@@ -789,10 +927,13 @@ static bool on_begin(struct receiver *rx, const struct mk_frame *f)
 {
 	struct mk_fields b = mk_fields_of(f->body);
 	uint64_t generation = mk_field_int(&b, UINT64_MAX);
+	bool takes = mk_field_tagged(&b, TAG_TAKES_ACKS) != 0;
 
 	if (mk_fields_end(&b) < 0 || rx->link->has_begun)
 		return false;
 	rx->link->has_begun = true;
+	if (rx->worker == 0)
+		atomic_store(&takes_acks[rx->peer], takes);
 	if (generation != rx->generation) {
 		if (rx->generation != 0)
 			ops.cut(rx->peer);
@@ -800,12 +941,37 @@ static bool on_begin(struct receiver *rx, const struct mk_frame *f)
 		forget_unjournaled(rx);
 		mk_forwarded_end(&rx->forwarded);
 		mk_journal_unwait(&rx->sync);
-		rx->seq = rx->due = rx->due_at_commit = rx->synced = rx->syncing = 0;
+		rx->waits_for = NO_SYNC;
+		mk_buf_clear(&rx->unsynced);
+		rx->seq = rx->due = rx->due_at_commit = rx->synced = 0;
 		rx->generation = generation;
 	}
 	rx->acked = UINT64_MAX;
 	mk_worker_at_turn_end(&rx->ack);
 	return true;
+}
+
+/* Decides when and how the frame is acknowledged. */
+static void note_frame(struct receiver *rx, const struct mk_frame *f)
+{
+	const bool has_shared = rx->shares;
+
+	mk_batching_count_load(1);
+	rx->seq = f->seq;
+	rx->flags = f->flags;
+	rx->shares = atomic_load(&takes_acks[rx->peer]) && mk_batching_shares();
+	if (!(f->flags & (MK_FRAME_ACK_LATER | MK_FRAME_ACK_SOON)))
+		rx->due = f->seq;
+	else if (!(f->flags & MK_FRAME_ACK_LATER))
+		rx->due_at_commit = f->seq;
+	if (rx->shares)
+		return;
+	/* What it has shared may get lost, and acknowledge_directly no longer repeats that. */
+	rx->confirms_at_commit |= has_shared;
+	if ((f->flags & MK_FRAME_ACK_SOON) || has_shared)
+		mk_batching_defer(&rx->commit_ack, MK_BATCH_COMMIT);
+	if (f->flags & MK_FRAME_ACK_LATER)
+		mk_batching_defer(&rx->batched_ack, MK_BATCH_LATER);
 }
 
 /* Returns false if the frame is malformed. */
@@ -816,6 +982,8 @@ static bool on_frame(struct link *l, const struct mk_frame *f)
 
 	if (l->sender != NULL && f->type == MK_FRAME_FORWARDED)
 		return on_forwarded(l->sender, f);
+	if (l->sender != NULL && f->type == MK_FRAME_ACKS)
+		return mk_shared_acks_receive(l->sender->peer, f->body);
 	if (l->sender != NULL)
 		return f->type == MK_FRAME_ACK ? on_ack(l->sender, f) : !(f->flags & MK_FRAME_CRITICAL);
 	if (f->type == MK_FRAME_BEGIN)
@@ -828,22 +996,13 @@ static bool on_frame(struct link *l, const struct mk_frame *f)
 	 */
 	if (f->seq <= rx->seq)
 		return true;
-	rx->seq = f->seq;
-	rx->flags = f->flags;
-	if (f->flags & MK_FRAME_ACK_SOON)
-		mk_batching_at_commit(&rx->commit_ack);
-	if (f->flags & MK_FRAME_ACK_LATER)
-		mk_batching_defer(&rx->batched_ack);
-	else if (f->flags & MK_FRAME_ACK_SOON)
-		rx->due_at_commit = f->seq;
-	else
-		rx->due = f->seq;
+	note_frame(rx, f);
 	current = rx;
 	mk_order_set_current(&rx->forwarded, f->seq);
 	is_good = ops.received(rx->peer, f);
 	mk_order_set_current(NULL, 0);
 	current = NULL;
-	if (rx->due == f->seq || rx->must_confirm)
+	if (rx->due == f->seq || rx->must_confirm || rx->shares)
 		mk_worker_at_turn_end(&rx->ack);
 	return is_good;
 }
@@ -907,8 +1066,27 @@ static void post_event(unsigned worker, void (*fn)(struct mk_msg *tx), struct ev
 	mk_worker_post(mk_worker(worker), &n->msg);
 }
 
+static void on_acks_lost(struct mk_msg *msg)
+{
+	struct event *n = MK_CONTAINER(msg, struct event, msg);
+
+	acknowledge_directly(n->peer);
+	mk_free(n);
+}
+
+/* The link of rx has ended. If it carried shared acknowledgements, some of those may be lost. */
+static void stop_sharing_on(const struct receiver *rx)
+{
+	if (rx->worker != 0 || !atomic_exchange(&takes_acks[rx->peer], false))
+		return;
+	for (unsigned k = 0; k < mk_worker_count; k++)
+		post_event(k, on_acks_lost, (struct event){ .peer = rx->peer });
+}
+
 static void receiver_free(struct receiver *rx)
 {
+	if (rx->worker == 0)
+		atomic_store(&takes_acks[rx->peer], false);
 	if (rx->link != NULL)
 		link_end(rx->link);
 	mk_list_remove(&rx->ack.node);
@@ -920,6 +1098,7 @@ static void receiver_free(struct receiver *rx)
 	forget_unjournaled(rx);
 	mk_forwarded_end(&rx->forwarded);
 	mk_wtimer_stop(&rx->grace);
+	mk_buf_free(&rx->unsynced);
 	mk_free(rx);
 }
 
@@ -1020,6 +1199,7 @@ static void start_sending(struct sender *tx, struct link *l)
 	l->sender = tx;
 	mk_conn_start(&l->conn);
 	mk_field_add_int(&b, tx->generation);
+	mk_field_add_tagged(&b, TAG_TAKES_ACKS, 1);
 	mk_frame_end(&b, at);
 	mk_conn_send(&l->conn, b.p, b.n);
 	mk_buf_free(&b);
@@ -1053,6 +1233,8 @@ static void start_receiving(int peer, unsigned worker, struct link *l)
 {
 	struct receiver *rx = receiver_of(peer, worker);
 
+	if (rx != NULL)
+		stop_sharing_on(rx);
 	if (rx != NULL && mk_wtimer_is_running(&rx->grace)) {
 		receiver_drop(rx);
 		rx = NULL;

@@ -50,6 +50,7 @@ enum mk_frame_type {
 	MK_FRAME_BEGIN = 34,           /* out   1  first after the handshake: the sender's generation    */
 	MK_FRAME_FORWARDED = 35,       /* back  1  the first frames still in flight to a third node      */
 	MK_FRAME_ACK_NOW = 36,         /* out   6  empty; ends the delay of MK_FRAME_ACK_LATER           */
+	MK_FRAME_ACKS = 37,            /* back  7  as 33, for several channels; only if BEGIN allows it  */
 	MK_FRAME_PROXY = 48,           /* out   1  data or an event of a proxied client stream           */
 	MK_FRAME_INVALIDATE = 49,      /* out   1  an account has changed: password, suspension, removal */
 	MK_FRAME_MESSAGE = 50,         /* out   1  a message between plugins (meerkat/cluster.h)         */

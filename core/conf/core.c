@@ -210,8 +210,7 @@ static const struct mk_conf_item journal_items[] = {
 		"How long the journal waits for more stanzas before it syncs."),
 	TIME(C, "ack_delay", journal_ack_delay_ms, RESTART, "200ms", "0..1s",
 		"How long a client's acknowledgement may wait, so that more messages share a sync. "
-		"In a cluster, and while few clients send, a quarter of it applies, but it is not shortened "
-		"below 50 ms. "
+		"While few clients send, a quarter of it applies, but it is not shortened below 50 ms. "
 		"Delivery does not wait, nor does a client that sends as soon as it is acknowledged."),
 	{ 0 }
 };

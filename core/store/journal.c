@@ -688,7 +688,7 @@ void mk_journal_hold(int64_t position, struct mk_task *on_wait)
 		end_waits(l);
 }
 
-/* request: the flag that asks the sync thread for a round. */
+/* request: the flag that asks the sync thread for a round, or NULL. */
 static void wait_for(int64_t position, struct mk_task *t, _Atomic bool *request)
 {
 	struct log *l;
@@ -705,12 +705,12 @@ static void wait_for(int64_t position, struct mk_task *t, _Atomic bool *request)
 	w->task = t;
 	mk_list_push(&l->waits, &w->node);
 	atomic_store(&l->has_waits, true);
-	if (request == &j->wants_round || !mk_journal_acks_may_wait())
+	if (request == &j->wants_round || (request != NULL && !mk_journal_acks_may_wait()))
 		tell_holder(l, position);
 	/* A round that ended meanwhile may not have seen it, and be the last one. */
 	if (atomic_load(&l->synced) >= position)
 		end_waits(l);
-	else
+	else if (request != NULL)
 		mk_journal_wake(request);
 }
 
@@ -727,6 +727,24 @@ void mk_journal_wait_for_ack(int64_t position, struct mk_task *t)
 	if ((may_delay || mk_cluster != NULL) && mk_journal_is_open() && position > durable(self_log()))
 		atomic_fetch_add_explicit(&self_log()->acks, 1, memory_order_relaxed);
 	wait_for(position, t, may_delay ? &j->wants_late_round : &j->wants_round);
+}
+
+void mk_journal_wait_for_commit(int64_t position, struct mk_task *t) { wait_for(position, t, NULL); }
+
+void mk_journal_commit(void)
+{
+	if (mk_journal_is_open())
+		mk_journal_wake(&j->wants_round);
+}
+
+mk_usec mk_journal_commit_period(void)
+{
+	mk_usec period = MK_SHORT_ACK_DELAY_USEC;
+
+	if (mk_journal_is_open() && mk_journal_takes_whole_delay(mk_self->now))
+		while (period < 4 * MK_SHORT_ACK_DELAY_USEC && 2 * period <= j->ack_delay_usec)
+			period *= 2;
+	return period;
 }
 
 void mk_journal_end_ack_delay(void)
@@ -761,7 +779,7 @@ void mk_journal_ack_wanted(mk_usec previous_ack, uint8_t *in_a_row)
 	} else if (*in_a_row == PROMPT_IF_BUSY ||
 	           ++*in_a_row >= (mk_journal_is_busy(mk_self->now) ? PROMPT_IF_BUSY : PROMPT)) {
 		/* Long enough for the client's next message, although another node may delay this one. */
-		extend(&j->prompt_until, 2 * j->short_delay_usec);
+		extend(&j->prompt_until, j->short_delay_usec + j->ack_delay_usec);
 		mk_journal_hurry();
 	}
 }

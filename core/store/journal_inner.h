@@ -93,6 +93,7 @@ struct mk_journal {
 	_Atomic uint64_t copies_synced;
 	_Atomic mk_usec round_end, retry_at;
 	_Atomic unsigned round_acks;   /* that shared the last round            */
+	_Atomic bool has_many_senders; /* a node: mk_journal_takes_whole_delay  */
 
 	struct live *live;             /* between open and replay               */
 	size_t live_n, live_cap;
@@ -149,6 +150,8 @@ bool mk_journal_move_some(void);
 /* journal_sync.c */
 /* Whether many clients are sending. Only then does the whole ack_delay save syncs. Any thread. */
 bool mk_journal_is_busy(mk_usec now);
+/* The same, but a node must also have had a round that many shared, as one fast client makes it busy. */
+bool mk_journal_takes_whole_delay(mk_usec now);
 void mk_journal_sync_round(void);
 void *mk_journal_sync_main(void *arg);
 

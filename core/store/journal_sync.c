@@ -66,9 +66,13 @@ static void note_acks(unsigned acks, mk_usec now)
 		return;
 	}
 	window.acks += acks;
+	if (acks >= MANY_ACKS)
+		atomic_store(&j->has_many_senders, true);
 	if (now - window.since <= j->ack_delay_usec)
 		return;
 	atomic_store(&j->round_acks, (unsigned)(window.acks * j->ack_delay_usec / (now - window.since)));
+	if (atomic_load(&j->round_acks) < MANY_ACKS)
+		atomic_store(&j->has_many_senders, false);
 	window.since = now;
 	window.acks = 0;
 }
@@ -231,18 +235,21 @@ static void sleep_until(mk_usec until)
 
 bool mk_journal_is_busy(mk_usec now)
 {
+	/* The group commits of a busy node are a whole ack_delay apart, and their timer may be late. */
 	return atomic_load(&j->round_acks) >= MANY_ACKS &&
-		now - atomic_load(&j->round_end) < j->ack_delay_usec;
+		now - atomic_load(&j->round_end) < j->ack_delay_usec * (mk_cluster != NULL ? 2 : 1);
+}
+
+bool mk_journal_takes_whole_delay(mk_usec now)
+{
+	return mk_journal_is_busy(now) && (mk_cluster == NULL || atomic_load(&j->has_many_senders));
 }
 
 static mk_usec late_round_at(void)
 {
 	mk_usec since = atomic_load(&j->late_since);
 
-	/* In a cluster, other nodes and their clients wait for this sync too. */
-	if (mk_cluster != NULL || !mk_journal_is_busy(since))
-		return since + j->short_delay_usec;
-	return since + j->ack_delay_usec;
+	return since + (mk_journal_takes_whole_delay(since) ? j->ack_delay_usec : j->short_delay_usec);
 }
 
 /* A busy node asks for a round after each short delay, by a timer that may be a little late. */

@@ -11,8 +11,9 @@ from mk import StreamClosed, name, text
 from mk.backends import metric
 from mk.light import Light
 from mk.muc import Room
-from mk.nodes import count_starts, until_rejoined, until_sees, where
+from mk.nodes import Nodes, count_starts, until_rejoined, until_sees, where
 from mk.server import BUILD
+from support.busy_cluster import NO_RATE, gather, keep_busy, time_to_ack, until_journals_are_empty
 from support.releases import (BEFORE_0_2, BEFORE_0_3, LAST, RELEASES, WITHOUT_LEASES, Cluster, install,
                               send_acknowledged)
 
@@ -74,6 +75,29 @@ def test_a_rolling_upgrade_disconnects_nobody_and_ends_with_leases(cluster, rele
     until_sees(w.nodes[1], a="unreachable")
     w.nodes[0].wait_log("has no lease")
     clients[1].ping()
+
+
+@pytest.mark.parametrize("kind", ["chat", "room"])
+def test_busy_nodes_with_many_workers_commit_beside_an_older_one_and_upgrade(sm, kind):
+    """Only between upgraded nodes do the workers share acknowledgements."""
+    older = os.path.join(RELEASES, LAST, "build")
+    with contextlib.closing(Nodes(3, NO_RATE)) as nodes:
+        for s, workers, build in zip(nodes, (7, 3, 5), (BUILD, older, BUILD)):
+            s.config["server"]["workers"] = workers
+            install(s, build)
+        nodes.start().agree()
+        everybody = gather(sm, nodes, kind)
+        watched, others = everybody[:3], everybody[3:]
+        for node, build in (nodes[1], BUILD), (nodes[0], older), (None, None):
+            for sender in watched:
+                keep_busy(others, 16)
+                assert time_to_ack(*sender) < 0.22
+            if node:
+                install(node, build)
+                keep_busy(others, 4)
+                node.ctl("upgrade")
+                time.sleep(3)
+        until_journals_are_empty(nodes, everybody)
 
 
 def test_a_node_that_goes_back_in_place_gets_the_stanzas_that_shared_a_frame(cluster):

@@ -8,8 +8,8 @@ import pytest
 from mk import name
 from mk.backends import metric
 from mk.disk import Kind, Recorder
-from mk.nodes import Nodes, until_sees, where
-from mk.server import DOMAIN
+from mk.nodes import Nodes, until_sees
+from support.busy_cluster import NO_RATE, gather, keep_busy, time_to_ack
 from support.mam import query, rsm
 from support.tombstones import delivered_at_login, forgetful
 
@@ -115,50 +115,12 @@ def test_records_that_were_synced_without_their_marks_survive_a_power_cut(sm, co
             assert archive(connect(c.account, server=node)) == TEXTS
 
 
-def is_ack(e):
-    return name(e) == "a"
-
-
-def room_on(node, *clients):
-    names = ("%s-%d@conference.%s" % (clients[0].bare.split("@")[0], k, DOMAIN) for k in range(99))
-    room = next(r for r in names if where(node, r) == node.name)
-    node.command("muc create", room=room, owner=clients[0].bare)
-    for k, c in enumerate(clients):
-        c.send("<presence to='%s/n%d'><x xmlns='http://jabber.org/protocol/muc'/></presence>" % (room, k))
-        c.until(lambda e: name(e) == "message")
-    return room
-
-
-def send_and_ask(sender, to):
-    sender.send("<message to='%s' type='%s'><body>x</body></message><r xmlns='urn:xmpp:sm:3'/>" % (
-        to, "groupchat" if "@conference." in to else "chat"))
-
-
-def time_to_ack(sender, to):
-    began = time.monotonic()
-    send_and_ask(sender, to)
-    sender.until(is_ack)
-    return time.monotonic() - began
-
-
 @pytest.fixture(params=["chat", "room"])
 def crowd(request, sm):
     """24 people on three nodes, each with the address to which she writes."""
-    config = {"host_types": {"people": {"plugins": {"muc": {"message_rate": 0}}}}}
-    with contextlib.closing(Nodes(3, config)) as n:
+    with contextlib.closing(Nodes(3, NO_RATE)) as n:
         n.start().agree()
-        people = [forgetful(sm, n[k % 3]) for k in range(24)]
-        if request.param == "chat":
-            yield n, [(c, people[k - 1].bare) for k, c in enumerate(people)]
-        else:
-            rooms = [room_on(n[k % 3], *people[k:k + 4]) for k in range(0, 24, 4)]
-            yield n, [(c, rooms[k // 4]) for k, c in enumerate(people)]
-
-
-def keep_busy(senders, rounds=8):
-    for sender, to in senders * rounds:
-        send_and_ask(sender, to)
-        time.sleep(0.005)
+        yield n, gather(sm, n, request.param)
 
 
 @pytest.mark.simulated(only=True)
@@ -171,7 +133,15 @@ def test_busy_nodes_share_syncs_and_acknowledge_within_one_group_commit(crowd):
     assert syncs < 35 * (time.monotonic() - began)
     for _ in range(5):
         keep_busy(others, 1)
-        assert time_to_ack(*watched) < 0.07
+        assert time_to_ack(*watched) < 0.22
+
+
+@pytest.mark.simulated(only=True)
+def test_one_fast_sender_does_not_lengthen_the_group_commits(nodes, sm):
+    alice, carol, bob = forgetful(sm, nodes[0]), forgetful(sm, nodes[0]), forgetful(sm, nodes[2])
+    for k in range(8):
+        keep_busy([(alice, bob.bare)], 60 + 5 * k)
+        assert time_to_ack(carol, bob.bare) < 0.07
 
 
 @pytest.mark.simulated(only=True)
