@@ -71,6 +71,7 @@ static int switch_segment(int64_t limit)
 	atomic_store(&j->has_asked, false);
 	atomic_store(&j->spare, NULL);
 	atomic_store(&j->is_starved, false);
+	g->begun_at = atomic_load(&j->good_rounds);
 	atomic_store(&g->live, 1); /* while it is current */
 	atomic_store(&g->is_current, true);
 	atomic_store(&g->state, MK_SEGMENT_USED);

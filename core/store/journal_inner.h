@@ -86,7 +86,7 @@ struct mk_journal {
 	/* under round */
 	mk_usec backoff;
 	mk_usec save_at, move_at;      /* the next try with suspect segments, and with others */
-	uint64_t good_rounds;          /* in which all was synced               */
+	_Atomic uint64_t good_rounds;  /* in which all was synced               */
 	bool is_lost;                  /* a suspect segment is damaged: for good */
 	struct mk_list replaced;
 	uint64_t copies_in_round;

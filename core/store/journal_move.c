@@ -121,7 +121,7 @@ int mk_journal_move(struct mk_segment *g, int64_t limit)
 		atomic_store(&mk_segment_of(&j->segments, fs->of[i].to)->is_dirty, true);
 		hand_over(g, &fs->of[i]);
 	}
-	g->moved_at = j->good_rounds;
+	g->moved_at = atomic_load(&j->good_rounds);
 	atomic_store(&g->is_moved, true);
 	mk_journal_wake(&j->wants_round);
 	return 0;
@@ -158,7 +158,8 @@ int mk_journal_save_suspects(void)
 		/* The lender may go on with its files. */
 		if (!needs_saving(g) || (g->is_loaded && atomic_load(&j->is_lent)))
 			continue;
-		err = mk_journal_move(g, move_limit());
+		/* Until this succeeds, no moved file can go. So it has room even if all files are suspect. */
+		err = mk_journal_move(g, 2 * move_limit());
 		mk_log(NULL, err < 0 ? MK_ERROR : MK_NOTICE,
 			err < 0 ? "stanzas of a journal file that can't be synced could not be copied"
 				: "stanzas of a journal file that can't be synced have been copied",

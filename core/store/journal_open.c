@@ -498,7 +498,7 @@ void mk_journal_close(void)
 
 		if (state == MK_SEGMENT_FREE || g->is_dropped)
 			continue;
-		if (atomic_load(&g->is_moved) ? g->moved_at < j->good_rounds :
+		if (atomic_load(&g->is_moved) ? g->moved_at < atomic_load(&j->good_rounds) :
 		    state != MK_SEGMENT_USED || atomic_load(&g->live) == 0)
 			mk_segment_drop(&j->segments, g);
 		else if (!atomic_load(&g->is_suspect) && mk_journal_fdatasync(g->fd) < 0)

@@ -124,7 +124,7 @@ void mk_journal_sync_round(void)
 		mk_metric_bump(j->metric_syncs, 1);
 	}
 	all_ok = ok && !any_suspect && !mk_journal_has_suspects();
-	j->good_rounds += all_ok;
+	atomic_fetch_add(&j->good_rounds, all_ok);
 	for (unsigned i = 0; i < j->workers; i++) {
 		struct log *l = &j->logs[i];
 
@@ -163,6 +163,15 @@ static bool is_reusable(const struct mk_segment *g)
 	       g->bytes == j->segments.segment_bytes;
 }
 
+/* Of a moved segment: its copies are synced, or none of its records has ever counted as durable. Otherwise a
+ * disk that goes on failing would fill the journal with copies. */
+static bool may_go(const struct mk_segment *g)
+{
+	uint64_t good_rounds = atomic_load(&j->good_rounds);
+
+	return g->moved_at < good_rounds || (!g->is_loaded && g->begun_at == good_rounds);
+}
+
 /* Segments that nobody is tied to, and files whose records have been moved. */
 static void sweep(void)
 {
@@ -171,7 +180,7 @@ static void sweep(void)
 			continue;
 		if (atomic_load(&g->is_moved)) {
 			/* The replay reads the records where they were loaded. */
-			if (g->moved_at < j->good_rounds && j->live == NULL)
+			if (may_go(g) && j->live == NULL)
 				mk_segment_drop(&j->segments, g);
 			if (atomic_load(&g->live) == 0)
 				mk_segment_free(&j->segments, g);

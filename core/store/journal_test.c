@@ -1256,6 +1256,39 @@ static void test_nothing_is_durable_while_the_disk_fails(void **state)
 	assert_int_equal(look(1), 30);
 }
 
+/* Each failure takes a new file, and those that are given up must not use up the limit. */
+static void test_a_small_journal_recovers_after_many_failed_syncs(void **state)
+{
+	struct range r = { 0, 20, 0, 0 };
+	struct mk_journal_stats st;
+	struct task t;
+
+	(void)state;
+	fail_reset();
+	assert_int_equal(mk_workers_start(1, NULL, NULL), 0);
+	open_with(1, 16384, 2 * 16384, 0);
+	on_worker(0, write_range, &r);
+	t = task_for(r.last);
+	on_worker(0, task_wait, &t);
+	WAIT_FOR(atomic_load(&t.done));
+	r = (struct range){ 20, 21, 0, 0 };
+	on_worker(0, write_range, &r);
+	atomic_store(&fail_all, 1);
+	t = task_for(r.last);
+	on_worker(0, task_wait, &t);
+	WAIT_FOR(atomic_load(&failed) >= 5);
+	/* Only the first file has the acknowledged records for certain. */
+	assert_int_equal(dir_files("w0-000000000002.mkj"), 1);
+	WAIT_FOR((mk_journal_stats(&st), st.bytes <= 3 * 16384));
+	atomic_store(&fail_all, 0);
+	WAIT_FOR(atomic_load(&t.done));
+	mk_journal_freeze();
+	drop_range(0, 21, 1);
+	mk_workers_stop();
+	mk_journal_close();
+	assert_int_equal(look(1), 21);
+}
+
 static void file_cut(int dir_fd, const char *name, off_t bytes)
 {
 	int fd = openat(dir_fd, name, O_RDWR);
@@ -2420,6 +2453,7 @@ int main(void)
 		T(test_a_wait_ends_after_a_failed_sync_of_a_moved_file),
 		T(test_a_failed_sync_is_not_tried_again_elsewhere_it_is),
 		T(test_nothing_is_durable_while_the_disk_fails),
+		T(test_a_small_journal_recovers_after_many_failed_syncs),
 		T(test_records_of_a_failed_write_go_to_another_file),
 		T(test_a_failed_copy_is_tried_again),
 		T(test_a_mark_without_a_place_on_disk),

@@ -51,6 +51,7 @@ struct mk_segment {
 	uint32_t seed;
 	uint64_t seq;                  /* the number in its name, unless it is loaded */
 	bool is_loaded;                /* an earlier process wrote it: never reused */
+	uint64_t begun_at;             /* the journal's good_rounds when it became current */
 	bool has_old_bytes;            /* behind its records; otherwise there are zeros */
 	/* Under lock. used and records do not change once is_current has ended. */
 	pthread_mutex_t lock;
