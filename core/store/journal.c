@@ -431,6 +431,15 @@ static int put(struct log *l, struct mk_stanza *s, const struct mk_buf *xml, int
 	return 0;
 }
 
+/* The disk may have failed under another worker's record. This worker must not then seem to have all on disk,
+ * or its caller would give up the stanza's other copy. So the attempt takes a position. */
+static int refuse(struct log *l, int err)
+{
+	if (err == -MK_EIO)
+		next_position(l);
+	return err;
+}
+
 static int64_t write_record(struct mk_stanza *s, int64_t replaces)
 {
 	struct log *l = self_log();
@@ -440,14 +449,14 @@ static int64_t write_record(struct mk_stanza *s, int64_t replaces)
 	int err;
 
 	if (MK_UNLIKELY(atomic_load_explicit(&j->is_stuck, memory_order_relaxed)))
-		return -MK_EIO;
+		return refuse(l, -MK_EIO);
 	mk_buf_clear(xml);
 	mk_elem_render(xml, mk_stanza_elem(s), "");
 	if (xml->n > MK_SEGMENT_MAX)
 		return -MK_ELIMIT;
 	err = put(l, s, xml, replaces, &r);
 	if (err < 0)
-		return err;
+		return refuse(l, err);
 	MK_PROBE(stanza_stored, s->kind, MK_PROBE_JID(s->from), MK_PROBE_JID(s->to));
 	if (!__atomic_compare_exchange_n(&s->journal, &none, (void *)r, false, __ATOMIC_ACQ_REL,
 	                                 __ATOMIC_ACQUIRE))

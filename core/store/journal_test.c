@@ -1758,6 +1758,46 @@ static void test_one_file_and_one_sync_serve_all_workers(void **state)
 	assert_int_equal(look(3), MANY);
 }
 
+static void note_if_all_is_durable(void *is_so)
+{
+	*(bool *)is_so = mk_journal_synced(MK_DURABLE_ASYNC) <= mk_journal_synced(MK_DURABLE_WAL);
+}
+
+static ssize_t failing_pwrite(int fd, const void *p, size_t n, off_t offset)
+{
+	errno = EIO;
+	return atomic_load(&fail_all) ? -1 : pwrite(fd, p, n, offset);
+}
+
+/* Offline storage deletes its rows once all that the worker has written is durable. */
+static void test_a_worker_that_is_refused_waits_for_the_disk_too(void **state)
+{
+	struct range r = { 1, 2, 0, 0 };
+	struct task t = task_for(0);
+	bool is_durable;
+
+	(void)state;
+	fail_reset();
+	mk_journal_pwrite = failing_pwrite;
+	assert_int_equal(mk_workers_start(2, NULL, NULL), 0);
+	open_with(2, 16384, 1 << 20, 0);
+	atomic_store(&fail_all, 1);
+	on_worker(0, write_range, &(struct range){ .to = 1 });
+	WAIT_FOR(atomic_load(&mk_journal.is_stuck));
+	on_worker(1, write_range, &r);
+	assert_int_equal(r.last, -MK_EIO);
+	on_worker(1, note_if_all_is_durable, &is_durable);
+	assert_false(is_durable);
+	on_worker(1, task_wait_newest, &t);
+	atomic_store(&fail_all, 0);
+	WAIT_FOR(atomic_load(&t.done));
+	mk_journal_freeze();
+	drop_range(0, 1, 1);
+	mk_workers_stop();
+	mk_journal_close();
+	assert_int_equal(look(1), 1);
+}
+
 /* It writes a range on a worker and waits for it, without involving the other workers. */
 struct order {
 	struct mk_msg m;
@@ -2460,6 +2500,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_a_full_btrfs, setup, teardown_btrfs),
 		T(test_letting_go_and_moving_at_once),
 		T(test_one_file_and_one_sync_serve_all_workers),
+		T(test_a_worker_that_is_refused_waits_for_the_disk_too),
 		T(test_a_stalled_worker_holds_no_other_up_and_leaves_no_gap),
 		T(test_a_late_write_does_not_reach_the_next_use_of_its_file),
 		T(test_all_workers_write_while_syncs_fail_and_records_move),
