@@ -235,7 +235,7 @@ bool mk_check_blocked(struct mk_check *c)
 static void check_delays(struct mk_check *c)
 {
 	for (const struct mk_delay *d = mk_delays_list(c->arena, MK_DELAYS_SHOWN); d != NULL; d = d->next)
-		mk_check_report(c, MK_CHECK_WARNING, "config", d->subject, MK_DELAY_ADVICE, "%s",
+		mk_check_report(c, MK_CHECK_WARNING, "config", d->subject, mk_delay_advice(d), "%s",
 			mk_delay_text(c->arena, d));
 }
 

@@ -4,11 +4,9 @@
 #include "main/delays.h"
 
 #include <sys/param.h>
-#include "base/uid.h"
 #include "conf/fill.h"
 #include "ctl/cmd.h"
 #include "main/inside.h"
-#include "main/last_run.h"
 #include "main/retention_clock.h"
 #include "retention/upgrade.h"
 #include "store/store.h"
@@ -26,8 +24,7 @@ void mk_app_load_delays(const struct mk_config *c)
 {
 	const struct mk_table **tables = mk_app_tables(c);
 	struct mk_store *st = mk_store_new();
-	const int upgrade = mk_retention_upgrade_load(st, &mk_retention_table, tables,
-		(mk_takeover_is_due() || mk_uid_last_run_ms() != 0) && !mk_last_run_kept_longer(c));
+	const int upgrade = mk_retention_upgrade_load(st, &mk_retention_table, tables);
 
 	if (mk_delays_load(st) < 0 || upgrade < 0)
 		mk_log(NULL, MK_WARN,

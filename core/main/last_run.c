@@ -99,18 +99,6 @@ static const char *file_with_longer(const struct mk_config_type *t, const char *
 	return mk_arena_strndup(a, rest + 1, strcspn(rest + 1, "\n"));
 }
 
-bool mk_last_run_kept_longer(const struct mk_config *c)
-{
-	struct mk_arena *a = mk_arena_new();
-	const char *record = read_record(c, a);
-	bool is_longer = false;
-
-	for (size_t i = 0; record != NULL && i < c->type_count; i++)
-		is_longer |= file_with_longer(&c->types[i], record, a) != NULL;
-	mk_arena_free(&a);
-	return is_longer;
-}
-
 /* Without the file that has overridden it, the shipped retention would apply. */
 static int check_retention(const struct mk_config *c, const struct mk_config_type *t, const char *record,
 	struct mk_arena *a, struct mk_diag *d)

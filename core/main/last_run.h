@@ -16,8 +16,6 @@
 int  mk_last_run_check_settings(const struct mk_config *c, struct mk_diag *d);
 /* -MK_ECONFLICT, with a line in d, if the open journal has messages, but no server has used the database. */
 int  mk_last_run_check_storage(const struct mk_config *c, struct mk_diag *d);
-/* Whether the last run had a longer retention, and did not store it in the database. */
-bool mk_last_run_kept_longer(const struct mk_config *c);
 /* Reads which services earlier runs have offered (domain/claim.h). */
 void mk_last_run_load_services(const struct mk_config *c);
 /* c is in force now. */

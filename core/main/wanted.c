@@ -24,6 +24,7 @@
 #include "store/tombstone.h"
 #include "main/retention_clock.h"
 #include "store/former_values.h"
+#include "retention/rooms.h"
 #include "base/ban.h"
 
 const struct mk_config_type *mk_type_conf(const struct mk_config *c, const char *name)
@@ -161,7 +162,8 @@ static const struct mk_table *const own[] = { &mk_domain_table, &mk_domain_certi
 	&mk_generation_table, &mk_activity_table, &mk_person_table, &mk_person_doubt_table,
 	&mk_rank_table, &mk_tombstone_table,
 	&mk_former_members_table,
-	&mk_postponed_retractions_table, &mk_retention_table, &mk_former_table, NULL };
+	&mk_postponed_retractions_table, &mk_retention_table, &mk_former_table,
+	&mk_rooms_id_table, &mk_rooms_seen_table, NULL };
 
 void mk_app_tables_each(void (*fn)(void *arg, const struct mk_table *t, const char *plugin), void *arg)
 {

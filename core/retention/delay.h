@@ -7,7 +7,9 @@
 #include "plugin/inst.h"
 #include "store/former_values.h"
 
-#define MK_DELAY_ADVICE "correct the settings, or see 'meerkatctl retention pending' and 'retention apply'"
+/* Subjects that are neither a setting nor a domain. */
+#define MK_DELAY_ALL_DOMAINS "all domains"
+#define MK_DELAY_ROOMS "storage.rooms"
 /* Reports name so many delays; `retention pending` lists all. */
 #define MK_DELAYS_SHOWN 20
 
@@ -28,13 +30,18 @@ void mk_delays_describe(struct mk_diag *d);
 
 struct mk_delay {
 	struct mk_delay *next;
-	const char *subject;     /* a setting or a domain */
-	const char *kept, *then; /* for people: what holds until that time, and what happens then */
-	int64_t until_ms;
+	enum mk_former_kind kind; /* of its rows; 0 for missing rooms (retention/rooms.h) */
+	const char *key;          /* the subject of its rows */
+	const char *subject;      /* for people: a setting or a domain */
+	const char *kept, *then;  /* for people: what holds until that time, and what happens then */
+	int64_t until_ms;         /* 0: until the operator ends it */
 };
 /* At most `most` of them, in a. */
 struct mk_delay *mk_delays_list(struct mk_arena *a, uint32_t most);
 const char *mk_delay_text(struct mk_arena *a, const struct mk_delay *d);
+const char *mk_delay_advice(const struct mk_delay *d);
+/* Whether name is the path of the setting with this key, or its PLUGIN.KEY. key NULL: of any that deletes. */
+bool mk_delay_setting_is_named(const char *key, const char *name);
 /* Whether this node has stored all its values since it started. */
 bool mk_delays_are_stored(void);
 /* The subject to store for an import into the domain, or NULL if a recent one covers it. */
@@ -46,7 +53,8 @@ const char *mk_delay_import_subject(const char *domain);
 int mk_delays_load(struct mk_store *st);
 void mk_delays_start(struct mk_store *st, bool (*call_main)(void (*fn)(void *arg), void *arg));
 /* Compares this node with the database, and updates its plugins. If causes is not NULL, it gets the rows that
- * delay something here, in the store's arena. The result is positive if only writes have failed. */
+ * delay something here, in the store's arena. The result is positive after a failure that changes no
+ * value in force. */
 int mk_delays_refresh(struct mk_store *st, struct mk_former **causes);
 
 #endif

@@ -147,9 +147,11 @@ int mk_delay_domains_refresh(struct mk_store *st, struct mk_former **causes)
 
 static struct mk_delay describe(struct mk_arena *a, const struct mk_former *f)
 {
-	const char *domain = mk_streq(f->subject, MK_FORMER_ANY) ? "all domains" : f->subject;
+	const char *domain = mk_streq(f->subject, MK_FORMER_ANY) ? MK_DELAY_ALL_DOMAINS : f->subject;
 
 	return (struct mk_delay){
+		.kind = MK_FORMER_HOST_TYPE,
+		.key = mk_arena_strdup(a, f->subject),
 		.subject = mk_streq(f->value, MK_FORMER_ANY)
 			? mk_arena_printf(a, "%s (imported, or kept under unknown settings)", domain)
 			: mk_arena_printf(a, "%s (had host type %s)", domain, f->value),

@@ -163,6 +163,35 @@ bool mk_delay_plugins_are_stale(void)
 	return is_stale;
 }
 
+int64_t mk_conf_configured(const struct mk_inst *i, const char *key)
+{
+	const struct mk_plugin *p = i->module->plugin;
+	const struct mk_conf_item *it = NULL;
+
+	while ((it = mk_conf_next_deleting(p->conf, it)) != NULL && !mk_streq(it->key, key))
+		;
+	if (it == NULL)
+		return -1;
+	pthread_mutex_lock(&lock);
+	const int64_t value = setting_of_item(i->type->name, p, it)->configured;
+	pthread_mutex_unlock(&lock);
+	return value == INT64_MAX && (it->flags & MK_CONF_ZERO_KEEPS_ALL) ? 0 : value;
+}
+
+bool mk_conf_waits(const struct mk_inst *i)
+{
+	const struct mk_plugin *p = i->module->plugin;
+	bool waits = false;
+
+	for (const struct mk_conf_item *it = NULL; (it = mk_conf_next_deleting(p->conf, it)) != NULL;) {
+		pthread_mutex_lock(&lock);
+		const struct setting *s = setting_of_item(i->type->name, p, it);
+		waits |= s->given > s->configured;
+		pthread_mutex_unlock(&lock);
+	}
+	return waits;
+}
+
 bool mk_delay_type_keeps_less(const char *type, const char *former)
 {
 	struct mk_buf subject = { 0 };
@@ -283,6 +312,8 @@ static const char *shown(struct mk_arena *a, const struct setting *s, int64_t va
 static struct mk_delay describe(struct mk_arena *a, const struct setting *s)
 {
 	return (struct mk_delay){
+		.kind = MK_FORMER_SETTING,
+		.key = s->entry.key.p,
 		.subject = mk_arena_printf(a, "host_types.%s.plugins.%s", s->type, s->name),
 		.kept = s->greatest == INT64_MAX
 			? "everything is kept"
@@ -302,6 +333,24 @@ void mk_delay_settings_list(struct mk_delay_list *l)
 		if (s->item != NULL && s->greatest > s->configured)
 			mk_delay_list_add(l, describe(l->arena, s));
 	pthread_mutex_unlock(&lock);
+}
+
+bool mk_delay_setting_is_named(const char *key, const char *name)
+{
+	struct mk_buf path = { 0 };
+	bool is = false;
+
+	pthread_mutex_lock(&lock);
+	for (const struct setting *s = settings; s != NULL && !is; s = s->next) {
+		if (s->item == NULL || (key != NULL && !mk_streq(s->entry.key.p, key)))
+			continue;
+		mk_buf_clear(&path);
+		mk_buf_printf(&path, "host_types.%s.plugins.%s", s->type, s->name);
+		is = mk_streq(name, s->name) || mk_streq(name, mk_buf_z(&path));
+	}
+	pthread_mutex_unlock(&lock);
+	mk_buf_free(&path);
+	return is;
 }
 
 void mk_delay_preview(const struct mk_inst *i, void *values, struct mk_diag *out)

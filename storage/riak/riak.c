@@ -3,6 +3,8 @@
  */
 #include "inner.h"
 
+#include <meerkat/table_home.h>
+
 /* The first request connects. */
 int conn_open(struct mk_backend_db *db, struct mk_backend_conn **out)
 {
@@ -67,11 +69,13 @@ static int db_open(struct mk_inst *i, const void *conf, const struct mk_table *c
 static const char *refuses(const void *conf, const struct mk_table *t)
 {
 	const char *feature = mk_table_feature(t);
+	/* The daemon has a small table of that feature even if no plugin keeps archives. */
+	const bool is_archive = mk_streq(feature, "archive") && !(mk_table_traits(t) & MK_HOME_REGION);
 	struct layout l = layout_of(t);
 
 	(void)conf;
 	/* The last two are appended, so nobody would get an error for a row that does not fit. */
-	if (mk_streq(feature, "archive") || mk_streq(feature, "pubsub") || mk_streq(t->name, "sm_spool") ||
+	if (is_archive || mk_streq(feature, "pubsub") || mk_streq(t->name, "sm_spool") ||
 	    mk_streq(t->name, "marker"))
 		return "it keeps all rows of an owner in one object, which this table would outgrow";
 	if (l.object_keys == 1 && l.keys > 1)

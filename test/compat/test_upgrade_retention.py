@@ -43,12 +43,14 @@ def test_waiting_messages_age_from_the_upgrade(old, how):
     assert stored_after(old, 2) == ["waits", "archived"]
     install(old, BUILD)
     old.restart() if how == "restart" else old.ctl("upgrade")
-    assert stored_after(old, 2) == ["waits"]
+    assert stored_after(old, 2) == ["waits", "archived"]
+    old.ctl("retention", "apply")
+    assert stored_after(old, 0) == ["waits"]
     old.restart()
     assert [stored_after(old, days) for days in (0, 2)] == [["waits"], []]
 
 
-@pytest.mark.parametrize("how", ["new machine", "restore"])
+@pytest.mark.parametrize("how", ["same machine", "new machine", "restore"])
 def test_data_without_its_settings_gets_seven_days(old, how):
     old.ctl("backup", old.path("backup"))
     old.stop()

@@ -41,6 +41,11 @@ static inline int64_t mk_retention_uid(int64_t age_ms)
 #define MK_CONF_KEEP(S, f, kind, flags, d, range, doc)                                             \
 	MK_CONF_FIELD(S, f, int64_t, kind, MK_CONF_RELOAD | MK_CONF_DELETES | (flags), d, range,   \
 		doc " A lower limit applies after seven days.")
+/* Since 1.72, any thread: the value that this node's files give such a setting. It is lower than that of
+ * mk_inst_conf while it waits. -1 if the plugin has no such setting. */
+MK_API int64_t mk_conf_configured(const struct mk_inst *i, const char *key);
+/* Since 1.72, any thread: whether a lower value of one of them waits. */
+MK_API bool mk_conf_waits(const struct mk_inst *i);
 /* True while such settings must delete nothing in this domain, because it has had a host type that kept more,
  * or an import. mk_expire_older and mk_deletion_covers ask this themselves. Any thread. */
 MK_API bool mk_domain_keeps_all(struct mk_str domain);
@@ -49,6 +54,16 @@ MK_API int64_t mk_domains_resumed(void);
 /* In a job, before it imports what such a setting may delete: the domain keeps all for seven days. Further
  * calls are cheap. 0 or -MK_EAGAIN. */
 MK_API int mk_domain_keep_imported(struct mk_store *st, struct mk_str domain);
+
+/*
+ * Since 1.72, in a job, before a room is created, which erases the archive of an earlier one. -MK_EPERM: the
+ * address has an archive, and its room may only be missing because rooms have been in another backend. Refuse
+ * with MK_ROOM_IN_DOUBT_TEXT and an error of type wait. Otherwise 0 or -MK_EAGAIN.
+ */
+MK_API int mk_room_check_address(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room);
+#define MK_ROOM_IN_DOUBT_TEXT                                                                      \
+	"This address has the history of a room that the server can't find at present. Its "       \
+	"operator has to restore the room, or release the address."
 
 MK_END_DECLS
 #endif

@@ -177,11 +177,13 @@ struct mk_archive_svc {
 	enum mk_verdict (*load_prefs)(struct mk_inst *i, struct mk_ev_stanza *ev, mk_ev_done_fn *then);
 	/* Since 1.68, any thread: false if the operator wants retracted messages to be kept. */
 	bool (*retracts)(struct mk_inst *i);
-	/* Since 1.71, any thread: whether the oldest entries of a large archive are deleted. */
+	/* Since 1.71, any thread: whether the oldest entries of a large archive are deleted, or will be. */
 	bool (*has_quota)(struct mk_inst *i);
 	/* Since 1.71, any thread: true if this message is to get no <stanza-id/>. The archive leaves it out,
 	 * and apps would take its id for one that they can continue from. */
 	bool (*wants_no_id)(struct mk_inst *i, const struct mk_elem *message);
+	/* Since 1.72, any thread: as retention(), for this account or room, once no lower value waits. */
+	int64_t (*configured_retention)(struct mk_inst *i, const struct mk_jid *owner);
 };
 #define MK_NS_ARCHIVED "urn:meerkat:muc:archived"
 

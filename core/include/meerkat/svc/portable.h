@@ -54,6 +54,7 @@ struct mk_portable_svc {
 	 * find returns 1 if the room exists, 0 if it does not and no data of an earlier one
 	 * remains, and -MK_ECONFLICT if it exists as a temporary room. Since 1.71, it is called again with
 	 * mk_portable_is_new if no import has made that room. It may then discard one that is nobody's.
+	 * Since 1.72, it may return the -MK_EPERM of mk_room_check_address.
 	 *
 	 * make creates the room, or updates an existing one (see mk_portable_is_new). all holds the
 	 * room's elements that are listed in takes. Other plugins' data for the room is already
