@@ -7,6 +7,7 @@
  */
 #include "light.h"
 
+#include <meerkat/retention.h>
 #include <meerkat/address_state.h>
 #include <meerkat/auth.h>
 #include <meerkat/copies.h>
@@ -195,6 +196,9 @@ static int create(struct mk_inst *i, struct mk_store *st, struct mk_arena *a, co
 		why = config_check(config_fields(&c->fields), a, w->config);
 	if (why != NULL)
 		return refuse(o, MK_ERR_BAD_REQUEST, why);
+	err = mk_room_check_address(i, st, w->room);
+	if (err < 0)
+		return err == -MK_EPERM ? refuse(o, MK_ERR_RESOURCE_CONSTRAINT, MK_ROOM_IN_DOUBT_TEXT) : err;
 	err = check_rooms(i, st, w->room, w->by);
 	if (err < 0)
 		return err == -MK_ELIMIT ? refuse_quota(i, a, o) : err;

@@ -6,6 +6,7 @@
  */
 #include "light.h"
 
+#include <meerkat/retention.h>
 #include <meerkat/svc/portable.h>
 
 static int find(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room, struct mk_portable *p)
@@ -19,7 +20,8 @@ static int find(struct mk_inst *i, struct mk_store *st, const struct mk_jid *roo
 		room_unref(&r);
 		return 1;
 	}
-	return mk_portable_is_trial(p) ? 0 : archive_erase(i, st, room);
+	err = mk_room_check_address(i, st, room);
+	return err < 0 || mk_portable_is_trial(p) ? err : archive_erase(i, st, room);
 }
 
 /* Each field that can be set, on top of what is stored (or NULL). */

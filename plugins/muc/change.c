@@ -7,6 +7,7 @@
  */
 #include "admin.h"
 
+#include <meerkat/retention.h>
 #include <meerkat/svc/blocking.h>
 #include <meerkat/svc/room-invitations.h>
 
@@ -280,6 +281,10 @@ static int claim_address(struct work *w, struct mk_store *st)
 		err = check_owned(st, r, c);
 	if (err == -MK_ELIMIT)
 		return refuse(w, err, MK_ERR_RESOURCE_CONSTRAINT, TOO_MANY);
+	if (err == 0 && !c->is_moved && !r->conf.has_temporary_archive)
+		err = mk_room_check_address(r->inst, st, r->jid);
+	if (err == -MK_EPERM)
+		return refuse(w, err, MK_ERR_RESOURCE_CONSTRAINT, MK_ROOM_IN_DOUBT_TEXT);
 	if (err == 0 && !c->is_moved)
 		err = store_erase(r->inst, st, r->jid, r->conf.has_temporary_archive);
 	return err < 0 ? err : tombstone_erase(st, r->jid);

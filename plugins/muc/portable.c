@@ -8,6 +8,7 @@
  */
 #include "admin.h"
 
+#include <meerkat/retention.h>
 #include <meerkat/svc/groups.h>
 #include <stdlib.h>
 
@@ -302,7 +303,9 @@ static int find(struct mk_inst *i, struct mk_store *st, const struct mk_jid *roo
 	error = mk_elem_child(answer, "error", NULL);
 	if (error == NULL || mk_elem_child(error, "item-not-found", NS_STANZAS) == NULL)
 		return -MK_EAGAIN;
-	return mk_portable_is_trial(p) ? 0 : store_erase(i, st, room, false);
+	const int r = mk_room_check_address(i, st, room);
+
+	return r < 0 || mk_portable_is_trial(p) ? r : store_erase(i, st, room, false);
 }
 
 /* ---- comparing ---------------------------------------------------------------------------------------- */

@@ -10,6 +10,7 @@
  */
 #include "room.h"
 
+#include <meerkat/retention.h>
 #include <meerkat/placement.h>
 
 #include <stdlib.h>
@@ -654,7 +655,7 @@ static enum mk_verdict create_now(struct mk_inst *i, struct mk_ev_stanza *ev)
 	return room_change_ev(r, ev, change, created);
 }
 
-struct address_check { int err; struct tombstone tombstone; };
+struct address_check { int err; bool is_in_doubt; struct tombstone tombstone; };
 
 /* Job. If the server stopped while a temporary room had this address, its archive is still there. */
 static void check_address(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_store *st, void *data)
@@ -663,6 +664,10 @@ static void check_address(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_
 	struct mk_jid *room = mk_jid_to_bare(ev->to);
 
 	k->err = tombstone_check(i, st, room, ev->from, &k->tombstone);
+	if (k->err == 0) {
+		k->err = mk_room_check_address(i, st, room);
+		k->is_in_doubt = k->err == -MK_EPERM;
+	}
 	if (k->err == 0)
 		k->err = archive_erase_leftover(i, st, room);
 	if (k->err == 0)
@@ -676,7 +681,9 @@ static enum mk_verdict address_checked(struct mk_inst *i, struct mk_ev_stanza *e
 	struct room *r = room_peek(mk_entity_find(ev->to));
 	int err = k->err;
 
-	if (err == -MK_EPERM)
+	if (k->is_in_doubt)
+		room_refuse(i, ev->stanza, ev->to, MK_ERR_RESOURCE_CONSTRAINT, MK_ROOM_IN_DOUBT_TEXT);
+	else if (err == -MK_EPERM)
 		tombstone_refuse(i, ev, &k->tombstone);
 	else if (err < 0)
 		room_refuse(i, ev->stanza, ev->to, MK_ERR_INTERNAL_SERVER_ERROR, NULL);
