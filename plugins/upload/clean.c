@@ -246,6 +246,7 @@ static void clean_parts(struct mk_inst *i, struct mk_store *st, struct upload_cl
 
 void upload_clean(struct mk_inst *i, struct mk_store *st, struct upload_cleaning *job)
 {
+	upload_apply_lowered(i, st);
 	clean_parts(i, st, job, 0, UPLOAD_PARTS);
 }
 
@@ -286,7 +287,8 @@ int upload_clean_start(struct mk_inst *i)
 	int r;
 
 	if ((r = mk_every(i, UPLOAD_CLEAN_MS, renew_marker)) < 0 ||
-		(r = mk_every(i, UPLOAD_CLEAN_MS, clean_next_part)) < 0)
+		(r = mk_every(i, UPLOAD_CLEAN_MS, clean_next_part)) < 0 ||
+		(r = mk_cluster_every(i, UPLOAD_CLEAN_MS, upload_apply_lowered)) < 0)
 		return r;
 	return mk_cluster_every(i, UPLOAD_PARTS * UPLOAD_CLEAN_MS, expire_rows);
 }

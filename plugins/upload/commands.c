@@ -206,7 +206,7 @@ static int run_slot(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 		.user = user.n != 0 ? mk_arena_strndup(a, user.p, user.n) : "",
 		.name = upload_name_clean(a, mk_cmd_arg(c, "filename")), .type = type_arg(i, c),
 		.size = size, .until_ms = now + timeout * 1000,
-		.expires_ms = conf->keep != 0 ? mk_retention_start_ms() + conf->keep : 0 };
+		.expires_ms = upload_expiry(i) };
 	struct upload_use use;
 	int r = check_file(c, conf, size, s.type);
 

@@ -118,14 +118,15 @@ static void take_exported(struct mk_arena *a, const struct mk_elem *e, struct up
 	    (upload_path_read(a, upload_secret(), mk_elem_attr(e, "path"), &domain, &n, &name) == 0 &&
 	     mk_streq(domain, s->domain)))
 		s->id = n;
-	if (mk_parse_int(mk_strz(mk_elem_attr(e, "expires")), 0, INT64_MAX, &n) == 0)
+	if (mk_parse_int(mk_strz(mk_elem_attr(e, "expires")), 0, INT64_MAX, &n) == 0) {
 		s->expires_ms = n;
+		s->has_own_expiry = true;
+	}
 }
 
 static bool parse_chunk(struct mk_inst *i, struct mk_arena *a, const struct mk_jid *user,
 	const struct mk_elem *e, struct chunk *c)
 {
-	const struct upload_conf *conf = mk_inst_conf(i);
 	const char *path = mk_elem_attr(e, "path"), *type = mk_elem_attr(e, "type");
 	struct mk_str text = mk_elem_text(e), domain = mk_jid_domain(user), local = mk_jid_local(user);
 	int64_t size;
@@ -144,7 +145,7 @@ static bool parse_chunk(struct mk_inst *i, struct mk_arena *a, const struct mk_j
 	c->slot = (struct upload_slot){ .id = id_of(path), .domain = mk_arena_strndup(a, domain.p, domain.n),
 		.user = mk_arena_strndup(a, local.p, local.n), .name = name_of(a, path), .size = size,
 		.type = type != NULL && upload_type_ok(type) ? type : "application/octet-stream",
-		.expires_ms = conf->keep != 0 ? mk_retention_start_ms() + conf->keep : 0 };
+		.expires_ms = upload_expiry(i) };
 	take_exported(a, e, &c->slot);
 	return true;
 }

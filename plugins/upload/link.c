@@ -141,7 +141,7 @@ int upload_slot_read(struct mk_arena *a, const uint8_t secret[UPLOAD_SECRET],
 {
 	struct mk_str signature = value_of(query, "signature");
 	char right[SIGNATURE + 1];
-	struct upload_slot s;
+	struct upload_slot s = { 0 };
 
 	if (signature.n != SIGNATURE || upload_path_read(a, secret, path, &s.domain, &s.id, &s.name) < 0 ||
 	    mk_parse_int(value_of(query, "size"), 1, INT64_MAX, &s.size) < 0 ||

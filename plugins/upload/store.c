@@ -273,7 +273,8 @@ static int write_row(struct mk_store *st, const struct upload_slot *s, const cha
 		[F_DOMAIN] = mk_textz(s->domain), [F_ID] = mk_int(s->id),
 		[F_OWNER] = mk_textz(mk_arena_printf(mk_store_arena(st), "%s@%s", s->user, s->domain)),
 		[F_NAME] = mk_textz(s->name), [F_TYPE] = mk_textz(s->type), [F_SIZE] = mk_int(s->size),
-		[F_EXPIRES] = mk_int(s->expires_ms), [F_WHOLE] = mk_int(is_whole),
+		[F_EXPIRES] = mk_int(s->expires_ms != UPLOAD_NO_EXPIRY_YET ? s->expires_ms : 0),
+		[F_WHOLE] = mk_int(is_whole),
 		[F_NODE] = mk_textz(object != NULL ? object : node),
 	};
 	enum mk_store_status put = mk_put(st, &upload_table, row, expect);
@@ -291,6 +292,19 @@ void upload_set_whole(struct mk_store *st, const char *domain, int64_t id)
 	memcpy(v, row.v, sizeof v);
 	v[F_WHOLE] = mk_int(1);
 	mk_put(st, &upload_table, v, row.version);
+}
+
+int upload_shorten(struct mk_store *st, const char *domain, int64_t id, int64_t expires_ms)
+{
+	struct mk_value v[F_COLUMNS] = { mk_textz(domain), mk_int(id) };
+	struct mk_row row;
+	enum mk_store_status s = mk_get(st, &upload_table, v, &row);
+
+	if (s != MK_STORE_OK || (row.v[F_EXPIRES].as.i != 0 && row.v[F_EXPIRES].as.i <= expires_ms))
+		return mk_store_failure(s);
+	memcpy(v, row.v, sizeof v);
+	v[F_EXPIRES] = mk_int(expires_ms);
+	return mk_store_code(mk_put(st, &upload_table, v, row.version));
 }
 
 int upload_delete_row(struct mk_store *st, const char *domain, int64_t id)
@@ -403,7 +417,7 @@ int upload_reserve(struct mk_inst *i, struct mk_store *st, const struct upload_s
 
 	if (r < 0)
 		return -MK_EIO;
-	if ((r = check_quotas(i, st, s)) < 0)
+	if ((r = check_quotas(i, st, s)) < 0 || (r = upload_note_lowered(i, st, s)) < 0)
 		upload_delete_row(st, s->domain, s->id);
 	return r;
 }
@@ -494,7 +508,8 @@ int upload_finish(struct mk_inst *i, struct mk_store *st, const struct upload_sl
 	close(fd);
 	if (*s->user != '\0')
 		upload_mark_bucket(i, st);
-	return write_row(st, s, NULL, true, MK_ANY);
+	r = write_row(st, s, NULL, true, MK_ANY);
+	return r < 0 ? r : upload_note_lowered(i, st, s);
 }
 
 void upload_abandon(struct mk_inst *i, struct mk_store *st, const struct upload_slot *s, int fd)

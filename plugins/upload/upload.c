@@ -107,14 +107,14 @@ static enum mk_verdict too_large(struct mk_inst *i, struct mk_iq_req *r, int64_t
 }
 
 /* XEP-0363 6: finds a file's expiry and size limit by its purpose. False if that is unsupported. */
-static bool purpose(const struct upload_conf *c, const struct mk_elem *request, int64_t *expires_out,
-	int64_t *max_out)
+static bool purpose(struct mk_inst *i, const struct mk_elem *request, int64_t *expires_out, int64_t *max_out)
 {
+	const struct upload_conf *c = mk_inst_conf(i);
 	const struct mk_elem *e = mk_elem_child(request, NULL, NS_PURPOSE);
 	int64_t now = mk_wall_ms(), before;
 
 	*max_out = c->max_size;
-	*expires_out = c->keep != 0 ? mk_retention_start_ms() + c->keep : 0;
+	*expires_out = upload_expiry(i);
 	if (e == NULL || mk_elem_is(e, "message", NULL))
 		return true;
 	if (mk_elem_is(e, "profile", NULL) && c->max_profile != 0) {
@@ -245,7 +245,7 @@ static enum mk_verdict on_request(struct mk_inst *i, struct mk_iq_req *r)
 		return refuse(i, r, MK_ERR_BAD_REQUEST, NULL, "filename and size are required");
 	if (type != NULL && *type != '\0' && !upload_type_ok(type))
 		return refuse(i, r, MK_ERR_BAD_REQUEST, NULL, "content-type is no media type");
-	if (!purpose(c, e, &expires, &max))
+	if (!purpose(i, e, &expires, &max))
 		return refuse(i, r, MK_ERR_NOT_ACCEPTABLE, NULL, "Files for this purpose are not accepted");
 	if (size > max)
 		return too_large(i, r, max);
@@ -444,7 +444,7 @@ static void stop(struct mk_inst *i)
 }
 
 static const struct mk_table *const tables[] = { &upload_table, &upload_reset_table, &upload_moved_table,
-	&upload_removal_table, &upload_owner_table, &upload_deleted_table, NULL };
+	&upload_removal_table, &upload_owner_table, &upload_deleted_table, &upload_lowered_table, NULL };
 static const char *const gives[] = { MK_GIVES_ACCOUNT_FEATURE("files"), NULL };
 static const char *const needs[] = { "http", "?svc:files/1", NULL };
 

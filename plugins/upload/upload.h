@@ -108,6 +108,8 @@ const struct mk_files_svc *upload_bucket(struct mk_inst *i, struct mk_inst **giv
 int upload_io_error(struct mk_inst *i, const char *what, const char *path);
 
 void upload_read_row(struct mk_arena *a, const struct mk_value *v, struct upload_file *out);
+/* 0 also if the file is gone, or expires earlier. */
+int upload_shorten(struct mk_store *st, const char *domain, int64_t id, int64_t expires_ms);
 int upload_delete_row(struct mk_store *st, const char *domain, int64_t id);
 /* The rows of n > 0 files, in the job's arena; NULL for each that has none. -MK_EIO. */
 int upload_find_many(struct mk_store *st, const struct upload_found *found, uint32_t n,
@@ -220,6 +222,15 @@ extern const struct mk_guests_svc upload_guests;
 int upload_is_removed(struct mk_store *st, const struct upload_found *f);
 /* After its bytes were deleted. */
 void upload_end_removal(struct mk_store *st, const struct upload_found *f);
+
+/* ---- keep.c: expiry while a lower `keep` waits; all but the first in jobs ---------------------- */
+
+/* For the slot of a new file. */
+int64_t upload_expiry(struct mk_inst *i);
+extern const struct mk_table upload_lowered_table;
+/* After the last write of the file's row. */
+int upload_note_lowered(struct mk_inst *i, struct mk_store *st, const struct upload_slot *s);
+void upload_apply_lowered(struct mk_inst *i, struct mk_store *st);
 
 /* ---- clean.c: deletes what has expired or was removed ------------------------------------------ */
 
