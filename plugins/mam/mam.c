@@ -509,9 +509,15 @@ static bool svc_retracts(struct mk_inst *i) { return ((const struct mam_conf *)m
 
 static bool svc_has_quota(struct mk_inst *i)
 {
-	const struct mam_conf *c = mk_inst_conf(i);
+	return mk_conf_configured(i, "quota") != 0 || mk_conf_configured(i, "quota_messages") != 0;
+}
 
-	return c->quota != 0 || c->quota_messages != 0 || c->room_retention != 0;
+static int64_t svc_configured_retention(struct mk_inst *i, const struct mk_jid *owner)
+{
+	const int64_t of_all = mk_conf_configured(i, "retention");
+	const int64_t of_room = owner_is_room(owner_of(owner)) ? mk_conf_configured(i, "room_retention") : 0;
+
+	return of_room != 0 && (of_all == 0 || of_room < of_all) ? of_room : of_all;
 }
 
 static void catch_up(struct mk_inst *i, struct mk_store *st)
@@ -533,7 +539,8 @@ static int start(struct mk_inst *i)
 		.retention = svc_retention, .waiting_ahead = svc_waiting_ahead,
 		.append_again = svc_append_again, .wait_inline = svc_wait_inline, .find = svc_find,
 		.wants_no_id = wants_no_id, .prefs = svc_prefs, .load_prefs = svc_load_prefs,
-		.retracts = svc_retracts, .has_quota = svc_has_quota };
+		.retracts = svc_retracts, .has_quota = svc_has_quota,
+		.configured_retention = svc_configured_retention };
 	struct mam *m = mk_alloc(sizeof *m);
 	int r;
 

@@ -372,6 +372,29 @@ void compare_elements(struct storing *t, struct mk_elem *all)
 	mk_elem_remove_if(all, is_dropped, t);
 }
 
+/* These keys of the baseline are stored. Their digests are times. */
+enum { FIRST_MESSAGE = 1, LAST_MESSAGE = 2 };
+
+void compare_note_time(const struct account *a, int64_t wall_ms)
+{
+	uint64_t *first = &record_get(a->comparison, FIRST_MESSAGE)->digest[SOURCE];
+	uint64_t *last = &record_get(a->comparison, LAST_MESSAGE)->digest[SOURCE];
+	const uint64_t time = wall_ms > 0 ? (uint64_t)wall_ms : 1;
+
+	if (*first == 0 || time < *first)
+		*first = time;
+	if (time > *last)
+		*last = time;
+}
+
+bool compare_had_time(const struct account *a, int64_t wall_ms)
+{
+	const uint64_t time = wall_ms > 0 ? (uint64_t)wall_ms : 1;
+
+	return time >= record_get(a->comparison, FIRST_MESSAGE)->digest[BASE] &&
+		time <= record_get(a->comparison, LAST_MESSAGE)->digest[BASE];
+}
+
 /* ---- what new items have displaced ---------------------------------------------------------- */
 
 struct displacing { const struct mk_portable *p; const char *why; };

@@ -13,9 +13,7 @@
 #include <meerkat/form.h>
 #include <meerkat/memory.h>
 #include <meerkat/removal.h>
-#include <meerkat/retention.h>
 #include <meerkat/status.h>
-#include <meerkat/svc/archive.h>
 #include <meerkat/svc/groups.h>
 #include <stdio.h>
 #include <unistd.h>
@@ -116,45 +114,6 @@ static bool had(const struct account *a, const struct mk_portable_svc *s)
 	return false;
 }
 
-/* The number of archived or offline messages in e that are older than the retention. i imports them. */
-static uint32_t count_expired(struct mk_inst *i, const struct mk_elem *e)
-{
-	struct mk_inst *archive;
-	const struct mk_archive_svc *svc = mk_service_get(i, "archive", 1, &archive);
-	uint32_t n = 0;
-
-	if (svc == NULL || svc->size <= offsetof(struct mk_archive_svc, retention) ||
-	    svc->retention == NULL || svc->retention(archive) == 0 ||
-	    !(mk_elem_is(e, "archive", NS_PIE "#mam") || mk_elem_is(e, "offline-messages", NULL)))
-		return 0;
-	const int64_t oldest_ms = mk_wall_ms() - svc->retention(archive);
-
-	for (const struct mk_elem *m = mk_elem_first(e); m != NULL; m = mk_elem_next(m)) {
-		const struct mk_elem *stamped =
-			mk_elem_is(m, "result", NULL) ? mk_elem_child(m, "forwarded", NULL) : m;
-		int64_t ms;
-
-		n += stamped != NULL && mk_delay_find(stamped, MK_STR_NONE, &ms) == 0 && ms < oldest_ms;
-	}
-	return n;
-}
-
-/* Gives the operator seven days to notice that the limits here would delete imported history. */
-static int keep_imported(struct mk_inst *i, const struct storing *t, uint32_t expired)
-{
-	struct mk_inst *archive;
-	const struct mk_archive_svc *svc = mk_service_get(i, "archive", 1, &archive);
-	const struct mk_str of_room = mk_claim_domain(t->a->user);
-
-	if (t->e == NULL || t->x->c->is_trial || svc == NULL)
-		return 0;
-	if (expired == 0 && !(mk_elem_is(t->e, "archive", NS_PIE "#mam") &&
-	    svc->size > offsetof(struct mk_archive_svc, has_quota) && svc->has_quota != NULL &&
-	    svc->has_quota(archive)))
-		return 0;
-	return mk_domain_keep_imported(t->st, of_room.n != 0 ? of_room : mk_jid_domain(t->a->user));
-}
-
 static bool store_part(struct mk_inst *i, const struct mk_portable_svc *s, void *arg)
 {
 	struct storing *t = arg;
@@ -171,7 +130,7 @@ static bool store_part(struct mk_inst *i, const struct mk_portable_svc *s, void 
 	/* Only one plugin stores an element, but later ones may want the end. */
 	if (t->e != NULL && (s->read == NULL || t->is_taken))
 		return true;
-	const uint32_t expired = t->e != NULL ? count_expired(i, t->e) : 0;
+	uint32_t expired;
 
 	for (int k = 0; k < TRIES; k++) {
 		a->last = last;
@@ -179,7 +138,7 @@ static bool store_part(struct mk_inst *i, const struct mk_portable_svc *s, void 
 			.is_new = a->state == IS_NEW, .is_sync = t->x->c->sync && a->state == IS_HERE,
 			.last = &a->last, .comparison = a->comparison, .part = s,
 			.displaced = compare_displaced);
-		if ((r = keep_imported(i, t, expired)) == 0)
+		if ((r = limits_prepare(i, s, t, &expired)) == 0)
 			r = t->e != NULL ? s->read(i, t->st, a->user, t->e, &p)
 				: s->end(i, t->st, a->user, &p);
 		if (r >= 0)
@@ -304,7 +263,10 @@ static bool find_room(struct mk_inst *i, const struct mk_portable_svc *s, void *
 	if (t->result == -MK_ECONFLICT)
 		tally_add(&t->x->tally, "rooms", "left out: people are in a temporary room of this name",
 			1, a->user);
-	if (t->result > 0 || t->result == -MK_ECONFLICT)
+	if (t->result == -MK_EPERM)
+		tally_add(&t->x->tally, "rooms", "left out: their addresses have archives of rooms that may "
+			"only be missing; see 'retention pending'", 1, a->user);
+	if (t->result > 0 || t->result == -MK_ECONFLICT || t->result == -MK_EPERM)
 		t->result = 0;
 	t->is_taken = true;
 	return false;

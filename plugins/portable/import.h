@@ -97,6 +97,13 @@ static inline const char *import_kind(const struct account *a)
 	return a->is_service ? "services" : a->is_claimed ? "rooms" : "accounts";
 }
 
+/* ---- limits.c ------------------------------------------------------------------------------- */
+
+/* Before s reads t->e, from which it may remove messages. *expired_out: how many new ones are older than the
+ * retention. 0, or a failure of storage. */
+int limits_prepare(struct mk_inst *i, const struct mk_portable_svc *s, struct storing *t,
+	uint32_t *expired_out);
+
 /* ---- compare.c; those that return a number: 0, or a failure of storage ---------------------------- */
 
 /* 1 if an import has made an account or room of this name, else 0. */
@@ -107,6 +114,10 @@ int compare_pass_over(struct storing *t);
 int compare_begin(struct storing *t);
 /* Removes from the children of all what is not to be stored. A failure is in t->result. */
 void compare_elements(struct storing *t, struct mk_elem *all);
+/* The source has an archived message of this time. The baseline keeps the first and the last one. */
+void compare_note_time(const struct account *a, int64_t wall_ms);
+/* Whether the time lies between those of the last import. */
+bool compare_had_time(const struct account *a, int64_t wall_ms);
 /* After the last piece is compared, and before it is stored, so that its items find room. */
 void compare_remove_gone(struct storing *t);
 /* For mk_portable_displaced. */

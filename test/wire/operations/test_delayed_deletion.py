@@ -1,6 +1,7 @@
 """A setting that keeps less applies after seven days (docs/security/retention.md)."""
 
 import contextlib
+import sqlite3
 import time
 
 import pytest
@@ -50,20 +51,20 @@ def pending(s):
     return [row["subject"] for row in s.ctl_json("retention", "pending")]
 
 
-def import_history(s, domain=None):
-    """Messages that are 200, 50 and 10 days old."""
+def import_history(s, domain=None, ages=(200, 50, 10), now=None, words=()):
+    """Messages that are so many days old."""
     domain = domain or s.domain
     results = "".join(
         "<result xmlns='urn:xmpp:mam:2' id='%d'><forwarded xmlns='urn:xmpp:forward:0'><delay xmlns="
         "'urn:xmpp:delay' stamp='%s'/><message xmlns='jabber:client' type='chat' to='olga@%s' "
         "from='x@y.test'><body>old</body></message></forwarded></result>" % (
-            days, time.strftime("%FT%TZ", time.gmtime(time.time() - days * DAY)), domain)
-        for days in (200, 50, 10))
+            days, time.strftime("%FT%TZ", time.gmtime((now or time.time()) - days * DAY)), domain)
+        for days in ages)
     with open(s.path("olga.xml"), "w") as f:
         f.write("<server-data xmlns='urn:xmpp:pie:0'><host jid='%s'><user name='olga' password='a secret'>"
                 "<archive xmlns='urn:xmpp:pie:0#mam'>%s</archive></user></host></server-data>" % (
                     domain, results))
-    s.ctl("account", "import", s.path("olga.xml"))
+    return s.ctl("account", "import", s.path("olga.xml"), *words).stdout
 
 
 def kept(s, after=0, domain=None):
@@ -167,6 +168,111 @@ def test_imported_history_gets_seven_days(site, limit):
     import_history(s)
     s.restart()
     assert [kept(s, days * DAY) for days in (0, 6, 2)] == [3, 3, 2]
+
+
+@pytest.mark.parametrize("limit", [{"retention": "90d"}, {"quota_messages": 2}], ids=["age", "quota"])
+def test_a_sync_that_brings_nothing_renews_no_pause(site, limit):
+    s, now = site(**limit), time.time()
+    import_history(s, now=now)
+    for days, expected in (5, 3), (3, 2), (1, 2):
+        wait(days * DAY)
+        report = import_history(s, now=now, words=["--sync"])
+        assert kept(s) == expected and "seven days" not in report
+    assert "deleted here" in report and pending(s) == []
+
+
+def test_a_sync_does_not_bring_back_an_archive_that_has_expired_as_a_whole(site):
+    s, now = site(retention="5d"), time.time()
+    import_history(s, now=now)
+    assert kept(s, 8 * DAY) == 0
+    assert "deleted here" in import_history(s, now=now, words=["--sync"])
+    assert kept(s) == 0 and pending(s) == []
+
+
+def test_a_sync_pauses_only_for_new_messages_that_would_be_deleted(site):
+    s, now = site(retention="90d"), time.time()
+    import_history(s, now=now)
+    assert kept(s, 8 * DAY) == 2
+    import_history(s, ages=(200, 50, 10, -7), now=now, words=["--sync"])
+    assert kept(s) == 3 and pending(s) == []
+    assert "seven days" in import_history(s, ages=(300, 200, 50, 10, -7), now=now, words=["--sync"])
+    assert [kept(s, days * DAY) for days in (0, 6, 2)] == [4, 4, 3]
+    reload(s, retention="365d")
+    import_history(s, ages=(300, 200, 50, 10, -7), now=now, words=["--update"])
+    assert kept(s) == 5
+
+
+@pytest.mark.parametrize("limit", [{"retention": "90d"}, {"quota_messages": 2}], ids=["age", "quota"])
+def test_history_that_comes_while_a_lower_limit_waits_has_its_own_seven_days(site, limit):
+    s = site()
+    reload(s, **limit)
+    wait(6 * DAY)
+    import_history(s)
+    assert [kept(s, days * DAY) for days in (2, 4, 2)] == [3, 3, 2]
+
+
+def test_so_have_other_things_that_are_imported_then(site):
+    s = site()
+    plugins(s)["pubsub"] = {"max_items": 1}
+    reload(s)
+    with open(s.path("a.xml"), "w") as f:
+        f.write("<server-data xmlns='urn:xmpp:pie:0'><host jid='%s'><user name='olga' password='a secret'>"
+                "<pubsub xmlns='http://jabber.org/protocol/pubsub'><items node='notes'><item id='a'>"
+                "<note xmlns='urn:example'/></item></items></pubsub></user></host></server-data>" % s.domain)
+    s.ctl("account", "import", s.path("a.xml"))
+    assert [subject.split()[0] for subject in pending(s)] == [
+        "host_types.people.plugins.pubsub.max_items", s.domain]
+
+
+def test_the_limits_of_rooms_give_accounts_no_pause(site):
+    s = site(room_retention="3d")
+    import_history(s)
+    assert pending(s) == []
+
+
+def test_apply_takes_a_setting_or_a_domain(make_server):
+    s = make_server(SQLITE, start=False)
+    plugins(s)["mam"] = {"retention": "90d"}
+    s.config["domains"][s.other]["type"] = "people"
+    s.start()
+    for domain in s.domain, s.other:
+        import_history(s, domain)
+    reload(s, retention="30d", quota_messages=100)
+
+    def apply(*words):
+        return [row["subject"].split()[0] for row in s.ctl_json("retention", "apply", *words)]
+
+    before = pending(s)
+    for wrong in "mam.retentoin", "mam.search", "nowhere.test", "":
+        assert "is neither" in s.ctl("retention", "apply", wrong, check=False).stderr
+    assert apply(s.domain, "--dry-run") == [s.domain] and apply("inbox.bin_ttl") == []
+    assert pending(s) == before
+    assert apply(s.domain.upper()) == [s.domain]
+    assert (kept(s), kept(s, domain=s.other)) == (2, 3)
+    assert apply("mam.retention") == ["host_types.people.plugins.mam.retention"]
+    assert (kept(s), kept(s, domain=s.other)) == (1, 3)
+    assert [apply(subject) for subject in pending(s)] == [
+        ["host_types.people.plugins.mam.quota_messages"], [s.other]]
+    assert pending(s) == [] and kept(s, domain=s.other) == 1
+
+
+def test_data_without_stored_values_gets_seven_days(site):
+    """As a release up to 0.2.0 leaves it, with a longer retention than the next start has."""
+    s = site()
+    import_history(s)
+    s.stop()
+    with contextlib.closing(sqlite3.connect(s.path("data", "meerkat.db"))) as db, db:
+        db.execute("DELETE FROM retention_value")
+    plugins(s)["mam"] = {"retention": "90d"}
+    s.start()
+    assert [subject.split(" (")[0] for subject in pending(s)] == ["all domains"]
+    assert "only end for all" in s.ctl("retention", "apply", s.domain, check=False).stderr
+    assert len(s.ctl_json("retention", "apply", "all domains", "--dry-run")) == 1
+    assert kept(s, 3 * DAY) == 3
+    s.restart()
+    assert [kept(s, days * DAY) for days in (3, 2)] == [3, 2]
+    s.restart()
+    assert pending(s) == []
 
 
 def test_rooms_can_keep_less_than_accounts(site, connect):
