@@ -130,11 +130,11 @@ static int64_t check_messages(struct mk_inst *i, const struct mk_portable_svc *s
 	struct limit l = limit_of(t, archive, svc);
 	int64_t n = 0;
 
+	if (!l.has_quota && l.expired_ms == INT64_MIN)
+		return 0;
 	for (const struct mk_elem *m = mk_elem_first(t->e); m != NULL; m = mk_elem_next(m))
 		if (is_archive(t->e) && time_of(m) != INT64_MAX)
 			compare_note_time(t->a, time_of(m));
-	if (!l.has_quota && l.expired_ms == INT64_MIN)
-		return 0;
 	if (is_sync(t) && is_archive(t->e) && HAS(svc, range))
 		n = leave_out_deleted(&l, archive, svc);
 	tally_add(&t->x->tally, s->what, "left out: they were deleted here", l.left_out, t->a->user);
