@@ -74,18 +74,23 @@ class Site:
 
     def configure(self, restriction, plugin, state):
         """Returns the plugins that run."""
-        gone = {plugin, *plugins.NEEDED_BY.get(plugin, ())} if plugin else set()
         types = self.server.config["host_types"] = copy.deepcopy(self.usual)
         mk.server.merge(types["people"]["plugins"], copy.deepcopy(restriction))
-        for name in gone if state == "absent" else ():
-            for host_type in types.values():
-                host_type["plugins"].pop(name, None)
-        self.server.write_config()
-        self.server.command("reload")
+        self.reload_without([plugin] if state == "absent" else [])
         if state == "stopped":
             self.stop(plugin)
         rows = self.server.command("plugin list")["rows"]
         return {row["plugin"] for row in rows if row["state"] == "running"}
+
+    def reload_without(self, names):
+        """Also without the plugins that need these."""
+        for host_type in self.server.config["host_types"].values():
+            host_type["plugins"] = {k: v for k, v in host_type["plugins"].items() if k not in names}
+        self.server.write_config()
+        if not (answer := self.server.request("reload"))["ok"]:
+            dependents = re.findall(r"plugin '([^']*)' needs", answer["error"])
+            assert set(dependents) - set(names), answer["error"]
+            self.reload_without(dependents)
 
     def stop(self, plugin):
         while not (answer := self.server.request("plugin stop", name=plugin))["ok"]:
