@@ -47,6 +47,7 @@ struct mk_ack_state {
 	uint32_t in_skip;              /* the first of those pending: before acks_on */
 	uint32_t in_early;             /* answered at once, behind those pending */
 	uint8_t prompt_requests;       /* for mk_journal_ack_wanted             */
+	bool has_waited;               /* for the answer at answered_at         */
 	struct mk_task task;
 	struct mk_commits commits;     /* that wait for more than the journal   */
 	int64_t last_pos;              /* journal position of the last stanza   */
@@ -677,6 +678,16 @@ static void durable_now(struct mk_task *t)
 	mk_session_unref(&s);
 }
 
+/*
+ * In a cluster, one group commit may acknowledge a client's messages to rooms in several steps. The request
+ * for the rest is then repeated at once, which does not show that the client waits for each acknowledgement.
+ */
+static bool asks_for_rest(const struct mk_ack_state *a, uint32_t count)
+{
+	return mk_cluster != NULL && a->has_waited && a->answered_at == mk_self->now &&
+	       reached(a->durable_count, count) && mk_journal_acks_may_wait();
+}
+
 void mk_session_want_durable(struct mk_session *s, uint32_t count)
 {
 	struct mk_ack_state *a = s->acks;
@@ -684,12 +695,13 @@ void mk_session_want_durable(struct mk_session *s, uint32_t count)
 	if (a == NULL || !(s->flags & MK_SES_OPEN))
 		return;
 	if (reached(mk_session_in_durable(s), count)) {
+		a->has_waited = s->flags & MK_SES_WANT_DURABLE;
 		s->flags &= (uint16_t)~MK_SES_WANT_DURABLE;
 		a->answered_at = mk_self->now;
 		notify(s, MK_HOOK_session_durable);
 		return;
 	}
-	if (!(s->flags & MK_SES_WANT_DURABLE))
+	if (!(s->flags & MK_SES_WANT_DURABLE) && !asks_for_rest(a, count))
 		mk_journal_ack_wanted(a->answered_at, &a->prompt_requests);
 	a->want = count;
 	s->flags |= MK_SES_WANT_DURABLE;

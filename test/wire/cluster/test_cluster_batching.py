@@ -129,8 +129,7 @@ def test_busy_nodes_share_syncs_and_acknowledge_within_one_group_commit(crowd):
     keep_busy(others)
     before, began = metric(nodes[0], "journal_syncs_total"), time.monotonic()
     keep_busy(others)
-    syncs = (metric(nodes[0], "journal_syncs_total") - before) / nodes[0].config["server"]["workers"]
-    assert syncs < 35 * (time.monotonic() - began)
+    assert metric(nodes[0], "journal_syncs_total") - before < 12 * (time.monotonic() - began)
     for _ in range(5):
         keep_busy(others, 1)
         assert time_to_ack(*watched) < 0.22
