@@ -44,9 +44,7 @@ void mk_proxied_receive(struct mk_proxy_end *e, const struct mk_proxy_frame *w)
 		mk_relayed_stream_on_written(g->stream, w->n, w->kind == MK_PROXY_BLOCKED);
 	} else if (w->kind == MK_PROXY_CLOSE) {
 		g->peer_knows = true;
-		/* A stream that its client has closed is about to end by itself. */
-		if (!(g->stream->flags & MK_ST_PEER_CLOSED))
-			mk_stream_hung_up(g->stream);
+		mk_stream_hung_up(g->stream);
 	}
 }
 

@@ -125,6 +125,13 @@ static void send_now(struct mk_iq_req *r)
 		mk_order_result_routed(r->session);
 }
 
+/* The end of a session waits for the request that holds its entity (session/ending.h). */
+static void note_hold(const struct mk_iq_req *r, bool holds)
+{
+	if (r->held != NULL && r->session != NULL)
+		r->session->has_ordered_request = holds;
+}
+
 static void req_end(struct mk_iq_req *r)
 {
 	struct mk_stanza *answer = r->answer;
@@ -143,6 +150,7 @@ static void req_end(struct mk_iq_req *r)
 	if (!r->is_sent)
 		send_now(r);
 	mk_stanza_unref(&r->stanza);
+	note_hold(r, false);
 	if (r->session != NULL)
 		mk_session_unref(&r->session);
 	mk_jid_unref(&r->to);
@@ -375,6 +383,7 @@ static void submit(struct mk_iq_req *r)
 		          : r->at != NULL ? mk_entity_get(r->at) : NULL;
 		if (r->held != NULL)
 			mk_entity_hold(r->held);
+		note_hold(r, true);
 	}
 	r->job.is_urgent = r->held != NULL;
 	if (r->done_fn == async_done)
@@ -738,6 +747,7 @@ static void orphan(struct mk_iq_req *r)
 	if (r->watched != NULL)
 		watch_end(r);
 	r->is_orphan = r->is_sent = true;
+	note_hold(r, false);
 	r->held = NULL;
 	if (r->session != NULL)
 		mk_session_unref(&r->session);

@@ -486,7 +486,7 @@ static void test_a_parked_stanza_outlives_its_session(void **state)
 	gate_set(true);
 	send_from(&one, "<message to='two@example.org/r' id='last'/>");
 	until(gate_waiting() == 1);
-	gone(&one, MK_CLOSE_BY_CLIENT);
+	gone(&one, MK_CLOSE_SHUTDOWN);
 	/* The entity is held, though nobody is there any more. */
 	assert_int_equal(sessions_of(one.bare), 0);
 	gate_set(false);

@@ -196,7 +196,7 @@ static int pack_connection(struct mk_session *s, struct mk_pack *p)
 		p->n = start;
 		p->fds_n = fds_n;
 	}
-	mk_pack_int(p, st != NULL ? DID_NOT_COME : NEVER_HAD);
+	mk_pack_int(p, st != NULL || s->is_ending ? DID_NOT_COME : NEVER_HAD);
 	return 0;
 }
 
@@ -210,7 +210,7 @@ static int pack_session(struct mk_session *s, struct mk_pack *p)
 	size_t part = mk_pack_part(p);
 	int r;
 
-	if (!is_open(s) || (s->in_pending != 0 && !p->is_copy && !p->is_forced))
+	if (!is_open(s) || ((s->in_pending != 0 || s->is_ending) && !p->is_copy && !p->is_forced))
 		return -MK_EAGAIN;
 	mk_pack_str(p, mk_jid_resource(s->jid));
 	mk_pack_int(p, (s->flags & MK_SES_AVAILABLE) != 0);

@@ -22,6 +22,7 @@
 #include "session/commit.h"
 #include "session/credential.h"
 #include "session/delivered.h"
+#include "session/ending.h"
 #include "session/event.h"
 #include "session/order.h"
 #include "session/pack.h"
@@ -400,7 +401,7 @@ static void lost_then(struct mk_event *e, enum mk_verdict v)
 	struct mk_session *s = e->ses.session;
 
 	if (v != MK_DONE || e->h[-1].inst == mk_retiring_keeper) {
-		mk_session_close(s, (enum mk_close_reason)e->ses.reason, NULL, NULL);
+		mk_session_close_in_turn(s, (enum mk_close_reason)e->ses.reason);
 		return;
 	}
 	s->keeper = e->h[-1].inst;
@@ -478,7 +479,7 @@ void mk_session_stream_gone(struct mk_session *s, enum mk_close_reason why)
 		return;
 	}
 	if (why == MK_CLOSE_BY_CLIENT) {
-		mk_session_close(s, why, NULL, NULL);
+		mk_session_close_in_turn(s, why);
 		return;
 	}
 	hand_over_backlog(s, why);
@@ -824,9 +825,11 @@ static void in_then(struct mk_event *e, enum mk_verdict v)
 				mk_session_route(ses, &s, e->ev.to, MK_ERR_RESOURCE_CONSTRAINT, NULL);
 			}
 		}
-		if (s != NULL && (ses->flags & MK_SES_ACKS) && s->match == MK_M_MESSAGE &&
-		    mk_domain_of(e->ev.to) == NULL)
-			mk_commits_await(s, (enum mk_durability)ses->durability);
+		/* If the session has ended first, a room refuses the message, and that error must be kept. */
+		if (s != NULL && (ses->flags & (MK_SES_ACKS | MK_SES_OPEN)) != MK_SES_OPEN &&
+		    s->match == MK_M_MESSAGE && mk_domain_of(e->ev.to) == NULL)
+			mk_commits_await(s, ses->flags & MK_SES_ACKS ? (enum mk_durability)ses->durability
+				: MK_DURABLE_ASYNC);
 		if (s != NULL && MK_UNLIKELY(s->awaited != MK_AWAITED_NOT) && ses->acks != NULL &&
 		    ses->acks->in_skip == 0) {
 			struct mk_stanza *original = mk_stanza_ref(mk_stanza_ticket(s));

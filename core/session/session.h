@@ -83,7 +83,9 @@ struct mk_session {
 	uint32_t magic;
 	uint16_t flags;
 	int8_t priority;
-	uint8_t durability;
+	uint8_t durability : 4;
+	bool has_ordered_request : 1;  /* one of its requests holds the entity  */
+	bool is_ending : 1;            /* mk_session_close_in_turn              */
 	uint32_t refs;
 	uint32_t in_pending;           /* came in, in_then() has not seen them  */
 	struct mk_inst *keeper;        /* kept it when its stream broke         */

@@ -13,6 +13,7 @@
 #include "plugin/workaround.h"
 #include "route/route.h"
 #include "session/backlog.h"
+#include "session/ending.h"
 #include "stream/crowd.h"
 #include "stream/mongooseim.h"
 #include "base/ban.h"
@@ -59,6 +60,73 @@ void mk_bind2_features(const struct mk_stream *st, struct mk_buf *b)
 		MK_BUF_LIT(b, "'/>");
 	}
 	MK_BUF_LIT(b, "</inline></bind>");
+}
+
+/* ---- the sessions that a login replaces ------------------------------------------------- */
+
+typedef bool replaces_fn(struct mk_stream *st, const struct mk_session *s);
+
+static bool has_left(const struct mk_session *s)
+{
+	return s->is_ending || (s->stream != NULL && (s->stream->flags & (MK_ST_LOST | MK_ST_PEER_CLOSED)));
+}
+
+/* Whether a bind of st would end a session ahead of its input. At max_resources, it may need the place of
+ * any session whose client has left. */
+static bool would_overtake(struct mk_stream *st, replaces_fn *replaces)
+{
+	const struct mk_entity *e = mk_entity_find(st->jid);
+
+	if (e == NULL)
+		return false;
+	const bool is_full = e->sessions_n >= atomic_load(&st->domain->type->max_resources);
+
+	for (const struct mk_session *s = e->sessions; s != NULL; s = s->next)
+		if (mk_session_is_open(s) && ((is_full && has_left(s)) || replaces(st, s)) &&
+		    (mk_session_has_pending_input(s) || mk_session_has_unread_input(s)))
+			return true;
+	return false;
+}
+
+struct successor {
+	struct mk_wtimer timer;
+	struct mk_stream *st;          /* busy                                  */
+	replaces_fn *replaces;
+	void (*bind)(struct mk_stream *st);
+	mk_usec until;
+};
+
+/* This polls, because no event tells that a connection has nothing left to read. */
+static void successor_due(struct mk_wtimer *t)
+{
+	struct successor *x = MK_CONTAINER(t, struct successor, timer);
+	struct mk_stream *st = x->st;
+
+	if (st->phase != MK_PHASE_CLOSED && mk_self->now < x->until && would_overtake(st, x->replaces)) {
+		mk_wtimer_start(t, 0, successor_due);
+		return;
+	}
+	if (st->phase != MK_PHASE_CLOSED)
+		x->bind(st);
+	mk_free(x);
+	mk_stream_leave(st);
+}
+
+/* Calls bind when the sessions that it will end have handled their input (session/ending.h). */
+static void after_predecessors(struct mk_stream *st, replaces_fn *replaces,
+	void (*bind)(struct mk_stream *st))
+{
+	struct successor *x;
+
+	if (!would_overtake(st, replaces)) {
+		bind(st);
+		return;
+	}
+	x = mk_alloc(sizeof *x);
+	*x = (struct successor){ .st = st, .replaces = replaces, .bind = bind,
+		.until = mk_self->now + MK_ENDING_CLIENT_MS * INT64_C(1000) };
+	st->busy++;
+	mk_wtimer_start(&x->timer, 0, successor_due);
 }
 
 /* ---- classic ---------------------------------------------------------------------------- */
@@ -146,6 +214,18 @@ static bool is_in_use(const struct mk_jid *account, struct mk_str resource)
 	return e != NULL && mk_entity_session(e, resource) != NULL;
 }
 
+static bool has_same_resource(struct mk_stream *st, const struct mk_session *s)
+{
+	struct mk_jid *full = NULL;
+	bool has = st->login->resource.n != 0 &&
+		mk_jid_with_resource(st->jid, st->login->resource, &full) == 0 && mk_jid_eq(full, s->jid);
+
+	mk_jid_unref(&full);
+	return has;
+}
+
+static void bind_classic(struct mk_stream *st) { mk_session_bind(st, st->jid, st->login->resource, bound); }
+
 bool mk_bind_iq(struct mk_stream *st, struct mk_stanza *s)
 {
 	struct mk_elem *payload = mk_elem_first(s->root);
@@ -174,8 +254,9 @@ bool mk_bind_iq(struct mk_stream *st, struct mk_stanza *s)
 	    is_in_use(st->jid, resource))
 		st->flags |= MK_ST_AWAITS_SESSION;
 	st->login->bind_request = s;
+	st->login->resource = resource;
 	mk_stream_block(st);
-	mk_session_bind(st, st->jid, resource, bound);
+	after_predecessors(st, has_same_resource, bind_classic);
 	return true;
 }
 
@@ -339,6 +420,16 @@ static bool is_of_client(const struct mk_session *s, struct mk_str token)
 	       (r.n == token.n || r.p[r.n - token.n - 1] == '/');
 }
 
+static bool has_same_client(struct mk_stream *st, const struct mk_session *s)
+{
+	char token[17];
+
+	if (mk_stream_user_agent(st) == NULL)
+		return false;
+	client_token(st, token);
+	return is_of_client(s, mk_strz(token));
+}
+
 /* A client that comes back ends its earlier sessions (XEP-0386 3.2): before it binds, as
  * one of them may have the resource that it gets. */
 static void end_earlier(const struct mk_jid *account, struct mk_str token)
@@ -409,13 +500,18 @@ static void bind_in_turn(struct mk_stream *st, struct mk_str resource)
 	mk_entity_queue(e, p);
 }
 
+static void bind_inline(struct mk_stream *st)
+{
+	bind_in_turn(st, resource_of(st, mk_elem_child(st->login->sasl2, "bind", MK_NS_BIND2)));
+}
+
 /* The inline requests are answered: Bind 2, if there is nothing bound yet. */
 static void bind_and_succeed(struct mk_stream *st)
 {
 	const struct mk_elem *bind = mk_elem_child(st->login->sasl2, "bind", MK_NS_BIND2);
 
 	if (st->session == NULL && bind != NULL) {
-		bind_in_turn(st, resource_of(st, bind));
+		after_predecessors(st, has_same_client, bind_inline);
 		return;
 	}
 	add_identity(st, st->session != NULL ? st->session->jid : st->jid);

@@ -71,16 +71,17 @@ static void on_flush(struct mk_link *l)
 	struct home *h = l->data;
 	struct mk_stream *st = l->stream;
 
-	if (!mk_stream_takes(st))
-		return;
-	if (h->end.channel == NULL) {
+	if (h->end.channel == NULL && (mk_stream_takes(st) || (st->flags & MK_ST_PEER_CLOSED))) {
 		st->flags |= MK_ST_LOST;
 		mk_stream_shut(st, MK_CLOSE_LOST);
-	} else if (h->owes_report) {
-		report_element(h, st);
-	} else {
-		mk_relayed_stream_flush(l);
+		return;
 	}
+	if (!mk_stream_takes(st))
+		return;
+	if (h->owes_report)
+		report_element(h, st);
+	else
+		mk_relayed_stream_flush(l);
 }
 
 /* A client may send a message and hang up at once, so the stream handles its input before it ends. */

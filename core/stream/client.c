@@ -13,6 +13,8 @@
 #include "stream/mongooseim.h"
 #include "base/ban.h"
 
+#define HUNG_UP_USEC (300 * INT64_C(1000000))  /* how long a departed client's input waits for room */
+
 static char *keep(const char *z) { return z != NULL && *z != '\0' ? mk_strdup(z) : NULL; }
 
 /* "1.0", or what comes after it: the lower of both counts (RFC 6120 4.7.5). */
@@ -220,10 +222,18 @@ static void queue_due(struct mk_wtimer *t)
 {
 	struct mk_stream *st = MK_CONTAINER(t, struct mk_pace, timer)->stream;
 
-	if (st->session->entity->queue_n > MK_QUEUE_MAX / 2 || mk_append_full())
-		mk_stream_timer_start(st, 100, queue_due);
-	else
+	if (st->session->entity->queue_n <= MK_QUEUE_MAX / 2 && !mk_append_full()) {
 		shaped_over(t);
+	} else if ((st->flags & MK_ST_LOST) && (st->session->flags & MK_SES_RESUMABLE)) {
+		/* The client sends the rest again when it resumes. */
+		mk_stream_shut(st, MK_CLOSE_LOST);
+	} else if ((st->flags & MK_ST_LOST) && mk_self->now - st->last_in >= HUNG_UP_USEC) {
+		mk_log(NULL, MK_WARN, "storage is too far behind to read the rest from a client that has gone",
+			"jid=%s", mk_jid_full(st->session->jid));
+		mk_stream_shut(st, MK_CLOSE_LOST);
+	} else {
+		mk_stream_timer_start(st, 100, queue_due);
+	}
 }
 
 static void wait_for_queue(struct mk_stream *st)

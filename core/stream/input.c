@@ -13,6 +13,7 @@
 #include "loop/budget.h"
 #include "loop/cause.h"
 #include "plugin/workaround.h"
+#include "session/ending.h"
 #include "store/journal.h"
 #include "stream/carry.h"
 #include "stream/mongooseim.h"
@@ -146,21 +147,27 @@ static void end_after_ack(struct mk_task *t)
 	await_ack(&e->timer);
 }
 
+static void run_soon(void *task) { mk_worker_run(task); }
+
 /* The client has closed the stream. End it from the run queue, after the answers to its earlier
  * requests. */
 static void said_end(struct mk_stream *st)
 {
+	struct mk_task *end = later(st, end_after_ack);
+
 	st->flags |= MK_ST_PEER_CLOSED;
-	mk_worker_run(later(st, end_after_ack));
+	if (st->session != NULL && mk_session_has_pending_input(st->session))
+		mk_session_after_input(st->session, MK_ENDING_CLIENT_MS, run_soon, end);
+	else
+		mk_worker_run(end);
 }
 
-/* A client with stream management learns which stanzas were not handled, and sends them again. */
+/* Stream management is no exception: a client that has gone for good sends nothing again. */
 static bool must_finish_input(const struct mk_stream *st)
 {
 	if (st->flags & (MK_ST_PEER_CLOSED | MK_ST_ENTRY))
 		return false;
-	return st->phase == MK_PHASE_FRONT ||
-	       (st->phase == MK_PHASE_BOUND && !mk_session_has_acks(st->session));
+	return st->phase == MK_PHASE_FRONT || st->phase == MK_PHASE_BOUND;
 }
 
 /* The input keeps its usual pace, so this runs again whenever the stream is unblocked. */
@@ -168,7 +175,7 @@ void mk_stream_hung_up(struct mk_stream *st)
 {
 	st->flags |= MK_ST_LOST;
 	if (must_finish_input(st)) {
-		if (st->session != NULL)
+		if (st->session != NULL && !mk_session_has_acks(st->session))
 			mk_session_pause(st->session, true);
 		mk_conn_hear_out(st->conn);
 	}

@@ -621,7 +621,7 @@ int mk_stream_attach(struct mk_stream *st, struct mk_session *s)
 	MK_CHECK(st, MK_STREAM_MAGIC);
 	MK_CHECK(s, MK_SESSION_MAGIC);
 	if (st->jid == NULL || st->session != NULL || st->phase == MK_PHASE_CLOSED ||
-	    !(s->flags & MK_SES_OPEN) ||
+	    !(s->flags & MK_SES_OPEN) || s->is_ending ||
 	    !mk_jid_bare_eq(st->jid, s->jid) || mk_stream_credential(st) != mk_session_credential(s))
 		return -MK_EPERM;
 	if (old != NULL) {

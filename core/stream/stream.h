@@ -98,7 +98,7 @@ struct mk_login {
 	struct mk_elem *success;       /* SASL2's, likewise, while a bind waits */
 	struct mk_upgrade *upgrade;    /* tasks before it, or NULL: scram_keys.c */
 	struct mk_stanza *bind_request;/* while a bind waits                    */
-	struct mk_str resource;        /* of a Bind 2 that waits; in sasl's arena */
+	struct mk_str resource;        /* of a bind that waits; borrowed        */
 	char *from;                    /* of the header, or NULL                */
 	struct mk_note *notes;
 	struct mk_entry *entry;        /* a channel to another region, or NULL: carry.h */
@@ -302,7 +302,7 @@ void mk_stream_block(struct mk_stream *st);
 void mk_stream_unblock(struct mk_stream *st);
 /* The same in a task of its own. */
 void mk_stream_unblock_soon(struct mk_stream *st);
-/* The client has gone. The stream ends, but first handles the input that would not be sent again. */
+/* The client has gone. The stream ends, but first handles the input that has arrived. */
 void mk_stream_hung_up(struct mk_stream *st);
 static inline bool mk_stream_is_deaf(const struct mk_stream *st)
 {
