@@ -184,4 +184,4 @@ MK_PLUGIN(bosh, "bosh", .flags = MK_PLUGIN_GLOBAL, .version = "1.0",
 	.summary = "XMPP over HTTP requests (BOSH, XEP-0124, XEP-0206)", .license = "BSD-2-Clause",
 	.workarounds = workarounds,
 	.needs = needs, .conf = &schema, .metrics = metrics, .check = check, .load = load,
-	.start = start, .stop = stop, .checks = &checks)
+	.start = start, .stop = stop, .worker_stop = sessions_end_here, .checks = &checks)

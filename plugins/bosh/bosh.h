@@ -78,7 +78,9 @@ void session_continue(struct mk_inst *i, struct request *r);
 void session_hang_up(const char *sid, int64_t rid);
 /* r is refused; it belongs to no session. is_legacy: its client knows statuses of HTTP only. */
 void session_refuse(struct mk_inst *i, struct request *r, const char *condition, bool is_legacy);
-/* When the plugin stops: frees the ended sessions that still wait to tell their clients the reason. */
+/* When the plugin stops: ends this worker's sessions that still wait to tell their clients the reason. */
+void sessions_end_here(struct mk_inst *i);
+/* Afterwards: frees what is left. */
 void sessions_free(void);
 void sessions_init(void);
 /* pack.c */

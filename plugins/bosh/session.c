@@ -90,6 +90,15 @@ void session_tell_end(struct session *s)
 	session_end(s);
 }
 
+void session_stop(struct session *s)
+{
+	s->busy++;
+	session_refuse_all(s, s->early, "system-shutdown");
+	s->early = NULL;
+	session_end(s);
+	session_leave(s);
+}
+
 /* The connection to the client is given up. What waits for it can be resumed (XEP-0198). */
 static void break_off(struct session *s)
 {

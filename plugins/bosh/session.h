@@ -82,6 +82,8 @@ void session_add_output(struct session *s, struct mk_str xml);
 void session_set_away(struct session *s, bool is_away);
 /* Answers a held request with the reason why the session has ended. */
 void session_tell_end(struct session *s);
+/* The plugin stops, so the request that s waits for can't come any more. s has no stream. May free s. */
+void session_stop(struct session *s);
 
 /* ---- table.c ---- */
 

@@ -62,6 +62,28 @@ void session_drop(struct session *s)
 		session_free(s);
 }
 
+void sessions_end_here(struct mk_inst *i)
+{
+	(void)i;
+	for (int k = 0; k < SHARDS; k++) {
+		struct session **own;
+		size_t count = 0;
+
+		pthread_mutex_lock(&shards[k].lock);
+		own = mk_alloc((shards[k].sessions.count + 1) * sizeof(struct session *));
+		MK_MAP_EACH(n, &shards[k].sessions) {
+			struct session *s = MK_CONTAINER(n, struct session, by_sid.node);
+
+			if (s->worker == mk_worker_here() && !s->moves && s->stream == NULL)
+				own[count++] = s;
+		}
+		pthread_mutex_unlock(&shards[k].lock);
+		while (count > 0)
+			session_stop(own[--count]);
+		mk_free(own);
+	}
+}
+
 void sessions_free(void)
 {
 	for (int k = 0; k < SHARDS; k++) {

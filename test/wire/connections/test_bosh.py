@@ -784,6 +784,19 @@ def test_the_plugin_stops(own, bosh):
     bosh(c.account, on=s).login().ping()
 
 
+@pytest.mark.parametrize("has_ended", [False, True])
+def test_a_request_out_of_order_is_answered_when_the_plugin_stops(own, bosh, has_ended):
+    s = own()
+    c = bosh(s.account(), on=s).login()
+    c.away()
+    if has_ended:
+        s.ctl("session", "kick", c.jid)
+    c.post(rid=c.rid + 2)
+    assert post(s.bosh_port, wrapper(rid=1, sid="none")).status == 200       # the request has arrived
+    s.ctl("plugin", "stop", "bosh")
+    assert ended(c.take(), "system-shutdown")
+
+
 def watched(s):
     """The inodes that workers wait for, each with its worker's epoll descriptor."""
     found = {}
