@@ -27,17 +27,27 @@ static bool is_replayed_to_room(const struct mk_stanza *s)
 	       !mk_region_is_remote(s->from);
 }
 
-/* A frozen journal keeps the message itself, and the next start judges it again. */
-static bool needs_refusal(const struct mk_stanza *s)
+/* A failure of storage can take so long that the sender has gone, or hit her own handlers, which run before
+ * the message has a record. */
+static bool is_storage_error(const struct mk_stanza *error)
 {
-	return s->match == MK_M_MESSAGE && (s->awaited != MK_AWAITED_NOT || mk_stanza_is_kept(s)) &&
+	const struct mk_elem *e = mk_elem_child(mk_stanza_elem(error), "error", NULL);
+
+	return e != NULL && mk_elem_child(e, "internal-server-error", NULL) != NULL;
+}
+
+/* A frozen journal keeps the message itself, and the next start judges it again. */
+static bool needs_refusal(const struct mk_stanza *s, const struct mk_stanza *error)
+{
+	return s->match == MK_M_MESSAGE &&
+	       (s->awaited != MK_AWAITED_NOT || mk_stanza_is_kept(s) || is_storage_error(error)) &&
 	       is_from_client(s) && !mk_stanza_is_compact(s) && mk_message_has_content(s) &&
 	       !is_replayed_to_room(s) && !mk_journal_is_frozen();
 }
 
 void mk_send_refusal(struct mk_stanza **error, const struct mk_stanza *refused)
 {
-	if (needs_refusal(refused)) {
+	if (needs_refusal(refused, *error)) {
 		mk_refusal_mark(*error);
 		/* Its 'from' has not sent it, so a replay must not run that account's handlers. */
 		mk_stanza_set_stored(*error, true);

@@ -658,6 +658,18 @@ static void deliver_iq(struct mk_parcel *p, struct mk_domain *d, struct mk_entit
 	mk_parcel_free(p);
 }
 
+/* The outage that has caused a refusal may also keep its recipient's guards from reading her rules. She has
+ * written the message herself, so she gets its error without them. Takes p. */
+static __attribute__((noinline)) void deliver_refusal_anyway(struct mk_parcel *p)
+{
+	if (p->skips_guards) {
+		await_storage(p);
+		return;
+	}
+	p->skips_guards = true;
+	deliver(p, mk_entity_find(p->to));
+}
+
 static void deliver_then(struct mk_event *e, enum mk_verdict v)
 {
 	struct mk_parcel *p = e->arg;
@@ -670,6 +682,10 @@ static void deliver_then(struct mk_event *e, enum mk_verdict v)
 	if (is_storage_failure(e, v) && (p->stanza->flags & MK_STANZA_REPLAYED) &&
 	    p->stanza->match == MK_M_MESSAGE) {
 		await_storage(p);      /* it was acknowledged, and its sender may be gone */
+		return;
+	}
+	if (is_storage_failure(e, v) && mk_stanza_is_refusal(p->stanza)) {
+		deliver_refusal_anyway(p);
 		return;
 	}
 	if (is_storage_failure(e, v) && mk_outage_queue_add(p))
@@ -711,7 +727,8 @@ static __attribute__((noinline)) void run_redelivery(struct mk_event *ev, const 
 	const struct mk_dispatch *d)
 {
 	const struct mk_stanza *s = ev->ev.stanza;
-	bool has_passed_guards = (s->flags & MK_STANZA_REPLAYED) && mk_stage_of(s) == MK_STAGE_ACCEPTED;
+	bool has_passed_guards = p->skips_guards ||
+		((s->flags & MK_STANZA_REPLAYED) && mk_stage_of(s) == MK_STAGE_ACCEPTED);
 
 	ev->is_again = true;
 	ev->taken = (p->recheck & MK_RECHECK_PURGED_OFFLINE) || mk_stage_is_received(s, ev->ev.entity);
@@ -788,6 +805,8 @@ static void deliver(struct mk_parcel *p, struct mk_entity *e)
 	p->stanza = NULL;
 	if (MK_UNLIKELY(p->kind == &redeliveries))
 		run_redelivery(&ev, p, mk_dispatch(d->type));
+	else if (MK_UNLIKELY(p->skips_guards))
+		mk_event_run_from(&ev, mk_dispatch(d->type), MK_PRIO_AFTER_GUARDS);
 	else
 		mk_event_run(&ev, mk_dispatch(d->type));
 }

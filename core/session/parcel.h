@@ -55,6 +55,7 @@ struct mk_parcel {
 	bool is_refused;               /* by a session whose backlog is full    */
 	bool is_given_back;            /* mk_parcel_give_back                   */
 	bool is_once;                  /* of mk_send_once, and past its filter  */
+	bool skips_guards;             /* a refusal whose guards lack storage   */
 	uint8_t recheck;               /* enum mk_recheck (route/recheck.h)     */
 	uint8_t hops;                  /* how many nodes have forwarded it      */
 	mk_post_fn *post;              /* mk_entity_post's                      */

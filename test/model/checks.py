@@ -82,7 +82,7 @@ def order(story):
 
 def no_needless_errors(story):
     for m in story.model.messages:
-        if m.text in story.seen.bounced and not (m.may_bounce or m.may_vanish):
+        if m.text in story.seen.bounced and not (m.may_return or m.may_vanish):
             yield Failure("bounced", "%s: %s" % (describe(m), story.seen.bounced[m.text]))
 
 

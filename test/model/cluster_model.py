@@ -396,7 +396,7 @@ class ClusterModel(Model):
         self.network.has_hanging_database |= how != "refuses"
         self._storage_fails()
         for m in self.in_flight():
-            self._may_bounce(m)
+            m.error_waits |= m.text in self.orphans
         self._fault("database")
 
     def database_back(self):

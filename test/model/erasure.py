@@ -66,7 +66,7 @@ class ErasureModel(Model):
         self.waiting.pop(owner(device), None)
 
     def _sent(self, m):
-        if m.is_archived and not m.may_bounce and m.to != TEMPORARY:
+        if m.is_archived and not m.may_return and m.to != TEMPORARY:
             self.editable[owner(m.sender), m.to].append([m])
             if m.kind == "chat" and not self.sessions.keys() & devices_of(m.to):
                 self.waiting[m.to].add(m.text)
@@ -171,6 +171,7 @@ class ErasureModel(Model):
     def purge_offline(self, name):
         self._need_plugin("mam")
         need(self.accounts[name].exists and self.waiting[name])
+        self._drop_kept_errors(name)
         for text in self.waiting[name]:
             self._erase(text, name, ["live"], "purge_offline")
 

@@ -20,7 +20,7 @@ def missing_messages(story):
     model, wanted = story.model, collections.defaultdict(list)
     for m in checks.promised(story):
         is_kept = m.is_archived and m.kind != "private" and m.to != TEMPORARY
-        if not is_kept or m.may_bounce or m.may_have_expired:
+        if not is_kept or m.may_return or m.may_have_expired:
             continue
         for holder in [owner(m.sender), *m.recipients] if m.kind == "chat" else [m.to]:
             if Copy(m.text, holder, "archive" if holder in ACCOUNTS else "room archive") not in model.erased:

@@ -42,12 +42,18 @@ class Message:
     has_event: bool = True       # the event stream must report it as sent
     to_nobody: bool = False      # no account had the address
     may_bounce: bool = False
+    may_fail: bool = False       # it may bounce because storage fails, and that error is kept for its sender
+    error_waits: bool = False    # such an error may wait until her account has an available session
     may_vanish: bool = False     # it may have bounced, with an error that its sender has not read yet
     may_repeat: bool = False     # in a new session: one ended without acknowledging it, or the server crashed
     may_repeat_in_session: bool = False
     may_be_overtaken: bool = False  # by its sender's later ones: it was under way during a fault
     may_be_resent: bool = False  # it went to another server, and its own was killed: it may get a second id
     crashed: bool = False        # the server was killed later, so only an XEP-0198 ack is a promise
+
+    @property
+    def may_return(self):
+        return self.may_bounce or self.may_fail
 
     def excuse(self, account):
         self.recipients.discard(account)
@@ -182,9 +188,24 @@ class Model:
                 m.may_repeat_in_session |= self.mongooseim       # to a session without presence
             if m.sender == device and m.may_bounce:
                 m.may_vanish = True
+            if m.may_fail and (m.sender == device or (m.error_waits and owner(m.sender) == owner(device))):
+                m.error_waits = True
+                # Without acknowledgements, an error that was written to the connection counts as read.
+                m.may_vanish |= not session.sm and not clean
         for m in self.in_flight():
             if m.kind == "private" and m.to == owner(device):
                 m.may_bounce = m.may_vanish = True
+
+    def expect_kept_errors(self):
+        """Such an error is due once all sessions of its account are connected, and one is available."""
+        for m in self.messages if self.database_up and not self.stopped else ():
+            devices = [d for d in devices_of(owner(m.sender)) if d in self.sessions]
+            if self.available(owner(m.sender)) and all(map(self.is_connected, devices)):
+                m.error_waits = False
+
+    def _drop_kept_errors(self, account):
+        for m in self.messages:
+            m.may_vanish |= m.error_waits and owner(m.sender) == account
 
     def _update_pep(self):
         for device, session in self.sessions.items():
@@ -255,7 +276,7 @@ class Model:
     # ---- messages -----------------------------------------------------------
 
     def _message(self, kind, device, to):
-        m = Message(self._new_text("msg"), kind, device, to, self.epoch, may_bounce=not self.database_up,
+        m = Message(self._new_text("msg"), kind, device, to, self.epoch, may_fail=not self.database_up,
                     may_be_overtaken=not self.database_up)
         m.may_wake = {d for account in self.accounts.values() for d in account.push}
         self.messages.append(m)
@@ -532,7 +553,8 @@ class Model:
         self._update_pep()
 
     def _data_erased(self, name):
-        """For subclasses: `storage erase` or a removal has erased what is stored about the account."""
+        """`storage erase` or a removal has erased what is stored about the account."""
+        self._drop_kept_errors(name)
 
     def register(self, name):
         need(not self.accounts[name].exists and self.database_up)
@@ -594,8 +616,8 @@ class Model:
     def _storage_fails(self):
         self.database_up = False
         for m in self.in_flight():
-            m.may_bounce = m.may_be_overtaken = True
-            m.may_vanish |= m.sender not in self.sessions
+            m.may_fail = m.may_be_overtaken = True
+            m.error_waits |= m.sender not in self.sessions
             self._may_reach_next_owner(m)
         for m in self.messages:
             m.pushes.clear()

@@ -29,5 +29,5 @@ class Seen:
 
     def is_promised(self, message):
         """Whether the server has taken responsibility for the message, and has not returned it."""
-        return message.text not in self.bounced and not message.may_vanish and (
+        return message.text not in self.bounced and not (message.may_vanish or message.error_waits) and (
             message.text in self.acked or (message.text in self.handled and not message.crashed))

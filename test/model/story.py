@@ -153,6 +153,7 @@ class BaseStory:
     def verify(self, progress):
         deadline = time.monotonic() + self.patience
         self._release_held_messages()
+        self.model.expect_kept_errors()
         while True:
             self._fence_everything()
             for device in self.connected():

@@ -18,7 +18,8 @@ MK_BEGIN_DECLS
 
 /*
  * mk_send for an open error that a plugin has built as the answer to `refused`. It becomes a refusal if that
- * is a message with content from a client of this server, and may have been acknowledged. Takes *error.
+ * is a message with content from a client of this server, and may have been acknowledged or gets
+ * internal-server-error. Takes *error.
  */
 MK_API void mk_send_refusal(struct mk_stanza **error, const struct mk_stanza *refused);
 /* Clients, components and other servers can't send one. mk_stanza_storable is false for it. */

@@ -9,6 +9,7 @@ import pytest
 
 import mk
 from mk import name, text
+from mk.blocking import block
 from mk.component import Component, listen
 from mk.muc import Room, error
 from mk.sm import SmClient
@@ -208,3 +209,29 @@ def test_a_stop_waits_for_it(s, scene):
         time.sleep(1)
     assert text(scene.bob.until(lambda e: name(e) == "message"), "body") == "alert"
     stop.result()
+
+
+@pytest.mark.parametrize("is_managed", [False, True])
+@pytest.mark.parametrize("to", ["account", "room"])
+@pytest.mark.parametrize("failing", ["away", "unreadable.privacy_lists"])
+def test_the_error_of_an_outage_waits_for_a_sender_who_has_left(s, connect, is_managed, to, failing):
+    """After the restart, nobody's rules are in memory."""
+    alice, bob = s.account(), s.account()
+    for account in alice, bob:
+        block(connect(account, server=s), "spam.example")
+    s.restart()
+    with SmClient(s, alice) as script:
+        script.start().scram()
+        with storage(s, failing):
+            script.bind()
+            if is_managed:
+                script.enable(resume=False)
+            with hanging(s):
+                script.message(bob.jid if to == "account" else "alerts@conference." + s.domain, "alert",
+                               "chat" if to == "account" else "groupchat", "alert")
+                script.hang_up()
+                time.sleep(1)
+            time.sleep(10)
+    time.sleep(30)
+    again = connect(alice, server=s, presence="")
+    assert error(again.until(lambda e: e.get("id") == "alert")) == ("wait", "internal-server-error")
