@@ -228,7 +228,7 @@ static void queue_due(struct mk_wtimer *t)
 		/* The client sends the rest again when it resumes. */
 		mk_stream_shut(st, MK_CLOSE_LOST);
 	} else if ((st->flags & MK_ST_LOST) && mk_self->now - st->last_in >= HUNG_UP_USEC) {
-		mk_log(NULL, MK_WARN, "storage is too far behind to read the rest from a client that has gone",
+		mk_log(NULL, MK_WARN, "a departed client's input is dropped, as storage is too far behind",
 			"jid=%s", mk_jid_full(st->session->jid));
 		mk_stream_shut(st, MK_CLOSE_LOST);
 	} else {
