@@ -120,6 +120,21 @@ def test_hanging_storage_keeps_neither_stream_nor_session(s, scene, connect):
     assert error(again.until(lambda e: e.get("id") == "alert"))[1] == "not-acceptable"
 
 
+@pytest.mark.parametrize("can_resume", [False, True])
+def test_input_beyond_a_full_queue_does_not_keep_the_connection(s, connect, can_resume):
+    with SmClient(s, s.account()) as script:
+        script.login().enable(resume=can_resume)
+        script.answers = False
+        scene = Scene(s, connect, script)
+        with hanging(s):
+            scene.write("<message to='a@b'/>" * 1200)
+            script.hang_up()
+            began = time.monotonic()
+            script.expect_closed(timeout=310)
+            assert (time.monotonic() - began < 10) == can_resume
+            assert ("a departed client's input is dropped" in s.log()) != can_resume
+
+
 def test_hanging_storage_delays_a_replacing_login_only_briefly(s, scene):
     with mk.Client(s, scene.script.account) as successor:
         successor.start().scram()
