@@ -102,7 +102,7 @@ static int pack_slots(const struct mk_module *m, const struct mk_entity *e, cons
 	}
 	if (m == NULL && mk_session_credential(s) != 0)
 		pack_of_login(CREDENTIAL, mk_session_credential(s), p);
-	if (m == NULL && s != NULL && (s->flags & MK_SES_NO_TOKEN))
+	if (m == NULL && s != NULL && s->gets_no_token)
 		pack_of_login(NO_TOKEN, 1, p);
 	*has_any |= p->n != start;
 	mk_pack_part_end(p, mk_pack_part(p));          /* an empty one is the end */
@@ -401,7 +401,7 @@ static bool unpack_slot(struct mk_entity *e, struct mk_session *s, struct mk_unp
 		s->flags |= u->has_failed ? MK_SES_DAMAGED : 0;
 	}
 	if (s != NULL && mk_str_eq(plugin, NO_TOKEN))
-		s->flags |= MK_SES_NO_TOKEN;
+		s->gets_no_token = true;
 	if (i == NULL || slot < 0 || u->has_failed)
 		return true;
 	clear(e, s, (uint32_t)slot);

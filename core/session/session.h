@@ -73,7 +73,6 @@ enum mk_session_flag {
 	MK_SES_PACKED = 256,
 	MK_SES_COPIED = 512,           /* another node has a replica of it      */
 	MK_SES_INHERITED = 1024,       /* made from the copy of a lost node's   */
-	MK_SES_NO_TOKEN = 2048,        /* its login had MK_NOTE_NO_TOKEN        */
 	MK_SES_RESUMABLE = 4096,       /* mk_session_may_resume was called      */
 	MK_SES_BACKLOG = 8192,         /* session/backlog.c has a queue for it  */
 	MK_SES_PAUSED = 16384,         /* mk_session_pause                      */
@@ -86,6 +85,7 @@ struct mk_session {
 	uint8_t durability : 4;
 	bool has_ordered_request : 1;  /* one of its requests holds the entity  */
 	bool is_ending : 1;            /* mk_session_close_in_turn              */
+	bool gets_no_token : 1;        /* its login had MK_NOTE_NO_TOKEN        */
 	uint32_t refs;
 	uint32_t in_pending;           /* came in, in_then() has not seen them  */
 	struct mk_inst *keeper;        /* kept it when its stream broke         */

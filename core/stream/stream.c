@@ -482,9 +482,9 @@ static void transport_carry(struct mk_stream *st, struct mk_session *s)
 	mk_assert(st->session == NULL && st->phase != MK_PHASE_CLOSED);
 	mk_session_set_credential(s, mk_stream_credential(st));
 	if (mk_stream_noted(st, MK_NOTE_NO_TOKEN) != NULL)
-		s->flags |= MK_SES_NO_TOKEN;
+		s->gets_no_token = true;
 	else if (st->login != NULL)
-		s->flags &= (uint16_t)~MK_SES_NO_TOKEN;
+		s->gets_no_token = false;
 	st->session = mk_session_ref(s);
 }
 
