@@ -287,6 +287,8 @@ static void *worker_main(void *arg)
 	atomic_store_explicit(&w->busy_since, 0, memory_order_relaxed);
 	if (worker_fini != NULL)
 		worker_fini(w);
+	/* A timer that still runs may be thread-local, and then ends with this thread. */
+	mk_wheel_fini(&w->wheel);
 	mk_quiet_leave(&o->quiet);
 	mk_self = NULL;
 	return NULL;
