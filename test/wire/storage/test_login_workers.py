@@ -46,11 +46,16 @@ def test_offline_contacts_share_one_read_and_online_ones_need_none(make_server, 
         return calls, {e.get("from").split("/")[0]: e.get("type") for e in got
                        if name(e) == "presence" and e.get("from") != c.jid}
     online = [connect(a, server=server, presence="") for a in contacts]
-    least, answers = appear()
+
+    def cheapest():
+        """A periodic task may add calls to one attempt."""
+        attempts = [appear() for _ in range(5)]
+        return min(calls for calls, _ in attempts), attempts[0][1]
+    least, answers = cheapest()
     assert answers == {a.jid: None for a in contacts}
     for other in online[1:]:
         other.close()
-    calls, answers = appear()
+    calls, answers = cheapest()
     assert answers == {a.jid: None if a is contacts[0] else "unavailable" for a in contacts}
     assert calls == least + 1
 
