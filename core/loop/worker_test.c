@@ -136,6 +136,28 @@ static void see(struct mk_worker *w, void *arg)
 	(*seen)++;
 }
 
+static void never_fires(struct mk_wtimer *t)
+{
+	(void)t;
+	fail();
+}
+
+static void start_own_timer(struct mk_worker *w)
+{
+	static _Thread_local struct mk_wtimer timer;
+
+	(void)w;
+	mk_wtimer_start(&timer, 3600 * 1000, never_fires);
+}
+
+/* The C library keeps the memory of a few ended threads, and unmaps that of the others. */
+static void test_a_timer_in_a_workers_own_memory_may_run_at_the_stop(void **state)
+{
+	(void)state;
+	assert_int_equal(mk_workers_start(24, start_own_timer, NULL), 0);
+	mk_workers_stop();
+}
+
 static void test_start_call_stop(void **state)
 {
 	unsigned seen;
@@ -894,6 +916,7 @@ int main(void)
 		cmocka_unit_test(test_only_who_waits_is_kicked),
 		cmocka_unit_test(test_a_mailbox_keeps_each_senders_order),
 		cmocka_unit_test(test_start_call_stop),
+		cmocka_unit_test(test_a_timer_in_a_workers_own_memory_may_run_at_the_stop),
 		cmocka_unit_test(test_a_broadcast_wakes_a_worker_once_and_holds_up_no_other_post),
 		cmocka_unit_test(test_a_turn_has_an_order),
 		cmocka_unit_test(test_many_events_are_several_turns),
