@@ -83,6 +83,9 @@ static void check_target(void *arg, const struct mk_table_info *t)
 
 	if (c->result != 0 || !is_wanted(c, t) || c->what->replaces)
 		return;
+	/* A start writes these even if the backend gets no room or archive (retention/rooms.h). */
+	if (mk_streq(t->table->name, "rooms_backend") || mk_streq(t->table->name, "rooms_backend_seen"))
+		return;
 	for (const struct mk_note *n = c->notes; n != NULL; n = n->next)
 		if (is_about_target(c, n, t))
 			return;

@@ -140,6 +140,13 @@ def test_a_copy_raises_no_doubt(site, feature):
     assert pending(use(s, {**PLAIN, feature: "second"})) == [] and archived(s, s.room) == 1
 
 
+@pytest.mark.parametrize("feature", ["rooms", "archive"])
+def test_a_backend_that_was_named_too_early_takes_a_copy(site, feature):
+    s = use(use(site(PLAIN), {**PLAIN, feature: "second"}), PLAIN)
+    s.ctl("storage", "copy", "sqlite", "second", "--only", feature)
+    assert pending(use(s, {**PLAIN, feature: "second"})) == [] and archived(s, s.room) == 1
+
+
 def test_a_restore_ends_it(site):
     s = site(OWN)
     s.ctl("backup", s.path("backup"))
