@@ -200,7 +200,8 @@ static void put_self_service(struct draft *d)
 			d->kind == COMPANY ? "no" : "yes");
 	if ((d->parts & 1U << SETUP_KIND) && !(d->parts & 1U << SETUP_SELF_SERVICE) &&
 	    !is_enabled(s, "register", false) && !outline_has(s, "off", "register") &&
-	    !is_enabled(s, "account-page", true) && !is_enabled(s, "graphql", true))
+	    !is_enabled(s, "account-page", true) && !is_enabled(s, "graphql", true) &&
+	    !is_enabled(s, "http-api", true))
 		fputs(ONLY_INVITED, d->f);
 	if (d->kind == FAMILY && is_enabled(s, "mam", false) && !outline_has(s, "mam", "user_deletion") &&
 	    adds(d, SETUP_SELF_SERVICE))
