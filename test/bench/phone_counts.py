@@ -58,14 +58,15 @@ def counted(servers: Sequence[Meerkat], database: Database, work: Callable[[], o
                 "frames": sum(callgrind.calls(profile, *FRAME_WRITERS) for profile in profiles)}
 
 
-def configure(server: Meerkat) -> None:
-    server.config["server"].update(watchdog="1m", io_uring=False)
+def configure(server: Meerkat, workers: int) -> None:
+    server.config["server"].update(watchdog="1m", io_uring=False, workers=workers)
     if "cluster" in server.config:
         server.config["cluster"]["patience"] = 10
     callgrind.enable(server, from_start=False)
 
 
-def measure(build: str, database: Database, nodes: int, kinds: Sequence[str]) -> dict[str, Costs]:
+def measure(build: str, database: Database, nodes: int, kinds: Sequence[str],
+            workers: int = 1) -> dict[str, Costs]:
     """The costs of each of these kinds of message, and of a "login"."""
     phases, times = warm_up_phases(nodes, kinds), {}
     for kind in kinds:
@@ -76,7 +77,7 @@ def measure(build: str, database: Database, nodes: int, kinds: Sequence[str]) ->
     times["login"] = load.CIRCLE
     phases.append(load.phase("login", {"skip": nodes * load.CIRCLE, "concurrency": 1, "steps": ["login"]},
                              settle="3s"))
-    with phone_cluster.running(build, database, nodes, configure) as servers, \
+    with phone_cluster.running(build, database, nodes, lambda s: configure(s, workers)) as servers, \
             phone_cluster.phones(servers, people_of(nodes), *phases) as phones:
         phones.run_phase()
         phones.run_phase()
