@@ -8,14 +8,14 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include <meerkat/compact.h>
 #include <meerkat/hash.h>
 
 #include "pubsub.h"
-#include "sent.h"
 
-/* An id is the seq in hexadecimal, "-", the kind, and a random part. */
-enum { SEQ_DIGITS = 16, ID_LENGTH = SEQ_DIGITS + 2 + 8, NOTES_MAX = 1000 };
+/* An id is the seq in hexadecimal, "-", the kind, a hash of the node, and a random part. So a compact last
+ * item need not be parsed. */
+enum { SEQ_DIGITS = 16, NODE_AT = SEQ_DIGITS + 2, NODE_DIGITS = 8, ID_LENGTH = NODE_AT + NODE_DIGITS + 8 };
+enum { NOTES_MAX = 1000 };
 
 /* The latest item of one node that the session has got. */
 struct note {
@@ -31,33 +31,54 @@ struct notes {
 };
 static uint32_t slot;
 
-void crossing_mark(struct mk_stanza *message, enum crossing_kind kind, int64_t seq)
+/* The same on all nodes of a cluster. */
+static uint32_t hash_of(const char *node)
+{
+	return (uint32_t)mk_fnv64(MK_FNV64_INIT, mk_strz(node));
+}
+
+void crossing_mark(struct mk_stanza *message, enum crossing_kind kind, const char *node, int64_t seq)
 {
 	char id[ID_LENGTH + 1];
 
-	snprintf(id, sizeof id, "%016" PRIx64 "-%c%.8s", (uint64_t)seq, kind, mk_stanza_id(message));
+	snprintf(id, sizeof id, "%016" PRIx64 "-%c%08" PRIx32 "%.8s", (uint64_t)seq, kind, hash_of(node),
+		mk_stanza_id(message));
 	mk_stanza_set_id(message, id);
+}
+
+void crossing_unmark(struct mk_stanza *message)
+{
+	char id[40];
+
+	mk_token(id, sizeof id, 16);
+	mk_stanza_set_id(message, id);
+}
+
+static uint64_t read_hex(const char *text, int digits)
+{
+	uint64_t n = 0;
+
+	for (int k = 0; k < digits; k++)
+		n = n << 4 | ((unsigned)(text[k] <= '9' ? text[k] - '0' : text[k] - 'a' + 10) & 15);
+	return n;
 }
 
 /* 0 if the message is not of that kind. */
 static int64_t seq_of(const struct mk_stanza *message, enum crossing_kind kind)
 {
 	const char *id = mk_stanza_id(message);
-	uint64_t seq = 0;
 
 	if (id == NULL || strlen(id) != ID_LENGTH || id[SEQ_DIGITS] != '-' ||
 		id[SEQ_DIGITS + 1] != (char)kind)
 		return 0;
-	for (int k = 0; k < SEQ_DIGITS; k++)
-		seq = seq << 4 | ((unsigned)(id[k] <= '9' ? id[k] - '0' : id[k] - 'a' + 10) & 15);
-	return (int64_t)(seq & INT64_MAX);
+	return (int64_t)(read_hex(id, SEQ_DIGITS) & INT64_MAX);
 }
 
 /* ---- the notes of a session ------------------------------------------------------------------ */
 
-static struct note note_of(const struct mk_jid *owner, const char *node, int64_t seq, enum crossing_kind kind)
+static struct note note_of(const struct mk_jid *owner, uint64_t node, int64_t seq, enum crossing_kind kind)
 {
-	return (struct note){ mk_jid_hash(owner), mk_hash_str(mk_strz(node)), seq, kind, false };
+	return (struct note){ mk_jid_hash(owner), node, seq, kind, false };
 }
 
 static struct note *find(const struct notes *l, const struct note *like)
@@ -138,7 +159,8 @@ bool crossing_repeats_last(struct mk_inst *i, struct mk_session *s, const struct
 
 	if (l == NULL && !awaits_last)
 		return false;
-	const struct note event = note_of(ev->from, node, seq_of(ev->stanza, CROSSING_EVENT), CROSSING_EVENT);
+	const struct note event = note_of(ev->from, hash_of(node), seq_of(ev->stanza, CROSSING_EVENT),
+		CROSSING_EVENT);
 	struct note *had = find(l, &event);
 	const bool is_repeat = had != NULL && had->kind == CROSSING_LAST && had->seq == event.seq;
 
@@ -166,18 +188,8 @@ bool crossing_repeats_event(struct mk_inst *i, const struct mk_ev_stanza *ev)
 
 	if (!is_recent && (l == NULL || l->n == 0))
 		return false;
-	/* A last item is compact, and must not keep a tree until the client acknowledges it. */
-	struct mk_stanza *clone = mk_stanza_clone(ev->stanza);
-	const struct mk_elem *what = sent_content_of(clone);
-	/* One with headers answers a request to subscribe. */
-	const char *node = what != NULL && mk_stanza_child(clone, "headers", NS_SHIM) == NULL
-		? mk_elem_attr(what, "node")
-		: NULL;
-	const struct note last = note_of(ev->from, node, seq, CROSSING_LAST);
-
-	mk_stanza_unref(&clone);
-	if (node == NULL)
-		return false;
+	const struct note last = note_of(ev->from, read_hex(mk_stanza_id(ev->stanza) + NODE_AT, NODE_DIGITS),
+		seq, CROSSING_LAST);
 	struct note *had = find(l, &last);
 
 	if (had != NULL && had->kind == CROSSING_EVENT &&

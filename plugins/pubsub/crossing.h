@@ -15,7 +15,9 @@ enum crossing_kind { CROSSING_EVENT = 'e', CROSSING_LAST = 'l' };
 
 int crossing_load(struct mk_module *m);
 /* Changes the id of a new message about the item with that seq. Any thread. */
-void crossing_mark(struct mk_stanza *message, enum crossing_kind kind, int64_t seq);
+void crossing_mark(struct mk_stanza *message, enum crossing_kind kind, const char *node, int64_t seq);
+/* For a message that is to arrive even if it repeats an item. */
+void crossing_unmark(struct mk_stanza *message);
 
 /* The rest runs at the client's home. */
 

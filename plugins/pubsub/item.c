@@ -173,7 +173,7 @@ static void tell(struct call *c, const struct node *n, const struct item *item, 
 	if (has_item)
 		item_elem(mk_stanza_arena(s), items, n, item, n->config.has_payloads);
 	if (c->at.is_account)
-		crossing_mark(s, CROSSING_EVENT, item->seq);
+		crossing_mark(s, CROSSING_EVENT, n->name, item->seq);
 	event_send(c, n, &s);
 	/* In a node with one item, the new item implies that the old one is gone. */
 	if (l->n == l->replaced || n->config.when_full != FULL_RETRACTS || !n->config.tells_retract ||

@@ -713,7 +713,7 @@ struct mk_stanza *event_of_item(struct call *c, const struct node *n, const stru
 	item_elem(mk_stanza_arena(s), items, n, item, n->config.has_payloads);
 	mk_delay_add(mk_stanza_root(s), MK_STR_NONE, mk_uid_time(item->seq));
 	if (c->at.is_account)
-		crossing_mark(s, CROSSING_LAST, item->seq);
+		crossing_mark(s, CROSSING_LAST, n->name, item->seq);
 	return s;
 }
 
@@ -735,8 +735,10 @@ int event_last_now(struct call *c, const struct node *n, const struct mk_jid *to
 		err = event_of_last(c, n, &s);
 	if (s == NULL)
 		return err == REFUSED ? 0 : err;
-	if (c->at.is_account)
+	if (c->at.is_account) {
 		add_subids(s, subid);
+		crossing_unmark(s);
+	}
 	mk_send_to(s, to);
 	mk_stanza_unref(&s);
 	return 0;
