@@ -215,7 +215,7 @@ int invite_delete_resets(struct mk_store *st, const struct mk_jid *user)
 int invite_use(struct mk_store *st, struct mk_str domain, const char *token, int n)
 {
 	struct mk_value row[C_COUNT];
-	struct invite v;
+	struct invite v = { 0 };
 	int r = -MK_EAGAIN;
 
 	/* Again if somebody else used it meanwhile. */

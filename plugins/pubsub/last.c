@@ -156,6 +156,8 @@ static void batch_done(struct mk_inst *i, struct last_read *r, bool is_read)
 /* Reads what the waiting clients want, and again the items that old has. old may be NULL. */
 static void load_begin(struct mk_inst *i, struct load *l, const struct account *old)
 {
+	const struct mk_jid *client = l->waiting->client;
+
 	for (uint32_t k = 0; old != NULL && k < old->n; k++)
 		if (old->v[k].is_loaded)
 			last_read_want(&l->read, old->v[k].node);
@@ -165,7 +167,7 @@ static void load_begin(struct mk_inst *i, struct load *l, const struct account *
 	l->read.result = NULL;
 	l->is_stale = false;
 	l->tries++;
-	last_batch_read(i, &l->read, l->waiting->client, batch_done);
+	last_batch_read(i, &l->read, client, batch_done);
 }
 
 /* ---- giving ---------------------------------------------------------------------------------- */
