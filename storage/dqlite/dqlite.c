@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include <meerkat/backup.h>
+#include <meerkat/table_home.h>
 
 #define COMPLAINT_TIME (5000 * MS)
 #define AGAIN_TIME     (1000 * MS)     /* for each further db_open while the core waits */
@@ -260,7 +261,8 @@ static const char *refuses(const void *conf, const struct mk_table *t)
 {
 	const char *feature = mk_table_feature(t);
 
-	if (((const struct dqlite_conf *)conf)->max_size != 0 ||
+	/* The daemon has a small table of that feature even if no plugin keeps archives. */
+	if (((const struct dqlite_conf *)conf)->max_size != 0 || (mk_table_traits(t) & MK_HOME_REGION) ||
 	    !(mk_streq(feature, "archive") || mk_streq(feature, "search")))
 		return NULL;
 	return "it keeps all data in memory, and holds archives only if its setting max_size limits them";
