@@ -38,8 +38,10 @@ void mk_call_size_note(struct mk_call_size *s, unsigned rows, int64_t usec, bool
 	}
 	/* The failure may have been an outage. */
 	s->safe_usec = least(s->safe_usec + s->safe_usec / 16, SAFE_MAX);
-	if (rows >= FEW_ROWS)
-		s->row_nsec = usec * 1000 / rows;
+	if (rows >= FEW_ROWS) {
+		s->batch_rows += rows;
+		s->batch_usec += usec;
+	}
 	if (rows < least(s->rows, USUAL_ROWS))
 		return;
 
@@ -48,4 +50,11 @@ void mk_call_size_note(struct mk_call_size *s, unsigned rows, int64_t usec, bool
 
 	wanted = least(wanted, most(s->rows, 2 * (int64_t)rows));
 	s->rows = (unsigned)most(least(wanted, MK_CALL_ROWS_MAX), FEW_ROWS);
+}
+
+void mk_call_size_end_batch(struct mk_call_size *s)
+{
+	if (s->batch_rows != 0)
+		s->row_nsec = s->batch_usec * 1000 / s->batch_rows;
+	s->batch_rows = s->batch_usec = 0;
 }

@@ -377,5 +377,8 @@ bool mk_writers_write(struct mk_writers *ws, struct mk_store *st, struct mk_appe
 		ws->has_failed = !write_split(ws, st, rows, n, 1 + further);
 		mk_conns_end_loan(ws->b->conns);
 	}
+	pthread_mutex_lock(&ws->lock);
+	mk_call_size_end_batch(&ws->size);
+	pthread_mutex_unlock(&ws->lock);
 	return !ws->has_failed;
 }
