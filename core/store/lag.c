@@ -50,6 +50,15 @@ void mk_lag_note(struct mk_store_backend *b, bool has_failed)
 	}
 }
 
+/* is_behind changes only when a batch ends, which can take long on a very slow database server. */
+static bool is_limiting(const struct mk_store_backend *b)
+{
+	return b->open_until == 0 &&
+		(b->is_behind ||
+			(b->conns != NULL && !b->is_read_only && !mk_usage_is_full(b) &&
+				mk_lag_of(b) >= 2 * BEHIND_USEC));
+}
+
 bool mk_store_capacity(unsigned index, struct mk_store_capacity *out)
 {
 	if (index >= mk_store_backend_count())
@@ -61,7 +70,7 @@ bool mk_store_capacity(unsigned index, struct mk_store_capacity *out)
 		.threads = b->threads,
 		.connections = b->conns != NULL ? mk_conns_limit(b->conns) : 0,
 		.has_several_writers = (b->caps & MK_CAP_PARALLEL_APPEND) != 0,
-		.lag = b->is_behind && b->open_until == 0 ? mk_lag_of(b) : 0,
+		.lag = is_limiting(b) ? mk_lag_of(b) : 0,
 		.congested_at = b->pool != NULL ? mk_pool_congested_at(b->pool) : 0 };
 	return true;
 }

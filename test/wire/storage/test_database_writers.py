@@ -102,6 +102,18 @@ def test_a_batch_that_outlasts_the_time_limit_is_written_in_parts(make_server, c
     assert all_bodies(others[0]) == [str(n) for n in range(50)]
 
 
+def test_check_does_not_wait_for_the_end_of_a_very_slow_batch(make_server, connect):
+    s = on_postgres(make_server, statement_timeout="1m")
+    sender, other = (connect(s.account(), server=s, presence="") for _ in range(2))
+    send(sender, [other], 1)
+    await_rows(s)
+    slow_down(s, 1)
+    send(sender, [other], 10)
+    time.sleep(12)
+    assert ["messages wait" in row["finding"] for row in limits(s)] == [True]
+    await_rows(s)
+
+
 def test_check_the_log_and_a_metric_say_when_storage_is_the_limit(make_server, connect):
     s = on_postgres(make_server, connections=2)
     sender, other = (connect(s.account(), server=s, presence="") for _ in range(2))
