@@ -11,6 +11,7 @@
 #include <meerkat/async.h>
 #include <meerkat/account.h>
 #include <meerkat/credential.h>
+#include <meerkat/person.h>
 #include <meerkat/rights.h>
 #include <meerkat/svc/client-certificates.h>
 
@@ -410,13 +411,12 @@ static bool may_change(struct mk_iq_req *r)
 {
 	struct mk_session *s = mk_iq_session(r);
 	const struct shown *shown = s != NULL ? mk_session_slot_peek(s, slot) : NULL;
-	struct mk_stream *st = s != NULL ? mk_session_stream(s) : NULL;
 
 	if (shown != NULL && !shown->may_manage)
 		mk_iq_error(r, MK_ERR_FORBIDDEN, "This certificate may not manage certificates.");
 	else if (mk_iq_credential(r) != 0)
 		mk_iq_error(r, MK_ERR_FORBIDDEN, MK_CREDENTIAL_FORBIDDEN);
-	else if (st == NULL || !mk_stream_is_encrypted(st))
+	else if (s == NULL || !mk_session_is_encrypted(s))
 		mk_iq_error(r, MK_ERR_POLICY_VIOLATION, "This needs a connection with TLS.");
 	else
 		return true;

@@ -44,6 +44,8 @@ int64_t mk_session_credential(const struct mk_session *s)
 	return h != NULL ? h->id : 0;
 }
 
+bool mk_session_is_encrypted(const struct mk_session *s) { return s->was_encrypted; }
+
 bool mk_session_gets_no_token(const struct mk_session *s) { return s->gets_no_token; }
 
 void mk_session_set_credential(const struct mk_session *s, int64_t id)

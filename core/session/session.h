@@ -85,6 +85,7 @@ struct mk_session {
 	uint8_t durability : 4;
 	bool has_ordered_request : 1;  /* one of its requests holds the entity  */
 	bool is_ending : 1;            /* mk_session_close_in_turn              */
+	bool was_encrypted : 1;        /* its last stream                       */
 	bool gets_no_token : 1;        /* its login had MK_NOTE_NO_TOKEN        */
 	uint32_t refs;
 	uint32_t in_pending;           /* came in, in_then() has not seen them  */

@@ -485,6 +485,7 @@ static void transport_carry(struct mk_stream *st, struct mk_session *s)
 		s->gets_no_token = true;
 	else if (st->login != NULL)
 		s->gets_no_token = false;
+	s->was_encrypted = mk_stream_is_encrypted(st);
 	st->session = mk_session_ref(s);
 }
 

@@ -12,6 +12,7 @@
 #include <meerkat/auth.h>
 #include <meerkat/credential.h>
 #include <meerkat/password.h>
+#include <meerkat/person.h>
 #include <meerkat/plugin.h>
 #include <meerkat/rate.h>
 #include <meerkat/removal.h>
@@ -702,8 +703,7 @@ static enum mk_verdict on_change(struct mk_inst *i, struct mk_iq_req *r)
 	/* So that the client is not told to repair a request that is forbidden anyway. */
 	if (!c->password_change)
 		return fail(r, MK_ERR_NOT_ALLOWED, NULL);
-	if (!c->without_tls && (s == NULL || mk_session_stream(s) == NULL ||
-	                        !mk_stream_is_encrypted(mk_session_stream(s))))
+	if (!c->without_tls && (s == NULL || !mk_session_is_encrypted(s)))
 		return fail(r, MK_ERR_NOT_AUTHORIZED, "TLS is needed");
 	if (user.n == 0 || password.n == 0)
 		return fail(r, MK_ERR_BAD_REQUEST, "username and password are needed");

@@ -55,6 +55,8 @@ MK_API uint64_t mk_people_count_missing(struct mk_str domain);
 /* Since 1.72: whether the login that has opened s, or resumed it last, had that note. On the worker of s. */
 struct mk_session;
 MK_API bool mk_session_gets_no_token(const struct mk_session *s);
+/* Since 1.72: mk_stream_is_encrypted for its last stream, which may end before a request is handled. */
+MK_API bool mk_session_is_encrypted(const struct mk_session *s);
 /* The core sets this note if the login rests on such a source: when the real login was, in ms since 1970. */
 #define MK_NOTE_REAL_LOGIN "real-login"
 /*

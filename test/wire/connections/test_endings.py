@@ -9,6 +9,7 @@ import pytest
 
 import mk
 from mk import name, text
+from mk.backends import metric
 from mk.blocking import block
 from mk.component import Component, listen
 from mk.muc import Room, error
@@ -128,10 +129,14 @@ def test_input_beyond_a_full_queue_does_not_keep_the_connection(s, connect, can_
         scene = Scene(s, connect, script)
         with hanging(s):
             scene.write("<message to='a@b'/>" * 1200)
-            script.hang_up()
-            began = time.monotonic()
-            script.expect_closed(timeout=310)
-            assert (time.monotonic() - began < 10) == can_resume
+            time.sleep(1)
+            before = metric(s, "streams_open")
+            script.reset()
+            scene.bob.message(script.jid, "a write finds that it has left")
+            time.sleep(10)
+            assert metric(s, "streams_open") == before - can_resume
+            time.sleep(300)
+            assert metric(s, "streams_open") == before - 1
             assert ("a departed client's input is dropped" in s.log()) != can_resume
 
 
@@ -250,3 +255,20 @@ def test_the_error_of_an_outage_waits_for_a_sender_who_has_left(s, connect, is_m
     time.sleep(30)
     again = connect(alice, server=s, presence="")
     assert error(again.until(lambda e: e.get("id") == "alert")) == ("wait", "internal-server-error")
+
+
+@pytest.mark.parametrize("tls", ["direct", None])
+def test_a_password_change_needs_the_tls_that_its_client_had(s, connect, tls):
+    account = s.account()
+    c = mk.Client(s, account)
+    c.start(tls) if tls else c.connect(s.port_plain).open()
+    c.scram()
+    c.bind()
+    with hanging(s):
+        c.send("<iq type='set' id='v'><vCard xmlns='vcard-temp'><FN>Alerts</FN></vCard></iq>"
+               "<iq type='set' id='p'><query xmlns='jabber:iq:register'><username>%s</username>"
+               "<password>the next secret</password></query></iq>" % account.user)
+        c.hang_up()
+        time.sleep(1)
+    time.sleep(5)
+    connect(mk.Account(account.user, account.domain, "the next secret") if tls else account, server=s).ping()
