@@ -137,12 +137,11 @@ int mk_delays_refresh(struct mk_store *st, struct mk_former **causes)
 	/* Plugins must have the greater values before deletions begin in a domain. */
 	if (settings < 0 || (mk_delay_plugins_are_stale() && !on_main(mk_delay_update_plugins, NULL)))
 		return -MK_EAGAIN;
-	pthread_mutex_lock(&refreshing);
-	const int domains = mk_delay_domains_refresh(st, &found);
-	pthread_mutex_unlock(&refreshing);
-	/* These tables may be in other backends, whose failure must not hold up the rest. */
+	/* These tables may be in other backends, whose failure must not hold up the rest. They are read
+	 * first, because a job that holds the entries of very many domains may not read more. */
 	const bool lacks_rooms = mk_rooms_refresh(st) < 0;
 	pthread_mutex_lock(&refreshing);
+	const int domains = mk_delay_domains_refresh(st, &found);
 	log_changes(mk_store_arena(st));
 	pthread_mutex_unlock(&refreshing);
 	if (settings == 0 && domains == 0)
