@@ -156,6 +156,8 @@ class ClusterModel(Model):
         self.database_up = self.network.has_storage()
         if not self.database_up:
             self.sessions[device].pep.clear()
+            for m in self.messages:
+                m.may_be_overtaken |= m.to == owner(device)       # it may wait in storage
 
     def resume(self, device, node=None):
         super().resume(device)
