@@ -97,7 +97,8 @@ static const char *refusal(const struct mk_self_service_request *r, enum mk_self
 int mk_self_service_check(const struct mk_self_service_request *r, enum mk_self_service_way way,
 	const char **why_out)
 {
-	struct mk_self_service_request q = { sizeof q, r->action, r->account, NULL };
+	struct mk_self_service_request q = { sizeof q, r->action, r->account, NULL,
+		way == MK_SELF_BY_COMMAND };
 
 	if (r->action == MK_SELF_DELETION || r->action == MK_SELF_INVITATION)
 		*why_out = mk_self_service_allows(r->account, r->action) ? NULL : MK_SELF_SERVICE_IS_OFF;
@@ -108,10 +109,12 @@ int mk_self_service_check(const struct mk_self_service_request *r, enum mk_self_
 	/* An empty password is malformed, which the caller reports. */
 	if (r->action != MK_SELF_PASSWORD_CHANGE || r->password == NULL || *r->password == '\0')
 		return 0;
-	*why_out = refusal(r, way);
+	q.password = r->password;
+	*why_out = refusal(&q, way);
 	if (*why_out != NULL)
 		return -MK_EINVAL;
 	q.action = MK_SELF_PASSWORD_COUNT;
+	q.password = NULL;
 	*why_out = mk_self_service_refusal(NULL, MK_SELF_SERVICE_IN_BAND, &q);
 	return *why_out != NULL ? -MK_ELIMIT : 0;
 }

@@ -27,7 +27,12 @@ static const char *refusal(struct mk_inst *i, const struct mk_self_service_reque
 	if ((r->action == MK_SELF_PASSWORD_CHANGE && !c->password_change) ||
 	    (r->action == MK_SELF_REMOVAL && !c->removal))
 		return MK_SELF_SERVICE_IS_OFF;
-	return NULL;
+	/* People choose passwords on the page as they do in an app, so the same defaults apply. */
+	const struct mk_self_service_request as_in_app = { sizeof as_in_app, r->action, r->account,
+		r->password, false };
+
+	return r->password != NULL ? mk_self_service_refusal(NULL, MK_SELF_SERVICE_IN_BAND, &as_in_app)
+		: NULL;
 }
 
 static void requirements(struct mk_requirements *r, const void *conf)

@@ -35,6 +35,7 @@
 #define TOO_MANY      "too many registrations; try again later"
 /* For each registration that the limits allow. An attempt with a taken name reveals an account. */
 #define ATTEMPTS 10
+#define DEFAULT_PASSWORD_MIN 8
 
 #define NS         "jabber:iq:register"
 #define NS_FEATURE "http://jabber.org/features/iq-register"
@@ -67,8 +68,9 @@ static const struct mk_conf_item items[] = {
 		"Lets users remove their accounts, with everything that is stored for them."),
 	MK_CONF_B(struct register_conf, without_tls, "no",
 		"Accepts new passwords over connections without TLS, too."),
-	MK_CONF_I(struct register_conf, password_min, "8", "1..256",
-		"Smallest length of a password, in characters."),
+	MK_CONF_I(struct register_conf, password_min, NULL, "1..256",
+		"Smallest length of a password, in characters. Not set: 8, which applies to REST and GraphQL "
+		"only with the plugin account-page or with password_strength."),
 	MK_CONF_I(struct register_conf, password_strength, "0", "0..1000",
 		"Smallest entropy of a password in bits, estimated from its length and kinds of "
 		"characters. 32 is weak, 64 is good."),
@@ -117,13 +119,18 @@ static const struct mk_metric *const metrics[] = { &metric_registered, &metric_r
 
 /* ---- what both sides need ------------------------------------------------------------- */
 
+static int64_t password_min(const struct register_conf *c)
+{
+	return c->password_min != 0 ? c->password_min : DEFAULT_PASSWORD_MIN;
+}
+
 static enum mk_registration_result judge_password(const struct register_conf *c, struct mk_str p)
 {
 	int64_t n = 0;
 
 	for (size_t i = 0; i < p.n; i++)
 		n += ((unsigned char)p.p[i] & 0xc0) != 0x80;
-	if (n < c->password_min)
+	if (n < password_min(c))
 		return MK_REGISTRATION_PASSWORD_SHORT;
 	if (p.n > MK_PASSWORD_MAX)
 		return MK_REGISTRATION_PASSWORD_LONG;
@@ -510,7 +517,7 @@ static bool web_is_open_for(struct mk_inst *i, const char *address, bool is_encr
 
 static int64_t web_password_min(struct mk_inst *i)
 {
-	return ((const struct register_conf *)mk_inst_conf(i))->password_min;
+	return password_min(mk_inst_conf(i));
 }
 
 static enum mk_registration_result web_submit(struct mk_inst *i, struct mk_store *st,
@@ -579,7 +586,7 @@ static int tell(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 static bool is_allowed(struct mk_iq_req *r, enum mk_self_service_action action, const char *password)
 {
 	struct mk_jid *user = mk_jid_to_bare(mk_iq_from(r));
-	const struct mk_self_service_request request = { sizeof request, action, user, password };
+	const struct mk_self_service_request request = { sizeof request, action, user, password, false };
 	const char *why;
 	const int err = mk_self_service_check(&request, MK_SELF_BY_STANZA, &why);
 
@@ -764,6 +771,9 @@ static const char *self_service_refusal(struct mk_inst *i, const struct mk_self_
 	if ((r->action == MK_SELF_PASSWORD_CHANGE && !c->password_change) ||
 	    (r->action == MK_SELF_REMOVAL && !c->removal))
 		return MK_SELF_SERVICE_IS_OFF;
+	if (r->size > offsetof(struct mk_self_service_request, skips_defaults) && r->skips_defaults &&
+	    c->password_min == 0 && c->password_strength == 0)
+		return NULL;
 	return r->password != NULL && password_error(c, mk_strz(r->password), &text) != 0 ? text : NULL;
 }
 static const struct mk_self_service_svc self_service = { sizeof self_service, self_service_refusal, true };

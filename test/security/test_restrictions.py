@@ -11,7 +11,7 @@ import mk
 from mk import plugins
 from mk.graphql import GraphQL
 from mk.light import LIGHT
-from support.ways_in import ACTS, User
+from support.ways_in import ACTS, REGISTER, User
 
 # With these settings, a user may do everything.
 OPEN = {"http-api": {"accounts": True}, "mam": {"user_deletion": True}, "invite": {"accounts": True},
@@ -150,6 +150,21 @@ def test_a_stopped_plugin_restricts_until_the_configuration_changes(site):
     assert not removes()
     site.configure({}, "register", "absent")
     assert removes()
+
+
+@pytest.mark.parametrize("settings, has_page, works", [
+    ({}, False, True), ({}, True, False), ({"password_min": 8}, False, False)])
+def test_the_default_length_of_passwords_binds_the_apis_only_with_the_page(site, settings, has_page, works):
+    """As in version 0.3.0, whose programs may set shorter ones."""
+    site.configure({"register": settings}, "account-page", "running" if has_page else "absent")
+    for way, is_accepted in ("xmpp", False), ("rest", works), ("graphql", works):
+        user = User(site.server)
+        change = {
+            "xmpp": lambda u: u.iq(REGISTER % "<username>%s</username><password>1234567</password>" % u.jid),
+            "rest": lambda u: u.command("rest", "PUT", "/accounts/ME/password", {"password": "1234567"}),
+            "graphql": lambda u: u.graphql('mutation { account { changePassword(newPassword: "1234567") } }')}
+        assert change[way](user) == is_accepted, way
+        user.client.kill()
 
 
 def test_a_rate_of_the_firewall_counts_all_ways_together(site):

@@ -52,7 +52,7 @@ static int account_jid(struct mk_cmd *c, const struct mk_jid **out)
 static int check_self_service(struct mk_cmd *c, enum mk_self_service_action action)
 {
 	const struct mk_self_service_request r = { sizeof r, action, mk_cmd_asked_by(c)->account,
-		action == MK_SELF_PASSWORD_CHANGE ? mk_cmd_arg(c, "password") : NULL };
+		action == MK_SELF_PASSWORD_CHANGE ? mk_cmd_arg(c, "password") : NULL, false };
 	const char *why;
 	const int err = r.account != NULL ? mk_self_service_check(&r, MK_SELF_BY_COMMAND, &why) : 0;
 
@@ -280,7 +280,7 @@ COMMAND_FOR(MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT | MK_CMD_FOR_LIMITED, MK_CMD_
 
 static bool is_self_service(const struct mk_jid *account, enum mk_self_service_action action)
 {
-	const struct mk_self_service_request r = { sizeof r, action, account, NULL };
+	const struct mk_self_service_request r = { sizeof r, action, account, NULL, false };
 	const char *why;
 
 	return mk_self_service_check(&r, MK_SELF_BY_COMMAND, &why) == 0;
