@@ -262,6 +262,7 @@ struct mk_stream *mk_stream_unpack(struct mk_session *s, struct mk_unpack *u)
 		return NULL;
 	st->domain = s->entity->domain;
 	st->jid = mk_jid_ref(s->entity->jid);
+	s->was_encrypted = mk_stream_is_encrypted(st);
 	st->session = mk_session_ref(s);
 	mk_stream_block(st);
 	return st;

@@ -48,6 +48,15 @@ def test_operators_see_the_same_sessions(s, connect):
     assert online(s) == {alice.jid}
 
 
+def test_a_session_keeps_its_tls_for_a_password_change(s, connect):
+    account = s.account()
+    c = connect(account, server=s)
+    upgrade(s)
+    c.send("<iq type='set' id='p'><query xmlns='jabber:iq:register'><username>%s</username>"
+           "<password>the next secret</password></query></iq>" % account.user)
+    assert c.until(lambda e: e.get("id") == "p").get("type") == "result"
+
+
 def test_a_page_in_a_browser_stays_connected(make_server, connect):
     """RFC 7395, in clear and with TLS."""
     s = make_server(start=False)
