@@ -19,6 +19,13 @@
 #define MK_PORTABLE_EXISTING "meerkat-existing"
 /* With the value "true" on <user/>: the password is the real one, although it is the account's name. */
 #define MK_PORTABLE_REAL_PASSWORD "meerkat-real-password"
+/* On <user/> or <room/>, for holder.c. CREATED changes when the source creates the name anew; REVISION does
+ * then, and at other times too. ARCHIVE identifies its archive. OLDEST is the time of the oldest message that
+ * the source has archived for it, in ms since 1970, or 0 if it has none. */
+#define MK_PORTABLE_CREATED  "meerkat-created"
+#define MK_PORTABLE_REVISION "meerkat-revision"
+#define MK_PORTABLE_ARCHIVE  "meerkat-archive"
+#define MK_PORTABLE_OLDEST   "meerkat-oldest"
 /* Of <suspended>REASON</suspended> in <user/>. */
 #define MK_PORTABLE_NS_ACCOUNT "urn:meerkat:portable:account"
 

@@ -19,6 +19,7 @@ meerkat_convert_SOURCES += plugins/portable/convert/groups.c plugins/portable/co
 meerkat_convert_SOURCES += plugins/portable/convert/sqlite.c plugins/portable/convert/sqlite.h \
 	plugins/portable/convert/hsqldb.c plugins/portable/convert/openfire_db.c
 meerkat_convert_SOURCES += plugins/portable/convert/riak.c $(riak_client)
+meerkat_convert_SOURCES += plugins/portable/convert/holders.c
 # The readers of remote databases share their protocol code with the backends in storage/.
 meerkat_convert_CPPFLAGS = $(CORE_CPPFLAGS) -I$(srcdir)
 meerkat_convert_CFLAGS = $(CORE_CFLAGS) $(SQLITE_CFLAGS) $(ZLIB_CFLAGS)

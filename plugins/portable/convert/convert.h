@@ -259,6 +259,15 @@ void put_tokens(struct mk_arena *a, const char *host, const char *name);
 /* Before any host. The columns behind domain and "": host type, status, the keys of its password. */
 void put_domains(struct rows *r);
 
+/* ---- holders.c ------------------------------------------------------------------------------------ */
+
+/* The columns behind domain and name: an attribute such as MK_PORTABLE_CREATED, and its value. The value of
+ * MK_PORTABLE_OLDEST is a key of the archive. These rows add no account or room to the document. */
+extern struct rows holders_of_accounts, holders_of_rooms;
+/* Sets those attributes on the tag of an account or a room. */
+void set_holder(struct mk_elem *tag, struct rows *r, const char *host, const char *name);
+void holders_end(void);
+
 /* ---- nodes.c -------------------------------------------------------------------------------------- */
 
 /* Writes the nodes of the account or service that is open. */

@@ -34,6 +34,10 @@ static void begin(const char *jid, bool is_existing)
 	mk_elem_set(tag, "jid", jid);
 	if (is_existing)
 		mk_elem_set(tag, MK_PORTABLE_EXISTING, "true");
+	const char *at = strchr(jid, '@');
+	if (at != NULL)
+		set_holder(tag, &holders_of_rooms, at + 1,
+			mk_arena_strndup(room.arena, jid, (size_t)(at - jid)));
 	out_user(tag);
 	room.form = mk_form_add(mk_elem_new(room.arena, "form", ""), "submit", NS_MUC "#roomconfig");
 	room.people = mk_elem_new(room.arena, "query", NS_MUC "#admin");

@@ -23,6 +23,7 @@ struct dialect {
 	const char *text_hex;          /* of a text's bytes                     */
 	const char *hex, *nothing;
 	const char *columns, *tables;  /* as those of information_schema        */
+	const char *instant;           /* a TIMESTAMP as text, whatever the session's time zone */
 	const char *quoted;            /* the name of a table                   */
 };
 #define CATALOG(schema) .columns = "information_schema.columns WHERE table_schema = " schema, \
@@ -33,18 +34,19 @@ static const struct dialect pgsql = {
 	.ordered = "(%s) COLLATE \"C\"", .local = "split_part(%s, '@', 1)", .host = "split_part(%s, '@', 2)",
 	.joined = "string_agg(%s, chr(1))", .list = "string_agg(%s, ',')", .hex = "encode(%s, 'hex')",
 	.nothing = "''::text", CATALOG("ANY (current_schemas(false))"), .quoted = "\"%s\"",
+	.instant = "to_char(%s, 'YYYYMMDDHH24MISSUS')",
 	.text_hex = "encode(convert_to(%s, 'UTF8'), 'hex')",
 };
 static const struct dialect mysql = {
 	.ordered = "CONVERT(%s USING utf8mb4) COLLATE utf8mb4_bin", .local = "SUBSTRING_INDEX(%s, '@', 1)",
 	.host = "SUBSTRING_INDEX(%s, '@', -1)", .joined = "GROUP_CONCAT(%s SEPARATOR '\x01')",
 	.list = "GROUP_CONCAT(%s SEPARATOR ',')", .hex = "HEX(%s)", .nothing = "''", CATALOG("DATABASE()"),
-	.quoted = "`%s`", .text_hex = "HEX(%s)",
+	.quoted = "`%s`", .text_hex = "HEX(%s)", .instant = "UNIX_TIMESTAMP(%s)",
 };
 static const struct dialect sqlite = {
 	.ordered = "%s", .local = "split_part(%s, '@', 1)", .host = "split_part(%s, '@', 2)",
 	.joined = "group_concat(%s, char(1))", .list = "group_concat(%s, ',')", .hex = "hex(%s)",
-	.nothing = "''", .quoted = "[%s]", .text_hex = "hex(%s)", .tables = SQLITE_TABLES,
+	.nothing = "''", .quoted = "[%s]", .text_hex = "hex(%s)", .tables = SQLITE_TABLES, .instant = "%s",
 	.columns = "(SELECT table_name, name column_name, type data_type FROM " SQLITE_TABLES
 		", pragma_table_info(table_name))",
 };
@@ -550,6 +552,56 @@ static void open_common(void)
 	}
 }
 
+/* ---- who holds a name ------------------------------------------------------------------------- */
+
+/* Adds the rows of one attribute to a UNION, if the database has the column that it needs. */
+static void add_sign(struct mk_buf *all, const char *column, const char *owner, const char *attribute,
+	const char *value, const char *table)
+{
+	if (has(column))
+		mk_buf_printf(all, "%sSELECT %s, '%s' k, concat(%s) v FROM %s x",
+			all->n != 0 ? " UNION ALL " : "", owner, attribute, value, table);
+}
+
+static void open_signs(struct rows *r, struct mk_buf *all)
+{
+	if (all->n != 0)
+		rows_from(r, "s.h", "s.u", "s.k, s.v", as("(%s) s", mk_buf_z(all)), "s.k, s.v");
+	mk_buf_free(all);
+}
+
+/* Each minimum is the first entry of an index. Both servers write a room's row anew when the room changes. */
+static void open_holders(void)
+{
+	const char *user = as("%s h, x.username u", host_of_x), *box = "x.server h, x.user_name u";
+	const char *oldest = mk_arena_printf(forever, "coalesce((SELECT min(m.timestamp) FROM archive m "
+		"WHERE m.username = %%s%s), 0)", same_server("m"));
+	struct mk_buf accounts = { 0 }, rooms = { 0 };
+
+	add_sign(&accounts, "users.created_at", user, MK_PORTABLE_CREATED, as(sql->instant, "x.created_at"),
+		"users");
+	add_sign(&accounts, "archive.username", user, MK_PORTABLE_OLDEST, as(oldest, "x.username"), "users");
+	add_sign(&accounts, "mam_server_user.id", box, MK_PORTABLE_ARCHIVE, "x.id", "mam_server_user");
+	add_sign(&accounts, "mam_message.user_id", box, MK_PORTABLE_OLDEST,
+		"coalesce((SELECT min(m.id) FROM mam_message m WHERE m.user_id = x.id), 0)",
+		"mam_server_user");
+	open_signs(&holders_of_accounts, &accounts);
+	add_sign(&rooms, "muc_light_rooms.id", "x.lserver h, x.luser u", MK_PORTABLE_CREATED, "x.id",
+		"muc_light_rooms");
+	add_sign(&rooms, "muc_rooms.id", "x.muc_host h, x.room_name u", MK_PORTABLE_REVISION, "x.id",
+		"muc_rooms");
+	add_sign(&rooms, "mam_server_user.id", box, MK_PORTABLE_ARCHIVE, "x.id", "mam_server_user");
+	add_sign(&rooms, "mam_muc_message.room_id", box, MK_PORTABLE_OLDEST,
+		"coalesce((SELECT min(m.id) FROM mam_muc_message m WHERE m.room_id = x.id), 0)",
+		"mam_server_user");
+	add_sign(&rooms, "muc_room.created_at", "x.host h, x.name u", MK_PORTABLE_REVISION,
+		as(sql->instant, "x.created_at"), "muc_room");
+	if (has("archive.username"))
+		add_sign(&rooms, "muc_room.created_at", "x.host h, x.name u", MK_PORTABLE_OLDEST,
+			as(oldest, "concat(x.name, '@', x.host)"), "muc_room");
+	open_signs(&holders_of_rooms, &rooms);
+}
+
 /* ---- what was not read ------------------------------------------------------------------------- */
 
 static bool is_unread(const char *table)
@@ -647,6 +699,8 @@ static void convert_database(const char *domain)
 	if (domain != NULL)
 		rows_domain = strchr(domain, '@') != NULL ? strchr(domain, '@') + 1 : domain;
 	host_of_x = server != NULL ? mk_arena_printf(forever, "x.%s", server) : sql->nothing;
+	/* First, so that a name that changes hands meanwhile does not get its former holder's rows. */
+	open_holders();
 	if (tables.is_mongooseim)
 		open_mongooseim();
 	else

@@ -618,6 +618,7 @@ static void put_user(struct mk_arena *a, const char *host, const char *name)
 	bool is_plain = *users->col[3] == '\0' && *users->col[4] == '\0';
 
 	mk_elem_set(tag, "name", name);
+	set_holder(tag, &holders_of_accounts, host, name);
 	if (is_plain && *users->col[2] != '\0')
 		set_password(tag, users->col[2]);
 	out_host(host);
@@ -636,6 +637,7 @@ static void put_existing_user(struct mk_arena *a, const char *host, const char *
 	struct mk_elem *tag = mk_elem_new(a, "user", NS_PIE);
 
 	mk_elem_set(tag, "name", name);
+	set_holder(tag, &holders_of_accounts, host, name);
 	mk_elem_set(tag, MK_PORTABLE_EXISTING, "true");
 	out_host(host);
 	out_user(tag);
@@ -774,4 +776,5 @@ void tables_convert(void)
 	put_users();
 	put_rooms();
 	put_services();
+	holders_end();
 }

@@ -1,0 +1,31 @@
+/*
+ * convert/holders.c - what tells the import that a name has a new holder (see ../holder.c)
+ */
+#include "convert.h"
+
+#include <stdlib.h>
+
+#include "base/ban.h"
+
+struct rows holders_of_accounts = { .is_over = true }, holders_of_rooms = { .is_over = true };
+
+void set_holder(struct mk_elem *tag, struct rows *r, const char *host, const char *name)
+{
+	for (; rows_of(r, host, name); rows_next(r)) {
+		const int64_t key = strtoll(r->col[3], NULL, 10);
+
+		if (mk_streq(r->col[2], MK_PORTABLE_OLDEST))
+			mk_elem_set_int(tag, MK_PORTABLE_OLDEST,
+				(tables.is_mongooseim ? key >> 8 : key) / 1000);
+		else if (*r->col[3] != '\0')
+			mk_elem_set(tag, r->col[2], r->col[3]);
+	}
+}
+
+void holders_end(void)
+{
+	while (!holders_of_accounts.is_over)
+		rows_next(&holders_of_accounts);
+	while (!holders_of_rooms.is_over)
+		rows_next(&holders_of_rooms);
+}
