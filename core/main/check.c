@@ -265,7 +265,8 @@ int mk_app_open_plugins(const struct mk_config *c, struct mk_diag *d)
 	return r;
 }
 
-/* Finds inaccessible files in data_dir, as left by a start under another user. */
+/* Finds inaccessible files in data_dir, as left by a start under another user. A file system of its own has
+ * root's lost+found. */
 static int check_data(const struct mk_config *c, struct mk_diag *d)
 {
 	const struct mk_node *at = mk_node_get(mk_node_get(c->root, "server"), "data_dir");
@@ -274,7 +275,7 @@ static int check_data(const struct mk_config *c, struct mk_diag *d)
 	unsigned n = 0;
 
 	while (dir != NULL && (e = readdir(dir)) != NULL)
-		if (strcmp(e->d_name, "..") != 0 &&
+		if (strcmp(e->d_name, "..") != 0 && strcmp(e->d_name, "lost+found") != 0 &&
 		    faccessat(dirfd(dir), e->d_name, R_OK | W_OK, AT_EACCESS) < 0 && n++ == 0)
 			mk_diag_setting(d, at, "server", "data_dir", "%s/%s: %s", c->data_dir,
 				e->d_name, strerror(errno));
