@@ -21,6 +21,8 @@
 #include "backup/tree.h"
 #include "base/ban.h"
 
+#define DIFFERS "%s differs from the one in the backup, and stays as it is"
+
 struct unpacking {
 	struct mk_plan *plan;
 	const struct mk_backup_sum *sum;
@@ -33,6 +35,9 @@ struct unpacking {
 	/* The file that is being written, under the name `part`; fd -1: none. */
 	int fd;
 	const char *path, *part;
+	/* Or the present file, with which the backup's is only compared. */
+	int given;
+	bool differs;
 	struct timespec modified;
 };
 
@@ -145,18 +150,63 @@ static bool may_replace(const struct unpacking *u)
 		(mk_path_is_within(u->path, u->config_dir) || mk_path_is_within(u->path, u->sum->data_dir));
 }
 
+/*
+ * Whether the file is given from outside: it is on a read-only mount, or it can't be written by a server that
+ * keeps its configuration in its data folder. A container has both.
+ */
+static bool is_given(struct unpacking *u)
+{
+	const char *folder = u->path;
+
+	if (u->other_data != NULL || may_replace(u) || mk_path_is_within(u->sum->data_dir, u->path))
+		return false;
+	do
+		folder = mk_folder_of(folder, u->arena);
+	while (access(folder, F_OK) < 0 && errno == ENOENT);
+	return access(folder, W_OK) < 0 &&
+		(errno == EROFS || mk_path_is_within(u->config_dir, u->sum->data_dir));
+}
+
+static void begin_comparison(struct unpacking *u)
+{
+	u->differs = false;
+	u->given = open(u->path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+	if (u->given < 0)
+		mk_diag_add(u->said, "%s is not restored, because it can't be written here", u->path);
+}
+
+static void compare(struct unpacking *u, struct mk_str piece)
+{
+	char block[16384];
+
+	for (size_t at = 0, n; !u->differs && at < piece.n; at += n) {
+		n = piece.n - at < sizeof block ? piece.n - at : sizeof block;
+		u->differs = read(u->given, block, n) != (ssize_t)n || memcmp(block, piece.p + at, n) != 0;
+	}
+}
+
+static void end_comparison(struct unpacking *u)
+{
+	if (u->differs || read(u->given, &(char){ 0 }, 1) != 0)
+		mk_diag_add(u->said, DIFFERS, u->path);
+	close(u->given);
+	u->given = -1;
+}
+
 static int finish_file(struct unpacking *u)
 {
 	const struct timespec times[2] = { u->modified, u->modified };
 	bool exists, stays;
 	int r = 0;
 
+	if (u->given >= 0)
+		end_comparison(u);
 	if (u->fd < 0)
 		return 0;
 	exists = access(u->path, F_OK) == 0;
 	stays = exists && has_same_contents(u->fd, u->path);
 	if (exists && !stays && !may_replace(u)) {
-		mk_diag_add(u->said, "%s differs from the one in the backup, and stays as it is", u->path);
+		mk_diag_add(u->said, DIFFERS, u->path);
 		stays = true;
 	}
 	if (stays ? unlink(u->part) < 0 : futimens(u->fd, times) < 0)
@@ -184,6 +234,11 @@ static int begin_entry(struct unpacking *u, const struct mk_backup_entry *e)
 	if (u->other_data != NULL)
 		u->path = mk_arena_printf(u->arena, "%s%s", u->other_data,
 			u->path + strlen(u->sum->data_dir));
+	if (is_given(u)) {
+		if (!S_ISDIR(e->mode))
+			begin_comparison(u);
+		return 0;
+	}
 	if ((r = mk_make_parents(u->plan, u->path, u->plan->diag)) < 0 || S_ISDIR(e->mode))
 		return r < 0 ? r : make_folder(u, e);
 	u->part = mk_plan_staged(u->plan, u->path, u->arena);
@@ -206,6 +261,8 @@ static int take_entry(struct unpacking *u, struct mk_str piece)
 
 static int add_data(struct unpacking *u, struct mk_str piece)
 {
+	if (u->given >= 0)
+		compare(u, piece);
 	for (ssize_t n; u->fd >= 0 && piece.n > 0; piece.p += n, piece.n -= (size_t)n)
 		if ((n = write(u->fd, piece.p, piece.n)) <= 0)
 			return failed(u, u->part);
@@ -256,7 +313,7 @@ int mk_stage_files(struct mk_plan *p, int backup, const struct mk_backup_sum *su
 	struct mk_diag *said, bool *changes_settings_out)
 {
 	struct unpacking u = { .plan = p, .sum = sum, .said = said, .other_data = other_data,
-		.arena = mk_arena_new(), .fd = -1 };
+		.arena = mk_arena_new(), .fd = -1, .given = -1 };
 
 	u.config_dir = mk_strdup(mk_folder_of(sum->config, u.arena));
 	mk_buf_add(&u.config_files, "", 1);
@@ -267,6 +324,8 @@ int mk_stage_files(struct mk_plan *p, int backup, const struct mk_backup_sum *su
 		*changes_settings_out = u.changes_settings;
 	if (u.fd >= 0)
 		close(u.fd);
+	if (u.given >= 0)
+		close(u.given);
 	mk_buf_free(&u.config_files);
 	mk_arena_free(&u.arena);
 	mk_free(u.config_dir);
