@@ -244,6 +244,7 @@ static void look_for_rows(void *arg, const struct mk_table_info *t)
 	/* Each start writes these tables. */
 	if (l->result != 0 || l->used != NULL || mk_streq(t->table->name, "account_rank") ||
 	    mk_streq(t->table->name, "retention_clock") || mk_streq(t->table->name, "retention_value") ||
+	    mk_streq(t->table->name, "site_settings") ||
 	    mk_streq(t->table->name, "rooms_backend") || mk_streq(t->table->name, "rooms_backend_seen"))
 		return;
 	if (mk_scan(l->st, t->table, MK_STR_NONE, NULL, 1, &rows) != MK_STORE_OK)

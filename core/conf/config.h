@@ -134,7 +134,7 @@ struct mk_config_cluster {             /* cluster:                              
 struct mk_config_check {               /* check:                                */
 	int64_t interval_ms, probe_interval_ms;        /* 0: never              */
 	int64_t timeout_ms, backup_age_ms, free_space;
-	struct mk_conf_list addresses;
+	struct mk_conf_list addresses, expected;
 	const char *resolver, *ca_file, *time_server;  /* may be NULL           */
 };
 struct mk_config {

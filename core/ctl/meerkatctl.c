@@ -1075,6 +1075,8 @@ int main(int argc, char **argv)
 		goto end;
 	}
 	if (strcmp(l.words[0], "setup") == 0) {
+		if (l.path == default_path && l.config == NULL)
+			l.config = named = setup_running_config(default_path);
 		r = setup(l.path != default_path ? l.path : NULL, l.config, l.n - 1, l.words + 1);
 		goto end;
 	}

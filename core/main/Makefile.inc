@@ -24,6 +24,7 @@ meerkatd_LDADD = $(WHOLE_CORE) $(WHOLE_CLUSTER) $(CORE_LIBS)
 meerkatd_DEPENDENCIES = libcore.a libcluster.a
 libcore_a_SOURCES += core/main/diagnose.c core/main/diagnose.h
 libcore_a_SOURCES += core/main/outline.c core/main/outline.h
+libcore_a_SOURCES += core/main/site_settings.c core/main/site_settings.h
 EXTRA_DIST += core/main/README.md
 
 dist_man_MANS += man/meerkatd.8

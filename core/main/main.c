@@ -24,6 +24,7 @@
 #include "main/reclaim.h"
 #include "main/rejoin.h"
 #include "main/restore.h"
+#include "main/site_settings.h"
 #include "base/ban.h"
 
 static void usage(FILE *f)
@@ -32,6 +33,7 @@ static void usage(FILE *f)
 	      "                 --diagnose | --outline [DOMAIN] | --setup DOMAIN | --unpack BACKUP]\n"
 	      "       meerkatd [-c FILE] --restore BACKUP [--force] [--rows-only] [--dry-run]\n"
 	      "                 [--socket PATH]\n"
+	      "       meerkatd [-c FILE] --site-settings get|put\n"
 	      "       meerkatd --settings [PLUGIN.so] | --tables FOLDER... | --version | --help\n"
 	      "  -c, --config FILE   configuration (" MK_SYSCONF_DIR "/meerkat.yml)\n"
 	      "  -f, --foreground    accepted; it never goes to the background\n"
@@ -43,6 +45,7 @@ static void usage(FILE *f)
 	      "      --diagnose      print why no server runs, for meerkatctl check\n"
 	      "      --outline [DOMAIN]  print folders, ports and plugins, for meerkatctl setup\n"
 	      "      --setup DOMAIN  make what a domain lacks: settings, a certificate\n"
+	      "      --site-settings get|put  read or store the generated settings of containers\n"
 	      "      --unpack BACKUP  put the files of a backup in their places\n"
 	      "      --restore BACKUP  restore files and rows, for meerkatctl restore\n"
 	      "      --settings      print the settings of the core or of a plugin, for the manual\n"
@@ -120,6 +123,7 @@ int main(int argc, char **argv)
 		{ "settings", no_argument, NULL, 's' },
 		{ "tables", no_argument, NULL, 't' },
 		{ "setup", required_argument, NULL, 'u' },
+		{ "site-settings", required_argument, NULL, 'i' },
 		{ "unpack", required_argument, NULL, 'n' },
 		{ "restore", required_argument, NULL, 'r' },
 		{ "rows-only", no_argument, NULL, 'R' },
@@ -129,7 +133,7 @@ int main(int argc, char **argv)
 		{ "help", no_argument, NULL, 'h' },
 		{ NULL, 0, NULL, 0 }
 	};
-	const char *path = MK_SYSCONF_DIR "/meerkat.yml", *domain = NULL;
+	const char *path = MK_SYSCONF_DIR "/meerkat.yml", *domain = NULL, *site_settings = NULL;
 	struct mk_restore_options restore = { 0 };
 	struct mk_diag d = { 0 };
 	bool check = false, socket_only = false, describe = false, outline = false, diagnose = false;
@@ -154,6 +158,7 @@ int main(int argc, char **argv)
 			return mk_installed_tables_print(&(struct mk_conf_list){
 				(const char *const *)argv + optind, (uint32_t)(argc - optind) });
 		case 'u': domain = optarg; break;
+		case 'i': site_settings = optarg; break;
 		case 'n': restore.file = optarg; restore.files_only = true; break;
 		case 'r': restore.file = optarg; break;
 		case 'R': restore.rows_only = true; break;
@@ -176,6 +181,10 @@ int main(int argc, char **argv)
 		return mk_diagnose_print(path);
 	if (describe)
 		return mk_app_describe(path);
+	if (site_settings != NULL) {
+		keep_secrets();
+		return mk_site_settings_run(path, site_settings);
+	}
 	if (restore.file != NULL) {
 		/* Without a server's configuration, --unpack restores the rows too. */
 		restore.files_only &= restore.config != NULL && access(restore.config, F_OK) == 0;

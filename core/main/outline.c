@@ -101,6 +101,8 @@ static void print_all(const struct mk_config *c, const char *domain)
 	print_folder("writes", c->data_dir, false);
 	if (c->log.file != NULL)
 		print_folder("writes", c->log.file, true);
+	for (size_t i = 0; i < c->backend_count; i++)
+		printf("backend %s\n", c->backends[i].plugin);
 	for (size_t i = 0; i < c->listener_count; i++) {
 		const struct mk_config_listener *l = &c->listeners[i];
 

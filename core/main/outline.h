@@ -13,6 +13,7 @@
  *	data        the data folder
  *	plugin_dir * a folder with plugins
  *	writes *    a folder to which the server writes
+ *	backend *   the plugin of a storage backend
  *	listener *  "PORT KIND"
  *	public *    the port of a listener that is not bound to loopback
  *	unrestricted * the kind of a listener on all addresses, without client_ca, proxy_protocol or routes

@@ -23,6 +23,7 @@
 #include "quarantine/quarantine.h"
 #include "store/tombstone.h"
 #include "main/retention_clock.h"
+#include "main/site_settings.h"
 #include "store/former_values.h"
 #include "retention/rooms.h"
 #include "base/ban.h"
@@ -160,7 +161,7 @@ static const struct mk_table *const own[] = { &mk_domain_table, &mk_domain_certi
 	&mk_quarantine_table, &mk_poison_table, &mk_missed_table,
 	&mk_suspended_table, &mk_removed_table, &mk_removing_table, &mk_missing_keys_table,
 	&mk_generation_table, &mk_activity_table, &mk_person_table, &mk_person_doubt_table,
-	&mk_rank_table, &mk_tombstone_table,
+	&mk_rank_table, &mk_tombstone_table, &mk_site_settings_table,
 	&mk_former_members_table,
 	&mk_postponed_retractions_table, &mk_retention_table, &mk_former_table,
 	&mk_rooms_id_table, &mk_rooms_seen_table, NULL };

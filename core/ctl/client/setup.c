@@ -249,6 +249,17 @@ static bool has_target(struct setup *s)
 	return setup_has_arg(s, "domain");
 }
 
+char *setup_running_config(const char *socket)
+{
+	bool runs = !service_is_managed(&(struct setup){ 0 }) && connect_server(socket, true) == 0;
+	json_t *answer = runs ? ask("status", json_object()) : NULL;
+	const char *path = field(json_array_get(json_object_get(answer, "rows"), 0), "config");
+	char *config = *path == '/' ? strdup(path) : NULL;
+
+	json_decref(answer);
+	return config;
+}
+
 int setup(const char *path, const char *config, int argc, char **argv)
 {
 	const char *from_stdin = NULL;

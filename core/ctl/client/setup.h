@@ -62,6 +62,8 @@ bool setup_wants_backups(const struct setup *s);
 
 /* Reads the configuration, also again. */
 int outline_read(struct setup *s);
+/* Until the next outline_read, only the plugins that this configuration has too count as enabled. */
+int outline_limit_plugins(struct setup *s, const char *config);
 /* The i-th value of a key, or NULL. Valid until the next outline_read. */
 const char *outline_at(const struct setup *s, const char *key, size_t i);
 bool outline_has(const struct setup *s, const char *key, const char *value);

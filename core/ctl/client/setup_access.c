@@ -69,7 +69,7 @@ bool access_has_accounts(const struct setup *s, const char *domain)
 {
 	char path[PATH_MAX];
 
-	if (has_outside_source(s))
+	if (has_outside_source(s) || setup_has_arg(s, "existing"))
 		return true;
 	/* The first start creates this file, even if it fails. access_open_rest corrects a wrong guess. */
 	snprintf(path, sizeof path, "%s/secret.key", outline_at(s, "data", 0));

@@ -35,6 +35,20 @@ int outline_read(struct setup *s)
 	return 0;
 }
 
+int outline_limit_plugins(struct setup *s, const char *config)
+{
+	struct setup base = { .config = config, .args = s->args };
+	json_t *plugins = json_object_get(s->outline, "plugin");
+	int r = outline_read(&base);
+
+	for (size_t i = json_array_size(plugins); r == 0 && i-- > 0;)
+		if (!outline_has(&base, "plugin", outline_at(s, "plugin", i)) &&
+		    !outline_has(&base, "elsewhere", outline_at(s, "plugin", i)))
+			json_array_remove(plugins, i);
+	json_decref(base.outline);
+	return r;
+}
+
 const char *outline_at(const struct setup *s, const char *key, size_t i)
 {
 	return json_string_value(json_array_get(json_object_get(s->outline, key), i));

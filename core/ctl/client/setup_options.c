@@ -22,6 +22,9 @@ static const struct argument {
 	{ "kind", "text", OPTION, "family (or team), company, app, or basic for the domain alone" },
 	{ "open", "text", OPTION,
 		"the parts of the kind that may widen access on a server with accounts, or all" },
+	{ "existing", "flag", NEEDS_KIND, "assume that the server has accounts, even if it is new here" },
+	{ "over", "text", NEEDS_KIND,
+		"the configuration that the kind extends; other files only override the kind's settings" },
 	{ "https-port", "text", NEEDS_KIND, "the port for HTTPS (443)" },
 	{ "resolver", "text", NEEDS_KIND, "ADDRESS[:PORT] of a DNS resolver to use instead of the system's" },
 	{ "trust-anchor", "text", NEEDS_KIND, "a file with the DNSSEC keys of a private DNS" },
@@ -98,7 +101,9 @@ static int make_absolute(struct setup *s, const char *name)
 		fprintf(stderr, "meerkatctl: %s: %s\n", setup_arg(s, name), strerror(errno));
 		return EXIT_USAGE;
 	}
-	json_object_set_new(s->args, name, json_string_nocheck(path));
+	/* Kubernetes links a mounted file into a folder whose name begins with "..", and changes. */
+	if (*setup_arg(s, name) != '/' || strstr(path, "/..") == NULL)
+		json_object_set_new(s->args, name, json_string_nocheck(path));
 	return 0;
 }
 

@@ -458,6 +458,9 @@ static int generate(struct setup *s, enum setup_file file)
 		fputs("meerkatctl: the configuration has no host type; see meerkat.yml(5)\n", stderr);
 		return EXIT_FAILED;
 	}
+	if (file == SETUP_KIND && setup_has_arg(s, "over") &&
+	    (r = outline_limit_plugins(s, setup_arg(s, "over"))) != 0)
+		return r;
 	f = setup_buffer(&text, &n);
 	fputs(g->header, f);
 	for (const char *const *option = g->options; *option != NULL; option++)

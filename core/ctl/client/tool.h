@@ -77,6 +77,8 @@ void escape_cells(json_t *value);
 json_t *setup_command(void);
 /* path: of the control socket; NULL: the one that the configuration names. The status to end with. */
 int setup(const char *path, const char *config, int argc, char **argv);
+/* Without systemd, as in a container: the configuration of the server at that socket, or NULL. free() it. */
+char *setup_running_config(const char *socket);
 
 /* ---- webchat.c ------------------------------------------------------------------------ */
 
