@@ -631,7 +631,8 @@ static int start(struct mk_inst *i)
 		.xmlns = NS_TOKEN, .name = "query", .fn = on_query };
 	static const struct mk_portable_takes takes[] = { { "tokens", NS_TOKEN, 0 }, { 0 } };
 	static const struct mk_portable_svc part = { .size = sizeof part, .what = "refresh tokens",
-		.takes = takes, .read = import };
+		.takes = takes, .read = import, .why_kept = "their number may stand for a revocation",
+		.why_not_compared = "tokens that are issued here change their number" };
 	int r = mk_mech_add(i, &mech);
 
 	if (r == 0)

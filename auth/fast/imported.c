@@ -3,7 +3,7 @@
  *
  * Such a token can't be derived from a seed, so the seed's column has it encrypted: a MAC of the token, and
  * the token under a key stream that is derived from the MAC. Older nodes see no token there. Until its first
- * use here, a row has 0 in USED, and each import replaces or deletes it. In jobs.
+ * use here, a row has 0 in USED, and a sync replaces or deletes it. In jobs.
  */
 #include "fast.h"
 
@@ -189,7 +189,9 @@ int imported_start(struct mk_inst *i)
 	static const struct mk_portable_svc part = { .size = sizeof part,
 		.what = "FAST tokens",
 		.takes = takes,
-		.read = import };
+		.read = import,
+		.remove = import,
+		.why_not_compared = "they are stored encrypted, and change with use" };
 
 	return mk_service_offer(i, "portable", 1, &part);
 }

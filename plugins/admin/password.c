@@ -114,7 +114,8 @@ int admin_password_start(struct mk_inst *i)
 {
 	static const struct mk_portable_takes takes[] = { { "password", MK_NS_PORTABLE_DOMAIN, 0 }, { 0 } };
 	static const struct mk_portable_svc part = { .size = sizeof part, .what = "passwords of domains",
-		.takes = takes, .read = import };
+		.takes = takes, .read = import, .remove = import,
+		.why_not_compared = "each import compares them itself" };
 
 	return mk_service_offer(i, "portable", 1, &part);
 }

@@ -151,31 +151,6 @@ static int read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *use
 	return 0;
 }
 
-static uint32_t count_children(const struct mk_elem *e)
-{
-	uint32_t n = 0;
-
-	for (const struct mk_elem *c = mk_elem_first(e); c != NULL; c = mk_elem_next(c))
-		n++;
-	return n;
-}
-
-/* A privacy list stays, since without it everybody would pass. But ejabberd and MongooseIM keep the block
- * list as the default list, which ends with its last address. Returns how many elements of gone it took. */
-static uint32_t remove_block_list(struct mk_elem *d, const struct mk_elem *gone)
-{
-	const struct mk_elem *list = document_list(gone, document_default(d));
-
-	if (list == NULL)
-		return 0;
-	for (const struct mk_elem *c = mk_elem_first(list); c != NULL; c = mk_elem_next(c))
-		if (item_blocks(c) == NULL)
-			return 0;
-	for (const struct mk_elem *c = mk_elem_first(list); c != NULL; c = mk_elem_next(c))
-		document_unblock(d, &(const char *){ item_blocks(c) }, 1);
-	return 1 + (document_default(gone) != NULL);
-}
-
 static int remove_items(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 	const struct mk_elem *e, struct mk_portable *p)
 {
@@ -188,13 +163,18 @@ static int remove_items(struct mk_inst *i, struct mk_store *st, const struct mk_
 	if (document_read(st, user, &d, &version) != MK_STORE_OK)
 		return -MK_EAGAIN;
 	d = mk_elem_copy(a, d);
-	if (!mk_elem_is(e, "blocklist", NULL))
-		n = remove_block_list(d, e);
-	else
-		for (const struct mk_elem *c = mk_elem_first(e); c != NULL; c = mk_elem_next(c), n++)
+	for (const struct mk_elem *c = mk_elem_first(e); c != NULL; c = mk_elem_next(c), n++) {
+		struct mk_elem *without_rules = mk_elem_new(a, "list", NS_PRIVACY);
+
+		mk_elem_set(without_rules, "name", mk_elem_attr(c, "name"));
+		if (mk_elem_is(c, "item", NULL))
 			document_unblock(d, &(const char *){ mk_elem_attr(c, "jid") }, 1);
+		else if (mk_elem_is(c, "list", NULL))
+			document_put(a, d, without_rules);
+		else
+			document_set_default(d, NULL);
+	}
 	mk_portable_took(p, n);
-	mk_portable_left(p, count_children(e) - n, "privacy lists that are gone at the source stay here");
 	if (n == 0 || mk_portable_is_trial(p))
 		return 0;
 	enum mk_store_status s = document_write(st, user,

@@ -135,7 +135,8 @@ enum mk_store_status entries_read(struct mk_store *st, const struct mk_jid *acco
 enum mk_store_status entry_find(struct mk_store *st, const struct mk_jid *account,
 	struct mk_str with, struct entry *out);
 /* In jobs, after settle(): stores conversations, except those that have a later message already, which
- * *kept_out counts. CONFLICT: somebody else has changed the inbox meanwhile. */
+ * *kept_out counts. One without a message is deleted. CONFLICT: somebody else has changed the inbox
+ * meanwhile. */
 enum mk_store_status entries_import(struct mk_store *st, const struct mk_jid *account,
 	const struct entry *e, uint32_t n, uint32_t *kept_out);
 /* In jobs: stores the result of entry_forget for n rows, and adds those that have changed to *count. */

@@ -23,7 +23,8 @@ static void put_entry(struct mk_arena *a, const struct entry *e, struct mk_porta
 	mk_elem_set_str(result, "jid", e->with);
 	mk_elem_set_int(result, "unread", e->unread);
 	mk_elem_set_str(result, "box", e->box);
-	if (e->muted > mk_wall_ms()) {
+	/* That a muting has run out since the import is no change that was made here. */
+	if (e->muted > (mk_portable_is_sync(p) ? 0 : mk_wall_ms())) {
 		mk_time_format(until, e->muted);
 		mk_elem_set(result, "muted-until", until);
 	}
@@ -147,11 +148,33 @@ static int read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *use
 	return s == MK_STORE_CONFLICT ? -MK_EAGAIN : mk_store_code(s);
 }
 
+static int remove_entries(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+	const struct mk_elem *inbox, struct mk_portable *p)
+{
+	struct entry *page = mk_arena_alloc(mk_store_arena(st), PAGE * sizeof *page);
+	const struct mk_elem *e = mk_elem_first(inbox);
+	enum mk_store_status s = MK_STORE_OK;
+
+	(void)i;
+	while (s == MK_STORE_OK && e != NULL) {
+		uint32_t n = 0, kept = 0;
+
+		for (; e != NULL && n < PAGE; e = mk_elem_next(e))
+			if (read_entry(mk_store_arena(st), e, &page[n], &(struct mk_retractable){ 0 }))
+				page[n++].message = MK_STR_NONE;
+		if (n != 0 && !mk_portable_is_trial(p))
+			s = entries_import(st, user, page, n, &kept);
+		mk_portable_took(p, n - kept);
+		mk_portable_left(p, kept, "they have a later message here");
+	}
+	return s == MK_STORE_CONFLICT ? -MK_EAGAIN : mk_store_code(s);
+}
+
 int portable_start(struct mk_inst *i)
 {
 	static const struct mk_portable_takes takes[] = { { "inbox", NS_INBOX, 1 }, { 0 } };
 	static const struct mk_portable_svc svc = { .size = sizeof svc, .what = "conversations of inboxes",
-		.takes = takes, .write = write, .read = read };
+		.takes = takes, .write = write, .read = read, .remove = remove_entries };
 
 	return mk_service_offer(i, "portable", 1, &svc);
 }

@@ -10,6 +10,7 @@
 #include <meerkat/compatibility.h>
 #include <meerkat/move.h>
 #include <meerkat/svc/blocking.h>
+#include <meerkat/status.h>
 #include <meerkat/svc/portable.h>
 #include <meerkat/svc/roster.h>
 
@@ -378,9 +379,19 @@ static int portable_read(struct mk_inst *i, struct mk_store *st, const struct mk
 	return r;
 }
 
+static int portable_remove(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+	const struct mk_elem *e, struct mk_portable *p)
+{
+	const struct mk_value key[] = { mk_text(mk_jid_domain(user)), mk_text(mk_jid_local(user)) };
+
+	(void)i, (void)e;
+	mk_portable_took(p, 1);
+	return mk_portable_is_trial(p) ? 0 : mk_store_failure(mk_delete(st, &last_table, key));
+}
+
 static const struct mk_portable_takes takes[] = { { "query", NS, 0 }, { 0 } };
 static const struct mk_portable_svc portable = { .size = sizeof portable, .what = "last activity",
-	.takes = takes, .write = portable_write, .read = portable_read };
+	.takes = takes, .write = portable_write, .read = portable_read, .remove = portable_remove };
 
 static int start(struct mk_inst *i)
 {

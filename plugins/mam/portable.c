@@ -338,6 +338,16 @@ static int import_prefs(struct mk_inst *i, struct mk_store *st, const struct mk_
 	return mk_store_code(s);
 }
 
+static int remove_prefs(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+	const struct mk_elem *e, struct mk_portable *p)
+{
+	const struct mk_value key[] = { mk_text(mk_jid_domain(user)), mk_text(mk_jid_local(user)) };
+
+	(void)i, (void)e;
+	mk_portable_took(p, 1);
+	return mk_portable_is_trial(p) ? 0 : mk_store_failure(mk_delete(st, &archive_prefs, key));
+}
+
 static int read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user, const struct mk_elem *e,
 	struct mk_portable *p)
 {
@@ -412,9 +422,11 @@ int portable_start(struct mk_inst *i)
 	static const struct mk_portable_takes prefs[] = { { "prefs", NS_MAM, 0 }, { 0 } };
 	static const struct mk_portable_svc of_archive = { .size = sizeof of_archive,
 		.what = "archived messages", .takes = archive, .write = write, .read = read,
-		.of_rooms = true, .write_room = write, .compare = compare, .add_senders = add_senders };
+		.of_rooms = true, .write_room = write, .compare = compare, .add_senders = add_senders,
+		.why_kept = "archives expire at the source" };
 	static const struct mk_portable_svc of_prefs = { .size = sizeof of_prefs,
-		.what = "archive preferences", .takes = prefs, .write = put_prefs, .read = import_prefs };
+		.what = "archive preferences", .takes = prefs, .write = put_prefs, .read = import_prefs,
+		.remove = remove_prefs };
 	int r = mk_service_offer(i, "portable", 1, &of_prefs);
 
 	if (r >= 0)

@@ -233,6 +233,7 @@ const struct mk_portable_svc retention_portable = {
 	.takes = takes,
 	.write = export_all,
 	.read = import_all,
+	.why_kept = "only 'mam retention-set' changes a retention here",
 	.of_rooms = true,
 	.write_room = export_all,
 };

@@ -6,6 +6,7 @@
  */
 #include "markers.h"
 
+#include <meerkat/status.h>
 #include <meerkat/svc/portable.h>
 
 static bool import_marker(struct mk_inst *i, const struct mk_jid *from, const struct mk_jid *to,
@@ -48,6 +49,34 @@ static int import(struct mk_inst *i, struct mk_store *st, const struct mk_jid *o
 	return 0;
 }
 
+/* A room loses the markers of a member who leaves. An account's are only ever replaced. */
+static int write_room(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
+	struct mk_portable *p)
+{
+	struct mk_elem *all = mk_elem_new(mk_store_arena(st), "markers", NS_SMART);
+	const bool is_wanted = mk_portable_is_compared(p) && mk_jid_local(room).n != 0;
+	const int r = is_wanted ? mk_store_code(markers_list(st, room, all)) : 0;
+
+	(void)i;
+	if (r == 0 && mk_elem_first(all) != NULL)
+		mk_portable_put(p, all);
+	return r;
+}
+
+static int remove_markers(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
+	const struct mk_elem *all, struct mk_portable *p)
+{
+	int r = 0;
+
+	(void)i;
+	for (const struct mk_elem *e = mk_elem_first(all); e != NULL && r == 0; e = mk_elem_next(e)) {
+		if (!mk_portable_is_trial(p))
+			r = mk_store_failure(marker_delete_listed(st, room, e));
+		mk_portable_took(p, 1);
+	}
+	return r;
+}
+
 int portable_start(struct mk_inst *i)
 {
 	static const struct mk_portable_takes takes[] = { { "markers", NS_SMART, 1 }, { 0 } };
@@ -55,7 +84,10 @@ int portable_start(struct mk_inst *i)
 		.what = "read markers",
 		.takes = takes,
 		.read = import,
-		.of_rooms = true };
+		.of_rooms = true,
+		.write_room = write_room,
+		.remove = remove_markers,
+		.why_not_compared = "an account's markers are only replaced by newer ones" };
 
 	return mk_service_offer(i, "portable", 1, &part);
 }

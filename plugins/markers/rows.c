@@ -278,6 +278,51 @@ enum mk_store_status markers_delete(struct mk_store *st, struct mk_str domain, s
 	return s == MK_STORE_OK ? mk_delete_range(st, &marker_table, &partition, &r, NULL) : s;
 }
 
+enum mk_store_status markers_list(struct mk_store *st, const struct mk_jid *room, struct mk_elem *to)
+{
+	const struct mk_value none = mk_text(MK_STR("")), zero = mk_int(0);
+	const struct mk_value domain = mk_text(mk_claim_domain(room));
+	const struct mk_value after[] = { mk_text(mk_jid_bare(room)), none, none, none, zero };
+	const struct mk_value before[] = { text_behind(mk_store_arena(st), mk_jid_bare(room)), none, none,
+		none, zero };
+	struct mk_cursor c = { .table = &marker_table, .partition = &domain, .after = after, .before = before,
+		.keeps_rows = true };
+	const enum mk_store_status s = markers_settle(st);
+	const struct mk_value *previous = NULL;
+	struct mk_elem *e = NULL;
+	char stamp[32];
+
+	if (s != MK_STORE_OK)
+		return s;
+	MK_EACH_ROW(row, st, &c) {
+		if (previous == NULL || !is_replaced(previous, row->v))
+			e = mk_elem_add(to, copy(mk_store_arena(st), mk_value_str(&row->v[TYPE])).p, NULL);
+		previous = row->v;
+		mk_time_format(stamp, mk_uid_time(row->v[ID].as.i));
+		mk_elem_set_str(e, "jid", mk_value_str(&row->v[SENDER]));
+		mk_elem_set(e, "thread", copy(mk_store_arena(st), mk_value_str(&row->v[THREAD])).p);
+		mk_elem_set_str(e, "id", mk_value_str(&row->v[MARKED]));
+		mk_elem_set(e, "stamp", stamp);
+	}
+	return c.status;
+}
+
+enum mk_store_status marker_delete_listed(struct mk_store *st, const struct mk_jid *room,
+	const struct mk_elem *e)
+{
+	const struct mk_value domain = mk_text(mk_claim_domain(room));
+	const char *thread = mk_elem_attr(e, "thread");
+	struct mk_value after[] = { mk_text(mk_jid_bare(room)), mk_textz(thread != NULL ? thread : ""),
+		mk_textz(mk_elem_attr(e, "jid")), mk_textz(mk_elem_name(e)), mk_int(-1) }, before[ID];
+	const struct mk_range r = { .size = sizeof r, .after = after, .before = before };
+	int64_t ms = 0;
+
+	mk_time_parse(mk_strz(mk_elem_attr(e, "stamp")), &ms);
+	memcpy(before, after, sizeof after);
+	before[ID - PEER] = mk_int(mk_uid_since(ms + 1));
+	return mk_delete_range(st, &marker_table, &domain, &r, NULL);
+}
+
 int marker_is_own(struct mk_store *st, const struct mk_value *row, const struct mk_jid *user)
 {
 	struct mk_jid *peer = NULL;

@@ -202,6 +202,15 @@ int blocked_add(struct mk_store *st, const struct mk_jid *service, const struct 
 	return err < 0 || n == 0 || is_trial ? err : mk_store_failure(mk_batch(st, w, n, NULL));
 }
 
+int blocked_remove(struct mk_store *st, const struct mk_jid *service, const struct mk_jid *user,
+	const struct mk_elem *e)
+{
+	struct mk_write w;
+
+	return read_item(st, service, user, e, &w) ? mk_store_failure(mk_delete(st, &blocked_table, w.row))
+		: -MK_EINVAL;
+}
+
 enum mk_verdict service_blocking(struct mk_inst *i, struct mk_iq_req *q)
 {
 	const struct light_conf *c = mk_inst_conf(i);

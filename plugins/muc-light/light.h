@@ -169,6 +169,9 @@ int blocked_list(struct mk_store *st, const struct mk_jid *service, const struct
 struct blocked_counts { uint32_t listed, invalid, surplus; };
 int blocked_add(struct mk_store *st, const struct mk_jid *service, const struct mk_jid *user,
 	const struct mk_elem *query, bool is_trial, struct blocked_counts *out);
+/* In a job: takes one such element from the list. */
+int blocked_remove(struct mk_store *st, const struct mk_jid *service, const struct mk_jid *user,
+	const struct mk_elem *e);
 /* In a job: removes from changes the new members who block this room, or the inviter `by` (may be NULL). */
 int blocked_drop(struct mk_store *st, const struct mk_jid *room, const struct mk_jid *by,
 	struct affs *changes);

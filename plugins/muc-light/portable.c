@@ -125,21 +125,35 @@ static int write_room(struct mk_inst *i, struct mk_store *st, const struct mk_ji
 	return 0;
 }
 
-static int remove_people(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
+/* stored without the fields of gone, which so have their defaults again. Both may be NULL. */
+static struct mk_elem *without_fields(struct mk_arena *a, const struct mk_elem *stored,
+	const struct mk_elem *gone, struct mk_portable *p)
+{
+	struct mk_elem *config = config_merge(a, stored, NULL), *field;
+
+	for (const struct mk_elem *e = gone != NULL ? mk_elem_first(gone) : NULL; e != NULL;
+	     e = mk_elem_next(e)) {
+		if ((field = mk_elem_child(config, mk_elem_name(e), NULL)) != NULL)
+			mk_elem_remove(config, field);
+		mk_portable_took(p, 1);
+	}
+	return config;
+}
+
+static int remove_gone(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
 	const struct mk_elem *gone, struct mk_portable *p)
 {
 	const struct mk_elem *list = mk_elem_child(gone, "occupants", NULL);
 	struct room *before = NULL, *after;
 	struct affs people = { 0 };
 	uint64_t row;
-	int err = list != NULL ? room_read(st, room, &before, &row) : 0;
+	int err = room_read(st, room, &before, &row);
 
-	mk_portable_left(p, mk_elem_child(gone, "configuration", NULL) != NULL,
-		"settings that are gone at the source stay here");
 	if (err < 0 || before == NULL)
 		return err;
 	affs_copy(&people, &before->occupants);
-	for (const struct mk_elem *e = mk_elem_first(list); e != NULL; e = mk_elem_next(e)) {
+	for (const struct mk_elem *e = list != NULL ? mk_elem_first(list) : NULL; e != NULL;
+	     e = mk_elem_next(e)) {
 		uint32_t k = 0;
 		while (k < people.n && !mk_str_eq(mk_jid_bare(people.v[k].jid), mk_elem_text(e)))
 			k++;
@@ -153,7 +167,8 @@ static int remove_people(struct mk_inst *i, struct mk_store *st, const struct mk
 	int64_t version = mk_uid();
 	if (version <= before->version)
 		version = before->version + 1;
-	after = room_new(room, version, before->config, &people);
+	after = room_new(room, version, without_fields(mk_store_arena(st), before->config,
+		mk_elem_child(gone, "configuration", NULL), p), &people);
 	err = mk_portable_is_trial(p) ? 0 : room_write(st, before, after, row);
 	if (err == 0 && !mk_portable_is_trial(p))
 		room_changed(i, room, after->version);
@@ -196,16 +211,31 @@ static int read_blocked(struct mk_inst *i, struct mk_store *st, const struct mk_
 	return err;
 }
 
+static int remove_blocked(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+	const struct mk_elem *query, struct mk_portable *p)
+{
+	const struct light_conf *c = mk_inst_conf(i);
+	struct mk_jid *service = NULL;
+	int err = mk_claim_address(c->host, mk_jid_domain(user), &service);
+
+	for (const struct mk_elem *e = mk_elem_first(query); e != NULL && err == 0; e = mk_elem_next(e)) {
+		err = mk_portable_is_trial(p) ? 0 : blocked_remove(st, service, user, e);
+		mk_portable_took(p, 1);
+	}
+	mk_jid_unref(&service);
+	return err;
+}
+
 int portable_start(struct mk_inst *i)
 {
 	static const struct mk_portable_takes takes[] = { { "query", NS_CREATE, 0 }, { 0 } };
 	static const struct mk_portable_svc svc = { .size = sizeof svc,
 		.what = "settings and people of rooms", .takes = takes, .find = find, .make = make,
-		.write_room = write_room, .remove = remove_people, .each_address = rooms_each };
+		.write_room = write_room, .remove = remove_gone, .each_address = rooms_each };
 	static const struct mk_portable_takes blocked[] = { { "query", NS_BLOCKING, 1 }, { 0 } };
 	static const struct mk_portable_svc of_blocked = { .size = sizeof of_blocked,
 		.what = "blocks of MUC Light", .takes = blocked, .write = write_blocked,
-		.read = read_blocked };
+		.read = read_blocked, .remove = remove_blocked };
 	int err = mk_service_offer(i, "portable", 1, &svc);
 
 	return err < 0 ? err : mk_service_offer(i, "portable", 1, &of_blocked);

@@ -29,19 +29,25 @@ static bool is_redundant(const struct mk_elem *e, void *arg)
 		mk_streq(var, "allow_private_messages");
 }
 
-static void put_settings(struct mk_inst *i, struct mk_arena *a, const struct loaded *l, struct mk_portable *p)
+struct mk_elem *export_settings(struct mk_inst *i, struct mk_arena *a, const struct config *c)
 {
 	const struct config_limits limits = muc_limits(i);
 	const struct form_jids none = { 0 };
-	struct mk_elem *x = form_build(mk_elem_new(a, "query", NS_MUC_OWNER), "", &l->conf, &limits, &none,
-		&none);
-	char key[2 * sizeof l->secret];
+	struct mk_elem *x = form_build(mk_elem_new(a, "query", NS_MUC_OWNER), "", c, &limits, &none, &none);
 
 	mk_elem_remove_if(x, is_redundant, NULL);
 	for (struct mk_elem *field = mk_elem_first(x); field != NULL; field = mk_elem_next(field)) {
 		mk_elem_set(field, "label", NULL);
 		mk_elem_remove_if(field, is_for_people, NULL);
 	}
+	return x;
+}
+
+static void put_settings(struct mk_inst *i, struct mk_arena *a, const struct loaded *l, struct mk_portable *p)
+{
+	struct mk_elem *x = export_settings(i, a, &l->conf);
+	char key[2 * sizeof l->secret];
+
 	mk_base64_encode(key, l->secret, sizeof l->secret);
 	mk_elem_set(x, ATTR_OCCUPANT_KEY, key);
 	mk_elem_set(x, ATTR_WAS_ANONYMOUS, l->conf.was_anonymous ? "true" : NULL);

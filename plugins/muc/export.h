@@ -13,6 +13,9 @@
 /* On an affiliation: the room's password has changed since the user last had it. */
 #define ATTR_LACKS_PASSWORD "meerkat-lacks-password"
 
+/* The form with the values of c. */
+struct config;
+struct mk_elem *export_settings(struct mk_inst *i, struct mk_arena *a, const struct config *c);
 int export_room(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room, struct mk_portable *p);
 int export_addresses(struct mk_inst *i, struct mk_store *st, struct mk_str domain, mk_portable_address_fn *fn,
 	void *arg);
@@ -21,8 +24,9 @@ int export_addresses(struct mk_inst *i, struct mk_store *st, struct mk_str domai
 struct room;
 enum mk_verdict discard_iq(struct room *r, struct mk_iq_req *q);
 
-/* nicks.c: those of other domains' users. An account's own is exported with the account. */
-extern const struct mk_portable_svc nicks_portable;
+/* nicks.c: those of other domains' users, or all for a comparison. An account's own is exported with the
+ * account. */
+int nicks_export(struct mk_inst *i, struct mk_store *st, const struct mk_jid *service, struct mk_portable *p);
 /* tombstone.c: <destroyed jid='ROOM' by='OWNER' venue='ROOM' reason='TEXT'/> */
 extern const struct mk_portable_svc tombstone_portable;
 

@@ -84,8 +84,7 @@ int nicks_of(struct mk_store *st, const struct mk_jid *address, const struct mk_
 	return 0;
 }
 
-static int export_others(struct mk_inst *i, struct mk_store *st, const struct mk_jid *service,
-	struct mk_portable *p)
+int nicks_export(struct mk_inst *i, struct mk_store *st, const struct mk_jid *service, struct mk_portable *p)
 {
 	const struct mk_value domain = mk_text(mk_claim_domain(service));
 	struct mk_cursor c = { .table = &nicks_table, .partition = &domain };
@@ -98,14 +97,11 @@ static int export_others(struct mk_inst *i, struct mk_store *st, const struct mk
 		mk_elem_text_add(e, mk_value_str(&row->v[N_NICK]));
 		const char *at = strchr(mk_elem_attr(e, "jid"), '@');
 
-		if (at == NULL || !mk_str_eqz(mk_value_str(&domain), at + 1))
+		if (mk_portable_is_compared(p) || at == NULL || !mk_str_eqz(mk_value_str(&domain), at + 1))
 			mk_portable_put(p, e);
 	}
 	return mk_store_code(c.status);
 }
-
-const struct mk_portable_svc nicks_portable = { .size = sizeof nicks_portable, .what = "registered nicknames",
-	.of_services = true, .write_room = export_others };
 
 /* ---- registering --------------------------------------------------------------------------- */
 

@@ -319,25 +319,44 @@ static int write_room(struct mk_inst *i, struct mk_store *st, const struct mk_ji
 	return r == 0 && mk_portable_is_compared(p) ? unload(i, st, room) : r;
 }
 
-/* Servers leave out a text that is empty. Of other settings, the source's default is not known. */
+/* They get the values of a new room, as they would by a first import. */
 static int remove_settings(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
 	const struct mk_elem *gone, struct mk_portable *p)
 {
 	struct mk_elem *query = mk_elem_new(mk_store_arena(st), "query", NS_MUC_OWNER);
 	struct mk_elem *x = mk_form_add(query, "submit", NULL);
+	struct config of_new = { 0 };
 
+	config_init(&of_new, i);
+	of_new.is_persistent = true;
+	const struct mk_elem *defaults = export_settings(i, mk_store_arena(st), &of_new);
+
+	config_clear(&of_new);
 	for (const struct mk_elem *f = mk_elem_first(gone); f != NULL; f = mk_elem_next(f)) {
 		const char *var = mk_elem_attr(f, "var");
-		bool is_text = mk_streq(var, "muc#roomconfig_roomname") ||
-			mk_streq(var, "muc#roomconfig_roomdesc") ||
-			mk_streq(var, "muc#roomconfig_roomsecret");
+		const struct mk_elem *field = mk_form_field(defaults, var);
 
-		if (is_text)
+		if (field != NULL && (mk_elem_first(field) != NULL ||
+		    mk_streq(mk_elem_attr(field, "type"), "list-multi")))
+			mk_elem_add_copy(x, field);
+		else
 			mk_form_add_field(x, var, NULL, NULL, "");
-		mk_portable_took(p, is_text);
-		mk_portable_left(p, !is_text, "a room keeps a setting that the source no longer sets");
+		mk_portable_took(p, 1);
 	}
-	return mk_portable_is_trial(p) || mk_elem_first(x) == NULL ? 0 : ask(i, st, room, query);
+	return mk_portable_is_trial(p) ? 0 : ask(i, st, room, query);
+}
+
+static int remove_subject_or_avatar(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
+	const struct mk_elem *gone, struct mk_portable *p)
+{
+	const bool is_avatar = mk_elem_is(gone, "vCard", NULL);
+	struct mk_elem *empty = is_avatar ? mk_elem_new(mk_store_arena(st), "vCard", mk_elem_xmlns(gone))
+		: mk_elem_new(mk_store_arena(st), "moved-subject", NS_OPERATOR);
+
+	if (!is_avatar)
+		mk_elem_set_int(mk_elem_add(empty, "subject", NULL), "time", mk_wall_ms());
+	mk_portable_took(p, 1);
+	return mk_portable_is_trial(p) ? 0 : ask(i, st, room, empty);
 }
 
 /* One by one, since the last owner is refused. */
@@ -367,8 +386,10 @@ static int remove_gone(struct mk_inst *i, struct mk_store *st, const struct mk_j
 		r = remove_people(i, st, room, gone, p);
 	else if (mk_elem_is(gone, "x", MK_NS_FORM))
 		r = remove_settings(i, st, room, gone, p);
+	else if (mk_elem_is(gone, "hats", NS_HATS))
+		mk_portable_left(p, 1, "a room that exists keeps its hats");
 	else
-		mk_portable_left(p, 1, "subject and avatar stay here if the source has none");
+		r = remove_subject_or_avatar(i, st, room, gone, p);
 	return r == 0 ? unload(i, st, room) : r;
 }
 
@@ -567,6 +588,20 @@ static int read_nick(struct mk_inst *i, struct mk_store *st, const struct mk_jid
 	return r;
 }
 
+static int remove_nick(struct mk_inst *i, struct mk_store *st, const struct mk_jid *owner,
+	const struct mk_elem *e, struct mk_portable *p)
+{
+	const bool is_account = mk_jid_local(owner).n != 0;
+	struct mk_jid *other = NULL;
+	int r = is_account ? service_of(i, owner, &other) : mk_jid_parsez(mk_elem_attr(e, "jid"), &other);
+
+	if (r == 0 && !mk_portable_is_trial(p))
+		r = nicks_set(st, is_account ? other : owner, is_account ? owner : other, MK_STR_NONE);
+	mk_portable_took(p, 1);
+	mk_jid_unref(&other);
+	return r;
+}
+
 int portable_start(struct mk_inst *i)
 {
 	static const struct mk_portable_takes takes[] = { { "x", MK_NS_FORM, 0 },
@@ -577,11 +612,13 @@ int portable_start(struct mk_inst *i)
 		.write_room = write_room, .remove = remove_gone, .each_address = export_addresses };
 	static const struct mk_portable_takes nicks[] = { { "nickname", MK_NS_PORTABLE_SERVICE, 0 }, { 0 } };
 	static const struct mk_portable_svc of_account = { .size = sizeof of_account,
-		.what = "registered nicknames", .takes = nicks, .write = write_nick, .read = read_nick };
+		.what = "registered nicknames", .takes = nicks, .write = write_nick, .read = read_nick,
+		.remove = remove_nick };
 	static const struct mk_portable_svc of_service = { .size = sizeof of_service,
-		.what = "registered nicknames", .takes = nicks, .read = read_nick, .of_services = true };
-	const struct mk_portable_svc *const parts[] = { &svc, &of_account, &of_service, &nicks_portable,
-		&tombstone_portable, NULL };
+		.what = "registered nicknames", .takes = nicks, .read = read_nick, .of_services = true,
+		.write_room = nicks_export, .remove = remove_nick };
+	const struct mk_portable_svc *const parts[] = { &svc, &of_account, &of_service, &tombstone_portable,
+		NULL };
 	int r = 0;
 
 	for (size_t k = 0; r == 0 && parts[k] != NULL; k++)

@@ -269,4 +269,4 @@ static int import_one(struct mk_inst *i, struct mk_store *st, const struct mk_ji
 static const struct mk_portable_takes takes[] = { { "destroyed", MK_NS_PORTABLE_SERVICE, 0 }, { 0 } };
 const struct mk_portable_svc tombstone_portable = { .size = sizeof tombstone_portable,
 	.what = "addresses of destroyed rooms", .takes = takes, .read = import_one, .of_services = true,
-	.write_room = export_all };
+	.write_room = export_all, .why_kept = "they are reserved until keep_destroyed ends" };

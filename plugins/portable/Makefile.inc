@@ -8,7 +8,8 @@ modules_portable_so_SOURCES = $(portable_handle) plugins/portable/baseline.c \
 	plugins/portable/domains.c plugins/portable/export.c plugins/portable/gone.c \
 	plugins/portable/import.c plugins/portable/import.h plugins/portable/inner.h \
 	plugins/portable/items.h plugins/portable/login.c plugins/portable/portable.c \
-	plugins/portable/portable.h plugins/portable/suspension.c plugins/portable/tally.c
+	plugins/portable/portable.h plugins/portable/source.c plugins/portable/suspension.c \
+	plugins/portable/tally.c
 modules_portable_so_SOURCES += plugins/portable/limits.c plugins/portable/tenants.c
 modules_portable_so_CPPFLAGS = $(PLUGIN_CPPFLAGS)
 modules_portable_so_CFLAGS = $(PLUGIN_CFLAGS)

@@ -1,5 +1,8 @@
 /*
  * portable/baseline.c - the table of baselines
+ *
+ * The list of sections is stored behind the digests of the keys. Earlier versions ignore it there, and drop
+ * it when they write the row, whose items are then of unknown origin again.
  */
 #include "baseline.h"
 
@@ -9,7 +12,9 @@
 
 #include "inner.h"
 
-#define ITEM_BYTES 16
+#define ITEM_BYTES  16
+#define KEY_DIGESTS 6
+_Static_assert(KEY_DIGESTS == MK_HASH_LAST_, "stored sections begin behind this many digests");
 
 enum { DOMAIN, USER, ADDITION, ITEMS, KEYS, SUSPENDED, COLUMNS };
 static const struct mk_column columns[] = {
@@ -24,6 +29,48 @@ static const struct mk_column columns[] = {
 const struct mk_table baseline_table = { .size = sizeof baseline_table, .version = 1,
 	.name = "import_baseline", .columns = columns, .flags = MK_TABLE_OWNED, .needs = MK_NEEDS(0),
 	.addresses = MK_ADDRESSES({ "items credentials", MK_ADDRESS_NONE, NULL }) };
+
+/* Big-endian. It ends where the next one begins. */
+struct section { uint64_t id, kind, first; };
+
+void baseline_begin_section(struct baseline *b, struct source from)
+{
+	const struct section s = { htobe64(from.id), htobe64(from.kind), htobe64(b->items.n / ITEM_BYTES) };
+
+	mk_buf_add(&b->sections, &s, sizeof s);
+}
+
+bool baseline_section(const struct baseline *b, size_t k, struct source *out, size_t *first_out,
+	size_t *end_out)
+{
+	struct section s[2] = { [1].first = htobe64(b->items.n / ITEM_BYTES) };
+	const size_t n = b->sections.n / sizeof *s;
+
+	if (k >= n)
+		return false;
+	memcpy(s, b->sections.p + k * sizeof *s, k + 1 < n ? sizeof s : sizeof *s);
+	*out = (struct source){ be64toh(s[0].id), be64toh(s[0].kind) };
+	*first_out = (size_t)be64toh(s[0].first);
+	*end_out = (size_t)be64toh(s[1].first);
+	return true;
+}
+
+/* -1 if the source has no section. */
+static int64_t count_items_of(const struct baseline *b, const struct source *from)
+{
+	struct source s;
+	size_t first, end;
+
+	for (size_t k = 0; baseline_section(b, k, &s, &first, &end); k++)
+		if (s.id == from->id)
+			return (int64_t)(end - first);
+	return -1;
+}
+
+bool baseline_is_of(const struct baseline *b, const struct source *from)
+{
+	return count_items_of(b, from) >= 0;
+}
 
 void baseline_add(struct baseline *b, uint64_t key, uint64_t digest)
 {
@@ -45,11 +92,21 @@ bool baseline_item(const struct baseline *b, size_t k, uint64_t *key_out, uint64
 	return true;
 }
 
+static bool buf_eq(const struct mk_buf *a, const struct mk_buf *b)
+{
+	return mk_str_eq((struct mk_str){ a->p, a->n }, (struct mk_str){ b->p, b->n });
+}
+
 bool baseline_eq(const struct baseline *a, const struct baseline *b)
 {
 	return a->is_suspended == b->is_suspended && memcmp(&a->keys, &b->keys, sizeof a->keys) == 0 &&
-		mk_str_eq((struct mk_str){ a->items.p, a->items.n },
-			(struct mk_str){ b->items.p, b->items.n });
+		buf_eq(&a->items, &b->items) && buf_eq(&a->sections, &b->sections);
+}
+
+void baseline_fini(struct baseline *b)
+{
+	mk_buf_free(&b->items);
+	mk_buf_free(&b->sections);
 }
 
 static void key_make(struct mk_value *row, struct baseline_key key)
@@ -62,16 +119,36 @@ static void key_make(struct mk_value *row, struct baseline_key key)
 	row[ADDITION] = mk_int(key.is_addition);
 }
 
-struct row { struct mk_value v[COLUMNS]; struct key_digests keys; };
+struct row { struct mk_value v[COLUMNS]; struct mk_buf keys; };
 
 static void row_make(struct row *row, struct baseline_key key, const struct baseline *b)
 {
 	key_make(row->v, key);
-	for (int h = 0; h < MK_HASH_LAST_; h++)
-		row->keys.of[h] = htobe64(b->keys.of[h]);
+	row->keys = (struct mk_buf){ 0 };
+	for (int h = 0; h < KEY_DIGESTS; h++)
+		mk_buf_add(&row->keys, &(uint64_t){ htobe64(b->keys.of[h]) }, sizeof(uint64_t));
+	if (b->sections.n != 0)
+		mk_buf_add(&row->keys, b->sections.p, b->sections.n);
 	row->v[ITEMS] = b->items.n != 0 ? mk_blob(b->items.p, b->items.n) : mk_absent();
-	row->v[KEYS] = mk_blob(&row->keys, sizeof row->keys);
+	row->v[KEYS] = mk_blob(row->keys.p, row->keys.n);
 	row->v[SUSPENDED] = mk_int(b->is_suspended);
+}
+
+static void row_read(const struct mk_value *v, struct baseline *out)
+{
+	const struct mk_str items = mk_value_str(&v[ITEMS]), keys = mk_value_str(&v[KEYS]);
+
+	*out = (struct baseline){ .is_suspended = v[SUSPENDED].as.i != 0 };
+	if (keys.n > sizeof out->keys)
+		mk_buf_add(&out->sections, keys.p + sizeof out->keys, keys.n - sizeof out->keys);
+	else
+		baseline_begin_section(out, (struct source){ 0 });
+	if (items.n != 0)
+		mk_buf_add(&out->items, items.p, items.n);
+	if (keys.n != 0)
+		memcpy(&out->keys, keys.p, keys.n < sizeof out->keys ? keys.n : sizeof out->keys);
+	for (int h = 0; h < MK_HASH_LAST_; h++)
+		out->keys.of[h] = be64toh(out->keys.of[h]);
 }
 
 int baseline_read(struct mk_store *st, struct baseline_key key, struct baseline *out)
@@ -83,14 +160,7 @@ int baseline_read(struct mk_store *st, struct baseline_key key, struct baseline 
 	enum mk_store_status s = mk_get(st, &baseline_table, v, &row);
 	if (s != MK_STORE_OK)
 		return s == MK_STORE_NOTFOUND ? 0 : -MK_EAGAIN;
-	struct mk_str items = mk_value_str(&row.v[ITEMS]), keys = mk_value_str(&row.v[KEYS]);
-	*out = (struct baseline){ .is_suspended = row.v[SUSPENDED].as.i != 0 };
-	if (items.n != 0)
-		mk_buf_add(&out->items, items.p, items.n);
-	if (keys.n != 0)
-		memcpy(&out->keys, keys.p, keys.n < sizeof out->keys ? keys.n : sizeof out->keys);
-	for (int h = 0; h < MK_HASH_LAST_; h++)
-		out->keys.of[h] = be64toh(out->keys.of[h]);
+	row_read(row.v, out);
 	return 1;
 }
 
@@ -99,7 +169,10 @@ int baseline_write(struct mk_store *st, struct baseline_key key, const struct ba
 	struct row row;
 
 	row_make(&row, key, b);
-	return mk_put(st, &baseline_table, row.v, MK_ANY) == MK_STORE_OK ? 0 : -MK_EAGAIN;
+	const enum mk_store_status s = mk_put(st, &baseline_table, row.v, MK_ANY);
+
+	mk_buf_free(&row.keys);
+	return s == MK_STORE_OK ? 0 : -MK_EAGAIN;
 }
 
 void baseline_append(struct baseline_key key, const struct baseline *b)
@@ -108,6 +181,7 @@ void baseline_append(struct baseline_key key, const struct baseline *b)
 
 	row_make(&row, key, b);
 	mk_append_deferred(NULL, NULL, &baseline_table, row.v, MK_REPLAY_NONE);
+	mk_buf_free(&row.keys);
 }
 
 static int visit(struct mk_str domain, struct mk_str name, int (*fn)(const struct mk_jid *user, void *arg),
@@ -134,5 +208,25 @@ int baseline_each(struct mk_store *st, const struct mk_jid *domain,
 		if (row->v[ADDITION].as.i == 0 &&
 		    (r = visit(c.domain, mk_value_str(&row->v[USER]), fn, arg)) != 0)
 			return r;
+	return mk_store_code(c.status);
+}
+
+int baseline_each_addition(struct mk_store *st, const struct mk_jid *domain, const struct source *from,
+	int (*fn)(const struct mk_jid *user, void *arg), void *arg)
+{
+	struct mk_cursor c = { .table = &baseline_table, .domain = mk_jid_domain(domain) };
+	struct baseline b;
+	int r;
+
+	MK_EACH_ROW(row, st, &c) {
+		if (row->v[ADDITION].as.i == 0)
+			continue;
+		row_read(row->v, &b);
+		const bool has_items = count_items_of(&b, from) > 0;
+
+		baseline_fini(&b);
+		if (has_items && (r = visit(c.domain, mk_value_str(&row->v[USER]), fn, arg)) != 0)
+			return r;
+	}
 	return mk_store_code(c.status);
 }

@@ -12,15 +12,18 @@
 
 #include "items.h"
 
-enum side { BASE, HERE, SOURCE, HERE_AGAIN, SIDES };
+#define OF_UNKNOWN "left as they are: the source lacks them, but it is not known which one has brought them"
+#define OF_OTHER   "a database of another name has brought them; if it is this one, see --source"
 
 /* An item on all sides. A digest of 0: that side does not have it. */
 struct record {
 	struct mk_map_node node;       /* its hash is the key                   */
 	struct record *next, *next_gone;
 	uint64_t digest[SIDES];
+	const struct record *named;    /* what it refers to here, or NULL       */
 	uint32_t count[SIDES];         /* of the items with this key            */
 	bool is_known_here;            /* also an option without a value, and what contains items */
+	bool is_of_same_kind;          /* the OTHER source                      */
 	bool is_conflict;              /* --sync has not settled it             */
 };
 
@@ -37,6 +40,7 @@ struct comparison {
 	struct written *written;
 	struct displaced *displaced;
 	struct baseline base;
+	size_t section;                /* of this source in base; SIZE_MAX: none */
 	bool has_base, has_members, has_imported_member;
 	bool takes_over;               /* --update, of a room that no import has made */
 };
@@ -81,6 +85,27 @@ static struct record *record_of(struct comparison *c, const struct item *item, e
 		r = record_get(c, mk_fnv64_step(item->key, 256 + before));
 	r->digest[side] = item->digest;
 	return r;
+}
+
+uint64_t *compare_digests(const struct account *a, uint64_t key)
+{
+	return record_get(a->comparison, key)->digest;
+}
+
+/* What a change is measured against. Only BASE allows a removal. */
+static uint64_t imported(const struct record *r)
+{
+	return r->digest[r->digest[BASE] != 0 ? BASE : r->digest[UNKNOWN] != 0 ? UNKNOWN : OTHER];
+}
+
+/* A default list that has been edited here must stay in force. */
+static bool is_changed_here(const struct record *r)
+{
+	const struct record *list = r->named;
+
+	return r->digest[HERE] != imported(r) ||
+		(list != NULL && list->digest[HERE] != imported(list) &&
+			list->digest[HERE] != list->digest[SOURCE]);
 }
 
 static struct baseline_key baseline_key(const struct account *a)
@@ -128,9 +153,11 @@ static bool note_here(const struct item *item, void *arg)
 	struct record *r = record_of(c, item, HERE);
 
 	r->is_known_here = record_get(c, item->parent)->is_known_here = true;
+	if (item->refers_to != 0)
+		r->named = record_get(c, item->refers_to);
 	if (item->flags & ITEM_MEMBER) {
 		c->has_members = true;
-		c->has_imported_member |= r->digest[BASE] != 0;
+		c->has_imported_member |= imported(r) != 0;
 	}
 	return true;
 }
@@ -172,19 +199,61 @@ static const struct written *written_by(const struct comparison *c, const struct
 	return w;
 }
 
-static int read_base(struct storing *t)
+static int load_baseline(struct storing *t, struct baseline_key key, struct baseline *out)
 {
-	struct comparison *c = t->a->comparison;
-	uint64_t key, digest;
 	int r = -MK_EAGAIN;
 
 	for (int k = 0; import_retries(r, k); k++) {
-		r = baseline_read(t->st, baseline_key(t->a), &c->base);
+		r = baseline_read(t->st, key, out);
 		mk_store_job_end(t->st);
 	}
+	return r;
+}
+
+static void note_section(struct storing *t, const struct baseline *b, size_t section, enum side side)
+{
+	uint64_t key, digest;
+	struct source from = { 0 };
+	size_t k = 0, end = 0;
+
+	baseline_section(b, section, &from, &k, &end);
+	for (; k < end && baseline_item(b, k, &key, &digest); k++) {
+		struct record *r = record_get(t->a->comparison, key);
+
+		r->digest[side] = digest;
+		r->is_of_same_kind |= side == OTHER && from.kind == t->x->source.kind;
+	}
+}
+
+static int read_base(struct storing *t)
+{
+	struct comparison *c = t->a->comparison;
+	const int r = load_baseline(t, baseline_key(t->a), &c->base);
+	struct source from;
+	size_t first, end;
+
 	c->has_base = r > 0;
-	for (size_t k = 0; baseline_item(&c->base, k, &key, &digest); k++)
-		record_get(c, key)->digest[BASE] = digest;
+	c->section = source_find_section(t->x, t->a, &c->base);
+	for (size_t k = 0; baseline_section(&c->base, k, &from, &first, &end); k++)
+		note_section(t, &c->base, k, k == c->section ? BASE : from.id == 0 ? UNKNOWN : OTHER);
+	return r < 0 ? r : 0;
+}
+
+/* One source may have an account, and another one additions to it. */
+static int read_other_base(struct storing *t)
+{
+	struct baseline_key key = baseline_key(t->a);
+	struct baseline b = { 0 };
+	struct source from;
+	size_t first, end;
+
+	key.is_addition = !key.is_addition;
+	const int r = t->a->is_service ? 0 : load_baseline(t, key, &b);
+
+	for (size_t k = 0; baseline_section(&b, k, &from, &first, &end); k++)
+		if (from.id != t->x->source.id && (from.id != 0 || !key.is_addition))
+			note_section(t, &b, k, OTHER);
+	baseline_fini(&b);
 	return r < 0 ? r : 0;
 }
 
@@ -197,13 +266,9 @@ static bool was_imported(const struct comparison *c)
 int compare_has_baseline(struct storing *t)
 {
 	struct baseline base = { 0 };
-	int r = -MK_EAGAIN;
+	const int r = load_baseline(t, baseline_key(t->a), &base);
 
-	for (int k = 0; import_retries(r, k); k++) {
-		r = baseline_read(t->st, baseline_key(t->a), &base);
-		mk_store_job_end(t->st);
-	}
-	mk_buf_free(&base.items);
+	baseline_fini(&base);
 	return r;
 }
 
@@ -226,10 +291,13 @@ int compare_begin(struct storing *t)
 
 	c->arena = mk_arena_new();
 	c->end = &c->first;
+	c->section = SIZE_MAX;
 	mk_map_init(&c->records, is_any);
 	if (a->state != IS_HERE)
 		return 0;
 	t->result = read_base(t);
+	if (t->result == 0 && import_compares(t->x, a))
+		t->result = read_other_base(t);
 	bool may_sync = conf->sync && (c->has_base || import_is_addition(a));
 	bool updates_room = conf->update && a->is_claimed && !import_is_addition(a);
 	if (t->result == 0 && (conf->differs != NULL || may_sync || updates_room))
@@ -249,7 +317,7 @@ void compare_free(struct comparison **cp)
 	if (c == NULL)
 		return;
 	mk_map_fini(&c->records);
-	mk_buf_free(&c->base.items);
+	baseline_fini(&c->base);
 	mk_arena_free(&c->arena);
 	mk_free(c);
 	*cp = NULL;
@@ -291,10 +359,10 @@ static bool sync_item(const struct item *item, void *arg)
 	struct account *a = p->t->a;
 	struct record *r = item->digest != 0 ? record_of(a->comparison, item, SOURCE) : NULL;
 
-	if (r == NULL || r->digest[BASE] == item->digest || r->digest[HERE] == item->digest)
+	if (r == NULL || imported(r) == item->digest || r->digest[HERE] == item->digest)
 		return false;
-	bool is_default = (item->flags & ITEM_OPTION) && (r->digest[BASE] == 0 || !r->is_known_here);
-	r->is_conflict = p->is_compared && r->digest[HERE] != r->digest[BASE] && !is_default;
+	bool is_default = (item->flags & ITEM_OPTION) && (imported(r) == 0 || !r->is_known_here);
+	r->is_conflict = p->is_compared && is_changed_here(r) && !is_default;
 	if (r->is_conflict)
 		tally_add(&p->t->x->tally, p->part->what, IMPORT_CONFLICT, 1, a->user);
 	a->has_changes |= !r->is_conflict;
@@ -359,8 +427,10 @@ static bool is_dropped(const struct mk_elem *e, void *arg)
 	if (p.part == NULL)
 		return false;
 	tally_add(tally, p.part->what, "compared", p.compared, NULL);
-	tally_add(tally, p.part->what, "not compared: their plugin can't write them", p.not_compared,
-		t->a->user);
+	if (p.not_compared != 0)
+		tally_add(tally, p.part->what, mk_arena_printf(mk_store_arena(t->st), "not compared: %s",
+			PART_HAS(p.part, why_not_compared) ? p.part->why_not_compared
+			: "their plugin can't write them"), p.not_compared, t->a->user);
 	tally_add(tally, p.part->what, "not compared: this server has no such options", p.unknown,
 		t->a->user);
 	mk_store_job_end(t->st);
@@ -371,9 +441,6 @@ void compare_elements(struct storing *t, struct mk_elem *all)
 {
 	mk_elem_remove_if(all, is_dropped, t);
 }
-
-/* These keys of the baseline are stored. Their digests are times. */
-enum { FIRST_MESSAGE = 1, LAST_MESSAGE = 2 };
 
 void compare_note_time(const struct account *a, int64_t wall_ms)
 {
@@ -391,8 +458,8 @@ bool compare_had_time(const struct account *a, int64_t wall_ms)
 {
 	const uint64_t time = wall_ms > 0 ? (uint64_t)wall_ms : 1;
 
-	return time >= record_get(a->comparison, FIRST_MESSAGE)->digest[BASE] &&
-		time <= record_get(a->comparison, LAST_MESSAGE)->digest[BASE];
+	return time >= imported(record_get(a->comparison, FIRST_MESSAGE)) &&
+		time <= imported(record_get(a->comparison, LAST_MESSAGE));
 }
 
 /* ---- what new items have displaced ---------------------------------------------------------- */
@@ -430,6 +497,21 @@ static void report_displaced(const struct storing *t)
 
 /* ---- what only this server has -------------------------------------------------------------- */
 
+static bool is_lacking(const struct storing *t, const struct mk_elem *e)
+{
+	/* A room's own elements come from the table of rooms. */
+	return (!t->a->is_claimed || t->a->is_service) &&
+		(source_lacks(t->x, mk_elem_name(e)) || source_lacks(t->x, mk_elem_xmlns(e)));
+}
+
+static void count_kept(const struct pass *p, const char *why)
+{
+	const struct storing *t = p->t;
+
+	tally_add(&t->x->tally, p->part->what, mk_arena_printf(mk_store_arena(t->st), "%s: %s",
+		t->x->c->sync ? "left as they are" : "not compared", why), 1, t->a->user);
+}
+
 /* Keeps the items that --sync has to remove. */
 static bool is_gone(const struct item *item, void *arg)
 {
@@ -439,15 +521,30 @@ static bool is_gone(const struct item *item, void *arg)
 
 	if (item->digest == 0 || r->digest[SOURCE] != 0)
 		return false;
+	if (r->digest[OTHER] != 0) {
+		if (r->is_of_same_kind)
+			count_kept(p, OF_OTHER);
+		return false;
+	}
+	if (imported(r) != 0 && is_lacking(t, item->top)) {
+		r->is_conflict = true;
+		if (r->digest[BASE] != 0)
+			count_kept(p, "the source lacks their table");
+		return false;
+	}
 	if (t->x->c->differs != NULL) {
-		if (r->digest[BASE] != 0 || (item->flags & ITEM_EXACT))
+		if (imported(r) != 0 || ((item->flags & ITEM_EXACT) && !t->a->must_exist))
 			report(p, item, "only here");
 		return false;
 	}
-	if (r->digest[BASE] == 0)
+	if (r->digest[BASE] == 0) {
+		tally_add(&t->x->tally, p->part->what, OF_UNKNOWN, r->digest[UNKNOWN] != 0, t->a->user);
 		return false;
-	r->is_conflict = r->digest[BASE] != item->digest || !PART_HAS(p->part, remove);
-	if (r->is_conflict)
+	}
+	r->is_conflict = is_changed_here(r) || !PART_HAS(p->part, remove);
+	if (PART_HAS(p->part, why_kept))
+		count_kept(p, p->part->why_kept);
+	else if (r->is_conflict)
 		tally_add(&t->x->tally, p->part->what, IMPORT_GONE, 1, t->a->user);
 	r->next_gone = p->gone;
 	p->gone = r;
@@ -464,6 +561,27 @@ static bool is_outsider(const struct item *item, void *arg)
 		!mk_streq(mk_elem_attr(item->e, "affiliation"), "outcast");
 }
 
+static bool is_gone_unwritten(const struct item *item, void *arg)
+{
+	const struct pass *p = arg;
+	struct record *r = record_get(p->t->a->comparison, item->key);
+
+	if (imported(r) == 0 || r->digest[SOURCE] != 0 || r->digest[OTHER] != 0)
+		return false;
+	r->is_conflict = is_lacking(p->t, item->top);
+	return !r->is_conflict;
+}
+
+/* For a part that is not written: each element that it takes, empty. */
+static struct mk_elem *empty_elements(struct mk_arena *a, const struct mk_portable_svc *s)
+{
+	struct mk_elem *all = mk_elem_new(a, "user", NS_PIE);
+
+	for (const struct mk_portable_takes *t = s->takes; t != NULL && t->name != NULL; t++)
+		mk_elem_add(all, t->name, t->xmlns);
+	return all;
+}
+
 static bool remove_gone(struct mk_inst *i, const struct mk_portable_svc *s, void *arg)
 {
 	struct storing *t = arg;
@@ -471,10 +589,14 @@ static bool remove_gone(struct mk_inst *i, const struct mk_portable_svc *s, void
 	struct pass pass = { .t = t, .part = s };
 	bool is_trial = t->x->c->is_trial, takes_over = t->a->comparison->takes_over;
 
-	for (struct mk_elem *e = w != NULL ? mk_elem_first(w->all) : NULL; e != NULL && t->result == 0;
-	     e = mk_elem_next(e)) {
+	if (w == NULL && (takes_over || !PART_HAS(s, remove) || !import_owns(t->a, i, s)))
+		return true;
+	struct mk_elem *all = w != NULL ? w->all : empty_elements(t->a->comparison->arena, s);
+
+	for (struct mk_elem *e = mk_elem_first(all); e != NULL && t->result == 0; e = mk_elem_next(e)) {
 		pass.gone = NULL;
-		if (!items_filter(e, cut_of(s, e), t->a->user, takes_over ? is_outsider : is_gone, &pass) ||
+		if (!items_filter(e, cut_of(s, e), t->a->user,
+			w == NULL ? is_gone_unwritten : takes_over ? is_outsider : is_gone, &pass) ||
 		    !PART_HAS(s, remove) || t->x->c->differs != NULL)
 			continue;
 		if (takes_over && PART_HAS(s, make)) {
@@ -496,35 +618,67 @@ static bool remove_gone(struct mk_inst *i, const struct mk_portable_svc *s, void
 				r->is_conflict = true;
 			mk_store_job_end(t->st);
 		}
+		if (t->result == -MK_EINVAL) {
+			tally_add(&t->x->tally, s->what, IMPORT_GONE, 1, t->a->user);
+			t->result = 0;
+		}
 	}
 	mk_store_job_end(t->st);
 	return t->result == 0;
 }
 
-static bool is_compared(const struct storing *t)
-{
-	return t->a->state == IS_HERE && (t->x->c->sync || t->x->c->differs != NULL);
-}
+/* Whether nothing tells that the document has all that its source adds to the account. */
+static bool is_partial(const struct storing *t) { return t->a->must_exist && !t->x->has_named_source; }
 
 void compare_remove_gone(struct storing *t)
 {
 	if (t->a->room != NULL)
 		compare_elements(t, t->a->room);
-	if (t->result == 0 && (is_compared(t) || t->a->comparison->takes_over) && !t->a->must_exist)
+	if (t->result == 0 && (import_compares(t->x, t->a) || t->a->comparison->takes_over) && !is_partial(t))
 		parts_each(t->a->domain, remove_gone, t);
 }
 
 /* ---- the end of an account ------------------------------------------------------------------ */
 
-/* What was not settled stays as it was, so that it is named again. Additions come from several sources. */
-static void make_baseline(struct account *a)
+/* What was not settled stays as it was, so that it is named again. Only a sync settles what is gone. */
+static void add_own_section(const struct storing *t)
 {
-	for (const struct record *r = a->comparison->first; r != NULL; r = r->next) {
-		bool stays = r->is_conflict || (r->digest[SOURCE] == 0 && a->must_exist);
-		uint64_t digest = r->digest[stays ? BASE : SOURCE];
+	const struct comparison *c = t->a->comparison;
+	const bool keeps_gone = is_partial(t) || (!t->x->c->sync && !c->takes_over);
+
+	baseline_begin_section(&t->a->baseline, is_partial(t) ? (struct source){ 0 } : t->x->source);
+	for (const struct record *r = c->first; r != NULL; r = r->next) {
+		const bool stays = r->is_conflict || (r->digest[SOURCE] == 0 && keeps_gone);
+		const uint64_t digest = r->digest[stays ? BASE : SOURCE];
+
 		if (digest != 0)
-			baseline_add(&a->baseline, r->node.hash, digest);
+			baseline_add(&t->a->baseline, r->node.hash, digest);
 	}
+}
+
+/* An item of unknown origin belongs to the first source that has it again. */
+static void make_baseline(const struct storing *t)
+{
+	struct comparison *c = t->a->comparison;
+	uint64_t key, digest;
+	struct source from;
+	size_t k, end;
+
+	for (size_t s = 0; !c->takes_over && baseline_section(&c->base, s, &from, &k, &end); s++) {
+		if (s == c->section) {
+			add_own_section(t);
+			continue;
+		}
+		baseline_begin_section(&t->a->baseline, from);
+		for (; k < end && baseline_item(&c->base, k, &key, &digest); k++) {
+			const struct record *r = record_get(c, key);
+
+			if (from.id != 0 || r->digest[SOURCE] == 0 || r->is_conflict)
+				baseline_add(&t->a->baseline, key, digest);
+		}
+	}
+	if (c->takes_over || c->section == SIZE_MAX)
+		add_own_section(t);
 }
 
 int compare_end(struct storing *t)
@@ -536,9 +690,9 @@ int compare_end(struct storing *t)
 	report_displaced(t);
 	a->baseline.is_suspended = a->suspended != NULL;
 	key_digests((struct mk_str){ (const char *)a->keys, a->keys_n }, &a->baseline.keys);
-	if (t->result == 0 && is_compared(t) && !a->is_claimed && !a->must_exist)
+	if (t->result == 0 && !a->is_claimed)
 		t->result = compare_login(t, &c->base);
-	make_baseline(a);
+	make_baseline(t);
 	a->has_new_baseline = !conf->is_trial && (!c->has_base || !baseline_eq(&a->baseline, &c->base));
 	/* It is durable before the account is made. */
 	if (a->state == IS_NEW && !a->is_claimed && a->has_new_baseline && t->result == 0) {

@@ -1,31 +1,30 @@
 /*
- * portable/gone.c - accounts and rooms that an earlier import has made, and that the source no longer has
+ * portable/gone.c - addresses that an earlier import had, and that the source no longer has
  *
- * They are only named, since a source may be a part of the old server. Eight bytes are kept for each address
- * of the document. On the thread that reads it.
+ * Accounts and rooms are only named, since a source may be a part of the old server. An outside user or a
+ * service is in a document only as long as it has data, so it loses what it had. Eight bytes are kept for
+ * each address of the document. On the thread that reads it.
  */
 #include "import.h"
 
 #include <meerkat/hash.h>
 #include <stdlib.h>
 
-static void add_hash(struct seen *s, struct mk_str text)
-{
-	uint64_t hash = mk_hash_str(text);
+static uint64_t addition_hash(const struct mk_jid *user) { return ~mk_hash_str(mk_jid_bare(user)); }
 
+static void add_hash(struct seen *s, uint64_t hash)
+{
 	mk_buf_add(&s->hashes, &hash, sizeof hash);
 }
 
 void gone_note(struct seen *s, const struct account *a)
 {
+	const uint64_t host = mk_hash_str(mk_jid_domain(a->user));
 	size_t k = 0;
 
-	if (import_is_addition(a))
-		return;
-	add_hash(s, mk_jid_bare(a->user));
-	if (s->last_host != mk_hash_str(mk_jid_domain(a->user)))
-		add_hash(s, mk_jid_domain(a->user));
-	s->last_host = mk_hash_str(mk_jid_domain(a->user));
+	add_hash(s, import_is_addition(a) ? addition_hash(a->user) : mk_hash_str(mk_jid_bare(a->user)));
+	if (!import_is_addition(a) && s->last_host != host)
+		add_hash(s, s->last_host = host);
 	while (k < s->domains.n && !mk_jid_eq(s->domains.v[s->domains.n - 1 - k], a->domain))
 		k++;
 	if (k == s->domains.n)
@@ -39,11 +38,45 @@ static int by_value(const void *pa, const void *pb)
 	return (*a > *b) - (*a < *b);
 }
 
-static bool has(const struct seen *s, struct mk_str text)
+static bool has_hash(const struct seen *s, uint64_t hash)
 {
-	uint64_t hash = mk_hash_str(text);
-
 	return bsearch(&hash, s->hashes.p, s->hashes.n / sizeof hash, sizeof hash, by_value) != NULL;
+}
+
+static bool has(const struct seen *s, struct mk_str text) { return has_hash(s, mk_hash_str(text)); }
+
+/* Where the source lists accounts, the converter leaves out the data of all other users. */
+static int visit_addition(const struct mk_jid *user, void *arg)
+{
+	struct importing *x = arg;
+	struct mk_jid *service = NULL;
+	int r = 0;
+
+	if (mk_jid_parse(mk_jid_local(user), &service) == 0 &&
+	    mk_str_eq(mk_claim_domain(service), mk_jid_domain(x->domain)))
+		r = has_hash(&x->seen, addition_hash(service)) ? 0 : import_absent(x, service, x->domain);
+	else if (mk_claim_domain(user).n == 0 && !has(&x->seen, mk_jid_domain(user)))
+		r = has_hash(&x->seen, addition_hash(user)) ? 0 : import_absent(x, user, x->domain);
+	mk_jid_unref(&service);
+	return r;
+}
+
+static int compare_absent(struct importing *x, struct mk_jid *domain)
+{
+	const bool is_disabled = tenant_of(&x->disabled, domain) != NULL;
+	int r = 0;
+
+	if (!x->has_named_source || (x->c->only != NULL && !mk_jid_eq(x->c->only, domain)))
+		return 0;
+	if (is_disabled && (r = tenant_enable(x, domain, true)) < 0)
+		return r;
+	x->domain = domain;
+	r = baseline_each_addition(x->st, domain, &x->source, visit_addition, x);
+	x->domain = NULL;
+	const int settled = x->n != 0 ? import_settle(x) : 0;
+	const int closed = is_disabled ? tenant_enable(x, domain, false) : 0;
+
+	return r < 0 ? r : settled < 0 ? settled : closed;
 }
 
 struct asking { struct importing *x; const struct mk_jid *room; int result; };
@@ -91,8 +124,9 @@ int gone_report(struct importing *x)
 		return 0;
 	qsort(s->hashes.p, s->hashes.n / sizeof(uint64_t), sizeof(uint64_t), by_value);
 	for (size_t k = 0; r == 0 && k < s->domains.n; k++)
-		r = baseline_each(x->st, s->domains.v[k], visit, x);
-	if (r < 0)
+		if ((r = compare_absent(x, s->domains.v[k])) == 0)
+			r = baseline_each(x->st, s->domains.v[k], visit, x);
+	if (r < 0 && x->error->n == 0)
 		explain(x->error, "storage does not answer");
 	return r;
 }

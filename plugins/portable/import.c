@@ -226,7 +226,7 @@ static int ask(struct storing *t)
 	if (a->state == IS_NEW && a->must_exist) {
 		a->state = IS_REFUSED;
 		tally_add(&t->x->tally, "accounts", "left out: they don't exist here, and the source has "
-			"only additions to them; import the accounts first", 1, a->user);
+			"only additions to them; import the accounts first", !a->is_absent, a->user);
 	}
 	if (a->state == IS_NEW && a->password == NULL && t->x->c->differs == NULL &&
 	    !mk_account_can_add(mk_jid_domain(a->user))) {
@@ -634,15 +634,13 @@ static void account_free(struct account *a)
 	mk_jid_unref(&a->domain);
 	explicit_bzero(a->keys, sizeof a->keys);
 	compare_free(&a->comparison);
-	mk_buf_free(&a->baseline.items);
+	baseline_fini(&a->baseline);
 	if (a->has_secret)
 		mk_arena_wipe(a->arena);
 	mk_arena_free(&a->arena);
 	mk_free(a->suspended);
 	mk_free(a);
 }
-
-static int settle(struct importing *x);
 
 static struct account *account_new(const struct mk_jid *user, const struct mk_jid *domain)
 {
@@ -674,7 +672,19 @@ static int read_account(struct importing *x, struct account *a)
 		return r;
 	}
 	piece_send(&p, true);
-	return x->n == ACCOUNTS || !mk_cmd_goes_on(x->c->cmd) ? settle(x) : 0;
+	return x->n == ACCOUNTS || !mk_cmd_goes_on(x->c->cmd) ? import_settle(x) : 0;
+}
+
+int import_absent(struct importing *x, const struct mk_jid *user, const struct mk_jid *domain)
+{
+	struct account *a = x->account[x->n++] = account_new(user, domain);
+	struct piece *p = piece_new(x, a);
+
+	a->is_absent = true;
+	a->must_exist = mk_jid_local(user).n != 0;
+	a->is_claimed = a->is_service = !a->must_exist;
+	piece_send(&p, true);
+	return x->n == ACCOUNTS || !mk_cmd_goes_on(x->c->cmd) ? import_settle(x) : 0;
 }
 
 static int read_user(struct importing *x, const struct mk_elem *shown)
@@ -1101,8 +1111,7 @@ static void release_accounts(struct importing *x)
 		account_free(x->account[--x->n]);
 }
 
-/* Waits until the pending accounts' data is stored, and then creates them. */
-static int settle(struct importing *x)
+int import_settle(struct importing *x)
 {
 	int r = wait_for_pieces(x);
 
@@ -1183,7 +1192,7 @@ static int read_host(struct importing *x, const struct mk_elem *shown)
 	mk_arena_free(&a);
 	mk_jid_unref(&x->domain);
 	/* A batch of accounts must belong to one domain. */
-	return r < 0 ? r : settle(x);
+	return r < 0 ? r : import_settle(x);
 }
 
 /* Counts the accounts and rooms of the current host, without reading them. */
@@ -1239,6 +1248,8 @@ static int read_document(struct importing *x)
 	struct mk_elem *e;
 	int r = mk_document_next(x->doc, a, &e);
 
+	if (r > 0)
+		source_read(x, e);
 	if (r > 0 && is_format(e, "host")) {
 		r = read_host(x, e);
 	} else if (r > 0 && is_format(e, "server-data")) {
@@ -1296,11 +1307,12 @@ int portable_import(struct mk_store *st, int fd, const struct portable_conf *c, 
 	if (r == -MK_EXML)
 		r = -MK_EINVAL;
 	/* The accounts before the point of failure are complete. */
-	if (x->n != 0 && x->failed == 0 && settle(x) < 0 && r == 0)
+	if (x->n != 0 && x->failed == 0 && import_settle(x) < 0 && r == 0)
 		r = -MK_EIO;
 	release_accounts(x);
 	tally_end(&x->tally, c->row, c->arg);
 	gone_fini(&x->seen);
+	mk_free(x->lacks);
 	domains_free(&x->disabled);
 	domains_free(&x->planned);
 	mk_document_free(&x->doc);

@@ -33,6 +33,7 @@ struct account {
 	bool has_name_as_password;     /* which was not taken                   */
 	bool is_service;               /* it is never made                      */
 	bool has_secret;               /* in its arena                          */
+	bool is_absent;                /* additions that the document no longer has at all */
 	bool is_cut;                   /* the document ended within it: nobody knows what it had */
 	/* of the thread that has a piece of it */
 	enum state state;
@@ -61,6 +62,9 @@ struct importing {
 	uint64_t begun;                /* accounts and rooms                    */
 	uint64_t flushed;              /* mk_document_used at the last flush    */
 	_Atomic bool cannot_note;      /* storage has failed in release_accounts */
+	struct source source;
+	bool has_named_source;         /* so the document has all that the source has */
+	char *lacks;                   /* MK_PORTABLE_LACKS, or NULL            */
 	struct seen seen;
 	struct domains disabled;       /* at the source and here                */
 	struct domains planned;        /* a trial has not added them            */
@@ -90,12 +94,30 @@ bool import_owns(const struct account *a, const struct mk_inst *i, const struct 
 struct mk_jid *import_claim_domain(const struct mk_jid *j);
 /* Whether to make attempt k, when the one before gave r; it waits before a repetition. */
 bool import_retries(int r, int k);
+/* Treats the additions to an account, or a service, as if the document had them without content. */
+int import_absent(struct importing *x, const struct mk_jid *user, const struct mk_jid *domain);
+/* Waits until the pending accounts' data is stored, and then creates them. */
+int import_settle(struct importing *x);
 /* Whether the document has only a part of it, and does not make it. */
 static inline bool import_is_addition(const struct account *a) { return a->must_exist || a->is_service; }
+/* Whether --sync or `import verify` compares it with what is here. */
+static inline bool import_compares(const struct importing *x, const struct account *a)
+{
+	return a->state == IS_HERE && (x->c->sync || x->c->differs != NULL);
+}
 static inline const char *import_kind(const struct account *a)
 {
 	return a->is_service ? "services" : a->is_claimed ? "rooms" : "accounts";
 }
+
+/* ---- source.c ------------------------------------------------------------------------------- */
+
+/* From the document's root. */
+void source_read(struct importing *x, const struct mk_elem *root);
+/* Whether the source has no table for the elements of this name or namespace. */
+bool source_lacks(const struct importing *x, const char *word);
+/* Which section of a's baseline tells what this source had at the last import; SIZE_MAX: none. */
+size_t source_find_section(const struct importing *x, const struct account *a, const struct baseline *b);
 
 /* ---- limits.c ------------------------------------------------------------------------------- */
 
@@ -105,6 +127,14 @@ int limits_prepare(struct mk_inst *i, const struct mk_portable_svc *s, struct st
 	uint32_t *expired_out);
 
 /* ---- compare.c; those that return a number: 0, or a failure of storage ---------------------------- */
+
+/* Where an item is, or was at the last import: BASE at this source, OTHER at another one, UNKNOWN at one that
+ * was not recorded. */
+enum side { BASE, OTHER, UNKNOWN, HERE, SOURCE, HERE_AGAIN, SIDES };
+/* These keys of the baseline are stored, and are no items. The digests of the first two are times. */
+enum { FIRST_MESSAGE = 1, LAST_MESSAGE = 2, SUSPENSION = 3 };
+/* The digests of a key, by side. That of SOURCE goes into the next baseline. */
+uint64_t *compare_digests(const struct account *a, uint64_t key);
 
 /* 1 if an import has made an account or room of this name, else 0. */
 int compare_has_baseline(struct storing *t);
@@ -140,7 +170,8 @@ int import_before_password(struct mk_store *st, struct account *a);
 int import_after_password(struct mk_store *st, const struct importing *x, const struct account *a);
 /* Likewise for a plain password, which it also sets. Errors as of mk_account_set_password. */
 int import_replace_password(struct mk_store *st, const struct importing *x, struct account *a);
-/* With --sync, it drops the account's password and suspension unless they are to be stored. */
+/* For every import. With --sync, it drops the account's password and suspension unless they are to be
+ * stored, and ends a suspension that the source has ended. */
 int compare_login(struct storing *t, const struct baseline *base);
 
 /* ---- tenants.c; those that return a number: 0, or an error with a line in x->error ------------ */
@@ -155,7 +186,7 @@ int tenant_enable(struct importing *x, const struct mk_jid *domain, bool is_enab
 /* ---- gone.c --------------------------------------------------------------------------------- */
 
 void gone_note(struct seen *s, const struct account *a);
-/* After the whole document. */
+/* After the whole document: calls import_absent, and names the accounts and rooms that are gone. */
 int gone_report(struct importing *x);
 void gone_fini(struct seen *s);
 

@@ -297,7 +297,7 @@ static const struct rule known[] = {
 	{ "query", "jabber:iq:private", .children = RULES({ .key = BY_NAME }) },
 	{ "query", "jabber:iq:last", .digest = of_last },
 	{ "query", "jabber:iq:privacy", .children = RULES({ "list", .digest = of_list },
-		{ .digest = of_default, .key = BY_NAME }) },
+		{ .digest = of_default, .key = BY_NAME, .flags = ITEM_NAMES_LIST }) },
 	{ "blocklist", "urn:xmpp:blocking", .children = RULES({ .digest = of_nothing }) },
 	{ "prefs", "urn:xmpp:mam:2", .digest = of_preferences, .flags = ITEM_OPTION },
 	{ "pubsub", NS_PUBSUB "#owner", .children = RULES(
@@ -329,9 +329,10 @@ static const struct rule *rule_of(const struct rule *r, const struct mk_elem *e)
 	return r;
 }
 
-static uint64_t key_of(uint64_t parent, const struct rule *r, const struct mk_elem *e, uint64_t digest)
+static uint64_t key_of(uint64_t parent, const struct rule *r, const char *element, const struct mk_elem *e,
+	uint64_t digest)
 {
-	uint64_t h = addz(parent, mk_elem_name(e));
+	uint64_t h = addz(parent, element);
 
 	switch (r->key) {
 	case BY_ADDRESS:
@@ -381,7 +382,9 @@ static bool is_dropped(const struct mk_elem *e, void *arg)
 
 	if (r->children == NULL && !is_implied(e, w->user))
 		item.digest = r->digest != NULL ? r->digest(e) : of_all(e);
-	item.key = key_of(item.parent, r, e, item.digest);
+	item.key = key_of(item.parent, r, mk_elem_name(e), e, item.digest);
+	if (r->flags & ITEM_NAMES_LIST)
+		item.refers_to = key_of(item.parent, w->rules, "list", e, 0);
 	if (r->children == NULL)
 		return !w->fn(&item, w->arg);
 	struct walk inner = { r->children, &item, w->top, w->user, w->fn, w->arg };

@@ -15,10 +15,12 @@ enum item_flag {
 	ITEM_OPTION = 1,            /* it has a default, and servers have different ones */
 	ITEM_EXACT = 2,             /* the server makes none by itself       */
 	ITEM_MEMBER = 4,            /* of a room                             */
+	ITEM_NAMES_LIST = 8,        /* the default privacy list              */
 };
 
 struct item {
 	uint64_t key, parent;          /* parent: the key of what contains it   */
+	uint64_t refers_to;            /* the key of the item that it names, or 0 */
 	uint64_t digest;               /* 0: it says nothing, like an option without a value */
 	uint32_t flags;
 	const struct mk_elem *e, *top;

@@ -158,31 +158,81 @@ static int compare_password(struct storing *t, const struct baseline *base)
 	return 0;
 }
 
-/* No import ends a suspension, and none renews one that was ended here. */
-static void compare_suspension(struct storing *t, const struct baseline *base)
+static uint64_t reason_digest(const char *reason) { return mk_fnv64(MK_FNV64_INIT, mk_strz(reason)); }
+
+static uint64_t suspension_here(const struct mk_jid *user)
+{
+	char *reason = mk_suspended_reason(user);
+	const uint64_t digest = mk_account_is_suspended(user) ? reason_digest(reason) : 0;
+
+	mk_free(reason);
+	return digest;
+}
+
+/* It stays if it has another reason here, or if the source can't tell, as most exported files can't. */
+static int end_suspension(struct storing *t, uint64_t *digest)
+{
+	struct importing *x = t->x;
+	int r = x->c->is_trial ? 0 : -MK_EAGAIN;
+
+	if (digest[HERE] != digest[BASE] || !x->has_named_source || source_lacks(x, "suspended")) {
+		tally_add(&x->tally, "suspensions", IMPORT_GONE, 1, t->a->user);
+		t->a->baseline.is_suspended = true;
+		digest[SOURCE] = digest[BASE];
+		return 0;
+	}
+	for (int k = 0; import_retries(r, k); k++) {
+		r = mk_account_resume(t->st, t->a->user);
+		mk_store_job_end(t->st);
+	}
+	tally_add(&x->tally, "suspensions", x->c->is_trial ? "would be removed" : "removed", r == 0,
+		t->a->user);
+	t->a->has_changes = true;
+	return r == -MK_ENOENT ? 0 : r;
+}
+
+/* No sync renews a suspension that was ended here. */
+static int compare_suspension(struct storing *t, const struct baseline *base)
 {
 	struct account *a = t->a;
-	bool is_here = mk_account_is_suspended(a->user), is_there = a->suspended != NULL;
+	uint64_t *digest = compare_digests(a, SUSPENSION);
+	const bool is_there = a->suspended != NULL, was_there = base->is_suspended || digest[BASE] != 0;
+	const bool is_here = (digest[HERE] = suspension_here(a->user)) != 0;
 
+	if (is_here && !is_there && digest[OTHER] != 0)
+		return 0;
 	if (!t->x->c->sync) {
-		if (is_here != is_there)
+		if (is_here != is_there && (is_there || was_there || !a->must_exist))
 			compare_report(t->x, a->user, "suspensions", NULL,
 				is_here ? "only here" : "missing");
-		return;
+		return 0;
 	}
-	if (!is_there && is_here && base->is_suspended) {
-		tally_add(&t->x->tally, "suspensions", IMPORT_GONE, 1, a->user);
-		a->baseline.is_suspended = true;
+	if (!is_there)
+		return is_here && was_there ? end_suspension(t, digest) : 0;
+	const bool has_new_reason = digest[HERE] == digest[BASE] && digest[HERE] != digest[SOURCE];
+
+	/* One that was made here does not become the source's. */
+	if (is_here && !was_there) {
+		digest[SOURCE] = 0;
+		a->baseline.is_suspended = false;
 	}
-	if (is_here || base->is_suspended) {
+	if (is_here ? !has_new_reason : was_there) {
 		mk_free(a->suspended);
 		a->suspended = NULL;
 	}
 	a->has_changes |= a->suspended != NULL;
+	return 0;
 }
 
 int compare_login(struct storing *t, const struct baseline *base)
 {
-	compare_suspension(t, base);
-	return compare_password(t, base);
+	struct account *a = t->a;
+
+	if (a->suspended != NULL)
+		compare_digests(a, SUSPENSION)[SOURCE] = reason_digest(a->suspended);
+	if (!import_compares(t->x, a))
+		return 0;
+	const int r = compare_suspension(t, base);
+
+	return r < 0 || a->must_exist ? r : compare_password(t, base);
 }

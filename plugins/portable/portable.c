@@ -18,6 +18,9 @@ struct moving {
 #define PROGRESS_ARG { "progress", MK_ARG_INT, true, \
 	"seconds between reports of progress; 0: none (1 on a terminal, else 30)" }
 
+#define SOURCE_ARG { "source", MK_ARG_TEXT, true, \
+	"the name that the source's database had at the last import, if it has another now" }
+
 /* input: the file that is read, or -1. */
 static struct moving moving_begin(struct mk_cmd *c, int input)
 {
@@ -127,7 +130,7 @@ static const struct mk_arg args_import[] = {
 		"password, too" },
 	{ "sync", MK_ARG_FLAG, true, "accounts that an earlier import has made get what has changed since" },
 	{ "senders", MK_ARG_FLAG, true, "only add the sender to archived messages that lack one here" },
-	PROGRESS_ARG,
+	PROGRESS_ARG, SOURCE_ARG,
 	{ 0 }
 };
 
@@ -142,6 +145,7 @@ static int run_import(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 
 	if (fd < 0)
 		return fd;
+	conf.source = mk_cmd_arg(c, "source");
 	if (conf.senders && (conf.sync || conf.update))
 		return mk_cmd_fail(c, -MK_EINVAL, "give --senders without --sync and --update");
 	if (conf.sync && conf.update)
@@ -192,7 +196,7 @@ static void add_sum(void *arg, const char *what, uint64_t n, const char *result,
 static const struct mk_arg args_verify[] = {
 	{ "file", MK_ARG_FILE, false, "an exported file; - for standard input" },
 	{ "address", MK_ARG_JID, true, "an account, or a domain; all that the file has if it is left out" },
-	PROGRESS_ARG, { 0 }
+	PROGRESS_ARG, SOURCE_ARG, { 0 }
 };
 
 static int run_verify(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
@@ -205,6 +209,7 @@ static int run_verify(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 
 	if (fd < 0)
 		return fd;
+	conf.source = mk_cmd_arg(c, "source");
 	r = portable_import(st, fd, &conf, &error);
 	if (r < 0)
 		mk_cmd_fail(c, r, "%s", mk_buf_z(&error));

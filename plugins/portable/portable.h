@@ -29,6 +29,7 @@ struct portable_conf {
 	bool update;                   /* also import into existing accounts */
 	bool sync;                     /* accounts that were imported get what has changed since */
 	bool senders;                  /* only mk_portable_svc.add_senders is called */
+	const char *source;            /* replaces the NAME of MK_PORTABLE_SOURCE; or NULL */
 	/* Not NULL: nothing is stored, and each difference between the document and what is here is told.
 	 * item may be NULL. From any thread, one call at a time. */
 	void (*differs)(void *arg, const struct mk_jid *user, const char *what, const char *item,

@@ -280,9 +280,36 @@ static int portable_read(struct mk_inst *i, struct mk_store *st, const struct mk
 	return r == -MK_ELIMIT ? 0 : r;
 }
 
+/* To watchers, which keep copies, it is as if a client had emptied the element. */
+static int portable_remove(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+	const struct mk_elem *query, struct mk_portable *p)
+{
+	struct mk_arena *a = mk_store_arena(st);
+	struct mk_value key[COLUMNS];
+	int r = 0;
+
+	for (const struct mk_elem *e = mk_elem_first(query); e != NULL && r == 0; e = mk_elem_next(e)) {
+		const struct mk_elem *empty = mk_elem_new(a, mk_elem_name(e), mk_elem_xmlns(e));
+		struct change c = { st, user, empty, mk_elem_write(a, e) };
+		struct mk_elem *now = NULL;
+
+		mk_portable_took(p, 1);
+		if (mk_portable_is_trial(p))
+			continue;
+		mk_service_each(i, mk_jid_domain(user), "private-watch", 1, tell_watcher, &c);
+		r = get(i, st, user, mk_elem_name(e), mk_elem_xmlns(e), &now);
+		key_make(a, key, user, mk_elem_name(e), mk_elem_xmlns(e));
+		/* A watcher may have put there what only its other copies had. */
+		if (r == 0 && (mk_elem_first(now) == NULL || mk_str_eq(mk_elem_write(a, now), c.before)))
+			r = mk_store_failure(mk_delete(st, &table, key));
+		r = r == -MK_ENOENT ? 0 : r;
+	}
+	return r;
+}
+
 static const struct mk_portable_takes takes[] = { { "query", NS, 1 }, { 0 } };
 static const struct mk_portable_svc portable = { .size = sizeof portable, .what = "private data",
-	.takes = takes, .write = portable_write, .read = portable_read };
+	.takes = takes, .write = portable_write, .read = portable_read, .remove = portable_remove };
 
 /* ---- commands -------------------------------------------------------------------------------- */
 

@@ -568,10 +568,34 @@ static int read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *use
 	return each_child(i, st, user, pubsub, p, read_child);
 }
 
+/* A node always has an access model. So if the source has lost that option, it has lost the node. Other
+ * options get the values of a new node, as they would by a first import. */
+static int remove_child(struct call *c, const char *node, const struct mk_elem *e, struct mk_portable *p)
+{
+	const struct mk_elem *gone = mk_elem_is(e, "configure", NS_OWNER) ? mk_elem_first(e) : NULL, *field;
+
+	if (gone == NULL || mk_form_field(gone, "pubsub#access_model") != NULL)
+		return sync_remove(c, node, e, p);
+	struct mk_elem *reset = mk_elem_new(c->arena, "configure", NS_OWNER);
+	struct mk_elem *form = mk_form_add(reset, "submit", FORM_CONFIG);
+	struct mk_elem *defaults = mk_elem_new(c->arena, "x", MK_NS_FORM);
+	struct config of_new = { 0 };
+
+	config_of_new(c, &of_new);
+	if (c->at.is_account)
+		config_suit(&of_new, node);
+	config_fields(defaults, &of_new, false);
+	for (const struct mk_elem *f = mk_elem_first(gone); f != NULL; f = mk_elem_next(f))
+		if ((field = mk_form_field(defaults, mk_elem_attr(f, "var"))) != NULL)
+			mk_elem_add_copy(form, field);
+	mk_portable_took(p, c->at.is_account);
+	return read_child(c, node, reset, p);
+}
+
 static int remove_gone(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 	const struct mk_elem *pubsub, struct mk_portable *p)
 {
-	return each_child(i, st, user, pubsub, p, sync_remove);
+	return each_child(i, st, user, pubsub, p, remove_child);
 }
 
 int portable_start(struct mk_inst *i)

@@ -7,15 +7,11 @@
 
 #include <meerkat/svc/portable.h>
 
-/* A node always has an access model. So if the source has lost that option, it has lost the node. */
-static int remove_node(struct call *c, const struct node *n, const struct mk_elem *form,
-	struct mk_portable *p)
+static int remove_node(struct call *c, const struct node *n, struct mk_portable *p)
 {
 	int err = 0;
 
-	if (mk_form_field(form, "pubsub#access_model") == NULL) {
-		mk_portable_left(p, 1, "a node keeps an option that the source no longer sets");
-	} else if (mk_portable_is_trial(p)) {
+	if (mk_portable_is_trial(p)) {
 		mk_portable_took(p, 1);
 	} else if (n->items != 0) {
 		mk_portable_left(p, 1, "a node is gone at the source, but has items published here");
@@ -61,7 +57,7 @@ int sync_remove(struct call *c, const char *node, const struct mk_elem *e, struc
 	if (err < 0 && !is_gone)
 		return err;
 	if (mk_elem_is(e, "configure", NS_OWNER))
-		return is_gone ? 0 : remove_node(c, &n, mk_elem_first(e), p);
+		return is_gone ? 0 : remove_node(c, &n, p);
 	for (const struct mk_elem *one = mk_elem_first(e); one != NULL; one = mk_elem_next(one)) {
 		err = is_gone || mk_portable_is_trial(p) ? 0 : remove_one(c, node, n.creator, one);
 		/* A retraction is refused if a new item has already displaced this one. */

@@ -19,6 +19,19 @@ static int write(struct mk_inst *i, struct mk_store *st, const struct mk_jid *us
 	return 0;
 }
 
+/* 1, 0 or an error. Only the row of such a device names a client. */
+static int was_enabled_here(struct mk_store *st, const struct mk_jid *user, const struct device *d)
+{
+	return device_is_newer(st, user, d->service, d->node, 0);
+}
+
+static int count(int result, struct mk_portable *p)
+{
+	mk_portable_took(p, result == 0);
+	mk_portable_left(p, result > 0, "their app has enabled them here");
+	return result < 0 ? result : 0;
+}
+
 static int read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user, const struct mk_elem *e,
 	struct mk_portable *p)
 {
@@ -33,20 +46,33 @@ static int read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *use
 		mk_portable_left(p, 1, why);
 		return 0;
 	}
-	/* One that is enabled already keeps its row, which also names its client. */
+	if (r == -MK_EEXIST)
+		r = was_enabled_here(st, user, &d);
 	if (r == 0 && !mk_portable_is_trial(p))
 		r = device_enable(st, user, &d, c->max_devices);
-	if (r < 0 && r != -MK_EEXIST)
-		return r;
-	mk_portable_took(p, 1);
-	return 0;
+	return count(r, p);
+}
+
+static int remove_device(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+	const struct mk_elem *e, struct mk_portable *p)
+{
+	struct device d = { 0 };
+
+	(void)i;
+	if (device_parse(mk_store_arena(st), e, &d) != NULL)
+		return -MK_EINVAL;
+	int r = was_enabled_here(st, user, &d);
+
+	if (r == 0 && !mk_portable_is_trial(p))
+		r = device_disable(st, user, d.service, d.node);
+	return count(r, p);
 }
 
 int device_import_start(struct mk_inst *i)
 {
 	static const struct mk_portable_takes takes[] = { { "enable", NS, 0 }, { 0 } };
 	static const struct mk_portable_svc svc = { .size = sizeof svc, .what = "push devices",
-		.takes = takes, .write = write, .read = read };
+		.takes = takes, .write = write, .read = read, .remove = remove_device };
 
 	return mk_service_offer(i, "portable", 1, &svc);
 }

@@ -159,9 +159,17 @@ static int portable_read(struct mk_inst *i, struct mk_store *st, const struct mk
 	return r;
 }
 
+static int portable_remove(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+	const struct mk_elem *e, struct mk_portable *p)
+{
+	(void)e;
+	mk_portable_took(p, 1);
+	return mk_portable_is_trial(p) ? 0 : store_set(i, st, user, NULL, true);
+}
+
 static const struct mk_portable_takes takes[] = { { "vCard", NS_VCARD, 0 }, { 0 } };
 static const struct mk_portable_svc portable = { .size = sizeof portable, .what = "vCards", .takes = takes,
-	.write = portable_write, .read = portable_read };
+	.write = portable_write, .read = portable_read, .remove = portable_remove };
 
 static const struct mk_vcard_svc service = { sizeof service, store_get, svc_set, store_search,
 	store_set_from };

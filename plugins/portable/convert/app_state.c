@@ -91,8 +91,7 @@ void put_tokens(struct mk_arena *a, const char *host, const char *name)
 		else
 			out_left("FAST tokens that have expired");
 	}
-	/* An empty list ends the tokens of an earlier import. */
-	if (tables.has_fast_tokens)
+	if (mk_elem_first(all) != NULL)
 		mk_portable_put(out, all);
 }
 

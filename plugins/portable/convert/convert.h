@@ -21,6 +21,8 @@
 /* ---- out.c ------------------------------------------------------------------------------- */
 
 void out_begin(void);
+/* Before all other output: MK_PORTABLE_SOURCE and MK_PORTABLE_LACKS. Both may be NULL. */
+void out_source(const char *source, const char *lacks);
 /* For a source whose accounts come in any order: they are sorted, 60 MB at a time (order.h). */
 void out_sort(void);
 void out_end(void);
@@ -230,12 +232,13 @@ struct tables {
 	struct rows nicknames;         /* of a service: address, nickname       */
 	struct node_tables service;
 	bool is_mongooseim;            /* the ids in its archives are MongooseIM's */
-	bool has_fast_tokens;          /* that table exists, even if it is empty */
 };
 #define TABLES (offsetof(struct tables, is_mongooseim) / sizeof(struct rows))
 extern struct tables tables;
 /* Initialises all tables as empty. */
 void tables_begin(void);
+/* For out_source. has_table gets the names of tables in SQL and in Mnesia. */
+const char *tables_lacking(struct mk_arena *a, bool (*has_table)(const char *name));
 /* Writes the document's accounts and rooms. If `users` has no row of a domain, the other rows of that
  * domain are written as additions to accounts that exist already; the same goes for rooms. */
 void tables_convert(void);

@@ -419,6 +419,8 @@ static void warn_if_archive_is_elsewhere(void)
 			"SQLite or another database, import that too\n", last_archived != 0 ? "recent " : "");
 }
 
+static bool has_table(const char *name) { return term_get(defs, name) != NULL; }
+
 #define BEGINNING "{tables,"
 #define DISK_LOG  "\1\2\3\4"           /* begins a binary backup of Mnesia      */
 
@@ -444,6 +446,7 @@ static bool convert_mapped(int fd, const char *path)
 	if (term_next(forever, &p, end, &first) <= 0)
 		fail("%s is damaged", path);
 	defs = term_at(first, 1);
+	out_source("mnesia", tables_lacking(forever, has_table));
 	mk_map_init(&nodes, is_node);
 	sorted_begin();
 	read_records(path, p, end, false);

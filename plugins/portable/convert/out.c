@@ -21,6 +21,7 @@ static struct mk_buf text;
 static char *host;                     /* whose start tag is written            */
 static const char *account;            /* that is open; NULL also for a room    */
 static size_t account_begin = UNSORTED;        /* in text                       */
+static size_t root_end;                /* in text, until more is written        */
 static bool sorts;
 
 static void write_bytes(const char *p, size_t n)
@@ -42,7 +43,7 @@ static void write_all(void)
 {
 	order_write((struct mk_str){ text.p, text.n }, write_bytes);
 	account_begin = UNSORTED;
-	text.n = 0;
+	text.n = root_end = 0;
 }
 
 void out_sort(void) { sorts = true; }
@@ -82,6 +83,26 @@ struct mk_portable *out = &portable;
 void out_begin(void)
 {
 	MK_BUF_LIT(&text, "<?xml version='1.0' encoding='UTF-8'?>\n<server-data xmlns='" NS_PIE "'>\n");
+	root_end = text.n;
+}
+
+static void add_to_root(const char *name, const char *value)
+{
+	if (value == NULL || *value == '\0')
+		return;
+	text.n -= strlen(">\n");
+	mk_buf_printf(&text, " %s='", name);
+	mk_escape_attr(&text, value, strlen(value));
+	MK_BUF_LIT(&text, "'>\n");
+}
+
+void out_source(const char *source, const char *lacks)
+{
+	/* Of a folder with several documents, only the first is in time. */
+	if (root_end == 0 || text.n != root_end)
+		return;
+	add_to_root(MK_PORTABLE_SOURCE, source);
+	add_to_root(MK_PORTABLE_LACKS, lacks);
 }
 
 static void host_end(void)

@@ -23,6 +23,7 @@ static void convert_domain(struct mk_arena *a, const char *domain)
 /* The database is open. */
 static bool convert(const char *folder, const char *uploads)
 {
+	out_source("prosody", NULL);
 	store_begin(folder);
 	prosody_uploads_begin(folder, uploads);
 	store_each_domain(convert_domain);

@@ -188,6 +188,7 @@ bool convert_remote(const char *url)
 	struct mk_arena *a = mk_arena_new();
 
 	parse(a, reader, mk_arena_strdup(a, url + n + 3), &r);
+	out_source(reader->scheme, NULL);
 	sorted_begin();
 	tables.is_mongooseim = true;
 	reader->read(&r);

@@ -481,7 +481,6 @@ static void open_mongooseim(void)
 	if (has("auth_token.seq_no"))
 		rows_from(&tables.token_numbers, as(sql->host, "x.owner"), as(sql->local, "x.owner"),
 			"x.seq_no", "auth_token x", NULL);
-	tables.has_fast_tokens = has("fast_auth_token.username");
 	table_open(&tables.fast_tokens, "fast_auth_token",
 		"x.user_agent_id, " FAST_TOKEN("current") ", " FAST_TOKEN("new"),
 		"coalesce(x.new_expire, x.current_expire) DESC");
@@ -674,10 +673,39 @@ static void copy_table(const char *name)
 		sqlite_insert(name, r.col + 1, n);
 }
 
+static bool has_table(const char *name)
+{
+	return strstr(columns, mk_arena_printf(forever, "\n%s.", name)) != NULL;
+}
+
+/* The value of a query for one row, or "". */
+static const char *value_of(const char *select)
+{
+	struct rows r = { 0 };
+	const char *value = "";
+
+	for (query(&r, mk_arena_printf(forever, "SELECT '', '', %s", select)); !r.is_over; rows_next(&r))
+		value = mk_arena_strdup(forever, r.col[2]);
+	return value;
+}
+
+/* MongooseIM's id of its cluster is also in a copy of the database that has another name. */
+static const char *source_name(void)
+{
+	const char *name = "";
+
+	if (has("mongoose_cluster_id.v"))
+		name = value_of("v FROM mongoose_cluster_id WHERE k = 'cluster_id'");
+	if (*name == '\0' && sql != &sqlite)
+		name = value_of(sql == &pgsql ? "current_database()" : "DATABASE()");
+	return *name != '\0' ? mk_arena_printf(forever, "sql:%s", name) : "sql";
+}
+
 static void convert_database(const char *domain)
 {
 	look();
 	if (strcasestr(columns, "\nofUser.username\n") != NULL) {
+		out_source("openfire", NULL);
 		if (sql != &sqlite)
 			sqlite_begin(NULL);
 		for (const char *const *name = openfire_tables; *name != NULL; name++)
@@ -701,6 +729,7 @@ static void convert_database(const char *domain)
 	host_of_x = server != NULL ? mk_arena_printf(forever, "x.%s", server) : sql->nothing;
 	/* First, so that a name that changes hands meanwhile does not get its former holder's rows. */
 	open_holders();
+	out_source(source_name(), tables_lacking(forever, has_table));
 	if (tables.is_mongooseim)
 		open_mongooseim();
 	else

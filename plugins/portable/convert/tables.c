@@ -36,6 +36,40 @@ const char *table_content(const char *table)
 	return "";
 }
 
+const char *tables_lacking(struct mk_arena *a, bool (*has_table)(const char *name))
+{
+	static const struct { const char *elements, *tables[3]; } kinds[] = {
+		{ "jabber:iq:roster presence", { "rosterusers", "roster" } },
+		{ "vcard-temp", { "vcard" } },
+		{ "jabber:iq:last", { "last", "last_activity" } },
+		{ "jabber:iq:private", { "private_storage" } },
+		{ "jabber:iq:privacy", { "privacy_list_data", "privacy" } },
+		{ "offline-messages", { "spool", "offline_message", "offline_msg" } },
+		{ "enable", { "push_session", "event_pusher_push_subscription", "push_subscription" } },
+		{ "prefs", { "archive_prefs", "mam_config", "mam_prefs" } },
+		{ "pubsub", { "pubsub_node", "pubsub_nodes" } },
+		{ "inbox", { "inbox" } },
+		{ "markers", { "smart_markers" } },
+		{ "nickname", { "muc_registered" } },
+		/* ejabberd's bans are in private storage, or in the password. */
+		{ "suspended", { "blocklist" } },
+		{ NS_FAST, { "fast_auth_token" } },
+		{ NS_LIGHT "#blocking", { "muc_light_blocking" } },
+	};
+	const char *all = "";
+
+	for (size_t k = 0; k < sizeof kinds / sizeof *kinds; k++) {
+		bool has = mk_streq(kinds[k].elements, "suspended") && !tables.is_mongooseim &&
+			has_table("private_storage");
+
+		for (size_t t = 0; t < 3 && kinds[k].tables[t] != NULL; t++)
+			has |= has_table(kinds[k].tables[t]);
+		if (!has)
+			all = mk_arena_printf(a, "%s%s%s", all, *all != '\0' ? " " : "", kinds[k].elements);
+	}
+	return all;
+}
+
 struct mk_elem *stored_elem(struct mk_arena *a, const char *xml)
 {
 	struct mk_elem *e = NULL;

@@ -464,12 +464,13 @@ def test_bookmarks_are_copied_to_a_node_that_kept_no_items(s, run, connect):
 
 
 @pytest.mark.parametrize("who, rule", [("walt", ""), ("xena", "<item action='deny' order='1'/>")])
-def test_sync_removes_a_privacy_list_only_if_it_is_the_block_list(run, verify, who, rule):
+def test_sync_removes_a_privacy_list_that_was_emptied(run, verify, who, rule):
     run(users(user(who, "<query xmlns='jabber:iq:privacy'><list name='b'><item type='jid' action='deny' "
                    "value='e@far.test' order='0'/>%s</list><default name='b'/></query>" % rule)))
     second = users(user(who, "<query xmlns='jabber:iq:privacy'><default name='b'/><list name='b'/></query>"))
     jid = who + "@" + DOMAIN
-    assert ("stay here" in str(run(second, jid, "--sync"))) == bool(rule) == bool(verify(second, jid))
+    assert run(second, jid, "--sync")["block and privacy lists", "removed"] == 2
+    assert verify(second, jid) == set()
 
 
 def test_an_import_names_accounts_that_lack_the_data_of_the_source(s, run):

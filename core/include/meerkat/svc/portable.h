@@ -87,7 +87,8 @@ struct mk_portable_svc {
 		const struct mk_elem *e, struct mk_portable *p);
 	/* e is from write, with only the items that were imported, and are now gone at the source. Removes
 	 * them, or says by mk_portable_left why they stay. A trial only counts. PubSub items come without
-	 * their payloads. */
+	 * their payloads. Since 1.72, a part that is not written gets an empty element of takes, if the
+	 * source had that element and has lost it. */
 	int (*remove)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 		const struct mk_elem *e, struct mk_portable *p);
 	/* As write, for a room or a service. */
@@ -104,6 +105,11 @@ struct mk_portable_svc {
 	 * the one that they have in e, and changes nothing else. */
 	int (*add_senders)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 		const struct mk_elem *e, struct mk_portable *p);
+
+	/* Since 1.72, for the report; they start with a lower-case letter. A part that imports something and
+	 * has no remove says why its items stay when the source has lost them. One that has neither write,
+	 * write_room nor compare says why. Both may be NULL. */
+	const char *why_kept, *why_not_compared;
 };
 #define MK_NS_PORTABLE_ROOM "urn:meerkat:portable:room"
 #define MK_NS_PORTABLE_SERVICE "urn:meerkat:portable:service"
