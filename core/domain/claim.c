@@ -8,8 +8,10 @@
 #include <meerkat/auth.h>
 #include <meerkat/buf.h>
 #include <meerkat/claim.h>
+#include <meerkat/compatibility.h>
 #include "base/assert.h"
 #include "domain/claim.h"
+#include "plugin/workaround.h"
 #include "base/ban.h"
 
 #define HOST_SUFFIX ".@HOST@"
@@ -192,6 +194,13 @@ bool mk_claim_writes_to_accounts(const struct mk_jid *from)
 
 	return mk_domain_of(from) == NULL && mk_claim_find(from, &at) &&
 	       at.claim->r->claim.writes_to_accounts;
+}
+
+bool mk_room_writes_to_account(const struct mk_jid *from, const struct mk_jid *to)
+{
+	return mk_claim_writes_to_accounts(from) ||
+	       (mk_jid_is_bare(to) && mk_jid_local(from).n != 0 &&
+	        mk_domain_workaround_at(to, MK_WA_REMOTE_LIGHT_ROOMS) && !mk_claim_is_here(from));
 }
 
 struct mk_domain *mk_claim_parent(const struct mk_jid *j)

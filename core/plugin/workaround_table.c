@@ -31,6 +31,9 @@ struct mk_workaround mk_core_workarounds[MK_WA_COUNT] = {
 		"`<failure/>`: Monal, and SASL2 clients without a user agent, such as Gajim and Dino."),
 	[MK_WA_NFKC_RESOURCES] = MK_WORKAROUND("core.nfkc-resources", 0,
 		"Resources also pass SASLprep, which turns unusual spaces such as U+1680 into plain ones."),
+	[MK_WA_REMOTE_LIGHT_ROOMS] = MK_WORKAROUND("core.remote-light-rooms", MK_WEAKENS,
+		"A `groupchat` message from another server to an account is delivered as one of a MUC Light "
+		"room, although nothing proves that the user is a member."),
 	[MK_WA_STREAM_ERRORS] = MK_WORKAROUND("core.stream-errors", 0,
 		"Stream errors have MongooseIM's conditions, such as `xml-not-well-formed` and "
 		"`encryption-required`."),

@@ -6,6 +6,7 @@
  */
 #include "route/retractions.h"
 
+#include <meerkat/compatibility.h>
 #include <meerkat/retention.h>
 #include <pthread.h>
 
@@ -237,8 +238,8 @@ void mk_retraction_untaken(const struct mk_jid *account, struct mk_stanza *s)
 
 void mk_room_announcement_seen(const struct mk_jid *account, struct mk_stanza *s)
 {
-	if (mk_stanza_storable(s) && mk_claim_writes_to_accounts(s->from) && mk_inbox_is_off(account) &&
-	    mk_light_affiliation(mk_stanza_elem(s), account) != NULL)
+	if (mk_stanza_storable(s) && mk_room_writes_to_account(s->from, account) &&
+	    mk_inbox_is_off(account) && mk_light_affiliation(mk_stanza_elem(s), account) != NULL)
 		postpone_for_inbox(account, s);
 }
 

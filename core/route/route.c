@@ -19,6 +19,7 @@
 #include "route/unarchived.h"
 
 #include <meerkat/bounce.h>
+#include <meerkat/compatibility.h>
 #include <meerkat/delivery.h>
 #include <meerkat/refusal.h>
 #include "base/metric.h"
@@ -834,7 +835,7 @@ void mk_routes_worker_init(void)
 	if (mk_self->index == 0) {
 		mk_session_route = route_sent;
 		mk_stanza_errors_quote = errors_quote;
-		mk_stanza_writes_to_accounts = mk_claim_writes_to_accounts;
+		mk_stanza_writes_to_accounts = mk_room_writes_to_account;
 	}
 	mk_iq_worker_init();
 	mk_nodes_worker_init();

@@ -339,15 +339,15 @@ static bool is_room_content(const struct mk_elem *message, const struct mk_elem 
 	       mk_elem_child(message, NULL, "http://jabber.org/protocol/chatstates") == NULL);
 }
 
-bool (*_Atomic mk_stanza_writes_to_accounts)(const struct mk_jid *from);
+bool (*_Atomic mk_stanza_writes_to_accounts)(const struct mk_jid *from, const struct mk_jid *to);
 
 /* Of a groupchat message: it is for an account, not for a client that is in a room. */
 static bool is_to_account(const struct mk_stanza *s)
 {
-	bool (*writes)(const struct mk_jid *) = mk_stanza_writes_to_accounts;
+	bool (*writes)(const struct mk_jid *, const struct mk_jid *) = mk_stanza_writes_to_accounts;
 
 	return writes != NULL && s->from != NULL && s->to != NULL && mk_jid_is_bare(s->to) &&
-	       writes(s->from);
+	       writes(s->from, s->to);
 }
 
 bool mk_content_is_metadata(const struct mk_elem *child)

@@ -78,8 +78,8 @@ struct mk_stanza *mk_stanza_from_summary(uint64_t summary, struct mk_str xml, co
 	struct mk_str id);
 
 /* Whether groupchat messages from there to the bare address of an account are stored like other
- * messages (mk_claim_writes_to_accounts). Set by route/. */
-extern bool (*_Atomic mk_stanza_writes_to_accounts)(const struct mk_jid *from);
+ * messages (mk_room_writes_to_account). Set by route/. */
+extern bool (*_Atomic mk_stanza_writes_to_accounts)(const struct mk_jid *from, const struct mk_jid *to);
 /* Whether errors for that sender quote the payload of what they answer. Set by route/. */
 extern bool (*_Atomic mk_stanza_errors_quote)(const struct mk_jid *sender);
 

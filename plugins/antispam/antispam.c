@@ -11,6 +11,7 @@
 #include <meerkat/retention.h>
 
 #include <meerkat/auth.h>
+#include <meerkat/compatibility.h>
 #include <meerkat/rate.h>
 #include <meerkat/svc/presence.h>
 #include <meerkat/svc/room-invitations.h>
@@ -141,7 +142,7 @@ static bool is_automatic(const struct mk_stanza *s)
 }
 
 /* A client enters a remote room by presence, which tells it from an account. Anybody can send groupchat,
- * but routing refuses that if no client has the address. */
+ * but routing refuses that if no client has the address, unless it counts as a MUC Light room's. */
 static bool is_unsolicited(struct mk_inst *i, const struct mk_ev_stanza *ev)
 {
 	const bool is_groupchat = mk_stanza_type(ev->stanza) == MK_TYPE_GROUPCHAT;
@@ -152,7 +153,8 @@ static bool is_unsolicited(struct mk_inst *i, const struct mk_ev_stanza *ev)
 
 	if (ev->entity == NULL || mk_jid_is_bare(ev->to) || antispam_is_exempt(ev->from) ||
 	    (s = mk_entity_session(ev->entity, mk_jid_resource(ev->to))) == NULL)
-		return !is_groupchat;
+		return !is_groupchat ||
+		       (!antispam_is_exempt(ev->from) && mk_room_writes_to_account(ev->from, ev->to));
 	presence = mk_service_get(i, "presence", 1, &giver);
 	if (presence == NULL || presence->size <= offsetof(struct mk_presence_svc, directed))
 		return !is_groupchat || mk_domain_type(ev->from) != NULL;

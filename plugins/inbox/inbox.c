@@ -12,6 +12,7 @@
 
 #include <meerkat/address_state.h>
 #include <meerkat/async.h>
+#include <meerkat/compatibility.h>
 #include <meerkat/content.h>
 #include <meerkat/status.h>
 
@@ -235,7 +236,7 @@ static bool read_room(struct mk_inst *i, const struct mk_ev_stanza *ev, struct n
 {
 	const struct inbox_conf *c = mk_inst_conf(i);
 
-	if (!mk_jid_is_bare(ev->to) || !mk_claim_writes_to_accounts(ev->from) ||
+	if (!mk_jid_is_bare(ev->to) || !mk_room_writes_to_account(ev->from, ev->to) ||
 	    !list_has(&c->groupchat, "muclight"))
 		return false;
 	n->with = mk_jid_bare(ev->from);

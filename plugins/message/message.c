@@ -117,7 +117,8 @@ static inline bool needs_session(const struct mk_ev_stanza *ev, enum mk_stanza_t
 	case MK_TYPE_ERROR:
 		return false;
 	case MK_TYPE_GROUPCHAT:        /* to an account only from rooms that nobody enters */
-		return !mk_jid_is_bare(ev->to) || ev->from == NULL || !mk_claim_writes_to_accounts(ev->from);
+		return !mk_jid_is_bare(ev->to) || ev->from == NULL ||
+		       !mk_room_writes_to_account(ev->from, ev->to);
 	default:
 		/* Normal: meant for that resource alone. One that was accepted before its session or the
 		 * server ended must not get lost. */

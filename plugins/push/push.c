@@ -10,6 +10,7 @@
 #include <meerkat/async.h>
 #include <meerkat/cluster.h>
 #include <meerkat/compact.h>
+#include <meerkat/compatibility.h>
 #include <meerkat/delivery.h>
 #include <meerkat/password.h>
 #include <meerkat/quota.h>
@@ -476,7 +477,8 @@ static bool is_new(const struct mk_inst *i, const struct mk_entity *e, const str
 	if (mk_stanza_type(s) != MK_TYPE_GROUPCHAT)
 		return true;
 	/* A MUC Light room names the author in the resource. */
-	return mk_claim_writes_to_accounts(from) && !mk_jid_is_bare(from)
+	return mk_stanza_to(s) != NULL && mk_room_writes_to_account(from, mk_stanza_to(s)) &&
+	       !mk_jid_is_bare(from)
 		? !mk_str_eq(mk_jid_resource(from), mk_jid_bare(user)) : !known_was_sent(e, s);
 }
 
@@ -672,7 +674,7 @@ static enum mk_verdict on_deliver(struct mk_inst *i, struct mk_ev_stanza *ev)
 			publish_stop(i, ev->to, ev->from, node);
 		return MK_NEXT;
 	}
-	if (mk_domain_type(ev->from) != NULL || mk_claim_writes_to_accounts(ev->from))
+	if (mk_domain_type(ev->from) != NULL || mk_room_writes_to_account(ev->from, ev->to))
 		return MK_NEXT;
 	if (known != NULL)
 		return wake_member(i, ev, known);

@@ -29,6 +29,10 @@ MK_API bool mk_stream_emulates_mongooseim(const struct mk_stream *st);
  */
 MK_API bool mk_session_is_reachable(const struct mk_session *s);
 
+/* Since 1.72: whether a groupchat message with these addresses is one of a MUC Light room to a member, by
+ * mk_claim_writes_to_accounts, or from another server with core.remote-light-rooms. Any thread. */
+MK_API bool mk_room_writes_to_account(const struct mk_jid *from, const struct mk_jid *to);
+
 /* Like mk_wall_ms, in the microseconds of MongooseIM's stamps. Since 1.67. */
 MK_API int64_t mk_wall_usec(void);
 
