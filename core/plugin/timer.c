@@ -299,6 +299,7 @@ void mk_worker_ask(struct mk_inst *i, unsigned worker, void (*fn)(struct mk_inst
 
 struct mk_reg_every {
 	struct mk_list node;
+	struct mk_list begun;          /* in shared_everies, if is_for_all      */
 	struct mk_inst *inst;
 	int64_t period_ms;
 	void (*fn)(struct mk_inst *, struct mk_store *);
@@ -308,7 +309,10 @@ struct mk_reg_every {
 	bool is_for_all;               /* what one node does for all of them    */
 	_Atomic bool stopped;
 	bool running, ended;           /* worker 0's; ended: end has come       */
+	bool is_hurried;               /* worker 0's: no period follows this run */
 };
+
+static struct mk_list shared_everies = { &shared_everies, &shared_everies }; /* worker 0's */
 
 static void every_due(struct mk_wtimer *t);
 
@@ -330,7 +334,7 @@ static void every_done(struct mk_job *j)
 	if (e->ended)
 		mk_free(e);
 	else if (!atomic_load(&e->stopped))
-		mk_wtimer_start(&e->timer, e->period_ms, every_due);
+		mk_wtimer_start(&e->timer, e->is_hurried ? 0 : e->period_ms, every_due);
 	/* else: end is on its way, and frees it */
 }
 static void every_due(struct mk_wtimer *t)
@@ -346,6 +350,7 @@ static void every_due(struct mk_wtimer *t)
 	if (!mk_inst_enter(e->inst))
 		return;
 	e->running = true;
+	e->is_hurried = false;
 	e->job.run = every_run;
 	e->job.done = every_done;
 	mk_pool_submit(e->inst->pool, &e->job);
@@ -383,6 +388,8 @@ int mk_cluster_every(struct mk_inst *i, int64_t period_ms,
 static void every_begin(struct mk_msg *m)
 {
 	struct mk_reg_every *e = MK_CONTAINER(m, struct mk_reg_every, begin);
+	if (e->is_for_all)
+		mk_list_push(&shared_everies, &e->begun);
 	if (!atomic_load(&e->stopped))
 		mk_wtimer_start(&e->timer, e->period_ms, every_due);
 }
@@ -390,9 +397,38 @@ static void every_end(struct mk_msg *m)
 {
 	struct mk_reg_every *e = MK_CONTAINER(m, struct mk_reg_every, end);
 	mk_wtimer_stop(&e->timer);
+	mk_list_remove(&e->begun);
 	e->ended = true;
 	if (!e->running)
 		mk_free(e);
+}
+
+/* The instance may be gone, so its pointer is only compared. */
+struct hurry { struct mk_msg msg; const struct mk_inst *inst; };
+
+static void every_hurry(struct mk_msg *m)
+{
+	struct hurry *h = MK_CONTAINER(m, struct hurry, msg);
+
+	MK_LIST_EACH(n, &shared_everies) {
+		struct mk_reg_every *e = MK_CONTAINER(n, struct mk_reg_every, begun);
+
+		if (e->inst == h->inst && e->running) {
+			e->is_hurried = true;
+		} else if (e->inst == h->inst) {
+			mk_wtimer_stop(&e->timer);
+			every_due(&e->timer);
+		}
+	}
+	mk_free(h);
+}
+
+void mk_cluster_every_hurry(const struct mk_inst *i)
+{
+	struct hurry *h = mk_alloc(sizeof *h);
+
+	*h = (struct hurry){ .msg.fn = every_hurry, .inst = i };
+	mk_worker_post(mk_worker(0), &h->msg);
 }
 
 void mk_everies_start(struct mk_inst *i)

@@ -133,6 +133,8 @@ static void happened(struct happening *h)
 	for (uint32_t k = 0; k < c->tell.n; k++)
 		if (strcmp(c->tell.v[k], h->kind) == 0) {
 			mk_service_each(h->inst, mk_jid_domain(h->who), MK_EVENTS_TO, 1, keep, h);
+			if (h->json.n != 0)
+				prompt_delivery(h->inst, h->who);
 			return;
 		}
 }
@@ -272,6 +274,7 @@ static int start(struct mk_inst *i)
 	    (r = mk_on_session_open(i, MK_PRIO_COPY, on_open)) < 0 ||
 	    (r = mk_on_session_close(i, MK_PRIO_COPY, on_close)) < 0 ||
 	    (r = mk_service_offer(i, "events", 1, &svc)) < 0 || (r = copies_start(i)) < 0 ||
+	    (r = prompt_start(i)) < 0 ||
 	    (r = mk_events_begin(i, &to_url, turn)) < 0)
 		stop(i);
 	return r;

@@ -21,6 +21,9 @@ enum format { JSON, FORM };
 struct state {
 	struct mk_events_pause pause;  /* of the web hook                       */
 	struct backlogs backlogs;
+	/* For prompt.c: the second, and the events that were queued in it and in the one before. */
+	_Atomic int64_t second, queued, queued_before;
+	_Atomic bool is_prompting;     /* a job has not begun yet               */
 };
 
 enum { TOLD, FAILED, DROPPED, POSTPONED };     /* metrics                       */
@@ -30,6 +33,12 @@ void events_turn(struct mk_inst *events, struct mk_inst *i, struct mk_store *st,
 	const struct mk_events_to *to, struct mk_events_pause *pause);
 
 int copies_start(struct mk_inst *i);
+
+/* ---- early delivery (prompt.c) ------------------------------------------------------------ */
+
+int prompt_start(struct mk_inst *i);
+/* On a worker, after an event of this domain was queued. */
+void prompt_delivery(struct mk_inst *i, const struct mk_jid *who);
 
 /* ---- the health check (health.c) ---------------------------------------------------------- */
 

@@ -23,5 +23,9 @@ MK_API void mk_job_in(struct mk_inst *i, struct mk_job_pool *p,
 	void (*fn)(struct mk_inst *i, struct mk_store *st, void *data),
 	void (*done)(struct mk_inst *i, void *data), void *data);
 
+/* Since 1.72: if this node runs the functions of i's mk_cluster_every, their period ends now. One that is
+ * running runs once more afterwards. Workers only. */
+MK_API void mk_cluster_every_hurry(const struct mk_inst *i);
+
 MK_END_DECLS
 #endif
