@@ -6,14 +6,32 @@
 #include <meerkat/domains.h>
 #include <stdlib.h>
 
+struct named_domain { struct mk_map_item item; const struct mk_jid *jid; };
+
+const struct mk_jid *domains_get(const struct domains *l, struct mk_str name)
+{
+	const struct named_domain *d = MK_MAP_GET(&l->by_name, name, struct named_domain, item);
+
+	return d != NULL ? d->jid : NULL;
+}
+
 void domains_add(struct domains *l, const struct mk_jid *domain)
 {
-	l->v = mk_realloc(l->v, (l->n + 1) * sizeof(struct mk_jid *));
-	l->v[l->n++] = mk_jid_ref(domain);
+	if (domains_get(l, mk_jid_domain(domain)) != NULL)
+		return;
+	struct named_domain *d = mk_alloc(sizeof *d);
+
+	if ((l->n & (l->n - 1)) == 0)
+		l->v = mk_realloc(l->v, (2 * l->n + 1) * sizeof(struct mk_jid *));
+	d->jid = l->v[l->n++] = mk_jid_ref(domain);
+	mk_map_add(&l->by_name, &d->item, mk_jid_domain(d->jid));
 }
 
 void domains_free(struct domains *l)
 {
+	MK_MAP_EACH(n, &l->by_name)
+		mk_free(MK_CONTAINER(n, struct named_domain, item.node));
+	mk_map_fini(&l->by_name);
 	while (l->n > 0)
 		mk_jid_unref(&l->v[--l->n]);
 	mk_free(l->v);
@@ -58,18 +76,13 @@ static int by_name(const void *a, const void *b)
 struct domains domains_find(const struct mk_jid *only)
 {
 	struct search s = { .only = only };
-	struct domains unique = { 0 };
 
 	mk_domains_each(add_if_wanted, &s);
 	if (only == NULL || s.found.n == 0)
 		add_dynamic(&s);
 	if (s.found.n > 1)
 		qsort(s.found.v, s.found.n, sizeof(struct mk_jid *), by_name);
-	for (size_t k = 0; k < s.found.n; k++)
-		if (k == 0 || !mk_jid_eq(s.found.v[k], s.found.v[k - 1]))
-			domains_add(&unique, s.found.v[k]);
-	domains_free(&s.found);
-	return unique;
+	return s.found;
 }
 
 struct visit { part_fn *fn; void *arg; };

@@ -5,6 +5,7 @@
 #define MK_PORTABLE_INNER_H
 
 #include <meerkat/import.h>
+#include <meerkat/map.h>
 #include <pthread.h>
 
 #include "portable.h"
@@ -41,7 +42,10 @@
 
 /* ---- domains.c; jobs ----------------------------------------------------------------------- */
 
-struct domains { struct mk_jid **v; size_t n; };
+struct domains { struct mk_jid **v; size_t n; struct mk_map by_name; };
+/* NULL if l lacks it. */
+const struct mk_jid *domains_get(const struct domains *l, struct mk_str name);
+/* Unless l has it already. */
 void domains_add(struct domains *l, const struct mk_jid *domain);
 /* All domains in the order of their names, disabled ones too; or only that of this address, if it exists. */
 struct domains domains_find(const struct mk_jid *only);

@@ -64,19 +64,12 @@ int tenant_enable(struct importing *x, const struct mk_jid *domain, bool is_enab
 
 const struct mk_jid *tenant_of(const struct domains *l, const struct mk_jid *host)
 {
-	const struct mk_jid *found = NULL;
-
 	if (host == NULL || mk_domain_type(host) != NULL)
 		return NULL;
+	const struct mk_jid *found = domains_get(l, mk_jid_domain(host));
 	const char *dot = strchr(mk_jid_full(host), '.');
 
-	for (size_t k = 0; k < l->n; k++) {
-		if (mk_jid_eq(l->v[k], host))
-			return l->v[k];
-		if (dot != NULL && mk_streq(mk_jid_full(l->v[k]), dot + 1))
-			found = l->v[k];
-	}
-	return found;
+	return found != NULL || dot == NULL ? found : domains_get(l, mk_strz(dot + 1));
 }
 
 struct password {
@@ -166,24 +159,13 @@ static bool add(struct importing *x, struct mk_arena *a, const struct mk_jid *do
 	return why == NULL;
 }
 
-static bool exists(struct importing *x, const struct mk_jid *domain)
-{
-	struct mk_domain_info *all;
-
-	if (mk_domain_type(domain) != NULL)
-		return true;
-	for (uint32_t k = mk_domains_list(mk_store_arena(x->st), &all); k-- > 0;)
-		if (all[k].state == MK_DOMAIN_DISABLED && mk_streq(all[k].name, mk_jid_full(domain)))
-			return true;
-	return false;
-}
-
 static int import_domain(struct importing *x, struct mk_arena *a, const struct mk_jid *domain,
 	const struct mk_elem *e)
 {
 	int r;
 
-	if (!exists(x, domain) && !add(x, a, domain, mk_elem_attr(e, "type")))
+	if (mk_domain_type(domain) == NULL && !mk_domain_is_disabled(domain) &&
+	    !add(x, a, domain, mk_elem_attr(e, "type")))
 		return 0;
 	r = read_password(x, a, domain, e);
 	if (r == 0 && mk_streq(mk_elem_attr(e, "disabled"), "true"))

@@ -49,6 +49,14 @@ uint32_t mk_domains_list(struct mk_arena *a, struct mk_domain_info **out)
 	return l.n;
 }
 
+bool mk_domain_is_disabled(const struct mk_jid *j)
+{
+	const struct mk_str name = mk_jid_domain(j);
+	const struct mk_domain *d = mk_domain_find_any(name.p, name.n);
+
+	return d != NULL && !d->enabled;
+}
+
 struct each { bool (*fn)(const struct mk_jid *domain, void *arg); void *arg; };
 
 static bool call_if_enabled(struct mk_domain *d, void *arg)

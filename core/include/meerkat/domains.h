@@ -40,6 +40,8 @@ MK_API void mk_domains_each(bool (*fn)(const struct mk_jid *domain, void *arg), 
  * has reserved (meerkat/reserve.h). A host may come twice. Workers and jobs. */
 MK_API void mk_domain_services_each(const struct mk_jid *domain, void (*fn)(void *arg, const char *host),
 	void *arg);
+/* Since 1.72: whether this server has the domain of j, and it is disabled. Workers and jobs. */
+MK_API bool mk_domain_is_disabled(const struct mk_jid *j);
 /* All dynamic domains, in a. Jobs only. */
 MK_API uint32_t mk_domains_list(struct mk_arena *a, struct mk_domain_info **out);
 /*

@@ -4,6 +4,7 @@ MEERKAT_GROWN_SEED chooses another site. With -s, pytest shows the memory and ti
 """
 
 import os
+import resource
 import time
 
 import pytest
@@ -14,6 +15,7 @@ from support.grown.site import PLUGINS, Site
 from support.grown.watch import LIMIT_MB, CountingWatch, Watch, can_write
 from support.mam import query, rsm, until
 from support.passing_time import DAY, PassingTime
+from support.portable import HEAD, scram
 
 pytestmark = [pytest.mark.real_time("measures memory"), pytest.mark.parametrize("kind", ["sqlite", "pgsql"])]
 
@@ -108,3 +110,42 @@ def test_grown_to_many_domains(make_server, kind):
         if cost.calls - few[step].calls > allowed or cost.megabytes - few[step].megabytes > 12:
             faults.append(line)
     assert not faults, "\n".join(faults)
+
+
+MOVING = ("import config {folder}/ejabberd.yml", "account import {file} --dry-run", "account import {file}",
+          "account import {file} --sync", "account verify {file}", "account export {folder}/again.xml")
+
+
+def cost_of_a_move(make_server, kind, domains):
+    """Seconds of CPU for each command, its own included. Every other tenant is disabled."""
+    s = make_server(start=False)
+    Site(s, database.shared(kind) if kind == "pgsql" else None, 1, 200)
+    s.start()
+    names, user = ["t%d.test" % k for k in range(domains)], "<user name='ann'>%s</user>" % scram("secret")
+    with open(s.path("ejabberd.yml"), "w") as f:
+        f.write("hosts: [ %s ]\n" % ", ".join(names))
+    with open(s.path("tenants.xml"), "w") as f:
+        f.write(HEAD)
+        f.writelines("<domain xmlns='urn:meerkat:portable:domain' jid='%s' type='people' disabled='%s'/>"
+                     % (name, "true" if k % 2 else "false") for k, name in enumerate(names))
+        f.writelines("<host jid='%s'>%s</host>" % (name, user) for name in names)
+        f.write("</server-data>")
+
+    def seconds():
+        return s.cpu_seconds() + sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2])
+    costs = {}
+    for line in MOVING:
+        before = seconds()
+        s.ctl(*line.format(folder=s.folder, file=s.path("tenants.xml")).split())
+        costs[line] = seconds() - before
+    assert len(s.ctl_json("account", "list", names[-2])) == 1
+    s.kill()
+    return costs
+
+
+@pytest.mark.heavy
+def test_grown_to_many_domains_by_a_move(make_server, kind):
+    few, many = (cost_of_a_move(make_server, kind, domains) for domains in (100, 1000))
+    lines = {step: "%5.2f and %5.2f s of CPU: %s" % (few[step], many[step], step) for step in MOVING}
+    print("\n".join(lines.values()))
+    assert [lines[step] for step in MOVING if many[step] > 20 * few[step] + 0.5] == []
