@@ -97,6 +97,7 @@ struct muc_conf {
 	bool is_persistent, is_public, is_members_only, is_moderated;  /* new rooms */
 	bool shows_jids;               /* new rooms: non-anonymous              */
 	bool strangers_speak, members_invite, several_clients; /* new rooms     */
+	int allow_pm;                  /* new rooms: enum allow_pm              */
 	bool is_logged;                /* new rooms                             */
 	int occupants_set_subject;     /* new rooms: enum subject_right         */
 	int64_t max_users;             /* most that a room may be set to        */

@@ -308,6 +308,20 @@ def test_limits_of_mongooseims_services(config):
 """).has("retraction: false", "counts: false", "new_max_users: 50", "max_subscribers: 7").passes_check()
 
 
+def test_a_default_ban_on_private_messages(config):
+    config("mongooseim.toml", HOSTS + """[modules.mod_muc]
+  default_room.allow_private_messages = false
+""").has("allow_pm: none").passes_check()
+
+
+@pytest.mark.parametrize("option, who", [
+    ("allow_private_messages: false", "none"), ("allowpm: moderators", "moderators"), ("allowpm: few", "none"),
+    ("allow_private_messages_from_visitors: nobody", "participants")])
+def test_ejabberds_defaults_for_private_messages(config, option, who):
+    config("ejabberd.yml", "hosts: [ a.example ]\nmodules: { mod_muc: { default_room_options: { %s } } }\n"
+           % option).has("allow_pm: " + who)
+
+
 def test_domain_administrators_and_the_limit_of_accounts(config):
     config("mongooseim.toml", HOSTS + """[[listen.http]]
   port = 5541

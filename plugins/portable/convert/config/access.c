@@ -259,6 +259,22 @@ void take_creators(struct node *settings, const struct rule *r)
 			settings->key, who);
 }
 
+/* ejabberd's newer allowpm has our values. What is unclear allows nobody. */
+void take_private_messages(struct node *muc, struct node *defaults)
+{
+	const char *who = text_or(get(defaults, "allowpm"), "anyone");
+
+	if (!flag(get(defaults, "allow_private_messages"), true, false) ||
+	    !is_among(who, "anyone participants moderators"))
+		who = "none";
+	if (is(who, "anyone") && !is(text_or(get(defaults, "allow_private_messages_from_visitors"), who), who)) {
+		who = "participants";
+		note(CLOSED, "visitors of new rooms can send no private messages");
+	}
+	if (!is(who, "anyone"))
+		set(muc, "allow_pm", who);
+}
+
 void take_room_access(struct host *h, const struct rule *r)
 {
 	bool federates = peek(result.plugins, "s2s") != NULL && peek(h->federation, "federate") == NULL;

@@ -56,6 +56,8 @@ void take_server_admins(struct host *h, struct node *here, const struct node *ev
 void take_creators(struct node *settings, const struct rule *r);
 /* Who may use the rooms of h at all. After take_federation. */
 void take_room_access(struct host *h, const struct rule *r);
+/* From the default options of rooms. */
+void take_private_messages(struct node *muc, struct node *defaults);
 /* Which users of h may change their contacts and subscriptions, as rules of the plugin firewall. */
 void take_roster_access(const struct host *h, const struct rule *r);
 /* Moves the accounts that a rule for registration denies by name to `reserved`. */

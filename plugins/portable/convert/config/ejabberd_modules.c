@@ -54,6 +54,7 @@ static void read_muc(struct host *h, struct node *module)
 		OPTION("members_by_default", "strangers_speak", AS_FLAG), OPTION("mam", "is_logged", AS_FLAG),
 		RANGE("max_users", "new_max_users", AS_NUMBER, 1, 1000000, NULL),
 		OPTION("allow_user_invites", "members_invite", AS_FLAG)), defaults);
+	take_private_messages(muc, defaults);
 	set(muc, "occupants_set_subject",
 		flag(get(defaults, "allow_change_subj"), true, false) ? "yes" : "no");
 	set(muc, "is_logged", "false");

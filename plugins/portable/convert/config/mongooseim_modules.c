@@ -94,6 +94,7 @@ static void read_muc(struct host *h, struct node *module)
 		OPTION("members_by_default", "strangers_speak", AS_FLAG),
 		OPTION("allow_multiple_sessions", "several_clients", AS_FLAG),
 		OPTION("allow_user_invites", "members_invite", AS_FLAG)), defaults);
+	take_private_messages(muc, defaults);
 	if (peek(defaults, "allow_change_subj") != NULL)
 		set(muc, "occupants_set_subject",
 			flag(get(defaults, "allow_change_subj"), true, false) ? "yes" : "no");
