@@ -96,7 +96,8 @@ enum mk_auth_answer mk_account_heard(void);
 
 /* mk_account_set_password for an account that exists. ends: what ends with the old password; the grants
  * are those of mk_rights_revoke. Jobs only. */
-enum { MK_ENDS_ACCOUNT_GRANTS = 1, MK_ENDS_ACCOUNT_SESSIONS = 2 };
+enum { MK_ENDS_ACCOUNT_GRANTS = 1, MK_ENDS_ACCOUNT_SESSIONS = 2,
+	MK_ENDS_ONLY_PASSWORD = 4 /* alone: not even what rests on the password itself */ };
 int mk_account_change_password(struct mk_store *st, const struct mk_jid *user, struct mk_str password,
 	unsigned ends);
 /* Revokes what `ends` names, after a new password has been stored. */

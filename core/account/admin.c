@@ -246,7 +246,9 @@ int mk_account_change_password(struct mk_store *st, const struct mk_jid *user, s
 	mk_credentials_will_end(ends);
 	int r = store_password(st, user, password, false, false);
 	mk_credentials_will_end(0);
-	if (r >= 0)
+	if (r >= 0 && ends == MK_ENDS_ONLY_PASSWORD)
+		mk_rights_changed(user, MK_CHANGE_CREDENTIALS);
+	else if (r >= 0)
 		r = end_logins(st, user, ends, MK_ENDED_BY_RESET);
 	mk_reserve_end();
 	return r;

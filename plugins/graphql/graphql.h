@@ -16,7 +16,7 @@
 struct type_settings { struct mk_conf_list not_loaded; };
 struct settings {
 	int64_t depth, aliases, fields, max_answer, max_admin_answer, max_streams;
-	bool traffic, refuse_duplicates;
+	bool traffic, refuse_duplicates, keep_logins;
 	struct mk_conf_list allowed_categories;
 	struct mk_conf_map host_types;
 	const char *graphiql, *export_folder;

@@ -206,16 +206,20 @@ bool run_plan(struct run *x)
 
 /* ---- doing it --------------------------------------------------------------------------- */
 
-/* Builds a command's arguments, omitting null ones. */
+/* Builds a command's arguments, omitting null ones. A name in GraphQL has _ for a command's -. */
 static struct mk_json *arguments(struct run *x, const struct gql_value *shapes)
 {
 	const struct scope s = { x, x->now, x->now->now, NULL };
 	struct mk_json *args = mk_json_object(), *v;
 
 	for (const struct gql_value *a = shapes != NULL ? shapes->first : NULL; a != NULL; a = a->next) {
+		char *name = mk_arena_strdup(x->r.arena, a->key);
+
+		for (char *at = name; (at = strchr(at, '_')) != NULL; )
+			*at = '-';
 		v = shape(&s, a);
 		if (mk_json_type_of(v) != MK_JSON_NULL)
-			mk_json_put(args, a->key, v);
+			mk_json_put(args, name, v);
 		else
 			mk_json_free(&v);
 	}

@@ -131,6 +131,8 @@ static struct mk_json *special(const struct scope *s, const char *name)
 		return json_flag(call_workaround(s->call, workaround_named(name + 6)));
 	if (strcmp(name, "_refuses_duplicates") == 0)
 		return json_flag(((const struct settings *)mk_inst_conf(s->run->inst))->refuse_duplicates);
+	if (strcmp(name, "_keeps_logins") == 0)
+		return json_flag(((const struct settings *)mk_inst_conf(s->run->inst))->keep_logins);
 	if (strcmp(name, "_now") == 0) {
 		mk_time_format(now, mk_wall_ms());
 		return mk_json_new_text(mk_strz(now));

@@ -149,9 +149,10 @@ struct showing {
 static void show_message(struct mk_cmd *c, struct owner o, const struct shown *s, bool hides)
 {
 	const struct entry *e = &s->entry;
+	const char *old;
 	char stamp[32];
 	struct mk_arena *a = mk_arena_new();
-	struct mk_elem *m = entry_message(a, o, e), *author;
+	struct mk_elem *m = entry_read(a, o, e, &old), *author;
 
 	if (m != NULL) {
 		if (hides && (author = mk_elem_child(m, "x", MK_NS_ROOM_AUTHOR)) != NULL)
@@ -163,6 +164,8 @@ static void show_message(struct mk_cmd *c, struct owner o, const struct shown *s
 			? mk_arena_printf(a, "%.23s%03dZ", stamp, s->usec) : stamp);
 		mk_cmd_str(c, "from", mk_elem_attr(m, "from"));
 		mk_cmd_str(c, "message", mk_elem_write(a, m).p);
+		if (old != NULL)
+			mk_cmd_str(c, "stanza_id", old);
 	}
 	mk_arena_free(&a);
 }
@@ -277,7 +280,7 @@ static const struct mk_arg messages_args[] = { ADDRESS,
 	BEFORE, LIMIT, AFTER, USEC, { 0 } };
 COMMAND(messages, "mam messages", "GET /archives/{address}/messages", USERS_TOO,
 	"Shows the last messages of an archive, the oldest first.", messages_args,
-	.result = "[id, time, from, message]")
+	.result = "[id, time, from, message, stanza_id]")
 {
 	const struct mk_jid *with = mk_cmd_arg_jid(c, "with");
 	struct owner o;
@@ -308,7 +311,7 @@ static const struct mk_arg room_args[] = {
 	{ "user", MK_ARG_JID, false, "the user's bare JID" }, BEFORE, LIMIT, AFTER, USEC, { 0 } };
 COMMAND(room, "mam room", "GET /accounts/{user}/rooms/{room}/messages", USERS_TOO,
 	"Shows the last messages of a room, as far as this user may read them.", room_args,
-	.result = "[id, time, from, message]")
+	.result = "[id, time, from, message, stanza_id]")
 {
 	const struct mk_jid *room = mk_cmd_arg_jid(c, "room");
 	struct reader r = { st, room, mk_cmd_arg_account(c, "user", st), -MK_ENOENT, true };

@@ -67,6 +67,8 @@ static unsigned ends_with_password(struct mk_cmd *c, const struct mk_jid *accoun
 	bool is_own = login != NULL && mk_jid_eq(login, account) && !mk_cmd_flag(c, "end-sessions");
 
 	mk_jid_unref(&login);
+	if (mk_cmd_flag(c, "keep-tokens"))
+		return MK_ENDS_ONLY_PASSWORD;
 	if (mk_cmd_flag(c, "keep-logins"))
 		return 0;
 	return is_own ? MK_ENDS_ACCOUNT_GRANTS : MK_ENDS_ACCOUNT_GRANTS | MK_ENDS_ACCOUNT_SESSIONS;
@@ -152,7 +154,9 @@ static const struct mk_arg args_new_password[] = {
 	{ "jid", MK_ARG_JID, false, "the account's bare JID" },
 	{ "password", MK_ARG_SECRET, false, "the password" },
 	{ "keep-logins", MK_ARG_FLAG, true, "do not end the account's sessions and API tokens" },
-	{ "end-sessions", MK_ARG_FLAG, true, "end the sessions even if it is your own account" }, { 0 }
+	{ "end-sessions", MK_ARG_FLAG, true, "end the sessions even if it is your own account" },
+	{ "keep-tokens", MK_ARG_FLAG, true, "as keep-logins, and the tokens of fast and auth-token stay too" },
+	{ 0 }
 };
 OWNER_COMMAND(account_password, "account password", "PUT /accounts/{jid}/password",
 	"Sets an account's password, and revokes its tokens. Its sessions end, unless the user does it.",
@@ -161,6 +165,8 @@ OWNER_COMMAND(account_password, "account password", "PUT /accounts/{jid}/passwor
 	UNUSED;
 	if (mk_cmd_flag(c, "keep-logins") && mk_cmd_flag(c, "end-sessions"))
 		return mk_cmd_fail(c, -MK_EINVAL, "'keep-logins' and 'end-sessions' exclude each other");
+	if (mk_cmd_flag(c, "keep-tokens") && mk_cmd_flag(c, "end-sessions"))
+		return mk_cmd_fail(c, -MK_EINVAL, "'keep-tokens' and 'end-sessions' exclude each other");
 	if (check_self_service(c, MK_SELF_PASSWORD_CHANGE) < 0)
 		return c->err;
 	return set_password(c, st, false);

@@ -13,7 +13,7 @@ from mk import Account, AuthFailed, child
 from mk.fast import Device
 from support import auth_token
 from support.convert import GARDEN, MONGOOSEIM, TIME, keys, packet
-from support.mam import query
+from support.mam import query, rsm
 from support.mongooseim.servers import CLOSED, DOMAIN, PROVISION_KEY, TENANT, TOKEN_KEY, Converted
 from support.portable import rows, users
 
@@ -185,3 +185,37 @@ def test_no_import_brings_back_tokens_that_have_ended_here(site, connect, comman
     for flag in "--sync", "--update":
         assert bring(site, tokens(3, "second"), flag).stdout.count("has had a new password") == 2
         assert not refreshes(connect, site, 3) and not comes_back(connect, site, "second")
+
+
+def test_graphql_names_an_imported_message_as_xmpp_does(site, login):
+    result = ("<result xmlns='urn:xmpp:mam:2' id='%s'><forwarded xmlns='urn:xmpp:forward:0'>"
+              "<delay xmlns='urn:xmpp:delay' stamp='2026-01-0%dT10:00:00Z'/><message xmlns='jabber:client' "
+              "type='chat' from='a@far.test/r' to='%s'><body>hi</body></message></forwarded></result>")
+    bring(site, "<archive xmlns='urn:xmpp:pie:0#mam'>%s</archive>" % "".join(
+        result % (id_, day, JULIET.jid) for day, id_ in ((1, "CA1"), (2, "CA2"))))
+    juliet = login(JULIET)
+    juliet.message("b@" + DOMAIN, "a new one")
+    ids = [r.id for r in query(juliet).results]
+    page = site.ask("stanza.getLastMessages", "stanzas { stanza_id }", caller=JULIET.jid)["stanzas"]
+    assert [m["stanza_id"] for m in page] == ids and ids[:2] == ["CA1", "CA2"] and len(ids) == 3
+    own = site.server.ctl_json("mam", "messages", JULIET.jid)[0]["id"]
+    assert own != "CA1" and [r.id for r in query(juliet, rsm(after=own)).results] == ids[1:]
+
+
+@pytest.mark.parametrize("keeps", [True, False])
+def test_a_back_end_sets_a_new_password(site, login, connect, keeps):
+    """`import config` writes keep_logins, which `compatibility` alone does not turn on."""
+    if not keeps:
+        for host_type in site.server.config["host_types"].values():
+            host_type["plugins"].get("graphql", {}).pop("keep_logins", None)
+        site.server.write_config()
+        site.server.ctl("reload")
+    bring(site, tokens(2, "old"))
+    phone = login(JULIET)
+    site.ask("account.changeUserPassword", "jid", user=JULIET.jid, newPassword="the next one")
+    phone.ping() if keeps else phone.expect_closed()
+    assert (refreshes(connect, site, 2), comes_back(connect, site, "old")) == (keeps, keeps)
+    assert not succeeds(lambda: login(JULIET))
+    phone = login(Account("juliet", DOMAIN, "the next one"))
+    site.server.ctl("account", "password", JULIET.jid, "a reset by hand")
+    phone.expect_closed()

@@ -267,7 +267,8 @@ void take_private_messages(struct node *muc, struct node *defaults)
 	if (!flag(get(defaults, "allow_private_messages"), true, false) ||
 	    !is_among(who, "anyone participants moderators"))
 		who = "none";
-	if (is(who, "anyone") && !is(text_or(get(defaults, "allow_private_messages_from_visitors"), who), who)) {
+	if (is(who, "anyone") &&
+	    !is(text_or(get(defaults, "allow_private_messages_from_visitors"), who), who)) {
 		who = "participants";
 		note(CLOSED, "visitors of new rooms can send no private messages");
 	}

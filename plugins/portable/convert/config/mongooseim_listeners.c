@@ -189,6 +189,14 @@ static bool take_categories(struct node *l, struct node *handler)
 	return true;
 }
 
+/* Both APIs for administrators set passwords through the plugin graphql. */
+static void keep_logins(void)
+{
+	set(plugin(NULL, "graphql"), "keep_logins", "true");
+	note(CHANGED, "graphql has `keep_logins`: as in MongooseIM, a new password by its APIs ends no login; "
+		"`meerkatctl account password` does");
+}
+
 static void take_graphql(struct node *l, struct node *handler)
 {
 	const char *schema = text(get(handler, "schema_endpoint"));
@@ -199,6 +207,8 @@ static void take_graphql(struct node *l, struct node *handler)
 		return;
 	}
 	set(plugin(NULL, "graphql"), "refuse_duplicates", "true");
+	if (!is(schema, "user"))
+		keep_logins();
 	listener_route(l, is(schema, "user") ? "graphql-user" : "graphql-admin");
 	if (is(schema, "admin"))
 		take_administrator(l, handler);
@@ -235,6 +245,7 @@ static void take_handler(struct node *l, const char *module, struct node *handle
 		take_graphql(l, handler);
 	} else if (is(module, "mongoose_admin_api") && peek(handler, "handlers") == NULL) {
 		plugins_enable(NULL, "graphql http-api");
+		keep_logins();
 		listener_route(l, "admin-rest");
 		listener_route(l, "api");
 		take_administrator(l, handler);
