@@ -21,6 +21,7 @@ struct live {
 	char *addresses;               /* from, then to                         */
 	uint16_t from_n, to_n;
 	unsigned place;                /* newer ones are greater                */
+	bool is_written_for_recipient; /* it never had the sender's work        */
 };
 
 static struct mk_journal *const j = &mk_journal;
@@ -40,7 +41,7 @@ static void on_loaded(void *arg, mk_mark *r, const struct mk_record_data *d)
 	memcpy(addresses, d->from.p, d->from.n);
 	memcpy(addresses + d->from.n, d->to.p, d->to.n);
 	j->live[j->live_n] = (struct live){ d->uid, d->replaces, r, addresses, (uint16_t)d->from.n,
-		(uint16_t)d->to.n, (unsigned)j->live_n };
+		(uint16_t)d->to.n, (unsigned)j->live_n, d->is_recipient_only };
 	j->live_n++;
 }
 
@@ -88,13 +89,28 @@ static bool is_tentative(const struct live *x)
 	return mk_journal_loaded_stage(x->record) == STAGE_TENTATIVE;
 }
 
-/* After a failover, the recipient's node may also have the sender's record. Neither does the other's work. */
-static bool has_newer_double(const struct live *x)
+/*
+ * After a failover, one node may have the sender's record and the recipient's. Neither does the other's work.
+ * The sender's can't always be told by its stage, which a power cut resets.
+ */
+static bool does_work_of(const struct live *y, const struct live *x)
 {
-	for (const struct live *y = x + 1; y < j->live + j->live_n && compare(x, y) == 0; y++)
-		if (!is_tentative(y) && !(is_senders_only(x) && is_recipients_only(y)) &&
-		    !(is_recipients_only(x) && is_senders_only(y)))
+	if (is_recipients_only(x))
+		return !is_senders_only(y);
+	return !y->is_written_for_recipient && !(is_senders_only(x) && is_recipients_only(y));
+}
+
+/* Whether x can go. If it has to stay for its sender's work, it leaves the delivery to the newer record. */
+static bool yield_to_newer_doubles(const struct live *x)
+{
+	for (const struct live *y = x + 1; y < j->live + j->live_n && compare(x, y) == 0; y++) {
+		if (is_tentative(y))
+			continue;
+		if (does_work_of(y, x))
 			return true;
+		if (!is_recipients_only(x) && !is_senders_only(x))
+			mk_journal_mark_durably(x->record, MK_STAGE_FINISHED);
+	}
 	return false;
 }
 
@@ -107,7 +123,7 @@ static void drop_doubles(void)
 	if (j->live_n > 0)
 		qsort(j->live, j->live_n, sizeof(*j->live), by_uid);
 	for (size_t i = 0; i < j->live_n; i++) {
-		if (is_tentative(&j->live[i]) || has_newer_double(&j->live[i])) {
+		if (is_tentative(&j->live[i]) || yield_to_newer_doubles(&j->live[i])) {
 			mk_journal_retire_record(j->live[i].record);
 			mk_free(j->live[i].addresses);
 		} else {
