@@ -73,6 +73,8 @@ void replica_resend(struct room *r);   /* everything                            
 void replica_head(struct room *r);     /* configuration, affiliations, subject  */
 void replica_client(struct room *r, struct occupant *o);
 void replica_left(struct room *r, const struct mk_jid *client);
+/* A new entry of the log of recent.c. */
+void replica_nick(struct room *r, struct mk_str nick, int64_t id);
 /* sent went to all. author: the sender of the stanza `source`, or NULL. is_kept: it is in the history. */
 void replica_message(struct room *r, const struct seat *author, int64_t source, const struct mk_stanza *sent,
 	bool is_kept);

@@ -8,8 +8,8 @@
 
 /* Older releases also write the kind 'a'. */
 enum kind { BEGIN = 'b', HEAD = 'h', CLIENT = 'c', GONE = 'g', MESSAGE = 'm', LOOSE = 'l',
-	RETRACTED = 'r', STORED = 'p', SINCE = 's', RECENT = 'x', NICK = 'n', DROPPED = 'd' };
-#define NUMBERED "bhmlrxnd"            /* kinds whose key is a number           */
+	RETRACTED = 'r', STORED = 'p', SINCE = 's', RECENT = 'x', NICK = 'n', DROPPED = 'd', CHANGED = 'v' };
+#define NUMBERED "bhmlrxndv"           /* kinds whose key is a number           */
 enum { NUMBERS = 120 };                /* bytes of some numbers in a line       */
 /* Messages this recent may not have been acknowledged to their senders. */
 enum { RECENT_MS = 10 * 1000, MOST_RECENT = 10000 };
@@ -112,6 +112,12 @@ void text_add_recent(struct text *t, int64_t id, int64_t time_ms, struct mk_str 
 void text_add_nick(struct text *t, int64_t id, struct mk_str nick)
 {
 	add_message(t, NICK, &(struct copied_message){ .id = id, .xml = nick });
+}
+
+/* It has a kind of its own, because older releases would keep each NICK for ever. */
+void text_add_changed(struct text *t, int64_t id, struct mk_str nick, int64_t settled_id)
+{
+	add_message(t, CHANGED, &(struct copied_message){ .id = id, .source = settled_id, .xml = nick });
 }
 
 void text_add_dropped(struct text *t, int64_t id)
@@ -339,6 +345,15 @@ static bool read_message(struct copied_messages *l, bool is_kept, int64_t id, st
 	return true;
 }
 
+static bool read_changed(struct copied_messages *l, int64_t id, struct mk_str value)
+{
+	if (!read_message(l, false, id, value))
+		return false;
+	while (l->oldest != l->newest && (l->oldest->id <= l->newest->source || l->n > MOST_RECENT))
+		drop_oldest(l);
+	return true;
+}
+
 static void read_retracted(struct copied_messages *l, int64_t id)
 {
 	struct copied_message *before = NULL, *m = l->oldest;
@@ -399,6 +414,8 @@ static bool read_record(struct copy *c, char kind, struct mk_str key, struct mk_
 		trim(c, &c->loose, 0);
 	} else if (kind == RECENT || kind == NICK) {
 		is_ok = read_message(kind == RECENT ? &c->recent : &c->nicks, false, n, value);
+	} else if (kind == CHANGED) {
+		is_ok = read_changed(&c->nicks, n, value);
 	} else if (kind == DROPPED) {
 		c->dropped_id = n;
 	} else {

@@ -54,6 +54,8 @@ void text_add_retracted(struct text *t, int64_t id);
 void text_add_recent(struct text *t, int64_t id, int64_t time_ms, struct mk_str xml);
 void text_add_nick(struct text *t, int64_t id, struct mk_str nick);
 void text_add_dropped(struct text *t, int64_t id);
+/* A later addition to these nicknames. The copy forgets those up to settled_id. */
+void text_add_changed(struct text *t, int64_t id, struct mk_str nick, int64_t settled_id);
 
 /* Oldest first. */
 struct copied_messages { struct copied_message *oldest, *newest; uint32_t n; };

@@ -119,6 +119,22 @@ static void test_what_a_merge_needs_survives_being_passed_on(void **state)
 	mk_jid_unref(&pda);
 }
 
+static void test_changed_nicknames_stay_until_they_are_settled(void **state)
+{
+	struct copy c = { 0 };
+	struct text t = { 0 };
+
+	(void)state;
+	text_add_nick(&t, 1, MK_STR("first witch"));
+	text_add_changed(&t, 2, MK_STR("second witch"), 0);
+	hear(&c, &t);
+	assert_int_equal(c.nicks.n, 2);
+	text_add_changed(&t, 3, MK_STR("third witch"), 1);
+	hear(&c, &t);
+	assert_true(c.nicks.n == 2 && mk_str_eqz(c.nicks.oldest->xml, "second witch"));
+	copy_clear(&c);
+}
+
 static void test_changes_follow(void **state)
 {
 	struct mk_jid *pda = jid("hag66@shakespeare.lit/pda");
@@ -208,6 +224,7 @@ int main(void)
 		cmocka_unit_test(test_all_of_a_room_arrives),
 		cmocka_unit_test(test_copies_share_equal_presence),
 		cmocka_unit_test(test_what_a_merge_needs_survives_being_passed_on),
+		cmocka_unit_test(test_changed_nicknames_stay_until_they_are_settled),
 		cmocka_unit_test(test_changes_follow),
 		cmocka_unit_test(test_what_was_just_said_stays),
 		cmocka_unit_test(test_what_a_newer_version_adds_is_passed_over),

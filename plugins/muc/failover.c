@@ -407,6 +407,8 @@ static void restore_late(struct room *r, const struct copy *late)
 	}
 	for (const struct copied_message *m = late->loose.oldest; m != NULL; m = m->next)
 		restore_message(r, m, false, 0);
+	for (const struct copied_message *m = late->nicks.oldest; m != NULL; m = m->next)
+		recent_add_nick(r, m->xml, m->id);
 	replica_resend(r);
 }
 

@@ -151,6 +151,7 @@ void recent_add_nick(struct room *r, struct mk_str nick, int64_t id)
 	memcpy(e->nick, nick.p, nick.n);
 	mk_map_add(&r->cluster->recent.by_nick, &e->item, (struct mk_str){ e->nick, nick.n });
 	add(r, e);
+	replica_nick(r, nick, id);
 }
 
 struct message *recent_message(const struct room *r, int64_t id)

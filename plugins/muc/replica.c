@@ -146,6 +146,15 @@ void replica_left(struct room *r, const struct mk_jid *client)
 	mk_replica_changed(r->cluster->replica);
 }
 
+void replica_nick(struct room *r, struct mk_str nick, int64_t id)
+{
+	if (!has_backup(r))
+		return;
+	/* An absent client needs all changes since it was lost. */
+	text_add_changed(&r->cluster->unsent, id, nick, r->absence != NULL ? 0 : recent_settled_id());
+	mk_replica_changed(r->cluster->replica);
+}
+
 void replica_retracted(struct room *r, int64_t id)
 {
 	if (!has_backup(r))
