@@ -7,6 +7,7 @@
 #include <meerkat/address_state.h>
 #include <meerkat/activity.h>
 #include <meerkat/auth.h>
+#include <meerkat/relay.h>
 #include <meerkat/send.h>
 
 #include <pthread.h>
@@ -45,6 +46,13 @@ static void on_kept(struct mk_inst *i, bool is_kept, void *data)
 	end(data, is_kept ? 0 : MK_ERR_SERVICE_UNAVAILABLE, NULL);
 }
 
+static int keep_sent(struct mk_stanza *s)
+{
+	mk_stanza_seal(s);
+	mk_stage_sent_as_user(s);      /* a handler may have replaced it */
+	return mk_stanza_try_keep(s);
+}
+
 static void sent_then(struct mk_event *e, enum mk_verdict v)
 {
 	struct sending *x = e->arg;
@@ -60,11 +68,10 @@ static void sent_then(struct mk_event *e, enum mk_verdict v)
 	} else if (v == MK_NEXT && to->local_n == 0 && mk_domain_of(to) != NULL) {
 		/* The server itself has no use for it. */
 		end(x, MK_ERR_SERVICE_UNAVAILABLE, NULL);
+	} else if (v == MK_NEXT && keep_sent(s) < 0) {
+		end(x, MK_ERR_RESOURCE_CONSTRAINT, NULL);
 	} else {
 		if (v == MK_NEXT) {
-			mk_stanza_seal(s);
-			mk_stage_sent_as_user(s);      /* a handler may have replaced it */
-			mk_stanza_keep(s);
 			if (s->type != MK_TYPE_GROUPCHAT && mk_may_be_retraction(s))
 				mk_retraction_seen(e->ev.entity->jid, s);
 			mk_send_to(s, to);

@@ -9,6 +9,7 @@
 #include <meerkat/auth.h>
 #include <meerkat/compatibility.h>
 #include <meerkat/delivery.h>
+#include <meerkat/relay.h>
 
 #include "base/cluster_ops.h"
 #include "base/memory.h"
@@ -747,15 +748,18 @@ void mk_acks_unpack(struct mk_session *s, struct mk_unpack *u)
 	s->acks->want = (uint32_t)mk_unpack_int(u, 0, UINT32_MAX);
 }
 
-void mk_stanza_keep(struct mk_stanza *s)
+int mk_stanza_try_keep(struct mk_stanza *s)
 {
 	mk_stanza_seal(s);
 	if (!mk_sealed_is_durable(s) || !mk_journal_is_open())
-		return;
+		return 0;
 	mk_stage_note_sender(s);
-	if (!mk_stanza_is_kept(s))
-		mk_journal_write(s);
+	if (mk_stanza_is_kept(s) || mk_journal_write(s) >= 0)
+		return 0;
+	return mk_journal_is_too_long(s) ? -MK_ELIMIT : -MK_EAGAIN;
 }
+
+void mk_stanza_keep(struct mk_stanza *s) { mk_stanza_try_keep(s); }
 
 /* ---- in ------------------------------------------------------------------------- */
 

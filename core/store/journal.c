@@ -485,6 +485,16 @@ int64_t mk_journal_write(struct mk_stanza *s)
 	return write_record(s, 0);
 }
 
+bool mk_journal_is_too_long(const struct mk_stanza *s)
+{
+	struct mk_buf *xml = &mk_self->scratch;
+
+	mk_buf_clear(xml);
+	mk_elem_render(xml, mk_stanza_elem(s), "");
+	return mk_record_bytes(&(struct mk_record_data){ .from = text_of(s->from), .to = text_of(s->to),
+		.xml = { xml->p, xml->n } }) > mk_segments_capacity(&j->segments);
+}
+
 static _Thread_local bool writes_for_ack;
 
 int64_t mk_journal_write_for_ack(struct mk_stanza *s)

@@ -71,7 +71,10 @@ bool mk_journal_full(void);
  * when a segment ends and no spare is there.
  */
 int64_t mk_journal_write(struct mk_stanza *s);
-/* The same, but s gets a record of its own even if it is a copy of one that has a record. It is flushed. */
+/* Whether s can't be written even to an empty journal. Worker threads. */
+bool mk_journal_is_too_long(const struct mk_stanza *s);
+/* The same as mk_journal_write, but s gets a record of its own even if it is a copy of one that has a
+ * record. It is flushed. */
 int64_t mk_journal_write_own(struct mk_stanza *s);
 /*
  * The same for a copy of `old` with another uid, which goes to the recipient in its place. After a crash of

@@ -7,6 +7,7 @@
 #include <meerkat/auth.h>
 #include <meerkat/copies.h>
 #include <meerkat/delivery.h>
+#include <meerkat/relay.h>
 #include <meerkat/removal.h>
 #include <meerkat/status.h>
 #include <meerkat/svc/blocking.h>
@@ -211,7 +212,11 @@ static void envelopes_keep(struct mk_inst *i, struct mk_entity *e, const struct 
 
 	(void)e;
 	for (uint32_t k = 0; k < l->n; k++)
-		mk_stanza_keep(l->v[k]);
+		if (mk_stanza_try_keep(l->v[k]) == -MK_EAGAIN) {
+			held_release_failed(i, user);
+			while (l->n > k)
+				mk_stanza_unref(&l->v[--l->n]);
+		}
 	mk_kept_then(i, user, envelopes_send, l);
 }
 

@@ -23,6 +23,7 @@
 #include <meerkat/fair.h>
 #include <meerkat/full.h>
 #include <meerkat/reconcile.h>
+#include <meerkat/relay.h>
 #include <meerkat/svc/presence.h>
 
 #define NS_EXPIRE "jabber:x:expire"
@@ -473,6 +474,12 @@ static void page_send(struct delivery *d)
 		struct mk_stanza *s = d->page->stanza[k];
 		if (burst == 0 && (mk_session_unsent(d->session) != 0 || (left = room(d)) == 0))
 			return;
+		/* Its row will be deleted before the client has acknowledged it. */
+		if (s != NULL && left >= 0 && mk_stanza_try_keep(s) == -MK_EAGAIN) {
+			d->status = MK_STORE_RETRY;
+			return;
+		}
+		d->status = MK_STORE_OK;
 		d->sent++;
 		if (s == NULL)
 			continue;
@@ -513,7 +520,9 @@ static void go_on(struct delivery *d)
 	page_send(d);
 	if (d->is_in_job)
 		return;
-	if (d->sent < d->n || mk_session_unsent(d->session) != 0)
+	if (d->sent < d->n && d->status != MK_STORE_OK)
+		wait(d, RETRY_MS);
+	else if (d->sent < d->n || mk_session_unsent(d->session) != 0)
 		wait(d, POLL_MS);
 	else
 		next_page(d);

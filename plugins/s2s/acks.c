@@ -221,12 +221,14 @@ static void acknowledge_theirs(struct acks *a)
 	a->told = a->kept;
 }
 
-void acks_got(struct acks *a, struct mk_stanza *s)
+void acks_got(struct acks *a, struct mk_stanza **s)
 {
-	if (!a->is_enabled)
-		return;
-	mk_stanza_keep(s);
-	a->handled++;
+	if (a->is_enabled) {
+		a->handled++;
+		take_incoming_kept(s);
+	} else {
+		mk_send_incoming(s);
+	}
 }
 
 static void on_request(struct acks *a);

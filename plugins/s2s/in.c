@@ -741,10 +741,11 @@ static void take_stanza(struct in *n, struct mk_stanza *s)
 	}
 	mk_metric_add(n->inst, M_RECEIVED, 1);
 	if (n->tally != NULL) {
-		mk_stanza_keep(s);
 		n->handled++;
+		take_incoming_kept(&s);
+	} else {
+		mk_send_incoming(&s);
 	}
-	mk_send_incoming(&s);
 }
 
 /* False: the stanza names no domains that could be checked. n may be over afterwards. */

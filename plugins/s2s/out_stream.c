@@ -162,8 +162,7 @@ static void on_stanza(struct out *o, const struct mk_elem *e)
 	}
 	mk_metric_add(inst(o), M_RECEIVED, 1);
 	o->used = mk_now_usec();
-	acks_got(&o->acks, s);
-	mk_send_incoming(&s);
+	acks_got(&o->acks, &s);
 }
 
 /* XEP-0198 */

@@ -6,6 +6,8 @@
  */
 #include "remote.h"
 
+#include <meerkat/relay.h>
+
 static void report(struct mk_inst *i, const struct mk_jid *address, const char *what, const char *why)
 {
 	struct mk_jid *domain = mk_jid_to_domain(address);
@@ -113,4 +115,14 @@ void reject_incoming(struct mk_inst *i, const struct rejected *r, const char *wh
 		s = error_new(kind, r->from, r->to, id, "policy-violation", why);
 		mk_send_incoming(&s);
 	}
+}
+
+void take_incoming_kept(struct mk_stanza **s)
+{
+	if (mk_stanza_try_keep(*s) == 0 || mk_stanza_type(*s) == MK_TYPE_ERROR) {
+		mk_send_incoming(s);
+		return;
+	}
+	mk_send_error(*s, mk_stanza_to(*s), MK_ERR_RESOURCE_CONSTRAINT, NULL);
+	mk_stanza_unref(s);
 }

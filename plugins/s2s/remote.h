@@ -170,8 +170,8 @@ enum acks_news {
 enum acks_news acks_element(struct acks *a, const struct mk_elem *e);
 /* Sends the stream error handled-count-too-high, after ACKS_WRONG. The stream will not be resumed. */
 void acks_refuse(struct acks *a, const char *h);
-/* Counts and journals a stanza received on this stream, before it is routed. */
-void acks_got(struct acks *a, struct mk_stanza *s);
+/* Counts, journals and routes a stanza received on this stream. Takes *s. */
+void acks_got(struct acks *a, struct mk_stanza **s);
 /* True if all received stanzas are acknowledged. Otherwise they will be as soon as they are safe, and
  * out_told is then called. */
 bool acks_tell(struct acks *a);

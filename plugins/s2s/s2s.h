@@ -254,6 +254,8 @@ bool rejected_read(struct rejected *r, const struct mk_elem *e);
 void rejected_free(struct rejected *r);
 /* Answers and logs it. The caller has checked that the stream may write from and to these addresses. */
 void reject_incoming(struct mk_inst *i, const struct rejected *r, const char *why);
+/* Routes *s, which the stream will acknowledge, or returns it if the journal can't keep it. Takes *s. */
+void take_incoming_kept(struct mk_stanza **s);
 
 /* ---- stanzas by a stream that the other server has opened (XEP-0288; out.c) ------------ */
 

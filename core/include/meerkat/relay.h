@@ -52,6 +52,13 @@ MK_API void mk_keep_flush(void);
  * stops. That takes a round trip to the backup node, but no disk. False: there is nothing to wait for. */
 MK_API bool mk_replicated_then(struct mk_inst *i, void (*done)(struct mk_inst *i, void *data), void *data);
 
+/*
+ * Since 1.72. mk_stanza_keep for who goes on to acknowledge s, or to delete another copy of it: after a
+ * failure, mk_kept_then and mk_job_kept do not cover s. -MK_EAGAIN: the journal is full, or its disk fails.
+ * -MK_ELIMIT: s is longer than a file of the journal.
+ */
+MK_API int mk_stanza_try_keep(struct mk_stanza *s);
+
 /* Takes *s, and leaves its record for the next start. For a plugin that stops while it has the only copy. */
 MK_API void mk_stanza_keep_for_restart(struct mk_stanza **s);
 

@@ -1,0 +1,112 @@
+"""A full journal takes no message, so nobody may acknowledge one, or delete its other copy."""
+
+import time
+
+import pytest
+
+from mk import NS, name, text
+from mk.federation import DIALBACK
+from support.tombstones import delivered_at_login, forgetful
+
+SMALL = {"segment": "64KB", "max": "256KB"}
+TEXT = "y" * 4000            # longer than any room that the filling leaves
+
+
+def is_refusal(e):
+    return e.get("type") == "error" and any(name(x) == "resource-constraint" for x in e.iter())
+
+
+def fill(sm, server):
+    """Returns the client whose unacknowledged messages fill the journal."""
+    keeper = forgetful(sm, server)
+    sender = sm(keeper.account, server).login()
+    sender.enable()
+    for _ in range(2):       # the journal may still move records in between
+        for _ in range(200):
+            sender.message(keeper.bare, "x" * 2000)
+        assert any(map(is_refusal, sender.settle(keeper.bare)))
+        time.sleep(1)
+    return keeper
+
+
+def small_server(make_server, **plugins):
+    server = make_server({"host_types": {"people": {"plugins": plugins}}}, start=False)
+    server.config["storage"]["journal"] = SMALL
+    return server.start()
+
+
+@pytest.mark.parametrize("end", ["crash", "room"])
+def test_a_stored_message_waits_for_room(make_server, sm, connect, end):
+    server = small_server(make_server)
+    ann, bob = connect(server.account(), server=server), server.account()
+    ann.message(bob.jid, TEXT)
+    ann.settle(bob.jid)
+    server.restart()
+    keeper = fill(sm, server)
+    phone = forgetful(sm, server, bob)
+    time.sleep(2)
+    if end == "crash":
+        server.restart(hard=True)
+        server.ctl("account", "unregister", keeper.bare)
+        assert TEXT in delivered_at_login(connect, server, bob)
+        return
+    connect(server.account(), server=server).message(bob.jid, "new")
+    assert text(phone.until(lambda e: name(e) == "message"), "body") == "new"
+    server.ctl("account", "unregister", keeper.bare)
+    time.sleep(70)
+    assert text(phone.until(lambda e: name(e) == "message"), "body") == TEXT
+
+
+def test_a_stored_message_that_no_journal_file_holds_is_delivered(make_server, sm, connect):
+    server = small_server(make_server)
+    ann, bob = connect(server.account(), server=server), server.account()
+    ann.message(bob.jid, "y" * 70000)
+    ann.settle(bob.jid)
+    assert len(text(forgetful(sm, server, bob).until(lambda e: name(e) == "message"), "body")) == 70000
+
+
+def test_a_held_message_outlasts_a_crash(make_server, sm, connect):
+    server = small_server(make_server, antispam={"messages": "hold"})
+    ann, bob = connect(server.account(), server=server), forgetful(sm, server)
+    ann.message(bob.bare, TEXT)
+    ann.settle(bob.bare)
+    server.restart()
+    bob, keeper = forgetful(sm, server, bob.account), fill(sm, server)
+    bob.send("<presence to='%s' type='subscribe'/>" % ann.bare)
+    time.sleep(2)
+    server.restart(hard=True)
+    server.ctl("account", "unregister", keeper.bare)
+    time.sleep(70)
+    phone = connect(bob.account, server=server, presence="")
+    phone.message(ann.bare, "Yes?")
+    phone.until(lambda e: name(e) == "message" and text(e, "body") == TEXT)
+
+
+def test_a_command_is_refused(make_server, sm):
+    server = small_server(make_server)
+    ann, bob = server.account(), forgetful(sm, server)
+    fill(sm, server)
+    result = server.ctl("message", "write", ann.jid, bob.bare, TEXT, check=False)
+    assert result.returncode == 1 and "resource-constraint" in result.stderr
+
+
+def test_another_server_gets_an_error(network, sm):
+    here, there = "capulet.example", "montague.example"
+    server, other = network.server(here), network.play(there)
+    network.know(server, there, other.place)
+    server.config["storage"]["journal"] = SMALL
+    juliet = forgetful(sm, server.start())
+    fill(sm, server)
+    c = other.connect(server, certificate=network.certificate(there))
+    c.send("<db:result from='%s' to='%s'>key</db:result>" % (there, here))
+    c.expect("result", DIALBACK, type="valid")
+    c.send("<enable xmlns='%s'/>" % NS.SM)
+    c.expect("enabled", NS.SM)
+    c.send("<message type='chat' from='romeo@%s' to='%s'><body>%s</body></message><r xmlns='%s'/>" % (
+        there, juliet.bare, TEXT, NS.SM))
+    c.expect("a", NS.SM, h="1")
+    back = other.accept(features="<dialback xmlns='urn:xmpp:features:dialback'><errors/></dialback>")
+    back.expect("result", DIALBACK)
+    back.send("<db:result from='%s' to='%s' type='valid'/>" % (there, here))
+    assert is_refusal(back.recv())
+    assert not [e for e in juliet.settle(juliet.bare) if name(e) == "message"]
