@@ -55,15 +55,15 @@ def one_id(story):
             yield Failure("twice", "%s was delivered, but <resumed/> asked for it again" % describe(m))
 
 
-def overtaken(story, texts, where):
-    """texts: in the order in which they came."""
+def overtaken(story, texts, where, device=None):
+    """texts: in the order in which they came. device: the one that got them live."""
     sent = {m.text: (number, m) for number, m in enumerate(story.model.messages)}
     latest = {}
     for number, m in (sent[text] for text in texts if text in sent):
         before = latest.setdefault((m.sender, m.kind, m.to), (number, m))
         if number >= before[0]:
             latest[m.sender, m.kind, m.to] = number, m
-        elif not (m.may_be_overtaken or m.may_be_resent):
+        elif not (m.may_be_overtaken or m.may_be_resent or device in m.late_for):
             yield Failure("order", "%s came after %s %s" % (describe(m), before[1].text, where))
 
 
@@ -75,7 +75,7 @@ def order(story):
             if s.where == "live":
                 sessions[s.device, s.session].setdefault(m.text, s.time)
     for (device, _), times in sessions.items():
-        yield from overtaken(story, sorted(times, key=times.get), "to " + device)
+        yield from overtaken(story, sorted(times, key=times.get), "to " + device, device)
     for device, archive, texts in story.seen.listings:
         yield from overtaken(story, texts, "in the archive of %s, read by %s" % (archive, device))
 

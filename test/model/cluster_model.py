@@ -76,6 +76,7 @@ class ClusterModel(Model):
         self.unsynced = []       # finished messages that a node may replay when it returns from a power cut
         self.left_rooms = []     # (account, MUC Light room), for each entry of a conversation that has ended
         self.orphans = set()     # texts whose sender's session has ended
+        self.unawaited = set()   # texts for whose handling their sender has not waited
 
     # ---- questions ----------------------------------------------------------
 
@@ -174,10 +175,15 @@ class ClusterModel(Model):
         return self._meets_faults(super().chat(device, to, wait))
 
     def say(self, device, room, wait=None):
-        return self._meets_faults(super().say(device, room, wait))
+        return self._to_room(super().say(device, room, wait), wait)
 
     def whisper(self, device, room, to, wait=None):
-        return self._meets_faults(super().whisper(device, room, to, wait))
+        return self._to_room(super().whisper(device, room, to, wait), wait)
+
+    def _to_room(self, m, wait):
+        if wait is None:
+            self.unawaited.add(m.text)
+        return self._meets_faults(m)
 
     def _meets_faults(self, m):
         if self.faults:
@@ -234,6 +240,12 @@ class ClusterModel(Model):
         self._block_changed(owner(device), other)
 
     # ---- the operator -------------------------------------------------------
+
+    def _end_sessions(self, name):
+        """An operator does not wait for the input that a failover holds, so a room may refuse that."""
+        for m in self.in_flight() if self.faults else ():
+            m.may_bounce |= m.kind != "light" and m.text in self.unawaited and owner(m.sender) == name
+        super()._end_sessions(name)
 
     def remove(self, name):
         self._need_calm()

@@ -48,6 +48,7 @@ class Message:
     may_repeat: bool = False     # in a new session: one ended without acknowledging it, or the server crashed
     may_repeat_in_session: bool = False
     may_be_overtaken: bool = False  # by its sender's later ones: it was under way during a fault
+    late_for: set = field(default_factory=set)    # devices that may get it only when another session ends
     may_be_resent: bool = False  # it went to another server, and its own was killed: it may get a second id
     crashed: bool = False        # the server was killed later, so only an XEP-0198 ack is a promise
 
@@ -186,6 +187,9 @@ class Model:
             if not (clean and session.connected):
                 m.may_repeat = True
                 m.may_repeat_in_session |= self.mongooseim       # to a session without presence
+                # What it has not acknowledged goes to the other device, whose session may be newer.
+                if session.sm:
+                    m.late_for |= (self.sessions.keys() & devices_of(owner(device))) - m.live
             if m.sender == device and m.may_bounce:
                 m.may_vanish = True
             if m.may_fail and (m.sender == device or (m.error_waits and owner(m.sender) == owner(device))):

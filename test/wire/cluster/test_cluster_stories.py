@@ -8,11 +8,12 @@ import pytest
 from mk import sim
 from model import ClusterStory
 from model.availability import TEXT
-from model.cast import MUC_ROOMS
+from model.cast import ADDRESS, MUC_ROOMS, NODES
 from model.cluster import why_not_possible
+from model.cluster_operations import FullClusterStory
 from model.device import PEP_NODE
 from model.failure import Failure
-from model.story import PUBSUB
+from model.story import MUC, PUBSUB
 
 pytestmark = [pytest.mark.simulated,
               pytest.mark.skipif(bool(why_not_possible()), reason=why_not_possible() or "")]
@@ -474,3 +475,59 @@ def test_a_replay_after_a_power_cut_meets_a_later_block():
         s.check()
         s.block("dan/phone", "ann")
         s.heal()
+
+
+def test_a_power_cut_after_a_failover_keeps_the_senders_rows():
+    """The sender's node replays the recipient's journal, and then has two records of the message."""
+    with ClusterStory(power_cuts=True) as s:
+        s.login("bob/phone", "legacy", True, "a")
+        s.login("dan/phone", "legacy", True, "c")
+        s.database_away()
+        s.chat("bob/phone", "dan", "ack")
+        s.kill_node("c")
+        s.outage("power")
+        s.resume("bob/phone")
+        assert "msg-1" in s.devices["bob/phone"].read_archive("bob", from_start=True)
+
+
+@pytest.mark.parametrize("change", ["leave", pytest.param("join", marks=pytest.mark.heavy)])
+def test_a_restored_session_learns_of_occupants_although_the_rooms_node_is_lost_too(change):
+    with ClusterStory(session_copies=True, default_grace=True) as s:
+        s.login("cat/phone", "legacy", True, "a")
+        s.join("cat/phone", "club")
+        first = NODES.index(s.deployment.home_of("club", "a"))
+        room, paused, last = (NODES[(first + k) % 3] for k in range(3))
+        s.logout("cat/phone")
+        s.login("ann/phone", "legacy", True, paused)
+        s.login("bob/phone", "legacy", True, last)
+        s.join("ann/phone", "club")
+        if change == "leave":
+            s.join("bob/phone", "club")
+        assert s.deployment.home_of("club", "a") == room
+        s.pause(paused)
+        getattr(s.model, change)("bob/phone", "club")
+        s.devices["bob/phone"].send(
+            "<presence to='%s/bob' type='unavailable'/>" % ADDRESS["club"] if change == "leave" else
+            "<presence to='%s/bob'><x xmlns='%s'/></presence>" % (ADDRESS["club"], MUC))
+        s.notice_faults()
+        s.kill_node(room)
+        s.notice_faults()
+        s.resume("ann/phone")
+        assert "club" in s.model.sessions["ann/phone"].rooms
+
+
+@pytest.mark.heavy
+@pytest.mark.simulated(only=True)
+def test_a_new_password_during_a_failover_returns_a_held_room_message():
+    with FullClusterStory(session_copies=True) as s:
+        s.login("ann/phone", "legacy", True, "a")
+        s.join("ann/phone", "club")
+        s.login("cat/laptop", "legacy", True, "c")
+        s.join("cat/laptop", "club")
+        s.kill_node("c")
+        s.notice_faults()
+        s.say("cat/laptop", "club", None)
+        time.sleep(0.02)                 # the server reads it
+        s.reset_password("cat", "command")
+        s.login("cat/phone", "legacy", True, "a")
+    assert s.seen.bounced == {"msg-1": "not-acceptable"} and "msg-1" not in s.seen.acked

@@ -450,3 +450,16 @@ def test_an_imported_copy_of_rooms_and_files_leaves_the_first_site_alone():
         s.share("ann/phone")
         s.export_and_import()
         s.remove("ann")
+
+
+def test_what_a_session_leaves_unacknowledged_reaches_a_newer_one_behind_later_messages():
+    with Story() as s:
+        s.login("ann/phone")
+        s.login("bob/phone", "bind2", True)
+        s.lose_connection("bob/phone", False)
+        s.chat("ann/phone", "bob", "settle")
+        s.login("bob/laptop", "legacy", True)
+        s.chat("ann/phone", "bob", "settle")
+        s.login("bob/phone", "bind2", False)
+    for text in "msg-1", "msg-2":
+        assert [x.where for x in s.seen.sightings[text] if x.device == "bob/laptop"].count("live") == 1
