@@ -89,8 +89,11 @@ static void add_lists(struct mk_inst *i, struct mk_arena *a, struct mk_elem *d, 
 		else
 			r->took++;
 	}
-	if (name != NULL && document_list(d, name) != NULL)
-		document_set_default(d, name);
+	if (name == NULL || document_list(d, name) == NULL || mk_streq(document_default(d), name))
+		return;
+	document_set_default(d, name);
+	/* A sync may bring nothing but another default. */
+	r->took += r->took == 0;
 }
 
 static void add_blocked(struct mk_inst *i, struct mk_arena *a, struct mk_elem *d, const struct mk_elem *e,

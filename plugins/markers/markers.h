@@ -48,10 +48,11 @@ enum mk_store_status markers_read(struct mk_store *st, const struct side *s, int
 /* Deletes the markers sent to `to` by `from`, or by anybody if from is empty. */
 enum mk_store_status markers_delete(struct mk_store *st, struct mk_str domain, struct mk_str to,
 	struct mk_str from);
-/* In jobs: adds the last markers of a room to `to`, in the form of portable.c. */
-enum mk_store_status markers_list(struct mk_store *st, const struct mk_jid *room, struct mk_elem *to);
+/* In jobs: adds the last markers in a room, or those that an account has sent, to `to`, in the form of
+ * portable.c. */
+enum mk_store_status markers_list(struct mk_store *st, const struct mk_jid *owner, struct mk_elem *to);
 /* Deletes one of those, and the older ones that it has replaced. */
-enum mk_store_status marker_delete_listed(struct mk_store *st, const struct mk_jid *room,
+enum mk_store_status marker_delete_listed(struct mk_store *st, const struct mk_jid *owner,
 	const struct mk_elem *e);
 /* As mk_move_table.is_own: markers in rooms stay in the room's region. */
 int marker_is_own(struct mk_store *st, const struct mk_value *row, const struct mk_jid *user);

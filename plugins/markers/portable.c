@@ -1,5 +1,5 @@
 /*
- * markers/portable.c - imports markers
+ * markers/portable.c - imports and compares markers
  *
  * <markers/> has children such as <displayed jid='...' id='...' thread='...' stamp='...'/>. In an account,
  * jid is the recipient, and in a room the sender. A marker keeps its time, so a newer one here still counts.
@@ -49,13 +49,11 @@ static int import(struct mk_inst *i, struct mk_store *st, const struct mk_jid *o
 	return 0;
 }
 
-/* A room loses the markers of a member who leaves. An account's are only ever replaced. */
-static int write_room(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
-	struct mk_portable *p)
+/* An export has no markers. */
+static int write(struct mk_inst *i, struct mk_store *st, const struct mk_jid *owner, struct mk_portable *p)
 {
 	struct mk_elem *all = mk_elem_new(mk_store_arena(st), "markers", NS_SMART);
-	const bool is_wanted = mk_portable_is_compared(p) && mk_jid_local(room).n != 0;
-	const int r = is_wanted ? mk_store_code(markers_list(st, room, all)) : 0;
+	const int r = mk_portable_is_compared(p) ? mk_store_code(markers_list(st, owner, all)) : 0;
 
 	(void)i;
 	if (r == 0 && mk_elem_first(all) != NULL)
@@ -63,7 +61,7 @@ static int write_room(struct mk_inst *i, struct mk_store *st, const struct mk_ji
 	return r;
 }
 
-static int remove_markers(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
+static int remove_markers(struct mk_inst *i, struct mk_store *st, const struct mk_jid *owner,
 	const struct mk_elem *all, struct mk_portable *p)
 {
 	int r = 0;
@@ -71,7 +69,7 @@ static int remove_markers(struct mk_inst *i, struct mk_store *st, const struct m
 	(void)i;
 	for (const struct mk_elem *e = mk_elem_first(all); e != NULL && r == 0; e = mk_elem_next(e)) {
 		if (!mk_portable_is_trial(p))
-			r = mk_store_failure(marker_delete_listed(st, room, e));
+			r = mk_store_failure(marker_delete_listed(st, owner, e));
 		mk_portable_took(p, 1);
 	}
 	return r;
@@ -85,9 +83,9 @@ int portable_start(struct mk_inst *i)
 		.takes = takes,
 		.read = import,
 		.of_rooms = true,
-		.write_room = write_room,
-		.remove = remove_markers,
-		.why_not_compared = "an account's markers are only replaced by newer ones" };
+		.write = write,
+		.write_room = write,
+		.remove = remove_markers };
 
 	return mk_service_offer(i, "portable", 1, &part);
 }

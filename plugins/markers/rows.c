@@ -278,15 +278,23 @@ enum mk_store_status markers_delete(struct mk_store *st, struct mk_str domain, s
 	return s == MK_STORE_OK ? mk_delete_range(st, &marker_table, &partition, &r, NULL) : s;
 }
 
-enum mk_store_status markers_list(struct mk_store *st, const struct mk_jid *room, struct mk_elem *to)
+static bool is_room(const struct mk_jid *owner) { return mk_claim_domain(owner).n != 0; }
+
+static struct mk_value partition_of(const struct mk_jid *owner)
 {
-	const struct mk_value none = mk_text(MK_STR("")), zero = mk_int(0);
-	const struct mk_value domain = mk_text(mk_claim_domain(room));
-	const struct mk_value after[] = { mk_text(mk_jid_bare(room)), none, none, none, zero };
-	const struct mk_value before[] = { text_behind(mk_store_arena(st), mk_jid_bare(room)), none, none,
-		none, zero };
-	struct mk_cursor c = { .table = &marker_table, .partition = &domain, .after = after, .before = before,
-		.keeps_rows = true };
+	return mk_text(is_room(owner) ? mk_claim_domain(owner) : mk_jid_domain(owner));
+}
+
+enum mk_store_status markers_list(struct mk_store *st, const struct mk_jid *owner, struct mk_elem *to)
+{
+	struct mk_arena *a = mk_store_arena(st);
+	const struct mk_value none = mk_text(MK_STR("")), zero = mk_int(0), partition = partition_of(owner);
+	const struct mk_value after[] = { mk_text(mk_jid_bare(owner)), none, none, none, zero };
+	const struct mk_value before[] = { text_behind(a, mk_jid_bare(owner)), none, none, none, zero };
+	const struct mk_value equals[COLUMNS] = { [USER] = mk_text(mk_jid_bare(owner)) };
+	struct mk_cursor c = { .table = &marker_table, .partition = &partition, .keeps_rows = true,
+		.after = is_room(owner) ? after : NULL, .before = is_room(owner) ? before : NULL,
+		.equals = is_room(owner) ? NULL : equals };
 	const enum mk_store_status s = markers_settle(st);
 	const struct mk_value *previous = NULL;
 	struct mk_elem *e = NULL;
@@ -296,31 +304,33 @@ enum mk_store_status markers_list(struct mk_store *st, const struct mk_jid *room
 		return s;
 	MK_EACH_ROW(row, st, &c) {
 		if (previous == NULL || !is_replaced(previous, row->v))
-			e = mk_elem_add(to, copy(mk_store_arena(st), mk_value_str(&row->v[TYPE])).p, NULL);
+			e = mk_elem_add(to, copy(a, mk_value_str(&row->v[TYPE])).p, NULL);
 		previous = row->v;
 		mk_time_format(stamp, mk_uid_time(row->v[ID].as.i));
-		mk_elem_set_str(e, "jid", mk_value_str(&row->v[SENDER]));
-		mk_elem_set(e, "thread", copy(mk_store_arena(st), mk_value_str(&row->v[THREAD])).p);
+		mk_elem_set_str(e, "jid", mk_value_str(&row->v[is_room(owner) ? SENDER : PEER]));
+		mk_elem_set(e, "thread", copy(a, mk_value_str(&row->v[THREAD])).p);
 		mk_elem_set_str(e, "id", mk_value_str(&row->v[MARKED]));
 		mk_elem_set(e, "stamp", stamp);
 	}
 	return c.status;
 }
 
-enum mk_store_status marker_delete_listed(struct mk_store *st, const struct mk_jid *room,
+enum mk_store_status marker_delete_listed(struct mk_store *st, const struct mk_jid *owner,
 	const struct mk_elem *e)
 {
-	const struct mk_value domain = mk_text(mk_claim_domain(room));
+	const struct mk_value partition = partition_of(owner), own = mk_text(mk_jid_bare(owner));
+	const struct mk_value other = mk_textz(mk_elem_attr(e, "jid"));
 	const char *thread = mk_elem_attr(e, "thread");
-	struct mk_value after[] = { mk_text(mk_jid_bare(room)), mk_textz(thread != NULL ? thread : ""),
-		mk_textz(mk_elem_attr(e, "jid")), mk_textz(mk_elem_name(e)), mk_int(-1) }, before[ID];
+	struct mk_value after[] = { is_room(owner) ? own : other, mk_textz(thread != NULL ? thread : ""),
+		is_room(owner) ? other : own, mk_textz(mk_elem_name(e)), mk_int(-1) }, before[ID];
 	const struct mk_range r = { .size = sizeof r, .after = after, .before = before };
 	int64_t ms = 0;
 
+	/* The same sync may have stored its successor already. */
 	mk_time_parse(mk_strz(mk_elem_attr(e, "stamp")), &ms);
 	memcpy(before, after, sizeof after);
 	before[ID - PEER] = mk_int(mk_uid_since(ms + 1));
-	return mk_delete_range(st, &marker_table, &domain, &r, NULL);
+	return mk_delete_range(st, &marker_table, &partition, &r, NULL);
 }
 
 int marker_is_own(struct mk_store *st, const struct mk_value *row, const struct mk_jid *user)

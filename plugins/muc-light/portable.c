@@ -157,7 +157,7 @@ static int remove_gone(struct mk_inst *i, struct mk_store *st, const struct mk_j
 		uint32_t k = 0;
 		while (k < people.n && !mk_str_eq(mk_jid_bare(people.v[k].jid), mk_elem_text(e)))
 			k++;
-		mk_portable_left(p, people.n == 1,
+		mk_portable_left(p, k < people.n && people.n == 1,
 			"a room keeps its last member; repeat --sync if it has a new one");
 		if (k < people.n && people.n > 1) {
 			affs_remove(&people, k);

@@ -462,14 +462,15 @@ static enum mk_verdict admin_set(struct room *r, struct mk_iq_req *q)
 	}
 	if (error == 0 && n == 0)
 		error = MK_ERR_BAD_REQUEST;
-	if (error == 0)
+	c->is_moved = mk_jid_eq(mk_iq_from(q), r->jid) && mk_elem_attr(mk_iq_payload(q), "imported") != NULL;
+	/* The source's room may have no owner, or one who comes with a later request. */
+	if (error == 0 && !c->is_moved)
 		error = affils_leave_owner(r, c);
 	if (error != 0) {
 		room_change_free(&c);
 		room_refuse_iq(q, error, text);
 		return MK_DONE;
 	}
-	c->is_moved = mk_jid_eq(mk_iq_from(q), r->jid) && mk_elem_attr(mk_iq_payload(q), "imported") != NULL;
 	return room_change_iq(r, q, c, admin_done);
 }
 

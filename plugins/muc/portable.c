@@ -359,7 +359,7 @@ static int remove_subject_or_avatar(struct mk_inst *i, struct mk_store *st, cons
 	return mk_portable_is_trial(p) ? 0 : ask(i, st, room, empty);
 }
 
-/* One by one, since the last owner is refused. */
+/* One by one, since a room on a node of an earlier version refuses to lose its last owner. */
 static int remove_people(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
 	const struct mk_elem *gone, struct mk_portable *p)
 {

@@ -51,7 +51,7 @@ struct pass {
 	const struct mk_portable_svc *part;
 	struct mk_elem *e;
 	struct record *gone;           /* those that are to be removed from e   */
-	bool is_compared, is_left;
+	bool is_compared, is_left, has_gone_member;
 	uint32_t compared, not_compared, unknown;
 };
 
@@ -497,11 +497,11 @@ static void report_displaced(const struct storing *t)
 
 /* ---- what only this server has -------------------------------------------------------------- */
 
-static bool is_lacking(const struct storing *t, const struct mk_elem *e)
+static bool is_lacking(const struct pass *p, const struct mk_elem *e)
 {
 	/* A room's own elements come from the table of rooms. */
-	return (!t->a->is_claimed || t->a->is_service) &&
-		(source_lacks(t->x, mk_elem_name(e)) || source_lacks(t->x, mk_elem_xmlns(e)));
+	return !PART_HAS(p->part, make) &&
+		(source_lacks(p->t->x, mk_elem_name(e)) || source_lacks(p->t->x, mk_elem_xmlns(e)));
 }
 
 static void count_kept(const struct pass *p, const char *why)
@@ -526,7 +526,7 @@ static bool is_gone(const struct item *item, void *arg)
 			count_kept(p, OF_OTHER);
 		return false;
 	}
-	if (imported(r) != 0 && is_lacking(t, item->top)) {
+	if (imported(r) != 0 && is_lacking(p, item->top)) {
 		r->is_conflict = true;
 		if (r->digest[BASE] != 0)
 			count_kept(p, "the source lacks their table");
@@ -548,6 +548,7 @@ static bool is_gone(const struct item *item, void *arg)
 		tally_add(&t->x->tally, p->part->what, IMPORT_GONE, 1, t->a->user);
 	r->next_gone = p->gone;
 	p->gone = r;
+	p->has_gone_member |= (item->flags & ITEM_MEMBER) != 0;
 	return !r->is_conflict;
 }
 
@@ -568,7 +569,7 @@ static bool is_gone_unwritten(const struct item *item, void *arg)
 
 	if (imported(r) == 0 || r->digest[SOURCE] != 0 || r->digest[OTHER] != 0)
 		return false;
-	r->is_conflict = is_lacking(p->t, item->top);
+	r->is_conflict = is_lacking(p, item->top);
 	return !r->is_conflict;
 }
 
@@ -582,11 +583,17 @@ static struct mk_elem *empty_elements(struct mk_arena *a, const struct mk_portab
 	return all;
 }
 
+static void remove_after_make(struct account *a, const struct mk_elem *e)
+{
+	if (a->outsiders == NULL)
+		a->outsiders = mk_elem_new(a->arena, "room", MK_NS_PORTABLE_ROOM);
+	mk_elem_add_copy(a->outsiders, e);
+}
+
 static bool remove_gone(struct mk_inst *i, const struct mk_portable_svc *s, void *arg)
 {
 	struct storing *t = arg;
 	const struct written *w = written_by(t->a->comparison, s);
-	struct pass pass = { .t = t, .part = s };
 	bool is_trial = t->x->c->is_trial, takes_over = t->a->comparison->takes_over;
 
 	if (w == NULL && (takes_over || !PART_HAS(s, remove) || !import_owns(t->a, i, s)))
@@ -594,15 +601,14 @@ static bool remove_gone(struct mk_inst *i, const struct mk_portable_svc *s, void
 	struct mk_elem *all = w != NULL ? w->all : empty_elements(t->a->comparison->arena, s);
 
 	for (struct mk_elem *e = mk_elem_first(all); e != NULL && t->result == 0; e = mk_elem_next(e)) {
-		pass.gone = NULL;
+		struct pass pass = { .t = t, .part = s };
+
 		if (!items_filter(e, cut_of(s, e), t->a->user,
 			w == NULL ? is_gone_unwritten : takes_over ? is_outsider : is_gone, &pass) ||
 		    !PART_HAS(s, remove) || t->x->c->differs != NULL)
 			continue;
 		if (takes_over && PART_HAS(s, make)) {
-			if (t->a->outsiders == NULL)
-				t->a->outsiders = mk_elem_new(t->a->arena, "room", MK_NS_PORTABLE_ROOM);
-			mk_elem_add_copy(t->a->outsiders, e);
+			remove_after_make(t->a, e);
 			continue;
 		}
 		t->result = -MK_EAGAIN;
@@ -610,6 +616,12 @@ static bool remove_gone(struct mk_inst *i, const struct mk_portable_svc *s, void
 			struct mk_portable p = HANDLE(.user = t->a->user, .is_trial = is_trial,
 				.is_sync = true);
 			t->result = s->remove(i, t->st, t->a->user, e, &p);
+			/* A room's last member can go when the new ones have come. */
+			if (t->result == 0 && p.lefts != 0 && PART_HAS(s, make) && pass.has_gone_member &&
+			    mk_elem_first(t->a->room) != NULL) {
+				remove_after_make(t->a, e);
+				p.lefts = 0;
+			}
 			if (t->result == 0)
 				parts_count_as(&p, s->what, is_trial ? "would be removed" : "removed",
 					&t->x->tally);

@@ -885,7 +885,7 @@ static void set_passwords(struct importing *x)
 	}
 }
 
-/* After make, because a room refuses to lose its last owner. */
+/* After make, because a room refuses to lose its last member. */
 static int remove_outsiders(struct mk_inst *i, const struct mk_portable_svc *s, const struct storing *t)
 {
 	const bool is_trial = t->x->c->is_trial;

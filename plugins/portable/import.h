@@ -25,7 +25,7 @@ struct account {
 	struct mk_jid *domain;         /* whose plugins have its parts          */
 	bool is_claimed;               /* by a plugin: it is a room or a service */
 	struct mk_elem *room;          /* what that plugin makes the room from  */
-	struct mk_elem *outsiders;     /* to remove from a room that --update takes over; or NULL */
+	struct mk_elem *outsiders;     /* to remove from a room once it has its new members; or NULL */
 	uint8_t keys[MK_SCRAM_KEYS_MAX];
 	size_t keys_n;
 	bool is_at_work;               /* under the lock: a piece of it         */

@@ -30,8 +30,8 @@
 /* On <server-data/>: "KIND" or "KIND:NAME" of the server's storage that the document has in full. It stays
  * the same when that storage gets another path, host or password. */
 #define MK_PORTABLE_SOURCE "meerkat-source"
-/* On <server-data/>: the namespaces or names, with spaces between, of those children of <user/> and
- * <service/> for which the source has no table. */
+/* On <server-data/>: the namespaces or names, with spaces between, of those children of <user/>,
+ * <room/> and <service/> for which the source has no table. */
 #define MK_PORTABLE_LACKS "meerkat-lacks"
 /* Of <suspended>REASON</suspended> in <user/>. */
 #define MK_PORTABLE_NS_ACCOUNT "urn:meerkat:portable:account"

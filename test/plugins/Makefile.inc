@@ -142,6 +142,12 @@ modules_test_services_so_CPPFLAGS = $(TEST_MODULE_CPPFLAGS)
 modules_test_services_so_CFLAGS = $(PLUGIN_CFLAGS)
 modules_test_services_so_LDFLAGS = $(PLUGIN_LINK)
 
+TEST_MODULES += modules-test/parts.so
+modules_test_parts_so_SOURCES = test/plugins/parts.c
+modules_test_parts_so_CPPFLAGS = $(TEST_MODULE_CPPFLAGS)
+modules_test_parts_so_CFLAGS = $(PLUGIN_CFLAGS)
+modules_test_parts_so_LDFLAGS = $(PLUGIN_LINK)
+
 TEST_MODULES += modules-test/crashing.so
 modules_test_crashing_so_SOURCES = test/plugins/crashing.c
 modules_test_crashing_so_CPPFLAGS = $(TEST_MODULE_CPPFLAGS)
