@@ -92,15 +92,19 @@ static void check(struct mk_wtimer *t)
 /*
  * Stanzas that were routed before the grant may still wait in a mailbox or a run queue. So s first queues
  * behind them on every worker, twice: after one round all senders have posted, and after the second all
- * recipients have begun.
+ * recipients have begun. An idle worker has nothing to queue behind.
  */
 static void visit(struct mk_task *t)
 {
 	struct settling *s = MK_CONTAINER(t, struct settling, task);
 
-	if (++s->visits < 2 * mk_worker_count) {
-		mk_worker_post(mk_worker(s->visits % mk_worker_count), &s->msg);
-		return;
+	while (++s->visits < 2 * mk_worker_count) {
+		struct mk_worker *w = mk_worker(s->visits % mk_worker_count);
+
+		if (!mk_mailbox_is_idle(&w->mailbox)) {
+			mk_worker_post(w, &s->msg);
+			return;
+		}
 	}
 	mk_adapter_later(&s->later, settling_free);
 	check(&s->timer);

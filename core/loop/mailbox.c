@@ -85,7 +85,13 @@ bool mk_mailbox_watch(struct mk_mailbox *b)
 
 void mk_mailbox_unwatch(struct mk_mailbox *b)
 {
-	atomic_store_explicit(&b->is_watched, false, memory_order_relaxed);
+	atomic_store(&b->is_watched, false);
+}
+
+/* In this order: an owner that has taken its messages watches again only when it has handled them. */
+bool mk_mailbox_is_idle(const struct mk_mailbox *b)
+{
+	return !atomic_load(&b->is_full) && atomic_load(&b->is_watched);
 }
 
 struct mk_msg *mk_mailbox_take(struct mk_mailbox *b)

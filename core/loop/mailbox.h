@@ -39,6 +39,8 @@ void mk_mailbox_unkick(struct mk_mailbox *b);
 void mk_mailbox_unwatch(struct mk_mailbox *b);
 /* It is going to wait. false: there is a message already. */
 bool mk_mailbox_watch(struct mk_mailbox *b);
+/* True if the owner waits, and no message does. Any thread. */
+bool mk_mailbox_is_idle(const struct mk_mailbox *b);
 /* All that is there, oldest first, or NULL. The owner only. */
 struct mk_msg *mk_mailbox_take(struct mk_mailbox *b);
 

@@ -78,6 +78,22 @@ static void test_only_who_waits_is_kicked(void **state)
 	mk_mailbox_fini(&box);
 }
 
+static void test_an_owner_is_idle_only_while_it_waits_without_messages(void **state)
+{
+	struct mk_msg m = { NULL, NULL };
+
+	(void)state;
+	assert_int_equal(mk_mailbox_init(&box), 0);
+	assert_true(mk_mailbox_watch(&box));
+	assert_true(mk_mailbox_is_idle(&box));
+	mk_mailbox_add(&box, &m);
+	assert_false(mk_mailbox_is_idle(&box));
+	mk_mailbox_unwatch(&box);
+	assert_ptr_equal(mk_mailbox_take(&box), &m);
+	assert_false(mk_mailbox_is_idle(&box));
+	mk_mailbox_fini(&box);
+}
+
 static void test_a_mailbox_keeps_each_senders_order(void **state)
 {
 	pthread_t t[PRODUCERS];
@@ -914,6 +930,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_only_who_waits_is_kicked),
+		cmocka_unit_test(test_an_owner_is_idle_only_while_it_waits_without_messages),
 		cmocka_unit_test(test_a_mailbox_keeps_each_senders_order),
 		cmocka_unit_test(test_start_call_stop),
 		cmocka_unit_test(test_a_timer_in_a_workers_own_memory_may_run_at_the_stop),

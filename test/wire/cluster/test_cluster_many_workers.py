@@ -58,6 +58,22 @@ def test_an_acknowledgement_waits_for_one_group_commit_or_none(nodes, sm, kind):
     assert max([time_to_ack(*watched) for _ in range(30)][6:]) < 0.02
 
 
+def test_a_login_after_a_stanza_for_its_account_leaves_idle_workers_asleep(nodes, sm):
+    sender = forgetful(sm, nodes[0])
+
+    def turns_of_a_login(after_stanza):
+        account = nodes[0].account()
+        if after_stanza:
+            sender.send(f"<message type='headline' to='{account.jid}'/>")
+        time.sleep(0.5)
+        before = sum(metric(s, "turn_usec_count") for s in nodes)
+        sm(account, nodes[2]).login()
+        return sum(metric(s, "turn_usec_count") for s in nodes) - before
+
+    plain, settled = (sum(turns_of_a_login(after) for _ in range(6)) / 6 for after in (False, True))
+    assert plain > 0 and settled - plain < 10
+
+
 def test_no_worker_acknowledges_before_the_backup_node_has_confirmed(nodes, sm):
     """The recipients are on the same node, so nothing else needs the backup node."""
     watched = [forgetful(sm, nodes[0]) for _ in range(8)]
