@@ -18,6 +18,8 @@
 #define OWN_BUSY_USEC  (500 * OWN_FRAME_USEC)
 #define OWN_FULL_USEC  (750 * OWN_FRAME_USEC)
 #define HURRY_USEC     MK_SHORT_ACK_DELAY_USEC
+/* Most workers wake for other reasons within this time. It ends between two commits, which post more. */
+#define WAKE_MS        250
 
 /* Makes worker 0 run at the time `when`. */
 struct request {
@@ -46,8 +48,8 @@ static struct {
 static _Thread_local struct {
 	mk_usec empty_at;
 	struct mk_list tasks[2];       /* by enum mk_batching_time              */
-	struct mk_wtimer timer, commit_timer;
-	struct mk_task flush, commit, wake;
+	struct mk_wtimer timer, commit_timer, wake_timer;
+	struct mk_task flush, commit;
 	bool has_stopped;
 } here;
 
@@ -233,7 +235,7 @@ void mk_batching_request_sync(enum mk_batching_time when)
 }
 
 /* This skips the workers that have emptied their mailboxes meanwhile. */
-static void wake_all(struct mk_task *t)
+static void wake_all(struct mk_wtimer *t)
 {
 	(void)t;
 	for (unsigned k = 0; k < mk_worker_count; k++)
@@ -243,6 +245,8 @@ static void wake_all(struct mk_task *t)
 void mk_batching_post_to(struct mk_worker *w, struct mk_msg *m)
 {
 	mk_mailbox_add(&w->mailbox, m);
-	here.wake.run = wake_all;
-	mk_batching_defer(&here.wake, MK_BATCH_LATER);
+	if (here.has_stopped)
+		mk_mailbox_wake(&w->mailbox);
+	else if (!mk_wtimer_is_running(&here.wake_timer))
+		mk_wtimer_start_exact(&here.wake_timer, WAKE_MS, wake_all);
 }

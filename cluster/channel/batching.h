@@ -41,7 +41,7 @@ void mk_batching_hurry(void);
 void mk_batching_defer(struct mk_task *t, enum mk_batching_time when);
 /* Posts m to worker 0, which is not woken for it before that time. Any thread. */
 void mk_batching_post(struct mk_msg *m, enum mk_batching_time when);
-/* Posts m to w, which is not woken for it before MK_BATCH_LATER. */
+/* Posts m to w, which may sleep on for 250 ms. */
 void mk_batching_post_to(struct mk_worker *w, struct mk_msg *m);
 /* By that time, the node starts a sync, and worker 0 runs its deferred tasks. */
 void mk_batching_request_sync(enum mk_batching_time when);
