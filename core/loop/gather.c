@@ -8,6 +8,7 @@
 #define WAIT_MS       20
 #define BURST_STANZAS 256
 #define BURST_USEC    1000000
+#define FEW_WORKERS   4                /* so few are woken for many recipients anyway */
 
 _Thread_local bool mk_may_gather;
 
@@ -53,4 +54,50 @@ void mk_gather_flush(void)
 		return;
 	mk_wtimer_stop_exact(&timer);
 	run_all(&timer);
+}
+
+/* ---- waking other workers ---------------------------------------------------------------------- */
+
+/* Once a burst has begun, the workers only read the count. Until then it need not be exact. */
+static struct {
+	_Alignas(64) _Atomic mk_usec since;
+	_Atomic unsigned posts;
+	/* The workers to wake, by their index modulo 64. Who sets the first bit also gathers wake_all. */
+	_Alignas(64) _Atomic uint64_t workers;
+} node;
+
+static bool count_post(void)
+{
+	if (mk_self->now - node.since >= BURST_USEC) {
+		node.since = mk_self->now;
+		node.posts = 0;
+	}
+	return node.posts >= BURST_STANZAS || ++node.posts > BURST_STANZAS;
+}
+
+/* This skips the workers that have emptied their mailboxes meanwhile. */
+static void wake_all(struct mk_task *unused)
+{
+	const uint64_t workers = atomic_exchange(&node.workers, 0);
+
+	(void)unused;
+	for (unsigned k = 0; k < mk_worker_count; k++)
+		if (workers >> k % 64 & 1)
+			mk_mailbox_wake(&mk_worker(k)->mailbox);
+}
+
+void mk_gather_post(struct mk_worker *w, struct mk_msg *m)
+{
+	static _Thread_local struct mk_task wake = { .run = wake_all };
+	const uint64_t bit = UINT64_C(1) << w->index % 64;
+
+	/* m must not overtake the posts that wait for the journal. */
+	if (mk_worker_count <= FEW_WORKERS || mk_self == NULL || mk_self->before_output != NULL ||
+	    !count_post()) {
+		mk_worker_post_batched(w, m);
+		return;
+	}
+	mk_mailbox_add(&w->mailbox, m);
+	if (!(node.workers & bit) && atomic_fetch_or(&node.workers, bit) == 0)
+		mk_gather(&wake);
 }

@@ -5,9 +5,10 @@
  */
 #include "route/node_inner.h"
 
+#include <meerkat/hash.h>
 #include "base/cluster_ops.h"
 #include "base/metric.h"
-#include "loop/worker.h"
+#include "loop/gather.h"
 #include "session/session.h"
 #include "store/store.h"
 #include "base/ban.h"
@@ -69,6 +70,39 @@ static void send_back(struct mk_parcel *p, int node, uint8_t err)
 	send_here(p, mk_worker(s->worker % mk_worker_count));  /* a peer may have more workers */
 }
 
+/* A login sends the same message to the home of each contact, and finding its handler takes a lock. */
+static bool is_read_only(const struct mk_node_message *s)
+{
+	static _Thread_local struct { uint64_t turn, key; bool is_read_only; } last;
+	const uint64_t key = mk_fnv64_step(mk_hash_str(s->plugin), mk_hash_str(s->name) + s->version);
+	struct mk_node_handler h;
+
+	if (last.turn == mk_self->turns && last.key == key)
+		return last.is_read_only;
+	if (mk_node_handler_find(s, &h) < 0)
+		return false;
+	mk_node_handler_leave(h.inst);
+	last.turn = mk_self->turns;
+	last.key = key;
+	return last.is_read_only = h.is_read_only;
+}
+
+static void queue_here(struct mk_msg *m) { mk_parcel_send(MK_CONTAINER(m, struct mk_parcel, msg)); }
+
+/* A notification that reports no change may wait like presence, since no cache depends on it. */
+static void send_to_entity(struct mk_parcel *p)
+{
+	const struct mk_node_message *s = p->data;
+
+	p->dest.away = NULL;
+	if (p->dest.worker == mk_self || mk_self == NULL || s->kind != MK_NODE_NOTIFY || !is_read_only(s)) {
+		mk_parcel_send(p);
+		return;
+	}
+	p->msg.fn = queue_here;
+	mk_gather_post(p->dest.worker, &p->msg);
+}
+
 static void send(struct mk_parcel *p, int node)
 {
 	const struct mk_node_message *s = p->data;
@@ -86,8 +120,7 @@ static void send(struct mk_parcel *p, int node)
 	} else if (s->kind == MK_NODE_REPLY) {
 		send_here(p, mk_worker(s->worker % mk_worker_count));
 	} else if (p->to != NULL) {
-		p->dest.away = NULL;
-		mk_parcel_send(p);
+		send_to_entity(p);
 	} else {
 		send_here(p, p->dest.worker);
 	}

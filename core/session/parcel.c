@@ -6,6 +6,7 @@
 #include "base/assert.h"
 #include "loop/budget.h"
 #include "loop/cause.h"
+#include "loop/gather.h"
 #include "session/busy.h"
 #include "session/tables.h"
 #include "base/ban.h"
@@ -88,6 +89,23 @@ static bool is_one_of_many(const struct mk_parcel *p)
 	return p->stanza == NULL || p->stanza->kind == MK_PRESENCE || (p->stanza->flags & MK_STANZA_FANOUT);
 }
 
+/* A client may wait for the answer to its directed presence, as when it joins a room. */
+static bool is_presence_broadcast(const struct mk_stanza *s)
+{
+	return s->kind == MK_PRESENCE && (s->to == NULL || (s->flags & MK_STANZA_FANOUT));
+}
+
+static void post(struct mk_parcel *p)
+{
+	p->msg.fn = arrived;
+	if (!is_one_of_many(p))
+		mk_worker_post(p->dest.worker, &p->msg);
+	else if (p->stanza != NULL && is_presence_broadcast(p->stanza))
+		mk_gather_post(p->dest.worker, &p->msg);
+	else
+		mk_worker_post_batched(p->dest.worker, &p->msg);
+}
+
 void mk_parcel_send(struct mk_parcel *p)
 {
 	if (MK_UNLIKELY(p->dest.away != NULL)) {
@@ -97,11 +115,7 @@ void mk_parcel_send(struct mk_parcel *p)
 		p->task.run = run_task;
 		mk_worker_run(&p->task);
 	} else {
-		p->msg.fn = arrived;
-		if (is_one_of_many(p))
-			mk_worker_post_batched(p->dest.worker, &p->msg);
-		else
-			mk_worker_post(p->dest.worker, &p->msg);
+		post(p);
 	}
 }
 
