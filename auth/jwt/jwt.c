@@ -9,6 +9,7 @@
 
 #include <meerkat/auth.h>
 #include <meerkat/check.h>
+#include <meerkat/login.h>
 #include <meerkat/plugin.h>
 #include <meerkat/backoff.h>
 #include <meerkat/svc/http-client.h>
@@ -156,6 +157,7 @@ struct verdict {
 	const char *why;
 	struct mk_jid *user;           /* with MK_AUTH_YES; the caller's        */
 	int64_t left_ms;
+	bool is_signed;
 };
 
 static void judge(struct mk_inst *i, struct mk_arena *a, struct mk_str domain, struct mk_str token,
@@ -170,6 +172,7 @@ static void judge(struct mk_inst *i, struct mk_arena *a, struct mk_str domain, s
 	v->why = token_check(a, token, k, token_algorithms(&c->algorithm), &claims, is_unknown_out);
 	if (v->why != NULL)
 		return;
+	v->is_signed = true;
 	v->why = claims_fault(claims, &rules, mk_wall_ms(), &v->left_ms);
 	if (v->why == NULL) {
 		v->user = claims_user(claims, c->username_key, domain);
@@ -244,6 +247,8 @@ static enum mk_auth_answer plain(struct mk_inst *i, struct mk_store *st, const s
 	}
 	if (v.user != NULL)
 		mk_jid_unref(&v.user);
+	if (v.a == MK_AUTH_NO && v.is_signed)
+		mk_login_is_no_guess();
 	tell(i, v.a, v.why, user);
 	return v.a;
 }

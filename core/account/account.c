@@ -5,6 +5,7 @@
  */
 #include "account/inner.h"
 
+#include <meerkat/login.h>
 #include <pthread.h>
 #include <stdatomic.h>
 
@@ -79,6 +80,18 @@ enum mk_auth_answer mk_account_heard(void)
 
 	heard = MK_AUTH_YES;
 	return a;
+}
+
+static _Thread_local bool is_no_guess;
+
+void mk_login_is_no_guess(void) { is_no_guess = true; }
+
+bool mk_login_was_no_guess(void)
+{
+	const bool was = is_no_guess;
+
+	is_no_guess = false;
+	return was;
 }
 
 /* ---- asking the sources ------------------------------------------------------------ */
@@ -436,6 +449,7 @@ enum mk_auth_answer mk_account_plain(struct mk_store *st, const struct mk_jid *u
 	bool hashed = false, counted;
 	struct password p;
 
+	is_no_guess = false;
 	if (d == NULL || !has_right_size(d, password) || mk_credential_is_password(password))
 		return MK_AUTH_UNKNOWN;
 	if (mk_account_plain_cached(user, password))

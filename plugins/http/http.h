@@ -52,6 +52,7 @@ struct mk_http_req {
 	bool is_recent;                /* its session still counts as the password itself */
 	bool lacks_code;               /* the password was right                */
 	bool lacks_account;            /* no source knows the user              */
+	bool is_no_guess;              /* mk_login_was_no_guess                 */
 	bool is_domains;               /* the password was that of account's domain */
 	bool waits;                    /* for who.c or admit.c: its handler does not know of it */
 	unsigned region;               /* another one that has checked the login, or 0 */
@@ -156,7 +157,7 @@ struct http_who {
 	bool is_user;                  /* it can't be the password of a domain  */
 	/* the result; as in struct mk_http_req */
 	enum mk_auth_answer known;
-	bool is_domains, lacks_code, lacks_account;
+	bool is_domains, lacks_code, lacks_account, is_no_guess;
 	const char *grant;             /* for the field Meerkat-Grant, or NULL  */
 	struct mk_cmd_asker asker;     /* of a token; for http_asker_fini       */
 };

@@ -58,6 +58,7 @@ static void take_result(struct mk_http_req *r, const struct http_who *w)
 	r->is_domains = w->is_domains;
 	r->lacks_code = w->lacks_code;
 	r->lacks_account = w->lacks_account;
+	r->is_no_guess = w->is_no_guess;
 	if (w->grant != NULL)
 		http_functions.set(r, "Meerkat-Grant", w->grant);
 	if (!r->is_bearer)
@@ -306,6 +307,7 @@ static enum mk_auth_answer check_password(struct mk_store *st, struct http_who *
 	enum mk_auth_answer a = mk_account_plain(st, w->account, w->secret);
 
 	w->lacks_account = a == MK_AUTH_UNKNOWN;
+	w->is_no_guess = mk_login_was_no_guess();
 	return w->lacks_account ? MK_AUTH_NO : a;      /* like a wrong password (S-08) */
 }
 
@@ -575,6 +577,10 @@ int http_authorize(struct mk_inst *i, const struct settings *s, struct mk_http_r
 	/* A page whose session has ended is not guessing, so its address must not be slowed or banned. */
 	if (r->has_ended_session || (r->is_limited && r->known == MK_AUTH_NO))
 		return challenge(r);
+	if (r->is_no_guess && r->known == MK_AUTH_NO) {
+		raise_failed(r, MK_LOGIN_PROTOCOL, "401");
+		return challenge(r);
+	}
 	if (r->known != MK_AUTH_YES || (r->account != NULL && !r->is_domains &&
 	    mk_account_is_suspended(r->account))) {
 		mk_link_guessed_wrong(l);

@@ -18,6 +18,14 @@ MK_BEGIN_DECLS
 MK_API uint32_t mk_login_wait(const char *address, const char *mechanism, const char *name);
 MK_API void mk_login_succeeded(const char *address, const char *mechanism, const char *name);
 
+/*
+ * Since 1.72, in jobs. A credential source calls the first one before it refuses what nobody can have
+ * guessed, such as a well signed token that has expired. The second one tells, once, whether that happened
+ * in this thread's last mk_account_plain. Raise such a failure as MK_LOGIN_PROTOCOL, which bans nobody.
+ */
+MK_API void mk_login_is_no_guess(void);
+MK_API bool mk_login_was_no_guess(void);
+
 /* A global plugin offers this, in version 1, to get those calls. wait runs several times for one login. */
 #define MK_LOGIN_GUARD "login-guard"
 struct mk_login_guard_svc {

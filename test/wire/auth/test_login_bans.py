@@ -7,6 +7,7 @@ import re
 import shutil
 import subprocess
 
+import jwt
 import pytest
 
 import mk
@@ -295,3 +296,19 @@ def test_a_new_password_lifts_only_the_bans_of_its_name(s, ip, by_link):
         s.ctl("account", "password", alice.jid, new)
     assert [login(s, ip, alice, new), login(s, ip, bob), login(s, guesser, alice, new)] == [
         OK, BANNED, BANNED]
+
+
+@pytest.mark.parametrize("way", ["plain", "bosh", "websocket", "http"])
+def test_a_well_signed_token_is_no_guess(make_server, ip, way):
+    secret = "s" * 32
+    s = prepare(make_server({"limits": {"wrong_passwords": 5}, "host_types": {"people": {
+        "auth": ["jwt", "internal"], "plugins": {"jwt": {"algorithm": "HS256", "secret": secret}}}}},
+        start=False)).start()
+
+    def tries(user, key=secret, **claims):
+        token = jwt.encode({"sub": user, **claims}, key, "HS256")
+        return login(s, ip, mk.Account(user, s.domain, token), way=way)
+    for k in range(6):
+        assert [tries("u%d" % k, exp=1), tries("u%d" % k, sub="another")] == [WRONG, WRONG]
+    assert tries("u0") == OK and not s.ctl_json("login-bans", "list")
+    assert [tries("v%d" % k, "x" * 32) for k in range(4)] == [WRONG, WRONG, WRONG, BANNED]
