@@ -155,7 +155,7 @@ static const struct mk_arg args_new_password[] = {
 	{ "password", MK_ARG_SECRET, false, "the password" },
 	{ "keep-logins", MK_ARG_FLAG, true, "do not end the account's sessions and API tokens" },
 	{ "end-sessions", MK_ARG_FLAG, true, "end the sessions even if it is your own account" },
-	{ "keep-tokens", MK_ARG_FLAG, true, "as keep-logins, and the tokens of fast and auth-token stay too" },
+	{ "keep-tokens", MK_ARG_FLAG, true, "as keep-logins, and tokens of fast and auth-token stay too" },
 	{ 0 }
 };
 OWNER_COMMAND(account_password, "account password", "PUT /accounts/{jid}/password",

@@ -193,8 +193,8 @@ static bool take_categories(struct node *l, struct node *handler)
 static void keep_logins(void)
 {
 	set(plugin(NULL, "graphql"), "keep_logins", "true");
-	note(CHANGED, "graphql has `keep_logins`: as in MongooseIM, a new password by its APIs ends no login; "
-		"`meerkatctl account password` does");
+	note(CHANGED, "graphql has `keep_logins`: as in MongooseIM, a new password by its APIs ends no "
+		"login; `meerkatctl account password` does");
 }
 
 static void take_graphql(struct node *l, struct node *handler)
