@@ -11,6 +11,7 @@
 #include <meerkat/url.h>
 
 #define LIST_MAX 100                   /* entries at once                   */
+#define EMPTY_PAGES_MAX 10000          /* in a row, before a listing fails  */
 #define TEXT_MAX (256u << 10)          /* bytes of such a list              */
 #define ERROR_MAX (8u << 10)           /* of an answer that tells what is wrong */
 #define RETRIES 3
@@ -277,6 +278,7 @@ static int delete(struct mk_inst *i, const char *name)
 
 struct listing {
 	const char *prefix, *after;
+	const char *token;             /* of the page before, or NULL           */
 	int max;
 	int64_t timeout_ms;
 	/* Results. xml is NULL if there is no list; res then tells why. */
@@ -289,17 +291,22 @@ struct listing {
 static void fetch_listing(struct mk_inst *i, struct mk_arena *a, struct listing *l)
 {
 	const struct s3_conf *c = mk_inst_conf(i);
+	const char *token = l->token == NULL ? ""
+		: mk_arena_printf(a, "continuation-token=%s&", escape(a, l->token, ""));
 	char *bucket = mk_arena_strdup(a, c->url);
 
 	l->folder = "";
+	l->xml = NULL;
+	l->res = NULL;
 	do {
 		const char *folder = escape(a, l->folder, "");
 		const char *after = *l->after == '\0' ? ""
 			: mk_arena_printf(a, "&start-after=%s%s", folder, escape(a, l->after, ""));
 		/* The parameters are sorted, as the signature requires. */
 		const struct mk_http_client_request q = { .timeout_ms = l->timeout_ms,
-			.url = mk_arena_printf(a, "%s?list-type=2&max-keys=%d&prefix=%s%s%s", bucket, l->max,
-				folder, escape(a, l->prefix, ""), after), .max_response_bytes = TEXT_MAX };
+			.url = mk_arena_printf(a, "%s?%slist-type=2&max-keys=%d&prefix=%s%s%s", bucket, token,
+				l->max, folder, escape(a, l->prefix, ""), after),
+			.max_response_bytes = TEXT_MAX };
 		const struct mk_http_client_response *res = send_request(i, a, q, NULL);
 		const bool is_down = res->error < 0 || res->status >= 500 || res->status == 429;
 
@@ -311,33 +318,57 @@ static void fetch_listing(struct mk_inst *i, struct mk_arena *a, struct listing 
 	} while (l->xml == NULL && split_folder(a, bucket, &l->folder));
 }
 
+/* out has room for LIST_MAX entries. Returns 1 if the page is empty but not the last; l is then ready for the
+ * next one. */
+static int list_page(struct mk_inst *i, struct mk_arena *a, struct listing *l, struct mk_files_entry *out,
+	uint32_t *n_out)
+{
+	const struct s3_conf *c = mk_inst_conf(i);
+	struct mk_elem *all;
+	size_t skip;
+
+	fetch_listing(i, a, l);
+	if (l->xml == NULL &&
+	    result_of(i, a, (struct mk_http_client_request){ .url = c->url }, l->res) == -MK_EIO)
+		return -MK_EIO;
+	if (l->xml == NULL || mk_elem_read(a, mk_strz(l->xml), &all) < 0)
+		return unreadable(i, c->url, "it is not the list of a bucket");
+	skip = strlen(l->folder);
+	for (const struct mk_elem *e = mk_elem_first(all); e != NULL && *n_out < LIST_MAX;
+	     e = mk_elem_next(e)) {
+		struct mk_str name = mk_elem_child_text(e, "Key", NULL);
+		int64_t written;
+		if (mk_elem_is(e, "Contents", NULL) && name.n > skip &&
+		    memcmp(name.p, l->folder, skip) == 0 &&
+		    mk_time_parse(mk_elem_child_text(e, "LastModified", NULL), &written) == 0)
+			out[(*n_out)++] = (struct mk_files_entry){
+				mk_arena_strndup(a, name.p + skip, name.n - skip), written };
+	}
+	if (*n_out != 0 || !mk_str_eqz(mk_elem_child_text(all, "IsTruncated", NULL), "true"))
+		return 0;
+	const struct mk_str token = mk_elem_child_text(all, "NextContinuationToken", NULL);
+	if (token.n == 0 || (l->token != NULL && mk_str_eqz(token, l->token)))
+		return unreadable(i, c->url, "its list is incomplete, and can't be continued");
+	l->token = mk_arena_strndup(a, token.p, token.n);
+	return 1;
+}
+
+/* A store that steps over deleted names may answer with empty pages, which callers would take for the end. */
 static int list(struct mk_inst *i, struct mk_arena *a, const char *prefix, const char *after,
 	struct mk_files_entry **out, uint32_t *n_out)
 {
 	const struct s3_conf *c = mk_inst_conf(i);
 	struct listing l = { .prefix = prefix, .after = after, .max = LIST_MAX };
-	struct mk_elem *all;
-	size_t skip;
 
 	*n_out = 0;
-	fetch_listing(i, a, &l);
-	if (l.xml == NULL &&
-	    result_of(i, a, (struct mk_http_client_request){ .url = c->url }, l.res) == -MK_EIO)
-		return -MK_EIO;
-	if (l.xml == NULL || mk_elem_read(a, mk_strz(l.xml), &all) < 0)
-		return unreadable(i, c->url, "it is not the list of a bucket");
-	skip = strlen(l.folder);
 	*out = mk_arena_alloc(a, LIST_MAX * sizeof **out);
-	for (const struct mk_elem *e = mk_elem_first(all); e != NULL && *n_out < LIST_MAX;
-	     e = mk_elem_next(e)) {
-		struct mk_str name = mk_elem_child_text(e, "Key", NULL);
-		int64_t written;
-		if (mk_elem_is(e, "Contents", NULL) && name.n > skip && memcmp(name.p, l.folder, skip) == 0 &&
-		    mk_time_parse(mk_elem_child_text(e, "LastModified", NULL), &written) == 0)
-			(*out)[(*n_out)++] = (struct mk_files_entry){
-				mk_arena_strndup(a, name.p + skip, name.n - skip), written };
+	for (int pages = 0; pages < EMPTY_PAGES_MAX; pages++) {
+		int r = list_page(i, a, &l, *out, n_out);
+
+		if (r <= 0)
+			return r;
 	}
-	return 0;
+	return unreadable(i, c->url, "its list has too many empty pages");
 }
 
 /* ---- the plugin ------------------------------------------------------------------------------------ */

@@ -9,6 +9,8 @@ from typing import Any
 from mk.xml import esc
 
 ENTRY = "<Contents><Key>%s</Key><LastModified>2020-01-01T00:00:00Z</LastModified></Contents>"
+EMPTY_PAGE = (b"<ListBucketResult><IsTruncated>true</IsTruncated>"
+              b"<NextContinuationToken>%s</NextContinuationToken></ListBucketResult>")
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
@@ -22,6 +24,9 @@ class Handler(http.server.BaseHTTPRequestHandler):
         if self.server.refuses:
             return 403, b""
         if not name:
+            skipped = query.get("continuation-token", "").count("+/=")
+            if skipped < self.server.empty_pages:
+                return 200, EMPTY_PAGE % (b"+/=" * (skipped + 1) if self.server.has_tokens else b"")
             names = [n for n in sorted(objects)
                      if n.startswith(query["prefix"]) and n > query.get("start-after", "")]
             entries = "".join(ENTRY % esc(n) for n in names[:int(query["max-keys"])])
@@ -55,6 +60,7 @@ class Bucket(http.server.ThreadingHTTPServer):
         super().__init__(("127.0.0.1", 0), Handler)
         self.objects: dict[str, bytes] = {}
         self.refuses = False
+        self.empty_pages, self.has_tokens = 0, True     # at the start of each listing
         self.settings = {"url": "http://127.0.0.1:%d/b" % self.server_port, "key": "k", "secret": "s"}
         threading.Thread(target=self.serve_forever, args=(5,)).start()
 

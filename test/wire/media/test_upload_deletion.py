@@ -283,3 +283,14 @@ def test_a_file_outlasts_the_correction_of_a_clock_that_was_behind(site, share):
     finally:
         mk.sim.set_clock(1, 0)
     assert clean(s) == 0 and get(s, link).body == b"anna"
+
+
+def test_an_empty_page_does_not_end_a_listing(site, share, bucket):
+    s = site(bucket).start()
+    share(s, "anna")
+    share(s, "bert")
+    bucket.empty_pages = 2
+    s.ctl("account", "unregister", "anna@" + s.domain)
+    until(lambda: bucket.contents() == [b"bert"], 30)
+    bucket.has_tokens = False
+    assert "could not be examined" in s.ctl("upload", "clean", check=False).stderr
