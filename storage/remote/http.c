@@ -8,6 +8,7 @@
 #include "http.h"
 
 #include <curl/curl.h>
+#include <poll.h>
 #include <pthread.h>
 #include <stdio.h>
 #include <strings.h>
@@ -17,6 +18,7 @@
 #include "../../plugins/lib/libcurl/init.h"
 
 #define POLL_MS 1000
+#define PAUSE_MS 10                    /* after a failed poll, as the next one may fail at once, too */
 
 /* A place for a request in flight. */
 struct slot {
@@ -286,8 +288,9 @@ void remote_http_run(struct remote_http *h, struct remote_request *q, size_t n, 
 				in_flight--;
 			}
 		}
-		if (!has_progress && in_flight > 0)
-			curl_multi_poll(h->multi, NULL, 0, POLL_MS, NULL);
+		if (!has_progress && in_flight > 0 &&
+		    curl_multi_poll(h->multi, NULL, 0, POLL_MS, NULL) != CURLM_OK)
+			poll(NULL, 0, PAUSE_MS);
 	}
 	h->arena = NULL;
 }

@@ -4,6 +4,7 @@
 #include "http.h"
 
 #include <arpa/inet.h>
+#include <curl/curl.h>
 #include <poll.h>
 #include <pthread.h>
 #include <setjmp.h>
@@ -225,6 +226,31 @@ static void test_hosts_are_read_from_a_list(void **state)
 	}
 }
 
+/* ---- libcurl can't wait ------------------------------------------------------------------------ */
+
+static bool polls_fail;
+static unsigned failed_polls;
+
+/* Replaces libcurl's function. */
+CURLMcode curl_multi_poll(CURLM *multi_handle, struct curl_waitfd extra_fds[], unsigned int extra_nfds,
+	int timeout_ms, int *ret)
+{
+	failed_polls += polls_fail;
+	return polls_fail ? CURLM_OUT_OF_MEMORY
+		: curl_multi_wait(multi_handle, extra_fds, extra_nfds, timeout_ms, ret);
+}
+
+static void test_a_failing_poll_is_not_repeated_at_once(void **state)
+{
+	(void)state;
+	conf.timeout = 300;
+	use("0");
+	polls_fail = true;
+	assert_int_not_equal(post("/silent", false).outcome, REMOTE_ANSWERED);
+	polls_fail = false;
+	assert_in_range(failed_polls, 0, 100);
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 
 int main(void)
@@ -236,6 +262,7 @@ int main(void)
 		TEST(test_a_write_without_an_answer_is_not_repeated),
 		TEST(test_a_repeatable_request_tries_each_host),
 		TEST(test_silence_ends_at_the_time_limit),
+		TEST(test_a_failing_poll_is_not_repeated_at_once),
 		TEST(test_hosts_are_read_from_a_list),
 	};
 
