@@ -357,6 +357,14 @@ static void put_rows(void *arg, const struct mk_table_info *t)
 	note_damage(w, damage.rows + w->bad_rows, "row");
 }
 
+static bool storage_is_read_only(void)
+{
+	for (unsigned k = 0; k < mk_store_backend_count(); k++)
+		if (mk_store_backend_at(k)->refuses_writes || mk_store_backend_at(k)->is_read_only)
+			return true;
+	return false;
+}
+
 /* A database that is full or damaged may take no rows, and that is when a backup is needed most. */
 static int flush_rows(struct writing *w)
 {
@@ -364,7 +372,7 @@ static int flush_rows(struct writing *w)
 
 	if (mk_append_flush_all(NULL) == MK_STORE_OK)
 		return 0;
-	if (mk_cluster != NULL && !mk_storage_is_full()) {
+	if (mk_cluster != NULL && !mk_storage_is_full() && !storage_is_read_only()) {
 		mk_diag_add(w->diag, "storage does not accept the rows that wait to be written");
 		return -MK_EIO;
 	}

@@ -66,6 +66,7 @@ struct mk_store_backend {
 	_Atomic mk_usec full_logged_at;
 	/* partial outages */
 	_Atomic bool is_read_only;     /* the last append found it so           */
+	_Atomic bool refuses_writes;   /* the last append or other write found it so */
 	mk_partition_probe_fn *probe;  /* or NULL                               */
 	/* breaker: any thread */
 	_Atomic uint32_t failures;     /* in a row                              */

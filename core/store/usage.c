@@ -71,6 +71,8 @@ enum mk_store_status mk_usage_note(struct mk_store_backend *b, enum mk_store_op 
 		read_usage(b);
 	if (op == MK_OP_APPEND)
 		atomic_store(&b->is_read_only, s == MK_BACKEND_READ_ONLY);
+	if (op == MK_OP_APPEND || op == MK_OP_WRITE)
+		atomic_store(&b->refuses_writes, s == MK_BACKEND_READ_ONLY);
 	if (s == MK_BACKEND_READ_ONLY) {
 		mk_metric_bump(b->metric_failures, 1);
 		return MK_STORE_RETRY;

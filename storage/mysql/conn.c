@@ -133,6 +133,12 @@ static enum mk_store_status status_of(const struct mk_backend_conn *c, bool *aga
 	return MK_STORE_RETRY;
 }
 
+static bool says_read_only(unsigned code)
+{
+	return code == ER_OPTION_PREVENTS_STATEMENT || code == ER_READ_ONLY_MODE ||
+		code == ER_OPEN_AS_READONLY || code == ER_CANT_EXECUTE_IN_READ_ONLY_TRANSACTION;
+}
+
 /* The server, or the library while it reads, says that a statement failed. */
 static enum mk_store_status failure(struct mk_backend_conn *c)
 {
@@ -150,6 +156,8 @@ static enum mk_store_status failure(struct mk_backend_conn *c)
 		c->again = c->has_wrong_clock = true;
 		return MK_STORE_RETRY;
 	}
+	if (says_read_only(code) && !c->link.is_read_only)
+		primary_note_read_only(&c->db->primary);
 	enum mk_store_status s = status_of(c, &c->again);
 	/* A table that is in use is migrated, or loses its partition, another time. */
 	bool is_busy = (c->trip == TRIP_EXPIRE || c->trip == TRIP_OTHER) && code == ER_LOCK_WAIT_TIMEOUT;
@@ -244,7 +252,21 @@ static int start(struct mk_backend_conn *c, const char *host)
 }
 
 /* The properties that are read from the server. */
-struct server { int64_t packet, is_read_only, is_durable, clock_offset, id; bool is_galera; };
+struct server { int64_t packet, is_read_only, is_durable, clock_offset, id; bool is_galera, is_reader; };
+
+/* Not every server has each of these variables. */
+#define SWITCHES "'wsrep_on', 'innodb_read_only', 'tx_read_only', 'transaction_read_only'"
+
+static void switches_read(struct server *s, MYSQL_RES *rows)
+{
+	for (MYSQL_ROW row; (row = mysql_fetch_row(rows)) != NULL;) {
+		if (!mk_streq(row[1], "ON"))
+			continue;
+		s->is_galera |= mk_streq(row[0], "wsrep_on");
+		s->is_reader |= mk_streq(row[0], "innodb_read_only");
+		s->is_read_only |= !mk_streq(row[0], "wsrep_on");
+	}
+}
 
 static void server_read(void *arg, unsigned index, const struct answer *a)
 {
@@ -252,12 +274,12 @@ static void server_read(void *arg, unsigned index, const struct answer *a)
 	MYSQL_ROW row;
 
 	(void)index;
-	if (a->rows == NULL || (row = mysql_fetch_row(a->rows)) == NULL)
-		return;
-	if (mk_streq(row[0], "wsrep_on")) {
-		s->is_galera = mk_streq(row[1], "ON");
+	if (a->rows != NULL && mysql_num_fields(a->rows) == 2) {
+		switches_read(s, a->rows);
 		return;
 	}
+	if (a->rows == NULL || (row = mysql_fetch_row(a->rows)) == NULL)
+		return;
 	s->packet = row_int(row, 0);
 	/* 0 or 1; since MariaDB 12 a word: OFF, ON, NO_LOCK or NO_LOCK_NO_ADMIN. */
 	s->is_read_only = !mk_streq(row[1], "0") && !mk_streq(row[1], "OFF");
@@ -277,7 +299,7 @@ static int session_set(struct mk_backend_conn *c, struct host_state *out)
 {
 	const struct mysql_conf *conf = c->db->conf;
 	struct server server = { 0 };
-	char sql[700];
+	char sql[900];
 	long long ms = conf->statement_timeout;
 
 	/* Versioned comments (with '!') are run only by MySQL or MariaDB of that version or later. */
@@ -290,7 +312,7 @@ static int session_set(struct mk_backend_conn *c, struct host_state *out)
 		"SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED; "
 		"SELECT @@max_allowed_packet, @@read_only, @@innodb_flush_log_at_trx_commit = 1 AND "
 		"(@@log_bin = 0 OR @@sync_binlog = 1), " SERVER_USEC ", @@server_id; "
-		"SHOW VARIABLES LIKE 'wsrep_on'", mariadb_seconds(ms),
+		"SHOW VARIABLES WHERE Variable_name IN (" SWITCHES ")", mariadb_seconds(ms),
 		mariadb_seconds(ms), ms / 1000, ms % 1000, ms);
 	sql_begin(&c->gen, &mysql_dialect);
 	trip_text(c, sql, NULL);
@@ -301,12 +323,9 @@ static int session_set(struct mk_backend_conn *c, struct host_state *out)
 	c->packet_max = (size_t)server.packet;
 	c->clock_offset = server.clock_offset;
 	c->has_wrong_clock = false;
-	if (server.is_read_only) {
-		out->is_standby = true;
-		lose(c, "the server is read-only");
-		return -MK_EIO;
-	}
-	if (!server.is_durable && !atomic_exchange(&c->db->warned, true))
+	c->shares_data = server.is_galera || server.is_reader;
+	out->is_read_only = server.is_read_only != 0;
+	if (!server.is_durable && !out->is_read_only && !atomic_exchange(&c->db->warned, true))
 		mk_log(c->db->inst, MK_WARN, "what is stored can be lost if the database's machine "
 			"fails", "host=%s needs=innodb_flush_log_at_trx_commit=1,sync_binlog=1",
 			conf->host);
@@ -346,7 +365,7 @@ static int host_open(struct mk_backend_conn *c, const struct place *place, struc
 	return c->refused ? -MK_EIO : -MK_EAGAIN;
 }
 
-const struct primary_ops conn_ops = { NULL, host_open, disconnect, generation_store };
+const struct primary_ops conn_ops = { NULL, host_open, disconnect, generation_store, generation_why_standby };
 
 static void library_begin(void)
 {
@@ -359,11 +378,11 @@ int conn_init(struct mk_backend_conn *c, struct mk_backend_db *db)
 
 	pthread_once(&once, library_begin);
 	c->db = db;
-	c->generation = primary_connect(&db->primary, c, c->reason);
-	if (c->generation >= 0)
+	int r = primary_connect(&db->primary, c, &c->link, c->reason);
+	if (r == 0)
 		return 0;
 	c->lost = true;
-	c->refused = c->generation == -MK_EIO;
+	c->refused = r == -MK_EIO;
 	metric_add(c, TRIP_COUNT_ + TRIP_OTHER);
 	complain(c, "the MySQL server can't be reached");
 	return c->refused ? -MK_EIO : -MK_EAGAIN;
@@ -384,14 +403,17 @@ bool trip_begin(struct mk_backend_conn *c, enum trip kind, int factor)
 	if (c->is_open) {
 		if (c->lost)
 			return false;
-	} else if (c->h == NULL || c->lost || c->has_wrong_clock || c->generation < c->db->primary.number ||
-	           wait_for(mysql_get_socket(c->h), 0)) {
+	} else if (c->h == NULL || c->lost || c->has_wrong_clock ||
+	           primary_is_due(&c->db->primary, &c->link) || wait_for(mysql_get_socket(c->h), 0)) {
 		/* An idle connection that can be read was closed: the server was restarted. */
 		c->lost = true;
 		disconnect(c);
 		if (conn_init(c, c->db) < 0)
 			return false;
 	}
+	c->is_held_back = c->link.is_read_only && trip_may_write(kind);
+	if (c->is_held_back)
+		return false;
 	c->trip = kind;
 	c->factor = factor;
 	c->began = mk_now_usec();
@@ -407,7 +429,8 @@ enum mk_store_status trip_refused(struct mk_backend_conn *c)
 	if (!c->is_held_back)
 		return MK_STORE_RETRY;
 	c->code = 0;
-	reason_set(c, "earlier commits wait for a synchronous standby");
+	reason_set(c, c->link.is_read_only ? READ_ONLY_REASON
+		: "earlier commits wait for a synchronous standby");
 	complain(c, "the MySQL server takes no writes");
 	metric_add(c, TRIP_COUNT_ + TRIP_WRITE);
 	return MK_BACKEND_READ_ONLY;

@@ -34,6 +34,42 @@ static void compare(void *arg, unsigned index, const struct answer *answer)
 	audit_end(a);
 }
 
+static bool takes_writes(struct mk_backend_conn *c)
+{
+	static const char *const probe[] = WRITE_PROBE;
+
+	if (!trip_begin(c, TRIP_WRITE, 1)) {
+		trip_refused(c);
+		return false;
+	}
+	trip_text(c, "START TRANSACTION", NULL);
+	for (const char *const *sql = probe; *sql != NULL; sql++)
+		trip_text(c, *sql, NULL);
+	return trip_end(c, END_READS, NULL, NULL) == MK_STORE_OK;
+}
+
+static void audit_server(struct mk_backend_conn *c, struct audit *a)
+{
+	if (!takes_writes(c)) {
+		audit_writes_refused(a, c->reason);
+		c->lost = true;        /* ends the transaction                  */
+	}
+	if (trip_begin(c, TRIP_OTHER, 1)) {
+		trip_text(c, query, NULL);
+		trip_end(c, END_READS, compare, a);
+	}
+}
+
+static void check_health(struct mk_inst *i, struct mk_check *check, struct mk_store *st)
+{
+	const struct mk_backend_db *db = mk_inst_data(i);
+
+	(void)st;
+	if (db != NULL)
+		primary_health(&db->primary,
+			&(struct audit){ .check = check, .plugin = "mysql", .host = db->conf->host });
+}
+
 static void check_services(struct mk_inst *i, struct mk_check *check, struct mk_store *st)
 {
 	struct mk_backend_conn c = { .db = mk_inst_data(i) };
@@ -50,11 +86,13 @@ static void check_services(struct mk_inst *i, struct mk_check *check, struct mk_
 			"semi-synchronous replication", "waits for a synchronous standby, so writes fail");
 	} else if (c.refused) {
 		audit_refused(&a, c.reason);
-	} else if (!c.lost && trip_begin(&c, TRIP_OTHER, 1)) {
-		trip_text(&c, query, NULL);
-		trip_end(&c, END_READS, compare, &a);
+	} else if (c.lost) {
+		audit_unreachable(&a, c.reason);
+	} else {
+		audit_server(&c, &a);
 	}
 	conn_fini(&c);
 }
 
-const struct mk_checks health_checks = { .size = sizeof health_checks, .services = check_services };
+const struct mk_checks health_checks = { .size = sizeof health_checks, .health = check_health,
+	.services = check_services };

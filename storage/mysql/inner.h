@@ -36,10 +36,11 @@ struct mk_backend_conn {
 	struct mk_backend_db *db;
 	MYSQL *h;
 	bool is_mariadb;
+	bool shares_data;              /* a member of Galera, or a reader of Aurora */
 	size_t packet_max;             /* the longest text that it takes        */
 	mk_usec clock_offset;          /* the server's clock minus ours, or a little less */
 	bool has_wrong_clock;          /* connect again to read it              */
-	int64_t generation;            /* from primary_connect                  */
+	struct primary_link link;
 	bool may_lack_table;           /* a missing table is NOTFOUND, and no failure */
 	/* the round trip under way, or the last one */
 	struct sql_gen gen;            /* what is to be sent                    */
@@ -51,7 +52,7 @@ struct mk_backend_conn {
 	bool lost;                     /* of no use any more                    */
 	bool refused;                  /* connecting failed, and needs an operator */
 	bool is_open;                  /* inside a transaction of several trips */
-	bool is_held_back;             /* by standby_admits                     */
+	bool is_held_back;             /* a write that trip_begin has refused   */
 	bool again;                    /* deadlock and the like: try once more  */
 	unsigned failed;               /* number of the statement that failed   */
 	unsigned code;                 /* of the last failure                   */
@@ -114,6 +115,8 @@ int64_t row_int(MYSQL_ROW row, unsigned f);
 /* For a connection that is being opened. False: c->reason says why. */
 bool generation_read(struct mk_backend_conn *c, struct host_state *out);
 bool generation_store(struct mk_backend_conn *c, const struct mk_generation *g);
+/* primary_ops.why_standby */
+const char *generation_why_standby(struct mk_backend_conn *c);
 
 /* ---- standby.c ------------------------------------------------------------- */
 

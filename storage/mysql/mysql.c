@@ -20,7 +20,7 @@ static int with_connection(struct mk_backend_db *db, const struct mk_table *cons
 		mk_diag_add(d, "MySQL server at %s: %s", db->conf->host, c->reason);
 	else
 		r = schema_apply(c, tables, dry_run, d);
-	if (r == -MK_EIO && c->lost && !c->refused)
+	if (r == -MK_EIO && (c->lost || c->link.is_read_only) && !c->refused)
 		r = -MK_EAGAIN;
 	conn_fini(c);
 	mk_free(c);

@@ -99,7 +99,7 @@ int parts_ahead(struct mk_backend_conn *c, const char *table, struct mk_diag *d)
 	int r = schema_run(c, table, PARTS, &name, parts_read, &x, d);
 	const struct part *last = x.n != 0 ? &x.part[x.n - 1] : NULL;
 
-	if (r == 0 && last != NULL && strcmp(last->name, "future") == 0 &&
+	if (r == 0 && !c->link.is_read_only && last != NULL && strcmp(last->name, "future") == 0 &&
 	    last->from < month_first(month_at(mk_wall_ms()) + 2)) {
 		struct sql_gen g = { 0 };
 		sql_begin(&g, &mysql_dialect);
@@ -138,8 +138,8 @@ void parts_renew(struct mk_backend_conn *c)
 	struct names names = { 0 };
 
 	/* If no partition is created now, the rows go into `future`. */
-	if (was == month || !atomic_compare_exchange_strong(&c->db->ahead, &was, month) ||
-	    schema_lock(c, 0, NULL) < 0)
+	if (was == month || c->db->primary.is_read_only ||
+	    !atomic_compare_exchange_strong(&c->db->ahead, &was, month) || schema_lock(c, 0, NULL) < 0)
 		return;
 	int r = schema_run(c, "partitions", "SELECT name FROM meerkat_tables WHERE name IN (SELECT "
 		"table_name FROM information_schema.partitions WHERE table_schema = DATABASE() AND "

@@ -355,7 +355,7 @@ static void server_read(void *arg, unsigned index, const PGresult *r)
 	s->is_read_committed = strcmp(PQgetvalue(r, 0, 1), "read committed") == 0;
 	s->pid = strtol(PQgetvalue(r, 0, 2), NULL, 10);
 	s->clock_offset = clock_offset_read(r, 3);
-	s->host->is_standby = strcmp(PQgetvalue(r, 0, 4), "on") == 0;
+	s->host->is_read_only = strcmp(PQgetvalue(r, 0, 4), "on") == 0;
 	snprintf(s->host->server, sizeof s->host->server, "%s", PQgetvalue(r, 0, 5));
 }
 
@@ -370,10 +370,6 @@ static int session_set(struct mk_backend_conn *c, struct host_state *out)
 		"current_setting('transaction_read_only'), inet_server_addr()", 0, NULL);
 	if (trip_end(c, END_READS, server_read, &s) != MK_STORE_OK)
 		return -MK_EIO;
-	if (out->is_standby) {
-		lose(c, "the server is read-only");
-		return -MK_EIO;
-	}
 	if (!s.is_utf8)
 		return refuse(c, "the database's encoding must be UTF8");
 	c->clock_offset = s.clock_offset;
@@ -435,16 +431,17 @@ static int host_open(struct mk_backend_conn *c, const struct place *place, struc
 	return c->refused ? -MK_EIO : -MK_EAGAIN;
 }
 
-const struct primary_ops conn_ops = { places_resolve, host_open, disconnect, generation_store };
+const struct primary_ops conn_ops = { places_resolve, host_open, disconnect, generation_store,
+	generation_why_standby };
 
 int conn_init(struct mk_backend_conn *c, struct mk_backend_db *db)
 {
 	c->db = db;
-	c->generation = primary_connect(&db->primary, c, c->reason);
-	if (c->generation >= 0)
+	int r = primary_connect(&db->primary, c, &c->link, c->reason);
+	if (r == 0)
 		return 0;
 	c->lost = true;
-	c->refused = c->generation == -MK_EIO;
+	c->refused = r == -MK_EIO;
 	metric_add(c, TRIP_COUNT_ + TRIP_OTHER);
 	complain(c, "PostgreSQL can't be reached", "-");
 	return c->refused ? -MK_EIO : -MK_EAGAIN;
@@ -487,9 +484,12 @@ bool trip_begin(struct mk_backend_conn *c, enum trip kind, int factor)
 		if (c->lost)
 			return false;
 	} else if ((c->h == NULL || c->lost || c->has_wrong_clock || c->stmts > STMT_SLOTS / 4 * 3 ||
-	            c->generation < c->db->primary.number || is_stale(c)) && !conn_again(c)) {
+	            primary_is_due(&c->db->primary, &c->link) || is_stale(c)) && !conn_again(c)) {
 		return false;
 	}
+	c->is_held_back = c->link.is_read_only && trip_may_write(kind);
+	if (c->is_held_back)
+		return false;
 	c->trip = kind;
 	c->began = mk_now_usec();
 	c->deadline = c->began + c->db->conf->statement_timeout * 1000 * factor + GRACE;
@@ -636,6 +636,8 @@ static void failure(struct mk_backend_conn *c, const PGresult *r, struct outcome
 	if (strcmp(state, "23514") == 0 && PQresultErrorField(r, PG_DIAG_CONSTRAINT_NAME) == NULL &&
 	    PQresultErrorField(r, PG_DIAG_TABLE_NAME) != NULL)
 		o->status = MK_BACKEND_READ_ONLY;
+	if (strcmp(state, "25006") == 0 && !c->link.is_read_only)
+		primary_note_read_only(&c->db->primary);
 	/* The deadline has passed there but not here, so the server's clock has jumped. */
 	if (o->done == c->sent && strcmp(state, "22P02") == 0) {
 		c->again = c->has_wrong_clock = true;
@@ -749,7 +751,8 @@ enum mk_store_status trip_refused(struct mk_backend_conn *c)
 {
 	if (!c->is_held_back)
 		return MK_STORE_RETRY;
-	reason_set(c, "earlier commits wait for a synchronous standby");
+	reason_set(c, c->link.is_read_only ? READ_ONLY_REASON
+		: "earlier commits wait for a synchronous standby");
 	complain(c, "PostgreSQL takes no writes", "-");
 	metric_add(c, TRIP_COUNT_ + TRIP_WRITE);
 	return MK_BACKEND_READ_ONLY;

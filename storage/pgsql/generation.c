@@ -52,3 +52,21 @@ bool generation_store(struct mk_backend_conn *c, const struct mk_generation *g)
 		"host = excluded.host, server = excluded.server", 3, v);
 	return trip_end(c, END_COMMITS, NULL, NULL) == MK_STORE_OK;
 }
+
+static void read_flag(void *arg, unsigned index, const PGresult *r)
+{
+	(void)index;
+	*(bool *)arg = PQntuples(r) == 1 && mk_streq(PQgetvalue(r, 0, 0), "t");
+}
+
+const char *generation_why_standby(struct mk_backend_conn *c)
+{
+	bool replicates = true;
+
+	begin(c);
+	trip_text(c, "SELECT pg_is_in_recovery() OR EXISTS (SELECT 1 FROM pg_catalog.pg_stat_subscription "
+		"WHERE pid IS NOT NULL)", 0, NULL);
+	if (trip_end(c, END_READS, read_flag, &replicates) != MK_STORE_OK)
+		return "and does not tell whether it is a standby";
+	return replicates ? "and is a standby" : NULL;
+}

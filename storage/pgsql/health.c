@@ -45,6 +45,42 @@ static void compare(void *arg, unsigned index, const PGresult *r)
 	audit_end(a);
 }
 
+static bool takes_writes(struct mk_backend_conn *c)
+{
+	static const char *const probe[] = WRITE_PROBE;
+
+	if (!trip_begin(c, TRIP_WRITE, 1)) {
+		trip_refused(c);
+		return false;
+	}
+	trip_text(c, "BEGIN", 0, NULL);
+	for (const char *const *sql = probe; *sql != NULL; sql++)
+		trip_text(c, *sql, 0, NULL);
+	return trip_end(c, END_READS, NULL, NULL) == MK_STORE_OK;
+}
+
+static void audit_server(struct mk_backend_conn *c, struct audit *a)
+{
+	if (!takes_writes(c)) {
+		audit_writes_refused(a, c->reason);
+		c->lost = true;        /* ends the transaction                  */
+	}
+	if (trip_begin(c, TRIP_OTHER, 1)) {
+		trip_text(c, query, 0, NULL);
+		trip_end(c, END_READS, compare, a);
+	}
+}
+
+static void check_health(struct mk_inst *i, struct mk_check *check, struct mk_store *st)
+{
+	const struct mk_backend_db *db = mk_inst_data(i);
+
+	(void)st;
+	if (db != NULL)
+		primary_health(&db->primary,
+			&(struct audit){ .check = check, .plugin = "pgsql", .host = db->conf->host });
+}
+
 static void check_services(struct mk_inst *i, struct mk_check *check, struct mk_store *st)
 {
 	struct mk_backend_db *db = mk_inst_data(i);
@@ -62,11 +98,13 @@ static void check_services(struct mk_inst *i, struct mk_check *check, struct mk_
 			"from synchronous_standby_names", "waits for a synchronous standby, so writes fail");
 	} else if (c->refused) {
 		audit_refused(&a, c->reason);
-	} else if (!c->lost && trip_begin(c, TRIP_OTHER, 1)) {
-		trip_text(c, query, 0, NULL);
-		trip_end(c, END_READS, compare, &a);
+	} else if (c->lost) {
+		audit_unreachable(&a, c->reason);
+	} else {
+		audit_server(c, &a);
 	}
 	conn_fini(c);
 }
 
-const struct mk_checks health_checks = { .size = sizeof health_checks, .services = check_services };
+const struct mk_checks health_checks = { .size = sizeof health_checks, .health = check_health,
+	.services = check_services };

@@ -82,6 +82,8 @@ static int part_make(struct mk_backend_conn *c, const char *table, int64_t id, s
 
 int parts_ahead(struct mk_backend_conn *c, const char *table, struct mk_diag *d)
 {
+	if (c->link.is_read_only)
+		return 0;
 	int month = month_at(mk_wall_ms());
 	int r = part_make(c, table, month_first(month), d);
 

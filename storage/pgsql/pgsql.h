@@ -77,7 +77,7 @@ struct mk_backend_conn {
 	bool sets_isolation;           /* pooled, and the default isn't READ COMMITTED */
 	mk_usec clock_offset;          /* the server's clock minus ours, or a little less */
 	bool has_wrong_clock;          /* connect again to read it              */
-	int64_t generation;            /* from primary_connect                  */
+	struct primary_link link;
 	bool may_lack_table;           /* a missing table is NOTFOUND, and no failure */
 	/* the round trip under way, or the last one */
 	enum trip trip;
@@ -89,7 +89,7 @@ struct mk_backend_conn {
 	bool refused;                  /* connecting: only a person can mend it */
 	bool is_open;                  /* inside a transaction of several trips */
 	bool is_migrating;             /* schema_run waits much longer          */
-	bool is_held_back;             /* by standby_admits                     */
+	bool is_held_back;             /* a write that trip_begin has refused   */
 	bool again;                    /* deadlock and the like: try once more  */
 	unsigned failed;               /* number of the statement that failed   */
 	char reason[256], state[8];    /* of the last failure: words, SQLSTATE  */
@@ -169,6 +169,8 @@ uint64_t result_count(const PGresult *res);
 /* For a connection that is being opened. False: c->reason says why. */
 bool generation_read(struct mk_backend_conn *c, struct host_state *out);
 bool generation_store(struct mk_backend_conn *c, const struct mk_generation *g);
+/* primary_ops.why_standby */
+const char *generation_why_standby(struct mk_backend_conn *c);
 
 /* ---- standby.c ------------------------------------------------------------- */
 

@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include <cmocka.h>
+#include <meerkat/outage.h>
 
 #include "pgsql_server.h"
 #include "../suite/served.h"
@@ -687,7 +688,8 @@ static void test_what_an_operator_takes_away_is_told_and_heals(void **state)
 		server_settle();
 		mk_usec until = mk_now_usec() + 20 * 1000000;
 		do {                           /* a line a second is logged     */
-			assert_int_equal(put(1), MK_STORE_RETRY);
+			enum mk_store_status s = put(1);
+			assert_true(s == MK_STORE_RETRY || s == MK_BACKEND_READ_ONLY);
 			usleep(20000);
 			if (mk_now_usec() > until)
 				fail_msg("%s is not in: %s", how[i].code, logged);

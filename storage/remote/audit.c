@@ -50,6 +50,23 @@ void audit_refused(struct audit *a, const char *reason)
 		"correct the backend's settings and restart", "refuses new connections: %s", reason);
 }
 
+void audit_unreachable(struct audit *a, const char *reason)
+{
+	/* If the database is down, the core has reported that. */
+	mk_check_cause(a->check, "storage", "");
+	mk_check_report(a->check, MK_CHECK_ERROR, a->plugin, a->host, "if the database is at its limit of "
+		"connections, raise that, or lower the backend's `connections`",
+		"refuses new connections: %s", reason);
+}
+
+void audit_writes_refused(struct audit *a, const char *reason)
+{
+	mk_check_report(a->check, MK_CHECK_ERROR, a->plugin, a->host, "give a full database more space; else "
+		"make it writable for the backend's user, or name the primary in `host`",
+		"refuses writes: %s", reason);
+	a->has_warned = true;
+}
+
 void audit_hidden(struct audit *a, const char *name)
 {
 	a->hidden = a->hidden == NULL ? name

@@ -1,8 +1,7 @@
 /*
  * remote/audit.h - for `meerkatctl check`: compares a database server's settings with what Meerkat needs
  *
- * A backend reads the values in its mk_checks.services, on a connection of its own. If the only host can't
- * be reached, it reports nothing, because the core's check of the backend does.
+ * A backend reads the values in its mk_checks.services, on a connection of its own.
  */
 #ifndef REMOTE_AUDIT_H
 #define REMOTE_AUDIT_H
@@ -38,6 +37,9 @@ bool audit_next_host(const struct audit *a, const char **list, char *host, size_
 void audit_host_failed(struct audit *a, const char *host, const char *reason);
 /* The host has refused the check's login. The core doesn't see that while older connections are open. */
 void audit_refused(struct audit *a, const char *reason);
+/* The same if the check could not connect for another reason, such as a limit on connections. */
+void audit_unreachable(struct audit *a, const char *reason);
+void audit_writes_refused(struct audit *a, const char *reason);
 /* Reports the hidden settings, or that all is well. */
 void audit_end(struct audit *a);
 

@@ -4,10 +4,15 @@
  * At the start, and after the current host has failed, all hosts are compared. So a node that has missed a
  * failover, or has a new data folder, finds the right one too. No lock is held while connecting: threads
  * that fail over together begin with the same generation, and so store the same one.
+ *
+ * Hosted services make a nearly full database read-only. Such a host is still read, but only if nothing
+ * suggests that it is a standby or a former primary, which would revive what was revoked.
  */
 #include "primary.h"
 
 #include "../../plugins/lib/host-list/host_list.h"
+
+#define COMPARE_USEC 1000000           /* between comparisons, while the host refuses writes */
 
 /* One call of primary_connect. */
 struct choice {
@@ -17,6 +22,9 @@ struct choice {
 	struct places places;
 	const struct place *best, *open;       /* NULL: none                    */
 	struct host_state state;       /* of best                               */
+	bool has_answered[PLACES_MAX], has_writable;
+	const struct place *readable;  /* refuses writes, but was the last to take them */
+	int64_t readable_number, highest_read_only;    /* generations           */
 	int error;
 	char reason[256];
 };
@@ -66,10 +74,34 @@ static void disconnect(struct choice *x)
 	x->open = NULL;
 }
 
+static bool is_same_host(const struct mk_generation *a, const struct mk_generation *b)
+{
+	return mk_streq(a->host, b->host) && mk_streq(a->server, b->server);
+}
+
 /* Of hosts with one generation, the one that was used last is the best, and then the first. */
 static int64_t rank_of(const struct choice *x, const struct place *place, const struct host_state *s)
 {
 	return 2 * s->stored.number + mk_streq(place->host, x->known.host);
+}
+
+/* A generation above the known one that names another host has come by replication. */
+static bool was_last_written(const struct choice *x, const struct place *place, const struct host_state *s)
+{
+	if (x->known.number == 0 || !mk_streq(place->host, x->known.host) ||
+	    !mk_streq(s->server, x->known.server))
+		return false;
+	return s->stored.number == x->known.number ||
+		(s->stored.number > x->known.number && is_same_host(&s->stored, &x->known));
+}
+
+static void note_failure(struct choice *x, int error, const char *reason)
+{
+	/* A refusal is reported in preference to other errors, since it needs an operator. */
+	if (x->reason[0] == '\0' || (error == -MK_EIO && x->error != error)) {
+		x->error = error;
+		snprintf(x->reason, sizeof x->reason, "%s", reason);
+	}
 }
 
 /* True if it answers, as a primary or as a standby. */
@@ -80,16 +112,23 @@ static bool try_place(struct choice *x, const struct place *place)
 	disconnect(x);
 	int r = x->primary->ops->open(x->conn, place, &s);
 	if (r < 0) {
-		/* A refusal is reported in preference to other errors, since it needs an operator. */
-		if (x->reason[0] == '\0' || (r == -MK_EIO && x->error != r)) {
-			x->error = r;
-			memcpy(x->reason, s.reason, sizeof x->reason);
-		}
-		return s.is_standby;
+		note_failure(x, r, s.reason);
+		return s.is_read_only;
 	}
 	x->open = place;
 	if (s.stored.number < 0 || s.stored.number > INT64_MAX / 4)
 		s.stored.number = 0;
+	if (s.is_read_only) {
+		note_failure(x, -MK_EAGAIN, READ_ONLY_REASON);
+		if (s.stored.number > x->highest_read_only)
+			x->highest_read_only = s.stored.number;
+		if (was_last_written(x, place, &s)) {
+			x->readable = place;
+			x->readable_number = s.stored.number;
+		}
+		return true;
+	}
+	x->has_writable = true;
 	if (x->best == NULL || rank_of(x, place, &s) > rank_of(x, x->best, &x->state)) {
 		x->best = place;
 		x->state = s;
@@ -104,12 +143,12 @@ static void find_best(struct choice *x, const struct place *current)
 
 	for (const struct place *at = x->places.v; at < end && tried == NULL; at++)
 		if (mk_streq(at->host, current->host) && mk_streq(at->address, current->address))
-			try_place(x, tried = at);
+			x->has_answered[at - x->places.v] = try_place(x, tried = at);
 	if (x->best != NULL && x->state.stored.number >= x->known.number)
 		return;
 	for (const struct place *at = x->places.v; at < end; at++)
 		if (at != tried)
-			try_place(x, at);
+			x->has_answered[at - x->places.v] = try_place(x, at);
 	if (x->best != NULL && x->best != x->open) {
 		const struct place *best = x->best;
 
@@ -129,11 +168,6 @@ static bool is_superseded(const struct choice *x)
 		if (mk_streq(x->places.v[k].host, x->known.host))
 			return true;
 	return false;
-}
-
-static bool is_same_host(const struct mk_generation *a, const struct mk_generation *b)
-{
-	return mk_streq(a->host, b->host) && mk_streq(a->server, b->server);
 }
 
 /* Returns the connection's generation. A host that can't store it, as with a full disk, is still used. */
@@ -194,7 +228,63 @@ static int64_t use_best(struct choice *x)
 	return -MK_EAGAIN;
 }
 
-int64_t primary_connect(struct primary *p, struct mk_backend_conn *c, char reason_out[256])
+/* ---- reading from a host that refuses writes ----------------------------------------------- */
+
+/* A host that does not answer may take writes from others. One address of a name is enough. */
+static const char *silent_host(const struct choice *x)
+{
+	for (unsigned k = 0; k < x->places.n;) {
+		const char *host = x->places.v[k].host;
+		bool answers = false;
+
+		for (; k < x->places.n && mk_streq(x->places.v[k].host, host); k++)
+			answers |= x->has_answered[k];
+		if (!answers)
+			return host;
+	}
+	return NULL;
+}
+
+/* After find_best has found no host. Returns the known generation, or an error. */
+static int64_t use_readable(struct choice *x)
+{
+	const struct place *place = x->readable;
+	const char *silent = silent_host(x), *why;
+
+	if (place != NULL && silent != NULL && x->error == -MK_EAGAIN)
+		snprintf(x->reason, sizeof x->reason, "%.64s is read-only, and %.64s, which may have "
+			"replaced it, does not answer", place->host, silent);
+	if (place == NULL || silent != NULL)
+		return x->error;
+	if (place != x->open) {
+		x->readable = NULL;
+		try_place(x, place);
+	}
+	if (x->readable == NULL || x->has_writable || x->readable_number < x->highest_read_only)
+		return x->error;
+	if ((why = x->primary->ops->why_standby(x->conn)) == NULL)
+		return x->known.number;
+	snprintf(x->reason, sizeof x->reason, READ_ONLY_REASON ", %s", why);
+	return -MK_EAGAIN;
+}
+
+void primary_note_read_only(struct primary *p) { p->epoch++; }
+
+/* While the host refuses writes, one connection at a time is opened again, which compares all hosts. */
+bool primary_is_due(struct primary *p, const struct primary_link *link)
+{
+	if (link->generation < p->number || link->epoch != p->epoch)
+		return true;
+	if (!link->is_read_only)
+		return false;
+	mk_usec now = mk_now_usec(), due = p->compare_at;
+	return now >= due && atomic_compare_exchange_strong(&p->compare_at, &due, now + COMPARE_USEC);
+}
+
+/* ---- connecting ---------------------------------------------------------------------------- */
+
+int primary_connect(struct primary *p, struct mk_backend_conn *c, struct primary_link *out,
+	char reason_out[256])
 {
 	struct choice *x = mk_alloc(sizeof *x);
 
@@ -207,16 +297,22 @@ int64_t primary_connect(struct primary *p, struct mk_backend_conn *c, char reaso
 	x->known = p->known;
 	pthread_mutex_unlock(&p->lock);
 	find_best(x, &current);
-	int64_t r = x->best != NULL ? use_best(x) : x->error;
+	const bool is_writable = x->best != NULL;
+	int64_t r = is_writable ? use_best(x) : use_readable(x);
 	if (r < 0) {
 		disconnect(x);
 		memcpy(reason_out, x->reason, sizeof x->reason);
-		pthread_mutex_lock(&p->lock);
-		p->current.host[0] = '\0';
-		pthread_mutex_unlock(&p->lock);
 	}
+	*out = (struct primary_link){ .generation = r, .is_read_only = r >= 0 && !is_writable };
+	pthread_mutex_lock(&p->lock);
+	if (r < 0 || !is_writable)
+		p->current.host[0] = '\0';
+	p->compare_at = mk_now_usec() + COMPARE_USEC;
+	p->epoch += atomic_exchange(&p->is_read_only, out->is_read_only) != out->is_read_only;
+	out->epoch = p->epoch;
+	pthread_mutex_unlock(&p->lock);
 	mk_free(x);
-	return r;
+	return r < 0 ? (int)r : 0;
 }
 
 /*
@@ -274,13 +370,13 @@ static void audit_one(struct primary *p, struct mk_backend_conn *c, struct audit
 	find_places(p, host, places);
 	for (unsigned k = 0; k < places->n; k++) {
 		s = (struct host_state){ 0 };
-		bool takes_writes = p->ops->open(c, &places->v[k], &s) == 0;
+		bool is_open = p->ops->open(c, &places->v[k], &s) == 0;
 
-		answers |= takes_writes || s.is_standby;
-		if (!takes_writes)
+		answers |= is_open || s.is_read_only;
+		if (!is_open)
 			continue;
 		p->ops->close(c);
-		if (s.stored.number < expected)
+		if (!s.is_read_only && s.stored.number < expected)
 			audit_warn(a, "make it a standby of the current primary; if that is lost for good, "
 				"run 'meerkatctl storage accept-host'",
 				"its host %s takes writes, but has outdated data", host);
@@ -296,4 +392,10 @@ void primary_audit(struct primary *p, struct mk_backend_conn *c, struct audit *a
 
 	for (const char *list = p->hosts; audit_next_host(a, &list, host, sizeof host);)
 		audit_one(p, c, a, host);
+}
+
+void primary_health(const struct primary *p, struct audit *a)
+{
+	if (p->is_read_only)
+		audit_writes_refused(a, READ_ONLY_REASON);
 }
