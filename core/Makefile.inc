@@ -21,6 +21,7 @@ pkginclude_HEADERS += core/include/meerkat/append.h core/include/meerkat/reads.h
 pkgincludesvcdir = $(pkgincludedir)/svc
 pkgincludesvc_HEADERS = core/include/meerkat/svc/adhoc.h core/include/meerkat/svc/archive.h \
 	core/include/meerkat/svc/amp.h core/include/meerkat/svc/branding.h \
+	core/include/meerkat/svc/node-data.h \
 	core/include/meerkat/svc/blocking.h core/include/meerkat/svc/caps.h \
 	core/include/meerkat/svc/client-certificates.h \
 	core/include/meerkat/svc/csi.h core/include/meerkat/svc/disco.h core/include/meerkat/svc/events.h \

@@ -249,7 +249,7 @@ static void leave_others(struct mk_cmd *c, const char *data_dir)
 		mk_node_remove_file(data_dir, MK_NODE_CA_KEY);
 	mk_server->call(erase_certificates, NULL);
 	mk_cmd_text(c, "Uploaded files do not move. If this node has its own upload folder, copy its content "
-		"to each other node.\n");
+		"to another node, and run 'meerkatctl upload adopt' there.\n");
 }
 
 static void leave_as_last(struct mk_cmd *c, const char *data_dir)

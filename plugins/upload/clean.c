@@ -248,6 +248,7 @@ void upload_clean(struct mk_inst *i, struct mk_store *st, struct upload_cleaning
 {
 	upload_apply_lowered(i, st);
 	clean_parts(i, st, job, 0, UPLOAD_PARTS);
+	upload_count_total(i, st);
 }
 
 static void clean_next_part(struct mk_inst *i, struct mk_store *st)
@@ -256,6 +257,7 @@ static void clean_next_part(struct mk_inst *i, struct mk_store *st)
 	const unsigned part = own->next_part++ % UPLOAD_PARTS;
 
 	clean_parts(i, st, &(struct upload_cleaning){ 0 }, part, part + 1);
+	upload_count_total(i, st);
 }
 
 /* A job of its own, so that a long walk does not delay it. */

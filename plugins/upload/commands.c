@@ -225,11 +225,13 @@ static int run_slot(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	if ((exceeded = upload_excess(i, &use, size)) != NULL)
 		return mk_cmd_fail(c, -MK_ELIMIT, "%s",
 			mk_quota_text(i, exceeded, mk_arena_alloc(a, MK_QUOTA_TEXT)));
+	if (upload_check_space(i, st, size) < 0)
+		return mk_cmd_fail(c, -MK_ELIMIT, "the server has no space for this file");
 	if (!conf->direct)
 		upload_addresses(i, a, &s, &put, &get);
 	else if ((r = upload_direct_slot(i, st, &s, &put, &get)) < 0)
-		return r == -MK_ELIMIT ? mk_cmd_fail(c, r, "another upload has just used up the quota")
-			: away(c);
+		return r != -MK_ELIMIT && r != UPLOAD_NO_ROOM ? away(c)
+			: mk_cmd_fail(c, -MK_ELIMIT, "another upload has just used up the quota");
 	mk_cmd_str(c, "put", put);
 	mk_cmd_str(c, "get", get);
 	return 0;
@@ -288,4 +290,5 @@ static const struct mk_command lists = { .size = sizeof lists, .name = "upload l
 	.doc = "Lists uploaded files, newest first.", .args = list_args, .run = run_list,
 	.result = "[id, time, owner, name, bytes:int, complete:bool, expires, url]" };
 const struct mk_command *const upload_commands[] = { &lists, &usage, &slots, &removes, &cleans,
-	&removes_unknown, &claims, &upload_files_command, &upload_delete_command, NULL };
+	&removes_unknown, &claims, &upload_adopt_command, &upload_files_command, &upload_delete_command,
+	NULL };

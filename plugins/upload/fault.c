@@ -2,7 +2,9 @@
  * upload/fault.c - tells /ready while uploads fail
  *
  * A failed upload sets the fault, and a successful one clears it. A balancer sends no uploads to a node
- * that is not ready, so requests to /ready also start a job that tries to store a small file. Any thread.
+ * that is not ready, so requests to /ready also start a job that tries to store a small file.
+ *
+ * A full disk does not count: the nodes' disks fill together, and chat goes on. Any thread.
  */
 #include "upload.h"
 
@@ -75,7 +77,9 @@ static enum upload_fault last_fault(struct upload_faults *state)
 
 enum upload_fault upload_current_fault(struct mk_inst *i, struct mk_store *st)
 {
-	if (last_fault(own(i)->faults) == UPLOAD_FOLDER_FAILS)
+	enum upload_fault fault = last_fault(own(i)->faults);
+
+	if (fault == UPLOAD_FOLDER_FAILS || fault == UPLOAD_DISK_FULL)
 		probe(i, st, own(i)->faults);
 	return last_fault(own(i)->faults);
 }
@@ -95,7 +99,7 @@ static const char *report(struct mk_inst *i)
 	bool probes;
 
 	pthread_mutex_lock(&state->lock);
-	fault = c->affects_ready ? state->fault : UPLOAD_WORKS;
+	fault = c->affects_ready && state->fault != UPLOAD_DISK_FULL ? state->fault : UPLOAD_WORKS;
 	probes = fault != UPLOAD_WORKS && !state->is_probing && mk_now_usec() >= state->next_probe;
 	state->is_probing |= probes;
 	pthread_mutex_unlock(&state->lock);

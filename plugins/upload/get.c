@@ -78,19 +78,6 @@ static bool is_here(const struct get *g)
 	return g->bytes.fd >= 0 || g->bytes.outside != NULL;
 }
 
-struct named { const char *name; int node; };
-
-static bool is_named(void *arg, int node)
-{
-	struct named *n = arg;
-	char name[MK_CLUSTER_NAME];
-
-	mk_cluster_name(node, name);
-	if (strcmp(name, n->name) == 0)
-		n->node = node;
-	return n->node == MK_CLUSTER_NONE;
-}
-
 /* The file has a row but no bytes: the folder or the store has lost it, or was not restored. */
 static void missing(struct get *g)
 {
@@ -102,12 +89,10 @@ static void missing(struct get *g)
 /* Neither our folder nor the store outside has the file, but the node that received it may. */
 static void find_node(struct get *g, bool has_store)
 {
-	struct named n = { g->file.node, MK_CLUSTER_NONE };
 	char here[MK_CLUSTER_NAME];
 
 	mk_cluster_name(MK_CLUSTER_HERE, here);
-	mk_cluster_each(is_named, &n);
-	g->node = n.node;
+	g->node = upload_node_named(g->file.node);
 	if (g->node != MK_CLUSTER_NONE)
 		return;
 	if (has_store || *here == '\0' || strcmp(here, g->file.node) == 0) {

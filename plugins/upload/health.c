@@ -15,6 +15,8 @@ static const char *advice_for(enum upload_fault fault)
 {
 	if (fault == UPLOAD_FOLDER_FAILS)
 		return "let the server's user write to upload.dir; the log has the error";
+	if (fault == UPLOAD_DISK_FULL)
+		return "delete files, or give them more space; see upload.keep_free and upload.total_quota";
 	if (fault == UPLOAD_STORE_FAILS)
 		return "correct the settings of the plugin s3; the log has the error";
 	return "upload.url must lead, with a trusted certificate, to a listener of kind http that serves the "
@@ -25,6 +27,8 @@ static void name_cause(struct mk_check *c, enum upload_fault fault)
 {
 	if (fault == UPLOAD_FOLDER_FAILS)
 		mk_check_cause(c, "disk", "");
+	else if (fault == UPLOAD_DISK_FULL)
+		mk_check_cause(c, "space", "upload");
 	else if (fault == UPLOAD_STORE_FAILS)
 		mk_check_cause(c, "plugin", "s3");
 	else
@@ -108,6 +112,22 @@ static void check_regions(struct mk_inst *i, struct mk_check *c, const char *dom
 		"region %s has the same upload.url, but a region serves only its own files", name);
 }
 
+static void check_space(struct mk_inst *i, struct mk_check *c, struct mk_store *st, enum upload_fault fault)
+{
+	const struct upload_conf *conf = mk_inst_conf(i);
+
+	if (!upload_total_has_room(i, conf->total_quota / 10))
+		mk_check_report(c, MK_CHECK_WARNING, "upload", mk_inst_type(i),
+			"raise it, or delete files and run 'meerkatctl upload clean'",
+			"the files take over 90%% of upload.total_quota");
+	if (fault == UPLOAD_DISK_FULL ||
+	    (!conf->direct && !upload_disk_has_room(i, mk_store_arena(st), LARGE_BYTES))) {
+		name_cause(c, UPLOAD_DISK_FULL);
+		mk_check_report(c, MK_CHECK_ERROR, "upload", mk_inst_type(i), advice_for(UPLOAD_DISK_FULL),
+			"the folder's disk has no space for more files");
+	}
+}
+
 static void domain_health(struct mk_inst *i, struct mk_check *c, const struct mk_jid *domain,
 	struct mk_store *st)
 {
@@ -139,6 +159,8 @@ static void domain_health(struct mk_inst *i, struct mk_check *c, const struct mk
 		check_cleaning(i, c);
 	origin_n = (int)(strchr(strstr(get, "://") + strlen("://"), '/') - get);
 	fault = r.status >= 500 ? upload_current_fault(i, st) : UPLOAD_WORKS;
+	if (r.status == 507)
+		fault = UPLOAD_DISK_FULL;
 	name_cause(c, fault);
 	if (r.status == 500 || r.status == 503)
 		mk_check_cause(c, "storage", "");
@@ -157,12 +179,15 @@ static void health(struct mk_inst *i, struct mk_check *c, struct mk_store *st)
 	const struct upload_conf *conf = mk_inst_conf(i);
 	enum upload_fault fault;
 
-	if (mk_check_may_probe(c))
+	if (mk_check_may_probe(c)) {
+		upload_check_nodes(i, c, st);
 		return;
+	}
 	check_cleaning(i, c);
 	if (conf->dir != NULL && access(conf->dir, F_OK) == 0)
 		mk_check_disk(c, conf->dir);
 	fault = upload_current_fault(i, st);
+	check_space(i, c, st, fault);
 	name_cause(c, fault);
 	if (fault == UPLOAD_FOLDER_FAILS)
 		mk_check_report(c, MK_CHECK_ERROR, "upload", mk_inst_type(i), advice_for(fault),

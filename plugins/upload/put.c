@@ -115,19 +115,20 @@ static void create(struct mk_inst *i, struct mk_store *st, void *data)
 static void write_out(struct mk_inst *i, struct mk_store *st, void *data)
 {
 	struct put *p = data;
+	const char *root = upload_root(i, mk_store_arena(st));
 	size_t at = 0;
 
-	(void)st;
 	p->has_run = true;
+	/* Uploads that began together may each have had room. */
+	if ((p->err = upload_check_disk(i, st, (int64_t)p->out.n)) < 0)
+		return;
 	mk_job_count_file(p->out.n, 0);
 	while (at < p->out.n) {
 		ssize_t n = write(p->fd, p->out.p + at, p->out.n - at);
 		if (n < 0 && errno == EINTR)
 			continue;
 		if (n <= 0) {
-			mk_log(i, MK_ERROR, "an upload can't be written", "error=%s", strerror(errno));
-			upload_set_fault(i, UPLOAD_FOLDER_FAILS, &p->slot);
-			p->err = -MK_EIO;
+			p->err = upload_cannot_store(i, &p->slot, "an upload can't be written", root);
 			return;
 		}
 		at += (size_t)n;
@@ -165,6 +166,7 @@ static const char *words_for(int status)
 	case 403: return "The account of this slot is suspended or was removed, or its password was reset.";
 	case 409: return "This slot has been used.";
 	case 413: return "This would be more than you may store.";
+	case 507: return UPLOAD_NO_ROOM_TEXT ".";
 	default:  return "The server can't take the file now.";
 	}
 }
@@ -199,7 +201,7 @@ static void finished(struct mk_inst *i, void *data)
 
 	(void)i;
 	if (!p->has_run || p->err < 0)
-		p->status = p->err == -MK_EPERM ? 403 : 503;
+		p->status = p->err == -MK_EPERM ? 403 : p->err == UPLOAD_NO_ROOM ? 507 : 503;
 	end(p);
 }
 
@@ -215,7 +217,7 @@ static void done(struct mk_inst *i, void *data)
 		p->status = 503;
 	else if (p->err < 0)
 		p->status = p->err == -MK_EEXIST ? 409 : p->err == -MK_ELIMIT ? 413
-			: p->err == -MK_EPERM ? 403 : 503;
+			: p->err == -MK_EPERM ? 403 : p->err == UPLOAD_NO_ROOM ? 507 : 503;
 	go_on(p);
 }
 

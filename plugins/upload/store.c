@@ -48,12 +48,13 @@ int upload_io_error(struct mk_inst *i, const char *what, const char *path)
 	return -MK_EIO;
 }
 
-static int cannot_store(struct mk_inst *i, const struct upload_slot *s, const char *what, const char *path)
+int upload_cannot_store(struct mk_inst *i, const struct upload_slot *s, const char *what, const char *path)
 {
+	const bool is_full = errno == ENOSPC || errno == EDQUOT;
 	int r = upload_io_error(i, what, path);
 
-	upload_set_fault(i, UPLOAD_FOLDER_FAILS, s);
-	return r;
+	upload_set_fault(i, is_full ? UPLOAD_DISK_FULL : UPLOAD_FOLDER_FAILS, s);
+	return is_full ? UPLOAD_NO_ROOM : r;
 }
 
 /* ---- places ------------------------------------------------------------------------------- */
@@ -307,6 +308,19 @@ int upload_shorten(struct mk_store *st, const char *domain, int64_t id, int64_t 
 	return mk_store_code(mk_put(st, &upload_table, v, row.version));
 }
 
+int upload_set_node(struct mk_store *st, const struct mk_row *row, const char *node)
+{
+	struct mk_value v[F_COLUMNS];
+	struct mk_row now;
+
+	memcpy(v, row->v, sizeof v);
+	v[F_NODE] = mk_textz(node);
+	enum mk_store_status s = mk_put(st, &upload_table, v, row->version);
+	if (s == MK_STORE_CONFLICT && mk_get(st, &upload_table, v, &now) == MK_STORE_NOTFOUND)
+		return 0;
+	return mk_store_code(s);
+}
+
 int upload_delete_row(struct mk_store *st, const char *domain, int64_t id)
 {
 	const struct mk_value key[] = { mk_textz(domain), mk_int(id) };
@@ -413,12 +427,16 @@ static int check_quotas(struct mk_inst *i, struct mk_store *st, const struct upl
 
 int upload_reserve(struct mk_inst *i, struct mk_store *st, const struct upload_slot *s, const char *object)
 {
-	int r = write_row(st, s, object, false, MK_NEW);
+	int r = upload_take_space(i, st, s->size);
 
 	if (r < 0)
-		return -MK_EIO;
-	if ((r = check_quotas(i, st, s)) < 0 || (r = upload_note_lowered(i, st, s)) < 0)
+		return r;
+	if (write_row(st, s, object, false, MK_NEW) < 0)
+		r = -MK_EIO;
+	else if ((r = check_quotas(i, st, s)) < 0 || (r = upload_note_lowered(i, st, s)) < 0)
 		upload_delete_row(st, s->domain, s->id);
+	if (r < 0)
+		upload_add_to_total(i, -s->size);
 	return r;
 }
 
@@ -430,7 +448,7 @@ static int create(struct mk_inst *i, struct mk_store *st, const struct upload_sl
 	int fd, r;
 
 	if (!make_folders(i, a, s->domain, s->user))
-		return cannot_store(i, s, "a folder for uploads can't be made", part);
+		return upload_cannot_store(i, s, "a folder for uploads can't be made", part);
 	/* The row goes first: creating it gives the right to write the file. */
 	r = write_row(st, s, NULL, false, is_imported ? MK_ANY : MK_NEW);
 	if (r < 0)
@@ -441,7 +459,7 @@ static int create(struct mk_inst *i, struct mk_store *st, const struct upload_sl
 	if (r == 0 && fd < 0 && errno == ENOENT && make_folders(i, a, s->domain, s->user))
 		fd = open(part, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0640);
 	if (r == 0 && (fd = mk_descriptor_admit(fd)) < 0)
-		r = cannot_store(i, s, "an upload can't be written", part);
+		r = upload_cannot_store(i, s, "an upload can't be written", part);
 	if (r < 0)
 		upload_delete_row(st, s->domain, s->id);
 	else
@@ -453,12 +471,21 @@ int upload_create(struct mk_inst *i, struct mk_store *st, const struct upload_sl
 {
 	int r = upload_check_deleted(st, s);
 
-	return r < 0 ? r : create(i, st, s, false, fd_out);
+	if (r < 0 || (r = upload_check_disk(i, st, s->size)) < 0 ||
+	    (r = upload_take_space(i, st, s->size)) < 0)
+		return r;
+	if ((r = create(i, st, s, false, fd_out)) < 0)
+		upload_add_to_total(i, -s->size);
+	return r;
 }
 
 int upload_create_imported(struct mk_inst *i, struct mk_store *st, const struct upload_slot *s, int *fd_out)
 {
-	return create(i, st, s, true, fd_out);
+	int r = create(i, st, s, true, fd_out);
+
+	if (r == 0)
+		upload_add_to_total(i, s->size);
+	return r;
 }
 
 int upload_reopen(struct mk_inst *i, struct mk_store *st, const struct upload_slot *s, int *fd_out)
@@ -468,12 +495,13 @@ int upload_reopen(struct mk_inst *i, struct mk_store *st, const struct upload_sl
 	int fd = open(part, O_RDWR | O_CLOEXEC);
 
 	if (fd < 0)
-		return errno == ENOENT ? -MK_ENOENT : cannot_store(i, s, "an upload can't be written", part);
+		return errno == ENOENT ? -MK_ENOENT
+			: upload_cannot_store(i, s, "an upload can't be written", part);
 	*fd_out = fd;
 	return 0;
 }
 
-/* Moves the finished file `part` to its final place. 0 or -MK_EIO. */
+/* Moves the finished file `part` to its final place. 0, UPLOAD_NO_ROOM or -MK_EIO. */
 static int keep(struct mk_inst *i, struct mk_arena *a, const struct upload_slot *s, const char *part, int fd)
 {
 	const char *path = upload_path(i, a, s->domain, s->user, s->id);
@@ -488,9 +516,9 @@ static int keep(struct mk_inst *i, struct mk_arena *a, const struct upload_slot 
 		return r;
 	}
 	if (fdatasync(fd) < 0)
-		return cannot_store(i, s, "an upload can't be written", part);
+		return upload_cannot_store(i, s, "an upload can't be written", part);
 	if (rename(part, path) < 0 || !sync_folder(upload_folder(i, a, s->domain, s->user)))
-		return cannot_store(i, s, "an uploaded file can't be renamed", path);
+		return upload_cannot_store(i, s, "an uploaded file can't be renamed", path);
 	upload_set_fault(i, UPLOAD_WORKS, s);
 	return 0;
 }
@@ -519,6 +547,7 @@ void upload_abandon(struct mk_inst *i, struct mk_store *st, const struct upload_
 	close(fd);
 	unlink(mk_arena_printf(a, "%s.part", upload_path(i, a, s->domain, s->user, s->id)));
 	upload_delete_row(st, s->domain, s->id);
+	upload_add_to_total(i, -s->size);
 }
 
 /* ---- whether files can come -------------------------------------------------------------------------- */
@@ -533,7 +562,7 @@ void upload_probe(struct mk_inst *i, struct mk_arena *a, const char *domain, con
 	const struct mk_files_svc *files = upload_bucket(i, &giver);
 
 	if (fd < 0 || write(fd, block, sizeof block) != (ssize_t)sizeof block)
-		cannot_store(i, &s, "an upload can't be written", part);
+		upload_cannot_store(i, &s, "an upload can't be written", part);
 	else if (keep(i, a, &s, part, fd) == 0 && files != NULL)
 		files->remove(giver, upload_object(a, domain, user, s.id));
 	if (fd >= 0)
@@ -552,7 +581,7 @@ void upload_check_folder(struct mk_inst *i)
 	    (errno == ENOENT && access(dirname(mk_arena_strdup(a, path)), W_OK | X_OK) == 0))
 		upload_set_fault(i, UPLOAD_WORKS, NULL);
 	else
-		cannot_store(i, NULL, "the folder for uploads can't be used", path);
+		upload_cannot_store(i, NULL, "the folder for uploads can't be used", path);
 	mk_arena_free(&a);
 }
 

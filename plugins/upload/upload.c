@@ -40,13 +40,18 @@ static const struct mk_conf_item items[] = {
 		"What an account may upload within 24 hours. 0: no limit."),
 	MK_CONF_BYTES(struct upload_conf, quota, "10GB", "0..",
 		"What an account may have on the server. 0: no limit."),
+	MK_CONF_BYTES(struct upload_conf, total_quota, "0", "0..",
+		"What all accounts and components of the host type may have together. 0: no limit."),
+	MK_CONF_BYTES(struct upload_conf, keep_free, NULL, "1..",
+		"Space that uploads leave free on their disk. Not set: 5% of the disk, at most 256MB."),
 	MK_CONF_B(struct upload_conf, components, "yes",
 		"Whether components of this server, such as gateways, get slots."),
 	MK_CONF_BYTES(struct upload_conf, component_per_day, "10GB", "0..",
 		"What a component may upload within 24 hours, for all its users. 0: no limit."),
 	MK_CONF_BYTES(struct upload_conf, component_quota, "100GB", "0..",
 		"What a component may have on the server. 0: no limit."),
-	MK_CONF_B(struct upload_conf, affects_ready, "yes", "Whether /ready says 503 while uploads fail."),
+	MK_CONF_B(struct upload_conf, affects_ready, "yes",
+		"Whether /ready says 503 while uploads fail. A lack of space never counts."),
 	MK_CONF_I(struct upload_conf, files_per_day, "2000", "0..",
 		"How many files an account may upload within 24 hours. 0: no limit."),
 	MK_CONF_I(struct upload_conf, max_files, "100000", "0..",
@@ -180,7 +185,9 @@ static int grant_direct(struct mk_inst *i, struct mk_iq_req *r, struct mk_store 
 		answer(r, put, get);
 	else if (err == -MK_ELIMIT)
 		refuse(i, r, MK_ERR_RESOURCE_CONSTRAINT, NULL, "Another upload has just used up the quota");
-	return err == -MK_ELIMIT ? 0 : err;
+	else if (err == UPLOAD_NO_ROOM)
+		refuse(i, r, MK_ERR_RESOURCE_CONSTRAINT, NULL, UPLOAD_NO_ROOM_TEXT);
+	return err == -MK_ELIMIT || err == UPLOAD_NO_ROOM ? 0 : err;
 }
 
 /* 7: a temporary error, with the time when the first of today's files is from yesterday. */
@@ -196,6 +203,10 @@ static int check_use(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st
 		return -MK_EIO;
 	upload_direct_confirm(i, st, s->domain, &use);
 	exceeded = upload_excess(i, &use, s->size);
+	if (exceeded == NULL && upload_check_space(i, st, s->size) < 0) {
+		refuse(i, r, MK_ERR_RESOURCE_CONSTRAINT, NULL, UPLOAD_NO_ROOM_TEXT);
+		return 0;
+	}
 	if (exceeded == NULL && ((const struct upload_conf *)mk_inst_conf(i))->direct)
 		return grant_direct(i, r, st, s);
 	if (exceeded == NULL) {
@@ -257,7 +268,7 @@ static enum mk_verdict on_request(struct mk_inst *i, struct mk_iq_req *r)
 		.type = type != NULL ? type : "", .size = size, .until_ms = mk_wall_ms() + c->slot_timeout,
 		.expires_ms = expires };
 	if (*user != UPLOAD_COMPONENT && c->per_day == 0 && c->quota == 0 && c->files_per_day == 0 &&
-	    c->max_files == 0 && !c->direct) {
+	    c->max_files == 0 && c->total_quota == 0 && !c->direct) {
 		grant(i, r, s);
 		return MK_DONE;
 	}
@@ -414,6 +425,7 @@ static int start(struct mk_inst *i)
 	    (r = upload_clean_start(i)) < 0 ||
 	    (r = upload_put_start(i)) < 0 ||
 	    (r = upload_far_start(i)) < 0 ||
+	    (r = upload_nodes_start(i)) < 0 ||
 	    (r = upload_moved_start(i)) < 0 ||
 	    (r = upload_menu_start(i)) < 0 ||
 	    (r = upload_import_start(i)) < 0)

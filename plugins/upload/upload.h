@@ -5,6 +5,7 @@
 #define UPLOAD_UPLOAD_H
 
 #include <meerkat/address_state.h>
+#include <meerkat/check.h>
 #include <meerkat/cursor.h>
 #include <meerkat/quota.h>
 #include <meerkat/svc/files.h>
@@ -19,7 +20,7 @@ struct upload_conf {
 	const char *host, *name, *url, *dir;
 	struct mk_conf_list types, old_paths;
 	int64_t max_size, max_profile, per_day, quota, files_per_day, max_files, slot_timeout, keep;
-	int64_t component_per_day, component_quota;
+	int64_t component_per_day, component_quota, total_quota, keep_free;
 	bool components, affects_ready, direct;
 };
 
@@ -38,10 +39,17 @@ enum upload_role {
 };
 struct upload_observed { int64_t bucket, first_row_counter, marker_counter; mk_usec silent_since; };
 
+struct upload_space {
+	_Atomic int64_t total;         /* bytes of all files                    */
+	_Atomic bool is_counted, is_counting;
+	_Atomic mk_usec logged_at;
+};
+
 /* The data of an instance. */
 struct upload_own {
 	struct mk_arena *arena;        /* of itself and its routes              */
 	struct upload_faults *faults;  /* fault.c                               */
+	struct upload_space space;     /* space.c                               */
 	/* owner.c */
 	pthread_mutex_t lock;          /* for observed                          */
 	struct upload_observed observed;
@@ -106,10 +114,14 @@ bool upload_parse_object(struct mk_arena *a, const char *name, struct upload_fou
 const struct mk_files_svc *upload_bucket(struct mk_inst *i, struct mk_inst **giver_out);
 /* Logs errno, and returns -MK_EIO. */
 int upload_io_error(struct mk_inst *i, const char *what, const char *path);
+/* The same for a write of an upload, which also sets the fault. UPLOAD_NO_ROOM if the disk is full. */
+int upload_cannot_store(struct mk_inst *i, const struct upload_slot *s, const char *what, const char *path);
 
 void upload_read_row(struct mk_arena *a, const struct mk_value *v, struct upload_file *out);
 /* 0 also if the file is gone, or expires earlier. */
 int upload_shorten(struct mk_store *st, const char *domain, int64_t id, int64_t expires_ms);
+/* 0 also if the file is gone. */
+int upload_set_node(struct mk_store *st, const struct mk_row *row, const char *node);
 int upload_delete_row(struct mk_store *st, const char *domain, int64_t id);
 /* The rows of n > 0 files, in the job's arena; NULL for each that has none. -MK_EIO. */
 int upload_find_many(struct mk_store *st, const struct upload_found *found, uint32_t n,
@@ -125,11 +137,11 @@ int upload_find_any(struct mk_store *st, struct mk_arena *a, const char *const *
 int upload_list(struct mk_store *st, const char *domain, const char *owner, int64_t before, uint32_t limit,
 	struct upload_file **files_out);
 /* Begins a file: its row, and *fd_out to write to. -MK_EEXIST: it exists, or is being uploaded;
- * -MK_ELIMIT: it would exceed the user's quota; -MK_EIO. */
+ * -MK_ELIMIT: it would exceed the user's quota; UPLOAD_NO_ROOM; -MK_EIO. */
 int upload_create(struct mk_inst *i, struct mk_store *st, const struct upload_slot *s, int *fd_out);
 /* The same, whatever the quotas say, and in the place of an earlier attempt. -MK_EIO. */
 int upload_create_imported(struct mk_inst *i, struct mk_store *st, const struct upload_slot *s, int *fd_out);
-/* Only the row, for a direct slot. -MK_ELIMIT, -MK_EIO. */
+/* Only the row, for a direct slot. -MK_ELIMIT, UPLOAD_NO_ROOM, -MK_EIO. */
 int upload_reserve(struct mk_inst *i, struct mk_store *st, const struct upload_slot *s, const char *object);
 /* Marks a direct slot's file as complete, after it was seen in the external store. */
 void upload_set_whole(struct mk_store *st, const char *domain, int64_t id);
@@ -175,6 +187,30 @@ const struct mk_quota *upload_excess(struct mk_inst *i, const struct upload_use 
  * removes it. The second only looks at the permissions of the folder, and may also run in start(). */
 void upload_probe(struct mk_inst *i, struct mk_arena *a, const char *domain, const char *user);
 void upload_check_folder(struct mk_inst *i);
+
+/* ---- space.c: limits for all files together; all in jobs --------------------------------------- */
+
+#define UPLOAD_NO_ROOM (-MK_ECONFLICT) /* other data holds the space            */
+#define UPLOAD_NO_ROOM_TEXT "The server has no space for this file"
+/* Whether `size` more bytes fit. */
+bool upload_disk_has_room(struct mk_inst *i, struct mk_arena *a, int64_t size);
+bool upload_total_has_room(struct mk_inst *i, int64_t size);
+/* These return 0, or log and return UPLOAD_NO_ROOM. upload_check_space checks both limits for a slot. */
+int upload_check_disk(struct mk_inst *i, struct mk_store *st, int64_t size);
+int upload_check_total(struct mk_inst *i, struct mk_store *st, int64_t size);
+int upload_check_space(struct mk_inst *i, struct mk_store *st, int64_t size);
+/* upload_check_total and upload_add_to_total in one step. */
+int upload_take_space(struct mk_inst *i, struct mk_store *st, int64_t size);
+void upload_add_to_total(struct mk_inst *i, int64_t size);
+void upload_count_total(struct mk_inst *i, struct mk_store *st);
+
+/* ---- nodes.c: files that only one node has ----------------------------------------------------- */
+
+/* Another node that is up, or MK_CLUSTER_NONE. */
+int upload_node_named(const char *name);
+int upload_nodes_start(struct mk_inst *i);
+void upload_check_nodes(struct mk_inst *i, struct mk_check *check, struct mk_store *st);
+extern const struct mk_command upload_adopt_command;
 
 /* ---- files.c, deleted.c, menu.c: users delete their own files ---------------------------------- */
 
@@ -261,7 +297,7 @@ void upload_direct_confirm(struct mk_inst *i, struct mk_store *st, const char *d
 
 /* ---- fault.c: whether uploads fail ------------------------------------------------------------ */
 
-enum upload_fault { UPLOAD_WORKS, UPLOAD_FOLDER_FAILS, UPLOAD_STORE_FAILS };
+enum upload_fault { UPLOAD_WORKS, UPLOAD_FOLDER_FAILS, UPLOAD_STORE_FAILS, UPLOAD_DISK_FULL };
 /* s: the upload that has shown it, or NULL. */
 void upload_set_fault(struct mk_inst *i, enum upload_fault fault, const struct upload_slot *s);
 /* Tries a store that has failed, so that `check` does not report it until the next upload. Jobs only. */

@@ -116,7 +116,8 @@ ALONE = """
 COPY = "storage copy main spare"
 # The site lacks what these work on, so they may refuse.
 MAY_REFUSE = ("cluster *", "quarantine drop", "quarantine retry", "push remove", "push test", "http logout",
-              "upload claim", "upload remove", "upload delete-file", "invite own-create", "invite own-revoke")
+              "upload adopt", "upload claim", "upload remove", "upload delete-file", "invite own-create",
+              "invite own-revoke")
 
 
 class Commands:

@@ -1,0 +1,21 @@
+/*
+ * meerkat/svc/node-data.h - data that a plugin keeps on only one node of a cluster (since 1.72)
+ */
+#ifndef MK_SVC_NODE_DATA_H
+#define MK_SVC_NODE_DATA_H
+
+#include <meerkat/plugin.h>
+
+MK_BEGIN_DECLS
+
+/* Offer this in start(), version 1. */
+#define MK_NODE_DATA "node-data"
+struct mk_node_data_svc {
+	uint32_t size;
+	/* Runs in the job of `cluster drain`, and should end within seconds. Returns a warning that says what
+	 * would be lost with this node and how to keep it, or NULL. The text must last as long as the job. */
+	const char *(*warning)(struct mk_inst *i, struct mk_store *st);
+};
+
+MK_END_DECLS
+#endif

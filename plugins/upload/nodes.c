@@ -1,0 +1,179 @@
+/*
+ * upload/nodes.c - files that are in the folder of only one node: warnings, and `upload adopt`
+ *
+ * A row names the node from which the others fetch the file. The operator copies the folder of a node that
+ * leaves, and the command then changes the rows. Jobs only.
+ */
+#include "upload.h"
+
+#include <meerkat/svc/node-data.h>
+#include <sys/stat.h>
+
+#define ADVICE \
+	"copy the content of its upload folder to a node that stays, and run 'meerkatctl upload adopt' there"
+
+/* Whether downloads of the file depend on the node in its row. */
+static bool is_served(const struct upload_file *f)
+{
+	return f->is_whole && f->object == NULL && (f->expires_ms == 0 || f->expires_ms > mk_wall_ms());
+}
+
+/* A copy that is still being written is shorter. */
+static bool is_in_folder(struct mk_inst *i, struct mk_store *st, const struct upload_file *f)
+{
+	struct stat file;
+
+	return stat(upload_path(i, mk_store_arena(st), f->domain, f->user, f->id), &file) == 0 &&
+		file.st_size == f->size;
+}
+
+struct search {
+	const char *name;
+	int node;
+};
+
+static bool is_other_node(void *arg, int node)
+{
+	struct search *s = arg;
+	char name[MK_CLUSTER_NAME];
+
+	mk_cluster_name(node, name);
+	if (mk_streq(name, s->name))
+		s->node = node;
+	return s->node == MK_CLUSTER_NONE;
+}
+
+int upload_node_named(const char *name)
+{
+	struct search s = { name, MK_CLUSTER_NONE };
+
+	mk_cluster_each(is_other_node, &s);
+	return s.node;
+}
+
+static struct mk_cursor brief_walk(void)
+{
+	return (struct mk_cursor){ .table = &upload_table,
+		.first_page = 1000,
+		.until = mk_now_usec() + MK_SEARCH_USEC };
+}
+
+/* ---- before a node leaves ---- */
+
+static const char *warning(struct mk_inst *i, struct mk_store *st)
+{
+	struct mk_cursor c = brief_walk();
+	char here[MK_CLUSTER_NAME];
+
+	mk_cluster_name(MK_CLUSTER_HERE, here);
+	MK_EACH_ROW(row, st, &c) {
+		struct upload_file f;
+
+		upload_read_row(mk_store_arena(st), row->v, &f);
+		if (is_served(&f) && (mk_streq(f.node, here) || *f.node == '\0') && is_in_folder(i, st, &f))
+			return "this node has uploaded files. If it leaves for good, and the others don't "
+			       "share its folder, " ADVICE;
+	}
+	return NULL;
+}
+
+int upload_nodes_start(struct mk_inst *i)
+{
+	static const struct mk_node_data_svc service = { sizeof service, warning };
+
+	return mk_service_offer(i, MK_NODE_DATA, 1, &service);
+}
+
+/* ---- afterwards ---- */
+
+void upload_check_nodes(struct mk_inst *i, struct mk_check *check, struct mk_store *st)
+{
+	struct mk_cursor c = brief_walk();
+	char here[MK_CLUSTER_NAME];
+	const char *gone = NULL;
+	struct mk_inst *giver;
+	uint64_t n = 0;
+
+	/* A row does not tell whether its file is in the bucket. */
+	mk_cluster_name(MK_CLUSTER_HERE, here);
+	if (*here == '\0' || upload_bucket(i, &giver) != NULL)
+		return;
+	MK_EACH_ROW(row, st, &c) {
+		struct upload_file f;
+
+		upload_read_row(mk_store_arena(st), row->v, &f);
+		if (!is_served(&f) || mk_streq(f.node, here) || (gone != NULL && !mk_streq(f.node, gone)) ||
+			upload_node_named(f.node) != MK_CLUSTER_NONE || !upload_has_domain(i, f.domain) ||
+			is_in_folder(i, st, &f))
+			continue;
+		if (n++ == 0)
+			gone = mk_arena_strdup(mk_check_arena(check), f.node);
+	}
+	const char *bound = c.status != MK_STORE_OK ? "at least " : "";
+	if (gone != NULL && *gone == '\0')
+		mk_check_report(check, MK_CHECK_WARNING, "upload", mk_inst_type(i),
+			"run 'meerkatctl upload adopt' on the node that was the single server",
+			"this node can't serve %s%ju of the files, which are older than the cluster", bound,
+			(uintmax_t)n);
+	else if (gone != NULL)
+		mk_check_report(check, MK_CHECK_WARNING, "upload", mk_inst_type(i),
+			"start that node, or " ADVICE
+			"; if the folder is lost, add --lost and the node's name",
+			"node %s is away, and has the only copy of %s%ju of the files", gone, bound,
+			(uintmax_t)n);
+	else if (c.has_timed_out)
+		mk_check_report(check, MK_CHECK_SKIPPED, "upload", mk_inst_type(i), NULL,
+			"there are too many files to see whether each has a node that is up");
+}
+
+/* ---- the command ---- */
+
+static int run_adopt(struct mk_inst *i, struct mk_cmd *cmd, struct mk_store *st)
+{
+	struct mk_cursor c = { .table = &upload_table, .first_page = 1000 };
+	const char *lost = mk_cmd_arg(cmd, "lost");
+	int64_t adopted = 0, given_up = 0;
+	char here[MK_CLUSTER_NAME];
+	int r = 0;
+
+	mk_cluster_name(MK_CLUSTER_HERE, here);
+	if (*here == '\0')
+		return mk_cmd_fail(cmd, -MK_EINVAL, "a single server serves all files in its folder anyway");
+	if (lost != NULL && (mk_streq(lost, here) || upload_node_named(lost) != MK_CLUSTER_NONE))
+		return mk_cmd_fail(cmd, -MK_ECONFLICT, "node %s is up, so its files are not lost", lost);
+	MK_EACH_ROW(row, st, &c) {
+		struct upload_file f;
+
+		upload_read_row(mk_store_arena(st), row->v, &f);
+		if (!is_served(&f) || mk_streq(f.node, here))
+			continue;
+		const bool is_here = is_in_folder(i, st, &f);
+		if (!is_here && (lost == NULL || !mk_streq(f.node, lost)))
+			continue;
+		if ((r = upload_set_node(st, row, here)) < 0)
+			break;
+		adopted += is_here;
+		given_up += !is_here;
+	}
+	if (r < 0 || c.status != MK_STORE_OK)
+		return mk_cmd_fail(cmd, -MK_EAGAIN, "storage has not taken all changes; repeat the command");
+	mk_cmd_int(cmd, "adopted", adopted);
+	mk_cmd_int(cmd, "lost", given_up);
+	return 0;
+}
+
+static const struct mk_arg adopt_args[] = {
+	{ "domain", MK_ARG_DOMAIN, true, "chooses the host type whose folder is meant" },
+	{ "lost", MK_ARG_TEXT, true, "a node that is gone with its folder; its files then answer with 404" },
+	{ 0 },
+};
+const struct mk_command upload_adopt_command = {
+	.size = sizeof upload_adopt_command,
+	.name = "upload adopt",
+	.rest = "POST /uploads/adopt",
+	.place = MK_CMD_HERE,
+	.doc = "Lets the cluster fetch from this node the files that you have copied into its folder.",
+	.args = adopt_args,
+	.run = run_adopt,
+	.result = "adopted:int, lost:int",
+};
