@@ -78,8 +78,7 @@ class Container:
         shutil.copy(os.path.join(source, "etc", "containers", "meerkat-container"), self.folder)
         self.mount("meerkat/meerkat.yml", pathlib.Path(source, "etc", "meerkat.yml").read_text().replace(
             "# plugin_dirs: [ the one of the installation ]", "plugin_dirs: [ /run/image/modules ]"))
-        self.env = {"MEERKAT_DOMAIN": DOMAIN, **(env or {}), "PATH": PATH,
-                    **{k: v for k, v in os.environ.items() if k.endswith("SAN_OPTIONS")}}
+        self.env = {"MEERKAT_DOMAIN": DOMAIN, **(env or {}), "PATH": PATH, "MEERKAT_ALLOW_CORE": "1"}
         with self.net.inside(self.k), open(self.folder / "log", "wb") as log:
             self.process = subprocess.Popen(
                 ["unshare", "--mount", "--uts", "sh", "-ec", ENTER, "sh", self.folder, build, self.name,
