@@ -1,0 +1,11 @@
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ .Release.Name }}
+data:
+  10-chart.yml: |
+    {{- include "meerkat.settings" . | nindent 4 }}
+  {{- with .Values.settings }}
+  20-settings.yml: |
+    {{- toYaml . | nindent 4 }}
+  {{- end }}

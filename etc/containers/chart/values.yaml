@@ -1,0 +1,64 @@
+# The values of the chart (docs/install/containers.md). The chart only names Secrets, which you create.
+
+domain: ""                      # required: what follows the @ in addresses
+kind: family                    # family, team, company or app; as for `meerkatctl setup --kind`
+setupOptions: []                # further options of `meerkatctl setup`, such as --acme
+
+replicas: 3
+workers: 2                      # threads of each pod; without a CPU limit, 0 gives one for each core of its host
+resources:
+  requests: { cpu: 250m, memory: 256Mi }
+  limits: { memory: 1Gi }       # the server keeps within it (docs/install/memory.md)
+
+image:
+  name: localhost/meerkat       # with your registry and tag
+  pullPolicy: IfNotPresent
+  pullSecrets: []               # names of Secrets
+
+# Has ca.pem, ca.key and cluster-secret, as `meerkat-container secrets` creates them. Empty: the release's name.
+clusterSecret: ""
+
+database:                       # PostgreSQL
+  host: ""                      # required
+  port: 5432
+  name: meerkat
+  user: meerkat
+  sslmode: verify-full
+  secret: ""                    # the Secret with the password. Empty: clusterSecret
+  passwordKey: db-password
+  caKey: ""                     # a key of that Secret with the certificate of the database's CA
+
+# Domains with the names of their TLS Secrets, such as `example.org: example-tls`. Any other than `domain` is
+# added to the server. Without a certificate or --acme, `domain` gets a self-signed one.
+certificates: {}
+
+s3:                             # for uploads. Without it, each file is only on the volume of one pod.
+  url: ""                       # of the bucket
+  region: us-east-1
+  key: ""                       # the id of the access key
+  secret: ""                    # the Secret with that key
+  secretKey: s3-secret
+
+# The server sends white space to a quiet client this often, so that a load balancer keeps its connection. Azure's
+# forgets one after four minutes. 0 sends none, which saves the batteries of phones.
+keepalive: 3m
+
+settings: {}                    # any of docs/reference/settings.md; they override all others
+extraSecrets: []                # names of Secrets for those settings, mounted at /etc/meerkat/extra/NAME
+
+storage:                        # each pod's volume. Kubernetes refuses later changes of these two values.
+  size: 10Gi
+  className: ""                 # empty: the cluster's default
+
+service:
+  type: LoadBalancer
+  annotations: {}
+
+ipv6: false                     # true if the first address of a pod is one of IPv6
+nodeSelector: {}
+tolerations: []
+
+serviceMonitor:                 # for the Prometheus Operator
+  enabled: false
+  interval: 30s
+  labels: {}
