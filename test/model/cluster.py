@@ -305,6 +305,8 @@ class Cluster(OneServer):
         for server in self.nodes():
             wait_for("%s uses the database" % server.name,
                      lambda: self.request("account count", server.name)["ok"])
+        if (left := self.database.writes_repeated_at - time.monotonic()) > 0:
+            time.sleep(left)
 
     def close(self):
         """After a failure, some nodes are paused or cut off. Those could not stop in order."""

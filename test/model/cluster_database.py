@@ -18,6 +18,9 @@ from .failure import Failure
 
 # What a statement must contain to be held.
 HELD = {"hangs": b"", "holds messages": b"msg-"}
+# Once writes have hung for so many seconds, a node refuses archive queries until it has repeated them.
+LONG_HANG = 10
+LONGEST_RETRY_DELAY = 2
 
 
 def standby_of(primary: Any) -> Any:
@@ -39,6 +42,8 @@ class ClusterDatabase:
         self.own = [self.primary, standby_of(self.primary)] if has_standby else []
         self.relays = {node: [database.Proxy(db) for db in self.own or [self.primary]] for node in nodes}
         self.is_back = {node: threading.Event() for node in nodes}
+        self.hangs_since: dict[str, float] = {}
+        self.writes_repeated_at = 0.0
 
     def settings_for(self, node: str, schema: str) -> Any:
         return self.primary.settings_for(schema, host=",".join(relay.host for relay in self.relays[node]))
@@ -51,6 +56,8 @@ class ClusterDatabase:
         """how: "refuses" ends all connections. With a key of HELD, statements arrive after give_back."""
         for node in nodes:
             self.is_back[node].clear()
+            if how in HELD:
+                self.hangs_since.setdefault(node, time.monotonic())
             for relay in self.relays[node]:
                 if how in HELD:
                     relay.when_sent = functools.partial(self._hold, node, HELD[how])
@@ -61,6 +68,9 @@ class ClusterDatabase:
     def give_back(self, nodes: Iterable[str]) -> None:
         for node in nodes:
             self.is_back[node].set()
+            now = time.monotonic()
+            if now - self.hangs_since.pop(node, now) >= LONG_HANG:
+                self.writes_repeated_at = now + LONGEST_RETRY_DELAY + 0.5
             for relay in self.relays[node]:
                 relay.refuse = False
 
