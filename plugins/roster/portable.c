@@ -203,9 +203,16 @@ static int remove_one(struct mk_inst *i, struct mk_store *st, const struct mk_ji
 	bool is_request, struct mk_portable *p)
 {
 	struct mk_jid *contact = contact_of(jid, user);
+	struct mk_roster_change *c = NULL;
 	int r = contact == NULL || mk_portable_is_trial(p) ? 0
-		: roster_change(i, st, user, contact, drop, &is_request, NULL);
+		: roster_change(i, st, user, contact, drop, &is_request, &c);
 
+	/* The source has told the contact already, and has that side's item, too. roster_apply would cancel
+	 * the subscriptions of an item that was listed. */
+	if (c != NULL) {
+		c->old_flags &= ~(uint32_t)MK_ROSTER_LISTED;
+		roster_apply_later(i, &c);
+	}
 	mk_jid_unref(&contact);
 	mk_portable_took(p, r >= 0);
 	mk_portable_left(p, r == -MK_EPERM, "another plugin gives these contacts, so they stay");

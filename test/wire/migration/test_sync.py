@@ -168,12 +168,25 @@ def test_tokens_and_markers_go(s, run, connect):
     assert has() == (0, 0)
 
 
+def test_the_removal_of_a_contact_leaves_the_other_side_alone(s, run, connect):
+    def knows(name):
+        return contacts(name).replace("far.test", DOMAIN)
+    run(user("one", knows("two")) + user("two", knows("one")))
+    one, two = (connect(Account(name, DOMAIN, "old"), server=s) for name in ("one", "two"))
+    one.roster()
+    run(user("one") + user("two", knows("one")), "--sync")
+    one.until(lambda e: any(item.get("subscription") == "remove" for item in e.iter()))
+    one.message(two.jid, "behind what the removal has sent")
+    two.until(lambda e: mk.name(e) == "message")
+    assert two.roster()[one.bare].get("subscription") == "both"
+
+
 def test_a_muting_that_has_run_out_is_no_change(s, run):
     end = int(time.time()) + 3
-    run(user("muted", conversation("first", time.strftime("muted-until='%FT%T.000Z'", time.gmtime(end)))))
-    until(lambda: "muted-until" not in exported(s, "muted"))
-    run(user("muted", conversation("second")), "--sync")
-    assert "second" in exported(s, "muted")
+    run(user("quiet", conversation("first", time.strftime("muted-until='%FT%T.000Z'", time.gmtime(end)))))
+    until(lambda: "muted-until" not in exported(s, "quiet"))
+    run(user("quiet", conversation("second")), "--sync")
+    assert "second" in exported(s, "quiet")
 
 
 def test_bookmarks_go_with_their_copies(s, run):
