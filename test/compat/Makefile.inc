@@ -79,7 +79,8 @@ modules_test_old_moderate_so_CPPFLAGS = -I$(srcdir)/$(ABI_1_67)
 modules_test_old_moderate_so_CFLAGS = $(PLUGIN_CFLAGS)
 modules_test_old_moderate_so_LDFLAGS = $(PLUGIN_LINK)
 EXTRA_DIST += test/compat/test_mixed_settings.py
-EXTRA_DIST += test/compat/test_mixed_caches.py test/compat/test_going_back.py
+EXTRA_DIST += test/compat/test_mixed_caches.py test/compat/test_going_back.py \
+	test/compat/test_sync_baselines.py
 
 
 ABI_1_68 = test/compat/abi/1.68
