@@ -822,6 +822,7 @@ static int run(const json_t *table, int argc, char **argv, bool as_json)
 		return r;
 	}
 	progress_ask(c, args);
+	marks_ask(c, args);
 	json_t *answer = from_stdin != NULL ? ask_in_parts(field(c, "name"), args, from_stdin)
 		: ask(field(c, "name"), json_incref(args));
 	json_decref(args);

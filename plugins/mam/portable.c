@@ -11,6 +11,8 @@
 
 #define NS_ARCHIVE "urn:xmpp:pie:0#mam"
 #define AUTHOR "meerkat-author"        /* on a room's <result/>, whose message may not tell */
+/* On an account's <archive/>: the source has deleted what its retractions name, and has no tombstones. */
+#define DELETES "meerkat-deletes-retracted"
 #define PAGE 500
 #define WRITTEN 2000                   /* entries in a step of an export        */
 
@@ -104,7 +106,7 @@ struct incoming {
 };
 
 /* The messages of one element, and their ids. */
-struct batch { struct incoming *v; struct named *names; uint32_t n; };
+struct batch { struct incoming *v; struct named *names; uint32_t n; bool lacks_tombstones; };
 
 /* One of ours tells the time itself, and is no old id. */
 static struct named name_of(struct mk_portable *p, const char *id, int64_t wall_ms)
@@ -178,7 +180,7 @@ static struct batch batch_parse(struct mk_arena *a, const struct mk_jid *user, c
 	struct mk_portable *p)
 {
 	bool is_room = mk_claim_domain(user).n != 0;
-	struct batch b = { 0 };
+	struct batch b = { .lacks_tombstones = !is_room && mk_elem_attr(archive, DELETES) != NULL };
 	size_t n = 1;
 
 	for (const struct mk_elem *c = mk_elem_first(archive); c != NULL; c = mk_elem_next(c))
@@ -269,6 +271,18 @@ static struct mk_str words_here(struct mk_arena *a, struct owner o, const struct
 	return message != NULL ? words_of(a, message) : MK_STR_NONE;
 }
 
+/* Before the retraction is stored, so that a repeated sync does it again after a failure. */
+static enum mk_store_status apply_retraction(struct mk_store *st, const struct mk_jid *user,
+	const struct mk_elem *message, int64_t id)
+{
+	const struct mk_retraction r = { .owner = user, .message = message, .uid = id,
+		.domain = mk_jid_domain(user) };
+	enum mk_store_status s = mk_retraction_target(message, NULL) != NULL ? retract_missed(st, &r)
+		: MK_STORE_OK;
+
+	return s == MK_STORE_NOTFOUND ? MK_STORE_OK : s;
+}
+
 /* Takes the messages that are new, and the tombstones of those that were retracted meanwhile. */
 static int import_news(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user, struct batch *b,
 	struct mk_portable *p)
@@ -291,7 +305,10 @@ static int import_news(struct mk_inst *i, struct mk_store *st, const struct mk_j
 			mk_portable_left(p, 1, "they were deleted here");
 			continue;
 		} else if (!mk_portable_is_trial(p)) {
-			s = import_entry(i, st, user, m, &b->names[k], false);
+			if (b->lacks_tombstones)
+				s = apply_retraction(st, user, m->message, b->names[k].id);
+			if (s == MK_STORE_OK)
+				s = import_entry(i, st, user, m, &b->names[k], false);
 		}
 		mk_portable_took(p, 1);
 	}

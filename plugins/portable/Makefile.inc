@@ -11,6 +11,7 @@ modules_portable_so_SOURCES = $(portable_handle) plugins/portable/baseline.c \
 	plugins/portable/portable.h plugins/portable/source.c plugins/portable/suspension.c \
 	plugins/portable/tally.c
 modules_portable_so_SOURCES += plugins/portable/limits.c plugins/portable/tenants.c
+modules_portable_so_SOURCES += plugins/portable/marks.c
 modules_portable_so_CPPFLAGS = $(PLUGIN_CPPFLAGS)
 modules_portable_so_CFLAGS = $(PLUGIN_CFLAGS)
 modules_portable_so_LDFLAGS = $(PLUGIN_LINK)

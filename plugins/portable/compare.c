@@ -454,6 +454,13 @@ void compare_note_time(const struct account *a, int64_t wall_ms)
 		*last = time;
 }
 
+void compare_keep_times(const struct account *a)
+{
+	for (uint64_t key = FIRST_MESSAGE; key <= LAST_MESSAGE; key++)
+		if (record_get(a->comparison, key)->digest[BASE] != 0)
+			compare_note_time(a, (int64_t)record_get(a->comparison, key)->digest[BASE]);
+}
+
 bool compare_had_time(const struct account *a, int64_t wall_ms)
 {
 	const uint64_t time = wall_ms > 0 ? (uint64_t)wall_ms : 1;

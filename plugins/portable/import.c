@@ -154,6 +154,7 @@ static bool store_part(struct mk_inst *i, const struct mk_portable_svc *s, void 
 	}
 	t->is_taken = true;
 	if (r < 0 && r != -MK_EAGAIN && r != -MK_EIO) {
+		marks_refuse(t);
 		tally_add(&t->x->tally, s->what, "left out: the plugin does not take them", 1, a->user);
 	} else if (r < 0) {
 		t->result = r;
@@ -167,6 +168,7 @@ static bool store_part(struct mk_inst *i, const struct mk_portable_svc *s, void 
 
 static void not_taken(struct storing *t)
 {
+	marks_refuse(t);
 	if (mk_elem_is(t->e, "tokens", NS_FAST) && mk_elem_first(t->e) == NULL)
 		return;
 	/* The shipped configuration lacks this plugin, and operators do not know the element. */
@@ -328,6 +330,8 @@ static int finish(struct storing *t)
 {
 	struct account *a = t->a;
 
+	if (a->mark.after != 0)
+		compare_keep_times(a);
 	t->result = compare_end(t);
 	/* An earlier room of this name may have left a baseline, so this one can't be appended. */
 	if (t->result == 0 && a->state == IS_NEW && a->has_new_baseline && a->is_claimed) {
@@ -617,6 +621,8 @@ static int read_children(struct importing *x, struct account *a, struct piece **
 				return r;
 			continue;
 		}
+		if (marks_read(a, e))
+			continue;
 		parts_each(a->domain, find_cut, &c);
 		r = c.is_kept ? read_whole(x, a, a->arena, e, a->room)
 			: c.cut == 0 ? read_whole(x, a, (*p)->arena, e, (*p)->all)
@@ -1082,6 +1088,9 @@ static int remember_accounts(struct importing *x)
 	for (uint32_t k = 0; k < x->n; k++)
 		if (x->account[k]->has_new_baseline && is_wanted(x, x->account[k]))
 			submit(x, x->account[k], remember_run);
+	for (uint32_t k = 0; k < x->n; k++)
+		if (marks_are_due(x, x->account[k]) && is_wanted(x, x->account[k]))
+			submit(x, x->account[k], marks_remember);
 	return wait_for_pieces(x);
 }
 
@@ -1299,7 +1308,9 @@ int portable_import(struct mk_store *st, int fd, const struct portable_conf *c, 
 	pthread_mutex_init(&x->lock, NULL);
 	pthread_cond_init(&x->done, NULL);
 	tally_begin(&x->tally);
-	r = read_document(x);
+	r = c->sends_marks ? marks_send(x, fd) : 0;
+	if (r == 0)
+		r = read_document(x);
 	if (r == 0)
 		r = gone_report(x);
 	if (r < 0 && error->n == 0)

@@ -45,6 +45,8 @@ struct account {
 	struct baseline baseline;   /* from then on                          */
 	bool has_new_baseline;         /* which is still to be written          */
 	bool has_other_password;       /* than the account that is here         */
+	/* Of its archive. The document has only the rows behind `after`, unless that is 0. */
+	struct { const char *source; int64_t after, at; bool is_refused; } mark;
 	bool has_note, is_made;        /* mk_import_note                        */
 	mk_usec noted;
 	bool has_changes;              /* with --sync                           */
@@ -146,6 +148,8 @@ int compare_begin(struct storing *t);
 void compare_elements(struct storing *t, struct mk_elem *all);
 /* The source has an archived message of this time. The baseline keeps the first and the last one. */
 void compare_note_time(const struct account *a, int64_t wall_ms);
+/* The document lacks the older messages, so the times of the last import still count. */
+void compare_keep_times(const struct account *a);
 /* Whether the time lies between those of the last import. */
 bool compare_had_time(const struct account *a, int64_t wall_ms);
 /* After the last piece is compared, and before it is stored, so that its items find room. */
@@ -160,6 +164,18 @@ void compare_free(struct comparison **c);
 /* A row of `import verify`. */
 void compare_report(struct importing *x, const struct mk_jid *user, const char *what, const char *item,
 	const char *result);
+
+/* ---- marks.c; those that return a number: 0, or a failure of storage ------------------------------ */
+
+/* Before the document is read from fd. */
+int marks_send(struct importing *x, int fd);
+/* Whether e, which lasts as long as a, is its mark. */
+bool marks_read(struct account *a, const struct mk_elem *e);
+/* No plugin has stored t->e. If that is an archive, it gets no mark. */
+void marks_refuse(const struct storing *t);
+/* When the archive's rows are durable, and its owner is made. */
+bool marks_are_due(const struct importing *x, const struct account *a);
+int marks_remember(struct importing *x, struct mk_store *st, struct account *a);
 
 /* ---- login.c -------------------------------------------------------------------------------- */
 

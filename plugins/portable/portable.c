@@ -21,6 +21,9 @@ struct moving {
 #define SOURCE_ARG { "source", MK_ARG_TEXT, true, \
 	"the name that the source's database had at the last import, if it has another now" }
 
+#define MARKS_ARG { "marks", MK_ARG_FLAG, true, \
+	"only for 'meerkatctl import': tell its converter how much of each archive is here" }
+
 /* input: the file that is read, or -1. */
 static struct moving moving_begin(struct mk_cmd *c, int input)
 {
@@ -130,7 +133,7 @@ static const struct mk_arg args_import[] = {
 		"password, too" },
 	{ "sync", MK_ARG_FLAG, true, "accounts that an earlier import has made get what has changed since" },
 	{ "senders", MK_ARG_FLAG, true, "only add the sender to archived messages that lack one here" },
-	PROGRESS_ARG, SOURCE_ARG,
+	PROGRESS_ARG, SOURCE_ARG, MARKS_ARG,
 	{ 0 }
 };
 
@@ -146,6 +149,7 @@ static int run_import(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	if (fd < 0)
 		return fd;
 	conf.source = mk_cmd_arg(c, "source");
+	conf.sends_marks = mk_cmd_flag(c, "marks");
 	if (conf.senders && (conf.sync || conf.update))
 		return mk_cmd_fail(c, -MK_EINVAL, "give --senders without --sync and --update");
 	if (conf.sync && conf.update)
@@ -196,7 +200,7 @@ static void add_sum(void *arg, const char *what, uint64_t n, const char *result,
 static const struct mk_arg args_verify[] = {
 	{ "file", MK_ARG_FILE, false, "an exported file; - for standard input" },
 	{ "address", MK_ARG_JID, true, "an account, or a domain; all that the file has if it is left out" },
-	PROGRESS_ARG, SOURCE_ARG, { 0 }
+	PROGRESS_ARG, SOURCE_ARG, MARKS_ARG, { 0 }
 };
 
 static int run_verify(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
@@ -204,7 +208,8 @@ static int run_verify(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	int fd = mk_cmd_file(c), r;
 	struct moving m = moving_begin(c, fd);
 	struct portable_conf conf = { i, c, .only = mk_cmd_arg_jid(c, "address"), .row = add_sum,
-		.arg = &m, .is_trial = true, .differs = add_difference, .progress = progress };
+		.arg = &m, .is_trial = true, .differs = add_difference, .progress = progress,
+		.sends_marks = mk_cmd_flag(c, "marks") };
 	struct mk_buf error = { 0 };
 
 	if (fd < 0)
@@ -240,7 +245,7 @@ static void stop(struct mk_inst *i)
 
 static const struct mk_command *const commands[] = { &export_command, &import_command, &verify_command,
 	&csv_command, &csv_text_command, NULL };
-static const struct mk_table *const tables[] = { &baseline_table, NULL };
+static const struct mk_table *const tables[] = { &baseline_table, &marks_table, NULL };
 
 MK_PLUGIN(portable, "portable", .flags = MK_PLUGIN_GLOBAL, .version = "1.0", .license = "BSD-2-Clause",
 	.summary = "Imports and exports accounts (XEP-0227). The server starts it by itself.",

@@ -3,6 +3,8 @@
  */
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
+#include <sys/socket.h>
 #include <unistd.h>
 
 #include "ctl/client/tool.h"
@@ -12,6 +14,8 @@
 
 static bool is_converting;             /* the command is `import`, which moves a whole site */
 static bool is_line_open;              /* progress stands in the terminal's last line */
+static bool uses_marks;                /* standard input is a socket to the converter */
+static int estimate = -1;              /* a file in which the converter keeps the time left */
 
 void progress_ask(const json_t *command, json_t *args)
 {
@@ -21,9 +25,19 @@ void progress_ask(const json_t *command, json_t *args)
 			json_integer(isatty(STDERR_FILENO) ? TERMINAL_S : LINES_S));
 }
 
+void marks_ask(const json_t *command, json_t *args)
+{
+	/* After an upgrade, an older server may still be running. */
+	if (uses_marks && argument(command, "marks", strlen("marks")) != NULL)
+		json_object_set_new(args, "marks", json_true());
+	else if (uses_marks)
+		shutdown(STDIN_FILENO, SHUT_WR);
+}
+
 bool progress_show(const json_t *answer)
 {
 	const char *text = json_string_value(json_object_get(answer, "progress"));
+	char left[80] = "";
 
 	if (is_line_open)
 		fputs("\r\033[K", stderr);
@@ -32,6 +46,8 @@ bool progress_show(const json_t *answer)
 		return false;
 	fputs("meerkatctl: ", stderr);
 	put_escaped(stderr, text, ESCAPE_CELL);
+	if (estimate >= 0 && pread(estimate, left, sizeof left - 1, 0) > 0)
+		fprintf(stderr, "; %s", left);
 	if (!is_line_open)
 		putc('\n', stderr);
 	return true;
@@ -86,6 +102,23 @@ static int take_option(const char *option, char **words, int *n, char **convert)
 	return 0;
 }
 
+static bool take_flag(const char *flag, char **words, int *n)
+{
+	for (int k = 0; k < *n; k++) {
+		if (strcmp(words[k], flag) != 0)
+			continue;
+		memmove(words + k, words + k + 1, (size_t)(--*n - k) * sizeof *words);
+		return true;
+	}
+	return false;
+}
+
+static bool is_sql_server(const char *path)
+{
+	return strstr(path, "://") != NULL && (strncmp(path, "postgres", 8) == 0 ||
+		strncmp(path, "mysql", 5) == 0 || strncmp(path, "mariadb", 7) == 0);
+}
+
 /* Moves the options without a value that precede the path to the end. */
 static void put_path_first(char **words, int n)
 {
@@ -103,20 +136,24 @@ static void put_path_first(char **words, int n)
 pid_t import_begin(char **words, int *n)
 {
 	bool is_verify = *n > 2 && strcmp(words[1], "verify") == 0;
-	char *convert[8] = { (char *)"meerkat-convert" }, path[4160];
+	bool is_quick = is_verify && take_flag("--quick", words, n);
+	bool is_full = !is_verify && take_flag("--full", words, n);
+	char *convert[12] = { (char *)"meerkat-convert" }, path[4160], number[16];
 	int at = is_verify ? 2 : 1, fds[2];
 	pid_t pid;
 
 	put_path_first(words + at, *n - at);
 	if (*n <= at || words[at][0] == '\0' || strncmp(words[at], "--", 2) == 0 ||
 	    (*n == 2 && strcmp(words[1], "verify") == 0)) {
-		fputs("usage: meerkatctl import PATH [ADDRESS] [--dry-run] [--sync | --update | --senders]\n"
-		      "                         [--uploads DIR] [--groups FILE]\n"
+		fputs("usage: meerkatctl import PATH [ADDRESS] [--sync [--full] | --update | --senders]\n"
+		      "                         [--dry-run] [--uploads DIR] [--groups FILE]\n"
 		      "PATH is Prosody's data folder, what another server has exported, or the database\n"
 		      "of an ejabberd or a MongooseIM: postgresql://..., mysql://..., cassandra://...,\n"
 		      "elasticsearch://... or riak://...; see meerkat-convert(1).\n"
-		      "       meerkatctl import verify PATH [ADDRESS] [--uploads DIR] [--groups FILE]\n"
-		      "compares PATH with what is here, and names each difference.\n"
+		      "       meerkatctl import verify PATH [ADDRESS] [--quick] [--uploads DIR] "
+		      "[--groups FILE]\n"
+		      "compares PATH with what is here, and names each difference. Of the archives in\n"
+		      "PostgreSQL or MySQL, --quick and --sync read only the new messages, and --full all.\n"
 		      "       meerkatctl import config FILE\n"
 		      "makes a meerkat.yml of an ejabberd.yml, a mongooseim.toml or a prosody.cfg.lua.\n",
 		      stderr);
@@ -135,8 +172,18 @@ pid_t import_begin(char **words, int *n)
 	convert[k++] = words[at];
 	if (*n > at + 1 && words[at + 1][0] != '-')
 		convert[k++] = words[at + 1];
+	uses_marks = is_sql_server(words[at]) && (is_quick || !is_verify);
+	if (uses_marks) {
+		convert[k++] = (char *)"--marks";
+		convert[k++] = (char *)(is_quick ? "quick" : is_full ? "full" : "sync");
+	}
+	if ((estimate = memfd_create("estimate", 0)) >= 0) {
+		snprintf(number, sizeof number, "%d", estimate);
+		convert[k++] = (char *)"--progress-fd";
+		convert[k++] = number;
+	}
 	memcpy(convert + k, options, sizeof options);
-	if (pipe(fds) < 0 || (pid = fork()) < 0) {
+	if ((uses_marks ? socketpair(AF_UNIX, SOCK_STREAM, 0, fds) : pipe(fds)) < 0 || (pid = fork()) < 0) {
 		perror("meerkatctl");
 		return -1;
 	}

@@ -52,6 +52,8 @@ int verify_status(const json_t *answer);
 int import_status(const json_t *answer);
 /* Asks for reports of progress, if the command has them and the caller has not said how often. */
 void progress_ask(const json_t *command, json_t *args);
+/* Settles whether the server talks to the converter of import_begin, which waits for that. */
+void marks_ask(const json_t *command, json_t *args);
 /* False if the line from the server (may be NULL) is no such report. */
 bool progress_show(const json_t *answer);
 

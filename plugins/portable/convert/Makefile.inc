@@ -18,6 +18,9 @@ meerkat_convert_SOURCES += plugins/portable/convert/groups.c plugins/portable/co
 	plugins/portable/convert/group_sources.c
 meerkat_convert_SOURCES += plugins/portable/convert/sqlite.c plugins/portable/convert/sqlite.h \
 	plugins/portable/convert/hsqldb.c plugins/portable/convert/openfire_db.c
+meerkat_convert_SOURCES += plugins/portable/convert/archives.c plugins/portable/convert/archives.h \
+	plugins/portable/convert/marks.c plugins/portable/convert/marks.h \
+	plugins/portable/convert/progress.c plugins/portable/convert/progress.h
 meerkat_convert_SOURCES += plugins/portable/convert/riak.c $(riak_client)
 meerkat_convert_SOURCES += plugins/portable/convert/holders.c
 # The readers of remote databases share their protocol code with the backends in storage/.
@@ -49,7 +52,7 @@ fuzz_programs += plugins/portable/convert/lua_fuzz
 plugins_portable_convert_lua_fuzz_SOURCES = $(portable_handle) plugins/portable/convert/lua.c \
 	plugins/portable/convert/lua_fuzz.c plugins/portable/convert/lua_value.c \
 	plugins/portable/convert/out.c plugins/portable/convert/order.c plugins/portable/convert/uploads.c \
-	plugins/portable/convert/groups.c
+	plugins/portable/convert/groups.c plugins/portable/convert/marks.c plugins/portable/convert/progress.c
 plugins_portable_convert_lua_fuzz_CPPFLAGS = $(CORE_CPPFLAGS) -I$(srcdir)
 plugins_portable_convert_lua_fuzz_CFLAGS = $(CORE_CFLAGS)
 plugins_portable_convert_lua_fuzz_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_LDFLAGS)

@@ -46,6 +46,8 @@ void put_subscription(const char *node, const char *jid, const char *state, cons
 /* Count skipped items by reason. The totals are printed on standard error at the end. */
 void out_left(const char *why);
 void out_left_many(unsigned long n, const char *why);
+/* While false, those two count nothing. */
+void out_counts_left(bool counts);
 /* Whether it can be the name of an element or an attribute. */
 bool name_ok(const char *z);
 _Noreturn void fail(const char *fmt, ...) __attribute__((format(printf, 1, 2)));
@@ -232,6 +234,7 @@ struct tables {
 	struct rows nicknames;         /* of a service: address, nickname       */
 	struct node_tables service;
 	bool is_mongooseim;            /* the ids in its archives are MongooseIM's */
+	bool deletes_retracted;        /* messages of chats, and leaves no tombstones */
 };
 #define TABLES (offsetof(struct tables, is_mongooseim) / sizeof(struct rows))
 extern struct tables tables;
@@ -253,6 +256,10 @@ const char *table_content(const char *table);
 struct mk_elem *stored_elem(struct mk_arena *a, const char *xml);
 /* A stanza from its stored bytes: XML, or an Erlang term in the external format. NULL after out_left. */
 struct mk_elem *stored_stanza(struct mk_arena *a, struct mk_str bytes);
+
+/* The message in a column of an archive. owner, peer: the addresses that ejabberd's compress_xml leaves out.
+ * NULL after out_left. */
+struct mk_elem *message_in(struct mk_arena *a, const char *column, const char *owner, const char *peer);
 
 /* ---- app_state.c: what MongooseIM keeps for apps and tenants -------------------------------------- */
 

@@ -9,6 +9,8 @@
 #include "base/version.h"
 #include "convert.h"
 #include "groups.h"
+#include "marks.h"
+#include "progress.h"
 #include "base/ban.h"
 
 static const char usage[] =
@@ -49,6 +51,11 @@ static bool take_option(int *argc, char **argv, const char *option, void (*use)(
 	return true;
 }
 
+static void use_marks(const char *how)
+{
+	marks_use = mk_streq(how, "quick") ? MARKS_QUICK : mk_streq(how, "full") ? MARKS_FULL : MARKS_SYNC;
+}
+
 int main(int argc, char **argv)
 {
 	struct stat st = { 0 };
@@ -57,6 +64,10 @@ int main(int argc, char **argv)
 		fail("--uploads needs a folder");
 	if (!take_option(&argc, argv, "--groups", groups_from_file))
 		fail("--groups needs a file");
+	/* Only `meerkatctl import` gives these. */
+	if (!take_option(&argc, argv, "--marks", use_marks) ||
+	    !take_option(&argc, argv, "--progress-fd", progress_to))
+		fail("%s needs a value", argv[argc - 1]);
 	if (argc < 2 || argc > 3 || strcmp(argv[1], "--help") == 0 || strcmp(argv[1], "-h") == 0) {
 		fputs(usage, argc == 2 ? stdout : stderr);
 		return argc == 2 ? 0 : 2;

@@ -10,7 +10,9 @@
 
 #include "xml/chars.h"
 #include "groups.h"
+#include "marks.h"
 #include "order.h"
+#include "progress.h"
 #include "base/ban.h"
 
 #define OUT_BYTES  (64u << 10)
@@ -31,7 +33,7 @@ static void write_bytes(const char *p, size_t n)
 
 		if (done < 0 && errno != EINTR) {
 			/* A reader that has stopped has said why. */
-			if (errno != EPIPE)
+			if (errno != EPIPE && errno != ECONNRESET)
 				perror("meerkat-convert: can't write");
 			exit(1);
 		}
@@ -142,7 +144,9 @@ void out_user_end(void)
 	if (account != NULL) {
 		uploads_of_account(account, host);
 		groups_of_account(account, host);
+		progress_done(PROGRESS_ACCOUNT, 1);
 	}
+	marks_put();
 	mk_portable_close(&portable);
 	MK_BUF_LIT(&text, "\n");
 	if (account_begin != UNSORTED)
@@ -175,6 +179,7 @@ void put_result(struct mk_arena *a, const char *id, int64_t wall_ms, struct mk_e
 	mk_delay_add(forwarded, MK_STR_NONE, wall_ms);
 	mk_elem_adopt(forwarded, message);
 	mk_portable_put(out, result);
+	progress_done(PROGRESS_MESSAGE, 1);
 }
 
 static struct mk_elem *person_of_node(struct mk_arena *a, const char *list, const char *node,
@@ -211,12 +216,15 @@ void put_subscription(const char *node, const char *jid, const char *state, cons
 /* ---- what was left out ------------------------------------------------------------------------ */
 
 static struct reason { struct reason *next; char *why; unsigned long n; } *reasons;
+static bool counts_left = true;
+
+void out_counts_left(bool counts) { counts_left = counts; }
 
 void out_left_many(unsigned long n, const char *why)
 {
 	struct reason **r = &reasons;
 
-	if (n == 0)
+	if (n == 0 || !counts_left)
 		return;
 	while (*r != NULL && strcmp((*r)->why, why) != 0)
 		r = &(*r)->next;

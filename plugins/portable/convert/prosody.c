@@ -5,6 +5,7 @@
 
 #include <unistd.h>
 
+#include "progress.h"
 #include "base/ban.h"
 
 static bool has_found;
@@ -20,12 +21,27 @@ static void convert_domain(struct mk_arena *a, const char *domain)
 	has_found |= prosody_pubsub_service(domain);
 }
 
+static void count_account(struct mk_arena *a, const char *name)
+{
+	(void)a, (void)name;
+	progress_expect(PROGRESS_ACCOUNT, 1);
+}
+
+static void count_accounts(struct mk_arena *a, const char *domain)
+{
+	(void)a;
+	if (*domain != '_')
+		store_each_user("accounts", count_account);
+}
+
 /* The database is open. */
 static bool convert(const char *folder, const char *uploads)
 {
 	out_source("prosody", NULL);
 	store_begin(folder);
 	prosody_uploads_begin(folder, uploads);
+	if (progress_is_wanted())
+		store_each_domain(count_accounts);
 	store_each_domain(convert_domain);
 	prosody_uploads_end();
 	store_end();

@@ -10,6 +10,8 @@
 #include <fcntl.h>
 #include <unistd.h>
 
+#include "archives.h"
+#include "marks.h"
 #include "sqlite.h"
 #include "base/ban.h"
 
@@ -144,6 +146,51 @@ void db_load_file(const char *path)
 	report_other_tables();
 }
 
+#define ITEM_COLUMNS "x.when, x.sort_id, x.store, x.key, x.with, x.type, x.value"
+
+static void insert_item(const struct rows *r)
+{
+	DB_RUN("INSERT INTO prosodyarchive VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)", r->col[3], r->col[0],
+		r->col[1], r->col[4], r->col[5], r->col[2], r->col[6], r->col[7], r->col[8]);
+}
+
+/* Moderation replaces a room's message with a tombstone. */
+static const char *moderated_item(struct mk_arena *a, const struct rows *r)
+{
+	const struct mk_elem *message = strcmp(r->col[7], "xml") == 0 ? stored_elem(a, r->col[8]) : NULL;
+	const char *id = message != NULL ? retracted_id(message) : NULL;
+
+	return id != NULL ? mk_arena_printf(a, "x.key = %s", sql_text(a, id)) : NULL;
+}
+
+/* The table also has the items of other stores, such as nodes, which change in place. */
+static void load_from_marks(bool of_archives)
+{
+	const struct archive_table t = {
+		.table = "prosodyarchive",
+		.owner = { "host", "user", "store" },
+		.key = "when",
+		.where = of_archives ? "x.store IN ('archive', 'muc_log')"
+			: "x.store NOT IN ('archive', 'muc_log')",
+		.host = "x.host",
+		.name = "x.user",
+		.values = ITEM_COLUMNS,
+		.order = "x.sort_id",
+		.has_no_marks = !of_archives,
+		.needs_marked_row = true, /* a store without rows would be looked for in the data folder */
+		.changes = moderated_item,
+	};
+	struct rows list;
+
+	for (archives_open(&list, &t); !list.is_over;) {
+		const char *host = list.col[0], *name = list.col[1];
+
+		for (struct rows *r = archive_rows(&list, host, name); rows_of(r, host, name); rows_next(r))
+			insert_item(r);
+	}
+	archives_end();
+}
+
 void db_load_rows(sql_query_fn *query)
 {
 	struct rows r = { 0 };
@@ -153,8 +200,12 @@ void db_load_rows(sql_query_fn *query)
 	     rows_next(&r))
 		DB_RUN("INSERT INTO prosody VALUES (?, ?, ?, ?, ?, ?)", r.col[0], r.col[1], r.col[2],
 			r.col[3], r.col[4], r.col[5]);
-	for (query(&r, "SELECT x.sort_id, x.host, x.user, x.store, x.key, x.when, x.with, x.type, x.value "
-	     "FROM prosodyarchive x"); !r.is_over; rows_next(&r))
-		DB_RUN("INSERT INTO prosodyarchive VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)", r.col[0], r.col[1],
-			r.col[2], r.col[3], r.col[4], r.col[5], r.col[6], r.col[7], r.col[8]);
+	if (marks_exist()) {
+		load_from_marks(true);
+		load_from_marks(false);
+		return;
+	}
+	for (query(&r, "SELECT x.host, x.user, " ITEM_COLUMNS " FROM prosodyarchive x"); !r.is_over;
+	     rows_next(&r))
+		insert_item(&r);
 }

@@ -21,6 +21,7 @@
 #include <unistd.h>
 
 #include "base/map.h"
+#include "marks.h"
 #include "base/ban.h"
 
 #define STANZA "_stanza"               /* the key of the element in an item from the database */
@@ -294,14 +295,19 @@ static unsigned read_list_rows(const char *store, const char *user, store_fn *fn
 {
 	sqlite3_stmt *s = DB_RUN("SELECT type, value, key, \"when\", \"with\" FROM prosodyarchive "
 		"WHERE host = ? AND user = ? AND store = ? ORDER BY sort_id", domain.name, user, store);
+	const bool has_mark = strcmp(store, "archive") == 0 || strcmp(store, "muc_log") == 0;
 	unsigned n = 0;
 
 	if (s == NULL)
 		return 0;
+	if (has_mark)
+		marks_open(domain.name, user);
 	for (; s != NULL; s = db_next(s)) {
 		struct mk_arena *a = mk_arena_new();
 		struct lua t = { .type = LUA_TABLE };
 
+		if (has_mark)
+			marks_note(sqlite3_column_int(s, 3), sqlite3_column_int(s, 3) * INT64_C(1000));
 		lua_add(a, &t, lua_new_text(a, "key"), lua_new_text(a, db_text(s, 2)));
 		lua_add(a, &t, lua_new_text(a, "when"),
 			(struct lua){ .type = LUA_NUMBER, .number = sqlite3_column_double(s, 3) });

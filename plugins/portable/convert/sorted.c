@@ -9,6 +9,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "progress.h"
 #include "base/ban.h"
 
 static FILE *sorting[TABLES];
@@ -26,6 +27,8 @@ void sorted_put(const struct rows *table, struct owner o, const char *order, con
 {
 	FILE *f = sorting[table - &tables.users];
 
+	progress_expect(PROGRESS_ACCOUNT, table == &tables.users);
+	progress_expect(PROGRESS_MESSAGE, table == &tables.archive || table == &tables.said);
 	put(f, o.host);
 	putc('\t', f);
 	put(f, o.name);

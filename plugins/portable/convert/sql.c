@@ -10,7 +10,10 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "archives.h"
 #include "groups.h"
+#include "marks.h"
+#include "progress.h"
 #include "sqlite.h"
 #include "base/ban.h"
 
@@ -152,6 +155,47 @@ static void query(struct rows *r, const char *select)
 	rows_run(r, database, "the database can't be read", NULL);
 }
 
+bool sql_is_pgsql(void) { return sql == &pgsql; }
+
+const char *sql_ordered(const char *expression) { return as(sql->ordered, expression); }
+
+/* Users choose these texts, so whatever could mean something in SQL is written in hexadecimal digits. */
+const char *sql_text(struct mk_arena *a, const char *text)
+{
+	struct mk_buf b = { 0 };
+
+	mk_buf_addz(&b, sql == &pgsql ? "E'" : "_utf8mb4 X'");
+	for (const unsigned char *c = (const unsigned char *)text; *c != '\0'; c++)
+		if (sql != &pgsql)
+			mk_buf_printf(&b, "%02x", *c);
+		else if (*c < 0x80)
+			mk_buf_printf(&b, "\\x%02x", *c);
+		else
+			mk_buf_addc(&b, (char)*c);
+	text = mk_arena_printf(a, "%s'", mk_buf_z(&b));
+	mk_buf_free(&b);
+	return text;
+}
+
+/* PostgreSQL overestimates how many rows are new. It would read the whole table, or compile the query. */
+void sql_query_by_index(struct rows *r, const char *select)
+{
+	const char *argv[sizeof database / sizeof *database] = { NULL };
+	FILE *to;
+
+	memcpy(argv, database, (words - 1) * sizeof *argv);
+	rows_run(r, argv, "the database can't be read", &to);
+	if (sql == &pgsql)
+		fprintf(to, "BEGIN;\nSELECT set_config(name, 'off', true) FROM pg_settings "
+			"WHERE name IN ('enable_seqscan', 'jit') \\g /dev/null\n"
+			"COPY (%s) TO STDOUT;\nCOMMIT;\n", select);
+	else
+		fprintf(to, "%s;\n", select);
+	if (fclose(to) != 0)
+		fail("%s", r->error);
+	rows_next(r);
+}
+
 static bool has(const char *column)
 {
 	size_t n = strlen(column);
@@ -205,17 +249,19 @@ static void table_open(struct rows *r, const char *table, const char *values, co
 		rows_from(r, host_of_x, "x.username", values, mk_arena_printf(forever, "%s x", table), order);
 }
 
-static bool is_empty(const char *table)
+static uint64_t count_rows(const char *table)
 {
 	struct rows r = { 0 };
-	bool is;
+	uint64_t n;
 
 	query(&r, mk_arena_printf(forever, "SELECT '', '', count(*) FROM %s", table));
-	is = strcmp(r.col[2], "0") == 0;
+	n = strtoull(r.col[2], NULL, 10);
 	while (!r.is_over)
 		rows_next(&r);
-	return is;
+	return n;
 }
+
+static bool is_empty(const char *table) { return count_rows(table) == 0; }
 
 /* " AND o.server = x.server", where there is such a column. */
 static const char *same_server(const char *other)
@@ -359,6 +405,94 @@ static void open_mongooseim_nodes(bool is_service)
 	}
 }
 
+/* ---- archives --------------------------------------------------------------------------------- */
+
+/* on: how a row finds its owner in mam_server_user, or NULL. */
+static void open_archive(struct rows *r, struct archive_table t, const char *on)
+{
+	const char *from = mk_arena_printf(forever, "%s x", t.table);
+
+	if (marks_exist()) {
+		mk_buf_printf(&asked, "FROM %s JOIN mam_server_user ", from);
+		t.join = on != NULL ? as("JOIN mam_server_user u ON %s", on) : NULL;
+		archives_open(r, &t);
+		return;
+	}
+	from = on != NULL ? joined(from, "mam_server_user u", on)
+		: mk_arena_printf(forever, "%s WHERE %s", from, t.where);
+	if (progress_is_wanted())
+		progress_expect(PROGRESS_MESSAGE, count_rows(from));
+	rows_from(r, t.host, t.name, t.values, from, t.order);
+}
+
+/* MongooseIM replaces a retracted message with a tombstone. It finds the message by its id in the archive, or
+ * by its origin id among the rows that meet the condition `of_peer`. */
+static const char *retracted_row(struct mk_arena *a, const struct rows *r, const char *of_peer)
+{
+	const struct mk_elem *message = message_in(a, r->col[3], "", "");
+	const struct mk_elem *e = message != NULL ? mk_elem_child(message, "apply-to", NULL) : NULL;
+	const char *id = e != NULL ? retracted_id(message) : NULL;
+
+	if (id == NULL || (e = mk_elem_child(e, "retract", NULL)) == NULL)
+		return NULL;
+	if (strcmp(mk_elem_xmlns(e), "urn:esl:message-retract-by-stanza-id:0") == 0)
+		return mk_arena_printf(a, "x.id = %lld", strtoll(id, NULL, 32));
+	return mk_arena_printf(a, "%s AND x.origin_id = %s", of_peer, sql_text(a, id));
+}
+
+static const char *retracted_in_chat(struct mk_arena *a, const struct rows *r)
+{
+	return retracted_row(a, r, mk_arena_printf(a, "x.remote_bare_jid = %s", sql_text(a, r->col[5])));
+}
+
+static const char *retracted_in_room(struct mk_arena *a, const struct rows *r)
+{
+	return retracted_row(a, r, mk_arena_printf(a, "x.sender_id = %lld", strtoll(r->col[6], NULL, 10)));
+}
+
+static void open_mongooseim_archives(const char *only)
+{
+	const char *message = as(sql->hex, "x.message");
+	struct archive_table t = { .table = "mam_message", .owner = { "user_id" }, .key = "id",
+		.is_numbered = true, .host = "u.server", .name = "u.user_name", .order = "x.id", .only = only,
+		.values = as("x.id, %s, x.direction, x.remote_bare_jid, x.from_jid", message),
+		.changes = has("mam_message.origin_id") ? retracted_in_chat : NULL };
+
+	if (has("mam_server_user.user_name"))
+		open_archive(&tables.archive, t, "u.id = x.user_id");
+	t.table = "mam_muc_message";
+	t.owner[0] = "room_id";
+	t.only = NULL;
+	t.values = as("x.id, %s, x.nick_name, coalesce((SELECT " JID("s.user_name", "s.server", "''")
+		" FROM mam_server_user s WHERE s.id = x.sender_id), ''), x.sender_id", message);
+	t.changes = has("mam_muc_message.origin_id") ? retracted_in_room : NULL;
+	if (has("mam_muc_message.nick_name"))
+		open_archive(&tables.said, t, "u.id = x.room_id");
+}
+
+static void open_ejabberd_archives(const char *only)
+{
+	/* With compress_xml it is no text. */
+	const char *xml = has("archive.xml:bytea") ? as(sql->hex, "x.xml") : mk_arena_printf(forever,
+		"CASE WHEN x.xml LIKE '<%%' THEN x.xml ELSE %s END", as(sql->text_hex, "x.xml"));
+	struct archive_table t = { .table = "archive", .key = "timestamp", .order = "x.timestamp, x.id",
+		.owner = { server != NULL ? server : "username", server != NULL ? "username" : NULL },
+		.where = "x.username NOT LIKE '%@%'", .host = host_of_x, .name = "x.username", .only = only,
+		.values = as("x.timestamp, %s, '', x.peer", xml) };
+
+	if (!has("archive.username"))
+		return;
+	tables.deletes_retracted = has("archive.origin_id");
+	open_archive(&tables.archive, t, NULL);
+	/* Rooms are stored under their whole address. */
+	t.where = "x.username LIKE '%@%'";
+	t.host = as(sql->host, "x.username");
+	t.name = as(sql->local, "x.username");
+	t.only = NULL;
+	t.values = as("x.timestamp, %s, coalesce(x.nick, ''), x.peer", xml);
+	open_archive(&tables.said, t, NULL);
+}
+
 /* ---- the two servers -------------------------------------------------------------------------- */
 
 static void read_ejabberd_groups(void)
@@ -373,24 +507,11 @@ static void read_ejabberd_groups(void)
 
 static void open_ejabberd(void)
 {
-	/* With compress_xml it is no text. */
-	const char *xml = has("archive.xml:bytea") ? as(sql->hex, "x.xml") : mk_arena_printf(forever,
-		"CASE WHEN x.xml LIKE '<%%' THEN x.xml ELSE %s END", as(sql->text_hex, "x.xml"));
-
 	table_open(&tables.users, "users", "x.password, x.serverkey, x.salt, x.iterationcount", NULL);
 	table_open(&tables.offline, "spool", "x.xml, ''", "x.seq");
 	table_open(&tables.prefs, "archive_prefs", "'', x.def, x.always, x.never", NULL);
 	/* The newest first, as an import takes no more than max_devices. */
 	table_open(&tables.push_devices, "push_session", "x.service, x.node, x.xml", "x.timestamp DESC");
-	/* Rooms are stored under their whole address. */
-	if (has("archive.username")) {
-		rows_from(&tables.archive, host_of_x, "x.username",
-			mk_arena_printf(forever, "x.timestamp, %s, '', x.peer", xml),
-			"archive x WHERE x.username NOT LIKE '%@%'", "x.timestamp, x.id");
-		rows_from(&tables.said, as(sql->host, "x.username"), as(sql->local, "x.username"),
-			mk_arena_printf(forever, "x.timestamp, %s, coalesce(x.nick, ''), x.peer", xml),
-			"archive x WHERE x.username LIKE '%@%'", "x.timestamp, x.id");
-	}
 	if (has("sr_group.opts") && has("sr_user.grp"))
 		read_ejabberd_groups();
 	if (has("muc_room.opts"))
@@ -489,18 +610,9 @@ static void open_mongooseim(void)
 		rows_from(&tables.suspended, "x.lserver", "x.luser", "coalesce(x.reason, '')", "blocklist x",
 			NULL);
 	table_open(&tables.offline, "offline_message", "x.packet, x.timestamp, x.expire, x.from_jid", "x.id");
-	if (has("mam_server_user.user_name")) {
-		rows_from(&tables.archive, "u.server", "u.user_name", mk_arena_printf(forever,
-			"x.id, %s, x.direction, x.remote_bare_jid, x.from_jid", as(sql->hex, "x.message")),
-			joined("mam_message x", "mam_server_user u", "u.id = x.user_id"), "x.id");
+	if (has("mam_server_user.user_name"))
 		rows_from(&tables.prefs, "u.server", "u.user_name", "x.remote_jid, x.behaviour",
 			joined("mam_config x", "mam_server_user u", "u.id = x.user_id"), NULL);
-	}
-	if (has("mam_muc_message.nick_name"))
-		rows_from(&tables.said, "u.server", "u.user_name", mk_arena_printf(forever,
-			"x.id, %s, x.nick_name, coalesce((SELECT " JID("s.user_name", "s.server", "''")
-			" FROM mam_server_user s WHERE s.id = x.sender_id), '')", as(sql->hex, "x.message")),
-			joined("mam_muc_message x", "mam_server_user u", "u.id = x.room_id"), "x.id");
 	if (has("inbox.unread_count"))
 		rows_from(&tables.inbox, "x.lserver", "x.luser", mk_arena_printf(forever,
 			"x.remote_bare_jid, %s, x.unread_count, x.timestamp, %s, %s",
@@ -569,12 +681,12 @@ static void open_signs(struct rows *r, struct mk_buf *all)
 	mk_buf_free(all);
 }
 
-/* Each minimum is the first entry of an index. Both servers write a room's row anew when the room changes. */
+/* Both servers write a room's row anew when the room changes. For min(), MariaDB would read all rows. */
 static void open_holders(void)
 {
 	const char *user = as("%s h, x.username u", host_of_x), *box = "x.server h, x.user_name u";
-	const char *oldest = mk_arena_printf(forever, "coalesce((SELECT min(m.timestamp) FROM archive m "
-		"WHERE m.username = %%s%s), 0)", same_server("m"));
+	const char *oldest = mk_arena_printf(forever, "coalesce((SELECT m.timestamp FROM archive m "
+		"WHERE m.username = %%s%s ORDER BY m.timestamp LIMIT 1), 0)", same_server("m"));
 	struct mk_buf accounts = { 0 }, rooms = { 0 };
 
 	add_sign(&accounts, "users.created_at", user, MK_PORTABLE_CREATED, as(sql->instant, "x.created_at"),
@@ -582,7 +694,7 @@ static void open_holders(void)
 	add_sign(&accounts, "archive.username", user, MK_PORTABLE_OLDEST, as(oldest, "x.username"), "users");
 	add_sign(&accounts, "mam_server_user.id", box, MK_PORTABLE_ARCHIVE, "x.id", "mam_server_user");
 	add_sign(&accounts, "mam_message.user_id", box, MK_PORTABLE_OLDEST,
-		"coalesce((SELECT min(m.id) FROM mam_message m WHERE m.user_id = x.id), 0)",
+		"coalesce((SELECT m.id FROM mam_message m WHERE m.user_id = x.id ORDER BY m.id LIMIT 1), 0)",
 		"mam_server_user");
 	open_signs(&holders_of_accounts, &accounts);
 	add_sign(&rooms, "muc_light_rooms.id", "x.lserver h, x.luser u", MK_PORTABLE_CREATED, "x.id",
@@ -591,7 +703,8 @@ static void open_holders(void)
 		"muc_rooms");
 	add_sign(&rooms, "mam_server_user.id", box, MK_PORTABLE_ARCHIVE, "x.id", "mam_server_user");
 	add_sign(&rooms, "mam_muc_message.room_id", box, MK_PORTABLE_OLDEST,
-		"coalesce((SELECT min(m.id) FROM mam_muc_message m WHERE m.room_id = x.id), 0)",
+		"coalesce((SELECT m.id FROM mam_muc_message m WHERE m.room_id = x.id "
+		"ORDER BY m.id LIMIT 1), 0)",
 		"mam_server_user");
 	add_sign(&rooms, "muc_room.created_at", "x.host h, x.name u", MK_PORTABLE_REVISION,
 		as(sql->instant, "x.created_at"), "muc_room");
@@ -636,12 +749,6 @@ static void tell_unread(void)
 	mk_buf_free(&counts);
 	mk_buf_free(&passed_over);
 	mk_buf_free(&asked);
-}
-
-static void query_prosody(struct rows *r, const char *select)
-{
-	mk_buf_printf(&asked, "%s ", select);
-	query(r, select);
 }
 
 /* Copies a table into the temporary database, unless it is there. Each database has its own letter case. */
@@ -704,6 +811,9 @@ static const char *source_name(void)
 static void convert_database(const char *domain)
 {
 	look();
+	const char *source = source_name();
+
+	marks_begin(source);
 	if (strcasestr(columns, "\nofUser.username\n") != NULL) {
 		out_source("openfire", NULL);
 		if (sql != &sqlite)
@@ -714,7 +824,8 @@ static void convert_database(const char *domain)
 		return;
 	}
 	if (has("prosody.store")) {
-		convert_prosody_sql(query_prosody);
+		MK_BUF_LIT(&asked, "FROM prosody FROM prosodyarchive ");
+		convert_prosody_sql(query);
 		return;
 	}
 	tables_begin();
@@ -729,19 +840,27 @@ static void convert_database(const char *domain)
 	host_of_x = server != NULL ? mk_arena_printf(forever, "x.%s", server) : sql->nothing;
 	/* First, so that a name that changes hands meanwhile does not get its former holder's rows. */
 	open_holders();
-	out_source(source_name(), tables_lacking(forever, has_table));
+	out_source(source, tables_lacking(forever, has_table));
 	if (tables.is_mongooseim)
 		open_mongooseim();
 	else
 		open_ejabberd();
 	open_common();
+	if (progress_is_wanted())
+		progress_expect(PROGRESS_ACCOUNT, count_rows("users"));
+	if (tables.is_mongooseim)
+		open_mongooseim_archives(domain);
+	else
+		open_ejabberd_archives(domain);
 	tables_convert();
+	archives_end();
 }
 
 static void convert(const char *domain)
 {
 	convert_database(domain);
 	tell_unread();
+	marks_end();
 	sqlite_end();
 	mk_arena_free(&forever);
 }

@@ -9,7 +9,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "archives.h"
 #include "compressed.h"
+#include "marks.h"
 #include "base/ban.h"
 
 #define NS_MAM    "urn:xmpp:mam:2"
@@ -291,8 +293,7 @@ static struct mk_str from_hex(struct mk_arena *a, const char *hex)
 	return (struct mk_str){ bytes, n };
 }
 
-/* The message in a column. owner, peer: the addresses that ejabberd's compress_xml leaves out. */
-static struct mk_elem *message_in(struct mk_arena *a, const char *column, const char *owner, const char *peer)
+struct mk_elem *message_in(struct mk_arena *a, const char *column, const char *owner, const char *peer)
 {
 	struct mk_str bytes = *column == '<' ? mk_strz(column) : from_hex(a, column);
 	struct mk_buf xml = { 0 };
@@ -422,15 +423,21 @@ static void put_archive(const char *host, const char *name)
 {
 	struct mk_arena *a = mk_arena_new();
 	const char *owner = mk_arena_printf(a, "%s@%s", name, host);
+	struct mk_elem *archive = mk_elem_new(a, "archive", NS_PIE "#mam");
 	bool is_open = false;
 
-	for (struct rows *r = &tables.archive; rows_of(r, host, name); rows_next(r)) {
+	if (tables.deletes_retracted)
+		mk_elem_set(archive, "meerkat-deletes-retracted", "true");
+	marks_open(host, name);
+	for (struct rows *r = archive_rows(&tables.archive, host, name); rows_of(r, host, name);
+	     rows_next(r)) {
 		struct mk_arena *row = mk_arena_new();
+		marks_note(number_of(r->col[2]), ms_of(r->col[2]));
 		struct mk_elem *e = message_in(row, r->col[3], owner, r->col[5]);
 		if (e != NULL && *r->col[4] != '\0')
 			add_addresses(row, e, r, owner);
 		if (e != NULL && !is_open)
-			mk_portable_open(out, mk_elem_new(a, "archive", NS_PIE "#mam"));
+			mk_portable_open(out, archive);
 		is_open = is_open || e != NULL;
 		if (e != NULL)
 			put_result(row, archive_id(row, r->col[2]), ms_of(r->col[2]), e);
@@ -561,8 +568,10 @@ static void put_options(struct mk_arena *a, const struct term *options)
 static void put_said(const char *host, const char *name)
 {
 	put_markers(&tables.room_markers, host, name);
-	for (struct rows *r = &tables.said; rows_of(r, host, name); rows_next(r)) {
+	marks_open(host, name);
+	for (struct rows *r = archive_rows(&tables.said, host, name); rows_of(r, host, name); rows_next(r)) {
 		struct mk_arena *row = mk_arena_new();
+		marks_note(number_of(r->col[2]), ms_of(r->col[2]));
 		struct mk_elem *e = message_in(row, r->col[3], mk_arena_printf(row, "%s@%s", name, host),
 			r->col[5]);
 		if (e != NULL)
