@@ -9,7 +9,7 @@ import itertools
 import pytest
 
 import mk
-from mk import database
+from mk import database, mariadb
 from mk.backends import findings, until
 from mk.database import KIND
 from mk.nodes import Nodes
@@ -174,11 +174,12 @@ def test_the_search_for_a_writable_host_goes_on(pair, site):
 def test_the_last_primary_is_not_read_once_it_replicates(db, site):
     s = site()
     if KIND == "mysql":
-        db.sql("CHANGE MASTER TO master_host = '127.0.0.1', master_port = %d" % s.port)
-        db.sql("START SLAVE SQL_THREAD")    # which connects to nothing
+        db.sql("CHANGE REPLICATION SOURCE TO source_host = '127.0.0.1'" if mariadb.MYSQL
+               else "CHANGE MASTER TO master_host = '127.0.0.1'")
+        db.sql("START REPLICA SQL_THREAD")  # which connects to nothing
         set_read_only(db, True)
         is_refused(s, "is a replica")
-        db.sql("STOP SLAVE; RESET SLAVE ALL")
+        db.sql("STOP REPLICA; RESET REPLICA ALL")
     else:
         db.stop()
         open(db.path("data", "standby.signal"), "w").close()
