@@ -223,7 +223,8 @@ def test_a_room_loses_its_owner_options_subject_and_avatar(s, run):
         ("membersonly", "1"), ("maxusers", "7"), ("roomname", "N"), ("presencebroadcast", "moderator"))),
         "<message xmlns='jabber:client'><subject>S</subject></message>", KINDS["vcard"]))
     run(muc("first", "b", "") + muc("fresh", "b", ""), "--sync")
-    found = re.findall("<room [^>]*(?:first|fresh)@[^>]*><x [^>]*>(.*?)(?:<message[^>]*><subject/>.*?)?</room>",
+    found = re.findall("<room [^>]*(?:first|fresh)@[^>]*><x [^>]*>"
+                       "(.*?)(?:<message[^>]*><subject/>.*?)?</room>",
                        s.ctl("account", "export", "-", DOMAIN).stdout)
     assert len(found) == 2 and found[0] == found[1]
 
