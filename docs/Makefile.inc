@@ -41,6 +41,7 @@ nobase_dist_manual_DATA += docs/operate/backup.md
 nobase_dist_manual_DATA += docs/operate/console.md
 nobase_dist_manual_DATA += docs/operate/moving-away.md
 nobase_dist_manual_DATA += docs/operate/moving.md
+nobase_dist_manual_DATA += docs/operate/reused-names.md
 nobase_dist_manual_DATA += docs/operate/new-machine.md
 nobase_dist_manual_DATA += docs/operate/operate.md
 nobase_dist_manual_DATA += docs/operate/storage.md

@@ -63,6 +63,12 @@ static int has_left(struct mk_store *st, const struct mk_use *use)
 	return record.lifetime > use->uid || mk_region_is_remote(use->account);
 }
 
+/* An import stores the same time twice. */
+static bool has_real_use(const struct mk_value *row)
+{
+	return row[C_USED].as.i != 0 && row[C_USED].as.i != row[C_CREATED].as.i;
+}
+
 static bool is_due(const struct mk_use *use, const struct mk_value *old, enum mk_use_mode mode)
 {
 	if (mk_domain_type(use->account) == NULL)
@@ -70,7 +76,8 @@ static bool is_due(const struct mk_use *use, const struct mk_value *old, enum mk
 	if (old == NULL)
 		return mode != MK_USE_IF_KNOWN;
 	return mode != MK_USE_IF_UNKNOWN &&
-		old[C_USED].as.i / MK_ACTIVITY_DAY_MS < use->time_ms / MK_ACTIVITY_DAY_MS;
+		(old[C_USED].as.i / MK_ACTIVITY_DAY_MS < use->time_ms / MK_ACTIVITY_DAY_MS ||
+			!has_real_use(old));
 }
 
 int mk_activity_store(struct mk_store *st, const struct mk_use *uses, uint32_t n, enum mk_use_mode mode)
@@ -93,9 +100,11 @@ int mk_activity_store(struct mk_store *st, const struct mk_use *uses, uint32_t n
 			continue;
 		if (left < 0)
 			return left;
+		const int64_t created_ms = old[k].v != NULL ? old[k].v[C_CREATED].as.i : 0;
+
 		written[count] = &uses[k];
-		rows[count++] = row_new(st, uses[k].account, old[k].v != NULL ? old[k].v[C_CREATED].as.i : 0,
-			uses[k].time_ms);
+		rows[count++] = row_new(st, uses[k].account, created_ms,
+			uses[k].time_ms + (uses[k].time_ms == created_ms));
 	}
 	if (count != 0 && mk_store_put_rows(st, &mk_activity_table, rows, count) < 0)
 		return -MK_EAGAIN;
@@ -293,7 +302,7 @@ void mk_activity_created(struct mk_store *st, const struct mk_source_account *ac
 			if (accounts[k].result != 0)
 				continue;
 			rows[count++] = row_new(st, account, now_ms, is_import ? now_ms : 0);
-			*place_of(account) = mark_of(account, is_import ? MARK_USED : MARK_CREATED);
+			*place_of(account) = is_import ? 0 : mark_of(account, MARK_CREATED);
 		}
 		if (count != 0)
 			mk_store_put_rows(st, &mk_activity_table, rows, count);
@@ -317,6 +326,33 @@ int mk_account_activity(struct mk_store *st, const struct mk_jid *account, struc
 	out->created_ms = row.v[C_CREATED].as.i;
 	out->used_ms = row.v[C_USED].as.i > queued_ms ? row.v[C_USED].as.i : queued_ms;
 	return 0;
+}
+
+static bool has_queued_use(const struct mk_jid *who)
+{
+	pthread_mutex_lock(&lock);
+	bool has = find(who) != NULL;
+
+	for (struct mk_list *at = queue.next; at != &queue && !has && mk_jid_local(who).n == 0; at = at->next)
+		has = mk_str_eq(mk_jid_domain(MK_CONTAINER(at, struct entry, in_order)->use.account),
+			mk_jid_domain(who));
+	pthread_mutex_unlock(&lock);
+	return has;
+}
+
+int mk_account_was_used(struct mk_store *st, const struct mk_jid *account)
+{
+	struct mk_cursor c = { .table = &mk_activity_table,
+		.partition = mk_jid_local(account).n != 0 ? row_new(st, account, 0, 0) : NULL,
+		.domain = mk_jid_domain(account),
+		.must_finish = true };
+
+	if (has_queued_use(account))
+		return 1;
+	MK_EACH_ROW(row, st, &c)
+		if (has_real_use(row->v))
+			return 1;
+	return c.status == MK_STORE_OK ? 0 : -MK_EAGAIN;
 }
 
 /* ---- start and stop -------------------------------------------------------------------------- */

@@ -24,6 +24,21 @@ static int find(struct mk_inst *i, struct mk_store *st, const struct mk_jid *roo
 	return err < 0 || mk_portable_is_trial(p) ? err : archive_erase(i, st, room);
 }
 
+static int discard(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room, struct mk_portable *p)
+{
+	struct room *r = NULL;
+	uint64_t row;
+
+	if (mk_portable_is_trial(p))
+		return 0;
+	int err = room_read(st, room, &r, &row);
+
+	if (err == 0 && r != NULL && (err = room_write(st, r, NULL, row)) == 0)
+		room_changed(i, room, mk_uid());
+	room_unref(&r);
+	return err == 0 ? archive_erase(i, st, room) : err == -MK_ECONFLICT ? -MK_EAGAIN : err;
+}
+
 /* Each field that can be set, on top of what is stored (or NULL). */
 static struct mk_elem *configured(struct mk_inst *i, struct mk_arena *a, struct mk_elem *stored,
 	const struct mk_elem *wish, struct mk_portable *p)
@@ -231,7 +246,8 @@ int portable_start(struct mk_inst *i)
 	static const struct mk_portable_takes takes[] = { { "query", NS_CREATE, 0 }, { 0 } };
 	static const struct mk_portable_svc svc = { .size = sizeof svc,
 		.what = "settings and people of rooms", .takes = takes, .find = find, .make = make,
-		.write_room = write_room, .remove = remove_gone, .each_address = rooms_each };
+		.write_room = write_room, .remove = remove_gone, .each_address = rooms_each,
+		.discard = discard };
 	static const struct mk_portable_takes blocked[] = { { "query", NS_BLOCKING, 1 }, { 0 } };
 	static const struct mk_portable_svc of_blocked = { .size = sizeof of_blocked,
 		.what = "blocks of MUC Light", .takes = blocked, .write = write_blocked,

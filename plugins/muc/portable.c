@@ -308,6 +308,26 @@ static int find(struct mk_inst *i, struct mk_store *st, const struct mk_jid *roo
 	return r < 0 || mk_portable_is_trial(p) ? r : store_erase(i, st, room, false);
 }
 
+static int discard_room(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
+	struct mk_portable *p)
+{
+	struct mk_elem *wish = mk_elem_new(mk_store_arena(st), mk_portable_is_trial(p) ? "info" : "discard",
+		NS_OPERATOR);
+	const struct mk_elem *answer;
+
+	mk_elem_set(wish, "in-use", "true");
+	if ((answer = operator_question(i, st, room, !mk_portable_is_trial(p), wish)) == NULL)
+		return -MK_EAGAIN;
+	if (!is_error(answer))
+		return !mk_portable_is_trial(p) ? 0
+			: !mk_streq(mk_elem_attr(mk_elem_first(answer), "clients"), "0");
+	const struct mk_elem *error = mk_elem_child(answer, "error", NULL);
+
+	if (error == NULL || mk_elem_child(error, "item-not-found", NS_STANZAS) == NULL)
+		return -MK_EAGAIN;
+	return mk_portable_is_trial(p) ? 0 : store_erase(i, st, room, false);
+}
+
 /* ---- comparing ---------------------------------------------------------------------------------------- */
 
 static int write_room(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
@@ -466,8 +486,9 @@ static void discarded(struct room *r, struct mk_iq_req *q, struct room_change *c
 	(void)c;
 	if (err < 0)
 		return;
-	mk_log(r->inst, MK_INFO, "an unused room gives way to an imported one", "room=%s",
-		mk_jid_full(r->jid));
+	if (mk_elem_attr(mk_iq_payload(q), "in-use") == NULL)
+		mk_log(r->inst, MK_INFO, "an unused room gives way to an imported one", "room=%s",
+			mk_jid_full(r->jid));
 	room_destroy(r, NULL, NULL, NULL);
 	mk_iq_result(q, NULL);
 }
@@ -478,8 +499,9 @@ enum mk_verdict discard_iq(struct room *r, struct mk_iq_req *q)
 	struct room_change *c;
 	int64_t n;
 
-	if (r->seats_n != 0 || r->history_n != 0 || r->is_activity_new ||
-	    mk_parse_int(mk_strz(people), 0, UINT32_MAX, &n) < 0 || n != (int64_t)r->affils.count) {
+	if (mk_elem_attr(mk_iq_payload(q), "in-use") == NULL &&
+	    (r->seats_n != 0 || r->history_n != 0 || r->is_activity_new ||
+	     mk_parse_int(mk_strz(people), 0, UINT32_MAX, &n) < 0 || n != (int64_t)r->affils.count)) {
 		mk_iq_error(q, MK_ERR_CONFLICT, NULL);
 		return MK_DONE;
 	}
@@ -609,7 +631,8 @@ int portable_start(struct mk_inst *i)
 		{ "hats", NS_HATS, 0 }, { 0 } };
 	static const struct mk_portable_svc svc = { .size = sizeof svc,
 		.what = "settings and people of rooms", .takes = takes, .find = find, .make = make,
-		.write_room = write_room, .remove = remove_gone, .each_address = export_addresses };
+		.write_room = write_room, .remove = remove_gone, .each_address = export_addresses,
+		.discard = discard_room };
 	static const struct mk_portable_takes nicks[] = { { "nickname", MK_NS_PORTABLE_SERVICE, 0 }, { 0 } };
 	static const struct mk_portable_svc of_account = { .size = sizeof of_account,
 		.what = "registered nicknames", .takes = nicks, .write = write_nick, .read = read_nick,

@@ -12,6 +12,9 @@ modules_portable_so_SOURCES = $(portable_handle) plugins/portable/baseline.c \
 	plugins/portable/tally.c
 modules_portable_so_SOURCES += plugins/portable/limits.c plugins/portable/tenants.c
 modules_portable_so_SOURCES += plugins/portable/marks.c
+modules_portable_so_SOURCES += plugins/portable/aside.c plugins/portable/aside.h \
+	plugins/portable/aside_commands.c plugins/portable/aside_move.c plugins/portable/closing.c \
+	plugins/portable/holder.c
 modules_portable_so_CPPFLAGS = $(PLUGIN_CPPFLAGS)
 modules_portable_so_CFLAGS = $(PLUGIN_CFLAGS)
 modules_portable_so_LDFLAGS = $(PLUGIN_LINK)

@@ -1,9 +1,9 @@
 /*
  * portable/gone.c - addresses that an earlier import had, and that the source no longer has
  *
- * Accounts and rooms are only named, since a source may be a part of the old server. An outside user or a
- * service is in a document only as long as it has data, so it loses what it had. Eight bytes are kept for
- * each address of the document. On the thread that reads it.
+ * Without --close-gone, accounts and rooms are only named, since a source may be a part of the old server.
+ * An outside user or a service is in a document only as long as it has data, so it loses what it had. Eight
+ * bytes are kept for each address of the document. On the thread that reads it.
  */
 #include "import.h"
 
@@ -92,40 +92,92 @@ static bool find_room(struct mk_inst *i, const struct mk_portable_svc *s, void *
 	return false;
 }
 
-static int visit(const struct mk_jid *user, void *arg)
+/* The imported accounts and rooms of a domain, by is_room. */
+struct census {
+	struct importing *x;
+	const struct mk_jid *domain;
+	struct mk_buf gone[2];         /* for --close-gone: addresses, each with a 0 behind it */
+	uint64_t gone_n[2];
+	uint64_t n[2];
+};
+
+static int note_gone(struct census *c, const struct mk_jid *user, bool is_room)
 {
-	struct importing *x = arg;
+	struct importing *x = c->x;
 	struct asking q = { .x = x, .room = user };
 
-	if (!has(&x->seen, mk_jid_domain(user)) || has(&x->seen, mk_jid_bare(user)))
-		return 0;
-	struct mk_jid *domain = import_claim_domain(user);
-	bool is_room = domain != NULL;
 	if (is_room) {
-		parts_each(domain, find_room, &q);
-		mk_jid_unref(&domain);
-	} else {
+		parts_each(c->domain, find_room, &q);
+	} else if (!closing_has_suspended(user)) {
 		enum mk_auth_answer answer = mk_account_exists(x->st, user);
 		q.result = answer == MK_AUTH_LATER ? -MK_EAGAIN : answer != MK_AUTH_UNKNOWN;
 	}
+	c->n[is_room] += q.result > 0;
+	c->gone_n[is_room] += q.result > 0;
 	if (q.result > 0 && x->c->differs != NULL)
 		compare_report(x, user, is_room ? "rooms" : "accounts", NULL, "only here");
+	else if (q.result > 0 && x->c->closes_gone)
+		mk_buf_add(&c->gone[is_room], mk_jid_full(user), strlen(mk_jid_full(user)) + 1);
 	else if (q.result > 0)
 		tally_add(&x->tally, is_room ? "rooms" : "accounts", IMPORT_GONE, 1, user);
 	return q.result == -MK_EAGAIN || q.result == -MK_EIO ? q.result : 0;
 }
 
+/* A service whose last room is gone is not in the document. */
+static int visit(const struct mk_jid *user, void *census)
+{
+	struct census *c = census;
+	const bool is_room = mk_claim_domain(user).n != 0;
+	int r = has(&c->x->seen, mk_jid_domain(user));
+
+	if (has(&c->x->seen, mk_jid_bare(user))) {
+		c->n[is_room]++;
+		return 0;
+	}
+	if (r == 0 && is_room)
+		r = closing_is_own(c->x, c->domain, user);
+	return r > 0 ? note_gone(c, user, is_room) : r;
+}
+
+/* only: the one address to look at, or NULL. */
+static int report_domain(struct importing *x, const struct mk_jid *domain, const struct mk_jid *only)
+{
+	struct census c = { .x = x, .domain = domain };
+	int r = only != NULL ? note_gone(&c, only, mk_claim_domain(only).n != 0)
+		: baseline_each(x->st, domain, visit, &c);
+
+	for (int k = 0; k < 2; k++) {
+		for (size_t at = 0; r == 0 && at < c.gone[k].n; at += strlen(c.gone[k].p + at) + 1)
+			r = closing_address(x, domain, c.gone[k].p + at, c.gone_n[k], c.n[k]);
+		mk_buf_free(&c.gone[k]);
+	}
+	return r;
+}
+
+static int report_address(struct importing *x, const struct mk_jid *address)
+{
+	struct mk_jid *domain = import_claim_domain(address);
+	int r = domain != NULL ? 0 : mk_jid_parse(mk_jid_domain(address), &domain);
+
+	if (r == 0)
+		r = report_domain(x, domain, address);
+	mk_jid_unref(&domain);
+	return r;
+}
+
 int gone_report(struct importing *x)
 {
+	const bool is_of_one = x->c->only != NULL && mk_jid_local(x->c->only).n != 0;
 	struct seen *s = &x->seen;
 	int r = 0;
 
-	if (s->domains.n == 0 || (x->c->only != NULL && mk_jid_local(x->c->only).n != 0))
-		return 0;
-	qsort(s->hashes.p, s->hashes.n / sizeof(uint64_t), sizeof(uint64_t), by_value);
-	for (size_t k = 0; r == 0 && k < s->domains.n; k++)
+	if (is_of_one && x->begun == 0 && x->c->closes_gone)
+		r = report_address(x, x->c->only);
+	if (s->domains.n != 0)
+		qsort(s->hashes.p, s->hashes.n / sizeof(uint64_t), sizeof(uint64_t), by_value);
+	for (size_t k = 0; r == 0 && !is_of_one && k < s->domains.n; k++)
 		if ((r = compare_absent(x, s->domains.v[k])) == 0)
-			r = baseline_each(x->st, s->domains.v[k], visit, x);
+			r = report_domain(x, s->domains.v[k], NULL);
 	if (r < 0 && x->error->n == 0)
 		explain(x->error, "storage does not answer");
 	return r;

@@ -322,7 +322,22 @@ static int begin(struct storing *t)
 		compare_report(t->x, a->user, import_kind(a), NULL, "missing");
 	if (r == 0 && a->state == IS_HERE && passes_over(t->x, a))
 		return compare_pass_over(t);
-	return r == 0 && is_wanted(t->x, a) ? compare_begin(t) : r;
+	if (r == 0 && is_wanted(t->x, a))
+		r = compare_begin(t);
+	return r == 0 && is_wanted(t->x, a) ? holder_check(t) : r;
+}
+
+/* A name that has a new holder is then as free as before the first import. */
+static int begin_with_holder(struct storing *t)
+{
+	const int r = begin(t);
+
+	if (r <= 0)
+		return r;
+	compare_free(&t->a->comparison);
+	t->is_taken = false;
+	t->a->state = NOT_ASKED;
+	return begin(t);
 }
 
 /* With its last one. */
@@ -387,7 +402,7 @@ static void piece_run(struct mk_inst *i, struct mk_store *st, void *piece)
 
 	(void)i;
 	if (x->failed == 0 && p->a->state == NOT_ASKED)
-		t.result = begin(&t);
+		t.result = begin_with_holder(&t);
 	if (t.result == 0 && x->failed == 0 && mk_elem_first(p->all) != NULL)
 		t.result = note_running(&t);
 	if (x->c->senders && !p->a->is_claimed && x->failed == 0)
@@ -395,8 +410,10 @@ static void piece_run(struct mk_inst *i, struct mk_store *st, void *piece)
 			parts_each(p->a->domain, add_senders, &t);
 	if (!p->a->is_claimed)
 		suspension_take(p->all, &p->a->suspended);
-	if (is_wanted(x, p->a) && t.result == 0 && x->failed == 0)
+	if (is_wanted(x, p->a) && t.result == 0 && x->failed == 0) {
+		holder_note_messages(x, p->a, p->all);
 		compare_elements(&t, p->all);
+	}
 	if (p->is_last && is_wanted(x, p->a) && t.result == 0 && x->failed == 0)
 		compare_remove_gone(&t);
 	if (is_wanted(x, p->a))
@@ -713,6 +730,9 @@ static int read_user(struct importing *x, const struct mk_elem *shown)
 	struct account *a = account_new(user, x->domain);
 	mk_jid_unref(&user);
 	a->must_exist = mk_streq(mk_elem_attr(shown, MK_PORTABLE_EXISTING), "true");
+	holder_read(&a->holder, shown);
+	if (!a->must_exist)
+		closing_note_domain(x, x->domain);
 	if (!a->must_exist)
 		read_password(x, a, mk_elem_copy(a->arena, shown));
 	const char *disabled = mk_elem_attr_ns(shown, "disabled", NS_PROSODY);
@@ -750,6 +770,7 @@ static int read_room(struct importing *x, const struct mk_elem *shown)
 		struct account *a = account_new(room, domain);
 		a->is_claimed = true;
 		a->room = mk_elem_copy(a->arena, shown);
+		holder_read(&a->holder, shown);
 		a->must_exist = mk_streq(mk_elem_attr(shown, MK_PORTABLE_EXISTING), "true");
 		r = read_account(x, a);
 	}
@@ -1313,6 +1334,8 @@ int portable_import(struct mk_store *st, int fd, const struct portable_conf *c, 
 		r = read_document(x);
 	if (r == 0)
 		r = gone_report(x);
+	if (r == 0)
+		r = closing_domains(x);
 	if (r < 0 && error->n == 0)
 		explain(error, "%s", mk_document_error(x->doc));
 	if (r == -MK_EXML)
@@ -1323,6 +1346,7 @@ int portable_import(struct mk_store *st, int fd, const struct portable_conf *c, 
 	release_accounts(x);
 	tally_end(&x->tally, c->row, c->arg);
 	gone_fini(&x->seen);
+	mk_buf_free(&x->listed);
 	mk_free(x->lacks);
 	domains_free(&x->disabled);
 	domains_free(&x->planned);

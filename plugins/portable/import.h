@@ -17,6 +17,13 @@ struct seen { struct mk_buf hashes; uint64_t last_host; struct domains domains; 
 
 enum state { NOT_ASKED, IS_NEW, IS_HERE, IS_REFUSED };
 
+/* What the source says of a name's holder: digests of MK_PORTABLE_CREATED and the others, or 0. */
+struct holder {
+	uint64_t created, archive;
+	int64_t oldest_ms;             /* -1: the source does not tell          */
+	bool is_revision;              /* created is of MK_PORTABLE_REVISION    */
+};
+
 /* Also a room or a service. */
 struct account {
 	struct mk_jid *user;
@@ -35,6 +42,7 @@ struct account {
 	bool has_secret;               /* in its arena                          */
 	bool is_absent;                /* additions that the document no longer has at all */
 	bool is_cut;                   /* the document ended within it: nobody knows what it had */
+	struct holder holder;
 	/* of the thread that has a piece of it */
 	enum state state;
 	char *suspended;               /* why, which may be ""; NULL: it is not */
@@ -68,6 +76,7 @@ struct importing {
 	bool has_named_source;         /* so the document has all that the source has */
 	char *lacks;                   /* MK_PORTABLE_LACKS, or NULL            */
 	struct seen seen;
+	struct mk_buf listed;          /* closing.c: hashes of the document's domains */
 	struct domains disabled;       /* at the source and here                */
 	struct domains planned;        /* a trial has not added them            */
 	pthread_mutex_t lock;
@@ -123,6 +132,8 @@ size_t source_find_section(const struct importing *x, const struct account *a, c
 
 /* ---- limits.c ------------------------------------------------------------------------------- */
 
+/* The time of an archived or a waiting message, or of an inbox's entry; INT64_MAX if it has none. */
+int64_t import_time_of(const struct mk_elem *m);
 /* Before s reads t->e, from which it may remove messages. *expired_out: how many new ones are older than the
  * retention. 0, or a failure of storage. */
 int limits_prepare(struct mk_inst *i, const struct mk_portable_svc *s, struct storing *t,
@@ -176,6 +187,40 @@ void marks_refuse(const struct storing *t);
 /* When the archive's rows are durable, and its owner is made. */
 bool marks_are_due(const struct importing *x, const struct account *a);
 int marks_remember(struct importing *x, struct mk_store *st, struct account *a);
+
+/* ---- holder.c ------------------------------------------------------------------------------- */
+
+/* Stored keys of the baseline. NEWEST is the time of the newest message that the source has ever had. */
+enum { HOLDER_CREATED = 8, HOLDER_ARCHIVE, HOLDER_NEWEST, HOLDER_DOUBT };
+
+void holder_read(struct holder *h, const struct mk_elem *tag);
+/* After compare_begin. 1: the name has a new holder, and all of the former one is set aside; begin again. 0,
+ * or a failure of storage. It may refuse the account. */
+int holder_check(struct storing *t);
+/* For each piece, before it is compared. */
+void holder_note_messages(const struct importing *x, struct account *a, const struct mk_elem *all);
+
+/* ---- closing.c; those that return a number: 0, or an error ---------------------------------- */
+
+/* Files that name no source may be from anywhere. */
+static inline bool closing_knows_source(const struct importing *x)
+{
+	return x->has_named_source || x->c->source != NULL;
+}
+/* The document has accounts of this domain. */
+void closing_note_domain(struct importing *x, const struct mk_jid *domain);
+/* It has the <domain/>, which exists here. Enables it if --close-gone has disabled it. */
+int closing_read_domain(struct importing *x, const struct mk_jid *domain);
+/* After the whole document: names or closes the domains that are gone. An error has a line in x->error. */
+int closing_domains(struct importing *x);
+/* Closes an account or a room. gone, all: how many of that kind the domain has lost, and has imported. */
+int closing_address(struct importing *x, const struct mk_jid *domain, const char *name, uint64_t gone,
+	uint64_t all);
+/* 1 if only this source has brought the account or room. */
+int closing_is_own(struct importing *x, const struct mk_jid *domain, const struct mk_jid *address);
+bool closing_has_suspended(const struct mk_jid *user);
+/* 1 if people are in the room, or it has a message that no import has brought. */
+int room_is_used(struct mk_store *st, const struct mk_jid *domain, const struct mk_jid *room);
 
 /* ---- login.c -------------------------------------------------------------------------------- */
 

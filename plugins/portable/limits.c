@@ -20,8 +20,7 @@ struct limit {
 	uint32_t left_out;
 };
 
-/* Of an archived or an offline message; INT64_MAX if it has none. */
-static int64_t time_of(const struct mk_elem *m)
+int64_t import_time_of(const struct mk_elem *m)
 {
 	const struct mk_elem *stamped = mk_elem_is(m, "result", NULL) ? mk_elem_child(m, "forwarded", NULL)
 								      : m;
@@ -65,7 +64,7 @@ static void note_oldest(void *limit, const struct mk_archive_entry *e)
 static bool was_deleted(const struct mk_elem *m, void *limit)
 {
 	struct limit *l = limit;
-	const int64_t ms = time_of(m);
+	const int64_t ms = import_time_of(m);
 	const bool was = (l->has_quota || ms < l->expired_ms) && compare_had_time(l->t->a, ms) &&
 		(l->oldest_id == INT64_MAX || mk_uid_at(ms + 1000) < mk_uid_at(mk_uid_time(l->oldest_id)));
 
@@ -109,7 +108,7 @@ static int64_t count_expired(struct mk_inst *i, const struct mk_portable_svc *s,
 	uint32_t n = 0;
 
 	for (const struct mk_elem *m = mk_elem_first(t->e); m != NULL; m = mk_elem_next(m)) {
-		if (time_of(m) >= l->expired_ms)
+		if (import_time_of(m) >= l->expired_ms)
 			continue;
 		if (is_sync(t))
 			mk_elem_add_copy(expired, m);
@@ -133,8 +132,8 @@ static int64_t check_messages(struct mk_inst *i, const struct mk_portable_svc *s
 	if (!l.has_quota && l.expired_ms == INT64_MIN)
 		return 0;
 	for (const struct mk_elem *m = mk_elem_first(t->e); m != NULL; m = mk_elem_next(m))
-		if (is_archive(t->e) && time_of(m) != INT64_MAX)
-			compare_note_time(t->a, time_of(m));
+		if (is_archive(t->e) && import_time_of(m) != INT64_MAX)
+			compare_note_time(t->a, import_time_of(m));
 	if (is_sync(t) && is_archive(t->e) && HAS(svc, range))
 		n = leave_out_deleted(&l, archive, svc);
 	tally_add(&t->x->tally, s->what, "left out: they were deleted here", l.left_out, t->a->user);

@@ -5,6 +5,8 @@
 
 #include <sys/stat.h>
 
+#include "aside.h"
+
 #define THREADS 16                     /* their writes meet in one transaction  */
 
 struct moving {
@@ -132,6 +134,8 @@ static const struct mk_arg args_import[] = {
 	{ "update", MK_ARG_FLAG, true, "accounts that are here already get the file's data and "
 		"password, too" },
 	{ "sync", MK_ARG_FLAG, true, "accounts that an earlier import has made get what has changed since" },
+	{ "close-gone", MK_ARG_FLAG, true, "with --sync: suspend the accounts, set aside the rooms and "
+		"disable the domains that the source no longer has, unless they were used here" },
 	{ "senders", MK_ARG_FLAG, true, "only add the sender to archived messages that lack one here" },
 	PROGRESS_ARG, SOURCE_ARG, MARKS_ARG,
 	{ 0 }
@@ -152,6 +156,8 @@ static int run_import(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	conf.sends_marks = mk_cmd_flag(c, "marks");
 	if (conf.senders && (conf.sync || conf.update))
 		return mk_cmd_fail(c, -MK_EINVAL, "give --senders without --sync and --update");
+	if ((conf.closes_gone = mk_cmd_flag(c, "close-gone")) && !conf.sync)
+		return mk_cmd_fail(c, -MK_EINVAL, "give --close-gone with --sync");
 	if (conf.sync && conf.update)
 		return mk_cmd_fail(c, -MK_EINVAL, "give either --sync or --update");
 	r = portable_import(st, fd, &conf, &error);
@@ -232,8 +238,11 @@ static const struct mk_command verify_command = { .size = sizeof(struct mk_comma
 
 static int start(struct mk_inst *i)
 {
-	mk_inst_set_data(i, mk_job_pool_new("import", THREADS));
-	return 0;
+	int r = aside_start(i);
+
+	if (r == 0 && (r = aside_move_start(i)) == 0)
+		mk_inst_set_data(i, mk_job_pool_new("import", THREADS));
+	return r;
 }
 
 static void stop(struct mk_inst *i)
@@ -244,8 +253,10 @@ static void stop(struct mk_inst *i)
 }
 
 static const struct mk_command *const commands[] = { &export_command, &import_command, &verify_command,
-	&csv_command, &csv_text_command, NULL };
-static const struct mk_table *const tables[] = { &baseline_table, &marks_table, NULL };
+	&csv_command, &csv_text_command, &aside_list_command, &aside_export_command, &aside_erase_command,
+	NULL };
+static const struct mk_table *const tables[] = { &baseline_table, &marks_table, &aside_table,
+	&aside_item_table, &source_domain_table, NULL };
 
 MK_PLUGIN(portable, "portable", .flags = MK_PLUGIN_GLOBAL, .version = "1.0", .license = "BSD-2-Clause",
 	.summary = "Imports and exports accounts (XEP-0227). The server starts it by itself.",

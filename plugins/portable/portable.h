@@ -11,7 +11,7 @@
 #include <meerkat/pool.h>
 #include <meerkat/svc/portable.h>
 
-extern const struct mk_table baseline_table, marks_table;
+extern const struct mk_table baseline_table, marks_table, source_domain_table;
 extern const struct mk_command csv_command, csv_text_command;
 
 #define NOT_IMPORTED "left out: they are here already, and no import has made them; --update takes them over"
@@ -29,6 +29,7 @@ struct portable_conf {
 	bool update;                   /* also import into existing accounts */
 	bool sync;                     /* accounts that were imported get what has changed since */
 	bool sends_marks;              /* the file is a socket to meerkat-convert (marks.c) */
+	bool closes_gone;              /* with sync: what the source no longer has is closed */
 	bool senders;                  /* only mk_portable_svc.add_senders is called */
 	const char *source;            /* replaces the NAME of MK_PORTABLE_SOURCE; or NULL */
 	/* Not NULL: nothing is stored, and each difference between the document and what is here is told.

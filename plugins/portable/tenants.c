@@ -167,7 +167,9 @@ static int import_domain(struct importing *x, struct mk_arena *a, const struct m
 	if (mk_domain_type(domain) == NULL && !mk_domain_is_disabled(domain) &&
 	    !add(x, a, domain, mk_elem_attr(e, "type")))
 		return 0;
-	r = read_password(x, a, domain, e);
+	r = closing_read_domain(x, domain);
+	if (r == 0)
+		r = read_password(x, a, domain, e);
 	if (r == 0 && mk_streq(mk_elem_attr(e, "disabled"), "true"))
 		r = disable(x, domain);
 	if (r < 0 && x->error->n == 0)

@@ -6,6 +6,8 @@
  */
 #include "upload.h"
 
+#include <meerkat/account.h>
+#include <meerkat/removal.h>
 #include <meerkat/carry.h>
 #include <meerkat/rights.h>
 #include <meerkat/svc/self-service.h>
@@ -54,6 +56,24 @@ static int delete_own(struct mk_inst *i, struct mk_store *st, const char *domain
 	return r == -MK_ENOENT ? 0 : r < 0 ? r : 1;
 }
 
+/* Returns how many of n files, newest first, are of the name's present holder; or an error. An import can
+ * change the holder without an erasure. Imported files have no time, so they all count as older then. */
+static int count_own(struct mk_store *st, const struct upload_file *files, int n)
+{
+	struct mk_account_record record = { .size = sizeof record };
+	struct mk_jid *owner = NULL;
+	int64_t erased = 0;
+	int r = n > 0 ? mk_jid_make(mk_strz(files->user), mk_strz(files->domain), MK_STR_NONE, &owner) : 0;
+
+	if (owner != NULL && (r = mk_account_record(st, owner, &record)) == 0 && record.lifetime != 0)
+		r = mk_erasure_time(st, owner, &erased);
+	mk_jid_unref(&owner);
+	while (n > 0 && record.lifetime != 0 && files[n - 1].id < record.lifetime &&
+		(files[n - 1].id > 0 || erased == 0))
+		n--;
+	return r < 0 ? r : n;
+}
+
 int upload_files_answer(struct mk_inst *i, struct mk_store *st, struct mk_str domain, struct mk_str request,
 	struct mk_str *answer_out)
 {
@@ -71,7 +91,7 @@ int upload_files_answer(struct mk_inst *i, struct mk_store *st, struct mk_str do
 		n = upload_list(st, host, mk_arena_printf(a, "%s@%s", text(o, "user"), host),
 			number(o, "before"), PAGE + 1, &found);
 	mk_json_free(&o);
-	if (n < 0)
+	if (n < 0 || (found != &one && (n = count_own(st, found, n)) < 0))
 		return n;
 	o = mk_json_array();
 	for (int k = 0; k < n; k++)

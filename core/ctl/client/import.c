@@ -126,7 +126,8 @@ static void put_path_first(char **words, int n)
 		char *first = words[0];
 
 		if (strcmp(first, "--sync") != 0 && strcmp(first, "--update") != 0 &&
-		    strcmp(first, "--dry-run") != 0 && strcmp(first, "--senders") != 0)
+		    strcmp(first, "--dry-run") != 0 && strcmp(first, "--senders") != 0 &&
+		    strcmp(first, "--close-gone") != 0)
 			return;
 		memmove(words, words + 1, (size_t)(n - 1) * sizeof *words);
 		words[n - 1] = first;
@@ -147,6 +148,7 @@ pid_t import_begin(char **words, int *n)
 	    (*n == 2 && strcmp(words[1], "verify") == 0)) {
 		fputs("usage: meerkatctl import PATH [ADDRESS] [--sync [--full] | --update | --senders]\n"
 		      "                         [--dry-run] [--uploads DIR] [--groups FILE]\n"
+		      "With --sync, --close-gone closes the accounts, rooms and domains that are gone.\n"
 		      "PATH is Prosody's data folder, what another server has exported, or the database\n"
 		      "of an ejabberd or a MongooseIM: postgresql://..., mysql://..., cassandra://...,\n"
 		      "elasticsearch://... or riak://...; see meerkat-convert(1).\n"

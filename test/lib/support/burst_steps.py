@@ -32,7 +32,7 @@ LEFT_OUT = {
         "log *", "certificate reload", "trace", "check", "graphql run", "domain refresh"),
     "the site lacks what they work on": (
         "cluster *", "quarantine *", "storage accept-host", "http logout", "domain certificate",
-        "upload adopt", "upload claim", "upload remove", "upload delete-file", "push test"),
+        "upload adopt", "upload claim", "upload remove", "upload delete-file", "push test", "aside *"),
 }
 
 

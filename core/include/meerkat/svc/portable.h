@@ -110,6 +110,11 @@ struct mk_portable_svc {
 	 * has no remove says why its items stay when the source has lost them. One that has neither write,
 	 * write_room nor compare says why. Both may be NULL. */
 	const char *why_kept, *why_not_compared;
+	/* Since 1.72, beside find and make; may be NULL. Erases the room and its archive, if it exists, so
+	 * that another one can be imported at once. It leaves no tombstone, and tells only those who are in
+	 * it. A trial changes nothing, and returns 1 if there are such people. */
+	int (*discard)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
+		struct mk_portable *p);
 };
 #define MK_NS_PORTABLE_ROOM "urn:meerkat:portable:room"
 #define MK_NS_PORTABLE_SERVICE "urn:meerkat:portable:service"

@@ -117,7 +117,7 @@ COPY = "storage copy main spare"
 # The site lacks what these work on, so they may refuse.
 MAY_REFUSE = ("cluster *", "quarantine drop", "quarantine retry", "push remove", "push test", "http logout",
               "upload adopt", "upload claim", "upload remove", "upload delete-file", "invite own-create",
-              "invite own-revoke")
+              "invite own-revoke", "aside export", "aside erase")
 
 
 class Commands:

@@ -1,0 +1,346 @@
+"""--sync when the source has given a name to somebody else, and --close-gone for what it no longer has."""
+
+import contextlib
+import time
+
+import pytest
+
+import support.convert
+from mk import Account, AuthFailed, sim, text
+from mk.muc import Room
+from support.convert import MONGOOSEIM, packet
+from support.mam import query
+from support.mongooseim.servers import DOMAIN, TENANT, Converted
+from support.portable import PIE, rows, users
+
+database = support.convert.database  # a fixture
+ANNA, BERT = (Account(name, DOMAIN, "secret") for name in ("anna", "bert"))
+HALL, TEAM = Room("hall@conference." + DOMAIN), "team@muclight." + DOMAIN
+DAY = 86400000
+EARLIER = 1700000000000  # before any clock that tests run with
+DOUBT = "they may have a new holder, but the source does not show that clearly"
+GONE = "left as they are: they are gone at the source; 'import verify' names them"
+USED = "left open: they are gone at the source, but have been used here"
+
+
+class Site:
+    """A converted MongooseIM site, and documents as the converter writes them."""
+
+    def __init__(self, converted, connect):
+        self.converted, self.server, self.connect = converted, converted.server, connect
+        self.path = converted.folder / "site.xml"
+
+    def write(self, *inside, source="sql:one", tenants=()):
+        self.path.write_text("<server-data xmlns='%s' meerkat-source='%s'>%s<host jid='%s'>%s</host>%s"
+                             "</server-data>" % (PIE, source, "".join(
+                                 "<domain xmlns='urn:meerkat:portable:domain' jid='%s' type='tenants'/>" % t
+                                 for t in tenants), DOMAIN, "".join(inside), "".join(
+                                 "<host jid='%s'>%s%s</host>" % (t, user("tess"), user("tom"))
+                                 for t in tenants)))
+
+    def bring(self, *flags):
+        return rows(self.server.ctl_json("account", "import", str(self.path), *flags))
+
+    def verify(self):
+        return self.server.ctl("account", "verify", str(self.path), check=False)
+
+    def login(self, account):
+        return self.connect(account, server=self.converted, mechanism="PLAIN")
+
+    def aside(self):
+        return [r["address"] for r in self.server.ctl_json("aside", "list")]
+
+    def exported(self, address):
+        path = self.converted.folder / "aside.xml"
+        path.unlink(missing_ok=True)
+        self.server.ctl("aside", "export", str(path), address)
+        return path
+
+    def suspended(self):
+        return sorted(r["jid"] for r in self.server.ctl_json("account", "suspended"))
+
+    def is_enabled(self, domain):
+        return self.converted.ask("domain.domainDetails", "status", domain=domain) == {"status": "ENABLED"}
+
+
+@pytest.fixture
+def site(make_server, tmp_path, connect):
+    with contextlib.closing(Converted(tmp_path / "new", make_server(start=False))) as converted:
+        yield Site(converted, connect)
+
+
+def archive(sender, said, kind="chat"):
+    """said: texts by their time"""
+    return "<archive xmlns='urn:xmpp:pie:0#mam'>%s</archive>" % "".join(
+        "<result xmlns='urn:xmpp:mam:2' id='m%d'><forwarded xmlns='urn:xmpp:forward:0'>"
+        "<delay xmlns='urn:xmpp:delay' stamp='%s'/><message xmlns='jabber:client' type='%s' from='%s'>"
+        "<body>%s</body></message></forwarded></result>" % (
+            ms, time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(ms // 1000)), kind, sender, body)
+        for ms, body in said.items())
+
+
+def signs(said, **more):
+    return "".join(" meerkat-%s='%s'" % pair for pair in dict(more, oldest=min(said, default=0)).items())
+
+
+def user(name, said={}, inside="", password="secret", **more):
+    return "<user name='%s' password='%s'%s>%s%s</user>" % (
+        name, password, signs(said, **more), inside, archive(ANNA.jid + "/r", said))
+
+
+def roster(*jids):
+    return "<query xmlns='jabber:iq:roster'>%s</query>" % "".join(
+        "<item jid='%s' subscription='both'/>" % jid for jid in jids)
+
+
+def room(address, owner, said, **more):
+    people = ("<query xmlns='urn:xmpp:muclight:0#create'><occupants><user affiliation='owner'>%s</user>"
+              "</occupants></query>" if address == TEAM else
+              "<query xmlns='http://jabber.org/protocol/muc#admin'>"
+              "<item affiliation='owner' jid='%s'/></query>")
+    return "<room xmlns='urn:meerkat:portable:room' jid='%s'%s>%s%s</room>" % (
+        address, signs(said, **more), people % owner.jid, archive(address + "/x", said, "groupchat"))
+
+
+OLD, NEW = {EARLIER: "door code"}, {EARLIER + DAY: "welcome"}
+
+
+def reuse(site, said=OLD):
+    """Both holders have Anna as a contact."""
+    anna = user("anna", inside=roster(BERT.jid), created=1)
+    site.write(anna, user("bert", said, roster(ANNA.jid, "doctor@far.test") +
+                          "<vCard xmlns='vcard-temp'><FN>Former</FN></vCard>", created=1))
+    site.bring()
+    site.write(anna, user("bert", NEW, roster(ANNA.jid), password="another", created=2))
+
+
+def contacts(client):
+    items = client.iq("get", "<query xmlns='jabber:iq:roster'/>")[0]
+    return {i.get("jid"): i.get("subscription") for i in items}
+
+
+def test_a_new_holder_gets_nothing_of_the_former_one(site):
+    reuse(site)
+    former = site.login(BERT)
+    former.iq("set", "<query xmlns='jabber:iq:roster'><item jid='made.here@far.test'/></query>")
+    assert site.bring("--sync", "--dry-run")["former holders of names", "would be set aside"] == 1
+    assert ("accounts", "left out: they have a new holder; run --sync") in site.bring("--update")
+    assert "holder" in site.verify().stdout and site.aside() == []
+    site.bring("--sync")
+    former.expect_stream_error("policy-violation")
+    site.bring("--sync")
+    assert site.verify().returncode == 0 and site.aside() == [BERT.jid]
+    with pytest.raises(AuthFailed):
+        site.login(BERT)
+    new = site.login(Account("bert", DOMAIN, "another"))
+    assert query(new).bodies == ["welcome"] and contacts(new) == {ANNA.jid: "both"}
+    assert contacts(site.login(ANNA)) == {BERT.jid: "both"}
+    assert "door code" not in site.server.ctl("storage", "export", BERT.jid).stdout
+
+    path = site.exported(BERT.jid)
+    assert all(word in path.read_text() for word in ("Former", "doctor@far.test", "made.here@far.test"))
+    site.server.ctl("account", "import", str(path), "--update")
+    assert query(site.login(Account("bert", DOMAIN, "another"))).bodies == ["door code", "welcome"]
+
+
+def test_a_new_holder_is_not_shown_the_former_files(make_server, tmp_path):
+    s = make_server({"host_types": {"people": {"plugins": {"mam": {}, "upload": {}}}}})
+    path = tmp_path / "site.xml"
+    files = ("<files xmlns='urn:meerkat:portable:upload'><chunk path='slot/old.txt' type='text/plain' "
+             "size='1' offset='0'>eA==</chunk></files>")
+    for inside, said, number, listed in (files, OLD, 1, ["old.txt"]), ("", NEW, 2, []):
+        path.write_text(users(user("bert", said, inside, created=number), domain=s.domain))
+        s.ctl("account", "import", str(path), "--sync")
+        assert [f["name"] for f in s.ctl_json("upload", "files", "bert@" + s.domain)] == listed
+
+
+def test_the_operator_can_name_a_new_holder(site):
+    site.write(user("bert", OLD))
+    site.bring()
+    site.write(user("bert", NEW))
+    site.bring("--sync")
+    site.server.ctl("storage", "erase", BERT.jid)
+    site.bring(BERT.jid, "--update")
+    assert query(site.login(BERT)).bodies == ["welcome"]
+
+
+OUTSIDE = {"existing": "true"}
+
+
+@pytest.mark.parametrize("before, after, is_reported", [
+    ((OLD, {"created": 1}), ({**OLD, **NEW}, {"created": 2}), True),
+    ((OLD, {"created": 1, "archive": 1}), ({**OLD, **NEW}, {"created": 2, "archive": 2}), True),
+    ((OLD, {"created": 1, "archive": 1}), (NEW, {"created": 1, "archive": 2}), False),
+    ((OLD, {"archive": 1}), (NEW, {"archive": 1}), True),
+    ((OLD, {"archive": 1}), (NEW, {"archive": 2, **OUTSIDE}), False),
+], ids=["rebuilt table", "rebuilt database", "deleted archive", "no time of creation", "another source's"])
+def test_one_sign_alone_sets_nothing_aside(site, before, after, is_reported):
+    site.write(user("bert", before[0], **before[1]))
+    site.bring()
+    site.write(user("bert", after[0], **after[1]))
+    for _ in range(2):
+        assert (("archives", "left as they are: " + DOUBT) in site.bring("--sync")) == is_reported
+    assert (DOUBT in site.verify().stdout) == is_reported
+    assert query(site.login(BERT)).bodies == ["door code", "welcome"] and site.aside() == []
+    site.bring("--update")
+    assert ("archives", "left as they are: " + DOUBT) not in site.bring("--sync")
+
+
+def test_an_account_of_an_outside_source_gets_a_new_archive(make_server, tmp_path):
+    s = make_server({"host_types": {"people": {"auth": ["jwt"], "plugins": {
+        "mam": {}, "jwt": {"secret": "s" * 32, "algorithm": "HS256"}}}}})
+    path = tmp_path / "site.xml"
+    for said, number in (OLD, 1), (NEW, 2), (NEW, 2):
+        path.write_text("<server-data xmlns='%s' meerkat-source='sql:one'><host jid='%s'>%s</host>"
+                        "</server-data>" % (PIE, s.domain, user("bert", said, archive=number, **OUTSIDE)))
+        s.ctl("account", "import", str(path), "--sync")
+    has = s.ctl("mam", "messages", "bert@" + s.domain).stdout
+    assert "welcome" in has and "door code" not in has
+    assert len(s.ctl_json("aside", "list")) == 1 and s.ctl_json("account", "suspended") == []
+
+
+@pytest.mark.parametrize("address, sign", [(HALL.jid, "revision"), (TEAM, "created")])
+def test_a_new_room_gets_nothing_of_the_former_one(site, address, sign):
+    people = user("anna"), user("bert")
+    site.write(*people, room(address, ANNA, OLD, **{sign: 1}))
+    site.bring()
+    site.write(*people, room(address, BERT, NEW, **{sign: 2}))
+    assert site.bring("--sync")["former rooms of these names", "set aside"] == 1
+    site.write(*people, room(address, BERT, {**NEW, EARLIER + 2 * DAY: "later"}, **{sign: 2}))
+    site.bring("--sync")
+    assert query(site.login(BERT), to=address).bodies == ["welcome", "later"]
+    assert site.verify().returncode == 0
+    kept = site.exported(address).read_text()
+    assert "door code" in kept and ANNA.jid in kept
+
+
+@pytest.mark.parametrize("command, stay", [
+    (("mam", "purge", BERT.jid, "0", "--with", "other@far.test"), ["door code", "Former"]),
+    (("mam", "purge", BERT.jid, "0", "--with", ANNA.jid), ["Former"]),
+    (("mam", "purge", BERT.jid, "0"), ["Former"]),
+    (("storage", "erase", BERT.jid), None),
+    (("account", "unregister", BERT.jid), None),
+    (("aside", "erase", BERT.jid), None),
+], ids=lambda v: "-".join(v[:2] + v[4:]) if isinstance(v, tuple) else "")
+def test_purges_and_erasures_reach_what_is_set_aside(site, command, stay):
+    reuse(site)
+    site.bring("--sync")
+    site.server.ctl(*command)
+    if stay is None:
+        assert site.aside() == []
+    else:
+        kept = site.exported(BERT.jid).read_text()
+        assert [word for word in ("door code", "Former") if word in kept] == stay
+
+
+@pytest.mark.simulated(only=True)
+def test_what_is_set_aside_expires(make_server, tmp_path):
+    s = make_server({"host_types": {"people": {"plugins": {"mam": {"retention": "10d"}}}}})
+    path, now = tmp_path / "site.xml", int(time.time()) * 1000
+    for said, number in ({now - 9 * DAY: "older", now - DAY: "newer"}, 1), ({}, 2):
+        path.write_text(users(user("bert", said, roster(ANNA.jid), created=number), domain=s.domain))
+        s.ctl("account", "import", str(path), "--sync")
+    sim.skip(3 * 86400)
+    time.sleep(15)
+    kept = s.ctl("aside", "export", "-", "bert@" + s.domain).stdout
+    assert [word for word in ("older", "newer", ANNA.jid) if word in kept] == ["newer", ANNA.jid]
+    sim.skip(9 * 86400)
+    time.sleep(15)
+    assert s.ctl_json("aside", "list") == []
+
+
+def test_close_gone_closes_what_nobody_has_used_and_a_later_sync_opens_it(site):
+    everything = user("anna"), user("bert"), user("cleo"), room(HALL.jid, ANNA, OLD), room(TEAM, ANNA, OLD)
+    site.write(*everything, tenants=[TENANT])
+    site.bring()
+    site.login(BERT).close()
+    site.write(user("anna"))
+    assert [site.bring("--sync")[what, GONE] for what in ("accounts", "rooms", "domains")] == [2, 2, 1]
+    assert TENANT in site.verify().stdout
+    assert site.bring("--sync", "--close-gone", "--dry-run")["domains", "would be disabled"] == 1
+    assert site.is_enabled(TENANT) and site.suspended() == [] and site.aside() == []
+
+    assert site.bring("--sync", "--close-gone")["accounts", USED] == 1
+    assert not site.is_enabled(TENANT) and site.suspended() == ["cleo@" + DOMAIN]
+    assert sorted(site.aside()) == [HALL.jid, TEAM]
+    differences = site.verify().stdout.splitlines()
+    assert [line.split()[0] for line in differences if "only here" in line] == [BERT.jid]
+    site.server.ctl("account", "import", str(site.exported(HALL.jid)))
+    assert query(site.login(ANNA), to=HALL.jid).bodies == ["door code"]
+
+    site.write(*everything, tenants=[TENANT])
+    site.bring("--sync")
+    assert site.is_enabled(TENANT) and site.suspended() == []
+    assert query(site.login(ANNA), to=TEAM).bodies == ["door code"]
+
+
+def test_close_gone_leaves_a_tenant_and_rooms_that_are_in_use(site):
+    site.write(user("anna"), room(HALL.jid, ANNA, OLD), room(TEAM, ANNA, OLD), tenants=[TENANT])
+    site.bring()
+    site.login(Account("tess", TENANT, "secret")).close()
+    anna = site.login(ANNA)
+    anna.nick = "anna"
+    HALL.join(anna)
+    anna.send("<message to='%s' type='groupchat'><body>here</body></message>" % TEAM)
+    anna.until(lambda e: text(e, "body") == "here")
+    site.write(user("anna"))
+    answer = site.bring("--sync", "--close-gone")
+    assert (answer["domains", USED], answer["rooms", USED]) == (1, 2)
+    assert site.is_enabled(TENANT) and site.suspended() == [] and site.aside() == []
+
+
+def test_close_gone_leaves_what_another_source_has_brought(site):
+    site.write(user("anna"), tenants=[TENANT])
+    site.bring()
+    site.write(user("bert"), room(TEAM, BERT, OLD), source="prosody", tenants=[TENANT, "third.test"])
+    site.bring()
+    site.write(user("anna"))
+    site.bring("--sync", "--close-gone")
+    assert site.is_enabled(TENANT) and site.is_enabled("third.test")
+    assert site.suspended() == [] and site.aside() == []
+
+
+def test_close_gone_believes_no_source_that_has_lost_most(site):
+    tenants = ["t%d.test" % k for k in range(12)]
+    site.write(*(user("u%d" % k) for k in range(12)), tenants=tenants)
+    site.bring()
+    site.write(user("u0"), tenants=tenants[:1])
+    assert sorted(n for (_, result), n in site.bring("--sync", "--close-gone").items()
+                  if "may be incomplete" in result) == [11, 11]
+    site.path.write_text(site.path.read_text()[:-len("</server-data>")])
+    assert site.server.ctl("account", "import", str(site.path), "u1@" + DOMAIN, "--sync", "--close-gone",
+                           check=False).returncode != 0
+    assert site.suspended() == [] and site.is_enabled("t1.test")
+    site.write(user("u0"), tenants=tenants[:1])
+    for address in "u0@" + DOMAIN, "u1@" + DOMAIN, "t1.test":
+        site.bring(address, "--sync", "--close-gone")
+    assert site.suspended() == ["u1@" + DOMAIN]
+    assert not site.is_enabled("t1.test") and site.is_enabled("t2.test")
+
+
+@pytest.mark.outside("starts a database")
+def test_the_signs_come_from_the_database(site, database):
+    """MongooseIM deletes the messages of a removed account or room, and keeps the number of its archive."""
+    def fill(n, words):
+        message = database.bytes % packet(words, to=BERT.jid)
+        database.run_sql("""
+            INSERT INTO users VALUES ('{d}', 'bert', 'secret', NULL, '202{n}-01-01 00:00:00');
+            INSERT INTO muc_light_rooms VALUES ({n}, 'team', 'muclight.{d}', 'v');
+            INSERT INTO muc_light_occupants VALUES ({n}, 'bert', '{d}', 1);
+            INSERT INTO mam_message VALUES ({id}, 1, 'anna/r', 'anna', 'r', 'I', {m}, false);
+            INSERT INTO mam_muc_message (id, room_id, sender_id, nick_name, message)
+              VALUES ({id}, 2, 1, 'bert', {m});""".format(
+            d=DOMAIN, n=n, id=(EARLIER + n * DAY) * 256000, m=message))
+
+    database.run_sql(MONGOOSEIM.replace("BYTES", "bytea" if database.kind == "pgsql" else "blob"))
+    database.run_sql("ALTER TABLE users ADD created_at timestamp; INSERT INTO mam_server_user VALUES "
+                     "(1, '{d}', 'bert'), (2, 'muclight.{d}', 'team');".format(d=DOMAIN))
+    fill(1, "door code")
+    site.server.ctl("import", database.address())
+    database.run_sql("".join("DELETE FROM %s;" % table for table in (
+        "users", "muc_light_rooms", "muc_light_occupants", "mam_message", "mam_muc_message")))
+    fill(2, "welcome")
+    site.server.ctl("import", "--close-gone", database.address(), "--sync")
+    bert = site.login(BERT)
+    assert query(bert).bodies == query(bert, to=TEAM).bodies == ["welcome"]
+    assert sorted(site.aside()) == [BERT.jid, TEAM]
