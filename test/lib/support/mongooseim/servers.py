@@ -95,7 +95,7 @@ class Site:
 
     domain = DOMAIN
 
-    def __init__(self, folder: Path) -> None:
+    def __init__(self, folder: Path, toml: str) -> None:
         self.folder, self.web = folder, Hook()
         self.web_port = self.web.server_port
         self.locks = [Ports.take() for _ in range(3)]
@@ -104,7 +104,7 @@ class Site:
         self.cafile = str(folder / "fullchain.pem")
         (folder / "token.key").write_bytes(TOKEN_KEY)
         (folder / "provision.key").write_text(PROVISION_KEY)
-        self.toml = TOML % vars(self)
+        self.toml = toml % vars(self)
 
     def ask(self, path: str, fields: str = "", /, **args: Any) -> Any:
         """The result of an administrator's operation, or "!" and the code of its error."""
@@ -129,8 +129,8 @@ class Site:
 class Converted(Site):
     """server: a mk.Server that has not started. It keeps its own storage."""
 
-    def __init__(self, folder: Path, server: Any) -> None:
-        super().__init__(folder)
+    def __init__(self, folder: Path, server: Any, toml: str = TOML) -> None:
+        super().__init__(folder, toml)
         (folder / "mongooseim.toml").write_text(self.toml)
         made = Made(str(folder / "mongooseim.toml"))
         assert made.returncode == 0, made.stderr
@@ -143,12 +143,12 @@ class Converted(Site):
 class MongooseIM(Site):
     """kind: PgSql or MySql of support.convert."""
 
-    def __init__(self, folder: Path, kind: Any) -> None:
-        super().__init__(folder)
+    def __init__(self, folder: Path, kind: Any, toml: str = TOML) -> None:
+        super().__init__(folder, toml)
         self.database = kind(tls=(self.cafile, str(folder / "privkey.pem")))
         self.process: subprocess.Popen[bytes] | None = None
 
-    def start(self) -> None:
+    def start(self, **environment: str) -> None:
         db, etc = self.database, self.folder / "etc"
         schema, = glob.glob("%s/lib/mongooseim-*/priv/%s" % (RELEASE, db.schema))
         db.run_sql(Path(schema).read_text())
@@ -167,7 +167,8 @@ class MongooseIM(Site):
         (etc / "mongooseim.toml").write_text(self.toml + POOL % (db.kind, db.port, name))
         with open(self.folder / "output", "w") as output:
             self.process = subprocess.Popen([self.folder / "bin/mongooseim", "foreground"], stdout=output,
-                                            stderr=output, stdin=subprocess.DEVNULL)
+                                            stderr=output, stdin=subprocess.DEVNULL,
+                                            env=dict(os.environ, **environment))
         deadline = time.monotonic() + 120
         while not self.is_listening():
             assert self.process.poll() is None and time.monotonic() < deadline, (

@@ -1,0 +1,89 @@
+"""A sync ends where a fresh import would. People live at a real server, which is imported early and synced
+several times. Then they look at that Meerkat, and at another one that has imported the source only once."""
+
+import collections
+import contextlib
+import os
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from mk import others
+from support.mongooseim.servers import RELEASE, Converted
+from support.sync_histories import sources
+from support.sync_histories.life import Life
+from support.sync_histories.view import differences, look
+
+pytestmark = pytest.mark.outside("starts another XMPP server")
+FIRST, LAST = map(int, os.environ.get("MEERKAT_TEST_SEEDS", "1-6").split("-"))
+SYNCS = 3
+needs_prosody = pytest.mark.skipif(not others.PROSODY, reason="no prosody, or no unshare")
+needs_ejabberd = pytest.mark.skipif(not others.EJABBERD, reason="no ejabberd, or no unshare")
+needs_mongooseim = pytest.mark.skipif(not RELEASE, reason="no MongooseIM: set MONGOOSEIM")
+
+
+@pytest.fixture(params=[
+    pytest.param(sources.Prosody, marks=needs_prosody),
+    pytest.param(sources.Ejabberd, marks=needs_ejabberd),
+    pytest.param(sources.EjabberdSql, marks=needs_ejabberd),
+    pytest.param(sources.MongooseIM, marks=needs_mongooseim),
+    pytest.param(sources.MongooseIMJwt, marks=needs_mongooseim),
+    pytest.param(sources.MongooseIMHttp, marks=needs_mongooseim)])
+def source(request, tmp_path):
+    with contextlib.closing(request.param(tmp_path / "source")) as server:
+        server.begin()
+        yield server
+
+
+@pytest.fixture
+def meerkat(source, make_server, tmp_path):
+    """meerkat(name): where clients connect, and the server. MongooseIM's configuration is converted."""
+    def make(name):
+        if not isinstance(source, sources.MongooseIM):
+            return (make_server(),) * 2
+        site = Converted(tmp_path / name, make_server(start=False), source.template)
+        return stack.enter_context(contextlib.closing(site)), site.server
+    with contextlib.ExitStack() as stack:
+        yield make
+
+
+def test_a_sync_ends_where_a_fresh_import_would(source, meerkat, tmp_path):
+    (synced_site, synced), (fresh_site, fresh) = meerkat("synced"), meerkat("fresh")
+    lives = [Life(seed, source) for seed in range(FIRST, LAST + 1)]
+
+    def each(action):
+        with ThreadPoolExecutor(4) as pool:
+            return list(pool.map(action, lives))
+
+    def run(server, *words):
+        for life in lives:
+            life.steps.append("---- import %s" % " ".join(words))
+        done = server.ctl("import", *words, *source.data())
+        print("import", *words, "\n" + done.stdout + done.stderr)
+
+    each(Life.begin)
+    run(synced)
+    for left in reversed(range(SYNCS)):
+        # A third of the seeds have all their changes in the last sync.
+        each(lambda life: life.go_on(30 if life.seed % 3 else 0 if left else 30 * SYNCS))
+        if left:
+            run(synced, "--sync")
+    each(Life.end)
+    source.halt()
+    run(synced, "--sync", *os.environ.get("CLOSE", "").split())
+    run(fresh)
+
+    views = each(lambda life: (look(life, synced_site, synced), look(life, fresh_site, fresh)))
+    for life in lives:
+        (tmp_path / ("steps-%d" % life.seed)).write_text("\n".join(life.steps))
+    found = [line for life, pair in zip(lives, views) for line in differences(life, *pair)]
+    if found:
+        pytest.fail("\n".join(found + ["The steps are in %s." % tmp_path]), pytrace=False)
+    run(synced, "verify")
+
+    # A kind of data that looks the same to everybody has not been tested.
+    seen = collections.defaultdict(set)
+    for _, view in views:
+        for (kind, _, _), lines in view.items():
+            seen[kind].add(tuple(lines))
+    assert len(lives) < 4 or {kind for kind in seen if len(seen[kind]) == 1} <= source.lacks
