@@ -25,6 +25,8 @@ IGNORED = {"ver", "version", "queryid", "occupant-id", "label", "option", "desc"
 def render(e: Element) -> str:
     if name(e) in IGNORED:
         return ""
+    if name(e) == "retracted":
+        e.attrib.pop("stamp", None)    # a sync may give the time of the message
     attributes = "".join(" %s=%r" % a for a in sorted(e.items()) if a[0] not in IGNORED)
     return "<%s%s>%s%s</>" % (name(e), attributes, e.text or "", "".join(sorted(map(render, e))))
 
