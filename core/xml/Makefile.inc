@@ -74,3 +74,5 @@ core_xml_scan_fuzz_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_LDFLAGS)
 core_xml_scan_fuzz_LDADD = libcore.a $(CORE_LIBS)
 
 libcore_a_SOURCES += core/xml/redact.c
+libcore_a_SOURCES += core/xml/chat.c
+pkginclude_HEADERS += core/include/meerkat/chat.h
