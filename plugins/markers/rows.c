@@ -67,10 +67,16 @@ static void bounds_make(struct bounds *b, struct mk_arena *a, const struct side 
 		b->before[THREAD - PEER] = text_behind(a, s->thread);
 }
 
+static bool has_same_text(const struct mk_value *a, const struct mk_value *b, unsigned column)
+{
+	const struct mk_str x = mk_value_str(&a[column]), y = mk_value_str(&b[column]);
+
+	return x.n == 0 || y.n == 0 ? x.n == y.n : mk_str_eq(x, y);
+}
+
 static bool is_same(const struct mk_value *a, const struct mk_value *b)
 {
-	return mk_str_eq(mk_value_str(&a[SENDER]), mk_value_str(&b[SENDER])) &&
-	       mk_str_eq(mk_value_str(&a[TYPE]), mk_value_str(&b[TYPE]));
+	return has_same_text(a, b, SENDER) && has_same_text(a, b, TYPE);
 }
 
 /* ---- the limit ---------------------------------------------------------------------------- */
@@ -115,8 +121,7 @@ static int by_worth(const void *a, const void *b)
 
 static bool is_replaced(const struct mk_value *v, const struct mk_value *next)
 {
-	return mk_str_eq(mk_value_str(&v[PEER]), mk_value_str(&next[PEER])) &&
-	       mk_str_eq(mk_value_str(&v[THREAD]), mk_value_str(&next[THREAD])) && is_same(v, next);
+	return has_same_text(v, next, PEER) && has_same_text(v, next, THREAD) && is_same(v, next);
 }
 
 /* At most `room` rows of the user, in the order of their keys. */

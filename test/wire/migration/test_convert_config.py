@@ -315,8 +315,8 @@ def test_a_default_ban_on_private_messages(config):
 
 
 @pytest.mark.parametrize("option, who", [
-    ("allow_private_messages: false", "none"), ("allowpm: moderators", "moderators"), ("allowpm: few", "none"),
-    ("allow_private_messages_from_visitors: nobody", "participants")])
+    ("allow_private_messages: false", "none"), ("allowpm: moderators", "moderators"),
+    ("allowpm: few", "none"), ("allow_private_messages_from_visitors: nobody", "participants")])
 def test_ejabberds_defaults_for_private_messages(config, option, who):
     config("ejabberd.yml", "hosts: [ a.example ]\nmodules: { mod_muc: { default_room_options: { %s } } }\n"
            % option).has("allow_pm: " + who)

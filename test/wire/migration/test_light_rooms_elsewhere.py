@@ -13,7 +13,7 @@ pytestmark = [pytest.mark.workaround("core.remote-light-rooms"), pytest.mark.sim
 @pytest.fixture
 def two_servers(network):
     def start(compatibility="mongooseim", **plugins):
-        here = network.server("here.example", plugins={"muc-light": {}})
+        network.server("here.example", plugins={"muc-light": {}})
         there = network.server("there.example", plugins=plugins)
         if compatibility:
             there.config["host_types"]["people"]["compatibility"] = compatibility
