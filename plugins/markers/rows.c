@@ -71,7 +71,7 @@ static bool has_same_text(const struct mk_value *a, const struct mk_value *b, un
 {
 	const struct mk_str x = mk_value_str(&a[column]), y = mk_value_str(&b[column]);
 
-	return x.n == 0 || y.n == 0 ? x.n == y.n : mk_str_eq(x, y);
+	return x.p == NULL || y.p == NULL ? x.n == y.n : mk_str_eq(x, y);
 }
 
 static bool is_same(const struct mk_value *a, const struct mk_value *b)
