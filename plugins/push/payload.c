@@ -31,6 +31,8 @@ static struct mk_str summary_body(const struct payload *p)
 	struct mk_str body = p->shows_body ? mk_elem_child_text(mk_stanza_elem(p->message), "body", NULL)
 		: MK_STR_NONE;
 
+	if (is_call_end(p) && p->shows_call_end)
+		return mk_strz(p->step == CALL_RETRACTED ? "Missed call" : "Call taken on another device");
 	if (is_call_end(p))
 		return MK_STR_NONE;
 	if (body.n == 0)

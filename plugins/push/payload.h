@@ -22,6 +22,7 @@ struct payload {
 	const struct mk_jid *caller;   /* if step is not CALL_NONE              */
 	bool is_call_data;             /* by `calls: hints`; step is CALL_NONE  */
 	bool is_jmi;                   /* a proposal, by a rule's action `jingle` */
+	bool shows_call_end;           /* a browser has to show every notification */
 	/* the operator's settings */
 	bool shows_sender, shows_body;
 	const char *text;              /* may be NULL                           */

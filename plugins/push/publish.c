@@ -17,6 +17,7 @@
 
 #define NS_PUBSUB  "http://jabber.org/protocol/pubsub"
 #define NS_STANZAS "urn:ietf:params:xml:ns:xmpp-stanzas"
+#define NS_WEBPUSH "urn:xmpp:webpush:0"
 #define ANSWER_MS  60000
 #define DETAIL_MAX 400                 /* bytes                                 */
 
@@ -170,11 +171,21 @@ static const char *describe_error(const struct mk_stanza *answer)
 
 static void on_answer(struct mk_inst *i, const struct mk_stanza *answer, void *data)
 {
+	/* The plugin webpush adds <retry/> or <rejected/> to its errors. */
+	const struct mk_elem *error = answer != NULL ? mk_elem_child(mk_stanza_elem(answer), "error", NULL)
+		: NULL;
+	const struct mk_elem *retry = error != NULL ? mk_elem_child(error, "retry", NS_WEBPUSH) : NULL;
+
+	if (retry != NULL)
+		mk_parse_int(mk_strz(mk_elem_attr(retry, "after-ms")), 0, INT64_MAX,
+			&((struct sent *)data)->retry_after_ms);
 	/* Without an answer the phone may have been woken, or i is stopping. */
 	if (answer == NULL)
 		sent_set(data, UNANSWERED, "the app server did not answer");
 	else if (mk_stanza_type(answer) != MK_TYPE_ERROR)
 		sent_set(data, MK_PUSH_SENT, "the app server took it");
+	else if (error != NULL && mk_elem_child(error, "rejected", NS_WEBPUSH) != NULL)
+		sent_set(data, MK_PUSH_REJECTED, describe_error(answer));
 	else
 		sent_set(data, push_is_temporary(answer) ? MK_PUSH_RETRY : push_is_over(answer) ? MK_PUSH_GONE
 			: UNCLEAR, describe_error(answer));
@@ -258,7 +269,7 @@ static struct mk_elem *request_make(struct mk_inst *i, const struct device *d, c
 static bool wants_details(const struct request *q, const struct device *d)
 {
 	struct mk_jid *service = NULL;
-	bool wants = mk_elem_child(d->enable, "details", "urn:xmpp:webpush:0") != NULL &&
+	bool wants = mk_elem_child(d->enable, "details", NS_WEBPUSH) != NULL &&
 		mk_plugin_service("webpush", q->sent->user, &service) == 0 &&
 		mk_streq(mk_jid_full(service), d->service);
 
@@ -274,7 +285,7 @@ static const struct mk_elem *request_fill(const struct request *q, struct mk_ele
 	struct payload p = *payload;
 
 	if (!q->is_for_sender && p.message != NULL && wants_details(q, d)) {
-		p.shows_sender = true;
+		p.shows_sender = p.shows_call_end = true;
 		p.shows_body = !push_is_encrypted(mk_stanza_elem(p.message));
 	}
 	if (q->is_for_sender)

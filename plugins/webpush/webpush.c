@@ -142,7 +142,21 @@ static int refuse(struct mk_inst *i, struct mk_iq_req *r, uint16_t error, const 
 	return 0;
 }
 
-/* RFC 8030 5, 7.3 */
+/* Tells the plugin push what an error's condition can't: when to try again, or not to. NULL: neither. */
+static struct mk_elem *retry_advice(struct mk_arena *a, const struct mk_http_client_response *res, int status)
+{
+	struct mk_elem *e;
+
+	if (status >= 400 && status < 500 && status != 408 && status != 429)
+		return mk_elem_new(a, "rejected", FORM_KEY);
+	if (res->retry_after_ms <= 0)
+		return NULL;
+	e = mk_elem_new(a, "retry", FORM_KEY);
+	mk_elem_set_int(e, "after-ms", res->retry_after_ms);
+	return e;
+}
+
+/* RFC 8030 5, 7.3, 8.4 */
 static void answer(struct mk_inst *i, struct mk_iq_req *r, const struct mk_http_client_response *res,
 	void *origin)
 {
@@ -164,8 +178,10 @@ static void answer(struct mk_inst *i, struct mk_iq_req *r, const struct mk_http_
 	mk_log(i, MK_WARN, "a push service did not take a notification",
 		"service=%s user=%s status=%d reason=%s",
 		(const char *)origin, mk_jid_full(mk_iq_from(r)), status, res->reason);
-	mk_iq_error(r, is_busy ? MK_ERR_RESOURCE_CONSTRAINT : res->error == -MK_ETIMEOUT
-		? MK_ERR_REMOTE_SERVER_TIMEOUT : MK_ERR_SERVICE_UNAVAILABLE, NULL);
+	mk_iq_error_with(r, is_busy ? MK_ERR_RESOURCE_CONSTRAINT : res->error == -MK_ETIMEOUT
+		? MK_ERR_REMOTE_SERVER_TIMEOUT : MK_ERR_SERVICE_UNAVAILABLE,
+		retry_advice(mk_iq_arena(r), res, status),
+		status != 0 ? mk_arena_printf(mk_iq_arena(r), "status %d", status) : NULL);
 }
 
 struct notification { struct mk_http_client_request request; char *origin; };

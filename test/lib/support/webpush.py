@@ -35,6 +35,7 @@ class PushService:
 
     def __init__(self, folder):
         self.got, self.status, self.peers = queue.Queue(), 201, set()
+        self.headers = {}
         self.go_on = threading.Event()         # for requests to /slow
         service = self
 
@@ -43,7 +44,7 @@ class PushService:
 
             def do_POST(self):
                 body = self.rfile.read(int(self.headers["Content-Length"]))
-                status = service.status
+                status, headers = service.status, service.headers
                 service.peers.add(self.client_address)
                 service.got.put((self.path, self.headers, body))
                 if self.path == "/slow":
@@ -51,6 +52,8 @@ class PushService:
                 time.sleep(0.02)
                 self.answered += 1
                 self.send_response(status)
+                for header in headers.items():
+                    self.send_header(*header)
                 if self.answered == 5:
                     self.send_header("Connection", "close")
                 self.send_header("Content-Length", "0")

@@ -1,6 +1,7 @@
 """Web Push (RFC 8030, 8291, 8292): the server's own app server for browsers, as XEP-0357 has them.
 The push service is one of the test's, on loopback."""
 
+import contextlib
 import json
 import os
 import time
@@ -9,11 +10,13 @@ import pytest
 
 import mk
 from mk import child, name, text
+from mk.backends import until
 from mk.xml import children, to_str
 
 crypto = pytest.importorskip("cryptography.hazmat.primitives.asymmetric.ec")
 from cryptography.hazmat.primitives import hashes  # noqa: E402
 from cryptography.hazmat.primitives.asymmetric.utils import encode_dss_signature  # noqa: E402
+from support import push_calls  # noqa: E402
 from support.webpush import Browser, PushService, b64, unb64  # noqa: E402
 
 NS = "urn:xmpp:push:0"
@@ -23,9 +26,9 @@ pytestmark = pytest.mark.skipif(not os.path.exists(os.path.join(mk.server.BUILD,
                                 reason="built without libcurl")
 
 
-def with_webpush(service, **settings):
+def with_webpush(service, retries=0, **settings):
     return mk.Server({"host_types": {"people": {"plugins": {
-        "push": {"retries": 0}, "webpush": dict({"ca_file": service.cafile}, **settings)}}}}).start()
+        "push": {"retries": retries}, "webpush": dict({"ca_file": service.cafile}, **settings)}}}}).start()
 
 
 @pytest.fixture(scope="module")
@@ -124,6 +127,50 @@ def test_failures_of_the_push_service_do_not_disable_a_browser(s, service, romeo
     romeo.message(account.jid, "b")
     service.take()
     assert [d["errors"] for d in s.ctl_json("push", "list", account.jid)] == [0]
+
+
+@pytest.fixture
+def retrying(tmp_path, connect):
+    """(server, service, sender, recipient), with a single retry."""
+    with contextlib.closing(PushService(str(tmp_path / "certs"))) as service, \
+            contextlib.closing(with_webpush(service, retries=1, unsafe_private_addresses=True)) as s:
+        romeo, c = (connect(s.account(), server=s, presence="") for _ in range(2))
+        c.iq("set", "<enable xmlns='%s' jid='push.meerkat.test' node='n'>%s</enable>" % (
+            NS, Browser(service).form()))
+        c.close()
+        yield s, service, romeo, c.bare
+
+
+@pytest.mark.parametrize("status", [429, 503])
+def test_a_retry_waits_as_long_as_the_service_asks(retrying, status):
+    s, service, romeo, juliet = retrying
+    service.status, service.headers = status, {"Retry-After": "4"}
+    began = time.monotonic()
+    romeo.message(juliet, "a")
+    service.take()
+    service.status, service.headers = 201, {}
+    service.take()
+    assert time.monotonic() - began >= 4
+
+
+def test_a_refused_request_is_not_repeated_and_the_browser_stays(retrying):
+    s, service, romeo, juliet = retrying
+    for service.status in 400, 403, 413:
+        romeo.message(juliet, "a")
+        service.take()
+        last = f"rejected: service-unavailable, status {service.status}"
+        until(lambda: last in s.ctl("push", "why", juliet).stdout, 30)
+        assert [d["errors"] for d in s.ctl_json("push", "list", juliet)] == [0]
+
+
+@pytest.mark.parametrize("is_taken,shown", [(False, "Missed call"), (True, "Call taken on another device")])
+def test_the_end_of_a_call_says_what_has_happened(s, service, romeo, juliet, connect, is_taken, shown):
+    browser = Browser(service)
+    phone = connect(juliet(browser.form() + "<details xmlns='urn:xmpp:webpush:0'/>"), server=s, presence="")
+    push_calls.propose(romeo, phone.bare)
+    assert browser.read(service.take()[2])["last-message-body"] == "Incoming call"
+    push_calls.say(*(phone, romeo.jid, "proceed") if is_taken else (romeo, phone.bare, "retract"))
+    assert browser.read(service.take()[2]).get("last-message-body") == shown
 
 
 def test_slow_endpoints_of_one_account_delay_no_other(tmp_path, connect):
