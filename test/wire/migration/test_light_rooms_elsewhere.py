@@ -7,7 +7,7 @@ import pytest
 from mk import text, to_str
 from mk.light import Light
 
-pytestmark = [pytest.mark.workaround("core.remote-light-rooms"), pytest.mark.simulated(only=True)]
+pytestmark = pytest.mark.simulated(only=True)
 
 
 @pytest.fixture
@@ -45,6 +45,7 @@ def bodies_before_the_chat(c):
     return found
 
 
+@pytest.mark.workaround("core.remote-light-rooms")
 def test_a_member_reads_the_room(two_servers, connect):
     room, _, phone = meet(two_servers(), connect)
     assert phone.until(lambda e: text(e, "body") == "to all").get("from").startswith(room.jid)
