@@ -7,7 +7,7 @@ libcore_a_SOURCES += core/plugin/dispatch.c core/plugin/dispatch.h core/plugin/i
 libcore_a_SOURCES += core/plugin/orphan.c core/plugin/orphan.h
 libcore_a_SOURCES += core/plugin/workaround.c core/plugin/workaround.h core/plugin/workaround_table.c
 pkginclude_HEADERS += core/include/meerkat/workaround.h
-libcore_a_SOURCES += core/plugin/charges.c
+libcore_a_SOURCES += core/plugin/charges.c core/plugin/unique.c core/plugin/unique.h
 libcore_a_SOURCES += core/plugin/drop.h
 EXTRA_DIST += core/plugin/README.md
 

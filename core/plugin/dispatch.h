@@ -11,9 +11,6 @@
 #include "plugin/inst.h"
 #include "base/map.h"
 
-/* The hooks' numbers by name: MK_HOOK_stanza_in = 1, ... */
-#define MK_HOOK_ID(n, name, ev) MK_HOOK_##name = n,
-enum mk_hook { MK_HOOKS(MK_HOOK_ID, MK_HOOK_ID) };
 /* Bits of the hooks whose event is a struct mk_ev_stanza. */
 #define MK_HOOK_BIT_IF_STANZA(n, name, ev) | _Generic((ev *)0, struct mk_ev_stanza *: 1u << (n), default: 0u)
 #define MK_STANZA_HOOKS (0u MK_HOOKS(MK_HOOK_BIT_IF_STANZA, MK_HOOK_BIT_IF_STANZA))

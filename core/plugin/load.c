@@ -23,6 +23,7 @@
 #include "plugin/debugger.h"
 #include "plugin/workaround.h"
 #include "plugin/implicit.h"
+#include "plugin/unique.h"
 #include "base/ban.h"
 
 static bool name_is_fine(const char *name)
@@ -217,6 +218,11 @@ static const struct mk_plugin *load_fd(int fd, const char *name, const char *pat
 	if (!fits(p, name, path, d))
 		return NULL;
 	tell_code(h, p->name);
+	char *shared = mk_unique_find_shared(h, fd);
+	if (shared != NULL)
+		mk_diag_add(d, "%s: it uses the object %s of an earlier build or of another plugin, and not "
+			"its own; compile it with -fvisibility=hidden", path, shared);
+	mk_free(shared);
 	*handle_out = h;
 	return p;
 }

@@ -65,6 +65,56 @@ def test_a_plugin_with_tables(author, example):
     assert "3 passed" in author("make check")
 
 
+def test_a_plugin_in_cxx(author, example):
+    example("auto-reply")
+    assert "4 passed" in author("make check CXXFLAGS=-Werror")
+
+
+def test_a_reload_names_an_object_that_is_left_from_the_old_build(author, tmp_path):
+    (tmp_path / "mine.cc").write_text("""#include <meerkat/plugin.h>
+        #include <memory>
+        struct Rules { static int &count() { static int n; return n; } };
+        static int start(mk_inst *) { Rules::count() += *std::make_shared<int>(1); return 0; }
+        MK_PLUGIN(mine, "mine", .flags = MK_PLUGIN_PER_TYPE, .version = "1", .start = start)""")
+    (tmp_path / "test_mine.py").write_text("""if 1:
+        import os, shutil
+        def test_reload(start_plugin):
+            server = start_plugin("mine")
+            folder, = [d for d in server.config["server"]["plugin_dirs"] if os.path.exists(d + "/mine.so")]
+            os.replace(shutil.copy(folder + "/mine.so", folder + "/new"), folder + "/mine.so")
+            print("told:", server.ctl("plugin", "reload", "mine").stderr or "nothing")""")
+    run = "g++ -std=c++20 -shared -fPIC $($PKG_CONFIG --cflags meerkat) -o mine.so mine.cc"
+    assert "_ZZN5Rules5countEvE1n of an earlier build" in author(run + " && meerkat-test -s")
+    assert "told: nothing" in author(run + " -fvisibility=hidden && meerkat-test -s")
+
+
+needs_rust = pytest.mark.skipif(not (shutil.which("rustc") and shutil.which("bindgen")),
+                                reason="no rustc, or no bindgen")
+# Debian's compiler, if there are several.
+RUST = "make check RUSTC=$(PATH=/usr/bin:$PATH command -v rustc) RUSTFLAGS=-Dwarnings"
+
+
+@needs_rust
+def test_a_plugin_in_rust(author, example):
+    example("card-numbers")
+    assert "4 passed" in author(RUST)
+
+
+@needs_rust
+def test_a_panic_refuses_one_message(author, example, tmp_path):
+    example("card-numbers")
+    author("""sed -i 's/^fn has_card_number.*/& if text == "bad" { panic!() }/' card_numbers.rs""")
+    (tmp_path / "test_card_numbers.py").write_text("""if 1:
+        from mk import child, text
+        def test_panic(start_plugin, online):
+            alice, bob = online(start_plugin("card-numbers"), 2)
+            alice.message(bob.jid, "bad")
+            assert child(child(alice.expect("message"), "error"), "internal-server-error") is not None
+            alice.message(bob.jid, "good")
+            assert text(bob.expect("message"), "body") == "good" """)
+    assert "1 passed" in author(RUST)
+
+
 def test_a_wrong_plugin_fails_its_test(author, example):
     example("hello")
     assert "1 failed" in author("""sed -i 's/"text", c->text/"txet", c->text/' hello.c && make check""",

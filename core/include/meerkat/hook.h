@@ -250,6 +250,12 @@ struct mk_ev_room {
 	NOTIFY(21, room_left,      struct mk_ev_room)
 #define MK_HOOK_COUNT 22       /* ids start at 1                           */
 
+/* Since 1.72: the ids for mk_hook_add, such as MK_HOOK_stanza_in. C and C++ call mk_on_stanza_in instead,
+ * which checks the handler's type. */
+#define MK_HOOK_ID(n, name, ev) MK_HOOK_##name = n,
+enum mk_hook { MK_HOOKS(MK_HOOK_ID, MK_HOOK_ID) };
+#undef MK_HOOK_ID
+
 typedef void mk_any_fn(void);
 /*
  * Two kinds of handler. An inline one runs on the entity's worker and must

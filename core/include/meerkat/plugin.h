@@ -94,6 +94,21 @@ typedef const struct mk_plugin *mk_plugin_entry_fn(uint32_t core_abi);
 #endif
 
 /* id is a C name, plugin_name the name that operators write ("stanza-id"). */
+#ifdef __cplusplus             /* since 1.72; C++20 wants the members in the struct's order */
+#define MK_PLUGIN(id, plugin_name, ...)                                    \
+	extern "C" MK_API mk_plugin_entry_fn MK_PLUGIN_ENTRY(id);              \
+	const struct mk_plugin *MK_PLUGIN_ENTRY(id)(uint32_t)                  \
+	{                                                                      \
+		static const struct mk_plugin plugin = [] {                        \
+			struct mk_plugin p = { __VA_ARGS__ };                          \
+			p.magic = MK_PLUGIN_MAGIC, p.abi_major = MK_ABI_MAJOR;         \
+			p.abi_minor = MK_ABI_TARGET, p.size = sizeof p;                \
+			p.build = MK_ABI_BUILD, p.name = plugin_name;                  \
+			return p;                                                      \
+		}();                                                               \
+		return &plugin;                                                    \
+	}
+#else
 #define MK_PLUGIN(id, plugin_name, ...)                                    \
 	MK_API mk_plugin_entry_fn MK_PLUGIN_ENTRY(id);                         \
 	const struct mk_plugin *MK_PLUGIN_ENTRY(id)(uint32_t core_abi)         \
@@ -106,6 +121,7 @@ typedef const struct mk_plugin *mk_plugin_entry_fn(uint32_t core_abi);
 		(void)core_abi;                                                    \
 		return &plugin;                                                    \
 	}
+#endif
 
 MK_END_DECLS
 #endif
