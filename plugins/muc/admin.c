@@ -448,9 +448,13 @@ static enum mk_verdict admin_set(struct room *r, struct mk_iq_req *q)
 			continue;
 		bool has_affil = mk_elem_attr(e, "affiliation") != NULL;
 		bool has_role = mk_elem_attr(e, "role") != NULL;
-		if (++n > ITEMS_MAX)
-			error = MK_ERR_RESOURCE_CONSTRAINT;
-		else if (has_affil == has_role)        /* 17.4                  */
+		if (++n > ITEMS_MAX) {
+			error = MK_ERR_POLICY_VIOLATION;
+			text = mk_arena_printf(mk_iq_arena(q), "A request may have at most %d items.",
+				ITEMS_MAX);
+			break;
+		}
+		if (has_affil == has_role)             /* 17.4                  */
 			error = MK_ERR_BAD_REQUEST;
 		else if (m->max_reason != 0 &&
 		         mk_elem_child_text(e, "reason", NS_MUC_ADMIN).n > (size_t)m->max_reason)
