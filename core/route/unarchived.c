@@ -7,6 +7,7 @@
 #include <fcntl.h>
 #include <unistd.h>
 
+#include <meerkat/content.h>
 #include <meerkat/svc/archive.h>
 #include "base/file.h"
 #include "plugin/inst.h"
@@ -80,8 +81,8 @@ static bool was_archiving(const struct mk_parcel *p)
 	const struct mk_stanza *s = p->stanza;
 
 	return before_crash != NULL && p->dest.domain != NULL && mk_stanza_uid(s) < first_id &&
-	       mk_stanza_storable(s) && s->type != MK_TYPE_GROUPCHAT &&
-	       mk_elem_child(mk_stanza_elem(s), "no-permanent-store", "urn:xmpp:hints") == NULL &&
+	       s->kind == MK_MESSAGE && s->type != MK_TYPE_GROUPCHAT &&
+	       mk_message_archiving(mk_stanza_elem(s)) >= MK_ARCHIVING_MINOR &&
 	       strstr(before_crash, mk_arena_printf(mk_turn_arena(), "\n%s\n", p->dest.domain->type->name));
 }
 

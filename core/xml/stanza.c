@@ -433,6 +433,36 @@ enum mk_message_class mk_stored_message_class(const struct mk_elem *message)
 		: mk_streq(type, "headline") ? MK_TYPE_HEADLINE : MK_TYPE_CHAT);
 }
 
+static enum mk_archiving archiving_of(const struct mk_elem *message, const struct mk_elem *c)
+{
+	if ((mk_content_of(c) & ~MK_CONTENT_RECEIPT) != 0 || mk_streq(c->name, "encrypted") ||
+	    mk_elem_is(c, "markable", "urn:xmpp:chat-markers:0"))
+		return MK_ARCHIVING_CONTENT;
+	return listed_kind(c->name, mk_elem_xmlns(c)) != 0 || is_room_content(message, c) ? MK_ARCHIVING_MINOR
+		: MK_ARCHIVING_NO_CONTENT;
+}
+
+enum mk_archiving mk_message_archiving(const struct mk_elem *message)
+{
+	const char *type = mk_elem_attr(message, "type");
+	const bool is_headline = mk_streq(type, "headline");
+	enum mk_archiving found = MK_ARCHIVING_NO_CONTENT;
+
+	for (const struct mk_elem *c = mk_elem_first(message); c != NULL; c = mk_elem_next(c)) {
+		if (mk_streq(mk_elem_xmlns(c), MK_NS_HINTS)) {
+			if (mk_streq(c->name, "no-store") || mk_streq(c->name, "no-permanent-store"))
+				return MK_ARCHIVING_FORBIDDEN;
+			if (mk_streq(c->name, "store"))
+				found = MK_ARCHIVING_CONTENT;
+		} else if (found != MK_ARCHIVING_CONTENT && !is_headline) {
+			const enum mk_archiving own = archiving_of(message, c);
+
+			found = own > found ? own : found;
+		}
+	}
+	return mk_streq(type, "error") ? MK_ARCHIVING_NO_CONTENT : found;
+}
+
 /* What the server writes in an account's name is for the clients that are there: results, notices, and PEP
  * events, of which the next login gets the last anyway. */
 static bool is_servers_own(const struct mk_stanza *s)

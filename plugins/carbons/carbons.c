@@ -131,7 +131,8 @@ static bool is_content(const struct mk_stanza *s)
 {
 	if (mk_message_contains(mk_stanza_elem(s), MK_CONTENT_ANY & ~MK_CONTENT_SUBJECT))
 		return true;
-	return mk_stanza_class(s) == MK_MESSAGE_CONTENT && mk_stanza_child(s, "store", NS_HINTS) != NULL;
+	return mk_stanza_is_conversation(s) && (!mk_message_contains(mk_stanza_elem(s), MK_CONTENT_SUBJECT) ||
+	       mk_stanza_child(s, "store", NS_HINTS) != NULL);
 }
 
 static bool is_eligible(const struct mk_ev_stanza *ev, int way)
@@ -180,7 +181,7 @@ static void add_id(struct mk_inst *i, const struct mk_ev_stanza *ev, struct mk_e
 	struct mk_inst *archive;
 	const struct mk_archive_svc *svc = mk_service_get(i, "archive", 1, &archive);
 
-	if (svc == NULL || !mk_stanza_storable(ev->stanza) ||
+	if (svc == NULL || !mk_stanza_is_conversation(ev->stanza) ||
 	    (svc->size > offsetof(struct mk_archive_svc, wants_no_id) && svc->wants_no_id != NULL &&
 	     svc->wants_no_id(archive, message)))
 		return;

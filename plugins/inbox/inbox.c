@@ -84,9 +84,8 @@ static void look_at(struct look *l, const struct mk_elem *c, const struct inbox_
 		l->is_correction = true;
 	} else if (mk_elem_is(c, "reactions", NS_REACTIONS)) {
 		l->is_reaction = true;
-	} else if (mk_streq(ns, NS_HINTS)) {
-		l->has_store_hint |= mk_streq(name, "store");
-		l->is_not_kept |= mk_streq(name, "no-store") || mk_streq(name, "no-permanent-store");
+	} else if (mk_elem_is(c, "store", NS_HINTS)) {
+		l->has_store_hint = true;
 	} else if (mk_elem_is(c, "x", "http://jabber.org/protocol/muc#user")) {
 		l->is_private = mk_elem_first(c) == NULL;
 	} else if (mk_streq(name, "retract") ||
@@ -107,9 +106,9 @@ static bool counts_without_body(const struct mk_elem *message, const struct look
 /* Whether it says something that is to be seen later, or read by a marker, or retracts a message. */
 static bool is_for_inbox(struct mk_inst *i, const struct mk_stanza *s, struct look *l)
 {
-	/* What goes to a room is stored by nobody else. */
 	*l = (struct look){ .is_not_kept = mk_stanza_type(s) == MK_TYPE_HEADLINE ||
-		(mk_stanza_type(s) != MK_TYPE_GROUPCHAT && !mk_stanza_storable(s)) };
+		mk_stanza_class(s) == MK_MESSAGE_CHAT_STATE ||
+		mk_message_archiving(mk_stanza_elem(s)) < MK_ARCHIVING_MINOR };
 	if (l->is_not_kept && mk_retraction_target(mk_stanza_elem(s), NULL) == NULL)
 		return false;
 	for (const struct mk_elem *c = mk_elem_first(mk_stanza_elem(s)); c != NULL; c = mk_elem_next(c))

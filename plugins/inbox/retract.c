@@ -5,6 +5,8 @@
  */
 #include "inbox.h"
 
+#include <meerkat/content.h>
+
 struct mk_str bare_attr(const struct mk_elem *message, const char *name)
 {
 	const char *address = mk_elem_attr(message, name);
@@ -50,8 +52,7 @@ void retract_last(struct mk_arena *a, const struct mk_jid *account, struct entry
 	    !is_covered(&(struct mk_retraction){ .owner = account, .message = message, .uid = uid }, last,
 			e->id))
 		return;
-	if (mk_elem_child(message, "no-store", NS_HINTS) != NULL ||
-	    mk_elem_child(message, "no-permanent-store", NS_HINTS) != NULL) {
+	if (mk_message_archiving(message) == MK_ARCHIVING_FORBIDDEN) {
 		mk_retraction_strip(last, mk_elem_attr(message, "id"), uid);
 		e->message = mk_elem_write(a, last);
 	} else {

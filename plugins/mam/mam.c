@@ -14,6 +14,7 @@
 #include <meerkat/address_state.h>
 #include <meerkat/check.h>
 #include <meerkat/compact.h>
+#include <meerkat/content.h>
 #include <meerkat/auth.h>
 #include <meerkat/delivery.h>
 #include <meerkat/reads.h>
@@ -144,14 +145,13 @@ static bool is_archived(const struct mk_inst *i, const struct mk_stanza *s, bool
 	if (mk_workaround(i, &wa_skip_messages) &&
 	    (is_passed_on(mk_stanza_elem(s)) || is_loose_fastening(mk_stanza_elem(s))))
 		return false;
-	if (mk_stanza_child(s, "no-permanent-store", NS_HINTS) != NULL)
+	/* What one sends to a room comes back from it. */
+	if (mk_stanza_type(s) == MK_TYPE_GROUPCHAT
+		? !c->groupchat || is_in || !mk_message_contains(mk_stanza_elem(s), MK_CONTENT_SHOWN)
+		: mk_stanza_class(s) == MK_MESSAGE_CHAT_STATE)
 		return false;
-	if (mk_stanza_type(s) == MK_TYPE_GROUPCHAT)
-		/* What one sends to a room comes back from it. */
-		return c->groupchat && !is_in &&
-		       mk_elem_child(mk_stanza_elem(s), "body", "jabber:client") != NULL &&
-		       mk_elem_child(mk_stanza_elem(s), "no-store", NS_HINTS) == NULL;
-	return mk_stanza_storable(s) && is_wanted_content(i, mk_stanza_elem(s));
+	return mk_message_archiving(mk_stanza_elem(s)) >= MK_ARCHIVING_MINOR &&
+	       is_wanted_content(i, mk_stanza_elem(s));
 }
 
 /* Two accounts here whose rows can share a body. */
@@ -375,7 +375,7 @@ static enum mk_verdict on_accept(struct mk_inst *i, struct mk_ev_stanza *ev)
 		archive(i, ev, false, true);
 		return MK_DONE;
 	}
-	if (mk_stanza_storable(ev->stanza) && !mk_ev_is_redelivery(ev) && ev->from != NULL)
+	if (mk_stanza_is_conversation(ev->stanza) && !mk_ev_is_redelivery(ev) && ev->from != NULL)
 		order_accept(i, ev, is_archived(i, ev->stanza, false));
 	return MK_NEXT;
 }

@@ -7,6 +7,7 @@
 #include "light.h"
 #include "workarounds.h"
 
+#include <meerkat/content.h>
 #include <meerkat/svc/archive.h>
 #include <meerkat/svc/room-owners.h>
 #include <meerkat/svc/rooms.h>
@@ -31,8 +32,7 @@ void archive_said(struct mk_inst *i, const struct mk_ev_stanza *ev, const struct
 
 	if (retracts)
 		mk_retraction_note(NULL, &r);
-	if (svc != NULL && c->is_logged && mk_stanza_storable(s) &&
-	    mk_elem_child(mk_stanza_elem(s), "no-permanent-store", "urn:xmpp:hints") == NULL)
+	if (svc != NULL && c->is_logged && mk_message_archiving(r.message) >= MK_ARCHIVING_MINOR)
 		svc->append_sent(archive, ev, room, s, r.author, NULL, NULL);
 	else if (svc != NULL && retracts)
 		mk_retraction_postpone(NULL, &r, MK_IN_ARCHIVE);

@@ -123,8 +123,7 @@ static struct mk_stanza *as_sent(const struct mk_archive_entry *e)
 {
 	struct mk_stanza *s;
 
-	if (e->message == NULL || mk_elem_child(e->message, "body", NULL) == NULL ||
-	    mk_stanza_from_elem(e->message, &s) < 0)
+	if (e->message == NULL || !message_is_history(e->message) || mk_stanza_from_elem(e->message, &s) < 0)
 		return NULL;
 	hide_author(mk_stanza_root(s));
 	mk_stanza_set_uid(s, e->id);

@@ -407,23 +407,15 @@ static enum mk_verdict change_subject(struct room *r, struct seat *s, struct mk_
 
 /* ---- messages to all ----------------------------------------------------------------- */
 
-static bool is_to_keep(const struct mk_elem *root)
-{
-	return mk_elem_child(root, "body", NULL) != NULL &&
-	       mk_elem_child(root, "no-store", "urn:xmpp:hints") == NULL &&
-	       mk_elem_child(root, "no-permanent-store", "urn:xmpp:hints") == NULL;
-}
-
-/* A receipt needs the hint, because each occupant may send one for each message. */
 static bool is_to_archive(const struct mk_elem *root)
 {
-	if (mk_elem_child(root, "no-store", "urn:xmpp:hints") != NULL ||
-	    mk_elem_child(root, "no-permanent-store", "urn:xmpp:hints") != NULL)
-		return false;
-	return mk_message_contains(root, MK_CONTENT_ANY & ~MK_CONTENT_RECEIPT) ||
-	       mk_elem_child(root, "store", "urn:xmpp:hints") != NULL ||
-	       mk_elem_child(root, "encrypted", NULL) != NULL ||
-	       mk_elem_child(root, "markable", "urn:xmpp:chat-markers:0") != NULL;
+	return mk_message_archiving(root) == MK_ARCHIVING_CONTENT;
+}
+
+bool message_is_history(const struct mk_elem *root)
+{
+	return (mk_elem_child(root, "body", NULL) != NULL || mk_message_contains(root, MK_CONTENT_SHOWN)) &&
+	       mk_message_archiving(root) != MK_ARCHIVING_FORBIDDEN;
 }
 
 bool message_is_lasting(const struct mk_stanza *s)
@@ -496,14 +488,15 @@ void message_publish(struct room *r, const struct seat *s, const struct mk_ev_st
 	struct mk_stanza *st)
 {
 	const struct mk_elem *root = mk_stanza_elem(st);
+	const bool is_history = message_is_history(root), is_archived = is_to_archive(root);
 
 	mk_metric_add(r->inst, MESSAGES, 1);
 	notices_send(r, ev, s->jid, st);
 	room_send(r, st, TO_ALL);
-	if (is_to_keep(root))
+	if (is_history)
 		history_add(r, st, mk_stanza_time(st), source);
-	replica_message(r, is_to_archive(root) ? s : NULL, source, st, is_to_keep(root));
-	if (is_to_archive(root) && r->is_known_archived)
+	replica_message(r, is_archived ? s : NULL, source, st, is_history);
+	if (is_archived && r->is_known_archived)
 		archive_add(r, ev, s, st);
 	watch_said(r, s, st);
 }

@@ -472,6 +472,8 @@ void message_publish(struct room *r, const struct seat *s, const struct mk_ev_st
 #define JOIN_FIRST_TEXT "Join the room first."
 /* Of a message to all: whether a client that missed it needs it. */
 bool message_is_lasting(const struct mk_stanza *s);
+/* Whether those who enter later get it. */
+bool message_is_history(const struct mk_elem *root);
 /* To a seat that has just entered: the history it asked for (join may be NULL), then
  * the subject. */
 void history_send(struct room *r, struct seat *s, const struct mk_elem *join);

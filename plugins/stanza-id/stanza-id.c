@@ -8,6 +8,7 @@
  * it as its key.
  */
 #include <meerkat/compact.h>
+#include <meerkat/content.h>
 #include <meerkat/plugin.h>
 #include <meerkat/sid.h>
 
@@ -111,7 +112,7 @@ static enum mk_verdict on_deliver(struct mk_inst *i, struct mk_ev_stanza *ev)
 		return MK_NEXT;
 	strip(i, ev, ev->to);
 	/* What rooms send has an id of the user's if it is in his archive: that one gives it. */
-	if (!mk_stanza_storable(ev->stanza) || mk_stanza_type(ev->stanza) == MK_TYPE_GROUPCHAT)
+	if (mk_stanza_type(ev->stanza) == MK_TYPE_GROUPCHAT || !mk_stanza_is_conversation(ev->stanza))
 		return MK_NEXT;
 	mk_ev_add_id(ev, ev->to, mk_stanza_uid(ev->stanza));
 	mk_metric_add(i, ADDED, 1);

@@ -21,6 +21,8 @@ enum mk_content {
 	/* A marker, reaction, correction, retraction, direct invitation or step of a call. */
 	MK_CONTENT_OTHER = 0x40,
 	MK_CONTENT_ANY = 0xffff,
+	/* Since 1.72: what apps show as a message of its own. */
+	MK_CONTENT_SHOWN = MK_CONTENT_BODY | MK_CONTENT_ENCRYPTED | MK_CONTENT_FILE,
 };
 
 /* The kind of a message's child, or 0. */
@@ -33,6 +35,7 @@ MK_API bool mk_content_is_metadata(const struct mk_elem *child);
 
 /*
  * Since 1.71. Hints, settings and a user's preferences can give a message less than its class allows.
+ * mk_message_archiving has the exact rule for archives.
  *
  *	class       journal, offline storage   stanza id, archive, inbox   if no client takes it
  *	TRANSIENT   no                         no                          an error, as RFC 6121 8.5 says
@@ -62,6 +65,28 @@ static inline bool mk_stanza_may_wait(const struct mk_stanza *s)
 static inline bool mk_stanza_outlives_session(const struct mk_stanza *s)
 {
 	return mk_stanza_may_wait(s) || mk_stanza_is_refusal(s);
+}
+
+/* Since 1.72: whether archives take a message. Settings and preferences can still leave it out. */
+enum mk_archiving {
+	MK_ARCHIVING_FORBIDDEN,        /* by <no-store/> or <no-permanent-store/> */
+	MK_ARCHIVING_NO_CONTENT,
+	/* A receipt or a room's notice. A MUC room leaves these out, since each occupant may send a receipt
+	 * for each message. */
+	MK_ARCHIVING_MINOR,
+	/* One of the other kinds, <store/>, <markable/>, or <encrypted/> of any namespace. */
+	MK_ARCHIVING_CONTENT,
+};
+MK_API enum mk_archiving mk_message_archiving(const struct mk_elem *message);
+
+/* Since 1.72: whether the message is one of an account's conversation, and so has an id (XEP-0359). */
+static inline bool mk_stanza_is_conversation(const struct mk_stanza *s)
+{
+	const enum mk_message_class found = mk_stanza_class(s);
+
+	return found == MK_MESSAGE_CONTENT ||
+	       (found != MK_MESSAGE_CHAT_STATE && mk_stanza_type(s) != MK_TYPE_GROUPCHAT &&
+	        mk_message_archiving(mk_stanza_elem(s)) == MK_ARCHIVING_CONTENT);
 }
 
 MK_END_DECLS
