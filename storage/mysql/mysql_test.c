@@ -328,7 +328,8 @@ static void test_words_are_found_in_other_alphabets(void **state)
 /* ---- servers that go, stop, refuse -------------------------------------------------- */
 
 /* A put that waits for the lock of an administrator, whose connection this is. */
-#define WAITING "FROM information_schema.processlist WHERE info LIKE 'INSERT%%'"
+/* A killed connection stays in the list for a moment. */
+#define WAITING "FROM information_schema.processlist WHERE info LIKE 'INSERT%%' AND command <> 'Killed'"
 static MYSQL *put_behind_lock(pthread_t *t, struct one_put *x)
 {
 	mk_usec until = mk_now_usec() + 20 * 1000000;

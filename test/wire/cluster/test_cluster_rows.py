@@ -4,8 +4,11 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+import mk
 from mk import child, database, inbox, name
 from mk.nodes import Nodes, where
+
+pytestmark = mk.without("events", why="an event's row is written at once, ahead of the rows that wait")
 
 
 @pytest.fixture(scope="module")
