@@ -3,9 +3,7 @@
  */
 #include "aside.h"
 
-#include <errno.h>
 #include <meerkat/copies.h>
-#include <unistd.h>
 
 #include "inner.h"
 
@@ -103,20 +101,6 @@ static int choose(struct mk_cmd *c, struct mk_store *st, struct choice *x)
 
 /* ---- aside export ---- */
 
-/* Returns 0 or an errno. */
-static int write_out(int fd, struct mk_buf *out)
-{
-	for (size_t at = 0; at < out->n;) {
-		const ssize_t n = write(fd, out->p + at, out->n - at);
-
-		if (n < 0 && errno != EINTR)
-			return errno;
-		at += n > 0 ? (size_t)n : 0;
-	}
-	mk_buf_clear(out);
-	return 0;
-}
-
 static void put_tags(struct mk_buf *out, struct mk_arena *a, const struct choice *x,
 	const struct mk_jid *address)
 {
@@ -161,13 +145,13 @@ static int run_export(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 		}
 		mk_buf_add(&out, item->v[ITEM_XML].as.b.p, item->v[ITEM_XML].as.b.n);
 		messages += item->v[ITEM_TIME].as.i != NO_MESSAGE;
-		if (out.n >= OUT_BYTES && (r = write_out(fd, &out)) != 0)
+		if (out.n >= OUT_BYTES && (r = export_write(fd, &out)) != 0)
 			break;
 	}
 	mk_buf_printf(&out, "%s</%s></host>\n</server-data>\n", mk_buf_z(&closing),
 		mk_claim_domain(address).n != 0 ? "room" : "user");
 	if (r == 0 && items.status == MK_STORE_OK)
-		r = write_out(fd, &out);
+		r = export_write(fd, &out);
 	mk_buf_free(&out);
 	mk_buf_free(&opening);
 	mk_buf_free(&closing);

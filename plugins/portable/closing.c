@@ -9,10 +9,8 @@
 
 #include <meerkat/activity.h>
 #include <meerkat/cursor.h>
-#include <meerkat/hash.h>
 #include <meerkat/svc/archive.h>
 #include <meerkat/table_home.h>
-#include <stdlib.h>
 
 #include "aside.h"
 
@@ -183,15 +181,6 @@ static int put_domain(struct importing *x, const struct mk_jid *domain, bool is_
 	return mk_store_code(mk_put(x->st, &source_domain_table, row, MK_ANY));
 }
 
-void closing_note_domain(struct importing *x, const struct mk_jid *domain)
-{
-	const uint64_t hash = mk_hash_str(mk_jid_domain(domain));
-	struct mk_buf *all = &x->listed;
-
-	if (all->n == 0 || memcmp(all->p + all->n - sizeof hash, &hash, sizeof hash) != 0)
-		mk_buf_add(all, &hash, sizeof hash);
-}
-
 int closing_read_domain(struct importing *x, const struct mk_jid *domain)
 {
 	const struct mk_value key[] = { mk_text(mk_jid_domain(domain)), mk_int((int64_t)x->source.id) };
@@ -199,7 +188,7 @@ int closing_read_domain(struct importing *x, const struct mk_jid *domain)
 	const enum mk_store_status s = mk_get(x->st, &source_domain_table, key, &row);
 	const bool is_closed = s == MK_STORE_OK && row.v[CLOSED].as.i != 0;
 
-	closing_note_domain(x, domain);
+	domains_add(&x->listed, domain);
 	if (s > MK_STORE_NOTFOUND)
 		return -MK_EAGAIN;
 	if (is_closed && mk_domain_type(domain) == NULL && x->c->differs == NULL) {
@@ -211,21 +200,6 @@ int closing_read_domain(struct importing *x, const struct mk_jid *domain)
 	return x->c->is_trial || (s == MK_STORE_OK && !is_closed) ? 0 : put_domain(x, domain, false);
 }
 
-static int by_value(const void *pa, const void *pb)
-{
-	const uint64_t *a = pa, *b = pb;
-
-	return (*a > *b) - (*a < *b);
-}
-
-static bool is_listed(const struct importing *x, struct mk_str domain)
-{
-	const uint64_t hash = mk_hash_str(domain);
-
-	return x->listed.n != 0 &&
-		bsearch(&hash, x->listed.p, x->listed.n / sizeof hash, sizeof hash, by_value);
-}
-
 /* Adds the enabled domains that this source no longer lists to `gone`, and counts all of its domains. */
 static int find_gone_domains(struct importing *x, struct domains *gone, uint64_t *all)
 {
@@ -234,8 +208,6 @@ static int find_gone_domains(struct importing *x, struct domains *gone, uint64_t
 		.domain = only != NULL ? mk_jid_domain(only) : MK_STR_NONE,
 		.must_finish = true };
 
-	if (x->listed.n != 0)
-		qsort(x->listed.p, x->listed.n / sizeof(uint64_t), sizeof(uint64_t), by_value);
 	MK_EACH_ROW(row, x->st, &c) {
 		const struct mk_str name = mk_value_str(&row->v[DOMAIN]);
 		struct mk_jid *domain = NULL;
@@ -243,7 +215,7 @@ static int find_gone_domains(struct importing *x, struct domains *gone, uint64_t
 		if (row->v[LISTED_BY].as.i != (int64_t)x->source.id || mk_jid_parse(name, &domain) < 0)
 			continue;
 		*all += mk_domain_type(domain) != NULL;
-		if (mk_domain_type(domain) != NULL && !is_listed(x, name))
+		if (mk_domain_type(domain) != NULL && domains_get(&x->listed, name) == NULL)
 			domains_add(gone, domain);
 		mk_jid_unref(&domain);
 	}

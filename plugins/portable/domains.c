@@ -98,3 +98,24 @@ void parts_each(const struct mk_jid *domain, part_fn *fn, void *arg)
 {
 	mk_service_each_stored(mk_jid_domain(domain), "portable", 1, visit_part, &(struct visit){ fn, arg });
 }
+
+struct asking { struct mk_store *st; const struct mk_jid *room; int result; };
+
+static bool ask_for_room(struct mk_inst *i, const struct mk_portable_svc *s, void *asking)
+{
+	struct asking *q = asking;
+	struct mk_portable p = HANDLE(.user = q->room, .is_trial = true);
+
+	if (!mk_claim_is_of(i, q->room) || !PART_HAS(s, find))
+		return true;
+	q->result = s->find(i, q->st, q->room, &p);
+	return false;
+}
+
+int parts_find_room(struct mk_store *st, const struct mk_jid *domain, const struct mk_jid *room)
+{
+	struct asking q = { st, room, 0 };
+
+	parts_each(domain, ask_for_room, &q);
+	return q.result;
+}

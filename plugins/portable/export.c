@@ -31,16 +31,24 @@ struct exporting {
 	int result;
 };
 
+int export_write(int fd, struct mk_buf *out)
+{
+	for (size_t at = 0; at < out->n;) {
+		const ssize_t n = write(fd, out->p + at, out->n - at);
+
+		if (n < 0 && errno != EINTR)
+			return errno;
+		at += n > 0 ? (size_t)n : 0;
+	}
+	mk_buf_clear(out);
+	return 0;
+}
+
 static bool write_out(struct exporting *x)
 {
-	for (size_t at = 0; at < x->out.n && x->write_error == 0; ) {
-		ssize_t n = write(x->fd, x->out.p + at, x->out.n - at);
-		if (n > 0)
-			at += (size_t)n;
-		else if (n < 0 && errno != EINTR)
-			x->write_error = errno;
-	}
 	x->bytes += x->out.n;
+	if (x->write_error == 0)
+		x->write_error = export_write(x->fd, &x->out);
 	x->c->progress(x->c->arg, x->accounts, x->bytes);
 	mk_buf_clear(&x->out);
 	return x->write_error == 0;

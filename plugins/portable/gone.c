@@ -20,15 +20,11 @@ static void add_hash(struct seen *s, uint64_t hash)
 void gone_note(struct seen *s, const struct account *a)
 {
 	const uint64_t host = mk_hash_str(mk_jid_domain(a->user));
-	size_t k = 0;
 
 	add_hash(s, import_is_addition(a) ? addition_hash(a->user) : mk_hash_str(mk_jid_bare(a->user)));
 	if (!import_is_addition(a) && s->last_host != host)
 		add_hash(s, s->last_host = host);
-	while (k < s->domains.n && !mk_jid_eq(s->domains.v[s->domains.n - 1 - k], a->domain))
-		k++;
-	if (k == s->domains.n)
-		domains_add(&s->domains, a->domain);
+	domains_add(&s->domains, a->domain);
 }
 
 static int by_value(const void *pa, const void *pb)
@@ -79,19 +75,6 @@ static int compare_absent(struct importing *x, struct mk_jid *domain)
 	return r < 0 ? r : settled < 0 ? settled : closed;
 }
 
-struct asking { struct importing *x; const struct mk_jid *room; int result; };
-
-static bool find_room(struct mk_inst *i, const struct mk_portable_svc *s, void *arg)
-{
-	struct asking *q = arg;
-	struct mk_portable p = HANDLE(.user = q->room, .is_trial = true);
-
-	if (!mk_claim_is_of(i, q->room) || !PART_HAS(s, find))
-		return true;
-	q->result = s->find(i, q->x->st, q->room, &p);
-	return false;
-}
-
 /* The imported accounts and rooms of a domain, by is_room. */
 struct census {
 	struct importing *x;
@@ -104,23 +87,23 @@ struct census {
 static int note_gone(struct census *c, const struct mk_jid *user, bool is_room)
 {
 	struct importing *x = c->x;
-	struct asking q = { .x = x, .room = user };
+	int r = 0;
 
 	if (is_room) {
-		parts_each(c->domain, find_room, &q);
+		r = parts_find_room(x->st, c->domain, user);
 	} else if (!closing_has_suspended(user)) {
 		enum mk_auth_answer answer = mk_account_exists(x->st, user);
-		q.result = answer == MK_AUTH_LATER ? -MK_EAGAIN : answer != MK_AUTH_UNKNOWN;
+		r = answer == MK_AUTH_LATER ? -MK_EAGAIN : answer != MK_AUTH_UNKNOWN;
 	}
-	c->n[is_room] += q.result > 0;
-	c->gone_n[is_room] += q.result > 0;
-	if (q.result > 0 && x->c->differs != NULL)
+	c->n[is_room] += r > 0;
+	c->gone_n[is_room] += r > 0;
+	if (r > 0 && x->c->differs != NULL)
 		compare_report(x, user, is_room ? "rooms" : "accounts", NULL, "only here");
-	else if (q.result > 0 && x->c->closes_gone)
+	else if (r > 0 && x->c->closes_gone)
 		mk_buf_add(&c->gone[is_room], mk_jid_full(user), strlen(mk_jid_full(user)) + 1);
-	else if (q.result > 0)
+	else if (r > 0)
 		tally_add(&x->tally, is_room ? "rooms" : "accounts", IMPORT_GONE, 1, user);
-	return q.result == -MK_EAGAIN || q.result == -MK_EIO ? q.result : 0;
+	return r == -MK_EAGAIN || r == -MK_EIO ? r : 0;
 }
 
 /* A service whose last room is gone is not in the document. */

@@ -251,15 +251,12 @@ static bool find_room(struct mk_inst *i, const struct mk_portable_svc *s, void *
 
 	if (!makes(a, i, s))
 		return true;
-	for (int k = 0; k < TRIES; k++) {
-		if (k != 0)
-			usleep(TRY_USEC);
+	t->result = -MK_EAGAIN;
+	for (int k = 0; import_retries(t->result, k); k++) {
 		p = (struct mk_portable)HANDLE(.user = a->user, .is_trial = t->x->c->is_trial,
 			.is_new = a->state == IS_HERE, .last = &a->last);
 		t->result = s->find(i, t->st, a->user, &p);
 		mk_store_job_end(t->st);
-		if (t->result != -MK_EAGAIN && t->result != -MK_EIO)
-			break;
 	}
 	a->state = t->result == 0 ? IS_NEW : t->result > 0 ? IS_HERE : IS_REFUSED;
 	if (t->result == -MK_ECONFLICT)
@@ -731,10 +728,10 @@ static int read_user(struct importing *x, const struct mk_elem *shown)
 	mk_jid_unref(&user);
 	a->must_exist = mk_streq(mk_elem_attr(shown, MK_PORTABLE_EXISTING), "true");
 	holder_read(&a->holder, shown);
-	if (!a->must_exist)
-		closing_note_domain(x, x->domain);
-	if (!a->must_exist)
+	if (!a->must_exist) {
+		domains_add(&x->listed, x->domain);
 		read_password(x, a, mk_elem_copy(a->arena, shown));
+	}
 	const char *disabled = mk_elem_attr_ns(shown, "disabled", NS_PROSODY);
 	if (disabled != NULL && strcmp(disabled, "false") != 0 && a->suspended == NULL)
 		a->suspended = mk_strdup("");
@@ -885,9 +882,7 @@ static int password_run(struct importing *x, struct mk_store *st, struct account
 {
 	int r = -MK_EAGAIN;
 
-	for (int k = 0; k < TRIES && (r == -MK_EAGAIN || r == -MK_EIO); k++) {
-		if (k != 0)
-			usleep(TRY_USEC);
+	for (int k = 0; import_retries(r, k); k++) {
 		r = a->state == IS_HERE ? import_replace_password(st, x, a)
 			: mk_account_add_imported(st, a->user, mk_strz(a->password));
 		mk_store_job_end(st);
@@ -935,19 +930,17 @@ static bool make_room(struct mk_inst *i, const struct mk_portable_svc *s, void *
 
 	if (!makes(a, i, s))
 		return true;
-	for (int k = 0; k < TRIES; k++) {
+	t->result = -MK_EAGAIN;
+	for (int k = 0; import_retries(t->result, k); k++) {
 		struct mk_portable p = HANDLE(.user = a->user, .is_trial = t->x->c->is_trial,
 			.is_new = a->state == IS_NEW, .last = &a->last);
-		if (k != 0)
-			usleep(TRY_USEC);
+
 		t->result = s->make(i, t->st, a->user, a->room, &p);
 		if (t->result >= 0 && a->outsiders != NULL)
 			t->result = remove_outsiders(i, s, t);
 		if (t->result >= 0)
 			parts_count(&p, s->what, &t->x->tally);
 		mk_store_job_end(t->st);
-		if (t->result != -MK_EAGAIN && t->result != -MK_EIO)
-			break;
 	}
 	return false;
 }
@@ -1002,9 +995,7 @@ static int add_accounts(struct importing *x, struct mk_source_account *s, struct
 
 	if (n == 0)
 		return 0;
-	for (int k = 0; k < TRIES && (r == -MK_EAGAIN || r == -MK_EIO); k++) {
-		if (k != 0)
-			usleep(TRY_USEC);
+	for (int k = 0; import_retries(r, k); k++) {
 		r = replace ? replace_keys(x, s, whose, n) : mk_account_add_many(x->st, s, n, false);
 		mk_store_job_end(x->st);
 	}
@@ -1346,7 +1337,7 @@ int portable_import(struct mk_store *st, int fd, const struct portable_conf *c, 
 	release_accounts(x);
 	tally_end(&x->tally, c->row, c->arg);
 	gone_fini(&x->seen);
-	mk_buf_free(&x->listed);
+	domains_free(&x->listed);
 	mk_free(x->lacks);
 	domains_free(&x->disabled);
 	domains_free(&x->planned);

@@ -76,7 +76,7 @@ struct importing {
 	bool has_named_source;         /* so the document has all that the source has */
 	char *lacks;                   /* MK_PORTABLE_LACKS, or NULL            */
 	struct seen seen;
-	struct mk_buf listed;          /* closing.c: hashes of the document's domains */
+	struct domains listed;         /* with a <domain/> or accounts in the document */
 	struct domains disabled;       /* at the source and here                */
 	struct domains planned;        /* a trial has not added them            */
 	pthread_mutex_t lock;
@@ -207,9 +207,7 @@ static inline bool closing_knows_source(const struct importing *x)
 {
 	return x->has_named_source || x->c->source != NULL;
 }
-/* The document has accounts of this domain. */
-void closing_note_domain(struct importing *x, const struct mk_jid *domain);
-/* It has the <domain/>, which exists here. Enables it if --close-gone has disabled it. */
+/* The document has the <domain/>, which exists here. Enables it if --close-gone has disabled it. */
 int closing_read_domain(struct importing *x, const struct mk_jid *domain);
 /* After the whole document: names or closes the domains that are gone. An error has a line in x->error. */
 int closing_domains(struct importing *x);

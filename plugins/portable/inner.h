@@ -57,6 +57,13 @@ void domains_free(struct domains *l);
 /* Calls fn for each part that the domain's plugins give, until it returns false. */
 typedef bool part_fn(struct mk_inst *i, const struct mk_portable_svc *s, void *arg);
 void parts_each(const struct mk_jid *domain, part_fn *fn, void *arg);
+/* Asks the room's plugin, and changes nothing. 1 if the room exists, else 0 or the plugin's error. */
+int parts_find_room(struct mk_store *st, const struct mk_jid *domain, const struct mk_jid *room);
+
+/* ---- export.c ------------------------------------------------------------------------------ */
+
+/* Writes all of out, and empties it. 0 or an errno. */
+int export_write(int fd, struct mk_buf *out);
 
 /* ---- tally.c: counts of results ---------------------------------------------------------- */
 

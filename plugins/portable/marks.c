@@ -6,9 +6,7 @@
  */
 #include "import.h"
 
-#include <errno.h>
 #include <meerkat/cursor.h>
-#include <sys/socket.h>
 
 #define SOURCE_MAX 64
 #define SEND_BYTES (64u << 10)
@@ -33,45 +31,14 @@ const struct mk_table marks_table = {
 
 /* ---- before the document ---- */
 
-static int send_lines(int fd, struct mk_buf *lines)
-{
-	for (size_t at = 0; at < lines->n;) {
-		const ssize_t n = send(fd, lines->p + at, lines->n - at, MSG_NOSIGNAL);
-
-		if (n < 0 && errno != EINTR)
-			return -MK_ECLOSED;
-		at += n > 0 ? (size_t)n : 0;
-	}
-	mk_buf_clear(lines);
-	return 0;
-}
-
-struct search {
-	struct mk_store *st;
-	struct mk_jid *room;
-	int result;
-};
-
-static bool find_room(struct mk_inst *i, const struct mk_portable_svc *s, void *arg)
-{
-	struct search *q = arg;
-	struct mk_portable p = HANDLE(.user = q->room, .is_trial = true);
-
-	if (!mk_claim_is_of(i, q->room) || !PART_HAS(s, find))
-		return true;
-	q->result = s->find(i, q->st, q->room, &p);
-	return false;
-}
-
 /* An account's mark is erased with it, but a room's outlasts the room. */
 static bool room_exists(struct mk_store *st, const struct mk_jid *domain, struct mk_str address)
 {
-	struct search q = { .st = st };
+	struct mk_jid *room = NULL;
+	const bool exists = mk_jid_parse(address, &room) == 0 && parts_find_room(st, domain, room) > 0;
 
-	if (mk_jid_parse(address, &q.room) == 0)
-		parts_each(domain, find_room, &q);
-	mk_jid_unref(&q.room);
-	return q.result > 0;
+	mk_jid_unref(&room);
+	return exists;
 }
 
 static int send_domain(struct mk_store *st, int fd, const struct mk_jid *domain, struct mk_buf *lines)
@@ -88,7 +55,7 @@ static int send_domain(struct mk_store *st, int fd, const struct mk_jid *domain,
 		mk_buf_printf(lines, "%.*s %lld %.*s%s%s\n", (int)source.n, source.p,
 			(long long)row->v[MARK].as.i, (int)user.n, user.p, is_room ? "" : "@",
 			is_room ? "" : mk_jid_full(domain));
-		if (lines->n >= SEND_BYTES && send_lines(fd, lines) < 0)
+		if (lines->n >= SEND_BYTES && export_write(fd, lines) != 0)
 			return 0;
 	}
 	return mk_store_code(c.status);
@@ -105,7 +72,7 @@ int marks_send(struct importing *x, int fd)
 		r = send_domain(x->st, fd, all.v[k], &lines);
 	mk_buf_addc(&lines, '\n');
 	if (r == 0)
-		send_lines(fd, &lines);
+		export_write(fd, &lines);
 	else
 		explain(x->error, "storage does not answer");
 	mk_buf_free(&lines);
