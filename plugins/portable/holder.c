@@ -13,6 +13,7 @@
 #include "aside.h"
 
 #define IN_DOUBT "they may have a new holder, but the source does not show that clearly"
+#define SHORTEST_RETENTION_MS (24 * 3600 * 1000)
 
 static uint64_t digest_of(const struct mk_elem *tag, const char *attribute)
 {
@@ -21,13 +22,20 @@ static uint64_t digest_of(const struct mk_elem *tag, const char *attribute)
 	return text != NULL ? mk_fnv64(MK_FNV64_INIT, mk_strz(text)) | 1 : 0;
 }
 
+static int64_t time_of(const struct mk_elem *tag, const char *attribute)
+{
+	int64_t ms;
+
+	return mk_parse_int(mk_strz(mk_elem_attr(tag, attribute)), 0, INT64_MAX, &ms) < 0 ? -1 : ms;
+}
+
 void holder_read(struct holder *h, const struct mk_elem *tag)
 {
 	h->is_revision = mk_elem_attr(tag, MK_PORTABLE_REVISION) != NULL;
 	h->created = digest_of(tag, h->is_revision ? MK_PORTABLE_REVISION : MK_PORTABLE_CREATED);
 	h->archive = digest_of(tag, MK_PORTABLE_ARCHIVE);
-	if (mk_parse_int(mk_strz(mk_elem_attr(tag, MK_PORTABLE_OLDEST)), 0, INT64_MAX, &h->oldest_ms) < 0)
-		h->oldest_ms = -1;
+	h->oldest_ms = time_of(tag, MK_PORTABLE_OLDEST);
+	h->oldest_of_all_ms = time_of(tag, MK_PORTABLE_OLDEST_OF_ALL);
 }
 
 void holder_note_messages(const struct importing *x, struct account *a, const struct mk_elem *all)
@@ -61,6 +69,13 @@ static bool has_changed(const struct account *a, uint64_t key, uint64_t now)
 	return before != 0 && now != 0 && before != now;
 }
 
+/* Retention at the source would also have deleted the older messages of other archives. */
+static bool may_have_expired(const struct holder *h, int64_t message_ms)
+{
+	return message_ms < mk_wall_ms() - SHORTEST_RETENTION_MS &&
+		(h->oldest_of_all_ms <= 0 || h->oldest_of_all_ms > message_ms);
+}
+
 static enum verdict judge(const struct account *a)
 {
 	const struct holder *h = &a->holder;
@@ -73,10 +88,15 @@ static enum verdict judge(const struct account *a)
 	const bool is_recreated = has_changed(a, HOLDER_CREATED, h->created);
 	const bool has_new_archive = has_changed(a, HOLDER_ARCHIVE, h->archive);
 
+	/* Each sign is common then: somebody has changed a room or a password, and the archive was quiet. */
+	if (is_recreated && h->is_revision && has_lost_all && !has_new_archive &&
+		may_have_expired(h, newest_ms))
+		return DOUBTFUL;
 	if (is_recreated && (has_lost_all || (has_new_archive && !had_messages)))
 		return NEW;
+	/* Rooms change too often to doubt each one whose archive is elsewhere. */
 	if (is_recreated)
-		return h->is_revision ? SAME : DOUBTFUL;
+		return h->is_revision && (a->is_claimed || oldest_ms >= 0) ? SAME : DOUBTFUL;
 	/* An account of an outside source has no row that could tell when it was created. */
 	if (h->created == 0 && has_lost_all)
 		return has_new_archive ? NEW : DOUBTFUL;
@@ -90,7 +110,7 @@ static int has_other_claim(const struct storing *t)
 	struct mk_str keys = MK_STR_NONE;
 
 	if (!a->must_exist)
-		return a->holder.is_revision ? room_is_used(t->st, a->domain, a->user) : 0;
+		return a->is_claimed && a->holder.is_revision ? room_is_used(t->st, a->domain, a->user) : 0;
 	/* The source has only additions, maybe to something that another source has brought. */
 	if (a->is_claimed)
 		return 1;

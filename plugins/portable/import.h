@@ -20,7 +20,7 @@ enum state { NOT_ASKED, IS_NEW, IS_HERE, IS_REFUSED };
 /* What the source says of a name's holder: digests of MK_PORTABLE_CREATED and the others, or 0. */
 struct holder {
 	uint64_t created, archive;
-	int64_t oldest_ms;             /* -1: the source does not tell          */
+	int64_t oldest_ms, oldest_of_all_ms;   /* -1: the source does not tell  */
 	bool is_revision;              /* created is of MK_PORTABLE_REVISION    */
 };
 

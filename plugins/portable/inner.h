@@ -22,11 +22,13 @@
 #define MK_PORTABLE_REAL_PASSWORD "meerkat-real-password"
 /* On <user/> or <room/>, for holder.c. CREATED changes when the source creates the name anew; REVISION does
  * then, and at other times too. ARCHIVE identifies its archive. OLDEST is the time of the oldest message that
- * the source has archived for it, in ms since 1970, or 0 if it has none. */
+ * the source has archived for it, in ms since 1970, or 0 if it has none. OLDEST_OF_ALL comes with REVISION,
+ * and is that time for all archives of the source. */
 #define MK_PORTABLE_CREATED  "meerkat-created"
 #define MK_PORTABLE_REVISION "meerkat-revision"
 #define MK_PORTABLE_ARCHIVE  "meerkat-archive"
 #define MK_PORTABLE_OLDEST   "meerkat-oldest"
+#define MK_PORTABLE_OLDEST_OF_ALL "meerkat-oldest-of-all"
 /* On <server-data/>: "KIND" or "KIND:NAME" of the server's storage that the document has in full. It stays
  * the same when that storage gets another path, host or password. */
 #define MK_PORTABLE_SOURCE "meerkat-source"

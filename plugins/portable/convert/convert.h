@@ -271,8 +271,8 @@ void put_domains(struct rows *r);
 
 /* ---- holders.c ------------------------------------------------------------------------------------ */
 
-/* The columns behind domain and name: an attribute such as MK_PORTABLE_CREATED, and its value. The value of
- * MK_PORTABLE_OLDEST is a key of the archive. These rows add no account or room to the document. */
+/* The columns behind domain and name: an attribute such as MK_PORTABLE_CREATED, and its value. A message's
+ * time is given as its key in the archive. These rows add no account or room to the document. */
 extern struct rows holders_of_accounts, holders_of_rooms;
 /* Sets those attributes on the tag of an account or a room. */
 void set_holder(struct mk_elem *tag, struct rows *r, const char *host, const char *name);

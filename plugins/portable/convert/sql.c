@@ -249,16 +249,20 @@ static void table_open(struct rows *r, const char *table, const char *values, co
 		rows_from(r, host_of_x, "x.username", values, mk_arena_printf(forever, "%s x", table), order);
 }
 
-static uint64_t count_rows(const char *table)
+/* The value of a query for one row, or "". */
+static const char *value_of(const char *select)
 {
 	struct rows r = { 0 };
-	uint64_t n;
+	const char *value = "";
 
-	query(&r, mk_arena_printf(forever, "SELECT '', '', count(*) FROM %s", table));
-	n = strtoull(r.col[2], NULL, 10);
-	while (!r.is_over)
-		rows_next(&r);
-	return n;
+	for (query(&r, mk_arena_printf(forever, "SELECT '', '', %s", select)); !r.is_over; rows_next(&r))
+		value = mk_arena_strdup(forever, r.col[2]);
+	return value;
+}
+
+static uint64_t count_rows(const char *table)
+{
+	return strtoull(value_of(as("count(*) FROM %s", table)), NULL, 10);
 }
 
 static bool is_empty(const char *table) { return count_rows(table) == 0; }
@@ -681,36 +685,60 @@ static void open_signs(struct rows *r, struct mk_buf *all)
 	mk_buf_free(all);
 }
 
-/* Both servers write a room's row anew when the room changes. For min(), MariaDB would read all rows. */
+/* add_sign for MK_PORTABLE_OLDEST. Lowers *of_all, where 0 stands for none, to the lowest of those keys. */
+static void add_oldest(struct mk_buf *all, const char *column, const char *owner, const char *key,
+	const char *table, long long *of_all)
+{
+	if (!has(column))
+		return;
+	const char *select = mk_arena_printf(forever, "coalesce(min(%s), 0) FROM %s x", key, table);
+	const long long lowest = strtoll(value_of(select), NULL, 10);
+
+	if (lowest != 0 && (*of_all == 0 || lowest < *of_all))
+		*of_all = lowest;
+	add_sign(all, column, owner, MK_PORTABLE_OLDEST, as("coalesce(%s, 0)", key), table);
+}
+
+static void add_revision(struct mk_buf *all, const char *column, const char *owner, const char *value,
+	const char *table, long long oldest_of_all)
+{
+	add_sign(all, column, owner, MK_PORTABLE_REVISION, value, table);
+	add_sign(all, column, owner, MK_PORTABLE_OLDEST_OF_ALL,
+		mk_arena_printf(forever, "%lld", oldest_of_all), table);
+}
+
+/* Both servers write a room's row anew when the room changes, and ejabberd an account's when its password
+ * does. For min() of an archive, MariaDB would read all rows. */
 static void open_holders(void)
 {
 	const char *user = as("%s h, x.username u", host_of_x), *box = "x.server h, x.user_name u";
-	const char *oldest = mk_arena_printf(forever, "coalesce((SELECT m.timestamp FROM archive m "
-		"WHERE m.username = %%s%s ORDER BY m.timestamp LIMIT 1), 0)", same_server("m"));
+	const char *room = "x.host h, x.name u", *created = as(sql->instant, "x.created_at");
+	const char *oldest = mk_arena_printf(forever, "(SELECT m.timestamp FROM archive m "
+		"WHERE m.username = %%s%s ORDER BY m.timestamp LIMIT 1)", same_server("m"));
 	struct mk_buf accounts = { 0 }, rooms = { 0 };
+	long long of_all = 0;
 
-	add_sign(&accounts, "users.created_at", user, MK_PORTABLE_CREATED, as(sql->instant, "x.created_at"),
-		"users");
-	add_sign(&accounts, "archive.username", user, MK_PORTABLE_OLDEST, as(oldest, "x.username"), "users");
+	add_oldest(&accounts, "archive.username", user, as(oldest, "x.username"), "users", &of_all);
+	if (has("archive.username"))
+		add_oldest(&rooms, "muc_room.created_at", room, as(oldest, "concat(x.name, '@', x.host)"),
+			"muc_room", &of_all);
+	add_oldest(&accounts, "mam_message.user_id", box,
+		"(SELECT m.id FROM mam_message m WHERE m.user_id = x.id ORDER BY m.id LIMIT 1)",
+		"mam_server_user", &of_all);
+	add_oldest(&rooms, "mam_muc_message.room_id", box,
+		"(SELECT m.id FROM mam_muc_message m WHERE m.room_id = x.id ORDER BY m.id LIMIT 1)",
+		"mam_server_user", &of_all);
+	if (tables.is_mongooseim)
+		add_sign(&accounts, "users.created_at", user, MK_PORTABLE_CREATED, created, "users");
+	else
+		add_revision(&accounts, "users.created_at", user, created, "users", of_all);
 	add_sign(&accounts, "mam_server_user.id", box, MK_PORTABLE_ARCHIVE, "x.id", "mam_server_user");
-	add_sign(&accounts, "mam_message.user_id", box, MK_PORTABLE_OLDEST,
-		"coalesce((SELECT m.id FROM mam_message m WHERE m.user_id = x.id ORDER BY m.id LIMIT 1), 0)",
-		"mam_server_user");
 	open_signs(&holders_of_accounts, &accounts);
 	add_sign(&rooms, "muc_light_rooms.id", "x.lserver h, x.luser u", MK_PORTABLE_CREATED, "x.id",
 		"muc_light_rooms");
-	add_sign(&rooms, "muc_rooms.id", "x.muc_host h, x.room_name u", MK_PORTABLE_REVISION, "x.id",
-		"muc_rooms");
+	add_revision(&rooms, "muc_rooms.id", "x.muc_host h, x.room_name u", "x.id", "muc_rooms", of_all);
+	add_revision(&rooms, "muc_room.created_at", room, created, "muc_room", of_all);
 	add_sign(&rooms, "mam_server_user.id", box, MK_PORTABLE_ARCHIVE, "x.id", "mam_server_user");
-	add_sign(&rooms, "mam_muc_message.room_id", box, MK_PORTABLE_OLDEST,
-		"coalesce((SELECT m.id FROM mam_muc_message m WHERE m.room_id = x.id "
-		"ORDER BY m.id LIMIT 1), 0)",
-		"mam_server_user");
-	add_sign(&rooms, "muc_room.created_at", "x.host h, x.name u", MK_PORTABLE_REVISION,
-		as(sql->instant, "x.created_at"), "muc_room");
-	if (has("archive.username"))
-		add_sign(&rooms, "muc_room.created_at", "x.host h, x.name u", MK_PORTABLE_OLDEST,
-			as(oldest, "concat(x.name, '@', x.host)"), "muc_room");
 	open_signs(&holders_of_rooms, &rooms);
 }
 
@@ -783,17 +811,6 @@ static void copy_table(const char *name)
 static bool has_table(const char *name)
 {
 	return strstr(columns, mk_arena_printf(forever, "\n%s.", name)) != NULL;
-}
-
-/* The value of a query for one row, or "". */
-static const char *value_of(const char *select)
-{
-	struct rows r = { 0 };
-	const char *value = "";
-
-	for (query(&r, mk_arena_printf(forever, "SELECT '', '', %s", select)); !r.is_over; rows_next(&r))
-		value = mk_arena_strdup(forever, r.col[2]);
-	return value;
 }
 
 /* MongooseIM's id of its cluster is also in a copy of the database that has another name. */

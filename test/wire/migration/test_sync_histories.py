@@ -70,7 +70,7 @@ def test_a_sync_ends_where_a_fresh_import_would(source, meerkat, tmp_path):
             run(synced, "--sync")
     each(Life.end)
     source.halt()
-    run(synced, "--sync", *os.environ.get("CLOSE", "").split())
+    run(synced, "--sync", "--close-gone")
     run(fresh)
 
     views = each(lambda life: (look(life, synced_site, synced), look(life, fresh_site, fresh)))

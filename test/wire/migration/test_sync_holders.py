@@ -80,7 +80,8 @@ def archive(sender, said, kind="chat"):
 
 
 def signs(said, **more):
-    return "".join(" meerkat-%s='%s'" % pair for pair in dict(more, oldest=min(said, default=0)).items())
+    return "".join(" meerkat-%s='%s'" % (name.replace("_", "-"), value)
+                   for name, value in dict(more, oldest=min(said, default=0)).items())
 
 
 def user(name, said={}, inside="", password="secret", **more):
@@ -154,6 +155,17 @@ def test_a_new_holder_is_not_shown_the_former_files(make_server, tmp_path):
         assert [f["name"] for f in s.ctl_json("upload", "files", "bert@" + s.domain)] == listed
 
 
+@pytest.mark.parametrize("address, plugin", [(HALL.jid, "muc"), (TEAM, "muc-light")])
+def test_the_operator_can_name_a_new_room(site, address, plugin):
+    site.write(user("anna"), room(address, ANNA, OLD))
+    site.bring()
+    site.write(user("anna"), room(address, ANNA, NEW))
+    site.bring("--sync")
+    site.server.ctl(plugin, "destroy", address)
+    site.bring(address, "--update")
+    assert query(site.login(ANNA), to=address).bodies == ["welcome"]
+
+
 def test_the_operator_can_name_a_new_holder(site):
     site.write(user("bert", OLD))
     site.bring()
@@ -173,7 +185,10 @@ OUTSIDE = {"existing": "true"}
     ((OLD, {"created": 1, "archive": 1}), (NEW, {"created": 1, "archive": 2}), False),
     ((OLD, {"archive": 1}), (NEW, {"archive": 1}), True),
     ((OLD, {"archive": 1}), (NEW, {"archive": 2, **OUTSIDE}), False),
-], ids=["rebuilt table", "rebuilt database", "deleted archive", "no time of creation", "another source's"])
+    ((OLD, {"revision": 1}), ({**OLD, **NEW}, {"revision": 2}), False),
+    ((OLD, {"revision": 1}), (NEW, {"revision": 2, "oldest_of_all": EARLIER + DAY}), True),
+], ids=["rebuilt table", "rebuilt database", "deleted archive", "no time of creation", "another source's",
+        "new password", "new password and retention"])
 def test_one_sign_alone_sets_nothing_aside(site, before, after, is_reported):
     site.write(user("bert", before[0], **before[1]))
     site.bring()
@@ -204,7 +219,7 @@ def test_a_new_room_gets_nothing_of_the_former_one(site, address, sign):
     people = user("anna"), user("bert")
     site.write(*people, room(address, ANNA, OLD, **{sign: 1}))
     site.bring()
-    site.write(*people, room(address, BERT, NEW, **{sign: 2}))
+    site.write(*people, room(address, BERT, NEW, **{sign: 2}, oldest_of_all=EARLIER - DAY))
     assert site.bring("--sync")["former rooms of these names", "set aside"] == 1
     site.write(*people, room(address, BERT, {**NEW, EARLIER + 2 * DAY: "later"}, **{sign: 2}))
     site.bring("--sync")
@@ -344,3 +359,27 @@ def test_the_signs_come_from_the_database(site, database):
     bert = site.login(BERT)
     assert query(bert).bodies == query(bert, to=TEAM).bodies == ["welcome"]
     assert sorted(site.aside()) == [BERT.jid, TEAM]
+
+
+@pytest.mark.outside("starts a database")
+@pytest.mark.parametrize("age, older_one_stays, is_new", [
+    (30 * DAY, False, False), (30 * DAY, True, True), (DAY // 2, False, True),
+], ids=["retention", "an older message stays", "too young to expire"])
+def test_a_changed_room_whose_messages_may_have_expired_is_the_same(site, database, age, older_one_stays,
+                                                                    is_new):
+    """MongooseIM gives a room another number with each change."""
+    at, message = (int(time.time()) * 1000 - age) * 256000, database.bytes % packet("door code", to=BERT.jid)
+    database.run_sql(MONGOOSEIM.replace("BYTES", "bytea" if database.kind == "pgsql" else "blob") + """
+        ALTER TABLE users ADD created_at timestamp;
+        INSERT INTO users VALUES ('{d}', 'bert', 'secret', NULL, '2020-01-01 00:00:00');
+        INSERT INTO mam_server_user VALUES (1, '{d}', 'bert'), (2, 'conference.{d}', 'hall');
+        INSERT INTO muc_rooms VALUES (1, 'conference.{d}', 'hall', '{{"persistent": true}}');
+        INSERT INTO mam_message VALUES ({at} - 256000, 1, 'anna/r', 'anna', 'r', 'I', {m}, false);
+        INSERT INTO mam_muc_message VALUES ({at}, 2, 1, 'bert', {m});""".format(d=DOMAIN, at=at, m=message))
+    site.server.ctl("import", database.address())
+    database.run_sql("UPDATE muc_rooms SET id = 2; DELETE FROM mam_muc_message;"
+                     + ("" if older_one_stays else "DELETE FROM mam_message;"))
+    report = site.server.ctl("import", database.address(), "--sync").stdout
+    assert (DOUBT in report) != is_new
+    assert site.aside() == [HALL.jid] * is_new
+    assert ("door code" in site.server.ctl("mam", "messages", HALL.jid).stdout) != is_new
