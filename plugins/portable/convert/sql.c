@@ -548,10 +548,11 @@ static void open_mongooseim_rooms(void)
 		rows_from(&tables.light_settings, "x.lserver", "x.luser", "a.opt, a.val",
 			joined("muc_light_config a", "muc_light_rooms x", "a.room_id = x.id"), NULL);
 	}
+	/* MongooseIM adds a row each time that somebody blocks the same address. */
 	if (has("muc_light_blocking.who"))
 		rows_from(&tables.light_blocked, "x.lserver", "x.luser",
-			"CASE x.what WHEN 1 THEN 'room' ELSE 'user' END, x.who", "muc_light_blocking x",
-			NULL);
+			"CASE x.what WHEN 1 THEN 'room' ELSE 'user' END, x.who",
+			"(SELECT DISTINCT lserver, luser, what, who FROM muc_light_blocking b) x", NULL);
 }
 
 /* " OR" the condition that marker x went to a room of that table. */

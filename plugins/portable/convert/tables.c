@@ -203,7 +203,9 @@ static void put_lists(struct mk_arena *a, const char *host, const char *name)
 		if (list == NULL || !mk_streq(mk_elem_attr(list, "name"), c[2])) {
 			list = mk_elem_add(query, "list", NULL);
 			mk_elem_set(list, "name", c[2]);
-			dflt = mk_arena_strdup(a, c[12]);
+			/* An emptied block list stays the default, but has no rows. */
+			if (mk_streq(c[2], c[12]))
+				dflt = mk_arena_strdup(a, c[12]);
 		}
 		struct mk_elem *item = mk_elem_add(list, "item", NULL);
 		if (*c[3] != 'n') {
