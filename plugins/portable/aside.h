@@ -1,8 +1,8 @@
 /*
  * portable/aside.h - copies of accounts and rooms that a sync has taken away from their addresses
  *
- * A copy is what an export would have, without passwords and uploaded files. Only the commands `aside ...`
- * read it. Retention, purges and erasures delete from it what they would from the original. Jobs.
+ * A copy is what an export would have, without uploaded files. Only the commands `aside ...` read it.
+ * Retention, purges and erasures delete from it what they would from the original. Jobs.
  */
 #ifndef MK_PORTABLE_ASIDE_H
 #define MK_PORTABLE_ASIDE_H
@@ -10,7 +10,10 @@
 #include <meerkat/plugin.h>
 
 /* The reason of the suspension under which an account is copied and erased. */
-#define ASIDE_SUSPENSION "an import is setting the former holder's data aside"
+#define ASIDE_SUSPENSION "an import is setting this account's data aside"
+
+/* A former holder's copy has no keys, since they would replace the present holder's in an import. */
+enum aside_reason { ASIDE_NEW_HOLDER, ASIDE_GONE };
 
 /* A copy. Its id is the mk_uid of when it was begun. */
 enum { COPY_DOMAIN, COPY_ADDRESS, COPY_ID, COPY_STATE, COPY_REASON, COPY_COLUMNS };
@@ -33,7 +36,7 @@ int aside_move_start(struct mk_inst *i);
 /* Copies the account or room, and erases its own data. Others' rosters, rooms and archives do not change, and
  * nobody is notified. domain: whose plugins have it. -MK_EPERM: the room's plugin can't erase it. */
 int aside_move(struct mk_inst *i, struct mk_store *st, const struct mk_jid *domain,
-	const struct mk_jid *address, const char *reason);
+	const struct mk_jid *address, enum aside_reason why);
 /* Asks the room's plugin. 1 if people are in the room, 0, or an error as above. */
 int aside_is_occupied(struct mk_store *st, const struct mk_jid *domain, const struct mk_jid *room);
 

@@ -171,7 +171,7 @@ static const struct mk_arg args_export[] = {
 };
 const struct mk_command aside_export_command = { .size = sizeof(struct mk_command),
 	.name = "aside export",
-	.doc = "Writes data that was set aside as XML (XEP-0227), without a password. "
+	.doc = "Writes data that was set aside as XML (XEP-0227). It may have SCRAM keys, so keep it safe. "
 	       "'account import FILE --update' gives it back to the address.",
 	.args = args_export,
 	.run = run_export,

@@ -12,6 +12,7 @@
 #include <meerkat/rights.h>
 
 #include "import.h"
+#include "items.h"
 
 #define BATCH_ROWS 200
 #define ROW_BYTES (256u << 10) /* a larger item takes several rows, unless it is a message */
@@ -138,9 +139,10 @@ static bool has_own_suspension(const struct mk_jid *user)
 }
 
 static int copy_items(struct mk_store *st, const struct mk_jid *domain, const struct mk_jid *address,
-	const struct mk_value *copy)
+	const struct mk_value *copy, bool has_keys)
 {
 	const bool is_room = mk_claim_domain(address).n != 0;
+	struct mk_str keys;
 	struct mk_portable_ops ops = part_ops;
 	struct copying *c = mk_alloc(sizeof *c);
 
@@ -155,6 +157,8 @@ static int copy_items(struct mk_store *st, const struct mk_jid *domain, const st
 	c->st = st;
 	c->copy = copy;
 	parts_each(domain, copy_part, c);
+	if (has_keys && c->result == 0 && (c->result = mk_account_keys(st, address, &keys)) == 0)
+		credentials_write(keys, &c->p);
 	if (has_own_suspension(address))
 		suspension_write(address, &c->p);
 	write_batch(c);
@@ -232,7 +236,44 @@ static void on_erased(struct mk_inst *i, const struct mk_cluster_msg *m, struct 
 		mk_job(i, forget_run, forget_done, mk_jid_ref(m->about));
 }
 
-static int erase_account(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)
+static bool has_content(const struct item *item, void *arg)
+{
+	(void)arg;
+	return item->digest != 0 && !(item->flags & ITEM_OPTION);
+}
+
+/* Services keep some of an account's data, such as its blocks of MUC Light, and a move leaves that. */
+static bool remove_rest(struct mk_inst *i, const struct mk_portable_svc *s, void *discarding)
+{
+	struct discarding *d = discarding;
+	const struct mk_jid *user = d->p.user;
+	struct mk_arena *a = mk_store_arena(d->st);
+	struct mk_elem *all = mk_elem_new(a, "user", NS_PIE);
+	struct mk_portable p = HANDLE(.user = user, .arena = a, .into = all, .is_sync = true);
+	uint32_t cut;
+
+	if (s->write == NULL || !PART_HAS(s, remove))
+		return true;
+	while ((d->result = s->write(i, d->st, user, &p)) > 0)
+		continue;
+	for (struct mk_elem *e = mk_elem_first(all); e != NULL && d->result == 0; e = mk_elem_next(e))
+		if (import_takes(s, e, &cut) && items_filter(e, cut, user, has_content, NULL))
+			d->result = s->remove(i, d->st, user, e, &d->p);
+	if (d->result == -MK_EINVAL)
+		d->result = 0;
+	return d->result == 0;
+}
+
+static int erase_rest(struct mk_store *st, const struct mk_jid *domain, const struct mk_jid *user)
+{
+	struct discarding d = { st, HANDLE(.user = user, .is_sync = true), 0 };
+
+	parts_each(domain, remove_rest, &d);
+	return d.result;
+}
+
+static int erase_account(struct mk_inst *i, struct mk_store *st, const struct mk_jid *domain,
+	const struct mk_jid *user)
 {
 	const struct mk_cluster_msg erased = { .size = sizeof erased,
 		.version = 1,
@@ -247,6 +288,8 @@ static int erase_account(struct mk_inst *i, struct mk_store *st, const struct mk
 		r = 0;
 	if (r == 0)
 		r = mk_move_forget(st, user);
+	if (r == 0)
+		r = erase_rest(st, domain, user);
 	if (r == 0)
 		mk_cluster_tell(i, &erased);
 	return r < 0 ? -MK_EAGAIN : 0;
@@ -273,8 +316,10 @@ static int finish(struct mk_store *st, const struct mk_value *copy, void *arg)
 }
 
 int aside_move(struct mk_inst *i, struct mk_store *st, const struct mk_jid *domain,
-	const struct mk_jid *address, const char *reason)
+	const struct mk_jid *address, enum aside_reason why)
 {
+	const char *reason = why == ASIDE_GONE ? "removed on the former server"
+					       : "the address has a new holder";
 	const struct mk_value copy[] = { mk_text(mk_jid_domain(domain)), mk_text(mk_jid_bare(address)),
 		mk_int(mk_uid()), mk_absent(), mk_textz(reason) };
 	const bool is_room = mk_claim_domain(address).n != 0;
@@ -286,9 +331,10 @@ int aside_move(struct mk_inst *i, struct mk_store *st, const struct mk_jid *doma
 		r = mk_suspended_put(st, address, ASIDE_SUSPENSION);
 	if (r < 0 || (r = mk_store_code(mk_append_flush_all(is_room ? NULL : address))) < 0 ||
 		(r = set_state(st, copy, COPY_BEGUN)) < 0 ||
-		(r = copy_items(st, domain, address, copy)) < 0 || (r = set_state(st, copy, COPY_COPIED)) < 0)
+		(r = copy_items(st, domain, address, copy, why == ASIDE_GONE && !is_room)) < 0 ||
+		(r = set_state(st, copy, COPY_COPIED)) < 0)
 		return r;
-	r = is_room ? erase_room(st, domain, address) : erase_account(i, st, address);
+	r = is_room ? erase_room(st, domain, address) : erase_account(i, st, domain, address);
 	if (r < 0 || (r = aside_each(st, address, finish, NULL)) < 0)
 		return r;
 	mk_log(i, MK_NOTICE, "an import has set data aside; see 'aside list'", "address=%s reason=%s",

@@ -1,9 +1,9 @@
 /*
  * portable/closing.c - --close-gone: closes the accounts, rooms and domains that the source no longer has
  *
- * An account is suspended, a room is set aside, and a domain is disabled. Only this source must have brought
- * it, and nobody must have used it here. A later sync that has the name again opens it. On the thread that
- * reads the document.
+ * An account or a room is set aside, and a domain is disabled. Only this source must have brought it, and
+ * nobody must have used it here. A later sync that has the name again opens it. On the thread that reads the
+ * document.
  */
 #include "import.h"
 
@@ -15,9 +15,6 @@
 #include "aside.h"
 
 #define FEW 10 /* so many may be gone, whatever their share */
-
-/* A suspension is recognized by this reason. */
-#define REASON "removed on the former server"
 
 #define USED "left open: they are gone at the source, but have been used here"
 #define SHARED "left open: the source lacks them, but may not be the only one that has brought them"
@@ -112,15 +109,6 @@ int closing_is_own(struct importing *x, const struct mk_jid *domain, const struc
 	return r < 0 ? r : is;
 }
 
-bool closing_has_suspended(const struct mk_jid *user)
-{
-	char *reason = mk_suspended_reason(user);
-	const bool has = mk_streq(reason, REASON);
-
-	mk_free(reason);
-	return has;
-}
-
 /* Sets *stays if the address must stay open. */
 static int check_gone(struct importing *x, const struct mk_jid *domain, const struct mk_jid *address,
 	const char **stays)
@@ -135,26 +123,21 @@ static int check_gone(struct importing *x, const struct mk_jid *domain, const st
 					    : mk_account_was_used(x->st, address);
 	if (r > 0)
 		*stays = USED;
-	else if (mk_account_is_suspended(address))
-		*stays = "left as they are: they are gone at the source, and already suspended";
 	return r < 0 ? r : 0;
 }
 
 static int close_address(struct importing *x, const struct mk_jid *domain, const struct mk_jid *address,
 	bool is_one_of_many)
 {
-	static const char *const closed[2][2] = { { "suspended", "would be suspended" },
-		{ "set aside", "would be set aside" } };
-	const bool is_room = mk_claim_domain(address).n != 0;
+	const char *closed = x->c->is_trial ? "would be set aside" : "set aside";
 	const char *stays = is_one_of_many ? MANY : NULL;
 	int r = check_gone(x, domain, address, &stays);
 
 	if (r == 0 && stays == NULL && !x->c->is_trial)
-		r = is_room ? aside_move(x->c->inst, x->st, domain, address, REASON)
-			    : mk_suspended_put(x->st, address, REASON);
+		r = aside_move(x->c->inst, x->st, domain, address, ASIDE_GONE);
 	if (r == 0)
-		tally_add(&x->tally, is_room ? "rooms" : "accounts",
-			stays != NULL ? stays : closed[is_room][x->c->is_trial], 1, address);
+		tally_add(&x->tally, mk_claim_domain(address).n != 0 ? "rooms" : "accounts",
+			stays != NULL ? stays : closed, 1, address);
 	mk_store_job_end(x->st);
 	return r;
 }

@@ -91,7 +91,7 @@ static int note_gone(struct census *c, const struct mk_jid *user, bool is_room)
 
 	if (is_room) {
 		r = parts_find_room(x->st, c->domain, user);
-	} else if (!closing_has_suspended(user)) {
+	} else {
 		enum mk_auth_answer answer = mk_account_exists(x->st, user);
 		r = answer == MK_AUTH_LATER ? -MK_EAGAIN : answer != MK_AUTH_UNKNOWN;
 	}

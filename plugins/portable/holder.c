@@ -165,7 +165,7 @@ static int replace_holder(struct storing *t)
 		return 0;
 	}
 	for (int k = 0; import_retries(r, k); k++) {
-		r = aside_move(conf->inst, t->st, a->domain, a->user, "the address has a new holder");
+		r = aside_move(conf->inst, t->st, a->domain, a->user, ASIDE_NEW_HOLDER);
 		mk_store_job_end(t->st);
 	}
 	if (r == -MK_EPERM) {

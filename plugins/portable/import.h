@@ -216,7 +216,6 @@ int closing_address(struct importing *x, const struct mk_jid *domain, const char
 	uint64_t all);
 /* 1 if only this source has brought the account or room. */
 int closing_is_own(struct importing *x, const struct mk_jid *domain, const struct mk_jid *address);
-bool closing_has_suspended(const struct mk_jid *user);
 /* 1 if people are in the room, or it has a message that no import has brought. */
 int room_is_used(struct mk_store *st, const struct mk_jid *domain, const struct mk_jid *room);
 

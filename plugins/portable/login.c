@@ -169,24 +169,11 @@ static uint64_t suspension_here(const struct mk_jid *user)
 	return digest;
 }
 
-static int resume(struct storing *t)
-{
-	int r = t->x->c->is_trial ? 0 : -MK_EAGAIN;
-
-	for (int k = 0; import_retries(r, k); k++) {
-		r = mk_account_resume(t->st, t->a->user);
-		mk_store_job_end(t->st);
-	}
-	tally_add(&t->x->tally, "suspensions", t->x->c->is_trial ? "would be removed" : "removed", r == 0,
-		t->a->user);
-	t->a->has_changes = true;
-	return r == -MK_ENOENT ? 0 : r;
-}
-
 /* It stays if it has another reason here, or if the source can't tell, as most exported files can't. */
 static int end_suspension(struct storing *t, uint64_t *digest)
 {
 	struct importing *x = t->x;
+	int r = x->c->is_trial ? 0 : -MK_EAGAIN;
 
 	if (digest[HERE] != digest[BASE] || !x->has_named_source || source_lacks(x, "suspended")) {
 		tally_add(&x->tally, "suspensions", IMPORT_GONE, 1, t->a->user);
@@ -194,7 +181,14 @@ static int end_suspension(struct storing *t, uint64_t *digest)
 		digest[SOURCE] = digest[BASE];
 		return 0;
 	}
-	return resume(t);
+	for (int k = 0; import_retries(r, k); k++) {
+		r = mk_account_resume(t->st, t->a->user);
+		mk_store_job_end(t->st);
+	}
+	tally_add(&x->tally, "suspensions", x->c->is_trial ? "would be removed" : "removed", r == 0,
+		t->a->user);
+	t->a->has_changes = true;
+	return r == -MK_ENOENT ? 0 : r;
 }
 
 /* No sync renews a suspension that was ended here. */
@@ -238,11 +232,7 @@ int compare_login(struct storing *t, const struct baseline *base)
 		compare_digests(a, SUSPENSION)[SOURCE] = reason_digest(a->suspended);
 	if (!import_compares(t->x, a))
 		return 0;
-	/* The source has the account again. */
-	int r = t->x->c->sync && !a->must_exist && closing_has_suspended(a->user) ? resume(t) : 0;
-
-	if (r == 0)
-		r = compare_suspension(t, base);
+	const int r = compare_suspension(t, base);
 
 	return r < 0 || a->must_exist ? r : compare_password(t, base);
 }

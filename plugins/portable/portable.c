@@ -134,8 +134,8 @@ static const struct mk_arg args_import[] = {
 	{ "update", MK_ARG_FLAG, true, "accounts that are here already get the file's data and "
 		"password, too" },
 	{ "sync", MK_ARG_FLAG, true, "accounts that an earlier import has made get what has changed since" },
-	{ "close-gone", MK_ARG_FLAG, true, "with --sync: suspend the accounts, set aside the rooms and "
-		"disable the domains that the source no longer has, unless they were used here" },
+	{ "close-gone", MK_ARG_FLAG, true, "with --sync: set aside the accounts and rooms, and "
+		"disable the domains, that the source no longer has, unless they were used here" },
 	{ "senders", MK_ARG_FLAG, true, "only add the sender to archived messages that lack one here" },
 	PROGRESS_ARG, SOURCE_ARG, MARKS_ARG,
 	{ 0 }

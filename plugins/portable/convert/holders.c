@@ -14,8 +14,7 @@ void set_holder(struct mk_elem *tag, struct rows *r, const char *host, const cha
 	for (; rows_of(r, host, name); rows_next(r)) {
 		const int64_t key = strtoll(r->col[3], NULL, 10);
 
-		if (mk_streq(r->col[2], MK_PORTABLE_OLDEST) ||
-			mk_streq(r->col[2], MK_PORTABLE_OLDEST_OF_ALL))
+		if (mk_streq(r->col[2], MK_PORTABLE_OLDEST) || mk_streq(r->col[2], MK_PORTABLE_OLDEST_OF_ALL))
 			mk_elem_set_int(tag, r->col[2], (tables.is_mongooseim ? key >> 8 : key) / 1000);
 		else if (*r->col[3] != '\0')
 			mk_elem_set(tag, r->col[2], r->col[3]);

@@ -104,12 +104,13 @@ def room(address, owner, said, **more):
 
 
 OLD, NEW = {EARLIER: "door code"}, {EARLIER + DAY: "welcome"}
+BLOCKS = "<query xmlns='urn:xmpp:muclight:0#blocking'><user action='deny'>rival@far.test</user></query>"
 
 
 def reuse(site, said=OLD):
     """Both holders have Anna as a contact."""
     anna = user("anna", inside=roster(BERT.jid), created=1)
-    site.write(anna, user("bert", said, roster(ANNA.jid, "doctor@far.test") +
+    site.write(anna, user("bert", said, roster(ANNA.jid, "doctor@far.test") + BLOCKS +
                           "<vCard xmlns='vcard-temp'><FN>Former</FN></vCard>", created=1))
     site.bring()
     site.write(anna, user("bert", NEW, roster(ANNA.jid), password="another", created=2))
@@ -135,6 +136,7 @@ def test_a_new_holder_gets_nothing_of_the_former_one(site):
         site.login(BERT)
     new = site.login(Account("bert", DOMAIN, "another"))
     assert query(new).bodies == ["welcome"] and contacts(new) == {ANNA.jid: "both"}
+    assert len(new.iq("get", "<query xmlns='urn:xmpp:muclight:0#blocking'/>", "muclight." + DOMAIN)[0]) == 0
     assert contacts(site.login(ANNA)) == {BERT.jid: "both"}
     assert "door code" not in site.server.ctl("storage", "export", BERT.jid).stdout
 
@@ -265,28 +267,45 @@ def test_what_is_set_aside_expires(make_server, tmp_path):
 
 
 def test_close_gone_closes_what_nobody_has_used_and_a_later_sync_opens_it(site):
-    everything = user("anna"), user("bert"), user("cleo"), room(HALL.jid, ANNA, OLD), room(TEAM, ANNA, OLD)
+    everything = (user("anna"), user("bert"), user("cleo", OLD), user("dora", OLD), room(HALL.jid, ANNA, OLD),
+                  room(TEAM, ANNA, OLD))
+    cleo, dora = (Account(name, DOMAIN, "secret") for name in ("cleo", "dora"))
     site.write(*everything, tenants=[TENANT])
     site.bring()
     site.login(BERT).close()
     site.write(user("anna"))
-    assert [site.bring("--sync")[what, GONE] for what in ("accounts", "rooms", "domains")] == [2, 2, 1]
+    assert [site.bring("--sync")[what, GONE] for what in ("accounts", "rooms", "domains")] == [3, 2, 1]
     assert TENANT in site.verify().stdout
     assert site.bring("--sync", "--close-gone", "--dry-run")["domains", "would be disabled"] == 1
     assert site.is_enabled(TENANT) and site.suspended() == [] and site.aside() == []
 
     assert site.bring("--sync", "--close-gone")["accounts", USED] == 1
-    assert not site.is_enabled(TENANT) and site.suspended() == ["cleo@" + DOMAIN]
-    assert sorted(site.aside()) == [HALL.jid, TEAM]
+    assert not site.is_enabled(TENANT) and site.suspended() == []
+    assert sorted(site.aside()) == [cleo.jid, dora.jid, HALL.jid, TEAM]
+    with pytest.raises(AuthFailed):
+        site.login(cleo)
     differences = site.verify().stdout.splitlines()
     assert [line.split()[0] for line in differences if "only here" in line] == [BERT.jid]
-    site.server.ctl("account", "import", str(site.exported(HALL.jid)))
-    assert query(site.login(ANNA), to=HALL.jid).bodies == ["door code"]
+    for address in HALL.jid, cleo.jid:
+        site.server.ctl("account", "import", str(site.exported(address)))
+    assert query(site.login(ANNA), to=HALL.jid).bodies == query(site.login(cleo)).bodies == ["door code"]
 
     site.write(*everything, tenants=[TENANT])
     site.bring("--sync")
     assert site.is_enabled(TENANT) and site.suspended() == []
-    assert query(site.login(ANNA), to=TEAM).bodies == ["door code"]
+    assert query(site.login(ANNA), to=TEAM).bodies == query(site.login(dora)).bodies == ["door code"]
+
+
+def test_the_name_of_a_closed_account_can_be_registered(site):
+    site.write(user("anna"), user("bert", OLD, roster(ANNA.jid)))
+    site.bring()
+    site.write(user("anna"))
+    site.bring("--sync", "--close-gone")
+    assert site.converted.ask("account.registerUser", "jid", domain=DOMAIN, username="bert",
+                              password="another") == {"jid": BERT.jid}
+    new = site.login(Account("bert", DOMAIN, "another"))
+    assert query(new).bodies == [] and contacts(new) == {}
+    assert "door code" in site.exported(BERT.jid).read_text()
 
 
 def test_close_gone_leaves_a_tenant_and_rooms_that_are_in_use(site):
@@ -325,11 +344,11 @@ def test_close_gone_believes_no_source_that_has_lost_most(site):
     site.path.write_text(site.path.read_text()[:-len("</server-data>")])
     assert site.server.ctl("account", "import", str(site.path), "u1@" + DOMAIN, "--sync", "--close-gone",
                            check=False).returncode != 0
-    assert site.suspended() == [] and site.is_enabled("t1.test")
+    assert site.aside() == [] and site.is_enabled("t1.test")
     site.write(user("u0"), tenants=tenants[:1])
     for address in "u0@" + DOMAIN, "u1@" + DOMAIN, "t1.test":
         site.bring(address, "--sync", "--close-gone")
-    assert site.suspended() == ["u1@" + DOMAIN]
+    assert site.aside() == ["u1@" + DOMAIN]
     assert not site.is_enabled("t1.test") and site.is_enabled("t2.test")
 
 
