@@ -3,6 +3,7 @@ several times. Then they look at that Meerkat, and at another one that has impor
 
 import collections
 import contextlib
+import json
 import os
 from concurrent.futures import ThreadPoolExecutor
 
@@ -72,14 +73,19 @@ def test_a_sync_ends_where_a_fresh_import_would(source, meerkat, tmp_path):
     source.halt()
     run(synced, "--sync", "--close-gone")
     run(fresh)
+    # Before anybody looks, which uses up waiting messages.
+    unverified = ["verify of %s: %s" % (name, " ".join(map(str, row.values())))
+                  for name, server in (("fresh", fresh), ("synced", synced))
+                  for row in json.loads(server.ctl("import", "verify", *source.data(), "--json",
+                                                   check=False).stdout)
+                  if "compared" not in row["result"]]
 
     views = each(lambda life: (look(life, synced_site, synced), look(life, fresh_site, fresh)))
     for life in lives:
         (tmp_path / ("steps-%d" % life.seed)).write_text("\n".join(life.steps))
-    found = [line for life, pair in zip(lives, views) for line in differences(life, *pair)]
+    found = [line for life, pair in zip(lives, views) for line in differences(life, *pair)] + unverified
     if found:
         pytest.fail("\n".join(found + ["The steps are in %s." % tmp_path]), pytrace=False)
-    run(synced, "verify")
 
     # A kind of data that looks the same to everybody has not been tested.
     seen = collections.defaultdict(set)

@@ -2,6 +2,7 @@
 
 import contextlib
 import difflib
+import itertools
 import json
 from collections.abc import Iterator
 from typing import Any
@@ -87,7 +88,10 @@ def of_others(life: Life, c: Client) -> Iterator[tuple[str, str, list[str]]]:
 
 def waiting(c: Client) -> Iterator[tuple[str, list[str]]]:
     got = tell(c, "<presence/>", c.bare) + c.barrier()
-    yield "waiting messages", [render(e) for e in got if name(e) == "message" and e.get("type") == "chat"]
+    # Prosody stores whole seconds, and a sync can't place a new message among the older ones of its second.
+    seconds = itertools.groupby((e for e in got if name(e) == "message" and e.get("type") == "chat"),
+                                lambda e: [delay.get("stamp") for delay in e.findall("{*}delay")])
+    yield "waiting messages", [line for _, messages in seconds for line in sorted(map(render, messages))]
     yield "requests", sorted(e.attrib["from"] for e in got if e.get("type") == "subscribe")
 
 
