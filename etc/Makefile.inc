@@ -81,3 +81,5 @@ fail2banjaildir = $(datadir)/meerkat/fail2ban/jail.d
 # Only the package meerkat-turn installs these, because they take over the service of coturn.
 EXTRA_DIST += etc/turn man/meerkat-turn.8 rpm/firewalld/meerkat-turn.xml
 EXTRA_DIST += etc/containers
+
+include etc/javascript/Makefile.inc

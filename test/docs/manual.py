@@ -25,7 +25,8 @@ PAGES = sorted(str(path.relative_to(ROOT)) for pattern in (
     "*.md", "docs/**/*.md", "debian/*.md", "rpm/*.md",
     *(top + "/**/*.md" for top in ("auth", "cluster", "core", "etc", "plugins", "storage", "test")))
     for path in ROOT.glob(pattern)
-    if "/." not in str(path.relative_to(ROOT)) and path.parent != ROOT / "docs/reference")
+    if not re.search(r"/\.|/node_modules/", str(path.relative_to(ROOT))) and
+    path.parent != ROOT / "docs/reference")
 
 
 @dataclass

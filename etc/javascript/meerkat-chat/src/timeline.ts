@@ -1,0 +1,102 @@
+// The entries of one chat, in the order of the server's archive.
+//
+// The time of the client's first connection divides the archive. What is older is paged backwards when the app
+// asks. What is newer arrives live, and is also paged forwards after each break, so there are no gaps. Paging
+// never continues from a live entry, because the user's own messages come without a cursor.
+
+import type { Item } from "./form.js";
+import { isNotFound, type Page, type Range } from "./queries.js";
+
+const PAGE = 50;
+
+export type Read = (range: Range) => Promise<Page>;
+
+export class Timeline {
+	hasOlder = true;
+	#archived: Item[] = [];
+	/** What has arrived live since the last forward page. */
+	readonly #recent = new Map<string, Item>();
+	/** The keys of all that has arrived live or by a forward page. */
+	readonly #seen = new Set<string>();
+	/** The cursors at the two ends of `#archived`. */
+	#oldest?: string;
+	#newest?: string;
+	#newestStamp?: number;
+
+	get items(): Item[] {
+		return [...this.#archived, ...this.#recent.values()];
+	}
+
+	get recentCount(): number {
+		return this.#recent.size;
+	}
+
+	/** Returns false for a repeat. */
+	see({ key }: Item): boolean {
+		return !this.#seen.has(key) && !!this.#seen.add(key);
+	}
+
+	add(item: Item): void {
+		if (!this.#archived.some(({ key }) => key === item.key)) this.#recent.set(item.key, item);
+	}
+
+	remove(key: string): void {
+		this.#recent.delete(key);
+		this.#archived = this.#archived.filter((item) => item.key !== key);
+	}
+
+	async loadOlderPage(read: Read, since: number): Promise<void> {
+		try {
+			const before = this.#oldest ?? "";
+			const page = await read({ before, end: before ? undefined : since, max: PAGE });
+			for (const { key } of page.items) this.#recent.delete(key);
+			this.#archived.unshift(...page.items);
+			this.#oldest = page.first ?? this.#oldest;
+			this.hasOlder = !page.isComplete;
+		} catch (error) {
+			// The retention has removed the rest, or the user is not in the group.
+			if (!isNotFound(error)) throw error;
+			this.hasOlder = false;
+		}
+	}
+
+	/** Pages to the end of the archive. `onPage` also gets the entries that have arrived live. */
+	async catchUp(read: Read, since: number, onPage: (items: Item[]) => void): Promise<void> {
+		const earlier = [...this.#recent.values()];
+		for (let page: Page | undefined; !page?.isComplete; ) {
+			const after = this.#newest;
+			try {
+				page = await read({
+					after,
+					start: after ? undefined : (this.#newestStamp ?? since + 1),
+					max: PAGE,
+				});
+			} catch (error) {
+				if (!isNotFound(error)) throw error;
+				if (!after) break; // The user is not in the group.
+				this.#newest = undefined; // That entry was removed, so its time has to do.
+				continue;
+			}
+			for (const { key } of page.items) this.#recent.delete(key);
+			this.#archived.push(...page.items);
+			this.#newest = page.last ?? after;
+			this.#newestStamp = page.lastStamp ?? this.#newestStamp;
+			onPage(page.items);
+		}
+		// The archive lacks these, such as refused messages. They must not stay below all later ones.
+		for (const item of earlier.filter(({ key }) => this.#recent.delete(key))) {
+			const at = this.#archived.findLastIndex(({ entry }) => entry.time <= item.entry.time);
+			this.#archived.splice(at + 1, 0, item);
+		}
+	}
+
+	/** Forgets all but about the last `count` entries. They can be loaded again. */
+	trim(count: number): void {
+		const excess = this.#archived.length - count;
+		const at = this.#archived.findIndex(({ entry }, index) => index >= excess && entry.cursor);
+		if (at <= 0) return;
+		for (const { key } of this.#archived.splice(0, at)) this.#seen.delete(key);
+		this.#oldest = this.#archived[0]?.entry.cursor ?? undefined;
+		this.hasOlder = true;
+	}
+}

@@ -1,0 +1,531 @@
+"""The library meerkat-chat in Node, as `npm pack` makes it, against a real server."""
+
+import json
+import pathlib
+import shutil
+import subprocess
+import xml.etree.ElementTree as ET
+
+import pytest
+
+import mk
+from support import javascript
+from support.javascript import Network, Node, token
+
+pytestmark = [pytest.mark.outside("starts Node"),
+              pytest.mark.skipif(not shutil.which("npm"), reason="not installed: npm")]
+
+EXAMPLES = json.loads(pathlib.Path(javascript.__file__).with_name("chat_examples.json").read_text())
+
+
+@pytest.fixture(scope="module")
+def project():
+    with javascript.project() as folder:
+        yield folder
+
+
+@pytest.fixture(scope="module")
+def server():
+    s = mk.Server(javascript.SETTINGS)
+    javascript.add_web(s)
+    s.config["host_types"]["people"]["plugins"]["upload"]["max_size"] = "100KB"
+    s.start()
+    yield s
+    s.close()
+
+
+class App(Node):
+    """Each client is a global of JavaScript, and has its own entry in `networks`."""
+
+    def __init__(self, folder, server):
+        super().__init__(folder)
+        self.server, self.networks, self.accounts = server, {}, {}
+
+    def add(self, name, account=None, connect=True, **options):
+        account = self.accounts[name] = account or self.server.account()
+        network = self.networks[name] = Network(self.server.ws_port)
+        self(f"void (globalThis.{name} = makeClient(options, token))", token=token(account.user),
+             options={"user": account.jid, "url": network.url, **options})
+        if connect:
+            self(f"{name}.connect()")
+        return account
+
+    def group(self, owner, *members):
+        room = "of-%s@muclight.%s" % (self.accounts[owner].user, self.server.domain)
+        self.server.ctl("muc-light", "create", room, self.accounts[owner].jid, "--fields", "roomname=Bikes")
+        for name in members:
+            self.server.ctl("muc-light", "affiliation", room, "--jid", self.accounts[name].jid,
+                            "--affiliation", "member")
+        self(f"until(() => [{', '.join((owner, *members))}].every((client) => "
+             f"client.chat(room).members.length === {len(members) + 1}))", room=room)
+        return room
+
+    def pair(self, type_, **options):
+        """alice and bob, whose sides of one chat are a and b, with nothing unread."""
+        alice, bob = self.add("alice", **options), self.add("bob")
+        room = self.group("alice", "bob") if type_ == "group" else None
+        self("[globalThis.a, globalThis.b] = [alice.chat(ofAlice), bob.chat(ofBob)];\n"
+             "Promise.all([a.markRead(), b.markRead()])", ofAlice=room or bob.jid, ofBob=room or alice.jid)
+        return alice, bob
+
+    def cut(self, name):
+        self.networks[name].down()
+        self(f"until(() => {name}.status === 'connecting')")
+
+    def mend(self, name):
+        self.networks[name].up()
+        self(f"until(() => {name}.status === 'online')")
+
+
+@pytest.fixture
+def js(project, server):
+    app = App(project, server)
+    try:
+        yield app
+        app.close()
+    finally:
+        app.process.kill()
+        for network in app.networks.values():
+            network.close()
+
+
+both = pytest.mark.parametrize("type_", ["direct", "group"])
+
+
+def numbers(start, end):
+    return [str(n) for n in range(start, end)]
+
+
+SEND = "Promise.all(all.map((text) => a.send(text))).then(() => {})"
+
+
+# ---- chatting ---------------------------------------------------------------------------------------
+
+@both
+def test_a_message_is_shown_at_once_and_arrives(js, type_):
+    alice, _ = js.pair(type_)
+    assert js("""globalThis.sent = a.send({ text: "Grüße <&> 🚲", data: { order: 17 } });
+              a.messages.map((message) => message.status)""") == ["sending"]
+    sent = js("sent")
+    got, = js("await until(() => b.messages.length);\n b.messages")
+    assert (got["id"], got["from"], got["type"]) == (sent["id"], alice.jid, type_)
+    assert (got["text"], got["data"], sent["status"]) == ("Grüße <&> 🚲", {"order": 17}, "sent")
+    assert js("[bob.got, alice.got, bob.chats[0] === b, b.unread, bob.unread, a.unread, b.last.text]") == [
+        [got["text"]], [], True, 1, 1, 0, got["text"]]
+
+
+@both
+def test_changes_look_the_same_live_and_in_the_history(js, type_):
+    alice, bob = js.pair(type_)
+    # Nothing is awaited in between, so in a group these name messages that have no id yet.
+    js("""const all = [a.send({ text: "one", data: { n: 1 } }), a.send("two")];
+       const [one, two] = a.messages;
+       all.push(a.send({ text: "three", reply_to: one.id }), a.edit(one, "One"), a.react(one, ["👍"]));
+       all.push(a.edit(two, "Two"), a.delete(two));
+       await Promise.all(all);
+       await until(() => b.messages[1]?.deleted);
+       await b.react(b.messages[0], ["❤️"]);
+       await b.react(b.messages[0].id, ["👍", "__proto__"]);
+       await b.markRead();
+       await until(() => a.messages[2].read_by.length);
+       void (globalThis.view = (chat) => chat.messages.map(({ time, cursor, chat, ...rest }) => rest))""")
+    one, two, three = live = js("view(a)")
+    assert (one["text"], one["data"], one["edited"]) == ("One", {"n": 1}, True)
+    assert one["reactions"] == {"👍": [alice.jid, bob.jid], "__proto__": [bob.jid]}
+    assert (two["text"], two["deleted"], three["reply_to"]) == (None, True, one["id"])
+    assert [message["read_by"] for message in live] == [[bob.jid]] * 3
+    assert js("view(b)") == live
+    js.add("tablet", bob)
+    assert js("const [chat] = tablet.chats; await chat.load();\n [view(chat), chat.unread, b.unread]") == [
+        live, 0, 0]
+
+
+@both
+def test_history_comes_in_pages_between_live_messages(js, type_):
+    _, bob = js.pair(type_)
+    js(SEND, all=numbers(0, 130))
+    js("await until(() => b.messages.length === 130);\n b.markRead()")
+    js.add("tablet", bob)
+    assert js("globalThis.c = tablet.chats[0];\n [c.last.text, texts(c), c.hasOlder]") == ["129", [], True]
+    first = js("await Promise.all([a.send('130'), c.load(), c.load()]);\n"
+               "await until(() => c.last.text === '130');\n texts(c)")
+    assert 30 <= len(first) < 130 and first == numbers(131 - len(first), 131)
+    assert js("while (c.hasOlder) await c.loadOlder();\n [texts(c), tablet.got]") == [
+        numbers(0, 131), ["130"]]
+
+
+@both
+def test_messages_that_have_waited_are_reported_and_counted_once(js, type_):
+    _, bob = js.pair(type_)
+    js("bob.disconnect()")
+    js(SEND, all=numbers(0, 80))
+    js.add("later", bob)
+    assert js("await a.send('80'); await until(() => later.got.includes('80'));\n"
+              "[later.got, later.unread]") == [numbers(0, 81), 81]
+    assert js("await later.chats[0].load(100);\n texts(later.chats[0])") == numbers(0, 81)
+
+
+def test_the_list_has_the_newest_chat_first_and_the_counts_of_the_server(js):
+    alice, bob = js.pair("direct")
+    carol = js.add("carol")
+    room = js.group("alice", "bob")
+    js("""await a.send("one"); const two = await a.send("two"); await a.edit(two, "Two");
+       await until(() => b.last?.text === "Two");
+       await carol.chat(bob.user).delete(await carol.chat(bob.user).send("oops"));
+       until(() => bob.chats[0].last?.deleted)""")
+    view = "%s.chats.map((c) => [c.address, c.name, c.unread, c.last?.text, c.last?.deleted])"
+    assert js(view % "bob") == [[carol.jid, None, 2, None, True], [alice.jid, None, 2, "Two", False],
+                                [room, "Bikes", 1, None, None]]
+    js.add("tablet", bob)
+    assert js(view % "tablet") == js(view % "bob")
+    js("await Promise.all(tablet.chats.map((chat) => chat.markRead()));\n until(() => bob.unread === 0)")
+    js.add("phone", bob)
+    assert js("[phone.chats.length, phone.unread]") == [3, 0]
+
+
+def test_reading_on_another_device_leaves_a_later_message_unread(js):
+    _, bob = js.pair("direct")
+    js.add("tablet", bob)
+    js("await a.send('one');\n until(() => tablet.unread)")
+    js.networks["tablet"].swallows_answers = True
+    js("await a.send('two'); tablet.chats[0].markRead().catch(() => {});\n"
+       "until(() => b.messages[0]?.read_by.length && b.messages.length === 2)")
+    js.add("phone", bob)
+    assert js("[bob.unread, phone.unread]") == [2, 2]
+
+
+def test_a_second_device_sees_what_the_first_one_sends(js):
+    alice, _ = js.pair("direct")
+    js.add("tablet", alice)
+    assert js("await b.send('Hi'); await until(() => a.unread); await a.send('Hello');\n"
+              "await until(() => tablet.chats[0]?.messages.length === 2);\n"
+              "[texts(tablet.chats[0]), tablet.got, tablet.unread]") == [["Hi", "Hello"], ["Hi"], 0]
+
+
+def test_a_group_follows_its_members(js, server):
+    alice, bob = js.pair("group")
+    room = js("a.address")
+    assert {member["jid"]: member["role"] for member in js("a.members")} == {
+        alice.jid: "owner", bob.jid: "member"}
+    server.ctl("muc-light", "affiliation", room, "--jid", bob.jid, "--affiliation", "none")
+    js("until(() => a.members.length === 1 && b.members.length === 0 && bob.chats.length === 0)")
+    assert js("failure(() => b.send('Still here?'))")["reason"] == "item-not-found"
+    js.cut("bob")
+    js.mend("bob")
+    assert js("[bob.errors, b.messages.map((message) => message.status)]") == [[], ["failed"]]
+
+
+@both
+def test_typing_ends_with_the_message(js, type_):
+    alice, _ = js.pair(type_)
+    assert js("a.typing(); await until(() => b.typists.length);\n [b.typists, a.typists]") == [
+        [alice.jid], []]
+    js("await a.send('Hi'); await until(() => b.last && !b.typists.length);\n"
+       "a.typing();\n until(() => b.typists.length)")
+    js("until(() => !b.typists.length)")           # after her pause
+
+
+def test_a_contact_is_online_until_her_last_device_is_gone(js, server):
+    alice, bob = js.pair("direct")
+    assert js("b.online") is False
+    server.ctl("roster", "subscription", alice.jid, bob.jid, "both")
+    js("until(() => b.online && alice.isOnline(bob.user))")
+    js.add("tablet", alice)
+    js("await alice.disconnect(); await tablet.chat(bob.user).send('Hi');\n until(() => b.last)")
+    assert js("b.online") is True
+    js.cut("tablet")
+    js("until(() => !b.online)")
+
+
+def test_a_file_is_uploaded_and_sent(js):
+    js.pair("direct")
+    file, = js("""const file = await alice.upload(new File(["Grüße"], "a b.txt", { type: "text/plain" }));
+               await a.send({ files: [file] }); await until(() => b.last);
+               b.last.files""")
+    assert (file["name"], file["type"], file["size"]) == ("a b.txt", "text/plain", 7)
+    assert js("(await fetch(file.url)).text()", file=file) == "Grüße"
+    error = js("failure(() => alice.upload(new Blob([new Uint8Array(200000)]), 'big.bin'))")
+    assert error["code"] == "refused" and "big.bin" in error["message"]
+
+
+def test_a_chat_that_is_never_loaded_forgets_old_messages_until_it_is(js):
+    js.pair("direct")
+    for start in (0, 600):
+        js(SEND, all=numbers(start, start + 600))
+    js("until(() => bob.got.length === 1200 && b.messages.length <= 1000 && a.messages.length <= 1000)")
+    assert js("await b.load(2000);\n [texts(b), bob.got, b.unread]") == [numbers(0, 1200)] * 2 + [1200]
+
+
+# ---- the file of examples ---------------------------------------------------------------------------
+
+def test_the_examples_are_read_and_written_unchanged(js, project):
+    js("void (globalThis.form = await import(path), globalThis.ltx = await import('ltx'))",
+       path=str(project / "node_modules/meerkat-chat/dist/form.js"))
+    for example in EXAMPLES:
+        assert js("form.readItem(ltx.parse(e.stanza), e.account, { stamp: Date.parse(e.json?.time ?? 1) })"
+                  "?.entry", e=example) == example["json"], example["name"]
+        if example["request"]:
+            written = ET.fromstring(js("String(form.writeEntry(e.json).attr('xmlns', 'jabber:client'))"))
+            assert [ET.tostring(child) for child in written] == [
+                ET.tostring(child) for child in ET.fromstring(example["stanza"])[:-1]], example["name"]
+
+
+@both
+def test_the_examples_pass_through_the_server(js, server, connect, type_):
+    """An XMPP app sends them; the library gets them live, and again when it catches up."""
+    alice, bob = js.pair(type_)
+    js.add("tablet", bob)
+    js.cut("tablet")
+    app, to = connect(alice, server=server), js("a.address")
+    examples = [e for e in EXAMPLES if e["json"] and e["json"]["type"] == type_ and e["json"]["from"] and
+                not e["json"].get("deleted") and e["json"]["kind"] != "delete"]
+    js("void (bob.entries = [], tablet.entries = [])")
+    for example in examples:
+        stanza = ET.fromstring(example["stanza"])
+        stanza.attrib = {"type": stanza.get("type"), "id": stanza.get("id"), "to": to}
+        stanza.remove(stanza[-1])
+        app.send(ET.tostring(stanza, encoding="unicode"))
+    js("globalThis.sent = (client) => client.entries.filter((entry) => /^[dgx]-/.test(entry.client_id));\n"
+       "until(() => sent(bob).length === count)", count=len(examples))
+    js.mend("tablet")
+    differing = dict.fromkeys(("cursor", "time", "chat", "from", *["id"] * (type_ == "group")))
+    for client in ("bob", "tablet"):
+        assert [entry | differing for entry in js(f"sent({client})")] == [
+            e["json"] | differing for e in examples]
+
+
+# ---- breaks -----------------------------------------------------------------------------------------
+
+@both
+def test_both_sides_write_during_a_break(js, type_):
+    _, bob = js.pair(type_)
+    js("globalThis.first = await a.send('first'); globalThis.gone = await a.send('gone');\n"
+       "until(() => b.messages.length === 2)")
+    js.add("tablet", bob)                          # It takes the messages, so that none waits for bob.
+    js.cut("bob")
+    js("void (globalThis.queued = Promise.all([b.send('mine'), b.send('mine too')]))")
+    js(SEND, all=numbers(0, 120))
+    js("await a.edit(first, 'First'); await a.edit(gone, 'Gone');\n a.delete(gone)")
+    js.mend("bob")
+    js("await queued;\n until(() => a.last.text === 'mine too')")
+    assert js("[texts(a), texts(b)]") == [["First", None, *numbers(0, 120), "mine", "mine too"]] * 2
+    assert js("[bob.got, a.unread, b.unread]") == [["first", "gone", *numbers(0, 120)], 2, 0]
+
+
+@both
+def test_a_chat_that_began_during_a_break_is_found(js, type_):
+    alice, bob = js.add("alice"), js.add("bob")
+    js.add("tablet", bob)
+    js.cut("bob")
+    to = js.group("alice", "tablet") if type_ == "group" else bob.jid
+    js("await alice.chat(to).send('Hi');\n until(() => tablet.got.length)", to=to)
+    js.mend("bob")
+    assert js("[bob.got, bob.chats.map((chat) => chat.address), bob.unread]") == [
+        ["Hi"], [to if type_ == "group" else alice.jid], js("tablet.unread")]
+
+
+@both
+@pytest.mark.parametrize("lost", ["requests", "answers"])
+def test_a_send_without_an_answer_makes_one_message(js, type_, lost):
+    _, bob = js.pair(type_)
+    setattr(js.networks["alice"], "swallows_" + lost, True)
+    js("void (globalThis.sent = Promise.all([a.send('one'), a.send('two')]))")
+    if lost == "answers":
+        js("until(() => bob.got.length)")
+    js.cut("alice")
+    js.mend("alice")
+    js("await sent; await a.send('three');\n until(() => bob.got.includes('three'))")
+    assert js("[texts(a), texts(b), bob.got]") == [["one", "two", "three"]] * 3
+    js.add("tablet", bob)
+    assert js("tablet.unread") == 3                # The server would count a repeat.
+
+
+def test_a_connection_that_has_fallen_silent_is_replaced(js):
+    js.add("bob")
+    js.add("alice", connect=False, timeout=3000)
+    js("for (;;) try { await alice.connect(); break; } catch (e) { if (e.code !== 'timeout') throw e; }\n 0")
+    js.networks["alice"].swallows_requests = js.networks["alice"].swallows_answers = True
+    js("globalThis.sent = alice.chat(bob.user).send('Hi');\n until(() => alice.error?.code === 'timeout')")
+    js.mend("alice")
+    assert js("await sent; await until(() => bob.got.length);\n bob.got") == ["Hi"]
+
+
+def test_history_that_is_asked_for_during_a_break_comes_after_it(js):
+    _, bob = js.pair("direct")
+    js("await a.send('Hi');\n until(() => b.last)")
+    js.add("tablet", bob)
+    js.networks["tablet"].swallows_answers = True
+    js("void (globalThis.loaded = tablet.chats[0].load())")
+    js.cut("tablet")
+    js.mend("tablet")
+    assert js("await loaded;\n texts(tablet.chats[0])") == ["Hi"]
+
+
+def test_catching_up_goes_on_after_a_purge(js, server):
+    _, bob = js.pair("direct")
+    js.add("tablet", bob)
+    for text in ("one", "two"):
+        js.cut("bob")
+        server.ctl("mam", "purge", bob.jid, "0")
+        js("await a.send(text);\n until(() => tablet.got.includes(text))", text=text)
+        js.mend("bob")
+    assert js("[bob.got, bob.errors]") == [["one", "two"], []]
+
+
+@pytest.mark.parametrize("hard", [False, True], ids=["stop", "kill"])
+def test_a_restart_loses_and_repeats_nothing(js, server, hard):
+    js.pair("group")
+    js("""globalThis.d = alice.chat(bob.user);
+       await Promise.all([a, d].map((chat) => chat.send("0")));
+       globalThis.count = 1;
+       const write = async () => {
+           for (let after = 0; after < 5; after += alice.connections > 1, count++)
+               await Promise.all([a.send(`${count}`), d.send(`${count}`)]);
+       };
+       void (globalThis.sent = write())""")
+    js("until(() => b.messages.length > 3)")
+    server.restart(hard)
+    count = js("await sent; await until(() => bob.got.filter((text) => text == count - 1).length === 2);\n"
+               "count")
+    assert js("[a, d, ...bob.chats].map(texts)") == [numbers(0, count)] * 4
+    assert js("bob.got.length") == 2 * count
+
+
+# ---- tokens and errors ------------------------------------------------------------------------------
+
+def test_an_expired_token_and_a_failing_backend_only_delay_the_connection(js):
+    alice, _ = js.pair("direct")
+    js("""alice.tokens = [old, new Error("down")];
+       globalThis.causes = new Set(); alice.on("change", () => causes.add(alice.error?.code));
+       void (globalThis.sent = until(() => alice.error).then(() => a.send("Hi")))""",
+       old=token(alice.user, lifetime=-3600))
+    js.networks["alice"].cut()
+    assert js("await sent;\n [[...causes].filter(Boolean), alice.errors, alice.error]") == [
+        ["unreachable", "unauthorized", "token"], [], None]
+
+
+def test_a_suspended_user_stays_offline_and_is_told(js, server):
+    alice, _ = js.pair("direct")
+    js.cut("alice")
+    server.ctl("account", "suspend", alice.jid)
+    js("void (globalThis.sent = failure(() => a.send('Hi')))")
+    js.networks["alice"].up()
+    assert js("sent")["code"] == "unauthorized"
+    assert js("[alice.status, alice.errors.length, a.last.status]") == ["offline", 1, "failed"]
+    assert "was refused" in js("failure(() => a.load())")["message"]
+
+
+def test_the_first_connection_fails_with_its_cause_and_can_be_repeated(js):
+    alice = js.add("alice", connect=False)
+    assert js("failure(() => alice.chat(alice.user).send('Hi'))")["message"] == "Call connect() first."
+    js("alice.tokens = [wrong, wrong]", wrong=token(alice.user, secret="another secret"))
+    assert js("failure(() => alice.connect())")["code"] == "unauthorized"
+    js("alice.tokens = [{ token: 'x' }]")
+    assert js("failure(() => alice.connect())")["code"] == "token"
+    js.networks["alice"].down()
+    error = js("failure(() => alice.connect())")
+    assert error["code"] == "unreachable" and js.networks["alice"].url in error["message"]
+    js.networks["alice"].up()
+    assert js("const early = failure(() => alice.connect()); await alice.disconnect();\n"
+              "early")["code"] == "offline"
+    assert js("await Promise.all([alice.connect(), alice.connect()]);\n alice.status") == "online"
+
+
+def test_a_server_that_lacks_something_is_named(project, make_server):
+    s = make_server(javascript.SETTINGS, start=False)
+    javascript.add_web(s)
+    del s.config["host_types"]["people"]["plugins"]["inbox"]
+    without_tls = s.add_http()
+    js = App(project, s.start())
+    try:
+        js.add("alice", connect=False)
+        assert js("failure(() => alice.connect())")["message"] == "The server needs the plugin inbox."
+        js.networks["alice"].target = "127.0.0.1", without_tls
+        assert "Use wss://" in js("failure(() => alice.connect())")["message"]
+    finally:
+        js.close()
+        js.networks["alice"].close()
+
+
+def test_a_name_may_have_any_letters(js, server):
+    zoe = js.add("zoe", server.account("zoë-зоя"))
+    js.add("bob")
+    assert js("await bob.chat(zoe.user.toUpperCase()).send('Hi'); await until(() => zoe.got.length);\n"
+              "bob.chats.map((chat) => chat.address)") == [zoe.jid]
+
+
+def test_wrong_arguments_are_refused_before_anything_is_sent(js):
+    js.pair("direct")
+    js("await b.send('his');\n until(() => a.last)")
+    for call, words in {
+            "a.send('')": "needs text", "a.send({ text: 'x', replyTo: '1' })": '"replyTo"',
+            "a.send('a\\0b')": "U+0000", "a.send('\\ud83d')": "U+D83D", "a.send({ text: 5 })": "a string",
+            "a.send({ data: [1] })": "an object", "a.send({ data: { n: 1n } })": "JSON",
+            "a.send()": "an object",
+            "a.send({ files: [new File([], 'a')] })": "upload()", "a.react(a.last, '👍')": "array",
+            "a.edit(a.last, 'mine')": "author", "a.delete(a.last)": "author", "a.delete('x')": "no message",
+            "alice.chat('bob')": "not an address", "alice.on('messages', () => {})": "no event",
+            "alice.upload('a.txt')": "File", "new ChatClient({ user: alice.user, token: 'x' })": "function",
+            "new ChatClient({ user: alice.user, token() {}, url: 'https://x' })": "wss://"}.items():
+        error = js(f"failure(() => {call})")
+        assert error["code"] == "invalid" and words in error["message"], call
+    assert js("[texts(a), alice.connections]") == [["his"], 1]
+
+
+@both
+def test_a_message_that_is_too_long_fails_alone(js, type_):
+    js.pair(type_)
+    error = js("""const all = [a.send("one"), failure(() => a.send("x".repeat(300000))), a.send("two")];
+               const [, error] = await Promise.all(all); await until(() => bob.got.includes("two"));
+               error""")
+    assert error["code"] == "refused" and "more than the server allows" in error["message"]
+    assert js("await a.delete(a.messages.find((message) => message.error));\n [texts(a), bob.got]") == [
+        ["one", "two"]] * 2
+
+
+def test_a_refused_message_can_be_sent_again_with_its_id(js, server, connect):
+    alice, bob = js.pair("direct")
+    app = connect(bob, server=server)
+    app.iq("set", "<block xmlns='urn:xmpp:blocking'><item jid='%s'/></block>" % alice.jid)
+    # The refusal can come before or after the server's acknowledgement.
+    js("globalThis.draft = { text: 'Hi', client_id: 'mine' }; await a.send(draft).catch(() => {});\n"
+       "until(() => a.last.status === 'failed')")
+    assert js("a.last.error.code") == "refused"
+    app.iq("set", "<unblock xmlns='urn:xmpp:blocking'/>")
+    js("await Promise.all([a.send(draft), a.send(draft)]); await a.send(draft); await a.send('Bye');\n"
+       "until(() => bob.got.includes('Bye'))")
+    assert js("[a.messages.map((message) => message.status), bob.got]") == [["sent"] * 2, ["Hi", "Bye"]]
+
+
+def test_nobody_changes_or_forges_the_messages_of_another(js, server, connect):
+    alice, bob = js.pair("group")
+    carol = js.add("carol")
+    room = js("a.address")
+    server.ctl("muc-light", "affiliation", room, "--jid", carol.jid, "--affiliation", "member")
+    sent = js("await alice.chat(bob.user).send('direct');\n a.send('mine')")
+    app = connect(carol, server=server)
+    forged = f"<forwarded xmlns='urn:xmpp:forward:0'><message xmlns='jabber:client' type='chat' id='f' " \
+             f"from='{alice.jid}' to='{bob.jid}'><body>forged</body></message></forwarded>"
+    app.send(f"<message to='{bob.jid}' type='chat'><received xmlns='urn:xmpp:carbons:2'>{forged}</received>"
+             f"</message><message to='{bob.jid}' type='chat' id='end'><body>end</body></message>")
+    for k, child in enumerate((
+            f"<body>hers</body><replace xmlns='urn:xmpp:message-correct:0' id='{sent['client_id']}'/>",
+            f"<retract xmlns='urn:xmpp:message-retract:1' id='{sent['id']}'/>", "<body>last</body>")):
+        app.send(f"<message to='{room}' type='groupchat' id='{k}'>{child}</message>")
+    js("until(() => bob.got.includes('last') && bob.got.includes('end'))")
+    assert js("[texts(b), texts(bob.chat(alice.user))]") == [["mine", "last"], ["direct"]]
+
+
+# ---- the package ------------------------------------------------------------------------------------
+
+def test_the_types_work_in_an_app_that_has_only_the_package(project):
+    (project / "app.ts").write_text("""import { ChatClient, ChatError, type Message } from "meerkat-chat";
+        const client = new ChatClient({ user: "alice@example.org", token: async () => "x" });
+        client.on("message", (message, chat) => chat.react(message, ["👍"]));
+        const sent: Message = await client.chat("bob@example.org").send({ text: "Hi" });
+        console.log(sent.status, client.error instanceof ChatError);
+        // @ts-expect-error
+        client.chat("bob@example.org").send({ replyTo: "1" });""")
+    with javascript.workshop() as tools:
+        subprocess.run([tools / "node_modules/.bin/tsc", "--noEmit", "--strict",
+                        "--module", "nodenext", "app.ts"], cwd=project, check=True)
