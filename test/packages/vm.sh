@@ -22,6 +22,14 @@ step_containers() {
 	boot_guest
 }
 
+# MEERKAT_KUBERNETES_BIN names the folder with the programs of Kubernetes, CoreDNS and Compose.
+step_docker() {
+	make_guest
+	is_fresh "$vm/base.tar" || isolated base_image
+	isolated docker_disk
+	boot_guest 6G 14400
+}
+
 # is_fresh FILE: it is not older than the bare Debian, or than what decides on its packages.
 is_fresh() {
 	[ -e "$1" ] &&
@@ -51,11 +59,13 @@ step_guest_root() {
 		apt-get -qq --error-on=any update
 		apt-get install -y -qq --no-install-recommends systemd-sysv dbus kmod iproute2 \
 			apparmor apparmor-utils podman crun catatonit netavark iptables postgresql \
+			docker.io containernetworking-plugins e2fsprogs python3-pytest python3-yaml \
 			ca-certificates dns-root-data openssl ldnsutils lua-unbound nsd pebble prosody coturn \
 			meerkat meerkat-dqlite meerkat-pgsql </dev/null >/dev/null
 		dpkg --purge meerkat meerkat-dqlite meerkat-pgsql </dev/null
 		userdel meerkat
-		systemctl --quiet disable nsd prosody postgresql coturn podman podman-auto-update podman-restart
+		systemctl --quiet disable nsd prosody postgresql coturn podman podman-auto-update podman-restart \
+			containerd docker docker.socket
 		cd /tmp
 		apt-get -qq download "$(apt-cache depends linux-image-cloud-amd64 | sed -n 's/ *Depends: //p')"
 		dpkg-deb --fsys-tarfile linux-image-*.deb | tar -x --keep-directory-symlink -C /
@@ -104,6 +114,16 @@ step_containers_disk() {
 	make_disk podman.sh "$work"/new/meerkat{,-pgsql}_*.deb
 }
 
+step_docker_disk() {
+	local converse
+	converse=$(sed -n 's/^#define RELEASE *"\(.*\)"/\1/p' core/ctl/client/webchat.c)
+	(cd "$vm" && npm pack --silent --ignore-scripts "converse.js@$converse")
+	root=$vm/root copy_root
+	cp "$MEERKAT_KUBERNETES_BIN"/{coredns,docker-compose,etcd,helm,kube{ctl,let}} \
+		"$MEERKAT_KUBERNETES_BIN"/kube-{apiserver,controller-manager,proxy,scheduler} "$here/root/usr/local/bin/"
+	make_disk docker.sh "$work"/new/meerkat{,-pgsql}_*.deb "$vm"/{base.tar,"converse.js-$converse.tgz"}
+}
+
 # make_disk SCRIPT FILE...: the guest runs the script, and has the files in /packages.
 make_disk() {
 	unmount_shared
@@ -133,13 +153,14 @@ make_disk() {
 	mkfs.ext4 -q -O ^has_journal -d "$here/root" "$vm/disk" 8G
 }
 
+# boot_guest [MEMORY SECONDS]
 # Without norandmaps, qemu would translate the same libraries again for each process.
 boot_guest() {
 	local options='root=/dev/nvme0n1 rw rootwait console=ttyS0 panic=-1 mitigations=off log_buf_len=8M'
 	options+=' sysctl.kernel.printk_ratelimit=0 systemd.default_timeout_start_sec=600 no_timer_check'
 	options+=' norandmaps tsc=reliable init_on_alloc=0 cryptomgr.notests'
-	timeout --foreground 3600 qemu-system-x86_64 -nodefaults -nic none -display none -no-reboot \
-		-accel tcg -m 2G -kernel "$vm"/root/boot/vmlinuz-* -append "$options" \
+	timeout --foreground "${2:-3600}" qemu-system-x86_64 -nodefaults -nic none -display none -no-reboot \
+		-accel tcg -m "${1:-2G}" -kernel "$vm"/root/boot/vmlinuz-* -append "$options" \
 		-drive "file=$vm/disk,format=raw,if=none,id=disk,cache=unsafe" -device nvme,drive=disk,serial=1 \
 		-serial "file:$vm/console.log" -serial stdio </dev/null | tee "$vm/story.log"
 	rm "$vm/disk"
