@@ -132,6 +132,17 @@ static bool is_loose_fastening(const struct mk_elem *e)
 	return to != NULL && mk_elem_attr(to, "id") == NULL && mk_elem_child(e, "body", NULL) == NULL;
 }
 
+/* MongooseIM skips the history that a room sends to a client that enters. */
+static bool is_room_history(const struct mk_stanza *s)
+{
+	if (mk_stanza_type(s) != MK_TYPE_GROUPCHAT || mk_stanza_from(s) == NULL)
+		return false;
+	const struct mk_elem *delay = mk_stanza_child(s, "delay", "urn:xmpp:delay");
+
+	return delay != NULL &&
+	       mk_str_eq(mk_jid_bare(mk_stanza_from(s)), mk_strz(mk_elem_attr(delay, "from")));
+}
+
 static bool retracts(const struct mk_inst *i, const struct mk_ev_stanza *ev)
 {
 	return is_retraction(ev->stanza) && !mk_ev_replays_rows_only(ev) &&
@@ -143,7 +154,7 @@ static bool is_archived(const struct mk_inst *i, const struct mk_stanza *s, bool
 	const struct mam_conf *c = mk_inst_conf(i);
 
 	if (mk_workaround(i, &wa_skip_messages) &&
-	    (is_passed_on(mk_stanza_elem(s)) || is_loose_fastening(mk_stanza_elem(s))))
+	    (is_passed_on(mk_stanza_elem(s)) || is_loose_fastening(mk_stanza_elem(s)) || is_room_history(s)))
 		return false;
 	/* What one sends to a room comes back from it. */
 	if (mk_stanza_type(s) == MK_TYPE_GROUPCHAT

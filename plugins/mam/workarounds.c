@@ -7,7 +7,8 @@ struct mk_workaround wa_results = MK_WORKAROUND("mam.results", 0,
 	"A result's `<delay/>` names the sender, times have six decimals, `simple` leaves out count and "
 	"index, and an id that can't be MongooseIM's gets `not-acceptable`.");
 struct mk_workaround wa_skip_messages = MK_WORKAROUND("mam.skip-messages", 0,
-	"Markers that are passed on with a delay, and fastenings that name no message, are not archived.");
+	"Markers that are passed on with a delay, fastenings that name no message, and the history that a "
+	"room sends to a user are not archived.");
 struct mk_workaround wa_room_preferences = MK_WORKAROUND("mam.room-preferences", 0,
 	"The owners of a room can set preferences for its archive.");
 struct mk_workaround wa_one_page = MK_WORKAROUND("mam.one-page", MK_FOR_APPS,

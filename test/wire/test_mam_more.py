@@ -201,6 +201,20 @@ def stage(_rooms, connect):
     assert _rooms.alive(), _rooms.log()[-4000:]
 
 
+@pytest.mark.workaround("mam.skip-messages")
+def test_with_compatibility_a_rooms_history_stays_out_of_a_users_archive(make_server, connect):
+    """After a move, her archive has those messages already, under other ids."""
+    s = make_server({"host_types": {"people": {"compatibility": "mongooseim",
+                                               "plugins": {"mam": {"groupchat": True}}}}})
+    stage = Stage(s, s.account, connect)
+    room, witch = stage.room(), stage.person("witch")
+    room.said(stage.owner, "earlier")
+    assert len(room.join(witch).history) == 1
+    room.say(stage.owner, "later")
+    room.settled(stage.owner, witch)
+    assert [b for b in query(witch).bodies if b] == ["later"]
+
+
 def test_groupchat_messages_in_a_users_archive(stage):
     """4.1.4, both examples; 6.1.1: each once, under the account's own id."""
     room, witch = stage.populated("witch")
