@@ -75,6 +75,12 @@ static int remove_markers(struct mk_inst *i, struct mk_store *st, const struct m
 	return r;
 }
 
+static int discard(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room, struct mk_portable *p)
+{
+	(void)i, (void)p;
+	return mk_store_code(markers_delete(st, mk_claim_domain(room), mk_jid_bare(room), MK_STR_NONE));
+}
+
 int portable_start(struct mk_inst *i)
 {
 	static const struct mk_portable_takes takes[] = { { "markers", NS_SMART, 1 }, { 0 } };
@@ -85,7 +91,8 @@ int portable_start(struct mk_inst *i)
 		.of_rooms = true,
 		.write = write,
 		.write_room = write,
-		.remove = remove_markers };
+		.remove = remove_markers,
+		.discard = discard };
 
 	return mk_service_offer(i, "portable", 1, &part);
 }

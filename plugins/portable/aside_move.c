@@ -189,11 +189,22 @@ static bool discard_part(struct mk_inst *i, const struct mk_portable_svc *s, voi
 	return false;
 }
 
+static bool discard_additions(struct mk_inst *i, const struct mk_portable_svc *s, void *discarding)
+{
+	struct discarding *d = discarding;
+
+	if (PART_HAS(s, discard) && s->of_rooms)
+		d->result = s->discard(i, d->st, d->p.user, &d->p);
+	return d->result == 0;
+}
+
 static int discard(struct mk_store *st, const struct mk_jid *domain, const struct mk_jid *room, bool is_trial)
 {
 	struct discarding d = { st, HANDLE(.user = room, .is_trial = is_trial), -MK_EPERM };
 
 	parts_each(domain, discard_part, &d);
+	if (d.result == 0 && !is_trial)
+		parts_each(domain, discard_additions, &d);
 	return d.result;
 }
 

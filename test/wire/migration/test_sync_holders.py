@@ -17,6 +17,7 @@ database = support.convert.database  # a fixture
 ANNA, BERT = (Account(name, DOMAIN, "secret") for name in ("anna", "bert"))
 HALL, TEAM = Room("hall@conference." + DOMAIN), "team@muclight." + DOMAIN
 DAY = 86400000
+SMART = "esl:xmpp:smart-markers:0"
 EARLIER = 1700000000000  # before any clock that tests run with
 DOUBT = "they may have a new holder, but the source does not show that clearly"
 GONE = "left as they are: they are gone at the source; 'import verify' names them"
@@ -219,13 +220,17 @@ def test_an_account_of_an_outside_source_gets_a_new_archive(make_server, tmp_pat
 @pytest.mark.parametrize("address, sign", [(HALL.jid, "revision"), (TEAM, "created")])
 def test_a_new_room_gets_nothing_of_the_former_one(site, address, sign):
     people = user("anna"), user("bert")
-    site.write(*people, room(address, ANNA, OLD, **{sign: 1}))
+    marker = (f"<markers xmlns='{SMART}'><displayed jid='{ANNA.jid}' thread='' id='m' "
+              "stamp='2023-11-15T00:00:00Z'/></markers></room>")
+    site.write(*people, room(address, ANNA, OLD, **{sign: 1}).replace("</room>", marker))
     site.bring()
+    assert len(site.login(ANNA).iq("get", f"<query xmlns='{SMART}' peer='{address}'/>")[0]) == 1
     site.write(*people, room(address, BERT, NEW, **{sign: 2}, oldest_of_all=EARLIER - DAY))
     assert site.bring("--sync")["former rooms of these names", "set aside"] == 1
     site.write(*people, room(address, BERT, {**NEW, EARLIER + 2 * DAY: "later"}, **{sign: 2}))
     site.bring("--sync")
     assert query(site.login(BERT), to=address).bodies == ["welcome", "later"]
+    assert len(site.login(BERT).iq("get", f"<query xmlns='{SMART}' peer='{address}'/>")[0]) == 0
     assert site.verify().returncode == 0
     kept = site.exported(address).read_text()
     assert "door code" in kept and ANNA.jid in kept

@@ -112,7 +112,8 @@ struct mk_portable_svc {
 	const char *why_kept, *why_not_compared;
 	/* Since 1.72, beside find and make; may be NULL. Erases the room and its archive, if it exists, so
 	 * that another one can be imported at once. It leaves no tombstone, and tells only those who are in
-	 * it. A trial changes nothing, and returns 1 if there are such people. */
+	 * it. A trial changes nothing, and returns 1 if there are such people. A part with of_rooms is
+	 * called afterwards, and never for a trial, to erase what it has of the room. */
 	int (*discard)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
 		struct mk_portable *p);
 };
