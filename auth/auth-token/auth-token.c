@@ -534,6 +534,10 @@ static enum mk_verdict on_query(struct mk_inst *i, struct mk_iq_req *r)
 	const struct conf *c = mk_inst_conf(i);
 	const struct mk_session *s = mk_iq_session(r);
 
+	if (mk_iq_credential(r) == MK_CREDENTIAL_LOGIN_TOKEN) {
+		mk_iq_error(r, MK_ERR_FORBIDDEN, MK_CREDENTIAL_FORBIDDEN);
+		return MK_DONE;
+	}
 	if (c->for_certificates != CERTIFICATES_NO || s == NULL || !is_certificate_session(i, s))
 		return mk_iq_job(r, answer_query);
 	mk_iq_error(r, MK_ERR_FORBIDDEN, "A login by a certificate gets no tokens.");

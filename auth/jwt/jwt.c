@@ -13,6 +13,7 @@
 #include <meerkat/plugin.h>
 #include <meerkat/backoff.h>
 #include <meerkat/svc/http-client.h>
+#include <meerkat/svc/login-tokens.h>
 #include <meerkat/workaround.h>
 
 #include "../../plugins/lib/credentials/claims.h"
@@ -23,11 +24,12 @@
 #define THREADS 4
 
 enum users { EVERYBODY, EXISTING };
+enum lasting { LASTING_WARN, LASTING_YES, LASTING_NO };
 struct conf {
 	struct mk_conf_list algorithm;
 	const char *secret, *key_file, *jwks_url, *ca_file, *username_key, *issuer, *audience;
 	int64_t refresh, timeout, leeway;
-	int users;
+	int users, lasting_credentials;
 	bool unsafe_short_secret;
 };
 
@@ -59,6 +61,9 @@ static const struct mk_conf_item items[] = {
 	MK_CONF_E(struct conf, users, "everybody", "everybody|existing",
 		"everybody: whoever has a token has an account. existing: the other sources in auth tell who "
 		"has one."),
+	MK_CONF_E(struct conf, lasting_credentials, "warn", "warn|yes|no",
+		"Whether a user who has logged in with a token can set a password, get other tokens, or "
+		"remove her account. warn: she can, and 'meerkatctl check' warns unless jwks_url is set."),
 	{ 0 }
 };
 static const struct mk_conf_schema schema = MK_CONF_SCHEMA(struct conf, items);
@@ -309,6 +314,26 @@ static const struct mk_source source = { .size = sizeof source, .name = "jwt", .
 	.plain_typed = plain, .token = token, .has_scram = has_scram, .threads = threads,
 	.remove = remove_user, .password_max = MK_TOKEN_MAX, .flags = MK_SOURCE_LIGHT };
 
+static bool is_confined(struct mk_inst *i, struct mk_str secret)
+{
+	return ((const struct conf *)mk_inst_conf(i))->lasting_credentials == LASTING_NO &&
+		token_is_one(secret);
+}
+
+static const char *claimed_user(struct mk_inst *i, struct mk_arena *a, struct mk_str text)
+{
+	const struct conf *c = mk_inst_conf(i);
+	struct mk_json *claims = token_unchecked_claims(a, text);
+	const char *name = mk_json_text(mk_json_get(claims, c->username_key), NULL);
+
+	if (name != NULL)
+		name = mk_arena_strdup(a, name);
+	mk_json_free(&claims);
+	return name;
+}
+
+static const struct mk_login_tokens_svc login_tokens = { sizeof login_tokens, is_confined, claimed_user };
+
 /* ---- the plugin -------------------------------------------------------------------------- */
 
 static bool is_set(const char *text) { return text != NULL && *text != '\0'; }
@@ -371,7 +396,9 @@ static int start(struct mk_inst *i)
 	s->log_limit = mk_breaker_new(1000, 10000);
 	s->keys = key_cache_new(i, read_keys);
 	mk_inst_set_data(i, s);
-	r = mk_source_add(i, &source);
+	r = mk_service_offer(i, MK_LOGIN_TOKENS, 1, &login_tokens);
+	if (r == 0)
+		r = mk_source_add(i, &source);
 	if (r == 0)
 		r = mk_every(i, c->refresh, refresh);
 	if (r < 0)
@@ -414,7 +441,19 @@ static void check_services(struct mk_inst *i, struct mk_check *c, struct mk_stor
 	keys_unref(&k);
 }
 
-static const struct mk_checks checks = { .size = sizeof checks, .services = check_services };
+/* With jwks_url, tokens are usually those of a provider, whose users expect their apps to save the login. */
+static void requirements(struct mk_requirements *r, const void *conf)
+{
+	const struct conf *c = conf;
+
+	if (c->lasting_credentials == LASTING_WARN && !is_set(c->jwks_url))
+		mk_require_warn(r, "lasting_credentials",
+			"set 'lasting_credentials: no', or 'yes' if users need passwords or saved logins",
+			"a login with a token can get credentials that outlive it, such as a password");
+}
+
+static const struct mk_checks checks = { .size = sizeof checks, .requirements = requirements,
+	.services = check_services };
 
 MK_PLUGIN(jwt, "jwt",
 	.version = "1.0",

@@ -6,6 +6,7 @@
  */
 #include <meerkat/auth.h>
 #include <meerkat/check.h>
+#include <meerkat/credential.h>
 #include <meerkat/plugin.h>
 #include <meerkat/backoff.h>
 #include <meerkat/svc/http-client.h>
@@ -294,6 +295,7 @@ static enum mk_sasl_result step_stored(struct mk_inst *i, struct mk_sasl *x, str
 	default: return explain(i, x);
 	}
 	mk_sasl_claim(x, user);
+	mk_sasl_credential_token(x, user, m.token);
 	if (!is_wanted(m.authzid, user)) {
 		r = refuse(i, x, "invalid-authzid");
 	} else if (mk_sasl_user(x, user) < 0) {

@@ -49,8 +49,10 @@ static bool authzid_ok(struct mk_str authzid, const struct mk_jid *user)
 	return ok;
 }
 
-static enum mk_sasl_result accept(struct mk_inst *i, struct mk_sasl *x, const struct mk_jid *user)
+static enum mk_sasl_result accept(struct mk_inst *i, struct mk_sasl *x, const struct mk_jid *user,
+	struct mk_str password)
 {
+	mk_sasl_credential_token(x, user, password);
 	if (mk_sasl_user(x, user) < 0)
 		return refused(i, x, M_FAILED, "not-authorized");
 	mk_metric_add(i, M_LOGINS, 1);
@@ -76,13 +78,14 @@ static enum mk_sasl_result check(struct mk_inst *i, struct mk_sasl *x, const str
 	} else if (!mk_str_eq(m->authzid, m->authcid) && !authzid_ok(m->authzid, user)) {
 		r = refused(i, x, M_FAILED, "invalid-authzid");
 	} else if (st == NULL) {
-		r = mk_account_plain_cached(user, m->password) ? accept(i, x, user) : MK_SASL_JOB;
+		r = mk_account_plain_cached(user, m->password) ? accept(i, x, user, m->password)
+			: MK_SASL_JOB;
 	} else {
 		switch (mk_credential_is_password(m->password)
 			? mk_sasl_credential_plain(x, st, user, m->password)
 			: mk_account_plain(st, user, m->password)) {
 		case MK_AUTH_YES:
-			r = accept(i, x, user);
+			r = accept(i, x, user, m->password);
 			break;
 		case MK_AUTH_ELSEWHERE:
 			r = MK_SASL_JOB;

@@ -7,6 +7,7 @@
 
 #include <meerkat/cursor.h>
 #include <meerkat/rights.h>
+#include <meerkat/svc/login-tokens.h>
 
 #include "account/inner.h"
 #include "base/ban.h"
@@ -125,14 +126,36 @@ int mk_credential_find(struct mk_store *st, const struct mk_jid *user, struct mk
 
 int mk_credential_check(struct mk_store *st, const struct mk_jid *user, int64_t id)
 {
-	return id == 0 ? 1 : mk_credential_find(st, user, &(struct mk_credential_search){ .id = id });
+	struct mk_credential_search s = { .id = id };
+
+	return mk_credential_is_listed(id) ? mk_credential_find(st, user, &s) : 1;
 }
 
 int mk_credential_is_of_app(struct mk_store *st, const struct mk_jid *user, int64_t id)
 {
 	struct mk_credential_search s = { .id = id, .flags = MK_CREDENTIALS_FOR_APPS };
 
-	return id == 0 ? 1 : mk_credential_find(st, user, &s);
+	return mk_credential_is_listed(id) ? mk_credential_find(st, user, &s) : 1;
+}
+
+/* ---- login tokens ---------------------------------------------------------------------------- */
+
+struct confinement { struct mk_str secret; bool is_confined; };
+
+static bool ask_confinement(struct mk_inst *i, const void *fns, void *arg)
+{
+	struct confinement *c = arg;
+
+	c->is_confined = ((const struct mk_login_tokens_svc *)fns)->is_confined(i, c->secret);
+	return !c->is_confined;
+}
+
+bool mk_login_token_is_confined(const struct mk_jid *user, struct mk_str secret)
+{
+	struct confinement c = { secret, false };
+
+	mk_service_each(NULL, mk_jid_domain(user), MK_LOGIN_TOKENS, 1, ask_confinement, &c);
+	return c.is_confined;
 }
 
 /* ---- ending one ------------------------------------------------------------------------------ */

@@ -70,6 +70,8 @@ static void enqueue(const struct mk_jid *user, int64_t id, bool is_urgent)
 {
 	struct question *q = MK_MAP_GET(&here.questions, KEY(id), struct question, item);
 
+	if (!mk_credential_is_listed(id))
+		return;
 	if (here.questions.count == 0)
 		mk_list_init(&here.queue);
 	if (q == NULL) {

@@ -5,6 +5,8 @@
  */
 #include "account/credential.h"
 
+#include <meerkat/person.h>
+#include <meerkat/svc/login-tokens.h>
 #include <stdlib.h>
 
 #include "stream/sasl.h"
@@ -65,6 +67,14 @@ enum mk_auth_answer mk_sasl_credential_scram(struct mk_sasl *x, struct mk_store 
 	struct proof p = { h, fits, arg };
 
 	return log_in(x, st, user, (struct mk_credential_search){ .fits = fits_proof, .arg = &p }, NULL);
+}
+
+void mk_sasl_credential_token(struct mk_sasl *x, const struct mk_jid *user, struct mk_str secret)
+{
+	if (!mk_login_token_is_confined(user, secret))
+		return;
+	mk_sasl_note(x, MK_NOTE_CREDENTIAL, mk_arena_printf(x->arena, "%d", MK_CREDENTIAL_LOGIN_TOKEN));
+	mk_sasl_note(x, MK_NOTE_NO_TOKEN, "yes");
 }
 
 enum mk_auth_answer mk_sasl_credential_grant(struct mk_sasl *x, struct mk_store *st,

@@ -987,9 +987,10 @@ static void note_answer(struct mk_sasl *x)
  * store it returns false if that takes a job. */
 static bool check_person(struct mk_sasl *x, struct mk_store *store)
 {
+	const char *credential = noted(x, MK_NOTE_CREDENTIAL);
 	struct mk_person_login l = { .user = x->user, .mech = x->mech,
 		.is_saved = (x->mech->flags & MK_MECH_INLINE) || noted(x, MK_NOTE_SAVED_LOGIN) != NULL ||
-			noted(x, MK_NOTE_CREDENTIAL) != NULL };
+			(credential != NULL && mk_credential_is_listed(strtoll(credential, NULL, 10))) };
 
 	if (!mk_person_admit(store, &l))
 		return false;

@@ -93,6 +93,10 @@ static bool token_read(struct mk_arena *a, struct mk_str text, struct token *out
 
 	if (secret < 8 * BYTES / 5)
 		return false;
+	/* Other tokens, such as those for logins, are left to their own plugins. */
+	for (size_t k = 0; k < secret; k++)
+		if (!is_plain(text.p[k]))
+			return false;
 	for (const char *p = bar != NULL ? bar + 1 : end; p < end; p++) {
 		if (*p != '~') {
 			domain[n++] = *p;

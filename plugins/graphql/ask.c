@@ -211,15 +211,18 @@ static bool may(const struct run *x, const char *type)
 	return x->asker.commands == NULL && (!x->asker.only_reads || mk_streq(type, "get"));
 }
 
-/* With a request of its own choice, a token could set its own account's password, or use the menus of an
- * administrator. */
+/* With a request of its own choice, a token could set its own account's password, get tokens for logins, or
+ * use the menus of an administrator. */
 static bool could_take_over(const struct run *x, const struct mk_stanza *s, const struct mk_jid *who)
 {
+	const struct mk_elem *e = mk_stanza_elem(s);
+
 	if (!x->asker.is_token || mk_stanza_kind(s) != MK_IQ ||
 	    !mk_streq(x->now->chosen->field->name, "sendStanza"))
 		return false;
 	return mk_account_rank(who) != MK_RIGHTS_NONE || (x->asker.account != NULL &&
-		mk_elem_child(mk_stanza_elem(s), "query", "jabber:iq:register") != NULL);
+		(mk_elem_child(e, "query", "jabber:iq:register") != NULL ||
+		 mk_elem_child(e, "query", "erlang-solutions.com:xmpp:token-auth:0") != NULL));
 }
 
 void ask_begin(struct run *x, const char *xml, const struct envelope *given)

@@ -48,6 +48,8 @@ struct mk_http_req {
 	const char *admin_digest;      /* of the listener's credentials, if name is its administrator */
 	const char *logon_domain;      /* whose directory is to be asked about name; or NULL */
 	bool has_ended_session;
+	bool is_login_token;           /* secret is one that yields no other credential */
+	bool is_bearer_login;          /* that came as Bearer, but counts as a password */
 	bool is_limited;               /* its session is                        */
 	bool is_recent;                /* its session still counts as the password itself */
 	bool lacks_code;               /* the password was right                */

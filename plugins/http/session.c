@@ -118,7 +118,8 @@ int http_session_open(struct mk_http_req *r, struct mk_store *st, const char **s
 	const struct mk_jid *owner = r->account != NULL ? r->account : r->asker.domain;
 	struct mk_account_record record = { .size = sizeof record };
 
-	if (!r->is_known || r->is_bearer || r->is_session || (r->route->flags & MK_HTTP_AS_USER))
+	if (!r->is_known || r->is_bearer || r->is_login_token || r->is_session ||
+	    (r->route->flags & MK_HTTP_AS_USER))
 		return -MK_EPERM;
 	/* Only the account's own region learns of a new password. */
 	if (r->region != 0 || (owner != NULL && mk_account_record(st, owner, &record) < 0))
@@ -165,7 +166,7 @@ int http_session_open_for(struct mk_http_req *r, struct mk_store *st, const stru
 	char *secret = mk_arena_alloc(r->arena, sizeof FULL_WITH_CODE + SECRET_TEXT);
 	struct mk_account_record record = { .size = sizeof record };
 
-	if (mk_jid_local(account).n == 0 || !mk_jid_is_bare(account))
+	if (mk_jid_local(account).n == 0 || !mk_jid_is_bare(account) || r->is_login_token)
 		return -MK_EPERM;
 	if (mk_region_is_remote(account))
 		return -MK_EAGAIN;

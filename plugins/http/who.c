@@ -12,6 +12,7 @@
 #include <meerkat/descriptors.h>
 #include <meerkat/login.h>
 #include <meerkat/server.h>
+#include <meerkat/svc/login-tokens.h>
 #include <meerkat/svc/logins.h>
 #include <strings.h>
 
@@ -139,6 +140,7 @@ static enum mk_auth_answer look_for_account(struct mk_inst *i, struct mk_http_re
 		return MK_AUTH_LATER;
 	if (r->is_session)
 		return mk_region_is_remote(r->account) && !r->is_limited ? MK_AUTH_NO : MK_AUTH_ELSEWHERE;
+	r->is_login_token = r->is_bearer_login || mk_login_token_is_confined(r->account, r->secret);
 	/* An administrator may need a second factor, which takes a storage lookup. */
 	return mk_account_plain_cached(r->account, r->secret) == 1 && !administers(i, r->account) &&
 		!mk_region_is_remote(r->account) ? MK_AUTH_YES : MK_AUTH_ELSEWHERE;
@@ -237,6 +239,32 @@ static bool may_be_logon_name(struct mk_inst *i, struct mk_http_req *r)
 	return is_offered;
 }
 
+static bool ask_claimed_user(struct mk_inst *giver, const void *fns, void *arg)
+{
+	struct mk_http_req *r = arg;
+
+	r->name = ((const struct mk_login_tokens_svc *)fns)->claimed_user(giver, r->arena, r->secret);
+	return r->name == NULL;
+}
+
+/* A login token names its user, and is then checked as her password, so it can't have more rights. */
+static enum mk_auth_answer look_for_bearer(struct mk_inst *i, struct mk_http_req *r)
+{
+	const enum mk_auth_answer known = is_user(r) ? MK_AUTH_UNKNOWN : look_for_known_token(i, r);
+	struct mk_jid *domain = known == MK_AUTH_UNKNOWN && r->route->auth == MK_HTTP_ACCOUNT
+		? http_domain(r) : NULL;
+
+	if (domain != NULL)
+		mk_service_each(i, mk_jid_domain(domain), MK_LOGIN_TOKENS, 1, ask_claimed_user, r);
+	mk_jid_unref(&domain);
+	if (r->name == NULL)
+		return is_user(r) ? MK_AUTH_NO : known;
+	r->is_bearer = false;
+	r->is_bearer_login = true;
+	return look_for_account(i, r, strchr(r->name, '@') != NULL ? mk_strz(r->name)
+		: complete_name(r, mk_strz(r->name)));
+}
+
 static enum mk_auth_answer look(struct mk_inst *i, struct mk_http_req *r, const char *given)
 {
 	const struct settings *s;
@@ -245,10 +273,10 @@ static enum mk_auth_answer look(struct mk_inst *i, struct mk_http_req *r, const 
 
 	if (http_functions.header_count(r, "Authorization") != 1)
 		return MK_AUTH_NO;
-	if (strncasecmp(given, "Bearer ", 7) == 0 && !is_user(r)) {
+	if (strncasecmp(given, "Bearer ", 7) == 0) {
 		r->is_bearer = true;
 		r->secret = mk_strz(mk_arena_strdup(r->arena, given + 7));
-		return mk_logins_are_refused() ? MK_AUTH_LATER : look_for_known_token(i, r);
+		return mk_logins_are_refused() ? MK_AUTH_LATER : look_for_bearer(i, r);
 	}
 	r->is_session = (r->route->flags & (MK_HTTP_SESSIONS | MK_HTTP_LIMITED_SESSIONS)) &&
 		strncasecmp(given, "Session ", 8) == 0;
@@ -476,12 +504,13 @@ static void find_rights(struct mk_inst *i, struct mk_http_req *r)
 	r->asker.name = mk_jid_full(r->account);
 	if (r->is_limited)
 		r->asker.commands = MK_CMD_LIMITED;
-	if (!is_user(r))
+	/* With an administrator's rights, a login token could set passwords. */
+	if (!is_user(r) && !r->is_login_token)
 		mk_service_each(i, mk_jid_domain(r->account), "administrators", 1, ask_rights, r);
 	if (!r->is_admin)
 		r->asker.account = mk_jid_ref(r->account);
 	/* A tab that a user has left open must not be enough to take or remove her account. */
-	r->asker.is_token = r->is_session && !r->is_admin && !r->is_recent;
+	r->asker.is_token = r->is_login_token || (r->is_session && !r->is_admin && !r->is_recent);
 }
 
 /* The check for routes that are only for the server's administrator. */
@@ -507,7 +536,9 @@ static int retry_after(struct mk_http_req *r, uint32_t seconds)
 
 static const char *scheme_of(const struct mk_http_req *r)
 {
-	return r->is_bearer ? "Bearer" : r->is_session ? "Session" : r->name != NULL ? "Basic" : NULL;
+	if (r->is_bearer || r->is_bearer_login)
+		return "Bearer";
+	return r->is_session ? "Session" : r->name != NULL ? "Basic" : NULL;
 }
 
 static void raise_failed(const struct mk_http_req *r, enum mk_login_failure reason, const char *status)

@@ -69,7 +69,7 @@ void mk_cmd_credential(struct mk_cmd *c, int64_t id)
 {
 	char text[24];
 
-	if (id == 0)
+	if (!mk_credential_is_listed(id))
 		return;
 	snprintf(text, sizeof text, "%lld", (long long)id);
 	mk_cmd_str(c, "credential", text);

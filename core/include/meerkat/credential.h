@@ -53,6 +53,14 @@ MK_API int mk_credential_end(struct mk_store *st, const struct mk_jid *user, int
 
 /* ---- for plugins that make grants ------------------------------------------------------------ */
 
+/*
+ * Since 1.72: the id of a login with a confined token (svc/login-tokens.h). It is always valid, so grants
+ * such as push registrations last. But mk_sasl_credential_grant refuses it, so give it no token for logins.
+ */
+#define MK_CREDENTIAL_LOGIN_TOKEN 1
+/* Whether id is that of a password that a plugin lists, and which can therefore end. */
+static inline bool mk_credential_is_listed(int64_t id) { return id != 0 && id != MK_CREDENTIAL_LOGIN_TOKEN; }
+
 /* The credential of a session, and of an authenticated stream. On their worker. */
 MK_API int64_t mk_session_credential(const struct mk_session *s);
 MK_API int64_t mk_stream_credential(const struct mk_stream *st);
@@ -63,7 +71,8 @@ MK_API int64_t mk_iq_credential(const struct mk_iq_req *r);
 
 /* An id as the value of a nullable column, which reads as 0 when it is absent. */
 static inline struct mk_value mk_credential_value(int64_t id) { return id != 0 ? mk_int(id) : mk_absent(); }
-/* Adds the field "credential" to a command's row, unless id is 0. It is text: JavaScript would round it. */
+/* Adds the field "credential" to a command's row, if id is a password's. It is text: JavaScript would round
+ * it. */
 MK_API void mk_cmd_credential(struct mk_cmd *c, int64_t id);
 
 /* Returns 1 if id is 0 or valid, 0 if not, or -MK_EAGAIN. After 0, refuse the grant but keep it: the
@@ -94,6 +103,8 @@ MK_API enum mk_auth_answer mk_sasl_credential_plain(struct mk_sasl *x, struct mk
 MK_API enum mk_auth_answer mk_sasl_credential_scram(struct mk_sasl *x, struct mk_store *st,
 	const struct mk_jid *user, enum mk_hash h, bool (*fits)(void *arg, const struct mk_scram_keys *keys),
 	void *arg);
+/* Since 1.72, after a source has accepted secret: marks the login if that is a confined token. Any thread. */
+MK_API void mk_sasl_credential_token(struct mk_sasl *x, const struct mk_jid *user, struct mk_str secret);
 /* After the client has shown a grant with this id, which may be 0. */
 MK_API enum mk_auth_answer mk_sasl_credential_grant(struct mk_sasl *x, struct mk_store *st,
 	const struct mk_jid *user, int64_t id);

@@ -193,3 +193,13 @@ const char *token_check(struct mk_arena *a, struct mk_str text, const struct key
 		why = "its claims are no JSON";
 	return why;
 }
+
+struct mk_json *token_unchecked_claims(struct mk_arena *a, struct mk_str text)
+{
+	struct mk_json *claims = NULL;
+	struct parts p;
+
+	if (token_is_one(text) && split(text, &p))
+		mk_json_read(unbase64url(a, p.claims), NULL, &claims);
+	return claims;
+}

@@ -24,5 +24,7 @@ bool token_is_one(struct mk_str text);
  */
 const char *token_check(struct mk_arena *a, struct mk_str text, const struct keys *k, uint32_t allowed,
 	struct mk_json **claims_out, bool *is_unknown_out);
+/* The claims, which nobody has checked and the caller frees; or NULL. */
+struct mk_json *token_unchecked_claims(struct mk_arena *a, struct mk_str text);
 
 #endif

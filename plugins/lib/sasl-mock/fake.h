@@ -233,6 +233,11 @@ bool mk_credential_is_password(struct mk_str password) { (void)password; return 
 bool mk_credentials_are_enabled(struct mk_str domain) { (void)domain; return false; }
 bool mk_credentials_exist(struct mk_store *st, const struct mk_jid *u) { (void)st, (void)u; return false; }
 
+void mk_sasl_credential_token(struct mk_sasl *x, const struct mk_jid *user, struct mk_str secret)
+{
+	(void)x, (void)user, (void)secret;
+}
+
 enum mk_auth_answer mk_sasl_credential_plain(struct mk_sasl *x, struct mk_store *st,
 	const struct mk_jid *user, struct mk_str password)
 {
