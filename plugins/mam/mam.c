@@ -551,7 +551,7 @@ static int start(struct mk_inst *i)
 		.append_again = svc_append_again, .wait_inline = svc_wait_inline, .find = svc_find,
 		.wants_no_id = wants_no_id, .prefs = svc_prefs, .load_prefs = svc_load_prefs,
 		.retracts = svc_retracts, .has_quota = svc_has_quota,
-		.configured_retention = svc_configured_retention };
+		.configured_retention = svc_configured_retention, .following = svc_following };
 	struct mam *m = mk_alloc(sizeof *m);
 	int r;
 

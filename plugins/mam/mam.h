@@ -306,6 +306,9 @@ void svc_append(struct mk_inst *i, const struct mk_ev_stanza *ev, const struct m
 	const struct mk_archive_entry *entry);
 int svc_recent(struct mk_inst *i, struct mk_store *st, const struct mk_jid *owner, int64_t before,
 	uint32_t limit, void (*fn)(void *arg, const struct mk_archive_entry *entry), void *arg);
+int svc_following(struct mk_inst *i, struct mk_store *st, const struct mk_jid *owner,
+	const struct mk_archive_range *range, void (*fn)(void *arg, const struct mk_archive_entry *entry),
+	void *arg);
 int svc_range(struct mk_inst *i, struct mk_store *st, const struct mk_jid *owner,
 	const struct mk_archive_range *range, void (*fn)(void *arg, const struct mk_archive_entry *entry),
 	void *arg);

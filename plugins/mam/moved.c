@@ -432,6 +432,59 @@ enum mk_store_status window_recount(struct mk_store *st, struct owner o, struct 
 	return s;
 }
 
+/* ---- for other plugins ------------------------------------------------------------------------- */
+
+struct following {
+	const struct mk_jid *owner;
+	int64_t after;
+	struct box_range range;
+	struct box_page page;
+	struct moves moves;
+};
+
+static enum mk_store_status read_following(struct mk_store *st, struct moves *m, void *arg)
+{
+	struct following *f = arg;
+	struct window w = WINDOW_ALL;
+
+	f->moves = *m;
+	window_after(&w, m, owner_of(f->owner), f->owner, f->after);
+	return window_rows(st, owner_of(f->owner), m, &f->range, &w, &f->page);
+}
+
+int svc_following(struct mk_inst *i, struct mk_store *st, const struct mk_jid *owner,
+	const struct mk_archive_range *range, void (*fn)(void *arg, const struct mk_archive_entry *entry),
+	void *arg)
+{
+	const struct owner o = owner_of(owner);
+	struct following f = { .owner = owner, .after = range->after != 0 ? range->after : INT64_MIN,
+		.range = { .after = INT64_MIN, .before = range->before != 0 ? range->before : INT64_MAX,
+			.with = range->with != NULL ? mk_jid_bare(range->with) : MK_STR_NONE,
+			.limit = range->limit > 1000 ? 1000 : range->limit } };
+	struct mk_archive_entry entry;
+	enum mk_store_status s;
+
+	(void)i;
+	/* Most archives have no moves. They are read last, since one may be made during the first read. */
+	s = read_following(st, &(struct moves){ 0 }, &f);
+	if (s == MK_STORE_OK && is_clustered)
+		s = moves_read(st, o, f.after, &f.moves);
+	if (s == MK_STORE_OK && f.moves.n != 0)
+		s = moves_with(st, o, f.after, read_following, &f);
+	if (s == MK_STORE_OK)
+		s = box_bodies(st, o, f.page.e, f.page.n);
+	if (s != MK_STORE_OK)
+		return mk_store_code(s);
+	for (uint32_t k = 0; k < f.page.n; k++) {
+		moves_note_served(&f.moves, o, owner, f.page.e[k].id);
+		entry_out(st, o, &f.page.e[k], &entry);
+		fn(arg, &entry);
+	}
+	if (is_clustered && f.page.n != 0)
+		late_note_read(o, position_of(&f.moves, f.page.e[f.page.n - 1].id).base);
+	return (int)f.page.n;
+}
+
 /* ---- the ends of an archive -------------------------------------------------------------------- */
 
 static const struct mk_range at_ends[] = {

@@ -1,11 +1,11 @@
 /*
  * sse/sse.c - streams of events (Server-Sent Events), for messages that an account gets
  *
- * A stream sends the archive entries that follow its last event. So whoever comes back with
- * Last-Event-ID misses nothing, and there is one way for old and new messages. The account's home
- * only says that something came, and its id: a message can come later than one with a higher id. It
- * adds the text of a message that the archive may lack, and the stream sends that if the archive
- * does lack it.
+ * A stream sends the archive entries that follow its last event, in the archive's order, which in a cluster
+ * is not always that of the ids. So whoever comes back with Last-Event-ID misses nothing, and there is one
+ * way for old and new messages. The account's home only says that something came, and its id: a message can
+ * come later than one with a higher id. It adds the text of a message that the archive may lack, and the
+ * stream sends that if the archive does lack it.
  */
 #include "sse.h"
 
@@ -34,7 +34,7 @@ struct stream {
 	struct stream *next_ended;     /* within on_changed                     */
 	uint64_t number;
 	unsigned worker;
-	int64_t last;                  /* the highest id sent                   */
+	int64_t last;                  /* the entry that was read last          */
 	struct told { int64_t id[SEEN]; uint32_t next; } *told;        /* NULL: nothing yet */
 	int64_t late[LATE];            /* lower ids than the last one, that came since */
 	uint32_t late_n;
@@ -196,8 +196,6 @@ static void add_event(void *arg, const struct mk_archive_entry *e)
 	struct reading *x = arg;
 
 	add_live(x, e->id);
-	if (e->id > x->last)
-		x->last = e->id;
 	if (e->message != NULL && !was_told(x, e->id) && is_for(x->me, e->message))
 		add_message(x, e->message, e->id, true);
 }
@@ -207,8 +205,10 @@ static void add_next(void *arg, const struct mk_archive_entry *e)
 	struct reading *x = arg;
 
 	x->has_more |= x->events.n > mk_memory_allowance(x->events.n) / 4;
-	if (!x->has_more)
-		add_event(x, e);
+	if (x->has_more)
+		return;
+	add_event(x, e);
+	x->last = e->id;
 }
 
 static void read_news(struct mk_inst *i, struct mk_store *st, void *data)
@@ -216,7 +216,8 @@ static void read_news(struct mk_inst *i, struct mk_store *st, void *data)
 	struct reading *x = data;
 	struct mk_inst *giver;
 	const struct mk_archive_svc *svc = sse_archive(i, x->me, &giver);
-	int64_t after = x->last;
+	const struct mk_archive_range next = { .size = sizeof next, .after = x->last, .limit = STEP,
+		.is_forward = true };
 	struct mk_archive_entry e;
 
 	x->err = svc == NULL ? -MK_ENOENT : 0;
@@ -237,9 +238,8 @@ static void read_news(struct mk_inst *i, struct mk_store *st, void *data)
 			x->err = r;
 	}
 	if (x->err == 0)
-		x->err = svc->range(giver, st, x->me, &(struct mk_archive_range){
-			.size = sizeof(struct mk_archive_range), .after = after, .limit = STEP,
-			.is_forward = true }, add_next, x);
+		x->err = (svc->size > offsetof(struct mk_archive_svc, following) ? svc->following
+			: svc->range)(giver, st, x->me, &next, add_next, x);
 	add_live(x, INT64_MAX);
 }
 
@@ -549,6 +549,9 @@ void sse_open(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r,
 	mk_list_init(&s->live);
 	if (last != NULL)
 		s->has_news = mk_parse_int(mk_strz(last), 1, INT64_MAX, &s->last) == 0;
+	/* If that event was late, the stream may resume at its former place, and meet it again. */
+	if (s->has_news)
+		note_told(s, s->last);
 	*h->own(r) = s;
 	pthread_mutex_lock(&lock);
 	if (streams.count == 0)

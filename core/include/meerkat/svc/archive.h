@@ -184,6 +184,14 @@ struct mk_archive_svc {
 	bool (*wants_no_id)(struct mk_inst *i, const struct mk_elem *message);
 	/* Since 1.72, any thread: as retention(), for this account or room, once no lower value waits. */
 	int64_t (*configured_retention)(struct mk_inst *i, const struct mk_jid *owner);
+	/*
+	 * Since 1.72, in a job: range() forward, but in the order of query(), so that a reader who continues
+	 * from its last entry misses no late one. Ids then need not ascend, and after a failover entries
+	 * can come again.
+	 */
+	int (*following)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *owner,
+		const struct mk_archive_range *r, void (*fn)(void *arg, const struct mk_archive_entry *entry),
+		void *arg);
 };
 #define MK_NS_ARCHIVED "urn:meerkat:muc:archived"
 
