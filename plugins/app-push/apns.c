@@ -45,7 +45,7 @@ static struct fit put_alert(struct mk_json *aps, const struct notice *n)
 {
 	struct mk_json *alert = put_object(aps, "alert");
 
-	put_str(alert, "title", n->sender);
+	put_str(alert, "title", notice_title(n));
 	return (struct fit){ alert, "body", n->body };
 }
 

@@ -10,7 +10,7 @@ static struct fit put_notification(struct mk_json *message, struct mk_json *andr
 	struct mk_json *common = put_object(message, "notification"),
 		*own = put_object(android, "notification");
 
-	put_str(common, "title", n->sender);
+	put_str(common, "title", notice_title(n));
 	/* Android shows only the newest notification with a tag. */
 	put_str(own, "tag", n->sender.n != 0 ? n->sender : MK_STR("message"));
 	put_text(own, "sound", n->target.sound);

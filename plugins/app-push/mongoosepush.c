@@ -8,10 +8,10 @@
 static struct fit put_alert(struct mk_json *alert, const struct notice *n)
 {
 	/* It refuses an alert without a title. */
-	struct mk_str title = n->sender.n != 0 ? n->sender : mk_strz(n->domain);
+	const struct mk_str tag = n->sender.n != 0 ? n->sender : mk_strz(n->domain), title = notice_title(n);
 
-	put_str(alert, "title", title);
-	put_str(alert, "tag", title);
+	put_str(alert, "title", title.n != 0 ? title : tag);
+	put_str(alert, "tag", tag);
 	mk_json_put(alert, "badge", mk_json_new_int(n->count));
 	put_text(alert, "sound", n->target.sound);
 	put_text(alert, "click_action", n->target.click_action);

@@ -8,6 +8,13 @@ enum priority notice_priority(const struct notice *n)
 	return n->is_call || n->form == FORM_CALL ? PRIORITY_HIGH : n->target.priority;
 }
 
+struct mk_str notice_title(const struct notice *n)
+{
+	if (n->sender_name.n != 0 && n->group_name.n != 0)
+		return mk_strz(mk_arena_printf(n->arena, "%s (%s)", n->sender_name.p, n->group_name.p));
+	return n->sender_name.n != 0 ? n->sender_name : n->group_name.n != 0 ? n->group_name : n->sender;
+}
+
 void put_str(struct mk_json *o, const char *key, struct mk_str text)
 {
 	if (text.n != 0)
@@ -56,6 +63,8 @@ struct fit put_data(struct mk_json *o, const struct notice *n, bool only_text)
 {
 	if (n->data != NULL)
 		return put_fields(o, n, only_text);
+	put_str(o, "sender-name", n->sender_name);
+	put_str(o, "group-name", n->group_name);
 	if (n->form == FORM_CALL) {
 		put_text(o, "type", "jmi");
 		put_str(o, "jmi-sid", n->call_id);

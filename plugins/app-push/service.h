@@ -25,6 +25,7 @@ struct notice {
 	uint32_t count;
 	bool emulates_mongooseim;      /* MongoosePush gets the count as a number, also for Android */
 	struct mk_str sender, body, call_id;   /* n 0: none                     */
+	struct mk_str sender_name, group_name; /* likewise                      */
 	const struct mk_elem *data;    /* as in mk_push_notification            */
 	int64_t ttl_s;                 /* the app's, or else that of the settings */
 };
@@ -62,6 +63,8 @@ struct apns_headers apns_headers(const struct notice *n, enum form form);
 /* ---- service.c: what their requests have in common ----------------------------------------- */
 
 /* The app's, but a call is always urgent: it would be over before a sleeping phone got it. */
+/* The title of an alert: the names, or else the sender's address. It may be empty. */
+struct mk_str notice_title(const struct notice *n);
 enum priority notice_priority(const struct notice *n);
 /* Nothing is put for NULL, or for n 0. */
 void put_text(struct mk_json *o, const char *key, const char *text);

@@ -388,6 +388,29 @@ static int svc_state(struct mk_inst *i, struct mk_store *st, const struct mk_jid
 	return mk_store_failure(s);
 }
 
+/* The named conversation is read only once, so that `latest` tells whether a message was counted. */
+static int svc_total(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
+	const struct mk_jid *with, struct mk_inbox_state *out)
+{
+	struct range r = { .after = INT64_MIN, .before = INT64_MAX, .is_unread = true, .limit = 200 };
+	const struct mk_str own = conversation_of(i, account, with, false);
+	int err = svc_state(i, st, account, with, out);
+
+	for (bool more = true; more && err == 0;) {
+		MK_SCRATCH(st);
+		struct entry *e = NULL;
+		uint32_t n = 0;
+
+		more = false;
+		err = mk_store_failure(entries_read(st, account, &r, &e, &n, &more));
+		for (uint32_t k = 0; k < n; k++) {
+			out->unread += mk_str_eq(e[k].with, own) ? 0 : e[k].unread;
+			r.after = e[k].id;
+		}
+	}
+	return err;
+}
+
 static int svc_is_muted(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
 	const struct mk_stanza *message)
 {
@@ -450,7 +473,7 @@ static int start_requests(struct mk_inst *i)
 static int start(struct mk_inst *i)
 {
 	static const struct mk_inbox_svc svc = { .size = sizeof svc, .state = svc_state,
-		.is_muted = svc_is_muted };
+		.is_muted = svc_is_muted, .total = svc_total };
 	static const struct mk_room_notices_svc notices = { .size = sizeof notices, .wants = wants_notices };
 	const struct inbox_conf *c = mk_inst_conf(i);
 	int r;

@@ -143,9 +143,23 @@ static int is_owner(struct mk_inst *i, struct mk_store *st, const struct mk_jid 
 	return result;
 }
 
+/* The default of the field is no name. */
+static struct mk_str name_of(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room)
+{
+	struct mk_str name = MK_STR_NONE;
+	struct room *r = NULL;
+
+	if (!mk_claim_is_of(i, room) || room_read(st, room, &r, NULL) < 0 || r == NULL)
+		return name;
+	if (r->config != NULL && (name = mk_elem_child_text(r->config, "roomname", NULL)).n != 0)
+		name.p = mk_arena_strndup(mk_store_arena(st), name.p, name.n);
+	room_unref(&r);
+	return name;
+}
+
 int archive_start(struct mk_inst *i)
 {
-	static const struct mk_room_readers_svc svc = { sizeof svc, may_read, each_room };
+	static const struct mk_room_readers_svc svc = { sizeof svc, may_read, each_room, name_of };
 	static const struct mk_room_owners_svc owners = { sizeof owners, is_owner, rooms_each_owned };
 	int r = mk_service_offer(i, MK_ROOM_OWNERS, 1, &owners);
 

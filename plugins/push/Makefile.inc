@@ -1,7 +1,8 @@
 plugin_PROGRAMS += modules/push.so
 push_sources = plugins/push/chats.c plugins/push/chats.h plugins/push/notice.c plugins/push/notice.h
 modules_push_so_SOURCES = $(push_sources) plugins/push/commands.c plugins/push/device.c \
-	plugins/push/device.h plugins/push/known.c plugins/push/known.h plugins/push/push.c \
+	plugins/push/device.h plugins/push/names.c plugins/push/names.h \
+	plugins/push/known.c plugins/push/known.h plugins/push/push.c \
 	plugins/push/calls.c plugins/push/calls.h plugins/push/payload.c plugins/push/payload.h \
 	plugins/push/publish.c plugins/push/publish.h plugins/push/retry.c plugins/push/retry.h \
 	plugins/push/health.c plugins/push/peers.c plugins/push/peers.h plugins/push/portable.c \

@@ -81,6 +81,10 @@ static void write_summary(struct mk_elem *notification, const struct payload *p)
 	}
 	if (body.n != 0)
 		mk_form_add_value(mk_form_add_field(x, "last-message-body", NULL, NULL, NULL), body);
+	if (p->shows_names && p->names.sender != NULL)
+		mk_form_add_field(x, "sender-name", NULL, NULL, p->names.sender);
+	if (p->shows_names && p->names.group != NULL)
+		mk_form_add_field(x, "group-name", NULL, NULL, p->names.group);
 }
 
 /* ---- what the device has asked for ---------------------------------------------------------------- */
@@ -272,6 +276,8 @@ void payload_read(const struct mk_elem *notification, struct mk_push_notificatio
 			out->count = (uint32_t)count;
 		out->sender = mk_form_value(x, "last-message-sender", 0);
 		out->body = mk_form_value(x, "last-message-body", 0);
+		out->sender_name = mk_form_value(x, "sender-name", 0);
+		out->group_name = mk_form_value(x, "group-name", 0);
 	}
 	if (x != NULL && mk_form_field(x, "jingle-message") != NULL) {
 		out->kind = mk_str_eqz(mk_form_value(x, "jingle-message", 0), "propose") ? MK_PUSH_CALL

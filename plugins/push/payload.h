@@ -10,6 +10,7 @@
 #include <meerkat/svc/push.h>
 
 #include "calls.h"
+#include "names.h"
 
 #define NS_ENCRYPT  "tigase:push:encrypt:0"
 #define NS_JINGLE   "tigase:push:jingle:0"
@@ -23,8 +24,9 @@ struct payload {
 	bool is_call_data;             /* by `calls: hints`; step is CALL_NONE  */
 	bool is_jmi;                   /* a proposal, by a rule's action `jingle` */
 	bool shows_call_end;           /* a browser has to show every notification */
+	struct names names;
 	/* the operator's settings */
-	bool shows_sender, shows_body;
+	bool shows_sender, shows_body, shows_names;
 	const char *text;              /* may be NULL                           */
 };
 

@@ -17,7 +17,6 @@
 
 #define NS_PUBSUB  "http://jabber.org/protocol/pubsub"
 #define NS_STANZAS "urn:ietf:params:xml:ns:xmpp-stanzas"
-#define NS_WEBPUSH "urn:xmpp:webpush:0"
 #define ANSWER_MS  60000
 #define DETAIL_MAX 400                 /* bytes                                 */
 
@@ -285,7 +284,7 @@ static const struct mk_elem *request_fill(const struct request *q, struct mk_ele
 	struct payload p = *payload;
 
 	if (!q->is_for_sender && p.message != NULL && wants_details(q, d)) {
-		p.shows_sender = p.shows_call_end = true;
+		p.shows_sender = p.shows_names = p.shows_call_end = true;
 		p.shows_body = !push_is_encrypted(mk_stanza_elem(p.message));
 	}
 	if (q->is_for_sender)

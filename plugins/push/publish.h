@@ -10,10 +10,11 @@
 
 #define NS         "urn:xmpp:push:0"
 #define NS_OPTIONS "http://jabber.org/protocol/pubsub#publish-options"
+#define NS_WEBPUSH "urn:xmpp:webpush:0"
 
 struct push_conf {
 	int when, count, detached, calls;
-	bool inactive, rooms, sender, body, standby, muted;
+	bool inactive, rooms, sender, body, names, standby, muted;
 	const char *text;
 	int64_t max_devices, max_errors, retries, max_room_members;
 	struct mk_conf_map rules;
@@ -21,7 +22,7 @@ struct push_conf {
 enum { WHEN_DEVICE, WHEN_ACCOUNT };
 enum { DETACHED_ALL, DETACHED_OWN, DETACHED_NONE };
 enum { CALLS_RING, CALLS_HINTS };
-enum { COUNT_NEW, COUNT_UNREAD };
+enum { COUNT_NEW, COUNT_UNREAD, COUNT_TOTAL };
 enum { SENT, FAILED, DISABLED, ABANDONED };
 
 /* The notifications for one message, to at most so many devices. */

@@ -67,10 +67,13 @@ static const struct mk_conf_item items[] = {
 		"Conversations that are muted in the inbox notify too, for apps that silence them."),
 	MK_CONF_B(struct push_conf, sender, "no", "The app server is told who sent the message."),
 	MK_CONF_B(struct push_conf, body, "no", "The app server is told what the message says."),
+	MK_CONF_B(struct push_conf, names, "no",
+		"The app server is told the names of the sender and of a MUC Light group."),
 	MK_CONF_STR(struct push_conf, text, "New message", "What it is told instead. Empty: nothing."),
-	MK_CONF_E(struct push_conf, count, "new", "new|unread",
+	MK_CONF_E(struct push_conf, count, "new", "new|unread|total",
 		"What message-count and the badge say. new: the messages of this notification. unread: all "
-		"unread ones of the conversation, if the plugin inbox runs."),
+		"unread ones of the conversation, if the plugin inbox runs. total: those of all "
+		"conversations."),
 	MK_CONF_I(struct push_conf, max_devices, "20", "1..500", "Devices that an account can have."),
 	MK_CONF_I(struct push_conf, max_errors, "10", "1..1000",
 		"A device is disabled after this many errors in a row. Errors that say that it is gone do "
@@ -223,6 +226,7 @@ struct notice {
 	uint32_t count;
 	struct seen seen;
 	enum call_step step;
+	struct names names;            /* borrowed                              */
 };
 
 static const struct mk_session *session_of(const struct mk_jid *user, const struct device *d)
@@ -295,8 +299,8 @@ static void notify(struct mk_inst *i, const struct notice *n, const struct devic
 	const struct mk_jid *caller = n->step != CALL_NONE ? call_caller(i, n->user, n->message) : NULL;
 	struct payload p = { .message = n->message, .count = n->count, .step = n->step,
 		.caller = caller != NULL ? caller : mk_stanza_from(n->message),
-		.is_call_data = is_call_data(i, n->message),
-		.shows_sender = c->sender, .shows_body = c->body, .text = c->text };
+		.is_call_data = is_call_data(i, n->message), .names = n->names,
+		.shows_sender = c->sender, .shows_body = c->body, .shows_names = c->names, .text = c->text };
 	struct batch *b;
 
 	/* It may have ended while a job read the devices. */
@@ -332,14 +336,32 @@ struct reading {
 	uint64_t state;                /* known_state                           */
 	struct seen seen;              /* when the message came                 */
 	struct devices *devices;
+	struct names names;
 };
 
-/* Whether the inbox has to be asked before n is told. */
-static bool needs_unread(struct mk_inst *i, const struct notice *n, const struct devices *all)
+/* Calls have no count. */
+static bool needs_unread(const struct push_conf *c, const struct notice *n)
+{
+	return c->count != COUNT_NEW && n->step == CALL_NONE;
+}
+
+/* A browser that asks for details gets them without the setting (publish.c). */
+static bool needs_names(const struct push_conf *c, const struct notice *n, const struct devices *all)
+{
+	bool is_wanted = c->names;
+
+	for (uint32_t k = 0; !is_wanted && k < all->n; k++)
+		is_wanted = mk_elem_child(all->v[k].enable, "details", NS_WEBPUSH) != NULL;
+	return is_wanted && (n->step == CALL_NONE || n->step == CALL_PROPOSED);
+}
+
+/* Whether storage has to be asked for a count or for names before n is told. */
+static bool needs_details(struct mk_inst *i, const struct notice *n, const struct devices *all)
 {
 	const struct push_conf *c = mk_inst_conf(i);
+	const bool has_details = needs_unread(c, n) || needs_names(c, n, all);
 
-	for (uint32_t k = 0; c->count == COUNT_UNREAD && n->step == CALL_NONE && k < all->n; k++)
+	for (uint32_t k = 0; has_details && k < all->n; k++)
 		if (wants_message(i, n, NULL, all, &all->v[k]))
 			return true;
 	return false;
@@ -350,9 +372,14 @@ static uint32_t count_unread(struct mk_inst *i, struct mk_store *st, const struc
 {
 	struct mk_inst *giver;
 	const struct mk_inbox_svc *inbox = mk_service_get(i, "inbox", 1, &giver);
+	const struct mk_jid *from = mk_stanza_from(n->message);
 	struct mk_inbox_state s = { .size = sizeof s, .latest = INT64_MAX };
 
-	if (inbox == NULL || inbox->state(giver, st, n->user, mk_stanza_from(n->message), &s) < 0)
+	if (inbox == NULL)
+		return n->count;
+	const bool is_total = ((const struct push_conf *)mk_inst_conf(i))->count == COUNT_TOTAL &&
+		inbox->size > offsetof(struct mk_inbox_svc, total);
+	if ((is_total ? inbox->total : inbox->state)(giver, st, n->user, from, &s) < 0)
 		return n->count;
 	/* The inbox may still be checking that the account exists. */
 	s.unread += s.latest < mk_stanza_uid(n->message);
@@ -362,7 +389,7 @@ static uint32_t count_unread(struct mk_inst *i, struct mk_store *st, const struc
 static struct notice notice_of(const struct reading *x)
 {
 	return (struct notice){ x->user, x->message, x->to, { x->scope, x->client }, x->count, x->seen,
-		x->step };
+		x->step, x->names };
 }
 
 static bool read_devices(struct mk_inst *i, struct mk_store *st, void *data)
@@ -370,9 +397,13 @@ static bool read_devices(struct mk_inst *i, struct mk_store *st, void *data)
 	struct reading *x = data;
 	const struct notice n = notice_of(x);
 
-	if (devices_load(i, st, x->user, &x->devices) == 0 && needs_unread(i, &n, x->devices))
+	if (devices_load(i, st, x->user, &x->devices) < 0 || !needs_details(i, &n, x->devices))
+		return x->devices != NULL;
+	if (needs_unread(mk_inst_conf(i), &n))
 		x->count = count_unread(i, st, &n);
-	return x->devices != NULL;
+	if (needs_names(mk_inst_conf(i), &n, x->devices))
+		x->names = names_read(i, st, x->user, x->message);
+	return true;
 }
 
 static void has_read(struct mk_inst *i, void *data)
@@ -385,6 +416,7 @@ static void has_read(struct mk_inst *i, void *data)
 	if (x->devices != NULL)
 		known_keep(i, mk_entity_find(x->user), x->user, &x->devices, x->state);
 	devices_free(&x->devices);
+	names_free(&x->names);
 	seen_free(&x->seen);
 	mk_jid_unref(&x->user);
 	mk_jid_unref(&x->to);
@@ -399,10 +431,10 @@ static void tell(struct mk_inst *i, const struct devices *known, const struct mk
 {
 	struct mk_jid *user = mk_jid_to_bare(to);
 	struct seen seen = who_sees(i, user);
-	const struct notice n = { user, message, to, a, count, seen, step };
+	const struct notice n = { user, message, to, a, count, seen, step, { NULL, NULL } };
 	struct reading *x;
 
-	if (known != NULL && !needs_unread(i, &n, known)) {
+	if (known != NULL && !needs_details(i, &n, known)) {
 		notify(i, &n, known);
 		seen_free(&seen);
 		mk_jid_unref(&user);

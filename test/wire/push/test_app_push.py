@@ -11,6 +11,7 @@ import pytest
 import mk
 import mk.muc
 from mk import certs, child, nodes, text, to_str
+from mk.light import Light
 from mk.push_services import GOAWAY, SILENCE, Answer, Apns, Fcm, MongoosePush, enable
 from mk.sm import SmClient
 
@@ -145,6 +146,29 @@ def test_apple_alert(services, telling, phone, romeo):
                               "sound": "ping.aiff", "category": "REPLY", "mutable-content": 1}}
     assert [r.headers["apns-" + h] for h in ("topic", "push-type", "priority")] == [APP, "alert", "5"]
     assert 500 < int(r.headers["apns-expiration"]) - time.time() <= 600
+
+
+def test_names_and_a_badge_for_all_chats(services, make_server, phone, romeo, connect):
+    s = make_server(config(all_apps(services), names=True, count="total"))
+    p, known, carded, nameless = phone(s), romeo(s), romeo(s), romeo(s)
+    silent = phone(s, p.account, "tablet", silent="true")
+    for c, card in (known, "Not this"), (carded, "Mercutio" + "é" * 200):
+        c.iq("set", "<vCard xmlns='vcard-temp'><FN>%s</FN></vCard>" % card)
+    own = connect(p.account, server=s)
+    own.iq("set", "<query xmlns='jabber:iq:roster'><item jid='%s' name='Romeo'/></query>" % known.bare)
+    own.close()
+
+    def shown():
+        aps, data = services.apns.take(p.token).json["aps"], services.apns.take(silent.token).json
+        return aps["badge"], aps["alert"].get("title"), data.get("sender-name"), data.get("group-name")
+    for badge, (c, name) in enumerate([(known, "Romeo"), (carded, "Mercutio" + "é" * 60), (nameless, None),
+                                       (known, "Romeo")], 1):
+        c.message(p.jid, "hi")
+        assert shown() == (badge, name, name, None)
+    room = Light(s, s.account, connect).room(known, p, config="<roomname>Verona</roomname>")
+    assert shown() == (5, "Verona", None, "Verona")
+    room.say(known, "hi")
+    assert shown() == (6, "Romeo (Verona)", "Romeo", "Verona")
 
 
 def test_apple_background(services, telling, phone, romeo):

@@ -26,6 +26,9 @@ struct mk_inbox_svc {
 	 * belongs to. Cheaper than state(): it writes nothing. 1, 0, -MK_EAGAIN or -MK_EIO. */
 	int (*is_muted)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
 		const struct mk_stanza *message);
+	/* Since 1.72, in a job: as state(), but `unread` counts all conversations outside the bin. */
+	int (*total)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
+		const struct mk_jid *with, struct mk_inbox_state *out);
 };
 
 /* Since 1.68, any thread: storage has inboxes, but no plugin keeps those of this account's or room's host

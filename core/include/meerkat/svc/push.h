@@ -37,6 +37,7 @@ struct mk_push_notification {
 	struct mk_str call_id;         /* XEP-0353                              */
 	/* Since 1.67: a form whose fields an app gets as data, in place of the above; or NULL. */
 	const struct mk_elem *data;
+	struct mk_str sender_name, group_name; /* since 1.72; n 0: none         */
 };
 
 enum mk_push_outcome {

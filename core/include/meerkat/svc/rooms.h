@@ -111,6 +111,9 @@ struct mk_room_readers_svc {
 	 * user, whether a client has entered it or not. 0, -MK_EAGAIN, -MK_EIO. */
 	int (*rooms_of)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 		void (*fn)(void *arg, const struct mk_jid *room), void *arg);
+	/* Since 1.72, in a job; may be NULL. The name that the room was given, in the job's arena. Empty if
+	 * it has none, is another plugin's, or can't be read. */
+	struct mk_str (*name)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room);
 };
 #define MK_NS_ROOM_AUTHOR "http://jabber.org/protocol/muc#user"
 
