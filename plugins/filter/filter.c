@@ -1,9 +1,9 @@
 /*
  * filter - a web service decides which messages of users may pass
  *
- * The question is MongooseIM's: a GraphQL mutation by POST. The sender's entity is held until the
- * service has answered: what the sender writes next waits, so that everything stays in order, and nobody
- * else waits.
+ * The question is a POST of MongooseIM's GraphQL mutation, or of plain JSON (plain.c). The sender's entity is
+ * held until the service has answered: what the sender writes next waits, so that everything stays in order,
+ * and nobody else waits.
  */
 #include <meerkat/backoff.h>
 #include <meerkat/check.h>
@@ -12,14 +12,17 @@
 #include <meerkat/svc/http-client.h>
 #include <meerkat/workaround.h>
 
+#include "plain.h"
+
 #define ANSWER_MAX (64 * 1024)
 
 enum { DELIVER, REFUSE };              /* if nobody decides                     */
 enum { SILENT, ERROR };                /* the answer to a blocked message */
 enum { REMOTE_NONE, REMOTE_ROOMS, REMOTE_ALL };
+enum { GRAPHQL, JSON };
 struct settings {
 	const char *url, *login, *trusted;
-	int away, blocked, remote;
+	int format, away, blocked, remote;
 	int64_t timeout, connections;
 };
 
@@ -35,6 +38,9 @@ static const struct mk_conf_item items[] = {
 	MK_CONF_FIELD(struct settings, trusted, const char *, MK_CONF_FILE, MK_CONF_RELOAD, NULL, NULL,
 		"File with the certificates of those who may sign the service's (PEM). Not set: those that "
 		"this system trusts."),
+	MK_CONF_E(struct settings, format, "graphql", "graphql|json",
+		"graphql: MongooseIM's mutation, for messages with a body. json: the form of the chat API, "
+		"also for files, data and reactions; the service may replace the text."),
 	MK_CONF_E(struct settings, away, "deliver", "deliver|refuse",
 		"What becomes of messages if the service does not answer, or not as it should."),
 	MK_CONF_E(struct settings, blocked, "silent", "silent|error",
@@ -88,20 +94,24 @@ static struct mk_http_client_request request_of(const struct settings *c, struct
 {
 	return (struct mk_http_client_request){ .size = sizeof(struct mk_http_client_request), .url = c->url,
 		.flags = MK_HTTP_CLIENT_ALLOW_PRIVATE | MK_HTTP_CLIENT_SHARED_BREAKER,
-		.content_type = "application/graphql-response+json", .body = body,
+		.content_type = c->format == JSON ? "application/json" : "application/graphql-response+json",
+		.body = body,
 		.max_response_bytes = ANSWER_MAX, .timeout_ms = MK_HTTP_CLIENT_NO_TIMEOUT,
 		.attempt_timeout_ms = c->timeout, .max_active = (uint32_t)c->connections,
 		.ca_file = c->trusted, .credentials = c->login };
 }
 
-/* 1: it may pass; 0: it may not; -1: this is no decision. */
-static int decision(struct mk_str answer)
+/* 1: it may pass; 0: it may not; -1: this is no decision. *text_out: a new text, in a, or NULL. */
+static int decision(int format, struct mk_arena *a, struct mk_str answer, const char **text_out)
 {
 	struct mk_json *o = NULL;
 	const struct mk_json *said;
 	const char *action;
 	int may = -1;
 
+	*text_out = NULL;
+	if (format == JSON)
+		return plain_decision(a, answer, text_out);
 	if (mk_json_read(answer, NULL, &o) < 0)
 		return -1;
 	said = mk_json_get(mk_json_get(o, "data"), "verifyMessage");
@@ -120,9 +130,10 @@ static enum mk_verdict on_response(struct mk_inst *i, struct mk_ev_stanza *ev,
 	const struct mk_http_client_response *res, void *data)
 {
 	const struct settings *c = mk_inst_conf(i);
-	int may = res->error == 0 && res->status == 200 ? decision(res->body) : -1;
+	const char *text = NULL;
+	int may = res->error == 0 && res->status == 200
+		? decision(*(const int *)data, mk_turn_arena(), res->body, &text) : -1;
 
-	(void)data;
 	/* The HTTP client logs by itself that a service does not answer. */
 	if (may < 0 && res->status != 0 && mk_breaker_may_log(mk_inst_data(i)))
 		mk_log(i, MK_WARN, "the service for messages gives no decision", "url=%s status=%d", c->url,
@@ -136,6 +147,8 @@ static enum mk_verdict on_response(struct mk_inst *i, struct mk_ev_stanza *ev,
 		ev->error_text = "Messages can't be checked now. Try again later.";
 		return MK_FAIL;
 	}
+	if (text != NULL && !plain_replace_text(ev, text) && mk_breaker_may_log(mk_inst_data(i)))
+		mk_log(i, MK_WARN, "the text of an encrypted message is not replaced", "url=%s", c->url);
 	if (may > 0)
 		return MK_NEXT;
 	mk_metric_add(i, BLOCKED, 1);
@@ -146,20 +159,33 @@ static enum mk_verdict on_response(struct mk_inst *i, struct mk_ev_stanza *ev,
 	return MK_FAIL;
 }
 
+/* Takes r. The answer is read in the format of the question, even after a reload. */
+static enum mk_verdict ask(struct mk_inst *i, struct mk_ev_stanza *ev, void *r)
+{
+	static int formats[] = { GRAPHQL, JSON };
+	const struct settings *c = mk_inst_conf(i);
+	const struct mk_elem *e = mk_stanza_elem(ev->stanza);
+	const int64_t uid = mk_stanza_uid(ev->stanza);
+	struct mk_arena *a = mk_arena_new();
+	const struct mk_http_client_request q = request_of(c, c->format == JSON
+		? plain_question(a, e, uid, ev->from, ev->to, r) : question(a, e, uid, ev->from, ev->to));
+	const enum mk_verdict v = mk_http_client_send_ev(i, ev, &q, on_response, &formats[c->format]);
+
+	mk_arena_free(&a);
+	mk_free(r);
+	return v;
+}
+
 static enum mk_verdict on_message(struct mk_inst *i, struct mk_ev_stanza *ev)
 {
 	const struct settings *c = mk_inst_conf(i);
-	struct mk_arena *a;
-	enum mk_verdict v;
+	const struct mk_elem *e = mk_stanza_elem(ev->stanza);
 
-	if (mk_elem_child(mk_stanza_elem(ev->stanza), "body", NULL) == NULL)
+	if (mk_elem_child(e, "body", NULL) == NULL && (c->format != JSON || !plain_has_content(e)))
 		return MK_NEXT;
-	a = mk_arena_new();
-	const struct mk_http_client_request q = request_of(c,
-		question(a, mk_stanza_elem(ev->stanza), mk_stanza_uid(ev->stanza), ev->from, ev->to));
-	v = mk_http_client_send_ev(i, ev, &q, on_response, NULL);
-	mk_arena_free(&a);
-	return v;
+	if (c->format != JSON)
+		return ask(i, ev, NULL);
+	return mk_ev_job_then(ev, plain_find_relation, ask, mk_alloc(sizeof(struct relation)));
 }
 
 /* MongooseIM does not check what an administrator sends in a user's name. */
@@ -224,16 +250,17 @@ static void check_services(struct mk_inst *i, struct mk_check *c, struct mk_stor
 	struct mk_elem *message = mk_elem_new(a, "message", "jabber:client");
 	const struct mk_http_client_response *res;
 	struct mk_http_client_request q;
-	const char *fault = NULL;
+	const char *fault = NULL, *text;
 
 	mk_elem_text_add(mk_elem_add(message, "body", NULL), MK_STR("A test by meerkatctl check."));
-	q = request_of(s, question(a, message, mk_uid(), user, user));
+	q = request_of(s, s->format == JSON ? plain_question(a, message, mk_uid(), user, user, NULL)
+		: question(a, message, mk_uid(), user, user));
 	q.flags |= MK_HTTP_CLIENT_NO_BREAKER;
 	q.timeout_ms = mk_check_timeout_ms(c);
 	res = mk_http_client_call(i, &q, a);
 	if (res->error < 0)
 		fault = res->reason;
-	else if (res->status != 200 || decision(res->body) < 0)
+	else if (res->status != 200 || decision(s->format, a, res->body, &text) < 0)
 		fault = mk_arena_printf(a, "it answers with status %d, and gives no decision", res->status);
 	mk_check_service(c, s->url, "url, login, trusted",
 		s->away == DELIVER ? "messages pass unchecked" : "all messages are refused", fault);
