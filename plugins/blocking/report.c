@@ -8,6 +8,7 @@
 
 #include <meerkat/quota.h>
 #include <meerkat/status.h>
+#include <meerkat/svc/events.h>
 #include <meerkat/table_home.h>
 
 #define NS_REPORTING "urn:xmpp:reporting:1"
@@ -29,6 +30,8 @@ static const struct mk_column columns[] = {
 	{ 0 }
 };
 enum { C_DOMAIN, C_ID, C_REPORTER, C_ABOUT, C_REASON, C_TEXT, C_MESSAGES, C_COUNT };
+static const char *const keys[] = { [C_REPORTER] = "reporter", [C_ABOUT] = "about", [C_REASON] = "reason",
+	[C_TEXT] = "text", [C_MESSAGES] = "messages" };
 const struct mk_table report_table = { .size = sizeof report_table, .version = 1,
 	.name = "abuse_report", .columns = columns, .flags = MK_TABLE_TIME, .user = "reporter",
 	.needs = MK_NEEDS(0), .traits = MK_HOME_REGION,
@@ -61,6 +64,30 @@ static struct mk_value ids_of(struct mk_arena *a, const struct mk_elem *report)
 	return n != 0 ? mk_textz(ids) : mk_absent();
 }
 
+struct telling {
+	struct mk_store *st;
+	const struct mk_jid *reporter;
+	const struct mk_value *row;
+	int result;
+};
+
+/* The event has the fields that `blocking reports` lists. */
+static bool tell_events(struct mk_inst *events, const void *fns, void *arg)
+{
+	const struct mk_events_svc *svc = fns;
+	struct telling *t = arg;
+
+	if (svc->size <= offsetof(struct mk_events_svc, report))
+		return false;
+	struct mk_json *data = mk_json_object();
+
+	for (int k = C_REPORTER; k < C_COUNT; k++)
+		mk_json_put(data, keys[k], mk_json_new_text(mk_value_str(&t->row[k])));
+	t->result = svc->report(events, t->st, t->reporter, data);
+	mk_json_free(&data);
+	return false;
+}
+
 static int keep(struct mk_inst *i, struct mk_store *st, const struct mk_jid *reporter,
 	const struct mk_jid *about, const struct mk_elem *report)
 {
@@ -69,11 +96,15 @@ static int keep(struct mk_inst *i, struct mk_store *st, const struct mk_jid *rep
 	struct mk_value row[C_COUNT] = { mk_text(mk_jid_domain(reporter)), mk_int(mk_uid()),
 		mk_text(mk_jid_bare(reporter)), mk_textz(mk_jid_full(about)), mk_text(reason),
 		text.n != 0 ? mk_text(text) : mk_absent(), ids_of(mk_store_arena(st), report) };
+	struct telling t = { st, reporter, row, 0 };
 
 	mk_metric_add(i, REPORTS, 1);
 	mk_log(i, MK_NOTICE, "a user reported abuse", "user=%s about=%s reason=%.*s",
 		mk_jid_full(reporter), mk_jid_full(about), (int)reason.n, reason.n != 0 ? reason.p : "");
-	return mk_put(st, &report_table, row, MK_ANY) == MK_STORE_OK ? 0 : -MK_EAGAIN;
+	if (mk_put(st, &report_table, row, MK_ANY) != MK_STORE_OK)
+		return -MK_EAGAIN;
+	mk_service_each(i, mk_jid_domain(reporter), "events", 1, tell_events, &t);
+	return t.result;
 }
 
 static int measure(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
@@ -156,8 +187,6 @@ int report_start(struct mk_inst *i)
 
 static void show(struct mk_cmd *c, struct mk_store *st, const struct mk_value *v)
 {
-	static const char *const keys[] = { [C_REPORTER] = "reporter", [C_ABOUT] = "about",
-		[C_REASON] = "reason", [C_TEXT] = "text", [C_MESSAGES] = "messages" };
 	char time[32];
 
 	mk_time_format(time, mk_uid_time(v[C_ID].as.i));

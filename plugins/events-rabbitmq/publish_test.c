@@ -33,6 +33,8 @@ static void test_exchanges_and_keys(void **state)
 		{ EVENT("received", "groupchat"), "rooms", "a@b.heard" },
 		{ EVENT("unacknowledged", "chat"), "chats", "a@b.unacknowledged" },
 		{ EVENT("unacknowledged", "groupchat"), "rooms", "a@b.unacknowledged" },
+		{ "{\"event\":\"chat\",\"type\":\"groupchat\",\"data\":{}}", "rooms", "a@b.chat" },
+		{ "{\"event\":\"report\",\"data\":{}}", "presence", "a@b.report" },
 	};
 	struct mk_arena *a = mk_arena_new();
 	struct link_message m;

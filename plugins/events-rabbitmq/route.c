@@ -24,8 +24,9 @@ bool route_event(struct mk_arena *a, const struct routes *r, const struct mk_eve
 		m->exchange = of_type->exchange;
 		end = mk_streq(event, "sent") ? of_type->sent : of_type->received;
 	}
-	if (mk_streq(event, "unacknowledged"))
-		end = "unacknowledged";
+	/* MongooseIM's consumers know only the other kinds, so these have keys of their own. */
+	if (mk_streq(event, "unacknowledged") || mk_json_get(o, "data") != NULL)
+		end = event;
 	m->key = mk_arena_printf(a, "%.*s%s%s", (int)e->user.n, e->user.p, end != NULL ? "." : "",
 		end != NULL ? end : "");
 	m->id = e->id;

@@ -148,10 +148,13 @@ static void request(const void *data, struct mk_arena *a, const struct mk_event 
 	const char *arn = strncmp(topic, "arn:", 4) == 0 ? topic
 		: mk_arena_printf(a, "arn:%s:sns:%s:%s:%s", p->name, c->region, c->account, topic);
 
+	/* Only MongooseIM's kinds have a shorter form. */
+	const struct mk_str message = mk_json_get(o, "data") != NULL ? e->json : message_of(a, o);
+
 	q->url = c->url != NULL ? c->url : mk_arena_printf(a, "https://sns.%s.%s/", c->region, p->domain);
 	q->content_type = "application/x-www-form-urlencoded";
 	q->body = mk_strz(mk_arena_printf(a, "Action=Publish&Version=2010-03-31&TopicArn=%s&Message=%s%s",
-		escaped(a, mk_strz(arn)), escaped(a, message_of(a, o)), fifo_parameters(a, topic, e)));
+		escaped(a, mk_strz(arn)), escaped(a, message), fifo_parameters(a, topic, e)));
 	q->max_response_bytes = 64u << 10;
 	q->timeout_ms = c->timeout;
 	q->ca_file = c->trusted;

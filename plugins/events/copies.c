@@ -83,15 +83,40 @@ static int walk(struct search *s, const struct mk_value *domain, event_fn *fn)
 	return mk_store_code(c.status);
 }
 
+static bool copy_field(void *to, const char *key, const struct mk_json *value)
+{
+	mk_json_put(to, key, mk_json_share(value));
+	return true;
+}
+
+/* What history shows of this message or edit once it is deleted (meerkat/chat.h). */
+static struct mk_json *deleted_form(const struct mk_json *data)
+{
+	struct mk_json *form = mk_json_object();
+
+	mk_json_each(data, copy_field, form);
+	mk_json_put(form, "text", mk_json_new_null());
+	mk_json_put(form, "reply_to", mk_json_new_null());
+	mk_json_put(form, "data", mk_json_new_null());
+	mk_json_put(form, "files", mk_json_array());
+	mk_json_put(form, "encrypted", mk_json_new_bool(false));
+	mk_json_put(form, "deleted", mk_json_new_bool(true));
+	return form;
+}
+
 static int remove_text(struct search *s, const struct event *e)
 {
+	const struct mk_json *data = mk_json_get(e->json, "data");
 	struct mk_value row[MK_EVENT_COLUMNS];
 
-	if (*field(e, "message") == '\0')
+	if (*field(e, "message") != '\0')
+		mk_json_put(e->json, "message", mk_json_new_text(MK_STR("")));
+	else if (!mk_json_bool(mk_json_get(data, "deleted"), true))
+		mk_json_put(e->json, "data", deleted_form(data));
+	else
 		return 0;
 	++*s->removed;
 	memcpy(row, e->row, (has_outlines(s->table) ? MK_EVENT_COLUMNS : MK_EVENT_OUTLINE) * sizeof *row);
-	mk_json_put(e->json, "message", mk_json_new_text(MK_STR("")));
 	row[MK_EVENT_BODY] = mk_text(mk_json_write(mk_store_arena(s->st), e->json));
 	return s->d->is_dry_run ? 0 : mk_store_code(mk_put(s->st, s->table, row, MK_ANY));
 }

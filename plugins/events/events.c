@@ -1,5 +1,5 @@
 /*
- * events - forwards presence and message events to other systems
+ * events - forwards events of sessions, messages and accounts to other systems
  *
  * Each event becomes one row per target system. Rows are written like those of archives, so a crash
  * loses nothing that the server has acknowledged. One node of the cluster delivers the rows in
@@ -8,7 +8,9 @@
  */
 #include "events.h"
 
+#include <meerkat/chat.h>
 #include <meerkat/retention.h>
+#include <meerkat/svc/inbox.h>
 #include <meerkat/svc/rooms.h>
 #include <meerkat/svc/sm.h>
 #include <stddef.h>
@@ -34,9 +36,11 @@ static const struct mk_conf_item items[] = {
 		"Where events go, by POST: https://..., or http:// on this machine. Not set: only plugins "
 		"like events-redis tell them."),
 	MK_CONF_LST(struct settings, tell, "online, offline, sent, received",
-		"online|offline|sent|received|unacknowledged",
+		"online|offline|sent|received|unacknowledged|chat|members|account|report",
 		"What is told: clients that come and go, messages that users send and get, and those that a "
-		"client has not acknowledged when its connection is lost."),
+		"client has not acknowledged when its connection is lost. chat: what users get, in the form "
+		"of the chat API. members: changes of MUC Light groups. account: new and removed accounts. "
+		"report: reports of abuse."),
 	MK_CONF_E(struct settings, format, "json", "json|form",
 		"json, or form: only chat messages that users send, as MongooseIM's event pusher for HTTP."),
 	MK_CONF_FIELD(struct settings, secret, const char *, MK_CONF_SECRET, MK_CONF_RELOAD, NULL, NULL,
@@ -63,7 +67,25 @@ struct happening {
 	int64_t id;
 	const struct mk_elem *message; /* or NULL                               */
 	struct mk_str text, json;      /* json: once it is asked for            */
+	const struct mk_json *data;    /* of the kinds that have that field     */
+	struct mk_store *store;        /* in a job; NULL on a worker            */
+	bool has_failed;               /* a job could not write its row         */
 };
+
+static struct mk_arena *arena_of(const struct happening *h)
+{
+	return h->store != NULL ? mk_store_arena(h->store) : mk_turn_arena();
+}
+
+/* A session without a connection only waits to be resumed. e may be NULL. */
+static bool is_online(const struct mk_entity *e)
+{
+	for (const struct mk_session *s = e != NULL ? mk_entity_sessions(e) : NULL; s != NULL;
+	     s = mk_session_next(s))
+		if (mk_session_is_open(s) && mk_session_stream(s) != NULL && mk_session_is_available(s))
+			return true;
+	return false;
+}
 
 static struct mk_str json_of(const struct happening *h)
 {
@@ -82,12 +104,18 @@ static struct mk_str json_of(const struct happening *h)
 			: MK_STR("groupchat")));
 		mk_json_put(o, "from_user_id", mk_json_new_text(mk_strz(h->from)));
 		mk_json_put(o, "to_user_id", mk_json_new_text(mk_strz(h->to)));
-		mk_json_put(o, "message", mk_json_new_text(h->text));
-	} else {
+		if (h->data != NULL)
+			mk_json_put(o, "online", mk_json_new_bool(is_online(mk_entity_find(h->who))));
+		else
+			mk_json_put(o, "message", mk_json_new_text(h->text));
+	}
+	if (h->data != NULL) {
+		mk_json_put(o, "data", mk_json_share(h->data));
+	} else if (h->from == NULL) {
 		mk_json_put(o, "user_id", mk_json_new_text(mk_strz(mk_jid_full(h->who))));
 		mk_json_put(o, "present", mk_json_new_bool(strcmp(h->kind, "online") == 0));
 	}
-	json = mk_json_write(mk_turn_arena(), o);
+	json = mk_json_write(arena_of(h), o);
 	mk_json_free(&o);
 	return json;
 }
@@ -96,7 +124,7 @@ static struct mk_str json_of(const struct happening *h)
 static int64_t part_of(const struct happening *h)
 {
 	struct mk_str user = mk_jid_bare(h->who);
-	const char *part = mk_arena_printf(mk_turn_arena(), "%s %.*s", h->kind, (int)user.n, user.p);
+	const char *part = mk_arena_printf(arena_of(h), "%s %.*s", h->kind, (int)user.n, user.p);
 	uint8_t digest[64];
 	int64_t n;
 
@@ -122,21 +150,30 @@ static bool keep(struct mk_inst *giver, const void *fns, void *arg)
 	row[MK_EVENT_BODY] = mk_text(h->json);
 	row[MK_EVENT_OUTLINE] = h->message == NULL ? mk_absent()
 		: mk_text(mk_elem_write(mk_turn_arena(), mk_retraction_outline(mk_turn_arena(), h->message)));
-	mk_append(h->inst, h->ev, to->table, row);
+	if (h->store != NULL)
+		h->has_failed |= mk_put(h->store, to->table, row, MK_ANY) != MK_STORE_OK;
+	else
+		mk_append(h->inst, h->ev, to->table, row);
 	return true;
+}
+
+static bool is_told(const struct mk_inst *i, const char *kind)
+{
+	const struct settings *c = mk_inst_conf(i);
+
+	for (uint32_t k = 0; k < c->tell.n; k++)
+		if (strcmp(c->tell.v[k], kind) == 0)
+			return true;
+	return false;
 }
 
 static void happened(struct happening *h)
 {
-	const struct settings *c = mk_inst_conf(h->inst);
-
-	for (uint32_t k = 0; k < c->tell.n; k++)
-		if (strcmp(c->tell.v[k], h->kind) == 0) {
-			mk_service_each(h->inst, mk_jid_domain(h->who), MK_EVENTS_TO, 1, keep, h);
-			if (h->json.n != 0)
-				prompt_delivery(h->inst, h->who);
-			return;
-		}
+	if (!is_told(h->inst, h->kind))
+		return;
+	mk_service_each(h->inst, mk_jid_domain(h->who), MK_EVENTS_TO, 1, keep, h);
+	if (h->json.n != 0 && h->store == NULL)
+		prompt_delivery(h->inst, h->who);
 }
 
 /* A quiet room's history would be queued at each join, only to be reported as given up. */
@@ -168,11 +205,37 @@ static enum mk_verdict on_in(struct mk_inst *i, struct mk_ev_stanza *ev)
 	return MK_NEXT;
 }
 
+/* The kinds chat and members. Of all notices about a member, only her own one causes the latter. */
+static void tell_chat(struct happening h, const struct mk_ev_stanza *ev)
+{
+	const bool is_group = mk_stanza_type(ev->stanza) == MK_TYPE_GROUPCHAT;
+	struct mk_json *form;
+
+	if ((!is_told(h.inst, "chat") && !is_told(h.inst, "members")) ||
+	    (is_group && !mk_claim_writes_to_accounts(ev->from)))
+		return;
+	h.type = is_group ? MK_TYPE_GROUPCHAT : MK_TYPE_CHAT;
+	h.id = mk_stanza_uid(ev->stanza);
+	h.message = mk_stanza_elem(ev->stanza);
+	if ((h.data = form = mk_chat_json(h.message, mk_jid_bare(ev->to), h.id)) == NULL)
+		return;
+	const bool is_members = mk_json_get(form, "members") != NULL;
+
+	h.kind = is_members ? "members" : "chat";
+	if (!is_members || mk_light_affiliation(h.message, ev->to) != NULL)
+		happened(&h);
+	mk_json_free(&form);
+}
+
 static void on_accepted(struct mk_inst *i, const struct mk_ev_stanza *ev)
 {
-	if (ev->from != NULL && mk_room_notice_of(ev) == MK_ROOM_NOTICE_NONE)
-		on_message(&(struct happening){ .inst = i, .kind = "received", .ev = ev, .who = ev->to,
-			.from = mk_jid_full(ev->from), .to = mk_jid_full(ev->to) }, ev->stanza);
+	if (ev->from == NULL || mk_room_notice_of(ev) != MK_ROOM_NOTICE_NONE)
+		return;
+	struct happening h = { .inst = i, .kind = "received", .ev = ev, .who = ev->to,
+		.from = mk_jid_full(ev->from), .to = mk_jid_full(ev->to) };
+
+	tell_chat(h, ev);
+	on_message(&h, ev->stanza);
 }
 
 static void on_unacked(const struct mk_stanza *s, void *arg)
@@ -210,6 +273,46 @@ static void on_close(struct mk_inst *i, const struct mk_ev_session *ev)
 	if (ev->reason != MK_CLOSE_MOVED)
 		happened(&(struct happening){ .inst = i, .kind = "offline",
 			.who = mk_session_jid(ev->session), .id = mk_uid() });
+}
+
+/* The event belongs to the domain, because those of an account are erased with it. */
+static void tell_account(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user, const char *kind)
+{
+	struct mk_jid *domain = mk_jid_to_domain(user);
+	struct mk_json *data = mk_json_object();
+	struct happening h = { .inst = i, .kind = "account", .who = domain, .id = mk_uid(), .data = data,
+		.store = st };
+
+	mk_json_put(data, "kind", mk_json_new_text(mk_strz(kind)));
+	mk_json_put(data, "jid", mk_json_new_text(mk_jid_bare(user)));
+	happened(&h);
+	if (h.has_failed) {
+		mk_metric_add(i, DROPPED, 1);
+		mk_log(i, MK_WARN, "an event was given up", "user=%s reason=%s", mk_jid_full(user),
+			"storage does not answer");
+	}
+	mk_json_free(&data);
+	mk_jid_unref(&domain);
+}
+
+static void on_created(struct mk_inst *i, const struct mk_ev_account *ev, struct mk_store *st)
+{
+	tell_account(i, st, ev->jid, "created");
+}
+
+static void on_removed(struct mk_inst *i, const struct mk_ev_account *ev, struct mk_store *st)
+{
+	tell_account(i, st, ev->jid, "removed");
+}
+
+static int report(struct mk_inst *i, struct mk_store *st, const struct mk_jid *reporter,
+	const struct mk_json *data)
+{
+	struct happening h = { .inst = i, .kind = "report", .who = reporter, .id = mk_uid(), .data = data,
+		.store = st };
+
+	happened(&h);
+	return h.has_failed ? -MK_EAGAIN : 0;
 }
 
 /* ---- the system that this plugin tells ----------------------------------------------------------- */
@@ -260,7 +363,7 @@ static void stop(struct mk_inst *i)
 
 static int start(struct mk_inst *i)
 {
-	static const struct mk_events_svc svc = { .size = sizeof svc, .turn = events_turn };
+	static const struct mk_events_svc svc = { .size = sizeof svc, .turn = events_turn, .report = report };
 	struct state *s = mk_alloc(sizeof *s);
 	int r;
 
@@ -273,6 +376,8 @@ static int start(struct mk_inst *i)
 	    (r = mk_on_session_lost(i, MK_PRIO_ROUTED, MK_M_ALL, on_lost)) < 0 ||
 	    (r = mk_on_session_open(i, MK_PRIO_COPY, on_open)) < 0 ||
 	    (r = mk_on_session_close(i, MK_PRIO_COPY, on_close)) < 0 ||
+	    (r = mk_on_account_created_stored(i, MK_PRIO_COPY + 60, on_created)) < 0 ||
+	    (r = mk_on_account_removed_stored(i, MK_PRIO_LAST, on_removed)) < 0 ||
 	    (r = mk_service_offer(i, "events", 1, &svc)) < 0 || (r = copies_start(i)) < 0 ||
 	    (r = prompt_start(i)) < 0 ||
 	    (r = mk_events_begin(i, &to_url, turn)) < 0)

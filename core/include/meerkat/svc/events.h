@@ -74,8 +74,9 @@ struct mk_events_to {
 	uint32_t size;
 	const struct mk_table *table;
 	/* Whether the plugin wants events of this kind: "online", "offline", "sent", "received", since
-	 * 1.52 "unacknowledged"; type: of a message, else MK_TYPE_NONE. On a worker. If the pointer is
-	 * NULL, it gets all events. */
+	 * 1.52 "unacknowledged", since 1.72 "chat", "members", "account" and "report"; type: of a message,
+	 * else MK_TYPE_NONE. On a worker; the last two in a job. If the pointer is NULL, it gets all
+	 * events. */
 	bool (*wants)(struct mk_inst *i, const char *kind, enum mk_stanza_type type);
 	/* In a job: delivers the n events and sets the state of each. Returns the reason why the
 	 * remaining ones must wait, allocated in a, or NULL. */
@@ -90,6 +91,10 @@ struct mk_events_svc {
 	/* In a job of i, on one node: delivers queued events, unless it is backing off after a failure. */
 	void (*turn)(struct mk_inst *events, struct mk_inst *i, struct mk_store *st,
 		const struct mk_events_to *to, struct mk_events_pause *pause);
+	/* Since 1.72, in a job: queues the event "report" of this account, if the site has turned that on.
+	 * data is borrowed. Returns 0 or -MK_EAGAIN. */
+	int (*report)(struct mk_inst *events, struct mk_store *st, const struct mk_jid *reporter,
+		const struct mk_json *data);
 };
 
 /* From start(): job runs again and again, on a thread of i's own, on one node of the cluster. */
