@@ -10,3 +10,8 @@ dist_meerkatchatsrc_DATA = etc/javascript/meerkat-chat/src/chat.ts etc/javascrip
 	etc/javascript/meerkat-chat/src/outbox.ts etc/javascript/meerkat-chat/src/queries.ts \
 	etc/javascript/meerkat-chat/src/session.ts etc/javascript/meerkat-chat/src/timeline.ts \
 	etc/javascript/meerkat-chat/src/types.ts etc/javascript/meerkat-chat/src/typing.ts
+marketplacedir = $(devdocdir)/examples/marketplace
+dist_marketplace_DATA = etc/javascript/marketplace/README.md etc/javascript/marketplace/app.js \
+	etc/javascript/marketplace/backend.js etc/javascript/marketplace/index.html \
+	etc/javascript/marketplace/meerkat.yml etc/javascript/marketplace/style.css
+dist_marketplace_SCRIPTS = etc/javascript/marketplace/start

@@ -142,8 +142,7 @@ class Node:
 
 def check() -> None:
     with workshop() as folder:
-        if (SOURCE / "marketplace").exists():
-            shutil.copytree(SOURCE / "marketplace", folder / "marketplace")
+        shutil.copytree(SOURCE / "marketplace", folder / "marketplace")
         print(npm(folder, "run", "check"))
 
 

@@ -1,0 +1,214 @@
+"""The example etc/javascript/marketplace in Chromium, with a buyer and a seller.
+
+MEERKAT_PICTURE=docs/images/marketplace.png makes the first test save the manual's picture.
+"""
+
+import base64
+import contextlib
+import json
+import os
+import pathlib
+import select
+import shutil
+import signal
+import subprocess
+
+import pytest
+
+import mk
+from docs.screenshots import ENTER, Visitor, sunset
+from mk import axe
+from mk.browser import missing
+from mk.client import TIMEOUT
+from mk.nodes import Nodes, where
+from mk.server import BUILD, Ports
+from support import javascript
+from support.javascript import Network, token
+
+pytestmark = [pytest.mark.outside("starts a browser"),
+              pytest.mark.skipif(bool(missing()), reason="not installed: " + missing())]
+
+EXAMPLE = javascript.SOURCE / "marketplace"
+
+
+class User(Visitor):
+    def enter(self, home, name):
+        self.emulate(1000, 640)
+        self.open(f"{home}?user={name}")
+        self.has_status("online")
+
+    def has_status(self, status):
+        self.until(f"document.getElementById('status').textContent == '{status}'", 4 * TIMEOUT)
+
+    def say(self, text):
+        self.act("#text", "value", text + ENTER)
+
+    def click(self, label, near, answer=None):
+        """The page is drawn anew at each change, so this finds and clicks the button in one step."""
+        self.run("window.prompt = () => arguments[0]", answer)
+        self.until("""[...document.querySelectorAll('button')].some((b) => b.textContent.includes(%r) &&
+            b.closest('li, form').textContent.includes(%r) && !b.click())""" % (label, near))
+
+    def sees(self, *texts):
+        self.until("(window.seen = JSON.stringify([...document.querySelectorAll('#messages li > p')]"
+                   ".map((p) => p.textContent))) == JSON.stringify(%s) && "
+                   "!document.querySelector('.sending')" % json.dumps(texts), 4 * TIMEOUT)
+
+
+@pytest.fixture(scope="module")
+def users():
+    with User() as alice, User() as bob:
+        yield alice, bob
+
+
+@contextlib.contextmanager
+def running(words, folder, **env):
+    """Yields the address that the program prints, and then ends it as Ctrl-C does."""
+    port, lock = Ports.take()
+    p = subprocess.Popen(words, cwd=folder, env=dict(os.environ, PORT=str(port), **env), bufsize=0,
+                         stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, start_new_session=True)
+    with lock, p:
+        try:
+            line = b""
+            while not line.startswith(b"Open "):
+                assert select.select([p.stdout], [], [], 600)[0]
+                line = p.stdout.readline()
+                assert line, "it has ended"
+            yield line.split()[1].decode()
+            os.killpg(p.pid, signal.SIGINT)
+            p.wait(2 * TIMEOUT)
+            with pytest.raises(ProcessLookupError):
+                os.killpg(p.pid, 0)
+        finally:
+            with contextlib.suppress(ProcessLookupError):
+                os.killpg(p.pid, signal.SIGKILL)
+
+
+def meet(home, alice, bob):
+    alice.enter(home, "alice")
+    bob.enter(home, "bob")
+    alice.click("Ask", "City bike")
+    alice.says("Bob is online")
+    alice.say("Is the bike still for sale?")
+    bob.click("City bike · Alice", "still for sale")
+    bob.sees("Is the bike still for sale?")
+
+
+def test_the_backend_has_fewer_than_100_lines():
+    assert len((EXAMPLE / "backend.js").read_text().splitlines()) < 100
+
+
+def test_one_command_starts_it_and_two_users_make_a_deal(users, tmp_path):
+    alice, bob = users
+    (tmp_path / "tour.png").write_bytes(sunset())
+    port, lock = Ports.take()
+    start = dict(words=[EXAMPLE / "start", tmp_path / "run"], folder="/", MEERKAT_PORT=str(port),
+                 MEERKAT_BUILD=BUILD)
+    story = ["Is the bike still for sale?", "Yes! It took me here last week.", "Offer: €120", "It's a deal!"]
+    with lock:
+        with running(**start) as home:
+            meet(home, alice, bob)
+            bob.say("Yes! <img src=x>")
+            alice.sees(story[0], "Yes! <img src=x>")
+            bob.click("Edit", "Yes!", answer=story[1])
+            bob.act("#file", "value", str(tmp_path / "tour.png"))
+            alice.until("document.querySelector('#messages img')?.naturalWidth == 220")
+            alice.click("Like", "last week")
+            alice.click("Make an offer", "", answer="120")
+            bob.click("Accept", "€120")
+            for user in users:
+                user.sees(*story)
+                user.says("👍 1")
+            alice.until("document.querySelector('.mine:has(.offer)').textContent.includes('read')")
+            bob.act("#text", "value", "When")
+            alice.says("Bob is typing")
+            if path := os.environ.get("MEERKAT_PICTURE"):
+                pathlib.Path(path).write_bytes(base64.b64decode(alice.call("GET", alice.session + "/screenshot")))
+            axe.check(alice)
+            alice.click("Delete", "still for sale")
+            story[0] = "This message was deleted."
+            bob.sees(*story)
+            assert [user.texts("#problem") for user in users] == [[""], [""]]
+            bob.open("about:blank")
+            alice.says("Bob is away")
+        with running(**start) as home:
+            alice.enter(home, "alice")
+            alice.click("Ask", "City bike")
+            alice.sees(*story)
+
+
+@contextlib.contextmanager
+def market(server):
+    """The backend, for that server behind a load balancer. Yields its address and the balancer."""
+    with javascript.project() as folder, contextlib.closing(Network(server.ws_port)) as network:
+        shutil.copytree(EXAMPLE, folder, dirs_exist_ok=True)
+        made = server.ctl_json("api-token", "create", "backend", "--commands", "account, muc-light, roster")
+        with running(["node", "backend.js"], folder, MEERKAT_DOMAIN=server.domain,
+                     MEERKAT_URL="http://127.0.0.1:%d" % network.listener.getsockname()[1],
+                     MEERKAT_API_TOKEN=made[0]["token"], MEERKAT_LOGIN_SECRET=javascript.SECRET) as home:
+            yield home, network
+
+
+def test_a_cut_connection_an_expired_token_and_a_restart(users, make_server):
+    alice, bob = users
+    s = make_server(javascript.SETTINGS, start=False)
+    javascript.add_web(s)
+    with market(s.start()) as (home, network):
+        meet(home, alice, bob)
+        story = ["Is the bike still for sale?", "Bob gets this, but Alice gets no answer."]
+        network.swallows_answers = True
+        alice.say(story[-1])
+        alice.says("sending")
+        network.down()
+        for user in users:
+            user.has_status("connecting")
+        story.append("This is written without a connection.")
+        alice.say(story[-1])
+        network.up()
+        for user in users:
+            user.sees(*story)
+
+        # The next token that Bob's page fetches has expired on its way.
+        bob.run("""const [real, token] = [fetch, arguments[0]];
+            window.fetch = async () => { window.fetch = real; window.wasLate = true; return Response.json({ token }); }""",
+                token("bob", lifetime=-3600))
+        network.cut()
+        bob.until("window.wasLate")
+        story.append("Bob is back with a fresh token.")
+        bob.say(story[-1])
+        alice.sees(*story)
+
+        for hard in (False, True):
+            s.kill() if hard else s.stop()
+            alice.has_status("connecting")
+            story.append("The server was %s." % ("killed" if hard else "stopped"))
+            alice.say(story[-1])
+            s.start()
+            for user in users:
+                user.sees(*story)
+        assert [user.texts("#problem") for user in users] == [[""], [""]]
+
+
+def test_a_lost_node(users):
+    alice, bob = users
+    with contextlib.closing(Nodes(3, javascript.SETTINGS)) as nodes:
+        for node in nodes.servers:
+            javascript.add_web(node)
+        nodes.start().agree()
+        # Both are connected to the node that is the home of their group.
+        name = where(nodes[0], "bike.alice@muclight." + mk.server.DOMAIN)
+        lost, other, _ = sorted(nodes.servers, key=lambda node: node.name != name)
+        with market(lost) as (home, network):
+            meet(home, alice, bob)
+            story = ["Is the bike still for sale?", *map(str, range(30))]
+            alice.run("""for (const text of arguments[0]) {
+                document.getElementById('text').value = text;
+                document.getElementById('composer').requestSubmit() }""", story[1:])
+            network.target = "127.0.0.1", other.ws_port
+            lost.kill()
+            for user in users:
+                user.sees(*story)
+            bob.say("Got them all.")
+            alice.sees(*story, "Got them all.")
+            alice.says("Bob is online")
+            assert [user.texts("#problem") for user in users] == [[""], [""]]
