@@ -23,6 +23,7 @@ nobase_dist_manual_DATA += docs/cluster/performance.md
 nobase_dist_manual_DATA += docs/cluster/regions.md
 nobase_dist_manual_DATA += docs/develop/apis.md
 nobase_dist_manual_DATA += docs/develop/apps.md
+nobase_dist_manual_DATA += docs/develop/apps-xmpp.md
 nobase_dist_manual_DATA += docs/develop/events.md
 nobase_dist_manual_DATA += docs/develop/internals.md
 nobase_dist_manual_DATA += docs/develop/mongooseim.md
@@ -64,6 +65,8 @@ nobase_dist_manual_DATA += docs/trouble/troubleshooting.md
 # test/docs/screenshots.py makes these.
 imagesdir = $(manualdir)/docs/images
 dist_images_DATA = docs/images/chat.png docs/images/console.png docs/images/peers.svg
+# test/wire/javascript/test_marketplace.py makes this one.
+dist_images_DATA += docs/images/marketplace.png
 
 # Generated, but kept in git: so the pages can be read there, and a build needs no Python.
 referencedir = $(manualdir)/docs/reference

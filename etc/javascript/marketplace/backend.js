@@ -20,7 +20,7 @@ const FILES = {
 };
 const address = (name) => `${name}@${MEERKAT_DOMAIN}`;
 
-/** Calls the REST API. Status 409 means that the account or the group exists already. */
+/** Calls the REST API. It is no error here if the account, the group or the member exists already. */
 async function meerkat(method, path, body) {
 	const headers = { authorization: `Bearer ${MEERKAT_API_TOKEN}`, "content-type": "application/json" };
 	const response = await fetch(`${MEERKAT_URL}/api/v1/${path}`, {
@@ -29,7 +29,8 @@ async function meerkat(method, path, body) {
 		body: JSON.stringify(body),
 	});
 	const answer = await response.text();
-	if (!response.ok && response.status !== 409) throw new Error(`${method} ${path}: ${answer}`);
+	const exists = response.status === 409 || answer.includes("would change nothing");
+	if (!response.ok && !exists) throw new Error(`${method} ${path}: ${answer}`);
 }
 
 /** A JSON Web Token for ten minutes. */

@@ -1,9 +1,9 @@
 """The example etc/javascript/marketplace in Chromium, with a buyer and a seller.
 
-MEERKAT_PICTURE=docs/images/marketplace.png makes the first test save the manual's picture.
+MEERKAT_PICTURE=docs/images/marketplace.png makes the first test save the manual's picture. That needs a font
+with emojis.
 """
 
-import base64
 import contextlib
 import json
 import os
@@ -33,7 +33,7 @@ EXAMPLE = javascript.SOURCE / "marketplace"
 
 class User(Visitor):
     def enter(self, home, name):
-        self.emulate(1000, 640)
+        self.emulate(1000, 680)
         self.open(f"{home}?user={name}")
         self.has_status("online")
 
@@ -64,10 +64,9 @@ def users():
 @contextlib.contextmanager
 def running(words, folder, **env):
     """Yields the address that the program prints, and then ends it as Ctrl-C does."""
-    port, lock = Ports.take()
-    p = subprocess.Popen(words, cwd=folder, env=dict(os.environ, PORT=str(port), **env), bufsize=0,
+    p = subprocess.Popen(words, cwd=folder, env=dict(os.environ, **env), bufsize=0,
                          stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, start_new_session=True)
-    with lock, p:
+    with p:
         try:
             line = b""
             while not line.startswith(b"Open "):
@@ -101,11 +100,11 @@ def test_the_backend_has_fewer_than_100_lines():
 def test_one_command_starts_it_and_two_users_make_a_deal(users, tmp_path):
     alice, bob = users
     (tmp_path / "tour.png").write_bytes(sunset())
-    port, lock = Ports.take()
-    start = dict(words=[EXAMPLE / "start", tmp_path / "run"], folder="/", MEERKAT_PORT=str(port),
-                 MEERKAT_BUILD=BUILD)
+    (port, lock), (meerkat_port, meerkat_lock) = Ports.take(), Ports.take()
+    start = dict(words=[EXAMPLE / "start", tmp_path / "run"], folder="/", PORT=str(port),
+                 MEERKAT_PORT=str(meerkat_port), MEERKAT_BUILD=BUILD)
     story = ["Is the bike still for sale?", "Yes! It took me here last week.", "Offer: €120", "It's a deal!"]
-    with lock:
+    with lock, meerkat_lock:
         with running(**start) as home:
             meet(home, alice, bob)
             bob.say("Yes! <img src=x>")
@@ -123,7 +122,7 @@ def test_one_command_starts_it_and_two_users_make_a_deal(users, tmp_path):
             bob.act("#text", "value", "When")
             alice.says("Bob is typing")
             if path := os.environ.get("MEERKAT_PICTURE"):
-                pathlib.Path(path).write_bytes(base64.b64decode(alice.call("GET", alice.session + "/screenshot")))
+                alice.save(pathlib.Path(path))
             axe.check(alice)
             alice.click("Delete", "still for sale")
             story[0] = "This message was deleted."
@@ -131,10 +130,16 @@ def test_one_command_starts_it_and_two_users_make_a_deal(users, tmp_path):
             assert [user.texts("#problem") for user in users] == [[""], [""]]
             bob.open("about:blank")
             alice.says("Bob is away")
+        alice.has_status("connecting")
+        alice.say("Tomorrow?")
         with running(**start) as home:
+            alice.sees(*story, "Tomorrow?")
+            bob.enter(home, "bob")
+            bob.click("City bike · Alice", "Tomorrow?")
+            bob.sees(*story, "Tomorrow?")
             alice.enter(home, "alice")
             alice.click("Ask", "City bike")
-            alice.sees(*story)
+            alice.sees(*story, "Tomorrow?")
 
 
 @contextlib.contextmanager
@@ -143,7 +148,8 @@ def market(server):
     with javascript.project() as folder, contextlib.closing(Network(server.ws_port)) as network:
         shutil.copytree(EXAMPLE, folder, dirs_exist_ok=True)
         made = server.ctl_json("api-token", "create", "backend", "--commands", "account, muc-light, roster")
-        with running(["node", "backend.js"], folder, MEERKAT_DOMAIN=server.domain,
+        with running(["node", "backend.js"], folder, PORT=str(server.new_port()),
+                     MEERKAT_DOMAIN=server.domain,
                      MEERKAT_URL="http://127.0.0.1:%d" % network.listener.getsockname()[1],
                      MEERKAT_API_TOKEN=made[0]["token"], MEERKAT_LOGIN_SECRET=javascript.SECRET) as home:
             yield home, network
@@ -170,8 +176,10 @@ def test_a_cut_connection_an_expired_token_and_a_restart(users, make_server):
 
         # The next token that Bob's page fetches has expired on its way.
         bob.run("""const [real, token] = [fetch, arguments[0]];
-            window.fetch = async () => { window.fetch = real; window.wasLate = true; return Response.json({ token }); }""",
-                token("bob", lifetime=-3600))
+            window.fetch = async () => {
+                [window.fetch, window.wasLate] = [real, true];
+                return Response.json({ token });
+            }""", token("bob", lifetime=-3600))
         network.cut()
         bob.until("window.wasLate")
         story.append("Bob is back with a fresh token.")
