@@ -72,7 +72,10 @@ static void sent_then(struct mk_event *e, enum mk_verdict v)
 		end(x, MK_ERR_RESOURCE_CONSTRAINT, NULL);
 	} else {
 		if (v == MK_NEXT) {
-			if (s->type != MK_TYPE_GROUPCHAT && mk_may_be_retraction(s))
+			/* Otherwise the room would not journal its copies. */
+			if (s->type == MK_TYPE_GROUPCHAT)
+				mk_route_await_room(s);
+			else if (mk_may_be_retraction(s))
 				mk_retraction_seen(e->ev.entity->jid, s);
 			mk_send_to(s, to);
 		}
