@@ -37,7 +37,8 @@ void mk_cmd_audit(const struct mk_inst *i, const struct mk_command *command, con
 	const char *code = json_string_value(json_object_get(answer, "code"));
 	struct mk_buf line = { 0 };
 
-	if (mk_cmd_only_reads(command, args))
+	if (mk_cmd_only_reads(command, args) ||
+	    (asker->account != NULL && (mk_cmd_who(command) & MK_CMD_UNLOGGED_FOR_ACCOUNT)))
 		return;
 	for (const struct mk_arg *a = command->args; a != NULL && a->name != NULL; a++) {
 		const json_t *v = json_object_get(args, a->name);

@@ -5,7 +5,7 @@
 #define MK_CTL_CMD_H
 
 #include <jansson.h>
-#include <meerkat/command.h>
+#include <meerkat/app_command.h>
 #include "base/buf.h"
 
 /* Where the rows go for a caller who wants them as text. */
@@ -43,6 +43,7 @@ struct mk_cmd {
 	bool is_from_node;             /* mk_caller.is_node                     */
 	bool is_from_region;           /* another one has passed it on          */
 	json_t *passed_on;             /* another region's answer: mk_cmd_pass_on */
+	struct mk_cmd_deferred *deferred;      /* mk_cmd_defer                  */
 };
 /* Checks args (borrowed until the end) against the command's; an error is in
  * c->error, and c is to be ended all the same. */
@@ -78,7 +79,20 @@ struct mk_caller {
 	struct mk_cmd_asker asker;
 	struct mk_cmd_output *output;  /* gets the rows as text, or NULL        */
 	bool *is_missing;              /* set if no plugin that runs has the command; or NULL */
+	struct mk_cmd_pending *pending;        /* or NULL: wait for a deferred answer */
 };
+
+/* ---- deferred.c -------------------------------------------------------------------------- */
+
+/* What mk_cmd_run leaves to its caller when it returns NULL: the audit line, and leaving the plugin. */
+struct mk_cmd_pending {
+	struct mk_cmd_deferred *deferred;
+	const struct mk_command *command;
+	struct mk_inst *inst;
+};
+/* One of the two, once. receive takes the answer, and runs on any thread, perhaps at once. */
+void mk_cmd_deferred_then(struct mk_cmd_deferred *d, void (*receive)(void *arg, json_t *answer), void *arg);
+json_t *mk_cmd_deferred_wait(struct mk_cmd_deferred *d);
 
 /* ---- page.c, spool.c ------------------------------------------------------------------- */
 

@@ -180,6 +180,8 @@ static const char *text_of(const json_t *v, char *b, size_t n)
 		return json_is_true(v) ? "yes" : "no";
 	else if (json_is_null(v) || v == NULL)
 		return "-";
+	else if (json_is_string(json_object_get(v, "text")))
+		return json_string_value(json_object_get(v, "text"));
 	else
 		snprintf(b, n, "?");
 	return b;

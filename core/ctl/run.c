@@ -273,7 +273,13 @@ static json_t *run_here(const struct search *s, const struct mk_caller *from, st
 		o = is_taken ? json_null() : c.passed_on;
 	}
 	mk_store_job_end(st);
-	return o;
+	if (c.deferred == NULL)
+		return o;
+	json_decref(o);
+	if (from->pending == NULL)
+		return mk_cmd_deferred_wait(c.deferred);
+	*from->pending = (struct mk_cmd_pending){ c.deferred, s->command, s->inst };
+	return NULL;
 }
 
 #define PAUSE_WAIT_USEC 2000000
@@ -367,6 +373,8 @@ json_t *mk_cmd_run(const char *name, const json_t *args, const struct mk_caller 
 		return mk_cmd_refused(s.command != NULL ? "failed" : "not-found", why);
 	}
 	o = from->is_node ? run_here(&s, from, st) : run_in_its_place(&s, from, st);
+	if (from->pending != NULL && from->pending->deferred != NULL)
+		return NULL;
 	if (!from->is_node)
 		mk_cmd_audit(s.inst, s.command, args, &from->asker, o);
 	leave_plugin(&s);
@@ -387,6 +395,7 @@ struct asked {
 	json_t *args, *answer;
 	struct mk_cmd_output output;   /* for told                              */
 	bool is_missing;
+	struct mk_cmd_pending pending;
 	const struct mk_look *look;    /* without a job, and then:              */
 	struct mk_cmd cmd;
 	uint32_t cursor;
@@ -396,25 +405,22 @@ struct asked {
 	void *data;
 };
 
-static void asked_run(struct mk_job *j, void *thread_data)
+static void take_answer(struct asked *a, json_t *answer)
 {
-	struct asked *a = MK_CONTAINER(j, struct asked, job);
-	struct mk_caller from = { .file = -1, .connection = -1, .asker = a->asker,
-		.output = a->told != NULL ? &a->output : NULL, .is_missing = &a->is_missing };
-	json_t *rows;
+	json_t *rows = json_object_get(answer, "rows");
 	struct mk_cmd c;
 	char *text;
 
-	a->answer = mk_cmd_run(a->name, a->args, &from, thread_data);
-	rows = json_object_get(a->answer, "rows");
+	a->answer = answer;
 	if (a->told == NULL || rows == NULL)
 		return;
-	/* They came from other nodes, or another region. */
+	/* They came from other nodes, another region, or a deferred answer. */
 	text = json_dumps(rows, JSON_COMPACT);
 	mk_buf_addz(&a->output.rows, text != NULL ? text : "[]");
 	free(text);
 	c = (struct mk_cmd){ .output = &a->output };
-	if (!a->output.may_spool || !json_is_true(json_object_get(a->answer, "record")))
+	/* Only a job may write a spool. */
+	if (!a->output.may_spool || (mk_in_job() && !json_is_true(json_object_get(a->answer, "record"))))
 		mk_cmd_output_check(&c, true);
 	if (c.err != 0) {
 		json_decref(a->answer);
@@ -422,11 +428,35 @@ static void asked_run(struct mk_job *j, void *thread_data)
 	}
 }
 
+static void asked_run(struct mk_job *j, void *thread_data)
+{
+	struct asked *a = MK_CONTAINER(j, struct asked, job);
+	struct mk_caller from = { .file = -1, .connection = -1, .asker = a->asker,
+		.output = a->told != NULL ? &a->output : NULL, .is_missing = &a->is_missing,
+		.pending = &a->pending };
+
+	take_answer(a, mk_cmd_run(a->name, a->args, &from, thread_data));
+}
+
+static void asked_answered(void *asked, json_t *answer)
+{
+	struct asked *a = asked;
+
+	mk_cmd_audit(a->pending.inst, a->pending.command, a->args, &a->asker, answer);
+	wipe_secrets(a->pending.command, a->args);
+	mk_inst_leave(a->pending.inst);
+	take_answer(a, answer);
+	mk_wait_end(&a->wait, a);
+}
+
 static void asked_done(struct mk_job *j)
 {
 	struct asked *a = MK_CONTAINER(j, struct asked, job);
 
-	mk_wait_end(&a->wait, a);
+	if (a->pending.deferred != NULL)
+		mk_cmd_deferred_then(a->pending.deferred, asked_answered, a);
+	else
+		mk_wait_end(&a->wait, a);
 }
 
 static const char *text_of(const json_t *answer, const char *key)

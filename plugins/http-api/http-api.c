@@ -13,6 +13,7 @@
 #include "workarounds.h"
 
 #include <meerkat/check.h>
+#include <meerkat/app_command.h>
 #include <meerkat/svc/self-service.h>
 #include <strings.h>
 
@@ -46,7 +47,7 @@ int api_status(const char *code, const char *error)
 		{ "auth", 403 }, { "not-allowed", 403 }, { "limit", 413 }, { "try-again", 503 } };
 
 	/* The code `limit` is also that of sizes. */
-	if (mk_streq(error, MK_SELF_TOO_MANY_CHANGES))
+	if (mk_streq(error, MK_SELF_TOO_MANY_CHANGES) || mk_streq(error, MK_CMD_TOO_MANY_REQUESTS))
 		return 429;
 	for (size_t k = 0; k < sizeof codes / sizeof *codes; k++)
 		if (strcmp(code, codes[k].code) == 0)

@@ -51,6 +51,12 @@ static struct mk_json *schema_of(const struct mk_json *arg, bool is_in_body)
 		in(object_in(all, "items"), "type", text("string"));
 		return s;
 	}
+	if (is_in_body && (arg_is(arg, "object") || arg_is(arg, "list"))) {
+		in(s, "type", text(arg_is(arg, "list") ? "array" : "object"));
+		if (arg_is(arg, "list"))
+			object_in(s, "items");
+		return s;
+	}
 	in(s, "type", text(arg_is(arg, "integer") ? "integer" : arg_is(arg, "flag") ? "boolean" : "string"));
 	if (arg_is(arg, "secret"))
 		in(s, "format", text("password"));

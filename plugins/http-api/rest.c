@@ -241,12 +241,15 @@ static bool has_only_texts(const struct mk_json *array)
 static bool take_member(void *arg, const char *key, const struct mk_json *value)
 {
 	struct taking *t = arg;
+	const struct mk_json *declared = command_arg(t->x->route->command, key);
 	struct mk_json *copy;
 
 	if (mk_json_get(t->x->args, key) != NULL) {
 		t->why = "an argument was given twice";
-	} else if (mk_json_type_of(value) == MK_JSON_OBJECT &&
-		   arg_has_fields(command_arg(t->x->route->command, key))) {
+	} else if (mk_json_type_of(value) != MK_JSON_NULL &&
+		   (arg_is(declared, "object") || arg_is(declared, "list"))) {
+		mk_json_put(t->x->args, key, mk_json_new_text(mk_json_write(t->x->c.arena, value)));
+	} else if (mk_json_type_of(value) == MK_JSON_OBJECT && arg_has_fields(declared)) {
 		t->lines = mk_json_array();
 		mk_json_each(value, take_field, t);
 		mk_json_put(t->x->args, key, copy_of(t->x->c.arena, t->lines));

@@ -292,7 +292,7 @@ COMMAND(upgrade, "upgrade", "POST /upgrade",
 }
 
 static const char *const arg_types[] = { "", "text", "integer", "jid", "domain", "secret", "flag",
-	"words", "file", "new-file" };
+	"words", "file", "new-file", "object", "list" };
 /* {"words": ["both", "to"]} or {"command": "plugin list", "key": "plugin"}. */
 static json_t *describe_values(const struct mk_arg_values *v)
 {
