@@ -100,6 +100,7 @@ host_types:
       # sessions-redis: { host: 127.0.0.1 }      # who is online, in MongooseIM's keys
       # inbox:                        # conversations with what is unread, as MongooseIM's clients want them
       # markers:                      # how far everybody has read, for the same clients
+      # chat:                         # messages in JSON for your own app; see also http-api
       # adhoc:                        # commands in clients' menus, e.g. of mam
       # admin: { administrators: [ ops@example.org ] }      # meerkatctl in such menus; needs adhoc
       # announce:                     # words to all users, and a message of the day

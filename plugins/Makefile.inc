@@ -18,6 +18,7 @@ include plugins/bosh/Makefile.inc
 include plugins/branding/Makefile.inc
 include plugins/caps/Makefile.inc
 include plugins/carbons/Makefile.inc
+include plugins/chat/Makefile.inc
 include plugins/client-api/Makefile.inc
 include plugins/component/Makefile.inc
 include plugins/console/Makefile.inc

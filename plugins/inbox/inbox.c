@@ -473,7 +473,7 @@ static int start_requests(struct mk_inst *i)
 static int start(struct mk_inst *i)
 {
 	static const struct mk_inbox_svc svc = { .size = sizeof svc, .state = svc_state,
-		.is_muted = svc_is_muted, .total = svc_total };
+		.is_muted = svc_is_muted, .total = svc_total, .each = query_each };
 	static const struct mk_room_notices_svc notices = { .size = sizeof notices, .wants = wants_notices };
 	const struct inbox_conf *c = mk_inst_conf(i);
 	int r;

@@ -203,6 +203,9 @@ enum mk_store_status settle_within_limits(struct mk_inst *i, struct mk_store *st
 
 int query_load(struct mk_module *m);
 enum mk_verdict on_query(struct mk_inst *i, struct mk_iq_req *r);
+/* mk_inbox_svc.each */
+int query_each(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account, int64_t before,
+	bool only_unread, bool (*fn)(void *arg, const struct mk_inbox_entry *e), void *arg);
 /* A list-single field with all boxes. */
 void boxes_field(struct mk_elem *x, const struct inbox_conf *c);
 bool box_ok(const struct inbox_conf *c, struct mk_str box);

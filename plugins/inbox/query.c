@@ -9,6 +9,8 @@
 #include "inbox.h"
 #include "workarounds.h"
 
+#include <meerkat/cursor.h>
+
 #define PART       50                  /* rows read at once                     */
 #define BACK_MAX   250                 /* of a page that is read backwards      */
 #define OPEN_MAX   10                  /* lists under way of one session        */
@@ -518,4 +520,37 @@ enum mk_verdict on_query(struct mk_inst *i, struct mk_iq_req *r)
 	q->account = mk_iq_to(r);
 	mk_metric_add(i, QUERIES, 1);
 	return mk_iq_job_then(r, job, done);
+}
+
+/* ---- for other plugins ------------------------------------------------------------------ */
+
+int query_each(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account, int64_t before,
+	bool only_unread, bool (*fn)(void *arg, const struct mk_inbox_entry *e), void *arg)
+{
+	struct range r = { .after = INT64_MIN, .before = before != 0 ? before : INT64_MAX,
+		.is_unread = only_unread, .backward = true, .limit = PART };
+	enum mk_store_status s = settle_within_limits(i, st, account);
+
+	for (bool more = true; s == MK_STORE_OK && more;) {
+		MK_SCRATCH(st);
+		struct entry *e = NULL;
+		uint32_t n = 0;
+
+		s = entries_read(st, account, &r, &e, &n, &more);
+		for (; n > 0; n--, e++) {
+			struct mk_inbox_entry shown = { sizeof shown, { sizeof shown.state, e->unread,
+				e->muted >= mk_wall_ms() ? e->muted : 0, e->id }, e->with,
+				.is_archived = mk_str_eqz(e->box, "archive") };
+			struct mk_elem *last;
+
+			if (mk_elem_read(mk_store_arena(st), e->message, &last) == 0) {
+				earlier_ids_remove(last);
+				shown.last = last;
+			}
+			if (!fn(arg, &shown))
+				return 0;
+			r.before = e->id;
+		}
+	}
+	return mk_store_code(s);
 }

@@ -80,7 +80,7 @@ EXTRA_DIST += test/bench/memory_limit.py test/bench/memory_load.py
 EXTRA_DIST += test/bench/README.md test/bench/capacity test/bench/crowds.py test/bench/far test/bench/fanout test/bench/levels \
 	test/bench/faults test/bench/million test/bench/family.py test/bench/moving.py test/bench/last_sync.py \
 	test/bench/nodes test/bench/peers.py test/bench/room-traffic \
-	test/bench/push.py test/bench/tokens.py test/bench/web.py
+	test/bench/push.py test/bench/tokens.py test/bench/web.py test/bench/chat_commands.py
 EXTRA_DIST += test/bench/scenario/README.md
 EXTRA_DIST += test/bench/region-costs test/bench/regions test/bench/callgrind.py
 EXTRA_DIST += test/bench/cluster-counts test/bench/cluster-load test/bench/install-peers

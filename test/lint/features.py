@@ -26,8 +26,9 @@ NAMESPACE = re.compile(r"(?:urn:(?!ietf:|meerkat:)|https?://(?:www\.)?(?:jabber|
                        r"vcard-temp|eu\.siacs\.|"
                        r"erlang-solutions\.com:|storage:\w|jabber:(?:iq|x|component|server):)[^\s'\\]*")
 # These are also keys, labels or XML names. They count only in a statement that deals with plugins.
-WORDS = {"admin", "certificates", "filter", "http", "last", "memory", "message", "names", "offline", "ping",
-         "plain", "presence", "private", "probe", "region", "sasl", "search", "static", "time", "version"}
+WORDS = {"admin", "certificates", "chat", "filter", "http", "last", "memory", "message", "names", "offline",
+         "ping", "plain", "presence", "private", "probe", "region", "sasl", "search", "static", "time",
+         "version"}
 ABOUT_PLUGINS = re.compile(r"plugin|module|running|mk_service_|wanted")
 
 

@@ -40,6 +40,7 @@ NOT_RUN = {
     "sessions-redis": "needs a Redis server",
     "webchat": "needs Converse",
     "branding": "does nothing without settings, and the builds of older releases lack it",
+    "chat": "only adds commands, and the builds of older releases lack it",
     **dict.fromkeys(("filter", "http-users", "jwt", "oauthbearer", "otel", "s3"), "needs a web service"),
     "oidc": "needs an identity provider",
     "acme": "needs a CA",

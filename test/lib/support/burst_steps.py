@@ -17,7 +17,7 @@ from mk.pubsub import ENTRY, OWNER, PUBSUB, form
 MUC = "http://jabber.org/protocol/muc"
 VALUES = {
     **dict.fromkeys(("jid", "user", "address", "owner", "from"), "{user}"),
-    **dict.fromkeys(("to", "contact", "guest"), "{other}"),
+    **dict.fromkeys(("to", "contact", "guest", "with", "blocked"), "{other}"),
     "domain": "{domain}", "room": "{room}", "node": "{node}", "id": "{id}", "token": "{token}",
     "url": "{url}", "password": "a long secret {k}", "group": "{group}", "client": "desk", "nick": "nick{k}",
     "name": "n{k}.{domain}", "role": "visitor", "show": "away", "subscription": "both", "option": "title",
@@ -87,6 +87,7 @@ Step = Command | Iq
 SERVICE, PEP, IN_LIGHT = "pubsub.{domain}", "{node_owner}", {"room": "{light}"}
 MAKE_ROOM = Command("muc create", {"owner": "{room_owner}"})
 WRITE = Command("message write", {"text": "word", "type": "chat"})
+SEND = Command("chat send", {"text": "word"})
 ADD_CONTACT = query(None, "jabber:iq:roster", "<item jid='{other}'/>")  # this also logs the user in
 ENABLE_PUSH = Iq(None, "<enable xmlns='urn:xmpp:push:0' jid='push.{domain}' node='{node}'/>")
 # The steps of a family, in their order. Its other commands take the place of the dots, or else come last.
@@ -105,6 +106,10 @@ FAMILIES: dict[str, list[Any]] = {
                        "<list name='l{k}'><item action='deny' order='1'/></list>")],
     "bookmarks": [query(None, "jabber:iq:private",
                         "<storage xmlns='storage:bookmarks'><conference jid='{room}'/></storage>"), ...],
+    "chat": [SEND, Command("chat edit", {"text": "words"}), SEND, Command("chat delete"),
+             Command("chat react", {"reactions": "[]"}), Command("chat set", {"mute": "1"}),
+             Command("chat push", {"service": "push.{domain}"}), ...,
+             *commands("chat block", "chat unblock")],
     "domain": [Command("domain add", {"domain": "a{k}.{domain}", "type": "people"}),
                Command("domain import", {"domains": "b{k}.{domain}", "type": "people"}),
                Command("domain confirm", {"leavers": True}), ...,

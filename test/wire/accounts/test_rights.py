@@ -45,6 +45,8 @@ da api-token-list api-token-revoke
 da fast-list fast-revoke auth-token-revoke
 do auth-token-request device-password-create
 da device-password-list device-password-revoke http-logins http-logout
+da chat-list chat-unread chat-set chat-history chat-send chat-edit chat-delete chat-react chat-read
+da chat-positions chat-blocks chat-block chat-unblock chat-push
 da roster-list roster-remove
 d roster-add roster-subscription
 d muc-list muc-info muc-occupants muc-config muc-affiliation muc-kick muc-role muc-create muc-destroy
@@ -87,7 +89,7 @@ ADHOC = "http://jabber.org/protocol/commands"
 @pytest.fixture(scope="module")
 def s():
     plugins = {"http-api": {"accounts": True}, "admin": {"domain_administrators": ["anna@" + OWN]},
-               "region": {}, "device-passwords": {}}
+               "region": {}, "device-passwords": {}, "chat": {}}
     server = mk.Server({"host_types": {"people": {"plugins": plugins}}})
     server.http = server.add_http(admin_user="root", admin_password="geheim")
     server.start()

@@ -23,7 +23,7 @@ from support.releases import LAST, RELEASES, install
 pytestmark = pytest.mark.real_time("needs threads that run at the same time, and a database server")
 N, PARTS, THREADS = 40, 8, 16
 SHARED = ("owner", "contact", "room", "domain")
-QUICK = {"pubsub": ["owner"], "roster": ["owner", "contact"], "muc-light": ["room"]}
+QUICK = {"pubsub": ["owner"], "roster": ["owner", "contact"], "muc-light": ["room"], "chat": ["owner"]}
 PLUGINS = {"s2s": mk.off("all traffic stays on this server"), "invite": {"accounts": True, "per_user": N},
            "mam": {"user_deletion": True}, "register": {"without_tls": True}}
 numbers = itertools.count()
@@ -120,7 +120,7 @@ class Site:
 
 def check_table(kind, sharings_of):
     faults = []
-    with servers_of(kind) as servers:
+    with servers_of(kind, chat={}) as servers:
         descriptors = servers[0].command("commands")["rows"]
         for family, steps in families(descriptors).items():
             never = {step.name: None for step in steps if sharings_of(family) == SHARED}

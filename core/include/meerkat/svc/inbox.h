@@ -15,6 +15,15 @@ struct mk_inbox_state {
 	int64_t latest;                /* since 1.67: mk_stanza_uid of the newest message that counts */
 };
 
+/* Since 1.72. Borrowed for the call. */
+struct mk_inbox_entry {
+	uint32_t size;
+	struct mk_inbox_state state;
+	struct mk_str with;            /* an address; that of a room's occupant has a resource */
+	const struct mk_elem *last;    /* the <message/>, or NULL               */
+	bool is_archived;
+};
+
 struct mk_inbox_svc {
 	uint32_t size;
 	/* In a job: reads the state of the account's conversation with an address, including all
@@ -29,6 +38,10 @@ struct mk_inbox_svc {
 	/* Since 1.72, in a job: as state(), but `unread` counts all conversations outside the bin. */
 	int (*total)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
 		const struct mk_jid *with, struct mk_inbox_state *out);
+	/* Since 1.72, in a job: calls fn for the conversations outside the bin, the newest first, until it
+	 * returns false. before: only those with a lower `latest`; 0: all. 0, -MK_EAGAIN or -MK_EIO. */
+	int (*each)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account, int64_t before,
+		bool only_unread, bool (*fn)(void *arg, const struct mk_inbox_entry *e), void *arg);
 };
 
 /* Since 1.68, any thread: storage has inboxes, but no plugin keeps those of this account's or room's host

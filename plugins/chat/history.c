@@ -1,0 +1,202 @@
+/*
+ * chat/history.c - reads a chat from the archive
+ *
+ * In a job on the home node of the archive's owner, which also knows the entries that are not written yet.
+ * The owner is the account, or for a group the room.
+ */
+#include "chat.h"
+
+#include <meerkat/cursor.h>
+#include <meerkat/svc/archive.h>
+#include <meerkat/svc/rooms.h>
+
+#define BATCH 50
+
+const struct mk_jid *history_question(struct mk_arena *a, const struct history_query *h, struct mk_str *out)
+{
+	struct mk_json *o = mk_json_object();
+
+	put_text(o, "other", mk_jid_full(h->is_group ? h->user : h->with));
+	mk_json_put(o, "is_group", mk_json_new_bool(h->is_group));
+	mk_json_put(o, "is_forward", mk_json_new_bool(h->is_forward));
+	mk_json_put(o, "after", mk_json_new_int(h->after));
+	mk_json_put(o, "before", mk_json_new_int(h->before));
+	mk_json_put(o, "limit", mk_json_new_int(h->limit));
+	mk_json_put(o, "depth", mk_json_new_int(h->depth));
+	put_text(o, "own", h->own);
+	put_text(o, "id", h->id);
+	*out = mk_json_write(a, o);
+	mk_json_free(&o);
+	return h->is_group ? h->with : h->user;
+}
+
+struct reader {
+	struct history_query query;
+	struct mk_store *st;
+	const struct mk_archive_svc *svc;
+	struct mk_inst *archive;
+	int membership; /* as may_read returns it */
+	struct mk_json *rows;
+	size_t bytes;
+	/* The last batch, oldest first. form is NULL for an entry that is not shown. */
+	struct {
+		int64_t id;
+		struct mk_json *form;
+	} batch[BATCH];
+	int n;
+};
+
+static bool take_archive(struct mk_inst *giver, const void *fns, void *reader)
+{
+	struct reader *r = reader;
+
+	r->archive = giver;
+	r->svc = fns;
+	return false;
+}
+
+static bool ask_room(struct mk_inst *giver, const void *fns, void *reader)
+{
+	const struct mk_room_readers_svc *svc = fns;
+	struct reader *r = reader;
+	bool hides_authors;
+
+	if (!mk_claim_is_of(giver, r->query.with))
+		return true;
+	r->membership = svc->may_read(giver, r->st, r->query.with, r->query.user, &hides_authors);
+	return false;
+}
+
+static struct mk_json *form_of(const struct history_query *h, const struct mk_archive_entry *e)
+{
+	if (e->message == NULL || (h->own != NULL && !mk_streq(mk_elem_attr(e->message, "id"), h->own)) ||
+		mk_streq(mk_elem_attr(e->message, "type"), "groupchat") != h->is_group)
+		return NULL;
+	struct mk_json *form = mk_chat_json(e->message, mk_jid_bare(h->user), e->id);
+
+	if (h->own != NULL && !mk_streq(text_at(form, "from"), mk_jid_full(h->user)))
+		mk_json_free(&form);
+	return form;
+}
+
+static void add_to_batch(void *reader, const struct mk_archive_entry *e)
+{
+	struct reader *r = reader;
+
+	r->batch[r->n].id = e->id;
+	r->batch[r->n++].form = form_of(&r->query, e);
+}
+
+static bool is_full(const struct reader *r)
+{
+	return (int64_t)mk_json_count(r->rows) >= r->query.limit || r->bytes >= PAGE_BYTES;
+}
+
+/* Moves the batch to the rows until they are full. Returns the id of the last entry that it has passed. */
+static int64_t take_batch(struct reader *r)
+{
+	int64_t passed = 0;
+
+	for (int k = 0; k < r->n; k++) {
+		const int at = r->query.is_forward ? k : r->n - 1 - k;
+		struct mk_json *form = r->batch[at].form;
+
+		if (is_full(r)) {
+			mk_json_free(&form);
+			continue;
+		}
+		passed = r->batch[at].id;
+		if (form != NULL) {
+			r->bytes += mk_json_write(mk_store_arena(r->st), form).n;
+			mk_json_put(r->rows, NULL, form);
+		}
+	}
+	r->n = 0;
+	return passed;
+}
+
+/* Returns the id at which the next page begins, 0 at the end, or an error. */
+static int64_t read_range(struct reader *r, const struct mk_jid *owner)
+{
+	const struct history_query *h = &r->query;
+	struct mk_archive_range range = { sizeof range, h->after, h->before, h->with, BATCH, h->is_forward };
+	int64_t passed = 0;
+
+	/* A room's archive finds entries by their author. */
+	if (h->is_group)
+		range.with = h->own != NULL ? h->user : NULL;
+	for (int64_t seen = 0; seen < h->depth && !is_full(r); seen += BATCH) {
+		MK_SCRATCH(r->st);
+		const int n = (h->is_forward ? r->svc->following : r->svc->range)(r->archive, r->st, owner,
+			&range, add_to_batch, r);
+
+		passed = take_batch(r);
+		if (n < BATCH && (n < 0 || !is_full(r)))
+			return n < 0 ? n : 0;
+		*(h->is_forward ? &range.after : &range.before) = passed;
+	}
+	return passed;
+}
+
+static int read_one(struct reader *r, const struct mk_jid *owner)
+{
+	struct mk_archive_entry e = { .size = sizeof e };
+	int64_t id = 0;
+	int err = r->svc->find(r->archive, r->st, owner, r->query.id, &id);
+
+	if (err == 0 && (err = r->svc->get(r->archive, r->st, owner, id, &e)) == 0) {
+		add_to_batch(r, &e);
+		take_batch(r);
+	}
+	return err == -MK_ENOENT ? 0 : err;
+}
+
+static struct mk_json *read_chat(struct mk_inst *i, struct reader *r, const struct mk_jid *owner)
+{
+	const struct history_query *h = &r->query;
+	const struct mk_str domain = h->is_group ? mk_claim_domain(owner) : mk_jid_domain(owner);
+
+	if (h->is_group) {
+		mk_service_each(i, domain, "room-readers", 1, ask_room, r);
+		if (r->membership < 0 && r->membership != -MK_ENOENT)
+			return storage_failure();
+		if (r->membership != 1)
+			return not_in_group(h->user, owner);
+	}
+	mk_service_each(i, domain, "archive", 1, take_archive, r);
+	if (r->svc == NULL || r->svc->size <= offsetof(struct mk_archive_svc, following))
+		return failure("not-found", "this needs the plugin mam");
+	r->rows = mk_json_array();
+	const int64_t next = h->id != NULL ? read_one(r, owner) : read_range(r, owner);
+
+	if (next >= 0)
+		return rows_of(r->rows, next);
+	mk_json_free(&r->rows);
+	return storage_failure();
+}
+
+struct mk_json *history_read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *owner,
+	const struct mk_json *question)
+{
+	const bool is_group = mk_json_bool(mk_json_get(question, "is_group"), false);
+	struct mk_jid *other = NULL;
+
+	if (mk_jid_parse(mk_strz(text_at(question, "other")), &other) < 0)
+		return failure("invalid", "the request names no chat");
+	const struct history_query query = {
+		.user = is_group ? other : owner,
+		.with = is_group ? owner : other,
+		.is_group = is_group,
+		.is_forward = mk_json_bool(mk_json_get(question, "is_forward"), false),
+		.after = mk_json_int(mk_json_get(question, "after"), 0),
+		.before = mk_json_int(mk_json_get(question, "before"), 0),
+		.limit = mk_json_int(mk_json_get(question, "limit"), 0),
+		.depth = mk_json_int(mk_json_get(question, "depth"), 0),
+		.own = text_at(question, "own"),
+		.id = text_at(question, "id"),
+	};
+	struct mk_json *answer = read_chat(i, &(struct reader){ .query = query, .st = st }, owner);
+
+	mk_jid_unref(&other);
+	return answer;
+}
