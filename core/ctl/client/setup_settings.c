@@ -59,6 +59,8 @@ static const struct feature {
 	{ APP, SETUP_WEB, true, "client-api", "", "messages, rooms and contacts over HTTP" },
 	{ APP, SETUP_ROOMS, false, "muc-light", "", "rooms whose members need not be online" },
 	{ APP, SETUP_KIND, false, "inbox", "", "conversations with their unread counts" },
+	{ APP, SETUP_KIND, false, "markers", "", "how far everybody has read" },
+	{ APP, SETUP_KIND, false, "chat", "", "chats in JSON at /api/v1" },
 	{ 0 }
 };
 

@@ -17,11 +17,12 @@ from support.grown.watch import Watch
 
 VALUES = {
     **dict.fromkeys(("jid", "user", "address", "account", "owner", "from"), ANN),
-    **dict.fromkeys(("to", "contact", "guest"), BOB),
+    **dict.fromkeys(("to", "contact", "guest", "with"), BOB),
     "domain": DOMAIN, "room": HALL.jid, "password": PASSWORD, "group": "staff", "type": "people",
     "node": BLOG.node, "client": "desk", "nick": "bob", "role": "visitor", "show": "away", "size": "1",
     "subscription": "both", "time": "2020-01-01T00:00:00Z", "element": "<y xmlns='urn:example:y'/>",
-    "vcard": "<vCard xmlns='vcard-temp'/>", "option": "title", "days": "300",
+    "vcard": "<vCard xmlns='vcard-temp'/>", "option": "title", "days": "300", "reactions": "[]",
+    "blocked": "spammer@example.org", "service": "push." + DOMAIN,
 }
 # These run before the other commands, in this order. A name alone takes its arguments from VALUES. Words in
 # braces are fields of earlier answers.
@@ -64,6 +65,11 @@ FIRST = f"""
     announce broadcast-end {DOMAIN} {{id}}
     announce motd-set
     register welcome-set
+    chat send {ANN} {BOB} word
+    chat edit {ANN} {BOB} {{id}} words
+    chat send {ANN} {BOB} word
+    chat delete {ANN} {BOB} {{id}}
+    chat set {ANN} {BOB} --mute 1
     admin code
     admin code-remove
     mam retention-set {ANN} 0

@@ -24,7 +24,7 @@ HALL, TEAM = muc.Room("hall@conference." + DOMAIN), light.Room("team@muclight." 
 NEWS, BLOG = Node("pubsub." + DOMAIN, "news"), Node(ANN, "urn:example:blog")
 DAY_MS, DAYS = 86_400_000, 360
 SAMPLE = "u100000"                     # account number k is called u(100000 + k)
-PLUGINS = {"s2s": off("all traffic stays on this server"), "pubsub": {"create": "anybody"},
+PLUGINS = {"s2s": off("all traffic stays on this server"), "pubsub": {"create": "anybody"}, "chat": {},
            "mam": {"search": True, "retention": "365d", "quota": "1GB"}}
 
 
