@@ -189,6 +189,7 @@
  *  1.70 activity.h, copies.h, retention.h. Other headers mark their additions with "1.70".
  *  1.71 MK_CONF_DELETES, MK_CONF_PER_NODE. Other headers mark their additions with "1.71".
  *  1.72 restored.h, update.h, svc/send-guard.h. Other headers mark their additions with "1.72".
+ *       svc/login-tokens.h.
  */
 #ifndef MK_ABI_H
 #define MK_ABI_H
