@@ -92,6 +92,7 @@ spec:
           startupProbe:
             httpGet: { path: /health, port: probes }
             periodSeconds: 2
+            timeoutSeconds: 5
             failureThreshold: 300
           livenessProbe:
             httpGet: { path: /health, port: probes }
@@ -100,6 +101,7 @@ spec:
           readinessProbe:
             httpGet: { path: /ready, port: probes }
             periodSeconds: 2
+            timeoutSeconds: 5           # with the default of 1, a pod on a busy machine is not ready
           lifecycle:
             preStop:
               exec:

@@ -7,6 +7,7 @@ import pathlib
 import subprocess
 
 import pytest
+import yaml
 
 import mk
 import mk.sm
@@ -77,6 +78,15 @@ def test_the_other_values_give_valid_objects(plane):
         "tolerations[0].operator=Exists", "image.pullSecrets={registry}", "clusterSecret=keys"))).stdout
     plane.run("kubectl", "apply", "--dry-run=server", "--validate=strict", "-f", "-", text=manifests)
     assert '"[$(POD_IP)]:5290"' in manifests and '"--kind","app","--acme"' in manifests
+
+
+def test_probes_allow_for_a_busy_machine(plane):
+    chart = plane.run("helm", "template", "busy", CHART, "--set", "domain=a.test,database.host=db").stdout
+    for manifests in chart, pathlib.Path(FOLDER, "kubernetes.yml").read_text():
+        nodes, = (o for o in yaml.safe_load_all(manifests) if o["kind"] == "StatefulSet")
+        container, = nodes["spec"]["template"]["spec"]["containers"]
+        for kind in "startup", "liveness", "readiness":
+            assert container[kind + "Probe"].get("timeoutSeconds", 1) >= 5
 
 
 class Site:
