@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
 #
-# docker.sh - inside the virtual machine: Docker builds the image, and Compose runs it
+# docker.sh - inside the virtual machine: Docker builds the image; then Compose runs it, and then a kubelet
 #
-# No registry can be reached, so the images of Debian and PostgreSQL are made here.
+# MEERKAT_PARTS chooses among the parts `compose` and `kubelet`. No registry can be reached, so the images of
+# Debian, PostgreSQL, CoreDNS and `pause` are made here, and Converse comes from loopback.
 
 set -euo pipefail
 [ "$(hostname)" = guest ] || { echo 'this script is only for the virtual machine of vm.sh' && exit 2; }
@@ -58,7 +59,16 @@ part_compose() {
 	run_tests test/packages/compose.py
 }
 
-for part in image ${MEERKAT_PARTS:-compose}; do
+part_kubelet() {
+	tar -C /usr/bin -c catatonit | derive localhost/pause scratch 'ENTRYPOINT ["/catatonit", "-P"]'
+	tar -C /usr/local/bin -c coredns | derive localhost/coredns "$debian" 'ENTRYPOINT ["/coredns"]'
+	docker save localhost/{pause,coredns,meerkat}:latest | ctr --namespace k8s.io images import -
+	systemctl stop docker.socket docker
+	iptables --policy FORWARD ACCEPT
+	run_tests test/packages/kubelet.py
+}
+
+for part in image ${MEERKAT_PARTS:-compose kubelet}; do
 	"part_$part"
 	echo "== $part: done after $SECONDS s"
 done

@@ -1,4 +1,4 @@
-"""Clients for compose.py: alice writes to bob all the time, and to carol, who is offline."""
+"""Clients for compose.py and kubelet.py: alice writes to bob all the time, and to carol, who is offline."""
 
 import dataclasses
 import time

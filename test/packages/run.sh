@@ -16,7 +16,7 @@
 #          dqlite, restores and a login script under the restrictions of the unit
 #   system  in a virtual machine: from the old packages to a restore under AppArmor, and a full cgroup
 #   containers  in that machine: Podman builds the image, and runs it
-#   docker  in that machine: Docker builds the image, and Compose runs a cluster
+#   docker  in that machine: Docker builds the image; a cluster by the compose file, and one under a kubelet
 #   same   builds twice as for a release, in other folders and settings: not a byte differs
 #
 # Without STEP: build, lint, dist, old, use. Needs root's rights. The bare Debian is the release that runs here;

@@ -22,6 +22,9 @@ CONTROLLERS = "statefulset,garbagecollector,serviceaccount,pvc-protection"
 class ControlPlane:
     """Runs on the machine k of net, and keeps its files in folder."""
 
+    patience, pause = 300, 0.5      # seconds to wait, and between two looks
+    controllers = CONTROLLERS
+
     def __init__(self, net, k, folder):
         self.net, self.k, self.folder, self.processes = net, k, folder, []
         self.env = {"PATH": os.environ["PATH"], "HOME": str(folder), "KUBECONFIG": str(folder / "config")}
@@ -47,7 +50,7 @@ class ControlPlane:
                    "--service-account-signing-key-file=" + key, "--service-cluster-ip-range=192.0.2.0/24")
         self.wait_until(lambda: self.run("kubectl", "get", "namespace", "default", check=False).stdout)
         self.spawn("kube-controller-manager", "--kubeconfig=config", "--leader-elect=false",
-                   "--secure-port=0", "--bind-address=127.0.0.1", "--controllers=" + CONTROLLERS)
+                   "--secure-port=0", "--bind-address=127.0.0.1", "--controllers=" + self.controllers)
         self.wait_until(lambda: self.get("serviceaccounts"))
         return self
 
@@ -57,16 +60,16 @@ class ControlPlane:
                                                    env=self.env, stdout=log, stderr=log))
 
     def wait_until(self, condition):
-        deadline = time.monotonic() + 300
+        deadline = time.monotonic() + self.patience
         while not condition():
             assert all(p.poll() is None for p in self.processes) and time.monotonic() < deadline, [
                 log.read_text()[-1500:] for log in self.folder.glob("*.log")]
-            time.sleep(0.5)
+            time.sleep(self.pause)
 
     def run(self, program, *words, text="", check=True):
         with self.net.inside(self.k):
             p = subprocess.run([os.path.join(PROGRAMS, program), *words], input=text, env=self.env,
-                               capture_output=True, text=True, timeout=300)
+                               capture_output=True, text=True, timeout=self.patience)
         assert p.returncode == 0 or not check, p.stderr
         return p
 
