@@ -6,7 +6,7 @@
 #include <meerkat/domains.h>
 #include <stdlib.h>
 
-struct named_domain { struct mk_map_item item; const struct mk_jid *jid; };
+struct named_domain { struct mk_map_item item; const struct mk_jid *jid; uint64_t number; };
 
 const struct mk_jid *domains_get(const struct domains *l, struct mk_str name)
 {
@@ -15,16 +15,26 @@ const struct mk_jid *domains_get(const struct domains *l, struct mk_str name)
 	return d != NULL ? d->jid : NULL;
 }
 
-void domains_add(struct domains *l, const struct mk_jid *domain)
+uint64_t domains_number(const struct domains *l, const struct mk_jid *domain)
 {
-	if (domains_get(l, mk_jid_domain(domain)) != NULL)
-		return;
-	struct named_domain *d = mk_alloc(sizeof *d);
+	const struct named_domain *d = MK_MAP_GET(&l->by_name, mk_jid_domain(domain), struct named_domain,
+		item);
 
+	return d != NULL ? d->number : 0;
+}
+
+uint64_t *domains_add(struct domains *l, const struct mk_jid *domain)
+{
+	struct named_domain *d = MK_MAP_GET(&l->by_name, mk_jid_domain(domain), struct named_domain, item);
+
+	if (d != NULL)
+		return &d->number;
+	d = mk_alloc(sizeof *d);
 	if ((l->n & (l->n - 1)) == 0)
 		l->v = mk_realloc(l->v, (2 * l->n + 1) * sizeof(struct mk_jid *));
 	d->jid = l->v[l->n++] = mk_jid_ref(domain);
 	mk_map_add(&l->by_name, &d->item, mk_jid_domain(d->jid));
+	return &d->number;
 }
 
 void domains_free(struct domains *l)

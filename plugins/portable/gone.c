@@ -7,6 +7,7 @@
  */
 #include "import.h"
 
+#include <meerkat/activity.h>
 #include <meerkat/hash.h>
 #include <stdlib.h>
 
@@ -36,7 +37,8 @@ static int by_value(const void *pa, const void *pb)
 
 static bool has_hash(const struct seen *s, uint64_t hash)
 {
-	return bsearch(&hash, s->hashes.p, s->hashes.n / sizeof hash, sizeof hash, by_value) != NULL;
+	return s->hashes.n != 0 &&
+		bsearch(&hash, s->hashes.p, s->hashes.n / sizeof hash, sizeof hash, by_value) != NULL;
 }
 
 static bool has(const struct seen *s, struct mk_str text) { return has_hash(s, mk_hash_str(text)); }
@@ -106,7 +108,7 @@ static int note_gone(struct census *c, const struct mk_jid *user, bool is_room)
 	return r == -MK_EAGAIN || r == -MK_EIO ? r : 0;
 }
 
-/* A service whose last room is gone is not in the document. */
+/* A service whose last room is gone is not in the document, nor a tenant whose last account is. */
 static int visit(const struct mk_jid *user, void *census)
 {
 	struct census *c = census;
@@ -117,7 +119,7 @@ static int visit(const struct mk_jid *user, void *census)
 		c->n[is_room]++;
 		return 0;
 	}
-	if (r == 0 && is_room)
+	if (r == 0 && (is_room || domains_get(&c->x->tenants, mk_jid_domain(c->domain)) != NULL))
 		r = closing_is_own(c->x, c->domain, user);
 	return r > 0 ? note_gone(c, user, is_room) : r;
 }
@@ -148,6 +150,28 @@ static int report_address(struct importing *x, const struct mk_jid *address)
 	return r;
 }
 
+#define EMPTIED "they are empty at the source, but have been used here"
+
+/* The source lists these domains, so it has lost all that they had. That is also how a moved tenant looks. */
+static int add_empty_tenants(struct importing *x)
+{
+	int r = 0;
+
+	for (size_t k = 0; r >= 0 && k < x->tenants.n; k++) {
+		const struct mk_jid *domain = x->tenants.v[k];
+
+		if (mk_domain_type(domain) == NULL ||
+			domains_get(&x->seen.domains, mk_jid_domain(domain)) != NULL)
+			continue;
+		if ((r = mk_account_was_used(x->st, domain)) == 0)
+			domains_add(&x->seen.domains, domain);
+		tally_add(&x->tally, "domains",
+			x->c->sync ? "left as they are: " EMPTIED : "not compared: " EMPTIED, r > 0, domain);
+		mk_store_job_end(x->st);
+	}
+	return r < 0 ? r : 0;
+}
+
 int gone_report(struct importing *x)
 {
 	const bool is_of_one = x->c->only != NULL && mk_jid_local(x->c->only).n != 0;
@@ -156,7 +180,9 @@ int gone_report(struct importing *x)
 
 	if (is_of_one && x->begun == 0 && x->c->closes_gone)
 		r = report_address(x, x->c->only);
-	if (s->domains.n != 0)
+	if (r == 0 && !is_of_one && (x->c->sync || x->c->differs != NULL))
+		r = add_empty_tenants(x);
+	if (s->hashes.n != 0)
 		qsort(s->hashes.p, s->hashes.n / sizeof(uint64_t), sizeof(uint64_t), by_value);
 	for (size_t k = 0; r == 0 && !is_of_one && k < s->domains.n; k++)
 		if ((r = compare_absent(x, s->domains.v[k])) == 0)

@@ -38,6 +38,12 @@ void holder_read(struct holder *h, const struct mk_elem *tag)
 	h->oldest_of_all_ms = time_of(tag, MK_PORTABLE_OLDEST_OF_ALL);
 }
 
+void holder_read_domain(struct importing *x, const struct mk_jid *domain, const struct mk_elem *tag)
+{
+	if (x->has_named_source && mk_elem_attr(tag, "type") != NULL)
+		*domains_add(&x->tenants, domain) = digest_of(tag, MK_PORTABLE_CREATED);
+}
+
 void holder_note_messages(const struct importing *x, struct account *a, const struct mk_elem *all)
 {
 	/* Only judge and room_is_used need the time. */
@@ -57,7 +63,7 @@ void holder_note_messages(const struct importing *x, struct account *a, const st
 	}
 }
 
-/* The stored values of HOLDER_DOUBT. */
+/* The stored values of HOLDER_DOUBT. WAS_IN_DOUBT has the HOLDER_NEWEST of that time added to it. */
 enum { IS_IN_DOUBT = 1, WAS_IN_DOUBT };
 
 enum verdict { SAME, DOUBTFUL, NEW };
@@ -82,25 +88,28 @@ static enum verdict judge(const struct account *a)
 	const int64_t newest_ms = (int64_t)compare_digests(a, HOLDER_NEWEST)[BASE];
 	/* MongooseIM gives an archive its number when it is first used. */
 	const bool has_no_archive = h->archive == 0 && compare_digests(a, HOLDER_ARCHIVE)[BASE] != 0;
-	const int64_t oldest_ms = has_no_archive && h->created != 0 ? 0 : h->oldest_ms;
+	const int64_t oldest_ms = has_no_archive ? 0 : h->oldest_ms;
 	const bool had_messages = newest_ms != 0 && oldest_ms >= 0;
 	const bool has_lost_all = had_messages && (oldest_ms == 0 || oldest_ms > newest_ms);
-	const bool is_recreated = has_changed(a, HOLDER_CREATED, h->created);
+	const bool has_new_domain = has_changed(a, HOLDER_DOMAIN, h->domain);
+	const bool is_recreated = has_new_domain || has_changed(a, HOLDER_CREATED, h->created);
+	const bool is_revised = is_recreated && h->is_revision && !has_new_domain;
 	const bool has_new_archive = has_changed(a, HOLDER_ARCHIVE, h->archive);
 
 	/* Each sign is common then: somebody has changed a room or a password, and the archive was quiet. */
-	if (is_recreated && h->is_revision && has_lost_all && !has_new_archive &&
-		may_have_expired(h, newest_ms))
+	if (is_revised && has_lost_all && !has_new_archive && may_have_expired(h, newest_ms))
 		return DOUBTFUL;
 	if (is_recreated && (has_lost_all || (has_new_archive && !had_messages)))
 		return NEW;
 	/* Rooms change too often to doubt each one whose archive is elsewhere. */
 	if (is_recreated)
-		return h->is_revision && (a->is_claimed || oldest_ms >= 0) ? SAME : DOUBTFUL;
+		return is_revised && (a->is_claimed || oldest_ms >= 0) ? SAME : DOUBTFUL;
 	/* An account of an outside source has no row that could tell when it was created. */
-	if (h->created == 0 && has_lost_all)
-		return has_new_archive ? NEW : DOUBTFUL;
-	return SAME;
+	if (h->created != 0 || !has_lost_all)
+		return SAME;
+	if (has_new_archive)
+		return NEW;
+	return compare_digests(a, HOLDER_DOUBT)[BASE] == WAS_IN_DOUBT + (uint64_t)newest_ms ? SAME : DOUBTFUL;
 }
 
 /* 1 if the signs do not suffice to take away all that the address has here; 0 or an error. */
@@ -135,10 +144,12 @@ static void keep_holder(struct storing *t, bool is_doubtful)
 
 	remember(a, HOLDER_CREATED, a->holder.created);
 	remember(a, HOLDER_ARCHIVE, a->holder.archive);
+	remember(a, HOLDER_DOMAIN, a->holder.domain);
 	remember(a, HOLDER_NEWEST, 0);
-	if (conf->update ? doubt[BASE] == 0 : !is_doubtful && doubt[BASE] != IS_IN_DOUBT)
+	remember(a, HOLDER_DOUBT, 0);
+	if (!is_doubtful && doubt[BASE] != IS_IN_DOUBT)
 		return;
-	doubt[SOURCE] = conf->update ? WAS_IN_DOUBT : IS_IN_DOUBT;
+	doubt[SOURCE] = conf->update ? WAS_IN_DOUBT + compare_digests(a, HOLDER_NEWEST)[BASE] : IS_IN_DOUBT;
 	if (conf->differs != NULL)
 		compare_report(t->x, a->user, import_kind(a), "holder", "not compared: " IN_DOUBT);
 	else if (conf->sync)

@@ -662,7 +662,8 @@ static void account_free(struct account *a)
 	mk_free(a);
 }
 
-static struct account *account_new(const struct mk_jid *user, const struct mk_jid *domain)
+static struct account *account_new(const struct importing *x, const struct mk_jid *user,
+	const struct mk_jid *domain)
 {
 	struct account *a = mk_alloc(sizeof *a);
 
@@ -670,6 +671,7 @@ static struct account *account_new(const struct mk_jid *user, const struct mk_ji
 	a->domain = mk_jid_ref(domain);
 	a->arena = mk_arena_new();
 	a->last.first = -1;
+	a->holder.domain = domains_number(&x->tenants, domain);
 	return a;
 }
 
@@ -697,7 +699,7 @@ static int read_account(struct importing *x, struct account *a)
 
 int import_absent(struct importing *x, const struct mk_jid *user, const struct mk_jid *domain)
 {
-	struct account *a = x->account[x->n++] = account_new(user, domain);
+	struct account *a = x->account[x->n++] = account_new(x, user, domain);
 	struct piece *p = piece_new(x, a);
 
 	a->is_absent = true;
@@ -724,7 +726,7 @@ static int read_user(struct importing *x, const struct mk_elem *shown)
 		mk_jid_unref(&user);
 		return 0;
 	}
-	struct account *a = account_new(user, x->domain);
+	struct account *a = account_new(x, user, x->domain);
 	mk_jid_unref(&user);
 	a->must_exist = mk_streq(mk_elem_attr(shown, MK_PORTABLE_EXISTING), "true");
 	holder_read(&a->holder, shown);
@@ -764,7 +766,7 @@ static int read_room(struct importing *x, const struct mk_elem *shown)
 			(int)mk_jid_domain(room).n, mk_jid_domain(room).p), 1, room);
 		mk_arena_free(&t);
 	} else if (!is_passed_over(x, room, domain)) {
-		struct account *a = account_new(room, domain);
+		struct account *a = account_new(x, room, domain);
 		a->is_claimed = true;
 		a->room = mk_elem_copy(a->arena, shown);
 		holder_read(&a->holder, shown);
@@ -791,7 +793,7 @@ static int read_service(struct importing *x, const struct mk_elem *shown)
 			mk_jid_full(service)), 1, service);
 		mk_arena_free(&t);
 	} else if (!is_passed_over(x, service, domain)) {
-		struct account *a = account_new(service, domain);
+		struct account *a = account_new(x, service, domain);
 		a->is_claimed = true;
 		a->is_service = true;
 		r = read_account(x, a);
@@ -1338,6 +1340,7 @@ int portable_import(struct mk_store *st, int fd, const struct portable_conf *c, 
 	tally_end(&x->tally, c->row, c->arg);
 	gone_fini(&x->seen);
 	domains_free(&x->listed);
+	domains_free(&x->tenants);
 	mk_free(x->lacks);
 	domains_free(&x->disabled);
 	domains_free(&x->planned);

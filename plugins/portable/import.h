@@ -20,6 +20,7 @@ enum state { NOT_ASKED, IS_NEW, IS_HERE, IS_REFUSED };
 /* What the source says of a name's holder: digests of MK_PORTABLE_CREATED and the others, or 0. */
 struct holder {
 	uint64_t created, archive;
+	uint64_t domain;               /* CREATED of its <domain/>              */
 	int64_t oldest_ms, oldest_of_all_ms;   /* -1: the source does not tell  */
 	bool is_revision;              /* created is of MK_PORTABLE_REVISION    */
 };
@@ -77,6 +78,7 @@ struct importing {
 	char *lacks;                   /* MK_PORTABLE_LACKS, or NULL            */
 	struct seen seen;
 	struct domains listed;         /* with a <domain/> or accounts in the document */
+	struct domains tenants;        /* a named source's dynamic domains, with their holder.domain */
 	struct domains disabled;       /* at the source and here                */
 	struct domains planned;        /* a trial has not added them            */
 	pthread_mutex_t lock;
@@ -191,9 +193,10 @@ int marks_remember(struct importing *x, struct mk_store *st, struct account *a);
 /* ---- holder.c ------------------------------------------------------------------------------- */
 
 /* Stored keys of the baseline. NEWEST is the time of the newest message that the source has ever had. */
-enum { HOLDER_CREATED = 8, HOLDER_ARCHIVE, HOLDER_NEWEST, HOLDER_DOUBT };
+enum { HOLDER_CREATED = 8, HOLDER_ARCHIVE, HOLDER_NEWEST, HOLDER_DOUBT, HOLDER_DOMAIN };
 
 void holder_read(struct holder *h, const struct mk_elem *tag);
+void holder_read_domain(struct importing *x, const struct mk_jid *domain, const struct mk_elem *tag);
 /* After compare_begin. 1: the name has a new holder, and all of the former one is set aside; begin again. 0,
  * or a failure of storage. It may refuse the account. */
 int holder_check(struct storing *t);

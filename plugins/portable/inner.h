@@ -23,7 +23,7 @@
 /* On <user/> or <room/>, for holder.c. CREATED changes when the source creates the name anew; REVISION does
  * then, and at other times too. ARCHIVE identifies its archive. OLDEST is the time of the oldest message that
  * the source has archived for it, in ms since 1970, or 0 if it has none. OLDEST_OF_ALL comes with REVISION,
- * and is that time for all archives of the source. */
+ * and is that time for all archives of the source. A <domain/> may have CREATED, too. */
 #define MK_PORTABLE_CREATED  "meerkat-created"
 #define MK_PORTABLE_REVISION "meerkat-revision"
 #define MK_PORTABLE_ARCHIVE  "meerkat-archive"
@@ -47,8 +47,10 @@
 struct domains { struct mk_jid **v; size_t n; struct mk_map by_name; };
 /* NULL if l lacks it. */
 const struct mk_jid *domains_get(const struct domains *l, struct mk_str name);
-/* Unless l has it already. */
-void domains_add(struct domains *l, const struct mk_jid *domain);
+/* Unless l has it already. Returns where l keeps a number for it, which is 0 at first. */
+uint64_t *domains_add(struct domains *l, const struct mk_jid *domain);
+/* That number, or 0 if l lacks the domain. */
+uint64_t domains_number(const struct domains *l, const struct mk_jid *domain);
 /* All domains in the order of their names, disabled ones too; or only that of this address, if it exists. */
 struct domains domains_find(const struct mk_jid *only);
 void domains_free(struct domains *l);

@@ -167,6 +167,7 @@ static int import_domain(struct importing *x, struct mk_arena *a, const struct m
 	if (mk_domain_type(domain) == NULL && !mk_domain_is_disabled(domain) &&
 	    !add(x, a, domain, mk_elem_attr(e, "type")))
 		return 0;
+	holder_read_domain(x, domain, e);
 	r = closing_read_domain(x, domain);
 	if (r == 0)
 		r = read_password(x, a, domain, e);

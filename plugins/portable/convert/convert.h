@@ -266,7 +266,7 @@ struct mk_elem *message_in(struct mk_arena *a, const char *column, const char *o
 /* These write into the account or room that is open. */
 void put_markers(struct rows *r, const char *host, const char *name);
 void put_tokens(struct mk_arena *a, const char *host, const char *name);
-/* Before any host. The columns behind domain and "": host type, status, the keys of its password. */
+/* Before any host. The columns behind domain and "": host type, status, the keys of its password, id. */
 void put_domains(struct rows *r);
 
 /* ---- holders.c ------------------------------------------------------------------------------------ */

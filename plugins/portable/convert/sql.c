@@ -581,17 +581,18 @@ static void open_mongooseim_markers(void)
 static void read_mongooseim_domains(void)
 {
 	bool has_admins = has("domain_admins.pass_details");
+	const char *keys = !has_admins ? sql->nothing
+		: "coalesce((SELECT a.pass_details FROM domain_admins a WHERE a.domain = x.domain), '')";
 	struct rows r = { 0 };
 
-	rows_from(&r, "x.domain", sql->nothing, !has_admins ? "x.host_type, x.status" : "x.host_type, "
-		"x.status, coalesce((SELECT a.pass_details FROM domain_admins a WHERE a.domain = x.domain), "
-		"'')", "domain_settings x", NULL);
+	rows_from(&r, "x.domain", sql->nothing, mk_arena_printf(forever, "x.host_type, x.status, %s, %s", keys,
+		has("domain_settings.id") ? "x.id" : sql->nothing), "domain_settings x", NULL);
 	put_domains(&r);
 	if (!has_admins)
 		return;
 	r = (struct rows){ 0 };
-	rows_from(&r, "a.domain", sql->nothing, "'', 1, a.pass_details", "domain_admins a WHERE NOT EXISTS "
-		"(SELECT 1 FROM domain_settings x WHERE a.domain = x.domain)", NULL);
+	rows_from(&r, "a.domain", sql->nothing, "'', 1, a.pass_details, ''", "domain_admins a WHERE NOT "
+		"EXISTS (SELECT 1 FROM domain_settings x WHERE a.domain = x.domain)", NULL);
 	put_domains(&r);
 }
 

@@ -188,10 +188,11 @@ OUTSIDE = {"existing": "true"}
     ((OLD, {"created": 1, "archive": 1}), (NEW, {"created": 1, "archive": 2}), False),
     ((OLD, {"archive": 1}), (NEW, {"archive": 1}), True),
     ((OLD, {"archive": 1}), (NEW, {"archive": 2, **OUTSIDE}), False),
+    ((OLD, {"archive": 1}), (NEW, {}), True),
     ((OLD, {"revision": 1}), ({**OLD, **NEW}, {"revision": 2}), False),
     ((OLD, {"revision": 1}), (NEW, {"revision": 2, "oldest_of_all": EARLIER + DAY}), True),
 ], ids=["rebuilt table", "rebuilt database", "deleted archive", "no time of creation", "another source's",
-        "new password", "new password and retention"])
+        "no archive", "new password", "new password and retention"])
 def test_one_sign_alone_sets_nothing_aside(site, before, after, is_reported):
     site.write(user("bert", before[0], **before[1]))
     site.bring()
@@ -201,7 +202,8 @@ def test_one_sign_alone_sets_nothing_aside(site, before, after, is_reported):
     assert (DOUBT in site.verify().stdout) == is_reported
     assert query(site.login(BERT)).bodies == ["door code", "welcome"] and site.aside() == []
     site.bring("--update")
-    assert ("archives", "left as they are: " + DOUBT) not in site.bring("--sync")
+    for _ in range(2):
+        assert ("archives", "left as they are: " + DOUBT) not in site.bring("--sync")
 
 
 def test_an_account_of_an_outside_source_gets_a_new_archive(make_server, tmp_path):
@@ -215,6 +217,50 @@ def test_an_account_of_an_outside_source_gets_a_new_archive(make_server, tmp_pat
     has = s.ctl("mam", "messages", "bert@" + s.domain).stdout
     assert "welcome" in has and "door code" not in has
     assert len(s.ctl_json("aside", "list")) == 1 and s.ctl_json("account", "suspended") == []
+
+
+def tenant(number, *inside):
+    """A source that has only this dynamic domain."""
+    return ("<server-data xmlns='%s' meerkat-source='sql:one'><domain xmlns='urn:meerkat:portable:domain' "
+            "jid='%s' type='tenants' meerkat-created='%d'/><host jid='%s'>%s</host></server-data>" % (
+                PIE, TENANT, number, TENANT, "".join(inside)))
+
+
+@pytest.mark.parametrize("others", ["", "<user name='cleo' meerkat-existing='true'/>"],
+                         ids=["empty", "one user"])
+def test_outside_users_of_a_domain_that_was_added_again_get_no_old_archive(make_server, tmp_path, others):
+    s = make_server({"host_types": {"tenants": {"auth": ["jwt"], "plugins": {
+        "mam": {}, "stanza-id": {}, "jwt": {"secret": "s" * 32, "algorithm": "HS256"}}}}})
+    path, names = tmp_path / "site.xml", ["bert@" + TENANT, "cleo@" + TENANT]
+    former = user("bert", OLD, archive=1, **OUTSIDE), user("cleo", OLD, archive=2, **OUTSIDE)
+    for document, aside in (tenant(1, *former), []), (tenant(2, *former), []), (tenant(3, others), names):
+        path.write_text(document)
+        s.ctl("account", "import", str(path), "--sync")
+        assert [r["address"] for r in s.ctl_json("aside", "list")] == aside
+        assert all(("door code" in s.ctl("mam", "messages", name).stdout) != bool(aside) for name in names)
+
+
+@pytest.mark.parametrize("is_used", [False, True])
+def test_close_gone_closes_the_last_accounts_of_a_tenant_unless_it_has_moved(site, is_used):
+    site.path.write_text(tenant(1, user("tess"), user("tom")))
+    site.bring()
+    if is_used:
+        site.login(Account("tess", TENANT, "secret")).close()
+    site.path.write_text(tenant(1))
+    assert ("tom@" + TENANT in site.verify().stdout) != is_used
+    report = site.bring("--sync", "--close-gone")
+    assert any("have been used here" in result for _, result in report) == is_used
+    assert site.aside() == ["tess@" + TENANT, "tom@" + TENANT] * (not is_used)
+
+
+def test_a_new_room_has_no_markers_of_the_former_one(site):
+    marker = ("<markers xmlns='esl:xmpp:smart-markers:0'><displayed jid='%s' id='m1' "
+              "stamp='2024-01-01T00:00:00Z'/></markers></room>" % ANNA.jid)
+    for number, said, end, markers in (1, OLD, marker, 1), (2, NEW, "</room>", 0):
+        site.write(user("anna"), room(TEAM, ANNA, said, created=number).replace("</room>", end))
+        site.bring("--sync")
+        answer = site.login(ANNA).iq("get", "<query xmlns='esl:xmpp:smart-markers:0' peer='%s'/>" % TEAM)
+        assert len(answer[0]) == markers
 
 
 @pytest.mark.parametrize("address, sign", [(HALL.jid, "revision"), (TEAM, "created")])

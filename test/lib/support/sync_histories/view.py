@@ -28,6 +28,9 @@ def render(e: Element) -> str:
         return ""
     if name(e) == "retracted":
         e.attrib.pop("stamp", None)    # a sync may give the time of the message
+    if "}shows_" in e.get("var", ""):
+        for value in e:                # a set of addresses, with spaces between them
+            value.text = " ".join(sorted((value.text or "").split()))
     attributes = "".join(" %s=%r" % a for a in sorted(e.items()) if a[0] not in IGNORED)
     return "<%s%s>%s%s</>" % (name(e), attributes, e.text or "", "".join(sorted(map(render, e))))
 
