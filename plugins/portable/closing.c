@@ -18,10 +18,13 @@
 
 #define USED "left open: they are gone at the source, but have been used here"
 #define SHARED "left open: the source lacks them, but may not be the only one that has brought them"
+#define MOVED "they have moved here already; name one to include it"
 #define MANY "left open: most are gone at the source, which may be incomplete; name each one to close it"
 
-/* The sources that have listed a dynamic domain. `closed` is 1 if --close-gone has disabled it. */
+/* The sources that have listed a dynamic domain, and what --close-gone has done with it. */
 enum { DOMAIN, LISTED_BY, CLOSED, COLUMNS };
+/* The stored values of CLOSED. HAD_LAST_SYNC: the command has named this domain, which the source had. */
+enum closed { IS_OPEN, IS_DISABLED, HAD_LAST_SYNC };
 static const struct mk_column columns[] = {
 	[DOMAIN] = { "domain", MK_TEXT, MK_COL_PARTITION },
 	[LISTED_BY] = { "source", MK_INT, MK_COL_SORT },
@@ -156,10 +159,10 @@ int closing_address(struct importing *x, const struct mk_jid *domain, const char
 
 /* ---- domains ---- */
 
-static int put_domain(struct importing *x, const struct mk_jid *domain, bool is_closed)
+static int put_domain(struct importing *x, const struct mk_jid *domain, enum closed closed)
 {
 	const struct mk_value row[] = { mk_text(mk_jid_domain(domain)), mk_int((int64_t)x->source.id),
-		mk_int(is_closed) };
+		mk_int(closed) };
 
 	return mk_store_code(mk_put(x->st, &source_domain_table, row, MK_ANY));
 }
@@ -169,18 +172,25 @@ int closing_read_domain(struct importing *x, const struct mk_jid *domain)
 	const struct mk_value key[] = { mk_text(mk_jid_domain(domain)), mk_int((int64_t)x->source.id) };
 	struct mk_row row;
 	const enum mk_store_status s = mk_get(x->st, &source_domain_table, key, &row);
-	const bool is_closed = s == MK_STORE_OK && row.v[CLOSED].as.i != 0;
+	const bool is_closed = s == MK_STORE_OK && row.v[CLOSED].as.i == IS_DISABLED;
 
 	domains_add(&x->listed, domain);
 	if (s > MK_STORE_NOTFOUND)
 		return -MK_EAGAIN;
+	if (s == MK_STORE_OK && row.v[CLOSED].as.i == HAD_LAST_SYNC && x->c->only == NULL) {
+		const int r = mk_account_was_used(x->st, domain);
+
+		tally_add(&x->tally, "domains",
+			x->c->differs != NULL ? "not compared: " MOVED : "left out: " MOVED, r > 0, domain);
+		return r;
+	}
 	if (is_closed && mk_domain_type(domain) == NULL && x->c->differs == NULL) {
 		tally_add(&x->tally, "domains", x->c->is_trial ? "would be enabled again" : "enabled again",
 			1, domain);
 		if (!x->c->is_trial && tenant_enable(x, domain, true) < 0)
 			return -MK_EIO;
 	}
-	return x->c->is_trial || (s == MK_STORE_OK && !is_closed) ? 0 : put_domain(x, domain, false);
+	return x->c->is_trial || (s == MK_STORE_OK && !is_closed) ? 0 : put_domain(x, domain, IS_OPEN);
 }
 
 /* Adds the enabled domains that this source no longer lists to `gone`, and counts all of its domains. */
@@ -235,7 +245,7 @@ static int check_domain(struct tenant *t)
 
 	if (r == 0 && (sources.n != 1 || !closing_knows_source(t->x)))
 		t->stays = SHARED;
-	else if (r == 0 && sources.row[0].v[CLOSED].as.i != 0)
+	else if (r == 0 && sources.row[0].v[CLOSED].as.i == IS_DISABLED)
 		t->stays = "left as they are: they were enabled here";
 	else if (r == 0 && (r = mk_account_was_used(t->x->st, t->domain)) > 0)
 		t->stays = USED;
@@ -252,7 +262,7 @@ static int close_domain(struct importing *x, const struct mk_jid *domain, bool i
 	if (r == 0 && t.stays == NULL && is_one_of_many)
 		t.stays = MANY;
 	if (r == 0 && t.stays == NULL && !x->c->is_trial && (r = tenant_enable(x, domain, false)) == 0)
-		r = put_domain(x, domain, true);
+		r = put_domain(x, domain, IS_DISABLED);
 	if (r == 0)
 		tally_add(&x->tally, "domains",
 			t.stays != NULL          ? t.stays
@@ -282,6 +292,8 @@ int closing_domains(struct importing *x)
 			tally_add(&x->tally, "domains", IMPORT_GONE, 1, gone.v[k]);
 	}
 	domains_free(&gone);
+	if (r == 0 && c->closes_gone && !c->is_trial && c->only != NULL && x->tenants.n != 0)
+		r = put_domain(x, c->only, HAD_LAST_SYNC);
 	if (r < 0 && x->error->n == 0)
 		explain(x->error, "storage does not answer");
 	return r;

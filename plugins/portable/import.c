@@ -10,6 +10,7 @@
 
 #include <errno.h>
 #include <meerkat/document.h>
+#include <meerkat/domains.h>
 #include <meerkat/form.h>
 #include <meerkat/memory.h>
 #include <meerkat/removal.h>
@@ -1237,6 +1238,14 @@ static int count_host(struct importing *x, const struct mk_jid *host, const char
 	return r;
 }
 
+static bool is_skipped(const struct importing *x, const struct mk_jid *host)
+{
+	if (host == NULL || (x->c->only != NULL && mk_str_eq(mk_jid_domain(x->c->only), mk_jid_domain(host))))
+		return false;
+	return domains_get(&x->skipped, mk_jid_domain(host)) != NULL ||
+		(!mk_domain_is_disabled(host) && tenant_of(&x->skipped, host) != NULL);
+}
+
 /* read_host, also for a domain that the document has added or disabled. */
 static int read_any_host(struct importing *x, const struct mk_elem *shown)
 {
@@ -1244,7 +1253,9 @@ static int read_any_host(struct importing *x, const struct mk_elem *shown)
 	const struct mk_jid *disabled = tenant_of(&x->disabled, host);
 	int r;
 
-	if (tenant_of(&x->planned, host) != NULL) {
+	if (is_skipped(x, host)) {
+		r = 0;
+	} else if (tenant_of(&x->planned, host) != NULL) {
 		r = count_host(x, host, "would be stored with their new domain");
 	} else if (disabled == NULL) {
 		r = read_host(x, shown);
@@ -1341,6 +1352,7 @@ int portable_import(struct mk_store *st, int fd, const struct portable_conf *c, 
 	gone_fini(&x->seen);
 	domains_free(&x->listed);
 	domains_free(&x->tenants);
+	domains_free(&x->skipped);
 	mk_free(x->lacks);
 	domains_free(&x->disabled);
 	domains_free(&x->planned);

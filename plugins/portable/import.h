@@ -80,6 +80,7 @@ struct importing {
 	struct domains listed;         /* with a <domain/> or accounts in the document */
 	struct domains tenants;        /* a named source's dynamic domains, with their holder.domain */
 	struct domains disabled;       /* at the source and here                */
+	struct domains skipped;        /* moved ones, and disabled ones that were not asked for */
 	struct domains planned;        /* a trial has not added them            */
 	pthread_mutex_t lock;
 	pthread_cond_t done;
@@ -210,7 +211,8 @@ static inline bool closing_knows_source(const struct importing *x)
 {
 	return x->has_named_source || x->c->source != NULL;
 }
-/* The document has the <domain/>, which exists here. Enables it if --close-gone has disabled it. */
+/* The document has the <domain/>, which exists here. Enables it if --close-gone has disabled it. 1: it
+ * has moved, so the source's data is out of date. */
 int closing_read_domain(struct importing *x, const struct mk_jid *domain);
 /* After the whole document: names or closes the domains that are gone. An error has a line in x->error. */
 int closing_domains(struct importing *x);

@@ -167,8 +167,11 @@ static int import_domain(struct importing *x, struct mk_arena *a, const struct m
 	if (mk_domain_type(domain) == NULL && !mk_domain_is_disabled(domain) &&
 	    !add(x, a, domain, mk_elem_attr(e, "type")))
 		return 0;
+	if ((r = closing_read_domain(x, domain)) > 0) {
+		domains_add(&x->skipped, domain);
+		return 0;
+	}
 	holder_read_domain(x, domain, e);
-	r = closing_read_domain(x, domain);
 	if (r == 0)
 		r = read_password(x, a, domain, e);
 	if (r == 0 && mk_streq(mk_elem_attr(e, "disabled"), "true"))
@@ -190,6 +193,8 @@ int tenant_read(struct importing *x)
 	else if (r == 0 &&
 		(x->c->only == NULL || mk_str_eq(mk_jid_domain(x->c->only), mk_jid_domain(domain))))
 		r = import_domain(x, a, domain, e);
+	else if (r == 0 && mk_domain_is_disabled(domain))
+		domains_add(&x->skipped, domain);
 	mk_store_job_end(x->st);
 	mk_jid_unref(&domain);
 	mk_arena_wipe(a);

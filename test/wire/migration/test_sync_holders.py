@@ -253,6 +253,44 @@ def test_close_gone_closes_the_last_accounts_of_a_tenant_unless_it_has_moved(sit
     assert site.aside() == ["tess@" + TENANT, "tom@" + TENANT] * (not is_used)
 
 
+def with_room(document, *inside):
+    return document.replace("</server-data>", "<host jid='muclight.%s'>%s</host></server-data>" % (
+        TENANT, "".join(inside)))
+
+
+TESS, CREW = Account("tess", TENANT, "secret"), "crew@muclight." + TENANT
+CREW_ROOM = room(TEAM, TESS, OLD).replace(TEAM, CREW)
+
+
+def test_a_tenant_that_has_moved_is_left_out_unless_it_is_named(site):
+    site.path.write_text(with_room(tenant(1, user("tess"), user("tom")), CREW_ROOM))
+    site.bring(TENANT, "--sync", "--close-gone")
+    # Until somebody logs in, it has not moved.
+    site.path.write_text(with_room(tenant(1, user("tess", OLD), user("tom")), CREW_ROOM))
+    site.bring("--sync")
+    assert query(site.login(TESS)).bodies == ["door code"]
+    site.server.ctl("muc-light", "destroy", CREW)
+
+    later = with_room(tenant(1, user("tess", {**OLD, **NEW})), CREW_ROOM)
+    site.path.write_text(later.replace("type='tenants'", "type='tenants' disabled='true'"))
+    assert site.bring("--sync", "--close-gone") == {
+        ("domains", "left out: they have moved here already; name one to include it"): 1}
+    assert [r["result"][:13] for r in site.server.ctl_json("account", "verify", str(site.path))] == [
+        "not compared:"]
+    assert site.aside() == [] and query(site.login(TESS)).bodies == ["door code"]
+    site.path.write_text(later)
+    site.bring(TENANT, "--sync")
+    assert query(site.login(TESS)).bodies == ["door code", "welcome"]
+
+
+def test_a_run_for_one_domain_says_nothing_of_a_disabled_tenant(site):
+    site.path.write_text(with_room(tenant(1, user("tess")), CREW_ROOM).replace(
+        "type='tenants'", "type='tenants' disabled='true'").replace(
+        "</server-data>", "<host jid='%s'>%s</host></server-data>" % (DOMAIN, user("anna"))))
+    assert site.bring()["rooms", "stored"] == 1
+    assert site.bring(DOMAIN, "--sync") == {("accounts", "unchanged"): 1}
+
+
 def test_a_new_room_has_no_markers_of_the_former_one(site):
     marker = ("<markers xmlns='esl:xmpp:smart-markers:0'><displayed jid='%s' id='m1' "
               "stamp='2024-01-01T00:00:00Z'/></markers></room>" % ANNA.jid)
