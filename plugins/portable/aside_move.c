@@ -219,21 +219,19 @@ static bool has_content(const struct item *item, void *arg)
 	return item->digest != 0 && !(item->flags & ITEM_OPTION);
 }
 
-/* A move leaves what services keep for an account, such as its blocks of MUC Light. A room's plugin leaves
- * what others keep for the room, such as read markers. */
+/* Services keep some of an account's data, such as its blocks of MUC Light, and a move leaves that. */
 static bool remove_rest(struct mk_inst *i, const struct mk_portable_svc *s, void *discarding)
 {
 	struct discarding *d = discarding;
 	const struct mk_jid *user = d->p.user;
-	const bool is_room = mk_claim_domain(user).n != 0;
 	struct mk_arena *a = mk_store_arena(d->st);
 	struct mk_elem *all = mk_elem_new(a, "user", NS_PIE);
 	struct mk_portable p = HANDLE(.user = user, .arena = a, .into = all, .is_sync = true);
 	uint32_t cut;
 
-	if (!PART_HAS(s, remove) || (is_room ? !PART_HAS(s, write_room) || !s->of_rooms : s->write == NULL))
+	if (s->write == NULL || !PART_HAS(s, remove))
 		return true;
-	while ((d->result = (is_room ? s->write_room : s->write)(i, d->st, user, &p)) > 0)
+	while ((d->result = s->write(i, d->st, user, &p)) > 0)
 		continue;
 	for (struct mk_elem *e = mk_elem_first(all); e != NULL && d->result == 0; e = mk_elem_next(e))
 		if (import_takes(s, e, &cut) && items_filter(e, cut, user, has_content, NULL))
@@ -257,8 +255,6 @@ static int erase_room(struct mk_store *st, const struct mk_jid *domain, const st
 	const struct mk_value key[] = { mk_text(mk_jid_domain(domain)), mk_text(mk_jid_bare(room)) };
 	int r = discard(st, domain, room, false);
 
-	if (r == 0)
-		r = erase_rest(st, domain, room);
 	if (r == 0)
 		r = mk_store_code(mk_delete_range(st, &marks_table, key, NULL, NULL));
 	return r < 0 ? r : mk_store_code(mk_delete_range(st, &baseline_table, key, NULL, NULL));

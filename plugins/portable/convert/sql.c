@@ -585,8 +585,8 @@ static void read_mongooseim_domains(void)
 		: "coalesce((SELECT a.pass_details FROM domain_admins a WHERE a.domain = x.domain), '')";
 	struct rows r = { 0 };
 
-	rows_from(&r, "x.domain", sql->nothing, mk_arena_printf(forever, "x.host_type, x.status, %s, %s", keys,
-		has("domain_settings.id") ? "x.id" : sql->nothing), "domain_settings x", NULL);
+	rows_from(&r, "x.domain", sql->nothing, mk_arena_printf(forever, "x.host_type, x.status, %s, %s",
+		keys, has("domain_settings.id") ? "x.id" : sql->nothing), "domain_settings x", NULL);
 	put_domains(&r);
 	if (!has_admins)
 		return;

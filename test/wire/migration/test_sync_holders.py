@@ -291,16 +291,6 @@ def test_a_run_for_one_domain_says_nothing_of_a_disabled_tenant(site):
     assert site.bring(DOMAIN, "--sync") == {("accounts", "unchanged"): 1}
 
 
-def test_a_new_room_has_no_markers_of_the_former_one(site):
-    marker = ("<markers xmlns='esl:xmpp:smart-markers:0'><displayed jid='%s' id='m1' "
-              "stamp='2024-01-01T00:00:00Z'/></markers></room>" % ANNA.jid)
-    for number, said, end, markers in (1, OLD, marker, 1), (2, NEW, "</room>", 0):
-        site.write(user("anna"), room(TEAM, ANNA, said, created=number).replace("</room>", end))
-        site.bring("--sync")
-        answer = site.login(ANNA).iq("get", "<query xmlns='esl:xmpp:smart-markers:0' peer='%s'/>" % TEAM)
-        assert len(answer[0]) == markers
-
-
 @pytest.mark.parametrize("address, sign", [(HALL.jid, "revision"), (TEAM, "created")])
 def test_a_new_room_gets_nothing_of_the_former_one(site, address, sign):
     people = user("anna"), user("bert")
