@@ -17,6 +17,7 @@ host_types:
         secret: "${MEERKAT_LOGIN_SECRET}"
         audience: chat
         users: existing
+        lasting_credentials: no
       api-token:
       carbons:
       disco:

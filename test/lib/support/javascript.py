@@ -26,7 +26,8 @@ from mk.server import BUILD, ROOT, Server
 SOURCE = pathlib.Path(ROOT, "etc", "javascript")
 SECRET = "a secret that the backend shares with the server"
 SETTINGS = {"host_types": {"people": {"auth": ["jwt", "internal"], "plugins": {"jwt": {
-    "algorithm": "HS256", "secret": SECRET, "audience": "chat", "users": "existing"}}}}}
+    "algorithm": "HS256", "secret": SECRET, "audience": "chat", "users": "existing",
+    "lasting_credentials": "no"}}}}}
 
 
 def npm(folder: pathlib.Path, *words: str) -> str:

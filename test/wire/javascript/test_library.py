@@ -1,5 +1,6 @@
 """The library meerkat-chat in Node, as `npm pack` makes it, against a real server."""
 
+import contextlib
 import json
 import pathlib
 import shutil
@@ -9,6 +10,7 @@ import xml.etree.ElementTree as ET
 import pytest
 
 import mk
+from mk.nodes import Nodes, where
 from support import javascript
 from support.javascript import Network, Node, token
 
@@ -77,16 +79,22 @@ class App(Node):
         self(f"until(() => {name}.status === 'online')")
 
 
+@contextlib.contextmanager
+def app(project, server):
+    js = App(project, server)
+    try:
+        yield js
+        js.close()
+    finally:
+        js.process.kill()
+        for network in js.networks.values():
+            network.close()
+
+
 @pytest.fixture
 def js(project, server):
-    app = App(project, server)
-    try:
-        yield app
-        app.close()
-    finally:
-        app.process.kill()
-        for network in app.networks.values():
-            network.close()
+    with app(project, server) as made:
+        yield made
 
 
 both = pytest.mark.parametrize("type_", ["direct", "group"])
@@ -276,7 +284,7 @@ def test_the_examples_pass_through_the_server(js, server, connect, type_):
     alice, bob = js.pair(type_)
     js.add("tablet", bob)
     js.cut("tablet")
-    app, to = connect(alice, server=server), js("a.address")
+    xmpp, to = connect(alice, server=server), js("a.address")
     examples = [e for e in EXAMPLES if e["json"] and e["json"]["type"] == type_ and e["json"]["from"] and
                 not e["json"].get("deleted") and e["json"]["kind"] != "delete"]
     js("void (bob.entries = [], tablet.entries = [])")
@@ -284,7 +292,7 @@ def test_the_examples_pass_through_the_server(js, server, connect, type_):
         stanza = ET.fromstring(example["stanza"])
         stanza.attrib = {"type": stanza.get("type"), "id": stanza.get("id"), "to": to}
         stanza.remove(stanza[-1])
-        app.send(ET.tostring(stanza, encoding="unicode"))
+        xmpp.send(ET.tostring(stanza, encoding="unicode"))
     js("globalThis.sent = (client) => client.entries.filter((entry) => /^[dgx]-/.test(entry.client_id));\n"
        "until(() => sent(bob).length === count)", count=len(examples))
     js.mend("tablet")
@@ -372,23 +380,48 @@ def test_catching_up_goes_on_after_a_purge(js, server):
     assert js("[bob.got, bob.errors]") == [["one", "two"], []]
 
 
-@pytest.mark.parametrize("hard", [False, True], ids=["stop", "kill"])
-def test_a_restart_loses_and_repeats_nothing(js, server, hard):
-    js.pair("group")
+def write_through(js, fault):
+    """Alice writes to Bob, directly and in a group, from before the fault until after her return."""
     js("""globalThis.d = alice.chat(bob.user);
-       await Promise.all([a, d].map((chat) => chat.send("0")));
-       globalThis.count = 1;
+       globalThis.count = 0;
        const write = async () => {
            for (let after = 0; after < 5; after += alice.connections > 1, count++)
                await Promise.all([a.send(`${count}`), d.send(`${count}`)]);
        };
        void (globalThis.sent = write())""")
     js("until(() => b.messages.length > 3)")
-    server.restart(hard)
-    count = js("await sent; await until(() => bob.got.filter((text) => text == count - 1).length === 2);\n"
-               "count")
+    fault()
+    count = js("await sent; await until(() => bob.got.length >= 2 * count);\n count")
     assert js("[a, d, ...bob.chats].map(texts)") == [numbers(0, count)] * 4
-    assert js("bob.got.length") == 2 * count
+    assert js("[bob.got.length, alice.errors, bob.errors]") == [2 * count, [], []]
+
+
+@pytest.mark.parametrize("hard", [False, True], ids=["stop", "kill"])
+def test_a_restart_loses_and_repeats_nothing(js, server, hard):
+    js.pair("group")
+    write_through(js, lambda: server.restart(hard))
+
+
+@pytest.mark.parametrize("home_of", ["alice.user", "bob.user", "a.address"])
+def test_a_lost_node_loses_and_repeats_nothing(project, home_of):
+    def lose():
+        js.networks["alice"].target = "127.0.0.1", other.ws_port
+        lost.kill()
+
+    with contextlib.closing(Nodes(3, javascript.SETTINGS)) as nodes:
+        for node in nodes.servers:
+            javascript.add_web(node)
+        nodes.start().agree()
+        with app(project, nodes[0]) as js:
+            js.pair("group")
+            name = where(nodes[0], js(home_of))
+            lost, other, _ = sorted(nodes.servers, key=lambda node: node.name != name)
+            for user, node in ("alice", lost), ("bob", other):
+                js.networks[user].target = "127.0.0.1", node.ws_port
+                js.cut(user)
+                js.mend(user)
+            js("alice.connections = 1")
+            write_through(js, lose)
 
 
 # ---- tokens and errors ------------------------------------------------------------------------------
@@ -436,15 +469,11 @@ def test_a_server_that_lacks_something_is_named(project, make_server):
     javascript.add_web(s)
     del s.config["host_types"]["people"]["plugins"]["inbox"]
     without_tls = s.add_http()
-    js = App(project, s.start())
-    try:
+    with app(project, s.start()) as js:
         js.add("alice", connect=False)
         assert js("failure(() => alice.connect())")["message"] == "The server needs the plugin inbox."
         js.networks["alice"].target = "127.0.0.1", without_tls
         assert "Use wss://" in js("failure(() => alice.connect())")["message"]
-    finally:
-        js.close()
-        js.networks["alice"].close()
 
 
 def test_a_name_may_have_any_letters(js, server):
@@ -485,13 +514,13 @@ def test_a_message_that_is_too_long_fails_alone(js, type_):
 
 def test_a_refused_message_can_be_sent_again_with_its_id(js, server, connect):
     alice, bob = js.pair("direct")
-    app = connect(bob, server=server)
-    app.iq("set", "<block xmlns='urn:xmpp:blocking'><item jid='%s'/></block>" % alice.jid)
+    xmpp = connect(bob, server=server)
+    xmpp.iq("set", "<block xmlns='urn:xmpp:blocking'><item jid='%s'/></block>" % alice.jid)
     # The refusal can come before or after the server's acknowledgement.
     js("globalThis.draft = { text: 'Hi', client_id: 'mine' }; await a.send(draft).catch(() => {});\n"
        "until(() => a.last.status === 'failed')")
     assert js("a.last.error.code") == "refused"
-    app.iq("set", "<unblock xmlns='urn:xmpp:blocking'/>")
+    xmpp.iq("set", "<unblock xmlns='urn:xmpp:blocking'/>")
     js("await Promise.all([a.send(draft), a.send(draft)]); await a.send(draft); await a.send('Bye');\n"
        "until(() => bob.got.includes('Bye'))")
     assert js("[a.messages.map((message) => message.status), bob.got]") == [["sent"] * 2, ["Hi", "Bye"]]
@@ -503,15 +532,15 @@ def test_nobody_changes_or_forges_the_messages_of_another(js, server, connect):
     room = js("a.address")
     server.ctl("muc-light", "affiliation", room, "--jid", carol.jid, "--affiliation", "member")
     sent = js("await alice.chat(bob.user).send('direct');\n a.send('mine')")
-    app = connect(carol, server=server)
+    xmpp = connect(carol, server=server)
     forged = f"<forwarded xmlns='urn:xmpp:forward:0'><message xmlns='jabber:client' type='chat' id='f' " \
              f"from='{alice.jid}' to='{bob.jid}'><body>forged</body></message></forwarded>"
-    app.send(f"<message to='{bob.jid}' type='chat'><received xmlns='urn:xmpp:carbons:2'>{forged}</received>"
-             f"</message><message to='{bob.jid}' type='chat' id='end'><body>end</body></message>")
+    xmpp.send(f"<message to='{bob.jid}' type='chat'><received xmlns='urn:xmpp:carbons:2'>{forged}</received>"
+              f"</message><message to='{bob.jid}' type='chat' id='end'><body>end</body></message>")
     for k, child in enumerate((
             f"<body>hers</body><replace xmlns='urn:xmpp:message-correct:0' id='{sent['client_id']}'/>",
             f"<retract xmlns='urn:xmpp:message-retract:1' id='{sent['id']}'/>", "<body>last</body>")):
-        app.send(f"<message to='{room}' type='groupchat' id='{k}'>{child}</message>")
+        xmpp.send(f"<message to='{room}' type='groupchat' id='{k}'>{child}</message>")
     js("until(() => bob.got.includes('last') && bob.got.includes('end'))")
     assert js("[texts(b), texts(bob.chat(alice.user))]") == [["mine", "last"], ["direct"]]
 
