@@ -3,6 +3,7 @@
 import contextlib
 import json
 import pathlib
+import re
 import shutil
 import subprocess
 import xml.etree.ElementTree as ET
@@ -30,7 +31,9 @@ def project():
 def server():
     s = mk.Server(javascript.SETTINGS)
     javascript.add_web(s)
-    s.config["host_types"]["people"]["plugins"]["upload"]["max_size"] = "100KB"
+    plugins = s.config["host_types"]["people"]["plugins"]
+    plugins["upload"]["max_size"] = "100KB"
+    plugins.update({"chat": {}, "http-api": {"accounts": True}})
     s.start()
     yield s
     s.close()
@@ -300,6 +303,32 @@ def test_the_examples_pass_through_the_server(js, server, connect, type_):
     for client in ("bob", "tablet"):
         assert [entry | differing for entry in js(f"sent({client})")] == [
             e["json"] | differing for e in examples]
+
+
+@both
+def test_the_library_and_the_rest_api_share_their_chats(js, server, type_):
+    """Alice's backend makes the examples' requests. Bob's library gets what the API has as his history."""
+    alice, bob = js.pair(type_)
+    js("""globalThis.api = async (token, path, { method, body } = {}) => {
+           const authorization = `Basic ${btoa(`${path.split("/")[0]}:${token}`)}`;
+           const headers = { authorization, "content-type": "application/json" };
+           const response = await fetch(base + path, { method, headers, body: JSON.stringify(body) });
+           if (!response.ok) throw new Error(await response.text());
+           return response.status === 204 ? null : response.json();
+       };
+       void (bob.entries = [])""", base=f"http://127.0.0.1:{server.ws_port}/api/v1/accounts/")
+    examples = [e for e in EXAMPLES if e["request"] and e["json"]["type"] == type_]
+    requests = [json.dumps(e["request"]) for e in examples]
+    for example in examples:
+        got = js("await api(token, `${alice.user}/chats/${a.address}${request.path}`, request);\n"
+                 "const find = () => bob.entries.find((e) => e.client_id === request.body.client_id);\n"
+                 "await until(find);\n find()", token=token(alice.jid), request=json.loads(requests.pop(0)))
+        requests = [re.sub(r"\b%s\b" % example["json"]["id"], got["id"], request) for request in requests]
+        newest, = js("(await api(token, `${bob.user}/chats/${b.address}/messages?limit=1`)).items",
+                     token=token(bob.jid))
+        assert got | {"time": None} == newest | {"time": None}, example["name"]
+    first, second, *_ = js("b.messages")
+    assert (first["text"], first["edited"], second["deleted"]) == ("Is the red bike for sale?", True, True)
 
 
 # ---- breaks -----------------------------------------------------------------------------------------
