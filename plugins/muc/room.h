@@ -585,6 +585,8 @@ int  store_write(struct mk_store *st, const struct room *r, const struct room_ch
 int  store_erase(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room, bool keeps_archive);
 /* 1, 0, or an error. */
 int  store_has_room(struct mk_inst *i, struct mk_store *st, const struct mk_jid *jid);
+/* mk_room_readers_svc.name. A room that is not persistent has none. */
+struct mk_str store_name(struct mk_inst *i, struct mk_store *st, const struct mk_jid *jid);
 
 /* A message with a body was sent to all: counted, and written every ten minutes at most. */
 void room_spoke(struct room *r);

@@ -1003,6 +1003,16 @@ static void batch_one(struct affil_entry *e, void *arg)
 	batch_affil(x->b, x->r, e->jid, e->affil, e->nick, e->reason, e->password_id);
 }
 
+struct mk_str store_name(struct mk_inst *i, struct mk_store *st, const struct mk_jid *jid)
+{
+	const struct mk_value key[2] = { mk_text(mk_claim_domain(jid)), mk_textz(mk_jid_full(jid)) };
+	struct mk_row row;
+
+	if (!mk_claim_is_of(i, jid) || mk_get(st, &room_table, key, &row) != MK_STORE_OK)
+		return MK_STR_NONE;
+	return value_text(&row.v[R_NAME]);
+}
+
 int store_has_room(struct mk_inst *i, struct mk_store *st, const struct mk_jid *jid)
 {
 	const struct mk_value key[2] = { mk_text(mk_claim_domain(jid)), mk_textz(mk_jid_full(jid)) };

@@ -232,7 +232,8 @@ static int is_owner(struct mk_inst *i, struct mk_store *st, const struct mk_jid 
 
 int visit_start(struct mk_inst *i)
 {
-	static const struct mk_room_readers_svc svc = { .size = sizeof svc, .may_read = may_read };
+	static const struct mk_room_readers_svc svc = { .size = sizeof svc, .may_read = may_read,
+		.name = store_name };
 	static const struct mk_room_owners_svc owners = { sizeof owners, is_owner, store_each_owned };
 	int r = mk_service_offer(i, MK_ROOM_OWNERS, 1, &owners);
 

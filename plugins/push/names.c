@@ -84,6 +84,8 @@ struct names names_read(struct mk_inst *i, struct mk_store *st, const struct mk_
 		/* A MUC Light room names the author in the resource. */
 		if (!mk_jid_is_bare(from) && mk_jid_parse(mk_jid_resource(from), &author) == 0)
 			n.sender = name_of_person(i, st, user, author);
+	}
+	if (mk_stanza_type(message) == MK_TYPE_GROUPCHAT && mk_claim_domain(bare).n != 0) {
 		mk_service_each(i, mk_claim_domain(bare), "room-readers", 1, ask_rooms, &room);
 		n.group = copy_name(room.name);
 	}

@@ -84,7 +84,8 @@ static int64_t token_expiry(void)
 static struct mk_str describe(struct mk_arena *a, const struct mk_elem *notification,
 	const struct mk_jid *user)
 {
-	static const char *const fields[] = { "last-message-sender", "last-message-body" };
+	static const char *const fields[] = { "last-message-sender", "last-message-body", "sender-name",
+		"group-name" };
 	const struct mk_elem *x = mk_form_find(notification, NS_SUMMARY);
 	struct mk_json *o = mk_json_object();
 	struct mk_str text, out;

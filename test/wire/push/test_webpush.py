@@ -11,6 +11,7 @@ import pytest
 import mk
 from mk import child, name, text
 from mk.backends import until
+from mk.muc import Room
 from mk.xml import children, to_str
 
 crypto = pytest.importorskip("cryptography.hazmat.primitives.asymmetric.ec")
@@ -103,6 +104,21 @@ def test_a_browser_can_ask_for_the_sender_and_the_text(service, romeo, juliet, m
     romeo.send("<message type='chat' to='%s'><body>Hello</body>%s</message>" % (account.jid, more))
     got = browser.read(service.take()[2])
     assert (got["last-message-sender"], got["last-message-body"]) == (romeo.bare, shown)
+
+
+def test_a_browser_gets_the_names_of_the_sender_and_the_room(s, service, romeo, juliet):
+    browser, room = Browser(service), Room("a1b2@conference." + s.domain)
+    romeo.iq("set", "<vCard xmlns='vcard-temp'><FN>Romeo Montague</FN></vCard>")
+    room.create(romeo, "Romeo", persistentroom=1, membersonly=1, roomname="Verona")
+    account = juliet(browser.form() + "<details xmlns='urn:xmpp:webpush:0'/>")
+    romeo.message(account.jid, "a")
+    assert browser.read(service.take()[2])["sender-name"] == "Romeo Montague"
+    room.affiliation(romeo, account.jid, "member")
+    room.say(romeo, "b")
+    # The room's invitation may come first.
+    while (got := browser.read(service.take()[2]))["last-message-body"] != "b":
+        pass
+    assert (got["sender-name"], got["group-name"]) == ("Romeo", "Verona")
 
 
 def test_the_token_is_reused(service, romeo, juliet):
