@@ -65,6 +65,8 @@ def test_one_address_leads_to_the_pages_also_if_the_download_fails(run, tmp_path
             if jid.startswith("alice"):
                 running = {c["plugin"] for c in api("GET", "/api/v1/commands")[1]["items"]}
     assert {"announce", "login-bans", "webhook"} <= running and "s2s" not in running
+    metrics = subprocess.check_output([BUILD + "/meerkatctl", "-s", tmp_path / "r/meerkat.sock", "metrics"])
+    assert (b"webpush_sent_total" in metrics) == os.path.exists(BUILD + "/modules/webpush.so")
     p = subprocess.run([BUILD + "/meerkatctl", "-s", tmp_path / "r/meerkat.sock", "check", "--json"],
                        capture_output=True, text=True, timeout=120)
     found = {(row["check"], row["status"]) for row in json.loads(p.stdout)}
