@@ -309,7 +309,7 @@ COMMAND_FOR(MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT | MK_CMD_FOR_LIMITED, MK_CMD_
 	"GET /accounts/{jid}/features", "Shows what a user can manage over HTTP, as on the account page.",
 	args_usage, NULL, .result = "jid, password_change:bool, removal:bool, fast:bool, push:bool, "
 		"api_tokens:bool, auth_tokens:bool, device_passwords:bool, deletion:bool, invitations:bool, "
-		"files:bool, profile:bool")
+		"files:bool, profile:bool, administrator:bool")
 {
 	static const char *const fields[] = { "fast", "push", "api_tokens", "auth_tokens", "device_passwords",
 		"files", "profile" };
@@ -326,6 +326,7 @@ COMMAND_FOR(MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT | MK_CMD_FOR_LIMITED, MK_CMD_
 	mk_cmd_bool(c, "invitations", is_self_service(j, MK_SELF_INVITATION));
 	for (size_t k = 0; k < sizeof fields / sizeof fields[0]; k++)
 		mk_cmd_bool(c, fields[k], has_feature(j, fields[k], mk_store_arena(st)));
+	mk_cmd_bool(c, "administrator", mk_account_rights(j) != MK_RIGHTS_NONE);
 	return 0;
 }
 
