@@ -1,24 +1,9 @@
 // Finds the conversations that have had messages while the chat was closed. Converse fetches their history.
 
-const PAGE = 250, MAX_PAGES = 4, MAX_CHATS = 50;
+import { readArchive } from "./archive.js";
+
+const MAX_CHATS = 50;
 const MARKERS = "urn:xmpp:chat-markers:0", ROOM_USER = "http://jabber.org/protocol/muc#user";
-
-// The archive's messages since a time, as [{message, time}], the newest first.
-async function readArchive(api, start) {
-	const entries = [];
-
-	for (let before = "", n = 0; before !== undefined && n < MAX_PAGES; n++) {
-		const page = await api.archive.query({ mam: { start }, rsm: { before, max: PAGE } });
-
-		if (page.error)
-			throw page.error;
-		entries.push(...page.messages.reverse().map((stanza) => ({
-			message: stanza.querySelector("forwarded > message"),
-			time: stanza.querySelector("forwarded > delay").getAttribute("stamp") })));
-		before = page.complete ? undefined : page.rsm?.result.first;
-	}
-	return entries;
-}
 
 // Converse lists a new chat only when it is ready. A message or a click before that would make a second one,
 // which is never shown.

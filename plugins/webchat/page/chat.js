@@ -4,11 +4,17 @@ import { brand, foldedFooter, loadBranding, siteName } from "./lib/branding.js";
 import { USER_LANGUAGES, button, el, loadTexts, t } from "./lib/parts.js";
 import { request } from "./lib/request.js";
 import { sharedLogin } from "./lib/shared-login.js";
+import { keepOrder } from "./archive.js";
+import { followBack } from "./back.js";
 import { catchUp } from "./catch-up.js";
+import { historySearch } from "./history-search.js";
+import { adaptInvitations } from "./invitations.js";
 import { addLabels } from "./labels.js";
 import { nextSteps } from "./next-steps.js";
 import { endNotifications, notifications } from "./notifications.js";
+import { addOutbox, clearOutbox } from "./outbox.js";
 import { showRecent } from "./recent.js";
+import { recover } from "./recover.js";
 import { adaptRooms } from "./rooms.js";
 import { followReading } from "./unread.js";
 import { addUserSearch } from "./user-search.js";
@@ -20,6 +26,7 @@ const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 const never = new Promise(() => {});
 let isLeaving = false;
 let refusals = 0;                              // of XMPP logins, in a row
+let attempts = 0;
 
 // Goes to the login form. reason is the key of a text for it.
 function leave(reason) {
@@ -30,6 +37,7 @@ function leave(reason) {
 }
 
 function logOut() {
+	clearOutbox();
 	if (!isLeaving)
 		sharedLogin.close().then(() => leave(), () => leave("logout_failed"));
 	isLeaving = true;
@@ -133,8 +141,13 @@ async function adapt(converse, config, pages) {
 				notice.replaceChildren();
 		});
 		api.listen.on("beforeAttemptNonPreboundSession", async (_, attempt) => {
+			const number = ++attempts;
+
 			await forgetSavedKeys(storage.persistent).catch(console.warn);
-			return { ...attempt, credentials: await credentials() };
+			const found = await credentials();
+
+			// Converse may have begun another attempt meanwhile, and both would connect.
+			return number === attempts ? { ...attempt, credentials: found } : never;
 		});
 		api.listen.on("logout", logOut);
 		new BroadcastChannel("meerkat deleted").onmessage =
@@ -143,8 +156,15 @@ async function adapt(converse, config, pages) {
 		addUserSearch(this._converse, converse.env);
 		addLabels();
 		adaptRooms(this._converse);
+		adaptInvitations(this._converse, converse.env);
+		followBack(this._converse);
+		recover(this._converse, converse.env, () => sleep(LOGOUT_MS).then(credentials));
+		keepOrder(this._converse, converse.env);
+		addOutbox(this._converse, converse.env);
 		catchUp(this._converse, converse.env, followReading(this._converse, converse.env));
-		showRecent(this._converse, converse.env, notifications(this._converse, converse.env),
+		showRecent(this._converse, converse.env,
+			[historySearch(this._converse, converse.env),
+				notifications(this._converse, converse.env)],
 			nextSteps(this._converse, converse.env, pages));
 	} });
 }

@@ -12,39 +12,59 @@ const link = (href, text, kind) => el("a", { href, target: "_blank", rel: "noope
 async function invitation(pages) {
 	if (!pages.account)
 		return "";
-	const { invitations } = await request("GET",
+	const { invitations, administrator } = await request("GET",
 		`/api/v1/accounts/${encodeURIComponent(sharedLogin.name())}/features`,
 			sharedLogin.authorization());
 
 	if (invitations)
 		return link(pages.account + "#/invitations", t("invite"), "step");
-	return (await fetch("/console/", { method: "HEAD" })).ok
-		? link("/console/#/invitations", t("invite_as_admin")) : "";
+	return administrator && (await fetch("/console/", { method: "HEAD" })).ok
+		? link("/console/#/invitations", t("invite"), "step") : "";
 }
 
-async function startGroup(api, u) {
-	const service = await u.muc.getDefaultMUCService();
+// The user's contacts, and others whom she has written with, as checkboxes.
+function peopleFields({ state, session }) {
+	const people = [...state.chatboxes.where({ type: "chatbox" }), ...state.roster.models];
+	const names = new Map(people.map((person) => [person.get("jid"), person.getDisplayName()]));
+
+	names.delete(session.get("bare_jid"));
+	return [...names].map(([jid, label], k) => ({ type: "checkbox", name: "member-" + k, jid, label }))
+		.sort((a, b) => a.label.localeCompare(b.label));
+}
+
+async function startGroup(_converse, u) {
+	const { api } = _converse, service = await u.muc.getDefaultMUCService();
 
 	if (!service)
 		return api.modal.show("converse-add-muc-modal", {});
-	const name = (await api.prompt(t("start_group"), t("group_help"), t("group_name")) || "").trim();
+	const fields = [{ name: "reason", label: t("group_name"), required: true },
+		...peopleFields(_converse)];
+	const [title, ...people] = await api.confirm(t("start_group"), t("group_help"), fields) || [];
+	const name = title?.value.trim();
 
-	if (name === "")
+	if (!name)
 		return;
-	await api.rooms.open(`${u.getUniqueId().slice(-12)}@${service}`, { name,
-		hidden_occupants: false, auto_configure: true,
-			roomconfig: { ...PRIVATE_ROOM, roomname: name } }, true);
+	const room = await api.rooms.open(`${u.getUniqueId().slice(-12)}@${service}`, { name,
+		auto_configure: true, roomconfig: { ...PRIVATE_ROOM, roomname: name } }, true);
+	const members = people.filter(({ value }) => value).map(({ jid }) => jid);
+
+	while (!room.isEntered() || !room.features.get("membersonly"))
+		await new Promise((changed) => [room.session, room.features].forEach((m) =>
+			m.once("change", changed)));
+	// They must be members before they follow the invitation.
+	await room.updateMemberLists(members.map((jid) => ({ jid, affiliation: "member" })));
+	members.forEach((jid) => room.directInvite(jid));
 }
 
 // Gives the element for the list.
-export function nextSteps({ api }, { Model, u }, pages) {
-	const invite = invitation(pages).catch(() => "");
+export function nextSteps(_converse, { Model, u }, pages) {
+	const { api } = _converse, invite = invitation(pages).catch(() => "");
 	const find = () => api.modal.show(api.settings.get("allow_non_roster_messaging")
 		? "converse-new-chat-modal" : "converse-add-contact-modal", { model: new Model() });
 
 	function draw() {
 		const steps = el("div", { class: "next-steps" }, button(t("find"), find, "step"),
-			button(t("start_group"), () => startGroup(api, u), "step"));
+			button(t("start_group"), () => startGroup(_converse, u), "step"));
 
 		invite.then((e) => e && steps.append(e.cloneNode(true)));
 		return steps;

@@ -73,7 +73,7 @@ function followClicks(api) {
 
 		if (!jid)
 			return;
-		history.replaceState(null, "", "./");
+		history.replaceState(history.state, "", "./");
 		await api.waitUntil("rosterContactsFetched");
 		await api[kind + "s"].open(decodeURIComponent(jid), {}, true);
 	}
@@ -148,6 +148,8 @@ export function notifications(_converse, { stx }) {
 
 	for (const event of ["connected", "reconnected"])
 		api.listen.on(event, () => void attempt(resume));
+	navigator.serviceWorker?.addEventListener("message", ({ data }) =>
+		data === "renew" && attempt(resume));
 	// A phone freezes a hidden page without closing its connection.
 	document.addEventListener("visibilitychange", () => node !== null && tellState(!document.hidden));
 	api.waitUntil("chatBoxesInitialized").then(() =>

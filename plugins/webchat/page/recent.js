@@ -1,33 +1,33 @@
 // Lists chats and rooms together above the contacts, the newest first.
 
 import { el, language, t } from "./lib/parts.js";
-import { isRoom, isVisible, messagesOf, unreadOf } from "./unread.js";
-
-const isNarrow = () => matchMedia("(max-width: 767.98px)").matches;
-
-function shortTime(time) {
-	const date = new Date(time), isToday = date.toDateString() === new Date().toDateString();
-
-	return date.toLocaleString(language, isToday ? { timeStyle: "short" }
-		: { day: "numeric", month: "short" });
-}
+import { isRoom } from "./archive.js";
+import { isNarrow } from "./back.js";
+import { MAX_COUNT, isVisible, messagesOf, unreadOf } from "./unread.js";
 
 function preview(chat, message) {
 	const text = message.get("is_encrypted") ? message.get("plaintext") ?? t("encrypted")
 		: message.get("body");
 	const isFile = text === message.get("oob_url") || text.startsWith("aesgcm://");
+	const label = message.get("delivery") ? t(message.get("delivery"))
+		: isRoom(chat) && message.getDisplayName();
 
-	return (isRoom(chat) ? message.getDisplayName() + ": " : "") +
+	return (label ? label + ": " : "") +
 		(message.get("is_spoiler") ? "…" : isFile ? t("attachment") : text.slice(0, 200));
 }
 
 // above and below: elements around the list.
-export function showRecent({ api, state, exports, labels }, { html, render }, above, below) {
+export function showRecent({ api, state, exports, labels }, { dayjs, html, render }, above, below) {
 	const list = el("ul");
 	const section = el("section", { id: "recent" }, el("h2", {}, t("chats")), above, list, below);
 	let timer;
 
-	const row = ({ chat, last }) => html`<button type="button" data-jid=${chat.get("jid")}
+	// Today's times are written as in the conversation.
+	const shortTime = (time) => dayjs().isSame(time, "day")
+		? dayjs(time).format(api.settings.get("time_format"))
+		: new Date(time).toLocaleString(language, { day: "numeric", month: "short" });
+	const countOf = (chat) => unreadOf(chat) > MAX_COUNT ? MAX_COUNT + "+" : unreadOf(chat);
+	const row = ({ chat, last, unsent }) => html`<button type="button" data-jid=${chat.get("jid")}
 			aria-current=${!chat.get("hidden")} @click=${() => chat.maybeShow(true)}>
 		<converse-avatar aria-hidden="true" class="avatar" .model=${chat.contact ?? chat}
 			height="40" width="40" name=${chat.getDisplayName()}
@@ -35,9 +35,9 @@ export function showRecent({ api, state, exports, labels }, { html, render }, ab
 		</converse-avatar>
 		<bdi class="name">${chat.getDisplayName()}</bdi>
 		<time>${last && shortTime(last.get("time"))}</time>
-		<bdi class="preview">${last && preview(chat, last)}</bdi>
+		<bdi class="preview ${unsent ? "unsent" : ""}">${last && preview(chat, unsent ?? last)}</bdi>
 		${unreadOf(chat) ? html`<span class="count" role="img"
-			aria-label=${t("unread", { n: unreadOf(chat) })}>${unreadOf(chat)}</span>` : ""}
+			aria-label=${t("unread", { n: countOf(chat) })}>${countOf(chat)}</span>` : ""}
 	</button>`;
 
 	// Each chat keeps its own elements, so the focus stays with it when the order changes.
@@ -47,7 +47,8 @@ export function showRecent({ api, state, exports, labels }, { html, render }, ab
 		const items = state.chatboxes
 			.filter((chat) => (isRoom(chat) || chat.get("type") === "chatbox") && chat.messages &&
 				!chat.get("closed"))
-			.map((chat) => ({ chat, last: messagesOf(chat).findLast(isVisible) }))
+			.map((chat) => ({ chat, last: messagesOf(chat).findLast(isVisible),
+				unsent: messagesOf(chat).findLast((m) => m.get("delivery") === "unsent") }))
 			.sort((a, b) => timeOf(b).localeCompare(timeOf(a)))
 			.map((entry) => {
 				places.set(entry.chat, places.get(entry.chat) ?? el("li"));

@@ -1,8 +1,43 @@
-// Enters bookmarked rooms under the user's name, and without the same notices at each login.
+// Enters bookmarked rooms under the user's name, and without the same notices at each login, and tidies
+// the list of members.
+
+import { el, t } from "./lib/parts.js";
 
 const SHOWS_ADDRESSES = "100", IS_LOGGED = "170";      // status codes of XEP-0045
 
+function afterDrawing(api, name, change) {
+	const { prototype } = api.elements.registry[name], { updated } = prototype;
+
+	prototype.updated = function (...args) {
+		updated.apply(this, args);
+		change(this);
+	};
+}
+
+function tidyMembers({ api, exports }) {
+	// Converse would list a member who enters a second time, beside the entry from the room's list.
+	const { updateOccupantsOnPresence } = exports.MUC.prototype;
+	exports.MUC.prototype.updateOccupantsOnPresence = function (attrs) {
+		if (attrs.occupant_id && attrs.jid)
+			this.occupants.find((o) =>
+				!o.get("occupant_id") && o.get("jid") === attrs.jid.split("/")[0])
+				?.destroy();
+		return updateOccupantsOnPresence.call(this, attrs);
+	};
+	// Converse's heading has no singular.
+	afterDrawing(api, "converse-muc-occupants", (list) => {
+		list.querySelector(".occupants-heading:not(.members)")
+			?.replaceWith(el("span", { class: "occupants-heading sidebar-heading members" }));
+		list.querySelector(".members")?.replaceChildren(t("members",
+			{ n: list.model.occupants.length }));
+	});
+	// chat.css chooses one badge by this.
+	afterDrawing(api, "converse-muc-occupant-list-item",
+		(item) => item.dataset.affiliation = item.model.get("affiliation"));
+}
+
 export function adaptRooms({ api, state, exports }) {
+	tidyMembers({ api, exports });
 	// Converse would give a bookmark without a nickname the username, and not look at the profile.
 	api.rooms.create = (jids, attrs = {}) => {
 		const { nick, ...rest } = typeof attrs === "string" ? { nick: attrs } : attrs;

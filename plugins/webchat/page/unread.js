@@ -1,13 +1,15 @@
 // Counts the unread messages that come from an archive, which Converse takes for read, and shares with the
 // user's other devices what she has read (XEP-0490).
 
+import { idKey, isGap, isRoom } from "./archive.js";
+
 const NODE = "urn:xmpp:mds:displayed:0", PUBSUB = "http://jabber.org/protocol/pubsub";
 const OPTIONS = { FORM_TYPE: PUBSUB + "#publish-options", "pubsub#persist_items": "true",
 	"pubsub#max_items": "max",
 	"pubsub#send_last_published_item": "never", "pubsub#access_model": "whitelist" };
 const SETTLE_MS = 300;
+export const MAX_COUNT = 99;                   // more are not fetched just to be counted
 
-export const isRoom = (chat) => chat.get("type") === "chatroom";
 export const unreadOf = (chat) => chat.get(isRoom(chat) ? "num_unread_general" : "num_unread") ?? 0;
 // Without notices, errors and the placeholders for older history.
 export const messagesOf = (chat) => chat.messages.filter((m) =>
@@ -20,7 +22,7 @@ export function followReading(_converse, { stx }) {
 	const published = new Map(), marked = new Map(), due = new Set();
 	const me = () => _converse.session.get("bare_jid");
 	const archiveOf = (chat) => isRoom(chat) ? chat.get("jid") : me();
-	const idOf = (chat, message) => message.get("stanza_id " + archiveOf(chat));
+	const idOf = (chat, message) => message.get(idKey(_converse, chat));
 	let hasPositions = false;
 
 	function publish(chat, id) {
@@ -41,7 +43,11 @@ export function followReading(_converse, { stx }) {
 			ids.includes(idOf(chat, m)) || ids.includes(m.get("msgid")) || ids.includes(m.id));
 		const isShown = !chat.isHidden(), read = isShown ? messages.at(-1) : messages[at];
 		const n = isShown ? 0 : messages.slice(at + 1).filter(isVisible).length;
+		const all = chat.messages.models;
+		const gap = all.slice(all.indexOf(messages[at]) + 1).findLast(isGap);
 
+		if (!isShown && n <= MAX_COUNT && gap && !gap.get("fetching"))
+			gap.fetchMissingMessages().catch(console.warn);
 		if (read !== messages[at] && idOf(chat, read))
 			publish(chat, idOf(chat, read));
 		if (n === unreadOf(chat) && read?.id === chat.get("read_id"))

@@ -6,18 +6,17 @@ import json
 import pytest
 
 import mk
-from mk import axe, browser, keyboard, npm
+from mk import axe, browser, keyboard
 from mk.backends import until
-from mk.console import Console
 from mk.muc import Room
 from mk.pubsub import Node, items, ok
-from support.tombstones import send
+from support.chat_window import BOOKMARKS, ChatWindow, chat_site, shared_room
+from support.tombstones import say, send
 from support.webpush import Browser, PushService, b64
 
 pytestmark = [pytest.mark.outside("starts a browser"), pytest.mark.heavy]
 
 MDS = "urn:xmpp:mds:displayed:0"
-BOOKMARKS = "urn:xmpp:bookmarks:1"
 # Notices disappear after some seconds.
 RECORD_NOTICES = """window.notices = new Set();
     new MutationObserver(() => document.querySelectorAll('.chat-info__message').forEach((e) =>
@@ -29,8 +28,9 @@ SUBSCRIBE = """const subscription = { toJSON: () => arguments[0] };
         window.isCurrent = this === (await navigator.serviceWorker.getRegistration('/chat/'))?.pushManager;
         return subscription;
     }"""
-CLICK = """registration.getNotifications().then(([notification]) =>
-    dispatchEvent(new NotificationEvent('notificationclick', { notification })))"""
+SHOWN = "navigator.serviceWorker.getRegistration('/chat/').then((r) => r.getNotifications())"
+CLICK = """registration.getNotifications().then((all) =>
+    dispatchEvent(new NotificationEvent('notificationclick', { notification: all.find((n) => n.data) })))"""
 
 
 @pytest.fixture(scope="module")
@@ -41,39 +41,41 @@ def service(tmp_path_factory):
 
 @pytest.fixture(scope="module")
 def s(tmp_path_factory, service):
-    folder = str(tmp_path_factory.mktemp("converse"))
-    server = mk.Server({"host_types": {"people": {"plugins": {
-        "http-api": {"accounts": True}, "webchat": {"folder": folder}, "invite": {"accounts": True},
-        "webpush": {"ca_file": service.cafile, "unsafe_private_addresses": True}}}}})
-    # A browser installs nothing from a site whose certificate it doubts, but trusts this name without one.
-    server.url = "http://localhost:%d" % server.add_http(unsafe_plain_without_tls=True)
-    with contextlib.closing(server.start()):
-        server.ctl("webchat", "install", npm.pack(mk.server.BUILD, "converse.js", "14.0.0"),
-                   "--folder", folder)
-        yield server
+    with chat_site(str(tmp_path_factory.mktemp("converse")), invite={"accounts": True}, mam={"search": True},
+                   webpush={"ca_file": service.cafile, "unsafe_private_addresses": True}) as site:
+        yield site
 
 
 @pytest.fixture
 def b():
     if browser.missing():
         pytest.skip("not installed: " + browser.missing())
-    with Console() as window:
+    with ChatWindow() as window:
         window.emulate(1280, 800)
         yield window
 
 
-def devtools(b, command, **params):
-    return b.call("POST", b.session + "/goog/cdp/execute", {"cmd": command, "params": params})
-
-
 def workers(b):
-    return [t for t in devtools(b, "Target.getTargets")["targetInfos"] if t["url"].endswith("/worker.js")]
+    return [t for t in b.devtools("Target.getTargets")["targetInfos"] if t["url"].endswith("/worker.js")]
 
 
-def log_in(b, s, account):
-    b.open(s.url + "/chat/")
-    b.submit("main", name=account.jid, password=account.password)
-    b.until("!!document.querySelector('#recent')")
+def in_worker(b, s, script):
+    # The browser stops a worker that has been idle for 30 seconds.
+    b.devtools("ServiceWorker.startWorker", scopeURL=s.url + "/chat/")
+    until(lambda: workers(b))
+    worker, = workers(b)
+    b.devtools("Target.sendMessageToTarget",
+               **b.devtools("Target.attachToTarget", targetId=worker["targetId"]),
+               message=json.dumps({"id": 1, "method": "Runtime.evaluate", "params": {"expression": script}}))
+
+
+def notifies(b, cause, title, body):
+    """Chromium may forget a notification that is listed while it appears, so cause() is repeated."""
+    def is_shown():
+        if [title, body] in b.run(f"return {SHOWN}.then((all) => all.map((n) => [n.title, n.body]))"):
+            return True
+        cause()
+    until(is_shown, 3 * mk.client.TIMEOUT)
 
 
 def lists(b, *rows):
@@ -96,7 +98,7 @@ def test_what_the_phone_has_got_is_listed_until_it_is_read_anywhere(s, b, online
         c.message(phone.bare, text, "chat")
         ids[text] = mk.child(phone.until(lambda e: mk.text(e, "body") == text), "stanza-id").get("id")
     read_on_phone(read, "one")
-    log_in(b, s, phone.account)
+    b.log_in(s, phone.account)
     lists(b, (waiting, 2), (read, 1), (answered, 0))
     read_on_phone(read, "two")
     b.run("document.querySelector('#recent li button').click()")
@@ -111,18 +113,94 @@ def test_what_the_phone_has_got_is_listed_until_it_is_read_anywhere(s, b, online
 
 
 def test_the_empty_pane_leads_to_a_private_group(s, b, online):
-    phone, = online(s, 1)
-    log_in(b, s, phone.account)
+    phone, bob, eve = online(s, 3)
+    for c, name in (bob, "Bartholomew Featherstone"), (eve, "Eve"):
+        ok(phone.iq("set", f"<query xmlns='jabber:iq:roster'><item jid='{c.bare}' name='{name}'/></query>"))
+    b.log_in(s, phone.account)
     b.until("!!document.querySelector('#welcome a[href=\"/account/#/invitations\"]')?.checkVisibility()")
     axe.check(b)
+    b.says("Eve")
     b.press("Start a group")
+    b.until("[...document.querySelectorAll('.modal label')]"
+            ".some((e) => /^Bart/.test(e.innerText) && !e.click())")
     # A dialog that is still fading in does not close, and its backdrop stays.
     b.until("[...document.querySelectorAll('.modal[aria-hidden=false] form.confirm')].some((f) => "
             "(f.elements.reason.value = 'Garden') && !f.requestSubmit())")
     b.until("!!document.querySelector('converse-muc .chat-textarea')")
     room = Room(b.until("document.querySelector('#recent li button')?.dataset.jid"))
     until(lambda: {"muc_membersonly", "muc_nonanonymous", "muc_persistent"} <= set(room.disco(phone)[1]))
+    bob.until(lambda e: mk.child(e, "x", "jabber:x:conference") is not None)
+    room.join(bob, "Bob")
+    assert room.jids(bob, "member") == [bob.bare]
+    b.run("document.querySelector('converse-muc').model.save({ hidden_occupants: false })")
+    b.says("Members: 2")
+    b.until("""[...document.querySelectorAll('.occupant-badges .badge')].filter((e) => e.checkVisibility())
+        .map((e) => getComputedStyle(e, '::after').content).join() === '"Owner"'""")
     axe.check(b)
+
+
+@pytest.mark.parametrize("is_phone_online", [False, True])
+def test_an_invitation_is_shown_once_and_with_names(s, b, online, is_phone_online):
+    phone, rose = online(s, 2)
+    room = Room(f"{phone.account.user}@conference.{s.domain}")
+    room.create(rose, "Rose", membersonly=1, persistentroom=1, publicroom=0, roomname="Summer holiday")
+    room.affiliation(rose, phone.bare, "member")
+    ok(rose.iq("set", "<vCard xmlns='vcard-temp'><FN>Grandma Rose</FN></vCard>"))
+    if not is_phone_online:
+        phone.close()
+    rose.send(f"<message to='{phone.bare}' id='i'>"
+              f"<x xmlns='jabber:x:conference' jid='{room.jid}'/></message>")
+    send(rose, phone.bare, "Hello")
+    b.log_in(s, phone.account)
+    lists(b, (rose, 1))
+    b.until("!!document.querySelector('.modal[aria-hidden=false] form.confirm')")
+    assert b.texts(".modal form strong") == [
+        'Grandma Rose has invited you to join the groupchat "Summer holiday"']
+    b.run("document.querySelector('.modal form').requestSubmit()")
+    rose.until(lambda e: e.get("from") == room.at(phone.account.user))
+
+
+def test_back_leads_to_the_list_on_a_phone(s, b, online):
+    phone, bob = online(s, 2)
+    send(bob, phone.bare, "Hello")
+    b.emulate(360, 740)
+    b.log_in(s, phone.account)
+    lengths = set()
+    for leave in ["history.back()", "document.querySelector('converse-controlbox-navback > *').click()"] * 2:
+        b.choose(bob.bare)
+        b.run(leave)
+        b.until("!document.querySelector('converse-chat') && !history.state && "
+                "document.querySelector('#recent').checkVisibility()")
+        lengths.add(b.run("return history.length"))
+    assert len(lengths) == 1
+
+
+def test_missed_messages_are_counted_and_a_search_leads_to_an_old_one(s, b, online):
+    phone, bob, eve = online(s, 3)
+    room = shared_room(bob, phone)
+    say(bob, room.jid, "Plums are ripe")
+    for c, count in (bob, 70), (eve, 260):
+        for n in range(count):
+            c.message(phone.bare, "Where is the plum jam?" if n == 9 and c is eve else f"n{n}", "chat")
+        c.settle(phone.bare)
+    b.log_in(s, phone.account)
+    b.until("(window.seen = [...document.querySelectorAll('#recent .count')].map((e) => e.innerText).join())"
+            ".startsWith('99+,70')", 3 * mk.client.TIMEOUT)
+    for words, found in ("plum jam", "Where is the plum jam?"), ("ripe", "Plums are ripe"):
+        b.press("Search messages")
+        b.says("Encrypted messages are not found")
+        b.submit("dialog", words="plum")
+        b.says("Messages found: 2")
+        if words != "ripe":
+            axe.check(b)
+        b.submit("dialog", words=words)
+        b.says("Messages found: 1")
+        b.run("document.querySelector('dialog li button').click()")
+        b.until("""[...document.querySelectorAll('.found .chat-msg__text')].some((e) => e.innerText === %r &&
+            e.contains(document.elementFromPoint(e.getClientRects()[0].x + 5,
+                                                 e.getClientRects()[0].y + 5)))"""
+                % found)
+    assert b.texts(f"#recent [data-jid='{room.jid}'] time") == b.texts("converse-muc .chat-msg__time")
 
 
 @pytest.mark.parametrize("name,nick,is_private", [
@@ -137,8 +215,8 @@ def test_a_bookmarked_room_shows_her_name_and_no_routine_notices(s, b, online, n
     ok(phone.iq("set", f"<vCard xmlns='vcard-temp'><NICKNAME>{name}</NICKNAME></vCard>"))
     ok(Node(phone.bare, BOOKMARKS).publish(phone, room.jid,
                                            f"<conference xmlns='{BOOKMARKS}' autojoin='true'/>"))
-    devtools(b, "Page.addScriptToEvaluateOnNewDocument", source=RECORD_NOTICES)
-    log_in(b, s, phone.account)
+    b.devtools("Page.addScriptToEvaluateOnNewDocument", source=RECORD_NOTICES)
+    b.log_in(s, phone.account)
     bob.until(lambda e: e.get("from") == room.at(nick or phone.account.user))
     b.until("document.querySelector('converse-muc')?.innerText.includes('Welcome home')")
     assert b.run("return [...notices]") == ([] if is_private else ["This groupchat is not anonymous"])
@@ -147,25 +225,27 @@ def test_a_bookmarked_room_shows_her_name_and_no_routine_notices(s, b, online, n
 def test_the_open_conversation_is_still_listed_after_a_logout(s, b, online):
     phone, bob = online(s, 2)
     send(bob, phone.bare, "Lunch?")
-    log_in(b, s, phone.account)
+    b.log_in(s, phone.account)
     lists(b, (bob, 1))
     b.run("document.querySelector('#recent li button').click()")
     lists(b, (bob, 0))
     b.press("Log out")
     b.says("Stay logged in")
-    log_in(b, s, phone.account)
+    b.log_in(s, phone.account)
     lists(b, (bob, 0))
 
 
-def test_a_family_finds_contacts_by_name_and_the_way_to_invite(s, b, make_server, online):
+def test_a_family_finds_contacts_by_name_and_the_way_to_invite(s, b, make_server, online, connect):
     site = make_server({"host_types": {"people": {"plugins": {
         "http-api": {"accounts": True}, "webchat": s.config["host_types"]["people"]["plugins"]["webchat"],
         "invite": {"accounts": False}, "search": mk.off("setup gives a family none")}}}}, start=False)
     site.url = "http://localhost:%d" % site.add_http(unsafe_plain_without_tls=True)
-    phone, helene, tom = online(site.start(), 3)
+    site.config["host_types"]["people"]["plugins"]["admin"] = {"administrators": [f"ann@{site.domain}"]}
+    helene, tom = online(site.start(), 2)
+    phone = connect(site.account("ann"), server=site, presence="")
     for c, name in (helene, "Hélène Dupont"), (tom, "Tom Dupont"):
         ok(phone.iq("set", f"<query xmlns='jabber:iq:roster'><item jid='{c.bare}' name='{name}'/></query>"))
-    log_in(b, site, phone.account)
+    b.log_in(site, phone.account)
     b.says("Tom Dupont")
     b.press("Find somebody")
     b.until("document.activeElement.name === 'jid'")
@@ -175,12 +255,14 @@ def test_a_family_finds_contacts_by_name_and_the_way_to_invite(s, b, make_server
     lists(b, (helene, 0))
     # The common room opens by itself, so a family does not see the empty pane with its link.
     b.until("document.querySelector('#recent a[href^=\"/console/\"]')?.checkVisibility()")
+    assert [site.command("account features", jid=c.bare)["rows"][0]["administrator"]
+            for c in (phone, tom)] == [True, False]
 
 
 def test_the_french_header_of_the_account_page_has_two_rows_on_a_phone(s, b):
     ann = s.account()
     b.emulate(360, 640)
-    devtools(b, "Emulation.setUserAgentOverride", userAgent="test", acceptLanguage="fr")
+    b.devtools("Emulation.setUserAgentOverride", userAgent="test", acceptLanguage="fr")
     b.open(s.url + "/account/")
     b.submit("main", name=ann.jid, password=ann.password)
     b.says("Déconnexion")
@@ -190,11 +272,11 @@ def test_the_french_header_of_the_account_page_has_two_rows_on_a_phone(s, b):
 
 def test_it_is_installable_and_notifies_while_closed_until_the_logout(s, b, service, online):
     ann, (bob,), subscription = s.account(), online(s, 1), Browser(service)
-    log_in(b, s, ann)
-    assert devtools(b, "Page.getInstallabilityErrors") == {"installabilityErrors": []}
+    b.log_in(s, ann)
+    assert b.devtools("Page.getInstallabilityErrors") == {"installabilityErrors": []}
     b.says("Turn on notifications")
     assert b.run("return Notification.permission") == "default"
-    devtools(b, "Browser.grantPermissions", origin=s.url, permissions=["notifications"])
+    b.devtools("Browser.grantPermissions", origin=s.url, permissions=["notifications"])
     b.run(SUBSCRIBE, {"endpoint": subscription.endpoint,
                       "keys": {"p256dh": b64(subscription.public), "auth": b64(subscription.secret)}})
     b.press("Turn on notifications")
@@ -204,24 +286,22 @@ def test_it_is_installable_and_notifies_while_closed_until_the_logout(s, b, serv
     assert b.run("return isCurrent")
 
     b.open(s.url + "/account/")
-    send(bob, ann.jid, "Call me")
-    devtools(b, "ServiceWorker.enable")
-    devtools(b, "ServiceWorker.deliverPushMessage", origin=s.url, registrationId="0",
-             data=json.dumps(subscription.read(service.take()[2])))
-    assert b.until("navigator.serviceWorker.getRegistration('/chat/').then((r) => r.getNotifications())"
-                   ".then(([n]) => n && [n.title, n.body])") == [bob.account.user, "Call me"]
+    b.devtools("ServiceWorker.enable")
+    notifies(b, lambda: in_worker(b, s, "dispatchEvent(new ExtendableEvent('pushsubscriptionchange'))"),
+             "localhost", "Open the chat to keep getting notifications.")
+    ok(bob.iq("set", "<vCard xmlns='vcard-temp'><FN>Uncle Bob</FN></vCard>"))
+    link = f"https://{s.domain}/upload/{s.domain}/{32 * 'c'}/IMG_2041.jpg"
+    for body, shown in (link, "Picture"), ("Call me", "Call me"):
+        bob.message(ann.jid, body, "chat")
+        data = json.dumps(subscription.read(service.take()[2]))
+        notifies(b, lambda: b.devtools("ServiceWorker.deliverPushMessage", origin=s.url, registrationId="0",
+                                       data=data), "Uncle Bob", shown)
     assert b.run("return Promise.all([navigator.serviceWorker.controller, caches.keys()])") == [None, []]
 
     # Only a person's click lets the worker open a window, so this one finds the chat open.
     b.open(s.url + "/chat/")
-    lists(b, (bob, 1))
-    # The browser stops a worker that has been idle for 30 seconds.
-    devtools(b, "ServiceWorker.startWorker", scopeURL=s.url + "/chat/")
-    until(lambda: workers(b))
-    worker, = workers(b)
-    devtools(b, "Target.sendMessageToTarget",
-             **devtools(b, "Target.attachToTarget", targetId=worker["targetId"]),
-             message=json.dumps({"id": 1, "method": "Runtime.evaluate", "params": {"expression": CLICK}}))
+    lists(b, (bob, 2))
+    in_worker(b, s, CLICK)
     b.until("document.querySelector('converse-chat')?.innerText.includes('Call me')")
     b.window()
     b.open(s.url + "/chat/#chat=eve%40" + s.domain)

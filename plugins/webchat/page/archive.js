@@ -1,0 +1,121 @@
+// Reads the archives (XEP-0313), and keeps each conversation complete and in its archive's order.
+//
+// Converse sorts by time alone. A message from the archive has the server's time, and any other the
+// browser's, until the archive has sent it again.
+
+const PAGE = 250, MAX_PAGES = 4;
+
+export const isRoom = (chat) => chat.get("type") === "chatroom";
+// What Converse puts in the place of history that it has not fetched.
+export const isGap = (message) => "fetchMissingMessages" in message;
+// The attribute that has a message's id in the conversation's archive.
+export const idKey = ({ session }, chat) =>
+	"stanza_id " + (isRoom(chat) ? chat.get("jid") : session.get("bare_jid"));
+
+export const entryOf = (result) => ({
+	message: result.querySelector("forwarded > message"),
+	time: result.querySelector("forwarded > delay").getAttribute("stamp") });
+
+// The messages since a time, as [{message, time}], the newest first. Without chat, those of all people.
+export async function readArchive(api, start, chat) {
+	const entries = [];
+
+	for (let before = "", n = 0; before !== undefined && n < MAX_PAGES; n++) {
+		const page = await api.archive.query({ is_groupchat: chat && isRoom(chat),
+			mam: { start, with: chat?.get("jid") }, rsm: { before, max: PAGE } });
+
+		if (page.error)
+			throw page.error;
+		entries.push(...page.messages.reverse().map(entryOf));
+		before = page.complete ? undefined : page.rsm?.result.first;
+	}
+	return entries;
+}
+
+// The server's time up to which the conversation lacks nothing, or undefined.
+export const completeUntil = (chat) => chat.get("gap_start") ??
+	chat.messages.models.findLast((m) => m.get("is_archived"))?.get("time");
+
+// Meerkat's ids are growing numbers. Other ids tell nothing about the order.
+function compareIds(a, b) {
+	return /^\d+$/.test(a) && /^\d+$/.test(b) ? Number(BigInt(a) - BigInt(b)) : 0;
+}
+
+// A time that sorts a new message last, even if the browser's clock is behind the server's.
+export function timeAtEnd(chat, time = new Date().toISOString()) {
+	const last = chat.messages.last()?.get("time");
+
+	return last === undefined || time > last ? time : new Date(Date.parse(last) + 1).toISOString();
+}
+
+export function keepOrder(_converse, { Model, u }) {
+	const { api, exports } = _converse;
+
+	function sortByArchive(chat) {
+		const { messages } = chat, key = idKey(_converse, chat);
+
+		messages.comparator = (a, b) => Date.parse(a.get("time")) - Date.parse(b.get("time")) ||
+			compareIds(a.get(key), b.get(key));
+		messages.on("change:time", () => messages.sort());
+		// Converse does not store its gaps, so a reload would leave a hole.
+		messages.on("add remove", (message) => {
+			if (isGap(message) && message.get("start"))
+				chat.save({ gap_start: messages.filter(isGap).map((gap) => gap.get("start"))
+					.filter(Boolean).sort()[0] ?? null });
+		});
+	}
+
+	for (const { prototype } of [exports.ChatBox, exports.MUC]) {
+		const { initMessages, createMessage } = prototype;
+
+		prototype.initMessages = function () {
+			initMessages.call(this);
+			sortByArchive(this);
+		};
+		prototype.createMessage = async function (attrs, options) {
+			await this.messages.fetched;
+			// One that has overtaken its predecessor in Converse's parser keeps its place.
+			const key = idKey(_converse, this);
+			const isLate = compareIds(attrs[key], this.messages.last()?.get(key)) < 0;
+
+			// Converse's random id would differ between tabs, which share their storage.
+			if (!attrs.origin_id && attrs[key])
+				attrs.id = attrs[key];
+			if (!attrs.is_delayed && !isLate)
+				attrs.time = timeAtEnd(this, attrs.time);
+			return createMessage.call(this, attrs, options);
+		};
+		// Converse fetches what is newer than this. Its own choice, the last message, would skip all
+		// that came while the connection was dead and before the user wrote.
+		prototype.getMostRecentMessage = function () {
+			return completeUntil(this) && new Model({ time: completeUntil(this) });
+		};
+	}
+
+	// After a reload that resumes the session, Converse trusts what it has stored of a room.
+	api.listen.on("chatRoomInitialized", (room) => {
+		if (room.isEntered() && room.features.get("mam_enabled"))
+			u.mam.fetchArchivedMessages(room, { mam: { start: completeUntil(room) },
+				rsm: { before: "" } }).catch(console.warn);
+	});
+	// Converse overlooks two kinds of duplicates: a message that has been corrected since, and one that
+	// was written in an earlier session.
+	api.listen.on("getDuplicateMessageQueries", (chat, queries, { msgid, from, origin_id, sender }) => {
+		const known = chat.messages.find((m) => m.get("edited")
+			? m.get("msgid") === msgid && m.get("from") === from
+			: sender === "me" && m.get("sender") === "me" && origin_id && m.id === origin_id);
+
+		return known ? [...queries, { id: known.id }] : queries;
+	});
+	api.listen.on("getUpdatedMessageAttributes", (message, changes, attrs) => {
+		const key = idKey(_converse, message.collection.chatbox);
+
+		// A correction does not move its message.
+		if (attrs.replace_id)
+			return { ...changes, time: message.get("time"),
+				is_archived: message.get("is_archived") };
+		// A live copy that follows the archive's does not undo it.
+		return { [key]: message.get(key) ?? attrs[key], ...changes,
+			is_archived: attrs.is_archived || message.get("is_archived") };
+	});
+}

@@ -1,0 +1,45 @@
+// Loads the page again where Converse does not recover from a lost connection. outbox.js keeps the messages.
+
+const QUIET_MS = 1000;
+
+// isReachable() resolves when the server answers.
+export function recover(_converse, { Strophe }, isReachable) {
+	const { api, state } = _converse, { sendIQ } = api;
+	let pending = 0, timer, hasConnected = false, hasStarted = false;
+
+	function reload() {
+		document.activeElement?.blur();        // Converse saves the draft
+		// The session may lack its presence or its rooms, so it must not be resumed.
+		_converse.session.set({ smacks_stream_id: null });
+		if (_converse.session.storage)
+			_converse.session.save();
+		location.reload();
+	}
+
+	// The start is over when no request has been under way for a while.
+	api.sendIQ = (...args) => {
+		const answer = sendIQ(...args), onAnswer = () => {
+			if (--pending === 0 && hasConnected)
+				timer = setTimeout(() => hasStarted ||= api.connection.authenticated(),
+					QUIET_MS);
+		};
+
+		pending++;
+		clearTimeout(timer);
+		answer.then(onAnswer, onAnswer);
+		return answer;
+	};
+	api.listen.on("connected", () => void (hasConnected = true));
+	// Converse does not repeat an interrupted start. Its event "reconnected" then throws on the way here.
+	state.connfeedback.on("change:connection_status", (_, status) => {
+		const connection = api.connection.get();
+
+		if (status !== Strophe.Status.CONNECTED || !connection.reconnecting)
+			return;
+		connection.debouncedReconnect.cancel();        // it would end this connection
+		if (!hasStarted)
+			reload();
+	});
+	// Converse has given up.
+	api.listen.on("disconnected", () => hasConnected && void isReachable().then(reload));
+}
