@@ -89,6 +89,15 @@ def test_probes_allow_for_a_busy_machine(plane):
             assert container[kind + "Probe"].get("timeoutSeconds", 1) >= 5
 
 
+def test_the_liveness_probe_leaves_a_restore_as_much_time_as_a_start(plane):
+    chart = plane.run("helm", "template", "slow", CHART, "--set", "domain=a.test,database.host=db").stdout
+    nodes, = (o for o in yaml.safe_load_all(chart) if o["kind"] == "StatefulSet")
+    container, = nodes["spec"]["template"]["spec"]["containers"]
+    start, life = (container[kind].get("periodSeconds", 10) * container[kind]["failureThreshold"]
+                   for kind in ("startupProbe", "livenessProbe"))
+    assert life >= start
+
+
 class Site:
     """The release `chat`. Before each stop, that pod acknowledges messages for bob, who is offline."""
 

@@ -88,7 +88,7 @@ spec:
           livenessProbe:
             httpGet: { path: /health, port: probes }
             timeoutSeconds: 5
-            failureThreshold: 6
+            failureThreshold: 60        # ten minutes, because the server does not answer during a restore
           readinessProbe:
             httpGet: { path: /ready, port: probes }
             periodSeconds: 2
