@@ -188,8 +188,8 @@
  *  1.69 cursor.h. Other headers mark their additions with "1.69".
  *  1.70 activity.h, copies.h, retention.h. Other headers mark their additions with "1.70".
  *  1.71 MK_CONF_DELETES, MK_CONF_PER_NODE. Other headers mark their additions with "1.71".
- *  1.72 restored.h, update.h, svc/send-guard.h. Other headers mark their additions with "1.72".
- *       svc/login-tokens.h.
+ *  1.72 app_command.h, chat.h, restored.h, update.h, svc/login-tokens.h, svc/node-data.h, svc/send-guard.h.
+ *       Other headers mark their additions with "1.72".
  */
 #ifndef MK_ABI_H
 #define MK_ABI_H
