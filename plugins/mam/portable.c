@@ -206,11 +206,27 @@ static struct batch batch_parse(struct mk_arena *a, const struct mk_jid *user, c
 	return b;
 }
 
+/* Some sources have only seconds, and an earlier import may have begun that second with a higher id. */
+static void keep_new_ones_last(struct batch *b)
+{
+	uint32_t k = b->n;
+
+	while (k > 0 && !b->names[k - 1].is_found)
+		k--;
+	for (; k > 0 && k < b->n && b->names[k].text.n != 0; k++) {
+		const int64_t before = b->names[k - 1].id;
+
+		if (b->names[k].id <= before && mk_uid_time(b->names[k].id) == mk_uid_time(before))
+			b->names[k].id = before + 1;
+	}
+}
+
 /* Finds the rows that an earlier import has made. */
 static enum mk_store_status batch_find(struct mk_store *st, struct owner o, struct batch *b)
 {
 	enum mk_store_status s = old_ids_match(st, o, b->names, b->n);
 
+	keep_new_ones_last(b);
 	for (uint32_t first = 0; s == MK_STORE_OK && first < b->n; first += PAGE) {
 		uint32_t n = b->n - first < PAGE ? b->n - first : PAGE;
 		struct box_page page;

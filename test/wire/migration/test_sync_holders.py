@@ -169,6 +169,14 @@ def test_the_operator_can_name_a_new_room(site, address, plugin):
     assert query(site.login(ANNA), to=address).bodies == ["welcome"]
 
 
+def test_a_sync_keeps_the_order_of_messages_of_one_second(site):
+    """The first message of the second changes, and the ids of the others begin with its hash."""
+    for first in range(6):
+        site.write(user("bert", {EARLIER + k * 371 % 1000: str(k) for k in range(first, first + 2)}))
+        site.bring("--sync")
+    assert query(site.login(BERT)).bodies == [str(k) for k in range(7)]
+
+
 def test_the_operator_can_name_a_new_holder(site):
     site.write(user("bert", OLD))
     site.bring()
