@@ -1,4 +1,4 @@
-"""Behind a real nginx, with the configuration that docs/install/http.md gives."""
+"""Behind a real nginx and a real Caddy, with the configurations that docs/install/http.md gives."""
 
 import os
 import re
@@ -20,10 +20,9 @@ from mk.server import ROOT
 from mk.ws import WsClient
 
 NGINX = shutil.which("nginx", path=os.environ["PATH"] + ":/usr/sbin")
+CADDY = shutil.which("caddy")
 SIC, UPLOAD = "urn:xmpp:sic:1", "urn:xmpp:http:upload:0"
 PUBLIC, VISITOR = "chat.example.org", "127.0.7.7"
-
-pytestmark = pytest.mark.skipif(not NGINX, reason="no nginx")
 
 
 def nginx_conf(s):
@@ -41,23 +40,55 @@ def nginx_conf(s):
                      location=location.replace(":5280", ":%d" % s.http))
 
 
+def caddy_conf(s):
+    """The same two ports. Caddy gets the test's certificate, and so contacts no CA."""
+    with open(os.path.join(ROOT, "docs/install/http.md")) as f:
+        site = re.search(r"(?ms)^chat.example.org \{\n(.*?)^\}", f.read()).group(1)
+    return """{{
+            admin off
+            auto_https off
+            default_bind 127.0.0.1
+        }}
+        https://:{s.front} {{
+            tls {s.certs}/fullchain.pem {s.certs}/privkey.pem
+            {site}
+        }}
+        http://:{s.bare} {{
+            reverse_proxy 127.0.0.1:{s.http}
+        }}
+        """.format(s=s, site=site.replace(":5280", ":%d" % s.http))
+
+
+def start_proxy(s, name):
+    conf = s.path(name + ".conf")
+    with open(conf, "w") as f:
+        f.write(nginx_conf(s) if name == "nginx" else caddy_conf(s))
+    if name == "nginx":
+        return subprocess.Popen([NGINX, "-e", "stderr", "-c", conf])
+    return subprocess.Popen([CADDY, "run", "--adapter", "caddyfile", "--config", conf],
+                            env={"HOME": s.path("caddy")})
+
+
 def manual_has(setting):
     with open(os.path.join(ROOT, "docs/install/http.md")) as f:
         return setting in f.read()
 
 
-def wait_for(nginx, port):
+def wait_for(proxy, port):
     deadline = time.monotonic() + TIMEOUT
     while True:
         try:
             return socket.create_connection(("127.0.0.1", port)).close()
         except ConnectionError:
-            assert nginx.poll() is None and time.monotonic() < deadline
+            assert proxy.poll() is None and time.monotonic() < deadline
             time.sleep(0.02)
 
 
-@pytest.fixture(scope="module")
-def s():
+@pytest.fixture(scope="module", params=[
+    pytest.param("nginx", marks=pytest.mark.skipif(not NGINX, reason="no nginx")),
+    pytest.param("caddy", marks=[pytest.mark.skipif(not CADDY, reason="no caddy"),
+                                 pytest.mark.outside("starts Caddy")])])
+def s(request):
     s = mk.Server({"host_types": {"people": {"plugins": {
         "invite": {"page": "https://%s/invite/@HOST@/" % PUBLIC},
         "register": {"without_tls": manual_has("register: { without_tls: yes }")},
@@ -65,16 +96,15 @@ def s():
     s.http = s.add_http(unsafe_plain_without_tls=True, public_url="https://" + PUBLIC)
     s.ws_port = s.bosh_port = s.front = s.new_port()
     s.bare = s.new_port()
-    with open(s.path("nginx.conf"), "w") as f:
-        f.write(nginx_conf(s))
     s.start()
-    nginx = subprocess.Popen([NGINX, "-e", "stderr", "-c", s.path("nginx.conf")])
+    proxy = start_proxy(s, request.param)
     try:
-        wait_for(nginx, s.front)
+        wait_for(proxy, s.front)
+        wait_for(proxy, s.bare)
         yield s
     finally:
-        nginx.terminate()
-        nginx.wait(TIMEOUT)
+        proxy.terminate()
+        proxy.wait(TIMEOUT)
         s.close()
 
 
@@ -150,6 +180,8 @@ def test_a_file_goes_there_and_back(s, connect):
         assert h.get(get, PUBLIC).body == body
 
 
+@pytest.mark.skipif(not NGINX, reason="no nginx")
+@pytest.mark.parametrize("s", ["nginx"], indirect=True)
 def test_check_notices_the_size_limit_of_nginx(s):
     def upload(url):
         s.config["host_types"]["people"]["plugins"]["upload"]["url"] = url
