@@ -71,11 +71,28 @@ def with_table(page: pathlib.Path, begin: str, rows: str) -> str:
 
 
 def write_manual(root: pathlib.Path, rounds: Rounds) -> None:
-    texts = {PLOT: plot(rounds), PAGE: with_table(root / PAGE, BEGIN, table(rounds, True)),
-             "README.md": with_table(root / "README.md", BEGIN, table(rounds, False, HEADLINES))}
+    texts = {PLOT: plot(rounds), PAGE: with_table(root / PAGE, BEGIN, table(rounds, True))}
     for path, text in texts.items():
         (root / path).write_text(text)
 
 
+def factors(rounds: Rounds) -> str:
+    """MongooseIM's medians as multiples of Meerkat's, so that each measured figure stands in one place."""
+    sizes = [name.removeprefix("Meerkat, ") for name in rounds if name.startswith("Meerkat, ")]
+
+    def factor(key: str, size: str) -> str:
+        ours, theirs = (median(run[key] for run in rounds[f"{server}, {size}"])
+                        for server in ("Meerkat", "MongooseIM"))
+        return f"{number(theirs / ours)} times"
+    lines = ["| MongooseIM, compared with Meerkat | " + " | ".join(sizes) + " |",
+             "|---" * (len(sizes) + 1) + "|"]
+    for key, (heading, _) in HEADLINES.items():
+        lines.append("| " + " | ".join([heading, *(factor(key, size) for size in sizes)]) + " |")
+    return "\n".join(lines)
+
+
 def write_clusters(root: pathlib.Path, rounds: Rounds) -> None:
-    (root / PAGE).write_text(with_table(root / PAGE, BEGIN_CLUSTERS, table(rounds, True, HEADLINES)))
+    texts = {PAGE: with_table(root / PAGE, BEGIN_CLUSTERS, table(rounds, True, HEADLINES)),
+             "README.md": with_table(root / "README.md", BEGIN_CLUSTERS, factors(rounds))}
+    for path, text in texts.items():
+        (root / path).write_text(text)
