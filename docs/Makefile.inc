@@ -47,6 +47,7 @@ nobase_dist_manual_DATA += docs/operate/new-machine.md
 nobase_dist_manual_DATA += docs/operate/operate.md
 nobase_dist_manual_DATA += docs/operate/storage.md
 nobase_dist_manual_DATA += docs/operate/upgrading.md
+nobase_dist_manual_DATA += docs/operate/upgrading-older.md
 nobase_dist_manual_DATA += docs/people/accounts.md
 nobase_dist_manual_DATA += docs/people/authentication.md
 nobase_dist_manual_DATA += docs/people/clients.md
@@ -74,3 +75,6 @@ dist_reference_DATA = docs/reference/commands.md docs/reference/metrics.md docs/
 	docs/reference/specifications.md docs/reference/workarounds.md docs/reference/meerkat.doap \
 	docs/reference/headers.md
 EXTRA_DIST += docs/reference/generate.py
+
+# The packages build the site from these, if MkDocs is installed.
+EXTRA_DIST += docs/site/mkdocs.yml docs/site/hooks.py docs/site/theme

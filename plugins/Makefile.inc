@@ -1,5 +1,6 @@
 # Features, each a plugin.
 EXTRA_DIST += plugins/README.md plugins/JOBS.md plugins/HOOKS.md plugins/QUOTAS.md plugins/LIMITS.md
+EXTRA_DIST += plugins/MONGOOSEIM.md
 
 include plugins/lib/Makefile.inc
 include plugins/acme/Makefile.inc

@@ -81,7 +81,7 @@ EXTRA_DIST += test/bench/README.md test/bench/capacity test/bench/crowds.py test
 	test/bench/faults test/bench/million test/bench/family.py test/bench/moving.py test/bench/last_sync.py \
 	test/bench/nodes test/bench/peers.py test/bench/room-traffic \
 	test/bench/push.py test/bench/tokens.py test/bench/web.py test/bench/chat_commands.py
-EXTRA_DIST += test/bench/scenario/README.md
+EXTRA_DIST += test/bench/RESULTS.md test/bench/scenario/README.md
 EXTRA_DIST += test/bench/region-costs test/bench/regions test/bench/callgrind.py
 EXTRA_DIST += test/bench/cluster-counts test/bench/cluster-load test/bench/install-peers
 EXTRA_DIST += test/bench/phone_cluster.py test/bench/phone_counts.py test/bench/phone_database.py
