@@ -14,6 +14,10 @@ umask 022
 export DEB_BUILD_OPTIONS=${DEB_BUILD_OPTIONS-nocheck}
 # Then the build does not need what only the tests do.
 [[ " $DEB_BUILD_OPTIONS " != *" nocheck "* ]] || export DEB_BUILD_PROFILES=${DEB_BUILD_PROFILES-nocheck}
+if ! command -v mkdocs >/dev/null; then
+	echo 'build.sh: mkdocs is not installed, so meerkat-doc will have the manual only as Markdown files' >&2
+	export DEB_BUILD_PROFILES="${DEB_BUILD_PROFILES-} pkg.meerkat.nosite"
+fi
 mkdir -p "${1:-build-packages}"
 out=$(cd "${1:-build-packages}" && pwd)
 version=$(etc/version.sh)

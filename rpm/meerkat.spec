@@ -8,6 +8,8 @@
 %bcond_with nats
 # RHEL has no libdqlite. Where there is one: rpmbuild --with dqlite
 %bcond_with dqlite
+# The manual as a site needs MkDocs 1.4 or newer. Where there is one: rpmbuild --with site
+%bcond_with site
 
 # The daemon is optimised across its files by its own build.
 %global _lto_cflags %{nil}
@@ -57,6 +59,9 @@ BuildRequires:  pkgconfig(libnats)
 %endif
 %if %{with pgsql}
 BuildRequires:  libpq-devel
+%endif
+%if %{with site}
+BuildRequires:  mkdocs >= 1.4
 %endif
 
 Requires:       firewalld-filesystem
@@ -255,6 +260,9 @@ rm -r %{buildroot}%{_datadir}/doc/meerkat-doc
 find . -name '*.md' -o -path './docs/images/*' | while read -r page; do
     install -D -p -m 644 "$page" "%{buildroot}%{_docdir}/meerkat-doc/$page"
 done
+%if %{with site}
+mkdocs build -f docs/site/mkdocs.yml -d %{buildroot}%{_docdir}/meerkat-doc/html
+%endif
 
 %check
 %make_build check
