@@ -66,6 +66,7 @@ def test_questions_find_their_answers(site, reader):
     for question, answer in {
             "How do I restore a deleted account?": "docs/operate/backup.html#restoring-one-account",
             "takeover_wait": "docs/cluster/cluster-faults.html#settings",
+            "postgres failover": "docs/cluster/database-failover.html#when-the-database-fails-over",
             "fail2b": "docs/security/abuse.html#fail2ban"}.items():
         assert answer in reader.run("const input = document.querySelector('input');"
                                     "input.value = arguments[0]; input.dispatchEvent(new Event('input'));"

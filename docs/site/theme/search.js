@@ -4,6 +4,12 @@
 const MOST_RESULTS = 30;
 const EXCERPT_WORDS = 40;
 
+// Words that readers search for, and the manual's words for them.
+const SYNONYMS = new Map(Object.entries({
+  "2fa": "factor", mfa: "factor", android: "phone", iphone: "phone", mobile: "phone", cert: "certificate",
+  ssl: "tls", config: "settings", db: "database", postgres: "postgresql", ram: "memory", sso: "sign",
+}));
+
 // So "limits.memory" and "max_size" are found by their parts too.
 lunr.tokenizer.separator = /[^\p{L}\p{N}]+/u;
 
@@ -67,7 +73,7 @@ function excerpt(text, terms) {
 }
 
 function show(query) {
-  const terms = words(query).map(stem);
+  const terms = words(query).flatMap((word) => (SYNONYMS.has(word) ? [word, SYNONYMS.get(word)] : word)).map(stem);
   const hits = terms.length ? search(query, terms) : [];
   const items = hits.slice(0, MOST_RESULTS).map((hit) => {
     const { url, page, title, text } = sections[hit.ref];
