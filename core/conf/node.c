@@ -9,6 +9,7 @@
 #include <ctype.h>
 #include <stdlib.h>
 #include <meerkat/conf.h>
+#include "base/distance.h"
 #include "base/ban.h"
 
 const struct mk_node *mk_node_get(const struct mk_node *map, const char *key)
@@ -196,48 +197,20 @@ void mk_diag_fini(struct mk_diag *d)
 
 /* ---- the nearest spelling ------------------------------------------------------ */
 
-#define WORD_MAX 64
-
-static unsigned least(unsigned a, unsigned b)
-{
-	return a < b ? a : b;
-}
-
-/* Optimal string alignment: insert, delete, change, swap of neighbours. */
-static unsigned distance(const char *a, size_t a_n, const char *b, size_t b_n)
-{
-	unsigned row[3][WORD_MAX + 1];
-
-	for (size_t j = 0; j <= b_n; j++)
-		row[0][j] = (unsigned)j;
-	for (size_t i = 1; i <= a_n; i++) {
-		unsigned *now = row[i % 3], *up = row[(i + 2) % 3], *up2 = row[(i + 1) % 3];
-		now[0] = (unsigned)i;
-		for (size_t j = 1; j <= b_n; j++) {
-			int x = tolower((unsigned char)a[i - 1]), y = tolower((unsigned char)b[j - 1]);
-			now[j] = least(least(now[j - 1], up[j]) + 1, up[j - 1] + (x != y));
-			if (i > 1 && j > 1 && x == tolower((unsigned char)b[j - 2]) &&
-			    tolower((unsigned char)a[i - 2]) == y)
-				now[j] = least(now[j], up2[j - 2] + 1);
-		}
-	}
-	return row[a_n % 3][b_n];
-}
-
 const char *mk_nearest(const char *w, const char *const *words)
 {
 	size_t n = strlen(w);
 	unsigned limit = n <= 3 ? 1 : n / 3 > 2 ? (unsigned)(n / 3) : 2;
 	const char *best = NULL;
 
-	if (n == 0 || n > WORD_MAX)
+	if (n == 0 || n > MK_DISTANCE_WORD_MAX)
 		return NULL;
 	for (; *words != NULL; words++) {
 		size_t m = strlen(*words);
 		unsigned k;
-		if (m == 0 || m > WORD_MAX)
+		if (m == 0 || m > MK_DISTANCE_WORD_MAX)
 			continue;
-		k = distance(w, n, *words, m);
+		k = mk_distance(w, n, *words, m);
 		if (k <= limit && (best == NULL || k < limit)) {
 			best = *words;
 			if (k == 0)

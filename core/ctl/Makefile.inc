@@ -8,10 +8,10 @@ libcore_a_SOURCES += core/ctl/cmd.c core/ctl/cmd.h core/ctl/ctl.c core/ctl/ctl.h
 	core/ctl/commands/plugin.c core/ctl/commands/server.c core/ctl/commands/session.c \
 	core/ctl/commands/backup.c core/ctl/commands/backups.c core/ctl/commands/storage.c core/ctl/commands/top.c
 bin_PROGRAMS += meerkatctl
-meerkatctl_SOURCES = core/ctl/meerkatctl.c core/base/control.h core/base/file.c \
+meerkatctl_SOURCES = core/ctl/meerkatctl.c core/base/control.h core/base/distance.h core/base/file.c \
 	core/ctl/client/complete.c core/ctl/client/download.c core/ctl/client/download.h \
 	core/ctl/client/escape.c core/ctl/client/files.c core/ctl/client/files.h core/ctl/client/findings.c \
-	core/ctl/client/import.c core/ctl/client/join.c core/ctl/client/mongooseim.c \
+	core/ctl/client/help.c core/ctl/client/import.c core/ctl/client/join.c core/ctl/client/mongooseim.c \
 	core/ctl/client/remote.c core/ctl/client/restore.c core/ctl/client/setup.c core/ctl/client/setup.h \
 	core/ctl/client/setup_access.c \
 	core/ctl/client/setup_files.c core/ctl/client/setup_options.c core/ctl/client/setup_service.c \

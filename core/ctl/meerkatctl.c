@@ -28,6 +28,8 @@
 static const char default_path[] = "/run/meerkat/meerkat.sock";
 static FILE *to, *from;
 static bool is_stranger;               /* neither root nor the server's user    */
+static bool is_same_user;              /* as the server                         */
+static const char *named_config;       /* by -c, or NULL                        */
 
 static void usage(FILE *f)
 {
@@ -82,9 +84,9 @@ int connect_server(const char *path, bool is_quiet)
 		fclose(from);
 	}
 	connected = a;
-	is_stranger = geteuid() != 0 &&
-		getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &server, &(socklen_t){ sizeof server }) == 0 &&
-		server.uid != geteuid();
+	bool is_known = getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &server, &(socklen_t){ sizeof server }) == 0;
+	is_same_user = is_known && server.uid == geteuid();
+	is_stranger = is_known && !is_same_user && geteuid() != 0;
 	to = fdopen(fd, "w");
 	from = fdopen(dup(fd), "r");
 	return to != NULL && from != NULL ? 0 : EXIT_FAILED;
@@ -451,6 +453,39 @@ static bool add_word(json_t *o, const char *name, const char *word)
 	return ok;
 }
 
+/* Whether the command only shows something of one of our domains, and needs no other argument. */
+static bool shows_a_domain(const json_t *command)
+{
+	const json_t *first = json_array_get(arguments(command), 0);
+	const json_t *values = json_object_get(first, "values");
+	const char *rest = field(command, "rest");
+	json_t *a;
+	size_t i;
+
+	json_array_foreach((json_t *)arguments(command), i, a)
+		if (is_optional(a) == (i == 0))
+			return false;
+	return strncmp(rest, "GET ", 4) == 0 && strchr(rest, ';') == NULL && (values == NULL
+		? is_type(first, "domain")
+		: strcmp(field(values, "command"), "domain list") == 0 &&
+		  strcmp(field(values, "key"), "domain") == 0);
+}
+
+/* Fills in the domain of such a command, if it was left out and the server has only one. */
+static void assume_domain(const json_t *command, json_t *args)
+{
+	const char *name = field(json_array_get(arguments(command), 0), "name");
+
+	if (json_object_get(args, name) != NULL || !shows_a_domain(command))
+		return;
+	json_t *answer = ask("domain list", json_pack("{s:i}", "limit", 2));
+	const json_t *rows = json_object_get(answer, "rows");
+
+	if (json_array_size(rows) == 1)
+		set_text(args, name, field(json_array_get(rows, 0), "domain"));
+	json_decref(answer);
+}
+
 json_t *parse_args(const json_t *command, int argc, char **argv, const char **from_stdin)
 {
 	json_t *o = json_object(), *each;
@@ -505,6 +540,7 @@ json_t *parse_args(const json_t *command, int argc, char **argv, const char **fr
 			goto fail;
 		}
 	}
+	assume_domain(command, o);
 	json_array_foreach((json_t *)arguments(command), k, each)
 		if (!is_optional(each) && !is_type(each, "secret") &&
 		    json_object_get(o, field(each, "name")) == NULL &&
@@ -655,6 +691,34 @@ static int connect_description(const char *config)
 	return to != NULL && from != NULL ? 0 : EXIT_FAILED;
 }
 
+json_t *ask_installed_commands(void)
+{
+	char path[4160];
+
+	if (remote_is_open() || !beside("meerkatd", path, sizeof path) || access(path, X_OK) != 0)
+		return NULL;
+	json_t *status = ask("status", json_object()), *answer = NULL;
+	const char *running = field(json_array_get(json_object_get(status, "rows"), 0), "config");
+	FILE *server_to = to, *server_from = from;
+
+	/* A configuration chooses the code that meerkatd loads, so root does not let the server name one. A
+	 * server that refuses `status` may not have started its plugins yet. */
+	if (*running != '\0' &&
+	    connect_description(named_config == NULL && is_same_user ? running : named_config) == 0) {
+		/* Not by ask(): if a plugin's file crashes meerkatd, our exit status must stay the same. */
+		static const char request[] = "{\"command\":\"commands\",\"args\":{}}\n";
+
+		send(fileno(to), request, sizeof request - 1, MSG_NOSIGNAL);
+		answer = json_loadf(from, JSON_DISABLE_EOF_CHECK, NULL);
+		fclose(to);
+		fclose(from);
+	}
+	to = server_to;
+	from = server_from;
+	json_decref(status);
+	return answer;
+}
+
 char *read_meerkatd(const char *what, const char *argument, const char *config)
 {
 	int fds[2], status;
@@ -696,23 +760,6 @@ static bool is_of_group(const char *name, const char *word)
 	return strncmp(name, word, n) == 0 && name[n] == ' ';
 }
 
-static int no_command(const json_t *table, int argc, char **argv)
-{
-	const char *before = "; there is ";
-	json_t *c;
-	size_t i;
-
-	fprintf(stderr, "meerkatctl: there is no command '%s%s%s'", argv[0],
-		argc > 1 ? " " : "", argc > 1 ? argv[1] : "");
-	json_array_foreach((json_t *)table, i, c)
-		if (is_of_group(field(c, "name"), argv[0])) {
-			fprintf(stderr, "%s%s", before, field(c, "name"));
-			before = ", ";
-		}
-	fputs(before[0] == ';' ? "; 'meerkatctl help' lists them\n" : "\n", stderr);
-	return EXIT_USAGE;
-}
-
 static int help(const json_t *table, int argc, char **argv)
 {
 	int used;
@@ -726,6 +773,12 @@ static int help(const json_t *table, int argc, char **argv)
 	}
 	if (argc > 1)
 		return no_command(table, argc, argv);
+	if (argc == 0 && isatty(STDOUT_FILENO)) {
+		print_everyday_commands();
+		return 0;
+	}
+	if (argc == 1 && strcmp(argv[0], "--all") == 0)
+		argc = 0;
 	if (argc == 0) {
 		usage(stdout);
 		putchar('\n');
@@ -848,6 +901,7 @@ struct line {
 	const char *path, *config;     /* of the socket; of a configuration     */
 	const char *host, *token, *ca; /* of a server elsewhere                 */
 	bool as_json;
+	bool wants_addresses;          /* complete --addresses                  */
 	char **words;                  /* the command and what follows it       */
 	int n;                         /* 0: wrong usage                        */
 };
@@ -985,8 +1039,9 @@ static int talk(const struct line *l)
 	json_array_foreach(rows, i, command)
 		if (strcmp(field(command, "name"), "top") == 0)
 			json_array_append_new(json_object_get(command, "args"), top_once());
+	named_config = l->config;
 	if (strcmp(l->words[0], "complete") == 0)
-		complete(rows, l->n - 1, l->words + 1);
+		complete(rows, l->n - 1, l->words + 1, l->wants_addresses);
 	else if (strcmp(l->words[0], "help") == 0)
 		r = help(rows, l->n - 1, l->words + 1);
 	else if (lacks_region(l, rows))
@@ -1009,7 +1064,8 @@ static void read_typed(struct line *l)
 	struct line typed = { .path = l->path, .config = l->config, .host = l->host, .token = l->token,
 		.ca = l->ca, .words = l->words + 1 };
 
-	read_line(&typed, l->n - 1, l->words + 1);
+	l->wants_addresses = l->n > 2 && strcmp(l->words[1], "--addresses") == 0;
+	read_line(&typed, l->n - 1 - l->wants_addresses, l->words + 1 + l->wants_addresses);
 	l->path = typed.path;
 	l->config = typed.config;
 	l->host = typed.host;

@@ -158,6 +158,7 @@ static const struct mk_arg webhook_args[] = { { "room", MK_ARG_JID, false, "the 
 	{ "name", MK_ARG_TEXT, false, "the webhook's name, under which its messages appear" }, { 0 } };
 static const struct mk_arg list_args[] = {
 	{ "room", MK_ARG_JID, false, "a room, or a domain for all its rooms" }, { 0 } };
+static const struct mk_arg_values list_values[] = { { "room", NULL, "domain list", "domain" }, { 0 } };
 
 static const struct mk_command create = { .size = sizeof create, .name = "webhook create",
 	.doc = "Creates a secret URL that posts to a room. It is shown once.", .args = webhook_args,
@@ -166,7 +167,7 @@ static const struct mk_command create = { .size = sizeof create, .name = "webhoo
 static const struct mk_command list = { .size = sizeof list, .name = "webhook list",
 	.doc = "Lists the webhooks of a room or a domain.", .args = list_args, .run = run_list,
 	.place = MK_CMD_HOME, .who = MK_CMD_FOR_DOMAIN, .rest = "GET /webhooks/{room}",
-	.result = "[room, name, created, maker]" };
+	.values = list_values, .result = "[room, name, created, maker]" };
 static const struct mk_command revoke = { .size = sizeof revoke, .name = "webhook revoke",
 	.doc = "Ends a webhook at once.", .args = webhook_args, .run = run_revoke, .place = MK_CMD_HOME,
 	.who = MK_CMD_FOR_DOMAIN, .rest = "DELETE /webhooks/{room}/{name}" };

@@ -3,7 +3,7 @@
  *
  * The shells' scripts only pass the words on: `meerkatctl complete WORD...` prints what the
  * last one may become. So completion knows the commands of the server that it asks, and the
- * values of the moment: domains, plugins, backends.
+ * values of the moment: domains, plugins, backends, accounts, rooms.
  */
 #include "ctl/client/tool.h"
 
@@ -13,8 +13,11 @@
 /* ---- candidates ---------------------------------------------------------------------- */
 
 struct offer {
-	const char *begun;             /* the word so far                       */
-	json_t *given;                 /* object: names of what was printed     */
+	const char *typed;             /* the word so far                       */
+	const char *begun;             /* the same, or its value behind "--NAME=" */
+	bool with_addresses;
+	json_t *given;                 /* object: its keys are the completions  */
+	bool is_partial;               /* there are more than these             */
 };
 
 /* Offers n bytes of word as a completion, after the first `before` bytes of the typed word. */
@@ -25,12 +28,8 @@ static void offer(struct offer *o, size_t before, const char *word, size_t n)
 
 	if (strlen(rest) > n || strncmp(rest, word, strlen(rest)) != 0)
 		return;
-	snprintf(text, sizeof text, "%.*s%.*s", (int)before, o->begun, (int)n, word);
-	if (json_object_get(o->given, text) != NULL)
-		return;
+	snprintf(text, sizeof text, "%.*s%.*s", (int)(rest - o->typed), o->typed, (int)n, word);
 	json_object_set_new(o->given, text, json_true());
-	put_escaped(stdout, text, ESCAPE_CELL);
-	putchar('\n');
 }
 
 static void offer_rows(struct offer *o, size_t before, const char *command, const char *key)
@@ -43,7 +42,62 @@ static void offer_rows(struct offer *o, size_t before, const char *command, cons
 	json_decref(answer);
 }
 
-static void offer_values(struct offer *o, const json_t *argument)
+#define DOMAINS_MAX 20                 /* whose addresses are searched          */
+#define PAGE 1000                      /* addresses of each of them             */
+
+/* A cursor just before the names that begin like the typed word, so that a large domain takes one page. */
+static json_t *cursor_before(const char *begun, const char *domain)
+{
+	int n = (int)strspn(begun, "abcdefghijklmnopqrstuvwxyz0123456789._-");
+
+	if (n == 0)
+		return NULL;
+	/* No name has the '/' that is before '0'. */
+	return json_sprintf("%.*s%c~@%s", n - 1, begun, begun[n - 1] == '0' ? '.' : begun[n - 1] - 1, domain);
+}
+
+static void offer_page(struct offer *o, const char *command, const char *key, const char *domain)
+{
+	json_t *answer = ask(command, json_pack("{s:s, s:i, s:o*}", "domain", domain, "limit", PAGE, "after",
+		cursor_before(o->begun, domain))), *rows = json_object_get(answer, "rows"), *row;
+	size_t i;
+
+	o->is_partial |= json_is_true(json_object_get(answer, "more")) &&
+		strncmp(field(answer, "next"), o->begun, strlen(o->begun)) <= 0;
+	/* Users choose these names, and bash would put them on root's command line without quotes. */
+	json_array_foreach(rows, i, row)
+		if (strpbrk(field(row, key), " !\"#$&'()*;<>?[\\]^`{|}~") == NULL)
+			offer(o, 0, field(row, key), strlen(field(row, key)));
+	json_decref(answer);
+}
+
+/* Rooms or accounts, by the argument's name. */
+static void offer_addresses(struct offer *o, const json_t *command, const char *name)
+{
+	const char *verb = strrchr(field(command, "name"), ' ');
+	bool is_room = strcmp(name, "room") == 0 || strcmp(name, "alternative") == 0 ||
+		strcmp(name, "after") == 0;
+	const char *rooms = strcmp(field(command, "plugin"), "muc-light") == 0
+		? "muc-light list" : "muc list";
+
+	/* These want an address that does not exist yet. */
+	if (verb != NULL && (strcmp(verb, " register") == 0 ||
+	    (is_room && strcmp(verb, " create") == 0 && strncmp(field(command, "name"), "muc", 3) == 0)))
+		return;
+	json_t *domains = ask("domain list", json_pack("{s:i}", "limit", DOMAINS_MAX)), *row;
+	size_t i;
+
+	if (!json_is_true(json_object_get(domains, "more")))
+		json_array_foreach(json_object_get(domains, "rows"), i, row) {
+			if (!is_room)
+				offer_page(o, "account list", "jid", field(row, "domain"));
+			if (is_room || strcmp(name, "address") == 0)
+				offer_page(o, rooms, "room", field(row, "domain"));
+		}
+	json_decref(domains);
+}
+
+static void offer_values(struct offer *o, const json_t *command, const json_t *argument)
 {
 	const json_t *values = json_object_get(argument, "values"), *v;
 	const char *at = strchr(o->begun, '@');
@@ -53,9 +107,11 @@ static void offer_values(struct offer *o, const json_t *argument)
 		offer(o, 0, json_string_value(v), json_string_length(v));
 	if (json_object_get(values, "command") != NULL)
 		offer_rows(o, 0, field(values, "command"), field(values, "key"));
+	if (is_type(argument, "jid") && o->with_addresses)
+		offer_addresses(o, command, field(argument, "name"));
 	if (is_type(argument, "domain"))
 		offer_rows(o, 0, "domain list", "domain");
-	else if (is_type(argument, "jid") && at != NULL)
+	else if (is_type(argument, "jid") && at != NULL && json_object_size(o->given) == 0)
 		offer_rows(o, (size_t)(at + 1 - o->begun), "domain list", "domain");
 }
 
@@ -80,11 +136,16 @@ static void offer_arguments(struct offer *o, const json_t *command, int argc, ch
 			json_object_set_new(have, field(a, "name"), json_true());
 		wanted = NULL;
 	}
+	const char *equals = strchr(o->begun, '=');
+
+	if (wanted == NULL && equals != NULL && strncmp(o->begun, "--", 2) == 0 &&
+	    (wanted = argument(command, o->begun + 2, (size_t)(equals - o->begun - 2))) != NULL)
+		o->begun = equals + 1;
 	if (wanted != NULL || strncmp(o->begun, "--", 2) != 0) {
 		if (wanted == NULL)
 			wanted = next_argument(command, have);
 		if (wanted != NULL)
-			offer_values(o, wanted);
+			offer_values(o, command, wanted);
 	} else {
 		json_array_foreach((json_t *)arguments(command), i, a)
 			if (json_object_get(have, field(a, "name")) == NULL)
@@ -105,13 +166,15 @@ static void offer_word(struct offer *o, const char *name, int n, char **words)
 	offer(o, 0, name, strcspn(name, " "));
 }
 
-void complete(const json_t *table, int argc, char **argv)
+void complete(const json_t *table, int argc, char **argv, bool with_addresses)
 {
 	static const char *const own[] = { "help", "check-config", "completion bash",
 		"completion zsh", "completion fish" };
-	struct offer o = { argc > 0 ? argv[argc - 1] : "", json_object() };
+	const char *typed = argc > 0 ? argv[argc - 1] : "";
+	struct offer o = { typed, typed, with_addresses, json_object(), false };
 	int before = argc > 0 ? argc - 1 : 0, used;
 	const json_t *c = find(table, before, argv, &used);
+	const char *text;
 	json_t *each;
 	size_t i;
 
@@ -127,12 +190,19 @@ void complete(const json_t *table, int argc, char **argv)
 		offer_word(&o, field(each, "name"), before, argv);
 	if (c != NULL)
 		offer_arguments(&o, c, before - used, argv + used);
+	/* From only some of the matches, a shell would insert a common beginning that the others lack. */
+	if (o.is_partial)
+		json_object_clear(o.given);
+	json_object_foreach(o.given, text, each) {
+		put_escaped(stdout, text, ESCAPE_CELL);
+		putchar('\n');
+	}
 	json_decref(o.given);
 }
 
 /* ---- the shells' scripts --------------------------------------------------------------- */
 
-/* Bash breaks words at '@', '=' and ':', and replaces only what is behind the last of them. */
+/* Bash breaks words at '@', '=' and ':', depending on its settings, and replaces only the last part: $2. */
 static const char bash[] =
 	"_meerkatctl() {\n"
 	"\tlocal words last IFS=$' \\t\\n'\n"
@@ -145,8 +215,8 @@ static const char bash[] =
 	"\tfi\n"
 	"\tlast=${words[${#words[@]} - 1]}\n"
 	"\tIFS=$'\\n'\n"
-	"\tCOMPREPLY=($(@SELF@ complete \"${words[@]:1}\" 2>/dev/null))\n"
-	"\tcase $last in *[@=:]*) COMPREPLY=(\"${COMPREPLY[@]#\"${last%\"${last##*[@=:]}\"}\"}\") ;; esac\n"
+	"\tCOMPREPLY=($(@SELF@ complete --addresses \"${words[@]:1}\" 2>/dev/null))\n"
+	"\tCOMPREPLY=(\"${COMPREPLY[@]#\"${last%\"${2-$last}\"}\"}\")\n"
 	"}\n"
 	"complete -o default -F _meerkatctl meerkatctl\n";
 
@@ -155,7 +225,7 @@ static const char zsh[] =
 	"# Commands such as account list, their arguments, and values.\n"
 	"_meerkatctl() {\n"
 	"\tlocal found\n"
-	"\tfound=\"$(@SELF@ complete \"${(@)words[2,CURRENT]}\" 2>/dev/null)\"\n"
+	"\tfound=\"$(@SELF@ complete --addresses \"${(@)words[2,CURRENT]}\" 2>/dev/null)\"\n"
 	"\t[ -n \"$found\" ] && compadd -- \"${(@f)found}\"\n"
 	"}\n"
 	"if [ \"${funcstack[1]}\" = _meerkatctl ]; then\n"
@@ -165,7 +235,7 @@ static const char zsh[] =
 	"fi\n";
 
 static const char fish[] =
-	"complete -c meerkatctl -f -a '(@SELF@ complete (commandline -opc)[2..-1] "
+	"complete -c meerkatctl -f -a '(@SELF@ complete --addresses (commandline -opc)[2..-1] "
 	"(commandline -ct) 2>/dev/null)' # commands such as account list, arguments, values\n";
 
 bool completion(const char *shell, const char *self)

@@ -49,13 +49,19 @@ static const struct argument {
 	{ 0 }
 };
 
+static const char *const kinds[] = { "family", "team", "company", "app", "basic", NULL };
+
 json_t *setup_command(void)
 {
-	json_t *args = json_array();
+	json_t *args = json_array(), *words = json_array();
 
+	for (const char *const *kind = kinds; *kind != NULL; kind++)
+		json_array_append_new(words, json_string(*kind));
 	for (const struct argument *a = table; a->name != NULL; a++)
-		json_array_append_new(args, json_pack("{s:s, s:s, s:b, s:b, s:s}", "name", a->name, "type",
-			a->type, "optional", 1, "named", a->use != POSITIONAL, "doc", a->doc));
+		json_array_append_new(args, json_pack("{s:s, s:s, s:b, s:b, s:s, s:o*}", "name", a->name,
+			"type", a->type, "optional", 1, "named", a->use != POSITIONAL, "doc", a->doc,
+			"values", strcmp(a->name, "kind") == 0 ? json_pack("{s:o}", "words", words)
+			: NULL));
 	return json_pack("{s:s, s:s, s:o}", "name", "setup", "doc",
 		"Makes a server ready for people to log in: settings and a certificate for a domain, "
 		"the service, an account or an invitation. Asks for what is left out.", "args", args);
@@ -248,7 +254,6 @@ bool setup_wants_backups(const struct setup *s)
 
 int setup_ask_kind(struct setup *s)
 {
-	static const char *const kinds[] = { "family", "team", "company", "app", "basic", NULL };
 	const char *kind = setup_arg(s, "kind"), *first = outline_at(s, "first", 0);
 	/* A run that has failed leaves its domain behind. */
 	bool is_new = !s->is_running && (first == NULL || outline_has(s, "host", first));

@@ -34,11 +34,20 @@ json_t *parse_args(const json_t *command, int argc, char **argv, const char **fr
 int run_meerkatd(const char *what, const char *argument, const char *config);
 /* The same; returns its output without the last line end, or NULL after a message. free() it. */
 char *read_meerkatd(const char *what, const char *argument, const char *config);
+/* The answer of the installed meerkatd to `commands`, which has those of all installed plugins. NULL if it
+ * can't be compared with the server's. */
+json_t *ask_installed_commands(void);
 /* The control socket that a configuration (NULL: the installed one) names, or NULL after a message. */
 char *socket_of(const char *file);
 
 /* The path of a program beside this one, or where it is installed. */
 bool beside(const char *name, char *path, size_t size);
+
+/* ---- help.c --------------------------------------------------------------------------- */
+
+void print_everyday_commands(void);
+/* Says that the table has no such command, and which one may be meant. The status to end with. */
+int no_command(const json_t *table, int argc, char **argv);
 
 /* ---- import.c ------------------------------------------------------------------------- */
 
@@ -154,8 +163,9 @@ const json_t *next_argument(const json_t *command, const json_t *have);
 
 /* ---- complete.c ------------------------------------------------------------------------ */
 
-/* Prints the completions of the last word of argv, one per line. */
-void complete(const json_t *table, int argc, char **argv);
+/* Prints the completions of the last word of argv, one per line. Only with_addresses are accounts and rooms
+ * among them. */
+void complete(const json_t *table, int argc, char **argv, bool with_addresses);
 /* Prints the script for a shell, which calls `meerkatctl complete` by the words of `self`.
  * false: no such shell. */
 bool completion(const char *shell, const char *self);
