@@ -73,21 +73,22 @@ noinst_PROGRAMS += test/bench/relay
 test_bench_relay_SOURCES = test/bench/relay.c
 test_bench_relay_CPPFLAGS = -D_GNU_SOURCE
 dist_man_MANS += man/meerkat-bench.1 man/meerkat-bench-scenario.5
-EXTRA_DIST += test/bench/abuse test/bench/overload test/bench/reconnect test/bench/growth test/bench/scale
-EXTRA_DIST += test/bench/year test/bench/one_node.py
-EXTRA_DIST += test/bench/phone_load.py test/bench/cpu_limit.py
-EXTRA_DIST += test/bench/memory_limit.py test/bench/memory_load.py
-EXTRA_DIST += test/bench/README.md test/bench/capacity test/bench/crowds.py test/bench/far test/bench/fanout test/bench/levels \
-	test/bench/faults test/bench/million test/bench/family.py test/bench/moving.py test/bench/last_sync.py \
-	test/bench/nodes test/bench/peers.py test/bench/room-traffic \
-	test/bench/push.py test/bench/tokens.py test/bench/web.py test/bench/chat_commands.py
-EXTRA_DIST += test/bench/RESULTS.md test/bench/scenario/README.md
-EXTRA_DIST += test/bench/region-costs test/bench/regions test/bench/callgrind.py
-EXTRA_DIST += test/bench/cluster-counts test/bench/cluster-load test/bench/install-peers
-EXTRA_DIST += test/bench/phone_cluster.py test/bench/phone_counts.py test/bench/phone_database.py
-EXTRA_DIST += test/bench/counts test/bench/counts.json test/bench/modern_phone.py test/bench/phone_figures.py
-EXTRA_DIST += test/bench/power-cuts test/bench/cut_ledger.py
-EXTRA_DIST += test/bench/phone_costs.py test/bench/phone_servers.py test/bench/soak test/bench/soak_faults.py
+EXTRA_DIST += test/bench/README.md test/bench/RESULTS.md test/bench/scenario/README.md
+# The benchmarks whose figures the manual cites, and their short runs.
+EXTRA_DIST += \
+	test/bench/capacity test/bench/chat_commands.py test/bench/cluster-counts test/bench/cluster-load \
+	test/bench/counts test/bench/counts.json test/bench/growth test/bench/install-peers \
+	test/bench/last_sync.py test/bench/levels test/bench/million test/bench/one_node.py test/bench/peers.py \
+	test/bench/room-traffic test/bench/scale test/bench/web.py test/bench/year \
+	test/bench/short_runs.py
+# The stress tests.
+EXTRA_DIST += test/bench/abuse test/bench/overload test/bench/power-cuts test/bench/reconnect test/bench/soak
+# The modules that those scripts import.
+EXTRA_DIST += \
+	test/bench/callgrind.py test/bench/cpu_limit.py test/bench/cut_ledger.py test/bench/memory_limit.py \
+	test/bench/memory_load.py test/bench/modern_phone.py test/bench/phone_cluster.py test/bench/phone_costs.py \
+	test/bench/phone_counts.py test/bench/phone_database.py test/bench/phone_figures.py \
+	test/bench/phone_load.py test/bench/phone_servers.py test/bench/soak_faults.py
 
 if HAVE_CMOCKA
 check_PROGRAMS += test/bench/bench_test

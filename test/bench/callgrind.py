@@ -4,12 +4,8 @@ import os
 import pathlib
 import re
 import subprocess
-from collections.abc import Callable, Sequence
 
-from mk import Client, Server
-from mk.client import is_message
-
-BURST = 50
+from mk import Server
 
 
 def enable(server: Server, from_start: bool = True) -> None:
@@ -66,24 +62,3 @@ def calls(profile: str, *functions: str) -> int:
 
 def dump(server: Server) -> tuple[int, int]:
     return totals(profile(server))
-
-
-def per_operation(servers: Sequence[Server], work: Callable[[int], None], count: int) -> float:
-    """work(n) does n operations. A tenth of the count comes first, to fill the caches."""
-    work(count // 10)
-    for server in servers:
-        dump(server)
-    work(count)
-    return sum(dump(server)[0] for server in servers) / count
-
-
-def per_message(servers: Sequence[Server], sender: Client, recipient: Client, count: int) -> float:
-    message = "<message to='%s' type='chat'><body>%s</body></message>" % (recipient.jid, "x" * 100)
-
-    def chat(n: int) -> None:
-        for sent in range(0, n, BURST):
-            burst = min(BURST, n - sent)
-            sender.send(message * burst)
-            for _ in range(burst):
-                recipient.until(is_message)
-    return per_operation(servers, chat, count)

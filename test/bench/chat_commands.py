@@ -1,10 +1,11 @@
 """What a send by the chat commands costs beside POST /api/messages, and whether senders delay meerkatctl.
 
-    MEERKAT_BUILD=build python3 test/bench/chat_commands.py
+    MEERKAT_BUILD=build python3 test/bench/chat_commands.py [--short]
 
 Prints a Markdown table; a figure that misses its level is bold, and the exit status is 1 then.
 """
 
+import argparse
 import itertools
 import statistics
 import sys
@@ -16,7 +17,7 @@ from typing import Any
 
 import web
 
-SENDERS, SENDS, ROUNDS = 200, 2000, 3
+SENDS = 2000
 TEXT = "x" * 100
 ids = itertools.count()
 
@@ -40,10 +41,10 @@ def cpu_of_a_send(s: Any, people: list[Any], way: str) -> float:
     return float(1e6 * (s.cpu_seconds() - before) / SENDS)
 
 
-def longest_command(s: Any, people: list[Any]) -> float:
+def longest_command(s: Any, people: list[Any], seconds: int) -> float:
     longest = 0.0
     with ThreadPoolExecutor(1) as pool:
-        sending = pool.submit(web.load, s.http, sends(people, "client_id"), SENDERS, web.SECONDS)
+        sending = pool.submit(web.load, s.http, sends(people, "client_id"), len(people), seconds)
         while not sending.done():
             begun = time.monotonic()
             s.ctl("domain", "list")
@@ -53,12 +54,16 @@ def longest_command(s: Any, people: list[Any]) -> float:
 
 
 def main() -> None:
+    p = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    p.add_argument("--short", action="store_true", help="a small run, whose figures are not judged")
+    is_short = p.parse_args().short
+    senders, times, seconds = (20, 1, 1) if is_short else (200, 3, 5)
     # For one window after a start, each client_id is also looked up in the archive.
     plugins = {"client-api": {}, "inbox": {}, "chat": {"rate": 0, "repeat_window": "1s"}}
     with closing(web.server(**plugins)) as s:
-        people, ways = [s.account() for _ in range(SENDERS)], ("client-api", "chat", "client_id")
+        people, ways = [s.account() for _ in range(senders)], ("client-api", "chat", "client_id")
         cpu_of_a_send(s, people, "chat")
-        rounds = [{way: cpu_of_a_send(s, people, way) for way in ways} for _ in range(ROUNDS)]
+        rounds = [{way: cpu_of_a_send(s, people, way) for way in ways} for _ in range(times)]
         cpu = {way: statistics.median(r[way] for r in rounds) for way in ways}
         s.config["host_types"]["people"]["plugins"]["chat"]["repeat_window"] = "10m"
         s.write_config()
@@ -66,13 +71,14 @@ def main() -> None:
         searched = cpu_of_a_send(s, people, "client_id")
         rows = [("CPU of a send, as a multiple of POST /api/messages", 1.5, cpu["chat"] / cpu["client-api"]),
                 ("the same with a client_id", 1.5, cpu["client_id"] / cpu["client-api"]),
-                ("longest command beside %d senders, in seconds" % SENDERS, 1, longest_command(s, people))]
+                ("longest command beside %d senders, in seconds" % senders, 1,
+                 longest_command(s, people, seconds))]
     print("microseconds of CPU: %s; with a search in the archive %.0f" % (
         ", ".join("%s %.0f" % pair for pair in cpu.items()), searched), file=sys.stderr)
     print("| measure | level | seen |\n|---|---|---|")
     for what, level, seen in rows:
         print("| %s | ≤ %g | %s |" % (what, level, ("%.2f" if seen <= level else "**%.2f**") % seen))
-    sys.exit(any(seen > level for _, level, seen in rows))
+    sys.exit(not is_short and any(seen > level for _, level, seen in rows))
 
 
 if __name__ == "__main__":

@@ -92,11 +92,14 @@ def main() -> bool:
     p.add_argument("--accounts", type=int, default=10_000)
     p.add_argument("--messages", type=int, nargs=2, default=[10, 100], help="of each account, in each run")
     p.add_argument("--complete", action="store_true", help="also run a complete comparison")
+    p.add_argument("--short", action="store_true", help="a small run, whose figures are not judged")
+    if p.parse_args().short:
+        p.set_defaults(accounts=NEW, messages=[1, 10])
     o = p.parse_args()
     ratios = [large / small for small, large in zip(*(measure(o, n) for n in o.messages))]
     print("the larger archive costs %.2f times as much in the sync, and %.2f in the quick check "
           "(level: %.1f)" % (*ratios, LEVEL))
-    return max(ratios) <= LEVEL
+    return o.short or max(ratios) <= LEVEL
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""`peers.py --phones`: runs the phone scenario on the servers in turns, and collects what it costs."""
+"""`peers.py`: runs the phone scenario on the servers in turns, and collects what it costs."""
 
 import contextlib
 import itertools

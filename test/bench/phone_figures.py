@@ -1,4 +1,4 @@
-"""Turns the rounds of `peers.py --phones` into a table and a plot, and writes them into the manual."""
+"""Turns the rounds of `peers.py` into a table and a plot, and writes them into the manual."""
 
 import html
 import pathlib

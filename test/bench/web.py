@@ -1,15 +1,11 @@
-"""What requests over HTTP cost, and open event streams; the console's first page.
+"""Measures the memory of an open event stream (GET /api/sse). The exit status is 1 if it is above 3 KB.
 
-    MEERKAT_BUILD=build python3 test/bench/web.py [sessions] [messages] [domains] [streams] [console]
+    MEERKAT_BUILD=build python3 test/bench/web.py [--short]
 
-Starts a server with one worker on one core, the client has the other one. Right after each figure a bare
-relay (relay.c) tells how fast the machine is, as test/bench/levels does it: a level counts as reached at that
-part of it. Prints a Markdown table; a figure that misses its level is bold, and the exit status is 1 then.
+chat_commands.py shares the server, which has one worker on one core, and the client on the other core.
 """
 
 import argparse
-import importlib.machinery
-import importlib.util
 import json
 import os
 import re
@@ -17,8 +13,6 @@ import resource
 import select
 import socket
 import sys
-import tempfile
-import threading
 import time
 from contextlib import closing
 
@@ -26,24 +20,13 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(HERE, "..", "lib"))
 
 import mk  # noqa: E402
-from mk import browser  # noqa: E402
 from mk.api import basic  # noqa: E402
 
 mk.plugins.basic_only()
 
 CORES = sorted(os.sched_getaffinity(0))[:2]
 ROOT = ("root", "geheim")
-SECONDS, PEOPLE, DOMAINS, STREAMS = 5, 50, 100_000, 10_000
-
-
-def levels():
-    """The script beside this one, for its relay."""
-    loader = importlib.machinery.SourceFileLoader("levels", os.path.join(HERE, "levels"))
-    module = importlib.util.module_from_spec(importlib.util.spec_from_loader("levels", loader))
-    loader.exec_module(module)
-    module.options = argparse.Namespace(build=os.path.abspath(mk.server.BUILD), cores=CORES,
-                                        dir=tempfile.mkdtemp(prefix="mk-web-"))
-    return module
+STREAMS, TARGET_KB = 10_000, 3
 
 
 def server(**plugins):
@@ -53,14 +36,10 @@ def server(**plugins):
         "host_types": {"people": {"plugins": {"http-api": {"accounts": True}, "mam": {}, **plugins}}}})
     s.http = s.add_http(admin_user=ROOT[0], admin_password=ROOT[1], idle_timeout="1h")
     s.start()
-    use(s, CORES[:1])
+    for thread in os.listdir("/proc/%d/task" % s.pid):
+        os.sched_setaffinity(int(thread), CORES[:1])
     os.sched_setaffinity(0, CORES[-1:])
     return s
-
-
-def use(s, cores):
-    for thread in os.listdir("/proc/%d/task" % s.pid):
-        os.sched_setaffinity(int(thread), cores)
 
 
 # ---- many requests ------------------------------------------------------------------------------
@@ -119,87 +98,10 @@ def load(port, requests, connections, seconds=None):
     return n
 
 
-def per_cpu_second(s, requests, connections=32):
-    load(s.http, requests, connections, 1)
-    cpu = s.cpu_seconds()
-    n = load(s.http, requests, connections, SECONDS)
-    return n / (s.cpu_seconds() - cpu)
-
-
-def repeat(one):
-    while True:
-        yield one
-
-
-def sessions():
-    """GET /api/v1/sessions, of 50."""
-    with closing(server()) as s:
-        people = [mk.Client(s, s.account()).login(presence="") for _ in range(PEOPLE)]
-        rate = per_cpu_second(s, repeat(request("GET", "/api/v1/sessions?limit=50", ROOT)))
-        for c in people:
-            c.kill()
-    return "REST: session list of 50, requests", 20_000, rate, "{:,.0f}".format
-
-
-def messages():
-    """POST /api/messages, to somebody who is away; answered when it is durable."""
-    with closing(server(**{"client-api": {}})) as s:
-        people = [s.account() for _ in range(32)]
-        each = [request("POST", "/api/messages", (a.jid, a.password), {"to": b.jid, "body": "x" * 100})
-                for a, b in zip(people, people[1:] + people[:1])]
-        rate = per_cpu_second(s, (each[n % 32] for n in iter(int, 1) for n in range(32)), 64)
-    return "messages sent by REST, durable", 20_000, rate, "{:,.0f}".format
-
-
-# ---- domains ------------------------------------------------------------------------------------
-
-class Logins:
-    """Somebody logs in again and again; `with`."""
-
-    def __init__(self, s, a):
-        self.took, self.ends = [], threading.Event()
-        self.thread = threading.Thread(target=self.run, args=(s, a))
-
-    def run(self, s, a):
-        while not self.ends.wait(0.05):
-            begun = time.monotonic()
-            mk.Client(s, a).login().kill()
-            self.took.append(1000 * (time.monotonic() - begun))
-
-    def __enter__(self):
-        self.thread.start()
-        return self
-
-    def __exit__(self, *exc):
-        self.ends.set()
-        self.thread.join()
-
-    def __str__(self):
-        all_ = sorted(self.took)
-        return "half of %d logins within %.0f ms, 99 %% within %.0f ms" % (
-            len(all_), all_[len(all_) // 2], all_[len(all_) * 99 // 100])
-
-
-def domains():
-    """PUT /api/domains/{domain} for each, on 64 connections. The server has both cores."""
-    with closing(server()) as s:
-        use(s, CORES)
-        a = s.account()
-        with Logins(s, a) as before:
-            time.sleep(SECONDS)
-        with Logins(s, a) as meanwhile:
-            begun = time.monotonic()
-            load(s.http, (request("PUT", "/api/domains/d%06d.example.org" % n, ROOT, {"host_type": "people"})
-                          for n in range(DOMAINS)), 64)
-            took = time.monotonic() - begun
-    print("before: %s\nmeanwhile: %s" % (before, meanwhile), file=sys.stderr)
-    return "100,000 domains made by the API", -60, took, "{:.1f} s".format
-
-
 # ---- event streams ------------------------------------------------------------------------------
 
-def streams():
-    """GET /api/sse, by 100 accounts."""
+def kb_of_a_stream(streams: int) -> float:
+    """The streams belong to 100 accounts."""
     with closing(server(**{"client-api": {"max_streams": 100000}})) as s:
         people = [s.account() for _ in range(100)]
         asks = [request("GET", "/api/sse", (a.jid, a.password)) for a in people]
@@ -218,11 +120,11 @@ def streams():
             return new
         held = begin(200)
         before = own_bytes(s)
-        held += begin(STREAMS)
-        f = (own_bytes(s) - before) / STREAMS / 1024
+        held += begin(streams)
+        f = (own_bytes(s) - before) / streams / 1024
         for c in held:
             c.close()
-    return "10,000 open event streams, each", -3, f, "{:.2f} KB".format
+    return f
 
 
 def own_bytes(s):
@@ -230,38 +132,16 @@ def own_bytes(s):
         return 1024 * int(re.search(r"^Pss_Anon: +(\d+)", f.read(), re.M).group(1))
 
 
-# ---- the console --------------------------------------------------------------------------------
-
-def console():
-    """Until the page asks for a name: bytes, and seconds in a Chromium that has not seen it."""
-    with closing(server(console={})) as s, browser.Browser() as b:
-        b.open("http://%s:%d/console/" % (mk.server.DOMAIN, s.http))
-        b.until("document.querySelector('[name=password]')")
-        kb, took = b.run("""const all = [...performance.getEntriesByType('navigation'),
-                ...performance.getEntriesByType('resource')];
-            return [all.reduce((n, e) => n + e.transferSize, 0) / 1024,
-                Math.max(...all.map((e) => e.responseEnd)) / 1000]""")
-    print("console: %.0f KB" % kb, file=sys.stderr)
-    assert kb <= 100
-    return "console: first page, of %.0f KB" % kb, -0.5, took, "{:.2f} s".format
-
-
-def main():
-    wanted = sys.argv[1:] or ["sessions", "messages", "domains", "streams", "console"]
-    most = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
-    resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
-    all_, missed = levels(), False
-    print("| measure | level | seen | machine |\n|---|---|---|---|")
-    for name in wanted:
-        what, level, f, text = globals()[name]()
-        speed = all_.speed() if name != "streams" else 1
-        is_there = f * speed <= -level if level < 0 else f >= level * speed
-        missed |= not is_there
-        print("| %s | %s %s | %s | %.0f %% |" % (
-            what, "≤" if level < 0 else "≥", text(abs(level)), text(f) if is_there else "**%s**" % text(f),
-            100 * speed), flush=True)
-    sys.exit(missed)
+def main() -> bool:
+    p = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    p.add_argument("--short", action="store_true", help="a small run, whose figure is not judged")
+    is_short = p.parse_args().short
+    resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
+    streams = 200 if is_short else STREAMS
+    kb = kb_of_a_stream(streams)
+    print(f"{streams:,} open event streams: {kb:.2f} KB each")
+    return is_short or kb <= TARGET_KB
 
 
 if __name__ == "__main__":
-    main()
+    sys.exit(not main())

@@ -150,7 +150,7 @@ def test_a_handshake_behind_starttls_runs_on_the_threads_too(network):
 
 def test_domains_are_forgotten_when_nobody_uses_them(network, connect):
     """The list has each domain that the plugin keeps anything for. A few lines stay of the last thousand, for
-    `why`. `test/bench/far memory` tells the bytes, of ten thousand."""
+    `why`."""
     s, montague = network.server("a.test"), network.play("d0.b.test")
     network.know(s, "*.b.test", montague.place)
     s.config["server"]["workers"] = 1
