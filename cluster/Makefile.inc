@@ -133,3 +133,38 @@ cluster_wire_control_fuzz_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_LDFLAGS)
 cluster_wire_control_fuzz_LDADD = libcluster.a libcore.a $(CORE_LIBS)
 endif
 libcluster_a_SOURCES += cluster/node/crash.c cluster/node/crash.h
+
+EXTRA_DIST += cluster/wire/delta_fuzz.seeds
+fuzz_programs += cluster/wire/delta_fuzz
+cluster_wire_delta_fuzz_SOURCES = cluster/wire/delta_fuzz.c
+cluster_wire_delta_fuzz_CPPFLAGS = $(TEST_CPPFLAGS)
+cluster_wire_delta_fuzz_CFLAGS = $(CORE_CFLAGS)
+cluster_wire_delta_fuzz_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_LDFLAGS)
+cluster_wire_delta_fuzz_LDADD = libcluster.a libcore.a $(CORE_LIBS)
+
+EXTRA_DIST += cluster/adapter/spool_fuzz.seeds
+fuzz_programs += cluster/adapter/spool_fuzz
+cluster_adapter_spool_fuzz_SOURCES = cluster/adapter/spool_fuzz.c
+cluster_adapter_spool_fuzz_CPPFLAGS = $(TEST_CPPFLAGS)
+cluster_adapter_spool_fuzz_CFLAGS = $(CORE_CFLAGS)
+cluster_adapter_spool_fuzz_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_LDFLAGS)
+cluster_adapter_spool_fuzz_LDADD = libcluster.a libcore.a $(CORE_LIBS)
+
+EXTRA_DIST += cluster/adapter/stanza_frames_fuzz.seeds
+fuzz_programs += cluster/adapter/stanza_frames_fuzz
+cluster_adapter_stanza_frames_fuzz_SOURCES = cluster/adapter/stanza_frames_fuzz.c
+cluster_adapter_stanza_frames_fuzz_CPPFLAGS = $(TEST_CPPFLAGS)
+cluster_adapter_stanza_frames_fuzz_CFLAGS = $(CORE_CFLAGS)
+cluster_adapter_stanza_frames_fuzz_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_LDFLAGS) -Wl,--wrap=mk_input_parser \
+	-Wl,--wrap=mk_channel_journal -Wl,--wrap=mk_channel_await -Wl,--wrap=mk_route_arrived
+cluster_adapter_stanza_frames_fuzz_LDADD = libcluster.a libcore.a $(CORE_LIBS)
+
+EXTRA_DIST += cluster/replica/protocol_fuzz.seeds
+fuzz_programs += cluster/replica/protocol_fuzz
+cluster_replica_protocol_fuzz_SOURCES = cluster/replica/protocol_fuzz.c
+cluster_replica_protocol_fuzz_CPPFLAGS = $(TEST_CPPFLAGS)
+cluster_replica_protocol_fuzz_CFLAGS = $(CORE_CFLAGS)
+cluster_replica_protocol_fuzz_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_LDFLAGS) -Wl,--wrap=mk_channel_confirm \
+	-Wl,--wrap=mk_replica_sets -Wl,--wrap=mk_home_of -Wl,--wrap=mk_backup_see_generation \
+	-Wl,--wrap=mk_backup_apply
+cluster_replica_protocol_fuzz_LDADD = libcluster.a libcore.a $(CORE_LIBS)

@@ -31,8 +31,9 @@
 #include <meerkat/workaround.h>
 #include <meerkat/update.h>
 
+#include "token.h"
+
 #define NS_TOKEN     "erlang-solutions.com:xmpp:token-auth:0"
-#define MAC_SIZE     96                /* hexadecimal digits of HMAC-SHA-384    */
 /* Times in tokens are seconds since the year 0. */
 #define YEAR_1970    INT64_C(62167219200)
 #define IMPORTED_MAX INT32_MAX         /* of numbers                            */
@@ -96,9 +97,6 @@ static const struct mk_table numbers = { .size = sizeof numbers, .version = 2, .
 	.columns = columns, .flags = MK_TABLE_OWNED,
 	.needs = MK_NEEDS(MK_NEED_CONDITIONS) };
 static const struct mk_table *const tables[] = { &numbers, NULL };
-
-enum kind { ACCESS, REFRESH, PROVISION };
-static const char *const kind_names[] = { "access", "refresh", "provision" };
 
 /* ---- numbers ------------------------------------------------------------------------------ */
 
@@ -170,12 +168,6 @@ static int import(struct mk_inst *i, struct mk_store *st, const struct mk_jid *u
 
 /* ---- tokens --------------------------------------------------------------------------------- */
 
-struct token {
-	enum kind kind;
-	struct mk_str jid, expiry, rest;       /* rest: behind the expiry       */
-	struct mk_str body, mac;
-};
-
 static void mac_make(const void *key, size_t key_n, struct mk_str body, char out[MAC_SIZE + 1])
 {
 	uint8_t mac[48];
@@ -231,46 +223,6 @@ static struct mk_str token_make(struct mk_inst *i, struct mk_arena *a, enum kind
 	memcpy(p + n, macs[0], MAC_SIZE + 1);
 	mk_metric_add(i, M_ISSUED, 1);
 	return (struct mk_str){ p, n + MAC_SIZE };
-}
-
-static bool field_next(struct mk_str *left, struct mk_str *out)
-{
-	const char *nul = left->n != 0 ? memchr(left->p, '\0', left->n) : NULL;
-	size_t n = nul != NULL ? (size_t)(nul - left->p) : left->n;
-
-	*out = (struct mk_str){ left->p, n };
-	*left = nul != NULL ? (struct mk_str){ nul + 1, left->n - n - 1 } : MK_STR_NONE;
-	return n != 0;
-}
-
-/* Parses a token, without checking its signature. */
-static bool token_read(struct mk_str data, struct token *t)
-{
-	struct mk_str left, kind;
-
-	if (data.n < MAC_SIZE + 2 || data.p[data.n - MAC_SIZE - 1] != '\0')
-		return false;
-	t->mac = (struct mk_str){ data.p + data.n - MAC_SIZE, MAC_SIZE };
-	t->body = left = (struct mk_str){ data.p, data.n - MAC_SIZE - 1 };
-	if (!field_next(&left, &kind) || !field_next(&left, &t->jid) || !field_next(&left, &t->expiry))
-		return false;
-	t->rest = left;
-	for (t->kind = ACCESS; t->kind <= PROVISION; t->kind++)
-		if (mk_str_eqz(kind, kind_names[t->kind]))
-			return true;
-	return false;
-}
-
-static int64_t credential_of(const struct token *t)
-{
-	struct mk_str left = t->rest, field;
-	int64_t id;
-
-	if (t->kind == REFRESH)
-		field_next(&left, &field);
-	if (t->kind == PROVISION || !field_next(&left, &field))
-		return 0;
-	return mk_parse_int(field, 1, INT64_MAX, &id) == 0 ? id : 0;
 }
 
 static bool is_over(const struct token *t)

@@ -101,3 +101,11 @@ libcore_a_SOURCES += core/base/suspect.c core/base/suspect.h
 libcore_a_SOURCES += core/base/registration.c core/base/registration.h
 libcore_a_SOURCES += core/base/retention.c core/base/retention.h
 pkginclude_HEADERS += core/include/meerkat/retention.h
+
+EXTRA_DIST += core/base/url_fuzz.seeds
+fuzz_programs += core/base/url_fuzz
+core_base_url_fuzz_SOURCES = core/base/url_fuzz.c
+core_base_url_fuzz_CPPFLAGS = $(TEST_CPPFLAGS)
+core_base_url_fuzz_CFLAGS = $(CORE_CFLAGS)
+core_base_url_fuzz_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_LDFLAGS)
+core_base_url_fuzz_LDADD = libcore.a $(CORE_LIBS)

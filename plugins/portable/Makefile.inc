@@ -28,3 +28,11 @@ plugins_portable_part_test_CPPFLAGS = $(TEST_CPPFLAGS)
 plugins_portable_part_test_CFLAGS = $(TEST_CFLAGS)
 plugins_portable_part_test_LDADD = $(TEST_LIBS)
 endif
+
+EXTRA_DIST += plugins/portable/csv_reader_fuzz.seeds
+fuzz_programs += plugins/portable/csv_reader_fuzz
+plugins_portable_csv_reader_fuzz_SOURCES = plugins/portable/csv_reader.c plugins/portable/csv_reader_fuzz.c
+plugins_portable_csv_reader_fuzz_CPPFLAGS = $(TEST_CPPFLAGS)
+plugins_portable_csv_reader_fuzz_CFLAGS = $(CORE_CFLAGS)
+plugins_portable_csv_reader_fuzz_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_LDFLAGS)
+plugins_portable_csv_reader_fuzz_LDADD = libcore.a $(CORE_LIBS)

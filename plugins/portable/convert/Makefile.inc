@@ -49,13 +49,50 @@ plugins_portable_convert_compressed_fuzz_LDADD = libcore.a $(CORE_LIBS)
 endif
 
 fuzz_programs += plugins/portable/convert/lua_fuzz
-plugins_portable_convert_lua_fuzz_SOURCES = $(portable_handle) plugins/portable/convert/lua.c \
-	plugins/portable/convert/lua_fuzz.c plugins/portable/convert/lua_value.c \
-	plugins/portable/convert/out.c plugins/portable/convert/order.c plugins/portable/convert/uploads.c \
-	plugins/portable/convert/groups.c plugins/portable/convert/marks.c plugins/portable/convert/progress.c
+plugins_portable_convert_lua_fuzz_SOURCES = $(convert_output) plugins/portable/convert/lua.c \
+	plugins/portable/convert/lua_fuzz.c plugins/portable/convert/lua_value.c
 plugins_portable_convert_lua_fuzz_CPPFLAGS = $(CORE_CPPFLAGS) -I$(srcdir)
 plugins_portable_convert_lua_fuzz_CFLAGS = $(CORE_CFLAGS)
 plugins_portable_convert_lua_fuzz_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_LDFLAGS)
 plugins_portable_convert_lua_fuzz_LDADD = libcore.a $(CORE_LIBS)
 EXTRA_DIST += plugins/portable/convert/lua_fuzz.c plugins/portable/convert/lua_fuzz.seeds
 meerkat_convert_SOURCES += plugins/portable/convert/app_state.c
+
+# What out.c needs.
+convert_output = $(portable_handle) plugins/portable/convert/out.c plugins/portable/convert/order.c \
+	plugins/portable/convert/uploads.c plugins/portable/convert/groups.c plugins/portable/convert/marks.c \
+	plugins/portable/convert/progress.c
+
+EXTRA_DIST += plugins/portable/convert/term_fuzz.seeds
+fuzz_programs += plugins/portable/convert/term_fuzz
+plugins_portable_convert_term_fuzz_SOURCES = $(convert_output) plugins/portable/convert/term.c \
+	plugins/portable/convert/term_fuzz.c
+plugins_portable_convert_term_fuzz_CPPFLAGS = $(CORE_CPPFLAGS) -I$(srcdir)
+plugins_portable_convert_term_fuzz_CFLAGS = $(CORE_CFLAGS) $(ZLIB_CFLAGS)
+plugins_portable_convert_term_fuzz_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_LDFLAGS)
+plugins_portable_convert_term_fuzz_LDADD = libcore.a $(CORE_LIBS) $(ZLIB_LIBS)
+
+EXTRA_DIST += plugins/portable/convert/hsqldb_fuzz.seeds
+fuzz_programs += plugins/portable/convert/hsqldb_fuzz
+plugins_portable_convert_hsqldb_fuzz_SOURCES = plugins/portable/convert/hsqldb.c \
+	plugins/portable/convert/hsqldb_fuzz.c
+plugins_portable_convert_hsqldb_fuzz_CPPFLAGS = $(CORE_CPPFLAGS) -I$(srcdir)
+plugins_portable_convert_hsqldb_fuzz_CFLAGS = $(CORE_CFLAGS) $(SQLITE_CFLAGS)
+plugins_portable_convert_hsqldb_fuzz_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_LDFLAGS)
+plugins_portable_convert_hsqldb_fuzz_LDADD = libcore.a $(CORE_LIBS)
+
+EXTRA_DIST += plugins/portable/convert/dump_fuzz.seeds
+fuzz_programs += plugins/portable/convert/dump_fuzz
+plugins_portable_convert_dump_fuzz_SOURCES = $(convert_output) \
+	plugins/portable/convert/app_state.c plugins/portable/convert/archives.c plugins/portable/convert/compressed.c \
+	plugins/portable/convert/dump.c plugins/portable/convert/group_sources.c plugins/portable/convert/holders.c \
+	plugins/portable/convert/input.c plugins/portable/convert/nodes.c plugins/portable/convert/records.c \
+	plugins/portable/convert/room.c plugins/portable/convert/rows.c plugins/portable/convert/service.c \
+	plugins/portable/convert/sorted.c plugins/portable/convert/tables.c plugins/portable/convert/term.c \
+	plugins/portable/convert/dump_fuzz.c
+plugins_portable_convert_dump_fuzz_CPPFLAGS = $(CORE_CPPFLAGS) -I$(srcdir)
+plugins_portable_convert_dump_fuzz_CFLAGS = $(CORE_CFLAGS) $(ZLIB_CFLAGS) -ffunction-sections
+# The unused functions of these files need the readers of other sources.
+plugins_portable_convert_dump_fuzz_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_LDFLAGS) -Wl,--gc-sections,-z,start-stop-gc \
+	-Wl,--wrap=sorted_begin,--wrap=sorted_put,--wrap=sorted_convert,--wrap=out_source
+plugins_portable_convert_dump_fuzz_LDADD = libcore.a $(CORE_LIBS) $(ZLIB_LIBS)

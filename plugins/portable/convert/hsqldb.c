@@ -183,18 +183,23 @@ static void read_statement(struct reader *r, bool is_log)
 	}
 }
 
+void hsqldb_read_line(struct mk_arena *a, const char *path, unsigned long number, const char *line,
+	bool is_log)
+{
+	read_statement(&(struct reader){ .path = path, .at = line, .line = number, .arena = a }, is_log);
+}
+
 static void read_file(FILE *f, const char *path, bool is_log)
 {
-	struct reader r = { .path = path };
+	unsigned long number = 0;
 	char *line = NULL;
 	size_t size = 0;
 
 	for (ssize_t n; (n = getline(&line, &size, f)) > 0 && (!is_log || line[n - 1] == '\n');) {
-		r.line++;
-		r.at = line;
-		r.arena = mk_arena_new();
-		read_statement(&r, is_log);
-		mk_arena_free(&r.arena);
+		struct mk_arena *a = mk_arena_new();
+
+		hsqldb_read_line(a, path, ++number, line, is_log);
+		mk_arena_free(&a);
 	}
 	free(line);
 	if (ferror(f))

@@ -24,6 +24,9 @@ sql_query_fn sqlite_query;
 /* hsqldb.c: adds the tables of the database whose file NAME.script this is. All columns are texts, and NULL
  * becomes "". */
 void hsqldb_load(const char *script);
+/* One line of that file, or of its log. path and number are for errors. */
+void hsqldb_read_line(struct mk_arena *a, const char *path, unsigned long number, const char *line,
+	bool is_log);
 
 /* openfire_db.c: the tables that it reads, up to a NULL. It expects them in the form of hsqldb_load. */
 extern const char *const openfire_tables[];

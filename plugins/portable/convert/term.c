@@ -6,7 +6,6 @@
 #include "convert.h"
 
 #include <ctype.h>
-#include <stdlib.h>
 #include <zlib.h>
 #include <meerkat/json.h>
 
@@ -59,6 +58,29 @@ static bool take(struct reader *r, const char *word)
 	return true;
 }
 
+/* The text may be a mapped file, which has no NUL for strtol to stop at. Returns 0 if there is no digit. */
+static uint64_t read_digits(struct reader *r, unsigned base)
+{
+	uint64_t n = 0;
+
+	for (; r->p < r->end && isxdigit((unsigned char)*r->p); r->p++) {
+		unsigned digit = (unsigned)(*r->p <= '9' ? *r->p - '0' : (*r->p | 0x20) - 'a' + 10);
+
+		if (digit >= base)
+			break;
+		n = n <= ((uint64_t)INT64_MAX - digit) / base ? n * base + digit : INT64_MAX;
+	}
+	return n;
+}
+
+static bool take_one_of(struct reader *r, const char *bytes)
+{
+	if (r->p == r->end || *r->p == '\0' || strchr(bytes, *r->p) == NULL)
+		return false;
+	r->p++;
+	return true;
+}
+
 static void add_utf8(struct mk_buf *b, unsigned long c)
 {
 	if (c < 0x80) {
@@ -82,12 +104,12 @@ static void add_utf8(struct mk_buf *b, unsigned long c)
 static void add_escaped(struct reader *r, struct mk_buf *b)
 {
 	static const char letters[] = "bdefnrstv", codes[] = "\b\177\033\f\n\r \t\v";
-	char c = *r->p++, *after;
+	char c = *r->p++;
 	const char *l = c != '\0' ? strchr(letters, c) : NULL;
 
-	if (c == 'x' && r->end - r->p > 2 && *r->p == '{') {
-		add_utf8(b, strtoul(r->p + 1, &after, 16));
-		r->p = after < r->end && *after == '}' ? after + 1 : after;
+	if (c == 'x' && take_one_of(r, "{")) {
+		add_utf8(b, read_digits(r, 16));
+		take_one_of(r, "}");
 	} else if (c >= '0' && c <= '7') {
 		unsigned code = (unsigned)(c - '0');
 		for (int k = 0; k < 2 && r->p < r->end && *r->p >= '0' && *r->p <= '7'; k++)
@@ -118,14 +140,12 @@ static bool read_quoted(struct reader *r, char quote, struct mk_buf *b)
 static bool read_binary(struct reader *r, struct mk_buf *b)
 {
 	while (!take(r, ">>")) {
-		char *after;
 		if (take(r, "\"")) {
 			if (!read_quoted(r, '"', b))
 				return false;
 			take(r, "/utf8");
 		} else if (r->p < r->end && isdigit((unsigned char)*r->p)) {
-			mk_buf_addc(b, (char)strtoul(r->p, &after, 10));
-			r->p = after;
+			mk_buf_addc(b, (char)read_digits(r, 10));
 		} else if (!take(r, ",")) {
 			return false;
 		}
@@ -164,14 +184,20 @@ static struct term *read_many(struct reader *r, enum term_type type, const char 
 static struct term *read_number(struct reader *r)
 {
 	struct term *t = term_new(r->arena, TERM_NUMBER);
-	char *after;
+	const bool is_negative = take_one_of(r, "-");
+	const char *digits = r->p;
 
-	t->number = strtoll(r->p, &after, 10);
-	if (after == r->p)
+	t->number = (int64_t)read_digits(r, 10) * (is_negative ? -1 : 1);
+	if (r->p == digits)
 		return NULL;
-	if (*after == '.' && isdigit((unsigned char)after[1]))
-		strtod(r->p, &after);
-	r->p = after;
+	if (r->end - r->p > 1 && *r->p == '.' && isdigit((unsigned char)r->p[1])) {
+		r->p++;
+		read_digits(r, 10);
+		if (take_one_of(r, "eE")) {
+			take_one_of(r, "+-");
+			read_digits(r, 10);
+		}
+	}
 	return t;
 }
 
@@ -314,7 +340,7 @@ static struct term *decode_number(struct reader *r, int tag)
 		for (uint64_t k = 0; k < n; k++)
 			t->number |= k < 8 ? (int64_t)((uint64_t)(unsigned char)r->p[k] << 8 * k) : 0;
 		r->p += n;
-		t->number = is_negative ? -t->number : t->number;
+		t->number = is_negative ? (int64_t)-(uint64_t)t->number : t->number;
 	}
 	return t;
 }

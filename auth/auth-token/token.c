@@ -1,0 +1,47 @@
+/*
+ * auth-token/token.c - see token.h
+ */
+#include "token.h"
+
+#include <string.h>
+
+const char *const kind_names[] = { "access", "refresh", "provision" };
+
+static bool field_next(struct mk_str *left, struct mk_str *out)
+{
+	const char *nul = left->n != 0 ? memchr(left->p, '\0', left->n) : NULL;
+	size_t n = nul != NULL ? (size_t)(nul - left->p) : left->n;
+
+	*out = (struct mk_str){ left->p, n };
+	*left = nul != NULL ? (struct mk_str){ nul + 1, left->n - n - 1 } : MK_STR_NONE;
+	return n != 0;
+}
+
+bool token_read(struct mk_str data, struct token *t)
+{
+	struct mk_str left, kind;
+
+	if (data.n < MAC_SIZE + 2 || data.p[data.n - MAC_SIZE - 1] != '\0')
+		return false;
+	t->mac = (struct mk_str){ data.p + data.n - MAC_SIZE, MAC_SIZE };
+	t->body = left = (struct mk_str){ data.p, data.n - MAC_SIZE - 1 };
+	if (!field_next(&left, &kind) || !field_next(&left, &t->jid) || !field_next(&left, &t->expiry))
+		return false;
+	t->rest = left;
+	for (t->kind = ACCESS; t->kind <= PROVISION; t->kind++)
+		if (mk_str_eqz(kind, kind_names[t->kind]))
+			return true;
+	return false;
+}
+
+int64_t credential_of(const struct token *t)
+{
+	struct mk_str left = t->rest, field;
+	int64_t id;
+
+	if (t->kind == REFRESH)
+		field_next(&left, &field);
+	if (t->kind == PROVISION || !field_next(&left, &field))
+		return 0;
+	return mk_parse_int(field, 1, INT64_MAX, &id) == 0 ? id : 0;
+}
