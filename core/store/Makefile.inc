@@ -46,6 +46,7 @@ check_PROGRAMS += core/store/journal_test
 core_store_journal_test_SOURCES = core/store/journal_test.c
 core_store_journal_test_CPPFLAGS = $(TEST_CPPFLAGS)
 core_store_journal_test_CFLAGS = $(TEST_CFLAGS)
+core_store_journal_test_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=mk_journal_make_room
 core_store_journal_test_LDADD = $(TEST_LIBS)
 core_store_store_test_SOURCES = core/store/store_test.c
 core_store_store_test_CPPFLAGS = $(TEST_CPPFLAGS)
@@ -67,3 +68,11 @@ libcore_a_SOURCES += core/store/former_values.c core/store/former_values.h
 libcore_a_SOURCES += core/store/restored.c core/store/restored.h
 pkginclude_HEADERS += core/include/meerkat/restored.h
 libcore_a_SOURCES += core/store/journal_marks.h core/store/journal_delay.h core/store/outage.h
+
+EXTRA_DIST += core/store/words_fuzz.seeds
+fuzz_programs += core/store/words_fuzz
+core_store_words_fuzz_SOURCES = core/store/words_fuzz.c
+core_store_words_fuzz_CPPFLAGS = $(TEST_CPPFLAGS)
+core_store_words_fuzz_CFLAGS = $(CORE_CFLAGS)
+core_store_words_fuzz_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_LDFLAGS)
+core_store_words_fuzz_LDADD = libcore.a $(CORE_LIBS)

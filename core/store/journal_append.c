@@ -120,9 +120,17 @@ int mk_journal_append(const struct mk_record_data *d, uint8_t mark, int64_t limi
 	struct mk_segment *g;
 	int err;
 
-	while ((*out = mk_segment_put_current(g = atomic_load(&j->current), d, mark)) == NULL)
+	for (;;) {
+		g = atomic_load(&j->current);
+		/* A file above the limit is for the copies first. If workers filled it, no file would be freed
+		 * for it, and the journal could stay full although few of its records are live. */
+		if (MK_UNLIKELY(atomic_load(&j->is_compacting)) && atomic_load(&j->segments.bytes) > limit)
+			return -MK_ELIMIT;
+		if ((*out = mk_segment_put_current(g, d, mark)) != NULL)
+			break;
 		if ((err = mk_journal_make_room(mk_record_bytes(d), limit)) < 0)
 			return err;
+	}
 	if (mk_segment_offset(g, *out) > SPARE_AT(g->bytes) && g == atomic_load(&j->current))
 		ask_for_spare();
 	return 0;

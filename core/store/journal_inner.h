@@ -65,6 +65,7 @@ struct mk_journal {
 	_Atomic(struct mk_segment *) current;  /* changes under switching       */
 	_Atomic bool has_asked;        /* for a spare                           */
 	_Atomic bool is_starved;       /* and gets none: max_bytes              */
+	_Atomic bool is_compacting;    /* a sparse segment is being moved       */
 	_Atomic bool is_stuck;         /* can't save what is suspect            */
 
 	pthread_mutex_t switching;     /* to the next segment                   */

@@ -215,7 +215,9 @@ bool mk_journal_move_some(void)
 	if (atomic_load(&j->is_lent) || j->live != NULL || mk_now_usec() < j->move_at ||
 		(g = sparsest()) == NULL)
 		return false;
+	atomic_store(&j->is_compacting, true);
 	err = mk_journal_move(g, move_limit());
+	atomic_store(&j->is_compacting, false);
 	if (err == -MK_EINVAL)
 		atomic_store(&g->is_pinned, true);
 	if (err == -MK_EIO)

@@ -876,6 +876,9 @@ static void test_rows_wait_until_the_copy_is_synced(void **state)
 	on_worker(1, write_replacement, NULL);
 	mk_journal_stats(&before);
 	mk_journal_await_copies();
+	WAIT_FOR((mk_journal_stats(&after), after.syncs >= before.syncs + 1));
+	/* The original's mark is set after that round, and would wait a quarter of an hour for the next. */
+	mk_journal_wake(&mk_journal.wants_round);
 	WAIT_FOR((mk_journal_stats(&after), after.syncs >= before.syncs + 2));
 	crash_and_expect(true, MK_STAGE_FINISHED, MK_STAGE_ACCEPTED | MK_STAGE_RECIPIENT_ONLY);
 }
@@ -1109,6 +1112,29 @@ static void test_few_stanzas_do_not_hold_many_files(void **state)
 	assert_int_equal(look(1), left);
 	for (unsigned i = 0; i < next; i++)
 		assert_true(!seen[i] || i % 200 == 100);
+}
+
+static _Atomic bool is_mover_slow;
+
+int __real_mk_journal_make_room(size_t bytes, int64_t limit);
+int __wrap_mk_journal_make_room(size_t bytes, int64_t limit);
+
+/* Only the mover calls it from another file. */
+int __wrap_mk_journal_make_room(size_t bytes, int64_t limit)
+{
+	int err = __real_mk_journal_make_room(bytes, limit);
+
+	if (bytes != 0 && atomic_load(&is_mover_slow))
+		nanosleep(&(struct timespec){ .tv_nsec = 3000000 }, NULL);
+	return err;
+}
+
+/* If they filled the files that the mover has begun above the limit, no file could be freed any more. */
+static void test_workers_leave_a_slow_mover_its_room(void **state)
+{
+	atomic_store(&is_mover_slow, true);
+	test_few_stanzas_do_not_hold_many_files(state);
+	atomic_store(&is_mover_slow, false);
 }
 
 /* ---- disks that fail -------------------------------------------------------------------- */
@@ -2490,6 +2516,7 @@ int main(void)
 		T(test_a_full_journal_refuses_and_recovers),
 		T(test_what_no_segment_can_hold_is_refused),
 		T(test_few_stanzas_do_not_hold_many_files),
+		T(test_workers_leave_a_slow_mover_its_room),
 		T(test_a_wait_ends_after_a_failed_sync_of_a_moved_file),
 		T(test_a_failed_sync_is_not_tried_again_elsewhere_it_is),
 		T(test_nothing_is_durable_while_the_disk_fails),
