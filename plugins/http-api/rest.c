@@ -9,7 +9,10 @@
 #include <stdio.h>
 #include <strings.h>
 
+#include <meerkat/rights.h>
+
 #define PAGE    100                    /* the default number of rows            */
+#define SHORT_BODY (64 << 10)          /* bytes that are parsed for anybody     */
 
 struct rest {
 	struct call c;
@@ -297,6 +300,25 @@ static void set_page(struct rest *x)
 		mk_json_put(x->args, "limit", mk_json_new_int(PAGE));
 }
 
+/* Whether the body is long enough to hold up a worker, and the command is closed to the asker whatever its
+ * arguments are. */
+static bool skips_body(const struct rest *x)
+{
+	const struct mk_cmd_asker *asker = x->c.http->asker(x->c.r);
+	const struct mk_json *command = x->route->command;
+	const char *open_to = asker->account != NULL ? "for_account" : "for_domain";
+
+	if (x->c.http->body(x->c.r).n <= SHORT_BODY)
+		return false;
+	if (asker->only_reads && x->route->method != MK_HTTP_GET)
+		return true;
+	if (!mk_streq(asker->commands, MK_CMD_LIMITED) && !mk_asker_has_command(asker, command_name(command)))
+		return true;
+	return (asker->account != NULL || asker->domain != NULL) &&
+		!mk_json_bool(mk_json_get(command, "for_all"), false) &&
+		!mk_json_bool(mk_json_get(command, open_to), false);
+}
+
 static const char *take_args(struct rest *x)
 {
 	const struct mk_http *h = x->c.http;
@@ -314,8 +336,10 @@ static const char *take_args(struct rest *x)
 		why = "GET takes no other arguments here";
 	if (why == NULL)
 		why = take_query(x, h->query(x->c.r));
+	/* The core words and logs the refusal. If a reload has just opened the command, it refuses this
+	 * unknown argument, and does not run the command without those of the body. */
 	if (why == NULL)
-		why = take_body(x, h->body(x->c.r));
+		why = skips_body(x) ? put_text(x, "unread body", "") : take_body(x, h->body(x->c.r));
 	if (why == NULL)
 		set_page(x);
 	else
@@ -443,7 +467,7 @@ static void with_table(struct mk_inst *i, const struct table *t, void *data)
 		return;
 	}
 	x->route = find(x, t, method, &methods);
-	if (x->route == NULL && !x->is_again) {
+	if ((x->route == NULL || skips_body(x)) && !x->is_again) {
 		x->is_again = true;
 		table_with(i, true, with_table, x);
 	} else if (x->route == NULL && methods != 0) {

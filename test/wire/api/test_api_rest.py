@@ -164,6 +164,22 @@ def test_an_account_and_its_token(s):
         assert api("GET", "/api/v1/accounts/%s/last" % a.jid)[0] == 401
 
 
+def test_a_long_body_is_not_parsed_for_somebody_without_the_right(s, root):
+    """It is no JSON, so whoever gets it parsed is answered with 400."""
+    a, body = s.account(), b"[" * 1000000
+    limits = {"read-only": True}, {"commands": "session"}, {"domain": s.domain}
+    tokens = [root("POST", "/api/v1/tokens", dict(args, name="long"))[1] for args in limits]
+    for who in [basic(a.jid, a.password)] + ["Bearer " + t["token"] for t in tokens]:
+        with Api(s.http, who) as api:
+            refusal = api("PUT", "/api/v1/log/level", {"level": "info"})
+            assert refusal[0] == 403 and api("PUT", "/api/v1/log/level", body) == refusal
+    assert root("PUT", "/api/v1/log/level", body)[0] == 400
+    with Api(s.http, basic(a.jid, a.password)) as api:
+        assert api("POST", "/api/v1/tokens", body)[0] == 400
+    for t in tokens:
+        assert root("DELETE", "/api/v1/tokens/" + t["id"])[0] == 204
+
+
 def test_administrators_log_in_with_their_accounts(s):
     """The lists of the plugin admin hold here, too."""
     s.ctl("account", "register", "chief@" + s.domain, "pw")
