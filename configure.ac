@@ -142,6 +142,12 @@ AC_COMPILE_IFELSE([AC_LANG_PROGRAM([[#include <sys/prctl.h>
 	[have_sim=yes], [have_sim=no])
 AC_MSG_RESULT([$have_sim])
 AM_CONDITIONAL([HAVE_SIM], [test "$have_sim" = yes])
+AC_MSG_CHECKING([whether git has the releases, whose headers some test plugins need])
+have_history=no
+test -e "$srcdir/.git" &&
+	git -C "$srcdir" cat-file -e "$("$srcdir/test/compat/commit.sh" 0.1.0-1)" 2>/dev/null && have_history=yes
+AC_MSG_RESULT([$have_history])
+AM_CONDITIONAL([HAVE_HISTORY], [test "$have_history" = yes])
 
 WHOLE_CORE="-Wl,--whole-archive libcore.a -Wl,--no-whole-archive"
 AC_SUBST([WHOLE_CORE])

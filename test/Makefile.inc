@@ -17,3 +17,6 @@ list-tests:
 	@for p in $(check_PROGRAMS); do echo $$p; done
 list-fuzz:
 	@for p in $(fuzz_programs); do echo $$p; done
+
+clean-local:
+	rm -rf released-headers test/sim/cache

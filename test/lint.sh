@@ -81,7 +81,7 @@ rule 'banned: queries with escaped text (use parameters)' "$(places \
 	'\b(PQescape\w*|mysql_(real_)?escape\w*|sqlite3_(exec_|v?m|v?sn)printf)\b' "${code[@]}")"
 rule 'FNV is written once (use <meerkat/hash.h>)' "$(places \
 	'(?i)\b(0x0*(100000001b3|1000193|cbf29ce484222325|811c9dc5)|1099511628211|16777619|14695981039346656037|2166136261)[ul]*\b' \
-	"${code[@]}" | grep -vE '^  (core/include|test/compat/abi/[0-9.]+)/meerkat/hash\.h:')"
+	"${code[@]}" | grep -vE '^  core/include/meerkat/hash\.h:')"
 # core/store implements the paging. A credential source returns one list of the length that its caller asks for.
 rule 'a loop pages through rows by hand (use <meerkat/cursor.h>)' "$(places \
 	'\bmk_rows \w+ = \{[^}]*\btrue\b|\b(while|for) \([^{\n]*\brows(\.|->)more\b' "${wrapped[@]}" |

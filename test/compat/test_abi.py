@@ -7,6 +7,9 @@ import pytest
 
 import mk
 from mk import NS, child, name, text
+from support.releases import needs_old_plugins
+
+pytestmark = needs_old_plugins
 
 NOTES = "urn:test:notes"
 

@@ -11,6 +11,9 @@ from mk import NS, child, children, name, text
 from mk.api import Api, basic
 from mk.http import Http
 from mk.muc import fields
+from support.releases import needs_old_plugins
+
+pytestmark = needs_old_plugins
 
 STAMPS = "urn:test:stamps"
 WORDS = {"ship": {"label": "urgent"}, "rare": {"label": "limited", "per_day": 1}}

@@ -10,6 +10,9 @@ import pytest
 import mk
 from mk import NS, child, text
 from mk.dqlite import eventually
+from support.releases import needs_old_plugins
+
+pytestmark = needs_old_plugins
 
 MEMOS = "urn:test:memos"
 

@@ -9,10 +9,11 @@ import pytest
 
 from mk import element
 from mk.server import BUILD
+from support.releases import HEADERS, needs_old_plugins
 
 NS = "urn:example:notes"
 
-pytestmark = pytest.mark.simulated
+pytestmark = [pytest.mark.simulated, needs_old_plugins]
 
 
 def test_a_cache_at_home_a_quota_and_a_reload(make_server, online):
@@ -34,7 +35,7 @@ def test_a_cache_at_home_a_quota_and_a_reload(make_server, online):
 
 
 def test_the_daemon_exports_every_released_function():
-    released = {name for header in pathlib.Path(__file__).parent.glob("abi/*/meerkat/*.h")
+    released = {name for header in pathlib.Path(HEADERS).glob("*/meerkat/*.h")
                 for name in re.findall(r"(?m)^MK_API [^;(]*?\b(mk_\w+)\(", header.read_text())}
     exported = subprocess.check_output(["nm", "-D", "--defined-only", BUILD + "/meerkatd"], text=True).split()
     assert len(released) > 700 and released - set(exported) == set()

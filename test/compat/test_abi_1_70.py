@@ -9,11 +9,12 @@ import pytest
 import mk
 from mk.server import BUILD, DOMAIN, OTHER
 from support.device_passwords import attempt
+from support.releases import needs_old_plugins
 
 NS = "urn:example:clips"
 BODY = "<body xmlns='jabber:client'>milk</body>"
 
-pytestmark = pytest.mark.simulated
+pytestmark = [pytest.mark.simulated, needs_old_plugins]
 
 
 @pytest.fixture(scope="module")

@@ -8,10 +8,11 @@ import pytest
 import mk
 from mk.server import BUILD, DOMAIN
 from support.device_passwords import attempt
+from support.releases import needs_old_plugins
 
 ACCOUNT, UNUSED = 1, 6                 # of enum mk_address_state
 
-pytestmark = pytest.mark.simulated
+pytestmark = [pytest.mark.simulated, needs_old_plugins]
 
 
 @pytest.fixture(scope="module")

@@ -18,6 +18,3 @@ test/sim/sim: $(call sim_sources,supervisor.h supervisor.c debugger.c sandbox.c 
 test/sim/router: $(call sim_sources,router.c)
 	$(SIM_COMPILE)
 endif
-
-clean-local:
-	rm -rf test/sim/cache

@@ -14,6 +14,7 @@ from model import ClusterStory, Story
 from model.cluster import why_not_possible
 from model.plugins import WITH_SESSIONS
 from support.filter import judge  # noqa: F401
+from support.releases import needs_old_plugins
 
 MODULES_TEST = os.path.join(BUILD, "modules-test")
 
@@ -252,6 +253,7 @@ def test_the_old_version_gets_the_slots_back_if_the_new_one_does_not_start(make_
     c.expect_stream_error("system-shutdown")
 
 
+@needs_old_plugins
 def test_a_plugin_of_the_first_release(make_server, connect):
     s = with_plugins(make_server, {"old-notes": {}})
     c, idle = (connect(s.account(), server=s) for _ in range(2))
