@@ -13,7 +13,7 @@ class Judge(http.server.ThreadingHTTPServer):
     """Blocks what has "spam" in it, and decides on "wait" when it is told to. status, answer: what it says
     instead."""
 
-    daemon_threads = True
+    daemon_threads, request_queue_size = True, 128
 
     def __init__(self):
         super().__init__(("127.0.0.1", 0), Decide)

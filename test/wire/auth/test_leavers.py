@@ -318,7 +318,7 @@ def test_active_directory():
         d.password("gina", "Another-secret-2"), d.set("gina", "pwdLastSet", 0)
         d.remove("emil"), d.remove("fred"), d.add(samba.person("fred", PASSWORD))
         s.clock.advance(200)
-        until(lambda: len(suspended(s)) == 4)
+        until(lambda: len(suspended(s)) == 4 and not saved["gina"]())      # she is compared last
         assert suspended(s) == {"ben": "locked", "carl": "locked", "emil": "missing", "fred": "replaced"}
         assert [n for n in names if saved[n]()] == ["anna"]
 

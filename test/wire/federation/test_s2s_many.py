@@ -86,6 +86,7 @@ def test_handshakes_that_are_cut_off(network, connect, when):
     """The connection ends while another thread has its handshake. No socket stays, and the next one works."""
     s, montague = network.server("a.test"), network.play("b.test")
     network.know(s, "*.b.test", montague.place)
+    s.config["host_types"]["people"]["plugins"].pop("events")     # it opens sockets for its first event
     juliet = connect(s.start().account("juliet"), server=s, presence="")
     juliet.barrier()
     before = sockets(s)

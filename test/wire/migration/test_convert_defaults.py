@@ -42,6 +42,8 @@ def about_rooms(anna, bert, eve):
     room.configure(anna, persistentroom="1")
     assert works(room.destroy(anna))
     bert.until(lambda e: room.is_mine(e) and e.get("type") == "unavailable")
+    # ejabberd drops a presence for a room whose process is still ending. The list waits for that process.
+    assert works(anna.iq("get", "<query xmlns='http://jabber.org/protocol/disco#items'/>", to=ROOMS))
     answers["a destroyed room can be created again"] = enters(bert, room, "again")
     return answers
 
