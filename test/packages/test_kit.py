@@ -70,6 +70,19 @@ def test_a_plugin_in_cxx(author, example):
     assert "4 passed" in author("make check CXXFLAGS=-Werror")
 
 
+@pytest.mark.parametrize("field, macro, fits", [
+    ("int64_t", 'I(S, f, "1", NULL, "")', True), ("int", 'I(S, f, "1", NULL, "")', False),
+    ("const char *", 'STR(S, f, "a", "")', True), ("std::string", 'STR(S, f, "a", "")', False),
+    ("mk_conf_list", 'LST(S, f, "a", NULL, "")', True), ("enum { A }", 'E(S, f, "a", "a", "")', True)])
+def test_cxx_refuses_a_field_that_cannot_hold_its_setting(author, tmp_path, field, macro, fits):
+    (tmp_path / "mine.cc").write_text("""#include <meerkat/plugin.h>
+        #include <string>
+        struct S { %s f; };
+        mk_conf_item item = MK_CONF_%s;""" % (field, macro))
+    said = author("g++ -std=c++20 -fsyntax-only $($PKG_CONFIG --cflags meerkat) mine.cc", succeeds=fits)
+    assert fits or "wrong type for its setting" in said
+
+
 def test_a_reload_names_an_object_that_is_left_from_the_old_build(author, tmp_path):
     (tmp_path / "mine.cc").write_text("""#include <meerkat/plugin.h>
         #include <memory>
@@ -107,9 +120,11 @@ def test_a_panic_refuses_one_message(author, example, tmp_path):
     (tmp_path / "test_card_numbers.py").write_text("""if 1:
         from mk import child, text
         def test_panic(start_plugin, online):
-            alice, bob = online(start_plugin("card-numbers"), 2)
+            server = start_plugin("card-numbers")
+            alice, bob = online(server, 2)
             alice.message(bob.jid, "bad")
             assert child(child(alice.expect("message"), "error"), "internal-server-error") is not None
+            assert "the plugin card-numbers has panicked" in server.log()
             alice.message(bob.jid, "good")
             assert text(bob.expect("message"), "body") == "good" """)
     assert "1 passed" in author(RUST)

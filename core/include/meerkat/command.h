@@ -79,7 +79,7 @@ enum mk_cmd_who {
 #define MK_CMD_NOT_FOR_LIMITED "that needs the password or the provider again"
 struct mk_command {
 	uint32_t size;
-	const char *name;              /* words: "account register"             */
+	const char *name;              /* words; a plugin's begin with its name */
 	const char *doc;
 	const struct mk_arg *args;     /* ends with name == NULL; may be NULL   */
 	/* 0, or -MK_E... after mk_cmd_fail. i is NULL for the core's own. */

@@ -69,9 +69,16 @@ struct mk_conf_schema {
 	const struct mk_conf_item *items;          /* ends with key == NULL     */
 };
 
-#ifdef __cplusplus             /* the check of the field's type is C's    */
+#ifdef __cplusplus
+extern "C++" template <typename Field, typename Wanted> constexpr size_t mk_conf_offset_(size_t offset)
+{
+	static_assert(__is_class(Field) ? __is_same(Field, Wanted) : sizeof(Field) >= sizeof(Wanted),
+		"this field has the wrong type for its setting");
+	return offset;
+}
 #define MK_CONF_FIELD(S, f, ctype, kind, fl, dflt_, range_, doc_)          \
-	{ #f, kind, fl, (uint32_t)offsetof(S, f), dflt_, range_, doc_, NULL }
+	{ #f, kind, fl, (uint32_t)mk_conf_offset_<decltype(((S *)0)->f), ctype>(offsetof(S, f)), \
+	  dflt_, range_, doc_, NULL }
 #else
 #define MK_CONF_FIELD(S, f, ctype, kind, fl, dflt_, range_, doc_)          \
 	{ #f, kind, fl, (uint32_t)(offsetof(S, f) + sizeof(char[               \

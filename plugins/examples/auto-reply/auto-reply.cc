@@ -97,6 +97,8 @@ try {
 	mk_jid_unref(&from);
 } catch (const std::exception &e) {
 	mk_log(i, MK_WARN, "a message got no answer", "reason=%s", e.what());
+} catch (...) {
+	mk_log(i, MK_WARN, "a message got no answer", "reason=%s", "an unknown exception");
 }
 
 int start(mk_inst *i) noexcept
@@ -105,7 +107,7 @@ try {
 		return r;
 	mk_inst_set_data(i, new Answered);
 	return 0;
-} catch (const std::exception &) {
+} catch (...) {
 	return -MK_ELIMIT;
 }
 

@@ -4,16 +4,18 @@ PKG_CONFIG ?= pkg-config
 export PKG_CONFIG_PATH
 RUSTC ?= rustc
 RUSTFLAGS ?= -O -g
+# The headers whose functions the plugin calls.
+HEADERS = plugin.h svc/http-client.h
+INCLUDEDIR = $(shell $(PKG_CONFIG) --variable=includedir meerkat)/meerkat
 
 card-numbers.so: card_numbers.rs meerkat.rs bindings.rs
 	$(RUSTC) --edition 2021 --crate-type cdylib -C panic=unwind $(RUSTFLAGS) \
 		-o card-numbers.new card_numbers.rs && mv card-numbers.new $@
 
-bindings.rs:
+bindings.rs: Makefile $(INCLUDEDIR)/abi.h
 	bindgen --no-layout-tests --no-doc-comments --no-prepend-enum-name --with-derive-default \
 		--allowlist-function 'mk_.*' --allowlist-type 'mk_.*' --allowlist-var 'MK_.*' -o $@ \
-		"$$($(PKG_CONFIG) --variable=includedir meerkat)/meerkat/svc/http-client.h" \
-		-- $$($(PKG_CONFIG) --cflags meerkat)
+		$(INCLUDEDIR)/abi.h -- $$($(PKG_CONFIG) --cflags meerkat) $(HEADERS:%=-include meerkat/%)
 
 check: card-numbers.so
 	meerkat-test

@@ -155,7 +155,8 @@ fn schema() -> c::mk_conf_schema {
 #[no_mangle]
 extern "C" fn mk_plugin_entry(_core_abi: u32) -> *const c::mk_plugin {
     // Each plugin has its own standard library, and so its own hook.
-    set_hook(Box::new(|panic| unsafe { warn(null_mut(), "a plugin has panicked", &panic.to_string()) }));
+    let text = format!("the plugin {} has panicked", This::NAME);
+    set_hook(Box::new(move |panic| unsafe { warn(null_mut(), &text, &panic.to_string()) }));
     Box::leak(Box::new(c::mk_plugin {
         magic: c::MK_PLUGIN_MAGIC,
         abi_major: c::MK_ABI_MAJOR as _,

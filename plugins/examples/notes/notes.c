@@ -34,12 +34,12 @@ static const struct mk_column note_columns[] = {
 };
 static const struct mk_table note_table = {
 	.size = sizeof note_table,
-	.name = "notes_note",
 	.version = 1,
+	.name = "notes_note",
 	.columns = note_columns,
 	.flags = MK_TABLE_OWNED,
-	.needs = MK_NEEDS(0),
 	.addresses = MK_ADDRESSES({ "text", MK_ADDRESS_KEPT, "a note belongs to its author" }),
+	.needs = MK_NEEDS(0),
 };
 
 static const struct mk_column reader_columns[] = {
@@ -50,12 +50,12 @@ static const struct mk_column reader_columns[] = {
 };
 static const struct mk_table reader_table = {
 	.size = sizeof reader_table,
-	.name = "notes_reader",
 	.version = 1,
+	.name = "notes_reader",
 	.columns = reader_columns,
 	.flags = MK_TABLE_OWNED,
-	.needs = MK_NEEDS(0),
 	.addresses = MK_ADDRESSES({ "reader", MK_ADDRESS_ERASED, NULL }),
+	.needs = MK_NEEDS(0),
 };
 
 static const struct mk_quota quota = {
@@ -173,10 +173,10 @@ static const struct mk_cache_spec cache = {
 	.size = sizeof cache,
 	.flags = MK_CACHE_AT_HOME,
 	.name = CACHE,
-	.tables = cached,
 	.max_bytes = 1 << 20,
 	.max_age_ms = 600000,
 	.free = mk_free,
+	.tables = cached,
 };
 
 static void on_read(struct mk_inst *i, struct mk_iq_req *r, int err)
@@ -269,6 +269,6 @@ static int start(struct mk_inst *i)
 static const struct mk_table *const tables[] = { &note_table, &reader_table, NULL };
 static const struct mk_command *const commands[] = { &share_command, NULL };
 
-MK_PLUGIN(notes, "notes", .flags = MK_PLUGIN_PER_TYPE, .version = "1.0", .license = "BSD-2-Clause",
-	.summary = "Keeps short notes for users.", .conf = &schema, .tables = tables, .commands = commands,
-	.start = start)
+MK_PLUGIN(notes, "notes", .flags = MK_PLUGIN_PER_TYPE, .version = "1.0",
+	.summary = "Keeps short notes for users.", .license = "BSD-2-Clause", .conf = &schema,
+	.tables = tables, .commands = commands, .start = start)
