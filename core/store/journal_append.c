@@ -122,8 +122,8 @@ int mk_journal_append(const struct mk_record_data *d, uint8_t mark, int64_t limi
 
 	for (;;) {
 		g = atomic_load(&j->current);
-		/* A file above the limit is for the copies first. If workers filled it, no file would be freed
-		 * for it, and the journal could stay full although few of its records are live. */
+		/* A file above the limit is for the copies first. If workers filled it, no file would be
+		 * freed for it, and the journal could stay full although few of its records are live. */
 		if (MK_UNLIKELY(atomic_load(&j->is_compacting)) && atomic_load(&j->segments.bytes) > limit)
 			return -MK_ELIMIT;
 		if ((*out = mk_segment_put_current(g, d, mark)) != NULL)
