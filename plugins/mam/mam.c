@@ -156,6 +156,8 @@ static bool is_archived(const struct mk_inst *i, const struct mk_stanza *s, bool
 	if (mk_workaround(i, &wa_skip_messages) &&
 	    (is_passed_on(mk_stanza_elem(s)) || is_loose_fastening(mk_stanza_elem(s)) || is_room_history(s)))
 		return false;
+	if (mk_stanza_type(s) == MK_TYPE_HEADLINE && !mk_stanza_is_conversation(s))
+		return false;
 	/* What one sends to a room comes back from it. */
 	if (mk_stanza_type(s) == MK_TYPE_GROUPCHAT
 		? !c->groupchat || is_in || !mk_message_contains(mk_stanza_elem(s), MK_CONTENT_SHOWN)

@@ -84,9 +84,11 @@ static inline bool mk_stanza_is_conversation(const struct mk_stanza *s)
 {
 	const enum mk_message_class found = mk_stanza_class(s);
 
-	return found == MK_MESSAGE_CONTENT ||
-	       (found != MK_MESSAGE_CHAT_STATE && mk_stanza_type(s) != MK_TYPE_GROUPCHAT &&
-	        mk_message_archiving(mk_stanza_elem(s)) == MK_ARCHIVING_CONTENT);
+	/* The class is final for a headline, so a compact one need not be parsed. */
+	if (found == MK_MESSAGE_CONTENT || mk_stanza_type(s) == MK_TYPE_HEADLINE)
+		return found == MK_MESSAGE_CONTENT;
+	return found != MK_MESSAGE_CHAT_STATE && mk_stanza_type(s) != MK_TYPE_GROUPCHAT &&
+	       mk_message_archiving(mk_stanza_elem(s)) == MK_ARCHIVING_CONTENT;
 }
 
 MK_END_DECLS
