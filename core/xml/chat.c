@@ -268,7 +268,7 @@ static const char *id_in_room(const struct mk_elem *message, struct mk_str room,
 struct mk_json *mk_chat_json(const struct mk_elem *message, struct mk_str account, int64_t uid)
 {
 	const char *type = mk_elem_attr(message, "type"), *from = mk_elem_attr(message, "from");
-	const char *client_id = mk_elem_attr(message, "id"), *id = client_id, *kind;
+	const char *client_id = mk_elem_attr_nonempty(message, "id"), *id, *kind;
 	const bool is_group = mk_streq(type, "groupchat");
 	struct mk_str author = bare_of(from, account), chat = author;
 	char cursor[24], time[32];
@@ -278,6 +278,7 @@ struct mk_json *mk_chat_json(const struct mk_elem *message, struct mk_str accoun
 		return NULL;
 	snprintf(cursor, sizeof cursor, "%lld", (long long)uid);
 	mk_time_format(time, mk_uid_time(uid));
+	id = client_id != NULL ? client_id : cursor;
 	if (from == NULL || mk_str_eq(author, account)) {
 		chat = bare_of(mk_elem_attr(message, "to"), account);
 		id = is_group ? NULL : id;
@@ -288,7 +289,7 @@ struct mk_json *mk_chat_json(const struct mk_elem *message, struct mk_str accoun
 	o = mk_json_object();
 	put_text(o, "kind", NULL); /* so that it comes first */
 	put_text(o, "id", id);
-	put_text(o, "client_id", client_id);
+	put_text(o, "client_id", client_id != NULL ? client_id : id);
 	put_text(o, "cursor", cursor);
 	mk_json_put(o, "chat", text_or_null(chat));
 	put_text(o, "type", is_group ? "group" : "direct");

@@ -29,7 +29,8 @@ MK_BEGIN_DECLS
  *
  * account: the bare address of the user who has sent or received it; "chat" is the other side. It also
  *          stands in for a missing 'from' or 'to'. It may be empty for what a room has sent.
- * uid:     mk_stanza_uid, or the id of the archive's entry. It gives "cursor" and "time".
+ * uid:     mk_stanza_uid, or the id of the archive's entry. It gives "cursor" and "time",
+ *          and the ids of a message that has none.
  *
  * The type groupchat is read as MUC Light, whose occupants are named by their addresses. So leave out the
  * messages of other rooms, where anybody may choose such a nickname. A message on its way to a room has no
