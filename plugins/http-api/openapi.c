@@ -55,6 +55,8 @@ static struct mk_json *schema_of(const struct mk_json *arg, bool is_in_body)
 		in(s, "type", text(arg_is(arg, "list") ? "array" : "object"));
 		if (arg_is(arg, "list"))
 			object_in(s, "items");
+		else
+			in(s, "additionalProperties", mk_json_new_bool(true));
 		return s;
 	}
 	in(s, "type", text(arg_is(arg, "integer") ? "integer" : arg_is(arg, "flag") ? "boolean" : "string"));
@@ -145,6 +147,8 @@ static struct mk_json *field_schema(const char *declared)
 		}
 	if (mk_streq(declared, "list"))
 		object_in(s, "items");
+	else if (mk_streq(declared, "object"))
+		in(s, "additionalProperties", mk_json_new_bool(true));
 	return s;
 }
 

@@ -276,7 +276,10 @@ static const char *take_body(struct rest *x, struct mk_str body)
 
 	if (body.n == 0)
 		return NULL;
-	if (mk_json_read(body, NULL, &o) < 0 || mk_json_type_of(o) != MK_JSON_OBJECT)
+	if (mk_json_read(body, NULL, &o) < 0 &&
+	    strstr(mk_arena_strndup(x->c.arena, body.p, body.n), "\\u0000") != NULL)
+		t.why = "the body must be a JSON object without the character U+0000";
+	else if (mk_json_type_of(o) != MK_JSON_OBJECT)
 		t.why = "the body must be a JSON object";
 	else
 		mk_json_each(o, take_member, &t);
