@@ -23,6 +23,11 @@ const char *text_at(const struct mk_json *o, const char *key)
 	return mk_json_text(mk_json_get(o, key), NULL);
 }
 
+const struct mk_json *first_row(const struct mk_json *answer)
+{
+	return mk_json_at(mk_json_get(answer, "rows"), 0);
+}
+
 struct mk_json *failure(const char *code, const char *format, ...)
 {
 	struct mk_json *o = mk_json_object();
@@ -60,6 +65,11 @@ uint16_t condition_of(const struct mk_elem *error)
 		if (mk_elem_child(error, errors[k].name, NULL) != NULL)
 			return (uint16_t)k;
 	return MK_ERR_UNDEFINED_CONDITION;
+}
+
+const char *condition_name(const struct mk_elem *error)
+{
+	return errors[condition_of(error)].name;
 }
 
 struct mk_json *refusal(uint16_t error, const char *text)

@@ -29,6 +29,10 @@
 /* A page ends when its rows have so many bytes. With one more row, it still fits MK_REGION_BYTES. */
 #define PAGE_BYTES (128u << 10)
 
+/* How many entries of a chat are searched for a sender's id, by which the archive has no index. */
+#define REPEAT_DEPTH 200
+#define TARGET_DEPTH 1000
+
 struct chat_conf {
 	int64_t rate, repeat_window;
 };
@@ -58,10 +62,12 @@ struct mk_json *rows_of(struct mk_json *rows, int64_t next);
 struct mk_json *refusal(uint16_t error, const char *text);
 /* The enum mk_stanza_error of an <error/>. */
 uint16_t condition_of(const struct mk_elem *error);
+const char *condition_name(const struct mk_elem *error);
 struct mk_json *not_in_group(const struct mk_jid *user, const struct mk_jid *group);
 /* text may be NULL, for JSON's null. */
 void put_text(struct mk_json *o, const char *key, const char *text);
 const char *text_at(const struct mk_json *o, const char *key);
+const struct mk_json *first_row(const struct mk_json *answer);
 
 /* On a worker: asks the home of `about`. done runs once, and takes the answer. */
 typedef void answer_fn(struct mk_inst *i, struct mk_json *answer, void *data);
@@ -100,17 +106,21 @@ struct history_query {
 	int64_t after, before; /* ids, exclusive; 0: no bound */
 	int64_t limit;         /* of rows */
 	int64_t depth;         /* entries to look at */
-	const char *own;       /* only the user's own entry with this client_id; or NULL */
+	const char *own;       /* only the user's own entry with this client_id, or its refusal; or NULL */
 	const char *id;        /* only the entry with this id in a group; or NULL */
 };
 /* Writes the question ASK_HISTORY, and returns the owner of the archive. */
 const struct mk_jid *history_question(struct mk_arena *a, const struct history_query *h, struct mk_str *out);
 reader_fn history_read;
+/* In a job at the home of the archive's owner: the answer to that question. */
+struct mk_json *history_search(struct mk_inst *i, struct mk_store *st, const struct history_query *h);
 
 /* ---- repeats.c: the sends of the last minutes; any thread ------------------------------------ */
 
 struct repeats *repeats_new(void);
 void repeats_free(struct repeats **r);
+/* In the turn's arena. */
+const char *repeats_key(const struct mk_jid *user, const struct mk_jid *with, const char *client_id);
 
 enum novelty { IS_NEW, MAY_BE_ARCHIVED, IS_REPEAT };
 /* With IS_REPEAT it takes *q, and gives it the answer of the first send. Otherwise call repeats_end later. */
@@ -118,6 +128,8 @@ enum novelty repeats_begin(struct repeats *r, const char *key, int64_t window_ms
 	struct mk_cluster_question **q);
 /* A send that fails now may have arrived, which only the archive can tell. */
 void repeats_doubt(struct repeats *r);
+/* The recipient's side has refused this send, so the next one with its key is no repeat. */
+void repeats_refuse(struct repeats *r, const char *key);
 /* The data of the send with this key while it is under way, or NULL. */
 void *repeats_find(struct repeats *r, const char *key);
 /* The answer is copied. A send that has failed is forgotten. */
@@ -128,6 +140,8 @@ void repeats_end(struct repeats *r, const char *key, struct mk_str answer, bool 
 reader_fn list_read;
 mk_cluster_fn on_send, on_barrier, on_request;
 enum mk_verdict on_deliver(struct mk_inst *i, struct mk_ev_stanza *ev);
+/* For on_deliver: a message of the type error, with an id and a sender. */
+enum mk_verdict note_refusal(struct mk_inst *i, struct mk_ev_stanza *ev);
 extern const struct mk_command *const chat_commands[];
 
 #endif

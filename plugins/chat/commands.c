@@ -259,7 +259,7 @@ COMMAND(unread, "GET", "/unread", user_args, "chats:int, messages:int",
 COMMAND(set, "PATCH", "/chats/{with}", set_args, NULL, "Mutes or archives a chat.");
 COMMAND(history, "GET", "/chats/{with}/messages", history_args,
 	"[kind, id, client_id, cursor, chat, type, from, time, target, text, reply_to, data:object, "
-	"files:list, encrypted:bool, deleted:bool, reactions:list, members:list]",
+	"files:list, encrypted:bool, deleted:bool, reactions:list, members:list, reason]",
 	"Lists the messages of a chat, and the changes to them.");
 COMMAND(send, "POST", "/chats/{with}/messages", send_args, IDS, "Sends a message in an account's name.");
 COMMAND(edit, "PUT", "/chats/{with}/messages/{id}", edit_args, IDS,

@@ -9,6 +9,7 @@
 #include <meerkat/cursor.h>
 #include <meerkat/svc/archive.h>
 #include <meerkat/svc/rooms.h>
+#include <stdio.h>
 
 #define BATCH 50
 
@@ -67,11 +68,39 @@ static bool ask_room(struct mk_inst *giver, const void *fns, void *reader)
 	return false;
 }
 
+/* Of an error that refusals.c has archived. Its id is that of the refused entry. */
+static struct mk_json *refusal_form(const struct history_query *h, const struct mk_archive_entry *e)
+{
+	const struct mk_elem *error = mk_elem_child(e->message, "error", NULL);
+	const char *target = mk_elem_attr_nonempty(e->message, "id"), *other = mk_jid_full(h->with);
+	char cursor[24], time[32];
+
+	if (error == NULL || target == NULL || !mk_streq(mk_elem_attr(e->message, "from"), other))
+		return NULL;
+	struct mk_json *o = mk_json_object();
+
+	snprintf(cursor, sizeof cursor, "%lld", (long long)e->id);
+	mk_time_format(time, mk_uid_time(e->id));
+	put_text(o, "kind", "failed");
+	put_text(o, "id", cursor);
+	put_text(o, "client_id", cursor);
+	put_text(o, "cursor", cursor);
+	put_text(o, "chat", other);
+	put_text(o, "type", "direct");
+	put_text(o, "from", other);
+	put_text(o, "time", time);
+	put_text(o, "target", target);
+	put_text(o, "reason", condition_name(error));
+	return o;
+}
+
 static struct mk_json *form_of(const struct history_query *h, const struct mk_archive_entry *e)
 {
 	if (e->message == NULL || (h->own != NULL && !mk_streq(mk_elem_attr(e->message, "id"), h->own)) ||
 		mk_streq(mk_elem_attr(e->message, "type"), "groupchat") != h->is_group)
 		return NULL;
+	if (mk_streq(mk_elem_attr(e->message, "type"), "error"))
+		return refusal_form(h, e);
 	struct mk_json *form = mk_chat_json(e->message, mk_jid_bare(h->user), e->id);
 
 	if (h->own != NULL && !mk_streq(text_at(form, "from"), mk_jid_full(h->user)))
@@ -175,6 +204,11 @@ static struct mk_json *read_chat(struct mk_inst *i, struct reader *r, const stru
 	return storage_failure();
 }
 
+struct mk_json *history_search(struct mk_inst *i, struct mk_store *st, const struct history_query *h)
+{
+	return read_chat(i, &(struct reader){ .query = *h, .st = st }, h->is_group ? h->with : h->user);
+}
+
 struct mk_json *history_read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *owner,
 	const struct mk_json *question)
 {
@@ -195,7 +229,7 @@ struct mk_json *history_read(struct mk_inst *i, struct mk_store *st, const struc
 		.own = text_at(question, "own"),
 		.id = text_at(question, "id"),
 	};
-	struct mk_json *answer = read_chat(i, &(struct reader){ .query = query, .st = st }, owner);
+	struct mk_json *answer = history_search(i, st, &query);
 
 	mk_jid_unref(&other);
 	return answer;

@@ -16,6 +16,7 @@ struct send {
 	/* While it is under way: */
 	void *data;
 	struct mk_list waiters;
+	bool is_refused;
 	/* Once it is sent: */
 	struct mk_list link;
 	char *answer;
@@ -46,9 +47,26 @@ struct repeats *repeats_new(void)
 	return r;
 }
 
+const char *repeats_key(const struct mk_jid *user, const struct mk_jid *with, const char *client_id)
+{
+	const struct mk_str chat = mk_jid_bare(with);
+
+	return mk_arena_printf(mk_turn_arena(), "%s %.*s %s", mk_jid_full(user), (int)chat.n, chat.p,
+		client_id);
+}
+
 static size_t bytes_of(const struct send *s)
 {
 	return sizeof *s + s->item.key.n + strlen(s->answer);
+}
+
+static void forget(struct repeats *r, struct send *s)
+{
+	r->bytes -= bytes_of(s);
+	mk_list_remove(&s->link);
+	mk_map_remove(&r->by_key, &s->item.node);
+	mk_free(s->answer);
+	mk_free(s);
 }
 
 static void forget_until(struct repeats *r, mk_usec until)
@@ -60,11 +78,7 @@ static void forget_until(struct repeats *r, mk_usec until)
 			return;
 		if (s->sent > r->complete_since)
 			r->complete_since = s->sent;
-		r->bytes -= bytes_of(s);
-		mk_list_remove(&s->link);
-		mk_map_remove(&r->by_key, &s->item.node);
-		mk_free(s->answer);
-		mk_free(s);
+		forget(r, s);
 	}
 }
 
@@ -123,6 +137,18 @@ void repeats_doubt(struct repeats *r)
 	pthread_mutex_unlock(&r->lock);
 }
 
+void repeats_refuse(struct repeats *r, const char *key)
+{
+	pthread_mutex_lock(&r->lock);
+	struct send *s = MK_MAP_GET(&r->by_key, mk_strz(key), struct send, item);
+
+	if (s != NULL && s->answer != NULL)
+		forget(r, s);
+	else if (s != NULL)
+		s->is_refused = true;
+	pthread_mutex_unlock(&r->lock);
+}
+
 void *repeats_find(struct repeats *r, const char *key)
 {
 	pthread_mutex_lock(&r->lock);
@@ -144,7 +170,7 @@ void repeats_end(struct repeats *r, const char *key, struct mk_str answer, bool 
 		mk_cluster_answer(&w->question, 0, answer);
 		mk_free(w);
 	}
-	if (is_sent) {
+	if (is_sent && !s->is_refused) {
 		s->data = NULL;
 		s->answer = mk_strndup(answer.p, answer.n);
 		s->sent = mk_now_usec();

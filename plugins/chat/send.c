@@ -10,10 +10,6 @@
 #include <meerkat/send.h>
 #include <meerkat/tombstone.h>
 
-/* How many entries of a chat are searched. The archive has no index by the sender's id. */
-#define REPEAT_DEPTH 200
-#define TARGET_DEPTH 1000
-
 struct sending {
 	struct mk_inst *inst;
 	struct mk_cluster_question *question;
@@ -24,14 +20,6 @@ struct sending {
 	struct mk_json *failed; /* the answer in place of those, or NULL */
 	char *key;              /* in repeats.c, or NULL */
 };
-
-static const char *key_of(const struct mk_jid *user, const struct mk_jid *with, const char *client_id)
-{
-	const struct mk_str chat = mk_jid_bare(with);
-
-	return mk_arena_printf(mk_turn_arena(), "%s %.*s %s", mk_jid_full(user), (int)chat.n, chat.p,
-		client_id);
-}
 
 static void finish(struct sending *x)
 {
@@ -72,8 +60,10 @@ enum mk_verdict on_deliver(struct mk_inst *i, struct mk_ev_stanza *ev)
 		mk_stanza_kind(ev->stanza) != MK_MESSAGE || mk_stanza_id(ev->stanza) == NULL ||
 		(type == MK_TYPE_GROUPCHAT && !mk_str_eq(mk_jid_resource(ev->from), mk_jid_bare(ev->to))))
 		return MK_NEXT;
-	x = repeats_find(repeats_of(i), key_of(ev->to, ev->from, mk_stanza_id(ev->stanza)));
-	if (x == NULL || !x->is_group || x->stanza != NULL || x->failed != NULL)
+	x = repeats_find(repeats_of(i), repeats_key(ev->to, ev->from, mk_stanza_id(ev->stanza)));
+	if (x == NULL || !x->is_group)
+		return type == MK_TYPE_ERROR ? note_refusal(i, ev) : MK_NEXT;
+	if (x->stanza != NULL || x->failed != NULL)
 		return MK_NEXT;
 	if (type == MK_TYPE_GROUPCHAT) {
 		struct mk_json *form = mk_chat_json(message, mk_jid_bare(x->user), mk_stanza_uid(ev->stanza));
@@ -157,11 +147,6 @@ static void search(struct sending *x, struct history_query h, answer_fn *done)
 	ask(x->inst, owner, ASK_HISTORY, question, done, x);
 }
 
-static const struct mk_json *first_row(const struct mk_json *answer)
-{
-	return mk_json_at(mk_json_get(answer, "rows"), 0);
-}
-
 static struct mk_elem *correction_of(const struct mk_stanza *s)
 {
 	return mk_elem_child(mk_stanza_elem(s), "replace", MK_NS_CORRECTION);
@@ -222,7 +207,7 @@ static void on_earlier(struct mk_inst *i, struct mk_json *answer, void *sending)
 	/* Without an archive, memory is all that there is. A missing group is the room's to tell. */
 	if (code != NULL && !mk_streq(code, "not-found")) {
 		fail(x, mk_json_share(answer));
-	} else if (first_row(answer) != NULL) {
+	} else if (first_row(answer) != NULL && !mk_streq(text_at(first_row(answer), "kind"), "failed")) {
 		mk_metric_add(i, REPEATS, 1);
 		put_text(x->ids, "id", text_at(first_row(answer), "id"));
 		finish(x);
@@ -235,7 +220,7 @@ static void on_earlier(struct mk_inst *i, struct mk_json *answer, void *sending)
 static void send_once(struct sending *x, bool may_be_repeat)
 {
 	const int64_t window = ((const struct chat_conf *)mk_inst_conf(x->inst))->repeat_window;
-	const char *id = mk_stanza_id(x->stanza), *key = key_of(x->user, x->with, id);
+	const char *id = mk_stanza_id(x->stanza), *key = repeats_key(x->user, x->with, id);
 	const enum novelty novelty = repeats_begin(repeats_of(x->inst), key, window, x, &x->question);
 	const int64_t since = mk_uid_since(mk_wall_ms() - window);
 

@@ -111,6 +111,7 @@ def test_content_comes_back_as_it_was_sent(talk, body):
     ({"data": [1]}, 400, "object"), ({"data": "{}"}, 400, "object"), ({"files": FILE}, 400, "array"),
     ({"files": [FILE["url"]]}, 400, "url"), ({"files": [{"url": "javascript:alert(1)"}]}, 400, "url"),
     ({"files": [FILE | {"size": -1}]}, 400, "size"), ({"files": [FILE | {"name": 1}]}, 400, "name"),
+    ({"text": "a\x00"}, 400, "U+0000"),
     ({"files": [FILE] * 11}, 413, "10 files"), ({"text": "a", "client_id": "a/b"}, 400, "client_id"),
     ({"text": "a", "client_id": "x" * 129}, 400, "client_id"), ({"text": "<" * 100000}, 413, "stanza")])
 def test_bad_input_is_refused(two, body, status, said):
@@ -295,6 +296,33 @@ def test_block_lists(s, two, connect):
     assert bob.texts(alice) == ["out"]
 
 
+def test_a_refused_message_is_marked_and_can_be_sent_again(two):
+    alice, bob = two
+    bob.ok("PUT", "/blocks/" + alice.jid, {})
+    alice.send(bob, "Hi", client_id="c1")
+    eventually(lambda: len(alice.history(bob)) == 2)
+    failed = alice.history(bob)[1]
+    assert [failed[key] for key in ("kind", "target", "reason", "chat", "from")] == [
+        "failed", "c1", "service-unavailable", bob.jid, bob.jid]
+    bob.ok("DELETE", "/blocks/" + alice.jid)
+    for _ in range(2):
+        alice.send(bob, "Hi", client_id="c1")
+    bob.entry(alice, alice.send(bob, "Bye"))
+    assert bob.texts(alice) == ["Hi", "Bye"]
+    assert [m["kind"] for m in alice.history(bob)] == ["message", "failed", "message", "message"]
+
+
+def test_a_recipient_cannot_mark_what_he_got_as_failed(s, two, connect):
+    alice, bob = two
+    phone = connect(bob.account, server=s, presence="")
+    bob.entry(alice, alice.send(bob, "Hi", client_id="c1"))
+    phone.send(f"<message type='error' id='c1' to='{alice.jid}'><error type='cancel'><service-unavailable "
+               "xmlns='urn:ietf:params:xml:ns:xmpp-stanzas'/></error></message>"
+               f"<message type='chat' id='c2' to='{alice.jid}'><body>No</body></message>")
+    alice.entry(bob, "c2")
+    assert [m["kind"] for m in alice.history(bob)] == ["message", "message"]
+
+
 def test_the_filter_judges_and_no_thread_waits_for_it(site, judge):  # noqa: F811
     s = site(filter={"url": judge.url, "timeout": "60s"})
     people = [App(s) for _ in range(12)]       # more than there are threads for commands
@@ -377,10 +405,14 @@ def test_meerkatctl_and_openapi(s, two):
     assert s.ctl_json("chat", "history", alice.jid, bob.jid)[0]["data"] == {"order": 17}
     assert "Sold?" in s.ctl("chat", "list", alice.jid).stdout
     with Api(s.http, alice.who) as api:
-        paths = api("GET", "/api/v1/openapi.json")[1]["paths"]
-    send = paths["/accounts/{user}/chats/{with}/messages"]["post"]
+        document = api("GET", "/api/v1/openapi.json")[1]
+    send = document["paths"]["/accounts/{user}/chats/{with}/messages"]["post"]
     fields = send["requestBody"]["content"]["application/json"]["schema"]["properties"]
     assert (fields["data"]["type"], fields["files"]["type"]) == ("object", "array")
+    # Without this, generators make the type of an empty object.
+    assert fields["data"]["additionalProperties"] is True
+    answers = document["components"]["schemas"]
+    assert answers["chat_history_item"]["properties"]["data"]["additionalProperties"] is True
 
 
 def test_a_missing_plugin_is_named(site):
