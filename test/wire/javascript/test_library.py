@@ -221,6 +221,7 @@ def test_a_group_follows_its_members(js, server):
     server.ctl("muc-light", "affiliation", room, "--jid", bob.jid, "--affiliation", "none")
     js("until(() => a.members.length === 1 && b.members.length === 0 && bob.chats.length === 0)")
     assert js("failure(() => b.send('Still here?'))")["reason"] == "item-not-found"
+    assert js("bob.chats.length") == 0
     js.cut("bob")
     js.mend("bob")
     assert js("[bob.errors, b.messages.map((message) => message.status)]") == [[], ["failed"]]
@@ -553,6 +554,53 @@ def test_a_refused_message_can_be_sent_again_with_its_id(js, server, connect):
     js("await Promise.all([a.send(draft), a.send(draft)]); await a.send(draft); await a.send('Bye');\n"
        "until(() => bob.got.includes('Bye'))")
     assert js("[a.messages.map((message) => message.status), bob.got]") == [["sent"] * 2, ["Hi", "Bye"]]
+
+
+@pytest.mark.parametrize("loads", [True, False])
+def test_a_refused_message_stays_failed_in_a_new_client_until_it_is_sent_again(js, server, loads):
+    alice, bob = js.pair("direct")
+    server.ctl("chat", "block", bob.jid, alice.jid)
+    js("globalThis.draft = { text: 'Hi', client_id: 'mine' }; await a.send(draft).catch(() => {});\n"
+       "globalThis.states = async (client) => { const chat = client.chat(bob.user); await chat.load();\n"
+       "  return chat.messages.map((message) => [message.text, message.status, message.error?.reason]); };\n"
+       "await until(() => a.last.status === 'failed');\n alice.disconnect()")
+    server.ctl("chat", "unblock", bob.jid, alice.jid)
+    js.add("reloaded", alice)
+    if loads:
+        assert js("states(reloaded)") == [["Hi", "failed", "service-unavailable"]]
+    assert js("(await reloaded.chat(bob.user).send(draft)).status") == "sent"
+    js("await reloaded.chat(bob.user).send('Bye');\n until(() => bob.got.includes('Bye'))")
+    assert js("bob.got") == ["Hi", "Bye"]
+    js.add("later", alice)
+    for client in ("reloaded", "later"):
+        assert js(f"states({client})") == [["Hi", "sent", None], ["Bye", "sent", None]]
+
+
+@both
+def test_a_new_client_finds_a_client_id_in_the_history_before_it_sends(js, server, type_):
+    alice, bob = js.pair(type_)
+    first = js("a.send({ text: 'Hi', client_id: 'saved' })")
+    for start in (0, 40):                          # More than a page.
+        js(SEND, all=numbers(start, start + 40))
+    js.add("reloaded", alice)
+    again = js("""const chat = reloaded.chat(a.address);
+               const [again] = await Promise.all([chat.send({ text: "Other", client_id: "saved" }),
+                   chat.send({ text: "New", client_id: "new" }), chat.send("Bye")]);
+               await until(() => bob.got.includes("Bye"));
+               again""")
+    assert (again["id"], again["text"], again["status"]) == (first["id"], "Hi", "sent")
+    history = server.ctl_json("chat", "history", bob.jid, js("b.address"))
+    assert [m["text"] for m in reversed(history) if m["kind"] == "message"] == [
+        "Hi", *numbers(0, 80), "New", "Bye"]
+
+
+def test_messages_without_an_id_have_the_same_ids_as_in_the_rest_api(js, server, connect):
+    alice, bob = js.pair("direct")
+    xmpp = connect(alice, server=server)
+    xmpp.send(f"<message type='chat' to='{bob.jid}'><body>Hi</body></message>" * 2)
+    live = js("await until(() => b.messages.length === 2);\n b.messages")
+    history = server.ctl_json("chat", "history", bob.jid, alice.jid, "--order", "oldest")
+    assert [(m["id"], m["client_id"]) for m in history] == [(m["id"], m["client_id"]) for m in live]
 
 
 def test_nobody_changes_or_forges_the_messages_of_another(js, server, connect):

@@ -15,6 +15,8 @@ import { Typing } from "./typing.js";
 const FIELDS = ["text", "files", "data", "reply_to"];
 /** A chat whose history the app has not loaded keeps between this many entries and twice as many. */
 const KEPT = 500;
+/** So many of the last entries are searched for a `client_id` that the app has chosen. */
+const REPEAT_DEPTH = 200;
 
 /** What a chat needs of its client. */
 export interface Host {
@@ -62,6 +64,7 @@ export class ChatState implements Chat {
 	#folded?: Message[];
 	#isLoaded = false;
 	#isTrimming = false;
+	#isSearching = false;
 	#caughtUpIn?: Session;
 	/** The end of the queue of archive queries, which must not overlap. */
 	#reading: Promise<unknown> = Promise.resolve();
@@ -96,6 +99,8 @@ export class ChatState implements Chat {
 			failed: (item, error) => {
 				this.#errors.set(item.key, error);
 				this.#timeline.add(item);
+				// The attempt has listed a group that the user is not in.
+				if (type === "group" && error.reason === "item-not-found") host.list(this, false);
 				this.#changed();
 				this.flush();
 			},
@@ -127,15 +132,7 @@ export class ChatState implements Chat {
 	async load(count = 30): Promise<void> {
 		check(typeof count === "number" && count >= 0, "The count must be a number of messages.");
 		this.#isLoaded = true;
-		await this.#host.online(async (session) => {
-			if (this.#caughtUpIn !== session) await this.catchUp(session);
-			await this.#read(session, async (read) => {
-				while (this.hasOlder && this.messages.length < count) {
-					await this.#timeline.loadOlderPage(read, this.#host.since());
-					this.#changed();
-				}
-			});
-		});
+		await this.#loadUntil(() => this.messages.length >= count);
 	}
 
 	loadOlder(count = 30): Promise<void> {
@@ -149,7 +146,9 @@ export class ChatState implements Chat {
 		const item = this.#item({ kind: "message", ...header, ...checkContent(fields) });
 		const find = () =>
 			this.messages.findLast(({ from, client_id }) => keyOf(from, client_id) === item.key);
-		if (this.#errors.delete(item.key)) this.#discard(item.key);
+		// After a refusal, a server without the plugin chat has the first attempt in its history, unmarked.
+		item.mayBeRepeat = !!fields.client_id && this.#errors.get(item.key)?.code !== "refused";
+		if (fields.client_id && (this.#errors.has(item.key) || find()?.error)) this.#discard(item.key);
 		this.#typing.stop("active");
 		await (fields.client_id && find() ? this.#outbox.get(item.key) : this.#enqueue(item));
 		return find() ?? (fold([item])[0] as Message);
@@ -168,9 +167,9 @@ export class ChatState implements Chat {
 	}
 
 	async delete(which: string | Message): Promise<void> {
-		const { from, id, client_id } = this.#find(which);
+		const { from, id, client_id, error } = this.#find(which);
 		check(from === this.#host.user, "Only its author can delete a message.");
-		if (this.#errors.delete(keyOf(from, client_id))) this.#discard(keyOf(from, client_id));
+		if (error) this.#discard(keyOf(from, client_id));
 		else await this.#enqueue(this.#item({ kind: "delete", ...this.#header(), target: id }));
 	}
 
@@ -268,7 +267,18 @@ export class ChatState implements Chat {
 
 	flush(): void {
 		const session = this.#host.session();
-		if (session) this.#outbox.flush(session);
+		if (!session || this.#isSearching) return;
+		const doubtful = this.#outbox.items.filter((item) => item.mayBeRepeat);
+		if (doubtful.length > 0 && !this.#hasRepeatDepth()) {
+			this.#search();
+			return;
+		}
+		for (const item of doubtful) {
+			item.mayBeRepeat = false;
+			if (this.#timeline.has(item.key)) this.#outbox.settle(item.key);
+		}
+		if (doubtful.length > 0) this.#changed();
+		this.#outbox.flush(session);
 	}
 
 	longestSent(session: Session): { length: number; fail(error: ChatError): void } | undefined {
@@ -288,7 +298,7 @@ export class ChatState implements Chat {
 
 	#fold(first: Item[]): Message[] {
 		return fold([...first, ...this.#timeline.items, ...this.#outbox.items], (key) =>
-			this.#outbox.get(key) ? "sending" : this.#errors.get(key),
+			this.#outbox.get(key) ? "sending" : (this.#errors.get(key) ?? this.#timeline.errorOf(key)),
 		);
 	}
 
@@ -310,6 +320,35 @@ export class ChatState implements Chat {
 			this.#isTrimming = false;
 		}
 		this.#changed();
+	}
+
+	#loadUntil(isEnough: () => boolean): Promise<void> {
+		return this.#host.online(async (session) => {
+			if (this.#caughtUpIn !== session) await this.catchUp(session);
+			await this.#read(session, async (read) => {
+				while (this.hasOlder && !isEnough()) {
+					await this.#timeline.loadOlderPage(read, this.#host.since());
+					this.#changed();
+				}
+			});
+		});
+	}
+
+	#hasRepeatDepth(): boolean {
+		return !this.hasOlder || this.#timeline.items.length >= REPEAT_DEPTH;
+	}
+
+	/** All entries wait meanwhile, so they keep their order. Once is enough, as later entries arrive live. */
+	async #search(): Promise<void> {
+		this.#isSearching = true;
+		try {
+			await this.#loadUntil(() => this.#hasRepeatDepth());
+		} catch (error) {
+			for (const { key, mayBeRepeat } of this.#outbox.items)
+				if (mayBeRepeat) this.#outbox.settle(key, error as ChatError);
+		}
+		this.#isSearching = false;
+		this.flush();
 	}
 
 	#read(session: Session, work: (read: Read) => Promise<void>): Promise<void> {
@@ -341,6 +380,7 @@ export class ChatState implements Chat {
 	}
 
 	#discard(key: string): void {
+		this.#errors.delete(key);
 		this.#timeline.remove(key);
 		this.#changed();
 	}
@@ -348,7 +388,8 @@ export class ChatState implements Chat {
 	#enqueue(item: OwnItem): Promise<void> {
 		this.#host.checkStarted();
 		const done = this.#outbox.add(item);
-		this.#count(item.entry);
+		if (item.mayBeRepeat) this.#host.list(this, true);
+		else this.#count(item.entry);
 		this.#changed();
 		this.flush();
 		return done;
@@ -370,7 +411,7 @@ export class ChatState implements Chat {
 	/** Takes note of an entry that the server has sent, in whichever way. */
 	#take(item: Item): void {
 		const { entry, key, stamp } = item;
-		if (!this.#timeline.see(item)) return;
+		if (this.#timeline.isRefused(item) || !this.#timeline.see(item)) return;
 		const isOwn = this.#outbox.settle(key) || this.#errors.delete(key);
 		const isCounted = stamp !== undefined && stamp <= (this.#row?.stamp ?? this.#host.since());
 		if (!isCounted && key !== this.#row?.last?.key) this.#count(entry);

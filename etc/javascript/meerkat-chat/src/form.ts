@@ -2,6 +2,7 @@
 // with test/lib/support/chat_examples.json. Any app may have written a stanza, so each part may be missing.
 
 import xml, { type Child, type Element } from "@xmpp/xml";
+import type { ChatError } from "./errors.js";
 import type { Attachment, Content, Entry, Header, Member } from "./types.js";
 
 export const NS = {
@@ -43,6 +44,13 @@ export interface Item {
 	stamp?: number;
 	/** In what remains of a deleted message: the `client_id` of the deletion. */
 	deletion?: string;
+}
+
+/** The server's note in the history that the recipient's side has refused the entry with that key. */
+export interface Refusal {
+	key: string;
+	cursor: string;
+	error: ChatError;
 }
 
 /** The kinds that a user can send. */

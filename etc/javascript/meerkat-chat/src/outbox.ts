@@ -17,6 +17,8 @@ const RATE_PAUSE = 1000;
 
 export interface OwnItem extends Item {
 	entry: OwnEntry;
+	/** The app has chosen its id, so an earlier client may have sent it. */
+	mayBeRepeat?: boolean;
 }
 
 interface Waiting {

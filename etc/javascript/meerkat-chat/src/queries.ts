@@ -2,8 +2,18 @@
 
 import xml, { type Element } from "@xmpp/xml";
 import { ChatError } from "./errors.js";
-import { domainOf, type Item, NS, readAddresses, readItem, readMembers, readStamp } from "./form.js";
-import type { Query, Reply, Session } from "./session.js";
+import {
+	domainOf,
+	type Item,
+	keyOf,
+	NS,
+	type Refusal,
+	readAddresses,
+	readItem,
+	readMembers,
+	readStamp,
+} from "./form.js";
+import { type Query, type Reply, refusal, type Session } from "./session.js";
 import type { Header, Member } from "./types.js";
 
 const DISCO = "http://jabber.org/protocol/disco";
@@ -87,6 +97,7 @@ export interface Range {
 export interface Page {
 	/** Oldest first. */
 	items: Item[];
+	refusals: Refusal[];
 	/** Cursors and the time of the last result, including results that make no item. */
 	first?: string;
 	last?: string;
@@ -120,8 +131,16 @@ export async function readArchive(
 		const { message, stamp } = unwrap(result);
 		return (message && readItem(message, user, { cursor: result.attrs.id, stamp })) ?? [];
 	});
+	const refusals = results.flatMap((result) => {
+		const { message } = unwrap(result);
+		const { type, from, id } = message?.attrs ?? {};
+		if (!message || type !== "error" || from !== peer || !id) return [];
+		const error = refusal(message, `The message to ${peer}`);
+		return { key: keyOf(user, id), cursor: result.attrs.id ?? "", error };
+	});
 	const last = results.at(-1);
 	return {
+		refusals,
 		items: items.filter(({ entry }) => !of || (entry.chat === of.chat && entry.type === of.type)),
 		first: results[0]?.attrs.id,
 		last: last?.attrs.id,

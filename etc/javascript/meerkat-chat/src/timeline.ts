@@ -4,10 +4,14 @@
 // asks. What is newer arrives live, and is also paged forwards after each break, so there are no gaps. Paging
 // never continues from a live entry, because the user's own messages come without a cursor.
 
-import type { Item } from "./form.js";
+import type { ChatError } from "./errors.js";
+import type { Item, Refusal } from "./form.js";
 import { isNotFound, type Page, type Range } from "./queries.js";
 
 const PAGE = 50;
+
+/** Cursors are decimal numbers that are too large for JavaScript's. */
+const isBefore = (a: string, b: string): boolean => (a.length === b.length ? a < b : a.length < b.length);
 
 export type Read = (range: Range) => Promise<Page>;
 
@@ -18,13 +22,34 @@ export class Timeline {
 	readonly #recent = new Map<string, Item>();
 	/** The keys of all that has arrived live or by a forward page. */
 	readonly #seen = new Set<string>();
+	/** The latest one for each key. It covers the attempts before it. */
+	readonly #refusals = new Map<string, Refusal>();
 	/** The cursors at the two ends of `#archived`. */
 	#oldest?: string;
 	#newest?: string;
 	#newestStamp?: number;
 
+	/** A refused attempt gives way to a later one. */
 	get items(): Item[] {
-		return [...this.#archived, ...this.#recent.values()];
+		return [...this.#archived, ...this.#recent.values()].filter(
+			(item) => !this.isRefused(item) || !this.has(item.key),
+		);
+	}
+
+	/** Whether there is such an entry that the history does not mark as refused. */
+	has(key: string): boolean {
+		const recent = this.#recent.get(key);
+		return (!!recent && !this.isRefused(recent)) || this.#hasArchived(key);
+	}
+
+	isRefused({ key, entry: { cursor } }: Item): boolean {
+		const refusal = this.#refusals.get(key);
+		return !!refusal && !!cursor && isBefore(cursor, refusal.cursor);
+	}
+
+	errorOf(key: string): ChatError | undefined {
+		const refusal = this.#refusals.get(key);
+		return refusal && !this.has(key) ? refusal.error : undefined;
 	}
 
 	get recentCount(): number {
@@ -37,7 +62,7 @@ export class Timeline {
 	}
 
 	add(item: Item): void {
-		if (!this.#archived.some(({ key }) => key === item.key)) this.#recent.set(item.key, item);
+		if (!this.#hasArchived(item.key)) this.#recent.set(item.key, item);
 	}
 
 	remove(key: string): void {
@@ -49,7 +74,8 @@ export class Timeline {
 		try {
 			const before = this.#oldest ?? "";
 			const page = await read({ before, end: before ? undefined : since, max: PAGE });
-			for (const { key } of page.items) this.#recent.delete(key);
+			this.#noteRefusals(page);
+			for (const item of page.items) if (!this.isRefused(item)) this.#recent.delete(item.key);
 			this.#archived.unshift(...page.items);
 			this.#oldest = page.first ?? this.#oldest;
 			this.hasOlder = !page.isComplete;
@@ -77,6 +103,7 @@ export class Timeline {
 				this.#newest = undefined; // That entry was removed, so its time has to do.
 				continue;
 			}
+			this.#noteRefusals(page);
 			for (const { key } of page.items) this.#recent.delete(key);
 			this.#archived.push(...page.items);
 			this.#newest = page.last ?? after;
@@ -98,5 +125,15 @@ export class Timeline {
 		for (const { key } of this.#archived.splice(0, at)) this.#seen.delete(key);
 		this.#oldest = this.#archived[0]?.entry.cursor ?? undefined;
 		this.hasOlder = true;
+	}
+
+	#hasArchived(key: string): boolean {
+		return this.#archived.some((item) => item.key === key && !this.isRefused(item));
+	}
+
+	#noteRefusals({ refusals }: Page): void {
+		for (const refusal of refusals)
+			if (isBefore(this.#refusals.get(refusal.key)?.cursor ?? "", refusal.cursor))
+				this.#refusals.set(refusal.key, refusal);
 	}
 }
