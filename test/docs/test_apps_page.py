@@ -74,6 +74,22 @@ def test_from_setup_to_the_inbox_and_the_webhook():
         assert [run(s, *blocks(s, "sh", XMPP_PAGE)), event()] == blocks(s, "text", XMPP_PAGE)
 
 
+def test_only_the_backend_makes_groups_and_adds_members():
+    def status(user, method, path, body):
+        return run(s, f"""curl -s -o /dev/null -w '%{{http_code}}' -X {method} --json '{body}' \
+            -H "Authorization: Bearer $(python3 sign.py {user})" https://example.org/api/{path}""")
+
+    def invites(user):
+        return status(user, "POST", f"v1/accounts/{user}@example.org/light-rooms/{team}/members",
+                      '{"guest": "carol@example.org"}')
+
+    team = "team@muclight.example.org"
+    with site() as (s, _):
+        run(s, f"meerkatctl muc-light affiliation {team} --jid alice@example.org --affiliation none")
+        assert [invites("bob"), status("bob", "PUT", "rooms/next", '{"name": "a", "subject": "b"}')] == [
+            "403", "403"]
+
+
 @pytest.mark.outside("starts Node")
 @pytest.mark.skipif(not shutil.which("npm"), reason="not installed: npm")
 def test_from_setup_to_a_chat_with_the_library():

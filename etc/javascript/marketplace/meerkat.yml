@@ -21,11 +21,16 @@ host_types:
       api-token:
       carbons:
       disco:
+      # Otherwise a user could create a deal's group before the backend does.
+      firewall:
+        rules:
+          new-groups: { payload: "urn:xmpp:muclight:0#create", action: bounce, error: not-allowed }
       http-api:
       inbox:
       mam:
       message:
-      muc-light:
+      # Groups have no owners, so only the backend adds members.
+      muc-light: { equal_occupants: yes }
       offline:
       presence:
       roster:

@@ -29,6 +29,19 @@ pytestmark = [pytest.mark.outside("starts a browser"),
               pytest.mark.skipif(bool(missing()), reason="not installed: " + missing())]
 
 EXAMPLE = javascript.SOURCE / "marketplace"
+ASK = """const [url, request] = arguments;
+window.answer = null;
+fetch("/api/token?user=bob").then((response) => response.json()).then(({ token }) => {
+    const socket = new WebSocket(url, "xmpp"), ns = "urn:ietf:params:xml:ns:xmpp-";
+    const open = `<open xmlns='${ns}framing' to='localhost' version='1.0'/>`;
+    const steps = [`<auth xmlns='${ns}sasl' mechanism='PLAIN'>${btoa("\\0bob\\0" + token)}</auth>`, open,
+        `<iq xmlns='jabber:client' type='set' id='bind'><bind xmlns='${ns}bind'/></iq>`, request];
+    socket.onopen = () => socket.send(open);
+    socket.onmessage = ({ data }) => {
+        if (/^<iq [^>]*id=.ask/.test(data)) window.answer = data;
+        else if (!data.startsWith("<open") && steps.length) socket.send(steps.shift());
+    };
+})"""
 
 
 class User(Visitor):
@@ -140,6 +153,21 @@ def test_one_command_starts_it_and_two_users_make_a_deal(users, tmp_path):
             alice.enter(home, "alice")
             alice.click("Ask", "City bike")
             alice.sees(*story, "Tomorrow?")
+
+
+def test_users_neither_make_groups_nor_add_members(users, tmp_path):
+    """Bob's page logs in with his token, as any program of his could."""
+    (port, lock), (meerkat_port, meerkat_lock) = Ports.take(), Ports.take()
+    light = "<iq xmlns='jabber:client' type='set' id='ask' to='%s@muclight.localhost'>" \
+            "<query xmlns='urn:xmpp:muclight:0#%s'>%s</query></iq>"
+    with lock, meerkat_lock, running([EXAMPLE / "start", tmp_path / "run"], "/", PORT=str(port),
+                                     MEERKAT_PORT=str(meerkat_port), MEERKAT_BUILD=BUILD) as home:
+        meet(home, *users)
+        for request in (light % ("bike.carol", "create", ""), light % (
+                "bike.alice", "affiliations", "<user affiliation='member'>carol@localhost</user>")):
+            users[1].run(ASK, f"ws://127.0.0.1:{meerkat_port}/xmpp-websocket", request)
+            users[1].until("window.answer")
+            assert "<not-allowed " in users[1].run("return window.answer")
 
 
 @contextlib.contextmanager
