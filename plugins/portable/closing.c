@@ -145,14 +145,31 @@ static int close_address(struct importing *x, const struct mk_jid *domain, const
 	return r;
 }
 
+/* 1 if the source has removed the domain since it brought the address, and has added it again. */
+static int is_of_former_domain(struct importing *x, const struct mk_jid *domain, const struct mk_jid *address)
+{
+	const uint64_t now = domains_number(&x->tenants, domain);
+	struct baseline b = { 0 };
+	const int r = baseline_read(x->st, (struct baseline_key){ domain, address, false }, &b);
+	uint64_t name, value;
+	bool is = false;
+
+	for (size_t k = 0; baseline_item(&b, k, &name, &value); k++)
+		is |= name == HOLDER_DOMAIN && now != 0 && value != 0 && value != now;
+	baseline_fini(&b);
+	return r < 0 ? r : is;
+}
+
 int closing_address(struct importing *x, const struct mk_jid *domain, const char *name, uint64_t gone,
 	uint64_t all)
 {
 	struct mk_jid *address = NULL;
 	int r = mk_jid_parsez(name, &address);
 
-	if (r == 0)
-		r = close_address(x, domain, address, are_many(gone, all));
+	if (r == 0 && are_many(gone, all))
+		r = is_of_former_domain(x, domain, address);
+	if (r >= 0)
+		r = close_address(x, domain, address, are_many(gone, all) && r == 0);
 	mk_jid_unref(&address);
 	return r;
 }

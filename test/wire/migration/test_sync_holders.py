@@ -248,6 +248,19 @@ def test_outside_users_of_a_domain_that_was_added_again_get_no_old_archive(make_
         assert all(("door code" in s.ctl("mam", "messages", name).stdout) != bool(aside) for name in names)
 
 
+@pytest.mark.parametrize("number, closed", [(1, 0), (2, 24)], ids=["the same domain", "added again"])
+def test_close_gone_closes_all_of_a_domain_that_was_added_again(site, number, closed):
+    """A source that has lost so much may be incomplete, unless it has removed the domain."""
+    owner = Account("u0", TENANT, "secret")
+    rooms = [room("r%d@conference.%s" % (k, TENANT), owner, OLD) for k in range(12)]
+    site.path.write_text(tenant(1, *(user("u%d" % k) for k in range(12)), *rooms))
+    site.bring()
+    site.path.write_text(tenant(number, user("new")))
+    site.bring("--sync")
+    site.bring("--sync", "--close-gone")
+    assert len(site.aside()) == closed
+
+
 @pytest.mark.parametrize("is_used", [False, True])
 def test_close_gone_closes_the_last_accounts_of_a_tenant_unless_it_has_moved(site, is_used):
     site.path.write_text(tenant(1, user("tess"), user("tom")))
