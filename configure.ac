@@ -46,7 +46,25 @@ AS_IF([test -n "$enable_sanitize" && test "x$enable_sanitize" != xno], [
 	SAN_CFLAGS="-fsanitize=$enable_sanitize -fno-omit-frame-pointer -fno-sanitize-recover=undefined"
 ], [
 	# With -z now a PLT has no use, and it costs a jump in each call from a plugin to the core.
-	case "$CFLAGS" in *-O0*) ;; *) HARDEN_CFLAGS="-D_FORTIFY_SOURCE=2 -fno-plt $HARDEN_CFLAGS" ;; esac
+	case "$CFLAGS" in *-O0*) ;; *)
+		HARDEN_CFLAGS="-fno-plt $HARDEN_CFLAGS"
+		save_CFLAGS=$CFLAGS
+		dnl Zeroed locals would double the instructions of a login, and the marks of -fcf-protection=branch
+		dnl would take those of a message more than 2 % up.
+		for flag in -fstack-clash-protection -fcf-protection=return -mbranch-protection=standard; do
+			CFLAGS="$save_CFLAGS -Werror $flag"
+			AC_MSG_CHECKING([whether $CC has $flag])
+			AC_COMPILE_IFELSE([AC_LANG_PROGRAM()], [AC_MSG_RESULT([yes])
+				HARDEN_CFLAGS="$HARDEN_CFLAGS $flag"], [AC_MSG_RESULT([no])])
+		done
+		dnl Level 3 needs gcc 12 or clang 9; glibc warns otherwise. -Wp comes after any -D of CPPFLAGS.
+		CFLAGS="$save_CFLAGS -Werror -Wp,-U_FORTIFY_SOURCE,-D_FORTIFY_SOURCE=3"
+		AC_MSG_CHECKING([for the highest _FORTIFY_SOURCE])
+		AC_COMPILE_IFELSE([AC_LANG_PROGRAM([[#include <string.h>]])], [level=3], [level=2])
+		AC_MSG_RESULT([$level])
+		HARDEN_CFLAGS="$HARDEN_CFLAGS -Wp,-U_FORTIFY_SOURCE,-D_FORTIFY_SOURCE=$level"
+		CFLAGS=$save_CFLAGS ;;
+	esac
 ])
 # The daemon's core is optimised as one; the other programs link the same objects
 # one by one (gcc's are both). Not where it would only cost time.
