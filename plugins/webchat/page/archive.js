@@ -48,6 +48,31 @@ export function timeAtEnd(chat, time = new Date().toISOString()) {
 	return last === undefined || time > last ? time : new Date(Date.parse(last) + 1).toISOString();
 }
 
+// A page of the archive is about to give its messages the server's times. Its neighbours keep the browser's,
+// so those that would end up on the wrong side of it get a time just before or after it.
+function makeRoomFor(page, messages, key, isNewestOfMany) {
+	const all = [...messages.models], [first, last] = [page[0], page.at(-1)];
+	const ids = new Set(page.flatMap((attrs) => attrs.replace_id ? [] : [attrs[key], attrs.origin_id]));
+	const isInPage = (m) => [m.get(key), m.get("origin_id")].some((id) => id && ids.has(id));
+	const timeOf = (m) => Date.parse(m.get("time")), begin = Date.parse(first.time);
+	const move = (m, time) => m[isGap(m) ? "set" : "save"]({ time: new Date(time).toISOString() });
+	// The user's own messages have no id before the archive has sent them, so their place has to tell.
+	const at = all.findIndex(isInPage), end = Math.max(at, 1 + all.findLastIndex((m) =>
+		m.get(key) && compareIds(m.get(key), first[key]) < 0 ||
+			(at < 0 && isNewestOfMany && !m.get(key) && !m.get("delivery"))));
+	const floor = all.findLast((m) => m.get("is_archived") && !isInPage(m) && timeOf(m) <= begin);
+	let limit = begin - 1;                 // the time of Converse's gap
+
+	for (const m of all.slice(0, end).reverse().filter((m) => !m.get("is_archived"))) {
+		limit = Math.max(Math.min(limit - 1, timeOf(m)), floor ? timeOf(floor) : 0);
+		if (timeOf(m) > limit)
+			move(m, limit);
+	}
+	for (const m of all)
+		if (compareIds(m.get(key), last[key]) > 0 && timeOf(m) < Date.parse(last.time))
+			move(m, last.time);
+}
+
 export function keepOrder(_converse, { Model, u }) {
 	const { api, exports } = _converse;
 
@@ -92,6 +117,15 @@ export function keepOrder(_converse, { Model, u }) {
 		};
 	}
 
+	api.listen.on("MAMResult", async ({ chatbox, messages, query: { mam, rsm } }) => {
+		const key = idKey(_converse, chatbox), page = messages.filter((attrs) => attrs[key]);
+
+		await chatbox.messages.fetched;
+		await chatbox.msg_chain;
+		if (page.length > 0)
+			makeRoomFor(page, chatbox.messages, key, rsm.before === "" &&
+				!mam.end && messages.length >= rsm.max);
+	});
 	// After a reload that resumes the session, Converse trusts what it has stored of a room.
 	api.listen.on("chatRoomInitialized", (room) => {
 		if (room.isEntered() && room.features.get("mam_enabled"))
