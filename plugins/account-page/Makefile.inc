@@ -1,6 +1,6 @@
 account_page_files = index.html account.js app.js devices.js usage.js texts/en.js texts/de.js
 account_page_files += texts/es.js texts/fr.js
-account_page_files += chat-copies.js files.js history.js invitations.js profile.js
+account_page_files += files.js history.js invitations.js profile.js
 plugin_PROGRAMS += modules/account-page.so
 modules_account_page_so_SOURCES = plugins/account-page/account-page.c $(web_page_sources) $(shared_login_sources)
 nodist_modules_account_page_so_SOURCES = plugins/account-page/page.c

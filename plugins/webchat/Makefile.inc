@@ -1,6 +1,6 @@
 webchat_files = chat.css chat.js login.html login.js start.js user-search.js texts/en.js texts/de.js
 webchat_files += app-icon.png catch-up.js labels.js next-steps.js notifications.js recent.js theme.css unread.js
-webchat_files += archive.js back.js history-search.js invitations.js outbox.js
+webchat_files += archive.js back.js history-search.js invitations.js logout.js offline.js outbox.js
 webchat_files += recover.js rooms.js worker.js texts/es.js texts/fr.js
 plugin_PROGRAMS += modules/webchat.so
 modules_webchat_so_SOURCES = plugins/webchat/webchat.c $(static_file_sources) $(html_page_sources)

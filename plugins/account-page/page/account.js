@@ -3,7 +3,7 @@
 import { showLogin } from "./lib/frame.js";
 import { button, dialog, el, newPassword, row, t } from "./lib/parts.js";
 import { Problem, ask } from "./lib/server.js";
-import { deleteChatCopies } from "./chat-copies.js";
+import { deleteChatCopies } from "./lib/chat-copies.js";
 
 const changePassword = (me) => dialog({
 	title: t("change_password"),

@@ -2,7 +2,7 @@
 
 import { button, dialog, el, language, pagedTable, row, t, table, tell, when } from "./lib/parts.js";
 import { ask, get, list, part } from "./lib/server.js";
-import { deleteChatCopies } from "./chat-copies.js";
+import { deleteChatCopies } from "./lib/chat-copies.js";
 
 const OFFERED_DAYS = [1, 7, 30, 90, 365];
 const POLL_MS = 2000;

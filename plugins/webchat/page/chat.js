@@ -10,8 +10,10 @@ import { catchUp } from "./catch-up.js";
 import { historySearch } from "./history-search.js";
 import { adaptInvitations } from "./invitations.js";
 import { addLabels } from "./labels.js";
+import { confirmLogout, forgetMessages } from "./logout.js";
 import { nextSteps } from "./next-steps.js";
 import { endNotifications, notifications } from "./notifications.js";
+import { bridgeOutages } from "./offline.js";
 import { addOutbox, clearOutbox } from "./outbox.js";
 import { showRecent } from "./recent.js";
 import { recover } from "./recover.js";
@@ -27,12 +29,15 @@ const never = new Promise(() => {});
 let isLeaving = false;
 let refusals = 0;                              // of XMPP logins, in a row
 let attempts = 0;
+let forget = async () => {};                   // the messages that Converse has stored
+let logoutChoice;                              // of confirmLogout()
 
 // Goes to the login form. reason is the key of a text for it.
 function leave(reason) {
 	isLeaving = true;
 	sessionStorage.clear();                // On a shared computer, Converse has its messages there.
-	Promise.race([endNotifications(), sleep(LOGOUT_MS)])
+	Promise.all([reason !== "login_ended" && forget(),
+		Promise.race([endNotifications(), sleep(LOGOUT_MS)])])
 		.finally(() => location.replace(reason ? "login?" + reason : "login"));
 }
 
@@ -46,12 +51,14 @@ function logOut() {
 const directLink = () => el("a", { href: "./?direct" }, t("direct"));
 // Another tab, so that the chat stays connected.
 const accountLink = (href) => el("a", { href, target: "_blank", rel: "noopener" }, t("account"));
-const showTrouble = () => notice.replaceChildren(t("no_connection"), " ", directLink());
+// Converse's own form can help only if the server answers.
+const showTrouble = (hasAnswered) =>
+	notice.replaceChildren(t("no_connection"), " ", hasAnswered ? directLink() : "");
 
 // Runs before each connection, so an ended login never looks like a guessed password to the server.
 async function credentials() {
 	if (refusals > 1) {
-		showTrouble();
+		showTrouble(true);
 		await sleep(Math.min(1000 * 2 ** refusals, REFUSED_MAX_MS));
 	}
 	for (let wait = 1000; !isLeaving; wait = Math.min(2 * wait, RETRY_MAX_MS)) {
@@ -65,7 +72,7 @@ async function credentials() {
 				sharedLogin.forget();
 				leave("login_ended");
 			} else if (wait > 2000) {
-				showTrouble();
+				showTrouble(problem.status > 0 && ![502, 504].includes(problem.status));
 			}
 		}
 		await sleep(wait);
@@ -80,7 +87,7 @@ async function forgetSavedKeys(store) {
 			await store.removeItem(key);
 }
 
-// The account page has deleted history; see its chat-copies.js.
+// The account page has deleted history; see lib/chat-copies.js.
 function clearChats(chats, { user, peer, withRooms }) {
 	const isMeant = (chat) => peer ? chat.get("jid") === peer
 		: withRooms || chat.get("type") !== "chatroom";
@@ -103,13 +110,21 @@ function replaceElement(name, content) {
 }
 
 function drawBar(api, pages) {
-	const onLogout = () => Promise.race([api.user.logout(), sleep(LOGOUT_MS)]).finally(logOut);
+	const { logout } = api.user;
 
+	// Converse's own button calls this too.
+	api.user.logout = async () => {
+		logoutChoice = await confirmLogout(sharedLogin.name());
+		if (logoutChoice)
+			await Promise.race([logout(), sleep(LOGOUT_MS)]).finally(logOut);
+	};
 	document.title = t("chat") + " – " + siteName();
 	document.body.classList.add("has-bar");
 	document.body.prepend(el("header", { id: "site-bar" }, brand(),
 		el("span", { id: "who" }, sharedLogin.name()), foldedFooter(),
-		pages.account && accountLink(pages.account), button(t("logout"), onLogout)), notice);
+		pages.account && accountLink(pages.account), button(t("logout"), api.user.logout)), notice);
+	new ResizeObserver(() => document.body.style.setProperty("--notice", notice.offsetHeight + "px"))
+		.observe(notice);
 }
 
 // Changes config, and adds a plugin to Converse.
@@ -132,8 +147,9 @@ async function adapt(converse, config, pages) {
 		.filter((code) => !["entered", "exited"].includes(code));
 	config.notification_icon ??= "app-icon.png";
 	converse.plugins.add("meerkat", { initialize() {
-		const { api, state, storage } = this._converse;
+		const { api, state, storage } = this._converse, user = sharedLogin.name();
 
+		forget = () => forgetMessages(storage.persistent, user, logoutChoice?.withEncrypted);
 		state.config.save({ trusted: !sharedLogin.isTemporary() });
 		state.connfeedback.on("change:connection_status", (_, status) => {
 			refusals = status === CONNECTED ? 0 : refusals + (status === AUTHFAIL);
@@ -159,6 +175,7 @@ async function adapt(converse, config, pages) {
 		adaptInvitations(this._converse, converse.env);
 		followBack(this._converse);
 		recover(this._converse, converse.env, () => sleep(LOGOUT_MS).then(credentials));
+		bridgeOutages(this._converse, converse.ROOMSTATUS);
 		keepOrder(this._converse, converse.env);
 		addOutbox(this._converse, converse.env);
 		catchUp(this._converse, converse.env, followReading(this._converse, converse.env));

@@ -29,6 +29,11 @@ async function searchArchive({ api, session }, { stx, u }, archive, words) {
 			</query></iq>`);
 
 		return { entries, isComplete: answer.querySelector("fin[complete=true]") !== null };
+	} catch (problem) {
+		// The server refuses a search that has no word in it.
+		if (problem?.querySelector?.("error > bad-request"))
+			return { entries, isComplete: true };
+		throw problem;
 	} finally {
 		connection.deleteHandler(handler);
 	}

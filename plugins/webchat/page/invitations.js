@@ -66,5 +66,10 @@ export function adaptInvitations(_converse, { Strophe }) {
 		list.save({ invitations: [...answered(), key].slice(-MAX_REMEMBERED) });
 	}
 
+	// A tap beside the question is no answer.
+	for (const type of ["mousedown", "click"])
+		addEventListener(type, (event) => asking.size > 0 &&
+			event.target.matches?.("converse-confirm-modal, .modal-backdrop") &&
+			event.stopPropagation(), true);
 	exports.onDirectMUCInvitation = (stanza) => onInvitation(stanza).catch(console.warn);
 }

@@ -21,6 +21,7 @@ const keys = () => Object.keys(store ?? {}).filter((key) => key.startsWith(prefi
 const readEntry = (message) => parse(store.getItem(prefix + message.id));
 const nextEvent = (model, name) => new Promise((resolve) => model.once(name, resolve));
 
+export const countUnsent = () => keys().length;
 export const clearOutbox = () => keys().forEach((key) => store.removeItem(key));
 
 // Gives a function that resolves to the current connection, as soon as there is one: {isOpen, closed}.
@@ -265,6 +266,9 @@ export function addOutbox(_converse, env) {
 		};
 	}
 	api.listen.on("afterMessagesFetched", (chat) => {
+		// A room's member has messages too, and the address of the direct chat with him.
+		if (chat instanceof exports.MUCOccupant)
+			return;
 		chat.messages.on("change:error_condition", (message, condition) =>
 			condition && message.get("delivery") && message.save({ delivery: "unsent" }));
 		settle(chat).catch(console.warn);

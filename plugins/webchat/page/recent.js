@@ -16,6 +16,14 @@ function preview(chat, message) {
 		(message.get("is_spoiler") ? "…" : isFile ? t("attachment") : text.slice(0, 200));
 }
 
+// Converse takes half of an emoji for a letter.
+function initials(name) {
+	const letters = (name ?? "").split(" ").flatMap((word) => word.match(/[\p{L}\p{N}]/u) ?? []);
+
+	return (letters.length > 1 ? letters[0] + letters.at(-1) : letters[0] ?? [...name ?? ""][0] ?? "")
+		.toUpperCase();
+}
+
 // above and below: elements around the list.
 export function showRecent({ api, state, exports, labels }, { dayjs, html, render }, above, below) {
 	const list = el("ul");
@@ -77,6 +85,8 @@ export function showRecent({ api, state, exports, labels }, { dayjs, html, rende
 	rooms.render = function () {
 		return [renderRooms.call(this), section];
 	};
+
+	api.elements.registry["converse-avatar"].prototype.getInitials = initials;
 
 	// Its group of contacts with new messages would repeat our list.
 	api.listen.once("rosterInitialized", () => document.head.append(el("style", {},

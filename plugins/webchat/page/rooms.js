@@ -15,14 +15,28 @@ function afterDrawing(api, name, change) {
 }
 
 function tidyMembers({ api, exports }) {
-	// Converse would list a member who enters a second time, beside the entry from the room's list.
-	const { updateOccupantsOnPresence } = exports.MUC.prototype;
-	exports.MUC.prototype.updateOccupantsOnPresence = function (attrs) {
-		if (attrs.occupant_id && attrs.jid)
-			this.occupants.find((o) =>
-				!o.get("occupant_id") && o.get("jid") === attrs.jid.split("/")[0])
-				?.destroy();
-		return updateOccupantsOnPresence.call(this, attrs);
+	const { initOccupants, createAffiliationChangeMessage } = exports.MUC.prototype;
+
+	// Converse would list a member who enters or has written beside the entry from the room's list.
+	exports.MUC.prototype.initOccupants = function () {
+		initOccupants.call(this);
+		this.occupants.on("add change:jid", (occupant) => {
+			const jid = occupant.get("occupant_id") && occupant.get("jid")?.split("/")[0];
+			const listed = jid && this.occupants.find((o) =>
+				!o.get("occupant_id") && o.get("jid") === jid);
+
+			if (!listed)
+				return;
+			listed.destroy();
+			occupant.save({ jid,
+				affiliation: occupant.get("affiliation") ?? listed.get("affiliation") });
+		});
+	};
+	// A member who has never entered has no nickname.
+	exports.MUC.prototype.createAffiliationChangeMessage = function (occupant) {
+		const get = (name) => name === "nick" ? occupant.getDisplayName() : occupant.get(name);
+
+		createAffiliationChangeMessage.call(this, Object.create(occupant, { get: { value: get } }));
 	};
 	// Converse's heading has no singular.
 	afterDrawing(api, "converse-muc-occupants", (list) => {

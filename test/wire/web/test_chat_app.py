@@ -156,6 +156,9 @@ def test_an_invitation_is_shown_once_and_with_names(s, b, online, is_phone_onlin
     b.until("!!document.querySelector('.modal[aria-hidden=false] form.confirm')")
     assert b.texts(".modal form strong") == [
         'Grandma Rose has invited you to join the groupchat "Summer holiday"']
+    for kind in "mousePressed", "mouseReleased":
+        b.devtools("Input.dispatchMouseEvent", type=kind, x=5, y=500, button="left", clickCount=1)
+    assert b.run("return !!document.querySelector('.modal.show form.confirm')")
     b.run("document.querySelector('.modal form').requestSubmit()")
     rose.until(lambda e: e.get("from") == room.at(phone.account.user))
 

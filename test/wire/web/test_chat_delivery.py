@@ -96,6 +96,11 @@ def test_unsent_messages_end_with_the_logout(s, b, online, stays, place, other):
     b.shows(bob.bare, "Hello", "lost (not sent)")
     assert b.run(f"return [{ENTRIES % place}, {ENTRIES % other}]") == [1, 0]
     b.press("Log out")
+    b.says("Messages not sent yet: 1.")
+    b.press("Cancel")
+    b.shows(bob.bare, "Hello", "lost (not sent)")
+    b.press("Log out")
+    b.submit("dialog[open]")
     b.says("Stay logged in")
     assert b.run("return " + ENTRIES % place) == 0
     b.log_in(s, phone.account)

@@ -2,6 +2,7 @@
 //
 // On a shared computer it is encrypted with a pad in a cookie, which the browser deletes when it closes.
 
+import { forgetChatCopies } from "./chat-copies.js";
 import { byPassword, bySession, request } from "./request.js";
 import { applyPad, padFor, parse, storage } from "./storage.js";
 
@@ -75,11 +76,15 @@ export const sharedLogin = {
 	},
 
 	async close() {
+		const name = login?.name;
+
 		try {
 			if (login !== null)
 				await end(login);
 		} finally {
 			forget();
+			if (name)
+				await forgetChatCopies(name).catch(console.warn);
 		}
 	},
 };

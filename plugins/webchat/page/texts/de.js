@@ -4,7 +4,7 @@ export default {
 	attachment: "Datei",
 	back: "Zurück zu den Chats",
 	chats: "Chats",
-	direct: "Nur beim Chat anmelden",
+	direct: "Auf anderem Weg anmelden",
 	discard: "Löschen",
 	encrypted: "Verschlüsselte Nachricht",
 	find: "Jemanden finden",
@@ -19,7 +19,12 @@ export default {
 	invite: "Jemanden einladen",
 	login_help: "Melden Sie sich mit Ihrem Benutzernamen oder Ihrer ganzen Chat-Adresse an.",
 	login_title: "Chat",
+	logout_delete: "Auch die verschlüsselten Nachrichten endgültig löschen",
+	logout_encrypted: "Verschlüsselte Nachrichten in diesem Browser: {n}. Der Server kann sie nicht " +
+		"wiederherstellen, daher bleiben sie mit Ihren Schlüsseln hier. Alle anderen werden aus " +
+		"diesem Browser entfernt.",
 	logout_failed: "Dieser Browser ist abgemeldet, aber der Server konnte das nicht bestätigen.",
+	logout_unsent: "Noch nicht gesendete Nachrichten: {n}. Beim Abmelden werden sie gelöscht.",
 	members: "Mitglieder: {n}",
 	name: "Benutzername",
 	no_connection: "Der Chat bekommt keine Verbindung und versucht es weiter.",

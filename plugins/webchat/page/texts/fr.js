@@ -4,7 +4,7 @@ export default {
 	attachment: "Fichier",
 	back: "Retour aux discussions",
 	chats: "Discussions",
-	direct: "Se connecter seulement au chat",
+	direct: "Se connecter autrement",
 	discard: "Supprimer",
 	encrypted: "Message chiffré",
 	find: "Trouver quelqu’un",
@@ -19,7 +19,12 @@ export default {
 	invite: "Inviter quelqu’un",
 	login_help: "Connectez-vous avec votre nom d’utilisateur ou votre adresse de chat complète.",
 	login_title: "Chat",
+	logout_delete: "Supprimer aussi les messages chiffrés, définitivement",
+	logout_encrypted: "Messages chiffrés dans ce navigateur : {n}. Le serveur ne peut pas les " +
+		"rétablir : ils restent donc ici, avec vos clés. Tous les autres sont retirés de ce " +
+		"navigateur.",
 	logout_failed: "Ce navigateur est déconnecté, mais le serveur n’a pas pu le confirmer.",
+	logout_unsent: "Messages non envoyés : {n}. La déconnexion les supprime.",
 	members: "Membres : {n}",
 	name: "Nom d’utilisateur",
 	no_connection: "Le chat n’arrive pas à se connecter et continue d’essayer.",

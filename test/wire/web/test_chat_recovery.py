@@ -1,0 +1,225 @@
+"""What the web chat shows after a reload, without a connection and after a restart, and what a logout leaves."""
+
+import pytest
+
+import mk
+from mk import axe, browser
+from mk.backends import until
+from mk.pubsub import Node, items, ok
+from support.chat_window import ChatWindow, chat_site, shared_room
+from support.tombstones import say, send
+
+pytestmark = [pytest.mark.outside("starts a browser"), pytest.mark.heavy]
+
+CLOCK = """{ const Real = Date, now = () => Real.now() + %d;
+    window.Date = new Proxy(Real, { construct: (_, args) => new Real(...args.length ? args : [now()]),
+        get: (_, name) => name === 'now' ? now : Real[name] }); }"""
+# Otherwise the history that is in sight is fetched again, which hides a wrong order.
+NO_SCROLLING_BACK = "IntersectionObserver.prototype.observe = () => {};"
+STORED = """new Promise((done) => indexedDB.open('converse-persistent').onsuccess = async ({ target }) => {
+    const db = target.result, read = (name) => new Promise((got) =>
+        db.transaction(name).objectStore(name).getAll().onsuccess = (e) => got(e.target.result));
+    done(JSON.stringify(await Promise.all([...db.objectStoreNames].map(read))));
+    db.close(); })"""
+MEMBERS = "[...document.querySelectorAll('.occupant-nick')].map((e) => e.textContent.trim()).sort()"
+
+
+@pytest.fixture(scope="module")
+def s(tmp_path_factory):
+    if browser.missing():
+        pytest.skip("not installed: " + browser.missing())
+    with chat_site(str(tmp_path_factory.mktemp("converse")), mam={"search": True},
+                   muc={"message_rate": 0}, **{"account-page": {}}) as site:
+        yield site
+
+
+@pytest.fixture
+def b(s):
+    with ChatWindow() as window:
+        window.emulate(1280, 800)
+        yield window
+    s.signal.restore()
+
+
+def stored(b, *texts):
+    records = b.run("return " + STORED)
+    return [text for text in texts if text in records]
+
+
+@pytest.mark.parametrize("kind", ["groupchat", "chat"])
+def test_a_reload_keeps_the_order_although_the_clock_is_fast(s, b, online, kind):
+    phone, bob = online(s, 2)
+    jid = shared_room(bob, phone).jid if kind == "groupchat" else bob.bare
+    steps = [f"step {n}" for n in range(56)]
+
+    def write(*texts):
+        for text in texts:
+            if kind == "groupchat":
+                s.command("muc say", user=bob.bare, room=jid, text=text)
+            else:
+                send(bob, phone.bare, text)
+    b.devtools("Page.addScriptToEvaluateOnNewDocument", source=CLOCK % 120000 + NO_SCROLLING_BACK)
+    write("Hello")
+    b.log_in(s, phone.account)
+    b.choose(jid)
+    b.shows(jid, "Hello")
+    b.write("mine")
+    b.shows(jid, "Hello", "mine")
+    write(*steps)
+    b.shows(jid, "Hello", "mine", *steps)
+    until(lambda: stored(b, steps[-1]))
+    b.open("about:blank")
+    write("missed")
+    b.open(s.url + "/chat/")
+    until(lambda: b.run("return " + STORED).count('"is_archived":true') >= 50, 60)
+    b.shows(jid, "Hello", "mine", *steps, "missed")
+
+
+def test_a_room_and_the_list_stay_readable_without_a_connection(s, b, online):
+    phone, bob = online(s, 2)
+    room = shared_room(bob, phone)
+    say(bob, room.jid, "Roses")
+    send(bob, phone.bare, "Hello")
+    b.log_in(s, phone.account)
+    b.choose(bob.bare)
+    b.choose(room.jid)
+    b.shows(room.jid, "Roses")
+    b.until("new Promise((done) => setTimeout(done, 2000, true))")    # the start ends
+    s.signal.refuse = True
+    s.signal.cut()
+    b.says("The chat can't connect")
+    assert (b.shown(room.jid), len(b.texts("#recent li"))) == (["Roses"], 2)
+    b.choose(bob.bare)
+    b.run(f"document.querySelector('#recent [data-jid=\"{room.jid}\"]').click()")
+    b.shows(room.jid, "Roses")
+
+    b.emulate(360, 740)
+    b.until("""(window.seen = ['#site-notice', 'converse-muc-heading', 'converse-muc .box-flyout'].map((name) =>
+        document.querySelector(name).getBoundingClientRect())) &&
+        seen[0].bottom <= seen[1].top + 1 && seen[2].bottom <= innerHeight + 1""")
+    assert not b.texts("#site-notice a")
+    s.signal.restore()
+    b.choose(room.jid)
+    assert b.write("Tulips")
+    b.shows(room.jid, "Roses", "Tulips")
+
+
+def test_members_and_contacts_are_right_after_a_restart(s, b, online, connect):
+    phone, bob, carol = online(s, 3)
+    room, ann = shared_room(bob, phone), phone.account
+    room.affiliation(bob, carol.bare, "member")
+    room.join(carol, "Carol")
+    say(carol, room.jid, "Roses")
+    ok(phone.iq("set", f"<query xmlns='jabber:iq:roster'><item jid='{bob.bare}'/></query>"))
+    phone.send(f"<presence type='subscribe' to='{bob.bare}'/>")
+    bob.until(lambda e: e.get("type") == "subscribe")
+    bob.send(f"<presence type='subscribed' to='{ann.jid}'/>")
+    send(bob, ann.jid, "Hello")
+    b.log_in(s, ann)
+    b.choose(room.jid)
+    b.write("Tulips")
+    b.shows(room.jid, "Roses", "Tulips")
+    b.run("document.querySelector('converse-muc').model.save({ hidden_occupants: false })")
+
+    def look():
+        b.choose(room.jid)
+        b.shows(room.jid, *said)
+        return b.run(f"""return [{MEMBERS}, [...document.querySelectorAll('converse-roster-contact')]
+            .find((e) => e.model.id === '{bob.bare}')?.model.getStatus()]""")
+
+    def is_right():
+        seen = []
+        try:
+            until(lambda: seen.append(look()) or seen[-1] == [["Bob", "Carol", ann.user], "online"],
+                  3 * mk.client.TIMEOUT)
+        except AssertionError as e:
+            raise AssertionError(seen[-1:]) from e
+    said = ["Roses", "Tulips"]
+    is_right()
+    b.choose(bob.bare)
+    s.signal.loses = "all"
+    b.write("lost")
+    s.restart()
+    s.signal.restore()
+    bob = connect(bob.account, server=s, presence="")
+    room.join(bob, "Bob")
+    say(bob, room.jid, "Again")
+    said.append("Again")
+    is_right()
+    b.reload()
+    is_right()
+    # A new tab knows Carol only from the room's list and from her message.
+    b.open("about:blank")
+    b.window()
+    b.open(s.url + "/chat/")
+    is_right()
+
+
+def test_an_owner_adds_a_member_to_a_group_with_an_emoji(s, b, online):
+    phone, bob, carol = online(s, 3)
+    room = shared_room(bob, phone)
+    room.affiliation(bob, phone.bare, "owner")
+    b.log_in(s, phone.account)
+    b.choose(room.jid)
+    assert b.run("return document.querySelector('converse-avatar').getInitials('Oma 🎉')") == "O"
+    b.run("document.querySelector('converse-muc').model.save({ hidden_occupants: false })")
+    b.until("[...document.querySelectorAll('converse-muc-occupants .dropdown-item')]"
+            ".some((e) => e.textContent.includes('Invite someone') && !e.click())")
+    b.until("!!document.querySelector('.modal.show [name=invitee_jids]')")
+    b.run("""const field = document.querySelector('.modal.show [name=invitee_jids]:is(input)');
+        field.value = arguments[0];
+        field.form.requestSubmit()""", carol.bare)
+    b.until(f"{MEMBERS}.includes('{carol.bare}')")
+    room.affiliation(bob, carol.bare, "owner")
+    b.says(f"{carol.bare} is now an owner")
+    b.press("Search messages")
+    b.submit("#history-search", words='"')
+    b.says("Messages found: 0")
+
+
+@pytest.mark.parametrize("page", ["chat", "account"])
+def test_a_logout_deletes_the_messages(s, b, online, page):
+    phone, bob = online(s, 2)
+    room = shared_room(bob, phone)
+    say(bob, room.jid, "Roses")
+    send(bob, phone.bare, "Lunch")
+    b.log_in(s, phone.account)
+    until(lambda: len(stored(b, "Roses", "Lunch")) == 2, 60)
+    if page == "account":
+        b.open(s.url + "/account/")
+        b.says("Log out")
+    b.press("Log out")
+    b.says("Stay logged in")
+    assert stored(b, "Roses", "Lunch") == []
+    b.log_in(s, phone.account)
+    for jid, text in (room.jid, "Roses"), (bob.bare, "Lunch"):
+        b.choose(jid)
+        b.shows(jid, text)
+
+
+def test_a_logout_deletes_encrypted_messages_only_if_asked_to(s, b, online):
+    phone, bob = online(s, 2)
+    with ChatWindow() as his:
+        his.log_in(s, bob.account)
+        bundles = Node(bob.bare, "urn:xmpp:omemo:2:bundles")
+        until(lambda: (answer := bundles.items(phone)).get("type") == "result" and items(answer), 90)
+    send(bob, phone.bare, "Lunch")
+    b.log_in(s, phone.account)
+    b.choose(bob.bare)
+    b.until("[...document.querySelectorAll('.toggle-omemo[data-disabled=false]')].some((e) => !e.click())")
+    b.until("!!document.querySelector('.toggle-omemo .fa-lock')")
+    b.write("Surprise")
+    b.shows(bob.bare, "Lunch", "Surprise")
+    b.until("!Object.keys(localStorage).some((key) => key.startsWith('meerkat-outbox'))")
+    for deletes, left in (False, ["Surprise"]), (True, []):
+        b.choose(bob.bare)
+        b.shows(bob.bare, "Lunch", "Surprise")
+        b.press("Log out")
+        b.says("Encrypted messages in this browser: 1")
+        axe.check(b)
+        b.run("""document.querySelector('dialog input').checked = arguments[0];
+            document.querySelector('dialog form').requestSubmit()""", deletes)
+        b.says("Stay logged in")
+        assert stored(b, "Lunch", "Surprise", "identity_keypair") == [*left, "identity_keypair"]
+        if left:
+            b.log_in(s, phone.account)
