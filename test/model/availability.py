@@ -24,11 +24,11 @@ DEFAULT_WAIT = 180           # takeover_wait, for which the table's minutes stan
 # For the measurement itself, and for the stalls that a simulation adds.
 TOLERANCE = 2.5
 
-# The beginnings of the table's rows.
-STOP, MINORITY, HALF = "A node stops in order", "A minority crashes", "The cluster splits into halves"
-NO_HALF, NEWCOMERS, LINK = "No part has half", "Only new nodes", "One link"
+# The beginnings of the tables' rows.
+STOP, MINORITY, HALF = "You stop a node", "Fewer than half", "Exactly half"
+NO_HALF, NEWCOMERS, LINK = "More than half", "All nodes crash, and you start", "Two nodes can't reach"
 DATABASE, NODE_AND_DATABASE = "The database is down", "A node is lost while"
-DATABASE_BACK, ALL_CRASH, DATABASE_HANGS = "The database returns", "All nodes crash", "The database hangs"
+DATABASE_BACK, ALL_CRASH, DATABASE_HANGS = "The database returns", "All nodes crash.", "The database hangs"
 
 
 @functools.lru_cache(None)

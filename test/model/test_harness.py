@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-from model import Failure, Story, profiles, runner, steps, stored
+from model import Failure, Story, availability, profiles, runner, steps, stored
 from model.credential_kinds import KINDS, REVOCABLE
 from model.credentials import ENDED
 from model.shrink import shrink
@@ -212,3 +212,11 @@ def test_a_failure_is_printed_as_a_short_test_that_fails_in_the_same_way():
     exec(source, module)
     with pytest.raises(Failure, match="bounced: msg-1"):
         module["test_story"]()
+
+
+def test_the_manual_has_the_time_of_each_fault():
+    a = availability
+    assert a.promised(a.STOP, a.DEFAULT_WAIT) == a.promised(a.DATABASE, a.DEFAULT_WAIT) == 0
+    for fault in (a.MINORITY, a.HALF, a.NO_HALF, a.NEWCOMERS, a.LINK, a.NODE_AND_DATABASE, a.DATABASE_BACK,
+                  a.ALL_CRASH, a.DATABASE_HANGS):
+        assert a.promised(fault, a.DEFAULT_WAIT) > 0
