@@ -5,7 +5,8 @@ const QUIET_MS = 1000;
 // isReachable() resolves when the server answers.
 export function recover(_converse, { Strophe }, isReachable) {
 	const { api, state } = _converse, { sendIQ } = api;
-	let pending = 0, timer, hasConnected = false, hasStarted = false;
+	const root = document.documentElement;
+	let pending = 0, timer, hasConnected = false;
 
 	function reload() {
 		document.activeElement?.blur();        // Converse saves the draft
@@ -16,12 +17,16 @@ export function recover(_converse, { Strophe }, isReachable) {
 		location.reload();
 	}
 
+	function endStart() {
+		if (api.connection.authenticated())
+			root.dataset.started = "yes";
+	}
+
 	// The start is over when no request has been under way for a while.
 	api.sendIQ = (...args) => {
 		const answer = sendIQ(...args), onAnswer = () => {
 			if (--pending === 0 && hasConnected)
-				timer = setTimeout(() => hasStarted ||= api.connection.authenticated(),
-					QUIET_MS);
+				timer = setTimeout(endStart, QUIET_MS);
 		};
 
 		pending++;
@@ -37,7 +42,7 @@ export function recover(_converse, { Strophe }, isReachable) {
 		if (status !== Strophe.Status.CONNECTED || !connection.reconnecting)
 			return;
 		connection.debouncedReconnect.cancel();        // it would end this connection
-		if (!hasStarted)
+		if (!root.dataset.started)
 			reload();
 	});
 	// Converse has given up.

@@ -13,6 +13,8 @@ from support.tombstones import say, send
 pytestmark = [pytest.mark.outside("starts a browser"), pytest.mark.heavy]
 
 ENTRIES = "Object.keys(%s).filter((key) => key.startsWith('meerkat-outbox')).length"
+# A connection that is lost before that can't be resumed.
+HAS_STARTED = "!!document.documentElement.dataset.started"
 
 
 @pytest.fixture(scope="module")
@@ -36,6 +38,7 @@ def begin(s, b, phone, bob, **login):
     b.log_in(s, phone.account, **login)
     b.choose(bob.bare)
     b.shows(bob.bare, "Hello")
+    b.until(HAS_STARTED)
 
 
 def end_session(s, account):
@@ -75,6 +78,7 @@ def test_a_message_waits_and_is_sent_or_marked(s, b, online):
     b.until(ENTRIES % "localStorage" + " === 0")
 
     # Written while the chat knows that it has no connection.
+    b.until(HAS_STARTED)
     s.signal.refuse = True
     s.signal.cut()
     b.says("The chat can't connect")
