@@ -43,9 +43,15 @@ static void use(const struct mk_stanza *s, const struct mk_jid *to)
 	mk_buf_free(&text);
 }
 
-void __wrap_mk_channel_journal(struct mk_stanza *s) { use(s, NULL); }
+void __wrap_mk_channel_journal(struct mk_stanza *s)
+{
+	use(s, NULL);
+}
 
-void __wrap_mk_channel_await(struct mk_stanza *s) { use(s, NULL); }
+void __wrap_mk_channel_await(struct mk_stanza *s)
+{
+	use(s, NULL);
+}
 
 void __wrap_mk_route_arrived(struct mk_stanza **s, const struct mk_jid *to, enum mk_errand e, unsigned hops)
 {

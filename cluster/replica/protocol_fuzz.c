@@ -20,9 +20,14 @@ void __wrap_mk_backup_apply(const struct mk_replica_change *c);
 static struct mk_replica_set set = { .id = 1 };
 static uint64_t seen_generation;
 
-void __wrap_mk_channel_confirm(void) {}
+void __wrap_mk_channel_confirm(void)
+{
+}
 
-struct mk_replica_set *__wrap_mk_replica_sets(void) { return &set; }
+struct mk_replica_set *__wrap_mk_replica_sets(void)
+{
+	return &set;
+}
 
 struct mk_worker *__wrap_mk_home_of(const struct mk_jid *j)
 {

@@ -16,9 +16,13 @@ void __wrap_sorted_put(const struct rows *table, struct owner o, const char *ord
 void __wrap_sorted_convert(void);
 void __wrap_out_source(const char *source, const char *lacks);
 
-void __wrap_sorted_begin(void) {}
+void __wrap_sorted_begin(void)
+{
+}
 
-void __wrap_sorted_convert(void) {}
+void __wrap_sorted_convert(void)
+{
+}
 
 void __wrap_out_source(const char *source, const char *lacks)
 {
