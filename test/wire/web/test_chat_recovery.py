@@ -1,4 +1,4 @@
-"""What the web chat shows after a reload, without a connection and after a restart, and what a logout leaves."""
+"""What the web chat shows after a reload, a lost connection or a restart, and what a logout leaves."""
 
 import pytest
 
@@ -94,8 +94,8 @@ def test_a_room_and_the_list_stay_readable_without_a_connection(s, b, online):
     b.shows(room.jid, "Roses")
 
     b.emulate(360, 740)
-    b.until("""(window.seen = ['#site-notice', 'converse-muc-heading', 'converse-muc .box-flyout'].map((name) =>
-        document.querySelector(name).getBoundingClientRect())) &&
+    b.until("""(window.seen = ['#site-notice', 'converse-muc-heading', 'converse-muc .box-flyout']
+        .map((name) => document.querySelector(name).getBoundingClientRect())) &&
         seen[0].bottom <= seen[1].top + 1 && seen[2].bottom <= innerHeight + 1""")
     assert not b.texts("#site-notice a")
     s.signal.restore()
