@@ -142,9 +142,9 @@ def test_only_the_host_with_the_latest_writes_is_read(pair, site):
     set_read_only(new, True)
     until(lambda: reads(s), 30)
 
-    # Another node has failed over.
-    set_read_only(new, False)
+    # Another node has failed over. This one stops first, or it could write to the new primary itself.
     s.stop()
+    set_read_only(new, False)
     new.sql("UPDATE meerkat_generation SET generation = generation + 5", schema=s.schema)
     set_read_only(new, True)
     s.start(wait=False)
