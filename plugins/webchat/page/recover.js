@@ -8,7 +8,9 @@ export function recover(_converse, { Strophe }, isReachable) {
 	const root = document.documentElement;
 	let pending = 0, timer, hasConnected = false;
 
-	function reload() {
+	async function reload() {
+		// A signal that has just returned is often lost again, and the browser would show its error page.
+		await isReachable();
 		document.activeElement?.blur();        // Converse saves the draft
 		// The session may lack its presence or its rooms, so it must not be resumed.
 		_converse.session.set({ smacks_stream_id: null });
@@ -43,8 +45,8 @@ export function recover(_converse, { Strophe }, isReachable) {
 			return;
 		connection.debouncedReconnect.cancel();        // it would end this connection
 		if (!root.dataset.started)
-			reload();
+			void reload();
 	});
 	// Converse has given up.
-	api.listen.on("disconnected", () => hasConnected && void isReachable().then(reload));
+	api.listen.on("disconnected", () => hasConnected && void reload());
 }

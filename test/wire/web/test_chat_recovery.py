@@ -104,6 +104,21 @@ def test_a_room_and_the_list_stay_readable_without_a_connection(s, b, online):
     b.shows(room.jid, "Roses", "Tulips")
 
 
+def test_after_an_interrupted_start_the_page_reloads_only_while_the_server_answers(s, b):
+    """Without a signal, the browser would show its error page. Here it lasts for one login."""
+    b.log_in(s, s.account())
+    b.until("!!document.documentElement.dataset.started")
+    b.run("""const real = fetch;
+        Object.defineProperty(document.documentElement, 'dataset', { value: {} });
+        window.requests = 0;
+        window.fetch = (...args) => ++requests === 1 || window.hasSignal ? real(...args)
+            : Promise.reject(new TypeError('no signal'));""")
+    s.signal.cut()
+    b.until("window.requests > 1", 3 * mk.client.TIMEOUT)
+    b.run("window.hasSignal = true")
+    b.until("!window.hasSignal && !!document.querySelector('#recent')", 3 * mk.client.TIMEOUT)
+
+
 def test_members_and_contacts_are_right_after_a_restart(s, b, online, connect):
     phone, bob, carol = online(s, 3)
     room, ann = shared_room(bob, phone), phone.account
