@@ -47,6 +47,7 @@ static bool needs_refusal(const struct mk_stanza *s, const struct mk_stanza *err
 
 void mk_send_refusal(struct mk_stanza **error, const struct mk_stanza *refused)
 {
+	mk_send_note_answer(refused, *error);
 	if (needs_refusal(refused, *error)) {
 		mk_refusal_mark(*error);
 		/* Its 'from' has not sent it, so a replay must not run that account's handlers. */

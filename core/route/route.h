@@ -48,6 +48,8 @@ void mk_bounce_event(const struct mk_event *e, const struct mk_jid *to);
 void mk_bounce_later(struct mk_stanza *s, const struct mk_jid *to);
 /* route/send.c: s is answered with that error, which mk_send_checked may wait for. Any thread. */
 void mk_send_note_refusal(const struct mk_stanza *s, uint16_t error, const char *text);
+/* The same for an error that a plugin has built. */
+void mk_send_note_answer(const struct mk_stanza *s, const struct mk_stanza *answer);
 
 /* As mk_redeliver, for a stanza from the journal. It goes ahead of nothing: a replay is in order. */
 void mk_route_replayed(struct mk_stanza *s, const struct mk_jid *to);

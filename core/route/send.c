@@ -7,6 +7,7 @@
 #include <meerkat/address_state.h>
 #include <meerkat/activity.h>
 #include <meerkat/auth.h>
+#include <meerkat/region.h>
 #include <meerkat/relay.h>
 #include <meerkat/send.h>
 
@@ -263,14 +264,15 @@ static void errand_run(struct mk_inst *i, struct mk_entity *e, const struct mk_j
 
 static void errand_drop(void *data) { errand_done(NULL, MK_ERR_SERVICE_UNAVAILABLE, NULL, data); }
 
+static const char *const conditions[] = { "",
+#define NAME(id, name, type, code) name,
+	MK_STANZA_ERRORS(NAME)
+};
+
 /* Why it was refused, for a person. */
 static const char *reason(struct mk_arena *a, uint16_t error, const char *text)
 {
-	static const char *const names[] = { "",
-#define NAME(id, name, type, code) name,
-		MK_STANZA_ERRORS(NAME)
-	};
-	const char *name = error < sizeof names / sizeof *names ? names[error] : "undefined-condition";
+	const char *name = error < MK_ERR_LAST_ ? conditions[error] : "undefined-condition";
 
 	return text != NULL ? mk_arena_printf(a, "%s: %s", name, text) : name;
 }
@@ -301,11 +303,6 @@ static int send_and_wait(struct mk_inst *i, struct mk_store *st, struct mk_stanz
 		*why_out = reason(mk_store_arena(st), x->error, x->text);
 	errand_leave(x);
 	return r;
-}
-
-int mk_send_and_wait(struct mk_inst *i, struct mk_store *st, struct mk_stanza **sp, const char **why_out)
-{
-	return send_and_wait(i, st, sp, true, why_out);
 }
 
 /* ---- from a command, with the recipient's verdict ------------------------------------- */
@@ -342,6 +339,16 @@ void mk_send_note_refusal(const struct mk_stanza *s, uint16_t error, const char 
 	pthread_mutex_unlock(&checks_lock);
 }
 
+void mk_send_note_answer(const struct mk_stanza *s, const struct mk_stanza *answer)
+{
+	const struct mk_elem *e = atomic_load(&checks_count) != 0
+		? mk_elem_child(mk_stanza_elem(answer), "error", NULL) : NULL;
+
+	for (uint16_t error = 1; e != NULL && error < MK_ERR_LAST_; error++)
+		if (mk_elem_child(e, conditions[error], NULL) != NULL)
+			mk_send_note_refusal(s, error, mk_elem_child_text(e, "text", NULL).p);
+}
+
 static void check_end(struct check *c, bool is_dropped)
 {
 	pthread_mutex_lock(&checks_lock);
@@ -361,7 +368,9 @@ static void check_run(struct mk_inst *i, struct mk_entity *e, const struct mk_ji
 
 static void check_drop(void *data) { check_end(data, true); }
 
-static int send_checked(struct mk_inst *i, struct mk_store *st, struct mk_stanza **sp, bool as_account,
+enum sender { AS_SERVER, AS_ACCOUNT, AS_CLIENT };
+
+static int send_checked(struct mk_inst *i, struct mk_store *st, struct mk_stanza **sp, enum sender sender,
 	const char **why_out)
 {
 	struct mk_arena *a = mk_store_arena(st);
@@ -375,8 +384,8 @@ static int send_checked(struct mk_inst *i, struct mk_store *st, struct mk_stanza
 	mk_list_push(&checks, &c.link);
 	atomic_fetch_add(&checks_count, 1);
 	pthread_mutex_unlock(&checks_lock);
-	if (as_account)
-		r = send_and_wait(i, st, sp, false, why_out);
+	if (sender != AS_SERVER)
+		r = send_and_wait(i, st, sp, sender == AS_CLIENT, why_out);
 	else
 		mk_send(sp);
 	/* It waits behind the message, also while a job works on that. One of the two functions runs. */
@@ -398,7 +407,7 @@ int mk_send_checked(struct mk_inst *i, struct mk_store *st, struct mk_stanza **s
 	const char *excess = mk_exceeded_limit(mk_stanza_elem(*sp));
 
 	if (excess == NULL)
-		return send_checked(i, st, sp, false, why_out);
+		return send_checked(i, st, sp, AS_SERVER, why_out);
 	mk_stanza_unref(sp);
 	*why_out = reason(mk_store_arena(st), MK_ERR_POLICY_VIOLATION, excess);
 	return -MK_EPERM;
@@ -407,5 +416,15 @@ int mk_send_checked(struct mk_inst *i, struct mk_store *st, struct mk_stanza **s
 int mk_send_as_account_checked(struct mk_inst *i, struct mk_store *st, struct mk_stanza **sp,
 	const char **why_out)
 {
-	return send_checked(i, st, sp, true, why_out);
+	return send_checked(i, st, sp, AS_ACCOUNT, why_out);
+}
+
+int mk_send_and_wait(struct mk_inst *i, struct mk_store *st, struct mk_stanza **sp, const char **why_out)
+{
+	const struct mk_stanza *s = *sp;
+
+	if (s->kind == MK_MESSAGE && mk_stanza_id(s) != NULL && s->to != NULL &&
+	    mk_region_address_of(s->to) == MK_REGION_STATEFUL)
+		return send_checked(i, st, sp, AS_CLIENT, why_out);
+	return send_and_wait(i, st, sp, true, why_out);
 }

@@ -172,3 +172,22 @@ def test_a_list_can_be_set_as_it_is_printed(stage):
     room = stage.room()
     stage.server.ctl("muc", "config", room.jid, "presencebroadcast=moderator participant")
     assert room.config(stage.owner)["muc#roomconfig_presencebroadcast"] == ["moderator", "participant"]
+
+
+def test_say_fails_if_the_room_refuses_the_message(stage):
+    room, s = stage.room(moderatedroom=1), stage.server
+    visitor = stage.person("visitor")
+    room.join(visitor)
+    assert "forbidden: You have no voice" in fails(s, "muc", "say", visitor.bare, room.jid, "a")
+    assert "item-not-found" in fails(s, "muc", "say", stage.owner.bare, room.jid, "b", "--to", "nobody")
+
+
+@pytest.mark.simulated(only=True)
+def test_say_succeeds_only_within_the_rate(make_server, connect):
+    s = make_server({"host_types": {"people": {"plugins": {"muc": {"message_rate": 1}}}}})
+    stage = Stage(s, s.account, connect)
+    room = stage.room()
+    answers = {k: s.request("muc say", user=stage.owner.bare, room=room.jid, text=k) for k in "abcdefgh"}
+    sent = [k for k, answer in answers.items() if "error" not in answer]
+    assert 0 < len(sent) < len(answers)
+    assert [text(m, "body") for m in room.got(stage.owner) if m.get("type") == "groupchat"] == sent
