@@ -268,8 +268,8 @@ void mk_stanza_put_lang(struct mk_stanza *s, struct mk_given *given, const char 
 /*
  * XEP-0160 3 and XEP-0313 7.1 name a body; the rest is what clients would miss
  * in the conversation when they come back. A name of NULL: any element of that
- * namespace. Chat states, a receipt's request, <markable/> and ids alone say
- * nothing that is of use later.
+ * namespace. Chat states, a receipt's request and ids alone say nothing that
+ * is of use later. <markable/> counts as a payload, since archives take it.
  */
 static const struct { const char *name, *xmlns; unsigned kind; } kept[] = {
 	{ "body", MK_NS_CLIENT, MK_CONTENT_BODY },
@@ -369,8 +369,8 @@ static bool is_transient(const char *xmlns)
 		/* Of use only at once. */
 		"http://jabber.org/protocol/ibb", "urn:xmpp:rtt:0", "urn:xmpp:attention:0", "jabber:x:event",
 		/* Requests and remarks that need some content to refer to. */
-		"urn:xmpp:receipts", "urn:xmpp:chat-markers:0", "http://jabber.org/protocol/amp",
-		"jabber:x:expire", "http://jabber.org/protocol/nick",
+		"urn:xmpp:receipts", "http://jabber.org/protocol/amp", "jabber:x:expire",
+		"http://jabber.org/protocol/nick",
 	};
 
 	for (size_t i = 0; i < sizeof namespaces / sizeof *namespaces; i++)

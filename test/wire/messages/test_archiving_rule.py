@@ -49,6 +49,14 @@ def test_an_account_archives_copies_and_numbers_them(account, connect, type_):
     assert set(expected(ARCHIVED)) <= set(copied)
 
 
+@pytest.mark.parametrize("kind", ARCHIVED)
+def test_what_is_archived_waits_for_an_offline_account_and_does_not_bounce(account, connect, kind):
+    alice, bob = connect(account()), account()
+    alice.send(f"<message to='{bob.jid}' type='chat' id='{kind}'>{ARCHIVED[kind]}</message>")
+    assert not alice.settle(bob.jid) + alice.barrier()
+    assert connect(bob, presence="").until(lambda e: mk.name(e) == "message").get("id") == kind
+
+
 def test_a_light_room_archives_them(light):
     alice = light.person()
     room = light.room(alice)
