@@ -336,6 +336,7 @@ struct reading {
 	uint64_t state;                /* known_state                           */
 	struct seen seen;              /* when the message came                 */
 	struct devices *devices;
+	bool were_known;               /* so only the details need storage      */
 	struct names names;
 };
 
@@ -398,7 +399,7 @@ static bool read_devices(struct mk_inst *i, struct mk_store *st, void *data)
 	const struct notice n = notice_of(x);
 
 	if (devices_load(i, st, x->user, &x->devices) < 0 || !needs_details(i, &n, x->devices))
-		return x->devices != NULL;
+		return x->devices != NULL || x->were_known;
 	if (needs_unread(mk_inst_conf(i), &n))
 		x->count = count_unread(i, st, &n);
 	if (needs_names(mk_inst_conf(i), &n, x->devices))
@@ -410,9 +411,16 @@ static void has_read(struct mk_inst *i, void *data)
 {
 	struct reading *x = data;
 	const struct notice n = notice_of(x);
+	const struct devices *all = x->devices == NULL && x->were_known
+		? known_find(i, mk_entity_find(x->user), x->user) : x->devices;
 
-	if (x->devices != NULL)
-		notify(i, &n, x->devices);
+	if (all == NULL && x->were_known) {
+		x->were_known = false;
+		mk_job_retried(i, read_devices, has_read, x);
+		return;
+	}
+	if (all != NULL)
+		notify(i, &n, all);
 	if (x->devices != NULL)
 		known_keep(i, mk_entity_find(x->user), x->user, &x->devices, x->state);
 	devices_free(&x->devices);
@@ -443,7 +451,7 @@ static void tell(struct mk_inst *i, const struct devices *known, const struct mk
 	x = mk_alloc(sizeof *x);
 	*x = (struct reading){ .user = user, .to = mk_jid_ref(to), .message = mk_stanza_ref(message),
 		.scope = a.scope, .client = a.client != NULL ? mk_strdup(a.client) : NULL, .count = count,
-		.step = step, .state = known_state(i, user), .seen = seen };
+		.step = step, .state = known_state(i, user), .seen = seen, .were_known = known != NULL };
 	mk_job_retried(i, read_devices, has_read, x);
 }
 

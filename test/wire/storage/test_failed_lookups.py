@@ -191,3 +191,18 @@ def test_a_notification_waits_for_the_devices_and_for_what_is_muted(s, stage, ta
             app.has_nothing(ann)
         assert push.node(app.published()) == table
     mk.component.wait_until_gone(s)
+
+
+def test_a_notification_for_known_devices_does_not_wait_for_names(s, stage):
+    ann, bob = stage.person(), stage.person()
+    stage.friends(ann, bob)
+    with contextlib.closing(push.start_app(s)) as app:
+        push.enable(bob, inner="<details xmlns='urn:xmpp:webpush:0'/>")
+        bob.close()
+        ann.until(lambda e: name(e) == "presence" and e.get("type") == "unavailable")
+        ann.message(bob.bare, "x")
+        app.published()
+        with unreadable(s, "push_device"):
+            ann.message(bob.bare, "y")
+            assert push.node(app.published()) == "n"
+    mk.component.wait_until_gone(s)
