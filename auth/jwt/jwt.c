@@ -63,7 +63,7 @@ static const struct mk_conf_item items[] = {
 		"has one."),
 	MK_CONF_E(struct conf, lasting_credentials, "warn", "warn|yes|no",
 		"Whether a user who has logged in with a token can set a password, get other tokens, or "
-		"remove her account. warn: she can, and 'meerkatctl check' warns unless jwks_url is set."),
+		"remove her account. warn: she can, and 'meerkatctl check' warns."),
 	{ 0 }
 };
 static const struct mk_conf_schema schema = MK_CONF_SCHEMA(struct conf, items);
@@ -441,12 +441,11 @@ static void check_services(struct mk_inst *i, struct mk_check *c, struct mk_stor
 	keys_unref(&k);
 }
 
-/* With jwks_url, tokens are usually those of a provider, whose users expect their apps to save the login. */
 static void requirements(struct mk_requirements *r, const void *conf)
 {
 	const struct conf *c = conf;
 
-	if (c->lasting_credentials == LASTING_WARN && !is_set(c->jwks_url))
+	if (c->lasting_credentials == LASTING_WARN)
 		mk_require_warn(r, "lasting_credentials",
 			"set 'lasting_credentials: no', or 'yes' if users need passwords or saved logins",
 			"a login with a token can get credentials that outlive it, such as a password");

@@ -157,6 +157,12 @@ def test_expired_tokens_slow_down_nobody(make_server: Any) -> None:
     assert not s.ctl_json("login-bans", "list")
 
 
+def test_a_site_with_a_provider_is_warned_too(make_server: Any) -> None:
+    settings = config(algorithm="RS256", jwks_url="https://127.0.0.1:1")
+    del settings["host_types"]["people"]["plugins"]["jwt"]["secret"]
+    assert "lasting_credentials" in make_server(settings).ctl("check", check=False).stdout
+
+
 def test_an_older_site_is_warned_and_keeps_its_behaviour(make_server: Any) -> None:
     s = make_server(config())
     assert "lasting_credentials" in s.ctl("check", check=False).stdout

@@ -25,7 +25,7 @@ DEAD_DIRECTORY = {"servers": ["ldap://" + NOBODY], "base": "dc=example"}
 # Settings with which a plugin's service is not there.
 SOURCES = {
     "ldap": DEAD_DIRECTORY, "http-users": {"url": DEAD}, "external": {"program": "/bin/false"},
-    "jwt": {"jwks_url": "https://" + NOBODY, "algorithm": ["RS256"]},
+    "jwt": {"jwks_url": "https://" + NOBODY, "algorithm": ["RS256"], "lasting_credentials": "no"},
     "oauthbearer": {"introspection_url": DEAD}, "pam": {"socket": "missing"},
     "sasl": {"mechanisms": "", "saslauthd": "missing"},
     "sql": {"sqlite": "missing.db", "find": "SELECT p FROM u WHERE n = :user"},
