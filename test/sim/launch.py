@@ -121,7 +121,8 @@ def _prepare() -> dict[str, str]:
 def simulate(seed: int, command: Sequence[str], tools: Sequence[str] = (),
              on_line: Callable[[str], None] | None = None) -> Run:
     """Runs the command in the root of the source tree. tools: the result of tools_of()."""
-    return _supervise(seed, command, _prepare() | settings(), tools, on_line)
+    stalls = {"MEERKAT_SIM_STALLS": "1"} if seed else {}
+    return _supervise(seed, command, _prepare() | settings() | stalls, tools, on_line)
 
 
 def seeds(text: str) -> range:

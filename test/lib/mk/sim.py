@@ -32,6 +32,11 @@ def is_active() -> bool:
     return os.environ.get("LD_PRELOAD", "").startswith(FOLDER + "/")
 
 
+def has_stalls() -> bool:
+    """Whether threads may stall and wake up late, as they do with every seed but 0."""
+    return "MEERKAT_SIM_STALLS" in os.environ
+
+
 def refuse(reason: str) -> None:
     """For what cannot be done or measured in a simulation."""
     assert not is_active(), 'this test needs @pytest.mark.real_time("%s")' % reason

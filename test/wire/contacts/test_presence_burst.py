@@ -4,13 +4,16 @@ import time
 
 import pytest
 
-from mk import name
+from mk import name, sim
 from mk.backends import metric
 from mk.contacts import subscribe
 
 pytestmark = pytest.mark.simulated(only=True)
 PRESENCE = "<presence to='%s'/>"
 WAIT = 0.02
+# With stalls, the times only show that no wake-up is lost.
+SLACK = 0.5 if sim.has_stalls() else 0
+SHORT, LONG = WAIT / 2 + SLACK, 2 * WAIT + SLACK
 
 
 @pytest.fixture
@@ -30,16 +33,16 @@ def seconds_for(pair, *stanzas):
 
 def test_presence_waits_only_during_a_burst(pair):
     seconds_for(pair, *[PRESENCE] * 300)
-    assert WAIT / 2 < seconds_for(pair, PRESENCE) < 2 * WAIT
+    assert WAIT / 2 < seconds_for(pair, PRESENCE) < LONG
     time.sleep(1)
-    assert seconds_for(pair, PRESENCE) < WAIT / 2
+    assert seconds_for(pair, PRESENCE) < SHORT
 
 
 @pytest.mark.parametrize("kind", ["chat", "headline"])
 def test_a_message_ends_the_wait(pair, kind):
     seconds_for(pair, *[PRESENCE] * 300)
     message = f"<message type='{kind}' to='%s'><body>x</body></message>"
-    assert seconds_for(pair, PRESENCE, message) < WAIT / 2
+    assert seconds_for(pair, PRESENCE, message) < SHORT
 
 
 # ---- between workers ------------------------------------------------------------------------------------
@@ -75,10 +78,10 @@ def test_a_burst_of_broadcasts_shares_the_wake_ups_of_workers(circle):
     server, sender, readers = circle
     broadcast(sender, readers, *"abcdefghijklmno")
     turns = metric(server, "turn_usec_count")
-    assert broadcast(sender, readers, *"0123456789", apart=WAIT / 10) < 2 * WAIT
+    assert broadcast(sender, readers, *"0123456789", apart=WAIT / 10) < LONG
     assert 10 < metric(server, "turn_usec_count") - turns < 80
     time.sleep(1)
-    assert broadcast(sender, readers, "alone") < WAIT / 2
+    assert broadcast(sender, readers, "alone") < SHORT
 
 
 def test_a_message_does_not_wait_for_a_broadcast_and_stays_behind_it(circle):
@@ -89,4 +92,4 @@ def test_a_message_does_not_wait_for_a_broadcast_and_stays_behind_it(circle):
         sender.send(f"<presence><status>{reader.jid}</status></presence>"
                     f"<message type='headline' to='{reader.jid}'><body>x</body></message>")
         await_status(reader, reader.jid)
-        assert name(reader.recv()) == "message" and time.monotonic() - began < WAIT / 2
+        assert name(reader.recv()) == "message" and time.monotonic() - began < SHORT
