@@ -91,6 +91,21 @@ static struct mk_copy_server copy_server(void)
 		.check_alone = check_alone, .is_busy = tell_of_copy };
 }
 
+/* A node writes when it joins its cluster. The row that this deletes never exists. */
+static int check_writable(struct mk_diag *d)
+{
+	const struct mk_value scope = mk_textz("*none");
+	struct mk_store *st = mk_store_new();
+	const enum mk_store_status s = mk_delete(st, &mk_retention_table, &scope);
+
+	mk_store_job_end(st);
+	mk_store_free(&st);
+	if (s != MK_STORE_RETRY && s != MK_STORE_UNCERTAIN)
+		return 0;
+	mk_diag_add(d, "the database takes no writes, and a node has to write to join its cluster");
+	return -MK_EAGAIN;
+}
+
 int mk_app_settle_storage(struct mk_patience *p, struct mk_diag *d)
 {
 	const struct mk_copy_server server = copy_server();
@@ -102,6 +117,8 @@ int mk_app_settle_storage(struct mk_patience *p, struct mk_diag *d)
 		mk_diag_fini(&why);
 		if ((r = mk_restore_fill(&why)) == 0)
 			r = mk_copies_at_start(&server, &why);
+		if (r == 0 && server.node != NULL)
+			r = check_writable(&why);
 	} while (r == -MK_EAGAIN && wait_for_storage(p, mk_diag_text(&why)));
 	mk_slow_start_leave();
 	if (r < 0 && !p->is_asked_to_stop && why.text.n != 0)

@@ -127,6 +127,20 @@ def test_a_cluster_has_logins_and_backups(db, connect):
             receives(b, "later")
 
 
+def test_a_node_that_starts_meanwhile_waits(db):
+    with contextlib.closing(Nodes(2, db=db).start()) as nodes:
+        node = nodes[1]
+        node.stop()
+        set_read_only(db, True)
+        node.start(wait=False)
+        until(lambda: not node.alive() or "has to write" in node.ctl("status", check=False).stderr, 60)
+        assert node.alive()
+        set_read_only(db, False)
+        node.wait_ready()
+        nodes.meet()
+        until(lambda: writes(node), 30)
+
+
 def test_only_the_host_with_the_latest_writes_is_read(pair, site):
     old, new = pair
     s = site(old, new)
