@@ -7,6 +7,7 @@
 #include "upload.h"
 
 #include <libgen.h>
+#include <sys/param.h>
 #include <sys/statvfs.h>
 
 /* Unless `keep_free` is set. A small disk must still take files. */
@@ -43,13 +44,14 @@ bool upload_disk_has_room(struct mk_inst *i, struct mk_arena *a, int64_t size)
 	if ((statvfs(root, &fs) < 0 && statvfs(dirname(mk_arena_strdup(a, root)), &fs) < 0) ||
 		fs.f_blocks == 0)
 		return true;
-	const uint64_t share = (uint64_t)fs.f_blocks * fs.f_frsize / RESERVE_SHARE;
-	uint64_t reserve = share < RESERVE_BYTES ? share : RESERVE_BYTES;
+	const uint64_t inodes = MIN(fs.f_files / RESERVE_SHARE, RESERVE_INODES);
+	uint64_t reserve = MIN((uint64_t)fs.f_blocks * fs.f_frsize / RESERVE_SHARE, RESERVE_BYTES);
 
 	if (c->keep_free != 0)
 		reserve = (uint64_t)c->keep_free;
+	/* A file system that creates inodes as it needs them, such as CephFS, may report none as free. */
 	return (uint64_t)fs.f_bavail * fs.f_frsize >= reserve + (uint64_t)size &&
-		(fs.f_files == 0 || fs.f_favail >= RESERVE_INODES);
+		(fs.f_favail == 0 || fs.f_favail >= inodes);
 }
 
 int upload_check_disk(struct mk_inst *i, struct mk_store *st, int64_t size)

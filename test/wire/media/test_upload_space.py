@@ -3,6 +3,8 @@
 import contextlib
 import os
 import shutil
+import subprocess
+import tempfile
 
 import pytest
 
@@ -65,6 +67,23 @@ def test_a_full_disk_leaves_the_server_ready(small_disk, make_server, connect): 
     assert ready(s) == (200, "ready")
     os.unlink(other.name)
     assert put(s, to, b"12345").status == 201
+
+
+@pytest.mark.real_time("mounts a file system")
+def test_the_reserve_of_inodes_fits_the_disk(small_disk, make_server, connect):  # noqa: F811
+    def leave_inodes(count):
+        while os.statvfs(small_disk.folder).f_favail > count:
+            os.close(tempfile.mkstemp(dir=small_disk.folder)[0])
+
+    subprocess.run(["mount", "-o", "remount,nr_inodes=100", small_disk.folder], check=True)
+    s = configure(make_server(start=False), dir=small_disk.folder).start()
+    c = connect(s.account(), server=s)
+    upload(s, c, b"12345")
+    leave_inodes(4)
+    assert condition(ask(c)) == "resource-constraint"
+    # CephFS through FUSE or NFS always reports that none is free, so only an attempt can tell.
+    leave_inodes(0)
+    assert put(s, slot(c)[0], b"12345").status == 507
 
 
 def test_the_total_is_limited(make_server, connect):
