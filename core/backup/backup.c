@@ -368,7 +368,7 @@ static bool storage_is_read_only(void)
 /* A database that is full or damaged may take no rows, and that is when a backup is needed most. */
 static int flush_rows(struct writing *w)
 {
-	char line[128];
+	char line[128], count[16] = "";
 
 	if (mk_append_flush_all(NULL) == MK_STORE_OK)
 		return 0;
@@ -376,8 +376,11 @@ static int flush_rows(struct writing *w)
 		mk_diag_add(w->diag, "storage does not accept the rows that wait to be written");
 		return -MK_EIO;
 	}
-	snprintf(line, sizeof line, "%u new rows, such as archived messages, that wait in memory because the "
-		"database %s", mk_append_queued(), mk_storage_is_full() ? "is full" : "refuses writes");
+	/* Other nodes may have rows too, and their number is unknown. */
+	if (mk_cluster == NULL)
+		snprintf(count, sizeof count, "%u ", mk_append_queued());
+	snprintf(line, sizeof line, "%snew rows, such as archived messages, that wait in memory because the "
+		"database %s", count, mk_storage_is_full() ? "is full" : "refuses writes");
 	note_loss(w, line);
 	return 0;
 }
