@@ -892,6 +892,8 @@ static int run(const json_t *table, int argc, char **argv, bool as_json)
 		r = verify_status(answer);
 	if (r == 0 && strcmp(field(c, "name"), "account import") == 0)
 		r = import_status(answer);
+	if (r == 0 && strcmp(field(c, "name"), "backup") == 0)
+		question_backup_name(table, argv[argc - 1]);
 	json_decref(answer);
 	return r;
 }

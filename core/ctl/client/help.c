@@ -4,6 +4,7 @@
 #include "ctl/client/tool.h"
 
 #include <string.h>
+#include <unistd.h>
 
 #include "base/distance.h"
 
@@ -153,6 +154,16 @@ static void print_group(const json_t *all, const json_t *first)
 		c) if (strncmp(field(c, "name"), name, (size_t)(next_word(name) - name)) == 0 &&
 		json_object_get(c, "off") == json_object_get(first, "off"))
 		fprintf(stderr, "%s%s", c == first ? "; there is " : ", ", field(c, "name"));
+}
+
+void question_backup_name(const json_t *table, const char *file)
+{
+	char *words[] = { (char *)"backups", (char *)file };
+	int used;
+
+	if (isatty(STDERR_FILENO) && find(table, 2, words, &used) != NULL)
+		fprintf(stderr, "meerkatctl: this has written the file '%s'; did you mean 'backups %s'?\n",
+			file, file);
 }
 
 int no_command(const json_t *table, int argc, char **argv)

@@ -46,6 +46,8 @@ bool beside(const char *name, char *path, size_t size);
 /* ---- help.c --------------------------------------------------------------------------- */
 
 void print_everyday_commands(void);
+/* On a terminal, says that `backup list` has written a file. It can't be refused: scripts may rely on it. */
+void question_backup_name(const json_t *table, const char *file);
 /* Says that the table has no such command, and which one may be meant. The status to end with. */
 int no_command(const json_t *table, int argc, char **argv);
 

@@ -55,6 +55,15 @@ def on_a_terminal(s, *words):
 
 
 @pytest.mark.real_time("uses a terminal")
+def test_a_backup_with_the_name_of_a_command_is_pointed_out(s, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    assert "the file 'list'; did you mean 'backups list'?" in on_a_terminal(s, "backup", "list")
+    assert "did you mean" not in on_a_terminal(s, "backup", "monday")
+    assert "did you mean" not in s.ctl("backup", "create").stderr
+    assert sorted(os.listdir(tmp_path)) == ["create", "list", "monday"]
+
+
+@pytest.mark.real_time("uses a terminal")
 def test_help_on_a_terminal_is_one_screen_of_real_commands(s):
     lines = on_a_terminal(s, "help").splitlines()
     assert len(lines) < 24 and max(map(len, lines)) < 80
