@@ -74,7 +74,9 @@ function makeRoomFor(page, messages, key, isNewestOfMany) {
 }
 
 export function keepOrder(_converse, { Model, u }) {
-	const { api, exports } = _converse;
+	const { api, exports } = _converse, queryArchive = api.archive.query.bind(api.archive);
+	const completed = new WeakSet();       // queries whose answers have left nothing out
+	const earliest = (times) => times.filter(Boolean).sort()[0] ?? null;
 
 	function sortByArchive(chat) {
 		const { messages } = chat, key = idKey(_converse, chat);
@@ -83,12 +85,27 @@ export function keepOrder(_converse, { Model, u }) {
 			compareIds(a.get(key), b.get(key));
 		messages.on("change:time", () => messages.sort());
 		// Converse does not store its gaps, so a reload would leave a hole.
-		messages.on("add remove", (message) => {
+		messages.on("add change:start", (message) => {
 			if (isGap(message) && message.get("start"))
-				chat.save({ gap_start: messages.filter(isGap).map((gap) => gap.get("start"))
-					.filter(Boolean).sort()[0] ?? null });
+				chat.save({ gap_start: earliest([chat.get("gap_start"), message.get("start")]) });
 		});
 	}
+
+	// Converse removes a gap even if its query has failed, so only a complete answer ends the stored one.
+	function endGap(chat, { mam, rsm }) {
+		const others = chat.messages.filter((m) => isGap(m) && m.get("before") !== rsm.before);
+
+		if (mam.start && mam.start === chat.get("gap_start"))
+			chat.save({ gap_start: earliest(others.map((gap) => gap.get("start"))) });
+	}
+
+	api.archive.query = async (options) => {
+		const page = await queryArchive(options);
+
+		if (page.complete)
+			completed.add(options);
+		return page;
+	};
 
 	for (const { prototype } of [exports.ChatBox, exports.MUC]) {
 		const { initMessages, createMessage } = prototype;
@@ -117,11 +134,14 @@ export function keepOrder(_converse, { Model, u }) {
 		};
 	}
 
-	api.listen.on("MAMResult", async ({ chatbox, messages, query: { mam, rsm } }) => {
+	api.listen.on("MAMResult", async ({ chatbox, messages, query }) => {
 		const key = idKey(_converse, chatbox), page = messages.filter((attrs) => attrs[key]);
+		const { mam, rsm } = query;
 
 		await chatbox.messages.fetched;
 		await chatbox.msg_chain;
+		if (completed.has(query))
+			endGap(chatbox, query);
 		if (page.length > 0)
 			makeRoomFor(page, chatbox.messages, key, rsm.before === "" &&
 				!mam.end && messages.length >= rsm.max);

@@ -14,7 +14,7 @@ import { confirmLogout, forgetMessages } from "./logout.js";
 import { nextSteps } from "./next-steps.js";
 import { endNotifications, notifications } from "./notifications.js";
 import { bridgeOutages } from "./offline.js";
-import { addOutbox, clearOutbox } from "./outbox.js";
+import { addOutbox } from "./outbox.js";
 import { showRecent } from "./recent.js";
 import { recover } from "./recover.js";
 import { adaptRooms } from "./rooms.js";
@@ -36,13 +36,12 @@ let logoutChoice;                              // of confirmLogout()
 function leave(reason) {
 	isLeaving = true;
 	sessionStorage.clear();                // On a shared computer, Converse has its messages there.
-	Promise.all([reason !== "login_ended" && forget(),
+	Promise.all([forget(),
 		Promise.race([endNotifications(), sleep(LOGOUT_MS)])])
 		.finally(() => location.replace(reason ? "login?" + reason : "login"));
 }
 
 function logOut() {
-	clearOutbox();
 	if (!isLeaving)
 		sharedLogin.close().then(() => leave(), () => leave("logout_failed"));
 	isLeaving = true;
@@ -149,7 +148,8 @@ async function adapt(converse, config, pages) {
 	converse.plugins.add("meerkat", { initialize() {
 		const { api, state, storage } = this._converse, user = sharedLogin.name();
 
-		forget = () => forgetMessages(storage.persistent, user, logoutChoice?.withEncrypted);
+		forget = async () => (logoutChoice || sharedLogin.owner() !== user) &&
+			forgetMessages(storage.persistent, user, logoutChoice?.withEncrypted);
 		state.config.save({ trusted: !sharedLogin.isTemporary() });
 		state.connfeedback.on("change:connection_status", (_, status) => {
 			refusals = status === CONNECTED ? 0 : refusals + (status === AUTHFAIL);

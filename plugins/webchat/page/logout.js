@@ -1,12 +1,11 @@
 // Deletes the browser's copies of messages at a logout, and asks first about those that exist nowhere else.
 
-import { countEncrypted, forgetChatCopies } from "./lib/chat-copies.js";
+import { countEncrypted, forgetChatCopies, unsentEntries } from "./lib/chat-copies.js";
 import { button, el, form, modal, t } from "./lib/parts.js";
-import { countUnsent } from "./outbox.js";
 
 // Resolves to null if she stays, and otherwise to {withEncrypted}.
 export async function confirmLogout(user) {
-	const unsent = countUnsent(), encrypted = await countEncrypted(user).catch(console.warn);
+	const unsent = unsentEntries(user).length, encrypted = await countEncrypted(user).catch(console.warn);
 	let choice = null;
 
 	if (!unsent && !encrypted)

@@ -5,6 +5,7 @@
 // those of Converse's message, since is where to look for it in the archive, and stream is the resumable
 // stream (XEP-0198) on which it was sent. The message has the attribute `delivery` while it has an entry.
 
+import { outboxPrefix } from "./lib/chat-copies.js";
 import { t } from "./lib/parts.js";
 import { sharedLogin } from "./lib/shared-login.js";
 import { parse, storage } from "./lib/storage.js";
@@ -20,9 +21,6 @@ let store, prefix;
 const keys = () => Object.keys(store ?? {}).filter((key) => key.startsWith(prefix));
 const readEntry = (message) => parse(store.getItem(prefix + message.id));
 const nextEvent = (model, name) => new Promise((resolve) => model.once(name, resolve));
-
-export const countUnsent = () => keys().length;
-export const clearOutbox = () => keys().forEach((key) => store.removeItem(key));
 
 // Gives a function that resolves to the current connection, as soon as there is one: {isOpen, closed}.
 function followConnection({ api, state }) {
@@ -249,7 +247,7 @@ export function addOutbox(_converse, env) {
 	}
 
 	store = storage(sharedLogin.isTemporary() ? "sessionStorage" : "localStorage");
-	prefix = `meerkat-outbox ${sharedLogin.name()} `;
+	prefix = outboxPrefix(sharedLogin.name());
 	otherTabs.onmessage = onOtherTab;
 	api.send = (stanza) => stanza === QUEUED ? undefined : send(stanza);
 	for (const { prototype } of [exports.ChatBox, exports.MUC]) {

@@ -21,6 +21,8 @@ STORED = """new Promise((done) => indexedDB.open('converse-persistent').onsucces
         db.transaction(name).objectStore(name).getAll().onsuccess = (e) => got(e.target.result));
     done(JSON.stringify(await Promise.all([...db.objectStoreNames].map(read))));
     db.close(); })"""
+CHAT = "document.querySelector('converse-chat')?.model"
+GAPS = CHAT + "?.messages.filter((m) => m.fetchMissingMessages && m.get('start'))"
 MEMBERS = "[...document.querySelectorAll('.occupant-nick')].map((e) => e.textContent.trim()).sort()"
 
 
@@ -73,6 +75,53 @@ def test_a_reload_keeps_the_order_although_the_clock_is_fast(s, b, online, kind)
     b.open(s.url + "/chat/")
     until(lambda: b.run("return " + STORED).count('"is_archived":true') >= 50, 60)
     b.shows(jid, "Hello", "mine", *steps, "missed")
+
+
+def reload_with_gap(b, jid):
+    until(lambda: stored(b, '"gap_start":"'))
+    b.reload()
+    b.choose(jid)
+    b.until(GAPS + ".length > 0 && !!document.documentElement.dataset.started", 3 * mk.client.TIMEOUT)
+
+
+def test_a_gap_in_the_history_stays_until_it_is_filled(s, b, online):
+    phone, bob = online(s, 2)
+    steps = [f"step {n}" for n in range(56)]
+    b.devtools("Page.addScriptToEvaluateOnNewDocument", source=NO_SCROLLING_BACK)
+    send(bob, phone.bare, "Hello")
+    b.log_in(s, phone.account)
+    until(lambda: stored(b, '"is_archived":true'), 60)
+    b.open(s.url + "/chat/config.json")
+    b.run("sessionStorage.clear()")                    # so that the session is not resumed
+    for text in steps:
+        send(phone, bob.bare, text)
+    b.open(s.url + "/chat/")
+    b.choose(bob.bare)
+    b.shows(bob.bare, "Hello", *steps[6:])
+    reload_with_gap(b, bob.bare)
+
+    # Its query fails.
+    assert b.run(f"""return Promise.all({GAPS}.map((gap) => (gap.set('before', 'unknown'), gap)
+        .fetchMissingMessages())).then(() => [{GAPS}.length, !!{CHAT}.get('gap_start')])""") == [0, True]
+    reload_with_gap(b, bob.bare)
+    b.run(GAPS + ".forEach((gap) => gap.fetchMissingMessages())")
+    b.shows(bob.bare, "Hello", *steps)
+    b.until(f"!{CHAT}.get('gap_start')")
+
+
+def test_the_gap_after_a_search_result_outlasts_a_reload(s, b, online):
+    phone, bob = online(s, 2)
+    b.devtools("Page.addScriptToEvaluateOnNewDocument", source=NO_SCROLLING_BACK)
+    for text in "Roses", *map(str, range(105)):
+        send(phone, bob.bare, text)
+    b.log_in(s, phone.account)
+    b.choose(bob.bare)
+    b.until(CHAT + ".messages.length > 50")
+    b.press("Search messages")
+    b.submit("#history-search", words="Roses")
+    b.until("[...document.querySelectorAll('#history-search li button')].some((e) => !e.click())")
+    until(lambda: stored(b, "Roses"))
+    reload_with_gap(b, bob.bare)
 
 
 def test_a_room_and_the_list_stay_readable_without_a_connection(s, b, online):
@@ -210,6 +259,62 @@ def test_a_logout_deletes_the_messages(s, b, online, page):
     for jid, text in (room.jid, "Roses"), (bob.bare, "Lunch"):
         b.choose(jid)
         b.shows(jid, text)
+
+
+def leave_unsent(s, b, phone, bob, **login):
+    send(bob, phone.bare, "Lunch")
+    b.log_in(s, phone.account, **login)
+    b.choose(bob.bare)
+    b.shows(bob.bare, "Lunch")
+    b.until("!!document.documentElement.dataset.started")
+    s.signal.loses = "all"
+    b.write("Dinner")
+    b.shows(bob.bare, "Lunch", "Dinner (waiting)")
+
+
+def anywhere(b, *texts):
+    records = b.run(f"return {STORED}.then((all) => all + JSON.stringify([localStorage, sessionStorage]))")
+    return [text for text in texts if text in records]
+
+
+@pytest.mark.parametrize("stays", [True, False])
+def test_a_logout_on_the_account_page_deletes_unsent_messages(s, b, online, stays):
+    phone, bob = online(s, 2)
+    leave_unsent(s, b, phone, bob, stay=stays)
+    s.command("session kick", jid=phone.bare)
+    s.signal.restore()
+    b.shows(bob.bare, "Lunch", "Dinner (not sent)")
+    b.open(s.url + "/account/")
+    b.press("Log out")
+    b.says("Stay logged in")
+    assert anywhere(b, "Lunch", "Dinner") == []
+
+
+@pytest.mark.parametrize("comes", ["herself", "another"])
+def test_messages_outlast_an_ended_login_only_for_their_owner(s, b, online, comes):
+    phone, bob = online(s, 2)
+    ann = phone.account
+    leave_unsent(s, b, phone, bob)
+    until(lambda: stored(b, "Lunch"))
+    # Another tab notices the end first.
+    b.run("window.fetch = () => new Promise(() => {})")
+    s.command("account password", jid=ann.jid, password=ann.password)
+    s.signal.restore()
+    b.window()
+    b.open(s.url + "/account/")
+    b.says("Your login has ended.")
+    b.window(0)
+    b.says("Stay logged in")
+    assert anywhere(b, "Lunch", "Dinner") == ["Lunch", "Dinner"]
+    if comes == "another":
+        b.log_in(s, s.account())
+    else:
+        b.log_in(s, ann, stay=False)
+        b.press("Log out")
+        b.says("Messages not sent yet: 1.")
+        b.submit("dialog[open]")
+        b.says("Stay logged in")
+    assert anywhere(b, "Lunch", "Dinner") == []
 
 
 def test_a_logout_deletes_encrypted_messages_only_if_asked_to(s, b, online):

@@ -68,6 +68,14 @@ export const forgetChatCopies = (user, withEncrypted = false) => inDatabase(user
 				? new Date(0).toISOString() : null }, key);
 });
 
+export const outboxPrefix = (user) => `meerkat-outbox ${user} `;
+
+// The user's unsent messages, as [[store, key], ...]. An earlier login may have used the other store.
+export const unsentEntries = (user) => ["sessionStorage", "localStorage"].map(storage).flatMap((store) =>
+	Object.keys(store ?? {}).filter((key) => key.startsWith(outboxPrefix(user))).map((key) => [store, key]));
+
+export const forgetUnsent = (user) => unsentEntries(user).forEach(([store, key]) => store.removeItem(key));
+
 // Without a peer, it deletes all conversations, but those of rooms only with withRooms.
 export async function deleteChatCopies(user, { peer, withRooms = false }) {
 	const isMeant = (other, isRoom) => peer ? other === peer : withRooms || !isRoom;

@@ -2,11 +2,14 @@
 //
 // On a shared computer it is encrypted with a pad in a cookie, which the browser deletes when it closes.
 
-import { forgetChatCopies } from "./chat-copies.js";
+import { forgetChatCopies, forgetUnsent } from "./chat-copies.js";
 import { byPassword, bySession, request } from "./request.js";
 import { applyPad, padFor, parse, storage } from "./storage.js";
 
 const KEY = "meerkat login", COOKIE = "meerkat-pad", ROUTE = new URL("../session", import.meta.url);
+// The name of a login that has ended without a logout. The chat's messages wait for her next login, since
+// some exist nowhere else.
+const ENDED = "meerkat ended";
 
 let login = null;
 
@@ -21,6 +24,16 @@ function read() {
 	return pad ? { ...stored, session: applyPad(stored.session, pad) } : null;
 }
 
+// Whose messages the browser may keep, or null.
+const owner = () => read()?.name ?? storage("localStorage")?.getItem(ENDED) ?? null;
+
+async function forgetCopies(name) {
+	storage("localStorage")?.removeItem(ENDED);
+	storage("sessionStorage")?.clear();    // Converse has its session there, and may have its messages.
+	forgetUnsent(name);
+	await forgetChatCopies(name).catch(console.warn);
+}
+
 async function end(ended) {
 	try {
 		await request("DELETE", ROUTE, bySession(ended));
@@ -32,8 +45,10 @@ async function end(ended) {
 
 // Replaces the browser's login. If the previous session can't be ended now, it is left to expire.
 async function accept({ name, session, byProvider }, isTemporary = false) {
-	const previous = read(), pad = padFor(session);
+	const previous = read(), former = owner(), pad = padFor(session);
 
+	if (former !== null && former !== name)
+		await forgetCopies(former);
 	login = { name, session, isTemporary, byProvider };
 	if (isTemporary)
 		document.cookie = `${COOKIE}=${pad}; Path=/; SameSite=Strict`;
@@ -44,9 +59,12 @@ async function accept({ name, session, byProvider }, isTemporary = false) {
 }
 
 // Another tab may have logged in meanwhile, and keeps its login.
-function forget() {
-	if (login !== null && read()?.session === login.session)
+function forget(keepsCopies = !login?.isTemporary) {
+	if (login !== null && read()?.session === login.session) {
+		if (keepsCopies)
+			storage("localStorage").setItem(ENDED, login.name);
 		storage("localStorage").removeItem(KEY);
+	}
 	login = null;
 }
 
@@ -58,6 +76,7 @@ export const sharedLogin = {
 	byProvider: () => login?.byProvider,
 	accept,
 	forget,
+	owner,
 	// The API also refuses a valid session: if it is closed to accounts, or on an older node.
 	hasEnded: () => request("GET", ROUTE, sharedLogin.authorization())
 		.then(() => false, (problem) => problem.status === 401),
@@ -82,9 +101,7 @@ export const sharedLogin = {
 			if (login !== null)
 				await end(login);
 		} finally {
-			forget();
-			if (name)
-				await forgetChatCopies(name).catch(console.warn);
+			await Promise.all([name && forgetCopies(name), forget(false)]);
 		}
 	},
 };
