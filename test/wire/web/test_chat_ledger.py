@@ -149,10 +149,14 @@ def test_each_message_is_shown_once_and_in_order_or_as_not_sent(s, connect, seed
         story = Story(s, b, connect, seed)
         steps = [story.ann_writes, story.bob_writes, story.cut, story.reload, story.other_tab, story.restart,
                  story.loses_signal, story.loses_signal]
+        interrupting = story.cut, story.restart, story.loses_signal
         for step in story.random.choices(steps, k=STEPS):
             print(step.__name__)
+            b.run("window.isCutOff = " + str(step in interrupting).lower())
             step()
-            # The next step may interrupt the chat's start, but not the loading of its scripts.
-            b.until("!!document.querySelector('#site-bar')", 3 * mk.client.TIMEOUT)
+            # The next step may interrupt the chat's start, but not the loading of its scripts. A page whose
+            # start this step has interrupted is about to load them again.
+            b.until("""!!document.querySelector('#site-bar') &&
+                (!window.isCutOff || !!document.documentElement.dataset.started)""", 3 * mk.client.TIMEOUT)
         for jid in story.ledger:
             story.check(jid)
