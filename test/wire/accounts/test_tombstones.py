@@ -221,6 +221,7 @@ def test_a_late_replay_obeys_a_purge_of_offline_storage(own, connect, sm):
         assert delivered_at_login(connect, own, account) == ["archived", "stored"]
 
 
+@mk.without("events", why="an event's row is written at once, and with it the archive's")
 def test_a_replay_without_mam_keeps_messages_for_their_archives(own, connect, sm):
     stage = Stage(own.start(), own.account, connect)
     room = stage.room(persistentroom=1, enablelogging=1)
