@@ -5,13 +5,14 @@ import time
 
 import pytest
 
-from mk import sim
+from mk import sim, without
 from mk.nodes import Nodes, count_starts, until_home, until_rejoined, until_sees, where
 from mk.process import freeze, thaw
 from support.mam import form, query, until
 from support.tombstones import (
     SETTINGS, UNARCHIVED, archive, delivered_at_login, forgetful, has_secret, quarantined, retracts, send)
 
+pytestmark = without("events", why="an event's row is written at once, and with it the rows that wait")
 # Without replicas, nobody else has the messages of b.
 UNREPLICATED = {**SETTINGS, "storage": {"append_wait": "1s"}, "cluster": {"copies": False}}
 

@@ -806,6 +806,7 @@ def watched(s):
     return found
 
 
+@mk.without("events", why="it opens a socket for its first event")
 @pytest.mark.parametrize("secure", [False, True])
 def test_connections_follow_their_session(make_server, bosh, secure):
     """Each of ten connections comes to any of four workers. Its second request is read by the session's."""
