@@ -140,7 +140,7 @@ def main() -> int:
         tree.mkdir(parents=True)
         subprocess.run(["tar", "-x", "--no-same-permissions"], cwd=tree, check=True,
                        input=subprocess.check_output([*git, "archive", release]))
-        shutil.copy(PLUGIN, tree / "test")
+        shutil.copy(PLUGIN, tree / "test/lib")
         with open(tree / "test/conftest.py", "a") as conftest:
             conftest.write("from %s import pytest_runtest_call\n" % PLUGIN.stem)
 
