@@ -6,10 +6,11 @@ import time
 
 import pytest
 
-from mk import database
+from mk import database, without
 from mk.backends import until
 
 
+@without("events", why="the rows of logins would start the search")
 @pytest.mark.simulated(only=True)
 def test_the_search_for_partitions_times_out_like_other_statements(make_server, connect):
     db, schema, stalled = database.shared("pgsql"), "partition_timeout", []
