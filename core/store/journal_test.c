@@ -1977,16 +1977,29 @@ static void test_a_late_write_does_not_reach_the_next_use_of_its_file(void **sta
 	mk_journal_close();
 }
 
-static void write_and_keep_some(struct mk_worker *w, void *round)
+enum { PER_TURN = 8, KEPT_EVERY = 61 };
+
+struct turn {
+	unsigned first;                /* the number of its first stanza        */
+	bool is_written[MANY * PER_TURN];
+};
+
+static void write_and_keep_some(struct mk_worker *w, void *arg)
 {
-	unsigned from = (*(unsigned *)round * MANY + w->index) * 8;
+	struct turn *turn = arg;
 
-	for (unsigned i = from; i < from + 8; i++) {
-		struct mk_stanza *s = stanza_make(i);
-		int64_t position = mk_journal_write(s);
+	for (unsigned k = w->index * PER_TURN; k < (w->index + 1) * PER_TURN; k++) {
+		unsigned i = turn->first + k;
+		struct mk_stanza *s;
+		int64_t position;
 
+		if (turn->is_written[k])
+			continue;
+		s = stanza_make(i);
+		position = mk_journal_write(s);
 		assert_true(position > 0 || position == -MK_EIO || position == -MK_ELIMIT);
-		if (position > 0 && i % 61 == 0)
+		turn->is_written[k] = position > 0;
+		if (position > 0 && i % KEPT_EVERY == 0)
 			held[i] = s;
 		else
 			mk_stanza_unref(&s);
@@ -1995,40 +2008,44 @@ static void write_and_keep_some(struct mk_worker *w, void *round)
 	}
 }
 
+/* The journal refuses records while the workers are ahead of the disk, so they repeat those. */
+static bool try_turn(struct turn *turn)
+{
+	mk_workers_call_together(write_and_keep_some, turn);
+	return memchr(turn->is_written, false, sizeof(turn->is_written)) == NULL;
+}
+
 /* Files are filled, reused, moved and given up under the workers' hands. */
 static void test_all_workers_write_while_syncs_fail_and_records_move(void **state)
 {
-	enum { TURNS = 150, ALL = TURNS * MANY * 8 };
-	static bool is_kept[ALL];
+	enum { TURNS = 150, ALL = TURNS * MANY * PER_TURN };
 	struct mk_journal_stats st;
-	unsigned kept = 0;
 
 	(void)state;
 	fail_reset();
 	assert_int_equal(mk_workers_start(MANY, NULL, NULL), 0);
 	open_with(MANY, 32768, 32 * 32768, 0);
 	for (unsigned round = 0; round < TURNS; round++) {
+		struct turn turn = { .first = round * MANY * PER_TURN };
 		struct task task = task_for(0);
 
 		if (round % 20 == 10)
 			atomic_store(&fail_next, 1);
 		on_worker(round % MANY, task_wait_newest, &task);
-		mk_workers_call_together(write_and_keep_some, &round);
+		WAIT_FOR(try_turn(&turn));
 		WAIT_FOR(atomic_load(&task.done));
 	}
 	mk_journal_stats(&st);
 	atomic_store(&fail_next, 0);
 	mk_journal_freeze();
-	for (unsigned i = 0; i < ALL; i++)
-		kept += is_kept[i] = held[i] != NULL;
 	drop_range(0, ALL, 1);
 	mk_workers_stop();
 	mk_journal_close();
-	assert_true(st.errors > 0 && kept > ALL / 61 / 2);
+	assert_true(st.errors > 0);
 	assert_int_equal(atomic_load(&synced_again), 0);
-	assert_int_equal(look(2), kept);
+	look(2);
 	for (unsigned i = 0; i < ALL; i++)
-		assert_int_equal(seen[i], is_kept[i]);
+		assert_int_equal(seen[i], i % KEPT_EVERY == 0);
 }
 
 /* ---- machines that stop ------------------------------------------------------------ */
