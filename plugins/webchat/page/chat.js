@@ -28,7 +28,7 @@ const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 const never = new Promise(() => {});
 let isLeaving = false;
 let refusals = 0;                              // of XMPP logins, in a row
-let attempts = 0;
+let attempts = 0, lastSuccess = 0;             // to connect; the number of the last that succeeded
 let forget = async () => {};                   // the messages that Converse has stored
 let logoutChoice;                              // of confirmLogout()
 
@@ -153,12 +153,16 @@ async function adapt(converse, config, pages) {
 		state.config.save({ trusted: !sharedLogin.isTemporary() });
 		state.connfeedback.on("change:connection_status", (_, status) => {
 			refusals = status === CONNECTED ? 0 : refusals + (status === AUTHFAIL);
-			if (status === CONNECTED)
+			if (status === CONNECTED) {
+				lastSuccess = attempts;
 				notice.replaceChildren();
+			}
 		});
 		api.listen.on("beforeAttemptNonPreboundSession", async (_, attempt) => {
 			const number = ++attempts;
 
+			// Converse repeats a login that was cut off without any pause.
+			await sleep(Math.min(1000 * (number - lastSuccess - 1), RETRY_MAX_MS));
 			await forgetSavedKeys(storage.persistent).catch(console.warn);
 			const found = await credentials();
 

@@ -38,7 +38,7 @@ function keepPresences({ api, exports }) {
 		}));
 	};
 	// After one resumption, Converse takes each later session for resumed, and sends no presence in it.
-	api.listen.on("will-reconnect", () => void (api.connection.get().restored = false));
+	api.listen.on("will-reconnect", () => void delete api.connection.get()?.restored);
 }
 
 export function bridgeOutages(_converse, roomStatus) {

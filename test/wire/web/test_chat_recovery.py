@@ -168,6 +168,21 @@ def test_after_an_interrupted_start_the_page_reloads_only_while_the_server_answe
     b.until("!window.hasSignal && !!document.querySelector('#recent')", 3 * mk.client.TIMEOUT)
 
 
+def test_logins_that_are_cut_off_are_repeated_with_growing_pauses(s, b, online):
+    phone, bob = online(s, 2)
+    send(bob, phone.bare, "Hello")
+    b.devtools("Page.addScriptToEvaluateOnNewDocument", source="""window.logins = [];
+        WebSocket.prototype.send = new Proxy(WebSocket.prototype.send, { apply: (send, socket, [text]) =>
+            text.startsWith('<auth') && logins.push(Date.now()) <= 2 ? socket.close()
+                : send.call(socket, text) });""")
+    b.log_in(s, phone.account)
+    b.choose(bob.bare)
+    b.write("Hi")
+    b.shows(bob.bare, "Hello", "Hi")
+    _, second, third = b.run("return logins")
+    assert third - second >= 2000
+
+
 def test_members_and_contacts_are_right_after_a_restart(s, b, online, connect):
     phone, bob, carol = online(s, 3)
     room, ann = shared_room(bob, phone), phone.account
