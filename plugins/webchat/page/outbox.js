@@ -28,6 +28,9 @@ function followConnection({ api, state }) {
 
 	for (const event of ["connected", "reconnected"])
 		api.listen.on(event, () => {
+			// These events come late, so the connection may have been lost again.
+			if (!api.connection.authenticated())
+				return;
 			link = { isOpen: true };
 			link.closed = new Promise((resolve) => link.close = resolve);
 			announce(link);
@@ -183,11 +186,9 @@ export function addOutbox(_converse, env) {
 		message.destroy();
 	}
 
-	// Makes the chat show the entries. A message without one was given up at a logout or in another tab.
+	// Makes the chat show the entries.
 	async function restore(chat) {
 		await chat.messages.fetched;
-		for (const message of chat.messages.filter((m) => m.get("delivery") && !readEntry(m)))
-			message.destroy();
 		for (const { jid, attrs } of keys().map((key) => parse(store.getItem(key)) ?? {})) {
 			const known = jid === chat.get("jid") && chat.messages.get(attrs.id);
 
@@ -204,7 +205,7 @@ export function addOutbox(_converse, env) {
 	async function settle(chat) {
 		await restore(chat);
 		const open = chat.messages.filter((m) => m.get("delivery") && !queued.has(m))
-			.map((message) => ({ message, ...readEntry(message) }));
+			.map((message) => ({ message, attrs: { ...message.attributes }, ...readEntry(message) }));
 
 		if (open.length === 0)
 			return;
@@ -216,16 +217,22 @@ export function addOutbox(_converse, env) {
 			return;
 		const archived = entries.map(({ message }) =>
 			message.querySelector(":scope > origin-id")?.getAttribute("id"));
-		const hasRoomArchive = isRoom(chat) && chat.features.get("mam_enabled");
+		// A resumption proves less than an archive: Converse drops stanzas if it has miscounted.
+		const hasArchive = isRoom(chat) ? chat.features.get("mam_enabled")
+			: entries.length > 0 || Boolean(completeUntil(chat));
 
 		for (const { message, attrs, stream } of open) {
 			const isResumed = stream && stream === streamId() &&
 				message.get("delivery") === "waiting";
 
-			if (archived.includes(attrs.origin_id) || (isResumed && !hasRoomArchive))
+			if (archived.includes(attrs.origin_id) || (isResumed && !hasArchive))
 				confirm(message, attrs.origin_id);
-			else if (message.collection && message.get("delivery") && !queued.has(message))
+			else if (!message.collection || !message.get("delivery") || queued.has(message))
+				continue;
+			else if (readEntry(message))
 				message.save({ delivery: "unsent" });
+			else
+				message.destroy();     // given up at a logout or in another tab
 		}
 	}
 

@@ -13,6 +13,7 @@ from support.tombstones import say, send
 pytestmark = [pytest.mark.outside("starts a browser"), pytest.mark.heavy]
 
 ENTRIES = "Object.keys(%s).filter((key) => key.startsWith('meerkat-outbox')).length"
+MESSAGES = "document.querySelector('converse-chat')?.model?.messages"
 # A connection that is lost before that can't be resumed.
 HAS_STARTED = "!!document.documentElement.dataset.started"
 
@@ -87,6 +88,39 @@ def test_a_message_waits_and_is_sent_or_marked(s, b, online):
     s.signal.restore()
     b.shows(bob.bare, *before, "lost", "later")
     assert all_bodies(bob) == [*before, "lost", "later"]
+
+
+def test_a_resumption_does_not_confirm_what_the_archive_lacks(s, b, online):
+    """Converse drops stanzas from its queue if it has counted fewer than the server."""
+    phone, bob = online(s, 2)
+    begin(s, b, phone, bob)
+    s.signal.loses = "all"
+    b.write("dropped")
+    b.until("JSON.stringify(sessionStorage).includes('<body>dropped')")
+    b.run("""addEventListener('pagehide', () => Object.entries(sessionStorage)
+        .filter(([, text]) => text.includes('unacked_stanzas')).forEach(([key, text]) =>
+            sessionStorage[key] = JSON.stringify({ ...JSON.parse(text), unacked_stanzas: [] })))""")
+    b.open("about:blank")
+    s.signal.restore()
+    b.open(s.url + "/chat/")
+    b.shows(bob.bare, "Hello", "dropped (not sent)")
+
+
+def test_a_message_that_another_tab_has_stored_as_waiting_stays_if_it_has_arrived(s, b, online):
+    phone, bob = online(s, 2)
+    begin(s, b, phone, bob)
+    b.write("arrived")
+    b.shows(bob.bare, "Hello", "arrived")
+    send(bob, phone.bare, "later")
+    b.reload()
+    b.until(MESSAGES + "?.filter((m) => m.get('is_archived')).length === 3")
+    b.run(f"""const model = {MESSAGES}.findWhere({{ message: 'arrived' }});
+        {MESSAGES}.create({{ ...model.attributes, id: 'other', origin_id: 'other', msgid: 'other',
+            message: 'given up', body: 'given up', delivery: 'unsent', is_archived: false }});
+        return new Promise((done) => model.save({{ delivery: 'waiting' }}, {{ success: () => done() }}))""")
+    b.reload()
+    b.until(HAS_STARTED)
+    b.shows(bob.bare, "Hello", "arrived", "later")
 
 
 @pytest.mark.parametrize("stays,place,other", [

@@ -19,6 +19,7 @@ pytestmark = [pytest.mark.outside("starts a browser"), pytest.mark.heavy]
 
 FIRST, _, LAST = os.environ.get("MEERKAT_TEST_SEEDS", "1").partition("-")
 STEPS, NOT_SENT = 8, " (not sent)"
+OUTBOX = "Object.entries(localStorage).filter(([key]) => key.startsWith('meerkat-outbox'))"
 
 
 @pytest.fixture(scope="module")
@@ -115,6 +116,8 @@ class Story:
         try:
             until(look, 3 * mk.client.TIMEOUT)
         except AssertionError as e:
+            print("outbox:", self.b.run("return " + OUTBOX))
+            print(*(entry["message"] for entry in self.b.console()), sep="\n")
             raise AssertionError(f"{jid}: shown and archived: {seen}; written: {self.ledger[jid]}") from e
 
     def check(self, jid):
@@ -156,7 +159,7 @@ def test_each_message_is_shown_once_and_in_order_or_as_not_sent(s, connect, seed
             step()
             # The next step may interrupt the chat's start, but not the loading of its scripts. A page whose
             # start this step has interrupted is about to load them again.
-            b.until("""!!document.querySelector('#site-bar') &&
+            b.until("""(window.seen = document.body?.innerText, !!document.querySelector('#site-bar')) &&
                 (!window.isCutOff || !!document.documentElement.dataset.started)""", 3 * mk.client.TIMEOUT)
         for jid in story.ledger:
             story.check(jid)
