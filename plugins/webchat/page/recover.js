@@ -6,7 +6,7 @@ const QUIET_MS = 1000;
 export function recover(_converse, { Strophe }, isReachable) {
 	const { api, state } = _converse, { sendIQ } = api;
 	const root = document.documentElement;
-	let pending = 0, timer, hasConnected = false;
+	let pending = 0, timer, hasConnected = false, latest = api.connection.get();
 
 	async function reload() {
 		// A signal that has just returned is often lost again, and the browser would show its error page.
@@ -46,6 +46,11 @@ export function recover(_converse, { Strophe }, isReachable) {
 		connection.debouncedReconnect.cancel();        // it would end this connection
 		if (!root.dataset.started)
 			void reload();
+	});
+	// After a login that was cut off, Converse makes a new connection. The old one's timer would end it.
+	api.listen.on("connectionInitialized", () => {
+		latest?.debouncedReconnect.cancel();
+		latest = api.connection.get();
 	});
 	// Converse has given up.
 	api.listen.on("disconnected", () => hasConnected && void reload());

@@ -173,14 +173,20 @@ def test_logins_that_are_cut_off_are_repeated_with_growing_pauses(s, b, online):
     send(bob, phone.bare, "Hello")
     b.devtools("Page.addScriptToEvaluateOnNewDocument", source="""window.logins = [];
         WebSocket.prototype.send = new Proxy(WebSocket.prototype.send, { apply: (send, socket, [text]) =>
-            text.startsWith('<auth') && logins.push(Date.now()) <= 2 ? socket.close()
-                : send.call(socket, text) });""")
+            text.startsWith('<auth') && logins.push(Date.now()) <= (localStorage.cuts ?? 2)
+                ? socket.close() : send.call(socket, text) });""")
     b.log_in(s, phone.account)
     b.choose(bob.bare)
     b.write("Hi")
     b.shows(bob.bare, "Hello", "Hi")
     _, second, third = b.run("return logins")
     assert third - second >= 2000
+
+    # Converse has also scheduled a reconnection, three seconds after the cut. It must not end this login.
+    b.run("localStorage.cuts = 1")
+    b.reload()
+    b.until("logins.length > 1 && new Promise((done) => setTimeout(done, 5000, true))")
+    assert b.run("return [logins.length, !!document.documentElement.dataset.started]") == [2, True]
 
 
 def test_members_and_contacts_are_right_after_a_restart(s, b, online, connect):
