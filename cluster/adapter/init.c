@@ -120,8 +120,8 @@ static int mk_adapter_start(struct mk_diag *d)
 {
 	static const struct mk_node_events events = { .peer_up = on_up, .peer_going_down = on_going_down,
 		.peer_down = on_down, .peer_heard = mk_saved_replicas_peer_heard, .redial = mk_channel_redial,
-		.channel = on_channel, .settle = mk_adapter_settle, .lost = mk_adapter_lost,
-		.moved = on_moved, .is_expected = mk_adapter_is_expected };
+		.probe = mk_channel_probe, .channel = on_channel, .settle = mk_adapter_settle,
+		.lost = mk_adapter_lost, .moved = on_moved, .is_expected = mk_adapter_is_expected };
 
 	/* After an upgrade, this process owns the entities that it has unpacked. */
 	mk_workers_call(inherit_all, NULL);

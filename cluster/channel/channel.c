@@ -1280,6 +1280,23 @@ void mk_channel_redial(int peer)
 		post_event(k, on_redial, (struct event){ .peer = peer });
 }
 
+/* TCP notices a cut only if it has something to send. */
+static void on_probe(struct mk_msg *msg)
+{
+	struct event *n = MK_CONTAINER(msg, struct event, msg);
+	const struct sender *tx = senders[n->peer];
+
+	if (tx != NULL && tx->link != NULL)
+		mk_channel_send(n->peer, MK_FRAME_ACK_NOW, MK_STR(""), NULL, MK_ACK_RECEIVED);
+	mk_free(n);
+}
+
+void mk_channel_probe(int peer)
+{
+	for (unsigned k = 0; k < mk_worker_count; k++)
+		post_event(k, on_probe, (struct event){ .peer = peer });
+}
+
 void mk_channel_up(int peer)
 {
 	for (unsigned k = 0; k < mk_worker_count; k++)

@@ -64,6 +64,8 @@ void mk_channel_down(int peer);
 void mk_channel_up(int peer);
 /* Ends the links on which the workers send to that peer. New ones repeat what is missing. Control thread. */
 void mk_channel_redial(int peer);
+/* Each worker sends an empty frame to that peer, so that a link which is cut times out. Control thread. */
+void mk_channel_probe(int peer);
 /*
  * Hands a link to its worker after the handshake. is_ours: this node's worker sends on it; otherwise the
  * peer's worker does. For the rest see node/node.h. Control thread.

@@ -33,6 +33,8 @@ struct mk_node_events {
 	void (*peer_down)(int peer);
 	/* The links of the channels to that peer may hang, and have to be dialled again. May be NULL. */
 	void (*redial)(int peer);
+	/* The control link to that peer was replaced, so idle channels may be cut as well. May be NULL. */
+	void (*probe)(int peer);
 	/*
 	 * A channel link is open. If is_ours, this node's worker sends on it; otherwise the peer's worker
 	 * does. The callee takes fd, which is non-blocking, and tls, a gnutls_session_t on fd with no

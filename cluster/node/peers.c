@@ -94,6 +94,13 @@ void mk_node_adopt(uint64_t account) { mk_homes_adopt(mk_local.tables.homes, acc
 
 /* ---- events of the mesh --------------------------------------------------------- */
 
+static bool admits(void *arg, const char *name, uint64_t epoch)
+{
+	int k = peer_of(arg, name);
+
+	return k >= 0 && mk_local.peer[k].is_up && mk_local.peer[k].shown.epoch == epoch;
+}
+
 static void on_greeted(void *arg, const char *name, uint64_t epoch, uint32_t minor)
 {
 	int k = mk_node_add_peer(name);
@@ -104,6 +111,8 @@ static void on_greeted(void *arg, const char *name, uint64_t epoch, uint32_t min
 	mk_proof_linked(epoch);
 	if (k >= 0)
 		mk_local.peer[k].is_older = minor < MK_LEASES_SINCE;
+	if (admits(NULL, name, epoch) && mk_local.events->probe != NULL)
+		mk_local.events->probe(k);
 	if (minor >= MK_LEASES_SINCE)
 		mk_node_lease_linked(name, epoch);
 }
@@ -120,13 +129,6 @@ static bool on_lease(void *arg, const char *name, uint64_t epoch, struct mk_str 
 {
 	(void)arg;
 	return mk_node_lease_receive(name, epoch, message);
-}
-
-static bool admits(void *arg, const char *name, uint64_t epoch)
-{
-	int k = peer_of(arg, name);
-
-	return k >= 0 && mk_local.peer[k].is_up && mk_local.peer[k].shown.epoch == epoch;
 }
 
 static void on_refused(void *arg, const char *address, enum mk_refusal why)

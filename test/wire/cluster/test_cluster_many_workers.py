@@ -12,6 +12,7 @@ from mk.database import KIND
 from mk.member import Channel
 from mk.nodes import Nodes, until_sees
 from mk.process import freeze, thaw
+from mk.split import Machines
 from support.busy_cluster import (NO_RATE, gather, keep_busy, send_and_ask, time_to_ack,
                                   until_journals_are_empty)
 from support.cluster_traffic import packets_sent
@@ -126,3 +127,26 @@ def test_a_node_is_lost_right_after_a_group_commit(sm, connect, lost):
             bob.send("</stream:stream>")
         time.sleep(5)
         assert sorted(delivered_at_login(connect, nodes[1], bob.account)) == list("01234567")
+
+
+@pytest.mark.parametrize("ways", [[(0, 1)], [(1, 0)], [(0, 1), (1, 0)]], ids=["there", "back", "both"])
+def test_a_cut_between_two_nodes_delays_messages_once_and_not_for_each_worker(sm, ways):
+    def chat(sender, recipient):
+        began = time.monotonic()
+        sender.message(recipient.jid, "x")
+        recipient.until(lambda e: name(e) == "message")
+        return time.monotonic() - began
+
+    def login(k):
+        with machines.inside(k):
+            return forgetful(sm, nodes[k])
+
+    with (contextlib.closing(Machines(3)) as machines,
+          contextlib.closing(Nodes(3, {**NO_RATE, "server": {"workers": 32}}, detector=True)) as nodes):
+        machines.start(nodes)
+        nodes.agree()
+        pairs = [(login(k % 2), login(1 - k % 2)) for k in range(12)]
+        for way in ways:
+            machines.way(*way, up=False)
+        time.sleep(7)
+        assert max(chat(*pair) for pair in pairs) < 1
