@@ -55,8 +55,8 @@ class ClusterDatabase:
     def take_away(self, nodes: Iterable[str], how: str) -> None:
         """how: "refuses" ends all connections. With a key of HELD, statements arrive after give_back."""
         for node in nodes:
-            self.is_back[node].clear()
             if how in HELD:
+                self.is_back[node].clear()
                 self.hangs_since.setdefault(node, time.monotonic())
             for relay in self.relays[node]:
                 if how in HELD:
