@@ -21,14 +21,14 @@ import { adaptRooms } from "./rooms.js";
 import { followReading } from "./unread.js";
 import { addUserSearch } from "./user-search.js";
 
-const LOGOUT_MS = 2000, RETRY_MAX_MS = 30000, REFUSED_MAX_MS = 600000;
+const LOGOUT_MS = 2000, STABLE_MS = 2000, RETRY_MAX_MS = 30000, REFUSED_MAX_MS = 600000;
 
 const notice = el("p", { id: "site-notice", role: "status" });
 const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 const never = new Promise(() => {});
 let isLeaving = false;
 let refusals = 0;                              // of XMPP logins, in a row
-let attempts = 0, lastSuccess = 0;             // to connect; the number of the last that succeeded
+let attempts = 0, lastSuccess = 0;             // to connect; the number of the last that held for STABLE_MS
 let forget = async () => {};                   // the messages that Converse has stored
 let logoutChoice;                              // of confirmLogout()
 
@@ -154,7 +154,9 @@ async function adapt(converse, config, pages) {
 		state.connfeedback.on("change:connection_status", (_, status) => {
 			refusals = status === CONNECTED ? 0 : refusals + (status === AUTHFAIL);
 			if (status === CONNECTED) {
-				lastSuccess = attempts;
+				const number = attempts;
+
+				sleep(STABLE_MS).then(() => number === attempts && (lastSuccess = number));
 				notice.replaceChildren();
 			}
 		});

@@ -3,6 +3,11 @@
 function keepList({ api, state }) {
 	api.waitUntil("chatBoxesFetched").then(() => api.listen.on("will-reconnect",
 		() => state.chatboxes.get("controlbox").save({ connected: true })));
+	// This class is meant for the login form, and would spread the list over the conversation.
+	api.elements.registry["converse-chats"].prototype.updated = function () {
+		if (state.chatboxes.get("controlbox")?.get("connected"))
+			this.querySelector("#controlbox")?.classList.remove("logged-out");
+	};
 }
 
 function keepRooms({ api, exports }, { CONNECTED, CONNECTING, DISCONNECTED, ENTERED }) {

@@ -141,6 +141,8 @@ def test_a_room_and_the_list_stay_readable_without_a_connection(s, b, online):
     b.choose(bob.bare)
     b.run(f"document.querySelector('#recent [data-jid=\"{room.jid}\"]').click()")
     b.shows(room.jid, "Roses")
+    assert b.run("""const { x, y } = document.querySelector('converse-muc .chat-msg').getBoundingClientRect();
+        return !!document.elementFromPoint(x + 5, y + 5)?.closest('converse-muc')""")
 
     b.emulate(360, 740)
     b.until("""(window.seen = ['#site-notice', 'converse-muc-heading', 'converse-muc .box-flyout']
@@ -187,6 +189,21 @@ def test_logins_that_are_cut_off_are_repeated_with_growing_pauses(s, b, online):
     b.reload()
     b.until("logins.length > 1 && new Promise((done) => setTimeout(done, 5000, true))")
     assert b.run("return [logins.length, !!document.documentElement.dataset.started]") == [2, True]
+
+
+def test_the_pause_also_grows_if_connections_end_right_after_their_login(s, b):
+    b.log_in(s, s.account())
+    b.until("!!document.documentElement.dataset.started")
+    b.run("""window.logins = [];
+        WebSocket.prototype.send = new Proxy(WebSocket.prototype.send, { apply(send, socket, [text]) {
+            if (text.startsWith('<auth') && logins.push(Date.now()))
+                socket.addEventListener('message', ({ data }) => /^<(resumed|enabled)/.test(data) &&
+                    setTimeout(() => socket.close(), 100));
+            return send.call(socket, text);
+        } });""")
+    s.signal.cut()
+    b.until("logins.length > 3", 3 * mk.client.TIMEOUT)
+    assert b.run("return logins[3] - logins[2]") >= 2000
 
 
 def test_members_and_contacts_are_right_after_a_restart(s, b, online, connect):
