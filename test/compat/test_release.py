@@ -12,23 +12,26 @@ import time
 import pytest
 
 from mk import sim
+from mk.dqlite import eventually
 from mk.hook import Hook
+from support import upload
 from support.bucket import Bucket
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, HERE)
 import all_plugins  # noqa: E402
 import company  # noqa: E402
+import imported  # noqa: E402
 import newer_plugins  # noqa: E402
 import postponed  # noqa: E402
 import two_regions  # noqa: E402
 
 # How many tables the core and all shipped plugins of a release declare, without those of regions, and for
 # 0.1.0-2 without those of a cluster.
-TABLES = {"0.1.0-2": 64, "0.1.0-3": 97, "0.1.0-4": 107, "0.2.0": 119, "0.3.0": 121}
+TABLES = {"0.1.0-2": 64, "0.1.0-3": 97, "0.1.0-4": 107, "0.2.0": 119, "0.3.0": 121, "0.4.0": 129}
 # The module that has written a release's data, and checks it.
 CONTENT = {"0.1.0-2": all_plugins, "0.1.0-3": newer_plugins, "0.1.0-4": newer_plugins,
-           "0.2.0": newer_plugins, "0.3.0": newer_plugins}
+           "0.2.0": newer_plugins, "0.3.0": newer_plugins, "0.4.0": newer_plugins}
 # The journal holds a few unacknowledged messages. When it is replayed, antispam notes their senders again.
 # acme asks the CA every few hours when to renew.
 REWRITTEN = {"antispam_known": ("since", "_version"), "acme_certificate": ("ask_at", "_version"),
@@ -37,19 +40,21 @@ REWRITTEN = {"antispam_known": ("since", "_version"), "acme_certificate": ("ask_
 TRANSIENT = {"archive_retracting", "http_session", "sm_spool", "unified_push_message", "acme_order",
              "tombstone"}
 # A release declares these only to open older data.
-UNUSED = {release: {"archive_writers"} for release in ("0.1.0-4", "0.2.0", "0.3.0")}
+UNUSED = {release: {"archive_writers"} for release in ("0.1.0-4", "0.2.0", "0.3.0", "0.4.0")}
 # A single server of that release left a cluster's tables out of its backup.
 NOT_IN_BACKUP = {"0.1.0-4": {"cluster_node", "session_ended"}}
 # These have their rows in the other archives of a release.
-ELSEWHERE = postponed.TABLES | company.TABLES | {"upload_moved"}
+ELSEWHERE = postponed.TABLES | company.TABLES | imported.TABLES | {"upload_moved"}
 # The rows that the unfinished retraction changes or merges.
 RETRACTED = {("archive_box", "rita"), ("archive_text", "rita"), ("archive_text", "ralf"),
+             ("archive_waiting", "ralf"),
              *((table, user) for table in ("inbox_news", "inbox_owner") for user in ("rita", "ralf"))}
 SQLITE = {"storage": {"default": "sqlite", "backends": None}}
 
 RELEASES = sorted(os.listdir(os.path.join(HERE, "releases")))
 WITH_POSTPONED = [r for r in RELEASES if r not in ("0.1.0-2", "0.1.0-3")]
 WITH_COMPANY = [r for r in WITH_POSTPONED if r != "0.1.0-4"]
+WITH_IMPORTED = [r for r in WITH_COMPANY if r not in ("0.2.0", "0.3.0")]
 with_regions = pytest.mark.parametrize("release", [r for r in RELEASES if r != "0.1.0-2"])
 
 
@@ -95,7 +100,8 @@ def test_every_table_in_the_sources_has_rows(release, tmp_path):
     extract(release, "stopped", tmp_path)
     extract(release, "regions", tmp_path)
     folders = [tmp_path, tmp_path / "eu", tmp_path / "us"]
-    for name, releases in ("postponed", WITH_POSTPONED), ("company", WITH_COMPANY):
+    for name, releases in (("postponed", WITH_POSTPONED), ("company", WITH_COMPANY),
+                           ("imported", WITH_IMPORTED)):
         if release in releases:
             folders.append(tmp_path / name)
             extract(release, name, folders[-1])
@@ -142,6 +148,20 @@ def test_logins_and_deletions_of_a_company_are_kept(release, make_server, tmp_pa
     before, after = read_tables(tmp_path), read_tables(server.folder)
     for table in "account_person", "anonymous_guest", "person_doubt", "upload_deleted":
         assert [{c: row[c] for c in before[table][0]} for row in after[table]] == before[table], table
+
+
+@pytest.mark.simulated(only=True, seed=3)          # it sets the clock too
+@pytest.mark.parametrize("release", WITH_IMPORTED)
+def test_a_sync_goes_on_and_a_lower_keep_takes_effect(release, make_server, tmp_path):
+    notes = unpack(release, "imported", tmp_path)
+    sim.set_clock(0, 0)
+    sim.set_clock(0, notes["written"] + 60 - time.time())
+    server = imported.configure(make_server(SQLITE, start=False))
+    shutil.copytree(tmp_path / "data", server.path("data"))
+    imported.check(server.start(), notes)
+    server.ctl("retention", "apply")
+    sim.skip(2 * 86400)
+    eventually(lambda: upload.get(server, notes["file"]).status == 404, 900)
 
 
 @pytest.mark.simulated                 # after five seconds, the inbox would merge its rows

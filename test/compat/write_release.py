@@ -5,8 +5,8 @@
 The build is that of the release's commit, inside its source tree. It needs slapd, pebble and PostgreSQL.
 Makes killed.tar.xz, the data folder after kill -9; stopped.tar.xz, the data folder after an orderly stop;
 and backup.tar.xz. Each holds notes.json, too. Also makes regions.tar.xz, the folders of two regions;
-postponed.tar.xz, a data folder with work that waits; company.tar.xz, one with outside logins; and tables.txt,
-the names of all tables in the sources.
+postponed.tar.xz, a data folder with work that waits; company.tar.xz, one with outside logins;
+imported.tar.xz, one that follows another server; and tables.txt, the names of all tables in the sources.
 """
 
 import contextlib
@@ -26,6 +26,7 @@ from mk import slapd  # noqa: E402
 from mk.pebble import Pebble  # noqa: E402
 import company  # noqa: E402
 import faults  # noqa: E402
+import imported  # noqa: E402
 import newer_plugins  # noqa: E402
 import postponed  # noqa: E402
 import two_regions  # noqa: E402
@@ -112,3 +113,4 @@ if __name__ == "__main__":
     write_folder(os.path.join(sys.argv[1], "postponed"),
                  lambda server: postponed.fill(postponed.configure(server).start()))
     write_folder(os.path.join(sys.argv[1], "company"), company.fill)
+    write_folder(os.path.join(sys.argv[1], "imported"), imported.fill)
