@@ -7,12 +7,13 @@ EXTRA_DIST += test/compat/README.md test/compat/data test/compat/story.py \
 	test/compat/test_mixed_settings.py test/compat/test_mixed_caches.py test/compat/test_going_back.py \
 	test/compat/test_sync_baselines.py test/compat/test_abi_1_68.py test/compat/postponed.py \
 	test/compat/imported.py test/compat/build.sh test/compat/commit.sh test/compat/test_upgrade_retention.py \
-	test/compat/test_abi_1_70.py test/compat/test_abi_1_71.py test/compat/released_commands.py \
+	test/compat/test_abi_1_70.py test/compat/test_abi_1_71.py test/compat/test_abi_1_72.py \
+	test/compat/released_commands.py \
 	test/compat/conversations.py test/compat/expected-failures.txt test/compat/test_conversations.py
 
 # The plugins of abi/MAJOR.MINOR/ are built with the public headers of their release, which come from git.
 if HAVE_HISTORY
-released_headers = $(addprefix released-headers/,0.1.0-1 0.1.0-2 0.1.0-3 0.1.0-4 0.2.0 0.3.0)
+released_headers = $(addprefix released-headers/,0.1.0-1 0.1.0-2 0.1.0-3 0.1.0-4 0.2.0 0.3.0 0.4.0)
 $(released_headers): released-headers/%: $(srcdir)/test/compat/releases.txt
 	$(AM_V_GEN)rm -rf $@ $@.new && $(MKDIR_P) $@.new && \
 		git -C $(srcdir) archive $$($(srcdir)/test/compat/commit.sh $*) core/include | \
@@ -80,4 +81,11 @@ modules_test_old_door_so_CPPFLAGS = -Ireleased-headers/0.3.0
 modules_test_old_door_so_CFLAGS = $(PLUGIN_CFLAGS)
 modules_test_old_door_so_LDFLAGS = $(PLUGIN_LINK)
 $(modules_test_old_door_so_OBJECTS): released-headers/0.3.0
+
+TEST_MODULES += modules-test/old-tally.so
+modules_test_old_tally_so_SOURCES = test/compat/abi/1.72/tally.c
+modules_test_old_tally_so_CPPFLAGS = -Ireleased-headers/0.4.0
+modules_test_old_tally_so_CFLAGS = $(PLUGIN_CFLAGS)
+modules_test_old_tally_so_LDFLAGS = $(PLUGIN_LINK)
+$(modules_test_old_tally_so_OBJECTS): released-headers/0.4.0
 endif

@@ -17,7 +17,8 @@ from mk.backends import metric
 from mk.light import Light
 from mk.server import BUILD
 from support.journal import assert_received, send_to_silent_reader
-from support.releases import BEFORE_0_2, BEFORE_0_3, LAST, RELEASES, Cluster, install, send_acknowledged
+from support.releases import (BEFORE_0_2, BEFORE_0_3, BEFORE_0_4, LAST, RELEASES, Cluster, install,
+                              send_acknowledged)
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, HERE)
@@ -28,7 +29,7 @@ SQLITE = {"storage": {"default": "sqlite", "backends": None}}
 pytestmark = [pytest.mark.heavy, pytest.mark.skipif(not RELEASES, reason="no build of an older release")]
 
 
-@pytest.fixture(params=[BEFORE_0_2, BEFORE_0_3, LAST])
+@pytest.fixture(params=[BEFORE_0_2, BEFORE_0_3, BEFORE_0_4, LAST])
 def release(request):
     return request.param
 
@@ -88,8 +89,8 @@ def test_a_server_with_rows_in_every_table(make_server, sm, release, old_build, 
 
 @pytest.mark.parametrize("is_back, before, after", [(True, 16, 3), (False, 16, 3), (False, 1, 16)])
 def test_a_killed_server_with_another_number_of_workers(make_server, sm, is_back, before, after):
-    """The last release has files for each worker, and this version has one for all."""
-    builds = [BUILD, os.path.join(RELEASES, LAST, "build")][::1 if is_back else -1]
+    """Version 0.3.0 has files for each worker, and this version has one for all."""
+    builds = [BUILD, os.path.join(RELEASES, BEFORE_0_4, "build")][::1 if is_back else -1]
     server = make_server({"storage": {**SQLITE["storage"], "journal": {"segment": "64KB"}},
                           "server": {"workers": before}}, start=False)
     install(server, builds[0])

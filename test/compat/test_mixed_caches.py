@@ -8,13 +8,13 @@ import pytest
 from mk.nodes import Nodes
 from mk.server import DOMAIN
 from support import caches
-from support.releases import BEFORE_0_2, BEFORE_0_3, LAST, RELEASES
+from support.releases import BEFORE_0_2, BEFORE_0_3, BEFORE_0_4, LAST, RELEASES
 
 pytestmark = [pytest.mark.heavy, pytest.mark.simulated(only=True),
               pytest.mark.skipif(not RELEASES, reason="no build of an older release")]
 
 
-@pytest.fixture(scope="module", params=[BEFORE_0_2, BEFORE_0_3, LAST])
+@pytest.fixture(scope="module", params=[BEFORE_0_2, BEFORE_0_3, BEFORE_0_4, LAST])
 def nodes(request):
     with contextlib.closing(Nodes(2, caches.SETTINGS)) as n:
         n[0].build = os.path.join(RELEASES, request.param, "build")

@@ -14,8 +14,8 @@ from mk.muc import Room
 from mk.nodes import Nodes, count_starts, until_rejoined, until_sees, where
 from mk.server import BUILD
 from support.busy_cluster import NO_RATE, gather, keep_busy, time_to_ack, until_journals_are_empty
-from support.releases import (BEFORE_0_2, BEFORE_0_3, LAST, RELEASES, WITHOUT_LEASES, Cluster, install,
-                              send_acknowledged)
+from support.releases import (BEFORE_0_2, BEFORE_0_3, BEFORE_0_4, LAST, RELEASES, WITHOUT_LEASES, Cluster,
+                              install, send_acknowledged)
 
 LEASES_BIND = "all nodes support leases"
 
@@ -41,7 +41,7 @@ def read_bodies(c):
     return got
 
 
-@pytest.mark.parametrize("release", [WITHOUT_LEASES, BEFORE_0_2, BEFORE_0_3, LAST])
+@pytest.mark.parametrize("release", [WITHOUT_LEASES, BEFORE_0_2, BEFORE_0_3, BEFORE_0_4, LAST])
 def test_a_rolling_upgrade_disconnects_nobody_and_ends_with_leases(cluster, release):
     w = cluster("abc", release)
     clients = [w.login(k, w.nodes[0].account()) for k in range(3)]
@@ -80,7 +80,7 @@ def test_a_rolling_upgrade_disconnects_nobody_and_ends_with_leases(cluster, rele
 @pytest.mark.parametrize("kind", ["chat", "room"])
 def test_busy_nodes_with_many_workers_commit_beside_an_older_one_and_upgrade(sm, kind):
     """Only between upgraded nodes do the workers share acknowledgements."""
-    older = os.path.join(RELEASES, LAST, "build")
+    older = os.path.join(RELEASES, BEFORE_0_4, "build")
     with contextlib.closing(Nodes(3, NO_RATE)) as nodes:
         for s, workers, build in zip(nodes, (7, 3, 5), (BUILD, older, BUILD)):
             s.config["server"]["workers"] = workers
@@ -193,7 +193,7 @@ def test_the_copies_of_a_light_message_have_replicas_across_versions(cluster, ol
         w.login(1, c.account).until(lambda e: text(e, "body") == "to all")
 
 
-@pytest.mark.parametrize("release", [WITHOUT_LEASES, BEFORE_0_2, BEFORE_0_3, LAST])
+@pytest.mark.parametrize("release", [WITHOUT_LEASES, BEFORE_0_2, BEFORE_0_3, BEFORE_0_4, LAST])
 def test_a_node_that_restarts_at_once_into_this_version_stays_up(cluster, release):
     """The others notice the end of the former process only when they meet the new one."""
     w = cluster("abc", release)

@@ -1,4 +1,4 @@
-"""`import --sync` with the baselines of the last release, and that release with this version's."""
+"""`import --sync` with the baselines of 0.3.0, and that release with this version's."""
 
 import os
 
@@ -6,7 +6,7 @@ import pytest
 
 from mk.server import BUILD, DOMAIN, STRANGE
 from support.portable import rows
-from support.releases import LAST, RELEASES, install
+from support.releases import BEFORE_0_4, RELEASES, install
 
 pytestmark = [pytest.mark.heavy, pytest.mark.skipif(not RELEASES, reason="no build of an older release")]
 JWT = {"auth": ["jwt"], "plugins": {"jwt": {"secret": "k" * 40, "algorithm": "HS256"}}}
@@ -30,7 +30,7 @@ def test_a_move_goes_on_across_an_upgrade_and_back(make_server, tmp_path):
         return ["".join(sorted(r["contact"][0] for r in s.ctl_json("roster", "list", "ann@" + domain)))
                 for domain in (DOMAIN, STRANGE)], "not known which" in str(report)
 
-    old = os.path.join(RELEASES, LAST, "build")
+    old = os.path.join(RELEASES, BEFORE_0_4, "build")
     s = make_server({"storage": {"default": "sqlite", "backends": None}, "host_types": {"strangers": JWT}},
                     start=False)
     install(s, old)

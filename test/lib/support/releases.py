@@ -12,7 +12,7 @@ from mk.server import BUILD
 from mk.split import Machines
 
 RELEASES = os.environ.get("MEERKAT_RELEASES", "")          # the folder that compat/build.sh fills
-WITHOUT_LEASES, BEFORE_0_2, BEFORE_0_3, LAST = "0.1.0-3", "0.1.0-4", "0.2.0", "0.3.0"
+WITHOUT_LEASES, BEFORE_0_2, BEFORE_0_3, BEFORE_0_4, LAST = "0.1.0-3", "0.1.0-4", "0.2.0", "0.3.0", "0.4.0"
 HEADERS = os.path.join(BUILD, "released-headers")
 needs_old_plugins = pytest.mark.skipif(not os.path.isdir(HEADERS), reason="git does not have the releases")
 

@@ -18,7 +18,7 @@ from mk import database, to_str
 from mk.nodes import Nodes
 from mk.pubsub import ENTRY, PUBSUB, Node, items, ok
 from support.burst_steps import VALUES, Command, families
-from support.releases import LAST, RELEASES, install
+from support.releases import BEFORE_0_4, RELEASES, install
 
 pytestmark = pytest.mark.real_time("needs threads that run at the same time, and a database server")
 N, PARTS, THREADS = 40, 8, 16
@@ -39,7 +39,7 @@ def servers_of(kind, old=(), **plugins):
                 s.config["storage"]["backends"]["pgsql"]["threads"] = THREADS
                 s.add_http()
                 if s.name in old:
-                    install(s, os.path.join(RELEASES, LAST, "build"))
+                    install(s, os.path.join(RELEASES, BEFORE_0_4, "build"))
             yield list(nodes.start())
         return
     with contextlib.closing(mk.Server(changes)) as s:
