@@ -2,7 +2,7 @@
 # lists below. Binaries land at the root of the build tree, plugins in modules/.
 
 AUTOMAKE_OPTIONS = subdir-objects
-AM_CFLAGS = -std=gnu17 -g $(WARN_CFLAGS) $(HARDEN_CFLAGS) $(SAN_CFLAGS)
+AM_CFLAGS = $(STD_CFLAGS) -g $(WARN_CFLAGS) $(HARDEN_CFLAGS) $(SAN_CFLAGS)
 LINK_FLAGS = $(HARDEN_LDFLAGS) $(SAN_CFLAGS)
 AM_LDFLAGS = $(LINK_FLAGS) $(NO_LTO)
 

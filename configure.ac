@@ -23,6 +23,15 @@ AC_PROG_RANLIB
 AC_SYS_LARGEFILE
 PKG_PROG_PKG_CONFIG
 
+# Debian's compilers build the packages, and those before GCC 14 and clang 18 know C23 only as c2x.
+save_CFLAGS=$CFLAGS
+CFLAGS="$CFLAGS -std=gnu23"
+AC_MSG_CHECKING([for the option of $CC that selects C23])
+AC_COMPILE_IFELSE([AC_LANG_PROGRAM()], [STD_CFLAGS=-std=gnu23], [STD_CFLAGS=-std=gnu2x])
+AC_MSG_RESULT([$STD_CFLAGS])
+AC_SUBST([STD_CFLAGS])
+CFLAGS=$save_CFLAGS
+
 # One flag set for everything; what a folder adds stands in its Makefile.inc.
 AC_ARG_ENABLE([werror], AS_HELP_STRING([--enable-werror], [warnings are errors]))
 AC_ARG_ENABLE([sanitize], AS_HELP_STRING([--enable-sanitize=LIST],

@@ -6,7 +6,7 @@ sim_programs = test/sim/libsim.so test/sim/sim test/sim/router
 noinst_SCRIPTS = $(sim_programs)
 CLEANFILES += $(sim_programs)
 
-SIM_COMPILE = $(AM_V_CCLD)$(MKDIR_P) test/sim && $(CC) -std=gnu17 -O2 -g $(WARN_CFLAGS) -Wno-vla \
+SIM_COMPILE = $(AM_V_CCLD)$(MKDIR_P) test/sim && $(CC) $(STD_CFLAGS) -O2 -g $(WARN_CFLAGS) -Wno-vla \
 	-D_GNU_SOURCE -U_FORTIFY_SOURCE -fno-strict-aliasing -o $@ $(filter-out %.h,$^)
 sim_sources = $(addprefix $(srcdir)/test/sim/,gate.S gate.h text.c world.c world.h $(1))
 

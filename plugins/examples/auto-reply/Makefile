@@ -6,7 +6,7 @@ CXXFLAGS ?= -O2 -g
 
 # Without -fvisibility=hidden, a reloaded plugin would keep some static objects of its old build.
 auto-reply.so: auto-reply.cc
-	$(CXX) -std=c++20 -Wall -Wextra -Wno-missing-field-initializers -fvisibility=hidden \
+	$(CXX) -std=c++23 -Wall -Wextra -Wno-missing-field-initializers -fvisibility=hidden \
 		$$($(PKG_CONFIG) --cflags meerkat) $(CXXFLAGS) -fPIC -shared $(LDFLAGS) \
 		-o $@.new auto-reply.cc && mv $@.new $@
 

@@ -5,7 +5,7 @@ export PKG_CONFIG_PATH
 CFLAGS ?= -O2 -g
 
 hello.so: hello.c
-	$(CC) -std=c11 -Wall -Wextra -fvisibility=hidden $$($(PKG_CONFIG) --cflags meerkat) \
+	$(CC) -std=c2x -Wall -Wextra -fvisibility=hidden $$($(PKG_CONFIG) --cflags meerkat) \
 		$(CFLAGS) -fPIC -shared $(LDFLAGS) -o $@.new hello.c && mv $@.new $@
 
 check: hello.so

@@ -5,7 +5,7 @@ export PKG_CONFIG_PATH
 CFLAGS ?= -O2 -g
 
 moderate.so: moderate.c
-	$(CC) -std=c11 -Wall -Wextra -fvisibility=hidden $$($(PKG_CONFIG) --cflags meerkat) \
+	$(CC) -std=c2x -Wall -Wextra -fvisibility=hidden $$($(PKG_CONFIG) --cflags meerkat) \
 		$(CFLAGS) -fPIC -shared $(LDFLAGS) -o $@.new moderate.c && mv $@.new $@
 
 check: moderate.so

@@ -5,7 +5,7 @@ export PKG_CONFIG_PATH
 CFLAGS ?= -O2 -g
 
 notes.so: notes.c
-	$(CC) -std=c11 -Wall -Wextra -fvisibility=hidden $$($(PKG_CONFIG) --cflags meerkat) \
+	$(CC) -std=c2x -Wall -Wextra -fvisibility=hidden $$($(PKG_CONFIG) --cflags meerkat) \
 		$(CFLAGS) -fPIC -shared $(LDFLAGS) -o $@.new notes.c && mv $@.new $@
 
 check: notes.so
