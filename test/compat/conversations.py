@@ -3,6 +3,8 @@
 
 They are programs that were written against that release, so each failure is a broken promise, unless
 expected-failures.txt explains it. Tests with the mark `heavy` need CI_FULL=1.
+
+They run on Debian's Python and libraries, for which they were written.
 """
 
 from __future__ import annotations

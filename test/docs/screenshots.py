@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """screenshots.py [FOLDER]: makes the README's pictures, by default in docs/images.
 
 It runs ./quickstart on the finished build, and does in Chromium what the README promises.

@@ -1,6 +1,6 @@
 """The source `sql`: users in tables of other programs, in SQLite, PostgreSQL and MariaDB."""
 
-import crypt
+import ctypes
 import hashlib
 import re
 import sqlite3
@@ -22,8 +22,10 @@ CHANGES = {"set_password": "UPDATE customers SET hash = :password WHERE login = 
            "remove": "DELETE FROM customers WHERE login = :user", "list": "SELECT login FROM customers"}
 
 
-def bcrypt(password):
-    return crypt.crypt(password, "$2b$04$abcdefghijklmnopqrstuu")
+def bcrypt(password, salt="$2b$04$abcdefghijklmnopqrstuu"):
+    crypt = ctypes.CDLL("libcrypt.so.1").crypt
+    crypt.restype = ctypes.c_char_p
+    return crypt(password.encode(), salt.encode()).decode()
 
 
 class Sqlite:
@@ -89,7 +91,7 @@ def test_accounts(shop, serve, attempt):
     server = serve(shop, **CHANGES, new_passwords="bcrypt")
     new = server.account()
     ((stored,),) = shop.run("SELECT hash FROM customers WHERE login = ?", new.user)
-    assert stored == crypt.crypt(new.password, stored) and stored.startswith("$2b$12$")
+    assert stored == bcrypt(new.password, stored) and stored.startswith("$2b$12$")
     assert attempt(server, new) is None
     server.ctl("account", "password", new.jid, "another")
     assert attempt(server, new) == "not-authorized"
