@@ -13,7 +13,7 @@ import tarfile
 from . import npm
 from .browser import Browser
 
-VERSION = "4.14.1"
+VERSION = "4.14.2"
 # The phone is dark, so that two runs also cover the contrast of both colour schemes.
 SCREENS = {"desktop": (1280, 800, "light"), "phone": (360, 740, "dark")}
 RUN = """document.getAnimations().filter((a) => a instanceof CSSTransition).forEach((a) => a.finish());

@@ -14,7 +14,7 @@ const SASL = "urn:ietf:params:xml:ns:xmpp-sasl";
 const SM = "urn:xmpp:sm:3";
 const STREAMS = "http://etherx.jabber.org/streams";
 
-/** Node 20 has no WebSocket, and later versions can't abort one. For browsers, `ws` is an empty stand-in. */
+/** Node's own WebSocket can't be aborted. For browsers, `ws` is an empty stand-in. */
 class AnySocket extends Socket {
 	#socket?: WebSocket & { terminate?(): void };
 
