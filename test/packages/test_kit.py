@@ -103,8 +103,7 @@ def test_a_reload_names_an_object_that_is_left_from_the_old_build(author, tmp_pa
 
 needs_rust = pytest.mark.skipif(not (shutil.which("rustc") and shutil.which("bindgen")),
                                 reason="no rustc, or no bindgen")
-# Debian's compiler, if there are several.
-RUST = "make check RUSTC=$(PATH=/usr/bin:$PATH command -v rustc) RUSTFLAGS=-Dwarnings"
+RUST = "make check RUSTFLAGS=-Dwarnings"
 
 
 @needs_rust

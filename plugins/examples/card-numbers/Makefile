@@ -9,11 +9,11 @@ HEADERS = plugin.h svc/http-client.h
 INCLUDEDIR = $(shell $(PKG_CONFIG) --variable=includedir meerkat)/meerkat
 
 card-numbers.so: card_numbers.rs meerkat.rs bindings.rs
-	$(RUSTC) --edition 2021 --crate-type cdylib -C panic=unwind $(RUSTFLAGS) \
+	$(RUSTC) --edition 2024 --crate-type cdylib -C panic=unwind $(RUSTFLAGS) \
 		-o card-numbers.new card_numbers.rs && mv card-numbers.new $@
 
 bindings.rs: Makefile $(INCLUDEDIR)/abi.h
-	bindgen --no-layout-tests --no-doc-comments --no-prepend-enum-name --with-derive-default \
+	bindgen --rust-edition 2024 --no-layout-tests --no-doc-comments --no-prepend-enum-name --with-derive-default \
 		--allowlist-function 'mk_.*' --allowlist-type 'mk_.*' --allowlist-var 'MK_.*' -o $@ \
 		$(INCLUDEDIR)/abi.h -- $$($(PKG_CONFIG) --cflags meerkat) $(HEADERS:%=-include meerkat/%)
 

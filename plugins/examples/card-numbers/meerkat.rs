@@ -1,9 +1,7 @@
 //! All that this plugin needs of the server's C interface. Copy it, and add what yours needs.
 
-use std::ffi::{CStr, CString};
-use std::mem::size_of;
-use std::os::raw::{c_char, c_void};
-use std::panic::{catch_unwind, set_hook, AssertUnwindSafe};
+use std::ffi::{CStr, CString, c_char, c_void};
+use std::panic::{AssertUnwindSafe, catch_unwind, set_hook};
 use std::ptr::{null, null_mut};
 
 #[allow(warnings)]
@@ -41,7 +39,7 @@ impl Message {
     pub fn body(&self) -> String {
         unsafe {
             let root = c::mk_stanza_elem((*self.event).stanza);
-            owned(c::mk_elem_child_text(root, c_text("body").as_ptr(), null()))
+            owned(c::mk_elem_child_text(root, c"body".as_ptr(), null()))
         }
     }
 
@@ -59,18 +57,17 @@ impl Message {
 
     /// Posts a text without waiting. The URL may be a private one, so it must come from the settings.
     pub fn post(&self, url: &str, text: &str) {
-        let (url, content_type) = (c_text(url), c_text("text/plain"));
+        let url = c_text(url);
         let request = c::mk_http_client_request {
             size: size_of::<c::mk_http_client_request>() as _,
             flags: c::MK_HTTP_CLIENT_ALLOW_PRIVATE,
             url: url.as_ptr(),
-            content_type: content_type.as_ptr(),
+            content_type: c"text/plain".as_ptr(),
             body: c::mk_str { p: text.as_ptr().cast(), n: text.len() as _ },
             ..Default::default()
         };
         unsafe {
-            let service =
-                c::mk_service_get(self.instance, c_text("http-client").as_ptr(), 1, &mut null_mut());
+            let service = c::mk_service_get(self.instance, c"http-client".as_ptr(), 1, &mut null_mut());
             let service = service.cast::<c::mk_http_client_svc>().as_ref();
             let send = service.and_then(|s| s.send).expect("the HTTP client is not running");
             send(self.instance, &request, Some(on_response), null_mut());
@@ -91,17 +88,12 @@ unsafe fn owned(text: c::mk_str) -> String {
     if text.n == 0 {
         return String::new();
     }
-    String::from_utf8_lossy(std::slice::from_raw_parts(text.p.cast(), text.n as _)).into_owned()
+    String::from_utf8_lossy(unsafe { std::slice::from_raw_parts(text.p.cast(), text.n as _) }).into_owned()
 }
 
 unsafe fn warn(instance: *mut c::mk_inst, text: &str, reason: &str) {
-    c::mk_log(
-        instance,
-        c::MK_WARN,
-        c_text(text).as_ptr(),
-        c_text("reason=%s").as_ptr(),
-        c_text(reason).as_ptr(),
-    );
+    let (text, reason) = (c_text(text), c_text(reason));
+    unsafe { c::mk_log(instance, c::MK_WARN, text.as_ptr(), c"reason=%s".as_ptr(), reason.as_ptr()) }
 }
 
 unsafe extern "C" fn on_response(
@@ -109,8 +101,9 @@ unsafe extern "C" fn on_response(
     response: *const c::mk_http_client_response,
     _: *mut c_void,
 ) {
-    if (*response).error != 0 || (*response).status >= 300 {
-        warn(i, "the web service has not accepted a request", &format!("status {}", (*response).status));
+    let c::mk_http_client_response { error, status, .. } = unsafe { *response };
+    if error != 0 || status >= 300 {
+        unsafe { warn(i, "the web service has not accepted a request", &format!("status {status}")) }
     }
 }
 
@@ -122,14 +115,17 @@ unsafe extern "C" fn on_message(instance: *mut c::mk_inst, event: *mut c::mk_ev_
             Ok(Verdict::Refuse(text)) => (c::MK_ERR_POLICY_VIOLATION, text),
             Err(_) => (c::MK_ERR_INTERNAL_SERVER_ERROR, "The message could not be checked.".into()),
         };
-    c::mk_ev_refuse(event, error as _, c_text(&text).as_ptr())
+    let text = c_text(&text);
+    unsafe { c::mk_ev_refuse(event, error as _, text.as_ptr()) }
 }
 
 /// As mk_on_stanza_in does in C. GUARD comes before the archive, so a refused message is stored nowhere.
 unsafe extern "C" fn start(instance: *mut c::mk_inst) -> i32 {
     let handler: c::mk_stanza_in_fn = Some(on_message);
     let (hook, priority) = (c::MK_HOOK_stanza_in as _, c::MK_PRIO_GUARD as _);
-    c::mk_hook_add(instance, hook, priority, c::MK_M_MESSAGE, std::mem::transmute(handler), c::MK_INLINE)
+    unsafe {
+        c::mk_hook_add(instance, hook, priority, c::MK_M_MESSAGE, std::mem::transmute(handler), c::MK_INLINE)
+    }
 }
 
 /// The server stores the settings in an array of pointers.
@@ -152,7 +148,7 @@ fn schema() -> c::mk_conf_schema {
 }
 
 /// As MK_PLUGIN does in C.
-#[no_mangle]
+#[unsafe(no_mangle)]
 extern "C" fn mk_plugin_entry(_core_abi: u32) -> *const c::mk_plugin {
     // Each plugin has its own standard library, and so its own hook.
     let text = format!("the plugin {} has panicked", This::NAME);
