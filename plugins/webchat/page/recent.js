@@ -95,6 +95,11 @@ export function showRecent({ api, state, exports, labels }, { dayjs, html, rende
 	// A logout would close the conversation on the screen, and so take it off the list.
 	state.chatboxviews.closeAllChatBoxes = async () => {};
 
+	// Each tab stores which conversation it shows, so a start may find several.
+	api.listen.on("chatBoxesFetched", () => state.chatboxes
+		.filter((chat) => chat.id !== "controlbox" && !chat.get("hidden") && !chat.get("closed"))
+		.slice(1).forEach((chat) => chat.set({ hidden: true })));
+
 	// On a phone, a bookmarked room would cover the list at each start.
 	const { maybeShow } = exports.MUC.prototype;
 	exports.MUC.prototype.maybeShow = function (force) {

@@ -117,6 +117,7 @@ class Story:
             until(look, 3 * mk.client.TIMEOUT)
         except AssertionError as e:
             print("outbox:", self.b.run("return " + OUTBOX))
+            print("archives:", *map(self.archive, self.ledger))
             print(*(entry["message"] for entry in self.b.console()), sep="\n")
             raise AssertionError(f"{jid}: shown and archived: {seen}; written: {self.ledger[jid]}") from e
 

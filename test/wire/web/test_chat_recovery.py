@@ -155,6 +155,23 @@ def test_a_room_and_the_list_stay_readable_without_a_connection(s, b, online):
     b.shows(room.jid, "Roses", "Tulips")
 
 
+def test_a_start_shows_one_conversation_although_two_are_stored_as_open(s, b, online):
+    """Each tab stores its own."""
+    phone, bob = online(s, 2)
+    room = shared_room(bob, phone)
+    send(bob, phone.bare, "Hello")
+    b.log_in(s, phone.account)
+    b.choose(bob.bare)
+    b.choose(room.jid)
+    b.until("!!document.documentElement.dataset.started")
+    b.run("""const chat = document.querySelector('converse-muc').model.collection.get(arguments[0]);
+        return new Promise((success) => chat.save({ hidden: false }, { success })).then(() => true)""",
+          bob.bare)
+    b.reload()
+    b.until("!!document.documentElement.dataset.started")
+    assert b.run("return document.querySelectorAll('.chatbox[jid]').length") == 1
+
+
 def test_after_an_interrupted_start_the_page_reloads_only_while_the_server_answers(s, b):
     """Without a signal, the browser would show its error page. Here it lasts for one login."""
     b.log_in(s, s.account())
