@@ -46,7 +46,7 @@ static const struct field fields[][9] = {
 	[MK_FRAME_SNAPSHOT] = { F(U64, seq), F(INT, is_first), F(CELLS, cells) },
 	[MK_FRAME_CRASH] = { F(U64, seq), F(CELLS, cells) },
 };
-static const char magic[4] = "MKC1";
+static const char magic[4] = { 'M', 'K', 'C', '1' };
 
 static bool is_known(unsigned type)
 {

@@ -47,8 +47,9 @@ static int write_all(struct mk_backup_out *o, const void *from, size_t n, struct
 
 int mk_backup_begin(struct mk_backup_out *o, int fd, bool with_files, struct mk_diag *d)
 {
-	struct head h = { .magic = MAGIC, .version = htole32(with_files ? VERSION_WITH_FILES : VERSION) };
+	struct head h = { .version = htole32(with_files ? VERSION_WITH_FILES : VERSION) };
 
+	memcpy(h.magic, MAGIC, sizeof h.magic);
 	*o = (struct mk_backup_out){ .fd = fd };
 	return write_all(o, &h, sizeof h, d);
 }

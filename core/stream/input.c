@@ -386,7 +386,7 @@ static void on_end(struct mk_stream *st, const char *p, size_t n)
 
 	while (end > name && (end[-1] == ' ' || end[-1] == '\t' || end[-1] == '\n' || end[-1] == '\r'))
 		end--;
-	colon = memchr(name, ':', (size_t)(end - name));
+	colon = end > name ? memchr(name, ':', (size_t)(end - name)) : NULL;
 	if (colon != NULL)
 		name = colon + 1;
 	if (end - name != 6 || memcmp(name, "stream", 6) != 0) {
