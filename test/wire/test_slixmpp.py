@@ -365,7 +365,7 @@ def omemo_of(client):
     storage = Memory()
     backends = [pytest.importorskip("twomemo").Twomemo(storage),
                 pytest.importorskip("oldmemo").Oldmemo(storage)]
-    return Keys.create(backends, storage, me, "test", "UNDECIDED")
+    return Keys.create(backends, storage, me, None, "UNDECIDED")
 
 
 @pytest.mark.parametrize("ns", [OLD, NEW])

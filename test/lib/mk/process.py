@@ -1,6 +1,7 @@
 """Processes of servers, ours and others: finding, pausing and killing them."""
 
 import contextlib
+import ctypes
 import glob
 import os
 import select
@@ -10,6 +11,7 @@ import time
 from . import sim
 
 GONE = (FileNotFoundError, ProcessLookupError)
+SYS_PIDFD_OPEN = 434
 
 
 def descendants(pid):
@@ -54,10 +56,18 @@ def named(program, root):
     return [(pid, has_ended) for _, pid, has_ended in sorted(found)]
 
 
+def pidfd_open(pid: int) -> int:
+    """A Python that was built with old kernel headers, as conda-forge's, lacks os.pidfd_open."""
+    fd = int(ctypes.CDLL(None, use_errno=True).syscall(SYS_PIDFD_OPEN, pid, 0))
+    if fd < 0:
+        raise OSError(ctypes.get_errno(), "pidfd_open")
+    return fd
+
+
 def kill_and_wait(pid):
     """kill -9 for a process that need not be our child. Returns when its files are closed."""
-    with contextlib.suppress(ProcessLookupError), os.fdopen(os.pidfd_open(pid), "rb", 0) as process:
-        signal.pidfd_send_signal(process.fileno(), signal.SIGKILL)
+    with contextlib.suppress(ProcessLookupError), os.fdopen(pidfd_open(pid), "rb", 0) as process:
+        os.kill(pid, signal.SIGKILL)
         poll = select.poll()
         poll.register(process, select.POLLIN)
         assert poll.poll(60000), "process %d did not end" % pid

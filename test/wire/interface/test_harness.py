@@ -15,7 +15,7 @@ import mk
 import selection
 from mk import peers, plugins
 from mk.client import TIMEOUT
-from mk.process import freeze, thaw
+from mk.process import freeze, pidfd_open, thaw
 from mk.server import BUILD, ROOT
 
 
@@ -60,7 +60,7 @@ def test_a_hard_restart_after_an_upgrade_is_a_crash(make_server, online, upgrade
     online(s, 1)
     for _ in range(upgrades):
         s.ctl("upgrade")
-    serving = os.pidfd_open(s.ctl_json("status")[0]["pid"])
+    serving = pidfd_open(s.ctl_json("status")[0]["pid"])
     s.kill()
     has_ended = select.select([serving], [], [], 0)[0]
     os.close(serving)

@@ -19,7 +19,7 @@ import mk
 from mk import AuthFailed, database, name
 from mk.dqlite import Cluster, ctl, eventually, roles, storage
 from mk.nodes import Nodes, count_starts, until_rejoined, until_sees
-from mk.process import freeze, kill_and_wait, named, thaw
+from mk.process import freeze, kill_and_wait, named, pidfd_open, thaw
 from mk.server import DOMAIN
 from mk.sm import SmClient
 from mk.split import Machines
@@ -233,7 +233,7 @@ def test_the_helper_process_ends_with_its_server_and_not_before(make_server):
     os.kill(first, signal.SIGTERM)             # as systemd does to all processes of a unit
     account = s.account()
     assert helper(s) == first
-    with os.fdopen(os.pidfd_open(first), "rb", 0) as process:
+    with os.fdopen(pidfd_open(first), "rb", 0) as process:
         kill_and_wait(s.pid)
         ended = select.poll()
         ended.register(process, select.POLLIN)
