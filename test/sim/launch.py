@@ -53,8 +53,10 @@ def settings() -> dict[str, str]:
 def command_line(script: str, *words: object) -> str:
     """A shell command for the root of the source tree that runs the script with today's settings."""
     given = settings() | ({} if BUILD == os.path.join(ROOT, "build") else {"MEERKAT_BUILD": BUILD})
+    # Another Python would give another trace.
+    python = [sys.executable] if sys.prefix != sys.base_prefix else []
     return " ".join(["%s=%s" % (name, shlex.quote(value)) for name, value in given.items()] +
-                    [shlex.join([script, *map(str, words)])])
+                    [shlex.join([*python, script, *map(str, words)])])
 
 
 def _supervise(seed: int, command: Sequence[str], environment: dict[str, str], tools: Sequence[str] = (),
