@@ -6,8 +6,29 @@ import { entryOf, idKey, isGap, isRoom } from "./archive.js";
 const FULLTEXT = "urn:xmpp:fulltext:0", MAM = "urn:xmpp:mam:2";
 const CONTENT = "converse-chat-content, converse-muc-chat-content";
 const MAX_SHOWN = 50, MAX_CHARACTERS = 300, WINDOW = 100;      // Converse draws WINDOW messages at a time
+const STEADY_FRAMES = 10, MAX_FRAMES = 100;
 
 const nextFrame = () => new Promise((drawn) => requestAnimationFrame(() => setTimeout(drawn)));
+const drawnMessages = (content) => [...content.querySelectorAll("converse-chat-message")];
+
+function isInView(content, message) {
+	const box = drawnMessages(content).find((e) => e.model === message)?.getBoundingClientRect();
+	const { top, bottom } = content.getBoundingClientRect();
+
+	return box?.bottom > top && box.top < bottom;
+}
+
+async function scrollTo(content, message) {
+	const top = Math.max(0, content.model.messages.models.indexOf(message) - WINDOW / 2);
+
+	content.model.ui.set({ scrolled: true });
+	Object.assign(content, { window_top: top, window_bottom: top + WINDOW });
+	await content.updateComplete;
+	await nextFrame();
+	for (const e of drawnMessages(content))
+		if (e.classList.toggle("found", e.model === message))
+			e.scrollIntoView({ block: "center" });
+}
 
 // The newest matches in one archive: {entries: [{id, message, time}], isComplete}.
 async function searchArchive({ api, session }, { stx, u }, archive, words) {
@@ -64,16 +85,13 @@ export function historySearch(_converse, env) {
 				return;
 			await nextFrame();
 		}
-		const content = contentOf();
-		const top = Math.max(0, chat.messages.models.indexOf(find()) - WINDOW / 2);
-
-		chat.ui.set({ scrolled: true });
-		Object.assign(content, { window_top: top, window_bottom: top + WINDOW });
-		await content.updateComplete;
-		await nextFrame();
-		for (const e of content.querySelectorAll("converse-chat-message"))
-			if (e.classList.toggle("found", e.model === find()))
-				e.scrollIntoView({ block: "center" });
+		// Converse moves its window for each message that arrives, also for an older one.
+		for (let n = 0, steady = 0; n < MAX_FRAMES && steady < STEADY_FRAMES && contentOf(); n++) {
+			steady = isInView(contentOf(), find()) ? steady + 1 : 0;
+			if (n === 0 || steady === 0)
+				await scrollTo(contentOf(), find());
+			await nextFrame();
+		}
 	}
 
 	// A room of another server may ignore the words, unless it says that it can search.

@@ -104,6 +104,7 @@ export function followReading(_converse, { stx }) {
 		chat.messages.on("add", () => countSoon(chat));
 		chat.on("change:hidden", () => countSoon(chat));
 		chat.ui.on("change:scrolled", () => countSoon(chat));
+		countSoon(chat);               // the positions may have come first
 	});
 	api.listen.on("message", ({ attrs }) =>
 		attrs?.is_carbon && attrs.sender === "me" && attrs.marker === "displayed" &&

@@ -28,6 +28,19 @@ SUBSCRIBE = """const subscription = { toJSON: () => arguments[0] };
         window.isCurrent = this === (await navigator.serviceWorker.getRegistration('/chat/'))?.pushManager;
         return subscription;
     }"""
+IS_IN_VIEW = """[...document.querySelectorAll('.found .chat-msg__text')].some((e) => e.innerText === %r &&
+    e.contains(document.elementFromPoint(e.getClientRects()[0].x + 5, e.getClientRects()[0].y + 5)))"""
+# From the end of the login on, a transaction keeps Converse from its stored conversations for three seconds.
+BUSY_STORAGE = """indexedDB.open('converse-persistent').onsuccess = ({ target: { result: db } }) => {
+    WebSocket.prototype.send = new Proxy(WebSocket.prototype.send, { apply(send, socket, [text]) {
+        if (text.startsWith('<enable')) {
+            const names = [...db.objectStoreNames], end = Date.now() + 3000;
+            const store = db.transaction(names, 'readwrite').objectStore(names[0]);
+            (function hold() { if (Date.now() < end) store.get(0).onsuccess = hold; })();
+        }
+        return send.call(socket, text);
+    } });
+}"""
 SHOWN = "navigator.serviceWorker.getRegistration('/chat/').then((r) => r.getNotifications())"
 CLICK = """registration.getNotifications().then((all) =>
     dispatchEvent(new NotificationEvent('notificationclick', { notification: all.find((n) => n.data) })))"""
@@ -178,6 +191,39 @@ def test_back_leads_to_the_list_on_a_phone(s, b, online):
     assert len(lengths) == 1
 
 
+def test_a_stored_count_is_corrected_although_the_browsers_storage_is_slow(s, b, online):
+    phone, bob = online(s, 2)
+    bob.message(phone.bare, "one", "chat")
+    id_ = mk.child(phone.until(lambda e: mk.text(e, "body")), "stanza-id").get("id")
+    b.log_in(s, phone.account)
+    lists(b, (bob, 1))
+    b.until("!!document.documentElement.dataset.started")
+    b.open("about:blank")
+    ok(Node(phone.bare, MDS).publish(phone, bob.bare, f"""<displayed xmlns='{MDS}'>
+        <stanza-id xmlns='urn:xmpp:sid:0' by='{phone.bare}' id='{id_}'/></displayed>"""))
+    b.window()
+    b.devtools("Page.addScriptToEvaluateOnNewDocument", source=BUSY_STORAGE)
+    b.open(s.url + "/chat/")
+    lists(b, (bob, 0))
+
+
+def test_a_search_result_stays_in_view_while_older_messages_arrive(s, b, online):
+    phone, bob = online(s, 2)
+    for n in range(160):
+        bob.message(phone.bare, "Where is the plum jam?" if n == 9 else f"n{n}", "chat")
+    bob.settle(phone.bare)
+    b.log_in(s, phone.account)
+    b.choose(bob.bare)
+    b.run("""const { ui, messages } = document.querySelector('converse-chat').model;
+        ui.once('change:scrolled', () => requestAnimationFrame(() =>
+            messages.trigger('add', messages.first(), messages, {})))""")
+    b.press("Search messages")
+    b.submit("dialog", words="plum")
+    b.says("Messages found: 1")
+    b.run("document.querySelector('dialog li button').click()")
+    b.until(IS_IN_VIEW % "Where is the plum jam?")
+
+
 def test_missed_messages_are_counted_and_a_search_leads_to_an_old_one(s, b, online):
     phone, bob, eve = online(s, 3)
     room = shared_room(bob, phone)
@@ -199,10 +245,7 @@ def test_missed_messages_are_counted_and_a_search_leads_to_an_old_one(s, b, onli
         b.submit("dialog", words=words)
         b.says("Messages found: 1")
         b.run("document.querySelector('dialog li button').click()")
-        b.until("""[...document.querySelectorAll('.found .chat-msg__text')].some((e) => e.innerText === %r &&
-            e.contains(document.elementFromPoint(e.getClientRects()[0].x + 5,
-                                                 e.getClientRects()[0].y + 5)))"""
-                % found)
+        b.until(IS_IN_VIEW % found)
     assert b.texts(f"#recent [data-jid='{room.jid}'] time") == b.texts("converse-muc .chat-msg__time")
 
 

@@ -138,6 +138,7 @@ def test_a_room_and_the_list_stay_readable_without_a_connection(s, b, online):
     s.signal.cut()
     b.says("The chat can't connect")
     assert (b.shown(room.jid), len(b.texts("#recent li"))) == (["Roses"], 2)
+    assert "I am online" not in b.run("return document.body.innerText")
     b.choose(bob.bare)
     b.run(f"document.querySelector('#recent [data-jid=\"{room.jid}\"]').click()")
     b.shows(room.jid, "Roses")
