@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import unquote
 
-from markdown import Extension  # type: ignore
+from markdown import Extension
 from mkdocs.structure.files import File
 
 ROOT = Path(__file__).resolve().parents[2]

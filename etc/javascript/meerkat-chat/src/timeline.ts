@@ -89,7 +89,7 @@ export class Timeline {
 	/** Pages to the end of the archive. `onPage` also gets the entries that have arrived live. */
 	async catchUp(read: Read, since: number, onPage: (items: Item[]) => void): Promise<void> {
 		const earlier = [...this.#recent.values()];
-		for (let page: Page | undefined; !page?.isComplete; ) {
+		for (let page: Page | undefined; !page?.isComplete;) {
 			const after = this.#newest;
 			try {
 				page = await read({
