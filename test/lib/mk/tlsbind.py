@@ -11,6 +11,24 @@ import ctypes
 import functools
 import hashlib
 import ssl
+from typing import Any
+
+_openssl = ctypes.CDLL(getattr(_ssl, "__file__", None))
+
+
+class Socket(ssl.SSLSocket):
+    """CPython leaves one connection's error in OpenSSL's queue, and raises it for the next (gh-148594)."""
+
+    def read(self, *args: Any) -> Any:
+        _openssl.ERR_clear_error()
+        return super().read(*args)
+
+    def send(self, *args: Any) -> int:
+        _openssl.ERR_clear_error()
+        return super().send(*args)
+
+
+ssl.SSLContext.sslsocket_class = Socket
 
 
 def server_end_point(sock):

@@ -54,6 +54,15 @@ def test_a_plugin_is_not_turned_off_without_a_reason():
         mk.Server({"host_types": {"people": {"plugins": {"mam": None}}}})
 
 
+def test_a_failed_write_does_not_end_another_clients_connection(account, connect):
+    broken, other = connect(account()), connect(account())
+    broken.hang_up()
+    with pytest.raises(OSError):
+        broken.send(" ")
+    with pytest.raises(mk.Timeout):
+        other.recv(0.2)
+
+
 @pytest.mark.parametrize("upgrades", [1, 2])
 def test_a_hard_restart_after_an_upgrade_is_a_crash(make_server, online, upgrades):
     s = make_server()
