@@ -12,6 +12,7 @@ import glob
 import itertools
 import json
 import os
+import shutil
 import socket
 import struct
 import subprocess
@@ -38,6 +39,12 @@ SYNC_ALWAYS = {"commitlog_sync": "batch", "commitlog_sync_period": "0ms"}
 LOGGING = """<configuration><appender name="out" class="ch.qos.logback.core.ConsoleAppender">
 <encoder><pattern>%level %date %msg%n</pattern></encoder></appender>
 <root level="INFO"><appender-ref ref="out"/></root></configuration>"""
+
+
+def java() -> str:
+    """Cassandra 5 needs the security manager, which Java 24 has removed. Debian's Java still has it."""
+    debian = shutil.which("/usr/lib/jvm/default-java/bin/java")
+    return os.environ.get("MEERKAT_CASSANDRA_JAVA") or debian or "java"
 
 
 class CqlError(Exception):
@@ -284,7 +291,7 @@ class Cassandra(JavaDatabase, Endpoint):
             "cassandra.allow_unsafe_join": "true",
             "jdk.attach.allowAttachSelf": "true", "java.io.tmpdir": self.folder}
         return self.spawn(
-            os.environ.get("MEERKAT_CASSANDRA_JAVA", "java"), "-Xms" + self.heap, "-Xmx" + self.heap,
+            java(), "-Xms" + self.heap, "-Xmx" + self.heap,
             "-XX:+UseSerialGC", "-XX:-UsePerfData", "-XX:TieredStopAtLevel=%d" % (4 if self.is_tuned else 1),
             "-javaagent:" + jamm, *(f"--add-opens={p}=ALL-UNNAMED" for p in OPENS),
             *(f"-D{name}={value}" for name, value in properties.items()), "-cp", ":".join(self.jars),
