@@ -32,8 +32,9 @@ def account_at(server, node):
 
 
 def test_any_node_serves_any_account():
-    with contextlib.closing(Nodes(2, changes())) as nodes:
-        a, b = map(listen, nodes)
+    # With dqlite, the database outlasts the loss of a node only if there are three.
+    with contextlib.closing(Nodes(3, changes())) as nodes:
+        a, b, _ = map(listen, nodes)
         nodes.start().agree()
         alice, bob = App(a, account_at(a, "a")), App(a, account_at(a, "b"))
         converse([a, b], alice, bob, Group(a, alice, bob))

@@ -138,7 +138,8 @@ def test_an_erasure_leaves_nothing(db, serve, online, feature):
     talk(c, a, 5, "secret ")
     for client in a, c:
         s.ctl("account", "unregister", client.bare)
-    until(lambda: {row["user"] for row in db.rows(db.prefix + "*")} == {b.account.user})
+    # The rows without a user say which backends have the rooms.
+    until(lambda: {row["user"] for row in db.rows(db.prefix + "*") if "user" in row} == {b.account.user})
     assert "secret" not in json.dumps(db.rows(db.prefix + "*"))
     assert query(b, form(words="kept")).bodies == ["kept %d" % k for k in range(30)]
 
