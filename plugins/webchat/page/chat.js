@@ -22,6 +22,7 @@ import { followReading } from "./unread.js";
 import { addUserSearch } from "./user-search.js";
 
 const LOGOUT_MS = 2000, STABLE_MS = 2000, RETRY_MAX_MS = 30000, REFUSED_MAX_MS = 600000;
+const QUIET_ATTEMPTS = 2;                      // to connect, before the user is told
 
 const notice = el("p", { id: "site-notice", role: "status" });
 const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
@@ -163,6 +164,8 @@ async function adapt(converse, config, pages) {
 		api.listen.on("beforeAttemptNonPreboundSession", async (_, attempt) => {
 			const number = ++attempts;
 
+			if (number - lastSuccess > QUIET_ATTEMPTS)
+				showTrouble(false);
 			// Converse repeats a login that was cut off without any pause.
 			await sleep(Math.min(1000 * (number - lastSuccess - 1), RETRY_MAX_MS));
 			await forgetSavedKeys(storage.persistent).catch(console.warn);

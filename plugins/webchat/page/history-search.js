@@ -9,6 +9,7 @@ const MAX_SHOWN = 50, MAX_CHARACTERS = 300, WINDOW = 100;      // Converse draws
 const STEADY_FRAMES = 10, MAX_FRAMES = 100;
 
 const nextFrame = () => new Promise((drawn) => requestAnimationFrame(() => setTimeout(drawn)));
+const contentOf = (chat) => [...document.querySelectorAll(CONTENT)].find((e) => e.model === chat);
 const drawnMessages = (content) => [...content.querySelectorAll("converse-chat-message")];
 
 function isInView(content, message) {
@@ -28,6 +29,13 @@ async function scrollTo(content, message) {
 	for (const e of drawnMessages(content))
 		if (e.classList.toggle("found", e.model === message))
 			e.scrollIntoView({ block: "center" });
+}
+
+function scrollToEnd(content) {
+	const bottom = content.model.messages.length - 1;
+
+	Object.assign(content, { window_top: Math.max(0, bottom - WINDOW), window_bottom: bottom });
+	content.querySelector(".chat-content__messages").scrollTop = 0;        // it counts from the end
 }
 
 // The newest matches in one archive: {entries: [{id, message, time}], isComplete}.
@@ -64,6 +72,7 @@ async function searchArchive({ api, session }, { stx, u }, archive, words) {
 export function historySearch(_converse, env) {
 	const { api, state } = _converse, { Strophe, u } = env;
 	const me = () => _converse.session.get("bare_jid");
+	let isJumping = false;
 
 	async function goTo({ jid, id, time }) {
 		const chat = state.chatboxes.get(jid)?.maybeShow(true) ?? await api.chats.open(jid, {}, true);
@@ -78,21 +87,31 @@ export function historySearch(_converse, env) {
 			await u.mam.fetchArchivedMessages(chat, { mam: { end: time }, rsm: { before: "" } });
 			await chat.msg_chain;
 		}
-		const contentOf = () => [...document.querySelectorAll(CONTENT)].find((e) => e.model === chat);
-
-		while (!contentOf()?.querySelector("converse-chat-message")) {
+		while (!contentOf(chat)?.querySelector("converse-chat-message")) {
 			if (chat.get("hidden") || !find())
 				return;
 			await nextFrame();
 		}
+		isJumping = true;
 		// Converse moves its window for each message that arrives, also for an older one.
-		for (let n = 0, steady = 0; n < MAX_FRAMES && steady < STEADY_FRAMES && contentOf(); n++) {
-			steady = isInView(contentOf(), find()) ? steady + 1 : 0;
+		for (let n = 0, steady = 0; isJumping && n < MAX_FRAMES && steady < STEADY_FRAMES; n++) {
+			if (!contentOf(chat))
+				return;
+			steady = isInView(contentOf(chat), find()) ? steady + 1 : 0;
 			if (n === 0 || steady === 0)
-				await scrollTo(contentOf(), find());
+				await scrollTo(contentOf(chat), find());
 			await nextFrame();
 		}
 	}
+
+	for (const event of ["wheel", "touchmove"])
+		addEventListener(event, () => isJumping = false, { passive: true });
+	// Converse would stay with the old messages.
+	api.listen.on("sendMessage", ({ chatbox }) => {
+		isJumping = false;
+		if (chatbox.ui.get("scrolled") && contentOf(chatbox))
+			scrollToEnd(contentOf(chatbox));
+	});
 
 	// A room of another server may ignore the words, unless it says that it can search.
 	async function archives() {

@@ -1,9 +1,12 @@
 // Lists chats and rooms together above the contacts, the newest first.
 
 import { el, language, t } from "./lib/parts.js";
+import { storage } from "./lib/storage.js";
 import { isRoom } from "./archive.js";
 import { isNarrow } from "./back.js";
 import { MAX_COUNT, isVisible, messagesOf, unreadOf } from "./unread.js";
+
+const SHOWN_KEY = "meerkat-shown";
 
 function preview(chat, message) {
 	const text = message.get("is_encrypted") ? message.get("plaintext") ?? t("encrypted")
@@ -22,6 +25,20 @@ function initials(name) {
 
 	return (letters.length > 1 ? letters[0] + letters.at(-1) : letters[0] ?? [...name ?? ""][0] ?? "")
 		.toUpperCase();
+}
+
+// Converse stores which conversation is shown for all tabs together. So a start may find that of another
+// tab, or several.
+function keepConversation(chatboxes) {
+	const own = storage("sessionStorage");
+	const open = () => chatboxes.filter((chat) => chat.id !== "controlbox" && !chat.get("closed"));
+	const shown = () => open().find((chat) => !chat.get("hidden"));
+	const remember = () => own?.setItem(SHOWN_KEY, shown()?.id ?? "");
+	const chosen = open().find((chat) => chat.id === own?.getItem(SHOWN_KEY)) ?? shown();
+
+	open().forEach((chat) => chat.set({ hidden: chat !== chosen }));
+	remember();
+	chatboxes.on("add change:hidden", remember);
 }
 
 // above and below: elements around the list.
@@ -95,10 +112,7 @@ export function showRecent({ api, state, exports, labels }, { dayjs, html, rende
 	// A logout would close the conversation on the screen, and so take it off the list.
 	state.chatboxviews.closeAllChatBoxes = async () => {};
 
-	// Each tab stores which conversation it shows, so a start may find several.
-	api.listen.on("chatBoxesFetched", () => state.chatboxes
-		.filter((chat) => chat.id !== "controlbox" && !chat.get("hidden") && !chat.get("closed"))
-		.slice(1).forEach((chat) => chat.set({ hidden: true })));
+	api.listen.on("chatBoxesFetched", () => keepConversation(state.chatboxes));
 
 	// On a phone, a bookmarked room would cover the list at each start.
 	const { maybeShow } = exports.MUC.prototype;

@@ -222,6 +222,8 @@ def test_a_search_result_stays_in_view_while_older_messages_arrive(s, b, online)
     b.says("Messages found: 1")
     b.run("document.querySelector('dialog li button').click()")
     b.until(IS_IN_VIEW % "Where is the plum jam?")
+    b.write("In the cellar")
+    b.until(IS_IN_VIEW.replace(".found ", "") % "In the cellar")
 
 
 def test_missed_messages_are_counted_and_a_search_leads_to_an_old_one(s, b, online):

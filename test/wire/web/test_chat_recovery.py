@@ -156,21 +156,23 @@ def test_a_room_and_the_list_stay_readable_without_a_connection(s, b, online):
     b.shows(room.jid, "Roses", "Tulips")
 
 
-def test_a_start_shows_one_conversation_although_two_are_stored_as_open(s, b, online):
-    """Each tab stores its own."""
+@pytest.mark.parametrize("is_in_room", [False, True])
+def test_a_reload_shows_this_tabs_conversation_although_another_is_stored_as_open(s, b, online, is_in_room):
+    """All tabs write to one storage."""
     phone, bob = online(s, 2)
     room = shared_room(bob, phone)
     send(bob, phone.bare, "Hello")
     b.log_in(s, phone.account)
-    b.choose(bob.bare)
-    b.choose(room.jid)
+    other, own = (bob.bare, room.jid) if is_in_room else (room.jid, bob.bare)
+    b.choose(other)
+    b.choose(own)
     b.until("!!document.documentElement.dataset.started")
-    b.run("""const chat = document.querySelector('converse-muc').model.collection.get(arguments[0]);
-        return new Promise((success) => chat.save({ hidden: false }, { success })).then(() => true)""",
-          bob.bare)
+    b.run("""const chat = document.querySelector('.chatbox[jid]').model.collection.get(arguments[0]);
+        return new Promise((success) => chat.save({ hidden: false }, { success, silent: true }))
+            .then(() => true)""", other)
     b.reload()
     b.until("!!document.documentElement.dataset.started")
-    assert b.run("return document.querySelectorAll('.chatbox[jid]').length") == 1
+    assert b.run("return [...document.querySelectorAll('.chatbox[jid]')].map((e) => e.model.id)") == [own]
 
 
 def test_after_an_interrupted_start_the_page_reloads_only_while_the_server_answers(s, b):
@@ -222,6 +224,7 @@ def test_the_pause_also_grows_if_connections_end_right_after_their_login(s, b):
     s.signal.cut()
     b.until("logins.length > 3", 3 * mk.client.TIMEOUT)
     assert b.run("return logins[3] - logins[2]") >= 2000
+    b.says("The chat can't connect")
 
 
 def test_members_and_contacts_are_right_after_a_restart(s, b, online, connect):
