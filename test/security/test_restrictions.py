@@ -125,7 +125,7 @@ def cases():
             yield pytest.param(plugin, state, marks=() if (plugin, state) in ALWAYS else pytest.mark.heavy)
 
 
-@pytest.mark.parametrize("plugin, state", cases())
+@pytest.mark.parametrize("plugin, state", list(cases()))
 def test_each_way(site, plugin, state):
     running = site.configure({}, plugin, state)
     wrong = [("refused", act, way) for act in ACTS

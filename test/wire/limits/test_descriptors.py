@@ -108,7 +108,7 @@ def test_logins_that_never_bind_give_way(tight, keep):
     assert_has_given_way(tight, keep, "account", greedy.jid)
 
 
-@pytest.mark.parametrize("k, port", enumerate(["port", "http", "shared_port", "component_port"]))
+@pytest.mark.parametrize("k, port", list(enumerate(["port", "http", "shared_port", "component_port"])))
 def test_silent_visitors_give_way(tight, keep, k, port):
     source = "127.0.0.%d" % (10 + k)
     for _ in range(FLOOD):

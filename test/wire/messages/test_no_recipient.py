@@ -15,7 +15,7 @@ def is_refused(sender, to):
     return bool(errors)
 
 
-@pytest.mark.parametrize("removed, unknown", itertools.product([None, False], [None, True]))
+@pytest.mark.parametrize("removed, unknown", list(itertools.product([None, False], [None, True])))
 def test_each_sender_and_each_state_of_a_name(make_server, connect, removed, unknown):
     settings = {key: value for key, value in dict(report_removed=removed, report_unknown=unknown).items()
                 if value is not None}
