@@ -91,7 +91,7 @@ class Channel:
         who = who or self.of
         if not hasattr(self.nodes, "id"):
             self.nodes.id = base64.b64decode(self.nodes.db.psql(
-                "SELECT name FROM cluster_node WHERE number = -1", schema=self.nodes.schema))
+                "SELECT name FROM cluster_node WHERE scope = '*' AND number = -1", schema=self.nodes.schema))
         with open(who.path("data", "cluster", "nodes")) as f:
             epoch, = (int(line.split()[1]) for line in f if line.startswith("epoch "))
         sender = string(who.name) + string(who.config["cluster"]["address"]) + u64(epoch)
