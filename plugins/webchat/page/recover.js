@@ -6,9 +6,10 @@ const QUIET_MS = 1000;
 export function recover(_converse, { Strophe }, isReachable) {
 	const { api, state } = _converse, { sendIQ } = api;
 	const root = document.documentElement;
-	let pending = 0, timer, hasConnected = false, latest = api.connection.get();
+	let pending = 0, timer, hasConnected = false, isReloading = false, latest = api.connection.get();
 
 	async function reload() {
+		isReloading = true;
 		// A signal that has just returned is often lost again, and the browser would show its error page.
 		await isReachable();
 		document.activeElement?.blur();        // Converse saves the draft
@@ -20,7 +21,7 @@ export function recover(_converse, { Strophe }, isReachable) {
 	}
 
 	function endStart() {
-		if (api.connection.authenticated())
+		if (api.connection.authenticated() && !isReloading)
 			root.dataset.started = "yes";
 	}
 
