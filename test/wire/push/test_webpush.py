@@ -114,11 +114,10 @@ def test_a_browser_gets_the_names_of_the_sender_and_the_room(s, service, romeo, 
     romeo.message(account.jid, "a")
     assert browser.read(service.take()[2])["sender-name"] == "Romeo Montague"
     room.affiliation(romeo, account.jid, "member")
+    service.take()                         # the room's invitation
     room.say(romeo, "b")
-    # The room's invitation may come first.
-    while (got := browser.read(service.take()[2]))["last-message-body"] != "b":
-        pass
-    assert (got["sender-name"], got["group-name"]) == ("Romeo", "Verona")
+    got = browser.read(service.take()[2])
+    assert (got["last-message-body"], got["sender-name"], got["group-name"]) == ("b", "Romeo", "Verona")
 
 
 def test_the_token_is_reused(service, romeo, juliet):
