@@ -13,7 +13,8 @@ card-numbers.so: card_numbers.rs meerkat.rs bindings.rs
 		-o card-numbers.new card_numbers.rs && mv card-numbers.new $@
 
 bindings.rs: Makefile $(INCLUDEDIR)/abi.h
-	bindgen --rust-edition 2024 --no-layout-tests --no-doc-comments --no-prepend-enum-name --with-derive-default \
+	bindgen --rust-target 1.100 --rust-edition 2024 --no-layout-tests --no-doc-comments \
+		--no-prepend-enum-name --with-derive-default \
 		--allowlist-function 'mk_.*' --allowlist-type 'mk_.*' --allowlist-var 'MK_.*' -o $@ \
 		$(INCLUDEDIR)/abi.h -- $$($(PKG_CONFIG) --cflags meerkat) $(HEADERS:%=-include meerkat/%)
 
