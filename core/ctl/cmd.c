@@ -13,6 +13,7 @@
 #include <meerkat/carry.h>
 #include <meerkat/jid.h>
 #include "base/assert.h"
+#include "ctl/json_numbers.h"
 #include "base/ban.h"
 
 static const struct mk_arg *arg_find(const struct mk_command *c, const char *name)
@@ -380,7 +381,7 @@ void mk_cmd_json(struct mk_cmd *c, const char *key, json_t *v)
 		json_object_set_new(c->row, key, v);
 		return;
 	}
-	text = json_dumps(v, JSON_ENCODE_ANY | JSON_COMPACT);
+	text = mk_json_dumps(v, JSON_ENCODE_ANY | JSON_COMPACT);
 	mk_buf_addz(c->into, text != NULL ? text : "null");
 	free(text);
 	json_decref(v);

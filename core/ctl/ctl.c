@@ -23,6 +23,7 @@
 #include "base/thread.h"
 #include "ctl/cmd.h"
 #include "ctl/server.h"
+#include "ctl/json_numbers.h"
 #include "base/ban.h"
 
 #define REQUEST_MAX 65536
@@ -81,7 +82,7 @@ static void job_run(struct mk_job *j, void *thread_data)
 
 static void answer(struct peer *p, json_t *o)
 {
-	char *text = json_dumps(o, JSON_COMPACT);
+	char *text = mk_json_dumps(o, JSON_COMPACT);
 
 	mk_buf_addz(&p->out, text != NULL ? text
 		: "{\"ok\":false,\"error\":\"the answer can't be written\",\"code\":\"failed\"}");

@@ -11,6 +11,7 @@
 #include "base/buf.h"
 #include "conf/node.h"
 #include "ctl/cmd.h"
+#include "ctl/json_numbers.h"
 #include "base/ban.h"
 
 /* Casts away const: jansson changes reference counts even for readers. */
@@ -39,12 +40,14 @@ struct mk_str mk_json_write(struct mk_arena *a, const struct mk_json *j)
 	size_t n = json_dumpb(in(j), small, sizeof small, FLAGS);
 
 	mk_assert(n != 0);
-	if (n <= sizeof small)
-		return (struct mk_str){ mk_arena_strndup(a, small, n), n };
-	/* Writing it twice spares two copies of a large text. */
-	text = mk_arena_alloc(a, n + 1);
-	json_dumpb(in(j), text, n, FLAGS);
-	return (struct mk_str){ text, n };
+	if (n <= sizeof small) {
+		text = mk_arena_strndup(a, small, n);
+	} else {
+		/* Writing it twice spares two copies of a large text. */
+		text = mk_arena_alloc(a, n + 1);
+		json_dumpb(in(j), text, n, FLAGS);
+	}
+	return (struct mk_str){ text, mk_json_shorten_numbers(text, n) };
 }
 
 void mk_json_free(struct mk_json **j)

@@ -88,12 +88,51 @@ static void test_what_is_no_json_is_told_with_its_place(void **state)
 	assert_null(o);
 }
 
+static void test_a_fraction_keeps_the_digits_that_were_read(void **)
+{
+	/* One number that needs 17 digits must not lengthen the others, and strings are not numbers. */
+	static const char text[] = "{\"price\":19.99,\"sum\":0.30000000000000004,\"list\":[-0.1,2.0,1e-7,"
+		"1.1e300,0.1234567890123456,1234567890123456.0,100000000000000003],"
+		"\"a\\\\\":0.7,\"\\\"\":\"19.989999999999998\"}";
+	struct mk_arena *a = mk_arena_new();
+	struct mk_json *o;
+
+	assert_int_equal(mk_json_read(mk_strz(text), NULL, &o), 0);
+	assert_string_equal(mk_json_write(a, o).p, text);
+	assert_int_equal(mk_json_write(a, o).n, strlen(text));
+	mk_json_free(&o);
+	mk_arena_free(&a);
+}
+
+static void test_any_number_reads_back_as_the_same(void **)
+{
+	uint64_t bits = 1;
+
+	for (int i = 0; i < 20000; i++) {
+		struct mk_arena *a = mk_arena_new();
+		struct mk_json *written, *read;
+		double n;
+
+		bits = bits * 6364136223846793005u + 1442695040888963407u;
+		memcpy(&n, &bits, sizeof n);
+		written = mk_json_new_real(i % 2 ? n : (double)(bits >> (i % 64)) / 100);
+		assert_int_equal(mk_json_read(mk_json_write(a, written), NULL, &read), 0);
+		assert_int_equal(mk_json_type_of(read), mk_json_type_of(written));
+		assert_true(mk_json_real(read, 0) == mk_json_real(written, 0));
+		mk_json_free(&read);
+		mk_json_free(&written);
+		mk_arena_free(&a);
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_a_document_is_made_and_written),
 		cmocka_unit_test(test_reading_what_is_there_and_what_is_not),
 		cmocka_unit_test(test_what_is_no_json_is_told_with_its_place),
+		cmocka_unit_test(test_a_fraction_keeps_the_digits_that_were_read),
+		cmocka_unit_test(test_any_number_reads_back_as_the_same),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -30,6 +30,7 @@
 #include "store/store.h"
 #include "loop/pause.h"
 #include "loop/waiting.h"
+#include "ctl/json_numbers.h"
 #include "base/ban.h"
 
 #define THREADS 8                      /* commands at work at a time            */
@@ -415,7 +416,7 @@ static void take_answer(struct asked *a, json_t *answer)
 	if (a->told == NULL || rows == NULL)
 		return;
 	/* They came from other nodes, another region, or a deferred answer. */
-	text = json_dumps(rows, JSON_COMPACT);
+	text = mk_json_dumps(rows, JSON_COMPACT);
 	mk_buf_addz(&a->output.rows, text != NULL ? text : "[]");
 	free(text);
 	c = (struct mk_cmd){ .output = &a->output };

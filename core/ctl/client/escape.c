@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "base/control.h"
+#include "ctl/json_numbers.h"
 
 static bool is_kept(unsigned code, enum escape_mode mode)
 {
@@ -37,7 +38,7 @@ void put_escaped(FILE *f, const char *text, enum escape_mode mode)
 
 void put_json(const json_t *value, size_t flags)
 {
-	char *text = json_dumps(value, flags);
+	char *text = mk_json_dumps(value, flags);
 
 	if (text == NULL)
 		exit(EXIT_FAILED);
