@@ -403,7 +403,7 @@ def test_meerkatctl_and_openapi(s, two):
     alice, bob = two
     s.ctl("chat", "send", alice.jid, bob.jid, "Sold?", "--data", '{"order": 17}')
     assert s.ctl_json("chat", "history", alice.jid, bob.jid)[0]["data"] == {"order": 17}
-    s.ctl("chat", "send", alice.jid, bob.jid, "Sold!", "--data", '{"price": 19.99}')
+    s.ctl("chat", "send", alice.jid, bob.jid, "Sold?", "--data", '{"price": 19.99}')
     assert re.search(r"19\.99\b", s.ctl("chat", "history", alice.jid, bob.jid, "--json").stdout)
     assert "Sold?" in s.ctl("chat", "list", alice.jid).stdout
     with Api(s.http, alice.who) as api:
