@@ -7,7 +7,7 @@ include test/sim/Makefile.inc
 EXTRA_DIST += test/README.md test/lint.sh test/lint test/tsan.supp test/pytest.ini \
 	test/allowed-skips.txt test/line_coverage.py test/conftest.py test/docs test/lib test/wire test/security
 EXTRA_DIST += test/selection.py test/timeouts.py test/quick.txt test/requirements.txt test/venv.sh .python-version
-EXTRA_DIST += test/apps test/mutation test/model/kinds.py
+EXTRA_DIST += test/run.sh test/apps test/mutation test/model/kinds.py
 # The autopkgtests of debian/tests run it.
 EXTRA_DIST += test/packages/chat.py
 
