@@ -14,17 +14,19 @@ import ssl
 from typing import Any
 
 _openssl = ctypes.CDLL(getattr(_ssl, "__file__", None))
+# A Python whose OpenSSL is linked statically may not export it.
+_clear_errors = getattr(_openssl, "ERR_clear_error", lambda: None)
 
 
 class Socket(ssl.SSLSocket):
     """CPython leaves one connection's error in OpenSSL's queue, and raises it for the next (gh-148594)."""
 
     def read(self, *args: Any) -> Any:
-        _openssl.ERR_clear_error()
+        _clear_errors()
         return super().read(*args)
 
     def send(self, *args: Any) -> int:
-        _openssl.ERR_clear_error()
+        _clear_errors()
         return super().send(*args)
 
 
