@@ -65,6 +65,13 @@ def test_a_plugin_with_tables(author, example):
     assert "3 passed" in author("make check")
 
 
+def test_each_public_header_is_c11(installed, author):
+    headers = sorted(pathlib.Path(installed, "usr/include").glob("meerkat/**/*.h"))
+    assert len(headers) > 50
+    author("cc -std=c11 -Wall -Wextra -Wc11-c2x-compat -Werror -fsyntax-only $($PKG_CONFIG --cflags meerkat) "
+           "-x c " + " ".join(map(str, headers)))
+
+
 def test_a_plugin_in_cxx(author, example):
     example("auto-reply")
     assert "4 passed" in author("make check CXXFLAGS=-Werror")
