@@ -11,11 +11,13 @@
 #include "base/log.h"
 #include "loop/worker.h"
 #include "session/walk.h"
+#include "store/journal.h"
 #include "stream/stream.h"
 #include "base/ban.h"
 
 #define ROUND_MS  3                    /* between two rounds of calls           */
 #define DRAIN_MS  5000                 /* before an upgrade, or a plugin's stop */
+#define BUSY_MS   3000                 /* clients wait so long for a busy plugin */
 #define SETTLE_MS 500                  /* for stanzas to pass workers and jobs  */
 
 static const struct mk_drain *drain_of(const struct mk_inst *i)
@@ -102,6 +104,32 @@ void mk_drain_for_upgrade(void)
 {
 	mk_app_pause_listeners(NULL, true);
 	run_stage(MK_DRAIN_UPGRADE, NULL, DRAIN_MS);
+}
+
+static bool has_busy_plugin(void)
+{
+	MK_LIST_EACH(n, &mk_all_running) {
+		struct mk_inst *i = MK_CONTAINER(n, struct mk_running, node)->inst;
+		const struct mk_drain *d = drain_of(i);
+		if (d != NULL && d->size > offsetof(struct mk_drain, is_busy) && d->is_busy != NULL &&
+		    d->is_busy(i))
+			return true;
+	}
+	return false;
+}
+
+void mk_drain_busy(void)
+{
+	mk_usec until = mk_now_usec() + BUSY_MS * INT64_C(1000);
+
+	while (has_busy_plugin() && mk_now_usec() < until)
+		poll(NULL, 0, 1);
+}
+
+/* A stop freezes the journal before it stops the first plugin. */
+bool mk_inst_is_ending(const struct mk_inst *i)
+{
+	return atomic_load(&i->state) > MK_INST_RUNNING || mk_journal_is_frozen();
 }
 
 void mk_drain_cancel(void)

@@ -270,6 +270,8 @@ bool mk_drain_is_offered(const struct mk_inst *i);
 /* Before workers are paused; mk_drain_cancel if the upgrade fails. */
 void mk_drain_for_upgrade(void);
 void mk_drain_cancel(void);
+/* While workers are paused: waits for the plugins that are busy. */
+void mk_drain_busy(void);
 /* Right before the journal is lent or frozen. */
 void mk_drain_sessions(void);
 /* Before i stops while the server goes on. */

@@ -383,6 +383,7 @@ static bool come_to_rest(void)
 		mk_usec until, grace = begin + ASK_MS * INT64_C(1000);
 		bool is_resting = false;
 		end_questions(grace);
+		mk_drain_busy();
 		hush_ms += hush_ms < HUSH_MAX ? HUSH_MS : 0;
 		until = mk_now_usec() + hush_ms * 1000;
 		/* Jobs that wait for an outside service give up after the grace period. One that has only

@@ -5,8 +5,11 @@
  * held until the service has answered: what the sender writes next waits, so that everything stays in order,
  * and nobody else waits.
  */
+#include <stdatomic.h>
+
 #include <meerkat/backoff.h>
 #include <meerkat/check.h>
+#include <meerkat/drain.h>
 #include <meerkat/plugin.h>
 #include <meerkat/send.h>
 #include <meerkat/svc/http-client.h>
@@ -14,9 +17,10 @@
 
 #include "plain.h"
 
-#define ANSWER_MAX (64 * 1024)
+#define ANSWER_BASE (64 * 1024)        /* the limit grows with the question     */
+#define SETTLE_USEC 100000             /* for a sender's next message to get here */
 
-enum { DELIVER, REFUSE };              /* if nobody decides                     */
+enum { DELIVER, REFUSE };              /* during an outage                      */
 enum { SILENT, ERROR };                /* the answer to a blocked message */
 enum { REMOTE_NONE, REMOTE_ROOMS, REMOTE_ALL };
 enum { GRAPHQL, JSON };
@@ -24,6 +28,13 @@ struct settings {
 	const char *url, *login, *trusted;
 	int format, away, blocked, remote;
 	int64_t timeout, connections;
+};
+
+struct state {
+	struct mk_breaker *log_limit;
+	_Atomic uint32_t pending;      /* messages that are being checked       */
+	_Atomic mk_usec settled;       /* SETTLE_USEC after the last answer     */
+	_Atomic bool is_server_stopping, is_closing;
 };
 
 static struct mk_workaround wa_skip_commands = MK_WORKAROUND("filter.skip-commands", MK_WEAKENS,
@@ -41,8 +52,9 @@ static const struct mk_conf_item items[] = {
 	MK_CONF_E(struct settings, format, "graphql", "graphql|json",
 		"graphql: MongooseIM's mutation, for messages with a body. json: the form of the chat API, "
 		"also for files, data and reactions; the service may replace the text."),
-	MK_CONF_E(struct settings, away, "deliver", "deliver|refuse",
-		"What becomes of messages if the service does not answer, or not as it should."),
+	MK_CONF_E(struct settings, away, "refuse", "deliver|refuse",
+		"What becomes of messages while the service is down or too slow. An answer that can't be "
+		"used always refuses its message."),
 	MK_CONF_E(struct settings, blocked, "silent", "silent|error",
 		"What the sender of a blocked message hears: nothing, or an error."),
 	MK_CONF_E(struct settings, remote, "none", "none|rooms|all",
@@ -89,14 +101,18 @@ static struct mk_str question(struct mk_arena *a, const struct mk_elem *e, int64
 	return text;
 }
 
-/* The time that a message waits for its turn is not limited, or a busy service would let it pass. */
+/*
+ * The time that a message waits for its turn is not limited, or a busy service would count as down. A
+ * question has the text at least twice, and an answer may need six bytes for each of its bytes.
+ */
 static struct mk_http_client_request request_of(const struct settings *c, struct mk_str body)
 {
 	return (struct mk_http_client_request){ .size = sizeof(struct mk_http_client_request), .url = c->url,
-		.flags = MK_HTTP_CLIENT_ALLOW_PRIVATE | MK_HTTP_CLIENT_SHARED_BREAKER,
+		.flags = MK_HTTP_CLIENT_ALLOW_PRIVATE | MK_HTTP_CLIENT_SHARED_BREAKER |
+			MK_HTTP_CLIENT_LATE_BREAKER | (c->away == REFUSE ? MK_HTTP_CLIENT_MUST_FINISH : 0),
 		.content_type = c->format == JSON ? "application/json" : "application/graphql-response+json",
 		.body = body,
-		.max_response_bytes = ANSWER_MAX, .timeout_ms = MK_HTTP_CLIENT_NO_TIMEOUT,
+		.max_response_bytes = ANSWER_BASE + 3 * body.n, .timeout_ms = MK_HTTP_CLIENT_NO_TIMEOUT,
 		.attempt_timeout_ms = c->timeout, .max_active = (uint32_t)c->connections,
 		.ca_file = c->trusted, .credentials = c->login };
 }
@@ -126,28 +142,49 @@ static int decision(int format, struct mk_arena *a, struct mk_str answer, const 
 
 /* ---- messages -------------------------------------------------------------------------------- */
 
+/* Any other failure may be due to the message, which its sender has chosen. */
+static bool is_outage(const struct mk_http_client_response *res)
+{
+	return res->status >= 500 || res->status == 408 || res->status == 429 ||
+		(res->error < 0 && res->error != -MK_ELIMIT);
+}
+
+static enum mk_verdict undecided(struct mk_inst *i, struct mk_ev_stanza *ev,
+	const struct mk_http_client_response *res)
+{
+	const struct settings *c = mk_inst_conf(i);
+	const struct state *s = mk_inst_data(i);
+
+	mk_metric_add(i, UNDECIDED, 1);
+	/* The operator has turned the plugin off, so the messages behind this one pass too. */
+	if (res->error == -MK_ECLOSED && s->is_closing && !s->is_server_stopping)
+		return MK_NEXT;
+	if (mk_breaker_may_log(s->log_limit))
+		mk_log(i, MK_WARN, res->status == 0 ? "the service for messages does not answer"
+			: "the service for messages gives no decision", "url=%s status=%d reason=%s", c->url,
+			res->status, res->reason);
+	if (c->away == DELIVER && is_outage(res))
+		return MK_NEXT;
+	ev->error = MK_ERR_RESOURCE_CONSTRAINT;
+	ev->error_text = "Messages can't be checked now. Try again later.";
+	return MK_FAIL;
+}
+
 static enum mk_verdict on_response(struct mk_inst *i, struct mk_ev_stanza *ev,
 	const struct mk_http_client_response *res, void *data)
 {
 	const struct settings *c = mk_inst_conf(i);
+	struct state *s = mk_inst_data(i);
 	const char *text = NULL;
 	int may = res->error == 0 && res->status == 200
 		? decision(*(const int *)data, mk_turn_arena(), res->body, &text) : -1;
 
-	/* The HTTP client logs by itself that a service does not answer. */
-	if (may < 0 && res->status != 0 && mk_breaker_may_log(mk_inst_data(i)))
-		mk_log(i, MK_WARN, "the service for messages gives no decision", "url=%s status=%d", c->url,
-			res->status);
+	s->settled = mk_now_usec() + SETTLE_USEC;
+	s->pending--;
 	mk_metric_add(i, ASKED, 1);
-	if (may < 0) {
-		mk_metric_add(i, UNDECIDED, 1);
-		if (c->away == DELIVER)
-			return MK_NEXT;
-		ev->error = MK_ERR_RESOURCE_CONSTRAINT;
-		ev->error_text = "Messages can't be checked now. Try again later.";
-		return MK_FAIL;
-	}
-	if (text != NULL && !plain_replace_text(ev, text) && mk_breaker_may_log(mk_inst_data(i)))
+	if (may < 0)
+		return undecided(i, ev, res);
+	if (text != NULL && !plain_replace_text(ev, text) && mk_breaker_may_log(s->log_limit))
 		mk_log(i, MK_WARN, "the text of an encrypted message is not replaced", "url=%s", c->url);
 	if (may > 0)
 		return MK_NEXT;
@@ -183,6 +220,7 @@ static enum mk_verdict on_message(struct mk_inst *i, struct mk_ev_stanza *ev)
 
 	if (mk_elem_child(e, "body", NULL) == NULL && (c->format != JSON || !plain_has_content(e)))
 		return MK_NEXT;
+	((struct state *)mk_inst_data(i))->pending++;
 	if (c->format != JSON)
 		return ask(i, ev, NULL);
 	return mk_ev_job_then(ev, plain_find_relation, ask, mk_alloc(sizeof(struct relation)));
@@ -220,23 +258,45 @@ static int check(const struct mk_conf_view *v, struct mk_diag *d)
 	return -MK_EINVAL;
 }
 
+static bool is_busy(struct mk_inst *i) { return ((const struct state *)mk_inst_data(i))->pending != 0; }
+
+/* A stop of the server, or of the plugin alone, waits for the answers. */
+static bool drain_step(struct mk_inst *i, enum mk_drain_stage stage)
+{
+	struct state *s = mk_inst_data(i);
+
+	s->is_closing = stage == MK_DRAIN_CLOSE;
+	if (stage != MK_DRAIN_FLUSH)
+		return !s->is_closing || s->is_server_stopping || !is_busy(i);
+	s->is_server_stopping = true;
+	return !is_busy(i) && mk_now_usec() >= s->settled;
+}
+
 static void stop(struct mk_inst *i)
 {
-	struct mk_breaker *log_limit = mk_inst_data(i);
+	struct state *s = mk_inst_data(i);
 
-	mk_breaker_free(&log_limit);
+	mk_breaker_free(&s->log_limit);
+	mk_free(s);
 }
 
 static int start(struct mk_inst *i)
 {
+	static const struct mk_drain drain = { sizeof drain, drain_step, is_busy };
 	/* Runs after the block lists of users and operators, and before anything is stored. */
 	int r = mk_on_stanza_in(i, MK_PRIO_GUARD + 50, MK_M_MESSAGE, on_local);
 
 	if (r == 0)
 		r = mk_on_s2s_in(i, MK_PRIO_GUARD + 50, MK_M_MESSAGE, on_remote);
 	if (r == 0)
-		mk_inst_set_data(i, mk_breaker_new(1000, 10000));
-	return r;
+		r = mk_service_offer(i, MK_DRAIN, 1, &drain);
+	if (r < 0)
+		return r;
+	struct state *s = mk_alloc(sizeof *s);
+
+	s->log_limit = mk_breaker_new(1000, 10000);
+	mk_inst_set_data(i, s);
+	return 0;
 }
 
 static const char *const needs[] = { MK_HTTP_CLIENT, NULL };
@@ -255,7 +315,7 @@ static void check_services(struct mk_inst *i, struct mk_check *c, struct mk_stor
 	mk_elem_text_add(mk_elem_add(message, "body", NULL), MK_STR("A test by meerkatctl check."));
 	q = request_of(s, s->format == JSON ? plain_question(a, message, mk_uid(), user, user, NULL)
 		: question(a, message, mk_uid(), user, user));
-	q.flags |= MK_HTTP_CLIENT_NO_BREAKER;
+	q.flags = MK_HTTP_CLIENT_ALLOW_PRIVATE | MK_HTTP_CLIENT_NO_BREAKER;
 	q.timeout_ms = mk_check_timeout_ms(c);
 	res = mk_http_client_call(i, &q, a);
 	if (res->error < 0)
@@ -263,7 +323,8 @@ static void check_services(struct mk_inst *i, struct mk_check *c, struct mk_stor
 	else if (res->status != 200 || decision(s->format, a, res->body, &text) < 0)
 		fault = mk_arena_printf(a, "it answers with status %d, and gives no decision", res->status);
 	mk_check_service(c, s->url, "url, login, trusted",
-		s->away == DELIVER ? "messages pass unchecked" : "all messages are refused", fault);
+		s->away == DELIVER && is_outage(res) ? "messages pass unchecked" : "all messages are refused",
+		fault);
 }
 
 static const struct mk_checks checks = { .size = sizeof checks, .services = check_services };

@@ -6,6 +6,7 @@
 #include "origin.h"
 
 #include <meerkat/backoff.h>
+#include <meerkat/hash.h>
 
 #define ENTRIES_MAX 10000
 #define OPEN_FIRST_MS 1000
@@ -18,6 +19,7 @@ struct origin {
 	struct mk_breaker *breaker;
 	mk_usec held_until;
 	unsigned unavailable;
+	uint64_t last_share;           /* hash of the one whose request has failed last */
 	char key[];
 };
 
@@ -113,10 +115,11 @@ int64_t origin_held_ms(struct origins *all, struct request *r)
 
 /* ---- the circuit breaker ----------------------------------------------------------------- */
 
-int64_t origin_admit(struct origins *all, struct request *r, int64_t timeout_ms)
+int64_t origin_admit(struct origins *all, struct request *r, int64_t timeout_ms, size_t active)
 {
-	const struct origin *o = r->q.flags & MK_HTTP_CLIENT_NO_BREAKER ? NULL
-		: find(all, r, has_shared_breaker(r));
+	const bool is_exempt = (r->q.flags & MK_HTTP_CLIENT_NO_BREAKER) ||
+		((r->q.flags & MK_HTTP_CLIENT_LATE_BREAKER) && active < r->q.max_active / 2);
+	const struct origin *o = is_exempt ? NULL : find(all, r, has_shared_breaker(r));
 
 	r->started = mk_now_usec();
 	if (o == NULL || mk_breaker_allow(o->breaker, timeout_ms, &r->started))
@@ -130,6 +133,18 @@ static bool had_too_little_time(const struct request *r)
 	return r->res.error == -MK_ETIMEOUT && r->started - r->created > r->deadline - r->started;
 }
 
+/* Counts a failure. True: the origin is taken to be down. */
+static bool count_failure(struct origin *o, const struct request *r, bool has_no_response)
+{
+	if (!(r->q.flags & MK_HTTP_CLIENT_LATE_BREAKER))
+		return has_no_response || ++o->unavailable >= UNAVAILABLE_MAX;
+	const uint64_t share = mk_fnv64(MK_FNV64_INIT, mk_strz(r->q.share));
+
+	o->unavailable += share != o->last_share;
+	o->last_share = share;
+	return o->unavailable >= UNAVAILABLE_MAX;
+}
+
 void origin_report(struct origins *all, struct request *r)
 {
 	const struct mk_http_client_response *res = &r->res;
@@ -141,7 +156,7 @@ void origin_report(struct origins *all, struct request *r)
 		return;
 	if (is_down || (res->status >= 502 && res->status <= 504)) {
 		o = find_or_add(all, r, is_shared);
-		if (is_down || ++o->unavailable >= UNAVAILABLE_MAX) {
+		if (count_failure(o, r, is_down)) {
 			o->unavailable = UNAVAILABLE_MAX;      /* so that a probe with 503 fails */
 			if (mk_breaker_failed(o->breaker, r->started))
 				mk_log(r->caller, is_about_all ? MK_WARN : MK_INFO,

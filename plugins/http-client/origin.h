@@ -26,8 +26,8 @@ void origin_hold(struct origins *all, struct request *r);
 int64_t origin_held_ms(struct origins *all, struct request *r);
 
 /* Before the first attempt, which may take timeout_ms: 0, and r->started is set; or the milliseconds for
- * which the circuit breaker stays open. */
-int64_t origin_admit(struct origins *all, struct request *r, int64_t timeout_ms);
+ * which the circuit breaker stays open. active: the requests that are running. */
+int64_t origin_admit(struct origins *all, struct request *r, int64_t timeout_ms, size_t active);
 /* After the last attempt: tells the breaker the result, and logs if it opens or closes. */
 void origin_report(struct origins *all, struct request *r);
 

@@ -17,6 +17,7 @@
 #include <meerkat/async.h>
 #include <meerkat/backoff.h>
 #include <meerkat/descriptors.h>
+#include <meerkat/drain.h>
 
 #include "origin.h"
 #include "share.h"
@@ -93,7 +94,8 @@ static bool expire(struct pool *p, struct request *r, mk_usec now)
 {
 	mk_usec deadline = mk_inst_deadline(r->caller);
 
-	if (deadline != 0 && now >= deadline)
+	if (deadline != 0 && now >= deadline &&
+	    (!(r->q.flags & MK_HTTP_CLIENT_MUST_FINISH) || mk_inst_is_ending(r->caller)))
 		fail(p, r, -MK_ECLOSED, "the request was cancelled for a stop or an upgrade", 0);
 	else if (now >= r->deadline && is_queued(r))           /* libcurl watches the others */
 		fail(p, r, -MK_ETIMEOUT, "the time limit passed while the request waited for its turn", 0);
@@ -148,8 +150,8 @@ static bool attempt(struct pool *p, struct request *r)
 			fail(p, r, -MK_EAGAIN, "the web server has asked us to retry later", wait_ms);
 		return false;
 	}
-	if (r->res.attempts == 0 &&
-	    (wait_ms = origin_admit(&p->origins, r, limit_ms != 0 ? limit_ms : PROBE_MS)) > 0) {
+	if (r->res.attempts == 0 && (wait_ms = origin_admit(&p->origins, r,
+			limit_ms != 0 ? limit_ms : PROBE_MS, p->shares.active)) > 0) {
 		fail(p, r, -MK_EAGAIN, "the web server has failed recently, so the circuit breaker is open",
 			wait_ms);
 		return false;

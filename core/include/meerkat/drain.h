@@ -36,7 +36,14 @@ struct mk_drain {
 	 * stage has run out of time. Return true for a stage that you don't know.
 	 */
 	bool (*step)(struct mk_inst *i, enum mk_drain_stage stage);
+	/* May be NULL; any thread. True while work is under way that an upgrade must not cancel. The upgrade
+	 * then keeps the workers paused for up to three seconds, so that no new work begins. */
+	bool (*is_busy)(struct mk_inst *i);
 };
+
+/* Whether i or the server is stopping. If not, mk_inst_deadline is that of an upgrade or a reload, which can
+ * wait or fail instead. Any thread, while a job of i is unfinished. */
+MK_API bool mk_inst_is_ending(const struct mk_inst *i);
 
 MK_END_DECLS
 #endif

@@ -1,8 +1,11 @@
 """The plugin `filter`: a web service decides on messages, as MongooseIM's mod_external_filter asks it."""
 
+import threading
+
 import pytest
 
 from mk import NS, child, messages, name, settled, text, to_str
+from mk.backends import until
 from mk.muc import Room
 import support.filter
 
@@ -83,28 +86,78 @@ def test_order_stays_and_nobody_else_waits(two, judge):
         ["1 wait", "2", "4"]
 
 
-@pytest.mark.parametrize("status,answer", [(500, "{}"), (200, "no JSON"), (200, '{"errors": []}'),
-                                           (200, '{"data": {"verifyMessage": {"action": "PERHAPS"}}}')])
-def test_no_decision(two, judge, status, answer):
-    judge.status, judge.answer = status, answer
-    a, b = two()
-    a.message(b.bare, "spam")
-    assert bodies(settled(a, b)[1]) == ["spam"]
+def refusals(got):
+    errors = [child(m, "error") for m in messages(got)]
+    assert all(e.get("type") == "wait" and child(e, "resource-constraint") is not None for e in errors)
+    return len(errors)
+
+
+OUTAGES = [(500, "{}"), (503, "{}"), (429, "{}")]
+UNUSABLE = [(200, "no JSON"), (200, '{"errors": []}'), (413, "{}"), (401, "{}"),
+            (200, '{"data": {"verifyMessage": {"action": "PERHAPS"}}}'),
+            (200, '{"data": {"verifyMessage": {"action": "ALLOW"}}}' + " " * 100000)]
+
+
+@pytest.mark.parametrize("settings", [{}, {"away": "deliver"}])
+def test_no_decision(two, judge, settings):
+    a, b = two(**settings)
+    for judge.status, judge.answer in UNUSABLE + OUTAGES:
+        passes = bool(settings) and (judge.status, judge.answer) in OUTAGES
+        a.message(b.bare, "spam")
+        got = settled(a, b)
+        assert (refusals(got[0]), bodies(got[1])) == ((0, ["spam"]) if passes else (1, [])), judge.status
     assert "meerkat_filter_undecided_total" in a.server.ctl("metrics").stdout
 
 
-def test_the_service_is_away(two, judge):
-    a, b = two(away="refuse", timeout="200ms")
-    a.message(b.bare, "wait")
-    for _ in range(3):
-        a.message(b.bare, "Hi")
+@pytest.mark.parametrize("away", ["refuse", "deliver"])
+def test_messages_that_time_out_affect_no_others(two, judge, away):
+    a, b = two(away=away, timeout="500ms", connections=1)
+    for _ in range(6):
+        a.message(a.bare, "wait")
+    assert len(messages(a.settle(a.bare))) == 6
+    for c, to in (b, a), (a, b):
+        c.message(to.bare, "spam")
+        c.message(to.bare, "Hi")
+        got = settled(c, to)
+        assert (refusals(got[0]), bodies(got[1])) == (0, ["Hi"])
+
+
+def test_messages_do_not_queue_for_a_service_that_hangs(two, judge, connect):
+    a, b = two(timeout="500ms", connections=2)
+    people = [connect(a.server.account(), server=a.server) for _ in range(20)]
+    for c in people:
+        c.message(b.bare, "wait")
+    assert [refusals(c.barrier()) for c in people] == [1] * 20
+    assert len(judge.asked) < 12
+    a.message(b.bare, "Hi")                    # the first one that comes finds the service back
+    assert bodies(settled(a, b)[1]) == ["Hi"]
+
+
+def test_an_upgrade_waits_for_the_decisions(two, judge):
+    a, b = two(timeout="1m", away="refuse")
+    for body in "1 wait", "2 spam", "3":
+        a.message(b.bare, body)
+    assert judge.waits.wait(30)
+    threading.Timer(5, judge.go_on.set).start()
+    a.server.ctl("upgrade")
     got = settled(a, b)
-    assert messages(got[1]) == []
-    errors = [child(m, "error") for m in messages(got[0])]
-    assert [(e.get("type"), child(e, "resource-constraint", NS.STANZAS) is not None) for e in errors] == \
-        [("wait", True)] * 4
-    assert judge.waits.wait(30)                # its thread may read the request after the time limit
-    assert len(judge.asked) == 1               # then it is left alone for a while
+    assert (refusals(got[0]), bodies(got[1])) == (0, ["1 wait", "3"])
+
+
+@pytest.mark.parametrize("how", ["server", "plugin"])
+def test_a_stop_waits_for_the_decisions(judge, make_server, connect, how):
+    s = make_server({"storage": {"default": "sqlite"}, "server": {"shutdown": "20s"}, "host_types": {
+        "people": {"plugins": {"filter": {"url": judge.url, "timeout": "1m", "away": "refuse"}}}}})
+    bob = s.account()
+    a, c = (connect(s.account(), server=s) for _ in range(2))
+    a.message(bob.jid, "wait")
+    c.message(bob.jid, "wait with spam")
+    until(lambda: len(judge.asked) == 2)
+    threading.Timer(3, judge.go_on.set).start()
+    s.restart() if how == "server" else s.ctl("plugin", "stop", "filter")
+    b = connect(bob, server=s, presence="")
+    assert text(b.expect("message"), "body") == "wait"
+    assert messages(b.settle(b.bare)) == []
 
 
 @pytest.mark.parametrize("url", ["http://moderation.example.org/", "ftp://x/", "http://localhost.example.org",

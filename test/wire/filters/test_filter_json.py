@@ -106,3 +106,11 @@ def test_another_answer_is_no_decision(s: Any, web_service: Any, online: Any, an
     web_service.answer(200, answer)
     alice.message(bob.bare, "Hello")
     assert error(alice.expect("message"))[1] == "resource-constraint"
+
+
+def test_a_long_text_is_replaced(s: Any, web_service: Any, online: Any) -> None:
+    """Some JSON libraries write six bytes for each of these characters."""
+    alice, bob = online(s, 2)
+    web_service.answer(200, '{"action": "replace", "text": "***%s"}' % ("\\u00e9" * 70000))
+    alice.message(bob.bare, "555" + "\u00e9" * 70000)
+    assert text(bob.expect("message"), "body") == "***" + "\u00e9" * 70000

@@ -501,7 +501,7 @@ def test_requests_do_not_hold_up_a_stop(own, connect, web):
 
 
 def test_messages_that_wait_for_a_filter_survive_an_upgrade_in_order(make_server, connect, web):
-    plugins = {"filter": {"url": web.url + "/hang", "timeout": "1m"}}
+    plugins = {"filter": {"url": web.url + "/hang", "timeout": "1m", "away": "deliver"}}
     s = make_server({"host_types": {"people": {"plugins": plugins}}})
     a, b = (connect(s.account(), server=s, presence="") for _ in range(2))
     for k in range(3):

@@ -646,6 +646,8 @@ path_prefix = "/rooms/"
     ('mod_http_upload.s3 = { bucket_url = "https://b.test", access_key_id = "k", secret_access_key = "s", '
      'add_acl = true }', ["direct: true", "public_acl: true", "hide: all"]),
     ("mod_mam.pm = {}", ["search: true", "markers: false"]),
+    ('mod_external_filter.pool_tag = "judge"\n[outgoing_pools.http.judge.connection]\n'
+     'host = "https://judge.test"', ["away: deliver"]),
     ("mod_mam.muc.archive_chat_markers = true", ["markers: true", "preferences: false"]),
     ('mod_pubsub = { max_items_per_node = 7, default_node_config = { max_items = "infinity" } }',
      ["account_defaults", "max_items=max", "max_items: 7"]),

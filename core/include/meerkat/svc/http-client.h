@@ -50,6 +50,12 @@ enum mk_http_client_flag {
 	/* Since 1.66, for a service that is seldom called: closes the connection afterwards. An idle TLS
 	 * connection keeps the parsed CA bundle, which takes 5 MB. */
 	MK_HTTP_CLIENT_NO_REUSE       = 1u << 6,
+	/* With SHARED_BREAKER, for requests whose content may be what makes them fail. The breaker opens
+	 * after five failures in a row, each of another share than the one before. Even then it refuses a
+	 * request only while half of max_active are running. */
+	MK_HTTP_CLIENT_LATE_BREAKER   = 1u << 7,
+	/* An upgrade or a plugin's reload does not end the request, and fails if that takes too long. */
+	MK_HTTP_CLIENT_MUST_FINISH    = 1u << 8,
 };
 
 /* The client copies all of it before the call returns. Only size and url are required. */

@@ -413,11 +413,15 @@ static void read_filter(struct host *h, struct node *module)
 {
 	const char *url = mongooseim_pool_url(options_of(module), text(get(module, "pool_tag")));
 
-	if (url != NULL)
-		set(plugin(h, "filter"), "url", url);
-	else
+	if (url == NULL) {
 		note(SUPPLY, "`url` of the plugin filter; until then no service checks messages (%s)",
 			module->key);
+		return;
+	}
+	set(plugin(h, "filter"), "url", url);
+	set(plugin(h, "filter"), "away", "deliver");
+	note(CHANGED, "%s: messages pass unchecked while the service is down, as before (`away: deliver`), "
+		"but an answer that can't be used now refuses its message", module->key);
 }
 
 static void take_period(struct node *to, const char *name, struct node *period, int64_t min)
