@@ -3,6 +3,8 @@
  */
 #include "conf/core.h"
 
+#include <meerkat/retention.h>
+#include "conf/value.h"
 #include "base/ban.h"
 
 static const char *const type_names[] = {
@@ -26,6 +28,13 @@ static void one_of_entry(void *arg, const char *key, const char *type, const cha
 	mk_buf_free(&b);
 }
 
+/* A number that is not set is 0. That is no default if nobody could write it. */
+static bool defaults_to_zero(const struct mk_conf_item *it)
+{
+	return (it->type == MK_CONF_INT || it->type == MK_CONF_DURATION || it->type == MK_CONF_SIZE) &&
+		!(it->flags & MK_CONF_MAY_BE_UNSET) && mk_conf_in_range(it->type, it->range, 0) > 0;
+}
+
 void mk_conf_each(const struct mk_conf_schema *schema, mk_conf_described_fn *fn, void *arg)
 {
 	const struct mk_conf_item *it = schema->items;
@@ -36,8 +45,7 @@ void mk_conf_each(const struct mk_conf_schema *schema, mk_conf_described_fn *fn,
 		if (it->flags & MK_CONF_HIDDEN)
 			continue;
 		if (dflt == NULL)
-			dflt = it->type == MK_CONF_INT || it->type == MK_CONF_DURATION ||
-				it->type == MK_CONF_SIZE ? "0" : it->type == MK_CONF_BOOL ? "no" : NULL;
+			dflt = defaults_to_zero(it) ? "0" : it->type == MK_CONF_BOOL ? "no" : NULL;
 		fn(arg, it->key, it->type <= MK_CONF_MAP ? type_names[it->type] : "?", dflt,
 			it->range, it->doc != NULL ? it->doc : "");
 		if (it->type == MK_CONF_MAP) {

@@ -15,6 +15,7 @@
 #include <unistd.h>
 #include <meerkat/jid.h>
 #include <meerkat/plugin.h>
+#include <meerkat/retention.h>
 #include "base/file.h"
 #include "conf/value.h"
 #include "base/redact.h"
@@ -609,6 +610,8 @@ int mk_conf_fill_also(const struct mk_conf_schema *schema, const char *const *al
 			           range && it->range != NULL ? it->range : "");
 			continue;
 		}
+		if (it->flags & MK_CONF_MAY_BE_UNSET)
+			memcpy(f.out + it->offset, &(int64_t){ MK_KEEP_UNSET }, sizeof(int64_t));
 		if ((c != NULL || it->dflt != NULL) && set(&f, it, c) < 0)
 			r = -MK_EINVAL;
 	}

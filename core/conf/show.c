@@ -9,6 +9,7 @@
 #include <meerkat/jid.h>
 #include "base/redact.h"
 #include "conf/syntax.h"
+#include "conf/value.h"
 #include "base/ban.h"
 
 struct unit { const char *name; int64_t size; };
@@ -28,6 +29,13 @@ static void add_word(struct mk_buf *b, const char *words, int index)
 	for (; index > 0 && strchr(words, '|') != NULL; index--)
 		words += strcspn(words, "|") + 1;
 	mk_buf_add(b, words, strcspn(words, "|"));
+}
+
+/* A number outside its range stands for one that is not set. */
+static bool is_unset_number(const struct mk_conf_item *it, const void *field)
+{
+	return (it->type == MK_CONF_INT || it->type == MK_CONF_DURATION || it->type == MK_CONF_SIZE) &&
+		it->dflt == NULL && mk_conf_in_range(it->type, it->range, *(const int64_t *)field) == 0;
 }
 
 /* Returns whether the value is free text. */
@@ -136,7 +144,8 @@ static void show_struct(const struct mk_conf_shower *s, const char *prefix,
 		}
 		if (entries != 0)
 			continue;
-		bool is_hidden = add_value(&value, it, field) && may_be_secret(s, it, mk_buf_z(&value));
+		bool is_hidden = !is_unset_number(it, field) && add_value(&value, it, field) &&
+			may_be_secret(s, it, mk_buf_z(&value));
 
 		/* A URL with @HOST@ leads to this server. */
 		if (!is_hidden && strstr(mk_buf_z(&value), "@HOST@") == NULL)

@@ -24,6 +24,7 @@ struct setting {
 	int64_t configured, given;       /* the second is in the plugin's struct */
 	int64_t greatest;                /* of the last seven days */
 	int64_t since_ms;                /* since when that is out of use */
+	bool is_unset;                   /* MK_KEEP_UNSET stands for `configured` */
 	bool is_new;                     /* the database may lack it */
 };
 
@@ -70,18 +71,32 @@ static int64_t *field(void *values, const struct mk_conf_item *item)
 	return (int64_t *)(void *)((char *)values + item->offset);
 }
 
+static bool is_unset(void *values, const struct mk_conf_item *item)
+{
+	return (item->flags & MK_CONF_MAY_BE_UNSET) && *field(values, item) == MK_KEEP_UNSET;
+}
+
 static int64_t value_of(void *values, const struct mk_conf_item *item)
 {
 	const int64_t value = *field(values, item);
 
+	if (is_unset(values, item))
+		return -MK_KEEP_UNSET;
 	return value == 0 && (item->flags & MK_CONF_ZERO_KEEPS_ALL) ? INT64_MAX : value;
+}
+
+/* The reverse of value_of. */
+static int64_t for_plugin(const struct setting *s, const struct mk_conf_item *item, int64_t value)
+{
+	if (s->is_unset && value == s->configured)
+		return MK_KEEP_UNSET;
+	return value == INT64_MAX && (item->flags & MK_CONF_ZERO_KEEPS_ALL) ? 0 : value;
 }
 
 static void give(struct setting *s, void *values)
 {
 	s->given = s->greatest;
-	*field(values,
-		s->item) = s->given == INT64_MAX && (s->item->flags & MK_CONF_ZERO_KEEPS_ALL) ? 0 : s->given;
+	*field(values, s->item) = for_plugin(s, s->item, s->given);
 }
 
 void mk_delay_settings(const struct mk_plugin *p, const char *type, void *values)
@@ -95,6 +110,7 @@ void mk_delay_settings(const struct mk_plugin *p, const char *type, void *values
 
 		s->item = it;
 		s->configured = value_of(values, it);
+		s->is_unset = is_unset(values, it);
 		/* While the plugin was off, nothing limited what other plugins have stored. */
 		if (s->greatest == NO_VALUE && setting_of(type)->greatest != NO_VALUE &&
 			(it->flags & MK_CONF_ZERO_KEEPS_ALL) && mk_streq(it->dflt, "0"))
@@ -173,9 +189,10 @@ int64_t mk_conf_configured(const struct mk_inst *i, const char *key)
 	if (it == NULL)
 		return -1;
 	pthread_mutex_lock(&lock);
-	const int64_t value = setting_of_item(i->type->name, p, it)->configured;
+	const struct setting *s = setting_of_item(i->type->name, p, it);
+	const int64_t value = for_plugin(s, it, s->configured);
 	pthread_mutex_unlock(&lock);
-	return value == INT64_MAX && (it->flags & MK_CONF_ZERO_KEEPS_ALL) ? 0 : value;
+	return value;
 }
 
 bool mk_conf_waits(const struct mk_inst *i)
@@ -319,8 +336,10 @@ static struct mk_delay describe(struct mk_arena *a, const struct setting *s)
 			? "everything is kept"
 			: mk_arena_printf(a, "%s stays in force", shown(a, s, s->greatest)),
 		.then = mk_arena_printf(a,
-			s->item->type == MK_CONF_DURATION ? "data is deleted at an age of %s"
-							  : "the oldest entries beyond %s are deleted",
+			s->is_unset ? "data is deleted at its default age, which is at least %s"
+				: s->item->type == MK_CONF_DURATION
+				? "data is deleted at an age of %s"
+				: "the oldest entries beyond %s are deleted",
 			shown(a, s, s->configured)),
 		.until_ms = s->since_ms + MK_FORMER_MS,
 	};
@@ -364,6 +383,7 @@ void mk_delay_preview(const struct mk_inst *i, void *values, struct mk_diag *out
 
 		s.item = it;
 		s.configured = value_of(values, it);
+		s.is_unset = is_unset(values, it);
 		if (s.since_ms == 0)
 			s.since_ms = mk_retention_start_ms();
 		if (s.configured >= s.greatest)

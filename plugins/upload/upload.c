@@ -58,8 +58,9 @@ static const struct mk_conf_item items[] = {
 		"How many files an account may have on the server. 0: no limit."),
 	MK_CONF_MS(struct upload_conf, slot_timeout, "5m", "1s..1d",
 		"Time within which an upload must begin."),
-	MK_CONF_KEEP(struct upload_conf, keep, MK_CONF_DURATION, MK_CONF_ZERO_KEEPS_ALL, "30d", "0|1s..",
-		"How long a file stays. 0: for ever."),
+	MK_CONF_KEEP(struct upload_conf, keep, MK_CONF_DURATION,
+		MK_CONF_ZERO_KEEPS_ALL | MK_CONF_MAY_BE_UNSET, NULL, "0|1s..",
+		"How long a file stays. 0: for ever. Not set: as long as messages, but at least 30 days."),
 	{ "old_paths", MK_CONF_LIST, 0, offsetof(struct upload_conf, old_paths), "/file_share, /upload", NULL,
 		"Paths below which an earlier server offered the files that were imported from it.", NULL },
 	{ 0 }

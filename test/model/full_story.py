@@ -9,6 +9,7 @@ from .backup import BackupSteps
 from .deployment import OneServer, set_workers
 from .erasure import ErasureModel, ErasureSteps
 from .federation import TwoServers
+from .files import KEEP_DAYS
 from .history import HistoryModel, HistorySteps
 from .invitations import InvitationModel, InvitationSteps
 from .kinds import KindModel, ServerOfKind
@@ -24,6 +25,7 @@ PLUGINS = {
     "invite": {"page": "https://@HOST@/invite/"},
     "mam": {"search": True, "retention": "%dd" % RETENTION_DAYS, "user_deletion": True},
     "register": {"without_tls": True},
+    "upload": {"keep": "%dd" % KEEP_DAYS},
 }
 
 

@@ -41,6 +41,10 @@ static inline int64_t mk_retention_uid(int64_t age_ms)
 #define MK_CONF_KEEP(S, f, kind, flags, d, range, doc)                                             \
 	MK_CONF_FIELD(S, f, int64_t, kind, MK_CONF_RELOAD | MK_CONF_DELETES | (flags), d, range,   \
 		doc " A lower limit applies after seven days.")
+/* A further flag, for a duration without a default, which the plugin then derives from something else. While
+ * it is not set, its value is MK_KEEP_UNSET. In the wait for a lower value, that counts as 30 days. */
+enum { MK_CONF_MAY_BE_UNSET = 64 };
+#define MK_KEEP_UNSET (-30 * INT64_C(86400000))
 /* Since 1.72, any thread: the value that this node's files give such a setting. It is lower than that of
  * mk_inst_conf while it waits. -1 if the plugin has no such setting. */
 MK_API int64_t mk_conf_configured(const struct mk_inst *i, const char *key);

@@ -24,7 +24,7 @@ def test_the_table_has_the_defaults_of_the_server(server):
         r"(?m)^(limits|host_types)(?:\.NAME)?\.(\w+) \S+ (\S+) ", core)}
     for plugin in {where for where, _ in table} - {"limits", "host_types"}:
         for row in server.ctl_json("plugin", "settings", plugin):
-            real[plugin, row["setting"]] = row["default"]
+            real[plugin, row["setting"]] = row["default"] or "not set"
     assert len(table) > 50
     assert table == {key: real.get(key) for key in table}
 

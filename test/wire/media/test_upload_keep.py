@@ -158,3 +158,51 @@ def test_another_node_applies_it(share):
         a.ctl("retention", "apply", "upload.keep")
         a.ctl("upload", "clean")
         assert lifetimes(b) == {"during": 20}
+
+
+def without_keep(site, mam, **plugins):
+    s = site(None)
+    del s.upload["keep"]
+    s.config["host_types"]["people"]["plugins"].update(mam=mam, **plugins)
+    return s
+
+
+@pytest.mark.parametrize("retention, days", [("90d", 90), ("2d", 30), (0, None)])
+def test_without_keep_a_file_lasts_as_long_as_messages(site, share, retention, days):
+    s = without_keep(site, {"retention": retention}).start()
+    share(s, "file")
+    assert lifetimes(s) == {"file": days} and s.ctl_json("retention", "pending") == []
+
+
+def test_without_an_archive_a_file_lasts_while_messages_wait(site, share):
+    s = without_keep(site, {}).start()
+    s.ctl("plugin", "stop", "mam")
+    share(s, "offline")
+    s.ctl("plugin", "stop", "offline")
+    share(s, "neither")
+    assert lifetimes(s) == {"offline": None, "neither": 30}
+
+
+def test_setting_and_removing_keep(site, share):
+    s = without_keep(site, {"retention": "90d"}).start()
+    set_keep(s, "1d")
+    share(s, "mistyped")
+    set_keep(s, "30d")
+    share(s, "set")
+    s.ctl("upload", "clean")
+    assert lifetimes(s) == {"mistyped": 30, "set": 30}
+    set_keep(s, "200d")
+    del s.upload["keep"]
+    s.write_config()
+    s.ctl("reload")
+    share(s, "removed")
+    assert lifetimes(s)["removed"] == 200
+    wait(8)
+    assert lifetimes(s)["removed"] == 90
+
+
+def test_numbers_that_are_not_set_show_no_value(site):
+    s = without_keep(site, {}).start()
+    for command, column in ("settings", "default"), ("values", "value"):
+        shown = {row["setting"]: row[column] for row in s.ctl_json("plugin", command, "upload")}
+        assert (shown["keep"], shown["keep_free"], shown["total_quota"]) == (None, None, "0")
