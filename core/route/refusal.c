@@ -5,6 +5,7 @@
  */
 #include "xml/refusal.h"
 
+#include <meerkat/bounce.h>
 #include <meerkat/delivery.h>
 #include <meerkat/region.h>
 #include "loop/worker.h"
@@ -45,14 +46,26 @@ static bool needs_refusal(const struct mk_stanza *s, const struct mk_stanza *err
 	       !is_replayed_to_room(s) && !mk_journal_is_frozen();
 }
 
+static void make_refusal(struct mk_stanza *error)
+{
+	mk_refusal_mark(error);
+	/* Its 'from' has not sent it, so a replay must not run that account's handlers. */
+	mk_stanza_set_stored(error, true);
+	mk_stanza_seal(error);
+}
+
+void mk_send_late_refusal(struct mk_stanza **error)
+{
+	if ((*error)->to->local_n != 0 && mk_domain_of((*error)->to) != NULL)
+		make_refusal(*error);
+	mk_send(error);
+}
+
 void mk_send_refusal(struct mk_stanza **error, const struct mk_stanza *refused)
 {
 	mk_send_note_answer(refused, *error);
 	if (needs_refusal(refused, *error)) {
-		mk_refusal_mark(*error);
-		/* Its 'from' has not sent it, so a replay must not run that account's handlers. */
-		mk_stanza_set_stored(*error, true);
-		mk_stanza_seal(*error);
+		make_refusal(*error);
 		if (mk_self != NULL)
 			mk_commits_keep_refusal(*error, refused);
 	}

@@ -7,7 +7,7 @@
  * the messages and what is noted of their number, then the days on which there are none any
  * more. For quotas and room_retention all owners are walked over. Rows go in batches, oldest first, so that
  * an archive has no holes. What goes because of one user's quota the other's row takes over;
- * what goes by age is as old in both.
+ * what goes by age is as old in both. Before all that, the senders of unread messages are told.
  */
 #include "moved.h"
 
@@ -15,11 +15,12 @@
 
 #define OWNERS   200                   /* in a step                             */
 #define DROPS    20000                 /* deletions in a step                   */
+#define UNREAD_USEC 2000000            /* of a step                             */
 #define PAUSE_MS (60 * 60 * 1000)
 /* 2024. This server has made no older id, but the numbers of other servers look like older ones. */
 #define FIRST_ID_MS INT64_C(1704067200000)
 
-enum phase { TEXT, BOX, RUNS, MOVED, OLD_IDS, DAYS, COPIES, QUOTA, END };
+enum phase { UNREAD, TEXT, BOX, RUNS, MOVED, OLD_IDS, DAYS, COPIES, QUOTA, END };
 
 #define PLACE 4                        /* values of a place, at most            */
 struct keep {
@@ -211,6 +212,26 @@ static bool walk_owners(struct mk_inst *i, struct mk_store *st, struct keep *k,
 
 /* ---- age ---------------------------------------------------------------------------- */
 
+/* An account's first row is its oldest, so most accounts cost no further read. */
+static bool walk_unread(struct mk_inst *i, struct mk_store *st, struct keep *k)
+{
+	struct mk_cursor owners = { .table = &archive_box, .after = place_get(k),
+		.first_of_partitions = true };
+	const mk_usec until = mk_now_usec() + UNREAD_USEC;
+
+	MK_EACH_ROW(first, st, &owners) {
+		struct owner o = { mk_value_str(&first->v[0]), mk_value_str(&first->v[1]) };
+		/* Full storage may fail until the deletions have made room. */
+		if (first->v[2].as.i < k->before && is_ours(i, o.domain) &&
+		    unread_report(i, st, o, k->before) == -MK_EAGAIN && !mk_storage_is_full())
+			return true;
+		place_set(k, first->v, 3);
+		if (mk_now_usec() >= until)
+			return true;
+	}
+	return owners.status != MK_STORE_OK;
+}
+
 static bool expire(struct mk_inst *i, struct mk_store *st, struct keep *k)
 {
 	const struct mk_table *t = k->phase == TEXT ? &archive_text :
@@ -259,6 +280,8 @@ static void expire_copies(struct mk_inst *i, struct mk_store *st, const struct k
 static bool walk(struct mk_inst *i, struct mk_store *st, struct keep *k, const struct mam_conf *c)
 {
 	switch (k->phase) {
+	case UNREAD:
+		return c->retention != 0 && unread_is_wanted(i) && walk_unread(i, st, k);
 	case TEXT:
 	case BOX:
 	case RUNS:
@@ -290,10 +313,10 @@ void keep_step(struct mk_inst *i, struct mk_store *st)
 	/* A round that has begun must not go on deleting by the former settings. */
 	if (memcmp(k->limits, limits, sizeof limits) != 0) {
 		place_clear(k);
-		*k = (struct keep){ .phase = TEXT };
+		*k = (struct keep){ .phase = UNREAD };
 		memcpy(k->limits, limits, sizeof limits);
 	}
-	if (k->phase == TEXT && k->n == 0) {
+	if (k->phase == UNREAD && k->n == 0) {
 		if (mk_now_usec() < k->next)
 			return;
 		k->next = 0;
@@ -307,7 +330,7 @@ void keep_step(struct mk_inst *i, struct mk_store *st)
 	mk_reserve_end();
 	if (k->phase < END)
 		return;
-	k->phase = TEXT;
+	k->phase = UNREAD;
 	k->next = mk_now_usec() + PAUSE_MS * INT64_C(1000);
 }
 

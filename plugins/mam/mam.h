@@ -496,6 +496,12 @@ enum mk_store_status keep_complete_since(struct mk_store *st, struct owner o, in
 /* For `account usage`. Nothing is refused: keep_step removes the oldest messages. */
 extern const struct mk_quota archive_quota;
 
+/* ---- unread.c ------------------------------------------------------------------ */
+
+bool unread_is_wanted(struct mk_inst *i);
+/* In a job, before the owner's entries below that id expire. Negative: an error, and nothing was reported. */
+int unread_report(struct mk_inst *i, struct mk_store *st, struct owner o, int64_t before);
+
 /* ---- copies.c ------------------------------------------------------------------ */
 
 extern const struct mk_copy_holder archive_holder;

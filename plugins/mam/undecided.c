@@ -82,7 +82,7 @@ struct deciding {
 	bool exists;
 };
 
-/* A message that waits for its recipient has no other copy. */
+/* A message that waits for its recipient has no other copy. Without an account, it may return. */
 static int move_to_offline(const struct deciding *d, const struct mk_value *v, struct mk_elem *message)
 {
 	struct mk_inst *offline;
@@ -94,6 +94,9 @@ static int move_to_offline(const struct deciding *d, const struct mk_value *v, s
 		s = mk_get(d->st, &archive_waiting, v, &listed);
 	if (s != MK_STORE_OK)
 		return s == MK_STORE_NOTFOUND ? 0 : -MK_EAGAIN;
+	if (!d->exists)
+		return svc != NULL && svc->size > offsetof(struct mk_offline_svc, no_account)
+			? svc->no_account(offline, d->st, d->account, message) : 0;
 	if (svc == NULL || svc->size <= offsetof(struct mk_offline_svc, put))
 		return -MK_EAGAIN;
 	mk_stanza_id_add(message, d->account, v[ID].as.i);
@@ -109,9 +112,9 @@ static int decide(const struct deciding *d, const struct mk_value *v)
 	struct mk_jid *other = NULL;
 	int r;
 
-	if (!d->exists || message == NULL || mk_jid_parse(mk_value_str(&v[ADDRESS]), &other) < 0)
+	if (message == NULL || mk_jid_parse(mk_value_str(&v[ADDRESS]), &other) < 0)
 		return 0;
-	r = e.id > d->purged ? wants_archived(d->inst, d->st, &d->prefs, d->account, other) : 0;
+	r = d->exists && e.id > d->purged ? wants_archived(d->inst, d->st, &d->prefs, d->account, other) : 0;
 	mk_jid_unref(&other);
 	if (r <= 0)
 		return r < 0 ? r : move_to_offline(d, v, message);

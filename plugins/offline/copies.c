@@ -3,6 +3,8 @@
  */
 #include "offline.h"
 
+#include <meerkat/activity.h>
+
 static int is_covered(struct mk_store *st, const struct mk_deletion *d, const struct mk_value *row)
 {
 	struct mk_stored_copy c = { .domain = mk_value_str(&row[0]), .uid = row[COL_UID].as.i };
@@ -17,6 +19,28 @@ static int is_covered(struct mk_store *st, const struct mk_deletion *d, const st
 			return 0;
 	}
 	return mk_deletion_covers(st, d, &c);
+}
+
+/* The deleted rows are of one account. Those that are older than it were imported, even without the mark. */
+static void report_expired(struct mk_store *st, const struct mk_write *w, uint32_t n)
+{
+	struct mk_account_activity record = { .size = sizeof record };
+	struct mk_jid *account;
+
+	if (mk_jid_make(mk_value_str(&w->row[1]), mk_value_str(&w->row[0]), MK_STR_NONE, &account) < 0)
+		return;
+	mk_account_activity(st, account, &record);
+	for (uint32_t k = 0; k < n; k++) {
+		MK_SCRATCH(st);
+		const struct mk_value *row = w[k].row;
+		struct mk_elem *message;
+
+		if (row[COL_TIME].as.i >= record.created_ms &&
+		    mk_elem_read(mk_store_arena(st), mk_value_str(&row[COL_STANZA]), &message) == 0 &&
+		    mk_elem_attr(message, IMPORTED) == NULL)
+			undelivered_expired(NULL, st, account, row[COL_UID].as.i, message);
+	}
+	mk_jid_unref(&account);
 }
 
 static int remove_page(struct mk_store *st, const struct mk_deletion *d, const struct mk_rows *page,
@@ -35,6 +59,8 @@ static int remove_page(struct mk_store *st, const struct mk_deletion *d, const s
 	}
 	if (!d->is_dry_run && mk_write_each(st, w, n, NULL) != MK_STORE_OK)
 		return -MK_EAGAIN;
+	if (d->reason == MK_DELETE_EXPIRED && n != 0)
+		report_expired(st, w, n);
 	*removed += n;
 	return 0;
 }

@@ -232,24 +232,44 @@ static enum answer away(struct question *q, enum mk_store_status status)
 	return AWAY;
 }
 
-/* For a name without an account. Silence looks like a stored message (S-16, RFC 6121 8.5.1). */
-static enum answer no_user(struct mk_inst *i, const struct mk_ev_stanza *ev, struct mk_store *st,
-	struct question *q)
+#define NO_USER_TEXT "There is no such account."
+
+/* Whether the sender learns that a name has no account: 1, 0 or an error. Silence looks like a stored message
+ * (S-16, RFC 6121 8.5.1). */
+static int reports_no_user(struct mk_inst *i, struct mk_store *st, const struct mk_jid *from,
+	const struct mk_jid *to)
 {
 	const struct offline_conf *c = mk_inst_conf(i);
 	int reports = mk_workaround(i, &wa_unknown_account);
 
 	if (reports == 0 && c->report_removed) {
-		struct mk_jid *user = mk_jid_to_bare(ev->to);
+		struct mk_jid *user = mk_jid_to_bare(to);
 
 		reports = mk_account_removed_since(st, user, 0);
 		mk_jid_unref(&user);
 	}
 	/* A guest of the domain has no account, and is a stranger. */
-	if (reports == 0 && c->report_unknown && ev->from != NULL &&
-	    mk_str_eq(mk_jid_domain(ev->from), mk_jid_domain(ev->to)))
-		reports = mk_region_address_has_owner(st, ev->from);
-	return reports < 0 ? away(q, MK_STORE_RETRY) : reports > 0 ? REPORT_NO_USER : NO_USER;
+	if (reports == 0 && c->report_unknown && from != NULL &&
+	    mk_str_eq(mk_jid_domain(from), mk_jid_domain(to)))
+		reports = mk_region_address_has_owner(st, from);
+	return reports;
+}
+
+int keep_no_account(struct mk_inst *i, struct mk_store *st, const struct mk_jid *name,
+	const struct mk_elem *message)
+{
+	const char *from = mk_elem_attr(message, "from");
+	struct mk_jid *sender;
+
+	if (mk_streq(mk_elem_attr(message, "type"), "groupchat") || from == NULL ||
+	    mk_jid_parsez(from, &sender) < 0)
+		return 0;
+	const int reports = reports_no_user(i, st, sender, name);
+
+	if (reports > 0)
+		undelivered_return(sender, name, mk_elem_attr(message, "id"), NO_USER_TEXT);
+	mk_jid_unref(&sender);
+	return reports < 0 ? -MK_EAGAIN : 0;
 }
 
 static enum answer ask(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_store *st,
@@ -277,7 +297,8 @@ static enum answer ask(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_sto
 	case MK_ADDRESS_IS_LOST:
 		return REPORT_NO_USER; /* nothing else tells its contacts that it is gone */
 	case MK_ADDRESS_IS_UNUSED:
-		return no_user(i, ev, st, q);
+		r = reports_no_user(i, st, ev->from, ev->to);
+		return r < 0 ? away(q, MK_STORE_RETRY) : r > 0 ? REPORT_NO_USER : NO_USER;
 	case MK_ADDRESS_IS_UNDECIDED:
 		return away(q, MK_STORE_RETRY);
 	}
@@ -326,8 +347,9 @@ static enum mk_verdict refuse_full(struct mk_inst *i, struct mk_ev_stanza *ev, s
 	return MK_FAIL;
 }
 
-/* A row that had to be written before it was known whether its user exists. */
-struct unchecked { struct mk_jid *user; int64_t uid; };
+/* A row that had to be written before it was known whether its user exists. sender: NULL if no error
+ * may answer it. */
+struct unchecked { struct mk_jid *user, *sender; char *id; int64_t uid; };
 #define UNCHECKED_MAX 10000            /* then messages that can be returned are */
 static _Atomic uint32_t unchecked_count;
 
@@ -338,28 +360,44 @@ static bool unchecked_work(struct mk_inst *i, struct mk_store *st, void *data)
 		mk_int(u->uid) };
 	const int has_owner = mk_address_has_owner(st, u->user);
 
-	(void)i;
 	/* The data of a domain that is no longer served stays. */
 	if (has_owner != 0 || mk_domain_type(u->user) == NULL)
 		return has_owner >= 0;
-	return mk_append_wait(st, &offline_message, mk_append_mark(&offline_message)) == MK_STORE_OK &&
-		mk_delete(st, &offline_message, key) <= MK_STORE_NOTFOUND;
+	const int reports = u->sender != NULL ? reports_no_user(i, st, u->sender, u->user) : 0;
+
+	if (reports < 0 ||
+	    mk_append_wait(st, &offline_message, mk_append_mark(&offline_message)) != MK_STORE_OK ||
+	    mk_delete(st, &offline_message, key) > MK_STORE_NOTFOUND)
+		return false;
+	if (reports > 0)
+		undelivered_return(u->sender, u->user, u->id, NO_USER_TEXT);
+	return true;
 }
 
 static void unchecked_free(struct mk_inst *i, void *data)
 {
+	struct unchecked *u = data;
+
 	(void)i;
 	unchecked_count--;
-	mk_jid_unref(&((struct unchecked *)data)->user);
-	mk_free(data);
+	mk_jid_unref(&u->user);
+	mk_jid_unref(&u->sender);
+	mk_free(u->id);
+	mk_free(u);
 }
 
 static enum mk_verdict append_unchecked(struct mk_inst *i, struct mk_ev_stanza *ev)
 {
 	struct unchecked *u = mk_alloc(sizeof *u);
 	enum mk_verdict v = append(i, ev, known_make(ev->to));
+	const enum mk_stanza_type type = mk_stanza_type(ev->stanza);
+	const char *id = mk_stanza_id(ev->stanza);
 
-	*u = (struct unchecked){ mk_jid_to_bare(ev->to), mk_stanza_uid(ev->stanza) };
+	*u = (struct unchecked){ .user = mk_jid_to_bare(ev->to), .uid = mk_stanza_uid(ev->stanza) };
+	if (ev->from != NULL && type != MK_TYPE_GROUPCHAT && type != MK_TYPE_ERROR) {
+		u->sender = mk_jid_ref(ev->from);
+		u->id = id != NULL ? mk_strdup(id) : NULL;
+	}
 	unchecked_count++;
 	mk_job_retried(i, unchecked_work, unchecked_free, u);
 	return v;
@@ -393,7 +431,7 @@ static enum mk_verdict looked(struct mk_inst *i, struct mk_ev_stanza *ev, void *
 	case NO_USER:
 		mk_metric_add(i, NOBODY, 1);
 		if (q.answer == REPORT_NO_USER && mk_stanza_type(ev->stanza) != MK_TYPE_GROUPCHAT)
-			return mk_ev_refuse(ev, MK_ERR_SERVICE_UNAVAILABLE, "There is no such account.");
+			return mk_ev_refuse(ev, MK_ERR_SERVICE_UNAVAILABLE, NO_USER_TEXT);
 		return MK_DROP;
 	case AWAY:
 		if (q.is_behind)

@@ -58,7 +58,7 @@ static const struct mk_conf_item items[] = {
 	MK_CONF_B(struct offline_conf, report_removed, "yes",
 		"A message to a removed account is answered with an error, which reveals that the account "
 		"once existed. Otherwise it is treated like one to a name that never had an account."),
-	MK_CONF_B(struct offline_conf, report_unknown, "no",
+	MK_CONF_B(struct offline_conf, report_unknown, "yes",
 		"The domain's own users get an error for a message to a name without an account, and so "
 		"can learn who has one. Otherwise, and for all other senders, it is dropped silently."),
 	{ 0 }
@@ -224,6 +224,7 @@ static struct mk_stanza *restore(const struct mk_elem *e, struct mk_str domain, 
 			break;
 	if (mk_stanza_from_elem(e, &s) < 0)
 		return NULL;
+	mk_elem_set(mk_stanza_root(s), IMPORTED, NULL);
 	mk_stanza_set_uid(s, uid);
 	mk_stanza_set_stored(s, true);
 	if (c == NULL) {
@@ -896,6 +897,7 @@ static int load(struct mk_module *m)
 
 	int r = keep_load(m);
 
+	undelivered_load();
 	if (r == 0)
 		r = mk_slot_register(m, &other_writer, &other_writer_slot);
 	if (r == 0)
@@ -907,7 +909,8 @@ static int load(struct mk_module *m)
 
 static const struct mk_offline_svc offline_svc = { .size = sizeof offline_svc,
 	.store = svc_store,
-	.put = keep_put, .is_delivering = svc_is_delivering };
+	.put = keep_put, .is_delivering = svc_is_delivering, .expired = undelivered_expired,
+	.no_account = keep_no_account };
 
 static int start(struct mk_inst *i)
 {

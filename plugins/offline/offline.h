@@ -19,6 +19,8 @@
 #include <meerkat/tombstone.h>
 
 #define NS_DELAY "urn:xmpp:delay"
+/* An attribute of a stored message that an import has brought. It never leaves the table. */
+#define IMPORTED "meerkat-imported"
 
 struct offline_conf {
 	int64_t max_messages, max_waiting, max_size;
@@ -55,6 +57,9 @@ struct batch *batch_new(struct mk_inst *i, struct mk_entity *e, const struct mk_
 void batch_start(struct batch *b);
 /* mk_offline_svc.put */
 int keep_put(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account, int64_t uid,
+	const struct mk_elem *message);
+/* mk_offline_svc.no_account */
+int keep_no_account(struct mk_inst *i, struct mk_store *st, const struct mk_jid *name,
 	const struct mk_elem *message);
 
 /* On the account's worker: what a reader of its rows has to wait for (mk_append_wait). */
@@ -116,6 +121,14 @@ void retract_later(const struct mk_ev_stanza *ev);
 enum mk_store_status retract_catch_up(struct mk_store *st);
 mk_retraction_fn retract_stored;
 int  retract_start(struct mk_inst *i);
+
+/* undelivered.c, in jobs: the error for an accepted message. id may be NULL. */
+void undelivered_return(const struct mk_jid *sender, const struct mk_jid *recipient, const char *id,
+	const char *text);
+/* mk_offline_svc.expired; i may be NULL. */
+void undelivered_expired(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account, int64_t uid,
+	const struct mk_elem *message);
+void undelivered_load(void);
 
 extern const struct mk_copy_holder offline_holder;             /* copies.c */
 

@@ -29,6 +29,7 @@ static void put(struct mk_store *st, const struct mk_jid *user, struct mk_portab
 	int64_t there;
 
 	begin(st, p, at);
+	mk_elem_set(copy, IMPORTED, NULL);
 	if (mk_delay_find(copy, MK_STR_NONE, &there) < 0)
 		mk_delay_add(copy, mk_jid_domain(user), wall_ms);
 	mk_portable_put(p, copy);
@@ -158,6 +159,7 @@ static int read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *use
 		take_delay(copy, user, &wall_ms);
 		if (mk_elem_attr(copy, "to") == NULL)
 			mk_elem_set_str(copy, "to", mk_jid_bare(user));
+		mk_elem_set(copy, IMPORTED, "1");
 		struct mk_str text = mk_elem_write(a, copy);
 		if (limit_bytes(i) != 0 && have.bytes + text.n > limit_bytes(i)) {
 			mk_portable_left(p, 1, "those of one user are too large together (max_size)");

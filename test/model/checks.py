@@ -82,7 +82,8 @@ def order(story):
 
 def no_needless_errors(story):
     for m in story.model.messages:
-        if m.text in story.seen.bounced and not (m.may_return or m.may_vanish):
+        may_expire = m.kind == "chat" and m.may_have_expired
+        if m.text in story.seen.bounced and not (m.may_return or m.may_vanish or may_expire):
             yield Failure("bounced", "%s: %s" % (describe(m), story.seen.bounced[m.text]))
 
 

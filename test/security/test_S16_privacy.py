@@ -74,9 +74,9 @@ def test_message(three, type_, full):
 
 
 @pytest.mark.parametrize("type_", ["chat", "normal"])
-def test_message_that_may_be_kept(three, type_):
-    """One who is offline gets it later, so silence; one who does not exist must not differ."""
-    stranger, users, _ = three
+def test_message_that_may_be_kept(three, type_, account, connect):
+    """One who is offline gets it later, so silence; for another domain, nobody must not differ."""
+    stranger, users = connect(account(domain=mk.server.OTHER), presence=""), three[1]
     answers = {}
     for kind, jid in users.items():
         stranger.send("<message type='%s' id='x' to='%s'><body>x</body></message>" % (type_, jid))

@@ -219,8 +219,9 @@ def test_presence_and_iq_are_not_stored(romeo, juliet, connect):
 
 
 def test_no_such_user(romeo):
-    """S-16, RFC 6121 8.5.1: nothing tells them from one who is offline."""
-    assert leave(romeo, "nobody-at-all@meerkat.test") == []
+    """S-16, RFC 6121 8.5.1: only the domain's own users can tell them from one who is offline."""
+    assert leave(romeo, "nobody-at-all@" + mk.server.OTHER) == []
+    assert [e.get("type") for e in leave(romeo, "nobody-at-all@meerkat.test")] == ["error"]
 
 
 def test_disco(romeo):

@@ -43,6 +43,10 @@ static inline bool mk_bounce_announce(const struct mk_stanza *message, const str
 	return w.is_settled;
 }
 
+/* mk_send for an open error about a message that was accepted earlier, and is no longer in the journal. For a
+ * user of this server it is a refusal (refusal.h), and so waits for her. Takes *error. Workers and jobs. */
+MK_API void mk_send_late_refusal(struct mk_stanza **error);
+
 /* The attribute 'to' as a client wrote it, before normalisation; borrowed. NULL if it wrote none, or if s
  * comes from a plugin, storage, another node or another server. */
 MK_API const char *mk_stanza_to_as_written(const struct mk_stanza *s);

@@ -234,3 +234,17 @@ def test_a_rooms_archive_is_read_only_after_the_replay_of_its_last_messages(make
             break
         time.sleep(0.01)
     assert got == ["1"]
+
+
+@pytest.mark.parametrize("hint", ["", "<no-permanent-store xmlns='urn:xmpp:hints'/>"])
+def test_a_message_to_a_mistyped_name_returns_after_the_outage(make_site, hint):
+    site = make_site(3)
+    sender, _ = site.user(0)
+    nobody = "nobody@" + site.nodes[0].domain
+    sender.message(nobody, "before")
+    sender.until(lambda e: e.get("type") == "error")
+    with site.outage():
+        sent = sender.message(nobody, "during", more=hint)
+        time.sleep(10)
+    error = sender.until(lambda e: e.get("id") == sent)
+    assert child(child(error, "error"), "service-unavailable") is not None

@@ -28,3 +28,13 @@ def test_each_deletion_and_retention():
         s.delete_history("bob/phone")
         s.say("ann/phone", "club")
         s.delete_room_history("club", True)
+
+
+def test_a_message_that_expires_unread_comes_back():
+    with Story() as s:
+        s.login("ann/phone")
+        s.chat("ann/phone", "bob")
+        s.share("ann/phone")
+        s.pass_weeks(14)
+        s.chat("ann/phone", "bob")
+        assert s.seen.bounced == {"msg-1": "service-unavailable"}

@@ -15,7 +15,7 @@ def is_refused(sender, to):
     return bool(errors)
 
 
-@pytest.mark.parametrize("removed, unknown", list(itertools.product([None, False], [None, True])))
+@pytest.mark.parametrize("removed, unknown", list(itertools.product([None, False], [None, True, False])))
 def test_each_sender_and_each_state_of_a_name(make_server, connect, removed, unknown):
     settings = {key: value for key, value in dict(report_removed=removed, report_unknown=unknown).items()
                 if value is not None}
@@ -31,5 +31,5 @@ def test_each_sender_and_each_state_of_a_name(make_server, connect, removed, unk
     s.ctl("account", "register", names["reused"], "another secret")
     for (who, sender), (state, jid), device in itertools.product(senders.items(), names.items(), ("", "/a")):
         expected = state == "removed" and removed is None or \
-            state in ("removed", "unknown") and who == "own" and bool(unknown)
+            state in ("removed", "unknown") and who == "own" and unknown is not False
         assert is_refused(sender, jid + device) == expected, (who, state)

@@ -380,6 +380,9 @@ def test_a_message_to_an_unknown_account_comes_back(people):
     a.message("nobody@" + a.domain, "hello")
     error = a.expect("message", type="error")
     assert error_of(error) == ("service-unavailable", "503") and text(error, "body") == "hello"
+    stranger, = people(1, domain=STRANGE)
+    stranger.message("nobody@" + a.domain, "hello")
+    assert error_of(stranger.expect("message", type="error"))[0] == "service-unavailable"
 
 
 @pytest.mark.parametrize("domain", [DOMAIN, STRANGE])

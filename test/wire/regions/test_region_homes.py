@@ -394,12 +394,13 @@ def test_a_queued_message_for_a_lost_account_comes_back(regions, person, tmp_pat
     us.ctl("backup", tmp_path / "backup")
     lost, sender = us.account(), person("eu")
     cut(regions)
-    sender.message("nobody@" + DOMAIN, "is not answered")
+    mistyped = sender.message("nobody@" + DOMAIN, "hello")
     sent = sender.message(lost.jid, "hello")
     us.ctl("restore", tmp_path / "backup", "--force")
     heal(regions)
-    error = sender.until(lambda e: e.get("type") == "error")
-    assert (error.get("id"), condition(error)) == (sent, "service-unavailable")
+    errors = [sender.until(lambda e: e.get("type") == "error") for _ in range(2)]
+    assert {(e.get("id"), condition(e)) for e in errors} == {
+        (mistyped, "service-unavailable"), (sent, "service-unavailable")}
 
 
 def test_the_removal_of_a_lost_account_ends_its_subscriptions(regions, person, tmp_path):
