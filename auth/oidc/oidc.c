@@ -63,7 +63,7 @@ static const char *redirect_fault(const char *setting)
 {
 	struct mk_arena *a = mk_arena_new();
 	const char *url = mk_url_for_domain(a, setting, MK_STR("localhost"));
-	const char *why = url_fault(url);
+	const char *why = url_fault(url, NULL);
 
 	if (why == NULL && !mk_streq(strpbrk(url + strlen("https://"), "/?#"), CALLBACK_PATH))
 		why = "must have the path " CALLBACK_PATH;
@@ -92,7 +92,7 @@ static int check(const struct mk_conf_view *v, struct mk_diag *d)
 {
 	const struct conf *c = mk_conf_view_values(v);
 	const char *const faults[][2] = {
-		{ "issuer", url_fault(c->issuer) },
+		{ "issuer", url_fault(c->issuer, c->issuer) },
 		{ "client_id", empty_fault(c->client_id) },
 		{ "client_secret", empty_fault(c->client_secret) },
 		{ "redirect_url", redirect_fault(c->redirect_url != NULL ? c->redirect_url : "") },

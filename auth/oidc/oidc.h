@@ -90,8 +90,9 @@ struct provider {
 	bool names_issuer; /* RFC 9207 */
 };
 
-/* As mk_url_check, but only loopback may do without TLS. Any thread. */
-const char *url_fault(const char *url);
+/* As mk_url_check, but only loopback and the host of an http:// issuer may do without TLS. issuer may be
+ * NULL. Any thread. */
+const char *url_fault(const char *url, const char *issuer);
 key_cache_read_fn provider_read;
 /* From the cache. NULL: the provider is down. */
 const struct provider *provider_get(struct mk_inst *i, struct mk_arena *a);

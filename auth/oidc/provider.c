@@ -5,12 +5,21 @@
 
 #define TOKENS_MAX 65536 /* bytes of a response; this also limits a stored refresh token */
 
-const char *url_fault(const char *url)
+static bool is_at_plain_issuer(const struct mk_url *url, const char *issuer)
+{
+	struct mk_url own;
+
+	return issuer != NULL && mk_url_parse(issuer, &own) == 0 && !own.is_https &&
+		mk_str_eq(own.host, url->host);
+}
+
+const char *url_fault(const char *url, const char *issuer)
 {
 	const char *why = url != NULL ? mk_url_check(url) : "is missing";
 	struct mk_url parts;
 
-	if (why == NULL && mk_url_parse(url, &parts) == 0 && !parts.is_https && !parts.is_loopback)
+	if (why == NULL && mk_url_parse(url, &parts) == 0 && !parts.is_https && !parts.is_loopback &&
+		!is_at_plain_issuer(&parts, issuer))
 		return "must begin with https://";
 	return why;
 }
@@ -131,7 +140,7 @@ static const char *take_metadata(struct mk_arena *a, const struct conf *c, const
 			"the provider calls itself '%.200s', and issuer must be exactly that",
 			mk_json_text(mk_json_get(j, "issuer"), ""));
 	for (const char *const *key = urls; *key != NULL; key++) {
-		const char *why = url_fault(text_at(j, *key));
+		const char *why = url_fault(text_at(j, *key), c->issuer);
 
 		if (why != NULL)
 			return mk_arena_printf(a, "the provider's %s %s", *key, why);

@@ -33,7 +33,7 @@ static const struct mk_table *const tables[] = { &waiting, NULL };
 
 static const struct mk_conf_item items[] = {
 	MK_CONF_FIELD(struct settings, url, const char *, MK_CONF_STRING, MK_CONF_RELOAD, NULL, NULL,
-		"Where events go, by POST: https://..., or http:// on this machine. Not set: only plugins "
+		"Where events go, by POST: https://..., or http:// without TLS. Not set: only plugins "
 		"like events-redis tell them."),
 	MK_CONF_LST(struct settings, tell, "online, offline, sent, received",
 		"online|offline|sent|received|unacknowledged|chat|members|account|report",

@@ -11,11 +11,7 @@ const char *post_wrong_url(const char *url)
 {
 	struct mk_url u;
 
-	if (mk_url_parse(url, &u) < 0)
-		return "it has to begin with https://";
-	if (!u.is_https && !u.is_loopback)
-		return "http:// is for this machine only: others could read the messages on their way";
-	return NULL;
+	return mk_url_parse(url, &u) < 0 ? "it has to begin with https:// or http://" : NULL;
 }
 
 struct mk_str post_key(struct mk_arena *a, const char *secret)

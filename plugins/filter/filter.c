@@ -43,7 +43,7 @@ static struct mk_workaround *const workarounds[] = { &wa_skip_commands, NULL };
 
 static const struct mk_conf_item items[] = {
 	MK_CONF_FIELD(struct settings, url, const char *, MK_CONF_STRING, MK_CONF_RELOAD | MK_CONF_REQUIRED,
-		NULL, NULL, "Address of the service: https://..., or http:// on this machine."),
+		NULL, NULL, "Address of the service: https://..., or http:// without TLS."),
 	MK_CONF_FIELD(struct settings, login, const char *, MK_CONF_SECRET, MK_CONF_RELOAD, NULL, NULL,
 		"NAME:PASSWORD, if the service asks for them (HTTP Basic)."),
 	MK_CONF_FIELD(struct settings, trusted, const char *, MK_CONF_FILE, MK_CONF_RELOAD, NULL, NULL,
@@ -248,10 +248,7 @@ static int check(const struct mk_conf_view *v, struct mk_diag *d)
 {
 	const struct settings *c = mk_conf_view_values(v);
 	const char *why = mk_url_check(c->url);
-	struct mk_url u;
 
-	if (why == NULL && mk_url_parse(c->url, &u) == 0 && !u.is_https && !u.is_loopback)
-		why = "has to begin with https://, as others could read the messages on their way";
 	if (why == NULL)
 		return 0;
 	mk_conf_refuse(v, d, "url", "'%.200s' %s", c->url, why);

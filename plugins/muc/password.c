@@ -104,13 +104,9 @@ int password_check_settings(const struct mk_conf_view *v, struct mk_diag *d)
 {
 	const struct muc_conf *c = mk_conf_view_values(v);
 	const char *why = c->is_protected ? "is required for is_protected" : NULL;
-	struct mk_url u;
 
-	if (c->password_url != NULL) {
+	if (c->password_url != NULL)
 		why = mk_url_check(c->password_url);
-		if (why == NULL && mk_url_parse(c->password_url, &u) == 0 && !u.is_https && !u.is_loopback)
-			why = "must begin with https://, or others could read the passwords";
-	}
 	if (why == NULL)
 		return 0;
 	mk_conf_refuse(v, d, "password_url", "%s", why);

@@ -61,20 +61,11 @@ static void on_step(struct mk_inst *i, const struct mk_step *s)
 
 /* ---- the plugin --------------------------------------------------------------------------------- */
 
-static bool is_open_way(const char *url)
-{
-	struct mk_url u;
-
-	return mk_url_parse(url, &u) == 0 && !u.is_https && !u.is_loopback;
-}
-
 static int check(const struct mk_conf_view *v, struct mk_diag *d)
 {
 	const struct settings *c = mk_conf_view_values(v);
 	const char *why = mk_url_check(c->url), *key = "url";
 
-	if (why == NULL && (c->header != NULL || c->addresses) && is_open_way(c->url))
-		why = "has to begin with https://, as others could read the header, or who writes to whom";
 	if (why == NULL && c->header != NULL && (strchr(c->header, ':') == NULL ||
 	    strpbrk(c->header, "\r\n") != NULL)) {
 		mk_conf_refuse(v, d, "header", "a header is NAME: VALUE");

@@ -260,7 +260,6 @@ def test_the_plugin_stops_while_the_other_system_is_silent(start, hook, connect)
 
 
 @pytest.mark.parametrize("settings, why", [
-    ({"url": "http://example.org/hook"}, "http:// is for this machine only"),
     ({"url": "ftp://example.org/"}, "https://"),
     ({"url": "https://example.org/", "secret": "whsec_%"}, "base64")])
 def test_settings_that_can_t_be_right(settings, why):

@@ -692,9 +692,9 @@ def test_bosh_without_a_listener_starts(ejabberd):
     ejabberd(modules="mod_bosh: {}").passes_check()
 
 
-def test_room_passwords_do_not_travel_unencrypted(config):
+def test_the_service_for_room_passwords_keeps_its_plain_url(config):
     made = config("mongooseim.toml", HOSTS + "[modules]\n" + ROOM_PASSWORDS % "http://doors.test")
-    made.lacks("muc:").reports(CLOSED, "password_url")
+    made.has("http://doors.test/rooms/check_password").passes_check()
 
 
 # ---- Prosody ---------------------------------------------------------------------------------------

@@ -124,7 +124,7 @@ def test_attempts_are_limited(stage, room):
     room.join(stage.person("ben"), password=GOOD)
 
 
-@pytest.mark.parametrize("muc", [{"is_protected": True}, {"password_url": "http://auth.test/check"}])
+@pytest.mark.parametrize("muc", [{"is_protected": True}, {"password_url": "ftp://auth.test/check"}])
 def test_unsafe_settings_are_refused(make_server, muc):
     with pytest.raises(AssertionError, match="password_url"):
         make_server({"host_types": {"people": {"plugins": {"muc": muc}}}}).start()

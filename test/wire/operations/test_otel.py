@@ -49,7 +49,6 @@ def test_a_message_has_a_trace_across_plugins(make_server, connect, collector):
 
 @pytest.mark.parametrize("settings, why", [
     ({"url": "ftp://localhost/"}, "no address"),
-    ({"url": "http://collector.test/", "header": "Authorization: x"}, "https://"),
     ({"url": "http://127.0.0.1:1/", "header": "x"}, "NAME: VALUE")])
 def test_settings_that_can_not_be(settings, why):
     s = mk.Server({"host_types": {"people": {"plugins": {"otel": settings}}}})

@@ -35,7 +35,7 @@ static bool take_password_service(struct host *h, struct node *muc, struct node 
 	if (is(pool, "none"))
 		return false;
 	url = mongooseim_pool_url(options_of(module), pool);
-	if (url == NULL || mk_url_parse(url, &parts) < 0 || !(parts.is_https || parts.is_loopback)) {
+	if (url == NULL || mk_url_parse(url, &parts) < 0) {
 		shut(muc, "http_auth_pool; supply an https:// address as `password_url`");
 		return false;
 	}

@@ -138,7 +138,7 @@ static void take_http_handler(struct host *h, struct node *options, struct node 
 	take(get(handler, "callback_module"));
 	tag = text_or(get(handler, "pool_name"), "http_pool");
 	url = mongooseim_pool_url(options, tag);
-	if (url == NULL || mk_url_parse(url, &parts) < 0 || !(parts.is_https || parts.is_loopback)) {
+	if (url == NULL || mk_url_parse(url, &parts) < 0) {
 		note(SUPPLY, "an https:// address as `url` of the plugin events, with `format: form`; until "
 			"then the pool %s is told of no messages", tag);
 		return;
