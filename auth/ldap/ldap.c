@@ -407,7 +407,15 @@ static const struct mk_metric *const metrics[] = {
 };
 static const struct mk_table *const tables[] = { &ldap_keys, NULL };
 
-static const struct mk_checks checks = { .size = sizeof checks, .services = ldap_check_services };
+static void connections(struct mk_connections *all, const void *conf)
+{
+	const struct conf *c = conf;
+
+	dir_connections(all, c->servers, c->starttls);
+}
+
+static const struct mk_checks checks = { .size = sizeof checks, .services = ldap_check_services,
+	.connections = connections };
 
 MK_PLUGIN(ldap, "ldap",
 	.version = "1.0",

@@ -4,6 +4,7 @@
 #include "oidc.h"
 
 #include <meerkat/check.h>
+#include <meerkat/connection.h>
 #include <meerkat/cursor.h>
 #include <meerkat/probe.h>
 
@@ -143,7 +144,13 @@ static void domain_health(struct mk_inst *i, struct mk_check *c, const struct mk
 	check_people(i, c, domain, st);
 }
 
+static void connections(struct mk_connections *all, const void *conf)
+{
+	mk_connections_add_url(all, "issuer", ((const struct conf *)conf)->issuer);
+}
+
 const struct mk_checks oidc_checks = { .size = sizeof oidc_checks,
 	.requirements = requirements,
 	.services = check_provider,
-	.domain_health = domain_health };
+	.domain_health = domain_health,
+	.connections = connections };

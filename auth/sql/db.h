@@ -6,18 +6,20 @@
 #ifndef SQL_DB_H
 #define SQL_DB_H
 
-#include <meerkat/types.h>
+#include <meerkat/connection.h>
+
+enum db_tls { DB_TLS_VERIFY, DB_TLS_REQUIRE, DB_TLS_DISABLE };
 
 struct db_conf {
 	/* one of these three */
 	const char *sqlite;            /* a file                                */
 	const char *pgsql;             /* "host=... dbname=..." (libpq, 34.1.1) */
 	const char *mysql;             /* a host, or the path of a socket       */
-	const char *password;
+	const char *password, *root_certificate;
+	int tls;                       /* enum db_tls                           */
 	/* of mysql */
-	const char *database, *user, *root_certificate;
+	const char *database, *user;
 	int64_t port;
-	int tls;                       /* 0: verify, 1: require, 2: disable     */
 	int64_t timeout;               /* ms: for each query                    */
 };
 /* Rows of texts, in the caller's arena; p NULL: the value is NULL. */
@@ -37,6 +39,7 @@ struct db_kind {
 extern const struct db_kind db_sqlite;
 #ifdef SQL_PGSQL
 extern const struct db_kind db_pgsql;
+void db_pgsql_connections(struct mk_connections *all, const struct db_conf *c);
 #endif
 #ifdef SQL_MYSQL
 extern const struct db_kind db_mysql;

@@ -8,6 +8,7 @@
 #include <strings.h>
 
 #include <libpq-fe.h>
+#include <meerkat/server.h>
 
 struct db { PGconn *h; int64_t timeout; };
 
@@ -40,11 +41,110 @@ static const char *fault(struct mk_arena *a, const PGconn *h)
 	return text;
 }
 
+/* ---- TLS ------------------------------------------------------------------------------------ */
+
+/* What libpq makes of the setting, its environment and its service file. Lists have commas; "": not set. */
+struct target {
+	const char *hosts, *addresses, *ports;
+	const char *trusted;           /* NULL: the system's CAs                */
+	enum mk_tls_policy tls;
+};
+
+static const char *option(struct mk_arena *a, const PQconninfoOption *o, const char *keyword)
+{
+	for (; o != NULL && o->keyword != NULL; o++)
+		if (strcmp(o->keyword, keyword) == 0 && o->val != NULL)
+			return mk_arena_strdup(a, o->val);
+	return "";
+}
+
+static struct target target_of(struct mk_arena *a, const struct db_conf *c)
+{
+	/* Only a connection tells all its options. The invalid one keeps it from connecting. */
+	PGconn *h = PQconnectStartParams((const char *[]){ "dbname", "target_session_attrs", NULL },
+		(const char *[]){ c->pgsql, "invalid", NULL }, 1);
+	PQconninfoOption *all = PQconninfo(h), *written = PQconninfoParse(c->pgsql, NULL);
+	const char *mode = option(a, all, "sslmode"), *trusted = option(a, all, "sslrootcert");
+	struct target t = { option(a, all, "host"), option(a, all, "hostaddr"), option(a, all, "port"),
+		*trusted != '\0' ? trusted : c->root_certificate, MK_TLS_DISABLE };
+
+	if (mk_streq(mode, "require") || strncmp(mode, "verify-", 7) == 0)
+		t.tls = MK_TLS_REQUIRE;
+	/* prefer is libpq's default. */
+	if (mk_streq(mode, "prefer") && *option(a, written, "sslmode") == '\0' && c->tls != DB_TLS_DISABLE)
+		t.tls = MK_TLS_AUTO;
+	PQconninfoFree(written);
+	PQconninfoFree(all);
+	PQfinish(h);
+	return t;
+}
+
+/* Takes the first entry, which may be empty, off a list. */
+static const char *next_entry(struct mk_arena *a, const char **list)
+{
+	const char *entry = *list;
+	size_t n = strcspn(entry, ",");
+
+	*list += n + (entry[n] == ',');
+	return mk_arena_strndup(a, entry, n);
+}
+
+/* Takes the next host that is no socket off t. False: there is none. */
+static bool next_host(struct mk_arena *a, struct target *t, struct mk_connection *out)
+{
+	static const char ssl_request[] = { 0, 0, 0, 8, 0x04, (char)0xd2, 0x16, 0x2f };
+
+	while (*t->hosts != '\0' || *t->addresses != '\0') {
+		const char *host = next_entry(a, &t->hosts), *address = next_entry(a, &t->addresses);
+		/* A single port is that of all hosts. */
+		const char *digits = strchr(t->ports, ',') != NULL ? next_entry(a, &t->ports) : t->ports;
+		int64_t port = 5432;
+
+		if (*address == '\0' && (*host == '\0' || *host == '/' || *host == '@'))
+			continue;
+		mk_parse_int(mk_strz(digits), 1, UINT16_MAX, &port);
+		*out = (struct mk_connection){ .size = sizeof *out, .key = "pgsql",
+			.host = *host != '\0' ? host : address, .address = *address != '\0' ? address : host,
+			.port = (uint16_t)port, .tls = (int)t->tls, .trusted = t->trusted,
+			.request = { ssl_request, sizeof ssl_request }, .answer_ends = "SNE",
+			.to_disable = "'sslmode=disable' to pgsql",
+			.to_trust = "'sslmode=verify-full sslrootcert=FILE' to pgsql" };
+		return true;
+	}
+	return false;
+}
+
+void db_pgsql_connections(struct mk_connections *all, const struct db_conf *c)
+{
+	struct mk_arena *a = mk_arena_new();
+	struct target t = target_of(a, c);
+
+	for (struct mk_connection to; next_host(a, &t, &to);)
+		mk_connections_add(all, &to);
+	mk_arena_free(&a);
+}
+
+/* libpq has one sslmode for all hosts, so the strictest counts. */
+static bool needs_default_tls(struct mk_arena *a, struct target t)
+{
+	for (struct mk_connection to; t.tls == MK_TLS_AUTO && next_host(a, &t, &to);)
+		if (mk_tls_for(to.tls, to.address) == MK_TLS_VERIFY)
+			return true;
+	return false;
+}
+
+/* ---- the connection ------------------------------------------------------------------------- */
+
 static struct db *open_it(struct mk_arena *a, const struct db_conf *c, const char **why_out)
 {
 	/* pgsql overrides what precedes it. An empty password leaves the one in pgsql, or in the file. */
-	const char *keys[] = { "client_encoding", "dbname", "password", "fallback_application_name", NULL };
-	const char *values[] = { "UTF8", c->pgsql, c->password, "meerkat users", NULL };
+	const char *keys[] = { "client_encoding", "dbname", "password", "fallback_application_name",
+		"sslmode", "sslrootcert", NULL };
+	const struct target t = target_of(a, c);
+	const bool verifies = needs_default_tls(a, t);
+	const char *trusted = t.trusted != NULL ? t.trusted : mk_ca_bundle();
+	const char *values[] = { "UTF8", c->pgsql, c->password, "meerkat users",
+		verifies ? "verify-full" : NULL, verifies ? trusted : NULL, NULL };
 	struct db *d = mk_alloc(sizeof *d);
 	mk_usec until = mk_now_usec() + 1000 * c->timeout;
 	PostgresPollingStatusType s = PGRES_POLLING_WRITING;

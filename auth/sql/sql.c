@@ -39,7 +39,7 @@ static const struct mk_conf_item items[] = {
 	DB(sqlite, MK_CONF_FILE, NULL, NULL, "File of a SQLite database."),
 	DB(pgsql, MK_CONF_STRING, NULL, NULL,
 		"A PostgreSQL database, as libpq takes it: \"host=db.example.org dbname=shop "
-		"user=meerkat\"."),
+		"user=meerkat\". Without sslmode, another machine needs TLS with a valid certificate."),
 	DB(mysql, MK_CONF_STRING, NULL, NULL,
 		"Name or address of a MariaDB or MySQL server, or the path of its socket."),
 	DB(port, MK_CONF_INT, "3306", "1..65535", "With mysql: port of the server."),
@@ -47,10 +47,10 @@ static const struct mk_conf_item items[] = {
 	DB(user, MK_CONF_STRING, "meerkat", NULL, "With mysql: user who logs in."),
 	DB(tls, MK_CONF_ENUM, "verify", "verify|require|disable",
 		"With mysql: how TLS is used. verify checks the server's certificate and its name. A socket "
-		"has no TLS."),
+		"has no TLS. With pgsql, write sslmode there."),
 	DB(root_certificate, MK_CONF_FILE, NULL, NULL,
-		"With mysql: file of CA certificates that may sign the server's. Not set: those of the "
-		"system."),
+		"File of CA certificates that may sign the server's. Not set: those of the system. With "
+		"pgsql, only if that has neither sslmode nor sslrootcert."),
 	DB(password, MK_CONF_SECRET, NULL, NULL, "Password for the database server."),
 	QUERY(find, "find", MK_CONF_RELOAD | MK_CONF_REQUIRED,
 		"Query for the stored password of a user. No row: there is no such user. Parameters are "
@@ -570,7 +570,22 @@ static void check_services(struct mk_inst *i, struct mk_check *c, struct mk_stor
 	mk_check_service(c, "the database of users", "the connection, find", "its users can't log in", why);
 }
 
-static const struct mk_checks checks = { .size = sizeof checks, .services = check_services };
+static void connections(struct mk_connections *all, const void *conf)
+{
+	const struct db_conf *c = &((const struct conf *)conf)->db;
+
+#ifdef SQL_PGSQL
+	if (c->pgsql != NULL)
+		db_pgsql_connections(all, c);
+#endif
+	if (c->mysql != NULL)
+		mk_connections_add(all, &(struct mk_connection){ .size = sizeof(struct mk_connection),
+			.key = "mysql", .host = c->mysql, .port = (uint16_t)c->port,
+			.tls = c->tls == DB_TLS_DISABLE ? MK_TLS_DISABLE : MK_TLS_VERIFY });
+}
+
+static const struct mk_checks checks = { .size = sizeof checks, .services = check_services,
+	.connections = connections };
 
 MK_PLUGIN(sql, "sql",
 	.version = "1.0",

@@ -4,6 +4,7 @@
 #include "check/checks.h"
 
 #include <meerkat/svc/http-client.h>
+#include "check/connection.h"
 #include "check/settings.h"
 #include "plugin/dispatch.h"
 #include "base/ban.h"
@@ -74,32 +75,27 @@ static void try_url(struct mk_check *c, struct mk_settings s, const char *key, c
 		(int)parts.host.n, parts.host.p, parts.port), key, "nothing can be sent to it", fault);
 }
 
-static void try_urls(struct mk_check *c, struct mk_settings s)
+static bool is_url_key(const char *key)
+{
+	return mk_streq(key, "url") || mk_streq(strrchr(key, '_'), "_url");
+}
+
+/* Visits each URL that the operator has written, also in the entries of maps. */
+static void each_url(struct mk_check *c, struct mk_settings s,
+	void (*visit)(struct mk_check *c, struct mk_settings s, const char *key, const char *url))
 {
 	const struct mk_conf_item *item;
 
 	for (size_t k = 0; (item = mk_settings_item(s, k)) != NULL && !mk_check_is_over(c); k++) {
 		const char *const *text = mk_settings_get(s, item->key, MK_CONF_STRING);
-		bool is_url = mk_streq(item->key, "url") || mk_streq(strrchr(item->key, '_'), "_url");
-
-		/* A default may name a third party, and @HOST@ stands for this server. */
-		if (is_url && text != NULL && *text != NULL && !mk_streq(*text, item->dflt) &&
-		    strstr(*text, "@HOST@") == NULL)
-			try_url(c, s, item->key, *text);
-	}
-}
-
-static void try_web_services(struct mk_check *c)
-{
-	struct mk_settings s = mk_settings_of(c->inst);
-	const struct mk_conf_item *item;
-
-	try_urls(c, s);
-	for (size_t k = 0; (item = mk_settings_item(s, k)) != NULL; k++) {
 		const struct mk_conf_map *map = mk_settings_get(s, item->key, MK_CONF_MAP);
 
+		/* A default may name a third party, and @HOST@ stands for this server. */
+		if (is_url_key(item->key) && text != NULL && *text != NULL && !mk_streq(*text, item->dflt) &&
+		    strstr(*text, "@HOST@") == NULL)
+			visit(c, s, item->key, *text);
 		for (uint32_t n = 0; map != NULL && n < map->n; n++)
-			try_urls(c, (struct mk_settings){ item->entry, map->v[n].values });
+			each_url(c, (struct mk_settings){ item->entry, map->v[n].values }, visit);
 	}
 }
 
@@ -109,6 +105,66 @@ static bool needs_http_client(const struct mk_plugin *p)
 		if (mk_streq(*need + (**need == '?'), MK_HTTP_CLIENT))
 			return true;
 	return false;
+}
+
+/* ---- TLS --------------------------------------------------------------------------------- */
+
+struct visitor {
+	struct mk_connections all;
+	struct mk_check *check;
+};
+
+static void warn_if_public(struct mk_check *c, const struct mk_connection *to)
+{
+	const char *plugin = mk_inst_plugin(c->inst);
+	const struct mk_conf_list addresses = mk_probe_addresses(c, mk_connection_address(to));
+
+	for (uint32_t k = 0; k < addresses.n; k++) {
+		if (!mk_probe_is_public(addresses.v[k]))
+			continue;
+		mk_check_report(c, MK_CHECK_WARNING, "tls",
+			mk_arena_printf(c->arena, "%s port %u", to->host, to->port),
+			mk_arena_printf(c->arena, "give the service TLS and require it in the settings of "
+				"%s, or use a private network", plugin),
+			"'%s' of %s is a public address, and others can read a plain connection to it, "
+			"without TLS", to->key, plugin);
+		return;
+	}
+}
+
+static void check_connection(struct mk_connections *all, const struct mk_connection *to)
+{
+	struct mk_check *c = MK_CONTAINER(all, struct visitor, all)->check;
+
+	if (mk_check_is_over(c) || mk_tls_for(MK_TLS_AUTO, mk_connection_address(to)) == MK_TLS_DISABLE)
+		return;
+	if (to->tls == MK_TLS_DISABLE)
+		warn_if_public(c, to);
+	if (to->tls != MK_TLS_AUTO)
+		return;
+	const struct mk_tls_trial t = mk_connection_try(c->arena, to);
+
+	/* The plugin's own check reports a service that can't be reached. */
+	if (t.fault != NULL && t.is_reached)
+		mk_check_report(c, MK_CHECK_ERROR, "tls", mk_inst_plugin(c->inst), t.advice, "%s", t.fault);
+}
+
+static void check_url(struct mk_check *c, struct mk_settings s, const char *key, const char *url)
+{
+	struct visitor v = { { check_connection }, c };
+
+	(void)s;
+	mk_connections_add_url(&v.all, key, url);
+}
+
+static void check_connections(struct mk_check *c, const struct mk_checks *checks)
+{
+	struct visitor v = { { check_connection }, c };
+
+	each_url(c, mk_settings_of(c->inst), check_url);
+	if (checks != NULL && checks->size > offsetof(struct mk_checks, connections) &&
+	    checks->connections != NULL)
+		checks->connections(&v.all, mk_inst_conf(c->inst));
 }
 
 /* ---- sources of accounts ----------------------------------------------------------------- */
@@ -136,12 +192,13 @@ void mk_probe_services(struct mk_check *c, const struct mk_domain *domain, struc
 
 	if (mk_jid_make(MK_STR(MK_CHECK_USER), mk_jid_domain(domain->jid), MK_STR_NONE, &c->user) < 0)
 		return;
+	check_connections(c, checks);
 	if (checks != NULL && checks->size > offsetof(struct mk_checks, services) &&
 	    checks->services != NULL) {
 		checks->services(c->inst, c, st);
 	} else {
 		if (needs_http_client(p))
-			try_web_services(c);
+			each_url(c, mk_settings_of(c->inst), try_url);
 		try_sources(c, mk_dispatch(domain->type), st);
 	}
 	mk_jid_unref(&c->user);

@@ -233,9 +233,13 @@ static int set_enum(struct fill *f, const struct mk_conf_item *it, const struct 
 	const char *text, void *field)
 {
 	int i = it->range != NULL ? mk_conf_word(it->range, text) : -MK_EINVAL;
+	bool is_on;
 
 	if (it->range == NULL)
 		return refuse(f, it, n, "no word is allowed here (a mistake in the plugin)");
+	/* As meerkat/connection.h promises. */
+	if (i < 0 && mk_streq(it->key, "tls") && mk_conf_bool(mk_strz(text), &is_on) == 0)
+		i = mk_conf_word(it->range, is_on ? "verify" : "disable");
 	if (i < 0)
 		return not_a_word(f, it, n, text);
 	memcpy(field, &i, sizeof i);

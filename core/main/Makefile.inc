@@ -1,6 +1,7 @@
 libcore_a_SOURCES += core/main/app.c core/main/app.h core/main/by_hand.c core/main/calls.c \
 	core/main/drain.c \
 	core/main/certificates.c core/main/check.c core/main/describe.c \
+	core/main/connections.c core/main/connections.h \
 	core/main/installed_tables.c core/main/installed_tables.h \
 	core/main/descriptors.c core/main/descriptors.h \
 	core/main/follow.c core/main/handover.c core/main/handover.h core/main/inside.h core/main/later.c \

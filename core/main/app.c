@@ -39,6 +39,7 @@
 #include "loop/slices.h"
 #include "loop/worker.h"
 #include "main/certificate_watch.h"
+#include "main/connections.h"
 #include "main/delays.h"
 #include "main/last_run.h"
 #include "main/notify.h"
@@ -443,6 +444,21 @@ static int check_alone(const struct mk_config *c, struct mk_diag *d)
 	return r;
 }
 
+/* A service whose TLS fails stops an upgrade, since the old process serves on. Any other start goes on: the
+ * service may only hang, and users should not lose their server for that. */
+static int open_services(const struct mk_config *c, struct mk_patience *p, struct mk_diag *d)
+{
+	struct mk_diag tls = { 0 };
+	int r = mk_connections_check_at_start(c, &tls);
+
+	if (r == 0 || !mk_takeover_is_due())
+		r = mk_app_open_stores(c, p, d);
+	if (r < 0 && tls.count != 0)
+		mk_diag_add(d, "%.*s", (int)tls.text.n - 1, mk_diag_text(&tls));
+	mk_diag_fini(&tls);
+	return r;
+}
+
 static int start_all(struct mk_patience *p, struct mk_diag *d)
 {
 	struct mk_config *c = mk_app.config;
@@ -477,7 +493,7 @@ static int start_all(struct mk_patience *p, struct mk_diag *d)
 	mk_commands_start(&for_ctl);
 	if (!takes_over)
 		mk_slow_start_begin();
-	if ((r = mk_app_open_stores(c, p, d)) < 0)
+	if ((r = open_services(c, p, d)) < 0)
 		return r;
 	if (c->cluster.name == NULL && !mk_app.is_forced && (r = check_alone(c, d)) < 0)
 		return r == -MK_ECONFLICT ? wait_for_join(c, d) : r;

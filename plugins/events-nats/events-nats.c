@@ -6,6 +6,7 @@
  * time. It never reconnects by itself: what it would send then could overtake what we send again.
  */
 #include <meerkat/check.h>
+#include <meerkat/connection.h>
 #include <meerkat/svc/events.h>
 
 #include <string.h>
@@ -15,14 +16,16 @@
 struct settings {
 	const char *host, *trusted, *user, *password, *stream, *subject;
 	int64_t port, timeout;
-	bool tls;
+	int tls;                       /* enum mk_tls_policy                    */
 };
 static const struct mk_conf_item items[] = {
 	MK_CONF_STR_AS(struct settings, host, "127.0.0.1", MK_SYNTAX_HOST,
 		"The server's address or name; with TLS the name that its certificate has."),
 	MK_CONF_I(struct settings, port, "4222", "1..65535", "Its port."),
-	MK_CONF_B(struct settings, tls, "no",
-		"Whether the connection is encrypted. Else others may read messages on their way."),
+	MK_CONF_FIELD(struct settings, tls, int, MK_CONF_ENUM, MK_CONF_RELOAD | MK_CONF_PER_NODE, "auto",
+		"auto|disable|verify",
+		"How TLS is used. verify (or yes) checks the server's certificate and its name; disable (or "
+		"no) does without. " MK_TLS_AUTO_DOC),
 	MK_CONF_FIELD(struct settings, trusted, const char *, MK_CONF_FILE, MK_CONF_RELOAD, NULL, NULL,
 		"File with the certificates of those who may sign the server's (PEM). Not set: those that "
 		"this system trusts."),
@@ -68,6 +71,7 @@ static const char *fault_of(struct mk_arena *a, natsStatus status)
 static natsStatus set_options(struct mk_arena *a, natsOptions *o, const struct settings *c)
 {
 	bool has_colon = strchr(c->host, ':') != NULL;
+	bool has_tls = mk_tls_for(c->tls, c->host) != MK_TLS_DISABLE;
 	const char *url = mk_arena_printf(a, "nats://%s%s%s:%lld", has_colon ? "[" : "", c->host,
 		has_colon ? "]" : "", (long long)c->port);
 	natsStatus r = natsOptions_SetURL(o, url);
@@ -80,11 +84,11 @@ static natsStatus set_options(struct mk_arena *a, natsOptions *o, const struct s
 		r = natsOptions_SetTimeout(o, c->timeout);
 	if (r == NATS_OK && c->user != NULL)
 		r = natsOptions_SetUserInfo(o, c->user, c->password != NULL ? c->password : "");
-	if (r == NATS_OK && c->tls)
+	if (r == NATS_OK && has_tls)
 		r = natsOptions_SetSecure(o, true);
-	if (r == NATS_OK && c->tls)
+	if (r == NATS_OK && has_tls)
 		r = natsOptions_SetExpectedHostname(o, c->host);
-	if (r == NATS_OK && c->tls && c->trusted != NULL)
+	if (r == NATS_OK && has_tls && c->trusted != NULL)
 		r = natsOptions_LoadCATrustedCertificates(o, c->trusted);
 	return r;
 }
@@ -324,7 +328,18 @@ static void check_services(struct mk_inst *i, struct mk_check *c, struct mk_stor
 		"host, port, user, password, stream", "events are not delivered", fault);
 }
 
-static const struct mk_checks checks = { .size = sizeof checks, .services = check_services };
+static void connections(struct mk_connections *all, const void *conf)
+{
+	const struct settings *c = conf;
+
+	mk_connections_add(all, &(struct mk_connection){ .size = sizeof(struct mk_connection), .key = "host",
+		.host = c->host, .port = (uint16_t)c->port, .tls = c->tls, .trusted = c->trusted,
+		.answer_ends = "\n",           /* of the line INFO                      */
+		.to_disable = "'tls: no'", .to_trust = "'tls: yes' and 'trusted: FILE'" });
+}
+
+static const struct mk_checks checks = { .size = sizeof checks, .services = check_services,
+	.connections = connections };
 
 MK_PLUGIN(events_nats, "events-nats", .flags = MK_PLUGIN_PER_TYPE, .version = "1.0",
 	.license = "BSD-2-Clause", .summary = "Publishes what the plugin events notices to NATS JetStream.",

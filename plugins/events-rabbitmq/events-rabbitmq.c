@@ -22,8 +22,9 @@ static const struct mk_conf_item items[] = {
 	TO(host, MK_CONF_STRING, MK_CONF_RELOAD, "127.0.0.1", MK_SYNTAX_HOST,
 		"The server's name or address."),
 	TO(port, MK_CONF_INT, MK_CONF_RELOAD, "5672", "1..65535", "Its port; 5671 with TLS."),
-	{ "tls", MK_CONF_BOOL, MK_CONF_RELOAD, (uint32_t)offsetof(struct settings, to.is_tls), "no", NULL,
-		"Whether the connection is encrypted. Else others may read messages on their way.", NULL },
+	TO(tls, MK_CONF_ENUM, MK_CONF_RELOAD | MK_CONF_PER_NODE, "auto", "auto|disable|verify",
+		"How TLS is used. verify (or yes) checks the server's certificate and its name; disable (or "
+		"no) does without. " MK_TLS_AUTO_DOC),
 	TO(trusted, MK_CONF_FILE, MK_CONF_RELOAD, NULL, NULL,
 		"File with the certificates of those who may sign the server's (PEM). Not set: those that "
 		"this system trusts."),
@@ -219,7 +220,17 @@ static void check_services(struct mk_inst *i, struct mk_check *c, struct mk_stor
 			"the queues are bound again");
 }
 
-static const struct mk_checks checks = { .size = sizeof checks, .services = check_services };
+static void connections(struct mk_connections *all, const void *conf)
+{
+	const struct link_to *c = &((const struct settings *)conf)->to;
+
+	mk_connections_add(all, &(struct mk_connection){ .size = sizeof(struct mk_connection), .key = "host",
+		.host = c->host, .port = (uint16_t)c->port, .tls = c->tls, .trusted = c->trusted,
+		.to_disable = "'tls: no'", .to_trust = "'tls: yes' and 'trusted: FILE'" });
+}
+
+static const struct mk_checks checks = { .size = sizeof checks, .services = check_services,
+	.connections = connections };
 
 MK_PLUGIN(events_rabbitmq, "events-rabbitmq", .flags = MK_PLUGIN_PER_TYPE, .version = "1.0",
 	.license = "BSD-2-Clause", .summary = "Publishes what the plugin events notices to RabbitMQ.",

@@ -103,12 +103,17 @@ void link_close(struct link **lp)
 	mk_free(l);
 }
 
+static bool has_tls(const struct link_to *to)
+{
+	return mk_tls_for(to->tls, to->host) != MK_TLS_DISABLE;
+}
+
 static amqp_socket_t *socket_for(struct link *l, const struct link_to *to)
 {
 	const char *trusted = to->trusted != NULL ? to->trusted : mk_ca_bundle();
 	amqp_socket_t *s;
 
-	if (!to->is_tls)
+	if (!has_tls(to))
 		return amqp_tcp_socket_new(l->state);
 	s = amqp_ssl_socket_new(l->state);
 	if (s == NULL || trusted == NULL || amqp_ssl_socket_set_cacert(s, trusted) != AMQP_STATUS_OK)
@@ -150,7 +155,8 @@ static const char *enter(struct link *l, struct mk_arena *a, const struct link_t
 	const char *why;
 
 	if (s == NULL)
-		return to->is_tls ? "the file with trusted certificates can't be read" : "there is no memory";
+		return has_tls(to) ? "the file with trusted certificates can't be read"
+			: "there is no memory";
 	amqp_set_handshake_timeout(l->state, &limit);
 	amqp_set_rpc_timeout(l->state, &limit);
 	if ((why = fault(a, amqp_socket_open_noblock(s, to->host, (int)to->port, &limit))) != NULL)

@@ -7,13 +7,14 @@
 #ifndef LINK_H
 #define LINK_H
 
+#include <meerkat/connection.h>
 #include <meerkat/plugin.h>
 
 struct link_to {
 	const char *host, *user, *password, *virtual_host;
 	const char *trusted;           /* with TLS: who may sign its certificate (PEM) */
 	int64_t port, timeout;         /* ms                                    */
-	bool is_tls;
+	int tls;                       /* enum mk_tls_policy                    */
 };
 
 struct link;

@@ -15,15 +15,16 @@ struct settings {
 	const char *host, *user, *password, *stream;
 	const char *trusted, *certificate, *private_key;
 	int64_t port, database, entries, timeout;
-	bool tls;
+	int tls;                       /* enum mk_tls_policy                    */
 };
 static const struct mk_conf_item items[] = {
 	MK_CONF_STR(struct settings, host, "127.0.0.1",
 		"The server's address or name, or the path of its socket."),
 	MK_CONF_I(struct settings, port, "6379", "1..65535", "Its port."),
-	MK_CONF_B(struct settings, tls, "no",
-		"Whether the connection is encrypted, and the server's certificate checked. A socket has "
-		"no TLS."),
+	MK_CONF_FIELD(struct settings, tls, int, MK_CONF_ENUM, MK_CONF_RELOAD | MK_CONF_PER_NODE, "auto",
+		"auto|disable|verify",
+		"How TLS is used. verify (or yes) checks the server's certificate and its name; disable (or "
+		"no) does without. A socket has no TLS. " MK_TLS_AUTO_DOC),
 	MK_CONF_FIELD(struct settings, trusted, const char *, MK_CONF_FILE, MK_CONF_RELOAD, NULL, NULL,
 		"File of CA certificates that may sign the server's (PEM). Not set: those of the system."),
 	MK_CONF_FIELD(struct settings, certificate, const char *, MK_CONF_FILE, MK_CONF_RELOAD, NULL, NULL,
@@ -74,8 +75,7 @@ static const char *run(struct mk_arena *a, struct state *s, int n, const char **
 /* Replaces the connection. */
 static const char *enter(struct mk_inst *i, struct mk_arena *a, struct state *s, const struct settings *c)
 {
-	const struct redis_tls tls = { c->tls ? REDIS_TLS_VERIFY : REDIS_TLS_DISABLE, c->trusted,
-		c->certificate, c->private_key };
+	const struct redis_tls tls = { c->tls, c->trusted, c->certificate, c->private_key };
 	const char *why = NULL;
 
 	redis_close(&s->redis);
@@ -230,7 +230,18 @@ static void check_services(struct mk_inst *i, struct mk_check *c, struct mk_stor
 		"host, port, user, password, tls", "events are not delivered", fault);
 }
 
-static const struct mk_checks checks = { .size = sizeof checks, .services = check_services };
+static void connections(struct mk_connections *all, const void *conf)
+{
+	const struct settings *c = conf;
+
+	mk_connections_add(all, &(struct mk_connection){ .size = sizeof(struct mk_connection), .key = "host",
+		.host = c->host, .port = (uint16_t)c->port, .tls = c->tls, .trusted = c->trusted,
+		.certificate = c->certificate, .private_key = c->private_key,
+		.to_disable = "'tls: no'", .to_trust = "'tls: yes' and 'trusted: FILE'" });
+}
+
+static const struct mk_checks checks = { .size = sizeof checks, .services = check_services,
+	.connections = connections };
 
 MK_PLUGIN(events_redis, "events-redis", .flags = MK_PLUGIN_PER_TYPE, .version = "1.0",
 	.license = "BSD-2-Clause", .summary = "Puts what the plugin events notices into a Redis stream.",

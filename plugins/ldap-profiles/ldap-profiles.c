@@ -138,7 +138,16 @@ static void check_services(struct mk_inst *i, struct mk_check *c, struct mk_stor
 
 	dir_walk_health(c, s->dir, &of_dir, &people, "names and photos are missing or outdated");
 }
-static const struct mk_checks checks = { .size = sizeof checks, .services = check_services };
+
+static void connections(struct mk_connections *all, const void *conf)
+{
+	const struct conf *c = conf;
+
+	dir_connections(all, c->servers, c->starttls);
+}
+
+static const struct mk_checks checks = { .size = sizeof checks, .services = check_services,
+	.connections = connections };
 
 #define COUNTER(name, doc) (&(const struct mk_metric){ sizeof(struct mk_metric), MK_COUNTER, name, doc })
 static const struct mk_metric *const metrics[] = {

@@ -239,7 +239,8 @@ static void check_services(struct mk_inst *i, struct mk_check *c, struct mk_stor
 	redis_close(&redis);
 }
 
-static const struct mk_checks checks = { .size = sizeof checks, .services = check_services };
+static const struct mk_checks checks = { .size = sizeof checks, .services = check_services,
+	.connections = redis_connections };
 
 MK_PLUGIN(sessions_redis, "sessions-redis", .flags = MK_PLUGIN_GLOBAL, .version = "1.0",
 	.license = "BSD-2-Clause", .summary = "Mirrors sessions into MongooseIM's keys in Redis.",

@@ -299,7 +299,15 @@ static void check_services(struct mk_inst *i, struct mk_check *c, struct mk_stor
 	read_health(i, c, s->dir);
 }
 
-static const struct mk_checks checks = { .size = sizeof checks, .services = check_services };
+static void connections(struct mk_connections *all, const void *conf)
+{
+	const struct conf *c = conf;
+
+	dir_connections(all, c->servers, c->starttls);
+}
+
+static const struct mk_checks checks = { .size = sizeof checks, .services = check_services,
+	.connections = connections };
 
 MK_PLUGIN(shared_roster, "shared-roster", .flags = MK_PLUGIN_PER_TYPE, .version = "1.0",
 	.license = "BSD-2-Clause", .summary = "Contacts from the groups of a directory (LDAP).",

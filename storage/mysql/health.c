@@ -3,6 +3,10 @@
  */
 #include "inner.h"
 
+#include <meerkat/connection.h>
+
+#include "../../plugins/lib/host-list/host_list.h"
+
 #define PACKET_MIN (16 << 20)          /* MariaDB's default                     */
 
 static const char query[] = "SELECT @@innodb_flush_log_at_trx_commit, @@log_bin, @@sync_binlog, "
@@ -94,5 +98,16 @@ static void check_services(struct mk_inst *i, struct mk_check *check, struct mk_
 	conn_fini(&c);
 }
 
+static void connections(struct mk_connections *all, const void *conf)
+{
+	const struct mysql_conf *c = conf;
+	char host[256];
+
+	for (const char *list = c->host; list != NULL && host_list_next(&list, host, sizeof host);)
+		mk_connections_add(all, &(struct mk_connection){ .size = sizeof(struct mk_connection),
+			.key = "host", .host = host, .port = (uint16_t)c->port,
+			.tls = c->tls == MYSQL_TLS_DISABLE ? MK_TLS_DISABLE : MK_TLS_VERIFY });
+}
+
 const struct mk_checks health_checks = { .size = sizeof health_checks, .health = check_health,
-	.services = check_services };
+	.services = check_services, .connections = connections };

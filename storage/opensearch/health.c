@@ -86,4 +86,5 @@ static void check_services(struct mk_inst *i, struct mk_check *check, struct mk_
 	conn_close(c);
 }
 
-const struct mk_checks health_checks = { .size = sizeof health_checks, .services = check_services };
+const struct mk_checks health_checks = { .size = sizeof health_checks, .services = check_services,
+	.connections = remote_connections };

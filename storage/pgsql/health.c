@@ -3,6 +3,10 @@
  */
 #include "pgsql.h"
 
+#include <meerkat/connection.h>
+
+#include "../../plugins/lib/host-list/host_list.h"
+
 static const char query[] = "SELECT current_setting('fsync'), current_setting('full_page_writes'), "
 	"current_setting('synchronous_commit'), current_setting('synchronous_standby_names') <> '', "
 	"(SELECT min(name) FROM meerkat_tables JOIN pg_catalog.pg_class ON oid = "
@@ -106,5 +110,16 @@ static void check_services(struct mk_inst *i, struct mk_check *check, struct mk_
 	conn_fini(c);
 }
 
+static void connections(struct mk_connections *all, const void *conf)
+{
+	const struct pgsql_conf *c = conf;
+	char host[256];
+
+	for (const char *list = c->host; list != NULL && host_list_next(&list, host, sizeof host);)
+		mk_connections_add(all, &(struct mk_connection){ .size = sizeof(struct mk_connection),
+			.key = "host", .host = host, .port = (uint16_t)c->port,
+			.tls = c->sslmode >= PGSQL_SSLMODE_PREFER ? MK_TLS_DISABLE : MK_TLS_VERIFY });
+}
+
 const struct mk_checks health_checks = { .size = sizeof health_checks, .health = check_health,
-	.services = check_services };
+	.services = check_services, .connections = connections };

@@ -32,6 +32,7 @@ struct pgsql_conf {
 enum pool_mode { POOL_AUTO, POOL_SESSION, POOL_TRANSACTION };
 #define PGSQL_POOL_MODES "auto|session|transaction"
 #define PGSQL_SSLMODES "verify-full|verify-ca|require|prefer|disable"
+#define PGSQL_SSLMODE_PREFER 3         /* this and later ones allow plain text  */
 #define PGSQL_COMMIT_MODES "on|remote_apply|remote_write|local|off"
 extern const struct sql_dialect pgsql_dialect;
 

@@ -38,6 +38,29 @@ int remote_address_next(const struct remote_conf *c, const char **cursor, struct
 	return 1;
 }
 
+bool remote_conf_has_tls(const struct remote_conf *c, enum mk_tls_policy policy)
+{
+	struct remote_address address;
+
+	for (const char *cursor = c->host; cursor != NULL && remote_address_next(c, &cursor, &address) > 0; )
+		if (mk_tls_for(c->tls, address.name) == policy)
+			return true;
+	return false;
+}
+
+void remote_connections(struct mk_connections *all, const void *conf)
+{
+	const struct remote_conf *c = conf;
+	struct remote_address address;
+
+	for (const char *cursor = c->host; remote_address_next(c, &cursor, &address) > 0; )
+		mk_connections_add(all, &(struct mk_connection){ .size = sizeof(struct mk_connection),
+			.key = "host", .host = address.name, .port = address.port, .tls = c->tls,
+			.trusted = c->root_certificate, .certificate = c->certificate,
+			.private_key = c->private_key, .to_disable = "'tls: disable'",
+			.to_trust = "'tls: verify' and 'root_certificate: FILE'" });
+}
+
 /* NULL, or the rest of a sentence that begins with the setting *key_out. */
 static const char *problem_of(const struct remote_conf *c, const char **key_out)
 {
@@ -53,9 +76,9 @@ static const char *problem_of(const struct remote_conf *c, const char **key_out)
 	if (n > REMOTE_HOSTS_MAX)
 		return "may name at most 64 hosts";
 	*key_out = "tls";
-	if (c->tls != REMOTE_TLS_VERIFY && c->root_certificate != NULL)
+	if (!remote_conf_has_tls(c, MK_TLS_VERIFY) && c->root_certificate != NULL)
 		return "must be verify if root_certificate is set";
-	if (c->tls == REMOTE_TLS_DISABLE && c->certificate != NULL)
+	if (remote_conf_has_tls(c, MK_TLS_DISABLE) && c->certificate != NULL)
 		return "must be verify or require if certificate is set";
 	*key_out = "certificate";
 	if (c->certificate == NULL && c->private_key != NULL)

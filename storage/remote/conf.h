@@ -7,10 +7,9 @@
 #define REMOTE_CONF_H
 
 #include <meerkat/conf.h>
+#include <meerkat/connection.h>
 
 #define REMOTE_HOSTS_MAX 64
-
-enum remote_tls { REMOTE_TLS_DISABLE, REMOTE_TLS_REQUIRE, REMOTE_TLS_VERIFY };
 
 /* Must be the first member of a backend's settings. */
 struct remote_conf {
@@ -18,7 +17,7 @@ struct remote_conf {
 	int64_t port;
 	const char *user, *password;
 	int64_t timeout;               /* ms                                    */
-	int tls;                       /* enum remote_tls                       */
+	int tls;                       /* enum mk_tls_policy                    */
 	const char *root_certificate, *certificate, *private_key;
 };
 
@@ -38,10 +37,10 @@ struct remote_conf {
 		"Password of the user."),                                                                    \
 	MK_CONF_FIELD(struct remote_conf, timeout, int64_t, MK_CONF_DURATION, 0, default_timeout,        \
 		"100ms..10m", "Time limit for each request to a host."),                                     \
-	MK_CONF_FIELD(struct remote_conf, tls, int, MK_CONF_ENUM, MK_CONF_PER_NODE, "disable", \
-		"disable|require|verify", \
+	MK_CONF_FIELD(struct remote_conf, tls, int, MK_CONF_ENUM, MK_CONF_PER_NODE, "auto", \
+		MK_TLS_POLICIES, \
 		"How TLS is used. verify checks the server's certificate and its name; require accepts "     \
-		"any certificate."),                                                                         \
+		"any certificate. " MK_TLS_AUTO_DOC),                                                        \
 	MK_CONF_FIELD(struct remote_conf, root_certificate, const char *, MK_CONF_FILE, 0, NULL, NULL,   \
 		"File of CA certificates that may sign the server's. Not set: those of the system."),        \
 	MK_CONF_FIELD(struct remote_conf, certificate, const char *, MK_CONF_FILE, 0, NULL, NULL,        \
@@ -60,5 +59,9 @@ int remote_address_next(const struct remote_conf *c, const char **cursor, struct
 
 /* For the plugin's check(). 0, or -MK_EINVAL after mk_conf_refuse. */
 int remote_conf_check(const struct mk_conf_view *v, struct mk_diag *d);
+/* Whether some host has that policy, once auto is resolved. */
+bool remote_conf_has_tls(const struct remote_conf *c, enum mk_tls_policy policy);
+/* For mk_checks.connections of a protocol that has TLS from the first byte. */
+void remote_connections(struct mk_connections *all, const void *conf);
 
 #endif

@@ -149,8 +149,8 @@ static bool handle_open(struct remote_http *h, struct slot *s)
 		curl_easy_setopt(e, CURLOPT_CAINFO, c->root_certificate);
 		curl_easy_setopt(e, CURLOPT_CAPATH, NULL);
 	}
-	curl_easy_setopt(e, CURLOPT_SSL_VERIFYPEER, c->tls == REMOTE_TLS_VERIFY ? 1L : 0L);
-	curl_easy_setopt(e, CURLOPT_SSL_VERIFYHOST, c->tls == REMOTE_TLS_VERIFY ? 2L : 0L);
+	curl_easy_setopt(e, CURLOPT_SSL_VERIFYPEER, c->tls != MK_TLS_REQUIRE ? 1L : 0L);
+	curl_easy_setopt(e, CURLOPT_SSL_VERIFYHOST, c->tls != MK_TLS_REQUIRE ? 2L : 0L);
 	curl_easy_setopt(e, CURLOPT_SSLCERT, c->certificate);
 	curl_easy_setopt(e, CURLOPT_SSLKEY, c->private_key);
 	return true;
@@ -176,7 +176,8 @@ static bool send_to_next_host(struct remote_http *h, struct slot *s)
 	s->body_offset = s->answer.n = s->answer_headers.n = 0;
 	s->error[0] = '\0';
 	curl_easy_setopt(s->handle, CURLOPT_URL, mk_arena_printf(h->arena, "%s://%s%s",
-		h->conf->tls == REMOTE_TLS_DISABLE ? "http" : "https", q->host, q->path));
+		mk_tls_for(h->conf->tls, s->try.address->name) == MK_TLS_DISABLE ? "http" : "https", q->host,
+		q->path));
 	return curl_multi_add_handle(h->multi, s->handle) == CURLM_OK;
 }
 

@@ -74,7 +74,7 @@ static bool load_credentials(struct remote_socket *s, const struct remote_conf *
 	const char *roots = c->root_certificate != NULL ? c->root_certificate : mk_ca_bundle();
 	int e = gnutls_certificate_allocate_credentials(&s->credentials);
 
-	if (e == 0 && c->tls == REMOTE_TLS_VERIFY && (roots == NULL ||
+	if (e == 0 && c->tls != MK_TLS_REQUIRE && (roots == NULL ||
 	    gnutls_certificate_set_x509_trust_file(s->credentials, roots, GNUTLS_X509_FMT_PEM) <= 0))
 		return fail(s, "TLS: found no CA certificate in ", roots != NULL ? roots : "the system");
 	if (e == 0 && c->certificate != NULL)
@@ -98,7 +98,7 @@ static int tls_start(struct remote_socket *s, const char *name, const struct rem
 	if (e == 0 && !is_address)             /* RFC 6066 3                    */
 		e = gnutls_server_name_set(s->tls, GNUTLS_NAME_DNS, name, strlen(name));
 	if (e == 0) {
-		if (c->tls == REMOTE_TLS_VERIFY)
+		if (c->tls != MK_TLS_REQUIRE)
 			gnutls_session_set_verify_cert(s->tls, name, 0);
 		gnutls_transport_set_int(s->tls, s->fd);
 		while ((e = gnutls_handshake(s->tls)) < 0 && !gnutls_error_is_fatal(e))
@@ -132,7 +132,8 @@ int remote_socket_open(struct remote_socket *s, const struct remote_address *to,
 {
 	if (!dial(s, to, mk_now_usec() + timeout_ms * 1000))
 		return -MK_EAGAIN;
-	return c->tls != REMOTE_TLS_DISABLE ? remote_socket_start_tls(s, to, c, c->timeout) : 0;
+	return mk_tls_for(c->tls, to->name) != MK_TLS_DISABLE ? remote_socket_start_tls(s, to, c, c->timeout)
+		: 0;
 }
 
 void remote_socket_close(struct remote_socket *s)

@@ -235,13 +235,13 @@ static enum riak_result log_in(struct riak_client *c)
 
 static enum riak_result connect_host(struct riak_client *c)
 {
-	const struct remote_conf plain = { .tls = REMOTE_TLS_DISABLE };
+	const struct remote_conf plain = { .tls = MK_TLS_DISABLE };
 
 	c->at = c->end = 0;
 	if (remote_socket_open(&c->socket, c->host.address, &plain, remote_hosts_connect_ms(c->hosts)) < 0)
 		return fail(c, RIAK_UNAVAILABLE, c->socket.error);
 	count(c, REMOTE_METRIC_CONNECTS);
-	return c->conf->tls != REMOTE_TLS_DISABLE ? log_in(c) : RIAK_OK;
+	return mk_tls_for(c->conf->tls, c->host.address->name) != MK_TLS_DISABLE ? log_in(c) : RIAK_OK;
 }
 
 static enum riak_result run(struct riak_client *c, struct exchange *x)

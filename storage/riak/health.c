@@ -82,4 +82,12 @@ static void check_services(struct mk_inst *i, struct mk_check *check, struct mk_
 	conn_close(c);
 }
 
-const struct mk_checks health_checks = { .size = sizeof health_checks, .services = check_services };
+/* The handshake is not tried: Riak has TLS whenever it takes the login that auto demands. */
+static void connections(struct mk_connections *all, const void *conf)
+{
+	if (((const struct remote_conf *)conf)->tls != MK_TLS_AUTO)
+		remote_connections(all, conf);
+}
+
+const struct mk_checks health_checks = { .size = sizeof health_checks, .services = check_services,
+	.connections = connections };

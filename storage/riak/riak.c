@@ -117,7 +117,14 @@ static int check(const struct mk_conf_view *v, struct mk_diag *d)
 			"must be 1 to 100 letters, digits or - _ .");
 		return -MK_EINVAL;
 	}
-	if (has_user != (c->remote.tls != REMOTE_TLS_DISABLE)) {
+	if (!has_user && c->remote.tls == MK_TLS_AUTO && remote_conf_has_tls(&c->remote, MK_TLS_VERIFY)) {
+		mk_conf_refuse(v, d, "host", "another machine needs TLS, which Riak has only with a login "
+			"(set user and password, or add 'tls: disable' if nobody else can read that "
+			"network)");
+		return -MK_EINVAL;
+	}
+	if (has_user ? remote_conf_has_tls(&c->remote, MK_TLS_DISABLE)
+	    : c->remote.tls == MK_TLS_VERIFY || c->remote.tls == MK_TLS_REQUIRE) {
 		mk_conf_refuse(v, d, has_user ? "tls" : "user", "must be %s, because Riak takes TLS and a "
 			"login only together",
 			has_user ? "verify or require if user is set" : "set if tls is");

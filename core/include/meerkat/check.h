@@ -21,6 +21,7 @@ MK_BEGIN_DECLS
 
 struct mk_requirements;        /* one plugin's place in a configuration    */
 struct mk_check;               /* one run of the health checks             */
+struct mk_connections;         /* meerkat/connection.h                     */
 
 /* Since 1.68. A setting that `meerkatd --outline` prints for `meerkatctl setup`, if the operator has written
  * it. It must not be a secret. */
@@ -64,6 +65,9 @@ struct mk_checks {
 	void (*services)(struct mk_inst *i, struct mk_check *c, struct mk_store *st);
 	/* Since 1.68. Ends with a NULL key; may be NULL. */
 	const struct mk_outline_item *outline;
+	/* Calls mk_connections_add (meerkat/connection.h) for each host in the settings. It may block, and
+	 * may run with nothing started. */
+	void (*connections)(struct mk_connections *all, const void *conf);
 };
 
 /* ---- requirements ------------------------------------------------------------------------ */

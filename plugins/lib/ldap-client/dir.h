@@ -45,6 +45,8 @@ struct dir_conf {
 
 /* For check(): refuses what is wrong with them. Whether they are right. */
 bool dir_conf_check(const struct mk_conf_view *v, struct mk_diag *d, const struct dir_conf *c);
+/* For mk_checks.connections. */
+void dir_connections(struct mk_connections *all, struct mk_conf_list servers, bool starttls);
 /* Whether text is a DN of at least so many parts. */
 bool dir_is_dn(const char *text, unsigned parts);
 /* Whether text is name@domain or DOMAIN\name, which Active Directory takes for a bind. */

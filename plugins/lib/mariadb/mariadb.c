@@ -79,7 +79,7 @@ int mariadb_open(MYSQL *h, const struct mysql_conf *conf, const char *host, unsi
 	unsigned connect = mariadb_seconds(conf->connect_timeout);
 	unsigned answer = mariadb_seconds(conf->statement_timeout) + 1;
 	unsigned no_files = 0, tcp = MYSQL_PROTOCOL_TCP;
-	bool is_socket = *host == '/', needs_tls = !is_socket && conf->tls != 2;
+	bool is_socket = *host == '/', needs_tls = !is_socket && conf->tls != MYSQL_TLS_DISABLE;
 
 	*refusal_out = NULL;
 	mysql_options(h, MYSQL_OPT_CONNECT_TIMEOUT, &connect);

@@ -16,6 +16,7 @@ struct mysql_conf {
 	int64_t connect_timeout, statement_timeout;    /* ms                    */
 };
 #define MYSQL_TLS "verify|require|disable"
+#define MYSQL_TLS_DISABLE 2
 
 /* The library and the server count whole seconds. */
 static inline unsigned mariadb_seconds(int64_t ms)

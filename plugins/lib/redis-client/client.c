@@ -54,7 +54,7 @@ static bool credentials_load(struct redis_client *c, const struct redis_tls *tls
 
 	if (r < 0)
 		return tls_fail(c, r);
-	if (tls->mode == REDIS_TLS_VERIFY) {
+	if (tls->mode != MK_TLS_REQUIRE) {
 		const char *roots = is_set(tls->root_certificate) ? tls->root_certificate : mk_ca_bundle();
 
 		if (roots == NULL)
@@ -117,7 +117,7 @@ static int tls_start(struct redis_client *c, const char *host, const struct redi
 		tls_fail(c, r);
 		return -MK_EAGAIN;
 	}
-	return tls->mode != REDIS_TLS_VERIFY || certificate_check(c, host) ? 0 : -MK_EIO;
+	return tls->mode == MK_TLS_REQUIRE || certificate_check(c, host) ? 0 : -MK_EIO;
 }
 
 static bool tls_write(struct redis_client *c, const char *p, size_t n)
@@ -167,7 +167,7 @@ int redis_open(struct redis_client *c, const char *host, int port, int64_t timeo
 		fail(c, "", c->h != NULL ? c->h->errstr : "out of memory");
 		return -MK_EAGAIN;
 	}
-	return is_socket || tls->mode == REDIS_TLS_DISABLE ? 0 : tls_start(c, host, tls);
+	return mk_tls_for(tls->mode, host) == MK_TLS_DISABLE ? 0 : tls_start(c, host, tls);
 }
 
 void redis_close(struct redis_client *c)

@@ -6,13 +6,11 @@
 
 #include <gnutls/gnutls.h>
 #include <hiredis/hiredis.h>
+#include <meerkat/connection.h>
 #include <meerkat/plugin.h>
 
-enum redis_tls_mode { REDIS_TLS_DISABLE, REDIS_TLS_VERIFY, REDIS_TLS_REQUIRE };
-#define REDIS_TLS_MODES "disable|verify|require"
-
 struct redis_tls {
-	int mode;                      /* enum redis_tls_mode                   */
+	int mode;                      /* enum mk_tls_policy                    */
 	const char *root_certificate;  /* NULL: the system's                    */
 	const char *certificate, *private_key;
 };

@@ -132,6 +132,45 @@ int redis_open_master(struct redis_client *c, const struct redis_target *t)
 	return worst;
 }
 
+static void add_connection(struct mk_connections *all, const struct redis_target *t, const char *host,
+	int port)
+{
+	mk_connections_add(all, &(struct mk_connection){ .size = sizeof(struct mk_connection), .key = "host",
+		.host = host, .port = (uint16_t)port, .tls = t->tls, .trusted = t->root_certificate,
+		.certificate = t->certificate, .private_key = t->private_key, .to_disable = "'tls: disable'",
+		.to_trust = "'tls: verify' and 'root_certificate: FILE'" });
+}
+
+void redis_connections(struct mk_connections *all, const void *conf)
+{
+	const struct redis_target *t = conf;
+	char host[256];
+
+	for (const char *list = t->host; host_list_next(&list, host, sizeof host);) {
+		struct redis_client sentinel = { 0 };
+		int port = (int)t->port;
+
+		add_connection(all, t, host, port);
+		/* A Sentinel on this machine may lead to a master on another. */
+		if (is_set(t->sentinel_master) && t->tls == MK_TLS_AUTO &&
+		    mk_tls_for(t->tls, host) == MK_TLS_DISABLE &&
+		    redis_open_sentinel(&sentinel, t, host) == 0 &&
+		    redis_sentinel_master(&sentinel, t->sentinel_master, host, sizeof host, &port) == 0)
+			add_connection(all, t, host, port);
+		redis_close(&sentinel);
+	}
+}
+
+static bool has_plain_host(const struct redis_target *t)
+{
+	char host[256];
+
+	for (const char *list = t->host; t->tls == MK_TLS_AUTO && host_list_next(&list, host, sizeof host);)
+		if (mk_tls_for(t->tls, host) == MK_TLS_DISABLE)
+			return true;
+	return t->tls == MK_TLS_DISABLE;
+}
+
 int redis_target_check(const struct mk_conf_view *v, struct mk_diag *d, const struct redis_target *t,
 	const char *prefix)
 {
@@ -143,7 +182,7 @@ int redis_target_check(const struct mk_conf_view *v, struct mk_diag *d, const st
 		mk_conf_refuse(v, d, "prefix", "may have %d bytes", REDIS_PREFIX_MAX);
 		return -MK_EINVAL;
 	}
-	if (t->tls == REDIS_TLS_DISABLE && (t->root_certificate != NULL || t->certificate != NULL)) {
+	if (has_plain_host(t) && (t->root_certificate != NULL || t->certificate != NULL)) {
 		mk_conf_refuse(v, d, "tls", "must be verify or require if a certificate is set");
 		return -MK_EINVAL;
 	}

@@ -18,7 +18,7 @@ struct redis_target {
 	const char *sentinel_master;   /* set: host and port are Sentinels'     */
 	const char *sentinel_password;
 	int64_t timeout;               /* ms                                    */
-	int tls;                       /* enum redis_tls_mode                   */
+	int tls;                       /* enum mk_tls_policy                    */
 	const char *root_certificate, *certificate, *private_key;
 };
 
@@ -44,9 +44,9 @@ struct redis_target {
 		"Password that the Sentinels ask for."), \
 	REDIS_TARGET_ITEM(timeout, int64_t, MK_CONF_DURATION, flags, "5s", "100ms..1m", \
 		"Time limit for connecting, and for each answer."), \
-	REDIS_TARGET_ITEM(tls, int, MK_CONF_ENUM, (flags) | MK_CONF_PER_NODE, "disable", REDIS_TLS_MODES, \
+	REDIS_TARGET_ITEM(tls, int, MK_CONF_ENUM, (flags) | MK_CONF_PER_NODE, "auto", MK_TLS_POLICIES, \
 		"How TLS is used, also with Sentinels. verify checks the server's certificate and its " \
-		"name; require accepts any certificate. A socket has no TLS."), \
+		"name; require accepts any certificate. A socket has no TLS. " MK_TLS_AUTO_DOC), \
 	REDIS_TARGET_ITEM(root_certificate, const char *, MK_CONF_FILE, flags, NULL, NULL, \
 		"File of CA certificates that may sign the server's. Not set: those of the system."), \
 	REDIS_TARGET_ITEM(certificate, const char *, MK_CONF_FILE, flags, NULL, NULL, \
@@ -57,6 +57,8 @@ struct redis_target {
 /* For the plugin's check(); prefix is its setting of that name. 0, or -MK_EINVAL after mk_conf_refuse. */
 int redis_target_check(const struct mk_conf_view *v, struct mk_diag *d, const struct redis_target *t,
 	const char *prefix);
+/* For mk_checks.connections. */
+void redis_connections(struct mk_connections *all, const void *conf);
 
 /*
  * Tries each host until one is the master or leads to it, logs in and selects the database. Returns 0,

@@ -119,13 +119,15 @@ static void take_tls(struct remote *r)
 
 	mode = remote_option(r, "tls", has_files ? "verify" : "disable");
 	if (strcmp(mode, "verify") == 0)
-		r->conf.tls = REMOTE_TLS_VERIFY;
+		r->conf.tls = MK_TLS_VERIFY;
 	else if (strcmp(mode, "require") == 0)
-		r->conf.tls = REMOTE_TLS_REQUIRE;
+		r->conf.tls = MK_TLS_REQUIRE;
 	else if (strcmp(mode, "disable") != 0)
 		fail("tls must be disable, verify or require");
 	else if (has_files)
 		fail("certificates are named, but tls is disable");
+	else
+		r->conf.tls = MK_TLS_DISABLE;
 }
 
 static void check_hosts(const struct remote *r, const struct reader *reader)

@@ -360,7 +360,7 @@ void riak_read(const struct remote *r)
 
 	if (*r->path != '\0')
 		fail("riak:// takes no path. Options such as users_type name other bucket types");
-	if ((r->conf.user != NULL) != (r->conf.tls != REMOTE_TLS_DISABLE))
+	if ((r->conf.user != NULL) != (r->conf.tls != MK_TLS_DISABLE))
 		fail("Riak takes TLS and a login only together: write riak://USER@HOST?tls=verify");
 	s.defaults_type = find_type(&s, DEFAULTS_OPTION, "privacy_defaults");
 	for (s.kind = kinds; s.kind < kinds + sizeof kinds / sizeof *kinds; s.kind++) {

@@ -570,7 +570,8 @@ DATABASES = {
   port = 9201
 [modules.mod_mam]
   pm.backend = "elasticsearch"
-""", ["  archive: opensearch\n", "opensearch: { host: es.test, port: 9201 }", "mam: { search: true,"],
+""", ["  archive: opensearch\n", "opensearch: { host: es.test, port: 9201, tls: disable }",
+      "mam: { search: true,"],
         ["import elasticsearch://"]),
     "riak": ("""
 [outgoing_pools.riak.default.connection]
@@ -598,7 +599,7 @@ DATABASES = {
   driver = "pgsql"
 [modules.mod_vcard]
   backend = "ldap"
-""", ["sessions-redis: { host: cache.test, database: 2 }"],
+""", ["sessions-redis: { host: cache.test, database: 2, tls: disable }"],
         ["JSON", "outgoing_pools.rdbms", "mod_vcard.backend"]),
     "pgsql": ("""
 [auth.rdbms]

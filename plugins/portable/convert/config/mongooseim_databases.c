@@ -88,6 +88,8 @@ static void take_pool(struct node *to, const struct database *d, struct node *op
 	/* Riak takes TLS and a login only together, so its client goes by the login. */
 	if (get(pool, d == &riak ? "credentials" : "tls") != NULL)
 		take_tls(to, get(pool, "tls"));
+	else
+		set(to, "tls", "disable");
 	note(SUPPLY, "%s: %s", d->theirs, d->advice);
 }
 
