@@ -38,8 +38,10 @@ static const struct mk_conf_item items[] = {
 		"The exchange of messages to one person. Empty: none."),
 	MK_CONF_STR(struct settings, groupchat, "groupchat_msg",
 		"The exchange of messages in rooms. Empty: none."),
-	MK_CONF_STR(struct settings, type, "topic", "The type that these exchanges have."),
-	MK_CONF_B(struct settings, durable, "no", "Whether they outlive a restart of the server."),
+	MK_CONF_STR(struct settings, type, "topic", "The type of an exchange that Meerkat has to make."),
+	MK_CONF_B(struct settings, durable, "yes",
+		"Whether an exchange that Meerkat makes outlives a restart of the server. Consumers that "
+		"declare it too must say the same."),
 	MK_CONF_STR(struct settings, chat_sent, "chat_msg_sent",
 		"What stands behind the sender's address and a dot in the routing key of a message."),
 	MK_CONF_STR(struct settings, chat_received, "chat_msg_recv",
@@ -203,21 +205,23 @@ static void check_services(struct mk_inst *i, struct mk_check *c, struct mk_stor
 {
 	struct settings conf = *(const struct settings *)mk_inst_conf(i);
 	struct mk_arena *a = mk_store_arena(st);
+	const char *const names[] = { conf.presence, conf.chat, conf.groupchat };
 	struct state own = { .conf = &conf };
 	const char *fault;
 
 	conf.to.timeout = mk_check_timeout_ms(c);
 	fault = enter(a, &own, &conf);
-	link_close(&own.link);
 	mk_check_service(c, mk_arena_printf(a, "%s port %d", conf.to.host, (int)conf.to.port),
 		"host, port, user, password, virtual_host", "events are not delivered", fault);
 	/* The server confirms a message that reaches no queue, so that loss can't be seen afterwards. */
-	if (fault == NULL && !conf.durable)
-		mk_check_report(c, MK_CHECK_WARNING, "events-rabbitmq", mk_inst_type(i),
-			"set durable: yes, here and in the consumers; then delete the exchanges, and "
-			"bind the queues again",
-			"the exchanges are not durable: after a restart of RabbitMQ, events are lost until "
-			"the queues are bound again");
+	for (size_t k = 0; fault == NULL && k < sizeof names / sizeof *names; k++)
+		if (is_set(names[k]) && link_exchange_is_transient(own.link, a, names[k], conf.type))
+			mk_check_report(c, MK_CHECK_WARNING, "events-rabbitmq", names[k],
+				"declare it as durable, in the consumers too; then delete it, and bind the "
+				"queues again",
+				"this exchange and its bindings are not durable: after a restart of "
+				"RabbitMQ, events are lost until the queues are bound again");
+	link_close(&own.link);
 }
 
 static void connections(struct mk_connections *all, const void *conf)

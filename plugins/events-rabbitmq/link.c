@@ -30,6 +30,7 @@
 #include "confirm.h"
 
 #define CHANNEL 1
+#define NOT_FOUND 404
 /* A batch fits into the server's socket buffer, so sending it never blocks. A larger message goes alone. */
 #define BATCH_MESSAGES 200
 #define BATCH_BYTES    (48 << 10)
@@ -148,6 +149,17 @@ static amqp_rpc_reply_t log_in(struct link *l, const struct link_to *to)
 		&properties, AMQP_SASL_METHOD_PLAIN, to->user, to->password);
 }
 
+static const char *channel_open(struct link *l, struct mk_arena *a)
+{
+	const char *why;
+
+	amqp_channel_open(l->state, CHANNEL);
+	if ((why = reply_fault(a, amqp_get_rpc_reply(l->state))) != NULL)
+		return why;
+	amqp_confirm_select(l->state, CHANNEL);
+	return reply_fault(a, amqp_get_rpc_reply(l->state));
+}
+
 static const char *enter(struct link *l, struct mk_arena *a, const struct link_to *to)
 {
 	const struct timeval limit = { to->timeout / 1000, to->timeout % 1000 * 1000 };
@@ -163,13 +175,7 @@ static const char *enter(struct link *l, struct mk_arena *a, const struct link_t
 		return why;
 	socket_set_up(amqp_socket_get_sockfd(s), to->timeout);
 	why = reply_fault(a, log_in(l, to));
-	if (why != NULL)
-		return why;
-	amqp_channel_open(l->state, CHANNEL);
-	if ((why = reply_fault(a, amqp_get_rpc_reply(l->state))) != NULL)
-		return why;
-	amqp_confirm_select(l->state, CHANNEL);
-	return reply_fault(a, amqp_get_rpc_reply(l->state));
+	return why != NULL ? why : channel_open(l, a);
 }
 
 const char *link_open(struct mk_arena *a, const struct link_to *to, struct link **out)
@@ -187,12 +193,51 @@ const char *link_open(struct mk_arena *a, const struct link_to *to, struct link 
 	return why;
 }
 
+/* ---- exchanges ----------------------------------------------------------------------------------- */
+
+/* If the server closes the channel with that code, the channel is opened again, and *refusal_out has the
+ * server's text; otherwise NULL. */
+static const char *declare(struct link *l, struct mk_arena *a, const amqp_exchange_declare_t *e,
+	unsigned code, const char **refusal_out)
+{
+	amqp_exchange_declare(l->state, CHANNEL, e->exchange, e->type, e->passive, e->durable, 0, 0,
+		amqp_empty_table);
+	const amqp_rpc_reply_t r = amqp_get_rpc_reply(l->state);
+	const char *why = reply_fault(a, r);
+
+	*refusal_out = NULL;
+	if (r.reply_type != AMQP_RESPONSE_SERVER_EXCEPTION || r.reply.id != AMQP_CHANNEL_CLOSE_METHOD ||
+	    ((const amqp_channel_close_t *)r.reply.decoded)->reply_code != code)
+		return why;
+	*refusal_out = why;
+	why = fault(a, amqp_send_method(l->state, CHANNEL, AMQP_CHANNEL_CLOSE_OK_METHOD,
+		&(amqp_channel_close_ok_t){ 0 }));
+	return why != NULL ? why : channel_open(l, a);
+}
+
 const char *link_exchange(struct link *l, struct mk_arena *a, const char *name, const char *type,
 	bool is_durable)
 {
-	amqp_exchange_declare(l->state, CHANNEL, amqp_cstring_bytes(name), amqp_cstring_bytes(type), 0,
-		is_durable, 0, 0, amqp_empty_table);
-	return reply_fault(a, amqp_get_rpc_reply(l->state));
+	amqp_exchange_declare_t e = { .exchange = amqp_cstring_bytes(name), .type = amqp_cstring_bytes(type),
+		.passive = true, .durable = is_durable };
+	const char *refusal, *why = declare(l, a, &e, NOT_FOUND, &refusal);
+
+	if (why != NULL || refusal == NULL)
+		return why;
+	e.passive = false;
+	/* Refused if a consumer has just made it in another way. */
+	return declare(l, a, &e, LINK_PRECONDITION_FAILED, &refusal);
+}
+
+/* AMQP has no question for this, but RabbitMQ names what a declaration disagrees with. */
+bool link_exchange_is_transient(struct link *l, struct mk_arena *a, const char *name, const char *type)
+{
+	const amqp_exchange_declare_t e = { .exchange = amqp_cstring_bytes(name),
+		.type = amqp_cstring_bytes(type), .durable = true };
+	const char *refusal;
+
+	declare(l, a, &e, LINK_PRECONDITION_FAILED, &refusal);
+	return refusal != NULL && strstr(refusal, "arg 'durable'") != NULL;
 }
 
 /* ---- messages ------------------------------------------------------------------------------------ */

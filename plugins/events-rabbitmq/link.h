@@ -22,9 +22,11 @@ const char *link_open(struct mk_arena *a, const struct link_to *to, struct link 
 /* NULL is fine. */
 void link_close(struct link **l);
 
-/* Makes an exchange, or checks that it is like this. */
+/* Before the first message: makes the exchange if it is missing. One that exists stays as it is. */
 const char *link_exchange(struct link *l, struct mk_arena *a, const char *name, const char *type,
 	bool is_durable);
+/* Whether an exchange is known to vanish at a restart of the server. Afterwards, publish nothing on l. */
+bool link_exchange_is_transient(struct link *l, struct mk_arena *a, const char *name, const char *type);
 
 struct link_message {
 	const char *exchange, *key, *id;

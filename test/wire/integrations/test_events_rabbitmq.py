@@ -11,6 +11,7 @@ import time
 
 import pytest
 
+from mk.backends import until
 from mk.client import TIMEOUT
 from mk.rabbitmq import RabbitMQ
 
@@ -128,7 +129,7 @@ def take(channel, queue):
 @pytest.mark.heavy
 @pytest.mark.parametrize("wrong, reason, right", [
     ({"password": "wrong"}, "ACCESS_REFUSED", {"password": "guest"}),
-    ({"type": "fanout"}, "PRECONDITION_FAILED", {"type": "topic"})], ids=["password", "type"])
+    ({"virtual_host": "none"}, "NOT_ALLOWED", {"virtual_host": "/"})], ids=["password", "virtual_host"])
 def test_events_wait_until_a_wrong_setting_is_corrected(
         rabbit, channel, serve, connect, wrong, reason, right):
     queue = listen(channel, reason)
@@ -230,3 +231,34 @@ def test_a_memory_alarm_makes_no_copies(rabbit, channel, serve, connect):
 def test_check_warns_of_exchanges_that_a_restart_deletes(rabbit, serve, durable):
     s = serve(port=rabbit.port, durable=durable, presence=str(durable), chat="", groupchat="").start()
     assert ("are not durable" in s.ctl("check", check=False).stdout) != durable
+
+
+@pytest.mark.outside("starts RabbitMQ")
+@pytest.mark.heavy
+@pytest.mark.parametrize("kind, durable", [("topic", False), ("fanout", True)])
+def test_an_existing_exchange_is_used_as_it_is(rabbit, channel, serve, connect, kind, durable):
+    name = "existing-" + kind
+    channel.exchange_declare(name, kind, durable=durable)
+    queue = channel.queue_declare("").method.queue
+    channel.queue_bind(queue, name, "#")
+    s = serve(port=rabbit.port, presence=name, chat="", groupchat="").start()
+    alice = connect(s.account(), server=s)
+    until(lambda: failures(s) or channel.queue_declare(queue, passive=True).method.message_count)
+    assert not failures(s) and take(channel, queue)[1]["user_id"] == str(alice.jid)
+    assert ("are not durable" in s.ctl("check", check=False).stdout) != durable
+
+
+@pytest.mark.outside("starts RabbitMQ")
+@pytest.mark.heavy
+def test_a_new_exchange_is_durable_and_keeps_its_bindings(rabbit, serve, connect):
+    s = serve(port=rabbit.port, presence="lasting", chat="", groupchat="").start()
+    s.ctl("check", check=False)            # makes the exchange
+    with rabbit.connect() as connection:
+        channel = connection.channel()
+        channel.queue_declare("lasting", durable=True)
+        channel.queue_bind("lasting", "lasting", "#")
+    rabbit.stop()
+    rabbit.start()
+    alice = connect(s.account(), server=s)
+    with rabbit.connect() as connection:
+        assert take(connection.channel(), "lasting")[1]["user_id"] == str(alice.jid)
