@@ -38,7 +38,7 @@ static const struct mk_metric *const metrics[] = { &sent, &motds, NULL };
 
 static const struct mk_conf_item items[] = {
 	MK_CONF_I(struct announce_conf, rate, "1000", "1..1000000",
-		"How many get an announcement in a second. Each node of a cluster counts for itself."),
+		"How many get an announcement in a second. For online users, each node counts for itself."),
 	{ 0 }
 };
 static const struct mk_conf_schema schema = MK_CONF_SCHEMA(struct announce_conf, items);

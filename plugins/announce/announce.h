@@ -33,12 +33,6 @@ void line_add(struct mk_inst *i, const struct mk_jid *to, struct mk_stanza *s);
 /* Queues the message of the day, unless the user has had it. id: a lower bound of the stored message's
  * id; 0 if unknown. */
 void line_add_motd(struct mk_inst *i, const struct mk_jid *to, int64_t id);
-/* Queues a call of commands_next_page, which runs once all earlier entries are sent. */
-void line_add_page(struct mk_inst *i, const struct mk_jid *domain, struct mk_stanza *s, const char *after);
-/* commands.c: queues the next page of the domain's accounts, after the user name `after` (NULL: from
- * the first). */
-void commands_next_page(struct mk_inst *i, const struct mk_jid *domain, struct mk_stanza *s,
-	const char *after);
 /* Whether the domain of that user may have a message of the day. */
 bool line_has_motd(const struct mk_jid *user);
 int  line_start(struct mk_inst *i);
@@ -52,7 +46,11 @@ int announce_commands_start(struct mk_inst *i);
 
 /* broadcast.c */
 extern const struct mk_table broadcast_table;
-extern const struct mk_command broadcast_begin, broadcast_list, broadcast_end, broadcast_remove;
+extern const struct mk_command broadcast_to_all, broadcast_begin, broadcast_list, broadcast_end,
+	broadcast_remove;
+/* Stores the rest of an announcement to all accounts, after the user name `after`. Workers only. */
+void broadcast_resume(struct mk_inst *i, const struct mk_jid *domain, const struct mk_stanza *s,
+	const char *after);
 int  broadcast_start(struct mk_inst *i);
 void broadcast_stop(struct mk_inst *i);
 

@@ -3,7 +3,7 @@
  *
  * Each broadcast's progress is stored. One node of the cluster advances it every second, in a job.
  * If that node is lost or restarts, that second's messages are sent again. Nothing is polled while
- * there is no broadcast.
+ * there is no broadcast. `announce all` is a broadcast whose row is deleted when it has finished.
  */
 #include "announce.h"
 
@@ -19,6 +19,7 @@
 #define PAGE    1000
 #define RATE    10000                  /* most in a second                      */
 #define MOST    1000                   /* of a domain, running or not           */
+#define ALL     "announce all"         /* the name of its broadcasts            */
 
 enum { B_DOMAIN, B_ID, B_NAME, B_SUBJECT, B_TEXT, B_SENDER, B_RATE, B_STATE, B_WHY, B_NODE, B_CREATED,
 	B_STOPPED, B_RECIPIENTS, B_PROCESSED, B_LAST, B_COLUMNS };
@@ -101,6 +102,12 @@ static void go_on(struct mk_inst *i, struct mk_store *st, const struct mk_row *r
 		v[B_WHY] = mk_textz(n == 0 ? "" : mk_strerror(-n));
 		v[B_STOPPED] = mk_int(mk_wall_ms());
 	}
+	if (n == 0 && mk_str_eqz(mk_value_str(&v[B_NAME]), ALL)) {
+		const struct mk_write w = { MK_WRITE_DELETE, &broadcast_table, v, row->version };
+
+		mk_batch(st, &w, 1, NULL);
+		return;
+	}
 	/* If a command has ended the broadcast meanwhile, its write wins. */
 	if (mk_put(st, &broadcast_table, v, row->version) == MK_STORE_OK && n <= 0)
 		mk_log(i, MK_NOTICE, "a broadcast has ended", "domain=%s id=%lld state=%s users=%lld",
@@ -162,6 +169,11 @@ void broadcast_stop(struct mk_inst *i)
 
 static int away(struct mk_cmd *c) { return mk_cmd_fail(c, -MK_EAGAIN, "storage does not answer now"); }
 
+static int not_served(struct mk_cmd *c, const struct mk_jid *domain)
+{
+	return mk_cmd_fail(c, -MK_ENOENT, "this server does not serve %s", mk_jid_full(domain));
+}
+
 /* Reads a domain's broadcasts, or the one that the command names. On error, fails the command. */
 static int read_rows(struct mk_cmd *c, struct mk_store *st, struct mk_rows *out)
 {
@@ -173,7 +185,7 @@ static int read_rows(struct mk_cmd *c, struct mk_store *st, struct mk_rows *out)
 	enum mk_store_status s;
 
 	if (mk_domain_type(domain) == NULL)
-		return mk_cmd_fail(c, -MK_ENOENT, "this server does not serve %s", mk_jid_full(domain));
+		return not_served(c, domain);
 	if (before.as.i != 0) {
 		r.after = &last;
 		r.before = &next;
@@ -187,60 +199,157 @@ static int read_rows(struct mk_cmd *c, struct mk_store *st, struct mk_rows *out)
 		: mk_cmd_fail(c, -MK_ENOENT, "%s has no such broadcast", mk_jid_full(domain));
 }
 
-/* 1: another command has taken the id. */
-static int try_begin(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
-{
-	const struct mk_jid *domain = mk_cmd_arg_jid(c, "domain"), *from = mk_cmd_arg_jid(c, "from");
-	const char *subject = mk_cmd_arg(c, "subject");
-	int64_t rate = mk_cmd_arg_int(c, "rate", 100);
-	char node[MK_CLUSTER_NAME];
-	struct mk_rows rows;
-	uint64_t n = 0;
-	int r = read_rows(c, st, &rows);
+struct draft {
+	const struct mk_jid *domain, *from;
+	const char *name, *after;
+	struct mk_str subject, text;
+	int64_t rate, recipients;
+};
 
-	if (r < 0)
-		return r;
-	if (rate < 1 || rate > RATE)
-		return mk_cmd_fail(c, -MK_EINVAL, "the rate must be from 1 to %d in a second", RATE);
+/* Returns the id, or an error; -MK_ECONFLICT: another command has taken the id. */
+static int64_t try_store(struct mk_store *st, const struct draft *d)
+{
+	const struct mk_value domain = mk_text(mk_jid_domain(d->domain));
+	const struct mk_range all = { .size = sizeof all, .limit = MOST };
+	struct mk_rows rows = { 0 };
+	char node[MK_CLUSTER_NAME];
+
+	if (mk_query(st, &broadcast_table, &domain, &all, &rows) > MK_STORE_NOTFOUND)
+		return -MK_EAGAIN;
 	if (rows.n == MOST)
-		return mk_cmd_fail(c, -MK_ELIMIT, "%s has too many broadcasts: remove old ones",
-			mk_jid_full(domain));
-	if (from != NULL && (from = mk_cmd_arg_account(c, "from", st)) == NULL)
-		return -MK_ENOENT;
-	r = mk_account_count(st, mk_jid_domain(domain), &n);
-	if (r < 0 || (n == 0 && mk_region_others() == 0))
-		return mk_cmd_fail(c, r < 0 ? r : -MK_ECONFLICT, r == 0 ? "%s has no accounts"
-			: "the accounts of %s can't be counted", mk_jid_full(domain));
+		return -MK_ELIMIT;
 	mk_cluster_name(MK_CLUSTER_HERE, node);
-	const struct mk_value v[B_COLUMNS] = { [B_DOMAIN] = mk_text(mk_jid_domain(domain)),
+	const struct mk_value v[B_COLUMNS] = { [B_DOMAIN] = domain,
 		[B_ID] = mk_int(rows.n != 0 ? rows.row[rows.n - 1].v[B_ID].as.i + 1 : 1),
-		[B_NAME] = mk_textz(mk_cmd_arg(c, "name")),
-		[B_SUBJECT] = mk_textz(subject != NULL ? subject : ""),
-		[B_TEXT] = mk_textz(mk_cmd_arg(c, "text")),
-		[B_SENDER] = mk_textz(mk_jid_full(from != NULL ? from : domain)), [B_RATE] = mk_int(rate),
-		[B_STATE] = mk_int(RUNNING), [B_WHY] = mk_textz(""), [B_NODE] = mk_textz(node),
-		[B_CREATED] = mk_int(mk_wall_ms()), [B_STOPPED] = mk_int(0),
-		[B_RECIPIENTS] = mk_int((int64_t)n), [B_PROCESSED] = mk_int(0), [B_LAST] = mk_textz("") };
-	switch (mk_put(st, &broadcast_table, v, MK_NEW)) {
-	case MK_STORE_OK:
-		break;
-	case MK_STORE_CONFLICT:
-		return 1;
-	default:
-		return away(c);
-	}
+		[B_NAME] = mk_textz(d->name),
+		[B_SUBJECT] = mk_text(d->subject.n != 0 ? d->subject : MK_STR("")),
+		[B_TEXT] = mk_text(d->text.n != 0 ? d->text : MK_STR("")),
+		[B_SENDER] = mk_textz(mk_jid_full(d->from != NULL ? d->from : d->domain)),
+		[B_RATE] = mk_int(d->rate), [B_STATE] = mk_int(RUNNING), [B_WHY] = mk_textz(""),
+		[B_NODE] = mk_textz(node), [B_CREATED] = mk_int(mk_wall_ms()), [B_STOPPED] = mk_int(0),
+		[B_RECIPIENTS] = mk_int(d->recipients), [B_PROCESSED] = mk_int(0),
+		[B_LAST] = mk_textz(d->after != NULL ? d->after : "") };
+	const enum mk_store_status s = mk_put(st, &broadcast_table, v, MK_NEW);
+
+	return s == MK_STORE_OK ? v[B_ID].as.i : s == MK_STORE_CONFLICT ? -MK_ECONFLICT : -MK_EAGAIN;
+}
+
+static int64_t store(struct mk_inst *i, struct mk_store *st, const struct draft *d)
+{
+	int64_t id = -MK_ECONFLICT;
+
+	MK_UPDATE(&broadcast_table, mk_jid_domain(d->domain), MK_STR_NONE, id == -MK_ECONFLICT)
+		id = try_store(st, d);
 	mk_cluster_forget(i, "broadcast", MK_STR_NONE);
-	mk_cmd_int(c, "id", v[B_ID].as.i);
-	return 0;
+	return id;
+}
+
+/* Completes d from the command, and stores it. Returns the id, or fails the command. */
+static int64_t begin(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st, struct draft d)
+{
+	d.subject = mk_strz(mk_cmd_arg(c, "subject"));
+	d.text = mk_strz(mk_cmd_arg(c, "text"));
+	const int64_t id = store(i, st, &d);
+
+	if (id == -MK_ELIMIT)
+		return mk_cmd_fail(c, -MK_ELIMIT, "%s has too many broadcasts: remove old ones",
+			mk_jid_full(d.domain));
+	if (id == -MK_ECONFLICT)
+		return mk_cmd_fail(c, -MK_EAGAIN, "another one was begun at the same moment");
+	return id < 0 ? away(c) : id;
 }
 
 static int run_begin(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 {
-	int r = 0;
+	struct draft d = { .domain = mk_cmd_arg_jid(c, "domain"), .from = mk_cmd_arg_jid(c, "from"),
+		.name = mk_cmd_arg(c, "name"), .rate = mk_cmd_arg_int(c, "rate", 100) };
+	uint64_t n = 0;
+	int r;
 
-	MK_UPDATE(&broadcast_table, mk_strz(mk_cmd_arg(c, "domain")), MK_STR_NONE, r > 0)
-		r = try_begin(i, c, st);
-	return r > 0 ? mk_cmd_fail(c, -MK_EAGAIN, "another one was begun at the same moment") : r;
+	if (mk_domain_type(d.domain) == NULL)
+		return not_served(c, d.domain);
+	if (d.rate < 1 || d.rate > RATE)
+		return mk_cmd_fail(c, -MK_EINVAL, "the rate must be from 1 to %d in a second", RATE);
+	if (d.from != NULL && (d.from = mk_cmd_arg_account(c, "from", st)) == NULL)
+		return -MK_ENOENT;
+	r = mk_account_count(st, mk_jid_domain(d.domain), &n);
+	if (r < 0 || (n == 0 && mk_region_others() == 0))
+		return mk_cmd_fail(c, r < 0 ? r : -MK_ECONFLICT, r == 0 ? "%s has no accounts"
+			: "the accounts of %s can't be counted", mk_jid_full(d.domain));
+	d.recipients = (int64_t)n;
+	const int64_t id = begin(i, c, st, d);
+
+	if (id > 0)
+		mk_cmd_int(c, "id", id);
+	return id < 0 ? (int)id : 0;
+}
+
+static struct draft draft_to_all(struct mk_inst *i, struct mk_store *st, const struct mk_jid *domain)
+{
+	const struct announce_conf *conf = mk_inst_conf(i);
+	uint64_t n = 0;
+
+	mk_account_count(st, mk_jid_domain(domain), &n);       /* only for the list of broadcasts */
+	return (struct draft){ .domain = domain, .name = ALL, .rate = conf->rate, .recipients = (int64_t)n };
+}
+
+static int run_to_all(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+{
+	const struct mk_jid *domain = mk_cmd_arg_jid(c, "domain");
+	struct mk_str *first;
+
+	if (mk_domain_type(domain) == NULL)
+		return not_served(c, domain);
+	if (mk_account_list(st, mk_jid_domain(domain), MK_STR_NONE, 1, &first) == -MK_EPERM)
+		return mk_cmd_fail(c, -MK_EPERM, "the accounts of %s can't be listed; "
+			"use 'announce motd-set'", mk_jid_full(domain));
+	const int64_t id = begin(i, c, st, draft_to_all(i, st, domain));
+
+	return id < 0 ? (int)id : 0;
+}
+
+struct rest { struct mk_jid *domain; char *subject, *text, *after; };
+
+static void store_rest(struct mk_inst *i, struct mk_store *st, void *data)
+{
+	const struct rest *r = data;
+	struct draft d = draft_to_all(i, st, r->domain);
+
+	d.subject = mk_strz(r->subject);
+	d.text = mk_strz(r->text);
+	d.after = r->after;
+	if (store(i, st, &d) < 0)
+		mk_log(i, MK_ERROR, "an announcement ends before all accounts got it", "domain=%s after=%s",
+			mk_jid_full(r->domain), r->after);
+}
+
+static void rest_free(struct mk_inst *i, void *data)
+{
+	struct rest *r = data;
+
+	(void)i;
+	mk_jid_unref(&r->domain);
+	mk_free(r->subject);
+	mk_free(r->text);
+	mk_free(r->after);
+	mk_free(r);
+}
+
+static char *copy_child(const struct mk_stanza *s, const char *name)
+{
+	const struct mk_str text = mk_elem_child_text(mk_stanza_elem(s), name, NULL);
+
+	return mk_strndup(text.n != 0 ? text.p : "", text.n);
+}
+
+void broadcast_resume(struct mk_inst *i, const struct mk_jid *domain, const struct mk_stanza *s,
+	const char *after)
+{
+	struct rest *r = mk_alloc(sizeof *r);
+
+	*r = (struct rest){ mk_jid_ref(domain), copy_child(s, "subject"), copy_child(s, "body"),
+		mk_strdup(after) };
+	mk_job(i, store_rest, rest_free, r);
 }
 
 static void tell_time(struct mk_cmd *c, const char *key, int64_t ms)
@@ -338,6 +447,8 @@ static const struct mk_arg begin_args[] = { DOMAIN,
 	{ "subject", MK_ARG_TEXT, true, "a subject line" },
 	{ "from", MK_ARG_JID, true, "the account that it is from (the domain)" },
 	{ "rate", MK_ARG_INT, true, "how many get it in a second (100)" }, { 0 } };
+static const struct mk_arg to_all_args[] = { DOMAIN, { "text", MK_ARG_TEXT, false, "the words" },
+	{ "subject", MK_ARG_TEXT, true, "a subject line" }, { 0 } };
 static const struct mk_arg list_args[] = { DOMAIN, { "id", MK_ARG_INT, true, "only this one" }, { 0 } };
 static const struct mk_arg end_args[] = { DOMAIN, { "id", MK_ARG_INT, false, "which one" }, { 0 } };
 static const struct mk_arg remove_args[] = { DOMAIN,
@@ -352,6 +463,8 @@ static const struct mk_arg remove_args[] = { DOMAIN,
 COMMAND_AT(MK_CMD_EVERY_REGION, begin, "announce broadcast", "POST /domains/{domain}/broadcasts",
 	"Sends a message to all accounts, at a speed of its own. A restart does not end it.",
 	.result = "id:int");
+COMMAND_AT(MK_CMD_HERE | MK_CMD_EVERY_REGION, to_all, ALL, "POST /domains/{domain}/announcements/all",
+	"Sends a message to all accounts. Who is offline gets it later.");
 COMMAND(list, "announce broadcasts", "GET /domains/{domain}/broadcasts",
 	"Lists the broadcasts of a domain, and how far they have come.",
 	.result = "[id:int, name, subject, text, from, node, why, state, rate:int, recipients:int, "

@@ -10,14 +10,11 @@
 #include <meerkat/compact.h>
 #include <meerkat/status.h>
 
-#define PAGE 500                       /* accounts that are asked for at a time */
-
 /* An announcement for one domain, on its way to the workers' queues. */
 struct call {
 	struct mk_jid *domain;
 	struct mk_stanza *s;           /* NULL: the message of the day          */
 	int64_t id;                    /* of that                               */
-	char *after;                   /* of all accounts: the last one         */
 };
 
 static void call_free(void *data)
@@ -27,7 +24,6 @@ static void call_free(void *data)
 	mk_jid_unref(&c->domain);
 	if (c->s != NULL)
 		mk_stanza_unref(&c->s);
-	mk_free(c->after);
 	mk_free(c);
 }
 
@@ -44,47 +40,6 @@ static void add_session(struct mk_inst *i, struct mk_session *s, void *data)
 		line_add(i, to, c->s);
 	else
 		line_add_motd(i, to, c->id);
-}
-
-/* ---- all accounts ---------------------------------------------------------------------------- */
-
-static void on_page(struct mk_inst *i, const struct mk_json *answer, void *data)
-{
-	struct call *c = data;
-	const struct mk_json *rows = mk_json_get(answer, "rows");
-	struct mk_jid *to;
-
-	for (size_t k = 0; k < mk_json_count(rows); k++) {
-		if (mk_jid_parsez(mk_json_text(mk_json_get(mk_json_at(rows, k), "jid"), ""), &to) < 0)
-			continue;
-		line_add(i, to, c->s);
-		mk_free(c->after);
-		c->after = mk_strndup(mk_jid_local(to).p, mk_jid_local(to).n);
-		mk_jid_unref(&to);
-	}
-	if (answer != NULL && !mk_json_bool(mk_json_get(answer, "ok"), false))
-		mk_log(i, MK_ERROR, "an announcement ends before all accounts got it",
-			"domain=%s after=%s reason=%s",
-			mk_jid_full(c->domain), c->after != NULL ? c->after : "",
-			mk_json_text(mk_json_get(answer, "error"), ""));
-	if (mk_json_count(rows) == PAGE)
-		line_add_page(i, c->domain, c->s, c->after);
-	call_free(c);
-}
-
-void commands_next_page(struct mk_inst *i, const struct mk_jid *domain, struct mk_stanza *s,
-	const char *after)
-{
-	struct call *c = mk_alloc(sizeof *c);
-	struct mk_json *args = mk_json_object();
-
-	*c = (struct call){ mk_jid_ref(domain), mk_stanza_ref(s), 0,
-		after != NULL ? mk_strdup(after) : NULL };
-	mk_json_put(args, "domain", mk_json_new_text(mk_jid_domain(c->domain)));
-	mk_json_put(args, "limit", mk_json_new_int(PAGE));
-	if (c->after != NULL)
-		mk_json_put(args, "after", mk_json_new_text(mk_strz(c->after)));
-	mk_command_run(i, "account list", args, on_page, c);
 }
 
 /* ---- on a worker of each node ---------------------------------------------------------------- */
@@ -125,38 +80,20 @@ static void on_online(struct mk_inst *i, const struct mk_cluster_msg *m, struct 
 		mk_sessions_visit(i, add_session, c, call_free);
 }
 
-static void on_all(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
-	struct mk_cluster_question *q)
-{
-	struct call *c = call_read(m->bytes);
-
-	(void)e, (void)q;
-	if (c != NULL && c->s != NULL)
-		commands_next_page(i, c->domain, c->s, NULL);
-	if (c != NULL)
-		call_free(c);
-}
-
-int announce_commands_start(struct mk_inst *i)
-{
-	int r = mk_cluster_handle(i, "online", 1, on_online);
-
-	return r < 0 ? r : mk_cluster_handle(i, "all", 1, on_all);
-}
+int announce_commands_start(struct mk_inst *i) { return mk_cluster_handle(i, "online", 1, on_online); }
 
 /* ---- the commands ---------------------------------------------------------------------------- */
 
 /* Takes o. */
-static void tell(struct mk_inst *i, struct mk_store *st, int node, const char *name, struct mk_json *o,
-	struct mk_str domain)
+static void tell(struct mk_inst *i, struct mk_store *st, struct mk_json *o, struct mk_str domain)
 {
 	mk_json_put(o, "domain", mk_json_new_text(domain));
 	mk_cluster_tell(i, &(struct mk_cluster_msg){ .size = sizeof(struct mk_cluster_msg), .version = 1,
-		.name = name, .node = node, .bytes = mk_json_write(mk_store_arena(st), o) });
+		.name = "online", .node = MK_CLUSTER_ALL, .bytes = mk_json_write(mk_store_arena(st), o) });
 	mk_json_free(&o);
 }
 
-static int send_words(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st, int node, const char *name)
+static int run_online(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 {
 	struct mk_json *o = mk_json_object();
 	const char *subject = mk_cmd_arg(c, "subject");
@@ -164,18 +101,8 @@ static int send_words(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st, 
 	mk_json_put(o, "text", mk_json_new_text(mk_strz(mk_cmd_arg(c, "text"))));
 	if (subject != NULL)
 		mk_json_put(o, "subject", mk_json_new_text(mk_strz(subject)));
-	tell(i, st, node, name, o, mk_jid_domain(mk_cmd_arg_jid(c, "domain")));
+	tell(i, st, o, mk_jid_domain(mk_cmd_arg_jid(c, "domain")));
 	return 0;
-}
-
-static int run_online(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
-{
-	return send_words(i, c, st, MK_CLUSTER_ALL, "online");
-}
-
-static int run_all(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
-{
-	return send_words(i, c, st, MK_CLUSTER_HERE, "all");
 }
 
 static int away(struct mk_cmd *c, enum mk_store_status s)
@@ -229,7 +156,7 @@ static int run_set(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 		return away(c, s);
 	o = mk_json_object();
 	mk_json_put(o, "id", mk_json_new_int(v[M_ID].as.i));
-	tell(i, st, MK_CLUSTER_ALL, "online", o, mk_jid_domain(domain));
+	tell(i, st, o, mk_jid_domain(domain));
 	return 0;
 }
 
@@ -262,14 +189,12 @@ static const struct mk_arg set_args[] = { DOMAIN, TEXT, SUBJECT,
 #define COMMAND(...) COMMAND_IN(MK_CMD_EVERY_REGION, __VA_ARGS__)
 COMMAND(online, "announce online", "POST /domains/{domain}/announcements/online",
 	"Sends a message to all users who are online.", text_args);
-COMMAND(all, "announce all", "POST /domains/{domain}/announcements/all",
-	"Sends a message to all accounts. Who is offline gets it later.", text_args);
 COMMAND_IN(MK_CMD_THIS_REGION, motd, "announce motd", "GET /domains/{domain}/motd",
 	"Shows the message of the day.", domain_args, .result = "subject, text");
 COMMAND(set, "announce motd-set", "PUT /domains/{domain}/motd",
 	"Sets a message of the day: each user gets it once, now or at the next login.", set_args);
 COMMAND(remove, "announce motd-remove", "DELETE /domains/{domain}/motd",
 	"Removes the message of the day.", domain_args);
-const struct mk_command *const announce_commands[] = { &command_online, &command_all, &command_motd,
+const struct mk_command *const announce_commands[] = { &command_online, &broadcast_to_all, &command_motd,
 	&command_set, &command_remove, &broadcast_begin, &broadcast_list, &broadcast_end, &broadcast_remove,
 	NULL };

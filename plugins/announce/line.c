@@ -16,7 +16,7 @@ struct item {
 	struct item *next;
 	struct mk_jid *to;             /* a user; with after, a domain          */
 	struct mk_stanza *s;           /* NULL: the message of the day          */
-	char *after;                   /* the next page of accounts begins here */
+	char *after;                   /* only after an upgrade: where "all" goes on */
 };
 /* The queue of one host type on one worker. */
 struct line {
@@ -118,7 +118,7 @@ static bool serve(struct line *l, const struct item *one)
 	int r;
 
 	if (one->after != NULL) {
-		commands_next_page(l->inst, one->to, one->s, one->after);
+		broadcast_resume(l->inst, one->to, one->s, one->after);
 		return true;
 	}
 	if (one->s != NULL) {
@@ -195,10 +195,6 @@ void line_add_motd(struct mk_inst *i, const struct mk_jid *to, int64_t id)
 		mk_table_cache_refresh(motds, NULL, mk_jid_domain(to));
 	}
 	add(i, (struct item){ .to = mk_jid_ref(to) });
-}
-void line_add_page(struct mk_inst *i, const struct mk_jid *domain, struct mk_stanza *s, const char *after)
-{
-	add(i, (struct item){ .to = mk_jid_ref(domain), .s = mk_stanza_ref(s), .after = mk_strdup(after) });
 }
 
 /* ---- to the next process --------------------------------------------------------------------- */

@@ -6,6 +6,7 @@ import pytest
 
 import mk
 from mk import name, text
+from mk.backends import until
 
 DOMAIN = "meerkat.test"
 
@@ -51,15 +52,29 @@ def test_who_is_offline_gets_it_later(s, connect):
 
 
 @pytest.mark.simulated(only=True)
-@pytest.mark.parametrize("command", ["all", "online"])
-def test_the_rate_holds_for_the_node_however_many_workers_it_has(make_server, connect, command):
+@pytest.mark.parametrize("command, seconds", [("all", 3), ("online", 3.5)])
+def test_the_rate_holds_for_the_node_however_many_workers_it_has(make_server, connect, command, seconds):
+    """`all` sends a second's messages at once."""
     s = make_server({"server": {"workers": 16},
                      "host_types": {"people": {"plugins": {"announce": {"rate": 5}}}}})
     people = [connect(s.account(), server=s, presence="") for _ in range(20)]
     began = time.monotonic()
     s.ctl("announce", command, DOMAIN, "Hello")
     assert [heard(c) for c in people] == ["Hello"] * 20
-    assert 3.5 < time.monotonic() - began < 4.5
+    assert seconds < time.monotonic() - began < 4.5
+
+
+def test_a_restart_does_not_drop_an_announcement_to_all(make_server, connect):
+    s = make_server({"host_types": {"people": {"plugins": {"announce": {"rate": 1}}}}})
+    if s.config["storage"]["default"] == "memory":
+        pytest.skip("memory is not durable")
+    people = [s.account() for _ in range(4)]
+    s.ctl("announce", "all", DOMAIN, "Our address changes.", "--subject", "News")
+    s.restart()
+    for account in people:
+        m = connect(account, server=s, presence="").until(lambda e: name(e) == "message")
+        assert (text(m, "subject"), text(m, "body")) == ("News", "Our address changes.")
+    until(lambda: not s.ctl_json("announce", "broadcasts", DOMAIN))
 
 
 def test_each_user_gets_the_message_of_the_day_once(s, connect):
