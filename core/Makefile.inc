@@ -24,7 +24,7 @@ pkgincludesvc_HEADERS = core/include/meerkat/svc/adhoc.h core/include/meerkat/sv
 	core/include/meerkat/svc/node-data.h \
 	core/include/meerkat/svc/blocking.h core/include/meerkat/svc/caps.h \
 	core/include/meerkat/svc/client-certificates.h \
-	core/include/meerkat/svc/login-tokens.h \
+	core/include/meerkat/svc/http-url.h core/include/meerkat/svc/login-tokens.h \
 	core/include/meerkat/svc/csi.h core/include/meerkat/svc/disco.h core/include/meerkat/svc/events.h \
 	core/include/meerkat/svc/files.h core/include/meerkat/svc/http.h core/include/meerkat/svc/inbox.h \
 	core/include/meerkat/svc/groups.h core/include/meerkat/svc/registration.h \

@@ -152,6 +152,8 @@ static int start(struct mk_inst *i)
 	if (r == 0)
 		r = mk_service_offer(i, "http-routes", 1, &http_own_routes);
 	if (r == 0)
+		r = http_offer_url(i);
+	if (r == 0)
 		mk_inst_set_data(i, mk_job_pool_new("metrics", 1));
 	return r;
 }

@@ -258,6 +258,7 @@ struct mk_jid *http_domain(const struct mk_http_req *r);
 
 /* For a page, or a path without a route. True: Location is set. */
 bool http_redirect(struct mk_inst *i, const struct settings *s, struct mk_http_req *r);
+int http_offer_url(struct mk_inst *i);
 
 /* ---- routes.c: whose request it is; our own routes ---------------------------------------- */
 

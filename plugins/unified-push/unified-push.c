@@ -10,6 +10,7 @@
 #include <meerkat/retention.h>
 #include <meerkat/rights.h>
 #include <meerkat/svc/http.h>
+#include <meerkat/svc/http-url.h>
 #include <meerkat/svc/upload.h>
 #include <meerkat/url.h>
 
@@ -31,7 +32,7 @@ struct settings {
 static const struct mk_conf_item items[] = {
 	MK_CONF_STR(struct settings, url, NULL,
 		"Where the servers of apps reach a listener of kind http; @HOST@ is the domain. Not set: "
-		"the url of upload if that is " DOMAIN_URL " with any port, and else " DOMAIN_URL ":5281."),
+		"the url of upload if that is " DOMAIN_URL " with any port, and else that listener's."),
 	MK_CONF_MS(struct settings, lifetime, "30d", "1s..365d",
 		"How long an endpoint is valid unless it is renewed. Conversations renews it on the last "
 		"day."),
@@ -75,7 +76,7 @@ static const char *base_url(struct mk_inst *i, struct mk_arena *a, struct mk_str
 
 	if (url == NULL && upload != NULL && is_domain_with_port(upload->url(giver)))
 		url = upload->url(giver);
-	return mk_url_for_domain(a, url != NULL ? url : DOMAIN_URL ":5281", domain);
+	return mk_url_for_domain(a, mk_http_base_url(i, a, url, "unified-push", DOMAIN_URL ":5281"), domain);
 }
 
 /* The URL of name, below the domain's path. */

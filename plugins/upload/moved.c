@@ -10,7 +10,6 @@
 #include <meerkat/carry.h>
 #include <meerkat/cursor.h>
 #include <meerkat/placement.h>
-#include <meerkat/url.h>
 
 #define RENEW_MS 60000
 #define URL_QUESTION "\"url"           /* neither a local part nor JSON, so older versions refuse it */
@@ -67,7 +66,7 @@ static struct mk_str base_url(struct mk_inst *i, struct mk_store *st, struct mk_
 {
 	const struct upload_conf *c = mk_inst_conf(i);
 
-	return mk_strz(c->direct ? "" : mk_url_for_domain(mk_store_arena(st), c->url, domain));
+	return mk_strz(c->direct ? "" : upload_base_url(i, mk_store_arena(st), domain));
 }
 
 unsigned upload_region_with_same_url(struct mk_inst *i, struct mk_store *st, const char *domain)

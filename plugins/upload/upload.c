@@ -14,6 +14,7 @@
 #include <meerkat/retention.h>
 #include <meerkat/server.h>
 #include <meerkat/svc/upload.h>
+#include <meerkat/svc/http-url.h>
 #include <meerkat/url.h>
 #include <stdio.h>
 
@@ -24,8 +25,9 @@ static const struct mk_conf_item items[] = {
 	{ "host", MK_CONF_STRING, 0, offsetof(struct upload_conf, host), "upload.@HOST@", MK_SYNTAX_DOMAIN,
 		"Address of the service; @HOST@ is the domain.", NULL },
 	MK_CONF_STR(struct upload_conf, name, "HTTP File Upload", "Name of the service."),
-	MK_CONF_STR(struct upload_conf, url, "https://@HOST@:5281",
-		"Where clients reach a listener of kind http; @HOST@ is the domain."),
+	MK_CONF_STR(struct upload_conf, url, NULL,
+		"Where clients reach a listener of kind http; @HOST@ is the domain. Not set: the "
+		"address of that listener."),
 	MK_CONF_B(struct upload_conf, direct, "no",
 		"Clients send and fetch files at the bucket of the plugin s3, and not at url."),
 	{ "dir", MK_CONF_FILE, 0, offsetof(struct upload_conf, dir), NULL, NULL,
@@ -136,11 +138,17 @@ static bool purpose(struct mk_inst *i, const struct mk_elem *request, int64_t *e
 	return true;
 }
 
+const char *upload_base_url(struct mk_inst *i, struct mk_arena *a, struct mk_str domain)
+{
+	const struct upload_conf *c = mk_inst_conf(i);
+
+	return mk_url_for_domain(a, mk_http_base_url(i, a, c->url, "upload", "https://@HOST@:5281"), domain);
+}
+
 const char *upload_url(struct mk_inst *i, struct mk_arena *a, const char *domain, int64_t id,
 	const char *name)
 {
-	const struct upload_conf *c = mk_inst_conf(i);
-	const char *base = mk_url_for_domain(a, c->url, mk_strz(domain));
+	const char *base = upload_base_url(i, a, mk_strz(domain));
 	char key[UPLOAD_KEY];
 
 	upload_key_write(upload_secret(), domain, id, key);
@@ -314,7 +322,7 @@ static int check(const struct mk_conf_view *v, struct mk_diag *d)
 		mk_conf_refuse(v, d, "host", "expected LABEL.@HOST@");
 		r = -MK_EINVAL;
 	}
-	if (!is_secure(c->url) || c->url[strlen(c->url) - 1] == '/') {
+	if (c->url != NULL && (!is_secure(c->url) || c->url[strlen(c->url) - 1] == '/')) {
 		mk_conf_refuse(v, d, "url",
 			"expected https://NAME or http://localhost, without a slash at its end");
 		r = -MK_EINVAL;
@@ -393,7 +401,9 @@ static int offer_routes(struct mk_inst *i, struct mk_arena *a)
 
 static const char *url_setting(struct mk_inst *i)
 {
-	return ((const struct upload_conf *)mk_inst_conf(i))->url;
+	const struct upload_conf *c = mk_inst_conf(i);
+
+	return c->url != NULL ? c->url : "";
 }
 
 static int start(struct mk_inst *i)

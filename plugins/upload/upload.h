@@ -66,6 +66,8 @@ enum upload_metric { SLOTS, REFUSED, UPLOADED, UPLOADED_BYTES, FAILED, DOWNLOADE
 /* The key that signs URLs; the same on all nodes. */
 const uint8_t *upload_secret(void);
 
+/* How the URLs of a domain's files begin, unless they lead to a bucket. */
+const char *upload_base_url(struct mk_inst *i, struct mk_arena *a, struct mk_str domain);
 /* Where a file can be downloaded; in a. */
 const char *upload_url(struct mk_inst *i, struct mk_arena *a, const char *domain, int64_t id,
 	const char *name);

@@ -4,7 +4,6 @@
 #include "webhook.h"
 
 #include <meerkat/cursor.h>
-#include <meerkat/url.h>
 
 enum { SECRET_BYTES = 25, MAX_NAME = 64 };
 
@@ -35,8 +34,7 @@ static bool is_nickname(const struct mk_jid *room, struct mk_str name)
 static const char *url_of(struct mk_inst *i, struct mk_arena *a, const struct mk_jid *room,
 	const char *secret)
 {
-	const struct settings *c = mk_inst_conf(i);
-	const char *base = mk_url_for_domain(a, c->url, mk_claim_domain(room));
+	const char *base = base_url(i, a, mk_claim_domain(room));
 
 	return mk_arena_printf(a, "%s" WEBHOOK_PATH "%s/%s", base,
 		base64url(a, mk_jid_bare(room).p, mk_jid_bare(room).n), secret);

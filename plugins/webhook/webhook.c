@@ -5,11 +5,13 @@
 
 #include <meerkat/probe.h>
 #include <meerkat/rate.h>
+#include <meerkat/svc/http-url.h>
 #include <meerkat/url.h>
 
 static const struct mk_conf_item items[] = {
-	MK_CONF_STR(struct settings, url, "https://@HOST@",
-		"How the URLs that `webhook create` prints begin; @HOST@ stands for the domain."),
+	MK_CONF_STR(struct settings, url, NULL,
+		"How the URLs that `webhook create` prints begin; @HOST@ stands for the domain. "
+		"Not set: the address of a listener of kind http."),
 	MK_CONF_I(struct settings, rate, "60", "1..1000000", "Messages of one webhook per minute."),
 	MK_CONF_BYTES(struct settings, max_text, "16KB", "1..40KB", "Size of a message's text."),
 	{ 0 }
@@ -45,9 +47,19 @@ const struct mk_room_posts_svc *rooms_of(struct mk_inst *i, const struct mk_jid 
 	return x.svc;
 }
 
+const char *base_url(struct mk_inst *i, struct mk_arena *a, struct mk_str domain)
+{
+	const struct settings *c = mk_inst_conf(i);
+
+	return mk_url_for_domain(a, mk_http_base_url(i, a, c->url, "webhook", "https://@HOST@"), domain);
+}
+
 static int check(const struct mk_conf_view *v, struct mk_diag *d)
 {
 	const struct settings *c = mk_conf_view_values(v);
+
+	if (c->url == NULL)
+		return 0;
 	struct mk_arena *a = mk_arena_new();
 	const char *url = mk_url_for_domain(a, c->url, MK_STR("example.org"));
 	bool ok = mk_url_check(url) == NULL && strpbrk(url, "?#") == NULL && url[strlen(url) - 1] != '/';
@@ -70,9 +82,8 @@ static void requirements(struct mk_requirements *r, const void *conf)
 static void domain_health(struct mk_inst *i, struct mk_check *c, const struct mk_jid *domain,
 	struct mk_store *st)
 {
-	const struct settings *conf = mk_inst_conf(i);
 	struct mk_arena *a = mk_check_arena(c);
-	const char *base = mk_url_for_domain(a, conf->url, mk_jid_domain(domain));
+	const char *base = base_url(i, a, mk_jid_domain(domain));
 
 	(void)st;
 	if (mk_check_may_probe(c))

@@ -20,6 +20,8 @@ enum { M_POSTED, M_REFUSED };
 
 /* ---- webhook.c ---- */
 
+/* How the URLs of a domain's webhooks begin. */
+const char *base_url(struct mk_inst *i, struct mk_arena *a, struct mk_str domain);
 /* The plugin that has the room's address, or NULL. */
 const struct mk_room_posts_svc *rooms_of(struct mk_inst *i, const struct mk_jid *room,
 	struct mk_inst **rooms_out);

@@ -1,39 +1,40 @@
-"""Streams over connections that a plugin serves (meerkat/transport.h)."""
+"""Without a setting, the links that plugins give out lead to a listener that serves them."""
 
-import base64
-import os
-import socket
+import pytest
 
-from mk import NS
-from mk.client import TIMEOUT
+from mk import child
+from mk.muc import Room
+
+REGISTER = "<register xmlns='http://gultsch.de/xmpp/drafts/unified-push' application='%s' instance='%s'/>"
+HASH = "A" * 43 + "="
 
 
-def test_a_stream_that_ends_while_it_is_about_to_move(make_server, connect):
-    """Its plugin gives it up in the turn of its login. Nothing stays behind that the plugin's
-    end would wait for."""
-    s = make_server()
-    s.config["server"]["plugin_dirs"].append(os.path.join(s.build, "modules-test"))
-    port = s.new_port()
-    s.config["listeners"].append({"kind": "hasty", "address": "127.0.0.1", "port": port,
-                                  "tls": "none", "unsafe_plain_without_tls": True})
-    s.config["host_types"]["people"]["plugins"]["hasty"] = {}
-    s.write_config()
-    s.restart()
-    # Some of them live on the other worker. They have logged in before, so no job is needed now.
-    for user in [s.account() for _ in range(8)]:
-        first = connect(server=s)
-        first.account = user
-        first.connect(s.port_plain)
-        first.open()
-        first.plain()
-        login = base64.b64encode(("\0%s\0%s" % (user.user, user.password)).encode()).decode()
-        with socket.create_connection(("127.0.0.1", port), TIMEOUT) as c:
-            c.sendall(("<open xmlns='urn:ietf:params:xml:ns:xmpp-framing' to='%s' version='1.0'/>\n"
-                       "<auth xmlns='%s' mechanism='PLAIN'>%s</auth>\n" % (
-                           s.domain, NS.SASL, login)).encode())
-            said = b""
-            while piece := c.recv(4096):
-                said += piece
-        assert b"PLAIN" in said and b"failure" not in said
-    s.stop()
-    assert "still works while it stops" not in s.log()
+def links(s, connect):
+    c = connect(s.account(), server=s)
+    room = Room("alerts@conference." + s.domain)
+    room.create(c, "alice", persistentroom=1)
+    return [s.ctl_json("webhook", "create", room.jid, "CI")[0]["url"],
+            s.ctl_json("upload", "slot", s.domain, "a.txt", "1")[0]["put"],
+            child(c.iq("set", REGISTER % (HASH, HASH), to=s.domain), "registered").get("endpoint")]
+
+
+def origins(s, connect):
+    return ["/".join(link.split("/")[:3]) for link in links(s, connect)]
+
+
+def test_links_have_the_port_of_the_listener_with_their_route(make_server, connect):
+    s = make_server(start=False)
+    s.add_http()
+    s.add_http(tls="direct", routes=["metrics"])
+    ports = [s.add_http(tls="direct", routes=[route]) for route in ("webhook", "upload", "unified-push")]
+    assert origins(s.start(), connect) == ["https://%s:%d" % (s.domain, port) for port in ports]
+
+
+@pytest.mark.parametrize("setting, expected", [({}, "https://chat.test"),
+                                               ({"url": "https://own.test"}, "https://own.test")])
+def test_a_setting_wins_and_then_a_public_url(make_server, connect, setting, expected):
+    plugins = dict.fromkeys(("webhook", "upload", "unified-push"), setting)
+    s = make_server({"host_types": {"people": {"plugins": plugins}}}, start=False)
+    s.add_http(tls="direct")
+    s.add_http(public_url="https://chat.test")
+    assert origins(s.start(), connect) == [expected] * 3

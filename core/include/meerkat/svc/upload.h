@@ -10,7 +10,7 @@ MK_BEGIN_DECLS
 
 struct mk_upload_svc {
 	uint32_t size;
-	/* The setting `url`, which may contain @HOST@. Valid until the callback returns. */
+	/* The setting `url`, which may contain @HOST@, or "". Valid until the callback returns. */
 	const char *(*url)(struct mk_inst *i);
 };
 
