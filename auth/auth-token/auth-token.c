@@ -346,6 +346,10 @@ static int account_make(struct mk_store *st, const struct mk_jid *user)
 	case MK_ADDRESS_IS_UNUSED:
 		break;
 	}
+	/* A token does not say when it was made, so it may be the removed person's. */
+	r = mk_address_was_removed(st, user, 0);
+	if (r != 0)
+		return r < 0 ? r : -MK_EPERM;
 	r = mk_region_check_name(st, user);
 	if (r < 0)
 		return r == -MK_EEXIST ? -MK_EPERM : r;

@@ -8,6 +8,7 @@
 
 #include <meerkat/account.h>
 #include <meerkat/activity.h>
+#include <meerkat/address_state.h>
 #include <meerkat/audit.h>
 #include <meerkat/import.h>
 #include <meerkat/move.h>
@@ -54,6 +55,16 @@ static int is_in_use(struct mk_store *st, const struct mk_jid *user)
 	return r == -MK_ENOENT ? 0 : r < 0 ? r : 1;
 }
 
+/* 1, 0 or -MK_EAGAIN. If a source has the name now, an administrator has given it out again. */
+static int is_removed(struct mk_store *st, const struct mk_jid *user)
+{
+	const enum mk_auth_answer exists = mk_account_exists(st, user);
+
+	if (exists != MK_AUTH_UNKNOWN)
+		return exists == MK_AUTH_LATER ? -MK_EAGAIN : 0;
+	return mk_address_was_removed(st, user, 0);
+}
+
 static struct refusal taken(struct mk_store *st, const struct mk_jid *user, const char *why)
 {
 	return (struct refusal){ "taken",
@@ -68,13 +79,16 @@ static struct refusal claim_name(struct mk_inst *i, struct mk_store *st, const s
 	struct mk_row old = { .version = MK_NEW };
 	const enum mk_store_status s = person_get(st, user, &old);
 	int r = s == MK_STORE_OK ? 1 : is_in_use(st, user);
+	const int removed = s == MK_STORE_OK ? 0 : is_removed(st, user);
 
-	if (s > MK_STORE_NOTFOUND || r < 0)
+	if (s > MK_STORE_NOTFOUND || r < 0 || removed < 0)
 		return UNAVAILABLE("storage or a credential source does not answer");
 	if (mk_account_rank(user) != MK_RIGHTS_NONE)
 		return taken(st, user, "is an administrator's address");
 	if (s == MK_STORE_OK && mk_str_eqz(mk_value_str(&old.v[C_ISSUER]), c->issuer))
 		return taken(st, user, "belongs to another person of the provider");
+	if (removed)
+		return taken(st, user, "is the address of a removed account");
 	if (r == 1 && !may_link)
 		return taken(st, user, "is in use");
 	r = account_link(i, st, user, subject, old.version);

@@ -5,6 +5,7 @@
 
 #include <meerkat/placement.h>
 #include <meerkat/removal.h>
+#include <meerkat/rights.h>
 #include "account/inner.h"
 #include "account/person.h"
 #include "domain/domain.h"
@@ -103,6 +104,14 @@ enum mk_address_state mk_address_state(struct mk_store *st, const struct mk_jid 
 	const enum mk_address_state state = state_of(st, d, bare);
 	mk_jid_unref(&bare);
 	return state;
+}
+
+int mk_address_was_removed(struct mk_store *st, const struct mk_jid *user, int64_t since_ms)
+{
+	/* A removal frees the name before it records its time, so this comes first. */
+	const int r = mk_removal_is_unfinished(st, user);
+
+	return r != 0 ? r : mk_account_removed_since(st, user, since_ms > 0 ? mk_uid_since(since_ms) : 0);
 }
 
 int mk_address_has_owner(struct mk_store *st, const struct mk_jid *user)

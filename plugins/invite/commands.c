@@ -312,8 +312,8 @@ static int run_create(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 		return mk_cmd_fail(c, r, "somebody has the username '%s', or is invited to have it", name);
 	if (r == -MK_EPERM)
 		return mk_cmd_fail(c, -MK_EEXIST, "the username '%s' is reserved (an administrator's name, "
-			"or 'reserved' or 'reserve_removed' of the plugin register); use 'account register'",
-			name);
+			"a removed account's, or in 'reserved' of the plugin register); "
+			"use 'account register'", name);
 	return r < 0 ? mk_cmd_fail(c, r, "storage does not answer") : store_and_show(i, c, st, &v, t);
 }
 

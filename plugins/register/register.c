@@ -77,9 +77,9 @@ static const struct mk_conf_item items[] = {
 	MK_CONF_LST(struct register_conf, reserved, "abuse, admin, administrator, hostmaster, "
 		"info, noc, postmaster, root, security, server, support, system, webmaster, xmpp",
 		NULL, "User names that nobody can register."),
-	MK_CONF_MS(struct register_conf, reserve_removed, "0s", "0s..3650d",
+	MK_CONF_MS(struct register_conf, reserve_removed, "36500d", "0s..36500d",
 		"How long nobody can register the name of a removed account, not even with an invitation. "
-		"Administrators can. 0s: it is free at once."),
+		"Administrators can. Other servers still trust the name, so shorten this only without them."),
 	MK_CONF_STR(struct register_conf, instructions,
 		"Choose a username and password for use with this service.",
 		"What the client shows to the person who registers."),
@@ -228,14 +228,8 @@ static bool may_register(struct mk_inst *i, const struct mk_stream *st)
 /* Whether reserve_removed holds the name: 1, 0 or -MK_EAGAIN. */
 static int was_removed(const struct register_conf *c, struct mk_store *st, const struct mk_jid *user)
 {
-	int64_t since_ms = mk_wall_ms() > c->reserve_removed ? mk_wall_ms() - c->reserve_removed : 0;
-	int r;
-
-	if (c->reserve_removed == 0)
-		return 0;
-	/* A removal frees the name before it records its time, so this comes first. */
-	r = mk_removal_is_unfinished(st, user);
-	return r != 0 ? r : mk_account_removed_since(st, user, mk_uid_since(since_ms));
+	return c->reserve_removed != 0
+		? mk_address_was_removed(st, user, mk_wall_ms() - c->reserve_removed) : 0;
 }
 
 static int on_is_reserved(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user);

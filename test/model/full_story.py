@@ -24,7 +24,8 @@ PLUGINS = {
     "http-api": {"accounts": True},
     "invite": {"page": "https://@HOST@/invite/"},
     "mam": {"search": True, "retention": "%dd" % RETENTION_DAYS, "user_deletion": True},
-    "register": {"without_tls": True},
+    # Invitations give removed names their next owners, who must inherit nothing.
+    "register": {"without_tls": True, "reserve_removed": "0s"},
     "upload": {"keep": "%dd" % KEEP_DAYS},
 }
 

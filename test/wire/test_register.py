@@ -429,8 +429,9 @@ def test_removal(server, connect, user, to):
     for mechanism in ("PLAIN", "SCRAM-SHA-1"):
         with pytest.raises(AuthFailed):
             connect(a, server=server, mechanism=mechanism)
-    # The name is free, and nothing of the old user is left.
-    ok(early(connect, server).iq("set", query(a.user, "Calliope")))
+    # Only an administrator can give the name out again, and nothing of the old user is left.
+    assert error(early(connect, server).iq("set", query(a.user, "Calliope")))[0] == "conflict"
+    server.command("account register", jid=a.jid, password="Calliope")
     assert login(server, connect, a.user, "Calliope").roster() == {}
 
 

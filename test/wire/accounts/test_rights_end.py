@@ -33,7 +33,7 @@ def s():
         "http-api": {"accounts": True}, "client-api": {"max_streams": 3}, "admin": dict(ADMINS),
         "graphql": {"traffic": True, "max_streams": 3}, "component": {"secret": "shared"},
         "upload": {"url": "https://@HOST@:5281"}, "pubsub": {"create": "anybody"},
-        "register": {"registration": True, "per_address": 0, "reserve_removed": "1h"},
+        "register": {"registration": True, "per_address": 0},
         "extdisco": {"services": {"t": {"type": "turn", "host": "turn.test", "secret": "with-turn"}}}}}}})
     # These tests try many revoked passwords from one address.
     server.config["limits"]["wrong_passwords"] = 10000

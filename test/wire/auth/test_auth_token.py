@@ -76,6 +76,15 @@ def test_tokens_end(s, connect):
     refused(connect, s, t["refresh"])
 
 
+def test_a_provision_token_does_not_bring_back_a_removed_name(s, connect):
+    jid = "removed@" + s.domain
+    login(connect, s, provision(jid))
+    s.command("account unregister", jid=jid)
+    refused(connect, s, provision(jid))
+    s.command("account register", jid=jid, password="a long secret")
+    login(connect, s, provision(jid))
+
+
 @pytest.mark.workaround("auth-token.replace-vcard")
 def test_provision_tokens_make_accounts(s, connect):
     jid = "provided@" + s.domain

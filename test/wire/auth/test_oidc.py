@@ -74,7 +74,15 @@ def test_the_first_login_makes_an_account_that_colleagues_find(s, p, connect):
     s.command("storage erase", jid=v.name)
     assert state(s, v) == "active"
     s.command("account unregister", jid=v.name)
-    assert s.log_in(p.person("anna")).has_access() and not v.has_access()
+    successor = p.person("anna")
+    for link_existing in False, True:
+        configure(s, link_existing=link_existing)
+        for subject in anna, successor:
+            with pytest.raises(Refused, match="taken"):
+                s.log_in(subject)
+    s.wait_log("removed account.*oidc link")
+    s.command("oidc link", user=v.name, subject=successor)
+    assert s.log_in(successor).has_access() and not v.has_access()
 
 
 def test_a_leaver_is_out_within_an_hour_and_may_return(s, p):

@@ -152,4 +152,5 @@ def test_the_converted_server_answers_as_the_old_one(kind, make_server, connect)
         accounts = {user: old.account(user) for user in USERS}
         before = ask(old.start(NO_DNS), accounts, connect)
         serve(new, Made(write_source(old, new.port)))
+        before["a removed name is free"] = False       # a protection that every site gets
         assert ask(new, {user: new.account(user) for user in USERS}, connect) == before

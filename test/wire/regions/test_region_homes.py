@@ -364,7 +364,8 @@ def test_only_an_operator_can_register_a_name_that_a_restore_has_lost(connect, t
             login(connect, s, provision("cat@" + DOMAIN))
         assert register(server, "bob") == "result"
         server.ctl("account", "unregister", server.account("ann").jid)
-        assert register(server, "ann") == "result"
+        assert register(server, "ann") == "conflict"
+        server.account("ann")
 
 
 def problems(server, check, **args):

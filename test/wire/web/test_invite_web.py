@@ -292,6 +292,14 @@ def test_what_voids_a_reset_link(s, connect, command, args):
     assert post(s, link).status == 404 and register(c, user.user) == "not-allowed"
 
 
+def test_the_page_does_not_give_out_a_removed_name(s):
+    gone, link = s.account(), invite(s)
+    s.command("account unregister", jid=gone.jid)
+    assert b"taken or reserved" in post(s, link, gone.user).body
+    assert not s.request("account check", jid=gone.jid)["ok"]
+    assert post(s, link, gone.user + "-2").status == 200
+
+
 def test_reset_links_expire_and_the_form_needs_tls(make_server):
     s = make_server({"host_types": {"people": {"plugins": {"invite": {"keep_reset": "1s"}}}}}, start=False)
     s.http = s.add_http()

@@ -376,7 +376,7 @@ static const struct module modules[] = {
 static void finish_register(struct host *h, struct node *section)
 {
 	static const struct option expiry =
-		RANGE(NULL, "reserve_removed", AS_SECONDS, 0, 3650 * DAY, "3650d");
+		RANGE(NULL, "reserve_removed", AS_SECONDS, 0, 36500 * DAY, "36500d");
 	struct node *reg = peek(h->plugins, "register");
 
 	if (reg == NULL)
@@ -388,8 +388,6 @@ static void finish_register(struct host *h, struct node *section)
 	if (!prosody_take_module(section, "tombstones"))
 		return;
 	take_option(reg, &expiry, prosody_option(section, "user_tombstone_expiry"));
-	if (peek(reg, expiry.ours) == NULL && set(reg, expiry.ours, expiry.words))
-		note(CHANGED, "tombstones: the name of a removed account is reserved for ten years");
 }
 
 void prosody_take_modules(struct host *h, struct node *section)
