@@ -9,6 +9,7 @@
  */
 #include <meerkat/auth.h>
 #include <meerkat/credential.h>
+#include <meerkat/login.h>
 #include <meerkat/plugin.h>
 #include <meerkat/workaround.h>
 
@@ -438,7 +439,8 @@ static enum mk_sasl_result final(struct mk_inst *i, struct mk_sasl *x, struct ex
 	char *said = mk_arena_alloc(a, e->said.n + f.without_proof.n);
 	struct proof p = { e->hash, { said, e->said.n + f.without_proof.n }, proof, { 0 } };
 	put(put(said, e->said), f.without_proof);
-	bool ok = st == NULL && verify(&p, &e->known.keys);
+	/* Otherwise the time of a refusal would tell whether the guess was right. */
+	bool ok = st == NULL && !mk_sasl_takes_only_saved(x) && verify(&p, &e->known.keys);
 	explicit_bzero(&e->known.keys, sizeof e->known.keys);
 	const char *mismatch = !mk_str_eq(f.nonce, e->nonce) ? "wrong nonce"
 	                     : !mk_str_eq(f.binding, e->binding) ? "wrong channel binding" : NULL;

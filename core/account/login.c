@@ -6,6 +6,9 @@
 #include <meerkat/login.h>
 #include "account/inner.h"
 
+#include <meerkat/credential.h>
+#include <meerkat/svc/login-tokens.h>
+
 #include "loop/worker.h"
 #include "base/ban.h"
 
@@ -57,6 +60,47 @@ void mk_login_succeeded(const char *address, const char *mechanism, const char *
 	struct attempt a = { address, mechanism, name, 0 };
 
 	mk_service_each(NULL, MK_STR_NONE, MK_LOGIN_GUARD, 1, notify_guard, &a);
+}
+
+struct sharing { const char *address; bool is_shared; };
+
+static bool ask_whether_shared(struct mk_inst *i, const void *fns, void *arg)
+{
+	const struct mk_login_guard_svc *guard = fns;
+	struct sharing *s = arg;
+
+	s->is_shared = guard->size > offsetof(struct mk_login_guard_svc, is_shared) &&
+		guard->is_shared != NULL && guard->is_shared(i, s->address);
+	return !s->is_shared;
+}
+
+bool mk_login_address_is_shared(const char *address)
+{
+	struct sharing s = { address, false };
+
+	mk_service_each(NULL, MK_STR_NONE, MK_LOGIN_GUARD, 1, ask_whether_shared, &s);
+	return s.is_shared;
+}
+
+struct token { struct mk_str text; bool is_one; };
+
+static bool ask_whether_token(struct mk_inst *i, const void *fns, void *arg)
+{
+	const struct mk_login_tokens_svc *tokens = fns;
+	struct token *t = arg;
+
+	t->is_one = tokens->claimed_user(i, mk_turn_arena(), t->text) != NULL;
+	return !t->is_one;
+}
+
+bool mk_login_is_saved(struct mk_str domain, struct mk_str secret)
+{
+	struct token t = { secret, false };
+
+	if (mk_credential_is_password(secret))
+		return true;
+	mk_service_each(NULL, domain, MK_LOGIN_TOKENS, 1, ask_whether_token, &t);
+	return t.is_one;
 }
 
 int mk_logon_name_find(struct mk_store *st, struct mk_str domain, const char *name, struct mk_jid **user_out)

@@ -13,6 +13,7 @@ const struct mk_implicit_plugin mk_implicit_plugins[] = {
 	{ "anonymous", MK_IMPLICIT_WITH_MECHANISM, "ANONYMOUS" },
 	{ "http-client", MK_IMPLICIT_ON_DEMAND, "svc:http-client/1" },
 	{ "probe", MK_IMPLICIT_ALWAYS, "checks of domains and of outside services" },
+	{ "login-bans", MK_IMPLICIT_ALWAYS, "the limits on guessed passwords" },
 	{ 0 }
 };
 

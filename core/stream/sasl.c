@@ -896,12 +896,43 @@ static bool admit(struct mk_stream *st, struct mk_sasl *x)
 	return true;
 }
 
+/* SCRAM shows only at its end which of an account's passwords the client has. */
+static bool may_be_saved_scram(const struct mk_sasl *x)
+{
+	return (x->mech->flags & MK_MECH_SCRAM) && x->claimed != NULL &&
+	       mk_credentials_are_enabled(mk_sasl_domain(x));
+}
+
+bool mk_sasl_takes_only_saved(const struct mk_sasl *x) { return x->takes_only_saved; }
+
+/* RFC 4616 2: the password follows the last NUL. */
+static bool is_saved_plain(const struct mk_sasl *x)
+{
+	const char *end = x->data.p + x->data.n, *nul = memrchr(x->data.p, '\0', x->data.n);
+
+	return strcmp(x->mech->name, "PLAIN") == 0 && x->claimed != NULL && nul != NULL &&
+	       mk_login_is_saved(mk_sasl_domain(x), (struct mk_str){ nul + 1, (size_t)(end - nul - 1) });
+}
+
+/* Whether the secret is one that nobody can guess, or may still turn out so. r is the last step's result. */
+static bool is_saved(const struct mk_sasl *x, enum mk_sasl_result r)
+{
+	return r != MK_SASL_FAIL && (x->has_saved_secret ||
+		(may_be_saved_scram(x) && (r != MK_SASL_OK || noted(x, MK_NOTE_CREDENTIAL) != NULL)));
+}
+
+static const char *mechanism_for_guards(const struct mk_sasl *x, enum mk_sasl_result r)
+{
+	return is_saved(x, r) ? MK_LOGIN_SAVED : x->mech->name;
+}
+
 /* The condition is a temporary one, so that clients keep their passwords. */
-static bool refuses_address(struct mk_stream *st)
+static bool refuses_address(struct mk_stream *st, enum mk_sasl_result r)
 {
 	struct mk_sasl *x = st->login->sasl;
 
-	if (mk_login_wait(mk_stream_remote(st), x->mech->name, claimed_name(x)) == 0)
+	if ((!x->takes_only_saved || is_saved(x, r)) &&
+	    mk_login_wait(mk_stream_remote(st), mechanism_for_guards(x, r), claimed_name(x)) == 0)
 		return false;
 	mk_sasl_note(x, "failure-reason", "the address is banned");
 	fail_saying(st, ns_of(x), "temporary-auth-failure",
@@ -915,7 +946,7 @@ static bool finished(struct mk_stream *st, enum mk_sasl_result r)
 	struct mk_sasl *x = st->login->sasl;
 	const char *xmlns = ns_of(x);
 
-	if (refuses_address(st) || (r != MK_SASL_OK && mk_carry_login(st, false)))
+	if (refuses_address(st, r) || (r != MK_SASL_OK && mk_carry_login(st, false)))
 		return false;
 	switch (r) {
 	case MK_SASL_CONTINUE:
@@ -939,7 +970,7 @@ static bool finished(struct mk_stream *st, enum mk_sasl_result r)
 				return false;
 		}
 		x->has_password = (x->mech->flags & MK_MECH_SCRAM) && noted(x, MK_NOTE_CREDENTIAL) == NULL;
-		mk_login_succeeded(mk_stream_remote(st), x->mech->name, claimed_name(x));
+		mk_login_succeeded(mk_stream_remote(st), mechanism_for_guards(x, r), claimed_name(x));
 		return admit(st, x);
 	case MK_SASL_FAIL:
 	case MK_SASL_JOB:
@@ -1089,9 +1120,12 @@ static void step(struct mk_stream *st, struct mk_str data, bool has_data)
 	x->steps_with_data += has_data;
 	if (mk_carry_login(st, false))
 		return;
+	x->takes_only_saved = may_be_saved_scram(x) &&
+		mk_login_wait(mk_stream_remote(st), x->mech->name, claimed_name(x)) != 0;
 	mk_account_heard();
 	enum mk_sasl_result r = x->mech->step(x->inst, x, x->data, has_data);
 	note_answer(x);
+	x->has_saved_secret = is_saved_plain(x);
 	if (r != MK_SASL_JOB || x->mech->step_stored == NULL) {
 		if (awaits_person(x, r))
 			mk_stream_block(st);
@@ -1099,7 +1133,7 @@ static void step(struct mk_stream *st, struct mk_str data, bool has_data)
 			go_home(st);   /* within a data callback: the move waits for its end */
 		return;
 	}
-	if (refuses_address(st) || mk_carry_login(st, false))
+	if (refuses_address(st, r) || mk_carry_login(st, false))
 		return;
 	x->in_job = true;
 	x->job.run = job_run;

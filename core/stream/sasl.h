@@ -26,6 +26,8 @@ struct mk_sasl {
 	unsigned steps_with_data;
 	mk_usec began;                 /* 0: it began elsewhere                 */
 	bool has_password;             /* the client has proved to know it      */
+	bool has_saved_secret;         /* of PLAIN: mk_login_is_saved           */
+	bool takes_only_saved;         /* mk_sasl_takes_only_saved              */
 	const char *condition;
 	struct mk_str exporter, end_point;     /* p NULL: none                  */
 	bool binding_offered;

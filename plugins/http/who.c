@@ -563,6 +563,35 @@ static enum mk_login_failure failure_of(const struct mk_http_req *r)
 	return r->is_bearer || r->name != NULL ? MK_LOGIN_CREDENTIALS : MK_LOGIN_PROTOCOL;
 }
 
+/* A code of the second factor has only digits, unlike the grant that stands for it later. */
+static bool has_code(struct mk_http_req *r)
+{
+	const char *code = http_functions.header(r, "Meerkat-Code");
+
+	return code != NULL && strchr(code, '-') == NULL;
+}
+
+static bool is_token(const char *given)
+{
+	return strncasecmp(given, "Bearer ", 7) == 0 || strncasecmp(given, "Session ", 8) == 0;
+}
+
+/* Whether limits.wrong_passwords applies. It spares a shared address, whose guesses are limited by name. A
+ * code that comes with a token is not among those. */
+static bool counts_by_address(struct mk_http_req *r, const char *given)
+{
+	return (is_token(given) && has_code(r)) ||
+	       !mk_login_address_is_shared(mk_link_remote(http_conn_link(r->conn)));
+}
+
+/* A login token that comes as a password is no guess either, unless it has failed. */
+static const char *scheme_for_guards(struct mk_http_req *r)
+{
+	return r->account != NULL && (r->known == MK_AUTH_YES || r->known == MK_AUTH_ELSEWHERE) &&
+		mk_streq(scheme_of(r), "Basic") && !has_code(r) &&
+		mk_login_is_saved(mk_jid_domain(r->account), r->secret) ? MK_LOGIN_SAVED : scheme_of(r);
+}
+
 int http_authorize(struct mk_inst *i, const struct settings *s, struct mk_http_req *r)
 {
 	struct mk_link *l = http_conn_link(r->conn);
@@ -581,12 +610,12 @@ int http_authorize(struct mk_inst *i, const struct settings *s, struct mk_http_r
 		return r->route->flags & MK_HTTP_GUESTS ? 0 : challenge(r);
 	if (r->known == 0) {
 		wait = mk_link_guess_wait(l);
-		if (wait > 0)
+		if (wait > 0 && (!is_token(given) || has_code(r)) && counts_by_address(r, given))
 			return retry_after(r, wait);
 		r->known = look(i, r, given);
 	}
 	/* Both before and after a job, since parallel guesses may have caused a ban meanwhile. */
-	wait = mk_login_wait(mk_link_remote(l), scheme_of(r), r->name);
+	wait = mk_login_wait(mk_link_remote(l), scheme_for_guards(r), r->name);
 	if (wait > 0)
 		return retry_after(r, wait);
 	if (r->known == MK_AUTH_ELSEWHERE)
@@ -614,7 +643,11 @@ int http_authorize(struct mk_inst *i, const struct settings *s, struct mk_http_r
 	}
 	if (r->known != MK_AUTH_YES || (r->account != NULL && !r->is_domains &&
 	    mk_account_is_suspended(r->account))) {
-		mk_link_guessed_wrong(l);
+		if (counts_by_address(r, given)) {
+			if (is_token(given) && !has_code(r) && (wait = mk_link_guess_wait(l)) > 0)
+				return retry_after(r, wait);
+			mk_link_guessed_wrong(l);
+		}
 		mk_log(i, MK_INFO, "a wrong password or token came", "remote=%s scheme=%s",
 			mk_link_remote(l), scheme_of(r) != NULL ? scheme_of(r) : "");
 		raise_failed(r, failure_of(r), "401");
@@ -627,7 +660,7 @@ int http_authorize(struct mk_inst *i, const struct settings *s, struct mk_http_r
 		find_rights(i, r);
 		mk_link_authenticated(l);
 		mk_link_set_consumer(l, r->account);
-		mk_login_succeeded(r->asker.address, scheme_of(r), r->name);
+		mk_login_succeeded(r->asker.address, scheme_for_guards(r), r->name);
 		if (!r->is_domains)
 			mk_account_used(r->account);
 	}

@@ -1,7 +1,7 @@
 plugin_PROGRAMS += modules/login-bans.so
 modules_login_bans_so_SOURCES = plugins/login-bans/cluster.c plugins/login-bans/commands.c \
 	plugins/login-bans/known.c plugins/login-bans/login-bans.c plugins/login-bans/login-bans.h \
-	plugins/login-bans/network.c plugins/login-bans/network.h \
+	plugins/login-bans/network.c plugins/login-bans/network.h plugins/login-bans/shared.c \
 	plugins/login-bans/store.c plugins/login-bans/table.c \
 	plugins/login-bans/table.h
 modules_login_bans_so_CPPFLAGS = $(PLUGIN_CPPFLAGS)

@@ -22,7 +22,9 @@ static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	char network[NETWORK_TEXT];
 
 	for (const struct ban *b = all; b < all + n; b++) {
-		if (b->until <= mk_wall_ms())
+		/* The automatic ban of an address has no effect once that is known to be shared. */
+		if (b->until <= mk_wall_ms() ||
+		    (!b->is_manual && b->target.name[0] == '\0' && shared_has(i, &b->target.network)))
 			continue;
 		mk_cmd_row(c);
 		mk_cmd_str(c, "address", network_format(&b->target.network, network));

@@ -1,9 +1,10 @@
 /*
- * login-bans - bans IP addresses after failed logins
+ * login-bans - limits the guessing of passwords; every server runs it
  *
  * Failures with one name ban only that name at that address, because SCRAM does not show whether a client
- * guesses or repeats an old password. Failures with many names ban the address. Every node counts all
- * failures, and the node that sees the last one decides. A login never waits for storage or another node.
+ * guesses or repeats an old password. Failures with many names ban the address, unless it is shared. Every
+ * node counts all failures, and the node that sees the last one decides. A login never waits for storage or
+ * another node.
  */
 #include "login-bans.h"
 
@@ -11,11 +12,15 @@
 #include <meerkat/rights.h>
 #include <stdio.h>
 
+/* Whoever logs in often would otherwise give a guesser at the same address new attempts each time. */
+enum { IN_ALL_FACTOR = 3 };
+
 static const struct mk_conf_item items[] = {
 	MK_CONF_I(struct settings, failures, "10", "1..1000000",
 		"Wrong passwords for one name from one address, after which the name is banned there."),
 	MK_CONF_I(struct settings, names, "10", "1..100",
-		"Different names with a wrong password from one address, after which the address is banned."),
+		"Different names with a wrong password from one address, after which the address is banned, "
+		"unless it is private or has many accounts."),
 	MK_CONF_MS(struct settings, window, "10m", "1s..30d", "Time within which failures are counted."),
 	MK_CONF_MS(struct settings, duration, "10m", "1ms..365d",
 		"Length of the first ban. A ban within a day of the previous one's end is twice as long."),
@@ -25,8 +30,8 @@ static const struct mk_conf_item items[] = {
 		"Length up to which the bans of one name at an address grow."),
 	MK_CONF_I(struct settings, ipv6_prefix, "64", "32..128",
 		"IPv6 addresses that share this many bits count as one."),
-	MK_CONF_LST(struct settings, allow, "127.0.0.0/8, ::1/128", NULL,
-		"Addresses and networks that are never banned."),
+	MK_CONF_LST(struct settings, allow, NULL, NULL,
+		"Addresses and networks from which nobody is ever banned, not even by name."),
 	{ 0 }
 };
 static const struct mk_conf_schema schema = MK_CONF_SCHEMA(struct settings, items);
@@ -35,7 +40,7 @@ enum { M_BANS, M_REFUSED };
 static const struct mk_metric m_bans = { sizeof m_bans, MK_COUNTER, "issued_total",
 	"Automatic bans that this node has issued." };
 static const struct mk_metric m_refused = { sizeof m_refused, MK_COUNTER, "refused_total",
-	"Logins that were refused because of a ban." };
+	"Logins whose password was not tried, because of a ban." };
 static const struct mk_metric *const metrics[] = { &m_bans, &m_refused, NULL };
 
 bool is_allowed(const struct settings *c, const struct network *n)
@@ -51,14 +56,18 @@ bool is_allowed(const struct settings *c, const struct network *n)
 
 struct network network_of(const struct settings *c, const struct network *address)
 {
-	return network_is_ipv4(address) ? *address : network_prefix(address, (unsigned)c->ipv6_prefix);
+	const struct network prefix = network_prefix(address, (unsigned)c->ipv6_prefix);
+
+	/* The prefix of ::1 is no private network. */
+	return network_is_ipv4(address) || network_is_private(address) != network_is_private(&prefix)
+		? *address : prefix;
 }
 
 /* Tokens, certificates and tickets cannot be guessed. They fail because they have expired. */
 static bool uses_password(const char *mechanism)
 {
 	static const char *const others[] = { "HT-", "Bearer", "OAUTHBEARER", "X-OAUTH", "EXTERNAL", "GSS",
-		"GS2-", "Session", "ANONYMOUS" };
+		"GS2-", "Session", "ANONYMOUS", MK_LOGIN_SAVED };
 
 	for (size_t k = 0; mechanism != NULL && k < sizeof others / sizeof *others; k++)
 		if (strncmp(mechanism, others[k], strlen(others[k])) == 0)
@@ -84,14 +93,18 @@ static void normalize_name(const char *name, char out[TEXT_SIZE])
 	mk_jid_unref(&jid);
 }
 
-/* False if bans do not apply to this address. */
-static bool read_client(const struct settings *c, const char *address, const char *name, struct target *out)
+/* False if bans do not apply to this address. The logins of a mechanism that does not say which name was
+ * tried count as one name. */
+static bool read_client(const struct settings *c, const char *address, const char *mechanism,
+	const char *name, struct target *out)
 {
 	*out = (struct target){ 0 };
 	if (!network_parse(mk_strz(address), &out->network) || is_allowed(c, &out->network))
 		return false;
 	if (name != NULL)
 		normalize_name(name, out->name);
+	else
+		snprintf(out->name, TEXT_SIZE, "any name with %s", mechanism != NULL ? mechanism : "");
 	return true;
 }
 
@@ -146,16 +159,15 @@ static void on_failed(struct mk_inst *i, const struct mk_ev_login *ev)
 	struct target target;
 
 	if ((ev->reason != MK_LOGIN_CREDENTIALS && ev->reason != MK_LOGIN_NO_ACCOUNT) ||
-	    !uses_password(ev->mechanism) || !read_client(c, ev->address, ev->name, &target))
+	    !uses_password(ev->mechanism) || !read_client(c, ev->address, ev->mechanism, ev->name, &target))
 		return;
 	target.network = network_of(c, &target.network);
 	known_remove(&target);
 	count = table_add_failure(table_of(i), &target, mk_wall_ms(), c->window);
 	cluster_send_failure(i, &target);
-	/* If a mechanism does not say which name was tried, the second case bans the address as well. */
-	if (count.names >= c->names)
+	if (count.names >= c->names && store_is_read() && !shared_has(i, &target.network))
 		issue_ban(i, &(struct target){ .network = target.network }, c->duration, c->max_duration);
-	else if (count.of_name >= c->failures)
+	else if (count.of_name >= c->failures || count.of_name_in_all >= IN_ALL_FACTOR * c->failures)
 		issue_ban(i, &target, c->duration, c->max_name_duration);
 }
 
@@ -164,13 +176,30 @@ static void on_succeeded(struct mk_inst *i, const char *address, const char *mec
 	const struct settings *c = mk_inst_conf(i);
 	struct target target;
 
-	if (!uses_password(mechanism) || !read_client(c, address, name, &target))
+	if (name == NULL || mk_streq(mechanism, "ANONYMOUS") ||
+	    !read_client(c, address, mechanism, name, &target))
 		return;
 	target.network = network_of(c, &target.network);
+	shared_note_login(i, &target);
+	if (!uses_password(mechanism))
+		return;
 	known_add(&target);
 	if (!table_is_empty(table_of(i)) && table_clear_failures(table_of(i), &target))
 		cluster_send_success(i, &target);
 }
+
+static void note_session(struct mk_inst *i, struct mk_session *s, void *data)
+{
+	const struct mk_stream *stream = mk_session_stream(s);
+	const struct mk_str bare = mk_jid_bare(mk_session_jid(s));
+
+	(void)data;
+	if (stream != NULL)
+		on_succeeded(i, mk_stream_remote(stream), MK_LOGIN_SAVED,
+			mk_arena_strndup(mk_turn_arena(), bare.p, bare.n));
+}
+
+void note_open_sessions(struct mk_inst *i) { mk_sessions_visit(i, note_session, NULL, NULL); }
 
 /* Bans of whole addresses stay, or any account would let its owner go on guessing. */
 static void on_password(struct mk_inst *i, const struct mk_ev_account *ev, struct mk_store *st)
@@ -210,16 +239,37 @@ static void on_rights_changed(struct mk_inst *i, const struct mk_rights_change *
 		}
 }
 
-/* Many people may share a banned address. Those who have logged in from it go on, until `names` of them fail
- * too. So a guesser among them gets fewer attempts than one who stays below the limits. */
-static bool is_exempt(struct mk_inst *i, const struct target *client)
+/* Those who have logged in from a banned address go on, until `names` of them fail too. So a guesser among
+ * them gets fewer attempts than one who stays below the limits. */
+static bool is_exempt(struct mk_inst *i, const struct target *target)
 {
 	const struct settings *c = mk_inst_conf(i);
+
+	return shared_has(i, &target->network) ||
+	       (known_has(target) && table_count_names(table_of(i), target, mk_wall_ms()) < c->names);
+}
+
+static int64_t banned_until(struct mk_inst *i, const struct target *client, const char *mechanism)
+{
 	struct target target = *client;
 
-	target.network = network_of(c, &client->network);
-	return known_has(&target) && table_get(table_of(i), &target).until <= mk_wall_ms() &&
-	       table_count_names(table_of(i), &target, mk_wall_ms()) < c->names;
+	if (!uses_password(mechanism))
+		return table_banned_until(table_of(i), client, true);
+	target.network = network_of(mk_inst_conf(i), &client->network);
+	const int64_t of_name = table_get(table_of(i), &target).until;
+	const int64_t others = table_banned_until(table_of(i), client, is_exempt(i, &target));
+
+	return of_name > others ? of_name : others;
+}
+
+static bool on_is_shared(struct mk_inst *i, const char *address)
+{
+	struct target client;
+
+	if (!read_client(mk_inst_conf(i), address, NULL, NULL, &client))
+		return false;
+	client.network = network_of(mk_inst_conf(i), &client.network);
+	return shared_has(i, &client.network);
 }
 
 static uint32_t on_wait(struct mk_inst *i, const char *address, const char *mechanism, const char *name)
@@ -227,11 +277,9 @@ static uint32_t on_wait(struct mk_inst *i, const char *address, const char *mech
 	struct target client;
 	int64_t seconds;
 
-	if (table_is_empty(table_of(i)) || !read_client(mk_inst_conf(i), address, name, &client))
+	if (table_is_empty(table_of(i)) || !read_client(mk_inst_conf(i), address, mechanism, name, &client))
 		return 0;
-	seconds = table_banned_until(table_of(i), &client,
-		!uses_password(mechanism) || is_exempt(i, &client));
-	seconds = (seconds - mk_wall_ms() + 999) / 1000;
+	seconds = (banned_until(i, &client, mechanism) - mk_wall_ms() + 999) / 1000;
 	if (seconds <= 0)
 		return 0;
 	mk_metric_add(i, M_REFUSED, 1);
@@ -255,7 +303,7 @@ static void stop(struct mk_inst *i) { table_free(&(struct table *){ table_of(i) 
 
 static int start(struct mk_inst *i)
 {
-	static const struct mk_login_guard_svc guard = { sizeof guard, on_wait, on_succeeded };
+	static const struct mk_login_guard_svc guard = { sizeof guard, on_wait, on_succeeded, on_is_shared };
 	static const struct mk_rights_watcher watcher = { sizeof watcher, on_rights_changed, NULL };
 	int r;
 
@@ -274,5 +322,5 @@ static int start(struct mk_inst *i)
 static const struct mk_table *const tables[] = { &ban_table, NULL };
 
 MK_PLUGIN(login_bans, "login-bans", .flags = MK_PLUGIN_GLOBAL, .version = "1.0", .license = "BSD-2-Clause",
-	.summary = "Bans IP addresses after failed logins.", .conf = &schema, .tables = tables,
+	.summary = "Limits the guessing of passwords.", .conf = &schema, .tables = tables,
 	.metrics = metrics, .commands = ban_commands, .check = check, .start = start, .stop = stop)

@@ -24,6 +24,15 @@ struct network network_of(const struct settings *c, const struct network *addres
 struct ban ban_next(struct mk_inst *i, const struct target *target);
 /* Ends the target's ban on all nodes. Returns the record to store. */
 struct ban ban_lift(struct mk_inst *i, const struct target *target);
+/* Counts the accounts of the open sessions, which may be older than this instance. Jobs only. */
+void note_open_sessions(struct mk_inst *i);
+
+/* ---- shared.c: the networks that are never banned as a whole, except by hand ---- */
+
+/* n is a result of network_of. Any thread. */
+bool shared_has(struct mk_inst *i, const struct network *n);
+/* Workers only. */
+void shared_note_login(struct mk_inst *i, const struct target *target);
 
 /* ---- known.c: the names whose last password from a network was right; any thread ---- */
 
@@ -42,6 +51,8 @@ void cluster_send_ban(struct mk_inst *i, const struct ban *b);
 
 extern const struct mk_table ban_table;
 int store_start(struct mk_inst *i);
+/* Whether the stored records have been read since the start. */
+bool store_is_read(void);
 /* Merges the table and storage. */
 bool store_sync(struct mk_store *st);
 bool store_put(struct mk_inst *i, struct mk_store *st, const struct ban *b);

@@ -27,6 +27,21 @@ bool network_contains(const struct network *outer, const struct network *inner)
 
 bool network_is_ipv4(const struct network *n) { return network_contains(&ipv4, n); }
 
+#define IPV4(a, b, bits) { { [10] = 0xff, [11] = 0xff, (a), (b) }, 96 + (bits) }
+
+/* RFC 6890 2.2.2 and 2.2.3. */
+bool network_is_private(const struct network *n)
+{
+	static const struct network ranges[] = { IPV4(10, 0, 8), IPV4(100, 64, 10), IPV4(127, 0, 8),
+		IPV4(169, 254, 16), IPV4(172, 16, 12), IPV4(192, 168, 16), { { [15] = 1 }, NETWORK_BITS },
+		{ { 0xfc }, 7 }, { { 0xfe, 0x80 }, 10 } };
+
+	for (size_t k = 0; k < sizeof ranges / sizeof *ranges; k++)
+		if (network_contains(&ranges[k], n))
+			return true;
+	return false;
+}
+
 bool network_parse(struct mk_str text, struct network *out)
 {
 	char address[NETWORK_TEXT] = "", *length = address;

@@ -16,6 +16,8 @@ bool network_parse(struct mk_str text, struct network *out);
 /* Returns out. */
 const char *network_format(const struct network *n, char out[NETWORK_TEXT]);
 bool network_is_ipv4(const struct network *n);
+/* Loopback, link-local, and the ranges that the internet does not route. */
+bool network_is_private(const struct network *n);
 struct network network_prefix(const struct network *n, unsigned bits);
 bool network_contains(const struct network *outer, const struct network *inner);
 

@@ -37,6 +37,9 @@ static struct mk_table_cache *cache;
 /* Writes that are under way, or have failed since the last complete read. Meanwhile a missing row does not
  * mean that somebody has deleted it. */
 static _Atomic unsigned writing, failed;
+static _Atomic bool is_read, has_seen_sessions;
+
+bool store_is_read(void) { return is_read; }
 
 static void sync_soon(void) { mk_table_cache_refresh(cache, NULL, MK_STR_NONE); }
 
@@ -136,7 +139,7 @@ static bool read_rows(struct mk_inst *i, struct mk_store *st, const char *networ
 		copy_text(b.target.name, &v[C_NAME]);
 		copy_text(b.reason, &v[C_REASON]);
 		int is_void = !network_parse(mk_value_str(&v[C_NETWORK]), &b.target.network) ||
-			b.until <= mk_retention_ms() - REMEMBER_MS;
+			ban_is_forgotten(&b, mk_retention_ms());
 		if (!is_void && table_get(table_of(i), &b.target).changed == 0 &&
 		    (is_void = is_of_removed(st, &b)) < 0)
 			return false;
@@ -188,6 +191,8 @@ static int load(struct mk_inst *i, struct mk_store *st, const char *key)
 	bool ok = read_rows(i, st, network, stored) && (network != NULL || write_missing(i, st, stored));
 
 	if (ok && network == NULL)
+		is_read = true;
+	if (ok && network == NULL)
 		failed -= repeated;
 	else if (ok && is_stored && writing == 0 && failed == 0)
 		drop_deleted(i, st, network, stored);
@@ -199,6 +204,9 @@ bool store_sync(struct mk_store *st) { return mk_table_cache_refresh(cache, st, 
 
 static void maintain(struct mk_inst *i, struct mk_store *st)
 {
+	if (!has_seen_sessions)
+		note_open_sessions(i);
+	has_seen_sessions = true;
 	if (table_expire(table_of(i), mk_retention_ms()))
 		store_sync(st);
 }
@@ -208,6 +216,8 @@ int store_start(struct mk_inst *i)
 	static const struct mk_table *const cached[] = { &ban_table, NULL };
 	static const struct mk_table_cache_spec spec = { .size = sizeof spec, .name = "bans",
 		.tables = cached, .key_columns = 2, .load = load };
+
+	is_read = has_seen_sessions = false;
 	int r = mk_table_cache_add(i, &spec, &cache);
 
 	return r < 0 ? r : mk_every(i, MAINTENANCE_MS, maintain);

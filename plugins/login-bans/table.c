@@ -8,29 +8,39 @@
 
 struct entry {
 	struct mk_map_item item;
-	struct mk_list link;           /* table.automatic, unless it is manual  */
+	struct mk_list link;           /* table.automatic or .shared, if any    */
 	struct ban ban;
 };
 
-struct name_count { uint64_t hash; int64_t until; uint32_t failures; };
+/* The recent failures of one name at one network. A tally would not do, since other names can fill it. */
+struct count_key { uint8_t hash[sizeof(uint64_t)]; struct network network; };
+struct count {
+	struct mk_map_item item;
+	struct mk_list link;           /* table.recent_counts                   */
+	struct count_key key;
+	int64_t until;
+	uint32_t failures, in_all;
+};
 
-/* The recent failures of one network. */
+struct failed_name { uint64_t hash; int64_t until; };
+
+/* The names that have recently failed at one network. */
 struct tally {
 	struct mk_map_item item;
 	struct mk_list link;           /* table.recent                          */
 	struct network network;
 	int64_t until;
 	uint32_t n;
-	struct name_count *names;
+	struct failed_name *names;
 };
 
 struct table {
 	pthread_mutex_t lock;
 	_Atomic bool is_used;
 	bool has_dropped;
-	struct mk_map bans, tallies;
-	struct mk_list automatic, recent;      /* oldest first                  */
-	uint32_t manual, bans_by_bits[NETWORK_BITS + 1];
+	struct mk_map bans, tallies, counts;
+	struct mk_list automatic, shared, recent, recent_counts;       /* oldest first */
+	uint32_t manual, shared_count, bans_by_bits[NETWORK_BITS + 1];
 };
 
 static struct mk_str network_key(const struct network *n)
@@ -45,13 +55,57 @@ static struct mk_str target_key(const struct target *target)
 
 static void unlock(struct table *t)
 {
-	t->is_used = t->bans.count != 0 || t->tallies.count != 0;
+	t->is_used = t->bans.count != t->shared_count || t->tallies.count != 0 || t->counts.count != 0;
 	pthread_mutex_unlock(&t->lock);
 }
 
 bool table_is_empty(const struct table *t) { return !t->is_used; }
 
 /* ---- failures --------------------------------------------------------------------------- */
+
+static uint64_t name_hash(const struct target *target) { return mk_hash_str(mk_strz(target->name)); }
+
+static struct count_key count_key(const struct network *network, uint64_t hash)
+{
+	struct count_key key = { .network = *network };
+
+	memcpy(key.hash, &hash, sizeof hash);
+	return key;
+}
+
+static struct count *count_find(const struct table *t, const struct network *network, uint64_t hash)
+{
+	const struct count_key key = count_key(network, hash);
+	const struct mk_str bytes = { (const char *)&key, sizeof key };
+
+	return MK_MAP_GET(&t->counts, bytes, struct count, item);
+}
+
+/* c may be NULL. */
+static void count_remove(struct table *t, struct count *c)
+{
+	if (c == NULL)
+		return;
+	mk_map_remove(&t->counts, &c->item.node);
+	mk_list_remove(&c->link);
+	mk_free(c);
+}
+
+static struct count *count_touch(struct table *t, const struct target *target)
+{
+	struct count *c = count_find(t, &target->network, name_hash(target));
+
+	if (c == NULL) {
+		c = mk_alloc(sizeof *c);
+		c->key = count_key(&target->network, name_hash(target));
+		mk_map_add(&t->counts, &c->item, (struct mk_str){ (const char *)&c->key, sizeof c->key });
+	}
+	mk_list_remove(&c->link);
+	if (t->counts.count > MAX_NETWORKS)
+		count_remove(t, MK_CONTAINER(t->recent_counts.next, struct count, link));
+	mk_list_push(&t->recent_counts, &c->link);
+	return c;
+}
 
 static struct tally *tally_find(const struct table *t, const struct target *target)
 {
@@ -82,9 +136,9 @@ static struct tally *tally_touch(struct table *t, const struct target *target)
 	return tally;
 }
 
-static struct name_count *name_find(const struct tally *tally, const struct target *target)
+static struct failed_name *name_find(const struct tally *tally, const struct target *target)
 {
-	uint64_t hash = mk_hash_str(mk_strz(target->name));
+	uint64_t hash = name_hash(target);
 
 	for (uint32_t k = 0; tally != NULL && k < tally->n; k++)
 		if (tally->names[k].hash == hash)
@@ -95,8 +149,9 @@ static struct name_count *name_find(const struct tally *tally, const struct targ
 struct failures table_add_failure(struct table *t, const struct target *target, int64_t now, int64_t window)
 {
 	struct failures result;
-	struct name_count *name;
+	struct failed_name *name;
 	struct tally *tally;
+	struct count *count;
 
 	pthread_mutex_lock(&t->lock);
 	tally = tally_touch(t, target);
@@ -108,10 +163,14 @@ struct failures table_add_failure(struct table *t, const struct target *target, 
 	if (name == NULL) {
 		if (tally->n < MAX_NAMES)
 			tally->names = mk_realloc(tally->names, ++tally->n * sizeof *name);
-		name = &tally->names[tally->n - 1];
-		*name = (struct name_count){ mk_hash_str(mk_strz(target->name)), now + window, 0 };
+		tally->names[tally->n - 1] = (struct failed_name){ name_hash(target), now + window };
 	}
-	result = (struct failures){ ++name->failures, tally->n };
+	count = count_touch(t, target);
+	if (count->until <= now) {
+		count->until = now + window;
+		count->failures = count->in_all = 0;
+	}
+	result = (struct failures){ ++count->failures, ++count->in_all, tally->n };
 	unlock(t);
 	return result;
 }
@@ -131,28 +190,35 @@ uint32_t table_count_names(struct table *t, const struct target *target, int64_t
 
 bool table_clear_failures(struct table *t, const struct target *target)
 {
-	struct name_count *name;
+	struct failed_name *name;
 	struct tally *tally;
+	struct count *count;
+	bool had_some;
 
 	pthread_mutex_lock(&t->lock);
 	tally = tally_find(t, target);
 	name = name_find(tally, target);
 	if (name != NULL)
 		*name = tally->names[--tally->n];
+	count = count_find(t, &target->network, name_hash(target));
+	had_some = name != NULL || (count != NULL && count->failures != 0);
+	if (count != NULL)
+		count->failures = 0;
 	unlock(t);
-	return name != NULL;
+	return had_some;
 }
 
 /* A banned name still counts as one of its network's names. */
 static void restart_count(struct table *t, const struct target *target)
 {
 	struct tally *tally = tally_find(t, target);
-	struct name_count *name = name_find(tally, target);
 
-	if (name != NULL)
-		name->failures = 0;
-	else if (tally != NULL && target->name[0] == '\0')
-		tally_remove(t, tally);
+	count_remove(t, count_find(t, &target->network, name_hash(target)));
+	if (tally == NULL || target->name[0] != '\0')
+		return;
+	for (uint32_t k = 0; k < tally->n; k++)
+		count_remove(t, count_find(t, &target->network, tally->names[k].hash));
+	tally_remove(t, tally);
 }
 
 /* ---- bans ------------------------------------------------------------------------------- */
@@ -165,6 +231,7 @@ static struct entry *entry_find(const struct table *t, const struct target *targ
 static void entry_remove(struct table *t, struct entry *e)
 {
 	t->manual -= e->ban.is_manual;
+	t->shared_count -= ban_marks_shared(&e->ban);
 	t->bans_by_bits[e->ban.target.network.bits]--;
 	mk_map_remove(&t->bans, &e->item.node);
 	mk_list_remove(&e->link);
@@ -179,8 +246,9 @@ static int merge(struct table *t, const struct ban *b)
 		return 0;
 	if (b->is_manual && t->manual >= MAX_MANUAL_BANS && (e == NULL || !e->ban.is_manual))
 		return -MK_ELIMIT;
-	if (e == NULL && t->bans.count >= MAX_BANS) {
-		e = MK_CONTAINER(t->automatic.next, struct entry, link);
+	const bool lacks_room = ban_marks_shared(b) && t->shared_count >= MAX_SHARED;
+	if (e == NULL && (lacks_room || t->bans.count >= MAX_BANS)) {
+		e = MK_CONTAINER((lacks_room ? &t->shared : &t->automatic)->next, struct entry, link);
 		if (!b->is_manual && e->ban.changed > b->changed)
 			return -MK_ELIMIT;
 		t->has_dropped = true;
@@ -191,7 +259,8 @@ static int merge(struct table *t, const struct ban *b)
 	e->ban = *b;
 	mk_map_add(&t->bans, &e->item, target_key(&e->ban.target));
 	if (!b->is_manual)
-		mk_list_push(&t->automatic, &e->link);
+		mk_list_push(ban_marks_shared(b) ? &t->shared : &t->automatic, &e->link);
+	t->shared_count += ban_marks_shared(b);
 	t->manual += b->is_manual;
 	t->bans_by_bits[b->target.network.bits]++;
 	restart_count(t, &b->target);
@@ -269,13 +338,18 @@ void table_remove(struct table *t, const struct target *target)
 
 void table_forget_failures(struct table *t, const struct target *name)
 {
+	const uint64_t hash = name_hash(name);
+
 	pthread_mutex_lock(&t->lock);
+	MK_LIST_EACH(n, &t->recent_counts)
+		if (memcmp(MK_CONTAINER(n, struct count, link)->key.hash, &hash, sizeof hash) == 0)
+			count_remove(t, MK_CONTAINER(n, struct count, link));
 	MK_LIST_EACH(n, &t->recent) {
 		struct tally *tally = MK_CONTAINER(n, struct tally, link);
-		struct name_count *count = name_find(tally, name);
+		struct failed_name *failed = name_find(tally, name);
 
-		if (count != NULL)
-			*count = tally->names[--tally->n];
+		if (failed != NULL)
+			*failed = tally->names[--tally->n];
 		if (tally->n == 0)
 			tally_remove(t, tally);
 	}
@@ -289,7 +363,7 @@ static bool expire_entry(struct mk_map_node *n, void *arg)
 	struct entry *e = MK_CONTAINER(n, struct entry, item.node);
 	const struct expiry *x = arg;
 
-	if (e->ban.until <= x->now - REMEMBER_MS) {
+	if (ban_is_forgotten(&e->ban, x->now)) {
 		entry_remove(x->table, e);
 		x->table->has_dropped = true;
 	}
@@ -305,6 +379,9 @@ bool table_expire(struct table *t, int64_t now)
 	MK_LIST_EACH(n, &t->recent)
 		if (MK_CONTAINER(n, struct tally, link)->until <= now)
 			tally_remove(t, MK_CONTAINER(n, struct tally, link));
+	MK_LIST_EACH(n, &t->recent_counts)
+		if (MK_CONTAINER(n, struct count, link)->until <= now)
+			count_remove(t, MK_CONTAINER(n, struct count, link));
 	has_dropped = t->has_dropped;
 	t->has_dropped = false;
 	unlock(t);
@@ -317,7 +394,9 @@ struct table *table_new(void)
 
 	pthread_mutex_init(&t->lock, NULL);
 	mk_list_init(&t->automatic);
+	mk_list_init(&t->shared);
 	mk_list_init(&t->recent);
+	mk_list_init(&t->recent_counts);
 	return t;
 }
 
@@ -326,6 +405,7 @@ void table_free(struct table **t)
 	table_expire(*t, INT64_MAX);
 	mk_map_fini(&(*t)->bans);
 	mk_map_fini(&(*t)->tallies);
+	mk_map_fini(&(*t)->counts);
 	pthread_mutex_destroy(&(*t)->lock);
 	mk_free(*t);
 	*t = NULL;

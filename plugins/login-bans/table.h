@@ -9,9 +9,13 @@
 #include "network.h"
 
 enum { MAX_BANS = 20000, MAX_MANUAL_BANS = 10000, MAX_NETWORKS = 20000, MAX_NAMES = 100, TEXT_SIZE = 128 };
+enum { MAX_SHARED = 5000 };
 #define FOREVER INT64_C(253402214400000)
 /* A ban that has ended is remembered this long, so that the next one is longer and a lift reaches all. */
 #define REMEMBER_MS INT64_C(86400000)
+/* A record with this name bans nobody. It says that many accounts log in from its network. */
+#define SHARED_NAME "/shared"
+#define SHARED_MS (30 * REMEMBER_MS)
 
 struct target {
 	struct network network;
@@ -27,11 +31,19 @@ struct ban {
 	char reason[TEXT_SIZE];
 };
 
-struct failures { uint32_t of_name, names; };
+static inline bool ban_marks_shared(const struct ban *b) { return mk_streq(b->target.name, SHARED_NAME); }
+
+static inline bool ban_is_forgotten(const struct ban *b, int64_t now)
+{
+	return b->until <= now - (ban_marks_shared(b) ? SHARED_MS : REMEMBER_MS);
+}
+
+/* of_name begins anew after a right password, and of_name_in_all does not. */
+struct failures { uint32_t of_name, of_name_in_all, names; };
 
 struct table *table_new(void);
 void table_free(struct table **t);
-/* Takes no lock. */
+/* Whether it has neither bans nor failures. Takes no lock. */
 bool table_is_empty(const struct table *t);
 
 /* Counts a failure. Returns the counts of its network within the window. */

@@ -46,6 +46,41 @@ static void test_failures_count_within_their_window(void **state)
 	table_free(&t);
 }
 
+static void test_which_networks_are_private(void **state)
+{
+	static const char *const yes[] = { "10.255.0.1", "100.127.0.1", "127.0.0.1", "169.254.1.1",
+		"172.31.0.1", "192.168.0.1", "::1", "fd00::/64", "fe80::/64" };
+	static const char *const no[] = { "11.0.0.1", "100.128.0.1", "172.32.0.1", "192.0.2.1", "::2",
+		"2001:db8::/64", "0.0.0.0/0" };
+	struct network n;
+
+	(void)state;
+	for (size_t k = 0; k < sizeof yes / sizeof *yes; k++)
+		assert_true(network_parse(mk_strz(yes[k]), &n) && network_is_private(&n));
+	for (size_t k = 0; k < sizeof no / sizeof *no; k++)
+		assert_true(network_parse(mk_strz(no[k]), &n) && !network_is_private(&n));
+}
+
+static void test_shared_networks_and_bans_do_not_displace_each_other(void **state)
+{
+	struct table *t = table_new();
+	struct target first = { numbered(0).network, SHARED_NAME }, second = first;
+
+	(void)state;
+	second.network = numbered(1).network;
+	for (uint32_t k = 0; k <= MAX_SHARED; k++)
+		table_merge(t, &(struct ban){ { numbered(k).network, SHARED_NAME }, .changed = k + 1 });
+	assert_true(table_is_empty(t));
+	for (uint32_t k = 0; k <= MAX_BANS; k++)
+		assert_int_equal(table_merge(t, &(struct ban){ numbered(k), .changed = MAX_BANS + k }), 0);
+	assert_int_equal(table_get(t, &first).changed, 0);
+	table_expire(t, SHARED_MS - 1);
+	assert_int_equal(table_get(t, &second).changed, 2);
+	table_expire(t, SHARED_MS);
+	assert_int_equal(table_get(t, &second).changed, 0);
+	table_free(&t);
+}
+
 static void test_a_late_record_does_not_undo_a_lift(void **state)
 {
 	struct table *t = table_new();
@@ -87,6 +122,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_networks_have_one_spelling),
 		cmocka_unit_test(test_failures_count_within_their_window),
+		cmocka_unit_test(test_which_networks_are_private),
+		cmocka_unit_test(test_shared_networks_and_bans_do_not_displace_each_other),
 		cmocka_unit_test(test_a_late_record_does_not_undo_a_lift),
 		cmocka_unit_test(test_a_flood_displaces_the_oldest_but_no_manual_ban),
 	};

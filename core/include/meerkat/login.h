@@ -18,6 +18,16 @@ MK_BEGIN_DECLS
 MK_API uint32_t mk_login_wait(const char *address, const char *mechanism, const char *name);
 MK_API void mk_login_succeeded(const char *address, const char *mechanism, const char *name);
 
+/* Passed as the mechanism while a login has, or may turn out to have, a secret that nobody can guess. */
+#define MK_LOGIN_SAVED "Saved"
+/* Whether secret has the form of a further password (credential.h), or of a login token of the domain. */
+MK_API bool mk_login_is_saved(struct mk_str domain, struct mk_str secret);
+/* For SCRAM: only the account's further passwords can succeed now, so its own must not even be compared. */
+struct mk_sasl;
+MK_API bool mk_sasl_takes_only_saved(const struct mk_sasl *x);
+/* Whether a guard limits the guesses from this address by name, because many people may be behind it. */
+MK_API bool mk_login_address_is_shared(const char *address);
+
 /*
  * Since 1.72, in jobs. A credential source calls the first one before it refuses what nobody can have
  * guessed, such as a well signed token that has expired. The second one tells, once, whether that happened
@@ -32,6 +42,7 @@ struct mk_login_guard_svc {
 	uint32_t size;
 	uint32_t (*wait)(struct mk_inst *i, const char *address, const char *mechanism, const char *name);
 	void (*succeeded)(struct mk_inst *i, const char *address, const char *mechanism, const char *name);
+	bool (*is_shared)(struct mk_inst *i, const char *address);     /* may be NULL */
 };
 
 /* Since 1.71: a global plugin offers this, in version 1, to refuse an account whose client has passed SASL.

@@ -10,6 +10,7 @@
 
 #include <meerkat/auth.h>
 #include <meerkat/credential.h>
+#include <meerkat/login.h>
 #include <meerkat/workaround.h>
 #include <meerkat/plugin.h>
 
@@ -231,6 +232,7 @@ int mk_account_plain_cached(const struct mk_jid *user, struct mk_str password)
 /* Nobody has further passwords. */
 bool mk_credential_is_password(struct mk_str password) { (void)password; return false; }
 bool mk_credentials_are_enabled(struct mk_str domain) { (void)domain; return false; }
+bool mk_sasl_takes_only_saved(const struct mk_sasl *x) { (void)x; return false; }
 bool mk_credentials_exist(struct mk_store *st, const struct mk_jid *u) { (void)st, (void)u; return false; }
 
 void mk_sasl_credential_token(struct mk_sasl *x, const struct mk_jid *user, struct mk_str secret)

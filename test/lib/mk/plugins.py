@@ -31,7 +31,7 @@ ONCE.update(static={}, webhook={})
 # So that the text of every stanza is searched.
 ONCE["firewall"] = {"rules": {"harness": {"text": ["a phrase that no test sends"], "action": "drop"}}}
 # Tests of other limits send many wrong passwords, also from addresses that a proxy names.
-ONCE["login-bans"] = {"failures": 1000, "names": 100}
+ONCE["login-bans"] = {"failures": 1000, "names": 100, "allow": ["127.0.0.0/8", "::1/128"]}
 
 # Plugins that the default server does not run, and why. test_harness.py checks that the list is complete.
 NOT_RUN = {

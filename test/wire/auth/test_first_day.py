@@ -33,6 +33,7 @@ def web_login(s, name, password=PASSWORD):
 def check_office(s, mechanism):
     for name in NAMES + ["newcomer"] + 3 * NAMES[:1]:
         assert "device password" in answer(s, name, PASSWORD, mechanism)
+    assert not s.ctl_json("login-bans", "list")
     phone = add(s, mk.Account(NAMES[0], DOMAIN, ""))
     assert answer(s, phone.user, phone.password, mechanism) == "ok"
     assert "Reset it there" in s.request("invite reset", jid=phone.jid)["error"]

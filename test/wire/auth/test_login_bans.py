@@ -1,5 +1,6 @@
 """The plugin login-bans, and the filter for fail2ban."""
 
+import contextlib
 import datetime
 import itertools
 import os
@@ -21,6 +22,7 @@ from mk.http import Http
 from mk.nodes import Nodes
 from mk.server import ROOT
 from mk.ws import WsClient
+from support import device_passwords
 
 FAIL2BAN = os.path.join(ROOT, "etc", "fail2ban")
 OK, WRONG, BANNED = "ok", "not-authorized", "temporary-auth-failure"
@@ -47,7 +49,14 @@ def s():
 
 @pytest.fixture
 def ip():
+    """A private address, from which a client can also connect by TCP."""
     return "127.0.9.%d" % next(numbers)
+
+
+@pytest.fixture
+def public():
+    """Only a proxy can name it."""
+    return "203.0.113.%d" % next(numbers)
 
 
 def request(s, ip, authorization):
@@ -60,8 +69,9 @@ def login(s, ip, account, password=None, way="http"):
     account = mk.Account(account.user, account.domain, password or account.password)
     if way == "http":
         return request(s, ip, basic(account.jid, account.password))
-    c = {"websocket": WsClient, "bosh": BoshClient}.get(way, mk.Client)(s, account)
-    c.source_address = c.forwarded_for = ip
+    is_local = ip.startswith("127.")
+    c = {"websocket": WsClient, "bosh": BoshClient}.get(way, mk.Client if is_local else WsClient)(s, account)
+    c.source_address, c.forwarded_for = ip if is_local else None, ip
     try:
         c.start()
         {"scram": c.scram, "sasl2": lambda: c.sasl2(user_agent="<user-agent/>")}.get(way, c.plain)()
@@ -136,7 +146,8 @@ def test_many_names_ban_an_ipv6_prefix(s):
 
 
 @pytest.mark.parametrize("way", ["plain", "scram", "sasl2", "http"])
-def test_the_ban_of_a_shared_address_spares_those_who_have_logged_in_there(s, ip, way):
+def test_the_ban_of_an_address_spares_those_who_have_logged_in_there(s, public, way):
+    ip = public
     teacher, stranger, *pupils = (s.account() for _ in range(5))
     assert {login(s, ip, a, way=way) for a in (teacher, *pupils)} == {login(s, "127.0.8.1", stranger)} == {OK}
     guess_names(s, ip)
@@ -157,11 +168,12 @@ def test_a_success_clears_only_its_own_name(s, ip):
     assert login(s, ip, bob) == BANNED
 
 
-def test_tokens_neither_cause_nor_suffer_automatic_bans(s, ip, connect):
+def test_tokens_neither_cause_nor_suffer_automatic_bans(s, public):
     def from_ip(server):
-        c = connect(server=server)
-        c.source_address = ip
+        c = WsClient(server)
+        c.forwarded_for = ip
         return c
+    ip = public
     phone = Device(from_ip, s.account(), server=s)
     phone.password()
     for _ in range(3):
@@ -170,6 +182,7 @@ def test_tokens_neither_cause_nor_suffer_automatic_bans(s, ip, connect):
             phone.login("expired")
     assert bans(s, ip) == []
     guess_names(s, ip)
+    assert len(bans(s, ip)) == 1
     phone.login()
     s.command("login-bans add", address=ip)
     with pytest.raises(mk.AuthFailed, match=BANNED):
@@ -191,7 +204,8 @@ def test_commands_and_the_allow_list(s):
     assert login(s, "198.51.100.8", alice) == OK
 
 
-def test_bans_end_and_grow(make_server, ip):
+def test_bans_end_and_grow(make_server, public):
+    ip = public
     s = prepare(make_server(start=False), duration="300ms", max_duration="1s").start()
     for _ in range(3):
         alice = s.account()
@@ -200,7 +214,8 @@ def test_bans_end_and_grow(make_server, ip):
     assert re.findall(r"address banned.* seconds=(\d+)", s.log()) == ["0", "0", "1"]
 
 
-def test_bans_and_lifts_outlast_an_upgrade_and_a_restart(s, ip):
+def test_bans_and_lifts_outlast_an_upgrade_and_a_restart(s, public):
+    ip = public
     if s.config["storage"]["default"] == "memory":
         pytest.skip("memory is not durable")
     alice = s.account()
@@ -280,8 +295,8 @@ def test_fail2ban_finds_the_clients_address_and_no_other(make_server, tmp_path, 
 
 
 @pytest.mark.parametrize("by_link", [False, True])
-def test_a_new_password_lifts_only_the_bans_of_its_name(s, ip, by_link):
-    alice, bob, guesser, new = s.account(), s.account(), "127.0.9.%d" % next(numbers), "quite-another-phrase"
+def test_a_new_password_lifts_only_the_bans_of_its_name(s, ip, public, by_link):
+    alice, bob, guesser, new = s.account(), s.account(), public, "quite-another-phrase"
     for account in alice, bob:
         assert [login(s, ip, account, "wrong", "scram") for _ in range(3)] == [WRONG, WRONG, BANNED]
     guess_names(s, guesser)
@@ -299,8 +314,8 @@ def test_a_new_password_lifts_only_the_bans_of_its_name(s, ip, by_link):
 
 
 @pytest.mark.parametrize("way", ["plain", "bosh", "websocket", "http"])
-def test_a_well_signed_token_is_no_guess(make_server, ip, way):
-    secret = "s" * 32
+def test_a_well_signed_token_is_no_guess(make_server, public, way):
+    ip, secret = public, "s" * 32
     s = prepare(make_server({"limits": {"wrong_passwords": 5}, "host_types": {"people": {
         "auth": ["jwt", "internal"], "plugins": {"jwt": {"algorithm": "HS256", "secret": secret}}}}},
         start=False)).start()
@@ -312,3 +327,97 @@ def test_a_well_signed_token_is_no_guess(make_server, ip, way):
         assert [tries("u%d" % k, exp=1), tries("u%d" % k, sub="another")] == [WRONG, WRONG]
     assert tries("u0") == OK and not s.ctl_json("login-bans", "list")
     assert [tries("v%d" % k, "x" * 32) for k in range(4)] == [WRONG, WRONG, WRONG, BANNED]
+    assert tries("u1") == OK
+
+
+# ---- without settings, and behind a balancer ---------------------------------------------------
+
+
+@pytest.fixture(scope="module")
+def plain_site():
+    """Its configuration does not name the plugin."""
+    s = prepare(mk.Server(device_passwords.config(more={"http-api": {"accounts": True}})))
+    del s.config["host_types"]["people"]["plugins"]["login-bans"]
+    yield s.start()
+    s.close()
+
+
+@pytest.mark.parametrize("way", ["plain", "scram", "sasl2", "websocket", "bosh", "http"])
+@pytest.mark.parametrize("address", ["127.0.0.1", "10.0.0.1", "192.0.2.%d"])
+def test_every_server_limits_guesses(plain_site, way, address):
+    s, alice, address = plain_site, plain_site.account(), address.replace("%d", str(next(numbers)))
+    assert [login(s, address, alice, "guess", way) for _ in range(11)] == [WRONG] * 10 + [BANNED]
+    assert [login(s, address, a, way=way) for a in (alice, s.account())] == [BANNED, OK]
+
+
+@pytest.mark.parametrize("address", ["127.0.0.2", "172.16.0.1", "100.64.0.9", "fd00::1", "::1"])
+def test_a_private_address_is_limited_only_by_name(plain_site, address):
+    """There are more names than the table holds for one address, and than limits.wrong_passwords allows."""
+    s, alice = plain_site, plain_site.account()
+    others = (mk.Account("nobody%d" % k, s.domain, "guess") for k in itertools.count())
+    assert {login(s, address, next(others)) for _ in range(100)} == {WRONG}
+    for _ in range(10):
+        assert [login(s, address, alice, "guess"), login(s, address, next(others))] == [WRONG, WRONG]
+    assert [login(s, address, a) for a in (alice, s.account())] == [BANNED, OK]
+
+
+def test_the_owners_logins_do_not_renew_the_guesses_without_end(plain_site, ip):
+    s, alice = plain_site, plain_site.account()
+    answers = [login(s, ip, alice, password) for _ in range(6) for password in ["guess"] * 6 + [None]]
+    assert answers.count(WRONG) == 30 and answers[-1] == BANNED
+
+
+@pytest.mark.parametrize("way", ["plain", "scram", "sasl2"])
+def test_a_device_password_works_during_a_ban_and_renews_no_guesses(plain_site, ip, way):
+    s, alice = plain_site, plain_site.account()
+    phone = device_passwords.add(s, alice)
+    for _ in range(10):
+        assert [login(s, ip, alice, "guess", way), login(s, ip, phone, way=way)] == [WRONG, OK]
+    assert [login(s, ip, alice, "guess", way), login(s, ip, alice, way=way)] == [BANNED, BANNED]
+    s.command("login-bans add", address=ip)
+    assert login(s, ip, phone, way=way) == BANNED
+
+
+@pytest.mark.parametrize("address", ["10.0.0.2", "192.0.2.250"])
+def test_sessions_and_api_tokens_work_while_an_address_guesses(plain_site, address):
+    s, alice = plain_site, plain_site.account()
+    token = "Bearer " + s.request("api-token create", name=alice.user)["rows"][0]["token"]
+    with Api(s.http, basic(alice.jid, alice.password)) as api:
+        session = basic(alice.jid, api("POST", "/account/session")[1]["session"]).replace("Basic", "Session")
+    for _ in range(25):
+        assert request(s, address, "Bearer guess") in (WRONG, BANNED)
+    for k in range(12):
+        assert login(s, address, alice, "guess", "plain") == (WRONG if k < 10 else BANNED)
+    for authorization, path in (token, "/status"), (session, "/accounts/%s/features" % alice.jid):
+        with Api(s.http, authorization) as api:
+            assert api("GET", "/api/v1" + path, X_Forwarded_For=address)[0] == 200
+
+
+def test_an_address_with_many_accounts_is_not_banned_even_after_a_restart(s, public):
+    if s.config["storage"]["default"] == "memory":
+        pytest.skip("memory is not durable")
+    assert {login(s, public, s.account()) for _ in range(5)} == {OK}
+    for renew in lambda: None, lambda: s.ctl("upgrade"), s.restart:
+        renew()
+        alice = s.account()
+        for k in range(4):
+            assert login(s, public, mk.Account("%s-%d" % (alice.user, k), s.domain, "guess")) == WRONG
+        assert [login(s, public, alice, "guess") for _ in range(3)] == [WRONG, WRONG, BANNED]
+        assert login(s, public, s.account()) == OK
+    assert "address banned after failed logins plugin=login-bans remote=%s " % public not in s.log()
+    assert None not in [b["name"] for b in bans(s, public)]
+
+
+@pytest.mark.simulated(only=True)
+def test_sessions_from_before_the_start_show_that_an_address_is_shared(s, public):
+    s.ctl("plugin", "stop", "login-bans")
+    with contextlib.ExitStack() as stack:
+        for _ in range(5):
+            c = stack.enter_context(WsClient(s, s.account()))
+            c.forwarded_for = public
+            c.start().plain()
+            c.bind()
+        s.ctl("plugin", "start", "login-bans")
+        guess_names(s, public)
+        until(lambda: not bans(s, public), 60)
+    assert login(s, public, s.account()) == OK
