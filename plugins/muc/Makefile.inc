@@ -17,6 +17,7 @@ modules_muc_so_SOURCES += plugins/muc/password.c plugins/muc/post.c plugins/muc/
 modules_muc_so_SOURCES += plugins/muc/workarounds.c plugins/muc/workarounds.h
 modules_muc_so_SOURCES += plugins/muc/ctl_fields.c plugins/muc/ctl_fields.h
 modules_muc_so_SOURCES += plugins/muc/access.c plugins/muc/access.h
+modules_muc_so_SOURCES += plugins/muc/direct.c plugins/muc/undecided.c plugins/muc/undecided.h
 modules_muc_so_CPPFLAGS = $(PLUGIN_CPPFLAGS)
 modules_muc_so_CFLAGS = $(PLUGIN_CFLAGS) $(GNUTLS_CFLAGS)
 modules_muc_so_SOURCES += plugins/muc/members.c plugins/muc/members.h

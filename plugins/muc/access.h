@@ -23,8 +23,13 @@ enum right {
 	RIGHT_PASSWORD,
 };
 
-/* 0 if that affiliation may enter or stay, else the stanza error. Entering may also take the password. */
-uint16_t admission_error(const struct room *r, enum affil a);
+/* Components count as users of the room's own domain. */
+enum origin { FROM_OWN_DOMAIN, FROM_OTHER_DOMAIN, FROM_OTHER_SERVER };
+enum origin origin_of(const struct mk_jid *who, struct mk_str own_domain);
+/* Whether the room is closed to her domain, and she has no invitation. Affiliations are not considered. */
+bool needs_invitation(const struct room *r, const struct mk_jid *who);
+/* 0 if she may enter or stay, else the stanza error. Entering may also take the password. */
+uint16_t admission_error(const struct room *r, const struct mk_jid *who);
 /* who counts as inside only if it is the full address of a client there. */
 bool room_allows(const struct room *r, const struct mk_jid *who, enum right right);
 

@@ -33,9 +33,9 @@ static struct standing standing_of(const struct occupant *o)
 
 /* MongooseIM gives every list to the roles of getmemberlist, also where addresses are hidden. All three roles
  * are the default of rooms made without muc.new-rooms, so that opens nothing. */
-static bool is_list_granted(const struct room *r, struct standing by)
+static bool is_list_granted(const struct room *r, const struct mk_jid *who, struct standing by)
 {
-	bool may_enter = config_is_open(&r->conf) && admission_error(r, by.affil) == 0;
+	bool may_enter = config_is_open(&r->conf) && admission_error(r, who) == 0;
 	enum role role = by.role == ROLE_NONE && may_enter ? ROLE_VISITOR : by.role;
 
 	return r->conf.get_members != ALL_ROLES && (r->conf.get_members & ROLE_BIT(role)) != 0;
@@ -94,7 +94,7 @@ static enum mk_verdict admin_get(struct room *r, struct mk_iq_req *q)
 		error = by.affil >= AFFIL_ADMIN ||
 		        (by.role == ROLE_MODERATOR && l.role != ROLE_MODERATOR) ? 0 : MK_ERR_FORBIDDEN;
 	if (error == MK_ERR_FORBIDDEN && mk_workaround(r->inst, &wa_member_lists) &&
-	    (is_list_granted(r, by) || (role != NULL && by.role == ROLE_MODERATOR)))
+	    (is_list_granted(r, mk_iq_from(q), by) || (role != NULL && by.role == ROLE_MODERATOR)))
 		error = 0;
 	if (error != 0) {
 		room_refuse_iq(q, error, NULL);

@@ -30,7 +30,7 @@ void occupant_review(struct room *r, struct occupant *o, void *why)
 {
 	const enum affil was = (enum affil)o->affil, a = room_affil(r, o->seats->jid);
 
-	if (admission_error(r, a) != 0) {
+	if (admission_error(r, o->seats->jid) != 0) {
 		struct why w = why != NULL ? *(struct why *)why : (struct why){ 0 };
 
 		/* 9.4: not both a change and a removal. */
@@ -118,7 +118,8 @@ void affils_apply(struct room *r, const struct room_change *c)
 	for (const struct affil_change *a = c->affils; a != NULL; a = a->next) {
 		room_set_affil(r, a->jid, (enum affil)a->affil, a->nick, a->reason);
 		room_set_password_id(r, a->jid, a->password_id);
-		mav_note(&r->mav, a->since, a->until, a->jid, (enum affil)a->affil);
+		if (!only_invites(a))
+			mav_note(&r->mav, a->since, a->until, a->jid, (enum affil)a->affil);
 		r->affil_version = a->until;
 	}
 }
@@ -131,6 +132,8 @@ void affils_changed(struct room *r, struct room_change *c)
 	for (const struct affil_change *a = c->affils; a != NULL; a = a->next) {
 		struct telling t = { .by = c->by, .change = a };
 
+		if (only_invites(a))
+			continue;
 		if (a->was >= AFFIL_ADMIN)
 			r->last_form = 0;
 		if (mk_jid_local(a->jid).n == 0) {

@@ -6,6 +6,7 @@
  * have no rows, and change in memory at once. A room that becomes persistent is written whole.
  */
 #include "admin.h"
+#include "undecided.h"
 
 #include <meerkat/retention.h>
 #include <meerkat/svc/blocking.h>
@@ -78,7 +79,7 @@ void room_change_affil(struct room_change *c, const struct room *r, const struct
 	f->since = r->affil_version;
 	for (; *end != NULL; end = &(*end)->next)
 		f->since = (*end)->until;
-	f->until = mav_new_version();
+	f->until = only_invites(f) ? f->since : mav_new_version();
 	*end = f;
 }
 
@@ -161,10 +162,11 @@ static void set_true(struct room *r, struct occupant *o, void *arg)
 	*(bool *)arg = true;
 }
 
-/* Operators ask from the room's own address. */
+/* Operators ask from the room's own address. An invitation's entry gives the user nothing unwanted. */
 static bool is_by_other_user(const struct work *w, const struct affil_change *f)
 {
-	return !mk_jid_bare_eq(w->change->by, w->room->jid) && !mk_jid_bare_eq(w->change->by, f->jid);
+	return !mk_jid_bare_eq(w->change->by, w->room->jid) && !mk_jid_bare_eq(w->change->by, f->jid) &&
+	       !only_invites(f);
 }
 
 /* As mk_member_guard_check. Guards need not protect an occupant, or a user who has asked. */
@@ -265,7 +267,7 @@ static bool needs_job(const struct work *w)
 	for (const struct affil_change *f = w->change->affils; f != NULL; f = f->next)
 		if (may_be_unwelcome(w, f) || needs_nick_check(w, f))
 			return true;
-	return must_write(w->room, w->change) && !is_nothing(w->change);
+	return w->change->reads_senders || (must_write(w->room, w->change) && !is_nothing(w->change));
 }
 
 /* Job: prepares the first write of a room that becomes persistent. */
@@ -300,6 +302,8 @@ static int write_change(struct work *w, struct mk_store *st)
 	if (mk_claim_domain(r->jid).n == 0)
 		return -MK_ECLOSED;    /* the domain is gone, and its rows          */
 	err = check_nicks(w, st);
+	if (err == 0 && c->reads_senders)
+		err = undecided_read_archive(r->inst, st, r->jid, c->conf);
 	if (err == 0)
 		err = drop_unwelcome(w, st);
 	if (err < 0 || !must_write(r, c) || is_nothing(c))

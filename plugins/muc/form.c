@@ -89,6 +89,10 @@ static const struct field fields[] = {
 	{ "members_by_default", "Let Everybody Who Enters a Moderated Room Speak?", BOOL,
 	  AT(strangers_speak), NULL, 0 },
 	{ ROOM("membersonly"), "Make Room Members-Only?", BOOL, AT(is_members_only), NULL, 0 },
+	{ "allow_other_servers", "Admit Anybody from Other Servers, Even If the Room Is Not Listed?", BOOL,
+	  AT(admits_servers), NULL, 0 },
+	{ "allow_other_domains", "Admit the Users of This Server's Other Domains?", BOOL, AT(admits_domains),
+	  NULL, 0 },
 	{ ROOM("passwordprotectedroom"), "Password Required to Enter?", PROTECTED, AT(password),
 	  NULL, 0 },
 	{ ROOM("roomsecret"), "Password", SECRET, AT(password), NULL, 0 },
@@ -126,6 +130,15 @@ static const char *lacking(unsigned needs, const struct config_limits *l)
 static bool is_offered(const struct field *f, const struct config_limits *l)
 {
 	return lacking(f->flags, l) == NULL;
+}
+
+static bool is_shown(const struct field *f, const struct config *c, const struct config_limits *l)
+{
+	const bool is_moot = l->is_always_open && l->is_for_app;
+
+	if (f->offset == AT(admits_domains))
+		return c->admits_domains && !is_moot;
+	return f->offset == AT(admits_servers) ? !is_moot : is_offered(f, l);
 }
 
 static bool is_named(const char *var, const char *name)
@@ -372,7 +385,7 @@ struct mk_elem *form_build(struct mk_elem *parent, const char *room, const struc
 		"Complete this form to modify the configuration of your room.", FORM_CONFIG);
 	for (size_t k = 0; k < FIELDS; k++) {
 		const struct field *f = &fields[k];
-		if (!is_offered(f, l))
+		if (!is_shown(f, c, l))
 			continue;
 		if (f->kind == USERS)
 			build_users(x, f, *number_of(c, f), l->max_users);

@@ -39,28 +39,42 @@ struct config {
 	uint8_t broadcast;             /* ROLE_BIT of whose presence all get    */
 	uint8_t get_members;           /* ROLE_BIT of who may get the member list */
 	bool was_anonymous;            /* its archive may have authors who were hidden */
+	bool admits_servers;           /* anybody, although it is not listed    */
+	bool admits_domains;           /* the users of this server's other domains */
+	bool is_undecided;             /* those two; see undecided.c            */
+	bool has_read_archive;         /* for that decision; not stored         */
 	/* These count only with the workarounds muc.public-list and muc.form. */
 	bool lists_occupants;          /* in disco#items, for those outside     */
 	bool passes_requests;          /* from one occupant to another          */
 };
 
-/* The last four are stored and packed as one number, in which older releases see only get_members. */
+/* get_members and what follows it are stored and packed as one byte, of which older releases see a part. */
+enum {
+	ACCESS_UNDECIDED = 0, ACCESS_OWN_DOMAIN = 1 << 0, ACCESS_DOMAINS = 1 << 4,
+	ACCESS_SERVERS = ACCESS_OWN_DOMAIN | ACCESS_DOMAINS, ACCESS_REACH = ACCESS_SERVERS
+};
 enum { ACCESS_WAS_ANONYMOUS = 1 << 5, ACCESS_LISTS_OCCUPANTS = 1 << 6, ACCESS_NO_REQUESTS = 1 << 7 };
 static inline uint8_t config_access(const struct config *c)
 {
-	return (uint8_t)(c->get_members | (c->lists_occupants ? ACCESS_LISTS_OCCUPANTS : 0) |
+	const int reach = c->admits_servers ? ACCESS_SERVERS : c->is_undecided ? ACCESS_UNDECIDED
+		: c->admits_domains ? ACCESS_DOMAINS : ACCESS_OWN_DOMAIN;
+
+	return (uint8_t)(c->get_members | reach | (c->lists_occupants ? ACCESS_LISTS_OCCUPANTS : 0) |
 		(c->passes_requests ? 0 : ACCESS_NO_REQUESTS) |
 		(c->was_anonymous ? ACCESS_WAS_ANONYMOUS : 0));
 }
 static inline void config_set_access(struct config *c, int64_t access)
 {
 	c->get_members = (uint8_t)(access & ALL_ROLES);
+	c->admits_servers = (access & ACCESS_REACH) == ACCESS_SERVERS;
+	c->admits_domains = (access & ACCESS_REACH) == ACCESS_DOMAINS;
+	c->is_undecided = (access & ACCESS_REACH) == ACCESS_UNDECIDED;
 	c->was_anonymous = (access & ACCESS_WAS_ANONYMOUS) != 0;
 	c->lists_occupants = (access & ACCESS_LISTS_OCCUPANTS) != 0;
 	c->passes_requests = (access & ACCESS_NO_REQUESTS) == 0;
 }
 
-/* Whether a stranger may enter. */
+/* Whether entering takes neither membership nor a password. */
 static inline bool config_is_open(const struct config *c)
 {
 	return !c->is_members_only && c->password == NULL;
@@ -80,6 +94,7 @@ struct config_limits {
 	bool has_archive;              /* is_logged means something             */
 	bool has_public_list;          /* the workaround muc.public-list        */
 	bool has_extra_fields;         /* the workaround muc.form               */
+	bool is_always_open;           /* the workaround muc.open-rooms         */
 	bool has_password_url;         /* a protected room needs no password of its own */
 	bool is_for_app;               /* not for a command or an export        */
 	/* The workarounds muc.cut-lists, muc.password-checkbox and muc.private-archive. */

@@ -2,7 +2,7 @@
  * muc/invite.c - invitations through the room, and their declines (XEP-0045 7.8.2)
  *
  * What the room sends is made anew from what it was asked for: who invites is the
- * room's to say. Direct invitations (XEP-0249) don't come this way.
+ * room's to say. Of a direct invitation (XEP-0249) the room gets only a note (direct.c).
  */
 #include "admin.h"
 
@@ -10,6 +10,8 @@
 
 /* Invitations in one message. */
 #define INVITES_MAX 20
+/* Invited outsiders of one room. Any occupant can add them, and must leave space for members and bans. */
+#define OUTSIDERS_MAX 1000
 
 static const struct affil_change *find_held(const struct room_change *c, const struct mk_jid *user)
 {
@@ -70,6 +72,37 @@ static uint16_t may_invite(const struct room *r, struct standing by)
 	return r->conf.members_invite ? 0 : MK_ERR_FORBIDDEN;
 }
 
+static void count_invited(struct affil_entry *e, void *n)
+{
+	*(int64_t *)n += is_invitation((enum affil)e->affil, e->reason);
+}
+
+/* For a room that is not members-only. guest has no affiliation. 0, or the stanza error. */
+static uint16_t admit_guest(const struct room *r, struct room_change *c, const struct mk_jid *guest,
+	const char **text_out)
+{
+	const struct muc_conf *m = mk_inst_conf(r->inst);
+	const struct affil_entry *e = room_affil_entry(r, guest);
+	int64_t n = 0;
+
+	if (!needs_invitation(r, guest))
+		return 0;
+	for (const struct affil_change *f = c->affils; f != NULL; f = f->next, n++)
+		if (mk_jid_bare_eq(f->jid, guest))
+			return 0;
+	room_affils_each(r, count_invited, &n);
+	if (n >= OUTSIDERS_MAX || n >= m->max_affiliations / 2) {
+		*text_out = "the room has reached its limit of invited users from other domains";
+		return MK_ERR_RESOURCE_CONSTRAINT;
+	}
+	const uint16_t error = affil_change_ok(r, c, guest, AFFIL_MEMBER, text_out);
+
+	if (error == 0)
+		room_change_affil(c, r, guest, AFFIL_NONE,
+			e != NULL && mk_jid_bare_eq(e->jid, guest) ? e->nick : NULL, INVITED);
+	return error;
+}
+
 static uint16_t check(const struct room *r, const struct mk_elem *x, struct room_change *c,
 	const char **text_out)
 {
@@ -99,8 +132,10 @@ static uint16_t check(const struct room *r, const struct mk_elem *x, struct room
 			error = MK_ERR_NOT_ALLOWED;
 			break;
 		case AFFIL_NONE:
-			if (!(c->conf != NULL ? c->conf : &r->conf)->is_members_only)
+			if (!(c->conf != NULL ? c->conf : &r->conf)->is_members_only) {
+				error = admit_guest(r, c, bare, text_out);
 				break;
+			}
 			error = affil_change_ok(r, c, bare, AFFIL_MEMBER, text_out);
 			if (error == 0)
 				room_change_affil(c, r, bare, AFFIL_MEMBER, NULL, NULL);
@@ -171,6 +206,65 @@ static enum mk_verdict invite(struct room *r, struct mk_ev_stanza *ev, const str
 		return MK_DONE;
 	}
 	return room_change_ev(r, ev, c, invited);
+}
+
+/* ---- direct invitations (XEP-0249) ------------------------------------------------------------ */
+
+static void take_role(struct room *r, struct occupant *o, void *standing)
+{
+	(void)r;
+	((struct standing *)standing)->role = (enum role)o->role;
+}
+
+/* The invitation itself has gone to the guest, so there is no stanza to refuse. */
+static void tell_inviter(const struct room *r, const struct mk_jid *inviter, const struct mk_jid *guest,
+	const char *why)
+{
+	struct mk_stanza *s = mk_stanza_new(MK_MESSAGE, NULL, r->jid, inviter);
+
+	mk_elem_add_text(mk_stanza_root(s), "body", NULL, mk_strz(mk_arena_printf(mk_turn_arena(),
+		"Your invitation does not admit %s: %s.", mk_jid_full(guest), why)));
+	mk_send(&s);
+}
+
+struct direct { struct mk_jid *inviter, *guest; };
+
+static void direct_done(struct room *r, struct mk_ev_stanza *ev, struct room_change *c, int err)
+{
+	struct direct *d = c->data;
+
+	(void)ev;
+	if (r != NULL && err < 0)
+		tell_inviter(r, d->inviter, d->guest, "the room could not be saved");
+	mk_jid_unref(&d->inviter);
+	mk_jid_unref(&d->guest);
+}
+
+/* It makes nobody a member, so it has no effect on a members-only room. */
+static enum mk_verdict invite_directly(struct room *r, struct mk_ev_stanza *ev, const struct mk_elem *note)
+{
+	struct room_change *c = room_change_new(r);
+	struct direct *d = mk_arena_alloc(c->arena, sizeof *d);
+	const char *why = NULL;
+
+	c->data = d;
+	if (!r->conf.is_members_only && mk_jid_parsez(mk_elem_attr(note, "by"), &d->inviter) == 0 &&
+	    mk_jid_parsez(mk_elem_attr(note, "guest"), &d->guest) == 0) {
+		struct standing by = { room_affil(r, d->inviter), ROLE_NONE };
+
+		/* Another of her clients, or a command, may have sent it. */
+		room_occupants_of(r, d->inviter, take_role, &by);
+		if (may_invite(r, by) == 0 && room_affil(r, d->guest) == AFFIL_NONE) {
+			c->unlocks = r->is_locked && r->unlocking != NULL;
+			if (admit_guest(r, c, d->guest, &why) != 0)
+				tell_inviter(r, d->inviter, d->guest, why);
+		}
+	}
+	if (c->unlocks || c->affils != NULL)
+		return room_change_ev(r, ev, c, direct_done);
+	direct_done(r, ev, c, 0);
+	room_change_free(&c);
+	return MK_DONE;
 }
 
 /* ---- invitations that a guard has held (svc/room-invitations.h) -------------------------------- */
@@ -283,7 +377,10 @@ enum mk_verdict invite_message(struct room *r, struct mk_ev_stanza *ev)
 {
 	const struct mk_elem *x = mk_elem_child(mk_stanza_elem(ev->stanza), "x", NS_MUC_USER), *e;
 	const struct mk_elem *held = mk_elem_child(mk_stanza_elem(ev->stanza), "held", MK_NS_HELD_INVITATION);
+	const struct mk_elem *note = mk_elem_child(mk_stanza_elem(ev->stanza), "direct", NS_OPERATOR);
 
+	if (note != NULL && mk_jid_eq(ev->from, r->jid))
+		return invite_directly(r, ev, note);
 	if (x == NULL)
 		return MK_NEXT;
 	e = mk_elem_child(x, "invite", NS_MUC_USER);

@@ -5,7 +5,7 @@
  * of a release without leases also sends a copy after a split. The open room keeps its configuration and
  * affiliations, and seats those clients of the copy that it admits. The others get status 333.
  */
-#include "room.h"
+#include "undecided.h"
 
 static bool is_served(const struct copy *c, const struct mk_jid *client)
 {
@@ -20,7 +20,7 @@ static bool may_stay(const struct room *r, const struct copied_client *x)
 {
 	const struct occupant *o = room_occupant(r, mk_strz(x->nick));
 
-	return admission_error(r, room_affil(r, x->jid)) == 0 &&
+	return admission_error(r, x->jid) == 0 &&
 	       (o == NULL || mk_jid_bare_eq(o->seats->jid, x->jid));
 }
 
@@ -45,6 +45,7 @@ static void take_in(struct room *r, struct copied_client *x)
 
 	if (x->is_absent || room_seat(r, x->jid) != NULL)
 		return;
+	undecided_note(&r->conf, r->domain, x->jid);
 	if (!may_stay(r, x)) {
 		send_away(r, x);
 		return;

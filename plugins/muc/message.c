@@ -6,7 +6,7 @@
  * keeps a reference to the very stanza. What only the room may say is taken out of
  * what it passes on.
  */
-#include "room.h"
+#include "undecided.h"
 
 #include <meerkat/content.h>
 #include <meerkat/svc/blocking.h>
@@ -646,7 +646,9 @@ enum mk_verdict message_handle(struct mk_inst *i, struct room *r, struct mk_ev_s
 		return MK_DONE;
 	}
 	if (is_to_room && type != MK_TYPE_GROUPCHAT) {
-		v = invite_message(r, ev);
+		v = undecided_message(r, ev);
+		if (v == MK_NEXT)
+			v = invite_message(r, ev);
 		if (v == MK_NEXT)
 			v = voice_message(r, ev);
 		if (v != MK_NEXT)

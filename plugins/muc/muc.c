@@ -26,9 +26,10 @@ static const struct mk_conf_item items[] = {
 		"Address of the service; @HOST@ is the domain. Existing rooms keep the address at "
 		"which they were created.", NULL },
 	MK_CONF_STR(struct muc_conf, name, "Chatrooms", "Name of the service."),
-	MK_CONF_E(struct muc_conf, create, "anybody", "anybody|admins|nobody|users|host_type",
-		"Who may create a room. users: admins, and users of this server. host_type: admins, and "
-		"users of this host type."),
+	MK_CONF_E(struct muc_conf, create, "auto", "anybody|admins|nobody|users|host_type|auto",
+		"Who may create a room. users: admins, and users and components of this server. host_type: "
+		"admins, and users of this host type. auto: users, or anybody with 'compatibility: "
+		"mongooseim'."),
 	MK_CONF_LST(struct muc_conf, admins, NULL, MK_SYNTAX_ADDRESS,
 		"Bare JIDs of users who are owners of every room."),
 	MK_CONF_B(struct muc_conf, is_locked, "yes",
@@ -37,9 +38,12 @@ static const struct mk_conf_item items[] = {
 	MK_CONF_B(struct muc_conf, old_join, "no",
 		"Clients may enter with a presence that has no <x/> (groupchat 1.0). Otherwise "
 		"they get an error that they are not in the room."),
-	MK_CONF_B(struct muc_conf, is_persistent, "no", "New rooms are persistent: they stay when "
-		"the last occupant leaves."),
-	MK_CONF_B(struct muc_conf, is_public, "yes", "New rooms appear in the public list."),
+	MK_CONF_E(struct muc_conf, is_persistent, "auto", "auto|yes|no",
+		"New rooms are persistent: they stay when the last occupant leaves. auto: yes, except for a "
+		"guest's room and with 'compatibility: mongooseim'."),
+	MK_CONF_E(struct muc_conf, is_public, "auto", "auto|yes|no",
+		"New rooms appear in the public list, which opens them to users of other domains and "
+		"servers. auto: only with 'compatibility: mongooseim'."),
 	MK_CONF_B(struct muc_conf, is_members_only, "no", "New rooms are for members only."),
 	MK_CONF_B(struct muc_conf, is_moderated, "no",
 		"New rooms are moderated: users without an affiliation can't speak until they get "
@@ -155,16 +159,22 @@ static const struct mk_metric *const metrics[] = { &m_rooms, &m_occupants, &m_me
 	&m_deliveries, &m_presences, &m_created, &m_refused, &m_floods, &m_loaded, &m_failed, &m_gaps,
 	&m_orphans, NULL };
 
+static bool is_chosen(int choice, bool if_auto)
+{
+	return choice == CHOICE_AUTO ? if_auto : choice == CHOICE_YES;
+}
+
 void config_init(struct config *c, const struct mk_inst *i)
 {
 	const struct muc_conf *m = mk_inst_conf(i);
-	bool emulates = mk_workaround(i, &wa_new_rooms);
+	bool emulates = mk_workaround(i, &wa_new_rooms), is_open = mk_workaround(i, &wa_open_rooms);
 	int64_t users = m->new_max_users == 0 && emulates ? 200 : m->new_max_users;
 
 	*c = (struct config){
 		.max_users = users < m->max_users ? users : m->max_users,
 		.history = m->new_history < m->history ? m->new_history : m->history,
-		.is_persistent = m->is_persistent, .is_public = m->is_public,
+		.is_persistent = is_chosen(m->is_persistent, !is_open),
+		.is_public = is_chosen(m->is_public, is_open),
 		.is_members_only = m->is_members_only, .is_moderated = m->is_moderated,
 		.is_logged = m->is_logged,
 		.several_clients = m->several_clients,
@@ -174,8 +184,7 @@ void config_init(struct config *c, const struct mk_inst *i)
 		.broadcast = ALL_ROLES,
 		.get_members = emulates ? 0 : ALL_ROLES,
 		.lists_occupants = mk_workaround(i, &wa_public_list), .passes_requests = true,
-		.occupants_set_subject = m->occupants_set_subject == SUBJECT_AUTO ? emulates
-			: m->occupants_set_subject == SUBJECT_YES,
+		.occupants_set_subject = is_chosen(m->occupants_set_subject, emulates),
 	};
 	if (m->is_protected)
 		config_protect(c);
@@ -470,6 +479,8 @@ static int start(struct mk_inst *i)
 		err = notices_start(i);
 	if (err == 0)
 		err = visit_start(i);
+	if (err == 0)
+		err = direct_start(i);
 	if (err == 0)
 		err = retract_start(i);
 	if (err == 0)

@@ -25,6 +25,7 @@ struct config_limits muc_limits(struct mk_inst *i)
 		.max_name = m->max_name, .max_desc = m->max_desc, .max_password = m->max_password,
 		.has_archive = mk_service_get(i, "archive", 1, &archive) != NULL,
 		.has_public_list = mk_workaround(i, &wa_public_list),
+		.is_always_open = mk_workaround(i, &wa_open_rooms),
 		.has_extra_fields = mk_workaround(i, &wa_form), .has_password_url = m->password_url != NULL,
 	};
 }

@@ -5,7 +5,7 @@
  * Not transferred: who spoke lately (slow mode), and the history of affiliation versions, so a
  * client gets the whole list once.
  */
-#include "room.h"
+#include "undecided.h"
 
 /* ---- configuration --------------------------------------------------------------------- */
 
@@ -302,6 +302,7 @@ void room_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_unpack *u, ui
 		password_ids_unpack(r, u);
 	if (!mk_unpack_ok(u))
 		return;
+	undecided_open(r);
 	listing_update(r);
 	if (r->is_stored)
 		room_check(r);

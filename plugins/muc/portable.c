@@ -348,7 +348,7 @@ static int remove_settings(struct mk_inst *i, struct mk_store *st, const struct 
 	struct config of_new = { 0 };
 
 	config_init(&of_new, i);
-	of_new.is_persistent = true;
+	of_new.is_persistent = of_new.admits_servers = true;
 	const struct mk_elem *defaults = export_settings(i, mk_store_arena(st), &of_new);
 
 	config_clear(&of_new);
@@ -537,6 +537,7 @@ enum mk_verdict moved_iq(struct mk_inst *i, struct mk_iq_req *q)
 	const char *why;
 
 	mk_metric_add(i, CREATED, 1);
+	conf->admits_servers = true;   /* as on its former server, unless the form has that field */
 	form_apply(mk_elem_child(moved, "x", MK_NS_FORM), &l, conf, &admins, &owners, &why);
 	form_jids_clear(&admins);
 	form_jids_clear(&owners);

@@ -10,6 +10,7 @@
  */
 #include "room.h"
 
+#include <meerkat/address_state.h>
 #include <meerkat/retention.h>
 #include <meerkat/placement.h>
 
@@ -499,8 +500,8 @@ static uint16_t entry_error(const struct room *r, const struct mk_jid *jid, stru
 
 	if (r->is_locked && a != AFFIL_OWNER)
 		return MK_ERR_ITEM_NOT_FOUND;
-	if (admission_error(r, a) != 0)
-		return admission_error(r, a);
+	if (admission_error(r, jid) != 0)
+		return admission_error(r, jid);
 	if (r->conf.password != NULL && c->password_url == NULL) {
 		password = x != NULL ? mk_elem_child_text(x, "password", NULL) : MK_STR_NONE;
 		if (password.n != strlen(r->conf.password) ||
@@ -609,12 +610,14 @@ bool may_create(struct mk_inst *i, const struct mk_jid *who)
 {
 	const struct muc_conf *c = mk_inst_conf(i);
 	const char *type = mk_domain_type(who);
+	const int create = c->create != CREATE_AUTO ? c->create
+		: mk_workaround(i, &wa_open_rooms) ? CREATE_ANYBODY : CREATE_USERS;
 
-	if (c->create == CREATE_NOBODY)
+	if (create == CREATE_NOBODY)
 		return false;
-	return c->create == CREATE_ANYBODY || is_service_admin(c, who) ||
-	       (c->create == CREATE_USERS && type != NULL) ||
-	       (c->create == CREATE_HOST_TYPE && type != NULL && strcmp(type, mk_inst_type(i)) == 0);
+	return create == CREATE_ANYBODY || is_service_admin(c, who) ||
+	       (create == CREATE_USERS && mk_claim_is_here(who)) ||
+	       (create == CREATE_HOST_TYPE && type != NULL && strcmp(type, mk_inst_type(i)) == 0);
 }
 
 /* A room that needs no configuring, and lasts. */
@@ -627,7 +630,7 @@ static void created(struct room *r, struct mk_ev_stanza *ev, struct room_change 
 		room_check(r);
 }
 
-static enum mk_verdict create_now(struct mk_inst *i, struct mk_ev_stanza *ev)
+static enum mk_verdict create_now(struct mk_inst *i, struct mk_ev_stanza *ev, bool is_temporary)
 {
 	const struct muc_conf *c = mk_inst_conf(i);
 	struct mk_jid *owner;
@@ -636,6 +639,7 @@ static enum mk_verdict create_now(struct mk_inst *i, struct mk_ev_stanza *ev)
 
 	r = room_open(i, mk_entity_find(ev->to));
 	r->is_unused = true;
+	r->conf.is_persistent &= !is_temporary;
 	archive_by_default(r, &r->conf);
 	owner = mk_jid_to_bare(ev->from);
 	mk_metric_add(i, CREATED, 1);
@@ -655,14 +659,18 @@ static enum mk_verdict create_now(struct mk_inst *i, struct mk_ev_stanza *ev)
 	return room_change_ev(r, ev, change, created);
 }
 
-struct address_check { int err; bool is_in_doubt; struct tombstone tombstone; };
+struct address_check { int err; bool is_in_doubt, is_temporary; struct tombstone tombstone; };
 
 /* Job. If the server stopped while a temporary room had this address, its archive is still there. */
 static void check_address(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_store *st, void *data)
 {
+	const struct muc_conf *c = mk_inst_conf(i);
 	struct address_check *k = data;
 	struct mk_jid *room = mk_jid_to_bare(ev->to);
 
+	/* A guest has a new name at each login, so her rooms would pile up without an owner or a limit. */
+	k->is_temporary = c->is_persistent == CHOICE_AUTO && !mk_workaround(i, &wa_open_rooms) &&
+		mk_address_state(st, ev->from) == MK_ADDRESS_IS_GUEST;
 	k->err = tombstone_check(i, st, room, ev->from, &k->tombstone);
 	if (k->err == 0) {
 		k->err = mk_room_check_address(i, st, room);
@@ -679,6 +687,7 @@ static enum mk_verdict address_checked(struct mk_inst *i, struct mk_ev_stanza *e
 {
 	struct address_check *k = data;
 	struct room *r = room_peek(mk_entity_find(ev->to));
+	const bool is_temporary = k->is_temporary;
 	int err = k->err;
 
 	if (k->is_in_doubt)
@@ -693,7 +702,7 @@ static enum mk_verdict address_checked(struct mk_inst *i, struct mk_ev_stanza *e
 		return MK_DONE;
 	if (err > 0)                   /* the core routes it to the creator's region */
 		return MK_NEXT;
-	return r != NULL ? presence_handle(i, r, ev) : create_now(i, ev);
+	return r != NULL ? presence_handle(i, r, ev) : create_now(i, ev, is_temporary);
 }
 
 static enum mk_verdict create(struct mk_inst *i, struct mk_ev_stanza *ev)

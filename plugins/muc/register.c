@@ -2,9 +2,9 @@
  * muc/register.c - registering with a room: membership and a nickname of one's
  * own (XEP-0045 7.10, 9.9; XEP-0077)
  *
- * In an open room, a user who registers is a member at once, unless that would give her voice. A members-only
- * room's admins are asked; nothing is kept of that, since an approval is no more than a member made by the
- * admin's own right.
+ * In an open room, a user who registers is a member at once, unless that would give her voice. If she may not
+ * enter, the admins are asked; nothing is kept of that, since an approval is no more than a member made by
+ * the admin's own right.
  */
 #include "admin.h"
 
@@ -113,6 +113,7 @@ static enum mk_verdict submit(struct room *r, struct mk_iq_req *q, const struct 
 {
 	struct mk_jid *user = mk_jid_to_bare(mk_iq_from(q));
 	bool is_new = room_affil(r, user) == AFFIL_NONE;
+	bool needs_approval = is_new && admission_error(r, user) != 0;
 	enum affil a = is_new ? AFFIL_MEMBER : own_affil(r, user);
 	struct room_change *c = room_change_new(r);
 	struct mk_str nick = mk_form_value(x, VAR_NICK, 0);
@@ -127,12 +128,11 @@ static enum mk_verdict submit(struct room *r, struct mk_iq_req *q, const struct 
 	if (error != 0) {
 		refuse(q, error, text);
 		room_change_free(&c);
-	} else if (is_new && r->conf.is_members_only &&
-	           !may_bother(r, user, ASKED_MEMBERSHIP, mk_wall_ms())) {
+	} else if (needs_approval && !may_bother(r, user, ASKED_MEMBERSHIP, mk_wall_ms())) {
 		refuse(q, MK_ERR_RESOURCE_CONSTRAINT, "You have asked already. Please try again "
 			"later.");
 		room_change_free(&c);
-	} else if (is_new && r->conf.is_members_only) {
+	} else if (needs_approval) {
 		ask_admins(r, user, prepared);
 		mk_iq_result(q, NULL);
 		room_change_free(&c);

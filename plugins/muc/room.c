@@ -231,6 +231,7 @@ static void place_fini(void *data)
 		arrival_end(r->seats[k]);
 	mk_timer_stop(&r->alone);
 	mk_timer_stop(&r->unlocking);
+	mk_timer_stop(&r->deciding);
 	r->is_gone = true;
 	if (r->changing == 0)
 		room_free(r);
@@ -555,7 +556,7 @@ void room_set_affil(struct room *r, const struct mk_jid *bare, enum affil a, con
 			mk_map_remove(&r->reserved, &e->reserved);
 		mk_map_remove(&r->affils, &e->node);
 	}
-	if (a != AFFIL_NONE || nick != NULL) {
+	if (needs_entry(a, nick, reason)) {
 		struct affil_entry *made = mk_alloc(sizeof *made);
 		made->jid = mk_jid_ref(bare);
 		made->affil = (uint8_t)a;

@@ -25,7 +25,8 @@
  * register.c   registration, reserved nicknames
  * nicks.c      nicknames that are registered with the service
  * guard.c      other plugins decide who may enter and speak
- * invite.c     invitations
+ * invite.c     invitations; direct.c tells the room of those that bypass it
+ * undecided.c  whom a room of an earlier release admits
  * voice.c      requests for voice
  * retract.c    messages taken back, by moderators and by authors
  * ctl.c        commands for operators
@@ -86,20 +87,21 @@
 
 /* ---- settings ------------------------------------------------------------------------ */
 
-enum create { CREATE_ANYBODY, CREATE_ADMINS, CREATE_NOBODY, CREATE_USERS, CREATE_HOST_TYPE };
-enum subject_right { SUBJECT_AUTO, SUBJECT_YES, SUBJECT_NO };
+enum create { CREATE_ANYBODY, CREATE_ADMINS, CREATE_NOBODY, CREATE_USERS, CREATE_HOST_TYPE, CREATE_AUTO };
+enum choice { CHOICE_AUTO, CHOICE_YES, CHOICE_NO };
 struct muc_conf {
 	const char *host, *name;
 	int create;                    /* enum create                           */
 	struct mk_conf_list admins;    /* bare JIDs: owners of every room       */
 	bool is_locked;                /* a new room, until it is configured    */
 	bool old_join;                 /* by the groupchat 1.0 protocol         */
-	bool is_persistent, is_public, is_members_only, is_moderated;  /* new rooms */
+	int is_persistent, is_public;  /* new rooms: enum choice                */
+	bool is_members_only, is_moderated;    /* new rooms                     */
 	bool shows_jids;               /* new rooms: non-anonymous              */
 	bool strangers_speak, members_invite, several_clients; /* new rooms     */
 	int allow_pm;                  /* new rooms: enum allow_pm              */
 	bool is_logged;                /* new rooms                             */
-	int occupants_set_subject;     /* new rooms: enum subject_right         */
+	int occupants_set_subject;     /* new rooms: enum choice                */
 	int64_t max_users;             /* most that a room may be set to        */
 	int64_t new_max_users;         /* of new rooms; 0 = automatic           */
 	int64_t max_rooms;             /* that one user may own; 0 = any number */
@@ -172,7 +174,7 @@ struct occupant {
 /* Occupant ids that were asked for lately: who speaks will speak again. */
 enum { KNOWN_IDS = 4 };
 struct known_id { struct mk_jid *jid; char text[33]; };
-/* Who has an affiliation other than none, or a reserved nickname. */
+/* Who has an affiliation other than none, a reserved nickname, or an invitation. */
 struct affil_entry {
 	struct mk_map_node node;       /* room.affils                           */
 	struct mk_map_node reserved;   /* room.reserved, if it has a nickname   */
@@ -181,6 +183,17 @@ struct affil_entry {
 	int64_t password_id;           /* of the last password that she has used or was sent */
 	uint8_t affil;
 };
+
+/* An invited outsider has the affiliation none with this reason. She may enter, and gains no other right. */
+#define INVITED "invited"
+static inline bool is_invitation(enum affil a, const char *reason)
+{
+	return a == AFFIL_NONE && mk_streq(reason, INVITED);
+}
+static inline bool needs_entry(enum affil a, const char *nick, const char *reason)
+{
+	return a != AFFIL_NONE || nick != NULL || is_invitation(a, reason);
+}
 
 enum { HOUR_MS = 60 * 60 * 1000 };
 
@@ -243,6 +256,7 @@ struct room {
 	struct mk_timer *idle;
 	struct mk_timer *alone;        /* for muc_conf.idle_owner               */
 	struct mk_timer *unlocking;    /* runs while no owner has begun to configure a new room */
+	struct mk_timer *deciding;     /* runs while conf.is_undecided          */
 	struct mk_timer *cooling;      /* runs while there are shown ones       */
 	bool is_shown_used;            /* since that timer started              */
 	_Atomic uint32_t occupant_count;       /* by_nick.count, for other threads */
@@ -520,6 +534,11 @@ struct affil_change {
 	bool is_inside;                /* the user was an occupant when it was asked for */
 	bool is_unwelcome;             /* the user blocks who makes the change, or a guard does */
 };
+/* Nobody is told of it, and the version of the affiliations stays. */
+static inline bool only_invites(const struct affil_change *f)
+{
+	return f->was == AFFIL_NONE && is_invitation((enum affil)f->affil, f->reason);
+}
 /*
  * What is to be. Made on the worker, written in a job that holds the room (so
  * nothing of it changes meanwhile), then taken over into memory by done.
@@ -538,6 +557,7 @@ struct room_change {
 	bool sets_vcard;
 	const char *vcard, *avatar;    /* NULL: none                            */
 	bool unlocks;
+	bool reads_senders;            /* the job completes conf (undecided_read_archive) */
 	bool is_destroyed;             /* all rows of the room go               */
 	const char *venue, *reason;    /* of a destruction, or NULL             */
 	bool is_created_by_user;       /* refused at a tombstone; affils begins with that user */
@@ -554,7 +574,7 @@ void room_change_free(struct room_change **c);
 /* A copy of the configuration, to be changed. */
 struct config *room_change_conf(struct room_change *c, const struct room *r);
 /* Keeps nickname (nick NULL: as it is, "" none) and reason. Affil and jid as they
- * shall be: AFFIL_NONE without nickname is no row. */
+ * shall be: see needs_entry for what has a row. */
 void room_change_affil(struct room_change *c, const struct room *r, const struct mk_jid *jid,
 	enum affil a, const char *nick, const char *reason);
 /*
@@ -681,6 +701,8 @@ int  archive_erase_leftover(struct mk_inst *i, struct mk_store *st, const struct
 /* ---- watch.c ------------------------------------------------------------------------- */
 
 int  watch_start(struct mk_inst *i);
+/* Whether the address is at this plugin, of any host type. */
+bool is_at_rooms(struct mk_inst *i, const struct mk_jid *address);
 /* Its name or password has changed. */
 void watch_described(const struct room *r);
 /* The hooks room_entered and room_left; not for a seat that is only restored, or moved. actor may be NULL. */
@@ -811,6 +833,8 @@ bool affils_answer(struct room *r, const struct seat *s, const char *id,
  * room_change_ev returned.
  */
 enum mk_verdict invite_message(struct room *r, struct mk_ev_stanza *ev);
+/* direct.c sends a room <direct by='' guest=''/> of NS_OPERATOR for each direct invitation to it. */
+int  direct_start(struct mk_inst *i);
 enum mk_verdict voice_message(struct room *r, struct mk_ev_stanza *ev);
 
 /* ---- muc.c, guard.c ------------------------------------------------------------------ */

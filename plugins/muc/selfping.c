@@ -130,25 +130,10 @@ static bool is_out(const struct mk_session *s, const struct mk_jid *address)
 	return v != NULL && v->is_out;
 }
 
-struct room_search { const struct mk_jid *address; bool is_found; };
-
-static bool match_service(struct mk_inst *giver, const void *fns, void *arg)
-{
-	struct room_search *x = arg;
-
-	(void)fns;
-	x->is_found = mk_claim_is_of(giver, x->address);
-	return !x->is_found;
-}
-
 /* Whether it is room/nick at this plugin, of any host type. */
 static bool is_occupant_address(struct mk_inst *i, const struct mk_jid *address)
 {
-	struct room_search x = { address, false };
-
-	if (mk_jid_local(address).n != 0 && !mk_jid_is_bare(address) && mk_claim_domain(address).n != 0)
-		mk_service_each(i, mk_claim_domain(address), "rooms", 1, match_service, &x);
-	return x.is_found;
+	return mk_jid_local(address).n != 0 && !mk_jid_is_bare(address) && is_at_rooms(i, address);
 }
 
 void selfping_asked(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,

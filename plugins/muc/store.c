@@ -7,6 +7,7 @@
  */
 #include "loaded.h"
 #include "search.h"
+#include "undecided.h"
 
 #include <meerkat/check.h>
 #include <meerkat/cursor.h>
@@ -404,7 +405,7 @@ static int load_room(struct loaded *l, struct mk_inst *i, struct mk_store *st)
 
 	for (uint32_t k = 0; k < l->n; k++)
 		l->affil_version ^= mav_hash(l->affils[k].jid, (enum affil)l->affils[k].affil);
-	return err;
+	return err < 0 ? err : undecided_load(i, st, l);
 }
 
 int room_load(struct mk_inst *i, struct mk_store *st, const struct mk_jid *bare,
@@ -511,6 +512,7 @@ void room_loaded(struct mk_inst *i, struct mk_entity *e, void *state)
 		for (uint32_t k = 0; k < l->history_n; k++)
 			history_add(r, l->history[k].stanza, l->history[k].time_ms, 0);
 	mk_metric_add(i, LOADED, 1);
+	undecided_open(r);
 	room_check(r);
 	load_free(&l);
 	copy_free(&c);
@@ -533,6 +535,7 @@ bool room_refresh(struct room *r, void *state)
 	take_over(r, l);
 	if (l->is_found && r->activity.hour == 0)
 		r->activity = l->activity;
+	undecided_open(r);
 	listing_update(r);
 	load_free(&l);
 	return true;
@@ -976,7 +979,7 @@ static struct mk_value *batch_row(struct batch *b, uint32_t op, const struct mk_
 static void batch_affil(struct batch *b, const struct room *r, const struct mk_jid *jid,
 	uint8_t affil, const char *nick, const char *reason, int64_t password_id)
 {
-	bool is_row = affil != AFFIL_NONE || nick != NULL;
+	bool is_row = needs_entry((enum affil)affil, nick, reason);
 	struct mk_value *v = batch_row(b, is_row ? MK_WRITE_PUT : MK_WRITE_DELETE, &affil_table,
 		A_COLUMNS);
 

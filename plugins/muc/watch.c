@@ -106,6 +106,26 @@ void watch_left(const struct room *r, const struct mk_jid *client, const char *n
 	mk_raise_room_left(&ev);
 }
 
+struct room_search { const struct mk_jid *address; bool is_found; };
+
+static bool match_service(struct mk_inst *giver, const void *fns, void *arg)
+{
+	struct room_search *x = arg;
+
+	(void)fns;
+	x->is_found = mk_claim_is_of(giver, x->address);
+	return !x->is_found;
+}
+
+bool is_at_rooms(struct mk_inst *i, const struct mk_jid *address)
+{
+	struct room_search x = { address, false };
+
+	if (mk_claim_domain(address).n != 0)
+		mk_service_each(i, mk_claim_domain(address), "rooms", 1, match_service, &x);
+	return x.is_found;
+}
+
 int watch_start(struct mk_inst *i)
 {
 	static const struct mk_rooms_svc svc = { sizeof svc };

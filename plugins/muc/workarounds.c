@@ -25,6 +25,9 @@ struct mk_workaround wa_member_lists = MK_WORKAROUND("muc.member-lists", MK_WEAK
 struct mk_workaround wa_new_rooms = MK_WORKAROUND("muc.new-rooms", 0,
 	"By default a new room takes 200 occupants, lets participants set the subject, and shows the "
 	"member list only to admins and owners.");
+struct mk_workaround wa_open_rooms = MK_WORKAROUND("muc.open-rooms", MK_WEAKENS,
+	"Unlisted rooms admit users of other domains and servers, and by default anybody creates rooms, "
+	"which are listed and temporary.");
 struct mk_workaround wa_password_retry = MK_WORKAROUND("muc.password-retry", 0,
 	"`password_url` is asked again right after a failure.");
 struct mk_workaround wa_presence = MK_WORKAROUND("muc.presence", 0,
@@ -55,5 +58,5 @@ struct mk_workaround wa_private_archive = MK_WORKAROUND("muc.private-archive", M
 struct mk_workaround *const workarounds[] = { &wa_addressee, &wa_archive_view, &wa_discovery, &wa_errors,
 	&wa_fewer_notices, &wa_form, &wa_member_lists, &wa_new_rooms, &wa_password_retry, &wa_presence,
 	&wa_public_list, &wa_request_ids, &wa_reserved_nicks, &wa_temporary_archives, &wa_room_preferences,
-	&wa_nfkc_resources,
+	&wa_nfkc_resources, &wa_open_rooms,
 	&wa_cut_lists, &wa_first_settings, &wa_password_checkbox, &wa_private_archive, NULL };

@@ -35,7 +35,7 @@ class Meerkat(Server):
 
     def default_config(self) -> dict[str, Any]:
         plugins: dict[str, Any] = {name: {} for name in self.PLUGINS}
-        plugins["muc"] = {"message_rate": 0, "presence_rate": 0}
+        plugins["muc"] = {"message_rate": 0, "presence_rate": 0, "is_public": True, "is_persistent": False}
         plugins["register"] = {"registration": True, "password_min": 1, "per_address": 1000000,
                                "total": 1000000}
         return {

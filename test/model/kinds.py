@@ -18,8 +18,8 @@ from .plugins import RELOADABLE, RESTARTABLE, STOPPABLE, WITH_SESSIONS
 # Steps use these plugins, so a kind that lacks one gets it.
 NEEDED = {*PLUGINS, *RELOADABLE, *RESTARTABLE, *STOPPABLE, *WITH_SESSIONS, "events", "groups", "search",
           *(kind.plugin for kind in KINDS.values())}
-# The model has a temporary room, and a listener of its own for uploads.
-OVERRIDES = {"muc": {"is_persistent": False}, "upload": {"url": "https://@HOST@:5281"}}
+# The model has a temporary room, which users of two domains enter, and a listener of its own for uploads.
+OVERRIDES = {"muc": {"is_persistent": False, "is_public": True}, "upload": {"url": "https://@HOST@:5281"}}
 
 
 def kind_of(seed):

@@ -12,11 +12,14 @@ was sent to it later (Room.settled).
 import itertools
 
 from .client import _ids
+from .plugins import OPEN_ROOMS
 from .xml import NS, child, children, element, esc, messages, name, text, to_str
 
 _names = itertools.count(1)
 
 WITH_VERSIONS = {"host_types": {"people": {"plugins": {"muc": {"affiliation_versions": True}}}}}
+# For a server whose new rooms have the built-in defaults.
+BUILT_IN = {"host_types": {"people": {"plugins": {"muc": dict.fromkeys(OPEN_ROOMS)}}}}
 
 
 class MUC:

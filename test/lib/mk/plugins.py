@@ -22,6 +22,8 @@ PER_TYPE["groups"] = {}
 PER_TYPE["internal"] = {"iterations": 4096}
 # Most accounts of a test are strangers to each other, and write faster than people do.
 PER_TYPE["antispam"] = {"rate": 100000}
+# Tests of rooms assume the listed, temporary rooms of XEP-0045's examples. mk.muc.BUILT_IN removes this.
+PER_TYPE["muc"] = OPEN_ROOMS = {"create": "anybody", "is_public": True, "is_persistent": False}
 
 # These serve the whole server, so only the host type `people` names them.
 ONCE = {name: {} for name in (

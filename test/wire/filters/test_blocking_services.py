@@ -110,7 +110,7 @@ def test_a_stored_invitation_from_before_the_block(muc, connect):
 
 
 def test_the_lists_of_her_own_host_type_count(make_server, connect):
-    s = make_server({"host_types": {"bare": {"plugins": {"muc": {}, "muc-light": {}}}}})
+    s = make_server({"host_types": {"bare": {"plugins": {"muc": {"is_persistent": False}, "muc-light": {}}}}})
     s.ctl("domain", "add", "bare.lit", "bare")
     stage = Stage(s, s.account, connect)
     troll, anna = stage.owner, stage.person("anna")

@@ -335,7 +335,7 @@ def test_the_history_of_a_room_without_an_archive(s, connect):
     stage = Stage(s, s.account, connect)
     room = stage.room()
     say(stage.owner, room.jid, "old")
-    plugins(s)["muc"] = {"history": 1}
+    plugins(s)["muc"]["history"] = 1
     reload(s, retention="365d")
     for expected in ["old", "new"], ["newer"]:
         say(stage.owner, room.jid, expected[-1])

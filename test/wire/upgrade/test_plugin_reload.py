@@ -268,7 +268,7 @@ def test_rooms_close_if_their_service_gets_another_address(make_server, connect)
     s = make_server()
     stage = Stage(s, s.account, connect)
     stage.room()
-    s.config["host_types"]["people"]["plugins"]["muc"] = {"host": "elsewhere.@HOST@"}
+    s.config["host_types"]["people"]["plugins"]["muc"]["host"] = "elsewhere.@HOST@"
     s.write_config()
     s.ctl("reload")
     assert "rooms closed: 1" in s.ctl("plugin", "reload", "muc").stderr

@@ -58,6 +58,8 @@ static void read_muc(struct host *h, struct node *module)
 	set(muc, "occupants_set_subject",
 		flag(get(defaults, "allow_change_subj"), true, false) ? "yes" : "no");
 	set(muc, "is_logged", "false");
+	set(muc, "is_persistent", "false");
+	set(muc, "is_public", "true");
 	/* ejabberd has no options for these. */
 	set(muc, "is_locked", "false");
 	set(muc, "old_join", "true");

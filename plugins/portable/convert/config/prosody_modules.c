@@ -485,6 +485,7 @@ static void read_muc(struct host *h, struct node *section)
 		OPTION("muc_room_default_allow_member_invites", "members_invite", AS_FLAG),
 		RANGE("muc_tombstone_expiry", "keep_destroyed", AS_SECONDS, 0, ANY, NULL)), section);
 	set(muc, "is_public", "false");
+	set(muc, "is_persistent", "false");
 	if (flag(prosody_option(section, "component_admins_as_room_owners"), true, false))
 		take_admins(muc, "admins", &admins);
 	if (is(peek_text(restriction), "local") && take(restriction)) {
@@ -492,6 +493,8 @@ static void read_muc(struct host *h, struct node *section)
 		h->is_apart = true;
 	} else if (is(peek_text(restriction), "admin") ? take(restriction) : flag(restriction, false, true)) {
 		set(muc, "create", "admins");
+	} else if (is(peek_text(restriction), "false")) {
+		set(muc, "create", "anybody");
 	}
 	take_room_archive(h, muc, section);
 	if (prosody_take_module(section, "muc_rtbl"))
