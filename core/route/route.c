@@ -771,6 +771,8 @@ static void deliver(struct mk_parcel *p, struct mk_entity *e)
 			return;
 		}
 	}
+	if (MK_UNLIKELY(s->match == MK_M_ERROR))
+		mk_send_note_arrival(s, p->to);
 	if (d == NULL) {
 		if (mk_claim_any(p->to, &at)) {
 			mk_claimed(p, &at, e);

@@ -50,6 +50,8 @@ void mk_bounce_later(struct mk_stanza *s, const struct mk_jid *to);
 void mk_send_note_refusal(const struct mk_stanza *s, uint16_t error, const char *text);
 /* The same for an error that a plugin has built. */
 void mk_send_note_answer(const struct mk_stanza *s, const struct mk_stanza *answer);
+/* The same for an error that has come to its account's home, from a room on another node. */
+void mk_send_note_arrival(const struct mk_stanza *answer, const struct mk_jid *to);
 
 /* As mk_redeliver, for a stanza from the journal. It goes ahead of nothing: a replay is in order. */
 void mk_route_replayed(struct mk_stanza *s, const struct mk_jid *to);

@@ -7,6 +7,7 @@
 #include <meerkat/address_state.h>
 #include <meerkat/activity.h>
 #include <meerkat/auth.h>
+#include <meerkat/cluster.h>
 #include <meerkat/region.h>
 #include <meerkat/relay.h>
 #include <meerkat/send.h>
@@ -314,6 +315,7 @@ struct check {
 	const char *id;
 	uint16_t error;
 	char *text;
+	bool is_far;                   /* to a room on another node             */
 	bool is_over, is_dropped;
 };
 static struct mk_list checks = { &checks, &checks };
@@ -321,16 +323,15 @@ static _Atomic uint32_t checks_count;
 static pthread_mutex_t checks_lock = PTHREAD_MUTEX_INITIALIZER;
 static pthread_cond_t check_ended = PTHREAD_COND_INITIALIZER;
 
-void mk_send_note_refusal(const struct mk_stanza *s, uint16_t error, const char *text)
+static void note(const char *id, const struct mk_jid *from, const struct mk_jid *to, bool has_arrived,
+	uint16_t error, const char *text)
 {
-	if (atomic_load(&checks_count) == 0 || s->match != MK_M_MESSAGE || s->from == NULL || s->to == NULL)
-		return;
 	pthread_mutex_lock(&checks_lock);
 	MK_LIST_EACH(n, &checks) {
 		struct check *c = MK_CONTAINER(n, struct check, link);
 
-		if (c->error != 0 || !mk_streq(mk_stanza_id(s), c->id) || !mk_jid_eq(s->from, c->from) ||
-		    !mk_jid_bare_eq(s->to, c->to))
+		if (c->error != 0 || (has_arrived && !c->is_far) || !mk_streq(id, c->id) ||
+		    !mk_jid_eq(from, c->from) || !mk_jid_bare_eq(to, c->to))
 			continue;
 		c->error = error;
 		c->text = text != NULL ? mk_strdup(text) : NULL;
@@ -339,14 +340,42 @@ void mk_send_note_refusal(const struct mk_stanza *s, uint16_t error, const char 
 	pthread_mutex_unlock(&checks_lock);
 }
 
-void mk_send_note_answer(const struct mk_stanza *s, const struct mk_stanza *answer)
+void mk_send_note_refusal(const struct mk_stanza *s, uint16_t error, const char *text)
+{
+	if (atomic_load(&checks_count) != 0 && s->match == MK_M_MESSAGE && s->from != NULL && s->to != NULL)
+		note(mk_stanza_id(s), s->from, s->to, false, error, text);
+}
+
+/* 0 if it has none, or no command waits. */
+static uint16_t condition_of(const struct mk_stanza *answer, const char **text_out)
 {
 	const struct mk_elem *e = atomic_load(&checks_count) != 0
 		? mk_elem_child(mk_stanza_elem(answer), "error", NULL) : NULL;
 
 	for (uint16_t error = 1; e != NULL && error < MK_ERR_LAST_; error++)
-		if (mk_elem_child(e, conditions[error], NULL) != NULL)
-			mk_send_note_refusal(s, error, mk_elem_child_text(e, "text", NULL).p);
+		if (mk_elem_child(e, conditions[error], NULL) != NULL) {
+			*text_out = mk_elem_child_text(e, "text", NULL).p;
+			return error;
+		}
+	return 0;
+}
+
+void mk_send_note_answer(const struct mk_stanza *s, const struct mk_stanza *answer)
+{
+	const char *text = NULL;
+	const uint16_t error = condition_of(answer, &text);
+
+	if (error != 0)
+		mk_send_note_refusal(s, error, text);
+}
+
+void mk_send_note_arrival(const struct mk_stanza *answer, const struct mk_jid *to)
+{
+	const char *text = NULL;
+	const uint16_t error = answer->from != NULL ? condition_of(answer, &text) : 0;
+
+	if (error != 0)
+		note(mk_stanza_id(answer), to, answer->from, true, error, text);
 }
 
 static void check_end(struct check *c, bool is_dropped)
@@ -368,6 +397,36 @@ static void check_run(struct mk_inst *i, struct mk_entity *e, const struct mk_ji
 
 static void check_drop(void *data) { check_end(data, true); }
 
+static void check_answered(struct mk_inst *i, const struct mk_stanza *answer, void *data)
+{
+	(void)i;
+	check_end(data, answer == NULL);
+}
+
+/* At the sender's home. Any request gets an answer. This one follows the message, so its answer follows a
+ * refusal. */
+static void check_ask(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *bare, void *data)
+{
+	enum { ANSWER_MS = 20 * 1000 };
+	struct check *c = data;
+	struct mk_jid *room = mk_jid_to_bare(c->to);
+	struct mk_stanza *request = mk_stanza_new(MK_IQ, "get", c->from, room);
+
+	(void)e, (void)bare;
+	mk_elem_add(mk_stanza_root(request), "handled", "urn:meerkat:handled");
+	mk_iq_ask(i, &request, ANSWER_MS, check_answered, c);
+	mk_jid_unref(&room);
+}
+
+static bool is_far(const struct mk_jid *to)
+{
+	struct mk_jid *bare = mk_jid_to_bare(to);
+	const bool is = mk_region_is_remote(bare) || mk_cluster_home(bare) != MK_CLUSTER_HERE;
+
+	mk_jid_unref(&bare);
+	return is;
+}
+
 enum sender { AS_SERVER, AS_ACCOUNT, AS_CLIENT };
 
 static int send_checked(struct mk_inst *i, struct mk_store *st, struct mk_stanza **sp, enum sender sender,
@@ -380,6 +439,7 @@ static int send_checked(struct mk_inst *i, struct mk_store *st, struct mk_stanza
 	if (mk_stanza_id(*sp) == NULL)
 		mk_stanza_set_id(*sp, mk_arena_printf(a, "%llx", (unsigned long long)mk_uid()));
 	c.id = mk_arena_strdup(a, mk_stanza_id(*sp));
+	c.is_far = sender == AS_CLIENT && is_far(c.to);
 	pthread_mutex_lock(&checks_lock);
 	mk_list_push(&checks, &c.link);
 	atomic_fetch_add(&checks_count, 1);
@@ -389,7 +449,10 @@ static int send_checked(struct mk_inst *i, struct mk_store *st, struct mk_stanza
 	else
 		mk_send(sp);
 	/* It waits behind the message, also while a job works on that. One of the two functions runs. */
-	mk_entity_post(i, c.to, check_run, &c, check_drop);
+	if (c.is_far && r == 0)
+		mk_entity_post(i, c.from, check_ask, &c, check_drop);
+	else
+		mk_entity_post(i, c.to, check_run, &c, check_drop);
 	pthread_mutex_lock(&checks_lock);
 	while (!c.is_over)
 		pthread_cond_wait(&check_ended, &checks_lock);

@@ -278,7 +278,8 @@ static int send(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st, struct
 	if (r == -MK_ENOENT)
 		mk_cmd_fail(c, r, "%s is not connected", mk_jid_full(from));
 	else if (r < 0)
-		mk_cmd_fail(c, r, "%s", r == -MK_EPERM ? why : "the server is stopping");
+		mk_cmd_fail(c, r, "%s", r == -MK_EPERM ? why
+			: "the server is stopping, or the room does not answer; the outcome is unknown");
 	mk_jid_unref(&from);
 	return r;
 }

@@ -31,8 +31,8 @@ MK_API void mk_send_as_client(struct mk_inst *i, struct mk_stanza **s,
 /*
  * Since 1.51: mk_send_as_client for a job, which waits until it is done. At the account's home node: for
  * commands with MK_CMD_HOME. Takes *s. 0; -MK_ENOENT: there is no such client; -MK_EPERM: it was refused,
- * and *why_out, of st's arena, tells a person why; -MK_EAGAIN: the server is stopping. Since 1.72, it also
- * reports that a room on this node has refused a message with an id.
+ * and *why_out, of st's arena, tells a person why; -MK_EAGAIN: the server is stopping, or the room does not
+ * answer. Since 1.72, it also reports that a room of this server has refused a message with an id.
  */
 MK_API int mk_send_and_wait(struct mk_inst *i, struct mk_store *st, struct mk_stanza **s,
 	const char **why_out);

@@ -50,6 +50,19 @@ def person(nodes, connect):
     return make
 
 
+def test_say_reports_the_refusal_of_a_room_on_another_node(nodes, person):
+    room, witch, visitor = room_at(nodes[2]), person("witch", 0), person("visitor", 1)
+    room.create(witch, moderatedroom=1)
+    room.join(visitor)
+    for node in nodes.servers:
+        for words, why in ((visitor.bare, room.jid, "no"), "forbidden: You have no voice"), (
+                (witch.bare, room.jid, "no", "--to", "nobody"), "item-not-found"):
+            refused = node.ctl("muc", "say", *words, check=False)
+            assert refused.returncode != 0 and why in refused.stderr
+        node.ctl("muc", "say", witch.bare, room.jid, node.name)
+    assert bodies(room.got(visitor)) == [node.name for node in nodes.servers]
+
+
 def test_a_newcomers_node_makes_no_tree_of_the_occupants_presence(nodes, person):
     """It waits for the client's acknowledgement, and would take 2 KB each with a tree."""
     room, queued = room_at(nodes[2]), 'memory_charged_bytes{use="queues"}'
