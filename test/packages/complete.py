@@ -142,6 +142,10 @@ def meet(alice, bob):
     room.join(alice, "Alice")
     assert alice.iq("set", "<query xmlns='http://jabber.org/protocol/muc#owner'><x xmlns='jabber:x:data' "
                     "type='submit'/></query>", to=room.jid).get("type") == "result"
+    assert muc.error(room.refused(bob, "Bob"))[1] == "registration-required"
+    alice.send("<message to='%s'><x xmlns='%s'><invite to='%s'/></x></message>" % (
+        room.jid, muc.MUC.USER, bob.bare))
+    room.settled(alice)
     assert room.join(bob, "Bob").nicks == ["Alice"]
     bob.message(room.jid, "Hello!", "groupchat")
     alice.until(lambda e: mk.text(e, "body") == "Hello!")
