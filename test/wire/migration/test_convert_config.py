@@ -1092,3 +1092,10 @@ def test_a_thousand_hosts_of_ejabberd(config):
                   "acl: { admin: { user: root@d0.test } }\naccess_rules: { configure: { allow: admin } }\n"
                   % ", ".join(hosts))
     assert list(yaml.safe_load(made.stdout)["domains"]) == hosts
+
+
+@pytest.mark.parametrize("line, creators", [("", None), ("restrict_room_creation = false", "anybody")])
+def test_prosodys_rooms_stay_temporary_and_strangers_create_them_only_if_it_says_so(config, line, creators):
+    made = config("prosody.cfg.lua", 'VirtualHost "a.test"\nComponent "conference.a.test" "muc"\n' + line)
+    made.has("is_persistent: false")
+    made.has("create: " + creators) if creators else made.lacks("create:")
