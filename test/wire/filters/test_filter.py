@@ -160,8 +160,7 @@ def test_a_stop_waits_for_the_decisions(judge, make_server, connect, how):
     assert messages(b.settle(b.bare)) == []
 
 
-@pytest.mark.parametrize("url", ["http://moderation.example.org/", "ftp://x/", "http://localhost.example.org",
-                                 "https://me:secret@example.org/"])
+@pytest.mark.parametrize("url", ["moderation.example.org/", "ftp://x/", "https://me:secret@example.org/"])
 def test_addresses_that_cannot_be(make_server, url):
     s = make_server({"host_types": {"people": {"plugins": {"filter": {"url": url}}}}}, start=False)
     with pytest.raises(AssertionError, match="url"):

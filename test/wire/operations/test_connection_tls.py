@@ -18,6 +18,7 @@ from mk.nats import Nats
 from mk.postgres import Postgres
 from mk.redis import Redis, Sentinel
 from mk.relay import Relay
+from support.oidc import Provider
 
 pytestmark = pytest.mark.outside("has a network namespace")
 
@@ -246,6 +247,26 @@ def test_ldap_in_capitals_does_not_lose_starttls(stack, make_server):
     refusal = directory()
     assert refusal.returncode == 1 and "starttls: no" in refusal.stderr
     assert directory(starttls=False).returncode == 0
+
+
+@pytest.mark.parametrize("plugin", ["events", "filter"])
+def test_a_plain_url_on_a_private_network_is_called(stack, make_server, connect, plugin):
+    add_address(PRIVATE)
+    far = kept(stack, Listener(PRIVATE))
+    s = make_server({"host_types": {"people": {"plugins": {
+        plugin: {"url": "http://%s:%d/" % (PRIVATE, far.port)}}}}})
+    connect(s.account(), server=s).message(s.account().jid, "hello")
+    until(lambda: far.beginnings)
+    assert far.beginnings[0] == b"PO"
+
+
+def test_a_plain_issuer_may_name_plain_endpoints_only_on_its_own_host(stack, make_server):
+    provider = kept(stack, Provider())
+    provider.issuer = "http://%s:%d" % (ADDRESS, elsewhere(stack, provider.server_port))
+    s = make_server({"host_types": {"people": {"plugins": {"oidc": provider.settings()}}}})
+    assert any(r["subject"] == provider.issuer for r in findings(s, "ok"))
+    provider.metadata = {"token_endpoint": "http://%s/token" % PRIVATE}
+    assert any("must begin with https" in r["finding"] for r in findings(s, "error"))
 
 
 def findings(s, status):
