@@ -12,11 +12,13 @@
 #include "domain/domain.h"
 #include "base/ban.h"
 
+#define PASSWORD_MIN 8 /* characters, where no plugin has rules for passwords */
+
 struct stopped {
 	struct stopped *next;
 	struct mk_inst *inst; /* ref */
 	const struct mk_self_service_svc *svc;
-	bool is_for_commands;
+	bool is_for_commands, judges_passwords;
 };
 
 /* The main thread changes the list, and jobs read it. */
@@ -26,6 +28,14 @@ static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static bool outlasts_plugin(const struct mk_self_service_svc *svc)
 {
 	return svc->size > offsetof(struct mk_self_service_svc, outlasts_plugin) && svc->outlasts_plugin;
+}
+
+static bool judges_passwords(const struct mk_inst *i)
+{
+	MK_LIST_EACH(n, &i->services)
+		if (mk_streq(MK_CONTAINER(n, struct mk_reg_service, node)->name, "registration"))
+			return true;
+	return false;
 }
 
 void mk_self_service_keep(struct mk_inst *i)
@@ -38,7 +48,7 @@ void mk_self_service_keep(struct mk_inst *i)
 			!outlasts_plugin(r->fns))
 			continue;
 		struct stopped *s = mk_alloc(sizeof *s);
-		*s = (struct stopped){ stopped, i, r->fns, is_for_commands };
+		*s = (struct stopped){ stopped, i, r->fns, is_for_commands, judges_passwords(i) };
 		mk_inst_ref(i);
 		pthread_mutex_lock(&lock);
 		stopped = s;
@@ -70,15 +80,19 @@ static const char *refusal_of_running(const struct mk_self_service_request *r, e
 	return why != NULL ? why : mk_self_service_refusal(NULL, MK_SELF_SERVICE_IN_BAND, r);
 }
 
+static bool is_for_domain(const struct stopped *s, const struct mk_domain *domain)
+{
+	return domain != NULL && (s->inst->type == domain->type || s->inst->type == mk_global_type);
+}
+
 static const char *refusal_of_stopped(const struct mk_self_service_request *r, enum mk_self_service_way way)
 {
 	const struct mk_domain *domain = mk_domain_of(r->account);
 	const char *why = NULL;
 
 	pthread_mutex_lock(&lock);
-	for (const struct stopped *s = stopped; s != NULL && domain != NULL && why == NULL; s = s->next)
-		if ((s->inst->type == domain->type || s->inst->type == mk_global_type) &&
-			(way == MK_SELF_BY_COMMAND || !s->is_for_commands))
+	for (const struct stopped *s = stopped; s != NULL && why == NULL; s = s->next)
+		if (is_for_domain(s, domain) && (way == MK_SELF_BY_COMMAND || !s->is_for_commands))
 			why = s->svc->refusal(s->inst, r);
 	pthread_mutex_unlock(&lock);
 	return why;
@@ -94,11 +108,39 @@ static const char *refusal(const struct mk_self_service_request *r, enum mk_self
 	return why != NULL ? why : refusal_of_stopped(r, way);
 }
 
+static bool note_found(struct mk_inst *giver, const void *fns, void *is_found)
+{
+	(void)giver, (void)fns;
+	*(bool *)is_found = true;
+	return false;
+}
+
+static bool has_password_rules(const struct mk_jid *account)
+{
+	const struct mk_domain *domain = mk_domain_of(account);
+	bool is_found = false;
+
+	mk_service_each(NULL, mk_jid_domain(account), "registration", 1, note_found, &is_found);
+	pthread_mutex_lock(&lock);
+	for (const struct stopped *s = stopped; s != NULL; s = s->next)
+		is_found |= s->judges_passwords && is_for_domain(s, domain);
+	pthread_mutex_unlock(&lock);
+	return is_found;
+}
+
+static bool is_short(const char *password)
+{
+	size_t n = 0;
+
+	for (; *password != '\0'; password++)
+		n += ((unsigned char)*password & 0xc0) != 0x80;
+	return n < PASSWORD_MIN;
+}
+
 int mk_self_service_check(const struct mk_self_service_request *r, enum mk_self_service_way way,
 	const char **why_out)
 {
-	struct mk_self_service_request q = { sizeof q, r->action, r->account, NULL,
-		way == MK_SELF_BY_COMMAND };
+	struct mk_self_service_request q = { sizeof q, r->action, r->account, NULL, false };
 
 	if (r->action == MK_SELF_DELETION || r->action == MK_SELF_INVITATION)
 		*why_out = mk_self_service_allows(r->account, r->action) ? NULL : MK_SELF_SERVICE_IS_OFF;
@@ -111,6 +153,8 @@ int mk_self_service_check(const struct mk_self_service_request *r, enum mk_self_
 		return 0;
 	q.password = r->password;
 	*why_out = refusal(&q, way);
+	if (*why_out == NULL && is_short(r->password) && !has_password_rules(r->account))
+		*why_out = "the password is too short";
 	if (*why_out != NULL)
 		return -MK_EINVAL;
 	q.action = MK_SELF_PASSWORD_COUNT;

@@ -13,9 +13,9 @@ struct page_conf { bool password_change, removal; };
 
 static const struct mk_conf_item items[] = {
 	MK_CONF_B(struct page_conf, password_change, "yes",
-		"Lets users change their passwords on the page and by the HTTP APIs."),
+		"Lets users change their passwords. no holds in apps and the HTTP APIs too."),
 	MK_CONF_B(struct page_conf, removal, "yes",
-		"Lets users remove their accounts on the page and by the HTTP APIs."),
+		"Lets users remove their accounts. no holds in apps and the HTTP APIs too."),
 	{ 0 }
 };
 static const struct mk_conf_schema schema = MK_CONF_SCHEMA(struct page_conf, items);
@@ -27,12 +27,7 @@ static const char *refusal(struct mk_inst *i, const struct mk_self_service_reque
 	if ((r->action == MK_SELF_PASSWORD_CHANGE && !c->password_change) ||
 	    (r->action == MK_SELF_REMOVAL && !c->removal))
 		return MK_SELF_SERVICE_IS_OFF;
-	/* People choose passwords on the page as they do in an app, so the same defaults apply. */
-	const struct mk_self_service_request as_in_app = { sizeof as_in_app, r->action, r->account,
-		r->password, false };
-
-	return r->password != NULL ? mk_self_service_refusal(NULL, MK_SELF_SERVICE_IN_BAND, &as_in_app)
-		: NULL;
+	return NULL;
 }
 
 static void requirements(struct mk_requirements *r, const void *conf)
@@ -58,7 +53,7 @@ static int start(struct mk_inst *i)
 		SHARED_LOGIN_ROUTES("account", "/account/session") };
 	static const struct mk_http_routes routes = MK_HTTP_ROUTES(route);
 	static const struct mk_self_service_svc self_service = { sizeof self_service, refusal, true };
-	int r = mk_service_offer(i, MK_SELF_SERVICE, 1, &self_service);
+	int r = mk_service_offer(i, MK_SELF_SERVICE_IN_BAND, 1, &self_service);
 
 	return r < 0 ? r : mk_service_offer(i, "http-routes", 1, &routes);
 }

@@ -59,8 +59,6 @@ RESTRICTIONS = [
     ("firewall", wall("from-client", "muclight." + mk.server.DOMAIN),
      ["create a second group", "add to a group", "rename a group"]),
 ]
-# Its settings are only about HTTP.
-EXEMPT = {("account-page", "xmpp")}
 # To stop one of these is the way to lift its restrictions.
 FILTERS = {"firewall", "isolation"}
 OPTIONAL = sorted({*plugins.PER_TYPE, *plugins.ONCE} - {"internal", "http"})
@@ -135,7 +133,7 @@ def test_each_way(site, plugin, state):
         holds = owner in running or (state == "stopped" and owner not in FILTERS)
         wrong += [("allowed" if works else "refused", act, way, owner, settings) for act in acts
                   for way, works in site.attempts(act, running).items()
-                  if works == (holds and (owner, way) not in EXEMPT)]
+                  if works == holds]
     assert not wrong, "\n".join(map(str, wrong))
 
 
@@ -152,18 +150,18 @@ def test_a_stopped_plugin_restricts_until_the_configuration_changes(site):
     assert removes()
 
 
-@pytest.mark.parametrize("settings, has_page, works", [
-    ({}, False, True), ({}, True, False), ({"password_min": 8}, False, False)])
-def test_the_default_length_of_passwords_binds_the_apis_only_with_the_page(site, settings, has_page, works):
-    """As in version 0.3.0, whose programs may set shorter ones."""
-    site.configure({"register": settings}, "account-page", "running" if has_page else "absent")
-    for way, is_accepted in ("xmpp", False), ("rest", works), ("graphql", works):
+@pytest.mark.parametrize("settings, plugin, state, least", [
+    ({}, None, "running", 8), ({}, "account-page", "absent", 8), ({}, "register", "absent", 8),
+    ({"password_min": 3}, None, "running", 3), ({"password_min": 3}, "register", "stopped", 3)])
+def test_one_length_of_passwords_holds_on_each_way(site, settings, plugin, state, least):
+    running = site.configure({"register": settings}, plugin, state)
+    ways = {
+        "xmpp": lambda u, p: u.iq(REGISTER % "<username>%s</username><password>%s</password>" % (u.jid, p)),
+        "rest": lambda u, p: u.command("rest", "PUT", "/accounts/ME/password", {"password": p}),
+        "graphql": lambda u, p: u.graphql('mutation { account { changePassword(newPassword: "%s") } }', p)}
+    for way in ways.keys() - (set() if "register" in running else {"xmpp"}):
         user = User(site.server)
-        change = {
-            "xmpp": lambda u: u.iq(REGISTER % "<username>%s</username><password>1234567</password>" % u.jid),
-            "rest": lambda u: u.command("rest", "PUT", "/accounts/ME/password", {"password": "1234567"}),
-            "graphql": lambda u: u.graphql('mutation { account { changePassword(newPassword: "1234567") } }')}
-        assert change[way](user) == is_accepted, way
+        assert [ways[way](user, "ä" * n) for n in (least - 1, least)] == [False, True], way
         user.client.kill()
 
 

@@ -202,12 +202,11 @@ WORDS = "the password is swordfish" + "." * 1100
 ALL_HISTORY = {"scope": "all"}
 
 ACTS = {
-    # The new password is the old one, so that she can go on.
     "change the password": Act("", "account password", {
         "xmpp": lambda u: u.iq(REGISTER % "<username>%s</username><password>%s</password>" % u.login),
         **by_command("PUT", "/accounts/ME/password", lambda u: {"password": u.login[1]}),
         "graphql": lambda u: u.graphql('mutation { account { changePassword(newPassword: "%s") } }',
-                                       u.login[1])}, needs_for_xmpp="register"),
+                                       u.login[1])}, needs_for_xmpp="register", uses_up_user=True),
     "remove the account": Act("", "account unregister", {
         "xmpp": lambda u: u.iq(REGISTER % "<remove/>"), **by_command("DELETE", "/accounts/ME"),
         "graphql": lambda u: u.graphql("mutation { account { unregister } }")},

@@ -37,9 +37,7 @@ struct mk_self_service_request {
 	uint32_t action;               /* enum mk_self_service_action           */
 	const struct mk_jid *account;
 	const char *password;          /* the new one; NULL: ask for any        */
-	/* Since 1.72: only rules that the operator has set may refuse the password, and no default. The core
-	 * sets it for commands, which earlier versions ran without asking MK_SELF_SERVICE_IN_BAND. */
-	bool skips_defaults;
+	bool skips_defaults;           /* unused; the core passes false         */
 };
 struct mk_self_service_svc {
 	uint32_t size;
