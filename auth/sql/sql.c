@@ -11,6 +11,7 @@
 #include <meerkat/auth.h>
 #include <meerkat/backup.h>
 #include <meerkat/check.h>
+#include <meerkat/password.h>
 #include <meerkat/plugin.h>
 #include <meerkat/backoff.h>
 
@@ -247,6 +248,7 @@ static enum mk_auth_answer find(struct mk_inst *i, struct mk_arena *a, const str
 		return MK_AUTH_LATER;
 	}
 	*stored_out = stored_text(a, &rows);
+	mk_account_report_password(mk_strz(c->find), *stored_out);
 	return MK_AUTH_YES;
 }
 

@@ -187,6 +187,7 @@ enum mk_auth_answer mk_account_scram_long(struct mk_store *st, const struct mk_j
 	uint64_t ticket = mk_login_cache_ticket(user);
 	const struct mk_source *finder = NULL;
 	struct mk_scram_long k = { 0 };
+	int64_t stamp = 0;
 	bool moved;
 
 	if (d == NULL)
@@ -199,7 +200,9 @@ enum mk_auth_answer mk_account_scram_long(struct mk_store *st, const struct mk_j
 		a = mk_source_enter(d->sources[i].inst, MK_ASKS_SCRAM);
 		if (a != MK_AUTH_YES)
 			return a;
+		mk_reported_stamp();
 		a = ask_scram(d->sources[i].inst, d->sources[i].s, st, user, h, &k);
+		stamp = mk_reported_stamp();
 		mk_source_leave(d->sources[i].inst);
 		if (a == MK_AUTH_YES)
 			finder = d->sources[i].s;
@@ -222,8 +225,10 @@ enum mk_auth_answer mk_account_scram_long(struct mk_store *st, const struct mk_j
 			remembered_seconds());
 		explicit_bzero(packed, sizeof packed);
 	}
-	if (finder != NULL)
+	if (finder != NULL) {
 		mk_person_found(d, finder, user, ticket);
+		mk_person_compare(finder, st, user, stamp);
+	}
 	explicit_bzero(&k, sizeof k);
 	return a;
 }
@@ -474,14 +479,18 @@ enum mk_auth_answer mk_account_plain(struct mk_store *st, const struct mk_jid *u
 		a = mk_source_enter(inst, MK_ASKS_PLAIN);
 		if (a != MK_AUTH_YES)
 			break;
+		mk_reported_stamp();
 		a = ask_plain(inst, s, st, user, &p, &hashed);
+		const int64_t stamp = mk_reported_stamp();
 		if (a == MK_AUTH_YES && hashed)
 			add_missing_keys(inst, s, st, user, p.prepared);
 		mk_source_leave(inst);
 		if (a == MK_AUTH_YES && (s->plain != NULL || takes_typed(s)) && has_keys(s))
 			mk_login_cache_forget_keys(user, &ticket);
-		if (a == MK_AUTH_YES)
+		if (a == MK_AUTH_YES) {
+			mk_person_compare(s, st, user, stamp);
 			a = mk_person_accepted(d, s, st, user, ticket);
+		}
 	}
 	password_wipe(&p);
 	if ((a == MK_AUTH_UNKNOWN || a == MK_AUTH_NO) && !hashed && counted)

@@ -68,6 +68,8 @@ int  mk_ended_read(struct mk_store *st);
 #define MK_ENDED_BY_RESET "the password was reset"
 int  mk_ended_each_reset(struct mk_store *st, int64_t *cursor,
 	int (*fn)(struct mk_store *st, const struct mk_jid *account, int64_t id));
+/* An ending with this text spares the sessions that have a credential (meerkat/credential.h). */
+#define MK_ENDED_BY_CHANGE "The password was changed on another device."
 
 /* Suspended accounts (mk_account_suspend) are kept in memory. Read at start, after the
  * domains, and when another node may have changed them: 0, -MK_EAGAIN, -MK_EIO. */
@@ -97,7 +99,11 @@ enum mk_auth_answer mk_account_heard(void);
 /* mk_account_set_password for an account that exists. ends: what ends with the old password; the grants
  * are those of mk_rights_revoke. Jobs only. */
 enum { MK_ENDS_ACCOUNT_GRANTS = 1, MK_ENDS_ACCOUNT_SESSIONS = 2,
-	MK_ENDS_ONLY_PASSWORD = 4 /* alone: not even what rests on the password itself */ };
+	MK_ENDS_ONLY_PASSWORD = 4,     /* alone: not even what rests on the password itself */
+	/* Less than a reset: the sessions, and the grants of clients (mk_account_record.clients), except for
+	 * those that have a credential of their own. */
+	MK_ENDS_PASSWORD_SESSIONS = 8, MK_ENDS_CLIENT_GRANTS = 16,
+	MK_ENDS_WITH_OWN_CHANGE = MK_ENDS_ACCOUNT_GRANTS | MK_ENDS_PASSWORD_SESSIONS | MK_ENDS_CLIENT_GRANTS };
 int mk_account_change_password(struct mk_store *st, const struct mk_jid *user, struct mk_str password,
 	unsigned ends);
 /* Revokes what `ends` names, after a new password has been stored. */

@@ -121,6 +121,18 @@ int mk_person_update(struct mk_store *st, const struct mk_jid *user, unsigned fl
 	*out = (struct mk_person_result){ 0 };
 	return 0;
 }
+int64_t mk_reported_stamp(void) { return 0; }
+void mk_person_compare(const struct mk_source *s, struct mk_store *st, const struct mk_jid *user,
+	int64_t stamp)
+{
+	(void)s, (void)st, (void)user, (void)stamp;
+}
+void mk_person_password_set(struct mk_store *st, const struct mk_jid *user) { (void)st, (void)user; }
+enum mk_auth_answer mk_person_is_local(struct mk_store *st, const struct mk_jid *user)
+{
+	(void)st, (void)user;
+	return MK_AUTH_UNKNOWN;
+}
 const struct mk_dispatch *mk_person_dispatch(const struct mk_jid *user) { (void)user; return NULL; }
 bool mk_person_is_recorded(struct mk_store *st, const struct mk_jid *u) { (void)st, (void)u; return false; }
 int mk_region_give_up_lost(struct mk_store *st, const struct mk_jid *u) { (void)st, (void)u; return 0; }

@@ -201,26 +201,30 @@ static int store_password(struct mk_store *st, const struct mk_jid *user, struct
 	return r < 0 ? r : 0;
 }
 
-/* why is for the clients. The note is always that of a reset, by which other nodes recognize it. */
+/* why is for the clients of a reset. Its note has a fixed text, by which other nodes recognize it. */
 static int end_logins(struct mk_store *st, const struct mk_jid *user, unsigned ends, const char *why)
 {
 	const struct mk_dispatch *d = mk_dispatch_of_domain(mk_jid_domain(user));
+	const bool is_reset = ends & MK_ENDS_ACCOUNT_SESSIONS;
 	int r, noted = 0;
 
 	if (d != NULL)
 		mk_account_notify(d, MK_HOOK_password_changed, st, user);
-	if (ends & MK_ENDS_ACCOUNT_SESSIONS) {
+	if (is_reset || (ends & MK_ENDS_PASSWORD_SESSIONS)) {
 		/* One generation before the sessions end, so that no client returns with a certificate. The
 		 * second one, below, ends the grants that a session has obtained meanwhile. */
 		noted = mk_record_change(st, user, MK_RECORD_CREDENTIALS);
 		mk_rights_changed(user, MK_CHANGE_OTHER);
-		if ((r = mk_ended_note(st, user, "not-authorized", MK_ENDED_BY_RESET)) < 0)
+		r = mk_ended_note(st, user, "not-authorized",
+			is_reset ? MK_ENDED_BY_RESET : MK_ENDED_BY_CHANGE);
+		if (r < 0)
 			noted = r;
-		mk_account_end_all(user, "not-authorized", why, NULL);
+		mk_account_end_all(user, "not-authorized", is_reset ? why : MK_ENDED_BY_CHANGE, NULL);
 	}
+	if ((ends & MK_ENDS_CLIENT_GRANTS) && (r = mk_record_change(st, user, MK_RECORD_CLIENTS)) < 0)
+		noted = r;
 	if (ends & MK_ENDS_ACCOUNT_GRANTS) {
-		r = mk_rights_revoke(st, user,
-			ends & MK_ENDS_ACCOUNT_SESSIONS ? MK_CHANGE_RESET : MK_CHANGE_CREDENTIALS);
+		r = mk_rights_revoke(st, user, is_reset ? MK_CHANGE_RESET : MK_CHANGE_CREDENTIALS);
 	} else {
 		r = mk_record_change(st, user, MK_RECORD_PASSWORD);
 		mk_rights_changed(user, MK_CHANGE_CREDENTIALS);
@@ -235,8 +239,9 @@ int mk_account_end_logins(struct mk_store *st, const struct mk_jid *user, unsign
 
 int mk_account_keys_changed(struct mk_store *st, const struct mk_jid *user, bool is_reset)
 {
-	return end_logins(st, user, MK_ENDS_ACCOUNT_GRANTS | (is_reset ? MK_ENDS_ACCOUNT_SESSIONS : 0),
-		MK_ENDED_BY_RESET);
+	const unsigned sessions = is_reset ? MK_ENDS_ACCOUNT_SESSIONS : MK_ENDS_PASSWORD_SESSIONS;
+
+	return end_logins(st, user, MK_ENDS_ACCOUNT_GRANTS | sessions, MK_ENDED_BY_RESET);
 }
 
 int mk_account_change_password(struct mk_store *st, const struct mk_jid *user, struct mk_str password,
@@ -246,6 +251,8 @@ int mk_account_change_password(struct mk_store *st, const struct mk_jid *user, s
 	mk_credentials_will_end(ends);
 	int r = store_password(st, user, password, false, false);
 	mk_credentials_will_end(0);
+	if (r >= 0)
+		mk_person_password_set(st, user);
 	if (r >= 0 && ends == MK_ENDS_ONLY_PASSWORD)
 		mk_rights_changed(user, MK_CHANGE_CREDENTIALS);
 	else if (r >= 0)
@@ -478,8 +485,10 @@ int mk_account_unregister(struct mk_store *st, const struct mk_jid *user)
 	if (mk_person_update(st, user, MK_UPDATE_NOTHING, &owner) < 0 && !owner.is_known)
 		return -MK_EAGAIN;
 	mk_reserve_begin();
-	/* The entry of a replaced person belongs to her successor. */
-	int r = remove_account(st, user, NULL, owner.standing == MK_STANDING_REPLACED, &rows);
+	/* The entry of a replaced person belongs to her successor, but her local password does not. */
+	const bool keeps_entry = owner.standing == MK_STANDING_REPLACED &&
+		mk_person_is_local(st, user) == MK_AUTH_UNKNOWN;
+	int r = remove_account(st, user, NULL, keeps_entry, &rows);
 	if (r == -MK_EPERM && (owner.standing == MK_STANDING_LOCKED ||
 	    owner.standing == MK_STANDING_MISSING || mk_removal_is_unfinished(st, user) > 0))
 		r = remove_account(st, user, NULL, true, &rows);

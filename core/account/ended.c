@@ -83,7 +83,7 @@ struct page { struct ended *v; size_t n; };
 static bool covers(const struct ended *x, const struct mk_session *s)
 {
 	return s->since_ms <= x->until_ms && s->since_ms <= mk_account_end_heard_ms(x->who, x->id) &&
-	       (mk_jid_is_bare(x->who) || mk_jid_eq(s->jid, x->who));
+	       (mk_jid_is_bare(x->who) || mk_jid_eq(s->jid, x->who)) && !mk_ending_spares(x->why, s);
 }
 
 /* Stanzas may wait although their session has closed. */

@@ -80,6 +80,9 @@ void mk_account_end_all(const struct mk_jid *user, const char *condition, const 
 /* The same of n users, on this node only. */
 void mk_account_end_here(struct mk_jid *const *user, size_t n, const char *condition, const char *text,
 	struct mk_stanza *last);
+/* Whether the session outlasts an ending with this text, which may be NULL. On its worker. */
+struct mk_session;
+bool mk_ending_spares(const char *text, const struct mk_session *s);
 /* Runs the inline handlers of account_removed: here before it returns, and soon on other nodes. Jobs only. */
 void mk_account_removed(const struct mk_jid *user);
 /* suspend.c: lifts a suspension in the memory of all nodes. */

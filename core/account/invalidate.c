@@ -39,6 +39,11 @@ int64_t mk_account_end_heard_ms(const struct mk_jid *user, int64_t id)
 		: INT64_MAX;
 }
 
+bool mk_ending_spares(const char *text, const struct mk_session *s)
+{
+	return mk_streq(text, MK_ENDED_BY_CHANGE) && mk_session_credential(s) != 0;
+}
+
 static void end_session(struct mk_session *s, const struct mk_account_change *n)
 {
 	if (n->last != NULL && mk_jid_eq(n->last->to, s->jid) && mk_session_is_open(s))
@@ -64,7 +69,7 @@ static void end_sessions(const struct mk_account_change *n, const struct mk_jid 
 	mk_entity_keep(e);             /* e must outlive its last session */
 	for (s = mk_entity_sessions(e); s != NULL; s = next) {
 		next = mk_session_next(s);
-		if (kept == NULL || (!mk_jid_eq(s->jid, kept) && mk_session_credential(s) == 0))
+		if ((kept == NULL || !mk_jid_eq(s->jid, kept)) && !mk_ending_spares(n->text, s))
 			end_session(s, n);
 	}
 	mk_entity_unkeep(e);
@@ -114,13 +119,19 @@ void mk_account_end_all(const struct mk_jid *user, const char *condition, const 
 
 struct other_clients { struct mk_store *st; const struct mk_jid *kept; struct mk_jid *user; int err; };
 
+static struct mk_account_change ending_by_change(const struct mk_jid *user)
+{
+	return (struct mk_account_change){ .kind = MK_ACCOUNT_ENDS, .user = user,
+		.condition = "not-authorized", .text = MK_ENDED_BY_CHANGE };
+}
+
 static void end_other_sessions(struct mk_worker *w, void *arg)
 {
 	const struct other_clients *x = arg;
+	const struct mk_account_change ending = ending_by_change(x->user);
 
 	if (mk_home_of(x->user) == w)
-		end_sessions(&(struct mk_account_change){ .user = x->user, .condition = "not-authorized",
-			.text = "The password was changed on another device." }, x->kept);
+		end_sessions(&ending, x->kept);
 }
 
 static bool end_other_grants(struct mk_inst *giver, const void *fns, void *arg)
@@ -141,8 +152,10 @@ int mk_account_end_other_clients(struct mk_store *st, const struct mk_jid *clien
 {
 	struct other_clients x = { st, client, mk_jid_to_bare(client), 0 };
 	struct mk_account_record record = { .size = sizeof record };
+	const struct mk_account_change ending = ending_by_change(x.user);
 
 	mk_workers_call(end_other_sessions, &x);
+	broadcast(&ending);            /* for the logins that are under way there */
 	x.err = mk_account_record(st, x.user, &record);
 	mk_service_each(NULL, mk_jid_domain(client), "client-grants", 1, end_other_grants, &x);
 	if (x.err == 0) {

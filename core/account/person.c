@@ -195,22 +195,29 @@ enum mk_standing mk_person_standing(const struct mk_lookup *l)
  * stamp only with its next password. A stamp may be rounded down to the second. */
 static bool has_new_password(const struct mk_lookup *l)
 {
-	return has_same_source(l) &&
-		l->person.stamp > (l->record.stamp != 0 ? l->record.stamp : l->record.seen_ms - 1000);
+	const int64_t now = l->person.stamp, before = l->record.stamp;
+
+	if (!has_same_source(l))
+		return false;
+	if (now & MK_STAMP_IS_DIGEST)
+		return now != before && now >> MK_STAMP_PASSWORD_BITS == before >> MK_STAMP_PASSWORD_BITS;
+	return now > (before != 0 ? before : l->record.seen_ms - 1000);
 }
 
-/* The record of a person who is present. An internal account has none. */
+/* The record of a person who is present. An internal account has one only if it is exempt, or so that a round
+ * asks the directory that has not answered now. */
 static struct mk_person_record adopted(const struct mk_lookup *l, bool is_confirmed)
 {
 	const bool starts_anew = is_confirmed || !has_same_source(l);
+	const bool is_named = !mk_source_is_internal(l->source) || l->is_exempt;
 	struct mk_person_record r = l->record;
 
-	r.exists = !mk_source_is_internal(l->source);
-	r.source = mk_strz(l->source->name);
+	r.exists = is_named || l->has_failed;
+	r.source = is_named ? mk_strz(l->source->name) : MK_STR_NONE;
 	if (starts_anew || r.id.n == 0)
 		r.id = l->person.id;
 	/* A lagging replica shows an older stamp. */
-	if (starts_anew || l->person.stamp > r.stamp)
+	if (starts_anew || l->person.stamp > r.stamp || (l->person.stamp & MK_STAMP_IS_DIGEST))
 		r.stamp = l->person.stamp;
 	if (l->person.state != MK_PERSON_UNKNOWN)
 		r.login_ms = 0;
@@ -266,15 +273,17 @@ static int welcome(struct mk_store *st, const struct mk_lookup *l, unsigned flag
 	const struct mk_jid *user = l->person.user;
 	const bool may_be_another = mk_person_suspension(user) == MK_STANDING_MISSING && !can_compare_ids(l);
 
-	out->has_new_password = !(flags & MK_UPDATE_CONFIRM) && has_new_password(l);
+	/* The directory's password does not open a local account. */
+	out->has_new_password = !(flags & (MK_UPDATE_CONFIRM | MK_UPDATE_OWN_PASSWORD)) &&
+		has_new_password(l) && mk_person_is_local(st, user) != MK_AUTH_YES;
 	out->ended_grants = out->has_new_password || may_be_another;
 	if (may_be_another && mk_rights_revoke(st, user, MK_CHANGE_RESET) < 0)
 		return -MK_EAGAIN;
 	if (out->has_new_password) {
 		mk_account_changed(user);
-		if (mk_account_end_logins(st, user, MK_ENDS_ACCOUNT_GRANTS) < 0)
+		if (mk_account_end_logins(st, user, MK_ENDS_WITH_OWN_CHANGE) < 0)
 			return -MK_EAGAIN;
-		mk_log(NULL, MK_INFO, "a new password in the directory has ended saved logins and tokens",
+		mk_log(NULL, MK_INFO, "a new password in the credential source has ended the older logins",
 			"user=%s", mk_jid_full(user));
 	}
 	const int r = is_suspended_by_source(user) ? mk_account_resume(st, user) : 0;
@@ -286,6 +295,9 @@ static bool adopts(const struct mk_lookup *l, enum mk_standing s, unsigned flags
 {
 	if (l->source == NULL || s == MK_STANDING_REPLACED)
 		return false;
+	/* Otherwise the deletion of a locked entry would open a local account again. */
+	if (s == MK_STANDING_LOCKED && l->record.source.n == 0 && !(flags & MK_UPDATE_CONFIRM))
+		return true;
 	/* A real login shows that another source has taken the place of hers. */
 	return s == MK_STANDING_PRESENT || !l->record.exists ||
 		(l->lacks_source && (flags & MK_UPDATE_LOGIN) && !mk_account_is_suspended(l->person.user));
@@ -334,7 +346,7 @@ int mk_person_update(struct mk_store *st, const struct mk_jid *user, unsigned fl
 	static _Thread_local bool is_acting;
 	const struct mk_dispatch *d = flags & MK_UPDATE_CONFIRM ? mk_dispatch_of_user(user)
 								: mk_person_dispatch(user);
-	struct mk_lookup l = { .person.user = user };
+	struct mk_lookup l = { .person.user = user, .is_exempt = flags & MK_UPDATE_EXEMPT };
 
 	*out = (struct mk_person_result){ .standing = MK_STANDING_UNDECIDED };
 	if (d == NULL || is_acting)
@@ -363,6 +375,17 @@ int mk_person_update(struct mk_store *st, const struct mk_jid *user, unsigned fl
 	else if (!out->is_known || l.person.state == MK_PERSON_UNKNOWN)
 		out->login_ms = mk_wall_ms();
 	return r < 0 || l.has_failed ? -MK_EAGAIN : 0;
+}
+
+/* After a failure, the next lookup ends the account's logins. */
+void mk_person_password_set(struct mk_store *st, const struct mk_jid *user)
+{
+	struct mk_person_result result;
+	struct mk_person_record r;
+
+	if (mk_person_dispatch(user) != NULL && mk_person_read(st, user, &r) == 0 &&
+		(r.stamp & MK_STAMP_IS_DIGEST))
+		mk_person_update(st, user, MK_UPDATE_OWN_PASSWORD, &result);
 }
 
 int mk_person_refresh(struct mk_store *st, const struct mk_jid *user)

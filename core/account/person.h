@@ -35,6 +35,7 @@ struct mk_lookup {
 	struct mk_person_record record;
 	bool has_logged_in;             /* just now, so her source need not be asked whether she exists */
 	const struct mk_source *source; /* the one that has her, or NULL */
+	bool is_exempt;                 /* a local account that an administrator has confirmed */
 	bool is_locked;                 /* in any source */
 	bool is_missing;                /* from the source that had her */
 	bool has_failed;                /* a source that matters did not answer */
@@ -55,10 +56,21 @@ enum mk_standing {
 struct mk_inst *mk_outside_source(const struct mk_dispatch *d);
 /* NULL if d has none of this name. */
 const struct mk_source *mk_source_named(const struct mk_dispatch *d, struct mk_str name);
+/* Whether one of the internal sources at the start of `auth` has the account. */
+enum mk_auth_answer mk_person_is_local(struct mk_store *st, const struct mk_jid *user);
 /* Completes n lookups of one domain, of which person.user and record are set. */
 void mk_people_ask(const struct mk_dispatch *d, struct mk_store *st, struct mk_lookup *all, uint32_t n);
 /* For a thread that nobody else waits for: the limit on callers of a source does not apply to it. */
 extern _Thread_local bool mk_people_may_wait;
+
+/*
+ * A stamp is either a time, or comes from mk_account_report_password. Then it has this bit, a digest of the
+ * origin, and below that a digest of the stored password.
+ */
+#define MK_STAMP_IS_DIGEST (INT64_C(1) << 62)
+#define MK_STAMP_PASSWORD_BITS 40
+/* Returns the stamp that a source has reported on this thread since the last call, or 0. */
+int64_t mk_reported_stamp(void);
 
 /* ---- person.c ---- */
 
@@ -83,6 +95,8 @@ enum mk_update_flag {
 	MK_UPDATE_PROVED = 8,   /* it gets a record even if no source knows its name */
 	MK_UPDATE_LOGIN = 16,   /* by a login that is not a saved one */
 	MK_UPDATE_NOTHING = 32, /* only ask */
+	MK_UPDATE_EXEMPT = 64,  /* with CONFIRM: a local account no longer follows its name in a directory */
+	MK_UPDATE_OWN_PASSWORD = 128, /* this server has set the password that the source has now */
 };
 struct mk_person_result {
 	enum mk_standing standing;
@@ -95,12 +109,19 @@ struct mk_person_result {
  * either case. */
 int mk_person_update(struct mk_store *st, const struct mk_jid *user, unsigned flags,
 	struct mk_person_result *out);
+/* After this server has changed the password, so that it is not taken for a change in the source. */
+void mk_person_password_set(struct mk_store *st, const struct mk_jid *user);
 
 /* ---- person_login.c ---- */
 
-/* Source s has found the account. If s is internal, her login needs no further lookup. */
+/* Source s has found the account. If s is internal, her login may need no further lookup. */
 void mk_person_found(const struct mk_dispatch *d, const struct mk_source *s, const struct mk_jid *user,
 	uint64_t ticket);
+/* Source s has reported this stamp, or 0, for a login. If it is new, what rests on the old password ends. */
+void mk_person_compare(const struct mk_source *s, struct mk_store *st, const struct mk_jid *user,
+	int64_t stamp);
+/* Whether, since the last call on this thread, a login has found a new password with which it goes on. */
+bool mk_login_found_new_password(void);
 /* Source s has accepted a password. Returns the answer for mk_account_plain. */
 enum mk_auth_answer mk_person_accepted(const struct mk_dispatch *d, const struct mk_source *s,
 	struct mk_store *st, const struct mk_jid *user, uint64_t ticket);

@@ -2,8 +2,11 @@
  * account/person_ask.c - asks the credential sources about the owners of accounts. Runs in jobs.
  *
  * Sources that tell states come first, because others, such as jwt, may claim every name. A person stays with
- * the source that told her state, so that a namesake in a later source can't hide that she has left.
+ * the source that told her state, so that a namesake in another source can't hide that she has left. Only a
+ * local account that an administrator has confirmed is exempt. Its record names its internal source.
  */
+#include <meerkat/password.h>
+
 #include "account/inner.h"
 #include "account/person.h"
 #include "store/cursor.h"
@@ -12,6 +15,39 @@
 #define FAILURES_MAX 3 /* in a row; then the source counts as unavailable for this batch */
 
 _Thread_local bool mk_people_may_wait;
+
+static _Thread_local int64_t reported_stamp;
+
+static int64_t digest_of(const uint8_t key[32], struct mk_str text, unsigned bits)
+{
+	uint8_t mac[32];
+	uint64_t n = 0;
+
+	mk_hmac(MK_SHA256, key, 32, text.n != 0 ? text.p : "", text.n, mac);
+	for (size_t k = 0; k < sizeof n; k++)
+		n = n << 8 | mac[k];
+	return (int64_t)(n >> (64 - bits));
+}
+
+/* Another key of the server changes the origin's digest too, so it ends nothing. */
+void mk_account_report_password(struct mk_str origin, struct mk_str stored)
+{
+	uint8_t key[32];
+
+	mk_server_key("password stamps", key);
+	reported_stamp = MK_STAMP_IS_DIGEST |
+		digest_of(key, origin, 62 - MK_STAMP_PASSWORD_BITS) << MK_STAMP_PASSWORD_BITS |
+		digest_of(key, stored, MK_STAMP_PASSWORD_BITS);
+	explicit_bzero(key, sizeof key);
+}
+
+int64_t mk_reported_stamp(void)
+{
+	const int64_t stamp = reported_stamp;
+
+	reported_stamp = 0;
+	return stamp;
+}
 
 struct mk_inst *mk_outside_source(const struct mk_dispatch *d)
 {
@@ -46,6 +82,22 @@ static void leave(struct mk_inst *i)
 		mk_source_leave(i);
 }
 
+enum mk_auth_answer mk_person_is_local(struct mk_store *st, const struct mk_jid *user)
+{
+	const struct mk_dispatch *d = mk_dispatch_of_user(user);
+	enum mk_auth_answer a = MK_AUTH_UNKNOWN;
+
+	for (uint32_t k = 0; d != NULL && k < d->source_count && a == MK_AUTH_UNKNOWN; k++) {
+		if (!mk_source_is_internal(d->sources[k].s))
+			break;
+		if (!enter(d->sources[k].inst))
+			return MK_AUTH_LATER;
+		a = d->sources[k].s->exists(d->sources[k].inst, st, user);
+		leave(d->sources[k].inst);
+	}
+	return a;
+}
+
 struct batch {
 	const struct mk_dispatch *d;
 	struct mk_store *st;
@@ -61,7 +113,7 @@ static bool is_open(const struct mk_lookup *l)
 static void take_state(struct mk_lookup *l, const struct mk_source *s, const struct mk_person *p)
 {
 	l->is_locked |= p->state == MK_PERSON_LOCKED;
-	if (!is_open(l))
+	if (!is_open(l) && (l->source == NULL || !mk_source_is_internal(l->source)))
 		return;
 	if (p->state == MK_PERSON_GONE) {
 		l->is_missing = mk_str_eqz(l->record.source, s->name);
@@ -79,7 +131,7 @@ static void ask_states(const struct batch *b, struct mk_inst *i, const struct mk
 	int r = -MK_EAGAIN;
 
 	for (uint32_t k = 0; k < b->n; k++) {
-		if (b->all[k].source != NULL && mk_source_is_internal(b->all[k].source))
+		if (b->all[k].is_exempt)
 			continue;
 		people[k] = (struct mk_person){ .size = sizeof *people, .user = b->all[k].person.user };
 		asked[n++] = &people[k];
@@ -111,7 +163,9 @@ static void ask_existence(const struct batch *b, struct mk_inst *i, const struct
 		if (l->has_logged_in && mk_str_eqz(l->record.source, s->name)) {
 			a = MK_AUTH_YES;
 		} else if (failures < FAILURES_MAX && enter(i)) {
+			mk_reported_stamp();
 			a = s->exists(i, b->st, l->person.user);
+			l->person.stamp = mk_reported_stamp();
 			leave(i);
 		}
 		l->has_failed = a == MK_AUTH_LATER;
@@ -128,9 +182,14 @@ void mk_people_ask(const struct mk_dispatch *d, struct mk_store *st, struct mk_l
 	const struct batch b = { d, st, all, n };
 	uint32_t first = 0;
 
-	/* The accounts of a leading internal source are no directory's business. */
 	for (; first < d->source_count && mk_source_is_internal(d->sources[first].s); first++)
 		ask_existence(&b, d->sources[first].inst, d->sources[first].s);
+	for (struct mk_lookup *l = all; l < all + n; l++) {
+		const struct mk_source *recorded = mk_source_named(d, l->record.source);
+
+		l->is_exempt |= recorded != NULL && mk_source_is_internal(recorded);
+		l->is_exempt &= !is_open(l);
+	}
 	for (uint32_t k = first; k < d->source_count; k++)
 		if (mk_source_has_states(d->sources[k].s))
 			ask_states(&b, d->sources[k].inst, d->sources[k].s);

@@ -49,13 +49,46 @@ static struct mk_person_result look_up(struct mk_store *st, const struct mk_jid 
 
 /* ---- passwords ------------------------------------------------------------------------------- */
 
+/* A source of links is no directory, because it reports a lock by itself. */
+static bool has_directory(const struct mk_dispatch *d)
+{
+	for (uint32_t k = 0; k < d->source_count; k++)
+		if (mk_source_has_states(d->sources[k].s) && !(d->sources[k].s->flags & MK_SOURCE_LINKS))
+			return true;
+	return false;
+}
+
 void mk_person_found(const struct mk_dispatch *d, const struct mk_source *s, const struct mk_jid *user,
 	uint64_t ticket)
 {
 	static const struct entry internal = { .is_internal = true, .has_login = true };
 
-	if (mk_has_outside_sources && mk_source_is_internal(s) && mk_outside_source(d) != NULL)
+	if (mk_has_outside_sources && mk_source_is_internal(s) && mk_outside_source(d) != NULL &&
+		!has_directory(d))
 		mk_login_cache_put(user, MK_CACHED_PERSON, false, &internal, sizeof internal, ticket);
+}
+
+static _Thread_local bool found_new_password;
+
+bool mk_login_found_new_password(void)
+{
+	const bool has = found_new_password;
+
+	found_new_password = false;
+	return has;
+}
+
+void mk_person_compare(const struct mk_source *s, struct mk_store *st, const struct mk_jid *user,
+	int64_t stamp)
+{
+	struct mk_person_result result;
+	struct mk_person_record r;
+
+	if (stamp == 0 || mk_person_read(st, user, &r) < 0 || !mk_str_eqz(r.source, s->name) ||
+		r.stamp == stamp)
+		return;
+	mk_person_update(st, user, 0, &result); /* the next round repeats a failure */
+	found_new_password |= result.has_new_password;
 }
 
 enum mk_auth_answer mk_person_accepted(const struct mk_dispatch *d, const struct mk_source *s,
@@ -63,7 +96,7 @@ enum mk_auth_answer mk_person_accepted(const struct mk_dispatch *d, const struct
 {
 	struct entry e;
 
-	if (mk_source_is_internal(s)) {
+	if (mk_source_is_internal(s) && !has_directory(d)) {
 		mk_person_found(d, s, user, ticket);
 		return MK_AUTH_YES;
 	}
@@ -71,6 +104,7 @@ enum mk_auth_answer mk_person_accepted(const struct mk_dispatch *d, const struct
 	if (mk_source_has_states(s) || !recall(user, &e) || !e.has_login) {
 		const struct mk_person_result r = look_up(st, user, MK_UPDATE_PROVED | MK_UPDATE_LOGIN, &e);
 
+		found_new_password |= r.has_new_password && mk_source_has_states(s);
 		if (r.source_failed && mk_source_has_states(s))
 			return MK_AUTH_LATER;
 		/* The caller refuses a suspended account, and can tell her why. */
@@ -80,7 +114,7 @@ enum mk_auth_answer mk_person_accepted(const struct mk_dispatch *d, const struct
 			return MK_AUTH_NO;
 	}
 	/* It must outlast the password's verifier, which is stored next. */
-	if (e.is_internal)
+	if (e.is_internal && !mk_source_is_internal(s))
 		mk_login_cache_put_for(user, MK_CACHED_OUTSIDE_PASSWORD, "y", 1, ticket,
 			MK_CACHE_SECONDS + 2);
 	return MK_AUTH_YES;

@@ -17,7 +17,7 @@ enum mk_record_change {
 	MK_RECORD_SUSPENDED,
 	MK_RECORD_CREATED,             /* ends no grant                         */
 	MK_RECORD_DEMOTED,             /* mk_maker_end                          */
-	MK_RECORD_CLIENTS,             /* begins none; see mk_record_end_clients */
+	MK_RECORD_CLIENTS,             /* also see mk_record_end_clients        */
 	MK_RECORD_FACTOR,              /* mk_account_end_second_factor          */
 	MK_RECORD_CHANGES
 };

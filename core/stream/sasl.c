@@ -1067,7 +1067,10 @@ static void job_run(struct mk_job *j, void *thread_data)
 	mk_account_step_begin(x->inst->module->plugin->abi_minor >= 1, x->move);
 	mk_account_heard();            /* forgets the answer to this thread's last job */
 	mk_login_was_no_guess();
+	mk_login_found_new_password();
 	x->result = x->mech->step_stored(x->inst, x, x->data, thread_data);
+	if (mk_login_found_new_password())
+		x->began = mk_now_usec();      /* it has ended only the logins before it */
 	if (mk_login_was_no_guess())
 		mk_sasl_note(x, "protocol-error", "a well signed token that is not valid");
 	x->move = mk_account_step_end();

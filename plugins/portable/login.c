@@ -95,8 +95,10 @@ int import_replace_password(struct mk_store *st, const struct importing *x, stru
 
 	if (r < 0 || !a->has_other_password)
 		return r;
-	return is_reset(x) ? mk_account_reset_password(st, a->user, mk_strz(a->password))
-		: mk_account_set_password(st, a->user, mk_strz(a->password), false);
+	if (is_reset(x))
+		return mk_account_reset_password(st, a->user, mk_strz(a->password));
+	r = mk_account_set_password(st, a->user, mk_strz(a->password), false);
+	return r < 0 ? r : import_after_password(st, x, a);
 }
 
 static void sync_password(struct storing *t, const struct baseline *base,

@@ -35,7 +35,6 @@
 #define TOO_MANY      "too many registrations; try again later"
 /* For each registration that the limits allow. An attempt with a taken name reveals an account. */
 #define ATTEMPTS 10
-#define DEFAULT_PASSWORD_MIN 8
 
 #define NS         "jabber:iq:register"
 #define NS_FEATURE "http://jabber.org/features/iq-register"
@@ -61,16 +60,15 @@ static const struct mk_conf_item items[] = {
 		"contains them."),
 	MK_CONF_B(struct register_conf, password_change, "yes",
 		"Lets users change their passwords."),
-	MK_CONF_B(struct register_conf, end_other_sessions, "no",
-		"A password change in an app ends the sessions and push notifications of the user's other "
-		"devices."),
+	MK_CONF_FIELD(struct register_conf, end_other_sessions, bool, MK_CONF_BOOL,
+		MK_CONF_RELOAD | MK_CONF_HIDDEN | MK_CONF_PER_NODE, "yes", NULL,
+		"Has no effect. Files that setup has written name it."),
 	MK_CONF_B(struct register_conf, removal, "yes",
 		"Lets users remove their accounts, with everything that is stored for them."),
 	MK_CONF_B(struct register_conf, without_tls, "no",
 		"Accepts new passwords over connections without TLS, too."),
-	MK_CONF_I(struct register_conf, password_min, NULL, "1..256",
-		"Smallest length of a password, in characters. Not set: 8, which applies to REST and GraphQL "
-		"only with the plugin account-page or with password_strength."),
+	MK_CONF_I(struct register_conf, password_min, "8", "1..256",
+		"Smallest length of a password that a user chooses, in characters."),
 	MK_CONF_I(struct register_conf, password_strength, "0", "0..1000",
 		"Smallest entropy of a password in bits, estimated from its length and kinds of "
 		"characters. 32 is weak, 64 is good."),
@@ -119,18 +117,13 @@ static const struct mk_metric *const metrics[] = { &metric_registered, &metric_r
 
 /* ---- what both sides need ------------------------------------------------------------- */
 
-static int64_t password_min(const struct register_conf *c)
-{
-	return c->password_min != 0 ? c->password_min : DEFAULT_PASSWORD_MIN;
-}
-
 static enum mk_registration_result judge_password(const struct register_conf *c, struct mk_str p)
 {
 	int64_t n = 0;
 
 	for (size_t i = 0; i < p.n; i++)
 		n += ((unsigned char)p.p[i] & 0xc0) != 0x80;
-	if (n < password_min(c))
+	if (n < c->password_min)
 		return MK_REGISTRATION_PASSWORD_SHORT;
 	if (p.n > MK_PASSWORD_MAX)
 		return MK_REGISTRATION_PASSWORD_LONG;
@@ -511,7 +504,7 @@ static bool web_is_open_for(struct mk_inst *i, const char *address, bool is_encr
 
 static int64_t web_password_min(struct mk_inst *i)
 {
-	return password_min(mk_inst_conf(i));
+	return ((const struct register_conf *)mk_inst_conf(i))->password_min;
 }
 
 static enum mk_registration_result web_submit(struct mk_inst *i, struct mk_store *st,
@@ -593,7 +586,6 @@ static bool is_allowed(struct mk_iq_req *r, enum mk_self_service_action action, 
 
 static int change(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 {
-	const struct register_conf *c = mk_inst_conf(i);
 	const struct mk_str given = mk_elem_child_text(mk_iq_payload(r), "password", NS);
 	char *password = mk_arena_strndup(mk_store_arena(st), given.p, given.n);
 	const bool may_change = is_allowed(r, MK_SELF_PASSWORD_CHANGE, password);
@@ -607,7 +599,7 @@ static int change(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 	struct mk_jid *user = mk_jid_to_bare(mk_iq_from(r));
 	err = mk_account_set_password(st, user, given, false);
 	mk_jid_unref(&user);
-	if (err == 0 && c->end_other_sessions)
+	if (err == 0)
 		err = mk_account_end_other_clients(st, mk_iq_from(r));
 	error = account_error(err, &text);
 	if (error == MK_ERR_INTERNAL_SERVER_ERROR)
@@ -765,9 +757,6 @@ static const char *self_service_refusal(struct mk_inst *i, const struct mk_self_
 	if ((r->action == MK_SELF_PASSWORD_CHANGE && !c->password_change) ||
 	    (r->action == MK_SELF_REMOVAL && !c->removal))
 		return MK_SELF_SERVICE_IS_OFF;
-	if (r->size > offsetof(struct mk_self_service_request, skips_defaults) && r->skips_defaults &&
-	    c->password_min == 0 && c->password_strength == 0)
-		return NULL;
 	return r->password != NULL && password_error(c, mk_strz(r->password), &text) != 0 ? text : NULL;
 }
 static const struct mk_self_service_svc self_service = { sizeof self_service, self_service_refusal, true };
@@ -778,6 +767,11 @@ static int check(const struct mk_conf_view *v, struct mk_diag *d)
 	struct mk_jid *j = NULL;
 	int err = 0;
 
+	if (!c->end_other_sessions) {
+		mk_conf_refuse(v, d, "end_other_sessions",
+			"a new password always ends the user's other sessions; delete this setting");
+		err = -MK_EINVAL;
+	}
 	for (uint32_t k = 0; k < c->reserved.n; k++)
 		if (mk_jid_make(mk_strz(c->reserved.v[k]), MK_STR("example.org"), MK_STR_NONE, &j) < 0) {
 			mk_conf_refuse(v, d, "reserved", "'%s' can't be a user name", c->reserved.v[k]);

@@ -9,7 +9,7 @@ from typing import Any
 
 from mk import sim
 
-from .cast import ACCOUNTS, NODES
+from .cast import ACCOUNTS, NODES, devices_of, owner
 from .cluster_model import ClusterModel
 from .cluster_story import ClusterStory, if_possible
 from .full_story import PLUGINS, FullModel
@@ -41,6 +41,11 @@ class FullClusterModel(ClusterModel, FullModel):
         """It may never arrive, and then there is nothing to correct or to retract."""
         super()._weaken(m)
         self._stop_editing(m)
+
+    def change_password(self, device: str) -> Any:
+        """The model can't tell which input of an ended session a fault has held back."""
+        need(not self.faults or self.sessions.keys() & devices_of(owner(device)) <= {device})
+        return super().change_password(device)
 
     def stop_plugin(self, name: str, how: str = "command") -> None:
         need(how != "restart")

@@ -111,7 +111,17 @@ class CredentialModel(Model):
         return links
 
     def change_password(self, device):
-        self._set_password(self._need_storage(device)[0], REVOCABLE)
+        """Returns the account's other devices. While `push` is off, the own registration ends too."""
+        me, _ = self._need_storage(device)
+        others = [d for d in devices_of(me) if d != device]
+        self._set_password(me, REVOCABLE)
+        for other in others:
+            self._end_session(other)
+        without_push = devices_of(me) if "push" in self.stopped else others
+        self.accounts[me].push.difference_update(without_push)
+        for m in self.messages:
+            m.pushes.difference_update(without_push)
+        return others
 
 
 class CredentialSteps(BaseStory):

@@ -109,7 +109,8 @@ class DirectoryModel:
             reason = "missing" if not entry else "locked" if entry.is_locked else "replaced"
             record.suspension = max(record.suspension, reason, key=REASONS.index)
         else:
-            self.end(name, grants=entry.password != record.password)
+            is_new = entry.password != record.password
+            self.end(name, grants=is_new, sessions=is_new)
             record.password = entry.password
             if record.suspension != "manual":
                 record.suspension = None

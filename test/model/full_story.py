@@ -12,7 +12,7 @@ from .federation import TwoServers
 from .files import KEEP_DAYS
 from .history import HistoryModel, HistorySteps
 from .invitations import InvitationModel, InvitationSteps
-from .kinds import KindModel, ServerOfKind
+from .kinds import ServerOfKind
 from .machine import MachineModel, MachineSteps
 from .plugins import PluginModel, PluginSteps
 from .profiles import ProfileModel, ProfileSteps
@@ -30,11 +30,11 @@ PLUGINS = {
 }
 
 
-class FullModel(KindModel, HistoryModel, MachineModel, InvitationModel, ProfileModel, ErasureModel,
-                PluginModel, SecondSiteModel):
-    def __init__(self, *args, tight=False, kind=None):
+class FullModel(HistoryModel, MachineModel, InvitationModel, ProfileModel, ErasureModel, PluginModel,
+                SecondSiteModel):
+    def __init__(self, *args, tight=False):
         super().__init__(*args)
-        self.tight, self.kind = tight, kind
+        self.tight = tight
 
 
 class Story(BackupSteps, MachineSteps, InvitationSteps, ProfileSteps, SecondSiteSteps, HistorySteps,
@@ -64,5 +64,5 @@ class Story(BackupSteps, MachineSteps, InvitationSteps, ProfileSteps, SecondSite
         for server in deployment.nodes() if mongooseim else ():
             server.config["host_types"]["people"]["compatibility"] = "mongooseim"
         self.short_writes, self.delay = short_writes, delay
-        model = FullModel(database, federated, regions, mongooseim, tight=tight, kind=kind)
+        model = FullModel(database, federated, regions, mongooseim, tight=tight)
         super().__init__(model, deployment, patience)

@@ -9,9 +9,7 @@ import yaml
 from mk.installed import Installed
 from mk.server import DOMAIN
 
-from .cast import devices_of, owner
 from .credential_kinds import KINDS
-from .credentials import CredentialModel
 from .deployment import PLUGINS, OneServer, plugins_of
 from .plugins import RELOADABLE, RESTARTABLE, STOPPABLE, WITH_SESSIONS
 
@@ -49,22 +47,3 @@ class ServerOfKind(OneServer):
             del chosen[name]
         for name, settings in real.items():
             chosen[name] = {**settings, **{**PLUGINS, **plugins}.get(name, {}), **OVERRIDES.get(name, {})}
-
-
-def others_of(device):
-    return [d for d in devices_of(owner(device)) if d != device]
-
-
-class KindModel(CredentialModel):
-    """All kinds have `end_other_sessions`."""
-
-    def change_password(self, device):
-        if self.kind:
-            self._need_plugin("push")
-        super().change_password(device)
-        for other in others_of(device) if self.kind else ():
-            self._end_session(other)
-            self.accounts[owner(device)].push.discard(other)
-            for m in self.messages:
-                m.pushes.discard(other)
-        return others_of(device) if self.kind else []

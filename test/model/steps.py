@@ -176,8 +176,7 @@ NEVER_PAGE = ("cat", "dan")
 def model_for(plot):
     if plot.cluster:
         return FullClusterModel(plot.two_nodes, plot.standby, plot.power_cuts, plot.never_page)
-    return FullModel(plot.database, plot.federated, plot.regions, plot.mongooseim, tight=plot.tight,
-                     kind=plot.kind)
+    return FullModel(plot.database, plot.federated, plot.regions, plot.mongooseim, tight=plot.tight)
 
 
 def take(model, step, avoided):

@@ -338,7 +338,7 @@ def test_registered(user, to):
 
 @pytest.mark.parametrize("writing", ["%s", "%s@meerkat.test"])
 def test_password_change(server, connect, user, writing):
-    """3.3, examples 28 and 29; other sessions go on."""
+    """3.3, examples 28 and 29; other sessions end."""
     a, c = user
     other = connect(a, server=server)
     ok(c.iq("set", query(writing % a.user, "newpassword"), to="meerkat.test"))
@@ -348,7 +348,7 @@ def test_password_change(server, connect, user, writing):
         with pytest.raises(AuthFailed):
             connect(a, server=server, mechanism=mechanism)
     c.ping()
-    other.ping()
+    other.expect_stream_error("not-authorized")
 
 
 @pytest.mark.parametrize("username,password,condition", [

@@ -59,8 +59,8 @@ static int check_self_service(struct mk_cmd *c, enum mk_self_service_action acti
 	return err == 0 ? 0 : mk_cmd_fail(c, err == -MK_ELIMIT ? err : -MK_EPERM, "%s", why);
 }
 
-/* An administrator resets a password when somebody else may know the old one, so the sessions end. Users
- * who change their own password stay logged in. */
+/* An administrator resets a password when somebody else may have used the account, so all that could have
+ * been made with it ends too. */
 static unsigned ends_with_password(struct mk_cmd *c, const struct mk_jid *account)
 {
 	struct mk_jid *login = mk_cmd_login(c);
@@ -71,7 +71,7 @@ static unsigned ends_with_password(struct mk_cmd *c, const struct mk_jid *accoun
 		return MK_ENDS_ONLY_PASSWORD;
 	if (mk_cmd_flag(c, "keep-logins"))
 		return 0;
-	return is_own ? MK_ENDS_ACCOUNT_GRANTS : MK_ENDS_ACCOUNT_GRANTS | MK_ENDS_ACCOUNT_SESSIONS;
+	return is_own ? MK_ENDS_WITH_OWN_CHANGE : MK_ENDS_ACCOUNT_GRANTS | MK_ENDS_ACCOUNT_SESSIONS;
 }
 
 /* It also works while the credential source is down, or storage is full. */
@@ -154,12 +154,13 @@ static const struct mk_arg args_new_password[] = {
 	{ "jid", MK_ARG_JID, false, "the account's bare JID" },
 	{ "password", MK_ARG_SECRET, false, "the password" },
 	{ "keep-logins", MK_ARG_FLAG, true, "do not end the account's sessions and API tokens" },
-	{ "end-sessions", MK_ARG_FLAG, true, "end the sessions even if it is your own account" },
+	{ "end-sessions", MK_ARG_FLAG, true,
+		"for your own account: end all that an administrator's reset ends" },
 	{ "keep-tokens", MK_ARG_FLAG, true, "as keep-logins, and tokens of fast and auth-token stay too" },
 	{ 0 }
 };
 OWNER_COMMAND(account_password, "account password", "PUT /accounts/{jid}/password",
-	"Sets an account's password, and revokes its tokens. Its sessions end, unless the user does it.",
+	"Sets an account's password, and ends its sessions, tokens and push registrations.",
 	args_new_password)
 {
 	UNUSED;

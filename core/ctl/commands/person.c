@@ -14,7 +14,8 @@
 
 DOMAIN_COMMAND(MK_CMD_HERE, account_confirm, "account confirm", "POST /accounts/{jid}/confirmation",
 	"Confirms that whoever now has this name in the directory is the account's owner. "
-	"She gets its data and rights, and can log in again.",
+	"She gets its data and rights, and can log in again. "
+	"For a local account it confirms that the directory has no say over it.",
 	mk_args_account)
 {
 	const struct mk_jid *j = mk_cmd_arg_account(c, "jid", st);
@@ -25,7 +26,10 @@ DOMAIN_COMMAND(MK_CMD_HERE, account_confirm, "account confirm", "POST /accounts/
 		return c->err;
 	if (mk_cmd_asked_by(c)->is_token && mk_account_rank(j) != MK_RIGHTS_NONE)
 		return mk_cmd_fail(c, -MK_EPERM, MK_CMD_NEEDS_PASSWORD);
-	if (mk_person_update(st, j, MK_UPDATE_CONFIRM, &result) < 0)
+	/* For a name with a new entry, the answer is that this is the same person, whose locks still count. */
+	const unsigned exempt = mk_person_suspension(j) != MK_STANDING_REPLACED ? MK_UPDATE_EXEMPT : 0;
+
+	if (mk_person_update(st, j, MK_UPDATE_CONFIRM | exempt, &result) < 0)
 		return mk_cmd_fail(c, -MK_EAGAIN, UNAVAILABLE);
 	if (result.standing != MK_STANDING_PRESENT)
 		return mk_cmd_fail(c, -MK_ECONFLICT, "%s is locked or missing in the credential source",

@@ -32,8 +32,8 @@ MK_API int mk_domain_expect_keys(struct mk_cmd *c, struct mk_store *st, const st
  * and get these keys. -MK_EPERM: see mk_account_can_add. */
 MK_API int mk_account_add_many(struct mk_store *st, struct mk_source_account *accounts, uint32_t n,
 	bool replace);
-/* After keys were replaced by those of another password: ends what mk_account_set_password ends, or with
- * is_reset what mk_account_reset_password does. */
+/* After keys were replaced by those of another password: ends the sessions and what
+ * mk_account_set_password ends, or with is_reset what mk_account_reset_password does. */
 MK_API int mk_account_keys_changed(struct mk_store *st, const struct mk_jid *user, bool is_reset);
 
 /*

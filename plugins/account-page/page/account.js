@@ -10,11 +10,10 @@ const changePassword = (me) => dialog({
 	fields: [["current", t("current_password"), { type: "password", autocomplete: "current-password" }],
 		newPassword(t("new_password")),
 		["again", t("new_password_again"), { type: "password", autocomplete: "new-password",
-			check: (value) => value !== document.querySelector("dialog [name=password]").value && t("passwords_differ") }],
-		["everywhere", t("log_out_devices"), { type: "checkbox", checked: true }]],
-	async action({ current, password, everywhere }) {
+			check: (value) => value !== document.querySelector("dialog [name=password]").value && t("passwords_differ") }]],
+	async action({ current, password }) {
 		try {
-			await ask("PUT", me.path + "/password", { password, "end-sessions": everywhere },
+			await ask("PUT", me.path + "/password", { password, "end-sessions": true },
 				{ as: [me.name, current] });
 		} catch (problem) {
 			throw problem.status === 401 ? new Problem(403, problem.code, t("wrong_current")) : problem;

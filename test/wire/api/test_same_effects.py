@@ -352,8 +352,9 @@ def test_password_changes_count_together(s, connect):
     password = anna.account.password
 
     def by_xmpp():
-        return anna.iq("set", "<query xmlns='jabber:iq:register'><username>%s</username><password>%s"
-                       "</password></query>" % (anna.account.user, password)).get("type") == "result"
+        return connect(anna.account, server=s).iq(
+            "set", "<query xmlns='jabber:iq:register'><username>%s</username><password>%s"
+            "</password></query>" % (anna.account.user, password)).get("type") == "result"
 
     def by_http(login):
         return http(s, login, "PUT", "/api/v1/accounts/%s/password" % anna.bare, {"password": password})

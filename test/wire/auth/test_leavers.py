@@ -61,7 +61,7 @@ def test_a_lock_a_deletion_and_a_new_password(company):
     d.set("anna", "telephoneNumber", "123"), d.lock("ben"), d.remove("carl"), d.password("dora", "another")
     minutes_pass(5, *people)
     assert suspended(s) == {"ben": "locked", "carl": "missing"}
-    assert [p.access() for p in people] == [EVERYTHING, set(), set(), {"session"}]
+    assert [p.access() for p in people] == [EVERYTHING, set(), set(), set()]
     assert "has locked" in str(s.request("account resume", jid=ben.jid)["error"])
     assert not s.request("account confirm", jid=ben.jid)["ok"]
     d.unlock("ben")
@@ -83,9 +83,9 @@ def test_the_locks_and_stamps_of_other_directories(company):
         "endless": ("title: x", ("krbPrincipalExpiration", "19700101000000Z"), EVERYTHING),
         "ended": ("pwdEndTime: " + future, ("pwdEndTime", "202001010000+0100"), set()),
         "replaced": ("ipaUniqueID: 1", ("ipaUniqueID", "2"), set()),
-        "kerberos": ("krbLastPwdChange: " + old, ("krbLastPwdChange", past), EVERYTHING - GRANTS),
-        "updated": ("pwdUpdateTime: " + old, ("pwdUpdateTime", past), EVERYTHING - GRANTS),
-        "reset": (stamp + "512", ("pwdLastSet", 0), EVERYTHING - GRANTS),
+        "kerberos": ("krbLastPwdChange: " + old, ("krbLastPwdChange", past), {"password"}),
+        "updated": ("pwdUpdateTime: " + old, ("pwdUpdateTime", past), {"password"}),
+        "reset": (stamp + "512", ("pwdLastSet", 0), {"password"}),
         "exempt": (stamp + "66048", ("pwdLastSet", 0), EVERYTHING)}
     d, s = company([], *(person(n, PASSWORD, "objectClass: extensibleObject", cases[n][0]) for n in cases))
     people = [Person(s, n).equip() for n in cases]
@@ -253,13 +253,18 @@ def test_a_round_takes_few_searches_and_follows_nested_groups(company, how):
 
 
 @simulated
-def test_an_internal_login_asks_no_directory(company):
+@pytest.mark.parametrize("is_confirmed", [False, True])
+def test_an_internal_login_asks_the_directory_at_most_once(company, is_confirmed):
     d, s = company(auth=("internal", "ldap"))
     s.account("ops", password=PASSWORD)
+    if is_confirmed:
+        s.command("account confirm", jid="ops@" + DOMAIN)
     before = searches(d)
-    ops = Person(s, "ops").equip()
+    ops = Person(s, "ops")
+    assert ops.logs_in() and ops.logs_in() and searches(d) - before == (0 if is_confirmed else 1)
+    ops.equip()
     minutes_pass(4, ops)
-    assert ops.access() == EVERYTHING and searches(d) == before
+    assert ops.access() == EVERYTHING and (searches(d) == before or not is_confirmed)
 
 
 @simulated

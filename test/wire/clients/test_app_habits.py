@@ -173,9 +173,8 @@ def test_a_page_that_was_left_gives_way_to_the_next(make_server, holds_a_request
     stays.close()
 
 
-@pytest.mark.parametrize("ends", [False, True])
-def test_a_new_password_locks_the_lost_phone_out(make_server, connect, ends):
-    s = with_plugins(make_server, register={"end_other_sessions": ends})
+def test_a_new_password_locks_the_lost_phone_out(make_server, connect):
+    s = make_server()
     anna = s.account()
     tablet, lost, asleep = (connect(anna, server=s) for _ in range(3))
     for node, c in ("tablet", tablet), ("lost", lost), ("asleep", asleep):
@@ -185,17 +184,14 @@ def test_a_new_password_locks_the_lost_phone_out(make_server, connect, ends):
                      "88</password></query>" % anna.user, to=anna.domain).get("type") == "result"
     tablet.ping()
     nodes = {row["node"] for row in s.command("push list", user=anna.jid)["rows"]}
-    assert nodes == ({"tablet"} if ends else {"tablet", "lost", "asleep"})
-    if ends:
-        with pytest.raises(mk.StreamError, match="not-authorized"):
-            lost.recv()
-    else:
-        lost.ping()
+    assert nodes == {"tablet"}
+    with pytest.raises(mk.StreamError, match="not-authorized"):
+        lost.recv()
 
 
 def test_a_user_is_told_if_a_new_password_has_ended_all_her_notifications(make_server, connect):
     """One of them may be her own app's, from a session with another resource."""
-    s = with_plugins(make_server, register={"end_other_sessions": True}, inbox={})
+    s = with_plugins(make_server, inbox={})
     earlier = connect(s.account(), server=s)
     enable(earlier, "phone")
     earlier.close()

@@ -1,4 +1,4 @@
-"""Which push registrations a password change in an app ends (`end_other_sessions` of register)."""
+"""Which push registrations a password change in an app ends."""
 
 import contextlib
 import sqlite3
@@ -12,7 +12,7 @@ from support.tombstones import stopped
 
 @pytest.fixture
 def s(make_server):
-    return make_server({"host_types": {"people": {"plugins": {"register": {"end_other_sessions": True}}}}})
+    return make_server()
 
 
 def devices(s, connect, account, *nodes):
@@ -78,9 +78,8 @@ def test_the_apps_own_registrations_stay(s, connect):
         assert change_password(tablet, password) == "result"
         assert registered(s, anna) == {"tablet", "calls"}
     devices(s, connect, anna, "new")
-    configure(s, "register", {})
     with stopped(s, "push"):
-        assert change_password(connect(anna, server=s), "river stone 90") == "result"
+        s.command("account password", jid=anna.jid, password="river stone 90", **{"keep-logins": True})
     assert registered(s, anna) == {"tablet", "calls", "new"}
 
 

@@ -10,7 +10,7 @@ export default {
 	browsers_verb: "Anmeldung beenden",
 	change_password: "Passwort ändern",
 	change_password_help:
-		"Gespeicherte Anmeldungen und Token enden mit dem alten Passwort. Geben Sie das neue in jeder App ein.",
+		"Alle Ihre Geräte werden abgemeldet. Geben Sie das neue Passwort in jeder App ein.",
 	chat_copies: "Auch der Chat in diesem Browser löscht seine Kopien.",
 	conversation_question:
 		"Ihre Kopie der Unterhaltung mit {name} wird endgültig gelöscht. Der Server behält nur " +
@@ -76,7 +76,6 @@ export default {
 	kind: "Art",
 	last_message: "Letzte Nachricht",
 	last_used: "Zuletzt benutzt",
-	log_out_devices: "Alle Geräte trennen und nicht mehr benachrichtigen",
 	login_help: "Melden Sie sich mit Ihrem Benutzernamen oder Ihrer ganzen Chat-Adresse an.",
 	login_title: "Ihr Konto",
 	logins: "Gespeicherte Anmeldungen",

@@ -10,7 +10,7 @@ export default {
 	browsers_verb: "End login",
 	change_password: "Change password",
 	change_password_help:
-		"Saved logins and tokens end with the old password. Enter the new one in each of your apps.",
+		"All your devices are logged out. Enter the new password in each of your apps.",
 	chat_copies: "The chat in this browser deletes its copies too.",
 	conversation_question:
 		"Your copy of the conversation with {name} will be deleted for good. The server keeps " +
@@ -70,7 +70,6 @@ export default {
 	kind: "Kind",
 	last_message: "Last message",
 	last_used: "Last used",
-	log_out_devices: "Disconnect all devices, and stop their notifications",
 	login_help: "Log in with your user name, or your whole chat address.",
 	login_title: "Your account",
 	logins: "Saved logins",

@@ -10,7 +10,7 @@ export default {
 	browsers_verb: "Cerrar sesión",
 	change_password: "Cambiar la contraseña",
 	change_password_help:
-		"Los accesos guardados y los tokens dejarán de valer. Escribe la nueva contraseña" +
+		"Se cerrará la sesión en todos tus dispositivos. Escribe la nueva contraseña" +
 		" en cada aplicación.",
 	chat_copies: "El chat de este navegador también borra sus copias.",
 	conversation_question:
@@ -80,7 +80,6 @@ export default {
 	kind: "Tipo",
 	last_message: "Último mensaje",
 	last_used: "Último uso",
-	log_out_devices: "Desconectar todos los dispositivos y detener sus notificaciones",
 	login_help: "Inicia sesión con tu nombre de usuario o tu dirección de chat completa.",
 	login_title: "Tu cuenta",
 	logins: "Accesos guardados",

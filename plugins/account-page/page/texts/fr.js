@@ -10,7 +10,7 @@ export default {
 	browsers_verb: "Déconnecter",
 	change_password: "Changer le mot de passe",
 	change_password_help:
-		"Les connexions enregistrées et les jetons prendront fin. Saisissez le nouveau " +
+		"Tous vos appareils seront déconnectés. Saisissez le nouveau " +
 		"mot de passe dans chaque application.",
 	chat_copies: "Le chat de ce navigateur supprime aussi ses copies.",
 	conversation_question:
@@ -82,7 +82,6 @@ export default {
 	kind: "Type",
 	last_message: "Dernier message",
 	last_used: "Dernière utilisation",
-	log_out_devices: "Déconnecter tous les appareils et arrêter leurs notifications",
 	login_help: "Connectez-vous avec votre nom d’utilisateur ou votre adresse de chat complète.",
 	login_title: "Votre compte",
 	logins: "Connexions enregistrées",
