@@ -6,10 +6,13 @@
  */
 #include "people.h"
 
+#include <meerkat/address_state.h>
+#include <meerkat/check.h>
 #include <meerkat/workaround.h>
 #include <strings.h>
 
 #define NS "jabber:iq:search"
+#define FORBIDDEN "Only the users of this domain can search it."
 #define PARTIAL "Some people can't be found now, because their region of this server can't be reached."
 
 struct search_conf { const char *host, *name; int64_t matches; };
@@ -52,12 +55,45 @@ static const char *label_of(const struct mk_inst *i, int field)
 	return field == MK_VCARD_FIRST && mk_workaround(i, &wa_form) ? "Name" : fields[field].label;
 }
 
+/* ---- who may ask ------------------------------------------------------------------------------ */
+
+static bool is_from_domain(struct mk_iq_req *r)
+{
+	return mk_iq_from(r) != NULL && mk_str_eq(mk_jid_domain(mk_iq_from(r)), mk_claim_domain(mk_iq_to(r)));
+}
+
+struct guest_query { struct mk_store *st; const struct mk_jid *user; int result; };
+
+static bool ask_for_guest(struct mk_inst *giver, const void *fns, void *arg)
+{
+	const struct mk_guests_svc *svc = fns;
+	struct guest_query *q = arg;
+
+	q->result = svc->is_guest != NULL ? svc->is_guest(giver, q->st, q->user) : 0;
+	return q->result == 0;
+}
+
+/* 1, 0 or an error. Any stranger can become a guest of the domain. */
+static int may_search(struct mk_iq_req *r, struct mk_store *st)
+{
+	struct guest_query q = { st, mk_iq_from(r), 0 };
+
+	if (!is_from_domain(r))
+		return 0;
+	mk_service_each_stored(mk_jid_domain(q.user), MK_GUESTS, 1, ask_for_guest, &q);
+	return q.result < 0 ? q.result : q.result == 0;
+}
+
 /* ---- what can be asked ------------------------------------------------------------------------ */
 
 static enum mk_verdict on_get(struct mk_inst *i, struct mk_iq_req *r)
 {
 	struct mk_elem *q = mk_elem_new(mk_iq_arena(r), "query", NS), *x;
 
+	if (!is_from_domain(r)) {
+		mk_iq_error(r, MK_ERR_FORBIDDEN, FORBIDDEN);
+		return MK_DONE;
+	}
 	mk_elem_add_text(q, "instructions", NULL, MK_STR("Fill in one or more fields. The beginning of a "
 		"word is enough."));
 	for (int k = 0; k < SIMPLE; k++)
@@ -221,8 +257,12 @@ static int search(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 	/* MongooseIM counts, and pages by index, so everybody is read. */
 	bool reads_all = mk_workaround(i, &wa_paging) && rsm.is_given;
 	struct people found;
-	int err;
+	int err = may_search(r, st);
 
+	if (err == 0)
+		mk_iq_error(r, MK_ERR_FORBIDDEN, FORBIDDEN);
+	if (err <= 0)
+		return err;
 	if (error == 0 && mk_workaround(i, &wa_form) && !is_submitted(query, form))
 		error = MK_ERR_BAD_REQUEST;
 	if (error != 0 || (rsm.index >= 0 && !reads_all)) {
@@ -322,8 +362,9 @@ static int start(struct mk_inst *i)
 }
 
 static const char *const needs[] = { "svc:vcard/1", NULL };
+static const struct mk_checks checks = { .size = sizeof checks, .is_service_local = true };
 
 MK_PLUGIN(search, "search", .flags = MK_PLUGIN_PER_TYPE, .version = "1.0", .license = "BSD-2-Clause",
 	.summary = "Lets people find each other by their vCards (XEP-0055).", .needs = needs,
 	.workarounds = workarounds,
-	.conf = &schema, .metrics = metrics, .check = check, .start = start)
+	.conf = &schema, .metrics = metrics, .check = check, .start = start, .checks = &checks)

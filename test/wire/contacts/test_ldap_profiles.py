@@ -57,9 +57,11 @@ class Site:
     def pep(self, node):
         return to_str(Node(ANNA, node).items(self.ben))
 
-    def find(self, query, asker=None):
-        answer = (asker or self.ben).iq("set", "<query xmlns='jabber:iq:search'>%s</query>" % query,
-                                        to="vjud." + DOMAIN)
+    def search(self, query, asker):
+        return asker.iq("set", "<query xmlns='jabber:iq:search'>%s</query>" % query, to="vjud." + DOMAIN)
+
+    def find(self, query):
+        answer = self.search(query, self.ben)
         return {i.get("jid"): text(i, "email") for i in children(ok(answer)[0], "item")}
 
     def metric(self, name):
@@ -97,8 +99,7 @@ def test_phone_and_email_are_only_for_the_domain(site, connect):
     assert [text(t, "NUMBER") for t in children(x.vcard(), "TEL")] == ["7", "5550100"]
     assert x.find("<email>postbox</email>") == {ANNA: "postbox@mail.test"}
     assert not re.search("5550100|postbox", to_str(x.vcard(stranger)) + x.pep(FOUR))
-    assert x.find("<email>postbox</email>", stranger) == {}
-    assert x.find("<first>anna</first>", stranger) == {ANNA: ""}
+    assert x.search("<first>anna</first>", stranger).get("type") == "error"
 
 
 def test_the_directory_wins_and_the_user_keeps_the_rest(site):
@@ -250,7 +251,7 @@ def test_each_email_address_and_the_whole_chat_address_find_her(site, connect):
         f"<EMAIL><USERID>{address}</USERID></EMAIL>" for address in own)))
     for address in work + own:
         assert x.find(f"<email>{address}</email>") == {ANNA: address}
-        assert bool(x.find(f"<email>{address}</email>", stranger)) == (address in own)
+        assert (address in to_str(x.vcard(stranger))) == (address in own)
     assert x.find("<first>anna</first>") == {ANNA: work[0]}
     for asked, is_found in (ANNA, True), ("Anna@Meer", True), ("anna@other.test", False):
         form = f"<x xmlns='jabber:x:data' type='submit'><field var='user'><value>{asked}</value></field></x>"

@@ -117,6 +117,27 @@ def test_service_discovery(c):
     assert SEARCH in [f.get("var") for f in children(info, "feature")]
 
 
+@pytest.mark.parametrize("domain", [mk.server.OTHER, mk.server.STRANGE])
+def test_users_of_other_domains_can_not_search(s, connect, domain):
+    stranger = connect(s.account(domain=domain), server=s)
+    for type_, content in ("get", ""), ("set", "<last>Capulet</last>"), ("set", form(last="Capulet")), (
+            "set", "<last>Capulet</last><set xmlns='%s'><max>0</max></set>" % RSM):
+        a = stranger.iq(type_, "<query xmlns='%s'>%s</query>" % (SEARCH, content), to="vjud." + s.domain)
+        assert a.get("type") == "error" and name(child(a, "error")[0]) == "forbidden"
+
+
+def test_guests_can_not_search(make_server, connect):
+    s = make_server({"host_types": {"people": {"mechanisms": ["PLAIN", "ANONYMOUS"], "plugins": {
+        "anonymous": {}, "vcard": {}, "search": {}}}}})
+    guest = connect(server=s).start()
+    guest.auth("ANONYMOUS", b"")
+    guest.sasl_result()
+    guest.bind()
+    a = guest.iq("set", "<query xmlns='%s'><last>a</last></query>" % SEARCH, to="vjud." + s.domain)
+    assert a.get("type") == "error" and name(child(a, "error")[0]) == "forbidden"
+    assert users(ask(connect(s.account(), server=s, mechanism="PLAIN"), "<last>a</last>")) == []
+
+
 def test_who_goes_is_not_found(s, c):
     a = s.account("mercutio")
     s.ctl("vcard", "set", a.jid, "<vCard xmlns='vcard-temp'><FN>Mercutio</FN></vCard>")
