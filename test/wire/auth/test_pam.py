@@ -1,6 +1,8 @@
 """The source `pam`, with the real PAM and its helper."""
 
 import os
+import pathlib
+import pwd
 import socket
 import struct
 import subprocess
@@ -15,6 +17,7 @@ from mk.server import BUILD
 PROGRAM = os.path.join(BUILD, "meerkat-pam")
 pytestmark = pytest.mark.skipif(not os.path.exists(PROGRAM), reason="built without libpam")
 DOMAIN = "meerkat.test"
+SHIPPED = pathlib.Path(__file__).parents[3] / "auth/pam/meerkat"
 # A user of every system, and one of none. The password is what the test's own PAM service says.
 KNOWN, STRANGER = Account("nobody", DOMAIN, "known: secret"), Account("no-such-user", DOMAIN, "secret")
 
@@ -163,6 +166,21 @@ def test_questions_that_are_not_well_formed_get_a_no(helper):
              b"isuser:nobody", b"setpass:nobody:meerkat.test:known: secret", b""]
     assert ask(helper.socket, *wrong, RIGHT) == [False] * len(wrong) + [True]
     assert ask(helper.socket, RIGHT.ljust(4097)) == [None]
+
+
+@pytest.mark.parametrize("user", ["root", "daemon", "nobody", "no-such-user", "regular"])
+def test_the_shipped_file_tries_no_password_of_a_system_user(helper, tmp_path, user):
+    """In the place of pam_unix stands a module that accepts each password."""
+    is_regular = user == "regular"
+    if is_regular:
+        user = next((u.pw_name for u in pwd.getpwall() if 1000 <= u.pw_uid <= 60000), None)
+    if user is None:
+        pytest.skip("this machine has only system users")
+    (tmp_path / "check").write_text("#!/bin/sh\ntouch %s\n" % (tmp_path / "tried"))
+    service = SHIPPED.read_text().replace("pam_unix.so", "pam_exec.so " + helper.check)
+    (tmp_path / "meerkat").write_text(service)
+    assert ask(helper.socket, b"auth:%s:meerkat.test:secret" % user.encode()) == [is_regular]
+    assert (tmp_path / "tried").exists() == is_regular
 
 
 def test_the_service_has_another_name(tmp_path):
