@@ -157,6 +157,9 @@ void mk_workarounds_each(void (*fn)(void *arg, const struct mk_workaround *w, si
 
 /* ---- checking `workarounds_off` ----------------------------------------------------------- */
 
+/* No plugin has this one, so it is off, as a file that names it wants. */
+#define DELETED "blocking.foreign-pushes"
+
 struct search {
 	const char *name, *owner;
 	bool is_found;
@@ -179,7 +182,9 @@ bool mk_workaround_exists(const char *name, const struct mk_conf_list *dirs, str
 	struct search s = { .name = name, .owner = owner };
 	struct mk_module *m;
 
-	if (!is_well_formed(name)) {
+	if (mk_streq(name, DELETED)) {
+		s.is_found = true;
+	} else if (!is_well_formed(name)) {
 		mk_diag_add(d, "there is no workaround '%.70s': names are like 'core.error-codes'", name);
 	} else if (!mk_streq(owner, "core") && mk_module_open(owner, dirs, d, &m) < 0) {
 		mk_diag_add(d, "(the workaround '%.70s' would belong to that plugin)", name);

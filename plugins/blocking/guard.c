@@ -327,9 +327,7 @@ static enum mk_verdict on_request(struct mk_inst *i, struct mk_ev_stanza *ev)
 {
 	const struct mk_elem *payload = mk_elem_first(mk_stanza_elem(ev->stanza));
 
-	/* MongooseIM delivers it with the sender's address, which its clients have to check. */
-	if (!mk_jid_is_bare(ev->to) && mk_workaround(i, &wa_foreign_pushes))
-		return MK_NEXT;
+	(void)i;
 	if (mk_stanza_type(ev->stanza) != MK_TYPE_SET || payload == NULL || ev->from == NULL ||
 	    !(mk_elem_is(payload, NULL, NS_BLOCKING) || mk_elem_is(payload, NULL, NS_PRIVACY)) ||
 	    (mk_jid_is_bare(ev->from) && mk_jid_bare_eq(ev->from, ev->to)))

@@ -10,9 +10,5 @@ struct mk_workaround wa_privacy_lists = MK_WORKAROUND("blocking.privacy-lists", 
 struct mk_workaround wa_lenient = MK_WORKAROUND("blocking.lenient", MK_WEAKENS,
 	"Errors pass a rule for messages, blocking does not take back directed presence, and a blocked "
 	"sender gets an error only while the user is online.");
-struct mk_workaround wa_foreign_pushes = MK_WORKAROUND("blocking.foreign-pushes", MK_WEAKENS,
-	"Anybody's privacy and blocking requests to a full address reach that client, which must check who "
-	"sent a push.");
 
-struct mk_workaround *const workarounds[] = { &wa_pushes, &wa_privacy_lists, &wa_lenient, &wa_foreign_pushes,
-	NULL };
+struct mk_workaround *const workarounds[] = { &wa_pushes, &wa_privacy_lists, &wa_lenient, NULL };

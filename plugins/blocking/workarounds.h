@@ -6,7 +6,7 @@
 
 #include <meerkat/workaround.h>
 
-extern struct mk_workaround wa_pushes, wa_privacy_lists, wa_lenient, wa_foreign_pushes;
+extern struct mk_workaround wa_pushes, wa_privacy_lists, wa_lenient;
 extern struct mk_workaround *const workarounds[];
 
 #endif

@@ -147,6 +147,11 @@ def test_an_unknown_name_is_refused_and_changes_nothing(s, wrong, explanation):
     assert types_with(s, "scram.unknown-name") == "strangers"
 
 
+def test_a_workaround_that_no_longer_exists_may_be_named(s):
+    turn_off(s, "blocking.foreign-pushes")
+    assert "blocking.foreign-pushes" not in s.ctl("workarounds").stdout
+
+
 def test_a_removed_host_type_has_no_workarounds(s):
     """Else it would still count for answers that are about no domain."""
     s.config["host_types"]["passing"] = {"compatibility": "mongooseim", "workarounds_off": ["sm.errors"]}

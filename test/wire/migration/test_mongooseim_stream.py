@@ -708,11 +708,11 @@ def test_a_blocked_sender_gets_no_error_while_the_user_is_offline(s, people):
     assert a.settle(b.bare) + a.barrier() == []
 
 
-@pytest.mark.workaround("blocking.foreign-pushes")
-def test_a_strangers_blocking_request_reaches_the_client(people):
+def test_a_strangers_blocking_request_does_not_reach_the_client(people):
     a, b = people(2)
     a.send("<iq type='set' id='b' to='%s'><unblock xmlns='%s'/></iq>" % (b.jid, BLOCKING))
-    assert [e.get("from") for e in arrived(a, b)] == [a.jid]
+    assert a.expect("iq", id="b").get("type") == "error"
+    assert arrived(a, b) == []
 
 
 @pytest.mark.workaround("ping.refusal")
