@@ -28,8 +28,8 @@ struct mk_workaround wa_last_activity = MK_WORKAROUND("graphql.last-activity", M
 struct mk_workaround wa_metrics = MK_WORKAROUND("graphql.metrics", 0,
 	"The metrics include MongooseIM's, such as total and unique sessions.");
 struct mk_workaround wa_old_users = MK_WORKAROUND("graphql.old-users", MK_WEAKENS,
-	"`listOldUsers` and `removeOldUsers` include new accounts that were never used, and a removal "
-	"without a domain covers all domains.");
+	"`listOldUsers` and `removeOldUsers` include accounts from before the time that were never used, "
+	"and a removal without a domain covers all domains.");
 struct mk_workaround wa_rooms = MK_WORKAROUND("graphql.rooms", 0,
 	"Operations on rooms follow MongooseIM's rules: for example, the owner's clients enter an instant "
 	"room, and a kick needs a moderator inside.");

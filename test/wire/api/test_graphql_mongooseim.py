@@ -245,13 +245,15 @@ def test_old_users(s, root, people, connect):
             s.ctl("last", "set", jid, when)
     online, = people(1)
     connect(online, server=s)
-    expected = {old: "2001-01-01T00:00:00.000000Z", never: None}
+    expected = {old: "2001-01-01T00:00:00.000000Z"}
     everywhere = {u["jid"]: u["timestamp"] for u in root("last.listOldUsers", "jid timestamp",
                                                          timestamp="2002-01-01T00:00:00Z")}
-    assert expected.items() <= everywhere.items() and not {new, online.jid} & set(everywhere)
+    assert expected.items() <= everywhere.items() and not {new, never, online.jid} & set(everywhere)
+    assert {"jid": never, "timestamp": None} in root("last.listOldUsers", "jid timestamp", domain=domain,
+                                                     timestamp="2100-01-01T00:00:00Z")
     assert {u["jid"] for u in root("last.removeOldUsers", "jid", domain=domain,
                                    timestamp="2002-01-01T00:00:00Z")} == set(expected)
-    assert root("account.listUsers", domain=domain) == [new]
+    assert root("account.listUsers", domain=domain) == [never, new]
     assert root("domain.requestRemoveDomain", "status", domain=domain, hostType="people") == {
         "status": "DELETING"}
     for operation in "last.countActiveUsers", "blocklist.userCount":
@@ -329,7 +331,7 @@ def lean():
 
 def test_old_users_of_all_domains_that_record_activity(lean):
     anna = lean.account()
-    assert {"jid": anna.jid} in lean.ask("last.listOldUsers", "jid", timestamp="2020-01-01T00:00:00Z")
+    assert {"jid": anna.jid} in lean.ask("last.listOldUsers", "jid", timestamp="2100-01-01T00:00:00Z")
 
 
 def test_a_missing_archive_is_reported_before_a_missing_service(lean):
