@@ -25,10 +25,9 @@ static void check_provider(struct mk_inst *i, struct mk_check *c, struct mk_stor
 	mk_check_service(c, conf.issuer, "issuer, client_id, client_secret, redirect_url, ca_file",
 		"nobody can log in through the provider, and leavers keep their access",
 		provider_try(i, mk_store_arena(st), &conf, mk_jid_domain(mk_check_user(c)), &is_google));
-	/* `meerkatctl setup` looks for this subject. */
-	if (is_google && !conf.google_workspace)
+	if (is_google && conf.google_workspace >= WORKSPACE_NO)
 		mk_check_report(c, MK_CHECK_WARNING, "oidc", "google_workspace",
-			"set google_workspace to yes, and scope and username_key to auto",
+			"remove that setting",
 			"Google does not ask for the password again, so nobody can add a device");
 }
 

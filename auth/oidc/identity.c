@@ -77,7 +77,8 @@ static bool has_name(const struct conf *c, const struct mk_json *claims)
 	const char *const keys[] = { c->username_key, "preferred_username", "email", "name" };
 
 	for (size_t k = 0; k < sizeof keys / sizeof *keys; k++)
-		if (!mk_streq(keys[k], "sub") && *mk_json_text(mk_json_get(claims, keys[k]), "") != '\0')
+		if (keys[k] != NULL && !mk_streq(keys[k], "sub") &&
+			*mk_json_text(mk_json_get(claims, keys[k]), "") != '\0')
 			return true;
 	return false;
 }

@@ -389,9 +389,12 @@ static struct refusal check_fresh(const struct flow *f, const struct identity *i
 static struct refusal check_identity(const struct request *q, struct login *l)
 {
 	const struct conf *c = mk_inst_conf(q->inst);
+	const struct provider *p = provider_get(q->inst, q->arena);
 	struct refusal no;
 
-	if (c->google_workspace) {
+	if (p == NULL)
+		return NO_PROVIDER;
+	if (p->is_workspace) {
 		no = name_check_workspace(c, &l->id, mk_strz(q->flow.domain));
 	} else {
 		const struct refusal stale = check_fresh(&q->flow, &l->id);

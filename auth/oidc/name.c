@@ -69,9 +69,20 @@ struct refusal name_find(struct mk_inst *i, struct mk_arena *a, struct identity 
 
 	if (p == NULL)
 		return NO_PROVIDER;
-	const bool is_auto = mk_streq(c->username_key, AUTO);
-	const char *key = !is_auto ? c->username_key : p->lacks_username ? "email" : "preferred_username";
-	struct refusal no = identity_find(i, a, id, key, &claims);
+	const bool is_auto = c->username_key == NULL || mk_streq(c->username_key, AUTO);
+	const char *key = is_auto ? "preferred_username" : c->username_key;
+	bool uses_email = is_auto && p->lacks_username;
+	struct refusal no = ACCEPTED;
+
+	/* A provider need not list all claims that it sends. Google has no such claim. */
+	if (uses_email && c->username_key == NULL && !p->is_google) {
+		no = identity_find(i, a, id, key, &claims);
+		uses_email = text_at(claims, key) == NULL;
+	}
+	if (uses_email)
+		key = "email";
+	if (no.code == NULL)
+		no = identity_find(i, a, id, key, &claims);
 	if (no.code == NULL && p->is_google)
 		no = name_check_workspace(c, id, domain);
 	if (no.code != NULL)
@@ -82,7 +93,7 @@ struct refusal name_find(struct mk_inst *i, struct mk_arena *a, struct identity 
 			mk_arena_printf(a, "the provider has sent no claim '%s'; see username_key", key));
 	if (is_guest(id, name))
 		return INVALID("the person is a guest at the provider; `meerkatctl oidc link` can admit her");
-	if (is_auto && p->lacks_username && !mk_json_bool(mk_json_get(claims, "email_verified"), false))
+	if (uses_email && !mk_json_bool(mk_json_get(claims, "email_verified"), false))
 		return INVALID("the provider does not say that it has verified the e-mail address");
 	uint32_t tried = 0;
 	*user_out = claims_user(claims, key, domain);

@@ -24,18 +24,20 @@ static const struct mk_conf_item items[] = {
 		"pages. @HOST@ stands for the domain."),
 	MK_CONF_STR(struct conf, label, NULL,
 		"The provider's name on the button. Not set: the host in issuer."),
-	MK_CONF_STR(struct conf, scope, "openid profile email offline_access",
+	MK_CONF_STR(struct conf, scope, AUTO,
 		"Scopes to ask for, with spaces between them. Without offline_access, most providers can't "
-		"be asked whether somebody has left. auto: the default ones that the provider lists."),
-	MK_CONF_STR(struct conf, username_key, "preferred_username",
+		"be asked whether somebody has left. auto: openid, and those of profile, email and "
+		"offline_access that the provider lists."),
+	MK_CONF_STR(struct conf, username_key, NULL,
 		"The claim that has the user's name or address. It counts only at her first login. "
-		"auto: the default, or a verified email if the provider lists only that."),
+		"auto: preferred_username, or a verified email if the provider lists only that. Not set: "
+		"the same, but a preferred_username that it sends always counts."),
 	MK_CONF_LST(struct conf, domains, NULL, MK_SYNTAX_DOMAIN,
 		"Further domains of your company that may follow the @ in that claim."),
-	MK_CONF_B(struct conf, google_workspace, "no",
+	MK_CONF_E(struct conf, google_workspace, AUTO, "auto|yes|true|on|no|false|off",
 		"Requires the claim hd, with the chat domain or one of domains, and does without auth_time. "
-		"Administrators then need a second factor."),
-	MK_CONF_B(struct conf, parallel_tokens, "no",
+		"Administrators then need a second factor. auto: yes if the provider is Google."),
+	MK_CONF_B(struct conf, parallel_tokens, "yes",
 		"At this provider, a login leaves earlier refresh tokens valid. So if one is refused just "
 		"then, even without a cause, the person's older logins end."),
 	MK_CONF_MS(struct conf, token_lifetime, "90d", "1h..3650d",
@@ -101,7 +103,7 @@ static int check(const struct mk_conf_view *v, struct mk_diag *d)
 				? NULL
 				: "must include openid" },
 		{ "domains", domains_fault(&c->domains) },
-		{ "username_key", empty_fault(c->username_key) },
+		{ "username_key", c->username_key != NULL ? empty_fault(c->username_key) : NULL },
 		{ "groups_key", empty_fault(c->groups_key) },
 	};
 	int r = 0;

@@ -28,12 +28,16 @@
 #define GRACE_MS (24 * HOUR_MS)     /* of STATE_LAPSED */
 #define AUTO "auto"                 /* a setting that follows the provider's metadata */
 
+/* The values of google_workspace. Yes and no have three spellings each, as in a boolean setting. */
+enum { WORKSPACE_AUTO, WORKSPACE_YES, WORKSPACE_NO = WORKSPACE_YES + 3 };
+
 struct conf {
 	const char *issuer, *client_id, *client_secret, *redirect_url, *label, *scope, *username_key;
 	const char *groups_key, *ca_file;
 	struct mk_conf_list groups, domains;
 	int64_t login_lifetime, token_lifetime, timeout;
-	bool link_existing, google_workspace, parallel_tokens;
+	int google_workspace;
+	bool link_existing, parallel_tokens;
 };
 
 struct oidc {
@@ -86,6 +90,7 @@ struct provider {
 	const char *userinfo_url; /* or NULL */
 	const char *scope;        /* to ask for */
 	bool is_google, lacks_username;
+	bool is_workspace; /* google_workspace applies */
 	bool wants_secret_in_body;
 	bool names_issuer; /* RFC 9207 */
 };

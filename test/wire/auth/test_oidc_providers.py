@@ -40,9 +40,10 @@ def test_only_the_companys_domains_give_names_and_each_only_once(make_server, p)
             Employee(s, name, **claims)
 
 
-def test_google(make_server, p):
+@pytest.mark.parametrize("settings", [{}, {"google_workspace": True, **AUTO}])
+def test_google(make_server, p, settings):
     p.metadata, p.claims = GOOGLE, {"auth_time": None}
-    s = serve(make_server, p, domains=["firma.test"], google_workspace=True, **AUTO)
+    s = serve(make_server, p, domains=["firma.test"], **settings)
     asked = Visitor(s, p).begin("full")
     assert [asked[key] for key in ("scope", "access_type", "prompt")] == [
         "openid profile email", "offline", "consent"]
@@ -112,15 +113,23 @@ def test_a_new_second_factor_brings_no_session_back(make_server, p, is_same_secr
     assert (status(ended, grant), status(console, grant)) == (401, 200)
 
 
-def test_metadata_alone_waives_nothing(make_server, p):
+def test_with_google_workspace_off_nothing_is_waived(make_server, p):
     p.metadata, p.claims = GOOGLE, {"auth_time": None}
-    s = serve(make_server, p, username_key="email")
+    s = serve(make_server, p, username_key="email", google_workspace=False)
     with pytest.raises(Refused, match="invalid"):
         Employee(s, email="eve@" + s.domain, email_verified=True)
     anna = Employee(s, email="anna@" + s.domain, hd=s.domain)
     with pytest.raises(Refused, match="invalid"):
         anna.log_in("full")
     assert "nobody can add a device" in warnings(s)
+
+
+@pytest.mark.parametrize("settings, expected", [({}, "chosen"), (AUTO, "mail")])
+def test_a_name_that_the_provider_sends_without_listing_it(make_server, p, settings, expected):
+    p.metadata = {"claims_supported": ["sub", "email"]}
+    s = serve(make_server, p, **settings)
+    assert Employee(s, "chosen", email="mail@" + s.domain, email_verified=True).jid == (
+        expected + "@" + s.domain)
 
 
 def test_only_a_new_authentication_gives_the_account_page_a_proof(make_server, p):

@@ -25,7 +25,7 @@ def p():
 
 @pytest.fixture
 def s(make_server, p):
-    return serve(make_server, p, parallel_tokens=True)
+    return serve(make_server, p)
 
 
 def manual():
@@ -198,7 +198,7 @@ def test_only_a_refusal_or_a_lost_name_in_userinfo_counts(s, p):
 
 @pytest.mark.parametrize("parallel", [False, True])
 def test_a_login_ends_those_that_the_provider_has_revoked(make_server, p, parallel):
-    s = serve(make_server, p, parallel_tokens=parallel)
+    s = serve(make_server, p, **({} if parallel else {"parallel_tokens": False}))
     for answer, stays in (None, True), (TOO_OLD, True), (SIGNED_OUT, False), (UNEXPLAINED, not parallel):
         thief = Employee(s)
         thief.gets(DOWN)

@@ -128,4 +128,4 @@ def test_the_settings_follow_the_domain_and_the_provider(s, domain, metadata):
         s.setup(domain, *COMPANY[1:], "--logins", provider.issuer, input=provider.settings()["client_secret"])
     with open(s.path("conf.d", "00-logins.yml")) as f:
         written = re.findall(r" (domains|google_workspace): \W?([\w.]+)", f.read())
-    assert written == ([("domains", "home.test"), ("google_workspace", "yes")] if metadata else [])
+    assert written == ([("domains", "home.test")] if metadata else [])
