@@ -17,7 +17,6 @@
 #include <meerkat/address_state.h>
 #include <meerkat/account.h>
 #include <meerkat/buf.h>
-#include <meerkat/check.h>
 #include <meerkat/credential.h>
 #include <meerkat/person.h>
 #include <meerkat/placement.h>
@@ -39,9 +38,8 @@
 #define IMPORTED_MAX INT32_MAX         /* of numbers                            */
 #define KEY_MAX      16384             /* bytes of a key file                   */
 
-enum { CERTIFICATES_WARN, CERTIFICATES_YES, CERTIFICATES_NO };
 struct conf {
-	int for_certificates;
+	bool for_certificates;
 	int64_t access, refresh, max_login_age;
 	const char *provision_secret, *provision_key_file, *imported_key_file;
 };
@@ -49,9 +47,9 @@ static const struct mk_conf_item items[] = {
 	MK_CONF_MS(struct conf, access, "1h", "1s..365d", "How long an access token is valid."),
 	MK_CONF_MS(struct conf, refresh, "25d", "1s..3650d", "How long a refresh token is valid."),
 	MK_CONF_MAX_LOGIN_AGE(struct conf),
-	MK_CONF_E(struct conf, for_certificates, "warn", "warn|yes|no",
+	MK_CONF_B(struct conf, for_certificates, "no",
 		"Whether a session that has logged in by a client certificate gets tokens, which outlive the "
-		"certificate. warn: it does, and 'meerkatctl check' warns if certificates can log in."),
+		"certificate."),
 	MK_CONF_FIELD(struct conf, provision_secret, const char *, MK_CONF_SECRET, 0, NULL, NULL,
 		"The secret in common with whoever signs provision tokens, which make accounts. Without "
 		"it, or provision_key_file, there are none."),
@@ -494,7 +492,7 @@ static enum mk_verdict on_query(struct mk_inst *i, struct mk_iq_req *r)
 		mk_iq_error(r, MK_ERR_FORBIDDEN, MK_CREDENTIAL_FORBIDDEN);
 		return MK_DONE;
 	}
-	if (c->for_certificates != CERTIFICATES_NO || s == NULL || !is_certificate_session(i, s))
+	if (c->for_certificates || s == NULL || !is_certificate_session(i, s))
 		return mk_iq_job(r, answer_query);
 	mk_iq_error(r, MK_ERR_FORBIDDEN, "A login by a certificate gets no tokens.");
 	return MK_DONE;
@@ -572,19 +570,6 @@ static const struct mk_mech mech = { .size = sizeof(struct mk_mech), .flags = MK
 
 static const char *const needs[] = { "?svc:client-certificates/1", "?svc:vcard/1", NULL };
 
-static void requirements(struct mk_requirements *r, const void *conf)
-{
-	const struct conf *c = conf;
-
-	if (c->for_certificates == CERTIFICATES_WARN && mk_require_plugin(r, "certificates", NULL) &&
-	    mk_require_listener_with(r, "client_certificates", NULL))
-		mk_require_warn(r, "for_certificates",
-			"set 'for_certificates: no', or 'yes' if such clients need tokens",
-			"a login by a client certificate gets tokens, which outlive its revocation");
-}
-
-static const struct mk_checks checks = { .size = sizeof checks, .requirements = requirements };
-
 static int start(struct mk_inst *i)
 {
 	static const struct mk_iq query = { .size = sizeof query, .flags = MK_IQ_GET | MK_IQ_ACCOUNT,
@@ -618,5 +603,4 @@ MK_PLUGIN(auth_token, "auth-token",
 	.metrics = metrics,
 	.commands = commands,
 	.workarounds = workarounds,
-	.start = start,
-	.checks = &checks)
+	.start = start)

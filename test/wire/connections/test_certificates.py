@@ -319,29 +319,21 @@ def ask_for_auth_tokens(c, to=None):
     return "result" if answer.get("type") == "result" else name(child(answer, "error")[0])
 
 
-def warns_of_auth_tokens(server):
-    return any("for_certificates" in row["advice"] for row in server.command("check")["rows"]
-               if row["status"] == "warning")
-
-
 @pytest.mark.parametrize("additions", [True, False])
-def test_auth_tokens_can_be_refused_to_a_certificate(serve, connect, external, authority, additions):
-    server = serve(auth_token={"for_certificates": "no"}, ca_file=authority.ca_file, additions=additions)
+def test_auth_tokens_are_refused_to_a_certificate(serve, connect, external, authority, additions):
+    server = serve(ca_file=authority.ca_file, additions=additions)
     alice = server.account()
     bot, own = external(server, authority.sign(alice.jid)), connect(alice, server=server)
     assert ask_for_auth_tokens(bot) == ask_for_auth_tokens(bot, alice.jid) == "forbidden"
     assert ask_for_auth_tokens(own) == "result"
-    assert not warns_of_auth_tokens(server)
 
 
-@pytest.mark.parametrize("settings", [{}, {"for_certificates": "yes"}])
-def test_a_certificate_gets_auth_tokens_until_they_are_refused(serve, connect, external, tmp_path, settings):
-    server = serve(auth_token=settings)
+def test_a_certificate_gets_auth_tokens_until_they_are_refused(serve, connect, external, tmp_path):
+    server = serve(auth_token={"for_certificates": "yes"})
     alice, folder = server.account(), certs.make(str(tmp_path / "a"), "bot")
     append(connect(alice, server=server), "Simple Bot", folder)
     bot = external(server, folder, alice.jid)
     assert ask_for_auth_tokens(bot) == "result"
-    assert warns_of_auth_tokens(server) == (not settings)
 
     server.config["host_types"]["people"]["plugins"]["auth-token"] = {"for_certificates": "no"}
     server.write_config()
@@ -420,7 +412,6 @@ def test_auth_tokens_where_no_certificate_can_log_in(make_server, connect, lacks
             host_type["plugins"].pop("certificates", None)
     server.start()
     assert ask_for_auth_tokens(connect(server.account(), server=server)) == "result"
-    assert not warns_of_auth_tokens(server)
 
 
 def test_no_cert_management(serve, connect, external, tmp_path):
