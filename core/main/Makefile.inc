@@ -13,6 +13,8 @@ libcore_a_SOURCES += core/main/app.c core/main/app.h core/main/by_hand.c core/ma
 	core/main/plugin_pause.c core/main/upgrade.c core/main/wanted.c
 pkginclude_HEADERS += core/include/meerkat/drain.h core/include/meerkat/upgrade.h
 libcore_a_SOURCES += core/main/last_run.c core/main/last_run.h
+libcore_a_SOURCES += core/main/first_domain.c core/main/first_domain.h
+pkginclude_HEADERS += core/include/meerkat/first_domain.h
 libcore_a_SOURCES += core/main/requirements.c core/main/requirements.h
 libcore_a_SOURCES += core/main/certificate_watch.c core/main/certificate_watch.h
 sbin_PROGRAMS += meerkatd

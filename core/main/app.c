@@ -41,6 +41,7 @@
 #include "main/certificate_watch.h"
 #include "main/connections.h"
 #include "main/delays.h"
+#include "main/first_domain.h"
 #include "main/last_run.h"
 #include "main/notify.h"
 #include "main/rejoin.h"
@@ -516,6 +517,9 @@ static int start_all(struct mk_patience *p, struct mk_diag *d)
 	if (p->delay_ms != 0)
 		mk_log(NULL, MK_NOTICE, "storage answers", "waited_ms=%lld",
 			(long long)(mk_now_usec() - p->since) / 1000);
+	if ((r = mk_first_domains_check(c, takes_over ? MK_FIRST_DOMAIN_LIVE : MK_FIRST_DOMAIN_START, d)) < 0)
+		return r;
+	mk_first_domains_adopt(c);
 	mk_app_load_delays(c);
 	mk_slow_start_before_plugins();
 	if ((r = mk_missed_before_plugins(d)) < 0)

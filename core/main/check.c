@@ -16,6 +16,7 @@
 #include "base/log.h"
 #include "domain/domain.h"
 #include "main/connections.h"
+#include "main/first_domain.h"
 #include "main/last_run.h"
 #include "main/requirements.h"
 #include "plugin/workaround.h"
@@ -355,6 +356,8 @@ int mk_app_check(const char *conf_path, struct mk_diag *d)
 			r = mk_last_run_check_settings(c, d);
 		if (r == 0)
 			r = mk_connections_check(c, d);
+		if (r == 0)
+			r = mk_first_domains_check(c, MK_FIRST_DOMAIN_CHECK, d);
 		if (mk_app_check_certificates(c, d) < 0)
 			r = -MK_EINVAL;
 		/* Anybody may check a file; only the server's user has to write. */

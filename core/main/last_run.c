@@ -4,7 +4,7 @@
  * The file has a line for each file with settings. If such a file, other than the main one, sets a host
  * type's retention, a further line is "retention TYPE MS FILE". That line is needed only until the database
  * has this node's values (retention/delay.h). A line "service HOST" names a service that a plugin has
- * offered.
+ * offered. first_domain.c has lines of its own.
  */
 #include "main/last_run.h"
 
@@ -18,6 +18,7 @@
 #include "conf/value.h"
 #include "conf/yaml.h"
 #include "domain/claim.h"
+#include "main/first_domain.h"
 #include "main/retention_clock.h"
 #include "retention/delay.h"
 #include "store/copy.h"
@@ -34,7 +35,7 @@ static const char *path_of(const struct mk_config *c, struct mk_arena *a)
 }
 
 /* NULL if there is none. */
-static const char *read_record(const struct mk_config *c, struct mk_arena *a)
+const char *mk_last_run_text(const struct mk_config *c, struct mk_arena *a)
 {
 	int fd = open(path_of(c, a), O_RDONLY | O_CLOEXEC);
 	size_t n = 0;
@@ -118,7 +119,7 @@ static int check_retention(const struct mk_config *c, const struct mk_config_typ
 int mk_last_run_check_settings(const struct mk_config *c, struct mk_diag *d)
 {
 	struct mk_arena *a = mk_arena_new();
-	const char *record = read_record(c, a);
+	const char *record = mk_last_run_text(c, a);
 	int r = 0;
 
 	for (const struct mk_conf_file *f = c->files; record != NULL && f != NULL; f = f->next)
@@ -142,7 +143,7 @@ static bool is_empty(const struct mk_table_info *t)
 int mk_last_run_check_storage(const struct mk_config *c, struct mk_diag *d)
 {
 	struct mk_arena *a = mk_arena_new();
-	const bool has_run = read_record(c, a) != NULL;
+	const bool has_run = mk_last_run_text(c, a) != NULL;
 	struct mk_journal_stats journal;
 
 	mk_arena_free(&a);
@@ -160,7 +161,7 @@ int mk_last_run_check_storage(const struct mk_config *c, struct mk_diag *d)
 void mk_last_run_load_services(const struct mk_config *c)
 {
 	struct mk_arena *a = mk_arena_new();
-	const char *at = read_record(c, a);
+	const char *at = mk_last_run_text(c, a);
 
 	while (at != NULL && (at = strstr(at, "\n" SERVICE)) != NULL) {
 		at += strlen("\n" SERVICE);
@@ -192,9 +193,11 @@ void mk_last_run_record(const struct mk_config *c)
 				n->file);
 	}
 	mk_known_services_each(add_service, &text);
+	mk_first_domains_write(&text);
 	const char *path = path_of(c, a);
 
-	if (!mk_streq(mk_buf_z(&text), read_record(c, a)) && mk_file_replace(path, text.p, text.n) < 0) {
+	if (!mk_streq(mk_buf_z(&text), mk_last_run_text(c, a)) &&
+	    mk_file_replace(path, text.p, text.n) < 0) {
 		mk_log(NULL, MK_WARN, "the next start can't compare its settings with the present ones",
 			"file=%s error=%s", path, strerror(errno));
 		unlink(path);

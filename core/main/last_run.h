@@ -18,6 +18,8 @@ int  mk_last_run_check_settings(const struct mk_config *c, struct mk_diag *d);
 int  mk_last_run_check_storage(const struct mk_config *c, struct mk_diag *d);
 /* Reads which services earlier runs have offered (domain/claim.h). */
 void mk_last_run_load_services(const struct mk_config *c);
+/* The text of the file, which begins with a line end, or NULL. */
+const char *mk_last_run_text(const struct mk_config *c, struct mk_arena *a);
 /* c is in force now. */
 void mk_last_run_record(const struct mk_config *c);
 

@@ -18,6 +18,7 @@
 #include "domain/domain.h"
 #include "loop/worker.h"
 #include "main/delays.h"
+#include "main/first_domain.h"
 #include "main/last_run.h"
 #include "main/notify.h"
 #include "main/requirements.h"
@@ -283,6 +284,7 @@ int mk_app_reload(unsigned how, struct mk_diag *d,
 		return r;
 	if ((!(how & MK_RELOAD_FORCED) && (r = check_service(old, c, d)) < 0) ||
 	    (r = mk_app_check_plugins(c, d)) < 0 || (r = check_domains(c, d)) < 0 ||
+	    (r = mk_first_domains_check(c, MK_FIRST_DOMAIN_LIVE, d)) < 0 ||
 	    (how != MK_RELOAD_FORCED && (r = mk_last_run_check_settings(c, d)) < 0) ||
 	    (r = mk_app_change_certificates(c, d, &certificates)) < 0) {
 		mk_config_free(&c);
@@ -330,6 +332,7 @@ int mk_app_reload(unsigned how, struct mk_diag *d,
 		if (c->watchdog_ms != 0)
 			mk_watchdog_start(c->watchdog_ms);
 	}
+	mk_first_domains_adopt(c);
 	for (size_t i = 0; i < c->type_count; i++)
 		if ((r = mk_type_reload(c, &c->types[i], d)) < 0)
 			failed = r;

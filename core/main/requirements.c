@@ -3,6 +3,7 @@
  */
 #include "main/requirements.h"
 
+#include <meerkat/first_domain.h>
 #include <meerkat/transport.h>
 #include "base/memory.h"
 #include "check/address.h"
@@ -298,6 +299,31 @@ static void check_plugins(const struct mk_config *c, struct mk_check *report)
 		}
 		mk_free(wanted);
 	}
+}
+
+/* Set during mk_requirements_each_first_domain. */
+static void (*first_domain_fn)(void *arg, const struct mk_first_domain_need *need);
+static void *first_domain_arg;
+
+void mk_require_first_domain(struct mk_requirements *r, const char *key, const char *purpose)
+{
+	const struct mk_first_domain_need need = { r->type, r->plugin->name, key, purpose, r->node };
+
+	if (first_domain_fn != NULL)
+		first_domain_fn(first_domain_arg, &need);
+}
+
+void mk_requirements_each_first_domain(const struct mk_config *c,
+	void (*fn)(void *arg, const struct mk_first_domain_need *need), void *arg)
+{
+	struct mk_check *unused = mk_check_new();
+
+	first_domain_fn = fn;
+	first_domain_arg = arg;
+	check_plugins(c, unused);
+	first_domain_fn = NULL;
+	first_domain_arg = NULL;
+	mk_check_free(&unused);
 }
 
 static void check_memory_limit(const struct mk_config *c, struct mk_check *report)

@@ -15,4 +15,12 @@ void mk_requirements_report(const struct mk_config *c, struct mk_check *report);
 void mk_requirements_describe(const struct mk_config *c, const struct mk_config *old, struct mk_diag *d);
 void mk_requirements_log(const struct mk_config *c);
 
+/* A call of mk_require_first_domain. node is where the plugin is named, or NULL. */
+struct mk_first_domain_need {
+	const char *type, *plugin, *key, *purpose;
+	const struct mk_node *node;
+};
+void mk_requirements_each_first_domain(const struct mk_config *c,
+	void (*fn)(void *arg, const struct mk_first_domain_need *need), void *arg);
+
 #endif

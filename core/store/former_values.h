@@ -25,6 +25,7 @@ enum mk_former_kind {
 	MK_FORMER_HOST_TYPE = 2, /* of a domain, the name of its host type */
 	MK_FORMER_UPGRADE = 3,   /* one row, which never expires (retention/upgrade.h) */
 	MK_FORMER_RESTORE = 16,  /* likewise, with the time of the last restore (restored.h) */
+	MK_FORMER_FIRST_DOMAIN = 17, /* of a host type (main/first_domain.h) */
 };
 
 struct mk_former {
