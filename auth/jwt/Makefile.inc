@@ -3,7 +3,7 @@ EXTRA_DIST += auth/jwt/README.md
 
 if HAVE_CURL
 plugin_PROGRAMS += modules/jwt.so
-modules_jwt_so_SOURCES = auth/jwt/jwt.c $(jwt_token) $(jwt_key_cache) $(credentials_claims)
+modules_jwt_so_SOURCES = auth/jwt/jwt.c $(jwt_token) $(jwt_key_cache) $(credentials_tokens)
 modules_jwt_so_CPPFLAGS = $(PLUGIN_CPPFLAGS)
 modules_jwt_so_CFLAGS = $(PLUGIN_CFLAGS) $(GNUTLS_CFLAGS)
 modules_jwt_so_LDFLAGS = $(PLUGIN_LINK)

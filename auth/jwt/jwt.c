@@ -16,7 +16,7 @@
 #include <meerkat/svc/login-tokens.h>
 #include <meerkat/workaround.h>
 
-#include "../../plugins/lib/credentials/claims.h"
+#include "../../plugins/lib/credentials/token_settings.h"
 #include "../../plugins/lib/jwt/key_cache.h"
 #include "../../plugins/lib/jwt/token.h"
 
@@ -24,13 +24,12 @@
 #define THREADS 4
 
 enum users { EVERYBODY, EXISTING };
-enum lasting { LASTING_WARN, LASTING_YES, LASTING_NO };
 struct conf {
-	struct mk_conf_list algorithm;
+	struct mk_conf_list algorithm, bare_name_domains;
 	const char *secret, *key_file, *jwks_url, *ca_file, *username_key, *issuer, *audience;
 	int64_t refresh, timeout, leeway;
-	int users, lasting_credentials;
-	bool unsafe_short_secret;
+	int users;
+	bool unsafe_short_secret, lasting_credentials;
 };
 
 static const struct mk_conf_item items[] = {
@@ -55,15 +54,15 @@ static const struct mk_conf_item items[] = {
 	MK_CONF_STR(struct conf, username_key, "sub",
 		"Name of the claim that has the user's name, or the address."),
 	MK_CONF_STR(struct conf, issuer, NULL, "What the claim iss must be. Not set: anything."),
-	MK_CONF_STR(struct conf, audience, NULL, "What the claim aud must name. Not set: anything."),
+	MK_CONF_STR(struct conf, audience, NULL,
+		"Required: what the claim aud must name. none: only tokens without that claim log in."),
+	TOKEN_BARE_NAME_DOMAINS(struct conf),
 	MK_CONF_MS(struct conf, leeway, "10s", "0..5m",
 		"How much the clock of who issues tokens may differ from this one."),
 	MK_CONF_E(struct conf, users, "everybody", "everybody|existing",
 		"everybody: whoever has a token has an account. existing: the other sources in auth tell who "
 		"has one."),
-	MK_CONF_E(struct conf, lasting_credentials, "warn", "warn|yes|no",
-		"Whether a user who has logged in with a token can set a password, get other tokens, or "
-		"remove her account. warn: she can, and 'meerkatctl check' warns."),
+	TOKEN_LASTING_CREDENTIALS(struct conf),
 	{ 0 }
 };
 static const struct mk_conf_schema schema = MK_CONF_SCHEMA(struct conf, items);
@@ -169,7 +168,7 @@ static void judge(struct mk_inst *i, struct mk_arena *a, struct mk_str domain, s
 	const struct keys *k, struct verdict *v, bool *is_unknown_out)
 {
 	const struct conf *c = mk_inst_conf(i);
-	const struct claims_rules rules = { .issuer = c->issuer, .audience = c->audience,
+	const struct claims_rules rules = { .issuer = c->issuer, .audience = token_audience(c->audience),
 		.leeway_ms = c->leeway };
 	struct mk_json *claims = NULL;
 
@@ -180,8 +179,7 @@ static void judge(struct mk_inst *i, struct mk_arena *a, struct mk_str domain, s
 	v->is_signed = true;
 	v->why = claims_fault(claims, &rules, mk_wall_ms(), &v->left_ms);
 	if (v->why == NULL) {
-		v->user = claims_user(claims, c->username_key, domain);
-		v->why = v->user == NULL ? CLAIMS_NO_USER : NULL;
+		v->why = token_user(i, &c->bare_name_domains, claims, c->username_key, domain, &v->user);
 		v->a = v->user == NULL ? MK_AUTH_NO : MK_AUTH_YES;
 	}
 	mk_json_free(&claims);
@@ -316,8 +314,7 @@ static const struct mk_source source = { .size = sizeof source, .name = "jwt", .
 
 static bool is_confined(struct mk_inst *i, struct mk_str secret)
 {
-	return ((const struct conf *)mk_inst_conf(i))->lasting_credentials == LASTING_NO &&
-		token_is_one(secret);
+	return !((const struct conf *)mk_inst_conf(i))->lasting_credentials && token_is_one(secret);
 }
 
 static const char *claimed_user(struct mk_inst *i, struct mk_arena *a, struct mk_str text)
@@ -373,9 +370,7 @@ static int check(const struct mk_conf_view *v, struct mk_diag *d)
 		mk_conf_refuse(v, d, setting, "%s", why);
 		return -MK_EINVAL;
 	}
-	if (c->audience == NULL)
-		mk_log(NULL, MK_WARN, CLAIMS_ANY_AUDIENCE, "plugin=jwt");
-	return 0;
+	return token_check_audience(v, d, c->audience);
 }
 
 static void stop(struct mk_inst *i)
@@ -443,12 +438,7 @@ static void check_services(struct mk_inst *i, struct mk_check *c, struct mk_stor
 
 static void requirements(struct mk_requirements *r, const void *conf)
 {
-	const struct conf *c = conf;
-
-	if (c->lasting_credentials == LASTING_WARN)
-		mk_require_warn(r, "lasting_credentials",
-			"set 'lasting_credentials: no', or 'yes' if users need passwords or saved logins",
-			"a login with a token can get credentials that outlive it, such as a password");
+	token_require_domains(r, &((const struct conf *)conf)->bare_name_domains);
 }
 
 static const struct mk_checks checks = { .size = sizeof checks, .requirements = requirements,

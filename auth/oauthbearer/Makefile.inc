@@ -4,7 +4,7 @@ EXTRA_DIST += auth/oauthbearer/README.md auth/oauthbearer/message_fuzz.seeds
 if HAVE_CURL
 plugin_PROGRAMS += modules/oauthbearer.so
 modules_oauthbearer_so_SOURCES = auth/oauthbearer/message.c auth/oauthbearer/message.h \
-	auth/oauthbearer/oauthbearer.c $(credentials_claims)
+	auth/oauthbearer/oauthbearer.c $(credentials_tokens)
 modules_oauthbearer_so_CPPFLAGS = $(PLUGIN_CPPFLAGS)
 modules_oauthbearer_so_CFLAGS = $(PLUGIN_CFLAGS)
 modules_oauthbearer_so_LDFLAGS = $(PLUGIN_LINK)

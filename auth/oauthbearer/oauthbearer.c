@@ -10,8 +10,9 @@
 #include <meerkat/plugin.h>
 #include <meerkat/backoff.h>
 #include <meerkat/svc/http-client.h>
+#include <meerkat/svc/login-tokens.h>
 
-#include "../../plugins/lib/credentials/claims.h"
+#include "../../plugins/lib/credentials/token_settings.h"
 #include "message.h"
 
 #define ANSWER_MAX 65536
@@ -20,7 +21,8 @@ enum users { EVERYBODY, EXISTING };
 struct conf {
 	const char *discovery, *scope;
 	const char *introspection_url, *credentials, *ca_file, *username_key, *issuer, *audience;
-	bool plain;
+	struct mk_conf_list bare_name_domains;
+	bool plain, lasting_credentials;
 	int users;
 	int64_t leeway, timeout, connections;
 };
@@ -43,7 +45,11 @@ static const struct mk_conf_item items[] = {
 	MK_CONF_STR(struct conf, username_key, "username",
 		"Member of the answer that has the user's name, or the address."),
 	MK_CONF_STR(struct conf, issuer, NULL, "What iss must be in the answer. Not set: anything."),
-	MK_CONF_STR(struct conf, audience, NULL, "What aud must name in the answer. Not set: anything."),
+	MK_CONF_STR(struct conf, audience, NULL,
+		"Required with introspection_url: what aud must name in the answer. none: only tokens "
+		"without aud log in."),
+	TOKEN_BARE_NAME_DOMAINS(struct conf),
+	TOKEN_LASTING_CREDENTIALS(struct conf),
 	MK_CONF_MS(struct conf, leeway, "10s", "0..5m",
 		"How much the provider's clock may differ from this one."),
 	MK_CONF_B(struct conf, plain, "no",
@@ -64,10 +70,11 @@ enum { M_LOGINS, M_REFUSED, M_REQUESTS, M_FAILURES };
 /* ---- asking the provider (RFC 7662) --------------------------------------------------------- */
 
 /* Returns NULL if the token is valid, with its user in *user_out; or else the reason. */
-static const char *judge(const struct conf *c, const struct mk_json *j, struct mk_str domain,
+static const char *judge(const struct mk_inst *i, const struct mk_json *j, struct mk_str domain,
 	struct mk_jid **user_out, int64_t *left_ms_out)
 {
-	const struct claims_rules rules = { .issuer = c->issuer, .audience = c->audience,
+	const struct conf *c = mk_inst_conf(i);
+	const struct claims_rules rules = { .issuer = c->issuer, .audience = token_audience(c->audience),
 		.leeway_ms = c->leeway };
 	const char *why;
 
@@ -78,8 +85,7 @@ static const char *judge(const struct conf *c, const struct mk_json *j, struct m
 		return why;
 	if (c->scope != NULL && !claims_have_scopes(j, c->scope))
 		return "it lacks the scope";
-	*user_out = claims_user(j, c->username_key, domain);
-	return *user_out != NULL ? NULL : CLAIMS_NO_USER;
+	return token_user(i, &c->bare_name_domains, j, c->username_key, domain, user_out);
 }
 
 /* RFC 6749 2.3.1: the client's name and its secret are form-encoded before they are joined. */
@@ -151,6 +157,30 @@ static struct mk_json *introspect(struct mk_inst *i, struct mk_arena *a, struct 
 	return NULL;
 }
 
+/* The hash of the token that this thread has accepted last. Such tokens have no form that tells them from
+ * passwords. But they are never cached, so each login asks is_confined on the thread that has checked it. */
+static _Thread_local uint8_t last_accepted[32];
+
+static bool is_confined(struct mk_inst *i, struct mk_str secret)
+{
+	const struct conf *c = mk_inst_conf(i);
+	uint8_t hash[sizeof last_accepted];
+
+	if (c->introspection_url == NULL || c->lasting_credentials)
+		return false;
+	mk_hash_digest(MK_SHA256, secret.p, secret.n, hash);
+	return mk_equal_ct(hash, last_accepted, sizeof hash);
+}
+
+/* Only the provider knows whose a token is. */
+static const char *claimed_user(struct mk_inst *i, struct mk_arena *a, struct mk_str text)
+{
+	(void)i, (void)a, (void)text;
+	return NULL;
+}
+
+static const struct mk_login_tokens_svc login_tokens = { sizeof login_tokens, is_confined, claimed_user };
+
 static enum mk_auth_answer ask(struct mk_inst *i, struct mk_store *st, struct mk_str domain,
 	struct mk_str text, struct mk_jid **user_out, int64_t *left_ms_out)
 {
@@ -164,7 +194,7 @@ static enum mk_auth_answer ask(struct mk_inst *i, struct mk_store *st, struct mk
 	j = introspect(i, mk_store_arena(st), text);
 	if (j == NULL)
 		return MK_AUTH_LATER;
-	why = judge(c, j, domain, user_out, left_ms_out);
+	why = judge(i, j, domain, user_out, left_ms_out);
 	mk_json_free(&j);
 	if (why == NULL && c->users == EXISTING && (a = mk_account_exists(st, *user_out)) != MK_AUTH_YES) {
 		mk_jid_unref(user_out);
@@ -172,8 +202,10 @@ static enum mk_auth_answer ask(struct mk_inst *i, struct mk_store *st, struct mk
 			return a;
 		why = "there is no such account";
 	}
-	if (why == NULL)
+	if (why == NULL) {
+		mk_hash_digest(MK_SHA256, text.p, text.n, last_accepted);
 		return MK_AUTH_YES;
+	}
 	mk_log(i, mk_breaker_may_log(mk_inst_data(i)) ? MK_INFO : MK_DEBUG, "a token is refused",
 		"reason=%s", why);
 	return MK_AUTH_UNKNOWN;        /* it may be another source's            */
@@ -347,8 +379,8 @@ static int check(const struct mk_conf_view *v, struct mk_diag *d)
 		mk_conf_refuse(v, d, "credentials", "a client's name, a colon and its secret are needed");
 		r = -MK_EINVAL;
 	}
-	if (r == 0 && c->introspection_url != NULL && c->audience == NULL)
-		mk_log(NULL, MK_WARN, CLAIMS_ANY_AUDIENCE, "plugin=oauthbearer");
+	if (c->introspection_url != NULL && token_check_audience(v, d, c->audience) < 0)
+		r = -MK_EINVAL;
 	return r;
 }
 
@@ -365,6 +397,8 @@ static int start(struct mk_inst *i)
 
 	mk_inst_set_data(i, mk_breaker_new(1000, 10000));
 	r = mk_mech_add(i, &mech);
+	if (r == 0)
+		r = mk_service_offer(i, MK_LOGIN_TOKENS, 1, &login_tokens);
 	if (r == 0)
 		r = mk_source_add(i, &source);
 	if (r < 0)
@@ -403,7 +437,16 @@ static void check_services(struct mk_inst *i, struct mk_check *c, struct mk_stor
 		"nobody can log in with a token", fault);
 }
 
-static const struct mk_checks checks = { .size = sizeof checks, .services = check_services };
+static void requirements(struct mk_requirements *r, const void *conf)
+{
+	const struct conf *c = conf;
+
+	if (c->introspection_url != NULL)
+		token_require_domains(r, &c->bare_name_domains);
+}
+
+static const struct mk_checks checks = { .size = sizeof checks, .requirements = requirements,
+	.services = check_services };
 
 MK_PLUGIN(oauthbearer, "oauthbearer",
 	.version = "1.0",

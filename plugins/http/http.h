@@ -159,7 +159,7 @@ struct http_who {
 	bool is_user;                  /* it can't be the password of a domain  */
 	/* the result; as in struct mk_http_req */
 	enum mk_auth_answer known;
-	bool is_domains, lacks_code, lacks_account, is_no_guess;
+	bool is_domains, lacks_code, lacks_account, is_no_guess, is_login_token;
 	const char *grant;             /* for the field Meerkat-Grant, or NULL  */
 	struct mk_cmd_asker asker;     /* of a token; for http_asker_fini       */
 };

@@ -30,6 +30,7 @@ static struct mk_str answer_write(struct mk_arena *a, const struct http_who *w)
 	mk_json_put(o, "lacks_code", mk_json_new_bool(w->lacks_code));
 	mk_json_put(o, "lacks_account", mk_json_new_bool(w->lacks_account));
 	mk_json_put(o, "is_no_guess", mk_json_new_bool(w->is_no_guess));
+	mk_json_put(o, "is_login_token", mk_json_new_bool(w->is_login_token));
 	put_text(o, "grant", w->grant);
 	put_text(o, "domain", asker->domain != NULL ? mk_jid_full(asker->domain) : NULL);
 	put_text(o, "account", asker->account != NULL ? mk_jid_full(asker->account) : NULL);
@@ -140,6 +141,7 @@ static enum mk_auth_answer answer_read(struct mk_str text, struct http_who *w)
 	w->lacks_code = flag_of(o, "lacks_code");
 	w->lacks_account = flag_of(o, "lacks_account");
 	w->is_no_guess = flag_of(o, "is_no_guess");
+	w->is_login_token = flag_of(o, "is_login_token");
 	w->grant = text_of(w->arena, o, "grant");
 	if (known < MK_AUTH_YES || known > MK_AUTH_LATER ||
 	    (known == MK_AUTH_YES && w->account == NULL && !asker_read(o, w)))

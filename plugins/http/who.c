@@ -60,6 +60,7 @@ static void take_result(struct mk_http_req *r, const struct http_who *w)
 	r->lacks_code = w->lacks_code;
 	r->lacks_account = w->lacks_account;
 	r->is_no_guess = w->is_no_guess;
+	r->is_login_token |= w->is_login_token;
 	if (w->grant != NULL)
 		http_functions.set(r, "Meerkat-Grant", w->grant);
 	if (!r->is_bearer)
@@ -336,6 +337,8 @@ static enum mk_auth_answer check_password(struct mk_store *st, struct http_who *
 
 	w->lacks_account = a == MK_AUTH_UNKNOWN;
 	w->is_no_guess = mk_login_was_no_guess();
+	/* A source may know its tokens only once it has checked them. */
+	w->is_login_token = a == MK_AUTH_YES && mk_login_token_is_confined(w->account, w->secret);
 	return w->lacks_account ? MK_AUTH_NO : a;      /* like a wrong password (S-08) */
 }
 

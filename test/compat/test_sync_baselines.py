@@ -9,7 +9,7 @@ from support.portable import rows
 from support.releases import BEFORE_0_4, RELEASES, install
 
 pytestmark = [pytest.mark.heavy, pytest.mark.skipif(not RELEASES, reason="no build of an older release")]
-JWT = {"auth": ["jwt"], "plugins": {"jwt": {"secret": "k" * 40, "algorithm": "HS256"}}}
+JWT = {"auth": ["jwt"], "plugins": {"jwt": {"secret": "k" * 40, "algorithm": "HS256", "audience": "none"}}}
 
 
 def test_a_move_goes_on_across_an_upgrade_and_back(make_server, tmp_path):

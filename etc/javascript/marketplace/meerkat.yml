@@ -17,7 +17,6 @@ host_types:
         secret: "${MEERKAT_LOGIN_SECRET}"
         audience: chat
         users: existing
-        lasting_credentials: no
       api-token:
       carbons:
       disco:

@@ -39,11 +39,17 @@ static bool is_refresh_token(const struct mk_json *claims)
 	return false;
 }
 
+static bool is_empty(const struct mk_json *j)
+{
+	return j == NULL || mk_json_type_of(j) == MK_JSON_NULL || mk_streq(mk_json_text(j, NULL), "") ||
+		(mk_json_type_of(j) == MK_JSON_ARRAY && mk_json_count(j) == 0);
+}
+
 const char *claims_fault(const struct mk_json *claims, const struct claims_rules *r, int64_t now_ms,
 	int64_t *left_ms_out)
 {
 	const struct mk_json *exp = mk_json_get(claims, "exp"), *nbf = mk_json_get(claims, "nbf"),
-		*iat = mk_json_get(claims, "iat");
+		*iat = mk_json_get(claims, "iat"), *aud = mk_json_get(claims, "aud");
 	int64_t t;
 
 	*left_ms_out = INT64_MAX;
@@ -60,7 +66,7 @@ const char *claims_fault(const struct mk_json *claims, const struct claims_rules
 		return "it was issued in the future";
 	if (r->issuer != NULL && !mk_streq(mk_json_text(mk_json_get(claims, "iss"), NULL), r->issuer))
 		return "it has another issuer";
-	if (r->audience != NULL && !claims_contain(mk_json_get(claims, "aud"), r->audience))
+	if (r->audience != NULL ? !claims_contain(aud, r->audience) : !is_empty(aud))
 		return "it is for another audience";
 	return NULL;
 }

@@ -7,11 +7,9 @@
 #include <meerkat/jid.h>
 #include <meerkat/json.h>
 
-/* For the log of a plugin whose rules have no audience. */
-#define CLAIMS_ANY_AUDIENCE "'audience' is not set, so a token that the provider has issued for any other " \
-	"application also logs in here"
 #define CLAIMS_NO_USER "it does not name a user of this domain, or the provider has not verified the name"
 
+/* Without an issuer, any will do. Without an audience, the claims must name none. */
 struct claims_rules { const char *issuer, *audience; int64_t leeway_ms; };
 /* Returns NULL if the claims are valid now, or the reason why not. *left_ms_out: how long they stay
  * valid; INT64_MAX if they don't say. */

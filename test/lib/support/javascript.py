@@ -27,7 +27,7 @@ SOURCE = pathlib.Path(ROOT, "etc", "javascript")
 SECRET = "a secret that the backend shares with the server"
 SETTINGS = {"host_types": {"people": {"auth": ["jwt", "internal"], "plugins": {"jwt": {
     "algorithm": "HS256", "secret": SECRET, "audience": "chat", "users": "existing",
-    "lasting_credentials": "no"}}}}}
+    "bare_name_domains": "*"}}}}}
 
 
 def npm(folder: pathlib.Path, *words: str) -> str:

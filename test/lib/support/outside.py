@@ -175,7 +175,8 @@ class Introspection(Service):
 
     def start(self) -> dict[str, Any]:
         hook = self.web({"active": True, "username": "anna"})
-        return {"oauthbearer": {"introspection_url": hook.url, "plain": True}}
+        return {"oauthbearer": {"introspection_url": hook.url, "plain": True, "audience": "none",
+                                "bare_name_domains": "*", "lasting_credentials": True}}
 
 
 class Jwks(Service):
@@ -185,7 +186,8 @@ class Jwks(Service):
         key = ec.derive_private_key(7, ec.SECP256R1())
         self.password = jwt.encode({"sub": "anna"}, push_services.pem(key), "ES256")
         hook = self.web({"keys": [json.loads(jwt.algorithms.ECAlgorithm.to_jwk(key.public_key()))]})
-        return {"jwt": {"algorithm": "ES256", "jwks_url": hook.url}}
+        return {"jwt": {"algorithm": "ES256", "jwks_url": hook.url, "audience": "none",
+                        "bare_name_domains": "*", "lasting_credentials": True}}
 
 
 class FilterAndEvents(Service):

@@ -2,6 +2,7 @@
 
 import http.server
 import json
+import re
 import subprocess
 import threading
 import time
@@ -18,6 +19,7 @@ from cryptography.hazmat.primitives.asymmetric import ec, ed25519, rsa  # noqa: 
 
 DOMAIN = "meerkat.test"
 SECRET = "a secret of thirty-two bytes, or more"
+USUAL = {"audience": "none", "bare_name_domains": [DOMAIN]}
 
 
 def pem(key):
@@ -36,7 +38,8 @@ def keys():
 @pytest.fixture
 def serve(make_server):
     def make(auth=("jwt",), **settings):
-        return make_server({"host_types": {"people": {"auth": list(auth), "plugins": {"jwt": settings}}}})
+        return make_server({"host_types": {"people": {"auth": list(auth), "plugins": {
+            "jwt": {**USUAL, **settings}}}}})
     return make
 
 
@@ -218,13 +221,26 @@ def test_a_short_secret_only_if_asked_for(serve, attempt):
     assert attempt(server, "alice", token("short", "HS256")) is None
 
 
-@pytest.mark.parametrize("settings", [{}, {"audience": "chat"}])
-def test_no_audience_is_warned_of(serve, settings):
-    server = serve(secret=SECRET, algorithm="HS256", **settings)
+@pytest.mark.parametrize("audience, accepted", [("none", [{}, {"aud": []}]),
+                                                ("chat", [{"aud": "chat"}, {"aud": ["wiki", "chat"]}])])
+def test_a_token_for_another_service_is_refused(serve, attempt, audience, accepted):
+    server = serve(secret=SECRET, algorithm="HS256", audience=audience)
+    for claims in [{}] + [{"aud": aud} for aud in ([], "none", "wiki", ["wiki"], "chat", ["wiki", "chat"])]:
+        made = token(SECRET, "HS256", **claims)
+        assert attempt(server, "alice", made) == (None if claims in accepted else "not-authorized"), claims
+
+
+@pytest.mark.parametrize("plugin, settings", [
+    ("jwt", {"secret": SECRET, "algorithm": "HS256"}),
+    ("jwt", {"secret": SECRET, "algorithm": "HS256", "audience": ""}),
+    ("oauthbearer", {"introspection_url": "https://127.0.0.1:1"})])
+def test_an_audience_is_required(make_server, plugin, settings):
+    server = make_server({"host_types": {"people": {"auth": [plugin], "plugins": {
+        plugin: {"bare_name_domains": "none", **settings}}}}}, start=False)
+    server.write_config()
     checked = subprocess.run([server.build + "/meerkatd", "--check", "-c", server.path("meerkat.yml")],
-                             capture_output=True, text=True, check=True)
-    for output in server.log(), checked.stderr:
-        assert ("'audience' is not set" in output) == (not settings), output
+                             capture_output=True, text=True)
+    assert checked.returncode != 0 and re.search(r"meerkat.yml:\d+.*'audience: none'", checked.stderr)
 
 
 def test_logins_wait_for_the_keys(serve, connect, keys, key_server):
@@ -287,7 +303,7 @@ def test_settings_that_can_not_work(make_server, tmp_path):
                           ({"algorithm": "RS256", "key_file": str(tmp_path / "key.pem")}, "can't be read"),
                           ({"algorithm": "RS256", "secret": {"file": str(tmp_path / "key.pem")}}, "key_file"),
                           ({"algorithm": "RS256", "jwks_url": "keys"}, "is no address")):
-        server.config["host_types"]["people"]["plugins"]["jwt"] = settings
+        server.config["host_types"]["people"]["plugins"]["jwt"] = {**USUAL, **settings}
         server.write_config()
         r = server.ctl("reload", "--dry-run", check=False)
         assert r.returncode != 0 and why in r.stdout + r.stderr, (settings, r)
@@ -297,7 +313,7 @@ def test_settings_that_can_not_work(make_server, tmp_path):
 def test_removal_erases_the_data(make_server):
     s = make_server({"host_types": {"people": {
         "auth": ["jwt"], "compatibility": "mongooseim",
-        "plugins": {"last": {}, "jwt": {"algorithm": "HS256", "secret": SECRET}}}}})
+        "plugins": {"last": {}, "jwt": {"algorithm": "HS256", "secret": SECRET, **USUAL}}}}})
     alice = "alice@" + DOMAIN
     s.ctl("last", "set", alice, "2025-01-02T03:04:05Z")
     assert "2025" in s.ctl("last", "login", alice).stdout

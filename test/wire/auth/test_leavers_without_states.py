@@ -63,8 +63,9 @@ def test_saved_logins_end_30_days_after_the_real_one(shop):
 
 @pytest.mark.parametrize("limit", ["30d", "0"])
 def test_only_the_chain_that_began_with_an_outside_token_ends(limit):
-    with serving(["jwt", "internal"], jwt={"algorithm": "HS256", "secret": SECRET, "users": "existing"},
-                 fast={"max_login_age": limit}) as s:
+    settings = {"algorithm": "HS256", "secret": SECRET, "users": "existing", "audience": "none",
+                "bare_name_domains": "*", "lasting_credentials": True}
+    with serving(["jwt", "internal"], jwt=settings, fast={"max_login_age": limit}) as s:
         s.account("anna", password=PASSWORD)
         by_password = Person(s, "anna").save_login()
         by_token = [Person(s, "anna", jwt.encode({"sub": "anna"}, SECRET)).save_login() for _ in range(2)]

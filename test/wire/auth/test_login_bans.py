@@ -317,7 +317,8 @@ def test_a_new_password_lifts_only_the_bans_of_its_name(s, ip, public, by_link):
 def test_a_well_signed_token_is_no_guess(make_server, public, way):
     ip, secret = public, "s" * 32
     s = prepare(make_server({"limits": {"wrong_passwords": 5}, "host_types": {"people": {
-        "auth": ["jwt", "internal"], "plugins": {"jwt": {"algorithm": "HS256", "secret": secret}}}}},
+        "auth": ["jwt", "internal"], "plugins": {"jwt": {
+            "algorithm": "HS256", "secret": secret, "audience": "none", "bare_name_domains": "*"}}}}},
         start=False)).start()
 
     def tries(user, key=secret, **claims):

@@ -21,14 +21,15 @@ ADD_USER = ("<command xmlns='http://jabber.org/protocol/commands' "
 
 def config(**settings: Any) -> dict[str, Any]:
     return {"host_types": {"people": {"auth": ["jwt", "internal"], "plugins": {
-        "jwt": {"algorithm": "HS256", "secret": SECRET, "users": "existing", **settings},
+        "jwt": {"algorithm": "HS256", "secret": SECRET, "users": "existing", "audience": "none",
+                "bare_name_domains": [mk.server.DOMAIN], **settings},
         "oauthbearer": {}, "client-api": {}, "device-passwords": {}, "http-api": {"accounts": True},
         "admin": {"administrators": ["boss@meerkat.test"]}}}}}
 
 
 @pytest.fixture(scope="module")
 def s() -> Iterator[Any]:
-    server: Any = mk.Server(config(lasting_credentials="no"))
+    server: Any = mk.Server(config())
     server.http = server.add_http()
     with contextlib.closing(server.start()):
         yield server
@@ -97,7 +98,7 @@ def test_a_token_resumes_only_the_session_of_a_token(s: Any, sm: Any) -> None:
 
 
 def test_its_session_and_push_registration_outlast_a_reload_and_an_upgrade(make_server: Any) -> None:
-    s = make_server(config(lasting_credentials="no"))
+    s = make_server(config())
     ann = s.account()
     with s.client(with_token(ann)) as c:
         log_in(c).bind()
@@ -157,19 +158,8 @@ def test_expired_tokens_slow_down_nobody(make_server: Any) -> None:
     assert not s.ctl_json("login-bans", "list")
 
 
-def test_a_site_with_a_provider_is_warned_too(make_server: Any) -> None:
-    settings = config(algorithm="RS256", jwks_url="https://127.0.0.1:1")
-    del settings["host_types"]["people"]["plugins"]["jwt"]["secret"]
-    assert "lasting_credentials" in make_server(settings).ctl("check", check=False).stdout
-
-
-def test_an_older_site_is_warned_and_keeps_its_behaviour(make_server: Any) -> None:
-    s = make_server(config())
-    assert "lasting_credentials" in s.ctl("check", check=False).stdout
+def test_a_site_can_allow_lasting_credentials(make_server: Any) -> None:
+    s = make_server(config(lasting_credentials="yes"))
     with s.client(with_token(s.account())) as c:
         log_in(c).bind()
         assert sets_password(c)
-    s.config["host_types"]["people"]["plugins"]["jwt"]["lasting_credentials"] = "yes"
-    s.write_config()
-    s.ctl("reload")
-    assert "lasting_credentials" not in s.ctl("check", check=False).stdout

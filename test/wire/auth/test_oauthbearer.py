@@ -10,7 +10,10 @@ import urllib.parse
 import pytest
 
 from mk import Account, AuthFailed, name, text
+from mk.api import Api, basic
 from mk.hook import BadDayHandler
+from mk.server import OTHER
+from support.device_passwords import is_forbidden
 
 DOMAIN = "meerkat.test"
 DISCOVERY = "https://login.test/.well-known/openid-configuration"
@@ -56,7 +59,8 @@ def provider():
 @pytest.fixture
 def serve(make_server):
     def make(auth=("oauthbearer",), jwt=None, **settings):
-        plugins = {"oauthbearer": settings, **({"jwt": jwt} if jwt else {})}
+        usual = {"audience": "none", "bare_name_domains": [DOMAIN]}
+        plugins = {"jwt": usual | jwt, "oauthbearer": settings} if jwt else {"oauthbearer": usual | settings}
         return make_server({"host_types": {"people": {"auth": list(auth), "plugins": plugins}}})
     return make
 
@@ -131,7 +135,35 @@ def test_answers_as_providers_give_them(serve, bearer, provider):
         assert bearer(server, token).bare == "alice@" + DOMAIN
     for token in rejected:
         assert refused(bearer, server, token)[0] == "not-authorized", token
-    server.wait_log("'audience' is not set.*plugin=oauthbearer")
+
+
+def test_a_token_for_another_service_or_domain_is_refused(serve, bearer, provider):
+    server = serve(introspection_url=provider.url, credentials="meerkat:secret", bare_name_domains=[OTHER])
+    good = {"active": True, "username": "alice@" + DOMAIN}
+    provider.tokens = {"good": good, "wiki": {**good, "aud": "wiki"}, "bare": {**good, "username": "alice"}}
+    assert bearer(server, "good").bare == "alice@" + DOMAIN
+    for token in "wiki", "bare":
+        assert refused(bearer, server, token)[0] == "not-authorized", token
+
+
+@pytest.mark.parametrize("settings", [{}, {"lasting_credentials": True}])
+def test_a_token_yields_no_lasting_credential(make_server, connect, bearer, provider, settings):
+    server = make_server({"host_types": {"people": {"auth": ["oauthbearer", "internal"], "plugins": {
+        "http-api": {"accounts": True}, "oauthbearer": {
+            "introspection_url": provider.url, "credentials": "meerkat:secret", "audience": "none",
+            "bare_name_domains": [DOMAIN], "users": "existing", "plain": True, **settings}}}}}, start=False)
+    port = server.add_http()
+    own = server.start().account()
+    provider.tokens = {"good": {"active": True, "username": own.user}}
+    by_token = Account(own.user, DOMAIN, "good")
+
+    def gets_tokens(c):
+        return not is_forbidden(c.iq("get", "<query xmlns='erlang-solutions.com:xmpp:token-auth:0'/>"))
+    assert gets_tokens(bearer(server, "good")) == bool(settings)
+    for account, expected in (by_token, bool(settings)), (own, True):
+        assert gets_tokens(connect(account, server=server, mechanism="PLAIN")) == expected
+        with Api(port, basic(account.jid, account.password)) as api:
+            assert (api("POST", "/api/v1/accounts/%s/auth-tokens" % own.jid, {})[0] < 300) == expected
 
 
 def test_discovery(serve, bearer, provider):

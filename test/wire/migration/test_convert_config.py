@@ -339,6 +339,20 @@ def test_mongooseims_apps_may_make_short_passwords(config):
     made.has("password_min: 1").reports(CHANGED, "any length")
 
 
+def test_mongooseims_tokens(config):
+    made = config("mongooseim.toml", """general.hosts = ["a.test"]
+general.host_types = ["tenants"]
+[auth.jwt]
+  secret.value = "%s"
+  algorithm = "HS256"
+  username_key = "user"
+""" % ("k" * 32))
+    made.reports(CHANGED, "`audience: none`", "`lasting_credentials: yes`", "at each domain of 'tenants'")
+    types = yaml.safe_load(made.passes_check().settings)["host_types"]
+    assert [(t["plugins"]["jwt"]["audience"], t["plugins"]["jwt"]["bare_name_domains"])
+            for t in types.values()] == [("none", ["a.test"]), ("none", ["*"])]
+
+
 def test_mongooseims_defaults(config):
     made = config("mongooseim.toml", 'general.hosts = ["a.test"]\n[auth.internal]\n[modules]\n'
                   "mod_roster = {}\nmod_stream_management = {}\nmod_offline = {}\nmod_ping.ping_interval = 9")

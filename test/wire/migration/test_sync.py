@@ -20,7 +20,8 @@ PUBSUB = "http://jabber.org/protocol/pubsub"
 STAMP = "2024-01-01T00:00:00Z"
 PLUGINS = {n: {} for n in ("admin", "auth-token", "blocking", "bookmarks", "fast", "groups", "inbox", "last",
                            "mam", "markers", "muc", "muc-light", "private", "pubsub", "push", "vcard")}
-JWT = {"auth": ["jwt"], "plugins": dict(PLUGINS, jwt={"secret": "k" * 40, "algorithm": "HS256"})}
+JWT = {"auth": ["jwt"],
+       "plugins": dict(PLUGINS, jwt={"secret": "k" * 40, "algorithm": "HS256", "audience": "none"})}
 
 
 def contacts(*names):

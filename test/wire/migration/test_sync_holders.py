@@ -216,7 +216,8 @@ def test_one_sign_alone_sets_nothing_aside(site, before, after, is_reported):
 
 def test_an_account_of_an_outside_source_gets_a_new_archive(make_server, tmp_path):
     s = make_server({"host_types": {"people": {"auth": ["jwt"], "plugins": {
-        "mam": {}, "jwt": {"secret": "s" * 32, "algorithm": "HS256"}}}}})
+        "mam": {}, "jwt": {
+            "secret": "s" * 32, "algorithm": "HS256", "audience": "none", "bare_name_domains": "*"}}}}})
     path = tmp_path / "site.xml"
     for said, number in (OLD, 1), (NEW, 2), (NEW, 2):
         path.write_text("<server-data xmlns='%s' meerkat-source='sql:one'><host jid='%s'>%s</host>"
@@ -238,7 +239,8 @@ def tenant(number, *inside):
                          ids=["empty", "one user"])
 def test_outside_users_of_a_domain_that_was_added_again_get_no_old_archive(make_server, tmp_path, others):
     s = make_server({"host_types": {"tenants": {"auth": ["jwt"], "plugins": {
-        "mam": {}, "stanza-id": {}, "jwt": {"secret": "s" * 32, "algorithm": "HS256"}}}}})
+        "mam": {}, "stanza-id": {}, "jwt": {
+            "secret": "s" * 32, "algorithm": "HS256", "audience": "none", "bare_name_domains": "*"}}}}})
     path, names = tmp_path / "site.xml", ["bert@" + TENANT, "cleo@" + TENANT]
     former = user("bert", OLD, archive=1, **OUTSIDE), user("cleo", OLD, archive=2, **OUTSIDE)
     for document, aside in (tenant(1, *former), []), (tenant(2, *former), []), (tenant(3, others), names):

@@ -22,11 +22,12 @@ from mk.slapd import PROGRAM as SLAPD, Slapd, person
 DEAD = "http://" + NOBODY
 AT_DEAD_PORT = {"host": "127.0.0.1", "port": NOBODY_PORT}
 DEAD_DIRECTORY = {"servers": ["ldap://" + NOBODY], "base": "dc=example"}
+TOKENS = {"audience": "chat", "bare_name_domains": "none"}
 # Settings with which a plugin's service is not there.
 SOURCES = {
     "ldap": DEAD_DIRECTORY, "http-users": {"url": DEAD}, "external": {"program": "/bin/false"},
-    "jwt": {"jwks_url": "https://" + NOBODY, "algorithm": ["RS256"], "lasting_credentials": "no"},
-    "oauthbearer": {"introspection_url": DEAD}, "pam": {"socket": "missing"},
+    "jwt": {"jwks_url": "https://" + NOBODY, "algorithm": ["RS256"], **TOKENS},
+    "oauthbearer": {"introspection_url": DEAD, **TOKENS}, "pam": {"socket": "missing"},
     "sasl": {"mechanisms": "", "saslauthd": "missing"},
     "sql": {"sqlite": "missing.db", "find": "SELECT p FROM u WHERE n = :user"},
 }

@@ -180,7 +180,9 @@ def test_a_stolen_login_ends_at_the_owners_next_one(keycloak, make_server, user,
 def test_the_manuals_example_of_jwt(keycloak, make_server):
     manual = pathlib.Path(mk.server.ROOT, "docs/people/authentication.md").read_text()
     example = re.search(r"## Tokens.*?```yaml(.*?)```", manual, re.S)[1]
-    s = make_server(yaml.safe_load(example.replace("https://id.example.org", keycloak.url)))
+    settings = yaml.safe_load(example.replace("https://id.example.org", keycloak.url))
+    settings["host_types"]["people"]["plugins"]["jwt"]["bare_name_domains"] = [mk.server.DOMAIN]
+    s = make_server(settings)
     s.command("account register", jid="carl@" + s.domain, password="a long secret")
     keycloak.add_user("carl")
     assert attempt(s, mk.Account("carl", s.domain, keycloak.access_token("carl")), "PLAIN") == "ok"

@@ -134,6 +134,16 @@ static void take_jwt(struct host *h, struct node *auth)
 	take_options(jwt, OPTIONS(OPTION("algorithm", "algorithm", AS_TEXT),
 		OPTION("username_key", "username_key", AS_TEXT)), auth);
 	take(get(auth, "secret"));
+	set(jwt, "audience", "none");
+	note(CHANGED, "jwt: with `audience: none`, a token that has the claim aud is refused. If yours have "
+		"it, write its value there");
+	note(CHANGED, "jwt: a login with a token gets no password and no other token, unless you write "
+		"`lasting_credentials: yes`");
+	include(child(jwt, "bare_name_domains", LIST), h->is_domain ? h->name : "*");
+	if (!h->is_domain)
+		note(CHANGED, "jwt: a token opens its name at each domain of '%s', as before. To keep them "
+			"apart, issue tokens with whole addresses, and write `bare_name_domains: none`",
+			h->name);
 	if (!is_shared)
 		set_file(jwt, "key_file", file);
 	else if (file != NULL)
