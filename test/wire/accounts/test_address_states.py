@@ -1,7 +1,7 @@
 """Each state of an address, with each stanza and command for it (meerkat/address_state.h).
 
-Whatever is sent to somebody who returns reaches her, unless its sender was told. A stranger sees no
-difference between an account and an unused name."""
+Whatever is sent to somebody who returns reaches her, unless its sender was told. The senders are users of
+the same domain, so their messages to an unused name return."""
 
 import contextlib
 import itertools
@@ -131,10 +131,10 @@ def test_stanzas(s, state):
     arrived = arrived_at(login(person))
     if state == "undecided":
         assert arrived | refused == set(STANZAS)
-    elif state == "removed":
+    elif state in ("removed", "unused"):
         assert (arrived, refused) == (set(), MESSAGES)
     else:
-        assert (arrived, refused) == (set() if state == "unused" else set(STANZAS), set())
+        assert (arrived, refused) == (set(STANZAS), set())
 
 
 @needs_slapd
@@ -157,7 +157,7 @@ def test_stanzas_for_a_newcomer_whom_a_wrong_setting_hides(wrong):
         refused = refused_of_all(s, sender, Person(s, "new"))
         configure(base=PEOPLE)
         assert refused | arrived_at(login(Person(s, "new"))) == set(STANZAS)
-        assert refused_of_all(s, sender, Person(s, "unused")) == set()
+        assert refused_of_all(s, sender, Person(s, "unused")) == MESSAGES
 
 
 def test_stanzas_for_a_disabled_domain(s):
@@ -181,7 +181,7 @@ def test_an_account_that_its_region_has_lost(tmp_path):
         regions.until_linked()
         for sender in senders:
             assert refused_of_all(sender.server, sender, lost) >= MESSAGES
-            assert refused_of_all(sender.server, sender, Person(None, "unused")) == set()
+            assert refused_of_all(sender.server, sender, Person(None, "unused")) == MESSAGES
         working = {name for name, code in codes_for(regions["eu"], lost).items() if code is None}
         assert working - ANY_ADDRESS == {"account unregister"}
 

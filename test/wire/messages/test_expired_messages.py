@@ -70,7 +70,8 @@ def test_the_error_waits_for_the_sender_and_has_no_text(s, connect):
 
 def test_messages_that_were_delivered_read_or_purged_return_none(s, connect):
     ann = s.account()
-    people = {how: s.account() for how in ("delivered", "answered", "used", "purged", "erased", "unread")}
+    people = {how: s.account()
+              for how in ("delivered", "answered", "marked", "used", "purged", "erased", "unread")}
     with connect(ann, server=s) as a:
         for how, account in people.items():
             send(a, account.jid, how)
@@ -80,6 +81,9 @@ def test_messages_that_were_delivered_read_or_purged_return_none(s, connect):
         c.settle(c.bare)
     with connect(people["answered"], server=s) as c:
         send(c, ann.jid, "answer")
+    with connect(people["marked"], server=s) as c:
+        reset = "<reset xmlns='erlang-solutions.com:xmpp:inbox:0#conversation' jid='%s'/>" % ann.jid
+        assert c.iq("set", reset).get("type") == "result"
     assert errors(s, connect, ann) == []
     s.ctl("offline", "purge", people["purged"].jid)
     s.ctl("mam", "purge", people["erased"].jid, "0")
@@ -94,8 +98,8 @@ def test_imported_messages_return_none(s, connect):
     wait(1)
     with open(s.path("bob.xml"), "w") as f:
         f.write("<server-data xmlns='urn:xmpp:pie:0'><host jid='%s'><user name='%s'><offline-messages>"
-                "<message xmlns='jabber:client' type='chat' id='imported' from='%s/a'><body>x</body></message>"
-                "</offline-messages></user></host></server-data>" % (s.domain, bob.user, ann.jid))
+                "<message xmlns='jabber:client' type='chat' id='imported' from='%s/a'><body>x</body>"
+                "</message></offline-messages></user></host></server-data>" % (s.domain, bob.user, ann.jid))
     s.ctl("import", "--update", s.path("bob.xml"))
     with connect(ann, server=s) as a:
         send(a, bob.jid, "sent here", UNARCHIVED)
