@@ -11,6 +11,7 @@
 #include <meerkat/audit.h>
 #include <meerkat/auth.h>
 #include <meerkat/carry.h>
+#include <meerkat/export.h>
 #include <meerkat/jid.h>
 #include "base/assert.h"
 #include "ctl/json_numbers.h"
@@ -45,6 +46,12 @@ int mk_cmd_fail(struct mk_cmd *c, int err, const char *fmt, ...)
 	va_end(ap);
 	c->err = err < 0 ? err : -err;
 	return c->err;
+}
+
+int mk_cmd_incomplete(struct mk_cmd *c, const char *why)
+{
+	c->is_incomplete = true;
+	return mk_cmd_fail(c, -MK_EIO, "%s", why);
 }
 
 const struct mk_arg_values *mk_cmd_values(const struct mk_command *command, const char *arg)
@@ -241,7 +248,10 @@ json_t *mk_cmd_end(struct mk_cmd *c)
 		const char *why = c->error.n != 0 ? mk_buf_z(&c->error) : mk_strerror(-c->err);
 		json_object_set_new(o, "error", mk_text_json(why, strlen(why)));
 		json_object_set_new(o, "code", json_string(error_code(c->err)));
-	} else {
+	}
+	if (c->is_incomplete)
+		json_object_set_new(o, "incomplete", json_true());
+	if (c->err == 0 || c->is_incomplete) {
 		if (c->text.n != 0)
 			json_object_set_new(o, "text", mk_text_json(c->text.p, c->text.n));
 		if (c->rows != NULL && c->into == NULL)

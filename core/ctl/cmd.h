@@ -39,6 +39,7 @@ struct mk_cmd {
 	const struct mk_cmd_asker *asker;      /* borrowed; NULL: the server itself */
 	const struct mk_inst *inst;    /* of a plugin's command, else NULL      */
 	mk_usec looked;                /* when mk_cmd_goes_on last said yes     */
+	bool is_incomplete;            /* mk_cmd_incomplete                     */
 	bool is_taken;                 /* mk_cmd_take_over                      */
 	bool is_from_node;             /* mk_caller.is_node                     */
 	bool is_from_region;           /* another one has passed it on          */
@@ -62,7 +63,8 @@ const struct mk_arg_values *mk_cmd_values(const struct mk_command *command, cons
 /* The answer object; ends c:
  *   {"ok":true, "text":"...", "rows":[{...}], "record":true}    as far as given
  *   {"ok":true, "rows":[{...}], "more":true, "next":"..."}      a list that is not whole
- *   {"ok":false, "error":"...", "code":"not-found"}             (no rows)    */
+ *   {"ok":false, "error":"...", "code":"not-found"}             (no rows)
+ *   {"ok":false, "error":"...", "code":"failed", "incomplete":true, "rows":[{...}]}    */
 json_t *mk_cmd_end(struct mk_cmd *c);
 /* What is no UTF-8 becomes '?'. */
 json_t *mk_text_json(const char *p, size_t n);

@@ -296,6 +296,21 @@ static void complain(const char *text)
 		putc('\n', stderr);
 }
 
+static int show_rows(const json_t *answer)
+{
+	const json_t *rows = json_object_get(answer, "rows");
+	const char *text = json_string_value(json_object_get(answer, "text"));
+
+	if (text != NULL)
+		put_escaped(stdout, text, ESCAPE_TEXT);
+	escape_cells((json_t *)rows);
+	if (json_is_true(json_object_get(answer, "record")))
+		show_one(json_array_get(rows, 0));
+	else if (json_array_size(rows) != 0)
+		show_table(rows);
+	return fflush(stdout) == 0 && !ferror(stdout) ? 0 : EXIT_FAILED;
+}
+
 int show(const json_t *answer, bool as_json)
 {
 	const json_t *rows = json_object_get(answer, "rows");
@@ -311,6 +326,8 @@ int show(const json_t *answer, bool as_json)
 		if (as_json) {
 			put_json(answer, JSON_COMPACT);
 			putchar('\n');
+		} else if (json_object_get(answer, "incomplete") != NULL) {
+			show_rows(answer);
 		}
 		complain(e != NULL ? e : "refused");
 		return EXIT_FAILED;
@@ -329,14 +346,7 @@ int show(const json_t *answer, bool as_json)
 		putchar('\n');
 		return 0;
 	}
-	if (text != NULL)
-		put_escaped(stdout, text, ESCAPE_TEXT);
-	escape_cells((json_t *)rows);
-	if (json_is_true(json_object_get(answer, "record")))
-		show_one(json_array_get(rows, 0));
-	else if (json_array_size(rows) != 0)
-		show_table(rows);
-	return fflush(stdout) == 0 && !ferror(stdout) ? 0 : EXIT_FAILED;
+	return show_rows(answer);
 }
 
 /* ---- the table of commands ---------------------------------------------------------------- */
@@ -882,10 +892,14 @@ static int run(const json_t *table, int argc, char **argv, bool as_json)
 		: ask(field(c, "name"), json_incref(args));
 	json_decref(args);
 	bool ok = json_is_true(json_object_get(answer, "ok"));
-	if (strcmp(argv[0], "check") == 0)
+	if (strcmp(argv[0], "check") == 0) {
 		r = show_findings(answer, as_json);
-	else   /* Who could not give the file its name has said so. */
+	} else if (json_object_get(answer, "incomplete") != NULL) {
+		file_keep_incomplete();
+		r = show(answer, as_json);
+	} else {   /* Who could not give the file its name has said so. */
 		r = file_done(ok) || !ok ? show(answer, as_json) : EXIT_FAILED;
+	}
 	if (r == 0 && is_csv_import(c))
 		r = csv_status(answer);
 	if (r == 0 && strcmp(field(c, "name"), "account verify") == 0)

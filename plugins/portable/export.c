@@ -24,6 +24,7 @@ struct exporting {
 	int fd, write_error;           /* errno of a write that failed          */
 	uint64_t accounts, rooms, bytes;
 	struct tally left;
+	bool is_incomplete;
 	bool has_host;                 /* its start tag is written              */
 	/* the account, room or service under way */
 	const struct mk_jid *domain, *user;
@@ -81,8 +82,10 @@ static bool run_part(struct exporting *x, struct mk_inst *i, const struct mk_por
 		r = (is_account ? s->write : s->write_room)(i, x->st, x->user, &x->p);
 		parts_count_as(&x->p, s->what, "written", &x->left);
 		x->p.took = 0;
-		while (x->p.lefts > 0)
+		while (x->p.lefts > 0) {
 			x->p.left[--x->p.lefts].n = 0;
+			x->is_incomplete |= !mk_streq(x->p.left[x->p.lefts].why, MK_EXPORT_IN_BUCKET);
+		}
 		mk_store_job_end(x->st);
 	}
 	while (x->p.open > 1)
@@ -197,6 +200,7 @@ static int write_domain(struct exporting *x, const struct mk_jid *d)
 	if (x->c->only == NULL || mk_jid_local(x->c->only).n == 0) {
 		const uint64_t missing = mk_people_count_missing(mk_jid_domain(d));
 
+		x->is_incomplete |= missing != 0;
 		if (missing != 0)
 			x->c->row(x->c->arg, mk_jid_full(d), missing, "left out: their source no longer has "
 				"them; see 'account suspended', and export each by its address", NULL);
@@ -267,11 +271,13 @@ static int write_address(void *arg, struct mk_str address)
 		return 0;
 	x->user = jid;
 	x->p.arena = mk_arena_new();
-	if (mk_str_eq(mk_claim_domain(jid), mk_jid_domain(x->domain)))
+	if (mk_str_eq(mk_claim_domain(jid), mk_jid_domain(x->domain))) {
 		write_claimed(x);
-	else if (mk_jid_local(jid).n != 0)
+	} else if (mk_jid_local(jid).n != 0) {
+		x->is_incomplete = true;
 		tally_add(&x->left, "rooms", "left out: their domain is disabled, or their service has "
 			"another address now", 1, jid);
+	}
 	mk_arena_free(&x->p.arena);
 	mk_jid_unref(&jid);
 	return goes_on(x) ? x->result : -MK_ECLOSED;
@@ -298,6 +304,7 @@ static int write_services(struct exporting *x, const struct domains *all)
 	for (size_t k = 0; k < all->n && x->result == 0 && goes_on(x); k++) {
 		x->domain = all->v[k];
 		x->has_host = false;
+		x->is_incomplete |= mk_domain_type(x->domain) == NULL;
 		if (mk_domain_type(x->domain) == NULL)
 			tally_add(&x->left, "disabled domains", "written without rooms and services; "
 				"'domain enable' them for a whole export. Disable them again after "
@@ -367,7 +374,8 @@ int portable_export(struct mk_store *st, int fd, const struct portable_conf *c, 
 	tally_begin(&x.left);
 	/* Flush, to include the newest messages. Continue if that fails: an export may be the way out
 	 * of a full database. */
-	if (mk_append_flush_all(NULL) != MK_STORE_OK)
+	x.is_incomplete = mk_append_flush_all(NULL) != MK_STORE_OK;
+	if (x.is_incomplete)
 		c->row(c->arg, "the newest messages", 1, "left out: storage has not accepted them", NULL);
 	MK_BUF_LIT(&x.out, "<?xml version='1.0' encoding='UTF-8'?>\n<server-data xmlns='" NS_PIE "'>\n");
 	for (size_t k = 0; k < all.n && r == 0 && goes_on(&x); k++) {
@@ -376,12 +384,13 @@ int portable_export(struct mk_store *st, int fd, const struct portable_conf *c, 
 			c->row(c->arg, mk_jid_full(all.v[k]), 1,
 				"left out: no credential source can list "
 				"its accounts", NULL);
+			x.is_incomplete = true;
 			r = 0;
 		}
 	}
 	if (r == 0 && !c->accounts_only && (c->only == NULL || mk_jid_local(c->only).n == 0))
 		r = write_services(&x, &all);
-	/* An incomplete export gets no closing tag, so that it can't pass for a complete one. */
+	/* An export that breaks off gets no closing tag, so that no import takes it. */
 	if (r == 0 && goes_on(&x)) {
 		MK_BUF_LIT(&x.out, "</server-data>\n");
 		if (write_out(&x))
@@ -402,5 +411,5 @@ int portable_export(struct mk_store *st, int fd, const struct portable_conf *c, 
 	if (r == 0)
 		warn_of_omitted(&x, &all);
 	domains_free(&all);
-	return r;
+	return r == 0 && x.is_incomplete ? 1 : r;
 }

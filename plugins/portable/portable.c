@@ -3,6 +3,7 @@
  */
 #include "portable.h"
 
+#include <meerkat/export.h>
 #include <sys/stat.h>
 
 #include "aside.h"
@@ -117,7 +118,7 @@ static int run_export(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 		mk_log(NULL, MK_NOTICE, "accounts were exported", "accounts=%llu",
 			(unsigned long long)m.accounts);
 	mk_buf_free(&error);
-	return r;
+	return r > 0 ? mk_cmd_incomplete(c, "the export can be imported, but lacks what is left out") : r;
 }
 
 static const struct mk_command export_command = { .size = sizeof(struct mk_command), .name = "account export",

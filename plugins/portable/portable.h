@@ -43,7 +43,8 @@ struct portable_conf {
 };
 
 /* Writes accounts to fd, from front to back. 0, or after a line in error -MK_ENOENT (there is no such account
- * or domain), -MK_EIO, -MK_ECLOSED (the command was cancelled). In the command's job. */
+ * or domain), -MK_EIO, -MK_ECLOSED (the command was cancelled). 1: the file can be imported, but the rows
+ * name data that it lacks. In the command's job. */
 int portable_export(struct mk_store *st, int fd, const struct portable_conf *c, struct mk_buf *error);
 
 /*

@@ -6,6 +6,7 @@
 #include "upload.h"
 
 #include <meerkat/auth.h>
+#include <meerkat/export.h>
 
 enum { FILES = 16, CHUNK_BYTES = 96 << 10, BLOCK_BYTES = 16 * CHUNK_BYTES };
 
@@ -75,7 +76,7 @@ int upload_export(struct mk_inst *i, struct mk_store *st, const struct mk_jid *u
 
 		at->last_id = f->id;
 		if (f->object != NULL)
-			mk_portable_left(p, 1, "their links lead to the bucket (direct)");
+			mk_portable_left(p, 1, MK_EXPORT_IN_BUCKET);
 		else if (f->is_whole && (f->expires_ms == 0 || f->expires_ms > mk_wall_ms()))
 			r = put_file(i, st, f, p);
 	}

@@ -224,7 +224,7 @@ def test_a_disabled_domain_is_exported_in_full(s, connect):
     before = s.ctl("account", "export", "-", "new.test")
     s.ctl("domain", "disable", "new.test")
     assert "precious" in before.stdout
-    assert s.ctl("account", "export", "-", "new.test").stdout == before.stdout
+    assert s.ctl("account", "export", "-", "new.test", check=False).stdout == before.stdout
     assert "Rooms, their archives" in before.stderr
 
 

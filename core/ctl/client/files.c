@@ -125,3 +125,18 @@ bool file_done(bool ok)
 	part = path = NULL;
 	return ok;
 }
+
+void file_keep_incomplete(void)
+{
+	char *other;
+
+	if (part == NULL || asprintf(&other, "%s.incomplete", path) < 0) {
+		file_done(false);
+		return;
+	}
+	free(path);
+	path = strdup(other);
+	if (file_done(path != NULL))
+		fprintf(stderr, "meerkatctl: what could be saved is in %s\n", other);
+	free(other);
+}

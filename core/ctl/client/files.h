@@ -17,5 +17,7 @@ bool file_open(const char *path, bool is_new);
 size_t file_send(FILE *to, const char *request);
 /* Gives a new file its name, or removes it. False after a message. */
 bool file_done(bool ok);
+/* Instead of that: names it FILE.incomplete, and says so. An older FILE stays. */
+void file_keep_incomplete(void);
 
 #endif

@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <time.h>
 #include <unistd.h>
+#include <meerkat/export.h>
 
 #include "base/cluster_ops.h"
 #include "base/file.h"
@@ -99,13 +100,23 @@ static void tell_cmd(struct mk_cmd *c, const struct mk_backup_sum *s)
 	json_object_foreach(o, key, v)
 		mk_cmd_json(c, key, json_incref(v));
 	json_decref(o);
-	warn_of_loss(&c->warning, s);
 	if (!s->is_one_moment)
 		mk_cmd_text(c, "The backup may contain parts of later changes, because a storage backend "
 			"can't show its tables as of one moment:\n%s", s->no_snapshot);
 	if (*s->left_out != '\0')
 		mk_cmd_text(c, "These tables are not in the backup, because their plugins were "
 			"not available:\n%s", s->left_out);
+}
+
+static int fail_if_incomplete(struct mk_cmd *c, const struct mk_backup_sum *s)
+{
+	struct mk_buf why = { 0 };
+
+	warn_of_loss(&why, s);
+	int r = why.n != 0 ? mk_cmd_incomplete(c, mk_buf_z(&why)) : 0;
+
+	mk_buf_free(&why);
+	return r;
 }
 
 /* For the health checks and alerts, which count only complete backups. */
@@ -149,7 +160,7 @@ int mk_cmd_backup(struct mk_cmd *c, int fd)
 		snprintf(sum.version, sizeof sum.version, "%s", mk_version);
 		tell_paths(c, &belong, sum.has_files);
 		tell_cmd(c, &sum);
-		if (*sum.lost == '\0')
+		if ((r = fail_if_incomplete(c, &sum)) == 0)
 			record_backup(config->data_dir, sum.created_ms);
 		mk_log(NULL, MK_NOTICE, "a backup was made", "rows=%llu stanzas=%llu bytes=%llu seconds=%lld",
 			(unsigned long long)sum.rows, (unsigned long long)sum.stanzas,
@@ -204,6 +215,7 @@ COMMAND(backup_check, "backup check", NULL, "Reads a backup and tells what it co
 		if (sum.belong_more != 0)
 			mk_cmd_text(c, "and %llu more\n", (unsigned long long)sum.belong_more);
 		tell_cmd(c, &sum);
+		r = fail_if_incomplete(c, &sum);
 	}
 	mk_diag_fini(&d);
 	return r;
@@ -330,6 +342,7 @@ COMMAND(restore, "restore", NULL, "Fills an empty server from a backup. A runnin
 	if (mk_cmd_flag(c, "dry-run")) {
 		char *config = mk_path_absolute(mk_server->config()->path);
 		tell_cmd(c, &sum);
+		warn_of_loss(&c->warning, &sum);
 		mk_cmd_json(c, "config", json_string(config));
 		mk_free(config);
 		return 0;

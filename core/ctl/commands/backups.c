@@ -43,23 +43,29 @@ static const char *next_backup(DIR *dir)
 	return NULL;
 }
 
-/* The file gets its name when it is complete and on disk. */
+/* The file gets its name when it is on disk. */
 static int write_backup(struct mk_cmd *c, const char *folder, int dir)
 {
 	int fd = openat(dir, UNFINISHED, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, 0600), r;
-	char stamp[32], name[48];
+	char stamp[32], name[64];
 
 	if (fd < 0)
 		return io_error(c, folder);
 	mk_time_format(stamp, mk_wall_ms());
-	snprintf(name, sizeof name, "%s" SUFFIX, stamp);
-	for (char *colon = name; (colon = strchr(colon, ':')) != NULL; )
+	for (char *colon = stamp; (colon = strchr(colon, ':')) != NULL; )
 		*colon = '-';          /* scp and tar would see a host name     */
-	mk_cmd_str(c, "name", name);
 	r = mk_cmd_backup(c, fd);
-	if (r == 0 && (fsync(fd) < 0 || renameat(dir, UNFINISHED, dir, name) < 0 || fsync(dir) < 0))
+	snprintf(name, sizeof name, "%s%s" SUFFIX, stamp, c->is_incomplete ? "-incomplete" : "");
+	if ((r == 0 || c->is_incomplete) &&
+	    (fsync(fd) < 0 || renameat(dir, UNFINISHED, dir, name) < 0 || fsync(dir) < 0)) {
+		c->is_incomplete = false;
 		r = io_error(c, folder);
-	if (r < 0)
+	}
+	if (c->is_incomplete)
+		mk_buf_printf(&c->error, "; it is in %s/%s", folder, name);
+	else if (r == 0)
+		mk_cmd_str(c, "name", name);
+	else
 		unlinkat(dir, UNFINISHED, 0);
 	close(fd);
 	return r;

@@ -46,5 +46,14 @@ struct mk_buf;
 MK_API int mk_export_omitted(struct mk_store *st, const struct mk_jid *only,
 	bool (*is_covered)(const char *plugin, void *arg), void *arg, struct mk_buf *names);
 
+/*
+ * For a command that has written its file (MK_ARG_FILE_NEW), but without some of the data. It fails, and
+ * still shows its rows. meerkatctl keeps the file under another name. Return the result.
+ */
+struct mk_cmd;
+MK_API int mk_cmd_incomplete(struct mk_cmd *c, const char *why);
+/* The only reason for mk_portable_left with which an export still counts as complete. */
+#define MK_EXPORT_IN_BUCKET "their links lead to the bucket (direct)"
+
 MK_END_DECLS
 #endif

@@ -136,8 +136,8 @@ def test_a_node_that_can_not_write_its_rows_is_not_passed_over(nodes, connect, t
     assert erasure.returncode != 0
     for p in export, backup:
         assert p.returncode != 0 and "storage does not accept the rows that wait" in p.stderr, p
-    assert accounts.returncode == 0 and "left out: storage has not accepted them" in accounts.stdout
-    assert "written" in (tmp_path / "alice.xml").read_text()
+    assert accounts.returncode == 1 and "left out: storage has not accepted them" in accounts.stdout
+    assert "written" in (tmp_path / "alice.xml.incomplete").read_text()
 
 
 def test_a_crash_does_not_restore_the_messages_of_an_account_that_another_node_removed(connect, sm):

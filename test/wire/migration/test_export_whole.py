@@ -1,6 +1,8 @@
 """What only Meerkat has also moves to another Meerkat. test_moves.py has what all servers have."""
 
 import contextlib
+import json
+import pathlib
 import shutil
 import time
 
@@ -174,13 +176,23 @@ def test_what_an_export_leaves_out_is_named(sites, connect):
     upload(s, anna, b"kept")
     small = s.ctl("account", "export", "-", "--accounts-only")
     assert "<room" not in small.stdout and "<files" not in small.stdout and "upload_file" in small.stderr
+    file = pathlib.Path(s.path("all.xml"))
+    s.ctl("account", "export", file)
+    complete = file.read_bytes()
     shutil.rmtree(s.path("data", "upload", DOMAIN))
+    assert s.ctl("account", "export", "-", check=False).returncode == 1
     s.ctl("domain", "add", "off.test", "people")
     s.ctl("muc", "create", "club@conference.off.test", anna.bare)
     s.ctl("domain", "disable", "off.test")
-    assert sorted(what for what, result in rows(s.ctl_json("account", "export", s.path("all.xml")))
+    made = s.ctl("--json", "account", "export", file, check=False)
+    assert made.returncode == 1 and file.read_bytes() == complete
+    assert sorted(what for what, result in rows(json.loads(made.stdout)["rows"])
                   if result != "written") == ["disabled domains", "rooms", "uploaded files"]
-    assert "Disable them again" in s.ctl("account", "export", s.path("off.xml"), "off.test").stdout
+    made = s.ctl("account", "export", s.path("off.xml"), "off.test", check=False)
+    assert made.returncode == 1 and "Disable them again" in made.stdout
+    new = sites.start()
+    new.ctl("account", "import", s.path("all.xml.incomplete"), DOMAIN)
+    connect(anna.account, server=new)
 
 
 def test_the_invited_administrator_is_told_how_to_get_her_data(sites, connect):

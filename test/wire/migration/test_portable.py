@@ -303,8 +303,9 @@ def test_a_disabled_domain_is_exported_with_its_data(new, tmp_path):
     enabled = s.ctl("account", "export", "-").stdout
     assert enabled.count("<FN>Juliet Capulet</FN>") == 1
     s.ctl("domain", "disable", "leaving.test")
-    assert s.ctl("account", "export", "-").stdout == enabled
-    assert s.ctl("account", "export", "-", "leaving.test").stdout == enabled
+    assert s.ctl("account", "export", "-", check=False).stdout == enabled
+    assert s.ctl("account", "export", "-", "leaving.test", check=False).stdout == enabled
+    s.ctl("account", "export", "-", "leaving.test", "--accounts-only")
 
 
 def test_baselines_have_the_same_digests_in_every_version(new):

@@ -133,7 +133,8 @@ def test_the_data_of_a_person_from_a_directory_is_restored_and_outlasts_her_entr
         s.ctl("domain", "confirm", s.domain, "--leavers")
         assert "the contract" in s.ctl("account", "export", "-", anna.jid).stdout
         assert bert in s.ctl("roster", "list", anna.jid).stdout
-        assert "no longer has them" in s.ctl("account", "export", s.path("all.xml")).stdout
+        whole = s.ctl("account", "export", s.path("all.xml"), check=False)
+        assert whole.returncode == 1 and "no longer has them" in whole.stdout
         assert s.ctl_json("mam", "purge", anna.jid, "0")[0]["removed"] == 1
         assert not s.request("account confirm", jid=anna.jid)["ok"] and not anna.logs_in()
         s.ctl("account", "unregister", anna.jid)

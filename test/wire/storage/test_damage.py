@@ -3,9 +3,11 @@
 storage/sqlite/pages_test.c damages every page in turn."""
 
 import contextlib
+import json
 import os
 import pathlib
 import sqlite3
+import subprocess
 import time
 
 import pytest
@@ -51,10 +53,13 @@ def test_a_backup_reports_what_is_lost_and_restores_the_rest(make_server, connec
     server = with_archive(make_server, connect, checksums)
     replace(server, b"<body>text 20", b"<body>\xff\xffxt 20")
     file, loss = server.path("backup"), "1 damaged %s of table archive_box" % ("page" if checksums else "row")
-    made = server.ctl("backup", file)
-    assert loss in made.stderr and loss in made.stdout
+    made = server.ctl("backup", file, check=False)
+    assert made.returncode == 1 and loss in made.stderr and loss in made.stdout and not os.path.exists(file)
+    file += ".incomplete"
+    assert file in made.stderr
     assert "meerkat_backup_last_success_seconds" not in server.ctl("metrics", "--plain").stdout
-    assert server.ctl_json("backup", "check", file)[0]["lost"] == [loss]
+    checked = server.ctl("--json", "backup", "check", file, check=False)
+    assert checked.returncode == 1 and json.loads(checked.stdout)["rows"][0]["lost"] == [loss]
     if checksums:
         assert finding(server) == "error"
     other = make_server(SQLITE)
@@ -70,9 +75,10 @@ def test_a_server_that_damage_keeps_from_starting_can_be_backed_up(make_server, 
     server.ctl("domain", "add", "doomed.test", "people")
     with pytest.raises(AssertionError, match="the database is damaged"):
         replace(server, b"doomed.test", bytes(11))
-    mk.dqlite.ctl(server, "backups", "create")
+    made = mk.dqlite.ctl(server, "backups", "create", check=False)
     other = make_server(SQLITE)
     file, = pathlib.Path(server.path("data", "saved-backups")).iterdir()
+    assert file.name.endswith("-incomplete.backup") and str(file) in made
     assert "1 damaged page of table domain" in other.ctl("restore", file).stderr
     assert archive(connect(server.alice, server=other)) == BODIES
 
@@ -114,10 +120,28 @@ def test_a_damaged_secret_does_not_spoil_a_backup(make_server):
     server = make_server(SQLITE)
     account = server.account()
     os.truncate(server.path("data", "secret.key"), 5)
-    assert "secret.key" in server.ctl("backup", server.path("backup")).stderr
+    assert "secret.key" in server.ctl("backup", server.path("backup"), check=False).stderr
     other = make_server(SQLITE)
-    other.ctl("restore", server.path("backup"))
+    other.ctl("restore", server.path("backup.incomplete"))
     assert account.jid in other.ctl("account", "list", account.domain).stdout
+
+
+def test_an_incomplete_backup_fails_in_each_form_and_replaces_nothing(make_server):
+    server = make_server(SQLITE)
+    file, piped = pathlib.Path(server.path("backup")), server.path("piped")
+    server.ctl("backup", file)
+    complete = file.read_bytes()
+    os.truncate(server.path("data", "secret.key"), 5)
+    for words in ("backup", file), ("--json", "backup", "--all", file), ("backup", os.devnull):
+        assert server.ctl(*words, check=False).returncode == 1 and file.read_bytes() == complete
+    with open(piped, "wb") as out:
+        assert subprocess.run([os.path.join(server.build, "meerkatctl"), "-s", server.path("ctl"), "backup",
+                               "-"], stdout=out, stderr=subprocess.DEVNULL, timeout=60).returncode == 1
+    assert "can be restored" in server.ctl("restore", piped, "--force", "--dry-run").stderr
+    assert not server.request("backups create")["ok"]
+    saved, = server.ctl_json("backups", "list")
+    assert "incomplete" in saved["name"]
+    assert server.ctl_json("backups", "remove", saved["name"]) == [{"removed": 1}]
 
 
 @pytest.mark.simulated(only=True)

@@ -119,7 +119,7 @@ def test_a_cluster_has_logins_and_backups(db, connect):
             send_acknowledged(a, bert.jid, "later")
         for s in nodes:
             connect(anna, server=s).close()
-            assert "lacks new rows" in s.ctl("backup", s.path("backup")).stderr
+            assert "lacks new rows" in s.ctl("backup", s.path("backup"), check=False).stderr
         set_read_only(db, False)
         for s in nodes:
             until(lambda: writes(s), 30)
