@@ -5,6 +5,7 @@
  */
 #include "device-passwords.h"
 
+#include <meerkat/export.h>
 #include <meerkat/person.h>
 #include <meerkat/rights.h>
 #include <meerkat/svc/self-service.h>
@@ -36,7 +37,8 @@ static const struct mk_column columns[] = {
 	{ 0 }
 };
 const struct mk_table device_table = { .size = sizeof device_table, .version = 1, .name = "device_password",
-	.columns = columns, .flags = MK_TABLE_OWNED | MK_TABLE_SECRET, .traits = MK_TRAIT_SURVIVES_ERASE,
+	.columns = columns, .flags = MK_TABLE_OWNED | MK_TABLE_SECRET,
+	.traits = MK_TRAIT_SURVIVES_ERASE | MK_TRAIT_EXPORTED | MK_SECRET_COLUMN(D_KEYS),
 	.needs = MK_NEEDS(MK_NEED_CONDITIONS),
 	.addresses = MK_ADDRESSES({ "name keys", MK_ADDRESS_NONE, NULL }) };
 

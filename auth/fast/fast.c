@@ -15,6 +15,7 @@
 #include <meerkat/buf.h>
 #include <meerkat/compatibility.h>
 #include <meerkat/cursor.h>
+#include <meerkat/export.h>
 #include <meerkat/person.h>
 #include <meerkat/retention.h>
 #include <meerkat/server.h>
@@ -79,6 +80,7 @@ static const struct mk_column columns[] = {
 const struct mk_table fast_tokens = { .size = sizeof fast_tokens, .version = 3,
 	.name = "fast_token", .columns = columns, .flags = MK_TABLE_OWNED | MK_TABLE_SECRET,
 	.needs = MK_NEEDS(MK_NEED_CONDITIONS),
+	.traits = MK_TRAIT_EXPORTED | MK_SECRET_COLUMN(CURRENT + SEED) | MK_SECRET_COLUMN(NEXT + SEED),
 	.addresses = MK_ADDRESSES(
 		{ "client software device seed mechanism next_seed next_mechanism",
 		  MK_ADDRESS_NONE, NULL }) };

@@ -8,6 +8,7 @@
 #include <stdatomic.h>
 
 #include <meerkat/credential.h>
+#include <meerkat/export.h>
 #include <meerkat/move.h>
 #include <meerkat/auth.h>
 #include <meerkat/plugin.h>
@@ -38,6 +39,7 @@ static const struct mk_conf_item items[] = {
 };
 static const struct mk_conf_schema schema = MK_CONF_SCHEMA(struct conf, items);
 
+enum { COL_USER = 1, COL_CREATED, COL_KEYS };
 static const struct mk_column columns[] = {
 	{ "domain", MK_TEXT, MK_COL_PARTITION },
 	{ "user", MK_TEXT, MK_COL_SORT },
@@ -52,13 +54,12 @@ static const struct mk_table account = {
 	.size = sizeof account, .version = 1, .name = "account", .columns = columns,
 	.flags = MK_TABLE_SECRET,
 	.needs = MK_NEEDS(MK_NEED_HOME_CONDITIONS), .feature = "accounts",
-	.traits = MK_HOME_ACCOUNT | MK_TRAIT_NO_SWEEP,
+	.traits = MK_HOME_ACCOUNT | MK_TRAIT_NO_SWEEP | MK_TRAIT_EXPORTED | MK_SECRET_COLUMN(COL_KEYS),
 	.addresses = MK_ADDRESSES(
 		{ "user", MK_ADDRESS_HOME, NULL },
 		{ "keys", MK_ADDRESS_NONE, NULL }),
 };
 static const struct mk_table *const tables[] = { &account, NULL };
-enum { COL_USER = 1, COL_CREATED, COL_KEYS };
 
 struct settings {
 	_Atomic uint32_t hashes;       /* bits by enum mk_hash                  */

@@ -5,6 +5,7 @@
 #include <meerkat/auth.h>
 #include <meerkat/credential.h>
 #include <meerkat/cursor.h>
+#include <meerkat/export.h>
 #include <meerkat/retention.h>
 
 static const struct mk_column columns[] = {
@@ -23,6 +24,7 @@ const struct mk_table ldap_keys = {
 	.size = sizeof ldap_keys, .version = 1, .name = "ldap_keys", .columns = columns,
 	.flags = MK_TABLE_OWNED | MK_TABLE_SECRET,
 	.needs = MK_NEEDS(0),
+	.traits = MK_TRAIT_EXPORTED | MK_SECRET_COLUMN(C_STAMP) | MK_SECRET_COLUMN(C_KEYS),
 	.addresses = MK_ADDRESSES({ "type stamp keys", MK_ADDRESS_NONE, NULL }),
 };
 

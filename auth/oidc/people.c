@@ -6,6 +6,7 @@
 #include "oidc.h"
 
 #include <meerkat/cursor.h>
+#include <meerkat/export.h>
 #include <meerkat/move.h>
 #include <meerkat/person.h>
 #include <meerkat/removal.h>
@@ -45,7 +46,7 @@ const struct mk_table people = {
 	.columns = columns,
 	.flags = MK_TABLE_SECRET,
 	.needs = MK_NEEDS(MK_NEED_HOME_CONDITIONS),
-	.traits = MK_HOME_ACCOUNT | MK_TRAIT_NO_SWEEP,
+	.traits = MK_HOME_ACCOUNT | MK_TRAIT_NO_SWEEP | MK_TRAIT_EXPORTED | MK_SECRET_COLUMN(C_TOKEN),
 	.addresses = MK_ADDRESSES({ "user", MK_ADDRESS_HOME, NULL },
 		{ "issuer subject token", MK_ADDRESS_NONE, NULL }),
 };

@@ -9,6 +9,7 @@
 
 #include <meerkat/account.h>
 #include <meerkat/cursor.h>
+#include <meerkat/export.h>
 #include <meerkat/log.h>
 #include <meerkat/region.h>
 #include <meerkat/retention.h>
@@ -37,7 +38,7 @@ const struct mk_table mk_activity_table = { .size = sizeof mk_activity_table,
 	.columns = columns,
 	.flags = MK_TABLE_OWNED | MK_TABLE_SECRET,
 	.needs = MK_NEEDS(0),
-	.traits = MK_TRAIT_SURVIVES_ERASE };
+	.traits = MK_TRAIT_SURVIVES_ERASE | MK_TRAIT_EXPORTED };
 
 /* ---- rows ------------------------------------------------------------------------------------ */
 

@@ -7,6 +7,7 @@
 #include "account/person.h"
 
 #include <meerkat/account.h>
+#include <meerkat/export.h>
 #include <meerkat/full.h>
 #include <meerkat/move.h>
 #include <meerkat/region.h>
@@ -35,7 +36,7 @@ const struct mk_table mk_person_table = { .size = sizeof mk_person_table,
 	.columns = columns,
 	.flags = MK_TABLE_OWNED | MK_TABLE_SECRET,
 	.needs = MK_NEEDS(0),
-	.traits = MK_TRAIT_SURVIVES_ERASE,
+	.traits = MK_TRAIT_SURVIVES_ERASE | MK_TRAIT_EXPORTED | MK_SECRET_COLUMN(C_STAMP),
 	.addresses = MK_ADDRESSES({ "source id", MK_ADDRESS_NONE, NULL }) };
 
 /* These stored texts must never change. They mark a suspension as a source's own, also after it has passed

@@ -7,6 +7,7 @@
 #include "account/record.h"
 
 #include <meerkat/cache.h>
+#include <meerkat/export.h>
 #include <meerkat/rights.h>
 #include <stdatomic.h>
 
@@ -26,7 +27,8 @@ static const struct mk_column columns[] = {
 };
 const struct mk_table mk_generation_table = { .size = sizeof mk_generation_table, .version = 1,
 	.name = "account_generation", .columns = columns, .flags = MK_TABLE_OWNED | MK_TABLE_SECRET,
-	.needs = MK_NEEDS(0), .traits = MK_TRAIT_SURVIVES_ERASE };
+	.needs = MK_NEEDS(0),
+	.traits = MK_TRAIT_SURVIVES_ERASE | MK_TRAIT_EXPORTED };
 
 static int64_t later(int64_t a, int64_t b) { return a > b ? a : b; }
 

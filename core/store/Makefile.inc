@@ -19,6 +19,7 @@ EXTRA_DIST += core/store/README.md \
 	core/store/journal_fuzz.c core/store/journal_fuzz.seeds
 
 libcore_a_SOURCES += core/store/reserve.c core/store/reserve.h
+libcore_a_SOURCES += core/store/exported.h
 libcore_a_SOURCES += core/store/generation.c core/store/generation.h core/store/postponed.c \
 	core/store/postponed.h
 pkginclude_HEADERS += core/include/meerkat/generation.h core/include/meerkat/outage.h

@@ -16,6 +16,7 @@
 #include <meerkat/update.h>
 
 #include "store/erase.h"
+#include "store/exported.h"
 #include "store/filter.h"
 #include "store/notes.h"
 #include "store/page.h"
@@ -278,16 +279,41 @@ static void export_owned(void *arg, const struct mk_table_info *t)
 		w->result = walked(&c);
 }
 
+static void export_keyed(struct work *w, const struct mk_table_info *t)
+{
+	const struct mk_value key[] = { mk_text(w->domain), mk_text(w->user) };
+	struct mk_row row;
+	enum mk_store_status s = mk_get(w->st, t->table, key, &row);
+
+	if (s == MK_STORE_OK)
+		export_row(w, t, &row);
+	else if (s != MK_STORE_NOTFOUND)
+		w->result = -MK_EIO;
+}
+
+bool mk_table_is_exported(const struct mk_table *t)
+{
+	const bool is_marked = (mk_table_traits(t) & MK_TRAIT_EXPORTED) != 0;
+	struct mk_table_info info;
+
+	if ((t->flags & MK_TABLE_OWNED) || mk_table_user(t) != NULL)
+		return is_marked || !(t->flags & MK_TABLE_SECRET);
+	mk_table_measure(t, &info);
+	return is_marked && info.keys == 2 && t->columns[1].type == MK_TEXT;
+}
+
 static void export_table(void *arg, const struct mk_table_info *t)
 {
 	struct work *w = arg;
 
-	if (w->result != 0 || (t->table->flags & MK_TABLE_SECRET))
+	if (w->result != 0 || !mk_table_is_exported(t->table))
 		return;
 	if (t->table->flags & MK_TABLE_OWNED)
 		export_owned(w, t);
-	else
+	else if (mk_table_user(t->table) != NULL)
 		export_named(w, t);
+	else
+		export_keyed(w, t);
 }
 
 int mk_store_read_owned(struct mk_store *st, const struct mk_jid *user,

@@ -9,6 +9,7 @@
 #include "admin.h"
 
 #include <meerkat/account.h>
+#include <meerkat/export.h>
 #include <meerkat/rate.h>
 #include <meerkat/rights.h>
 #include <pthread.h>
@@ -20,6 +21,7 @@
 #define SECRET_MAX 128                 /* letters of a prepared secret          */
 #define CALLS 256                      /* sessions that have given a code; the oldest goes */
 
+enum { C_SECRET = 2 };
 static const struct mk_column columns[] = {
 	{ "domain", MK_TEXT, MK_COL_PARTITION }, { "user", MK_TEXT, MK_COL_PARTITION },
 	{ "secret", MK_TEXT, 0 },      /* base32                                */
@@ -27,7 +29,8 @@ static const struct mk_column columns[] = {
 };
 const struct mk_table admin_code_table = { .size = sizeof admin_code_table, .version = 1,
 	.name = "admin_code", .columns = columns, .flags = MK_TABLE_OWNED | MK_TABLE_SECRET,
-	.needs = MK_NEEDS(0), .traits = MK_TRAIT_SURVIVES_ERASE,
+	.needs = MK_NEEDS(0),
+	.traits = MK_TRAIT_SURVIVES_ERASE | MK_TRAIT_EXPORTED | MK_SECRET_COLUMN(C_SECRET),
 	.addresses = MK_ADDRESSES({ "secret", MK_ADDRESS_NONE, NULL }) };
 
 #define KEY(jid) { mk_text(mk_jid_domain(jid)), mk_text(mk_jid_local(jid)) }

@@ -9,6 +9,7 @@
 #include <meerkat/account.h>
 #include <meerkat/cache.h>
 #include <meerkat/carry.h>
+#include <meerkat/export.h>
 #include <meerkat/maker.h>
 #include <meerkat/person.h>
 #include <meerkat/removal.h>
@@ -27,7 +28,8 @@ static const struct mk_column columns[] = {
 };
 const struct mk_table admin_grant_table = { .size = sizeof admin_grant_table, .version = 1,
 	.name = "admin_grant", .columns = columns, .flags = MK_TABLE_SECRET, .user = "account",
-	.needs = MK_NEEDS(0), .traits = MK_HOME_ACCOUNT | MK_TRAIT_SURVIVES_ERASE,
+	.needs = MK_NEEDS(0),
+	.traits = MK_HOME_ACCOUNT | MK_TRAIT_SURVIVES_ERASE | MK_TRAIT_EXPORTED,
 	.addresses = MK_ADDRESSES({ "name account", MK_ADDRESS_HOME, NULL }) };
 
 struct grant { struct grant *next; struct mk_jid *account; int64_t since; };

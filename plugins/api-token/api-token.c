@@ -9,6 +9,7 @@
 
 #include <meerkat/activity.h>
 #include <meerkat/buf.h>
+#include <meerkat/export.h>
 #include <meerkat/move.h>
 #include <meerkat/cache.h>
 #include <meerkat/svc/logins.h>
@@ -40,7 +41,8 @@ static const struct mk_column columns[] = {
 };
 const struct mk_table tokens = { .size = sizeof tokens, .version = 2, .name = "api_token",
 	.columns = columns, .flags = MK_TABLE_SECRET, .user = "user",
-	.needs = MK_NEEDS(MK_NEED_CONDITIONS), .traits = MK_HOME_ACCOUNT,
+	.needs = MK_NEEDS(MK_NEED_CONDITIONS),
+	.traits = MK_HOME_ACCOUNT | MK_TRAIT_EXPORTED | MK_SECRET_COLUMN(DIGEST),
 	.addresses = MK_ADDRESSES(
 		{ "user", MK_ADDRESS_HOME, NULL },
 		{ "id hash name commands", MK_ADDRESS_NONE, NULL }) };

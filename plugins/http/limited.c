@@ -10,6 +10,7 @@
 #include <meerkat/command.h>
 #include <meerkat/credential.h>
 #include <meerkat/cursor.h>
+#include <meerkat/export.h>
 #include <meerkat/retention.h>
 
 #define LIFETIME_MS (30 * INT64_C(86400000))
@@ -35,6 +36,8 @@ const struct mk_table http_limited_table = { .size = sizeof http_limited_table,
 	.columns = columns,
 	.flags = MK_TABLE_OWNED | MK_TABLE_SECRET,
 	.needs = MK_NEEDS(MK_NEED_HOME_CONDITIONS),
+	.traits = MK_TRAIT_EXPORTED | MK_SECRET_COLUMN(C_ID) | MK_SECRET_COLUMN(C_KEYS) |
+		MK_SECRET_COLUMN(C_PASSWORD),
 	.addresses = MK_ADDRESSES({ "id scram_keys sealed agent", MK_ADDRESS_NONE, NULL }) };
 static const struct mk_table *const table = &http_limited_table;
 

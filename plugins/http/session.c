@@ -8,6 +8,7 @@
 #include "http.h"
 
 #include <meerkat/account.h>
+#include <meerkat/export.h>
 #include <meerkat/move.h>
 #include <meerkat/cursor.h>
 #include <meerkat/person.h>
@@ -40,7 +41,7 @@ static const struct mk_column columns[] = {
 };
 static const struct mk_table table = { .size = sizeof table, .version = 2, .name = "http_session",
 	.columns = columns, .flags = MK_TABLE_SECRET, .user = "user", .needs = MK_NEEDS(0),
-	.traits = MK_HOME_ACCOUNT,
+	.traits = MK_HOME_ACCOUNT | MK_TRAIT_EXPORTED | MK_SECRET_COLUMN(C_ID),
 	.addresses = MK_ADDRESSES({ "user", MK_ADDRESS_HOME, NULL }, { "id", MK_ADDRESS_NONE, NULL }) };
 const struct mk_table *const http_tables[] = { &table, &http_limited_table, NULL };
 

@@ -6,6 +6,7 @@
  */
 #include "invite.h"
 
+#include <meerkat/export.h>
 #include <meerkat/url.h>
 #include <meerkat/cursor.h>
 #include <meerkat/retention.h>
@@ -29,7 +30,8 @@ static const struct mk_column columns[] = {
 enum { C_DOMAIN, C_TOKEN, C_INVITER, C_USERNAME, C_FLAGS, C_USES, C_EXPIRES, C_GENERATION, C_COUNT };
 const struct mk_table invite_table = { .size = sizeof invite_table, .version = 2, .name = "invite",
 	.columns = columns, .flags = MK_TABLE_SECRET, .user = "inviter",
-	.needs = MK_NEEDS(MK_NEED_CONDITIONS), .traits = MK_HOME_REGION,
+	.needs = MK_NEEDS(MK_NEED_CONDITIONS),
+	.traits = MK_HOME_REGION | MK_TRAIT_EXPORTED | MK_SECRET_COLUMN(C_TOKEN),
 	.addresses = MK_ADDRESSES(
 		{ "inviter", MK_ADDRESS_HOME, NULL },
 		{ "username", MK_ADDRESS_KEPT, "reserves a name for somebody's guest" },

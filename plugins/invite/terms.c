@@ -4,6 +4,7 @@
  * An invitation with any of these has INVITE_TERMS and a row here, without which it is void. All of this runs
  * in jobs.
  */
+#include <meerkat/export.h>
 #include <meerkat/password.h>
 #include <meerkat/removal.h>
 #include <meerkat/svc/groups.h>
@@ -25,7 +26,7 @@ static const struct mk_column columns[] = {
 };
 const struct mk_table terms_table = { .size = sizeof terms_table, .version = 2, .name = "invite_terms",
 	.columns = columns, .flags = MK_TABLE_SECRET, .user = "maker", .needs = MK_NEEDS(0),
-	.traits = MK_HOME_REGION | MK_TRAIT_SURVIVES_ERASE,
+	.traits = MK_HOME_REGION | MK_TRAIT_SURVIVES_ERASE | MK_TRAIT_EXPORTED | MK_SECRET_COLUMN(C_TOKEN),
 	.addresses = MK_ADDRESSES({ "token group_name", MK_ADDRESS_NONE, NULL }) };
 
 static const char *text_of(struct mk_store *st, const struct mk_value *v)

@@ -1,6 +1,7 @@
 #include "device.h"
 
 #include <meerkat/account.h>
+#include <meerkat/export.h>
 #include <meerkat/person.h>
 #include <meerkat/cache.h>
 #include <meerkat/status.h>
@@ -26,11 +27,12 @@ static const struct mk_column columns[] = {
 	{ "credential", MK_INT, MK_COL_NULL },     /* meerkat/credential.h; since version 3 */
 	{ 0 }
 };
-/* The table is secret: publish options may hold a secret from the app server. */
+/* Publish options may hold a secret from the app server. */
 const struct mk_table device_table = {
 	.size = sizeof device_table, .version = 3, .name = "push_device", .columns = columns,
 	.flags = MK_TABLE_OWNED | MK_TABLE_SECRET,
 	.needs = MK_NEEDS(MK_NEED_CONDITIONS),
+	.traits = MK_TRAIT_EXPORTED | MK_SECRET_COLUMN(D_ENABLE),
 	.addresses = MK_ADDRESSES({ "service node client enable", MK_ADDRESS_NONE, NULL }),
 };
 const struct mk_credential_grants device_grants = { sizeof device_grants, D_CREDENTIAL, &device_table };

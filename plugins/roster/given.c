@@ -6,6 +6,7 @@
  */
 #include "roster.h"
 
+#include <meerkat/export.h>
 #include <stdlib.h>
 
 struct given { struct given *next; struct mk_roster_item *item; };
@@ -278,4 +279,47 @@ int roster_items_all(struct mk_inst *i, struct mk_store *st, const struct mk_jid
 		if (m.v[k] != NULL && (m.v[k]->flags & flags))
 			fn(m.v[k], arg);
 	return err;
+}
+
+/* ---- for `storage export` (meerkat/export.h) ----------------------------------------------- */
+
+static bool is_complete(struct mk_inst *giver, const void *fns, void *arg)
+{
+	const struct mk_roster_more_svc *svc = fns;
+	struct reading *r = arg;
+
+	if (svc->size > offsetof(struct mk_roster_more_svc, is_incomplete) && svc->is_incomplete != NULL &&
+	    svc->is_incomplete(giver))
+		r->err = -MK_EIO;
+	return r->err == 0;
+}
+
+static int export_given(struct mk_inst *i, const struct mk_export *e)
+{
+	static const struct mk_column columns[] = { { "contact", MK_TEXT, 0 }, { "name", MK_TEXT, 0 },
+		{ "groups", MK_TEXT, 0 }, { 0 } };
+	/* Only the form of the rows, which are not stored. */
+	static const struct mk_table form = { .size = sizeof form, .name = "group_contact",
+		.columns = columns };
+	struct reading r = { .st = e->st, .user = e->user };
+
+	mk_service_each(i, mk_jid_domain(e->user), "roster-more", 1, is_complete, &r);
+	if (r.err == 0)
+		read_given(i, &r);
+	for (const struct given *g = r.first; g != NULL && r.err == 0; g = g->next) {
+		const struct mk_roster_item *item = g->item;
+		const struct mk_value v[] = { mk_textz(item->contact),
+			item->name != NULL ? mk_textz(item->name) : mk_absent(),
+			mk_text(roster_groups_join(r.arena, item->groups, item->groups_n)) };
+
+		r.err = e->add(e->arg, &form, &(struct mk_row){ .v = v, .n = sizeof v / sizeof *v });
+	}
+	return r.err;
+}
+
+int roster_export_start(struct mk_inst *i)
+{
+	static const struct mk_export_svc svc = { sizeof svc, export_given };
+
+	return mk_service_offer(i, MK_EXPORT, 1, &svc);
 }

@@ -499,6 +499,8 @@ static int start(struct mk_inst *i)
 	if (r >= 0)
 		r = roster_portable_start(i);
 	if (r >= 0)
+		r = roster_export_start(i);
+	if (r >= 0)
 		r = roster_reconcile_start(i);
 	if (r >= 0)
 		r = roster_commands_start(i);

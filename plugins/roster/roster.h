@@ -78,6 +78,7 @@ const char *const *roster_groups_split(struct mk_arena *a, struct mk_str text, u
 
 /* ---- given.c -------------------------------------------------------------------- */
 
+int roster_export_start(struct mk_inst *i);
 /* As roster_get and roster_items, with what other plugins give. is_stored false: the user has nothing in
  * the table. */
 int roster_get_all(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,

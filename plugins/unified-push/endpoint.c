@@ -5,6 +5,7 @@
 
 #include <gnutls/crypto.h>
 #include <meerkat/account.h>
+#include <meerkat/export.h>
 #include <meerkat/person.h>
 
 #include "../lib/base64url/base64url.h"
@@ -32,6 +33,7 @@ static const struct mk_column columns[] = {
 const struct mk_table endpoint_table = {
 	.size = sizeof endpoint_table, .version = 2, .name = "unified_push_endpoint", .columns = columns,
 	.flags = MK_TABLE_OWNED | MK_TABLE_SECRET, .needs = MK_NEEDS(0),
+	.traits = MK_TRAIT_EXPORTED | MK_SECRET_COLUMN(E_TOKEN),
 	.addresses = MK_ADDRESSES({ "application instance client token", MK_ADDRESS_NONE, NULL }),
 };
 const struct mk_credential_grants endpoint_grants = { sizeof endpoint_grants, E_CREDENTIAL, &endpoint_table };

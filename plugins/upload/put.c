@@ -10,6 +10,7 @@
 #include <errno.h>
 #include <meerkat/account.h>
 #include <meerkat/buf.h>
+#include <meerkat/export.h>
 #include <meerkat/fair.h>
 #include <meerkat/removal.h>
 #include <meerkat/rights.h>
@@ -51,7 +52,8 @@ static const struct mk_column reset_columns[] = {
 };
 const struct mk_table upload_reset_table = { .size = sizeof upload_reset_table, .version = 1,
 	.name = "upload_reset", .columns = reset_columns, .flags = MK_TABLE_OWNED | MK_TABLE_SECRET,
-	.needs = MK_NEEDS(0) };
+	.needs = MK_NEEDS(0),
+	.traits = MK_TRAIT_EXPORTED };
 
 static int on_revoke(struct mk_inst *i, struct mk_store *st, const struct mk_rights_change *c)
 {

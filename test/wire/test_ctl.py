@@ -459,9 +459,10 @@ def test_erasing_what_a_user_stored_keeps_the_account(make_server, connect):
     shown = s.ctl("storage", "export", user.jid).stdout.strip("\n").split("\n\n")
     assert len(shown) == len({r["table"] for r in stored})
     assert all(t.startswith("table ") for t in shown)
-    assert s.ctl_json("storage", "erase", user.jid) == [{"rows": len(stored)}]
+    of_account = [r for r in stored if r["table"].startswith("account")]
+    assert s.ctl_json("storage", "erase", user.jid) == [{"rows": len(stored) - len(of_account)}]
     c.expect_stream_error("policy-violation")
-    assert s.ctl_json("storage", "export", user.jid) == []
+    assert all(r["table"].startswith("account") for r in s.ctl_json("storage", "export", user.jid))
     s.ctl("account", "check", user.jid, user.password)
     assert "expected user@domain" in fails(s, "storage", "erase", user.jid + "/x")
 

@@ -9,6 +9,7 @@
 #include <meerkat/export.h>
 #include <meerkat/full.h>
 #include <meerkat/map.h>
+#include <meerkat/rate.h>
 #include <meerkat/removal.h>
 #include <meerkat/slot.h>
 #include <meerkat/table_home.h>
@@ -21,6 +22,7 @@
 #include "account/rights.h"
 #include "cache/cache.h"
 #include "store/copy.h"
+#include "store/exported.h"
 #include "store/generation.h"
 #include "session/erased.h"
 #include "store/store.h"
@@ -137,12 +139,15 @@ static void list_columns(void *arg, const struct mk_table *t, const char *plugin
 		mk_cmd_str(c, "column", t->columns[k].name);
 		mk_cmd_str(c, "removal", uses[a.use <= MK_ADDRESS_KEPT ? a.use : 0]);
 		mk_cmd_str(c, "why", a.why != NULL ? a.why : "");
+		mk_cmd_str(c, "export",
+			!mk_table_is_exported(t) ? "no" : mk_column_is_secret(t, k) ? "secret" : "yes");
 	}
 }
 static void addresses_main(void *arg) { mk_server->tables(list_columns, arg); }
 COMMAND(storage_addresses, "storage addresses", "GET /storage/addresses",
-	"Tells for each column what the removal of an account does with the addresses in it.",
-	NULL, .result = "[plugin, table, column, removal, why]")
+	"Tells for each column what the removal of an account does with the addresses in it, and "
+	"whether `storage export` shows it.",
+	NULL, .result = "[plugin, table, column, removal, why, export]")
 {
 	UNUSED;
 	return mk_server->call(addresses_main, c) ? 0 : mk_cmd_stopping(c);
@@ -239,6 +244,8 @@ static int export_row(void *arg, const struct mk_table *t, const struct mk_row *
 	for (uint32_t k = 0; k < row->n; k++) {
 		const struct mk_value *v = &row->v[k];
 		struct mk_str s = mk_value_str(v);
+		if (mk_column_is_secret(t, k))
+			continue;
 		if (v->type == MK_INT) {
 			mk_cmd_int(c, t->columns[k].name, v->as.i);
 		} else if (v->type == MK_BLOB && mk_cmd_asked_by(c)->only_reads && may_hold_secret(s)) {
@@ -284,28 +291,57 @@ static int export_services(struct mk_cmd *c, struct mk_store *st, const struct m
 	return s.result;
 }
 
+static int export_all(struct mk_cmd *c, struct mk_store *st, const struct mk_jid *user, bool with_services)
+{
+	int r = mk_store_export(st, user, export_row, c);
+
+	return r == 0 && with_services ? export_services(c, st, user) : r;
+}
+
+#define OWN_EXPORTS_AT_ONCE  2
+#define OWN_EXPORTS_PER_HOUR 30
+
+static struct mk_rate *own_exports;
+
+static void own_exports_init(void) { own_exports = mk_rate_new(); }
+
+/* The search of the services costs as much as the domain is large, whatever the user has stored. */
+static int export_own(struct mk_cmd *c, struct mk_store *st, const struct mk_jid *user)
+{
+	static pthread_once_t once = PTHREAD_ONCE_INIT;
+	static _Atomic unsigned running;
+	int r;
+
+	pthread_once(&once, own_exports_init);
+	if (++running > OWN_EXPORTS_AT_ONCE)
+		r = mk_cmd_fail(c, -MK_EAGAIN, "other users are exporting their data; try again later");
+	else if (!mk_rate_take(own_exports, mk_jid_full(mk_cmd_asked_by(c)->account), OWN_EXPORTS_PER_HOUR,
+		 3600 * 1000, mk_now_usec() / 1000))
+		r = mk_cmd_fail(c, -MK_ELIMIT, "you have made too many exports; try again in an hour");
+	else
+		r = export_all(c, st, user, true);
+	running--;
+	return r;
+}
+
 static const struct mk_arg export_args[] = {
 	{ "jid", MK_ARG_JID, false, "the account's bare JID" },
 	{ "services", MK_ARG_FLAG, true,
-		"for administrators: add what the user wrote in the domain's rooms and PubSub service" },
+		"add contacts from groups, and what the user wrote in the domain's rooms and PubSub service; "
+		"users always get these" },
 	{ 0 }
 };
 COMMAND_FOR(MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT, MK_CMD_HERE, storage_export, "storage export",
 	"GET /accounts/{jid}/data",
-	"Prints all that is stored about a user, except "
-	"passwords.",
+	"Prints all that is stored about a user, except passwords, tokens and other secrets.",
 	export_args, NULL, .result = "[table, *]")
 {
 	const struct mk_jid *user = mk_cmd_arg_jid(c, "jid");
 	int r;
 
 	UNUSED;
-	/* Its cost grows with the domain, not with the user's data. */
-	if (mk_cmd_flag(c, "services") && mk_cmd_asked_by(c)->account != NULL)
-		return mk_cmd_fail(c, -MK_EPERM, "only administrators may search the services");
-	r = mk_store_export(st, user, export_row, c);
-	if (r == 0 && mk_cmd_flag(c, "services"))
-		r = export_services(c, st, user);
+	r = mk_cmd_asked_by(c)->account != NULL ? export_own(c, st, user)
+		: export_all(c, st, user, mk_cmd_flag(c, "services"));
 	if (c->err != 0)
 		return c->err;
 	if (r == -MK_EAGAIN)

@@ -14,6 +14,14 @@
 
 MK_BEGIN_DECLS
 
+/*
+ * For mk_table.traits. A table with MK_TABLE_SECRET is exported only if it has MK_TRAIT_EXPORTED. Its rows
+ * are found as those of other tables, or else by a key that consists of the domain and the local part.
+ */
+#define MK_TRAIT_EXPORTED UINT64_C(0x10000)
+/* The column with this index is left out of exports. */
+#define MK_SECRET_COLUMN(index) (UINT64_C(1) << (32 + (index)))
+
 struct mk_export {
 	uint32_t size;
 	struct mk_store *st;

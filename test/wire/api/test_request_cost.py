@@ -76,10 +76,14 @@ def test_an_export_is_sent_in_pieces(s):
             assert api("GET", "/api/v1/accounts/%s/usage" % s.user.jid)[0] == 200
 
 
-def test_users_cannot_have_the_whole_domain_searched(s):
-    for who, status in (basic(s.user.jid, s.user.password), 403), (basic(*ROOT), 200):
-        with Api(s.http, who) as api:
-            assert api.ask("HEAD", "/api/v1/accounts/%s/data?services=true" % s.user.jid).status == status
+def test_users_have_the_whole_domain_searched_only_so_often(s):
+    user = s.account()
+    path = "/api/v1/accounts/%s/data?services=true" % user.jid
+    with Api(s.http, basic(user.jid, user.password)) as api:
+        assert [api.ask("HEAD", path).status for _ in range(30)] == [200] * 30
+        assert "too many exports" in str(api("GET", path))
+    with Api(s.http, basic(*ROOT)) as api:
+        assert api.ask("HEAD", path).status == 200
 
 
 def test_unread_exports_are_limited_and_freed(s):

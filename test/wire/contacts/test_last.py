@@ -145,7 +145,7 @@ def test_nothing_is_left_of_an_account(s, connect):
     # One who goes later is stored later.
     other = s.account()
     connect(other, server=s, presence="").close()
-    while not s.ctl_json("storage", "export", other.jid):
+    while not any(r["table"].startswith("last") for r in s.ctl_json("storage", "export", other.jid)):
         pass
     assert s.ctl_json("storage", "export", account.jid) == []
 
