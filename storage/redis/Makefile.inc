@@ -1,6 +1,6 @@
 redis_sources = storage/redis/conn.c storage/redis/inner.h storage/redis/ops.c storage/redis/redis.c \
 	storage/redis/failover.c storage/redis/health.c storage/redis/sentinel.c storage/redis/sentinel.h \
-	storage/redis/rows.c storage/redis/script.c storage/sql/call.c storage/sql/call.h \
+	storage/redis/loss.c storage/redis/rows.c storage/redis/script.c storage/sql/call.c storage/sql/call.h \
 	storage/sql/sql.c storage/sql/sql.h $(redis_master) $(remote_audit)
 
 EXTRA_DIST += storage/redis/README.md

@@ -10,8 +10,6 @@
 #include <stdio.h>
 #include <meerkat/lease.h>
 
-#define EVICTION_PERIOD (INT64_C(3600) * 1000000)      /* usec between two checks */
-
 /* Logs at most one line a second, since every call fails while the server is down. */
 static void complain(struct mk_backend_conn *c, const char *what)
 {
@@ -62,14 +60,22 @@ static int run(struct mk_backend_conn *c, redisReply **out, int n, const char **
 #define RUN(c, out, ...) run(c, out, sizeof((const char *[]){ __VA_ARGS__ }) / sizeof(char *), \
 	(const char *[]){ __VA_ARGS__ })
 
-/* With a new connection, but not with each: after failures there are many. */
-static void eviction_check(struct mk_backend_conn *c)
+static int refuse_eviction(struct mk_backend_conn *c)
 {
-	mk_usec now = mk_now_usec(), last = atomic_load(&c->db->eviction_checked);
+	char policy[40], why[sizeof c->reason];
 
-	if ((last == 0 || now - last > EVICTION_PERIOD) &&
-	    atomic_compare_exchange_strong(&c->db->eviction_checked, &last, now))
-		redis_check_eviction(&c->client, c->db->inst, c->db->conf->target.host);
+	if (!redis_eviction_policy(&c->client, policy, sizeof policy)) {
+		if (c->client.error[0] == '\0' && !atomic_exchange(&c->db->hides_eviction, true))
+			redis_check_eviction(&c->client, c->db->inst, c->db->conf->target.host);
+		return 0;
+	}
+	if (!redis_policy_evicts(policy))
+		return 0;
+	snprintf(why, sizeof why, "it has maxmemory-policy %s, so it deletes data when its memory is full; "
+		"set noeviction", policy);
+	lose(c, why);
+	c->evicts = true;
+	return -MK_EIO;
 }
 
 static int enter(struct mk_backend_conn *c)
@@ -87,13 +93,13 @@ static int enter(struct mk_backend_conn *c)
 	c->clock_offset = mk_wall_ms() * 1000 - mk_now_usec();         /* until the first answer */
 	if ((e = RUN(c, &r, "SCRIPT", "LOAD", redis_script)) == 0) {
 		snprintf(c->script, sizeof c->script, "%s", r->str);
-		eviction_check(c);
+		e = refuse_eviction(c);
 	}
 	freeReplyObject(r);
 	return e;
 }
 
-/* A server that was started anew without its data has lost the tables, too. */
+/* A server that was started anew without its data has lost the tables, too. loss.c decides whether it is used. */
 static int remember(struct mk_backend_conn *c)
 {
 	struct mk_backend_db *db = c->db;
@@ -107,11 +113,8 @@ static int remember(struct mk_backend_conn *c)
 	/* tables_apply comes here again if it has to reconnect. */
 	if (!is_empty || pthread_mutex_trylock(&db->lock) != 0)
 		return e;
-	if (db->n > 0) {
-		mk_log(db->inst, MK_ERROR, "Redis has forgotten what it kept", "host=%s",
-			db->conf->target.host);
+	if (db->n > 0)
 		e = tables_apply(c, db->tables, db->n, false, NULL);
-	}
 	pthread_mutex_unlock(&db->lock);
 	return e;
 }
@@ -151,7 +154,8 @@ static redisReply *script_run(struct mk_backend_conn *c, bool *sent)
 {
 	size_t length = c->words.bytes.n;
 
-	for (int attempt = 0; attempt < 2; attempt++) {
+	for (int late = 0; late < 2;) {
+		word_int(&c->words, c->db->losses.seen);
 		word_int(&c->words, mk_write_deadline(mk_now_usec() + c->db->conf->target.timeout * 1000) +
 			c->clock_offset);
 		redisReply *r = command(c, sent), *result = NULL;
@@ -159,13 +163,23 @@ static redisReply *script_run(struct mk_backend_conn *c, bool *sent)
 		if (r == NULL || r->type != REDIS_REPLY_ARRAY || r->elements == 0)
 			return r;
 		c->clock_offset = r->element[0]->integer - mk_now_usec();
-		if (r->elements > 1)
+		bool is_behind = r->elements == 2;
+
+		late += r->elements == 1;
+		if (r->elements > 2) {
+			losses_note(c->db, r->element[1]->integer);
 			result = r->element[--r->elements];
+		}
 		freeReplyObject(r);
 		if (result != NULL)
 			return result;
+		if (is_behind && !losses_settle(c)) {
+			lose(c, c->client.error);
+			*sent = false;
+			return NULL;
+		}
 		c->words.bytes.n = length;
-		c->words.count--;
+		c->words.count -= 2;
 	}
 	lose(c, "timeout: requests reach the database too late");
 	*sent = false;

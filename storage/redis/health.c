@@ -9,7 +9,7 @@ static const struct { struct audit_setting setting; const char *info; /* its fie
 	{ { "appendonly", "yes", "no", "a crash loses all since its last snapshot" }, "aof_enabled" },
 	{ { "appendfsync", "always", "everysec|no", "a power cut loses its latest writes" }, NULL },
 	{ { "no-appendfsync-on-rewrite", "no", "yes", "a power cut can lose its latest writes" }, NULL },
-	/* The volatile- policies only take keys with an expiry, and ours have none. */
+	/* conn_init refuses such a policy, so this only tells if it is hidden. */
 	{ { "maxmemory-policy", "noeviction", "allkeys", "it deletes data when its memory is full" },
 		"maxmemory_policy" },
 };
@@ -84,7 +84,10 @@ static void check_services(struct mk_inst *i, struct mk_check *check, struct mk_
 
 	check_hosts(&a, &c.db->conf->target);
 	int e = conn_init(&c, c.db);
-	if (e == -MK_EIO) {
+	if (c.evicts) {
+		mk_check_report(check, MK_CHECK_ERROR, a.plugin, a.host, "change that in Redis and its replicas",
+			"gets no new connections, because %s", c.reason);
+	} else if (e == -MK_EIO) {
 		audit_refused(&a, c.reason);
 	} else if (e == 0) {
 		for (size_t k = 0; k < sizeof settings / sizeof *settings; k++)
@@ -97,5 +100,15 @@ static void check_services(struct mk_inst *i, struct mk_check *check, struct mk_
 	conn_fini(&c);
 }
 
-const struct mk_checks health_checks = { .size = sizeof health_checks, .services = check_services,
-	.connections = redis_connections };
+static void check_health(struct mk_inst *i, struct mk_check *check, struct mk_store *st)
+{
+	const struct mk_backend_db *db = mk_inst_data(i);
+
+	(void)st;
+	if (db != NULL && db->losses.is_refused)
+		mk_check_report(check, MK_CHECK_ERROR, "redis", db->conf->target.host, LOSS_ADVICE,
+			"has lost data, so it counts as down");
+}
+
+const struct mk_checks health_checks = { .size = sizeof health_checks, .health = check_health,
+	.services = check_services, .connections = redis_connections };

@@ -22,12 +22,21 @@ struct redis_conf {
 	const char *prefix;
 };
 
+struct losses {
+	pthread_mutex_t lock;
+	_Atomic int64_t seen;          /* the highest counter of writes; -1: it is not compared */
+	_Atomic int64_t seen_ms;       /* since when; ms since 1970             */
+	_Atomic int64_t saved, saved_ms;       /* the same in the data folder, and when it was written */
+	atomic_bool is_refused;
+};
+
 struct mk_backend_db {
 	struct mk_inst *inst;
 	const struct redis_conf *conf; /* borrowed: lives as long               */
 	struct sentinels *sentinels;   /* NULL without sentinel_master          */
 	_Atomic mk_usec complained;    /* last time a failure was logged        */
-	_Atomic mk_usec eviction_checked;      /* when it last was; 0: never    */
+	atomic_bool hides_eviction;    /* and the log has said so               */
+	struct losses losses;
 	pthread_mutex_t lock;
 	const struct mk_table **tables;        /* all that were declared        */
 	uint32_t n;
@@ -49,6 +58,7 @@ struct mk_backend_conn {
 	struct redis_address master;   /* with Sentinel: where client leads     */
 	int replicas;                  /* with Sentinel: how many confirm a write */
 	bool lost;
+	bool evicts;                   /* that is why conn_init has failed      */
 	bool is_refused;               /* the last call failed, and waiting won't help */
 	char reason[200];
 };
@@ -97,6 +107,18 @@ int  failover_connect(struct mk_backend_conn *c);
 bool failover_prepare(struct mk_backend_conn *c, bool writes);
 /* After a write. False: a failover may discard it; see c->reason. */
 bool failover_confirm(struct mk_backend_conn *c);
+
+/* ---- loss.c ---------------------------------------------------------------- */
+
+#define LOSS_ADVICE \
+	"restore Redis's files or a backup, or go on without that data by 'meerkatctl storage accept-host'"
+
+void losses_init(struct mk_backend_db *db, bool dry_run);
+void losses_fini(struct mk_backend_db *db);
+/* A call has succeeded, and left this counter. */
+void losses_note(struct mk_backend_db *db, int64_t writes);
+/* The script has found the counter too low. True: the call may be repeated. False: see c->client.error. */
+bool losses_settle(struct mk_backend_conn *c);
 
 /* ---- health.c -------------------------------------------------------------- */
 

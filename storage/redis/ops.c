@@ -474,6 +474,7 @@ static void db_close(struct mk_backend_db *db)
 {
 	audit_detach(db->inst, db);
 	sentinels_free(&db->sentinels);
+	losses_fini(db);
 	pthread_mutex_destroy(&db->lock);
 	mk_free(db->tables);
 	mk_free(db);
@@ -487,6 +488,7 @@ static int db_open(struct mk_inst *i, const void *conf, const struct mk_table *c
 	db->inst = i;
 	db->conf = conf;
 	pthread_mutex_init(&db->lock, NULL);
+	losses_init(db, dry_run);
 	if (db->conf->target.sentinel_master != NULL && *db->conf->target.sentinel_master != '\0')
 		db->sentinels = sentinels_new(i, &db->conf->target);
 	int r = declare(db, tables, dry_run, d);

@@ -7,6 +7,7 @@
  *   pt             all partitions in their order
  *   ut:N:DOMAIN    a hash for UNIQUE column N: value -> who has it
  *   tables         a hash of all tables: version and columns
+ *   writes         a counter of the calls that have changed something (loss.c)
  * A row is its version (8 bytes), the number of its columns, and the columns: a byte with the type,
  * and a number, or the length and the bytes.
  */
@@ -14,7 +15,11 @@
 
 const char redis_script[] =
 "local P, at = ARGV[1], 2\n"
-"local call = redis.call\n"
+"local changed = false\n"
+"local function call(name, ...)\n"
+"  changed = changed or name == 'HSET' or name == 'HDEL' or name == 'UNLINK'\n"
+"  return redis.call(name, ...)\n"
+"end\n"
 "local function arg() at = at + 1 return ARGV[at] end\n"
 "local function num() return tonumber(arg()) end\n"
 /* Where column n begins, from 0 on. */
@@ -223,4 +228,11 @@ const char redis_script[] =
 "local time = call('TIME')\n"
 "local now = time[1] * 1000000 + time[2]\n"
 "if now >= tonumber(ARGV[#ARGV]) then return { now } end\n"
-"return { now, (F[ARGV[2]]()) }\n";
+/* The argument before it is the counter that the caller has seen. Below that, nothing is done. */
+"local seen, writes = tonumber(ARGV[#ARGV - 1]), tonumber(call('GET', P .. 'writes') or 0)\n"
+"if writes < seen then return { now, writes } end\n"
+"local result = F[ARGV[2]]()\n"
+"if seen >= 0 and (changed or writes == 0) then\n"
+"  writes = tonumber(redis.pcall('INCR', P .. 'writes')) or writes\n"
+"end\n"
+"return { now, writes, result }\n";

@@ -229,8 +229,8 @@ bool redis_is_stale(const struct redis_client *c)
 
 /* ---- eviction ---------------------------------------------------------------------- */
 
-/* Hosted services allow INFO but seldom CONFIG; an ACL may allow either. False: neither is allowed. */
-static bool policy_get(struct redis_client *c, char *out, size_t size)
+/* Hosted services allow INFO but seldom CONFIG; an ACL may allow either. */
+bool redis_eviction_policy(struct redis_client *c, char *out, size_t size)
 {
 	static const char key[] = "maxmemory_policy:";
 	redisReply *r = redis_call(c, 2, (const char *[]){ "INFO", "memory" });
@@ -249,16 +249,18 @@ static bool policy_get(struct redis_client *c, char *out, size_t size)
 	return policy != NULL;
 }
 
+/* The volatile- policies only take keys with an expiry, and ours have none. */
+bool redis_policy_evicts(const char *policy) { return strncmp(policy, "allkeys-", 8) == 0; }
+
 void redis_check_eviction(struct redis_client *c, struct mk_inst *i, const char *host)
 {
 	char policy[40];
 
-	if (!policy_get(c, policy, sizeof policy)) {
+	if (!redis_eviction_policy(c, policy, sizeof policy)) {
 		if (c->error[0] == '\0')
 			mk_log(i, MK_NOTICE, "Redis does not tell whether it evicts keys",
 				"host=%s needs=maxmemory-policy=noeviction", host);
-	} else if (strncmp(policy, "allkeys-", 8) == 0) {
-		/* The volatile- policies only take keys with an expiry, and ours have none. */
+	} else if (redis_policy_evicts(policy)) {
 		mk_log(i, MK_WARN, "Redis evicts keys when its memory is full, which loses data",
 			"host=%s policy=%s needs=maxmemory-policy=noeviction", host, policy);
 	}

@@ -41,6 +41,9 @@ redisReply *redis_call(struct redis_client *c, int n, const char **word);
 /* Whether the server has closed the connection. Only while no reply is expected, or after a failure. */
 bool redis_is_stale(const struct redis_client *c);
 
+/* The server's maxmemory-policy. False: it does not tell. */
+bool redis_eviction_policy(struct redis_client *c, char *out, size_t size);
+bool redis_policy_evicts(const char *policy);
 /* Logs a warning if the server may evict keys that have no expiry, or a notice if it does not tell. */
 void redis_check_eviction(struct redis_client *c, struct mk_inst *i, const char *host);
 

@@ -3,13 +3,15 @@
 import contextlib
 import itertools
 import re
+import shutil
 import socket
 import time
 
 import pytest
 
 from mk import name, text
-from mk.backends import findings
+from mk.api import Api
+from mk.backends import findings, refusal
 from mk.redis import Redis, RedisWithTls, Sentinel
 from mk.server import Ports
 
@@ -65,20 +67,99 @@ def roster_of(s, account, wanted):
         time.sleep(0.1)
 
 
-def test_redis_forgets(make_server):
-    """It is told, and all goes on with empty tables."""
-    redis = Redis(keeps=False)
-    s = make_server(storage(redis.settings_for("a:"), ["roster", "roster_version"]))
-    a = s.account()
-    s.ctl("roster", "add", a.jid, "friend@else.where", "F")
-    roster_of(s, a, True)
+@pytest.fixture
+def forgetful(make_server):
+    """A Redis that keeps only snapshots, and a server with an account that has a friend since the last."""
+    with contextlib.closing(Redis(keeps=False)) as redis:
+        s = make_server(storage(redis.settings_for("a:"), ["roster", "roster_version"]), start=False)
+        s.http = s.add_http()
+        a = s.start().account()
+        s.ctl("roster", "add", a.jid, "earlier@else.where", "E")
+        redis.cli("save")
+        s.ctl("roster", "add", a.jid, "friend@else.where", "F")
+        yield redis, s, a
+        s.stop()
+
+
+def crash(redis):
     redis.stop(redis.crashes)
     redis.start()
+
+
+def assert_down(s, account):
+    assert s.ctl("roster", "list", account.jid, check=False).returncode == 1
+    assert s.ctl("roster", "add", account.jid, "other@else.where", "O", check=False).returncode == 1
+    assert "error: has lost data" in findings(s, "redis")
+
+
+@pytest.mark.parametrize("lose", [crash, lambda redis: redis.cli("flushall")], ids=["snapshot", "emptied"])
+def test_a_redis_that_has_lost_data_is_down_until_that_is_accepted(forgetful, lose):
+    redis, s, a = forgetful
+    lose(redis)
+    assert_down(s, a)
+    with Api(s.http) as api:
+        until(lambda: not s.request("roster list", jid=a.jid)["ok"] and api("GET", "/ready")[0] == 503, s)
+    assert s.ctl_json("storage", "accept-host") == [{"host": redis.path("socket")}]
     roster_of(s, a, False)
-    s.wait_log("Redis has forgotten what it kept")
     s.ctl("roster", "add", a.jid, "friend@else.where", "F")
+    assert "lost data" not in findings(s, "redis") and redis.cli("hlen", "a:tables") == "2"
+    roster_of(s.restart(), a, True)
+
+
+def test_a_loss_while_the_server_is_stopped_delays_its_start(forgetful):
+    redis, s, a = forgetful
+    s.stop()
+    crash(redis)
+    s.start(wait=False).wait_log("it has lost data")
+    s.ctl("storage", "accept-host")
+    s.wait_ready()
+    roster_of(s, a, False)
+
+
+@pytest.mark.parametrize("source", ["redis", "meerkat"])
+def test_a_restore_ends_the_refusal(forgetful, source):
+    redis, s, a = forgetful
+    s.ctl("backup", s.path("backup"))
+    redis.cli("save")
+    shutil.copy(redis.path("dump.rdb"), s.path("dump.rdb"))
+    redis.cli("flushall")
+    assert_down(s, a)
+    if source == "redis":
+        redis.stop(redis.crashes)
+        shutil.copyfile(s.path("dump.rdb"), redis.path("dump.rdb"))
+        redis.start()
+    else:
+        s.ctl("restore", "--force", s.path("backup"))
     roster_of(s, a, True)
-    redis.close()
+    assert s.ctl_json("storage", "accept-host") == []
+
+
+def test_a_server_that_has_not_seen_the_lost_writes_stops_too(forgetful, make_server):
+    redis, s, a = forgetful
+    crash(redis)
+    assert_down(s, a)
+    other = make_server(storage(redis.settings_for("a:"), ["roster", "roster_version"]), start=False)
+    other.start(wait=False).wait_log("it has lost data")
+    s.ctl("storage", "accept-host")
+    roster_of(s, a, False)
+    other.wait_ready()
+
+
+def test_a_failover_to_a_replica_that_lags_is_no_outage(make_server):
+    port, lock = Ports.take()
+    with (lock, contextlib.closing(Redis("127.0.0.2", port, settings=["--repl-diskless-sync-delay", "0"]))
+          as one, contextlib.closing(Redis("127.0.0.3", port)) as two):
+        two.cli("replicaof", "127.0.0.2", str(port))
+        s = make_server(storage({"host": "127.0.0.2,127.0.0.3", "port": port}, ["roster", "roster_version"]))
+        a = s.account()
+        until(lambda: two.cli("exists", "meerkat:writes") == "1" and
+              int(re.search(r"uptime_in_seconds:(\d+)", two.cli("info", "server"))[1]) >= 3, two)
+        two.cli("replicaof", "no", "one")
+        s.ctl("roster", "add", a.jid, "friend@else.where", "F")
+        one.stop(one.crashes)
+        roster_of(s, a, False)
+        assert "a failover of Redis has lost writes" in s.log()
+        s.stop()
 
 
 def test_the_new_master_is_used(make_server):
@@ -222,14 +303,15 @@ def test_check_verifies_the_settings_of_redis(redis, make_server):
     assert redis.cli("acl", "setuser", "chat", "on", ">secret", "~a:*", "+@all") == "OK"
     s = make_server(storage(redis.settings_for("a:", user="chat", password="secret")))
     assert re.fullmatch("ok: .*", findings(s, "redis"))
-    unsafe = {"appendonly": "no", "appendfsync": "everysec", "no-appendfsync-on-rewrite": "yes",
-              "maxmemory-policy": "allkeys-lru"}
+    unsafe = {"appendonly": "no", "appendfsync": "everysec", "no-appendfsync-on-rewrite": "yes"}
     for setting, value in unsafe.items():
         assert redis.cli("config", "set", setting, value) == "OK"
     assert re.findall(r"warning: has (\S+) (\S+),", findings(s, "redis")) == list(unsafe.items())
     # INFO shows two of them.
     redis.cli("acl", "setuser", "chat", "-config")
-    assert re.findall(r"warning: has (\S+)", findings(s, "redis")) == ["appendonly", "maxmemory-policy"]
+    assert re.findall(r"warning: has (\S+)", findings(s, "redis")) == ["appendonly"]
+    redis.cli("config", "set", "maxmemory-policy", "allkeys-lru")
+    assert re.fullmatch("error: .* maxmemory-policy allkeys-lru, .*", findings(s, "redis"))
     for setting, value in safe.items():
         assert redis.cli("config", "set", setting, value) == "OK"
     assert re.fullmatch("skipped: does not show appendfsync, no-appendfsync-on-rewrite", findings(s, "redis"))
@@ -324,12 +406,14 @@ def test_a_user_without_administrative_commands(redis, make_server):
     replica.close()
 
 
-@pytest.mark.parametrize("policy, warns", [("allkeys-lru", 1), ("volatile-lru", 0)])
-def test_a_policy_that_evicts_our_keys_is_logged_once(redis, make_server, policy, warns):
-    redis.cli("config", "set", "maxmemory-policy", policy)
-    s = make_server(storage(redis.settings_for("a:")))
-    s.account()
-    assert s.log().count("Redis evicts keys") == warns
+@pytest.mark.parametrize("hidden", ["-config", "-info"])
+def test_a_redis_that_evicts_our_keys_is_refused(redis, make_server, hidden):
+    assert redis.cli("acl", "setuser", "chat", "on", ">secret", "~a:*", "+@all", hidden) == "OK"
+    s = make_server(storage(redis.settings_for("a:", user="chat", password="secret")), start=False)
+    redis.cli("config", "set", "maxmemory-policy", "allkeys-lru")
+    assert "maxmemory-policy allkeys-lru" in refusal(s)
+    redis.cli("config", "set", "maxmemory-policy", "volatile-lru")
+    s.start().account()
 
 
 def test_a_damaged_key_of_one_user_is_no_outage(redis, make_server):
