@@ -767,8 +767,8 @@ def test_keys_are_erased_and_not_exported(directory, serve, connect, attempt):
     d = directory()
     s = serve(d.settings())
     assert attempt(s, ALICE) is None
-    p = s.ctl("storage", "export", ALICE.jid, check=False)
-    assert "ldap_keys" not in p.stdout
+    rows = s.ctl_json("storage", "export", ALICE.jid)
+    assert [{"keys", "stamp"} & set(row) for row in rows if row["table"] == "ldap_keys"] == [set()]
     s.ctl("storage", "erase", ALICE.jid, check=False)
 
 
