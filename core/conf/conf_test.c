@@ -370,7 +370,7 @@ static void test_defaults_are_those_of_S_09(void **state)
 	assert_string_equal(c->control_socket, "/run/meerkat/meerkat.sock");
 	assert_int_equal(c->plugin_dirs.n, 1);
 	assert_int_equal(c->workers, 0);
-	assert_int_equal(c->jobs, 4);
+	assert_int_equal(c->jobs, 0);
 	assert_int_equal(c->watchdog_ms, 100);
 	assert_int_equal(c->shutdown_ms, 10000);
 	assert_int_equal(c->log.level, MK_INFO);
@@ -381,7 +381,7 @@ static void test_defaults_are_those_of_S_09(void **state)
 	assert_string_equal(c->storage_default, "sqlite");
 	assert_int_equal(c->backend_count, 1);
 	assert_string_equal(c->backends[0].plugin, "sqlite");
-	assert_int_equal(c->backends[0].threads, 4);
+	assert_int_equal(c->backends[0].threads, 0);
 	assert_null(c->backends[0].node);
 	assert_int_equal(c->append_queue, 200000);
 	assert_int_equal(c->append_wait_ms, 500);
@@ -1088,7 +1088,7 @@ static void test_differences_say_what_a_change_needs(void **state)
 	assert_diff("", "log:\nserver: {}\nlimits: { depth: 64, output: 1024KB }\ntls: { tickets: on }\n", "");
 	assert_diff("", "server: { workers: 2, jobs: 5, shutdown: 5s, node_id: 1, data_dir: /d }\n",
 		"server.data_dir: /var/lib/meerkat -> /d (restart)\n"
-		"server.jobs: 4 -> 5 (restart)\n"
+		"server.jobs: 0 -> 5 (restart)\n"
 		"server.node_id: 0 -> 1 (restart)\n"
 		"server.shutdown: 10s -> 5s (live)\n"
 		"server.workers: 0 -> 2 (restart)\n");
@@ -1098,7 +1098,7 @@ static void test_differences_say_what_a_change_needs(void **state)
 		"storage: { backends: { sqlite: { file: b, threads: 2 } }, tables: { roster: memory }, "
 		"journal: { sync: 3ms } }\n",
 		"storage.backends.sqlite.file: a -> b (restart)\n"
-		"storage.backends.sqlite.threads: 4 -> 2 (restart)\n"
+		"storage.backends.sqlite.threads: 0 -> 2 (restart)\n"
 		"storage.journal.sync: 2ms -> 3ms (restart)\n"
 		"storage.tables.roster: (unset) -> memory (restart)\n");
 	assert_diff(TYPE("plugins: { roster: { versioning: yes }, carbons: }"),

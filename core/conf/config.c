@@ -218,8 +218,8 @@ static void backend(struct build *b, struct mk_config_backend *out, const struct
 		fill(b, &mk_backend_schema, NULL, part(b, n, &mk_backend_schema, true), where, out);
 		out->node = part(b, n, &mk_backend_schema, false);
 	}
-	if (b->c->jobs == 0 && (n->kind != MK_NODE_MAP || mk_node_get(n, "threads") == NULL))
-		out->threads = 0;
+	if (n->kind != MK_NODE_MAP || mk_node_get(n, "threads") == NULL)
+		out->threads = b->c->jobs;
 	if (out->plugin == NULL)
 		out->plugin = out->name;
 	else
@@ -247,8 +247,7 @@ static void backend_named(struct build *b, struct mk_config_backend *v, size_t *
 		return;
 	v[*n].name = v[*n].plugin = name;
 	mk_conf_fill(&mk_backend_schema, NULL, where, b->arena, NULL, &v[*n]);
-	if (b->c->jobs == 0)
-		v[*n].threads = 0;
+	v[*n].threads = b->c->jobs;
 	++*n;
 }
 

@@ -46,9 +46,9 @@ static const struct mk_conf_item server_items[] = {
 		"Folders from which plugins are loaded."),
 	INT(C, "workers", workers, RESTART, "0", "0..256",
 		"Threads that own connections. 0: one per processor, within the CPU affinity and quota."),
-	INT(C, "jobs", jobs, RESTART, "4", "0..256",
-		"0: each storage backend that does not set `threads` has `threads: 0`. Other values have no "
-		"effect."),
+	INT(C, "jobs", jobs, RESTART, "0", "0..256",
+		"Threads of each storage backend that does not set `threads`. 0: as many as there are workers, "
+		"but from 4 to 32."),
 	BOOL(C, "io_uring", io_uring, RESTART, "yes",
 		"Workers write to many sockets by one system call, where the system allows io_uring."),
 	INT(C, "node_id", node_id, RESTART, "0", "0..1023",
@@ -219,13 +219,14 @@ SCHEMA(mk_journal_schema, C, journal_items);
 static const struct mk_conf_item backend_items[] = {
 	TEXT(struct mk_config_backend, MK_CONF_STRING, "plugin", plugin, RESTART, NULL, NULL,
 		"Plugin of this backend. Not set: the plugin with the name of the entry."),
-	INT(struct mk_config_backend, "threads", threads, RESTART | NODE, "4", "0..256",
+	INT(struct mk_config_backend, "threads", threads, RESTART | NODE, "0", "0..256",
 		"Threads for jobs, each of which uses one connection at a time. 0: as many as there are "
-		"workers, but from 4 to 32."),
+		"workers, but from 4 to 32. Not set: server.jobs."),
 	INT(struct mk_config_backend, "connections", connections, RESTART | NODE, "0", "0|2..1024",
 		"Largest number of connections to a database server. They are opened as the load needs them. "
 		"Up to half of them write messages. 0: threads + 2, or with `threads: 0` half as many again "
-		"as threads."),
+		"as threads; but above six, all nodes together take at most half of the database's "
+		"max_connections."),
 	TIME(struct mk_config_backend, "idle_timeout", idle_ms, RESTART | NODE, "4s", "10ms..365d",
 		"How long a connection to a database server stays open without use. Two always stay open."),
 	{ 0 }

@@ -206,6 +206,8 @@ int mk_app_open_stores(const struct mk_config *c, struct mk_patience *p, struct 
 			b[i].threads = mk_threads_for_workers(mk_app_workers(c));
 			if (b[i].connections == 0)
 				b[i].connections = mk_connections_for_threads(b[i].threads);
+		} else if (b[i].connections == 0 && b[i].threads == c->jobs && c->jobs < 4) {
+			b[i].connections = MK_CONNECTIONS_LEAST;
 		}
 	}
 	mk_replicated_prepare(c, mk_takeover_is_due());
@@ -215,6 +217,9 @@ int mk_app_open_stores(const struct mk_config *c, struct mk_patience *p, struct 
 	mk_slow_start_leave();
 	mk_replicated_prepare(NULL, false);
 	mk_app.stores = r == 0;
+	for (size_t i = 0; i < c->backend_count && r == 0; i++)
+		if (c->backends[i].connections == 0)
+			mk_conns_keep_to_share(c->backends[i].name);
 	mk_free(b);
 	mk_free(tables);
 	return r;

@@ -18,6 +18,20 @@ static inline unsigned mk_connections_for_threads(unsigned threads)
 	return threads + threads / 2;
 }
 
+/* What a node gets however many others use the database. */
+#define MK_CONNECTIONS_LEAST 6
+
+/* Half of what the database allows is for all nodes, and for the second process of one that is upgraded. */
+static inline unsigned mk_connections_share(unsigned allowed, unsigned nodes)
+{
+	unsigned share = allowed / 2 / (nodes + 1);
+
+	return share < MK_CONNECTIONS_LEAST ? MK_CONNECTIONS_LEAST : share;
+}
+
+/* From now on that share limits the backend's connections, if it has called mk_backend_allows_connections. */
+void mk_conns_keep_to_share(const char *backend);
+
 struct mk_store_capacity {
 	const char *name;
 	unsigned threads;

@@ -11,8 +11,12 @@
  */
 #include "store/inner.h"
 
+#include <meerkat/connections.h>
+
+#include "base/cluster_ops.h"
 #include "base/metric.h"
 #include "base/thread.h"
+#include "store/capacity.h"
 #include "base/ban.h"
 
 #define KEPT        2                      /* connections that stay open when idle  */
@@ -27,14 +31,16 @@ struct idle { struct mk_backend_conn *conn; mk_usec since; };
 
 struct mk_conns {
 	struct mk_store_backend *backend;
-	unsigned limit;
+	_Atomic unsigned limit;        /* only falls, under the lock            */
+	_Atomic unsigned allowed;      /* by the database, for all nodes; 0: the limit is fixed */
+	_Atomic mk_usec nodes_counted;
 	mk_usec idle_usec;
-	uint32_t metric_open, metric_waits;
+	uint32_t metric_open, metric_waits, metric_limit;
 	pthread_t thread;
 	/* under the lock */
 	pthread_mutex_t lock;
 	pthread_cond_t released, changed;
-	unsigned open;                 /* including those that are being opened */
+	_Atomic unsigned open;         /* including those that are being opened */
 	unsigned opening, used_by_jobs, reserved, lent;
 	unsigned recent_waits;
 	mk_usec recent_since;
@@ -92,6 +98,63 @@ void mk_conns_expire_logins(struct mk_conns *p)
 	p->has_logins = true;
 	pthread_cond_signal(&p->changed);
 	pthread_mutex_unlock(&p->lock);
+}
+
+/* ---- this node's share of the database's connections --------------------------------------- */
+
+/* db_open runs before the pool exists. Main thread. */
+static struct allowance { struct allowance *next; const void *conf; unsigned n; } *allowances;
+
+void mk_backend_allows_connections(const void *conf, int64_t n)
+{
+	struct allowance *a = allowances;
+
+	while (a != NULL && a->conf != conf)
+		a = a->next;
+	if (a == NULL) {
+		a = mk_alloc(sizeof *a);
+		*a = (struct allowance){ .next = allowances, .conf = conf };
+		allowances = a;
+	}
+	a->n = n > 0 && n < INT32_MAX ? (unsigned)n : 0;
+}
+
+static bool count_node(void *nodes, int node)
+{
+	(void)node;
+	++*(unsigned *)nodes;
+	return true;
+}
+
+/* The limit does not rise again, because a node that can't be reached may still have its connections. */
+static void follow_nodes(struct mk_conns *p)
+{
+	unsigned nodes = 1;
+
+	p->nodes_counted = mk_now_usec();
+	if (mk_cluster != NULL)
+		mk_cluster->each_peer(count_node, &nodes);
+	unsigned share = mk_connections_share(p->allowed, nodes);
+
+	pthread_mutex_lock(&p->lock);
+	if (share < p->limit) {
+		p->limit = share;
+		mk_metric_set(p->metric_limit, share);
+	}
+	pthread_mutex_unlock(&p->lock);
+}
+
+void mk_conns_keep_to_share(const char *backend)
+{
+	for (unsigned k = 0; k < mk_store_backend_count(); k++) {
+		const struct mk_store_backend *b = mk_store_backend_at(k);
+
+		for (const struct allowance *a = allowances; a != NULL; a = a->next)
+			if (a->conf == b->conf && a->n != 0 && b->conns != NULL && mk_streq(b->name, backend)) {
+				b->conns->allowed = a->n;
+				follow_nodes(b->conns);
+			}
+	}
 }
 
 /* ---- taking and releasing ---------------------------------------------------------------- */
@@ -180,6 +243,8 @@ static struct mk_backend_conn *open_or_reuse(struct mk_conns *p)
 
 int mk_conns_take(struct mk_conns *p, bool is_writer, struct mk_backend_conn **out)
 {
+	if (p->allowed != 0 && mk_now_usec() - p->nodes_counted >= SLICE_USEC)
+		follow_nodes(p);
 	pthread_mutex_lock(&p->lock);
 	if (!wait_for_turn(p, is_writer)) {
 		pthread_mutex_unlock(&p->lock);
@@ -197,11 +262,13 @@ int mk_conns_take(struct mk_conns *p, bool is_writer, struct mk_backend_conn **o
 
 void mk_conns_release(struct mk_conns *p, bool is_writer, struct mk_backend_conn *conn, bool has_failed)
 {
-	if (has_failed) {
+	bool closes = has_failed || p->open > p->limit;
+
+	if (closes) {
 		p->backend->be->conn_close(conn);
 		mk_metric_bump(p->metric_open, -1);
 	}
-	put_back(p, has_failed ? NULL : conn, is_writer);
+	put_back(p, closes ? NULL : conn, is_writer);
 }
 
 /* ---- further connections for write-behind -------------------------------------------------- */
@@ -270,6 +337,9 @@ int mk_conns_start(struct mk_store_backend *b, unsigned limit, int64_t idle_ms)
 		"Open connections to a database server", MK_GAUGE, mk_buf_z(&label));
 	p->metric_waits = mk_metric_id("meerkat_storage_connection_waits_total",
 		"Storage calls that found no free connection", MK_COUNTER, mk_buf_z(&label));
+	p->metric_limit = mk_metric_id("meerkat_storage_connections_limit",
+		"Connections that this node may open to a database server", MK_GAUGE, mk_buf_z(&label));
+	mk_metric_set(p->metric_limit, limit);
 	mk_buf_free(&label);
 	pthread_mutex_init(&p->lock, NULL);
 	pthread_cond_init(&p->released, NULL);

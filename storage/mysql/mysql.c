@@ -8,10 +8,30 @@
 #include "inner.h"
 
 #include <meerkat/append.h>
+#include <meerkat/connections.h>
 #include <stdio.h>
 
+static void tell_allowed(void *db, unsigned index, const struct answer *a)
+{
+	MYSQL_ROW row = a->rows != NULL ? mysql_fetch_row(a->rows) : NULL;
+
+	(void)index;
+	if (row != NULL)
+		mk_backend_allows_connections(((struct mk_backend_db *)db)->conf, row_int(row, 0));
+}
+
+/* The user may have a lower limit than the server. */
+static void ask_allowed(struct mk_backend_conn *c)
+{
+	if (!trip_begin(c, TRIP_OTHER, 1))
+		return;
+	trip_text(c, "SELECT IF(@@max_user_connections > 0, LEAST(@@max_user_connections, "
+		"@@max_connections), @@max_connections)", NULL);
+	trip_end(c, END_READS, tell_allowed, c->db);
+}
+
 static int with_connection(struct mk_backend_db *db, const struct mk_table *const *tables,
-	bool dry_run, struct mk_diag *d)
+	bool dry_run, bool is_start, struct mk_diag *d)
 {
 	struct mk_backend_conn *c = mk_alloc(sizeof *c);
 	int r = conn_init(c, db);
@@ -20,6 +40,8 @@ static int with_connection(struct mk_backend_db *db, const struct mk_table *cons
 		mk_diag_add(d, "MySQL server at %s: %s", db->conf->host, c->reason);
 	else
 		r = schema_apply(c, tables, dry_run, d);
+	if (r == 0 && is_start)
+		ask_allowed(c);
 	if (r == -MK_EIO && (c->lost || c->link.is_read_only) && !c->refused)
 		r = -MK_EAGAIN;
 	conn_fini(c);
@@ -65,7 +87,7 @@ static int db_open(struct mk_inst *i, const void *conf, const struct mk_table *c
 {
 	struct mk_backend_db *db = db_new(i, conf, dry_run);
 
-	int r = with_connection(db, tables, dry_run, d);
+	int r = with_connection(db, tables, dry_run, !dry_run, d);
 	if (r < 0 || dry_run) {
 		db_close(db);
 		return r;
@@ -80,7 +102,7 @@ static int db_open(struct mk_inst *i, const void *conf, const struct mk_table *c
 static int db_declare(struct mk_backend_db *db, const struct mk_table *const *tables,
 	struct mk_diag *d)
 {
-	return with_connection(db, tables, false, d);
+	return with_connection(db, tables, false, false, d);
 }
 
 static int conn_open(struct mk_backend_db *db, struct mk_backend_conn **out)

@@ -8,10 +8,32 @@
 #include "pgsql.h"
 
 #include <meerkat/append.h>
+#include <meerkat/connections.h>
 #include <stdio.h>
+#include <stdlib.h>
+
+static void tell_allowed(void *db, unsigned index, const PGresult *r)
+{
+	(void)index;
+	if (PQntuples(r) == 1)
+		mk_backend_allows_connections(((struct mk_backend_db *)db)->conf,
+			strtoll(PQgetvalue(r, 0, 0), NULL, 10));
+}
+
+/* The role and the database may have lower limits than the server. */
+static void ask_allowed(struct mk_backend_conn *c)
+{
+	if (!trip_begin(c, TRIP_OTHER, 1))
+		return;
+	trip_text(c, "SELECT least(current_setting('max_connections')::int, "
+		"(SELECT nullif(rolconnlimit, -1) FROM pg_catalog.pg_roles WHERE rolname = session_user), "
+		"(SELECT nullif(datconnlimit, -1) FROM pg_catalog.pg_database "
+		"WHERE datname = current_database()))", 0, NULL);
+	trip_end(c, END_READS, tell_allowed, c->db);
+}
 
 static int with_connection(struct mk_backend_db *db, const struct mk_table *const *tables,
-	bool dry_run, struct mk_diag *d)
+	bool dry_run, bool is_start, struct mk_diag *d)
 {
 	struct mk_backend_conn *c = mk_alloc(sizeof *c);
 	int r = conn_init(c, db);
@@ -20,6 +42,8 @@ static int with_connection(struct mk_backend_db *db, const struct mk_table *cons
 		mk_diag_add(d, "PostgreSQL at %s: %s", db->conf->host, c->reason);
 	else
 		r = schema_apply(c, tables, dry_run, d);
+	if (r == 0 && is_start)
+		ask_allowed(c);
 	if (r == -MK_EIO && (c->lost || c->link.is_read_only) && !c->refused)
 		r = -MK_EAGAIN;
 	conn_fini(c);
@@ -69,7 +93,7 @@ static int db_open(struct mk_inst *i, const void *conf, const struct mk_table *c
 	if (PQlibVersion() < 140000 || !PQisthreadsafe())
 		mk_diag_add(d, "this libpq (%d) is too old, or built without threads", PQlibVersion());
 	else
-		r = with_connection(db, tables, dry_run, d);
+		r = with_connection(db, tables, dry_run, !dry_run, d);
 	if (r < 0 || dry_run) {
 		db_close(db);
 		return r;
@@ -84,7 +108,7 @@ static int db_open(struct mk_inst *i, const void *conf, const struct mk_table *c
 static int db_declare(struct mk_backend_db *db, const struct mk_table *const *tables,
 	struct mk_diag *d)
 {
-	return with_connection(db, tables, false, d);
+	return with_connection(db, tables, false, false, d);
 }
 
 static int conn_open(struct mk_backend_db *db, struct mk_backend_conn **out)

@@ -176,7 +176,7 @@ class Server:
             return {"type": type_, "certificate": self.certs}
         return {
             "server": {"data_dir": self.path("data"), "run_dir": self.folder,
-                       "control_socket": self.path("ctl"), "workers": 2, "jobs": 2,
+                       "control_socket": self.path("ctl"), "workers": 2, "jobs": 4,
                        "plugin_dirs": [*PLUGIN_DIRS, os.path.join(self.build, "modules")],
                        "shutdown": "5s", "watchdog": "2s"},
             "log": {"level": os.environ.get("MEERKAT_TEST_LOG", "info")},

@@ -130,14 +130,16 @@ def test_check_the_log_and_a_metric_say_when_storage_is_the_limit(make_server, c
 
 
 @pytest.mark.parametrize("server, backend, threads, is_advised", [
-    ({"workers": 7}, {}, 4, True),
+    ({"workers": 7, "jobs": None}, {}, 7, False),
+    ({"workers": 7, "jobs": 4}, {}, 4, True),
+    ({"workers": 7, "jobs": 16}, {}, 16, False),
     ({"workers": 7}, {"threads": 0}, 7, False),
     ({"workers": 7, "jobs": 0}, {}, 7, False),
     ({"workers": 7, "jobs": 0}, {"threads": 9}, 9, False),
     ({"workers": 1}, {"threads": 0}, 4, False),
     ({"workers": 40}, {"threads": 0}, 32, False),
 ])
-def test_threads_follow_the_workers_only_on_request(make_server, server, backend, threads, is_advised):
+def test_threads_follow_the_workers_by_default(make_server, server, backend, threads, is_advised):
     s = on_postgres(make_server, server, **backend)
     assert [row["threads"] for row in s.ctl_json("storage", "status")] == [threads]
     assert ["threads to 0" in row["advice"] for row in limits(s)] == [True] * is_advised
