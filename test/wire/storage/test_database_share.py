@@ -42,4 +42,4 @@ def test_mariadb_tells_its_limit(make_server):
 def test_nodes_divide_the_half():
     with contextlib.closing(Nodes(2, {"server": {"jobs": 40}}, db=database.shared("pgsql"))) as nodes:
         for node in nodes.start():
-            until(lambda: node.account() and limit(node) == 100 // 2 // 3)
+            until(lambda: node.account() and limit(node) == 100 // 2 // 3, 30)
