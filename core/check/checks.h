@@ -51,5 +51,7 @@ void mk_check_all_expiries(struct mk_check *c);
 
 /* run.c: one pass, which probes or not, as c says. only: the domain to cover; NULL: the first few. */
 void mk_check_run(struct mk_check *c, const struct mk_domain *only, struct mk_store *st);
+/* Only has each storage backend compare its database server's settings with what it needs. */
+void mk_check_databases(struct mk_check *c, struct mk_store *st);
 
 #endif

@@ -2,7 +2,8 @@
  * check/monitor.c - runs the checks, also unattended, and keeps their last findings
  *
  * A run has a local pass, and may have a second one with probes. The findings of each are kept apart, so
- * that the frequent local runs do not hide what the last probes have found.
+ * that the frequent local runs do not hide what the last probes have found. While there are no results of
+ * probes, a third pass checks the settings of the database servers alone.
  */
 #include "check/monitor.h"
 
@@ -12,13 +13,14 @@
 #include "check/checks.h"
 #include "ctl/cmd.h"
 #include "ctl/server.h"
+#include "store/capacity.h"
 #include "store/store.h"
 #include "base/ban.h"
 
 #define FRESH_USEC       (INT64_C(60) * 1000000)
 #define PROBES_KEPT_USEC (MK_DAY_S * 1000000)  /* unless they run unattended */
 
-enum pass { LOCAL, PROBES, PASSES };
+enum pass { LOCAL, PROBES, DATABASES, PASSES };
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static pthread_cond_t job_ended = PTHREAD_COND_INITIALIZER;
@@ -68,6 +70,8 @@ static void keep(enum pass pass, const struct mk_finding *first, unsigned reload
 	kept[pass].report = copy;
 	kept[pass].reloads = reloads_before;
 	kept[pass].since = mk_now_usec();
+	if (kept[PROBES].report != NULL)
+		mk_check_free(&kept[DATABASES].report);
 	if (mk_server->config()->check.probe_interval_ms == 0 &&
 	    mk_now_usec() - kept[PROBES].since > PROBES_KEPT_USEC)
 		mk_check_free(&kept[PROBES].report);
@@ -128,13 +132,42 @@ void mk_monitor_invalidate(void)
 
 /* ---- unattended runs --------------------------------------------------------------------- */
 
-struct unattended { struct mk_job job; bool probes; };
+struct unattended { struct mk_job job; bool is_start, probes; };
+
+/* Under the lock. */
+static bool has_finding(enum pass pass, enum mk_check_status least)
+{
+	const struct mk_finding *f = kept[pass].report != NULL ? kept[pass].report->first : NULL;
+
+	while (f != NULL && f->status < least)
+		f = f->next;
+	return f != NULL;
+}
+
+/* Daily, and in each run while there is a problem, so that it goes soon after the repair. */
+static void check_databases_if_due(struct mk_store *st)
+{
+	pthread_mutex_lock(&lock);
+	bool is_due = kept[PROBES].report == NULL && (kept[DATABASES].report == NULL ||
+		has_finding(DATABASES, MK_CHECK_WARNING) ||
+		mk_now_usec() - kept[DATABASES].since > PROBES_KEPT_USEC);
+	pthread_mutex_unlock(&lock);
+	if (!is_due)
+		return;
+	struct mk_check *c = mk_check_new_run();
+
+	mk_check_databases(c, st);
+	if (!c->is_interrupted)
+		keep(DATABASES, c->first, reloads);
+	mk_check_free(&c);
+}
 
 static void run_unattended(struct mk_job *j, void *store)
 {
 	struct unattended *u = MK_CONTAINER(j, struct unattended, job);
 
-	mk_monitor_run(NULL, NULL, u->probes, store, NULL, NULL);
+	if (u->is_start || mk_monitor_run(NULL, NULL, u->probes, store, NULL, NULL))
+		check_databases_if_due(store);
 	mk_store_job_end(store);
 	mk_free(u);
 	pthread_mutex_lock(&lock);
@@ -143,17 +176,7 @@ static void run_unattended(struct mk_job *j, void *store)
 	pthread_mutex_unlock(&lock);
 }
 
-/* Under the lock. Such probes are repeated in each run, so that the error goes soon after the repair. */
-static bool has_probe_error(void)
-{
-	const struct mk_finding *f = kept[PROBES].report != NULL ? kept[PROBES].report->first : NULL;
-
-	while (f != NULL && f->status != MK_CHECK_ERROR)
-		f = f->next;
-	return f != NULL;
-}
-
-static void submit(int64_t probe_interval_ms)
+static void submit(int64_t probe_interval_ms, bool is_start)
 {
 	struct unattended *u;
 	bool is_busy, has_error;
@@ -161,17 +184,29 @@ static void submit(int64_t probe_interval_ms)
 	pthread_mutex_lock(&lock);
 	is_busy = has_job;
 	has_job = true;
-	has_error = has_probe_error();
+	/* Such probes are repeated in each run, so that the error goes soon after the repair. */
+	has_error = has_finding(PROBES, MK_CHECK_ERROR);
 	pthread_mutex_unlock(&lock);
 	if (is_busy)
 		return;
 	u = mk_alloc(sizeof *u);
 	u->job.run = run_unattended;
+	u->is_start = is_start;
 	u->probes = probe_interval_ms != 0 && (has_error || last_started[PROBES] == 0 ||
 		mk_now_usec() - last_started[PROBES] >= probe_interval_ms * 1000);
 	if (u->probes)
 		last_started[PROBES] = mk_now_usec();
 	mk_pool_submit(mk_cmd_pool, &u->job);
+}
+
+static bool has_database_server(void)
+{
+	struct mk_store_capacity s;
+
+	for (unsigned k = 0; mk_store_capacity(k, &s); k++)
+		if (s.connections != 0)
+			return true;
+	return false;
 }
 
 int mk_monitor_tick(int most_ms)
@@ -181,10 +216,15 @@ int mk_monitor_tick(int most_ms)
 
 	if (conf->interval_ms == 0)
 		return most_ms;
+	if (last_started[DATABASES] == 0) {
+		last_started[DATABASES] = mk_now_usec();
+		if (has_database_server())
+			submit(0, true);
+	}
 	if (left_ms <= 0) {
 		last_started[LOCAL] = mk_now_usec();
 		left_ms = conf->interval_ms;
-		submit(conf->probe_interval_ms);
+		submit(conf->probe_interval_ms, false);
 	}
 	return left_ms < most_ms ? (int)left_ms : most_ms;
 }

@@ -146,6 +146,30 @@ static void check_in_order(struct mk_check *c, const struct instances *plugins, 
 		ask_plugins(c, plugins, DOMAIN_HEALTH, &d->v[k], 1, st);
 }
 
+void mk_check_databases(struct mk_check *c, struct mk_store *st)
+{
+	struct instances plugins = { 0 };
+
+	c->deadline = mk_now_usec() + PASS_MS * INT64_C(1000);
+	if (!mk_server->call(list_instances, &plugins))
+		c->is_interrupted = true;
+	for (size_t k = 0; k < plugins.n; k++) {
+		const struct mk_plugin *p = plugins.v[k]->module->plugin;
+		const struct mk_checks *checks = mk_plugin_checks(p);
+
+		if (p->backend != NULL && checks != NULL && checks->size > offsetof(struct mk_checks, services) &&
+		    checks->services != NULL && !mk_check_is_over(c) && mk_inst_enter(plugins.v[k])) {
+			c->inst = plugins.v[k];
+			checks->services(c->inst, c, st);
+			c->next_causes = NULL;
+			mk_inst_leave(c->inst);
+			c->inst = NULL;
+		}
+		mk_inst_unref(plugins.v[k]);
+	}
+	mk_free(plugins.v);
+}
+
 void mk_check_run(struct mk_check *c, const struct mk_domain *only, struct mk_store *st)
 {
 	struct domains domains = { .v = { only }, .n = only != NULL };

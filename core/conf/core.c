@@ -402,7 +402,8 @@ static const struct mk_conf_item check_items[] = {
 		"runs unattended."),
 	TIME(C, "probe_interval", check.probe_interval_ms, LIVE, "0", "0|100ms..30d",
 		"How often such a run includes the others: DNS, connections, TURN, an upload, push "
-		"services. 0: only 'meerkatctl check' runs those."),
+		"services. 0: only 'meerkatctl check' runs those. The settings of database servers are "
+		"checked in any case."),
 	TIME(C, "timeout", check.timeout_ms, LIVE, "5s", "100ms..30s",
 		"How long a check waits for one answer."),
 	LIST(C, "addresses", check.addresses, LIVE, NULL, NULL,

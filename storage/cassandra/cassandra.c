@@ -133,9 +133,9 @@ static const struct mk_conf_item items[] = {
 		"Keyspace for Meerkat's tables. It must exist."),
 	MK_CONF_FIELD(C, prefix, const char *, MK_CONF_STRING, 0, "main", NULL,
 		"Part of every key. Servers with different prefixes can share a keyspace."),
-	MK_CONF_FIELD(C, consistency, int, MK_CONF_ENUM, 0, "local_quorum", "local_quorum|quorum",
-		"Which replicas take part in each read and write. Choose quorum if the hosts of Meerkat's "
-		"nodes are in several data centers."),
+	MK_CONF_FIELD(C, consistency, int, MK_CONF_ENUM, 0, "quorum", "local_quorum|quorum",
+		"Which replicas take part in each read and write. In one data center both are the same. With "
+		"several, local_quorum is faster, but only right if all of Meerkat's nodes use the same one."),
 	{ 0 }
 };
 static const struct mk_conf_schema schema = MK_CONF_SCHEMA(C, items);

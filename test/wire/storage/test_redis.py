@@ -443,3 +443,17 @@ def test_check_finds_a_changed_password(redis, make_server):
     s = make_server(storage(redis.settings_for("a:", user="chat", password="first")))
     redis.cli("acl", "setuser", "chat", "resetpass", ">second")
     assert "error: refuses new connections" in findings(s, "redis")
+
+
+def test_each_start_checks_the_settings_of_the_database(redis, make_server):
+    def status():
+        return [row["finding"] for row in s.ctl_json("check", "status") if row["check"] == "redis"]
+
+    s = make_server(storage(redis.settings_for("a:")))
+    s.wait_log("a health check has found a problem.*appendfsync everysec")
+    until(lambda: any("appendfsync everysec" in finding for finding in status()), s)
+    redis.cli("config", "set", "appendfsync", "always")
+    s.config["check"] = {"interval": "100ms"}
+    s.write_config()
+    s.ctl("reload")
+    until(lambda: not any("appendfsync" in finding for finding in status()), s)
