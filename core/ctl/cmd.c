@@ -241,7 +241,7 @@ json_t *mk_cmd_end(struct mk_cmd *c)
 
 	if (c->page != NULL)
 		mk_cmd_page_end(c);
-	if (c->err == 0 && c->rows != NULL && c->into != NULL)
+	if ((c->err == 0 || c->is_incomplete) && c->rows != NULL && c->into != NULL)
 		text_end(c);
 	json_object_set_new(o, "ok", json_boolean(c->err == 0));
 	if (c->err != 0) {

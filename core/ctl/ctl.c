@@ -95,7 +95,8 @@ static void answer(struct peer *p, json_t *o)
 static void answer_with_rows(struct peer *p, json_t *o)
 {
 	struct mk_cmd_output *rows = &p->output;
-	bool has_rows = json_is_true(json_object_get(o, "ok")) && (rows->rows.n != 0 || rows->spool != NULL);
+	bool shows = json_is_true(json_object_get(o, "ok")) || json_object_get(o, "incomplete") != NULL;
+	bool has_rows = shows && (rows->rows.n != 0 || rows->spool != NULL);
 
 	answer(p, o);
 	if (!has_rows)

@@ -99,7 +99,7 @@ void mk_cmd_output_check(struct mk_cmd *c, bool is_end)
 
 	if (o == NULL || o->memory == 0 || (o->rows.n <= o->memory && !(is_end && o->spool != NULL)))
 		return;
-	if (c->err == 0 && o->may_spool)
+	if ((c->err == 0 || c->is_incomplete) && o->may_spool)
 		move_to_spool(c, o);
 	else if (c->err == 0)
 		mk_cmd_fail(c, -MK_ELIMIT, "the answer is larger than %llu KB; ask for less",

@@ -94,7 +94,7 @@ def test_logins_backups_and_messages_outlast_a_read_only_database(db, site, conn
         receives(b, "now")
     with connect(s.anna, server=s) as a:
         send_acknowledged(a, cleo.jid, "later")
-    s.ctl("backup", s.path("backup"))
+    assert "new rows" in s.ctl("backup", s.path("backup"), check=False).stderr
     s.restart(hard=True)
     connect(bert, server=s).close()
     assert any(r["finding"].startswith("refuses writes") for r in s.command("check", local=True)["rows"])
@@ -103,7 +103,7 @@ def test_logins_backups_and_messages_outlast_a_read_only_database(db, site, conn
     assert REFUSES not in findings(s, KIND)
     receives(connect(cleo, server=s, presence=""), "later")
     other = make_server()
-    other.ctl("restore", s.path("backup"))
+    other.ctl("restore", s.path("backup.incomplete"))
     connect(bert, server=other)
 
 

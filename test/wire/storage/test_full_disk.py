@@ -100,7 +100,7 @@ def test_data_leaves_a_full_disk_and_messages_wait(on_small_disk, make_server, c
     s.start()
     chat(s, connect, 60, LARGE[:40000])
     s.wait_log("a storage backend is full")
-    s.ctl("backup", s.path("backup"))
+    assert "the database is full" in s.ctl("backup", s.path("backup"), check=False).stderr
     s.ctl("upload", "clean")
     s.ctl("upload", "remove", "https://%s:5281%s" % (s.anna.domain, url))
     s.ctl("storage", "copy", "sqlite", "other")
@@ -110,7 +110,7 @@ def test_data_leaves_a_full_disk_and_messages_wait(on_small_disk, make_server, c
     os.unlink(s.disk + "/filler")
     eventually(lambda: not any(row["queued"] for row in s.ctl_json("storage", "status")))
     other = make_server()
-    other.ctl("restore", s.path("backup"))
+    other.ctl("restore", s.path("backup.incomplete"))
     assert len(archived(s, connect, s.dora)) == len(archived(other, connect, s.dora)) == 60
 
 

@@ -125,7 +125,8 @@ def test_a_full_cluster_serves_logins_and_is_purged_from_another_node(connect):
                 assert next_body(dora) == node.name
         cleo.close()
         cluster[1].ctl("upgrade")
-        cluster[2].ctl("backup", s.path("backup"))
+        made = cluster[2].ctl("backup", s.path("backup"), check=False)
+        assert made.returncode == 0 or "can be restored, but lacks new rows" in made.stderr
         for account in (s.bert, s.anna):
             assert cluster[2].ctl_json("mam", "purge", account.jid, 0)[0]["removed"] == s.sent
 
