@@ -99,7 +99,7 @@ static int enter(struct mk_backend_conn *c)
 	return e;
 }
 
-/* A server that was started anew without its data has lost the tables, too. loss.c decides whether it is used. */
+/* A server that has lost data may have lost tables, too. This fails until the loss is settled (loss.c). */
 static int remember(struct mk_backend_conn *c)
 {
 	struct mk_backend_db *db = c->db;
@@ -111,7 +111,7 @@ static int remember(struct mk_backend_conn *c)
 	bool is_empty = e == 0 && r->integer == 0;
 	freeReplyObject(r);
 	/* tables_apply comes here again if it has to reconnect. */
-	if (!is_empty || pthread_mutex_trylock(&db->lock) != 0)
+	if ((!is_empty && !db->losses.is_refused) || pthread_mutex_trylock(&db->lock) != 0)
 		return e;
 	if (db->n > 0)
 		e = tables_apply(c, db->tables, db->n, false, NULL);

@@ -85,7 +85,7 @@ static void check_services(struct mk_inst *i, struct mk_check *check, struct mk_
 	check_hosts(&a, &c.db->conf->target);
 	int e = conn_init(&c, c.db);
 	if (c.evicts) {
-		mk_check_report(check, MK_CHECK_ERROR, a.plugin, a.host, "change that in Redis and its replicas",
+		mk_check_report(check, MK_CHECK_ERROR, a.plugin, a.host, "change that in Redis",
 			"gets no new connections, because %s", c.reason);
 	} else if (e == -MK_EIO) {
 		audit_refused(&a, c.reason);

@@ -12,7 +12,7 @@
 #include <stdlib.h>
 
 #define SAVE_MS 2000
-#define MARKED  (-1)
+#define MARKED (-1)
 
 /* Under the lock. mk_generation.server holds the time. */
 static void save(struct mk_backend_db *db)

@@ -9,7 +9,7 @@ import time
 
 import pytest
 
-from mk import name, text
+from mk import dqlite, name, text
 from mk.api import Api
 from mk.backends import findings, refusal
 from mk.redis import Redis, RedisWithTls, Sentinel
@@ -86,10 +86,14 @@ def crash(redis):
     redis.start()
 
 
+def reports_loss(s):
+    return any("has lost data" in row["finding"] for row in s.command("check", local=True)["rows"])
+
+
 def assert_down(s, account):
     assert s.ctl("roster", "list", account.jid, check=False).returncode == 1
     assert s.ctl("roster", "add", account.jid, "other@else.where", "O", check=False).returncode == 1
-    assert "error: has lost data" in findings(s, "redis")
+    assert reports_loss(s)
 
 
 @pytest.mark.parametrize("lose", [crash, lambda redis: redis.cli("flushall")], ids=["snapshot", "emptied"])
@@ -98,11 +102,12 @@ def test_a_redis_that_has_lost_data_is_down_until_that_is_accepted(forgetful, lo
     lose(redis)
     assert_down(s, a)
     with Api(s.http) as api:
-        until(lambda: not s.request("roster list", jid=a.jid)["ok"] and api("GET", "/ready")[0] == 503, s)
+        until(lambda: not s.request("roster list", user=a.jid)["ok"] and
+              api("GET", "/ready?storage=1")[0] == 503, s)
     assert s.ctl_json("storage", "accept-host") == [{"host": redis.path("socket")}]
     roster_of(s, a, False)
     s.ctl("roster", "add", a.jid, "friend@else.where", "F")
-    assert "lost data" not in findings(s, "redis") and redis.cli("hlen", "a:tables") == "2"
+    assert not reports_loss(s) and redis.cli("hlen", "a:tables") == "2"
     roster_of(s.restart(), a, True)
 
 
@@ -111,7 +116,7 @@ def test_a_loss_while_the_server_is_stopped_delays_its_start(forgetful):
     s.stop()
     crash(redis)
     s.start(wait=False).wait_log("it has lost data")
-    s.ctl("storage", "accept-host")
+    dqlite.ctl(s, "storage", "accept-host")
     s.wait_ready()
     roster_of(s, a, False)
 
