@@ -47,8 +47,8 @@ static const struct mk_conf_item server_items[] = {
 	INT(C, "workers", workers, RESTART, "0", "0..256",
 		"Threads that own connections. 0: one per processor, within the CPU affinity and quota."),
 	INT(C, "jobs", jobs, RESTART, "0", "0..256",
-		"Threads of each storage backend that does not set `threads`. 0: as many as there are workers, "
-		"but from 4 to 32."),
+		"Threads of each storage backend that does not set `threads`. 0: as many as there are "
+		"workers, but from 4 to 32."),
 	BOOL(C, "io_uring", io_uring, RESTART, "yes",
 		"Workers write to many sockets by one system call, where the system allows io_uring."),
 	INT(C, "node_id", node_id, RESTART, "0", "0..1023",

@@ -149,8 +149,10 @@ void mk_conns_keep_to_share(const char *backend)
 	for (unsigned k = 0; k < mk_store_backend_count(); k++) {
 		const struct mk_store_backend *b = mk_store_backend_at(k);
 
+		if (b->conns == NULL || !mk_streq(b->name, backend))
+			continue;
 		for (const struct allowance *a = allowances; a != NULL; a = a->next)
-			if (a->conf == b->conf && a->n != 0 && b->conns != NULL && mk_streq(b->name, backend)) {
+			if (a->conf == b->conf && a->n != 0) {
 				b->conns->allowed = a->n;
 				follow_nodes(b->conns);
 			}

@@ -135,7 +135,7 @@ static const struct mk_conf_item items[] = {
 		"Part of every key. Servers with different prefixes can share a keyspace."),
 	MK_CONF_FIELD(C, consistency, int, MK_CONF_ENUM, 0, "quorum", "local_quorum|quorum",
 		"Which replicas take part in each read and write. In one data center both are the same. With "
-		"several, local_quorum is faster, but only right if all of Meerkat's nodes use the same one."),
+		"several, local_quorum is faster, but only right if all nodes of Meerkat use one."),
 	{ 0 }
 };
 static const struct mk_conf_schema schema = MK_CONF_SCHEMA(C, items);

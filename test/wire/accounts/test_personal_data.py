@@ -14,6 +14,12 @@ NOT_HERS = {
     "webhook": "belongs to a room",
     "api_token_maker": "an index of other people's tokens",
     "admin_password_setter": "belongs to a domain",
+    "muc_room": "belongs to a room",
+    "login_ban": "a short ban of somebody who has tried the name",
+    "quarantine": "messages that are still under way",
+    "import_aside": "a former holder's data, for `aside export`",
+    "import_aside_item": "the same",
+    "account_removing": "the account is gone",
 }
 SECRET = re.compile(r"(^|_)(keys|seed|secret|sealed|hash|token)$")
 PLUGINS = {"host_types": {"people": {"plugins": {

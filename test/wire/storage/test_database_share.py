@@ -33,6 +33,7 @@ def test_the_limit_of_the_role_counts_too(make_server, allowed, expected):
         "default": "pgsql", "backends": {"pgsql": db.settings_for(role, user=role)}}})) == expected
 
 
+@pytest.mark.outside("starts MariaDB")
 def test_mariadb_tells_its_limit(make_server):
     backend = database.shared("mysql").settings_for("share")
     assert 6 < limit(make_server({"server": {"jobs": 200},
@@ -40,6 +41,8 @@ def test_mariadb_tells_its_limit(make_server):
 
 
 def test_nodes_divide_the_half():
-    with contextlib.closing(Nodes(2, {"server": {"jobs": 40}}, db=database.shared("pgsql"))) as nodes:
+    with contextlib.closing(Nodes(2, db=database.shared("pgsql"))) as nodes:
+        for node in nodes:
+            node.config["storage"]["backends"]["pgsql"]["threads"] = 40
         for node in nodes.start():
             until(lambda: node.account() and limit(node) == 100 // 2 // 3, 30)
