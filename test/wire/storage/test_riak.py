@@ -26,8 +26,9 @@ LONG_CASES = "*expir*,*over_years,*eight_threads*,*versions_make*,*whole_batches
 
 
 def storage(settings, features=FEATURES, default="sqlite"):
+    """Without the check at the start, whose requests would meet the faults that tests arrange."""
     return {"storage": {"default": default, **dict.fromkeys(features, "riak"),
-                        "backends": {"riak": settings}}}
+                        "backends": {"riak": settings}}, "check": {"interval": "0"}}
 
 
 @pytest.fixture
@@ -320,8 +321,13 @@ def test_check_tries_every_host(db, make_server):
         assert found.count("its host") == 1 and "its host %s fails" % absent in found
 
 
+def test_the_start_warns_if_tombstones_are_not_kept(db, make_server):
+    db.keeps_tombstones = False
+    make_server({**storage(db.settings_for("started")), "check": {}}).wait_log("forgets deletions")
+
+
 def test_check_finds_out_whether_tombstones_are_kept(db, make_server):
-    s = make_server({**storage(db.settings_for("checked")), "check": {"timeout": "300ms"}})
+    s = make_server({**storage(db.settings_for("checked")), "check": {"timeout": "300ms", "interval": "0"}})
     db.keeps_tombstones = False
     assert "warning: forgets deletions" in findings(s, "riak")
     db.keeps_tombstones = True
