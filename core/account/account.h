@@ -103,7 +103,8 @@ enum { MK_ENDS_ACCOUNT_GRANTS = 1, MK_ENDS_ACCOUNT_SESSIONS = 2,
 	/* Less than a reset: the sessions, and the grants of clients (mk_account_record.clients), except for
 	 * those that have a credential of their own. */
 	MK_ENDS_PASSWORD_SESSIONS = 8, MK_ENDS_CLIENT_GRANTS = 16,
-	MK_ENDS_WITH_OWN_CHANGE = MK_ENDS_ACCOUNT_GRANTS | MK_ENDS_PASSWORD_SESSIONS | MK_ENDS_CLIENT_GRANTS };
+	MK_ENDS_WITH_OWN_CHANGE = MK_ENDS_ACCOUNT_GRANTS | MK_ENDS_PASSWORD_SESSIONS |
+		MK_ENDS_CLIENT_GRANTS };
 int mk_account_change_password(struct mk_store *st, const struct mk_jid *user, struct mk_str password,
 	unsigned ends);
 /* Revokes what `ends` names, after a new password has been stored. */

@@ -26,7 +26,7 @@ DOMAIN_COMMAND(MK_CMD_HERE, account_confirm, "account confirm", "POST /accounts/
 		return c->err;
 	if (mk_cmd_asked_by(c)->is_token && mk_account_rank(j) != MK_RIGHTS_NONE)
 		return mk_cmd_fail(c, -MK_EPERM, MK_CMD_NEEDS_PASSWORD);
-	/* For a name with a new entry, the answer is that this is the same person, whose locks still count. */
+	/* For a name with a new entry, it means that this is the same person, whose locks still count. */
 	const unsigned exempt = mk_person_suspension(j) != MK_STANDING_REPLACED ? MK_UPDATE_EXEMPT : 0;
 
 	if (mk_person_update(st, j, MK_UPDATE_CONFIRM | exempt, &result) < 0)

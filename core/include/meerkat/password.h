@@ -22,9 +22,9 @@ MK_API bool mk_account_can_set_password(struct mk_store *st, const struct mk_jid
 MK_API int mk_account_end_other_clients(struct mk_store *st, const struct mk_jid *client);
 
 /*
- * For a source without `states` that reads stored passwords, within exists, scram, keys, plain or plain_typed,
- * whenever it has found the user. The core keeps a keyed digest of `stored`. Another one counts as a new
- * password, unless `origin` differs too, which stands for the settings that decide what is read.
+ * For a source without `states` that reads stored passwords, within exists, scram, keys, plain or
+ * plain_typed, whenever it has found the user. The core keeps a keyed digest of `stored`. Another one counts
+ * as a new password, unless `origin` differs too, which stands for the settings that decide what is read.
  */
 MK_API void mk_account_report_password(struct mk_str origin, struct mk_str stored);
 

@@ -12,6 +12,7 @@ from mk.graphql import GraphQL
 from mk.nodes import Nodes
 from mk.push import enable
 from mk.scram import Scram, b64
+from model.credential_kinds import scram_credentials
 from support.device_passwords import add
 from support.leavers import (
     EVERYTHING, PASSWORD, Person, Staff, minutes_pass, needs_slapd, serving, settings_for)
@@ -80,6 +81,22 @@ def test_a_user_keeps_her_logins_if_she_asks_for_it():
         anna = with_phone(s, "anna")
         assert by_rest(anna, **{"keep-logins": True})
         assert anna.is_online() and has_phone(anna)
+
+
+@pytest.mark.parametrize("as_keys", [False, True])
+def test_a_password_that_a_sync_brings_ends_the_sessions(make_server, tmp_path, as_keys):
+    s, file = make_server(), tmp_path / "import.xml"
+
+    def bring(password, *options):
+        user = ("<user name='anna'>%s</user>" % scram_credentials(password) if as_keys
+                else "<user name='anna' password='%s'/>" % password)
+        file.write_text("<server-data xmlns='urn:xmpp:pie:0'><host jid='%s'>%s</host></server-data>" % (
+            s.domain, user))
+        s.ctl("import", file, *options)
+    bring(PASSWORD)
+    lost = Person(s, "anna").connect()
+    bring(NEW, "--sync")
+    assert not lost.is_online() and Person(s, "anna", NEW).logs_in()
 
 
 @pytest.mark.parametrize("value", [True, False])
