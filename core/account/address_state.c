@@ -109,9 +109,11 @@ enum mk_address_state mk_address_state(struct mk_store *st, const struct mk_jid 
 int mk_address_was_removed(struct mk_store *st, const struct mk_jid *user, int64_t since_ms)
 {
 	/* A removal frees the name before it records its time, so this comes first. */
-	const int r = mk_removal_is_unfinished(st, user);
+	int r = mk_removal_is_unfinished(st, user);
 
-	return r != 0 ? r : mk_account_removed_since(st, user, since_ms > 0 ? mk_uid_since(since_ms) : 0);
+	if (r == 0)
+		r = mk_account_removed_since(st, user, since_ms > 0 ? mk_uid_since(since_ms) : 0);
+	return r != 0 ? r : mk_region_was_removed(st, user, since_ms);
 }
 
 int mk_address_has_owner(struct mk_store *st, const struct mk_jid *user)

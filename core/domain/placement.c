@@ -78,6 +78,21 @@ bool mk_region_has_lost(struct mk_store *st, const struct mk_jid *user)
 	return is_lost;
 }
 
+int mk_region_was_removed(struct mk_store *st, const struct mk_jid *user, int64_t since_ms)
+{
+	struct mk_inst *i;
+	const struct mk_placement *p = placement(&i);
+	int r;
+
+	if (p == NULL || p->size <= offsetof(struct mk_placement, was_removed) || p->was_removed == NULL)
+		return 0;
+	if (!mk_inst_enter(i))
+		return -MK_EAGAIN;
+	r = p->was_removed(st, user, since_ms);
+	mk_inst_leave(i);
+	return r;
+}
+
 int mk_region_give_up_lost(struct mk_store *st, const struct mk_jid *user)
 {
 	struct mk_inst *i;

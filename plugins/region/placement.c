@@ -11,6 +11,7 @@
  */
 #include "placement.h"
 
+#include <meerkat/address_state.h>
 #include <meerkat/placement.h>
 #include <meerkat/rate.h>
 #include <pthread.h>
@@ -256,16 +257,50 @@ static bool has_lost(struct mk_store *st, const struct mk_jid *user)
 	       removal_is_pending(st, user) == 0;
 }
 
+static int serve_removed(struct mk_store *st, region_id from, struct mk_str request, struct mk_str *reply_out)
+{
+	struct reader in = reader_of(request);
+	const int64_t since_ms = (int64_t)get_u64(&in);
+	struct mk_jid *user = NULL;
+
+	(void)from;
+	if (in.is_bad || region_self() != REGION_PRIMARY || mk_jid_parse(get_bytes(&in, in.n), &user) < 0)
+		return -MK_EINVAL;
+	const int r = mk_address_was_removed(st, user, since_ms);
+
+	mk_jid_unref(&user);
+	if (r > 0)
+		*reply_out = MK_STR("y");
+	return r < 0 ? r : 0;
+}
+
+/* Only the primary has been there for all removals. A new name needs it anyway. */
+static int was_removed(struct mk_store *st, const struct mk_jid *user, int64_t since_ms)
+{
+	struct mk_buf w = { 0 };
+	struct mk_str reply;
+
+	if (region_self() == REGION_NONE || region_self() == REGION_PRIMARY)
+		return 0;
+	put_u64(&w, since_ms > 0 ? (uint64_t)since_ms : 0);
+	put_bytes(&w, mk_jid_bare(user));
+	const int r = rpc_call(st, REGION_PRIMARY, "name-removed", writer_finish(&w, mk_store_arena(st)),
+		&reply, ASK_MS);
+
+	return r == -MK_EVERSION ? 0 : r < 0 ? -MK_EAGAIN : reply.n != 0;
+}
+
 int placement_start(struct mk_inst *i)
 {
 	static const struct mk_placement placement = { sizeof placement, of_domain, place_room, check_name,
-		removal_give_up_lost, has_lost };
+		removal_give_up_lost, has_lost, was_removed };
 	int r = mk_every(i, EXPIRE_MS, expire_holds);
 
 	memset(attempts, 0, sizeof attempts);
 	mk_random(attempts_key, sizeof attempts_key);
 	room_rate = mk_rate_new();
 	rpc_serve("placement-check", serve_check);
+	rpc_serve("name-removed", serve_removed);
 	rpc_serve("placement-step", serve_step);
 	return r < 0 ? r : mk_service_offer(i, MK_PLACEMENT, 1, &placement);
 }

@@ -368,6 +368,21 @@ def test_only_an_operator_can_register_a_name_that_a_restore_has_lost(connect, t
         server.account("ann")
 
 
+@pytest.mark.heavy
+def test_a_region_that_joins_later_does_not_give_out_a_removed_name(connect):
+    with Regions(1, prepare=prepare) as regions:
+        regions["eu"].ctl("account", "unregister", regions["eu"].account("ann").jid)
+        regions.add("us")
+        regions.until_linked()
+        answers = [connect(server=regions["us"]).start().iq(
+            "set", "<query xmlns='jabber:iq:register'><username>%s</username>"
+            "<password>correct horse</password></query>" % user) for user in ("ann", "bob")]
+        assert [a.get("type") for a in answers] == ["error", "result"] and condition(answers[0]) == "conflict"
+        with pytest.raises(AuthFailed, match="not-authorized"):
+            login(connect, regions["us"], provision("ann@" + DOMAIN))
+        regions["us"].account("ann")
+
+
 def problems(server, check, **args):
     return " ".join("%(finding)s: %(advice)s" % row for row in server.command("check", **args)["rows"]
                     if row["check"] == check and row["status"] in ("warning", "error"))
