@@ -22,7 +22,7 @@ libcore_a_SOURCES += core/store/reserve.c core/store/reserve.h
 libcore_a_SOURCES += core/store/exported.h
 libcore_a_SOURCES += core/store/generation.c core/store/generation.h core/store/postponed.c \
 	core/store/postponed.h
-pkginclude_HEADERS += core/include/meerkat/connections.h
+pkginclude_HEADERS += core/include/meerkat/connection_limit.h
 pkginclude_HEADERS += core/include/meerkat/generation.h core/include/meerkat/outage.h
 libcore_a_SOURCES += core/store/page.c core/store/page.h
 libcore_a_SOURCES += core/store/cursor.c core/store/cursor.h core/store/scratch.c core/store/scratch.h

@@ -11,7 +11,7 @@
  */
 #include "store/inner.h"
 
-#include <meerkat/connections.h>
+#include <meerkat/connection_limit.h>
 
 #include "base/cluster_ops.h"
 #include "base/metric.h"

@@ -8,7 +8,7 @@
 #include "inner.h"
 
 #include <meerkat/append.h>
-#include <meerkat/connections.h>
+#include <meerkat/connection_limit.h>
 #include <stdio.h>
 
 static void tell_allowed(void *db, unsigned index, const struct answer *a)

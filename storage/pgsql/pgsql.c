@@ -8,7 +8,7 @@
 #include "pgsql.h"
 
 #include <meerkat/append.h>
-#include <meerkat/connections.h>
+#include <meerkat/connection_limit.h>
 #include <stdio.h>
 #include <stdlib.h>
 

@@ -1,8 +1,8 @@
 /*
- * meerkat/connections.h - for a backend whose database limits the number of connections
+ * meerkat/connection_limit.h - for a backend whose database limits the number of connections
  */
-#ifndef MK_CONNECTIONS_H
-#define MK_CONNECTIONS_H
+#ifndef MK_CONNECTION_LIMIT_H
+#define MK_CONNECTION_LIMIT_H
 
 #include <meerkat/types.h>
 
