@@ -12,7 +12,9 @@ from .failure import Failure
 # Tables whose rows may expire, by the beginnings of their names. A new table must keep its rows.
 MESSAGES = ("archive", "inbox", "offline")
 EXPIRING = (*MESSAGES, "antispam_held", "event_", "fast_", "former_member", "http_session", "invite",
-            "retraction_postponed", "sm_", "upload")
+            "retraction_postponed", "sm_", "upload",
+            # Rows of tokens, devices and accounts that have ended are deleted later.
+            "account_", "api_token", "push_device", "unified_push_endpoint")
 
 
 def missing_messages(story):
