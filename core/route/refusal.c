@@ -63,11 +63,14 @@ void mk_send_late_refusal(struct mk_stanza **error)
 
 void mk_send_refusal(struct mk_stanza **error, const struct mk_stanza *refused)
 {
+	bool lacks_record = false;
+
 	mk_send_note_answer(refused, *error);
 	if (needs_refusal(refused, *error)) {
 		make_refusal(*error);
-		if (mk_self != NULL)
-			mk_commits_keep_refusal(*error, refused);
+		lacks_record = mk_self != NULL && !mk_commits_keep_refusal(*error, refused);
 	}
 	mk_send(error);
+	if (lacks_record && refused->awaited != MK_AWAITED_NOT)
+		mk_commits_await_error(refused);
 }

@@ -15,6 +15,7 @@
 
 #include <meerkat/relay.h>
 #include "loop/worker.h"
+#include "session/parcel.h"
 #include "session/tables.h"
 #include "store/journal_delay.h"
 #include "base/ban.h"
@@ -247,7 +248,7 @@ int mk_ev_keep_instead(const struct mk_ev_stanza *ev, struct mk_stanza *record)
 	return 0;
 }
 
-void mk_commits_keep_refusal(struct mk_stanza *refusal, const struct mk_stanza *refused)
+bool mk_commits_keep_refusal(struct mk_stanza *refusal, const struct mk_stanza *refused)
 {
 	int64_t position = mk_journal_write_own(refusal);
 	struct mk_stanza *s;
@@ -255,13 +256,33 @@ void mk_commits_keep_refusal(struct mk_stanza *refusal, const struct mk_stanza *
 
 	/* Without a record it can still be delivered or stored. */
 	if (position < 0)
-		return;
+		return false;
 	s = mk_stanza_ref(refused);
 	k = keeping_add(position, s->awaited > MK_AWAITED_HANDLED ? s : NULL);
 	/* Weak: only a power cut can lose the refusal now, and then a replay judges the message again. */
 	k->refused = mk_stanza_pin(s);
 	mk_pin_weaken(k->refused, false);
 	mk_stanza_unref(&s);
+	return true;
+}
+
+static void error_has_passed(struct mk_parcel *p, struct mk_entity *e)
+{
+	(void)e;
+	mk_parcel_free(p);
+}
+
+void mk_commits_await_error(const struct mk_stanza *refused)
+{
+	static const struct mk_parcel_kind behind_error = { .run = error_has_passed };
+	struct mk_parcel *p = mk_parcel_new(&behind_error);
+	struct mk_stanza *s = mk_stanza_ref(refused);
+
+	p->to = mk_jid_to_bare(s->from);
+	p->dest.worker = mk_home_of(p->to);
+	p->ticket = mk_stanza_ref(mk_stanza_ticket(s));
+	mk_stanza_unref(&s);
+	mk_parcel_send(p);
 }
 
 /* ---- workers --------------------------------------------------------------------- */

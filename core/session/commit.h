@@ -38,8 +38,11 @@ uint32_t mk_commits_reached(struct mk_commits *c, uint32_t durable);
 void mk_commits_wait(struct mk_commits *c);
 void mk_commits_end(struct mk_commits *c);
 /* Writes a refusal (meerkat/refusal.h) to the journal. The refused message keeps its record, and is not
- * acknowledged, until that is durable. */
-void mk_commits_keep_refusal(struct mk_stanza *refusal, const struct mk_stanza *refused);
+ * acknowledged, until that is durable. False: the journal has not taken it. */
+bool mk_commits_keep_refusal(struct mk_stanza *refusal, const struct mk_stanza *refused);
+/* An error without a record has just been sent for this awaited message. The message is not over before the
+ * error has had its turn at the sender's account, which may be busy. */
+void mk_commits_await_error(const struct mk_stanza *refused);
 /* Calls, on its worker, of a new worker's tables. */
 void mk_commits_worker_init(struct mk_worker *w);
 void mk_commits_worker_fini(struct mk_worker *w);

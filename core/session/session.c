@@ -812,6 +812,25 @@ static int64_t journal_input(const struct mk_session *ses, struct mk_stanza *s)
 	return ses->durability == MK_DURABLE_ASYNC ? mk_journal_write(s) : mk_journal_write_for_ack(s);
 }
 
+/* Takes *sp. A crash would lose the error, so a message is acknowledged only after its client has got that. */
+static __attribute__((noinline)) void refuse_input(struct mk_session *ses, struct mk_stanza **sp,
+	const struct mk_jid *to, uint16_t error, const char *text)
+{
+	struct mk_stanza *s = mk_stanza_ref(*sp), *original = s;
+
+	mk_session_route(ses, sp, to, error, text);
+	if (s->match == MK_M_MESSAGE && s->from != NULL && ses->acks != NULL && ses->acks->in_skip == 0) {
+		while (original->original != NULL)
+			original = original->original;
+		/* Only now, or the error would count as one for an acknowledged message. */
+		if (original->awaited == MK_AWAITED_NOT)
+			original->awaited = MK_AWAITED_HANDLED;
+		mk_commits_await_error(s);
+		mk_commits_add(&ses->acks->commits, ses->acks->in_count + 1, original);
+	}
+	mk_stanza_unref(&s);
+}
+
 static void in_then(struct mk_event *e, enum mk_verdict v)
 {
 	struct mk_session *ses = e->ev.session;
@@ -826,7 +845,7 @@ static void in_then(struct mk_event *e, enum mk_verdict v)
 			} else if (pos < 0) {
 				/* What can't be kept must not be acknowledged as taken:
 				 * the sender hears of it. */
-				mk_session_route(ses, &s, e->ev.to, MK_ERR_RESOURCE_CONSTRAINT, NULL);
+				refuse_input(ses, &s, e->ev.to, MK_ERR_RESOURCE_CONSTRAINT, NULL);
 			}
 		}
 		/* If the session has ended first, a room refuses the message, and that error must be kept. */
@@ -846,7 +865,7 @@ static void in_then(struct mk_event *e, enum mk_verdict v)
 		}
 	} else {
 		if (v == MK_FAIL)
-			mk_session_route(ses, &s, e->ev.to,
+			refuse_input(ses, &s, e->ev.to,
 				e->ev.error != 0 ? e->ev.error : MK_ERR_NOT_ALLOWED, e->ev.error_text);
 		mk_stanza_unref(&s);
 	}

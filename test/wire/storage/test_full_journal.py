@@ -1,11 +1,13 @@
 """A full journal takes no message, so nobody may acknowledge one, or delete its other copy."""
 
+import threading
 import time
 
 import pytest
 
 from mk import NS, name, text
 from mk.federation import DIALBACK
+from support.filter import judge  # noqa: F401
 from support.tombstones import delivered_at_login, forgetful
 
 SMALL = {"segment": "64KB", "max": "256KB"}
@@ -110,3 +112,18 @@ def test_another_server_gets_an_error(network, sm):
     back.send("<db:result from='%s' to='%s' type='valid'/>" % (there, here))
     assert is_refusal(back.recv())
     assert not [e for e in juliet.settle(juliet.bare) if name(e) == "message"]
+
+
+@pytest.mark.parametrize("reason", ["full journal", "spam"])
+def test_the_error_comes_before_the_acknowledgement(make_server, sm, judge, reason):  # noqa: F811
+    """Also if the next stanza makes the account wait."""
+    server = small_server(make_server, filter={"url": judge.url, "timeout": "60s"})
+    ann, bob = forgetful(sm, server), server.account()
+    stanza = "<message type='chat' to='%s'><body>%%s</body></message>" % bob.jid
+    ann.send(stanza % ("spam" if reason == "spam" else "y" * 70000) + "<r xmlns='%s'/>" % NS.SM
+             + stanza % "wait")
+    assert judge.waits.wait(10)
+    threading.Timer(1, judge.go_on.set).start()
+    first = ann.until(lambda e: e.get("type") == "error" or name(e) == "a")
+    assert name(first) == "message"
+    assert int(ann.until(lambda e: name(e) == "a").get("h")) >= 2
