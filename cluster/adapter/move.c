@@ -75,6 +75,7 @@ struct departure {
 	int to;                        /* the successor; below 0: none */
 	uint32_t marks, wanted;        /* MARK messages */
 	bool is_room;
+	bool is_deaf;                  /* its clients are no longer read */
 	bool is_asked;                 /* a reply is pending */
 	bool is_released, is_announced, is_complete;   /* steps 3 and 4 */
 };
@@ -306,6 +307,15 @@ static void disconnect(struct mk_entity *e, int to)
 	mk_entity_unkeep(e);
 }
 
+static bool owes_reading(struct mk_entity *e)
+{
+	bool owes = false;
+
+	for (struct mk_session *s = e->sessions; s != NULL; s = s->next)
+		owes |= mk_settle_hurry(s, true);
+	return owes;
+}
+
 static void prepare_account(struct mk_wtimer *t)
 {
 	struct departure *l = MK_CONTAINER(t, struct departure, timer);
@@ -313,6 +323,12 @@ static void prepare_account(struct mk_wtimer *t)
 	struct mk_pack *p;
 	int r;
 
+	/* Before mk_settle_input, which stops reading. */
+	if (e != NULL && !l->is_deaf && mk_now_usec() - l->since < INPUT_USEC && owes_reading(e)) {
+		mk_wtimer_start(t, POLL_MS, prepare_account);
+		return;
+	}
+	l->is_deaf = true;
 	/* The successor may drain too, and then no client can resume. */
 	if (e != NULL && !mk_settle_input(e) && mk_now_usec() - l->since < INPUT_USEC) {
 		mk_journal_end_ack_delay();

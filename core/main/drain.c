@@ -12,10 +12,12 @@
 #include "loop/worker.h"
 #include "session/walk.h"
 #include "store/journal.h"
+#include "stream/settle.h"
 #include "stream/stream.h"
 #include "base/ban.h"
 
 #define ROUND_MS  3                    /* between two rounds of calls           */
+#define INPUT_MS  20                   /* between two looks for unread input    */
 #define DRAIN_MS  5000                 /* before an upgrade, or a plugin's stop */
 #define BUSY_MS   3000                 /* clients wait so long for a busy plugin */
 #define SETTLE_MS 500                  /* for stanzas to pass workers and jobs  */
@@ -81,6 +83,42 @@ static void settle(void)
 	while (!mk_workers_are_quiet() && mk_now_usec() < until)
 		poll(NULL, 0, 1);
 	mk_workers_hush(false);
+}
+
+struct unread {
+	bool is_stop;
+	_Atomic unsigned sessions;
+};
+
+static bool hurry(struct mk_session *s, void *unread)
+{
+	struct unread *u = unread;
+
+	if (mk_settle_hurry(s, u->is_stop))
+		u->sessions++;
+	return true;
+}
+
+static void hurry_all(struct mk_worker *w, void *unread)
+{
+	(void)w;
+	mk_sessions_slice(mk_call_cursor(), hurry, unread);
+}
+
+void mk_drain_input(bool is_stop, mk_usec until)
+{
+	for (;; poll(NULL, 0, INPUT_MS)) {
+		struct unread u = { .is_stop = is_stop };
+
+		mk_workers_call_together(hurry_all, &u);
+		if (u.sessions == 0)
+			return;
+		if (mk_now_usec() >= until) {
+			mk_log(NULL, MK_WARN, "the time is up for input that clients will not send again",
+				"clients=%u", u.sessions);
+			return;
+		}
+	}
 }
 
 static bool release_handled(struct mk_session *s, void *arg)
@@ -171,6 +209,7 @@ static void stop_reading_clients(struct mk_worker *w, void *arg)
 /* A message that a peer acknowledges after the journal is frozen would be sent again at the next start. */
 void mk_drain_flush(int64_t limit_ms)
 {
+	mk_drain_input(true, mk_now_usec() + limit_ms * 1000);
 	/* What clients send later could be delivered without an acknowledgement, so they would repeat it. */
 	mk_workers_call_together(stop_reading_clients, NULL);
 	settle();

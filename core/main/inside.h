@@ -272,6 +272,8 @@ void mk_drain_for_upgrade(void);
 void mk_drain_cancel(void);
 /* While workers are paused: waits for the plugins that are busy. */
 void mk_drain_busy(void);
+/* Waits while there is input that would be lost with its stream (mk_settle_hurry). */
+void mk_drain_input(bool is_stop, mk_usec until);
 /* Right before the journal is lent or frozen. */
 void mk_drain_sessions(void);
 /* Before i stops while the server goes on. */

@@ -437,8 +437,10 @@ static const char *pack(void)
 {
 	bool is_node = mk_app.config->cluster.name != NULL;
 	bool with_far = is_node && upgrade.workers == mk_worker_count;
-	mk_usec end = mk_now_usec() + REST_MS * INT64_C(1000);
+	mk_usec end;
 
+	mk_drain_input(false, mk_now_usec() + REST_MS * INT64_C(1000));
+	end = mk_now_usec() + REST_MS * INT64_C(1000);
 	for (int attempt = 1; rest_after_repairs(); attempt++) {
 		int64_t busy = 0;
 
@@ -455,6 +457,7 @@ static const char *pack(void)
 			return NULL;
 		serve_again();
 		poll(NULL, 0, HUSH_MS);
+		mk_drain_input(false, end);
 	}
 	return "storage, or a plugin, did not end in time what it was doing";
 }

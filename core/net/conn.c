@@ -1245,6 +1245,10 @@ void mk_conn_unreached(struct mk_conn *c, int error) { fail_by(c, error); }
 void mk_conn_limit(struct mk_conn *c, uint32_t rate, uint32_t burst)
 {
 	mk_shaper_init(&extra_of(c)->in, rate, burst);
+	if (rate == 0 && (c->flags & SHAPED)) {
+		c->flags &= ~SHAPED;
+		settle(c);
+	}
 }
 
 /* TLS can begin if all that was sent before is on its way in clear. */

@@ -9,6 +9,7 @@
  */
 #include "stream/stream.h"
 
+#include <meerkat/backlog.h>
 #include <unistd.h>
 
 #include "base/cluster_ops.h"
@@ -92,6 +93,9 @@ int mk_stream_pack_connection(struct mk_stream *st, struct mk_pack *p)
 int mk_stream_pack(struct mk_stream *st, struct mk_pack *p)
 {
 	if (st->busy != 0 || st->login != NULL || (st->flags & MK_ST_RESUMED))
+		return -MK_EAGAIN;
+	/* Its client has hung up since mk_drain_input. */
+	if ((st->flags & MK_ST_LOST) && st->session != NULL && mk_session_has_unread_input(st->session))
 		return -MK_EAGAIN;
 	if (st->phase != MK_PHASE_BOUND || (st->flags & (MK_ST_PEER_CLOSED | MK_ST_LOST)))
 		return -MK_EPERM;

@@ -3,6 +3,8 @@
  *
  * Runs in jobs, while nothing new is routed to the account.
  */
+#include <meerkat/backlog.h>
+#include <poll.h>
 #include <unistd.h>
 
 #include "account/account.h"
@@ -19,6 +21,8 @@
 #define INPUT_USEC 5000000
 #define REST_USEC 30000000
 #define POLL_USEC 10000
+/* A rate that holds nobody back, but still shows that the stream had one. */
+#define ANY_RATE 100000000
 
 struct step { const struct mk_jid *user; bool (*fn)(struct mk_entity *e); bool is_done; };
 
@@ -48,6 +52,35 @@ static bool repeat(const struct mk_jid *user, bool (*fn)(struct mk_entity *e), m
 }
 
 static bool has_no_sessions(struct mk_entity *e) { return e->sessions == NULL; }
+
+/* A socket that is not read does not report its end. */
+static bool has_hung_up(const struct mk_stream *st)
+{
+	struct pollfd peer = { .fd = st->conn->watch.fd, .events = POLLRDHUP };
+
+	return (st->flags & MK_ST_LOST) || poll(&peer, 1, 0) > 0;
+}
+
+bool mk_settle_hurry(struct mk_session *s, bool or_unacknowledged)
+{
+	struct mk_stream *st = s->stream;
+
+	if (st == NULL || (st->flags & MK_ST_PEER_CLOSED) || !mk_session_has_unread_input(s))
+		return false;
+	const bool has_stanza_rate = st->pace != NULL && st->pace->stanzas.rate != 0;
+	const bool has_byte_rate = st->conn->watch.fd >= 0 && st->acceptor != NULL &&
+		mk_acceptor_rates(st->acceptor).byte_rate != 0;
+
+	/* The end of a connection can also wait behind its unread input. */
+	if (!(or_unacknowledged && !mk_session_has_acks(s) && (has_stanza_rate || has_byte_rate)) &&
+	    !has_hung_up(st))
+		return false;
+	if (has_stanza_rate)
+		mk_shaper_init(&st->pace->stanzas, ANY_RATE, 0);
+	if (has_byte_rate)
+		mk_conn_limit(st->conn, 0, 0);
+	return true;
+}
 
 bool mk_settle_input(struct mk_entity *e)
 {
