@@ -239,6 +239,11 @@ static void reading_done(struct mk_inst *i, void *data)
 	mk_free(r);
 }
 
+static void reading_begin(struct mk_inst *i, void *reading)
+{
+	mk_job(i, reading_run, reading_done, reading);
+}
+
 void reply_from_job(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_cluster_question *q,
 	reader_fn *fn)
 {
@@ -246,7 +251,7 @@ void reply_from_job(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk
 
 	*r = (struct reading){ fn, m->about != NULL ? mk_jid_ref(m->about) : NULL, NULL, q };
 	if (q != NULL && r->about != NULL && mk_json_read(m->bytes, NULL, &r->question) == 0)
-		mk_job(i, reading_run, reading_done, r);
+		after_refusals(i, r->about, reading_begin, r);
 	else
 		reading_done(i, r);
 }

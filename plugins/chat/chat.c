@@ -31,11 +31,17 @@ static const struct mk_metric *const metrics[] = { &m_repeats, &m_limited, NULL 
 struct state {
 	struct mk_rate *rate;
 	struct repeats *repeats;
+	struct refusals *refusals;
 };
 
 struct repeats *repeats_of(const struct mk_inst *i)
 {
 	return ((const struct state *)mk_inst_data(i))->repeats;
+}
+
+struct refusals *refusals_of(const struct mk_inst *i)
+{
+	return ((const struct state *)mk_inst_data(i))->refusals;
 }
 
 bool admit(struct mk_inst *i, const struct mk_jid *account, struct mk_cluster_question **q)
@@ -87,6 +93,7 @@ static void stop(struct mk_inst *i)
 
 	mk_rate_free(&state->rate);
 	repeats_free(&state->repeats);
+	refusals_free(&state->refusals);
 	mk_free(state);
 }
 
@@ -106,7 +113,7 @@ static int start(struct mk_inst *i)
 	struct state *state = mk_alloc(sizeof *state);
 	int r = 0;
 
-	*state = (struct state){ mk_rate_new(), repeats_new() };
+	*state = (struct state){ mk_rate_new(), repeats_new(), refusals_new() };
 	mk_inst_set_data(i, state);
 	for (size_t k = 0; r == 0 && k < sizeof handlers / sizeof *handlers; k++)
 		r = mk_cluster_handle_read_only(i, handlers[k].name, 1, handlers[k].fn);

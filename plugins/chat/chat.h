@@ -44,6 +44,7 @@ enum chat_metric { REPEATS, LIMITED };
 /* At the account's home: counts a request. False: it is one too many, and *q has been answered. */
 bool admit(struct mk_inst *i, const struct mk_jid *account, struct mk_cluster_question **q);
 struct repeats *repeats_of(const struct mk_inst *i);
+struct refusals *refusals_of(const struct mk_inst *i);
 
 enum chat_type { CHAT_DIRECT, CHAT_GROUP, CHAT_UNSUPPORTED };
 /* What a chat with this address is. Workers and jobs. */
@@ -135,13 +136,21 @@ void *repeats_find(struct repeats *r, const char *key);
 /* The answer is copied. A send that has failed is forgotten. */
 void repeats_end(struct repeats *r, const char *key, struct mk_str answer, bool is_sent);
 
+/* ---- refusals.c: refused messages, until the archive shows them ------------------------------ */
+
+struct refusals *refusals_new(void);
+void refusals_free(struct refusals **r);
+/* For on_deliver: a message of the type error, with an id and a sender. */
+void note_refusal(struct mk_inst *i, const struct mk_ev_stanza *ev);
+/* At the user's home. Calls `then` when her errors so far are noted, which is usually at once. */
+void after_refusals(struct mk_inst *i, const struct mk_jid *user, void (*then)(struct mk_inst *i, void *data),
+	void *data);
+
 /* ---- the others ------------------------------------------------------------------------------ */
 
 reader_fn list_read;
 mk_cluster_fn on_send, on_barrier, on_request;
 enum mk_verdict on_deliver(struct mk_inst *i, struct mk_ev_stanza *ev);
-/* For on_deliver: a message of the type error, with an id and a sender. */
-enum mk_verdict note_refusal(struct mk_inst *i, struct mk_ev_stanza *ev);
 extern const struct mk_command *const chat_commands[];
 
 #endif

@@ -61,8 +61,11 @@ enum mk_verdict on_deliver(struct mk_inst *i, struct mk_ev_stanza *ev)
 		(type == MK_TYPE_GROUPCHAT && !mk_str_eq(mk_jid_resource(ev->from), mk_jid_bare(ev->to))))
 		return MK_NEXT;
 	x = repeats_find(repeats_of(i), repeats_key(ev->to, ev->from, mk_stanza_id(ev->stanza)));
-	if (x == NULL || !x->is_group)
-		return type == MK_TYPE_ERROR ? note_refusal(i, ev) : MK_NEXT;
+	if (x == NULL || !x->is_group) {
+		if (type == MK_TYPE_ERROR)
+			note_refusal(i, ev);
+		return MK_NEXT;
+	}
 	if (x->stanza != NULL || x->failed != NULL)
 		return MK_NEXT;
 	if (type == MK_TYPE_GROUPCHAT) {
