@@ -812,22 +812,30 @@ static int64_t journal_input(const struct mk_session *ses, struct mk_stanza *s)
 	return ses->durability == MK_DURABLE_ASYNC ? mk_journal_write(s) : mk_journal_write_for_ack(s);
 }
 
-/* Takes *sp. A crash would lose the error, so a message is acknowledged only after its client has got that. */
+/* s is not taken. A crash would lose its error, so a message is acknowledged only behind that. */
+static __attribute__((noinline)) void await_error(struct mk_session *ses, struct mk_stanza *s)
+{
+	struct mk_stanza *original = s;
+
+	if (s->match != MK_M_MESSAGE || s->from == NULL || ses->acks == NULL || ses->acks->in_skip != 0)
+		return;
+	while (original->original != NULL)
+		original = original->original;
+	/* Only now, or the error would count as one for an acknowledged message. */
+	if (original->awaited == MK_AWAITED_NOT)
+		original->awaited = MK_AWAITED_HANDLED;
+	mk_commits_await_error(s);
+	mk_commits_add(&ses->acks->commits, ses->acks->in_count + 1, original);
+}
+
+/* Takes *sp. */
 static __attribute__((noinline)) void refuse_input(struct mk_session *ses, struct mk_stanza **sp,
 	const struct mk_jid *to, uint16_t error, const char *text)
 {
-	struct mk_stanza *s = mk_stanza_ref(*sp), *original = s;
+	struct mk_stanza *s = mk_stanza_ref(*sp);
 
 	mk_session_route(ses, sp, to, error, text);
-	if (s->match == MK_M_MESSAGE && s->from != NULL && ses->acks != NULL && ses->acks->in_skip == 0) {
-		while (original->original != NULL)
-			original = original->original;
-		/* Only now, or the error would count as one for an acknowledged message. */
-		if (original->awaited == MK_AWAITED_NOT)
-			original->awaited = MK_AWAITED_HANDLED;
-		mk_commits_await_error(s);
-		mk_commits_add(&ses->acks->commits, ses->acks->in_count + 1, original);
-	}
+	await_error(ses, s);
 	mk_stanza_unref(&s);
 }
 
@@ -867,6 +875,8 @@ static void in_then(struct mk_event *e, enum mk_verdict v)
 		if (v == MK_FAIL)
 			refuse_input(ses, &s, e->ev.to,
 				e->ev.error != 0 ? e->ev.error : MK_ERR_NOT_ALLOWED, e->ev.error_text);
+		else if (v == MK_DROP)
+			await_error(ses, s);   /* the handler may have sent one         */
 		mk_stanza_unref(&s);
 	}
 	in_handled(ses);

@@ -117,13 +117,15 @@ def test_another_server_gets_an_error(network, sm):
 @pytest.mark.parametrize("reason", ["full journal", "spam"])
 def test_the_error_comes_before_the_acknowledgement(make_server, sm, judge, reason):  # noqa: F811
     """Also if the next stanza makes the account wait."""
-    server = small_server(make_server, filter={"url": judge.url, "timeout": "60s"})
+    server = small_server(make_server, filter={"url": judge.url, "timeout": "60s", "blocked": "error"})
     ann, bob = forgetful(sm, server), server.account()
     stanza = "<message type='chat' to='%s'><body>%%s</body></message>" % bob.jid
     ann.send(stanza % ("spam" if reason == "spam" else "y" * 70000) + "<r xmlns='%s'/>" % NS.SM
              + stanza % "wait")
     assert judge.waits.wait(10)
     threading.Timer(1, judge.go_on.set).start()
-    first = ann.until(lambda e: e.get("type") == "error" or name(e) == "a")
-    assert name(first) == "message"
-    assert int(ann.until(lambda e: name(e) == "a").get("h")) >= 2
+
+    def covers_it(e):       # her presence was the first stanza
+        return name(e) == "a" and int(e.get("h")) >= 2
+    assert name(ann.until(lambda e: e.get("type") == "error" or covers_it(e))) == "message"
+    ann.until(covers_it)
