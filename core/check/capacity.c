@@ -36,8 +36,8 @@ void mk_check_capacity(struct mk_check *c)
 
 		if (s.lag != 0)
 			mk_check_report(c, MK_CHECK_WARNING, "storage", s.name, write_faster(c, &s, threads),
-				"limits the server: messages wait %lld s to be written, and so do "
-				"archive queries",
+				"limits the server: messages wait to be written, and it has been "
+				"behind for %lld s",
 				(long long)(s.lag / 1000000));
 		else if (is_small && s.congested_at != 0 && mk_now_usec() - s.congested_at < RECENT_USEC)
 			mk_check_report(c, MK_CHECK_WARNING, "storage", s.name, follow_workers(c, &s),

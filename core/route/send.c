@@ -6,6 +6,7 @@
  */
 #include <meerkat/address_state.h>
 #include <meerkat/activity.h>
+#include <meerkat/admission.h>
 #include <meerkat/auth.h>
 #include <meerkat/cluster.h>
 #include <meerkat/region.h>
@@ -21,6 +22,8 @@
 #include "xml/refusal.h"
 #include "xml/delay.h"
 #include "base/ban.h"
+
+#define NO_ROOM "storage is too far behind; try again later"
 
 struct sending {
 	struct mk_inst *inst;          /* entered until the chain has ended     */
@@ -129,6 +132,11 @@ static void send_as(struct mk_inst *i, struct mk_stanza **sp, const struct mk_ji
 	} else if (needs_client && ses == NULL && !mk_jid_is_bare(s->from)) {
 		mk_stanza_unref(&s);
 		end(x, MK_ERR_RECIPIENT_UNAVAILABLE, NULL);
+	} else if (s->kind == MK_MESSAGE && actor == NULL &&
+	           !mk_admit_message(s->from, mk_stanza_bytes(s))) {
+		/* An actor would not repeat it. Its stream waits instead. */
+		mk_stanza_unref(&s);
+		end(x, MK_ERR_RESOURCE_CONSTRAINT, NO_ROOM);
 	} else if (e->domain == NULL || !atomic_load(&e->domain->enabled) || !mk_inst_enter(i)) {
 		mk_stanza_unref(&s);
 		end(x, MK_ERR_SERVICE_UNAVAILABLE, NULL);
@@ -299,8 +307,9 @@ static int send_and_wait(struct mk_inst *i, struct mk_store *st, struct mk_stanz
 		pthread_cond_wait(&x->ended, &x->lock);
 	pthread_mutex_unlock(&x->lock);
 	r = x->error == 0 ? 0 : x->error == MK_ERR_RECIPIENT_UNAVAILABLE ? -MK_ENOENT
-		: x->error == MK_ERR_SERVICE_UNAVAILABLE && x->text == NULL ? -MK_EAGAIN : -MK_EPERM;
-	if (r == -MK_EPERM)
+		: x->error == MK_ERR_RESOURCE_CONSTRAINT ||
+		  (x->error == MK_ERR_SERVICE_UNAVAILABLE && x->text == NULL) ? -MK_EAGAIN : -MK_EPERM;
+	if (r == -MK_EPERM || x->error == MK_ERR_RESOURCE_CONSTRAINT)
 		*why_out = reason(mk_store_arena(st), x->error, x->text);
 	errand_leave(x);
 	return r;
@@ -469,11 +478,12 @@ int mk_send_checked(struct mk_inst *i, struct mk_store *st, struct mk_stanza **s
 {
 	const char *excess = mk_exceeded_limit(mk_stanza_elem(*sp));
 
-	if (excess == NULL)
+	if (excess == NULL && mk_admit_message((*sp)->from, mk_stanza_bytes(*sp)))
 		return send_checked(i, st, sp, AS_SERVER, why_out);
 	mk_stanza_unref(sp);
-	*why_out = reason(mk_store_arena(st), MK_ERR_POLICY_VIOLATION, excess);
-	return -MK_EPERM;
+	*why_out = excess != NULL ? reason(mk_store_arena(st), MK_ERR_POLICY_VIOLATION, excess)
+		: reason(mk_store_arena(st), MK_ERR_RESOURCE_CONSTRAINT, NO_ROOM);
+	return excess != NULL ? -MK_EPERM : -MK_EAGAIN;
 }
 
 int mk_send_as_account_checked(struct mk_inst *i, struct mk_store *st, struct mk_stanza **sp,

@@ -32,6 +32,7 @@
 #include "session/tables.h"
 #include "session/trace.h"
 #include "session/walk.h"
+#include "store/admission.h"
 #include "store/journal.h"
 #include "store/store.h"
 #include "xml/refusal.h"
@@ -923,7 +924,7 @@ static const struct mk_parcel_kind incoming = { .run = in_run };
 bool mk_session_in(struct mk_session *ses, struct mk_stanza *s)
 {
 	struct mk_entity *e = ses->entity;
-	bool is_crowded = mk_append_is_crowded(), go_on;
+	bool is_crowded = mk_admission_applies(), is_message = s->kind == MK_MESSAGE, go_on;
 	size_t bytes = is_crowded ? mk_stanza_bytes(s) : 0;
 
 	/* A handler may end the session, and with it the entity. */
@@ -943,7 +944,8 @@ bool mk_session_in(struct mk_session *ses, struct mk_stanza *s)
 		p->to = mk_jid_ref(e->jid);
 		mk_entity_queue(e, p);
 	}
-	go_on = e->queue_n < MK_QUEUE_MAX && (!is_crowded || mk_append_has_room(bytes));
+	go_on = e->queue_n < MK_QUEUE_MAX &&
+		(!is_crowded || mk_admission_may_go_on(e->jid->bare_hash, bytes, is_message));
 	mk_entity_unkeep(e);
 	mk_session_unref(&ses);
 	return go_on;

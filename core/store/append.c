@@ -15,7 +15,7 @@
  * Rows of mk_append_deferred take the same way, but that thread then sets them aside (deferred.h). It writes
  * a partition when a call needs it, and all of them after storage.archive_wait or when they are too many.
  *
- * Senders wait when too many rows are queued, or when these take too
+ * Senders wait (admission.h) when too many rows are queued, or when these take too
  * much memory. When memory runs short, senders of large stanzas wait first.
  *
  * Rows also stay queued while the backend is full. A flush lets them use its reserve (meerkat/full.h).
@@ -26,6 +26,7 @@
 #include <time.h>
 
 #include "base/cluster_ops.h"
+#include "store/admission.h"
 #include "store/call_size.h"
 #include "store/journal.h"
 #include "store/lag.h"
@@ -105,7 +106,8 @@ static _Atomic int64_t deferred, deferred_bytes;       /* a part of the queued r
 static int64_t queue_limit = 200000, bytes_limit = INT64_MAX, gather_ms;
 static int64_t defer_ms, defer_rows, defer_bytes;      /* a sweep begins at any of these */
 static _Atomic bool has_watched_rows;  /* ever; spares other servers a pass over each batch */
-static uint32_t metric_bytes, metric_held_back;
+static uint32_t metric_bytes;
+uint32_t mk_append_metric_held_back;
 
 static void metrics_read(void *arg)
 {
@@ -131,7 +133,7 @@ void mk_append_open(const struct mk_config *c)
 		defer_bytes = least(defer_bytes, c->journal_max / 8);
 	metric_bytes = mk_metric_id("meerkat_storage_append_bytes",
 		"Memory of rows that wait for write-behind", MK_GAUGE, NULL);
-	metric_held_back = mk_metric_id("meerkat_storage_append_held_back_total",
+	mk_append_metric_held_back = mk_metric_id("meerkat_storage_append_held_back_total",
 		"Times a sender had to wait because too much waited for write-behind", MK_COUNTER, NULL);
 	if (!is_made)
 		mk_metric_on_read(metrics_read, NULL);
@@ -167,12 +169,8 @@ bool mk_append_is_crowded(void)
 bool mk_append_has_room(size_t bytes)
 {
 	int64_t left = bytes_limit - mk_append_queued_bytes();
-	bool has_room = !mk_append_full() &&
-		(left > bytes_limit / 2 || left / ROOM_FOR > (int64_t)bytes);
 
-	if (!has_room)
-		mk_metric_bump(metric_held_back, 1);
-	return has_room;
+	return !mk_append_full() && (left > bytes_limit / 2 || left / ROOM_FOR > (int64_t)bytes);
 }
 
 int64_t mk_append_queued_bytes(void)
@@ -370,7 +368,7 @@ static bool is_enough(const struct mk_store_backend *b)
 	uint64_t taken = b->queue->taken, waiting = b->queue->last - taken;
 
 	return waiting >= APPEND_BATCH || b->queue->wanted > taken ||
-		(int64_t)waiting * 4 >= queue_limit ||
+		(int64_t)waiting * 4 >= queue_limit || b->queue->rows > b->queue->long_at ||
 		mk_append_queued_bytes() >= bytes_limit / 4;
 }
 
@@ -390,6 +388,8 @@ static void enqueue(struct mk_store_backend *b, struct mk_append_row *row)
 	if (is_awaited)
 		mk_append_queue_want(q, q->last);
 	note_crowding();
+	if (MK_UNLIKELY(q->rows > q->long_at))
+		mk_admission_note_long(b);
 	if (q->is_watched && (is_first || is_enough(b))) {
 		pthread_mutex_lock(&b->append_lock);
 		wake_writer(b);
@@ -1026,6 +1026,7 @@ static void batch_done(struct writer *w)
 	pthread_mutex_unlock(&b->append_lock);
 	if (mk_list_empty(&w->taken))
 		b->append_since = b->queue->newest != NULL ? w->queue_since : 0;
+	mk_admission_batch_ended(b, w->batch.n, w->postponed.rows.n);
 	mk_lag_note(b, false);
 }
 
@@ -1062,6 +1063,7 @@ static bool writer_attempt(struct writer *w, struct mk_store *st)
 	if (batch_attempt(st, b, w->writers, w->batch.rows, w->batch.n))
 		return true;
 	mk_lag_note(b, true);
+	mk_admission_batch_failed(b);
 	if (has_reserve && mk_usage_is_full(b)) {
 		pthread_mutex_lock(&b->append_lock);
 		b->append_reserve_wanted = 0;
@@ -1123,6 +1125,7 @@ static void *writer(void *arg)
 		if (!gave_up)
 			batch_postpone(&w, st, 0);
 		is_last = w.stop && w.batch.n == 0 && mk_list_empty(&w.taken) && b->queue->newest == NULL;
+		mk_admission_batch_begins(b, w.batch.n, w.postponed.rows.n);
 		while (w.batch.n > 0 && !gave_up && !writer_attempt(&w, st)) {
 			gave_up = w.stop;
 			if (!w.stop)
@@ -1166,6 +1169,7 @@ int mk_append_start(struct mk_store_backend *b)
 	/* A database server outlives the journal's disk, and other programs read it. Memory gains nothing. */
 	if (defer_ms > 0 && (b->be->caps & (MK_CAP_DURABLE | MK_CAP_SHARED)) == MK_CAP_DURABLE)
 		b->deferred = mk_deferred_new();
+	mk_admission_open(b);
 	b->append_started = pthread_create(&b->append_thread, NULL, writer, b) == 0;
 	if (!b->append_started)
 		mk_deferred_free(&b->deferred);

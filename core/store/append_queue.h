@@ -21,6 +21,13 @@ struct mk_append_queue {
 	_Atomic int64_t rows, bytes;   /* not released yet                      */
 	_Atomic bool is_watched;       /* the writer waits, and has to be woken */
 	_Atomic(struct mk_append_queue *) next;
+	/* For admission.h: */
+	_Atomic int64_t long_at;       /* with more rows it is long             */
+	_Atomic bool was_long;         /* in this round                         */
+	_Atomic int64_t batch_since;   /* 0: no batch is being written          */
+	_Atomic int64_t long_since;    /* in every round; 0: it has not been    */
+	int64_t timely_rows;           /* so many may wait behind a batch       */
+	uint64_t round_end;            /* when so many are written              */
 };
 
 /* The emptied queue of the backend with this index. Queues are never freed. Main thread. */

@@ -16,8 +16,9 @@
 void mk_lag_open(struct mk_store_backend *b, const char *label)
 {
 	b->metric_lag = mk_metric_id("meerkat_storage_append_lag_seconds",
-		"How long the oldest row had waited for write-behind at its last attempt to write", MK_GAUGE,
-		label);
+		"How long the oldest row had waited for write-behind at its last attempt to write, "
+		"or for how long bulk senders have been slowed down",
+		MK_GAUGE, label);
 }
 
 mk_usec mk_lag_of(const struct mk_store_backend *b)
@@ -27,9 +28,17 @@ mk_usec mk_lag_of(const struct mk_store_backend *b)
 	return since != 0 ? mk_now_usec() - since : 0;
 }
 
+/* Admission keeps the queue short, so messages may wait at their senders instead. */
+static mk_usec time_behind(const struct mk_store_backend *b)
+{
+	const mk_usec lag = mk_lag_of(b), since = b->queue->long_since, now = mk_now_usec();
+
+	return since != 0 && now - since > lag ? now - since : lag;
+}
+
 void mk_lag_note(struct mk_store_backend *b, bool has_failed)
 {
-	mk_usec lag = mk_lag_of(b), now = mk_now_usec();
+	mk_usec lag = time_behind(b), now = mk_now_usec();
 
 	mk_metric_set(b->metric_lag, lag);
 	/* The rows that have waited for an outage say nothing about the speed. */
@@ -70,7 +79,7 @@ bool mk_store_capacity(unsigned index, struct mk_store_capacity *out)
 		.threads = b->threads,
 		.connections = b->conns != NULL ? mk_conns_limit(b->conns) : 0,
 		.has_several_writers = (b->caps & MK_CAP_PARALLEL_APPEND) != 0,
-		.lag = is_limiting(b) ? mk_lag_of(b) : 0,
+		.lag = is_limiting(b) ? time_behind(b) : 0,
 		.congested_at = b->pool != NULL ? mk_pool_congested_at(b->pool) : 0 };
 	return true;
 }

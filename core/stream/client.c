@@ -11,6 +11,7 @@
 #include "store/store.h"
 #include "stream/carry.h"
 #include "stream/mongooseim.h"
+#include "store/admission.h"
 #include "base/ban.h"
 
 #define HUNG_UP_USEC (300 * INT64_C(1000000))  /* how long a departed client's input waits for room */
@@ -222,7 +223,8 @@ static void queue_due(struct mk_wtimer *t)
 {
 	struct mk_stream *st = MK_CONTAINER(t, struct mk_pace, timer)->stream;
 
-	if (st->session->entity->queue_n <= MK_QUEUE_MAX / 2 && !mk_append_full()) {
+	if (st->session->entity->queue_n <= MK_QUEUE_MAX / 2 &&
+	    mk_admission_may_resume(st->session->jid->bare_hash)) {
 		shaped_over(t);
 	} else if ((st->flags & MK_ST_LOST) && (st->session->flags & MK_SES_RESUMABLE)) {
 		/* The client sends the rest again when it resumes. */
@@ -232,14 +234,14 @@ static void queue_due(struct mk_wtimer *t)
 			"jid=%s", mk_jid_full(st->session->jid));
 		mk_stream_shut(st, MK_CLOSE_LOST);
 	} else {
-		mk_stream_timer_start(st, 100, queue_due);
+		mk_stream_timer_start(st, MK_ADMISSION_POLL_MS, queue_due);
 	}
 }
 
 static void wait_for_queue(struct mk_stream *st)
 {
 	mk_stream_block(st);
-	mk_stream_timer_start(st, 100, queue_due);
+	mk_stream_timer_start(st, MK_ADMISSION_POLL_MS, queue_due);
 }
 
 /* Whether the resource of typed reads otherwise in j. */

@@ -17,6 +17,7 @@
 #include "xml/plain.h"
 #include "xml/refusal.h"
 #include "xml/delay.h"
+#include "store/admission.h"
 #include "base/ban.h"
 
 #define TAG_BYTES 8192                 /* longest start tag of a skipped element that is read */
@@ -48,6 +49,7 @@ struct mk_xmlstream {
 	int64_t too_fast;              /* µs, by the stanza that is handed over */
 	bool is_held;                  /* it waits for that timer, or for its turn */
 	bool waits_for_turn;
+	bool lacks_room;               /* for more messages (store/admission.h) */
 	bool is_heard_out;             /* its link is over: nothing can wait    */
 	bool is_open;                  /* we have sent a header                 */
 	bool has_header;               /* the other side has                    */
@@ -388,6 +390,8 @@ int mk_xmlstream_stanza(struct mk_xmlstream *x, struct mk_stanza **out)
 		return r;
 	mk_refusal_distrust(&x->coming);
 	mk_delay_distrust(&x->coming);
+	if (MK_UNLIKELY(mk_admission_applies()) && x->coming->kind == MK_MESSAGE)
+		x->lacks_room = !mk_admission_may_go_on((uintptr_t)x, mk_stanza_bytes(x->coming), true);
 	*out = x->coming;
 	x->coming = NULL;
 	return 0;
@@ -453,7 +457,16 @@ static void go_on(struct mk_xmlstream *x)
 	take_input(x, "", 0);
 }
 
-static void rate_allows(struct mk_wtimer *t) { go_on(MK_CONTAINER(t, struct mk_xmlstream, timer)); }
+static void rate_allows(struct mk_wtimer *t)
+{
+	struct mk_xmlstream *x = MK_CONTAINER(t, struct mk_xmlstream, timer);
+
+	x->lacks_room = x->lacks_room && !mk_admission_may_resume((uintptr_t)x);
+	if (x->lacks_room)
+		mk_wtimer_start(t, MK_ADMISSION_POLL_MS, rate_allows);
+	else
+		go_on(x);
+}
 
 static void next_part(struct mk_share *s)
 {
@@ -466,13 +479,15 @@ static void next_part(struct mk_share *s)
 		go_on(x);
 }
 
-/* After an element: pauses the stream if it exceeds its rate, or has used its share of the loop
- * iteration. */
+/* After an element: pauses the stream if it exceeds its rate, has to wait for storage, or has used its share
+ * of the loop iteration. */
 static void hold_if_due(struct mk_xmlstream *x, bool has_more)
 {
 	if (x->too_fast > 0) {
 		mk_wtimer_start(&x->timer, x->too_fast / 1000 + 1, rate_allows);
 		x->too_fast = 0;
+	} else if (x->lacks_room) {
+		mk_wtimer_start(&x->timer, MK_ADMISSION_POLL_MS, rate_allows);
 	} else if (mk_share_is_used(&x->share, 0, MK_STANZA_COST) && has_more) {
 		x->waits_for_turn = true;
 		mk_share_wait(&x->share, 0, next_part);

@@ -59,7 +59,7 @@ static struct mk_stanza *message_of(const struct mk_cmd *c, const struct mk_jid 
 
 static int outcome(struct mk_cmd *c, int r, const char *why)
 {
-	if (r == -MK_EPERM)
+	if (r < 0 && why != NULL)
 		return mk_cmd_fail(c, r, "the message to %s was refused (%s)",
 			mk_jid_full(mk_cmd_arg_jid(c, "to")), why);
 	return r < 0 ? mk_cmd_fail(c, r, "the server is stopping; the message may not arrive") : 0;

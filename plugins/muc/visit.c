@@ -272,14 +272,13 @@ static int who_arg(struct mk_cmd *c, struct mk_store *st, struct mk_jid **out)
 static int send(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st, struct mk_stanza *s)
 {
 	struct mk_jid *from = mk_jid_ref(mk_stanza_from(s));
-	const char *why;
+	const char *why = "the server is stopping, or the room does not answer; the outcome is unknown";
 	int r = mk_send_and_wait(i, st, &s, &why);
 
 	if (r == -MK_ENOENT)
 		mk_cmd_fail(c, r, "%s is not connected", mk_jid_full(from));
 	else if (r < 0)
-		mk_cmd_fail(c, r, "%s", r == -MK_EPERM ? why
-			: "the server is stopping, or the room does not answer; the outcome is unknown");
+		mk_cmd_fail(c, r, "%s", why);
 	mk_jid_unref(&from);
 	return r;
 }

@@ -1,5 +1,8 @@
 /*
  * meerkat/send.h - sending stanzas on behalf of an account, without an XMPP client; since 1.49
+ *
+ * While the server has no room (admission.h), a message without an actor is refused with
+ * MK_ERR_RESOURCE_CONSTRAINT. The functions for jobs then return -MK_EAGAIN, and set *why_out.
  */
 #ifndef MK_SEND_H
 #define MK_SEND_H

@@ -20,7 +20,8 @@ def send_and_leave(server: Any, reader: Any, asks: bool) -> None:
         script.login("script")
         ping = "<iq type='get' id='p'><ping xmlns='%s'/></iq>" % NS.PING
         stanza = "<message type='chat' to='%s'><body>%%s</body></message>" % reader.bare
-        script.send("".join(stanza % words + (ping if asks and k < 5 else "") for k, words in enumerate(TEXTS)))
+        stanzas = [stanza % words + (ping if asks and k < 5 else "") for k, words in enumerate(TEXTS)]
+        script.send("".join(stanzas))
         script.kill()
     assert bodies(reader, 6) == TEXTS[:6]
 

@@ -1,0 +1,167 @@
+/*
+ * store/admission.c - see admission.h and meerkat/admission.h
+ */
+#include "store/admission.h"
+
+#include <meerkat/admission.h>
+#include <meerkat/hash.h>
+#include <meerkat/jid.h>
+
+#include "base/metric.h"
+#include "store/inner.h"
+#include "base/ban.h"
+
+#define QUEUE_USEC 800000 /* of work that may wait behind a batch */
+#define ROWS_MIN 256
+#define TELLING_USEC 100000  /* a shorter batch may have shown only the cost of its round trips */
+#define STALLED_USEC 5000000 /* after a batch has taken so long, the database counts as away */
+/* Messages of a sender in a round. A refusal is worse than a pause, so it comes later. */
+#define STREAM_MESSAGES 32
+#define REQUEST_MESSAGES 256
+#define BUCKET_BITS 12
+
+_Atomic bool mk_admission_has_long_queue;
+static _Atomic uint32_t round_number;
+/* The round in the high half, and its messages in the low one. Senders who share a bucket share its count,
+ * and a race only loses a few messages from it. */
+static _Atomic uint64_t buckets[1 << BUCKET_BITS];
+
+static bool is_long(const struct mk_store_backend *b)
+{
+	return b->queue->rows > b->queue->long_at;
+}
+
+static bool is_taking_rows(const struct mk_store_backend *b)
+{
+	const mk_usec since = b->queue->batch_since;
+
+	return b->open_until == 0 && (since == 0 || mk_now_usec() - since < STALLED_USEC);
+}
+
+static bool is_rationed(void)
+{
+	for (unsigned k = 0; mk_admission_has_long_queue && k < mk_store_backend_count(); k++)
+		if (is_long(mk_store_backend_at(k)) && is_taking_rows(mk_store_backend_at(k)))
+			return true;
+	return false;
+}
+
+/* Adds to the sender's messages, if they are rationed. True: they have not reached `most`. */
+static bool is_within(uint64_t sender, uint32_t more, uint32_t most)
+{
+	if (!is_rationed())
+		return true;
+	_Atomic uint64_t *bucket = &buckets[sender * UINT64_C(0x9e3779b97f4a7c15) >> (64 - BUCKET_BITS)];
+	const uint64_t seen = *bucket, now = round_number;
+	const uint32_t count = (seen >> 32 == now ? (uint32_t)seen : 0) + more;
+
+	if (more != 0)
+		*bucket = now << 32 | count;
+	return count < most;
+}
+
+static bool has_room(uint64_t sender, size_t bytes, uint32_t messages, uint32_t most)
+{
+	const bool has = mk_append_has_room(bytes) && (messages == 0 || is_within(sender, messages, most));
+
+	if (!has)
+		mk_metric_bump(mk_append_metric_held_back, 1);
+	return has;
+}
+
+bool mk_admission_may_go_on(uint64_t sender, size_t bytes, bool is_message)
+{
+	return has_room(sender, bytes, is_message, STREAM_MESSAGES);
+}
+
+bool mk_admission_may_resume(uint64_t sender)
+{
+	return !mk_append_full() && is_within(sender, 0, STREAM_MESSAGES);
+}
+
+bool mk_admit_message(const struct mk_jid *sender, size_t bytes)
+{
+	return !mk_admission_applies() ||
+		has_room(mk_hash_str(mk_jid_bare(sender)), bytes, 1, REQUEST_MESSAGES);
+}
+
+/* ---- what a database takes in that time ------------------------------------------------------ */
+
+static void set_long_at(struct mk_store_backend *b, int64_t rows)
+{
+	bool has_long = false;
+
+	b->queue->long_at = rows;
+	for (unsigned k = 0; k < mk_store_backend_count(); k++)
+		has_long |= is_long(mk_store_backend_at(k));
+	if (mk_admission_has_long_queue != has_long)
+		mk_admission_has_long_queue = has_long;
+}
+
+void mk_admission_open(struct mk_store_backend *b)
+{
+	b->queue->timely_rows = ROWS_MIN;
+	b->queue->round_end = 0;
+	b->queue->batch_since = b->queue->long_since = 0;
+	/* A local database gains by long queues, and stream/share.c keeps them short for its readers. */
+	b->queue->long_at = b->conns != NULL ? ROWS_MIN : INT64_MAX;
+}
+
+void mk_admission_note_long(struct mk_store_backend *b)
+{
+	if (!b->queue->was_long)
+		b->queue->was_long = true;
+	if (!mk_admission_has_long_queue)
+		mk_admission_has_long_queue = true;
+}
+
+void mk_admission_batch_begins(struct mk_store_backend *b, int64_t rows, int64_t aside)
+{
+	if (b->conns == NULL || rows == 0)
+		return;
+	b->queue->batch_since = mk_now_usec();
+	set_long_at(b, b->queue->timely_rows + rows + aside);
+}
+
+void mk_admission_batch_failed(struct mk_store_backend *b)
+{
+	b->queue->long_since = 0;
+	set_long_at(b, INT64_MAX);
+}
+
+static void end_round(struct mk_store_backend *b, bool is_empty)
+{
+	struct mk_append_queue *q = b->queue;
+	const bool was_long = atomic_exchange(&q->was_long, false) || is_long(b);
+
+	if (!was_long || is_empty)
+		q->long_since = 0;
+	else if (q->long_since == 0)
+		q->long_since = mk_now_usec();
+	/* The rounds of a backend that keeps up would be too short for one that does not. */
+	if (was_long) {
+		q->round_end = q->last;
+		round_number++;
+	}
+}
+
+void mk_admission_batch_ended(struct mk_store_backend *b, int64_t rows, int64_t aside)
+{
+	struct mk_append_queue *q = b->queue;
+
+	if (q->batch_since == 0)
+		return;
+	const mk_usec took = mk_now_usec() - q->batch_since;
+	const int64_t timely = rows * QUEUE_USEC / (took > 100 ? took : 100);
+
+	if (timely > q->timely_rows || took >= TELLING_USEC)
+		q->timely_rows = timely;
+	else
+		q->timely_rows -= (q->timely_rows - timely) / 8;
+	if (q->timely_rows < ROWS_MIN)
+		q->timely_rows = ROWS_MIN;
+	if (b->append_durable >= q->round_end)
+		end_round(b, q->rows <= aside);
+	q->batch_since = 0;
+	set_long_at(b, q->timely_rows + aside);
+}

@@ -1,0 +1,49 @@
+/*
+ * store/admission.h - decides, for every way in, whether write-behind has room for a sender
+ *
+ * The queue can be short of memory (store.h), or long: a database server would need about a second for the
+ * rows that wait behind its present batch. Readers wait for those rows. So while it is long, each sender may
+ * add only a few messages in a round, which lasts until the rows from before that round are written.
+ * The queue of a database that takes no rows does not count as long.
+ *
+ * A sender is any number, such as the hash of an account. Any thread, unless a function says otherwise.
+ */
+#ifndef MK_STORE_ADMISSION_H
+#define MK_STORE_ADMISSION_H
+
+#include "store/store.h"
+
+/* How often a stream that waits asks mk_admission_may_resume. */
+#define MK_ADMISSION_POLL_MS 100
+
+extern _Atomic bool mk_admission_has_long_queue;
+extern uint32_t mk_append_metric_held_back;
+
+/* Usually false, and then there is room for everybody. */
+static inline bool mk_admission_applies(void)
+{
+	return atomic_load_explicit(&mk_admission_has_long_queue, memory_order_relaxed) ||
+		mk_append_is_crowded();
+}
+
+/* A stream has brought a stanza of so many bytes. False: it must not be read for now. */
+bool mk_admission_may_go_on(uint64_t sender, size_t bytes, bool is_message);
+bool mk_admission_may_resume(uint64_t sender);
+
+/* ---- for append.c ---------------------------------------------------------------------------- */
+
+struct mk_store_backend;
+
+/* Before the backend's writing thread starts. */
+void mk_admission_open(struct mk_store_backend *b);
+/* A row was added to a queue that is long. */
+void mk_admission_note_long(struct mk_store_backend *b);
+
+/* The rest is for the writing thread. */
+/* aside: the queued rows for which no reader waits, such as postponed ones. */
+void mk_admission_batch_begins(struct mk_store_backend *b, int64_t rows, int64_t aside);
+void mk_admission_batch_failed(struct mk_store_backend *b);
+/* After its rows have left the queue. */
+void mk_admission_batch_ended(struct mk_store_backend *b, int64_t rows, int64_t aside);
+
+#endif
