@@ -102,6 +102,7 @@ def test_http_is_refused_while_the_queue_is_full(site: Any, connect: Any, way: s
     assert next_text(bob) == "after"
 
 
+@pytest.mark.simulated(only=True)
 def test_a_component_waits_and_loses_nothing(site: Any, connect: Any) -> None:
     s = site({"workers": 1}, append_memory=MEMORY)  # so that rows are queued as fast as they are read
     bob = connect(s.account(), server=s, presence="")
@@ -151,6 +152,7 @@ def test_a_bulk_sender_goes_on_while_the_database_takes_nothing(site: Any, conne
         eventually(lambda: queued(s, "rows") >= 3000)
 
 
+@pytest.mark.simulated(only=True)
 def test_a_refusal_does_not_wait_for_the_archive(site: Any, connect: Any) -> None:
     s = site()
     ann, bob, eve = App(s), App(s), App(s)
