@@ -5,6 +5,8 @@
 
 #include <stdio.h>
 
+#include "round.h"
+
 /* Each turn reads past the postponed events, so they are few. */
 #define POSTPONED_MAX   1000
 #define POSTPONED_BYTES (8 << 20)
@@ -21,6 +23,7 @@ void backlogs_fini(struct backlogs *all)
 		MK_MAP_EACH(n, &b->postponed)
 			mk_free(MK_CONTAINER(n, struct postponed, item.node));
 		mk_map_fini(&b->postponed);
+		rounds_drop_all(&b->domains);
 		mk_free(b->probe.domain);
 		mk_free(b->sweep.at.domain);
 		mk_free(b->plugin);

@@ -32,6 +32,7 @@ struct backlog {
 	char *table;                   /* names the system                      */
 	struct mk_map postponed;
 	size_t postponed_bytes;
+	struct mk_map domains;         /* of struct round (round.h)             */
 	char blocker[EVENT_ID_BYTES];  /* the declined event that others wait for */
 	uint32_t rounds;               /* how often in a row it was declined    */
 	int64_t overtaken;             /* a declined event up to this id is postponed at once */

@@ -1,6 +1,8 @@
 /*
  * events/queue.c - events that wait for another system, in a job of the plugin that tells it
  *
+ * Users take turns (round.h).
+ *
  * After a failure all events wait, so that they stay in order through an outage. But an error (DECLINED) can
  * also mean that the system will never take one particular event. If the same event is declined several times
  * in a row, later ones are tried as probes. Once the system takes one, it is known to work, and the declined
@@ -15,8 +17,10 @@
 #include <meerkat/cursor.h>
 
 #include "events.h"
+#include "round.h"
 
 #define TURN    (2 * 1000000)          /* usec: then others' domains, and a stop, have their turn */
+#define DOMAIN_TURN 100000             /* usec that each domain has even after that */
 #define PAUSE   1000                   /* ms after a failure; doubled each time */
 #define PAUSE_MAX (5 * 60 * 1000)
 #define PAUSE_DECLINED (30 * 1000)     /* the longest while the system answers  */
@@ -39,6 +43,8 @@ struct queue {
 	int64_t oldest_id;             /* older events are given up             */
 	int64_t recent_id;             /* older ones have waited for half of keep */
 	bool has_taken;                /* the system took an event              */
+	bool has_more;                 /* a domain needs a further round        */
+	bool has_gap;                  /* events before the blocker were passed over */
 	struct mk_arena *arena;        /* lasts for the turn                    */
 	const char *why;               /* of the failure that ended the turn    */
 	const struct entry *blocker;   /* if that was a declined event          */
@@ -191,8 +197,8 @@ static void tell_entries(struct queue *q, struct entry *entries, uint32_t n)
 	}
 }
 
-/* False: the turn ends here. */
-static bool tell_page(struct queue *q, const struct mk_rows *rows)
+/* False: the turn ends here. *is_whole_out: no event that the round has admitted is still untried. */
+static bool tell_page(struct queue *q, struct round *r, const struct mk_rows *rows, bool *is_whole_out)
 {
 	struct entry *entries = mk_arena_alloc(mk_store_arena(q->store), (rows->n + 1) * sizeof *entries);
 	uint32_t n = 0;
@@ -207,12 +213,22 @@ static bool tell_page(struct queue *q, const struct mk_rows *rows)
 			mk_event_refuse(q->inst, &e.event, "it was postponed for longer than keep");
 		else if (is_old)
 			e.event.state = MK_EVENT_REFUSED;
-		else if (p != NULL && mk_now_usec() < p->until)
+		else if (p != NULL ? mk_now_usec() < p->until : !round_admits(r, e.event.user, id_of(&e)))
 			continue;
 		entries[n++] = e;
 	}
+	*is_whole_out = true;
+	if (n == 0)
+		return true;
+	const mk_usec began = mk_now_usec();
+
 	tell_entries(q, entries, n);
-	return finish(q, entries, n) && q->why == NULL;
+	for (uint32_t k = 0; k < n; k++)
+		*is_whole_out &= entries[k].event.state != MK_EVENT_WAITS;
+	const bool is_stored = finish(q, entries, n);
+
+	round_told(r, mk_now_usec() - began);
+	return is_stored && q->why == NULL;
 }
 
 /* The end of the turn needs the reason, and the blocker's key and id, when their page is gone. */
@@ -231,20 +247,67 @@ static void keep_failure(struct queue *q)
 	q->blocker = &kept->e;
 }
 
+/* Goes on with the domain's round, until that or the time ends. False: the turn ends here. */
 static bool tell_domain(struct queue *q, struct mk_str domain)
 {
-	const struct mk_value partition = mk_text(domain);
-	struct mk_cursor c = { .table = q->to->table, .partition = &partition };
+	struct round *r = round_of(&q->backlog->domains, domain);
+	const struct mk_value partition = mk_text(domain), after[] = { r->after[0], r->after[1] };
+	struct mk_cursor c = { .table = q->to->table, .partition = &partition,
+		.after = r->has_begun ? after : NULL };
+	const mk_usec began = mk_now_usec();
+	mk_usec now = began;
+	bool is_cut_short = false, is_whole;
 
 	MK_EACH_PAGE(page, q->store, &c) {
-		if (!tell_page(q, page)) {
+		const mk_usec asked = now;
+		const struct mk_value *last = page->row[page->n - 1].v;
+		/* Rows may yet be written before a young one, and a round that went on would miss them. */
+		const bool may_resume = last[MK_EVENT_ID].as.i < mk_uid_at(mk_wall_ms() - SWEEP_AGE_MS);
+
+		if (!tell_page(q, r, page, &is_whole)) {
+			q->has_gap = q->blocker != NULL && r->first_passed <= id_of(q->blocker);
 			keep_failure(q);
 			return false;
 		}
-		if (mk_now_usec() >= q->until)
+		if (!is_whole) {
+			round_drop(&q->backlog->domains, r);
 			return true;
+		}
+		now = mk_now_usec();
+		const bool goes_on = round_advance(r, last, now - asked);
+		const bool is_late = now >= q->until && now >= began + DOMAIN_TURN;
+
+		if (page->more && goes_on && is_late && may_resume)
+			return true;
+		is_cut_short = page->more && (!goes_on || is_late);
+		if (is_cut_short)
+			break;
+	}
+	if (is_cut_short || r->first_passed != INT64_MAX) {
+		round_restart(r);
+		q->has_more = true;
+	} else {
+		round_drop(&q->backlog->domains, r);
 	}
 	return c.status == MK_STORE_OK;
+}
+
+/* False: the turn ends here. */
+static bool tell_domains(struct queue *q)
+{
+	struct mk_cursor domains = { .table = q->to->table, .first_of_partitions = true };
+
+	q->has_more = false;
+	MK_EACH_ROW(first, q->store, &domains) {
+		const struct mk_str domain = mk_value_str(&first->v[MK_EVENT_DOMAIN]);
+
+		if (is_ours(q->inst, domain) && !tell_domain(q, domain)) {
+			rounds_drop_all(&q->backlog->domains);
+			return false;
+		}
+	}
+	rounds_drop_unvisited(&q->backlog->domains);
+	return domains.status == MK_STORE_OK;
 }
 
 /* ---- past a declined event ---------------------------------------------------------------------- */
@@ -371,7 +434,8 @@ static bool may_overtake(struct queue *q)
 		b->rounds = 0;
 		position_set(&b->probe, NULL);
 	}
-	if (++b->rounds < ROUNDS)
+	/* A probe could overtake its user's events that were passed over. */
+	if (++b->rounds < ROUNDS || (q->has_gap && !q->has_taken))
 		return needs_sweep(q) && sweep(q);
 	for (int k = 0; k < PROBES && !q->has_taken && mk_now_usec() < until && probe_next(q, &e); k++) {
 		attempt(q, &e, 1);
@@ -416,7 +480,6 @@ void events_turn(struct mk_inst *events, struct mk_inst *i, struct mk_store *st,
 {
 	const struct settings *c = mk_inst_conf(events);
 	struct state *s = mk_inst_data(events);
-	struct mk_cursor domains = { .table = to->table, .first_of_partitions = true };
 	mk_usec now = mk_now_usec();
 	struct backlog *backlog = backlog_of(&s->backlogs, to->table->name);
 
@@ -428,12 +491,8 @@ void events_turn(struct mk_inst *events, struct mk_inst *i, struct mk_store *st,
 		.backlog = backlog, .until = now + TURN, .oldest_id = mk_retention_uid(c->keep),
 		.recent_id = mk_retention_uid(c->keep / 2), .arena = mk_store_arena(st) };
 
-	MK_EACH_ROW(first, st, &domains) {
-		const struct mk_str domain = mk_value_str(&first->v[MK_EVENT_DOMAIN]);
-
-		if (is_ours(i, domain) && !tell_domain(&q, domain))
-			break;
-	}
+	while (tell_domains(&q) && q.has_more && mk_now_usec() < q.until)
+		continue;
 	pause_set(&q);
 	health_end_turn(&s->backlogs, backlog, i, q.why);
 }
