@@ -86,6 +86,20 @@ def test_order_stays_and_nobody_else_waits(two, judge):
         ["1 wait", "2", "4"]
 
 
+@pytest.mark.simulated(only=True)
+def test_senders_take_turns_at_one_connection(two, judge):
+    a, b = two(connections=1)
+    words = ["wait"] + [str(n) for n in range(200)]
+    for w in words:
+        a.message(a.bare, w)
+    assert judge.waits.wait(30)
+    b.message(b.bare, "quiet")
+    judge.go_on.set()
+    b.expect("message")
+    assert [text(a.expect("message"), "body", NS.CLIENT) for _ in words] == words
+    assert [q["variables"]["body"] for _, q in judge.asked].index("quiet") < 5
+
+
 def refusals(got):
     errors = [child(m, "error") for m in messages(got)]
     assert all(e.get("type") == "wait" and child(e, "resource-constraint") is not None for e in errors)

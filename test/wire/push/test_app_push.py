@@ -532,6 +532,23 @@ def test_a_burst_after_a_pause_uses_few_connections(make_server, phone, romeo, t
     apns.close()
 
 
+@pytest.mark.simulated(only=True)
+def test_a_burst_for_one_user_delays_no_other(make_server, phone, romeo, tmp_path):
+    apns = Apns(tmp_path, APP)
+    apns.answer_delay = 0.5
+    s = make_server(config({"apns": {APP: apns.settings()}}))
+    busy, quiet, c = phone(s), phone(s), romeo(s)
+    for n in range(300):
+        c.message(busy.jid, str(n))
+    c.iq("get", "<ping xmlns='urn:xmpp:ping'/>")
+    apns.take(busy.token)
+    began = time.monotonic()
+    c.message(quiet.jid, "hi")
+    assert apns.take(quiet.token).time - began < 2
+    assert len(apns.requests[busy.token]) < 100
+    apns.close()
+
+
 def test_a_burst_to_a_mongoosepush_does_not_replace_connections(make_server, phone, romeo, tmp_path):
     """A proxy in front of it allows a new connection one stream."""
     relay = MongoosePush(tmp_path)

@@ -209,6 +209,29 @@ def test_slow_endpoints_of_one_account_delay_no_other(tmp_path, connect):
         service.close()
 
 
+@pytest.mark.simulated(only=True)
+def test_a_burst_for_one_account_delays_no_other(tmp_path, connect):
+    service = PushService(str(tmp_path / "certs"))
+    s = with_webpush(service, unsafe_private_addresses=True, timeout="1m")
+    try:
+        romeo, slow, other = (connect(s.account(), server=s, presence="") for _ in range(3))
+        for c, path in (slow, "/slow"), (other, "/other"):
+            c.iq("set", "<enable xmlns='%s' jid='push.meerkat.test' node='n'>%s</enable>" % (
+                NS, Browser(service, path).form()))
+            c.close()
+        for n in range(600):
+            romeo.message(slow.bare, str(n))
+        romeo.iq("get", "<ping xmlns='urn:xmpp:ping'/>")
+        assert [service.take()[0] for _ in range(8)] == ["/slow"] * 8
+        began = time.monotonic()
+        romeo.message(other.bare, "b")
+        assert service.take()[0] == "/other" and time.monotonic() - began < 2
+    finally:
+        s.close()
+        service.go_on.set()
+        service.close()
+
+
 def test_a_burst_opens_at_most_16_connections(tmp_path, connect):
     service = PushService(str(tmp_path / "certs"))
     s = with_webpush(service, unsafe_private_addresses=True, timeout="1m")
