@@ -22,6 +22,9 @@ dist_man_MANS += man/meerkat-backup.8 man/meerkat-restore-account.8
 CLEANFILES += etc/systemd/meerkat-backup.service
 EXTRA_DIST += etc/systemd/meerkat-backup.service.in
 
+# What the packages run after an upgrade.
+dist_pkgdata_SCRIPTS = etc/packages/check-upgrade
+
 # Completion of meerkatctl, as it prints it itself when it is called without a path.
 nodist_bashcompletion_DATA = etc/completions/meerkatctl
 bashcompletiondir = $(datadir)/bash-completion/completions

@@ -272,6 +272,18 @@ mkdocs build -f docs/site/mkdocs.yml -d %{buildroot}%{_docdir}/meerkat-doc/html
 echo 'u meerkat - "Meerkat XMPP server" /var/lib/meerkat' |
     systemd-sysusers --replace=%{_sysusersdir}/meerkat.conf -
 
+# For check-upgrade, which puts them back if the new version does not start. A first
+# installation may have no shell yet.
+%pretrans -p <lua>
+if posix.access("%{_sbindir}/meerkatd") then
+    os.execute([[
+        kept=/usr/lib/meerkat-upgrade/old
+        mkdir -p $kept
+        for file in %{_sbindir}/meerkatd %{_bindir}/meerkatctl %{plugindir}/*; do
+            [ -e "$kept$file" ] || cp --link --parents "$file" $kept
+        done]])
+end
+
 %post
 %systemd_post meerkat.service meerkat-backup.timer
 
@@ -283,10 +295,8 @@ echo 'u meerkat - "Meerkat XMPP server" /var/lib/meerkat' |
 
 # The new version takes over from the one that runs, and clients stay connected.
 %posttrans
-if [ -d /run/systemd/system ]; then
-    systemctl daemon-reload || :
-    systemctl try-reload-or-restart meerkat.service || :
-fi
+[ ! -d /run/systemd/system ] || systemctl daemon-reload || :
+%{_datadir}/meerkat/check-upgrade 'dnf reinstall meerkat' systemctl try-reload-or-restart meerkat.service
 
 %post turn
 meerkat-turn enable || :
