@@ -416,9 +416,8 @@ static const struct mk_conf_item check_items[] = {
 		"Certificates of the authorities that your clients trust. Not set: the system's."),
 	TEXT(C, MK_CONF_STRING, "time_server", check.time_server, LIVE, NULL, MK_SYNTAX_HOST_PORT,
 		"NTP server with which the clock is compared: HOST or HOST:PORT. Not set: none is asked."),
-	LIST(C, "expected", check.expected, LIVE, NULL, NULL,
-		"Settings that a plugin should have if it is enabled, each as \"PLUGIN.SETTING: what happens "
-		"without it\". One that no host type sets is a warning. Containers list their kind's here."),
+	LIST(C, "expected", check.expected, LIVE | MK_CONF_HIDDEN, NULL, NULL,
+		"Ignored. The backups of containers of version 0.4.0 have it."),
 	SIZE(C, "free_space", check.free_space, LIVE, "1GB", "0..",
 		"Less free space for data or uploads is a warning."),
 	TIME(C, "backup_age", check.backup_age_ms, LIVE, "8d", "0|1m..3650d",

@@ -59,6 +59,13 @@ static void print_settings(const struct mk_config *c, const struct mk_config_plu
 	}
 }
 
+static void print_keys(const struct mk_config_plugin *p)
+{
+	for (const struct mk_node *e = p->node != NULL ? p->node->first : NULL; e != NULL; e = e->next)
+		if (e->key != NULL)
+			printf("written %s.%s\n", p->name, e->key);
+}
+
 static void print_type(const struct mk_config_type *t)
 {
 	const struct mk_node *named = mk_node_get(t->node, "plugins");
@@ -82,6 +89,8 @@ static void print_plugins(const struct mk_config *c, const struct mk_config_doma
 		for (size_t k = 0; k < t->plugin_count; k++) {
 			printf("%s %s\n", is_own ? "plugin" : "elsewhere", t->plugins[k].name);
 			print_settings(c, &t->plugins[k], is_own);
+			if (is_own)
+				print_keys(&t->plugins[k]);
 		}
 	}
 }

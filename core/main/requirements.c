@@ -336,47 +336,8 @@ static void check_memory_limit(const struct mk_config *c, struct mk_check *repor
 			"the server", (long long)(limit >> 20), (long long)(ceiling >> 20));
 }
 
-/* The host type that enables the plugin, unless some host type has that setting. */
-static const char *type_that_lacks(const struct mk_config *c, const char *plugin, const char *key)
-{
-	const char *type = NULL;
-
-	for (const struct mk_config_type *t = c->types; t < c->types + c->type_count; t++)
-		for (size_t k = 0; k < t->plugin_count; k++) {
-			if (!mk_streq(t->plugins[k].name, plugin))
-				continue;
-			if (mk_node_get(t->plugins[k].node, key) != NULL)
-				return NULL;
-			type = type != NULL ? type : t->name;
-		}
-	return type;
-}
-
-static void check_expected(const struct mk_config *c, const char *entry, struct mk_check *report)
-{
-	struct mk_arena *a = report->arena;
-	char *plugin = mk_arena_strdup(a, entry), *key = strchr(plugin, '.');
-	char *effect = key != NULL ? strstr(key, ": ") : NULL;
-
-	if (effect == NULL) {
-		mk_check_report(report, MK_CHECK_WARNING, "config", "check.expected", "correct the entry",
-			"'%s' is not of the form 'PLUGIN.SETTING: what happens without it'", entry);
-		return;
-	}
-	*key++ = *effect = '\0';
-	const char *type = type_that_lacks(c, plugin, key);
-	if (type != NULL)
-		mk_check_report(report, MK_CHECK_WARNING, "config",
-			mk_arena_printf(a, "host_types.%s.plugins.%s.%s", type, plugin, key),
-			mk_arena_printf(a, "give it the value that you want; 'meerkatctl plugin settings %s' "
-				"explains it", plugin),
-			"is not set, so %s", effect + 2);
-}
-
 void mk_requirements_report(const struct mk_config *c, struct mk_check *report)
 {
-	for (uint32_t i = 0; i < c->check.expected.n; i++)
-		check_expected(c, c->check.expected.v[i], report);
 	check_memory_limit(c, report);
 	check_always_on(c, report);
 	check_plugins(c, report);

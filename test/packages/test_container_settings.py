@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import re
 import shutil
 
 import pytest
@@ -9,13 +10,12 @@ import pytest
 from mk.installed import DOMAIN, machines
 from mk.postgres import Postgres
 from support.container import PASSWORD, USER, Container
-from support.releases import RELEASES
+from support.releases import LAST, RELEASES
 
 pytestmark = pytest.mark.real_time("runs the entry point in namespaces")
 
 COMPANY = "serve", "--kind", "company"
 MOUNTED = "host_types: { people: { plugins: { register: { per_account: 5 }, s2s: { deny: [ a.test ] } } } }\n"
-PROTECTIONS = {"register.end_other_sessions", "register.removal", "s2s.allow"}
 WITH_DATABASE = {"MEERKAT_DB_HOST": "/run/database", "MEERKAT_DB_SSLMODE": "disable"}
 
 
@@ -45,9 +45,10 @@ def values(c):
     return {name: c.rows("plugin", "values", name) for name in ("register", "s2s", "offline", "invite")}
 
 
-def lacking(c):
-    rows = c.rows("check", status=None)
-    return {r["subject"].split(".plugins.")[1] for r in rows if r["finding"].startswith("is not set, so")}
+def checked(c, status=0, **kw):
+    """What the entry point's `check` prints."""
+    assert c.start("check", **kw).process.wait(60) == status, c.log()
+    return c.log()
 
 
 def generated(c):
@@ -64,12 +65,12 @@ def test_a_reload_a_restart_and_a_first_start_read_the_same_files_alike(containe
     assert values(c.start(*COMPANY).ready()) == reloaded
     c.stop()
     new = containers(MOUNTED).start(*COMPANY).ready()
-    assert values(new) == reloaded and lacking(new) == set()
+    assert values(new) == reloaded
 
 
 def test_a_new_site_leaves_off_what_is_turned_off(containers):
     c = containers("host_types: { people: { plugins: { s2s: no } } }\n").start(*COMPANY).ready()
-    assert "s2s" not in generated(c)["00-setup.yml"] and lacking(c) == set()
+    assert "s2s" not in generated(c)["00-setup.yml"]
 
 
 def test_a_mounted_file_may_change_a_listener_of_the_kind(containers):
@@ -87,7 +88,7 @@ def test_only_the_file_whose_options_change_is_generated_again(containers):
     c.stop()
     c.start("serve", "--kind", "app", "--open", "rooms").ready()
     (name, text), = generated(c).items()
-    assert name == "00-setup.yml" and "muc-light" in text and "end_other_sessions" not in text
+    assert name == "00-setup.yml" and "muc-light" in text and "removal: yes" not in text and "bosh" not in text
 
 
 def test_setup_completes_the_running_server_and_its_changes_stay(containers):
@@ -142,28 +143,45 @@ def test_root_becomes_the_owner_of_a_volume_that_is_a_file_system(containers):
     c.start().ready()
 
 
+def test_check_names_a_refused_setting_and_changes_nothing(containers):
+    c = containers()
+    assert "mount the volume" in checked(c, status=1)
+    c.start(*COMPANY).ready().stop()
+    before = {p: p.stat().st_mtime_ns for p in c.volume.rglob("*")}
+    assert "the configuration is" in checked(c)
+    c.mount("meerkat/conf.d/site.yml", "log: { level: loud }\n")
+    assert "/etc/meerkat/conf.d/site.yml:1:" in checked(c, status=1)
+    assert {p: p.stat().st_mtime_ns for p in c.volume.rglob("*")} == before
+
+
+@pytest.mark.parametrize("decision", [None, 'register: { removal: yes }, s2s: { allow: [ "*" ] }'])
+def test_a_company_without_its_policy_stops_with_the_lines_to_write(containers, decision):
+    c = containers(MOUNTED).start(*COMPANY).ready()
+    complete = values(c)
+    c.stop()
+    # As version 0.3.0 generated it, if a mounted file had these plugins.
+    file = c.volume / "config" / "conf.d" / "00-setup.yml"
+    file.write_text(re.sub(r"(?m)^ +(register|s2s):.*\n", "", file.read_text()))
+    said = checked(c, status=1)
+    assert c.start(*COMPANY).process.wait(60) == 1 and c.log() == said
+    lines = "host_types: { people: { plugins: { %s } } }" % decision if decision else said.split("\n", 1)[1]
+    c.mount("meerkat/conf.d/company.yml", lines)
+    checked(c)
+    assert (values(c.start(*COMPANY).ready()) == complete) == (decision is None)
+
+
 @pytest.mark.heavy
 @pytest.mark.skipif(not RELEASES, reason="no build of an older release")
-def test_a_site_of_0_3_0_keeps_its_settings_and_learns_what_it_lacks(containers, database):
-    old = {"source": os.path.join(RELEASES, "0.3.0"), "build": os.path.join(RELEASES, "0.3.0", "build")}
-    c = containers(MOUNTED, database).start(*COMPANY, env=WITH_DATABASE, **old).ready()
+@pytest.mark.parametrize("kind", ["basic", "family", "company", "app"])
+def test_a_site_of_the_last_release_needs_no_step(containers, kind):
+    old = {"source": os.path.join(RELEASES, LAST), "build": os.path.join(RELEASES, LAST, "build")}
+    c = containers().start("serve", "--kind", kind, **old).ready()
     c.ctl("account", "register", "anna@" + DOMAIN, PASSWORD)
-    before = generated(c)["00-setup.yml"]
+    c.ctl("backup", "--all", "/var/lib/meerkat/all.backup")
+    before = generated(c)
     c.stop()
-
-    # A new node may come before any old one is upgraded, or after.
-    early = containers(MOUNTED, database).start(*COMPANY, env=WITH_DATABASE).ready()
-    expected = values(early)
-    assert lacking(early) == PROTECTIONS
-    early.stop()
-    for node in c, c, containers(MOUNTED, database):
-        assert values(node.start(*COMPANY, env=WITH_DATABASE).ready()) == expected
-        assert generated(node)["00-setup.yml"] == before + "# serve: --kind=company\n"
-        node.stop()
-
-    assert lacking(c.start(*COMPANY, env=WITH_DATABASE).ready()) == PROTECTIONS
-    c.mount("meerkat/conf.d/z.yml", "host_types: { people: { plugins: { register: { removal: yes } } } }\n")
-    c.ctl("reload")
-    assert lacking(c) == PROTECTIONS - {"register.removal"}
-    c.stop()
-    assert "anna@" in c.start(*COMPANY, env=WITH_DATABASE, **old).ready().ctl("account", "list", DOMAIN)
+    checked(c)
+    assert "anna@" in c.start("serve", "--kind", kind).ready().ctl("account", "list", DOMAIN)
+    assert generated(c) == before
+    c.ctl("restore", "--force", "/var/lib/meerkat/all.backup")
+    assert "anna@" in c.ready().ctl("account", "list", DOMAIN)
