@@ -171,6 +171,16 @@ bool mk_rate_take(struct mk_rate *l, const char *key, int64_t max, int64_t windo
 	return take_and_share(l, &(struct attempt){ key, max, window_ms, now_ms, now_ms, false });
 }
 
+bool mk_rate_is_reached(struct mk_rate *l, const char *key, int64_t max, int64_t now_ms)
+{
+	pthread_mutex_lock(&l->lock);
+	const struct place *p = place_of(l, key, false, now_ms);
+	const bool is_reached = max != 0 && p->count >= max && p->until_ms > now_ms;
+
+	pthread_mutex_unlock(&l->lock);
+	return is_reached;
+}
+
 bool mk_rate_take_written(struct mk_rate *l, const char *key, int64_t max, int64_t window_ms,
 	int64_t written_ms)
 {

@@ -1,5 +1,5 @@
 /*
- * muc/password.c - a web service checks the passwords of rooms (the setting `password_url`)
+ * muc/password.c - checks the password of a room, or lets a web service do so (the setting `password_url`)
  *
  * The request and its answer are those of MongooseIM's http_auth_pool. Runs at the room's home. The room
  * waits for the answer, so the time and the number of attempts are limited.
@@ -11,6 +11,7 @@
 #include <meerkat/svc/http-client.h>
 
 enum { ATTEMPTS_PER_MINUTE = 60, RESPONSE_BYTES = 4096 };
+enum { GUESSES_MAX = 10, GUESSES_MS = 10 * 60 * 1000 };
 
 struct attempt { password_accepted_fn *accepted; };
 
@@ -32,6 +33,25 @@ static bool may_try(struct mk_inst *i, const struct mk_ev_stanza *ev)
 		room.p);
 
 	return mk_rate_take(muc_rates(i), key, ATTEMPTS_PER_MINUTE, 60000, mk_now_usec() / 1000);
+}
+
+uint16_t password_error(const struct room *r, const struct mk_jid *jid, struct mk_str password)
+{
+	const struct affil_entry *e = room_affil_entry(r, jid);
+	const bool is_known = mk_domain_type(jid) != NULL || (e != NULL && mk_jid_bare_eq(e->jid, jid));
+	const struct mk_str who = is_known ? mk_jid_bare(jid) : mk_jid_domain(jid);
+	const char *key = mk_arena_printf(mk_turn_arena(), "guesses %.*s %s", (int)who.n, who.p,
+		mk_jid_full(r->jid));
+	const int64_t now_ms = mk_now_usec() / 1000;
+
+	if (password.n != 0 && mk_rate_is_reached(muc_rates(r->inst), key, GUESSES_MAX, now_ms))
+		return MK_ERR_RESOURCE_CONSTRAINT;
+	if (password.n == strlen(r->conf.password) && mk_equal_ct(password.p, r->conf.password, password.n))
+		return 0;
+	/* Apps try without a password before they ask for it. */
+	if (password.n != 0)
+		mk_rate_take(muc_rates(r->inst), key, GUESSES_MAX, GUESSES_MS, now_ms);
+	return MK_ERR_NOT_AUTHORIZED;
 }
 
 static void refuse_unchecked(struct mk_inst *i, const struct mk_ev_stanza *ev,

@@ -460,9 +460,10 @@ static const char *why_not(uint16_t error)
 	switch (error) {
 	case MK_ERR_ITEM_NOT_FOUND: return "This room is not open yet.";
 	case MK_ERR_FORBIDDEN: return "You are banned from this room.";
-	case MK_ERR_REGISTRATION_REQUIRED: return "This room is for its members only.";
+	case MK_ERR_REGISTRATION_REQUIRED: return "This room admits only its members and invited people.";
 	case MK_ERR_NOT_AUTHORIZED: return "This room has a password, and yours is missing or "
 		"wrong.";
+	case MK_ERR_RESOURCE_CONSTRAINT: return "Too many wrong passwords. Try again in ten minutes.";
 	case MK_ERR_SERVICE_UNAVAILABLE: return "This room is full.";
 	case MK_ERR_CONFLICT: return "This nickname is taken.";
 	case MK_ERR_NOT_ALLOWED: return "Visitors may not change their nickname here.";
@@ -496,17 +497,17 @@ static uint16_t entry_error(const struct room *r, const struct mk_jid *jid, stru
 {
 	const struct muc_conf *c = mk_inst_conf(r->inst);
 	uint32_t most = r->conf.max_users != 0 ? (uint32_t)r->conf.max_users : (uint32_t)c->max_users;
-	struct mk_str password;
 
 	if (r->is_locked && a != AFFIL_OWNER)
 		return MK_ERR_ITEM_NOT_FOUND;
 	if (admission_error(r, jid) != 0)
 		return admission_error(r, jid);
 	if (r->conf.password != NULL && c->password_url == NULL) {
-		password = x != NULL ? mk_elem_child_text(x, "password", NULL) : MK_STR_NONE;
-		if (password.n != strlen(r->conf.password) ||
-		    !mk_equal_ct(password.p, r->conf.password, password.n))
-			return MK_ERR_NOT_AUTHORIZED;
+		const uint16_t error = password_error(r, jid,
+			x != NULL ? mk_elem_child_text(x, "password", NULL) : MK_STR_NONE);
+
+		if (error != 0)
+			return error;
 	}
 	/* Those who administrate find room in a full one, up to a point (7.2.9). */
 	if (most != 0 && r->seats_n >= most + (a >= AFFIL_ADMIN ? 10 : 0))

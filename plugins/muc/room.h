@@ -135,6 +135,8 @@ void config_init(struct config *c, const struct mk_inst *i);
 struct mk_rate *muc_rates(const struct mk_inst *i);
 
 /* password.c: asks `password_url` about the sender of a presence. Calls accepted, or refuses the presence. */
+/* 0, or the stanza error. Wrong ones are limited; the unknown users of another server count as one. */
+uint16_t password_error(const struct room *r, const struct mk_jid *jid, struct mk_str password);
 typedef enum mk_verdict password_accepted_fn(struct mk_inst *i, struct mk_ev_stanza *ev);
 enum mk_verdict password_ask(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_str password,
 	password_accepted_fn *accepted);

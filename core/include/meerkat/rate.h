@@ -28,8 +28,10 @@ MK_API void mk_rate_free(struct mk_rate **r);
  */
 MK_API bool mk_rate_take(struct mk_rate *r, const char *key, int64_t max, int64_t window_ms,
 	int64_t now_ms);
+/* Whether the key has reached max. It counts nothing, and is for limits on attempts that have failed. */
+MK_API bool mk_rate_is_reached(struct mk_rate *r, const char *key, int64_t max, int64_t now_ms);
 /*
- * Since 1.68: the same for a stanza, which counts at written_ms, its mk_stanza_time. So stanzas that were
+ * Since 1.68: mk_rate_take for a stanza, which counts at written_ms, its mk_stanza_time. So stanzas that were
  * written within the limit also pass if they arrive at once, after a cut between regions or a failover.
  * Those from before the key's current window are counted in windows of their own. Other nodes hear of a
  * stanza unless it is more than window_ms old.

@@ -2,6 +2,7 @@
 
 import contextlib
 import sqlite3
+import time
 
 import pytest
 
@@ -260,3 +261,28 @@ def test_a_stored_room_of_an_earlier_release_stays_open_to_those_who_use_it(netw
         "neighbour": [False, True], "private": [False, False], "ban": [False, False]}
     assert in_file("SELECT count(*) FROM muc_room WHERE is_public = 0 AND get_members & %d = 0"
                    % REACH) == [(0,)]
+
+
+def answer_to(room, c, password):
+    room.send_join(c, password=password)
+    answer = c.until(lambda e: name(e) == "presence" and e.get("from") == room.at(c.nick))
+    if answer.get("type") == "error":
+        return error(answer)[1]
+    room.leave(c)
+    return None
+
+
+@pytest.mark.simulated(only=True)
+@pytest.mark.parametrize("domain", ["here.test", "far.test"])
+def test_guesses_of_the_password_are_limited(world, domain):
+    room = world.secret_room(passwordprotectedroom="1", roomsecret="right")
+    guesser, neighbour, member = (world.user(domain) for _ in range(3))
+    world.server.ctl("muc", "affiliation", room.jid, member.bare, "member")
+    assert {answer_to(room, guesser, None) for _ in range(12)} == {"not-authorized"}
+    assert {answer_to(room, guesser, "wrong") for _ in range(10)} == {"not-authorized"}
+    assert answer_to(room, guesser, "right") == "resource-constraint"
+    # Another server can invent users, but not members.
+    assert answer_to(room, neighbour, "right") == (None if domain == "here.test" else "resource-constraint")
+    assert answer_to(room, member, "right") is None
+    time.sleep(601)
+    assert answer_to(room, guesser, "right") is None
