@@ -14,7 +14,7 @@ server:
   run_dir: /run/meerkat               # control socket, meerkat.sock
   # plugin_dirs: [ the one of the installation ]
   # workers: 0                        # threads that serve sessions; 0 = one per CPU
-  # jobs: 4                           # 0 = storage's threads follow the workers
+  # jobs: 0                           # threads for storage; 0 = as many as workers, from 4 to 32
   # shutdown: 10s                     # for an orderly stop
   # measure: 0                        # 100: measures one of 100 calls of plugins' handlers
 
@@ -41,7 +41,7 @@ storage:
   #   dqlite: { max_size: 256MB }     # the nodes of a cluster replicate it themselves
   #   redis: { host: /run/redis/redis-server.sock }    # for `tables` that need no search
   #   fast: { plugin: memory }        # forgets all at a stop
-  # archive: pgsql                    # a feature in another backend (docs/storage.md)
+  # archive: pgsql                    # a feature in another backend (docs/operate/storage.md)
   # tables: { caps: fast }
 
 # A node of a cluster; `meerkatctl cluster join` writes this to conf.d/. Its storage can't be sqlite.
@@ -108,7 +108,7 @@ host_types:
       # sic:                          # tells clients their own IP address
       # register:                     # accounts made by clients
       # device-passwords:             # a password for each device, which can be revoked alone
-      # auth-token: { for_certificates: no }             # tokens for clients that come from MongooseIM
+      # auth-token:                   # tokens for clients that come from MongooseIM
       # events: { url: "https://example.org/hook" }      # tells another system what happens
       # graphql:                      # MongooseIM's GraphQL API; needs a listener of kind http
       # invite: { accounts: yes }     # by those whom a user has invited; needs register and adhoc
@@ -122,7 +122,6 @@ host_types:
       # static:                       # serves folders of files
       # webhook:                      # other programs post to rooms
       # firewall:                     # rules that drop, bounce, limit or log stanzas
-      # login-bans:                   # bans addresses after failed logins
       # bosh:                         # web clients that have no WebSocket
       # webpush:                      # notifications for browsers
       # app-push: { fcm: { org.example.chat: { key_file: service-account.json } } }   # for your own app

@@ -25,7 +25,7 @@ static void check_provider(struct mk_inst *i, struct mk_check *c, struct mk_stor
 	mk_check_service(c, conf.issuer, "issuer, client_id, client_secret, redirect_url, ca_file",
 		"nobody can log in through the provider, and leavers keep their access",
 		provider_try(i, mk_store_arena(st), &conf, mk_jid_domain(mk_check_user(c)), &is_google));
-	if (is_google && conf.google_workspace >= WORKSPACE_NO)
+	if (is_google && conf.google_workspace == WORKSPACE_NO)
 		mk_check_report(c, MK_CHECK_WARNING, "oidc", "google_workspace",
 			"remove that setting",
 			"Google does not ask for the password again, so nobody can add a device");

@@ -34,7 +34,7 @@ static const struct mk_conf_item items[] = {
 		"the same, but a preferred_username that it sends always counts."),
 	MK_CONF_LST(struct conf, domains, NULL, MK_SYNTAX_DOMAIN,
 		"Further domains of your company that may follow the @ in that claim."),
-	MK_CONF_E(struct conf, google_workspace, AUTO, "auto|yes|true|on|no|false|off",
+	MK_CONF_E(struct conf, google_workspace, AUTO, "auto|yes|no",
 		"Requires the claim hd, with the chat domain or one of domains, and does without auth_time. "
 		"Administrators then need a second factor. auto: yes if the provider is Google."),
 	MK_CONF_B(struct conf, parallel_tokens, "yes",

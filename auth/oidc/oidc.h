@@ -28,8 +28,7 @@
 #define GRACE_MS (24 * HOUR_MS)     /* of STATE_LAPSED */
 #define AUTO "auto"                 /* a setting that follows the provider's metadata */
 
-/* The values of google_workspace. Yes and no have three spellings each, as in a boolean setting. */
-enum { WORKSPACE_AUTO, WORKSPACE_YES, WORKSPACE_NO = WORKSPACE_YES + 3 };
+enum { WORKSPACE_AUTO, WORKSPACE_YES, WORKSPACE_NO };
 
 struct conf {
 	const char *issuer, *client_id, *client_secret, *redirect_url, *label, *scope, *username_key;

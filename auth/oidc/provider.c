@@ -119,13 +119,13 @@ static const char *take_metadata(struct mk_arena *a, const struct conf *c, const
 	const struct mk_json *methods = mk_json_get(j, "token_endpoint_auth_methods_supported");
 	const struct mk_json *claims = mk_json_get(j, "claims_supported");
 	const struct mk_json *scopes = mk_json_get(j, "scopes_supported");
-	const bool is_google = (c->google_workspace >= WORKSPACE_YES && c->google_workspace < WORKSPACE_NO) ||
+	const bool is_google = c->google_workspace == WORKSPACE_YES ||
 		mk_streq(c->issuer, "https://accounts.google.com") ||
 		(claims_contain(claims, "hd") && !claims_contain(claims, "auth_time"));
 	const struct provider p = {
 		.scope = mk_streq(c->scope, AUTO) ? listed_scopes(a, scopes) : c->scope,
 		.is_google = is_google,
-		.is_workspace = is_google && c->google_workspace < WORKSPACE_NO,
+		.is_workspace = is_google && c->google_workspace != WORKSPACE_NO,
 		.lacks_username = claims_contain(claims, "email") &&
 			!claims_contain(claims, "preferred_username"),
 		.authorization_url = text_at(j, "authorization_endpoint"),

@@ -512,12 +512,8 @@ static void stop(struct mk_inst *i)
 	mk_free(s);
 }
 
-static const struct mk_outline_item outline[] = {
-	{ "create", MK_OUTLINE_KEY, "muc" }, { "is_public", MK_OUTLINE_KEY, "muc" },
-	{ "is_persistent", MK_OUTLINE_KEY, "muc" }, { 0 }
-};
 static const struct mk_checks checks = { .size = sizeof checks, .services = password_check_service,
-	.health = store_check_owners, .outline = outline };
+	.health = store_check_owners };
 
 MK_PLUGIN(muc, "muc", .flags = MK_PLUGIN_PER_TYPE,
 	.version = "1.0", .license = "BSD-2-Clause",

@@ -936,13 +936,10 @@ static int start(struct mk_inst *i)
 static const char *const needs[] = { "?svc:archive/1", "?svc:sm/1", NULL };
 static const char *const gives[] = { "svc:offline/1", NULL };
 
-static const struct mk_outline_item outline[] = { { "report_unknown", MK_OUTLINE_KEY, "offline" }, { 0 } };
-static const struct mk_checks checks = { .size = sizeof checks, .outline = outline };
-
 MK_PLUGIN(offline, "offline", .flags = MK_PLUGIN_PER_TYPE, .version = "1.0",
 	.license = "BSD-2-Clause",
 	.summary = "Keeps messages for users who are not available (XEP-0160).", .needs = needs,
 	.gives = gives,
 	.conf = &schema, .tables = tables, .metrics = metrics, .commands = offline_commands,
-	.workarounds = workarounds, .checks = &checks,
+	.workarounds = workarounds,
 	.load = load, .start = start)

@@ -13,8 +13,6 @@
 #include <unistd.h>
 #include "base/file.h"
 
-#define GOOGLE_SETTING "        google_workspace: yes\n"
-
 static bool begins(const char *text, const char *start) { return strncmp(text, start, strlen(start)) == 0; }
 
 const char *logins_source(const struct setup *s)
@@ -210,10 +208,7 @@ static void put_provider(FILE *f, const struct setup *s)
 	fprintf(f, "        client_secret: { file: \"../%s\" }\n", secret_name(is_ldap(s)));
 	if (port != NULL && strcmp(port, "443") != 0)
 		fprintf(f, "        redirect_url: \"https://@HOST@:%s/oidc/callback\"\n", port);
-	fputs("        scope: auto\n        username_key: auto\n        parallel_tokens: yes\n", f);
 	setup_put(f, "domains", setup_arg(s, "user-domains"));
-	if (strcmp(setup_arg(s, "logins"), "https://accounts.google.com") == 0)
-		fputs(GOOGLE_SETTING, f);
 	free(port);
 }
 
@@ -246,35 +241,11 @@ int logins_put(FILE *f, const struct setup *s)
 
 /* ---- trying them --------------------------------------------------------------------------- */
 
-/* The server has recognized Google by its metadata. The new file ends with the settings of oidc. */
-static int add_google_setting(const struct setup *s)
-{
-	char path[PATH_MAX], *old = setup_read(setup_path(s, SETUP_LOGINS, path)), *text = NULL;
-	size_t n;
-
-	if (old == NULL) {
-		fprintf(stderr, "meerkatctl: %s can't be read\n", path);
-		return EXIT_FAILED;
-	}
-	FILE *f = setup_buffer(&text, &n);
-	fprintf(f, "%s" GOOGLE_SETTING, old);
-	fclose(f);
-	int r = setup_write(path, text);
-	free(old);
-	free(text);
-	if (r != 0)
-		return r;
-	json_t *answer = ask("reload", json_object());
-	r = json_is_true(json_object_get(answer, "ok")) ? 0 : show(answer, false);
-	json_decref(answer);
-	return r;
-}
-
 int logins_try(const struct setup *s)
 {
 	char *url = setup_recorded(s, SETUP_LOGINS, "logins"), path[PATH_MAX];
 	json_t *answer, *row;
-	bool is_tried = false, is_google = false;
+	bool is_tried = false;
 	size_t i;
 	int r = 0;
 
@@ -294,10 +265,7 @@ int logins_try(const struct setup *s)
 		if (is_service && strcmp(field(row, "status"), "error") == 0)
 			r = EXIT_FAILED;
 		is_tried |= is_service;
-		is_google |= strcmp(field(row, "subject"), "google_workspace") == 0;
 	}
-	if (r == 0 && is_google && s->is_new[SETUP_LOGINS])
-		r = add_google_setting(s);
 	if (!is_tried)
 		puts("The server has not tried it. Run 'meerkatctl check'.");
 	if (r != 0 && s->is_new[SETUP_LOGINS])

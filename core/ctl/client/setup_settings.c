@@ -36,16 +36,15 @@ static const struct feature {
 		"{ allow: [ p2.siacs.eu, \"*.push.monal-im.org\", push.tigase.im ] }",
 		"only the push services of Conversations, Monal and Siskin" },
 	{ ALL, SETUP_KIND, false, "push", "", "notifications for phones" },
-	{ FAMILY | APP, SETUP_SELF_SERVICE, false, "register", "{ end_other_sessions: yes }",
+	{ FAMILY | APP, SETUP_SELF_SERVICE, false, "register", "",
 		"password changes; new accounts need an invitation" },
-	{ COMPANY, SETUP_SELF_SERVICE, false, "register", "{ end_other_sessions: yes, removal: no }",
+	{ COMPANY, SETUP_SELF_SERVICE, false, "register", "{ removal: no }",
 		"password changes; new accounts need an invitation" },
 	{ ALL, SETUP_KIND, false, "adhoc", "", "commands in clients' menus" },
 	{ ALL, SETUP_KIND, false, "admin", "", "accounts that administer the server" },
 	{ ALL, SETUP_KIND, true, "http-api", "{ accounts: yes }", "the commands of meerkatctl at /api/v1" },
 	{ ALL, SETUP_KIND, true, "api-token", "", "tokens for that API" },
 	{ ALL, SETUP_KIND, true, "console", "", "administration at /console/" },
-	{ ALL, SETUP_KIND, true, "login-bans", "", "bans addresses after failed logins" },
 	{ ALL, SETUP_WEB, false, "websocket", "", "web clients" },
 	{ PEOPLE, SETUP_KIND, false, "announce", "", "messages to all users" },
 	{ FAMILY, SETUP_KIND, false, "groups", "{ admin_as_owner: yes }",
@@ -197,8 +196,7 @@ static void put_self_service(struct draft *d)
 
 	if (kind_has_line(s, ONLY_INVITED) && !setup_exists(s, SETUP_SELF_SERVICE) &&
 	    adds(d, SETUP_SELF_SERVICE))
-		fprintf(d->f,
-			"      register: { password_change: yes, end_other_sessions: yes, removal: %s }\n",
+		fprintf(d->f, "      register: { password_change: yes, removal: %s }\n",
 			d->kind == COMPANY ? "no" : "yes");
 	if ((d->parts & 1U << SETUP_KIND) && !(d->parts & 1U << SETUP_SELF_SERVICE) &&
 	    !is_enabled(s, "register", false) && !outline_has(s, "off", "register") &&
@@ -218,23 +216,6 @@ static void put_names(FILE *f, const struct setup *s)
 			fprintf(f, "        resolver: [ \"%s\" ]\n", setup_arg(s, "resolver"));
 		setup_put(f, "trust_anchor", setup_arg(s, "trust-anchor"));
 	}
-}
-
-static void put_rooms(FILE *f, const struct setup *s)
-{
-	bool has_create = outline_has(s, "muc", "create"), has_public = outline_has(s, "muc", "is_public");
-	bool has_persistent = outline_has(s, "muc", "is_persistent");
-
-	if (!is_enabled(s, "muc", false) || (has_create && has_public && has_persistent))
-		return;
-	fputs("      muc:\n", f);
-	if (!has_create)
-		fputs("        create: users                 # only this server's users create rooms\n", f);
-	if (!has_public)
-		fputs("        is_public: no                 # new rooms are not listed\n", f);
-	/* Siskin and Converse leave this to the server. */
-	if (!has_persistent)
-		fputs("        is_persistent: yes            # new rooms stay, and have an archive\n", f);
 }
 
 /* Invitations get their page together with its port, unless the operator has set them up. */
@@ -272,12 +253,6 @@ static void put_plugins(struct draft *d, bool adds_https)
 	put_self_service(d);
 	if (is_first)
 		put_names(d->f, s);
-	if (is_first && (d->kind & PEOPLE))
-		put_rooms(d->f, s);
-	/* Not on a server that has accounts, whose users would learn more than before. */
-	if (d->parts == ~0U && (d->kind & PEOPLE) && is_enabled(s, "offline", false) &&
-	    !outline_has(s, "offline", "report_unknown"))
-		fputs("      offline: { report_unknown: yes } # users learn of a mistyped name\n", d->f);
 	put_invitations(d, url, has_port);
 	if (outline_has(s, "off", "upload") ||
 	    (outline_at(s, "upload_url", 0) != NULL && !outline_has(s, "upload_url", SHIPPED_URL)) ||
@@ -357,9 +332,6 @@ static int put_kind(FILE *f, const struct setup *s, enum setup_file file)
 	if (file != SETUP_KIND)
 		return r == 0 && !(d.lacking & d.parts) ? NOTHING_TO_ADD : r;
 	fputs("check: { probe_interval: 1h }         # logs wrong DNS records, failing calls, ...\n", f);
-	/* It needs a restart, and the database of an older site may have no connections to spare. */
-	if (d.parts == ~0U && !s->is_running)
-		fputs("server: { jobs: 0 }                   # storage's threads follow the processors\n", f);
 	if (left_out(&d) != 0 && !s->is_running)
 		fputs(ACCESS_UNCOUNTED, f);
 	return r;

@@ -33,16 +33,6 @@ def generated(s):
     return sorted(os.path.basename(path) for path in glob.glob(s.path("conf.d", "*")))
 
 
-@pytest.mark.parametrize("is_new", [True, False])
-def test_storage_follows_the_workers_only_on_a_new_site(s, is_new):
-    """The database of an older site may allow no more connections."""
-    if not is_new:
-        s.setup(DOMAIN)
-        s.start()
-    s.setup(DOMAIN, "--kind", "app", "--resolver", "127.0.0.1")
-    assert yaml.safe_load(s.read("conf.d", "00-setup.yml")).get("server") == ({"jobs": 0} if is_new else None)
-
-
 @pytest.mark.parametrize("kind,federates", [("team", True), ("app", False)])
 def test_it_ends_with_records_ports_and_one_invitation(s, kind, federates):
     assert "warning" not in s.setup(DOMAIN, "--kind", kind, "--resolver", "127.0.0.1")
@@ -291,29 +281,6 @@ def test_opening_the_port_leaves_the_operators_invitations_alone(s, is_earlier, 
         edit()
     s.setup(DOMAIN, "--open", "web")
     assert listens(443) and invitation_page(s) == page
-
-
-@pytest.mark.parametrize("own,added", [
-    ("", {"create": "users", "is_public": False, "is_persistent": True}),
-    ("{ create: admins }", {"is_public": False, "is_persistent": True}),
-    ("{ create: anybody, is_public: yes, is_persistent: no }", None)])
-def test_rooms_are_private_unless_the_operator_has_decided(s, own, added):
-    s.write(s.read("meerkat.yml").replace("      muc: ", "      muc: " + own), "meerkat.yml")
-    s.setup(DOMAIN, "--kind", "family")
-    plugins = yaml.safe_load(s.read("conf.d", "00-setup.yml"))["host_types"]["people"]["plugins"]
-    assert plugins.get("muc") == added
-
-
-@pytest.mark.parametrize("kind, own, has_accounts, is_added", [
-    ("family", "", False, True), ("company", "", False, True), ("app", "", False, False),
-    ("family", "{ report_unknown: no }", False, False), ("company", "", True, False)])
-def test_the_people_of_a_new_site_learn_of_a_mistyped_name(s, kind, own, has_accounts, is_added):
-    s.write(s.read("meerkat.yml").replace("      offline:", "      offline: " + own), "meerkat.yml")
-    if has_accounts:
-        start_with_accounts(s)
-    s.setup(DOMAIN, "--kind", kind, "--resolver", "127.0.0.1")
-    plugins = yaml.safe_load(s.read("conf.d", "00-setup.yml"))["host_types"]["people"]["plugins"]
-    assert plugins.get("offline") == ({"report_unknown": True} if is_added else None)
 
 
 def test_a_room_outlasts_its_occupants_if_the_app_does_not_decide(s, connect):
