@@ -287,7 +287,7 @@ static void on_due(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_
 
 int failover_start(struct mk_inst *i)
 {
-	static const struct mk_drain drain_ops = { sizeof drain_ops, drain };
+	static const struct mk_drain drain_ops = { .size = sizeof drain_ops, .step = drain };
 	int r = mk_service_offer(i, MK_DRAIN, 1, &drain_ops);
 
 	return r < 0 ? r : mk_cluster_handle(i, DUE, VERSION, on_due);

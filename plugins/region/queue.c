@@ -300,7 +300,7 @@ int queue_start(struct mk_inst *i)
 {
 	static const struct mk_claim claim = { .size = sizeof claim, .host = REGION_HOST,
 		.stanza = on_stanza };
-	static const struct mk_drain drain_ops = { sizeof drain_ops, drain };
+	static const struct mk_drain drain_ops = { .size = sizeof drain_ops, .step = drain };
 	int err;
 
 	atomic_store(&serving_since, 0);

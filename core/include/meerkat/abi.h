@@ -190,6 +190,8 @@
  *  1.71 MK_CONF_DELETES, MK_CONF_PER_NODE. Other headers mark their additions with "1.71".
  *  1.72 app_command.h, chat.h, restored.h, update.h, svc/login-tokens.h, svc/node-data.h, svc/send-guard.h.
  *       Other headers mark their additions with "1.72".
+ *  1.73 admission.h, connection.h, connection_limit.h, first_domain.h, svc/http-url.h; additions to
+ *       other headers.
  */
 #ifndef MK_ABI_H
 #define MK_ABI_H
@@ -199,7 +201,7 @@
 #include <stdint.h>
 
 #define MK_ABI_MAJOR     1u    /* changes when an old plugin can't run    */
-#define MK_ABI_MINOR     72u   /* grows with every addition               */
+#define MK_ABI_MINOR     73u   /* grows with every addition               */
 #ifndef MK_ABI_TARGET          /* oldest core minor the author needs      */
 #define MK_ABI_TARGET MK_ABI_MINOR
 #endif
