@@ -105,7 +105,7 @@ static const struct mk_conf_item items[] = {
 		"File that names the DNS servers; without, /etc/resolv.conf."),
 	ITEM(hosts, const char *, MK_CONF_FILE, NULL, NULL,
 		"File with addresses that count before those in DNS; without, /etc/hosts."),
-	ITEM(dnssec, bool, MK_CONF_BOOL, "true", NULL,
+	ITEM(dnssec, bool, MK_CONF_BOOL, "yes", NULL,
 		"Whether answers are checked. The resolver has to pass signatures on."),
 	ITEM(trust_anchor, const char *, MK_CONF_FILE, NULL, NULL,
 		"Where DNSSEC begins: a file with DS or DNSKEY records; without, the system's for the root."),
