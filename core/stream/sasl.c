@@ -936,7 +936,7 @@ static bool refuses_address(struct mk_stream *st, enum mk_sasl_result r)
 		return false;
 	mk_sasl_note(x, "failure-reason", "the address is banned");
 	fail_saying(st, ns_of(x), "temporary-auth-failure",
-		"Logins from your IP address are blocked. Try again later.", NULL);
+		"Logins are blocked after too many failures. Try again later.", NULL);
 	return true;
 }
 
