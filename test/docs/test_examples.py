@@ -29,7 +29,7 @@ pytestmark = manual.needs_all_plugins
 # A line runs if it calls one of OURS, and nothing but those and HARMLESS. All other lines, which install
 # packages, manage services or use other machines, are checked like those of a block with `needs`.
 OURS = {"meerkatctl", "meerkatd", "mongooseimctl", "curl"}
-HARMLESS = {"cat", "echo", "grep", "head", "printf"}
+HARMLESS = {"cat", "echo", "grep", "head", "mv", "printf"}
 PASSWORD = "correct horse battery staple"
 FUNCTIONS = """
 sudo() { "$@"; }
