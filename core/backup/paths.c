@@ -85,6 +85,10 @@ const char *mk_database_path(const void *conf, const char *path)
 	return mk_database_path_hook != NULL ? mk_database_path_hook(conf, path) : path;
 }
 
+_Thread_local const char *mk_damage_advice;
+
+void mk_database_met_damage(const char *advice) { mk_damage_advice = advice; }
+
 /* ---- the list -------------------------------------------------------------------------------- */
 
 void mk_paths_add(struct mk_paths *l, const char *path)

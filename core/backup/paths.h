@@ -28,6 +28,8 @@ enum mk_backup_use mk_backup_use_of(const char *path);
 
 /* Answers mk_database_path while a restore builds new databases; else NULL. */
 extern const char *(*mk_database_path_hook)(const void *conf, const char *path);
+/* The advice of this thread's last mk_database_met_damage. Its reader resets it to NULL. */
+extern _Thread_local const char *mk_damage_advice;
 
 /* In the data folder, for `backups create`. No backup includes it. */
 #define MK_SAVED_BACKUPS "saved-backups"

@@ -15,6 +15,7 @@
 #include <meerkat/pool.h>
 #include <meerkat/removal.h>
 #include "account/rights.h"
+#include "backup/paths.h"
 #include "base/cluster_ops.h"
 #include "ctl/cmd.h"
 #include "ctl/regions.h"
@@ -238,6 +239,28 @@ void mk_removal_warn(const char *line)
 		running.warnings++ < REMOVAL_WARNINGS_MAX ? line : "the log has further warnings");
 }
 
+/* To a command, damage looks like an outage. But waiting does not help, so its words for one are replaced. */
+static void name_damage(struct mk_cmd *c, const char *advice)
+{
+	const char *const outage[] = { "storage does not answer", "storage does not answer now",
+		mk_strerror(MK_EAGAIN) };
+	const char *separator = c->error.n != 0 ? "; " : "";
+
+	if ((c->err != -MK_EAGAIN && c->err != -MK_EIO) || c->is_incomplete || c->asker->account != NULL)
+		return;
+	if (c->error.n != 0 && c->error.p[c->error.n - 1] == '\n')
+		c->error.n--;
+	for (size_t k = 0; k < sizeof outage / sizeof *outage; k++) {
+		const size_t n = strlen(outage[k]);
+
+		if (c->error.n >= n && memcmp(c->error.p + c->error.n - n, outage[k], n) == 0) {
+			c->error.n -= n;
+			separator = "";
+		}
+	}
+	mk_buf_printf(&c->error, "%sthe database is damaged; %s", separator, advice);
+}
+
 static json_t *run_here(const struct search *s, const struct mk_caller *from, struct mk_store *st)
 {
 	struct mk_cmd c;
@@ -258,11 +281,14 @@ static json_t *run_here(const struct search *s, const struct mk_caller *from, st
 
 		mk_cancel = (struct mk_cancel){ is_cancelled, &c };
 		running = (struct running){ .cmd = &c };
+		mk_damage_advice = NULL;
 		r = run_command(s, &c, st);
 		running = outer_command;
 		mk_cancel = outer;
 		if (r < 0 && c.err == 0)
 			c.err = r;
+		if (mk_damage_advice != NULL)
+			name_damage(&c, mk_damage_advice);
 		/* When the caller has the answer, no node may still use the old password or right. */
 		if (mk_cluster != NULL && mk_rights_broadcast_count() != broadcasts)
 			mk_cluster->barrier_wait(&c.warning);

@@ -7,6 +7,7 @@
  */
 #include "damage.h"
 
+#include <meerkat/backup.h>
 #include <stdio.h>
 
 #define RETRY_USEC  (10 * INT64_C(1000000))
@@ -43,6 +44,7 @@ static bool is_due(_Atomic mk_usec *reported)
 void damage_report(struct mk_backend_conn *c, const char *reason)
 {
 	c->met_damage = true;
+	mk_database_met_damage(DAMAGE_ADVICE);
 	damage_count(c->db, METRIC_DAMAGE, 1);
 	if (is_due(&c->db->reported_damage))
 		mk_log(c->db->inst, MK_ERROR, "the database is damaged; " DAMAGE_ADVICE, "file=%s reason=%s",

@@ -27,5 +27,9 @@ MK_API void mk_backup_declare_file(const char *path, enum mk_backup_use use);
  */
 MK_API const char *mk_database_path(const void *conf, const char *path);
 
+/* For a storage backend whose call has met damaged data, on the thread of that call. A command that fails
+ * for it then names the damage, and gives this advice, which is a string constant. */
+MK_API void mk_database_met_damage(const char *advice);
+
 MK_END_DECLS
 #endif

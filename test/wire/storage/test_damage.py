@@ -69,6 +69,24 @@ def test_a_backup_reports_what_is_lost_and_restores_the_rest(make_server, connec
     assert finding(other) == "ok"
 
 
+def test_an_export_names_the_damage_and_works_after_the_rescue(make_server, connect):
+    server = with_archive(make_server, connect)
+    replace(server, b"<body>text 20", b"<body>\xff\xffxt 20")
+    file, backup = server.path("accounts.xml"), server.path("backup")
+    for words in ("account", "export", file, server.domain), ("storage", "export", server.alice.jid):
+        failed = server.ctl(*words, check=False)
+        assert failed.returncode == 1 and "the database is damaged" in failed.stderr
+        assert "durability.md" in failed.stderr
+        assert "try again" not in failed.stderr and "does not answer" not in failed.stderr
+    assert "damaged" not in server.ctl("account", "export", file, "absent.test", check=False).stderr
+    assert not os.path.exists(file)
+    server.ctl("backup", backup, check=False)
+    other = make_server(SQLITE)
+    other.ctl("restore", backup + ".incomplete")
+    other.ctl("account", "export", file, server.domain)
+    assert BODIES[-1] in pathlib.Path(file).read_text()
+
+
 def test_a_server_that_damage_keeps_from_starting_can_be_backed_up(make_server, connect):
     server = with_archive(make_server, connect)
     server.config["storage"]["start_wait"] = "0"
