@@ -385,6 +385,18 @@ static int flush_rows(struct writing *w)
 	return 0;
 }
 
+static void note_missing_files(struct writing *w)
+{
+	struct mk_buf lines = { 0 };
+
+	w->conf->find_missing(w->conf->arg, &lines);
+	for (char *line = mk_buf_z(&lines), *end; (end = strchr(line, '\n')) != NULL; line = end + 1) {
+		*end = '\0';
+		note_loss(w, line);
+	}
+	mk_buf_free(&lines);
+}
+
 static int put_end(struct writing *w)
 {
 	mk_put_u64(&w->out.piece, w->sum->tables);
@@ -429,6 +441,8 @@ int mk_backup_write(int fd, const struct mk_backup_conf *c, struct mk_backup_sum
 	/* Files come last, so that each upload that has a row is there. */
 	if (w.result == 0 && sum.has_files)
 		w.result = mk_backup_put_tree(&w.out, c, &sum, d);
+	if (w.result == 0 && sum.has_files && c->find_missing != NULL)
+		note_missing_files(&w);
 	if (w.result == 0)
 		w.result = put_end(&w);
 	if (w.out.piece.p != NULL)

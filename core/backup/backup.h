@@ -20,6 +20,7 @@
 /* In the data folder, or after the configuration's name and a dot: restore/plan.h. */
 #define MK_BACKUP_PLAN "restore-plan"
 
+struct mk_buf;
 struct mk_store_backend;
 struct mk_backup_conf {
 	const char *data_dir;
@@ -30,6 +31,8 @@ struct mk_backup_conf {
 	/* Called after each page, with the rows so far. False: give up. May be NULL. */
 	bool (*go_on)(void *arg, uint64_t rows);
 	void *arg;
+	/* Called after the files were copied. Appends a line for each loss among them. May be NULL. */
+	void (*find_missing)(void *arg, struct mk_buf *lines);
 	/* Only for mk_backup_restore. takes: whether it fills that backend; NULL: all. */
 	bool (*takes)(const void *takes_arg, const struct mk_store_backend *b);
 	const void *takes_arg;

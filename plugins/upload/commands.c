@@ -291,4 +291,4 @@ static const struct mk_command lists = { .size = sizeof lists, .name = "upload l
 	.result = "[id, time, owner, name, bytes:int, complete:bool, expires, url]" };
 const struct mk_command *const upload_commands[] = { &lists, &usage, &slots, &removes, &cleans,
 	&removes_unknown, &claims, &upload_adopt_command, &upload_files_command, &upload_delete_command,
-	NULL };
+	&upload_remove_missing_command, NULL };

@@ -11,6 +11,7 @@
 #include <time.h>
 #include <unistd.h>
 #include <meerkat/export.h>
+#include <meerkat/svc/node-data.h>
 
 #include "base/cluster_ops.h"
 #include "base/file.h"
@@ -48,10 +49,53 @@ static void tell_paths(struct mk_cmd *c, const struct mk_paths *l, bool are_copi
 
 /* ---- backup -------------------------------------------------------------------------------- */
 
-static bool go_on(void *arg, uint64_t rows)
+struct backup_job {
+	struct mk_cmd *cmd;
+	struct mk_store *st;
+	struct mk_buf *missing;
+	const struct mk_host_type **types;     /* those that have a domain      */
+	size_t n;
+};
+
+static bool go_on(void *job, uint64_t rows)
 {
 	(void)rows;
-	return mk_cmd_goes_on(arg);
+	return mk_cmd_goes_on(((struct backup_job *)job)->cmd);
+}
+
+static bool ask_plugin(struct mk_inst *giver, const void *fns, void *arg)
+{
+	const struct mk_node_data_svc *svc = fns;
+	struct backup_job *job = arg;
+	const char *text = svc->size > offsetof(struct mk_node_data_svc, missing) && svc->missing != NULL
+		? svc->missing(giver, job->st) : NULL;
+
+	if (text != NULL)
+		mk_buf_printf(job->missing, "%s\n", text);
+	return true;
+}
+
+static bool note_type(struct mk_domain *domain, void *arg)
+{
+	struct backup_job *job = arg;
+
+	for (size_t k = 0; k < job->n; k++)
+		if (job->types[k] == domain->type)
+			return true;
+	job->types = mk_realloc(job->types, (job->n + 1) * sizeof(struct mk_host_type *));
+	job->types[job->n++] = domain->type;
+	return true;
+}
+
+static void find_missing(void *arg, struct mk_buf *lines)
+{
+	struct backup_job *job = arg;
+
+	job->missing = lines;
+	mk_domain_each(note_type, job);
+	for (size_t k = 0; k < job->n; k++)
+		mk_service_each_of_type(job->types[k], MK_NODE_DATA, 1, ask_plugin, job);
+	mk_free(job->types);
 }
 
 static json_t *names_of(const char *lines)
@@ -136,13 +180,15 @@ static void record_backup(const char *data_dir, int64_t created_ms)
 	mk_buf_free(&path);
 }
 
-int mk_cmd_backup(struct mk_cmd *c, int fd)
+int mk_cmd_backup(struct mk_cmd *c, struct mk_store *st, int fd)
 {
 	static pthread_mutex_t one = PTHREAD_MUTEX_INITIALIZER;
 	const struct mk_config *config = mk_server->config();
 	struct mk_paths belong = { 0 };
+	struct backup_job job = { .cmd = c, .st = st };
 	struct mk_backup_conf b = { .data_dir = config->data_dir, .version = mk_version,
-		.config = mk_cmd_flag(c, "all") ? config->path : NULL, .go_on = go_on, .arg = c };
+		.config = mk_cmd_flag(c, "all") ? config->path : NULL, .go_on = go_on, .arg = &job,
+		.find_missing = find_missing };
 	struct mk_backup_sum sum;
 	struct mk_diag d = { 0 };
 
@@ -186,7 +232,7 @@ COMMAND(backup, "backup", NULL, "Writes all that is stored into one file, while 
 	int fd = mk_cmd_file(c);
 
 	UNUSED;
-	return fd < 0 ? fd : mk_cmd_backup(c, fd);
+	return fd < 0 ? fd : mk_cmd_backup(c, st, fd);
 }
 
 static const struct mk_arg args_file[] = {

@@ -44,7 +44,7 @@ static const char *next_backup(DIR *dir)
 }
 
 /* The file gets its name when it is on disk. */
-static int write_backup(struct mk_cmd *c, const char *folder, int dir)
+static int write_backup(struct mk_cmd *c, struct mk_store *st, const char *folder, int dir)
 {
 	int fd = openat(dir, UNFINISHED, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, 0600), r;
 	char stamp[32], name[64];
@@ -54,7 +54,7 @@ static int write_backup(struct mk_cmd *c, const char *folder, int dir)
 	mk_time_format(stamp, mk_wall_ms());
 	for (char *colon = stamp; (colon = strchr(colon, ':')) != NULL; )
 		*colon = '-';          /* scp and tar would see a host name     */
-	r = mk_cmd_backup(c, fd);
+	r = mk_cmd_backup(c, st, fd);
 	snprintf(name, sizeof name, "%s%s" SUFFIX, stamp, c->is_incomplete ? "-incomplete" : "");
 	if ((r == 0 || c->is_incomplete) &&
 	    (fsync(fd) < 0 || renameat(dir, UNFINISHED, dir, name) < 0 || fsync(dir) < 0)) {
@@ -94,7 +94,7 @@ COMMAND(backups_create, "backups create", "POST /backups",
 	else if (flock(dirfd(dir), LOCK_EX | LOCK_NB) < 0)
 		r = mk_cmd_fail(c, -MK_ECONFLICT, "another backup is being made");
 	else
-		r = write_backup(c, folder, dirfd(dir));
+		r = write_backup(c, st, folder, dirfd(dir));
 	closedir(dir);
 	return r;
 }

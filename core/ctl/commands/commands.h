@@ -63,7 +63,7 @@ int  mk_cmd_report_domains(struct mk_cmd *c, struct mk_store *st, const char *na
 
 extern const struct mk_command *const mk_commands_backups[];
 /* Writes a backup to fd, with files if c has the flag `all`, and gives c its summary or its failure. */
-int  mk_cmd_backup(struct mk_cmd *c, int fd);
+int  mk_cmd_backup(struct mk_cmd *c, struct mk_store *st, int fd);
 
 /* Sessions, and streams before login, of all workers. */
 struct mk_open { int64_t sessions, preauth; };

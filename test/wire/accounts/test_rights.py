@@ -71,7 +71,7 @@ da push-remove account-features
 d register-welcome register-welcome-set register-welcome-remove
 s inbox-empty-bins
 d inbox-settle
-s upload-remove upload-clean upload-remove-unknown upload-claim upload-adopt
+s upload-remove upload-clean upload-remove-unknown upload-remove-missing upload-claim upload-adopt
 s aside-list aside-export aside-erase
 d bookmarks-convert blocking-reports antispam-lists antispam-read
 d pubsub-list pubsub-show pubsub-set pubsub-delete

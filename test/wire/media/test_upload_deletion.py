@@ -72,6 +72,13 @@ def sql(s, statement):
     return rows
 
 
+def test_files_in_the_bucket_are_not_missing(site, share, bucket):
+    s = site(bucket).start()
+    link = share(s, "anna")
+    s.ctl("backup", "--all", s.path("backup"))
+    assert s.ctl_json("upload", "remove-missing") == [] and get(s, link).body == b"anna"
+
+
 def test_an_empty_database_leaves_files_to_the_command(site, share):
     s = site().start()
     share(s, "anna")

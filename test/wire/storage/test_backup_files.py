@@ -1,7 +1,9 @@
 """The files that belong to a backup: `backup` names them, `backup --all` contains them."""
 
+import contextlib
 import os
 import shutil
+import sqlite3
 import stat
 import urllib.parse
 
@@ -31,6 +33,14 @@ def path_of(url):
     return urllib.parse.urlsplit(url)._replace(scheme="", netloc="").geturl()
 
 
+def put(s, slot, body, host):
+    with Http(s.web) as http:
+        http.send("PUT %s HTTP/1.1\r\nHost: %s\r\nContent-Length: %d\r\n\r\n" % (
+            path_of(slot["put"]), host, len(body)))
+        http.send(body)
+        return http.answer().status
+
+
 def photo_at(s, slot):
     with Http(s.web) as http:
         answer = http.get(path_of(slot["get"]))
@@ -52,11 +62,7 @@ def old(make_server):
     s.ctl("domain", "add", "later.test", "people", "--certificate", certs.make(s.path("added"), "later.test"))
     s.anna = s.account("anna")
     s.slot = s.ctl_json("upload", "slot", s.anna.jid, "photo.bin", len(PHOTO))[0]
-    with Http(s.web) as http:
-        http.send("PUT %s HTTP/1.1\r\nHost: %s\r\nContent-Length: %d\r\n\r\n" % (
-            path_of(s.slot["put"]), s.domain, len(PHOTO)))
-        http.send(PHOTO)
-        assert http.answer().status == 201
+    assert put(s, s.slot, PHOTO, s.domain) == 201
     return s
 
 
@@ -69,6 +75,55 @@ def lost(old, tmp_path):
     for name in os.listdir(old.folder):
         (shutil.rmtree if os.path.isdir(old.path(name)) else os.unlink)(old.path(name))
     return tmp_path / "all"
+
+
+@pytest.mark.parametrize("is_disabled", [False, True])
+def test_a_backup_that_lacks_uploads_is_incomplete(old, tmp_path, is_disabled):
+    file, folder, domain = tmp_path / "all", old.path("data", "upload"), old.domain
+    if is_disabled:
+        domain = "later.test"
+        slot, = old.ctl_json("upload", "slot", domain, "a.txt", 5)
+        assert put(old, slot, b"12345", domain) == 201
+        old.ctl("domain", "disable", domain)
+    old.ctl("backup", "--all", file)
+    complete = file.read_bytes()
+    shutil.move(os.path.join(folder, domain), tmp_path / "away")
+    made = old.ctl("backup", "--all", file, check=False)
+    assert made.returncode == 1 and "1 uploaded file" in made.stdout and "remove-missing" in made.stderr
+    assert file.read_bytes() == complete
+    assert "1 uploaded file" in old.ctl("backup", "check", f"{file}.incomplete", check=False).stderr
+    old.ctl("backup", tmp_path / "rows")
+    shutil.move(tmp_path / "away", os.path.join(folder, domain))
+    old.ctl("backup", "--all", file)
+
+
+def test_backups_are_complete_again_when_lost_uploads_are_given_up(old, tmp_path):
+    shutil.rmtree(old.path("data", "upload"))
+    kept, = old.ctl_json("upload", "slot", old.anna.jid, "kept.txt", 5)
+    assert put(old, kept, b"12345", old.domain) == 201
+    assert [f["name"] for f in old.ctl_json("upload", "remove-missing", "--dry-run")] == ["photo.bin"]
+    assert old.ctl("backup", "--all", tmp_path / "all", check=False).returncode == 1
+    assert [f["name"] for f in old.ctl_json("upload", "remove-missing")] == ["photo.bin"]
+    old.ctl("backup", "--all", tmp_path / "all")
+    assert photo_at(old, kept) == (200, b"12345")
+
+
+@pytest.mark.parametrize("change", ["expires = 1", "whole = 0", "node = 'other'", "node = 'direct/name'"])
+def test_a_backup_needs_only_the_uploads_that_this_node_serves(make_server, tmp_path, change):
+    s = make_server({"storage": {"default": "sqlite"}}, start=False)
+    s.web = s.add_http()
+    s.config["host_types"]["people"]["plugins"]["upload"] = {"dir": str(tmp_path / "files")}
+    s.start()
+    assert put(s, s.ctl_json("upload", "slot", s.account().jid, "a.txt", 5)[0], b"12345", s.domain) == 201
+    s.ctl("backup", "--all", tmp_path / "all")
+    assert str(tmp_path / "files") in s.ctl("backup", "check", tmp_path / "all").stdout
+    shutil.rmtree(tmp_path / "files")
+    assert s.ctl("backup", "--all", tmp_path / "all", check=False).returncode == 1
+    s.stop()
+    with contextlib.closing(sqlite3.connect(s.path("data", "meerkat.db"))) as db, db:
+        db.execute("UPDATE upload_file SET " + change)
+    s.start()
+    s.ctl("backup", "--all", tmp_path / "all")
 
 
 def check_restored(s, connect):

@@ -15,6 +15,10 @@ struct mk_node_data_svc {
 	/* Runs in the job of `cluster drain`, and should end within seconds. Returns a warning that says what
 	 * would be lost with this node and how to keep it, or NULL. The text must last as long as the job. */
 	const char *(*warning)(struct mk_inst *i, struct mk_store *st);
+	/* Optional. Runs in the job of `backup --all`, after the files were copied. Returns what this node
+	 * should have and lacks, as words that can follow "the backup lacks", or NULL. The backup then counts
+	 * as incomplete. The text must last as long as the job. */
+	const char *(*missing)(struct mk_inst *i, struct mk_store *st);
 };
 
 MK_END_DECLS
