@@ -58,6 +58,8 @@ uint32_t mk_source_first(const struct mk_dispatch *d, enum mk_question q, bool *
  * MK_AUTH_ELSEWHERE: it may not. */
 enum mk_auth_answer mk_source_enter(struct mk_inst *i, enum mk_question q);
 void mk_source_leave(struct mk_inst *i);
+/* Instead of that, on the source's own thread, for a job of another pool that has entered it. */
+void mk_source_leave_as_guest(struct mk_inst *i);
 
 
 /* account/account.c. Sets what mk_account_heard returns on this thread. */

@@ -356,6 +356,7 @@ int mk_person_update(struct mk_store *st, const struct mk_jid *user, unsigned fl
 
 	if (flags & MK_UPDATE_CONFIRM)
 		l.record.source = MK_STR_NONE;
+	l.is_hurried = flags & MK_UPDATE_HURRY;
 	l.has_logged_in = (flags & MK_UPDATE_LOGIN) && !mk_account_is_suspended(user);
 	mk_people_ask(d, st, &l, 1);
 	out->is_known = l.source != NULL;

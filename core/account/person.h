@@ -36,6 +36,7 @@ struct mk_lookup {
 	bool has_logged_in;             /* just now, so her source need not be asked whether she exists */
 	const struct mk_source *source; /* the one that has her, or NULL */
 	bool is_exempt;                 /* a local account that an administrator has confirmed */
+	bool is_hurried;                /* see MK_UPDATE_HURRY */
 	bool is_locked;                 /* in any source */
 	bool is_missing;                /* from the source that had her */
 	bool has_failed;                /* a source that matters did not answer */
@@ -97,6 +98,7 @@ enum mk_update_flag {
 	MK_UPDATE_NOTHING = 32, /* only ask */
 	MK_UPDATE_EXEMPT = 64,  /* with CONFIRM: a local account no longer follows its name in a directory */
 	MK_UPDATE_OWN_PASSWORD = 128, /* this server has set the password that the source has now */
+	MK_UPDATE_HURRY = 256,        /* for a local account, a slow directory counts as failed */
 };
 struct mk_person_result {
 	enum mk_standing standing;

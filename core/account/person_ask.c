@@ -6,13 +6,17 @@
  * local account that an administrator has confirmed is exempt. Its record names its internal source.
  */
 #include <meerkat/password.h>
+#include <pthread.h>
 
 #include "account/inner.h"
 #include "account/person.h"
+#include "base/thread.h"
+#include "loop/job.h"
 #include "store/cursor.h"
 #include "base/ban.h"
 
 #define FAILURES_MAX 3 /* in a row; then the source counts as unavailable for this batch */
+#define HURRIED_USEC 1000000
 
 _Thread_local bool mk_people_may_wait;
 
@@ -98,6 +102,80 @@ enum mk_auth_answer mk_person_is_local(struct mk_store *st, const struct mk_jid 
 	return a;
 }
 
+/* A question that runs on the source's threads, so that its asker can stop waiting. The last of the two
+ * frees it. */
+struct question {
+	struct mk_job job;
+	struct mk_inst *inst;
+	const struct mk_source *source;
+	struct mk_jid *user;
+	struct mk_arena *arena; /* for the id */
+	struct mk_person person;
+	int result;
+	bool is_answered, is_abandoned; /* under question_lock */
+};
+
+static pthread_mutex_t question_lock = PTHREAD_MUTEX_INITIALIZER;
+static pthread_cond_t question_answered = PTHREAD_COND_INITIALIZER;
+
+static void question_free(struct question *q)
+{
+	mk_jid_unref(&q->user);
+	mk_arena_free(&q->arena);
+	mk_free(q);
+}
+
+static void question_run(struct mk_job *j, void *st)
+{
+	struct question *q = MK_CONTAINER(j, struct question, job);
+	struct mk_person *p = &q->person;
+
+	q->result = q->source->states(q->inst, st, &p, 1);
+	if (p->id.n != 0)
+		p->id = mk_str_copy(q->arena, p->id);
+	mk_store_job_end(st);
+	mk_source_leave_as_guest(q->inst);
+	pthread_mutex_lock(&question_lock);
+	const bool is_last = q->is_abandoned;
+
+	q->is_answered = true;
+	pthread_cond_broadcast(&question_answered);
+	pthread_mutex_unlock(&question_lock);
+	if (is_last)
+		question_free(q);
+}
+
+/* For a guest of the source. An abandoned question keeps the guest's place, so while a directory hangs, only
+ * the first few askers wait at all. */
+static int ask_briefly(struct mk_inst *i, const struct mk_source *s, struct mk_store *st, struct mk_person *p)
+{
+	const mk_usec until = mk_now_usec() + HURRIED_USEC;
+	struct question *q = mk_alloc(sizeof *q);
+	bool in_time = true;
+
+	*q = (struct question){ .job.run = question_run, .inst = i, .source = s, .person = *p };
+	q->person.user = q->user = mk_jid_ref(p->user);
+	q->arena = mk_arena_new();
+	mk_pool_submit(i->pool, &q->job);
+	pthread_mutex_lock(&question_lock);
+	while (in_time && !q->is_answered)
+		in_time = mk_cond_wait(&question_answered, &question_lock, until);
+	const bool is_answered = q->is_answered;
+
+	q->is_abandoned = !is_answered;
+	pthread_mutex_unlock(&question_lock);
+	if (!is_answered)
+		return -MK_EAGAIN;
+	const int r = q->result;
+
+	q->person.user = p->user;
+	*p = q->person;
+	if (p->id.n != 0)
+		p->id = mk_str_copy(mk_store_arena(st), p->id);
+	question_free(q);
+	return r;
+}
+
 struct batch {
 	const struct mk_dispatch *d;
 	struct mk_store *st;
@@ -136,7 +214,10 @@ static void ask_states(const struct batch *b, struct mk_inst *i, const struct mk
 		people[k] = (struct mk_person){ .size = sizeof *people, .user = b->all[k].person.user };
 		asked[n++] = &people[k];
 	}
-	if (n != 0 && enter(i)) {
+	if (n == 1 && b->all[asked[0] - people].is_hurried && i->has_own_pool && !mk_in_pool(i->pool)) {
+		if (!mk_is_cancelled() && mk_source_enter(i, MK_ASKS_OTHER) == MK_AUTH_YES)
+			r = ask_briefly(i, s, b->st, asked[0]);
+	} else if (n != 0 && enter(i)) {
 		r = s->states(i, b->st, asked, n);
 		leave(i);
 	}
@@ -189,6 +270,7 @@ void mk_people_ask(const struct mk_dispatch *d, struct mk_store *st, struct mk_l
 
 		l->is_exempt |= recorded != NULL && mk_source_is_internal(recorded);
 		l->is_exempt &= !is_open(l);
+		l->is_hurried &= !is_open(l);
 	}
 	for (uint32_t k = first; k < d->source_count; k++)
 		if (mk_source_has_states(d->sources[k].s))

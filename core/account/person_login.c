@@ -36,7 +36,7 @@ static struct mk_person_result look_up(struct mk_store *st, const struct mk_jid 
 	const uint64_t ticket = mk_login_cache_ticket(user);
 	struct mk_person_result result;
 	struct mk_jid *bare = mk_jid_to_bare(user);
-	const int r = mk_person_update(st, bare, flags | MK_UPDATE_SEEN, &result);
+	const int r = mk_person_update(st, bare, flags | MK_UPDATE_SEEN | MK_UPDATE_HURRY, &result);
 
 	mk_jid_unref(&bare);
 	*out = (struct entry){ result.login_ms, result.is_internal,

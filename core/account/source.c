@@ -101,14 +101,20 @@ enum mk_auth_answer mk_source_enter(struct mk_inst *i, enum mk_question q)
 	return MK_AUTH_LATER;
 }
 
+void mk_source_leave_as_guest(struct mk_inst *i)
+{
+	pthread_mutex_lock(&guest_lock);
+	i->guests--;
+	i->guests_wait_in_vain = false;
+	pthread_cond_broadcast(&guest_left);
+	pthread_mutex_unlock(&guest_lock);
+	mk_inst_leave(i);
+}
+
 void mk_source_leave(struct mk_inst *i)
 {
-	if (i->has_own_pool && !mk_in_pool(i->pool)) {
-		pthread_mutex_lock(&guest_lock);
-		i->guests--;
-		i->guests_wait_in_vain = false;
-		pthread_cond_broadcast(&guest_left);
-		pthread_mutex_unlock(&guest_lock);
-	}
-	mk_inst_leave(i);
+	if (i->has_own_pool && !mk_in_pool(i->pool))
+		mk_source_leave_as_guest(i);
+	else
+		mk_inst_leave(i);
 }

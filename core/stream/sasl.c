@@ -1039,19 +1039,33 @@ static void person_run(struct mk_job *j, void *thread_data)
 	mk_store_job_end(thread_data);
 }
 
+/* A local account must not queue behind the logins that wait for an outside source. */
+static void local_person_run(struct mk_job *j, void *thread_data)
+{
+	struct mk_sasl *x = MK_CONTAINER(j, struct mk_sasl, job);
+
+	x->result = MK_SASL_OK;
+	if (mk_person_is_local(thread_data, x->user) == MK_AUTH_YES) {
+		j->run = person_run;           /* tells awaits_person that she is checked */
+		check_person(x, thread_data);
+	}
+	mk_store_job_end(thread_data);
+}
+
 static void job_done(struct mk_job *j);
 
-/* True if a job for check_person has started, on the source's threads. */
+/* True if a job for check_person has started: first for a local account, then on the source's threads. */
 static bool awaits_person(struct mk_sasl *x, enum mk_sasl_result r)
 {
 	if (!mk_has_outside_sources || r != MK_SASL_OK || x->job.run == person_run ||
 	    (x->mech->flags & MK_MECH_ANONYMOUS) || check_person(x, NULL))
 		return false;
 	struct mk_inst *source = mk_outside_source(mk_dispatch(x->stream->domain->type));
+	const bool may_be_local = source != NULL && source->has_own_pool && x->job.run != local_person_run;
 
-	x->move.inst = source != NULL && mk_inst_enter(source) ? source : NULL;
+	x->move.inst = source != NULL && !may_be_local && mk_inst_enter(source) ? source : NULL;
 	x->in_job = true;
-	x->job.run = person_run;
+	x->job.run = may_be_local ? local_person_run : person_run;
 	x->job.done = job_done;
 	mk_pool_submit((x->move.inst != NULL ? source : x->inst)->pool, &x->job);
 	return true;

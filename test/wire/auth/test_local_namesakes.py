@@ -78,6 +78,20 @@ def test_deleting_a_locked_entry_opens_nothing(site, after_outage):
     assert not anna.logs_in()
 
 
+def test_a_lock_holds_once_a_hanging_directory_answers(site):
+    """There are more logins than may ask the directory at once."""
+    d, s, people = site("anna", "ben", "carl", "dora", timeout="60s")
+    for p in people[:3]:
+        d.lock(p.user)
+    d.suspend()
+    try:
+        assert [way(p) for way, p in zip([by_scram, by_http, Person.logs_in, by_scram], people)] == [True] * 4
+    finally:
+        d.resume()
+    minutes_pass(4)
+    assert suspended(s) == dict.fromkeys(["anna", "ben", "carl"], "locked")
+
+
 def test_a_confirmed_account_is_exempt(site):
     d, s, people = site("anna", "ben")
     anna, ben = people
