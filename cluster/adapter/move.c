@@ -18,6 +18,7 @@
 #include "cluster/proxy/proxy.h"
 #include "cluster/table/counts.h"
 #include "loop/worker.h"
+#include "route/fanout.h"
 #include "route/nodes.h"
 #include "session/pack.h"
 #include "store/journal.h"
@@ -281,6 +282,7 @@ static void prepare_room(struct mk_wtimer *t)
 	struct departure *l = MK_CONTAINER(t, struct departure, timer);
 	struct mk_entity *e = mk_entity_find(l->who);
 
+	mk_fan_outs_finish(l->who);
 	l->to = mk_node_successor_of(l->who);
 	if (e == NULL || l->to < 0)
 		departure_end(l);

@@ -51,6 +51,7 @@
 #include "net/handshake.h"
 #include "net/reclaim.h"
 #include "net/ring.h"
+#include "route/fanout.h"
 #include "route/route.h"
 #include "route/unarchived.h"
 #include "quarantine/crash_message.h"
@@ -791,6 +792,7 @@ void mk_app_stop(void)
 	mk_app.serves = false;
 	mk_calls_refuse();
 	mk_budgets_stop();
+	mk_fan_outs_hurry(true);
 	if (is_node)
 		mk_cluster->channels_stop_batching();
 	mk_monitor_interrupt();

@@ -10,6 +10,7 @@
 
 #include "base/log.h"
 #include "loop/worker.h"
+#include "route/fanout.h"
 #include "session/walk.h"
 #include "store/journal.h"
 #include "stream/settle.h"
@@ -141,6 +142,7 @@ void mk_drain_sessions(void) { mk_workers_call_together(release_all, NULL); }
 void mk_drain_for_upgrade(void)
 {
 	mk_app_pause_listeners(NULL, true);
+	mk_fan_outs_hurry(true);
 	run_stage(MK_DRAIN_UPGRADE, NULL, DRAIN_MS);
 }
 
@@ -173,6 +175,7 @@ bool mk_inst_is_ending(const struct mk_inst *i)
 void mk_drain_cancel(void)
 {
 	run_round(MK_DRAIN_NONE, NULL);
+	mk_fan_outs_hurry(false);
 	mk_app_pause_listeners(NULL, false);
 }
 

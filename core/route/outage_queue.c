@@ -108,6 +108,7 @@ static void insert(struct backlog *b, struct mk_list *next, struct mk_parcel *p)
 		mk_stanza_ticket_done(p->ticket);
 		mk_stanza_unref(&p->ticket);
 	}
+	mk_parcel_weigh(p, 0);         /* this queue has its own limit, and the other members must go on */
 	mk_list_push(next, &p->task.node);
 	b->n++;
 	b->bytes += bytes;

@@ -9,6 +9,7 @@
 #include "domain/region.h"
 #include "plugin/workaround.h"
 #include "route/route.h"
+#include "route/fanout.h"
 #include "route/hold.h"
 #include "route/nodes.h"
 #include "route/recheck.h"
@@ -391,6 +392,17 @@ static void send_one_of_many(const struct mk_parcel_kind *kind, struct mk_stanza
 void mk_send_to(struct mk_stanza *s, const struct mk_jid *to) { send_one_of_many(&deliveries, s, to); }
 
 void mk_send_once(struct mk_stanza *s, const struct mk_jid *to) { send_one_of_many(&onces, s, to); }
+
+void mk_route_copy(struct mk_stanza *s, const struct mk_jid *to, uint32_t weight)
+{
+	struct mk_parcel *p;
+
+	if ((mk_may_be_held(to) && mk_hold_takes(&onces, s, to)) ||
+	    (p = address_parcel(&onces, s, to, 0)) == NULL)
+		return;
+	mk_parcel_weigh(p, weight);
+	mk_parcel_send(p);
+}
 
 /* XEP-0203: it is late, and who says so is the recipient's server. The copy has the
  * journal's record by its original. */
@@ -845,6 +857,7 @@ void mk_routes_worker_init(void)
 
 void mk_routes_worker_fini(void)
 {
+	mk_fan_outs_worker_fini();
 	mk_hold_fini();
 	mk_erased_worker_fini();
 	mk_claimed_worker_fini();

@@ -24,6 +24,8 @@ void mk_route_again(struct mk_parcel *p);
 
 /* Takes *s (sealed here). to: where it goes (borrowed), not NULL. Any thread. */
 void mk_route(struct mk_stanza **s, const struct mk_jid *to);
+/* mk_send_once for a copy of route/fanout.c, whose parcel gets this weight. Takes s, which is sealed. */
+void mk_route_copy(struct mk_stanza *s, const struct mk_jid *to, uint32_t weight);
 /* What the journal handed back at start (sealed; borrowed): stanza_recovered at its
  * sender's home, if that is an account here, then it is routed again. */
 void mk_recover(struct mk_stanza *s);

@@ -34,8 +34,20 @@ struct mk_parcel *mk_parcel_new(const struct mk_parcel_kind *kind)
 	return p;
 }
 
+static _Atomic int64_t weight;
+
+void mk_parcel_weigh(struct mk_parcel *p, uint32_t bytes)
+{
+	if (MK_UNLIKELY(bytes != p->weight))
+		atomic_fetch_add_explicit(&weight, (int64_t)bytes - p->weight, memory_order_relaxed);
+	p->weight = bytes;
+}
+
+int64_t mk_parcels_weight(void) { return atomic_load_explicit(&weight, memory_order_relaxed); }
+
 void mk_parcel_free(struct mk_parcel *p)
 {
+	mk_parcel_weigh(p, 0);
 	if (p->stanza != NULL)
 		mk_stanza_unref(&p->stanza);
 	if (p->to != NULL)

@@ -58,6 +58,7 @@ struct mk_parcel {
 	bool skips_guards;             /* a refusal whose guards lack storage   */
 	uint8_t recheck;               /* enum mk_recheck (route/recheck.h)     */
 	uint8_t hops;                  /* how many nodes have forwarded it      */
+	uint32_t weight;               /* mk_parcel_weigh                       */
 	mk_post_fn *post;              /* mk_entity_post's                      */
 	struct mk_inst *inst;
 	void *data;
@@ -74,6 +75,9 @@ static inline const struct mk_jid *mk_parcel_entity(const struct mk_parcel *p)
 struct mk_parcel *mk_parcel_new(const struct mk_parcel_kind *kind);
 void mk_parcel_free(struct mk_parcel *p);
 void mk_parcels_thread_end(void);
+/* Sets the bytes that p adds to mk_parcels_weight until it is freed. Any thread. */
+void mk_parcel_weigh(struct mk_parcel *p, uint32_t bytes);
+int64_t mk_parcels_weight(void);
 /* Call this when p goes to another node: makes the completion of the stanza being handled (mk_handled)
  * wait for p too. */
 static inline void mk_parcel_follows(struct mk_parcel *p)

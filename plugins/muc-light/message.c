@@ -8,55 +8,18 @@
 #include "light.h"
 
 #include <meerkat/cluster.h>
+#include <meerkat/fanout.h>
 #include <meerkat/sid.h>
 
-/* A message without content is not stored for offline members. */
-static void send_unstored(const struct affs *l, struct mk_stanza *s)
-{
-	for (uint32_t k = 0; k < l->n; k++)
-		mk_send_to(s, l->v[k].jid);
-}
-
-/* If another node was the room's home until a moment ago, it may have sent this, too. */
-static void send_kept(const struct mk_ev_stanza *ev, struct mk_stanza *s, const struct mk_jid *to)
-{
-	if (ev != NULL)
-		mk_ev_keep(ev, s);
-	else
-		mk_stanza_keep(s);
-	mk_send_once(s, to);
-}
-
-void send_to_all(struct mk_inst *i, const struct mk_ev_stanza *ev, struct mk_stanza **sp,
+void send_to_all(struct mk_inst *i, const struct mk_ev_stanza *ev, struct mk_stanza **s,
 	const struct affs *l)
 {
-	struct mk_stanza *s = *sp;
+	const struct mk_jid **to = mk_arena_alloc(mk_turn_arena(), l->n * sizeof *to);
 
+	for (uint32_t k = 0; k < l->n; k++)
+		to[k] = l->v[k].jid;
 	mk_metric_add(i, DELIVERIES, l->n);
-	*sp = NULL;
-	if (!mk_stanza_storable(s)) {
-		send_unstored(l, s);
-		mk_stanza_unref(&s);
-		return;
-	}
-	for (uint32_t k = 0; k < l->n; k++) {
-		struct mk_stanza *own;
-		if (mk_jid_eq(l->v[k].jid, mk_stanza_to(s)))
-			continue;
-		own = mk_stanza_new(MK_MESSAGE, "groupchat", mk_stanza_from(s), l->v[k].jid);
-		mk_stanza_set_uid(own, mk_stanza_uid(s));
-		if (mk_stanza_id(s) != NULL)
-			mk_stanza_set_id(own, mk_stanza_id(s));
-		if (mk_stanza_lang(s) != NULL)
-			mk_elem_set(mk_stanza_root(own), "xml:lang", mk_stanza_lang(s));
-		for (const struct mk_elem *c = mk_elem_first(mk_stanza_elem(s)); c != NULL;
-		     c = mk_elem_next(c))
-			mk_elem_add_copy(mk_stanza_root(own), c);
-		send_kept(ev, own, l->v[k].jid);
-		mk_stanza_unref(&own);
-	}
-	send_kept(ev, s, mk_stanza_to(s));
-	mk_stanza_unref(&s);
+	mk_send_to_members(ev, s, to, l->n);
 }
 
 /* ---- what people say ------------------------------------------------------------------- */

@@ -1,0 +1,74 @@
+"""A burst in a large MUC Light group (core/route/README.md, "Messages to a large group")."""
+
+from typing import Any
+
+import pytest
+
+from mk import text
+from mk.light import Light
+
+LIMIT_MB = 128
+OTHERS = 200
+
+
+class Group:
+    """Its copies go to `first`, then to the others, and then to `last` and `away`."""
+
+    def __init__(self, server: Any, connect: Any, sm: Any) -> None:
+        self.server, self.light = server, Light(server, server.account, connect)
+        self.first, self.last, self.away = (server.account(n) for n in ("a", "y", "z"))
+        self.sender = sm(server.account("b"), server=server).login("x")
+        self.sender.enable()
+        self.room = self.light.address()
+        others = [server.account("m%d" % k).jid for k in range(OTHERS)]
+        users = [self.first.jid, *others, self.last.jid, self.away.jid]
+        occupants = "".join("<user affiliation='member'>%s</user>" % u for u in users)
+        assert self.room.set(self.sender, "create", "<occupants>%s</occupants>" % occupants) is None
+
+    def say(self, count: int, size: int) -> list[str]:
+        """Returns the labels of the messages once they are acknowledged. Long and short ones alternate."""
+        labels = ["n%d" % k for k in range(count)]
+        for k, label in enumerate(labels):
+            self.room.say(self.sender, "%s %s" % (label, "" if k % 2 else "x" * size))
+        self.sender.request()
+        self.sender.h(at_least=count + 1)
+        return labels
+
+
+def read(client: Any, count: int) -> list[str]:
+    labels: list[str] = []
+    while len(labels) < count:
+        labels += (text(client.recv(), "body") or "").split()[:1]
+    return labels
+
+
+@pytest.fixture
+def group(make_server: Any, connect: Any, sm: Any) -> Group:
+    plugins = {"mam": {}, "inbox": {}, "muc-light": {}}
+    config = {"limits": {"memory": "%dMB" % LIMIT_MB}, "host_types": {"people": {"plugins": plugins}}}
+    return Group(make_server(config), connect, sm)
+
+
+def peak_megabytes(server: Any) -> int:
+    with open("/proc/%d/status" % server.pid) as f:
+        return next(int(line.split()[1]) for line in f if line.startswith("VmHWM")) // 1024
+
+
+@pytest.mark.real_time("measures memory")
+def test_a_burst_stays_within_the_memory_limit_and_in_order(group: Group, connect: Any) -> None:
+    last = connect(group.last, server=group.server, presence="")
+    sent = group.say(4, 200000)
+    assert read(last, len(sent)) == sent
+    if not group.server.sanitized:
+        assert peak_megabytes(group.server) < LIMIT_MB
+
+
+@pytest.mark.parametrize("how", ["kill", "stop", "upgrade"])
+def test_copies_that_wait_survive_a_restart(group: Group, connect: Any, how: str) -> None:
+    sent = group.say(2, 40000)
+    if how == "upgrade":
+        group.server.ctl("upgrade", "--strict")
+    else:
+        group.server.restart(hard=how == "kill")
+    for account in group.first, group.away:
+        assert read(connect(account, server=group.server, presence=""), len(sent)) == sent
