@@ -290,10 +290,12 @@ def test_a_read_only_token_gets_no_secrets(s, connect):
         assert ("sesame" in str(config)) != only_reads
 
 
-def test_a_reset_ends_sessions_and_the_own_change_does_not(s, connect):
+def test_a_new_password_ends_sessions_unless_they_are_to_be_kept(s, connect):
     a = s.account()
-    c = connect(a, server=s)
+    first = connect(a, server=s)
     assert run(s, login(a), "account password", jid=a.jid, password="second one")[0] == 200
+    first.expect_stream_error("not-authorized")
+    c = connect(mk.Account(a.user, a.domain, "second one"), server=s)
     s.ctl("account", "password", a.jid, "third", "--keep-logins")
     c.ping()
     assert run(s, BOSS, "account password", jid=a.jid, password="fourth")[0] == 200

@@ -118,7 +118,7 @@ server: {{ data_dir: {tmp_path}, plugin_dirs: [ {mk.server.BUILD}/modules ] }}
 domains: {{ example.org: people }}
 host_types:
   people:
-    plugins: {{ upload: {{ url: "https://a.test", dir: files }}, muc: {{ is_public: no }}, absent: {{}} }}
+    plugins: {{ upload: {{ url: "https://a.test", dir: files }}, invite: {{ page: x }}, absent: {{}} }}
   others:
     plugins:
       upload: {{ url: "https://b.test", dir: /srv/files }}
@@ -128,6 +128,7 @@ host_types:
     text = subprocess.check_output([mk.server.BUILD + "/meerkatd", "--outline", "-c",
                                     tmp_path / "meerkat.yml"], text=True, timeout=60)
     assert text.split("type people\n")[1].splitlines() == [
-        "plugin upload", "upload_url https://a.test", "plugin muc", "muc is_public", "plugin absent",
+        "plugin upload", "upload_url https://a.test", "written upload.url", "written upload.dir",
+        "plugin invite", "invite page", "written invite.page", "plugin absent",
         "elsewhere upload", "writes /srv/files", "elsewhere muc", "elsewhere webchat",
         f"converse {tmp_path}/web"]
