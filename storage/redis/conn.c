@@ -167,7 +167,7 @@ static redisReply *script_run(struct mk_backend_conn *c, bool *sent)
 
 		late += r->elements == 1;
 		if (r->elements > 2) {
-			losses_note(c->db, r->element[1]->integer);
+			losses_note(c, r->element[1]->integer);
 			result = r->element[--r->elements];
 		}
 		freeReplyObject(r);

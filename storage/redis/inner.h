@@ -26,6 +26,7 @@ struct losses {
 	pthread_mutex_t lock;
 	_Atomic int64_t seen;          /* the highest counter of writes; -1: it is not compared */
 	_Atomic int64_t seen_ms;       /* since when; ms since 1970             */
+	_Atomic uint64_t seen_master;  /* with Sentinel: a hash of where; 0: unknown */
 	_Atomic int64_t saved, saved_ms;       /* the same in the data folder, and when it was written */
 	atomic_bool is_refused;
 };
@@ -116,7 +117,7 @@ bool failover_confirm(struct mk_backend_conn *c);
 void losses_init(struct mk_backend_db *db, bool dry_run);
 void losses_fini(struct mk_backend_db *db);
 /* A call has succeeded, and left this counter. */
-void losses_note(struct mk_backend_db *db, int64_t writes);
+void losses_note(struct mk_backend_conn *c, int64_t writes);
 /* The script has found the counter too low. True: the call may be repeated. False: see c->client.error. */
 bool losses_settle(struct mk_backend_conn *c);
 

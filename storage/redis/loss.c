@@ -8,6 +8,7 @@
 #include "inner.h"
 
 #include <meerkat/generation.h>
+#include <meerkat/hash.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -50,14 +51,21 @@ void losses_fini(struct mk_backend_db *db)
 	pthread_mutex_destroy(&l->lock);
 }
 
-void losses_note(struct mk_backend_db *db, int64_t writes)
+static uint64_t master_of(const struct mk_backend_conn *c)
 {
+	return c->db->sentinels != NULL ? mk_hash_str(mk_strz(c->master.host)) + (uint64_t)c->master.port : 0;
+}
+
+void losses_note(struct mk_backend_conn *c, int64_t writes)
+{
+	struct mk_backend_db *db = c->db;
 	struct losses *l = &db->losses;
 	int64_t seen = l->seen;
 
 	while (seen >= 0 && writes > seen)
 		if (atomic_compare_exchange_weak(&l->seen, &seen, writes)) {
 			l->seen_ms = mk_wall_ms();
+			l->seen_master = master_of(c);
 			break;
 		}
 	bool is_due = l->seen != l->saved && mk_now_usec() / 1000 - l->saved_ms >= SAVE_MS;
@@ -70,10 +78,15 @@ void losses_note(struct mk_backend_db *db, int64_t writes)
 	}
 }
 
-/* Whether this server has run since before the counter was seen. It has then been promoted in a failover. */
+/* Whether this server has been promoted in a failover: the counter was seen at another master of the
+ * Sentinels, or while this one ran already. */
 static bool was_replica(struct mk_backend_conn *c)
 {
 	static const char key[] = "uptime_in_seconds:";
+	const uint64_t former = c->db->losses.seen_master;
+
+	if (former != 0 && former != master_of(c))
+		return true;
 	redisReply *r = redis_call(&c->client, 2, (const char *[]){ "INFO", "server" });
 	const char *at = r != NULL && r->type == REDIS_REPLY_STRING ? strstr(r->str, key) : NULL;
 	/* Redis rounds both ends to whole seconds. */
@@ -129,6 +142,7 @@ static bool settle(struct mk_backend_conn *c, const char *key)
 		mk_log(db->inst, MK_ERROR, "a failover of Redis has lost writes", "host=%s writes=%lld",
 			db->conf->target.host, (long long)(l->seen - writes));
 		l->seen = writes;
+		l->seen_master = master_of(c);
 		save(db);
 		return true;
 	}
