@@ -16,6 +16,7 @@ from mk.disk import Recorder
 from mk.nodes import CA, Nodes, where
 from mk.process import freeze, thaw
 from mk.relay import Relay
+from mk.plugins import OPEN_ROOMS
 from mk.server import DOMAIN, OTHER
 from mk.split import Machines
 
@@ -36,7 +37,7 @@ CLUSTER_PLUGINS = {
     # The push service connects to every node.
     "component": {**PLUGINS["component"], "several": "failover"},
 }
-SHORT_GRACE = {"muc": {"grace": "1s"}, "presence": {"grace": "1s"}}
+SHORT_GRACE = {"muc": {**OPEN_ROOMS, "grace": "1s"}, "presence": {"grace": "1s"}}
 DEFAULT_GRACE = 60       # seconds
 
 
