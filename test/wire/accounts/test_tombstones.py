@@ -3,6 +3,7 @@
 import contextlib
 import os
 import shutil
+import sqlite3
 import time
 
 import pytest
@@ -180,10 +181,14 @@ def test_a_late_replay_obeys_what_happened_meanwhile(own, connect, sm):
     rooms = [stage.room(persistentroom=1, enablelogging=1) for _ in range(4)]
     for room in rooms:
         room.join(a, "a")
-    for c in peers:
-        send(a, c.bare, "secret")
-    send(a, retracted.bare, "secret2", corrects("secret"))
-    ids = [say(a, room.jid, "secret") for room in rooms]
+    # The lock keeps these messages out of the database.
+    with contextlib.closing(sqlite3.connect(own.path("main.db"))) as db:
+        db.execute("BEGIN IMMEDIATE")
+        for c in peers:
+            send(a, c.bare, "secret")
+        send(a, retracted.bare, "secret2", corrects("secret"))
+        ids = [say(a, room.jid, "secret") for room in rooms]
+        own.kill()
     with journal_is_away(own):
         a = connect(a.account, server=own)
         assert archive(a, rooms[0].jid) == []
