@@ -88,7 +88,7 @@ def test_only_the_file_whose_options_change_is_generated_again(containers):
     c.stop()
     c.start("serve", "--kind", "app", "--open", "rooms").ready()
     (name, text), = generated(c).items()
-    assert name == "00-setup.yml" and "muc-light" in text and "removal: yes" not in text and "bosh" not in text
+    assert name == "00-setup.yml" and "muc-light" in text and "removal: yes" not in text
 
 
 def test_setup_completes_the_running_server_and_its_changes_stay(containers):

@@ -70,8 +70,8 @@ class Machine:
         self.folder = folder
 
     def run(self, script, status=0):
-        p = subprocess.run(["unshare", "--mount", "--net", "sh", "-ec", ENTER, self.folder, script], text=True,
-                           stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=300,
+        p = subprocess.run(["unshare", "--mount", "--net", "sh", "-ec", ENTER, self.folder, script],
+                           text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=300,
                            env=dict(os.environ, DEBIAN_FRONTEND="noninteractive"))
         assert p.returncode == status, p.stdout
         return p.stdout
