@@ -211,7 +211,11 @@ static int setup(void **state)
 	memset(&db, 0, sizeof db);
 	memset(db.last_of, NONE, sizeof db.last_of);
 	db.last_tombstone = NONE;
-	return mk_stores_open(&c, &b, 1, tables, false, NULL);
+	if (mk_stores_open(&c, &b, 1, tables, false, NULL) != 0)
+		return -1;
+	/* All rows of a test make one batch. */
+	mk_store_backend_at(0)->queue->long_at = INT64_MAX;
+	return 0;
 }
 
 static int teardown(void **state)
