@@ -235,6 +235,14 @@ static bool may_hold_secret(struct mk_str blob)
 	return false;
 }
 
+/* In a secret table even a key may give access, such as the node of a push device. */
+static bool is_hidden_from_readers(const struct mk_table *t, const struct mk_value *v)
+{
+	if (v->type != MK_TEXT && v->type != MK_BLOB)
+		return false;
+	return (t->flags & MK_TABLE_SECRET) || (v->type == MK_BLOB && may_hold_secret(mk_value_str(v)));
+}
+
 static int export_row(void *arg, const struct mk_table *t, const struct mk_row *row)
 {
 	struct mk_cmd *c = arg;
@@ -248,7 +256,7 @@ static int export_row(void *arg, const struct mk_table *t, const struct mk_row *
 			continue;
 		if (v->type == MK_INT) {
 			mk_cmd_int(c, t->columns[k].name, v->as.i);
-		} else if (v->type == MK_BLOB && mk_cmd_asked_by(c)->only_reads && may_hold_secret(s)) {
+		} else if (mk_cmd_asked_by(c)->only_reads && is_hidden_from_readers(t, v)) {
 			mk_cmd_str(c, t->columns[k].name, MK_HIDDEN);
 		} else if (v->type == MK_TEXT || (v->type == MK_BLOB && mk_utf8_valid(s.p, s.n) &&
 		           memchr(s.p, '\0', s.n) == NULL)) {
