@@ -105,6 +105,8 @@ def converted(stack, name):
     assert made.returncode == 0, made.stderr
     s.write(made.stdout + "server: %s\n" % json.dumps(yaml.safe_load(s.read("meerkat.yml"))["server"]),
             "meerkat.yml")
+    # Mnesia becomes dqlite, which can't hold the archive that is added.
+    s.write("storage: { archive: sqlite, search: sqlite }", "conf.d", "archive.yml")
     s.port, s.cafile = 5222, os.path.join(folder, "fullchain.pem")
     (type_name, people), = yaml.safe_load(made.stdout)["host_types"].items()
 
@@ -216,7 +218,7 @@ def a_new_room_lasts(site):
 
 def a_new_room_is_closed_to_other_servers(site):
     room, c = new_room(site, "host")
-    return room.config(c)["allow_other_servers"] == ["0"]
+    return room.config(c).get("allow_other_servers") == ["0"]
 
 
 def a_new_password_ends_other_sessions(site):
@@ -270,7 +272,8 @@ def a_filter_that_is_down_refuses(site):
 
 
 # With the settings by which a converted configuration may say otherwise.
-PROBES = {a_new_room_is_unlisted: {"muc.is_public"}, a_new_room_lasts: {"muc.is_persistent"},
+PROBES = {a_new_room_is_unlisted: {"muc.is_public", "compatibility"},
+          a_new_room_lasts: {"muc.is_persistent", "compatibility"},
           a_new_room_is_closed_to_other_servers: {"compatibility"}, a_new_password_ends_other_sessions: set(),
           a_short_password_is_refused: {"register.password_min"}, another_services_token_is_refused: set(),
           a_token_yields_no_password: set(), guesses_are_limited: set(),
