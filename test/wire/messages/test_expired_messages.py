@@ -129,5 +129,7 @@ def test_the_next_owner_of_the_senders_name_gets_none(s, connect):
     s.ctl("account", "register", ann.jid, ann.password)
     with connect(ann, server=s) as a:
         send(a, bob.jid, "new owner", UNARCHIVED)
+    # This also writes both rows before the clock jumps.
+    assert s.command("offline count", user=bob.jid)["rows"][0]["messages"] == 2
     wait(11)
     assert ids(errors(s, connect, ann)) == ["new owner"]
