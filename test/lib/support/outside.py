@@ -190,12 +190,16 @@ class Jwks(Service):
                         "bare_name_domains": "*", "lasting_credentials": True}}
 
 
-class FilterAndEvents(Service):
+class Filter(Service):
+    def start(self) -> dict[str, Any]:
+        return {"filter": {"url": self.web({"data": {"verifyMessage": {"action": "ALLOW"}}}).url}}
+
+
+class Events(Service):
     def start(self) -> dict[str, Any]:
         self.receiver, self.redis = self.web({}), self.own(Redis())
         redis = {"host": self.line_to_socket(self.redis.path("socket"))}
-        return {"filter": {"url": self.web({"data": {"verifyMessage": {"action": "ALLOW"}}}).url},
-                "events": {"url": self.receiver.url, "tell": ["sent"]}, "events-redis": redis,
+        return {"events": {"url": self.receiver.url, "tell": ["sent"]}, "events-redis": redis,
                 "sessions-redis": redis}
 
     def check(self, person: Person, word: str) -> None:
