@@ -29,6 +29,7 @@
 #include "jid/jid.h"
 #include "account/account.h"
 #include "account/erase.h"
+#include "account/erasers.h"
 #include "account/person.h"
 #include "account/record.h"
 #include "account/removal.h"
@@ -89,14 +90,7 @@ int mk_credential_find(struct mk_store *st, const struct mk_jid *user, struct mk
 
 void mk_journal_forget_account(const struct mk_jid *user, int64_t until_ms) { (void)user, (void)until_ms; }
 
-int mk_removal_notify(struct mk_store *st, const struct mk_jid *user)
-{
-	(void)st;
-	(void)user;
-	return 0;
-}
-
-void mk_removal_notify_end(struct mk_store *st, const struct mk_jid *user) { (void)st, (void)user; }
+int mk_erasers_tell(struct mk_store *, const struct mk_jid *, enum mk_removal_reason) { return 0; }
 int mk_region_reserve(struct mk_store *st, const struct mk_jid *user) { (void)st, (void)user; return 0; }
 int mk_record_create(struct mk_store *st, const struct mk_jid *user) { (void)st, (void)user; return 0; }
 void mk_activity_created(struct mk_store *st, const struct mk_source_account *a, uint32_t n, bool is_import)

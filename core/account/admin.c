@@ -13,6 +13,7 @@
 #include "account/activity.h"
 #include "account/credential.h"
 #include "account/erase.h"
+#include "account/erasers.h"
 #include "account/person.h"
 #include "account/record.h"
 #include "account/removal.h"
@@ -354,7 +355,7 @@ static int erase_everywhere(const struct mk_dispatch *d, struct mk_store *st, co
 	mk_account_removed(user);
 	if (d != NULL)
 		mk_account_notify(d, MK_HOOK_account_removed, st, user);
-	told = mk_removal_notify(st, user);
+	told = mk_erasers_tell(st, user, MK_REMOVAL_ACCOUNT);
 	/* The next attempt needs the rows, for example to find the contacts, unless it needs their space. */
 	erased = told < 0 && !mk_storage_is_full() ? told
 		: mk_erase_removed(st, user, began, told >= 0 && revoked >= 0, rows_out);
@@ -457,7 +458,7 @@ static int remove_account(struct mk_store *st, const struct mk_jid *user, struct
 			(unsigned long long)rows);
 	if (mk_removal_end(st, user) < 0 || noted < 0)
 		return -MK_EAGAIN;
-	mk_removal_notify_end(st, user);
+	mk_erasers_tell(st, user, MK_REMOVAL_FINISHED);
 	if (rows_out != NULL)
 		*rows_out = rows;
 	return was_unfinished ? 0 : r;

@@ -41,7 +41,7 @@ int mk_erasure_time(struct mk_store *st, const struct mk_jid *user, int64_t *uid
 int mk_erase_data(struct mk_store *st, const struct mk_jid *user, uint64_t *rows_out)
 {
 	const mk_usec began = mk_now_usec();
-	bool ok = mk_erasers_erase_data(st, user) == 0;
+	bool ok = mk_erasers_tell(st, user, MK_REMOVAL_DATA) == 0;
 
 	/* The next attempt needs the rows, for example to find the contacts, unless it needs their space. */
 	if (!ok && !mk_storage_is_full())

@@ -4,10 +4,10 @@
 #include "account/erasers.h"
 
 #include <meerkat/map.h>
-#include <meerkat/removal.h>
 #include <pthread.h>
 
 #include "account/rights.h"
+#include "base/registration.h"
 #include "domain/domain.h"
 #include "base/ban.h"
 
@@ -18,14 +18,36 @@ static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 
 /* ---- an instance's handlers ---------------------------------------------------------------- */
 
-static bool is_offer(const struct mk_reg_service *s, const char *name)
+int mk_removal_handle(struct mk_inst *i, const struct mk_removal_handler *h)
 {
-	return s->version == 1 && mk_streq(s->name, name);
+	if (h == NULL || h->size < sizeof *h || h->reasons >= 2 * MK_REMOVAL_FINISHED ||
+	    (h->reasons != 0) != (h->erase != NULL))
+		return MK_REGISTRATION_INVALID(i, "size is required, and erase goes with known reasons");
+	return mk_service_offer(i, MK_REMOVAL, 2, h);
+}
+
+static bool is_offer(const struct mk_reg_service *s, const char *name, unsigned version)
+{
+	return s->version == version && mk_streq(s->name, name);
+}
+
+static uint32_t reasons_of(const struct mk_reg_service *s)
+{
+	if (is_offer(s, MK_REMOVAL, 2))
+		return ((const struct mk_removal_handler *)s->fns)->reasons;
+	if (is_offer(s, MK_ERASURE, 1))
+		return MK_REMOVAL_DATA;
+	if (is_offer(s, MK_REMOVAL_MISSED, 1))
+		return MK_REMOVAL_SEARCH;
+	if (is_offer(s, MK_REMOVAL_END, 1))
+		return MK_REMOVAL_FINISHED;
+	return is_offer(s, MK_REMOVAL, 1) ? MK_REMOVAL_ACCOUNT : 0;
 }
 
 static bool is_revoker(const struct mk_reg_service *s)
 {
-	return is_offer(s, MK_RIGHTS_WATCHER) && ((const struct mk_rights_watcher *)s->fns)->revoke != NULL;
+	return is_offer(s, MK_RIGHTS_WATCHER, 1) &&
+		((const struct mk_rights_watcher *)s->fns)->revoke != NULL;
 }
 
 static bool is_removal_hook(const struct mk_reg_hook *h)
@@ -40,53 +62,65 @@ static void find_handlers(struct mk_inst *i, struct mk_eraser *e)
 	MK_LIST_EACH(n, &i->services) {
 		const struct mk_reg_service *s = MK_CONTAINER(n, struct mk_reg_service, node);
 
-		e->handles_removal |= is_revoker(s) || is_offer(s, MK_REMOVAL) ||
-			is_offer(s, MK_REMOVAL_MISSED);
-		e->handles_data |= is_offer(s, MK_ERASURE);
+		e->handles_removal |= is_revoker(s) ||
+			(reasons_of(s) & (MK_REMOVAL_ACCOUNT | MK_REMOVAL_SEARCH));
+		e->handles_data |= (reasons_of(s) & MK_REMOVAL_DATA) != 0;
 	}
 }
 
-static int call_missed(struct mk_inst *i, const struct mk_removal_missed_svc *svc, struct mk_store *st,
-	const struct mk_jid *user)
-{
-	struct mk_map_item name = { 0 };
-	struct mk_map names = { 0 };
-	int r;
-
-	mk_map_add(&names, &name, mk_jid_bare(user));
-	r = svc->missed(i, st, &names);
-	mk_map_remove(&names, &name.node);
-	mk_map_fini(&names);
-	return r;
-}
-
-static int call_service(struct mk_inst *i, const struct mk_reg_service *s, struct mk_store *st,
-	const struct mk_jid *user, enum mk_erasure kind, bool was_missed)
-{
-	const struct mk_rights_change change = { sizeof change, MK_CHANGE_REMOVED, user };
-
-	if (is_offer(s, kind == MK_ERASURE_REMOVAL ? MK_REMOVAL : MK_ERASURE) ||
-	    (kind == MK_ERASURE_DATA && was_missed && is_offer(s, MK_ERASURE_MISSED)))
-		return ((const struct mk_removal_svc *)s->fns)->removed(i, st, user);
-	if (kind != MK_ERASURE_REMOVAL)
-		return 0;
-	if (is_revoker(s))
-		return ((const struct mk_rights_watcher *)s->fns)->revoke(i, st, &change);
-	return is_offer(s, MK_REMOVAL_MISSED) ? call_missed(i, s->fns, st, user) : 0;
-}
-
-static void call_hooks(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)
+static bool is_own(const struct mk_inst *i, const struct mk_jid *user)
 {
 	const struct mk_domain *d = mk_domain_find_any(mk_jid_domain(user).p, mk_jid_domain(user).n);
 
-	if (d == NULL || (i->type != d->type && i->type != mk_global_type))
-		return;
+	return d != NULL && (i->type == d->type || i->type == mk_global_type);
+}
+
+/* Returns 0 or the last error. */
+static int tell(struct mk_inst *i, struct mk_store *st, enum mk_removal_reason reason,
+	const struct mk_jid *user, const struct mk_map *names)
+{
+	const struct mk_removal what = { sizeof what, reason, user, names, user != NULL && is_own(i, user) };
+	int result = 0;
+
+	MK_LIST_EACH(n, &i->services) {
+		const struct mk_reg_service *s = MK_CONTAINER(n, struct mk_reg_service, node);
+		int r = 0;
+
+		if (!(reasons_of(s) & reason))
+			continue;
+		if (s->version == 2)
+			r = ((const struct mk_removal_handler *)s->fns)->erase(i, st, &what);
+		else if (reason == MK_REMOVAL_SEARCH)
+			r = ((const struct mk_removal_missed_svc *)s->fns)->missed(i, st, names);
+		else if (reason == MK_REMOVAL_FINISHED)
+			((const struct mk_removal_end_svc *)s->fns)->ended(i, st, user);
+		else
+			r = ((const struct mk_removal_svc *)s->fns)->removed(i, st, user);
+		if (r < 0)
+			result = r;
+	}
+	return result;
+}
+
+/* What account/admin.c calls before the handlers of a removal. False: a watcher has failed. */
+static bool call_watchers_and_hooks(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)
+{
+	const struct mk_rights_change change = { sizeof change, MK_CHANGE_REMOVED, user };
+	bool ok = true;
+
+	MK_LIST_EACH(n, &i->services) {
+		const struct mk_reg_service *s = MK_CONTAINER(n, struct mk_reg_service, node);
+
+		if (is_revoker(s))
+			ok &= ((const struct mk_rights_watcher *)s->fns)->revoke(i, st, &change) >= 0;
+	}
 	MK_LIST_EACH(n, &i->hooks) {
 		const struct mk_reg_hook *h = MK_CONTAINER(n, struct mk_reg_hook, node);
 
-		if (is_removal_hook(h))
+		if (is_removal_hook(h) && is_own(i, user))
 			((mk_account_removed_stored_fn *)h->fn)(i, &(struct mk_ev_account){ user }, st);
 	}
+	return ok;
 }
 
 /* ---- the list ------------------------------------------------------------------------------ */
@@ -157,12 +191,59 @@ bool mk_eraser_defers_sweep(const struct mk_eraser *all, const struct mk_eraser 
 
 /* ---- erasing ------------------------------------------------------------------------------- */
 
-int mk_eraser_call(const struct mk_eraser *e, struct mk_store *st, const struct mk_jid *user,
-	enum mk_erasure kind, bool was_missed)
+/* Enters the first running instance from entry *next on. NULL: there is none. */
+static struct mk_inst *enter_next(size_t *next)
 {
+	struct mk_inst *i = NULL;
+
+	pthread_mutex_lock(&lock);
+	for (; i == NULL && *next < entry_n; ++*next)
+		if (entries[*next].inst != NULL && mk_inst_enter(entries[*next].inst))
+			i = entries[*next].inst;
+	pthread_mutex_unlock(&lock);
+	return i;
+}
+
+/* Global instances come first: the plugin region notes a removal before others change anything. */
+static int tell_all(struct mk_store *st, enum mk_removal_reason reason, const struct mk_jid *user,
+	const struct mk_map *names)
+{
+	struct mk_inst *i;
+	int result = 0;
+
+	for (int global = 1; global >= 0; global--)
+		for (size_t next = 0; (i = enter_next(&next)) != NULL; mk_inst_leave(i)) {
+			int r = (i->type == mk_global_type) == global ? tell(i, st, reason, user, names) : 0;
+
+			if (r < 0)
+				result = -MK_EIO;
+			if (r < 0 && reason == MK_REMOVAL_ACCOUNT)
+				mk_log(i, MK_WARN,
+					"data of a removed account is left; remove the account again",
+					"user=%s reason=%s", mk_jid_full(user), mk_strerror(-r));
+		}
+	return result;
+}
+
+int mk_erasers_tell(struct mk_store *st, const struct mk_jid *user, enum mk_removal_reason reason)
+{
+	return tell_all(st, reason, user, NULL);
+}
+
+int mk_removal_missed(struct mk_store *st, const struct mk_map *names)
+{
+	return tell_all(st, MK_REMOVAL_SEARCH, NULL, names);
+}
+
+int mk_eraser_catch_up(const struct mk_eraser *e, struct mk_store *st, const struct mk_jid *user,
+	enum mk_erasure kind)
+{
+	const bool is_removal = kind == MK_ERASURE_REMOVAL;
+	struct mk_map_item name = { 0 };
+	struct mk_map names = { 0 };
 	const struct entry *x;
 	struct mk_inst *i;
-	int r = 0;
+	bool ok;
 
 	pthread_mutex_lock(&lock);
 	x = find(e->name);
@@ -170,14 +251,14 @@ int mk_eraser_call(const struct mk_eraser *e, struct mk_store *st, const struct 
 	pthread_mutex_unlock(&lock);
 	if (i == NULL)
 		return -MK_ENOENT;
-	if (kind == MK_ERASURE_REMOVAL)
-		call_hooks(i, st, user);
-	MK_LIST_EACH(n, &i->services)
-		if (call_service(i, MK_CONTAINER(n, struct mk_reg_service, node), st, user, kind,
-		    was_missed) < 0)
-			r = -MK_EIO;
+	ok = !is_removal || call_watchers_and_hooks(i, st, user);
+	ok &= tell(i, st, is_removal ? MK_REMOVAL_ACCOUNT : MK_REMOVAL_DATA, user, NULL) == 0;
+	mk_map_add(&names, &name, mk_jid_bare(user));
+	ok &= tell(i, st, MK_REMOVAL_SEARCH, NULL, &names) == 0;
+	mk_map_remove(&names, &name.node);
+	mk_map_fini(&names);
 	mk_inst_leave(i);
-	return r;
+	return ok ? 0 : -MK_EIO;
 }
 
 int mk_eraser_sweep(const struct mk_eraser *e, struct mk_store *st, const struct mk_jid *user, uint64_t *rows)
@@ -204,15 +285,5 @@ int mk_erasers_sweep(struct mk_store *st, const struct mk_jid *user, uint64_t *r
 		if (first == e && !mk_eraser_defers_sweep(all, e) && mk_eraser_sweep(e, st, user, rows) < 0)
 			r = -MK_EIO;
 	}
-	return r;
-}
-
-int mk_erasers_erase_data(struct mk_store *st, const struct mk_jid *user)
-{
-	int r = 0;
-
-	for (const struct mk_eraser *e = mk_erasers(mk_store_arena(st)); e->plugin != NULL; e++)
-		if (e->handles_data && mk_eraser_call(e, st, user, MK_ERASURE_DATA, false) == -MK_EIO)
-			r = -MK_EIO;
 	return r;
 }

@@ -4,6 +4,8 @@
 #ifndef MK_ACCOUNT_ERASERS_H
 #define MK_ACCOUNT_ERASERS_H
 
+#include <meerkat/removal.h>
+
 #include "plugin/inst.h"
 #include "store/erase.h"
 
@@ -26,15 +28,15 @@ bool mk_eraser_defers_sweep(const struct mk_eraser *all, const struct mk_eraser 
 
 /* ---- in jobs; 0 or -MK_EIO ---- */
 
-/* Calls the instance's handlers for stored data. -MK_ENOENT: it does not run. */
-int mk_eraser_call(const struct mk_eraser *e, struct mk_store *st, const struct mk_jid *user,
-	enum mk_erasure kind, bool was_missed);
+/* Calls the handlers of all running instances, also after one has failed. */
+int mk_erasers_tell(struct mk_store *st, const struct mk_jid *user, enum mk_removal_reason reason);
+/* Makes the calls for stored data that the instance has missed. -MK_ENOENT: it does not run. */
+int mk_eraser_catch_up(const struct mk_eraser *e, struct mk_store *st, const struct mk_jid *user,
+	enum mk_erasure kind);
 /* mk_store_sweep for the tables of e's plugin. */
 int mk_eraser_sweep(const struct mk_eraser *e, struct mk_store *st, const struct mk_jid *user,
 	uint64_t *rows);
 /* The same for all plugins that don't defer it. */
 int mk_erasers_sweep(struct mk_store *st, const struct mk_jid *user, uint64_t *rows);
-/* Calls MK_ERASURE of all running instances. */
-int mk_erasers_erase_data(struct mk_store *st, const struct mk_jid *user);
 
 #endif

@@ -7,6 +7,7 @@
 
 #include <meerkat/credential.h>
 #include <meerkat/password.h>
+#include <meerkat/removal.h>
 #include <meerkat/rights.h>
 
 #include "account/record.h"
@@ -182,6 +183,13 @@ static void plugins_forget(const struct mk_jid *user)
 	for (uint32_t k = 0; c != NULL && k < c->n; k++)
 		if (c->h[k].run == MK_INLINE)
 			((mk_account_removed_fn *)c->h[k].fn)(c->h[k].inst, &ev);
+	for (uint32_t k = 0; d != NULL && k < d->service_count; k++) {
+		const struct mk_reg_service *s = d->services[k].r;
+		const struct mk_removal_handler *h = s->fns;
+
+		if (s->version == 2 && mk_streq(s->name, MK_REMOVAL) && h->forget != NULL)
+			h->forget(d->services[k].inst, user);
+	}
 }
 
 static void removed_here(struct mk_worker *w, void *arg)

@@ -103,7 +103,7 @@ static int take_step(struct notes *n, int64_t step, const char *target)
 		if (!e->is_running)
 			continue;
 		if (step == STEP_HANDLERS && mk_streq(e->name, target))
-			return mk_eraser_call(e, n->st, n->who, n->kind, true);
+			return mk_eraser_catch_up(e, n->st, n->who, n->kind);
 		if (step == STEP_COLUMNS && mk_streq(e->plugin->name, target))
 			return mk_eraser_sweep(e, n->st, n->who, &(uint64_t){ 0 });
 		if (step != STEP_FIND_PLUGIN || !owns_table(e->plugin, target))

@@ -1,5 +1,5 @@
 /*
- * account/removal.c - tells the plugins of all host types of a removed account (meerkat/removal.h)
+ * account/removal.c - the records of removed accounts, and searches for their rows (meerkat/removal.h)
  *
  * Runs in jobs.
  */
@@ -212,109 +212,7 @@ int mk_import_abandon(struct mk_store *st, const struct mk_jid *user)
 	return mk_removal_begin(st, user);
 }
 
-/* ---- telling plugins ------------------------------------------------------------------------- */
-
-/* The list of host types is the main thread's, so a job finds them by their domains. */
-struct types { const struct mk_host_type **v; size_t n; };
-
-static void add_type(struct types *all, const struct mk_host_type *t)
-{
-	for (size_t k = 0; k < all->n; k++)
-		if (all->v[k] == t)
-			return;
-	all->v = mk_realloc(all->v, (all->n + 1) * sizeof *all->v);
-	all->v[all->n++] = t;
-}
-
-static bool add_type_of(struct mk_domain *d, void *arg)
-{
-	add_type(arg, d->type);
-	return true;
-}
-
-struct call {
-	const char *service;
-	int (*fn)(struct mk_inst *i, const void *fns, struct mk_store *st, const void *arg);
-	struct mk_store *st;
-	const void *arg;
-};
-
-static int call_type(const struct mk_host_type *t, const struct call *c)
-{
-	const struct mk_dispatch *d = t != NULL ? mk_dispatch(t) : NULL;
-	int result = 0;
-
-	for (uint32_t k = 0; d != NULL && k < d->service_count; k++) {
-		const struct mk_reg_service *offer = d->services[k].r;
-		struct mk_inst *i = d->services[k].inst;
-
-		/* Each host type also lists the global instances. */
-		if (i->type != t || offer->version != 1 || !mk_streq(offer->name, c->service) ||
-		    !mk_inst_enter(i))
-			continue;
-		if (c->fn(i, offer->fns, c->st, c->arg) < 0)
-			result = -MK_EIO;
-		mk_inst_leave(i);
-	}
-	return result;
-}
-
-static int call_all(const struct call *c)
-{
-	struct types all = { 0 };
-	int result = 0;
-
-	add_type(&all, mk_global_type);
-	mk_domain_each(add_type_of, &all);
-	for (size_t k = 0; k < all.n; k++)
-		if (call_type(all.v[k], c) < 0)
-			result = -MK_EIO;
-	mk_free(all.v);
-	return result;
-}
-
-static int call_removed(struct mk_inst *i, const void *fns, struct mk_store *st, const void *user)
-{
-	int r = ((const struct mk_removal_svc *)fns)->removed(i, st, user);
-
-	if (r < 0)
-		mk_log(i, MK_WARN, "data of a removed account is left; remove the account again",
-			"user=%s reason=%s", mk_jid_full(user), mk_strerror(-r));
-	return r;
-}
-
-int mk_removal_notify(struct mk_store *st, const struct mk_jid *user)
-{
-	return call_all(&(struct call){ MK_REMOVAL, call_removed, st, user });
-}
-
-static int call_missed(struct mk_inst *i, const void *fns, struct mk_store *st, const void *names)
-{
-	return ((const struct mk_removal_missed_svc *)fns)->missed(i, st, names);
-}
-
-int mk_removal_missed(struct mk_store *st, const struct mk_map *names)
-{
-	return call_all(&(struct call){ MK_REMOVAL_MISSED, call_missed, st, names });
-}
-
-struct ended { struct mk_store *st; const struct mk_jid *user; };
-
-static bool notify_end(struct mk_inst *i, const void *fns, void *ended)
-{
-	const struct ended *e = ended;
-
-	if (mk_inst_enter(i)) {
-		((const struct mk_removal_end_svc *)fns)->ended(i, e->st, e->user);
-		mk_inst_leave(i);
-	}
-	return true;
-}
-
-void mk_removal_notify_end(struct mk_store *st, const struct mk_jid *user)
-{
-	mk_service_each(NULL, MK_STR_NONE, MK_REMOVAL_END, 1, notify_end, &(struct ended){ st, user });
-}
+/* ---- searches for handlers ------------------------------------------------------------------- */
 
 struct visit { struct mk_inst *inst; const struct mk_jid *user; mk_removal_fn *enabled, *disabled; };
 

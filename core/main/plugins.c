@@ -30,6 +30,7 @@ struct mk_running *mk_running_add(struct mk_module *m, struct mk_host_type *t,
 	x->module = m;
 	x->type = t;
 	mk_list_push(&mk_all_running, &x->node);
+	mk_eraser_started(i);
 	return x;
 }
 
@@ -125,7 +126,6 @@ int mk_running_start(const struct mk_config *c, struct mk_module *m, struct mk_h
 		return r;
 	settings_are_new(c, m, t->name);
 	mk_running_add(m, place, i);
-	mk_eraser_started(i);
 	mk_self_service_release(i);
 	mk_app_point_listeners(m, i);
 	return 1;

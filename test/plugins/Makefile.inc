@@ -172,6 +172,12 @@ modules_test_deputy_so_CPPFLAGS = $(TEST_MODULE_CPPFLAGS)
 modules_test_deputy_so_CFLAGS = $(PLUGIN_CFLAGS)
 modules_test_deputy_so_LDFLAGS = $(PLUGIN_LINK)
 
+TEST_MODULES += modules-test/removals.so
+modules_test_removals_so_SOURCES = test/plugins/removals.c
+modules_test_removals_so_CPPFLAGS = $(TEST_MODULE_CPPFLAGS)
+modules_test_removals_so_CFLAGS = $(PLUGIN_CFLAGS)
+modules_test_removals_so_LDFLAGS = $(PLUGIN_LINK)
+
 TEST_MODULES += modules-test/other-table.so
 modules_test_other_table_so_SOURCES = test/plugins/other-table.c
 modules_test_other_table_so_CPPFLAGS = $(TEST_MODULE_CPPFLAGS)

@@ -1,16 +1,16 @@
 /*
- * meerkat/removal.h - what a removed account has left at other domains of this server (since 1.60)
+ * meerkat/removal.h - the end of an account, or of its data
  *
- * The hook account_removed runs only for the host type of the account. But the account may own a room
- * or a node at any domain, and the next user of its name must not inherit that. The core erases the rows
- * that mk_table.user finds, in all domains. A plugin that has to do more offers this service:
+ * The account may own a room or a node at any domain, and the next user of its name must not inherit that.
+ * The core erases the rows that a table's declaration finds, in all domains. A plugin that has to do more
+ * registers one handler, and names the reasons for which it wants to be called:
  *
- *	static const struct mk_removal_svc removal = { sizeof removal, on_removed };
- *	mk_service_offer(i, MK_REMOVAL, 1, &removal);
+ *	static const struct mk_removal_handler removal = { .size = sizeof removal,
+ *		.reasons = MK_REMOVAL_ACCOUNT | MK_REMOVAL_DATA, .erase = on_removal };
+ *	mk_removal_handle(i, &removal);
  *
- * Since 1.68, a plugin that was off gets these calls right after its next start, as well as its stored
- * handler of account_removed, its `revoke` (rights.h) and MK_REMOVAL_MISSED. By then the core has erased the
- * account's rows, and the name may have a new owner.
+ * A plugin that was off gets these two calls right after its next start, as well as its `revoke` (rights.h).
+ * By then the core has erased the account's rows, and the name may have a new owner.
  */
 #ifndef MK_REMOVAL_H
 #define MK_REMOVAL_H
@@ -19,13 +19,48 @@
 
 MK_BEGIN_DECLS
 
-#define MK_REMOVAL "account-removal"
+enum mk_removal_reason {
+	/* The account is removed, alone or with its domain, in this region or another. The core erases its
+	 * rows afterwards, and keeps them for the next attempt if a handler fails. */
+	MK_REMOVAL_ACCOUNT = 1,
+	/* `storage erase`: the same, but the account stays, and so do its credentials and bans. */
+	MK_REMOVAL_DATA = 2,
+	/* For a plugin that follows an account's own rows to those of others, as from a roster to its
+	 * contacts. That was not possible for the accounts in `names`, so it has to search. It follows a call
+	 * that the plugin has missed, and comes alone after a restore or the loss of a region. */
+	MK_REMOVAL_SEARCH = 4,
+	/* The removal of a single account is complete, and its rows are gone. The result is ignored. A plugin
+	 * misses this call if it is off, or if the removal was interrupted. */
+	MK_REMOVAL_FINISHED = 8,
+};
 
+struct mk_map;
+struct mk_removal {
+	uint32_t size;
+	uint32_t reason;               /* one of enum mk_removal_reason         */
+	const struct mk_jid *user;     /* NULL for MK_REMOVAL_SEARCH            */
+	const struct mk_map *names;    /* only for that; its keys are bare addresses */
+	bool is_own;                   /* the instance serves user's domain, which may be disabled */
+};
+
+struct mk_removal_handler {
+	uint32_t size;
+	uint32_t reasons;              /* for which `erase` is called; 0 if it is NULL */
+	/* For what is stored. Runs in a job on one node, for each instance, whatever the host type of the
+	 * account. Returns 0, or an error that the command reports. It may be called again for the same
+	 * account. */
+	int (*erase)(struct mk_inst *i, struct mk_store *st, const struct mk_removal *r);
+	/* For what is in memory; may be NULL. Runs on the account's worker, for the instance that serves its
+	 * domain: on each node at a removal, and also after `storage erase` and a move (move.h). */
+	void (*forget)(struct mk_inst *i, const struct mk_jid *user);
+};
+/* From start(). Offers h, which is not copied, as version 2 of the service MK_REMOVAL. */
+MK_API int mk_removal_handle(struct mk_inst *i, const struct mk_removal_handler *h);
+
+#define MK_REMOVAL "account-removal"
+/* Version 1 of the service is not told the reason, and is called for MK_REMOVAL_ACCOUNT only. */
 struct mk_removal_svc {
 	uint32_t size;
-	/* Called for each instance, whatever the host type of user, in the job that removes the account:
-	 * after account_removed, and before the core erases rows. Returns 0, or an error that the removal
-	 * reports. It may be called again for the same account. */
 	int (*removed)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user);
 };
 
@@ -59,14 +94,13 @@ struct mk_removal_end_svc {
 /* Since 1.64, version 1. For a plugin that learns of the removals in other regions by stanzas, whose effect a
  * restore undoes. */
 #define MK_REMOVAL_MISSED "account-removal-missed"
-struct mk_map;
 struct mk_removal_missed_svc {
 	uint32_t size;
 	/* In a job, for each instance. The keys of names are the bare addresses of the removed accounts.
 	 * Returns 0, or an error, after which it is called again. */
 	int (*missed)(struct mk_inst *i, struct mk_store *st, const struct mk_map *names);
 };
-/* Calls that service of all instances. 0, or -MK_EIO. */
+/* In jobs: calls all handlers with MK_REMOVAL_SEARCH. 0, or -MK_EIO. */
 MK_API int mk_removal_missed(struct mk_store *st, const struct mk_map *names);
 
 /* Since 1.64, in jobs. Whether a removal of the account is under way, or was interrupted: 1, 0 or
