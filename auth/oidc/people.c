@@ -199,10 +199,10 @@ static int remove_person(struct mk_inst *i, struct mk_store *st, const struct mk
 }
 
 /* The removal may have left the sources alone, or this plugin may have been off. */
-static int on_removed(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)
+static int on_removed(struct mk_inst *i, struct mk_store *st, const struct mk_removal *r)
 {
 	(void)i;
-	return mk_store_failure(mk_delete(st, &people, key_of(st, user)));
+	return mk_store_failure(mk_delete(st, &people, key_of(st, r->user)));
 }
 
 static int list(struct mk_inst *i, struct mk_store *st, struct mk_str domain, struct mk_str after,
@@ -269,13 +269,14 @@ int people_start(struct mk_inst *i)
 		.count = count,
 		.has_scram = has_scram };
 	static const struct mk_move_table own = { sizeof own, &people, "user", true, NULL };
-	static const struct mk_removal_svc removal = { sizeof removal, on_removed };
+	static const struct mk_removal_handler removal = { .size = sizeof removal,
+		.reasons = MK_REMOVAL_ACCOUNT, .erase = on_removed };
 	static const struct device_guard_svc guard = { sizeof guard, check_new_device };
 	int r = mk_move_table_add(&own);
 
 	if (r == 0)
 		r = mk_service_offer(i, DEVICE_GUARD, 1, &guard);
 	if (r == 0)
-		r = mk_service_offer(i, MK_REMOVAL, 1, &removal);
+		r = mk_removal_handle(i, &removal);
 	return r < 0 ? r : mk_source_add(i, &source);
 }

@@ -48,17 +48,18 @@ static int erase_everywhere(struct mk_inst *i, struct mk_store *st, const struct
 }
 
 /* The core erases the account's own rows. */
-static int account_removed(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)
+static int account_removed(struct mk_inst *i, struct mk_store *st, const struct mk_removal *r)
 {
-	int held = erase_everywhere(i, st, &held_table, HELD_SENDER, user, erase_held);
-	int known = erase_everywhere(i, st, &known_table, KNOWN_OTHER, user, erase_known);
+	int held = erase_everywhere(i, st, &held_table, HELD_SENDER, r->user, erase_held);
+	int known = erase_everywhere(i, st, &known_table, KNOWN_OTHER, r->user, erase_known);
 
 	return held < 0 ? held : known;
 }
 
 int removal_start(struct mk_inst *i)
 {
-	static const struct mk_removal_svc removal = { sizeof removal, account_removed };
+	static const struct mk_removal_handler removal = { .size = sizeof removal,
+		.reasons = MK_REMOVAL_ACCOUNT, .erase = account_removed };
 
-	return mk_service_offer(i, MK_REMOVAL, 1, &removal);
+	return mk_removal_handle(i, &removal);
 }

@@ -171,8 +171,9 @@ static int visit_lists(void *arg, struct mk_store *st, const struct mk_row *row)
 }
 
 /* No index leads to the rosters that name the account, so this finds only its own contacts. */
-static int on_removed(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)
+static int on_removed(struct mk_inst *i, struct mk_store *st, const struct mk_removal *removal)
 {
+	const struct mk_jid *user = removal->user;
 	struct leaving l = { .inst = i, .st = st, .user = user };
 	int r;
 
@@ -186,8 +187,9 @@ static int on_removed(struct mk_inst *i, struct mk_store *st, const struct mk_ji
 int removal_start(struct mk_inst *i)
 {
 	static const struct mk_rights_watcher watcher = { sizeof watcher, NULL, on_revoke };
-	static const struct mk_removal_svc removal = { sizeof removal, on_removed };
+	static const struct mk_removal_handler removal = { .size = sizeof removal,
+		.reasons = MK_REMOVAL_ACCOUNT, .erase = on_removed };
 	int r = mk_rights_watch(i, &watcher);
 
-	return r < 0 ? r : mk_service_offer(i, MK_REMOVAL, 1, &removal);
+	return r < 0 ? r : mk_removal_handle(i, &removal);
 }

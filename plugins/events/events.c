@@ -9,6 +9,7 @@
 #include "events.h"
 
 #include <meerkat/chat.h>
+#include <meerkat/removal.h>
 #include <meerkat/retention.h>
 #include <meerkat/svc/inbox.h>
 #include <meerkat/svc/rooms.h>
@@ -300,9 +301,11 @@ static void on_created(struct mk_inst *i, const struct mk_ev_account *ev, struct
 	tell_account(i, st, ev->jid, "created");
 }
 
-static void on_removed(struct mk_inst *i, const struct mk_ev_account *ev, struct mk_store *st)
+static int on_removed(struct mk_inst *i, struct mk_store *st, const struct mk_removal *r)
 {
-	tell_account(i, st, ev->jid, "removed");
+	if (r->is_own)
+		tell_account(i, st, r->user, "removed");
+	return 0;
 }
 
 static int report(struct mk_inst *i, struct mk_store *st, const struct mk_jid *reporter,
@@ -364,6 +367,8 @@ static void stop(struct mk_inst *i)
 static int start(struct mk_inst *i)
 {
 	static const struct mk_events_svc svc = { .size = sizeof svc, .turn = events_turn, .report = report };
+	static const struct mk_removal_handler removal = { .size = sizeof removal,
+		.reasons = MK_REMOVAL_ACCOUNT, .erase = on_removed };
 	struct state *s = mk_alloc(sizeof *s);
 	int r;
 
@@ -377,7 +382,7 @@ static int start(struct mk_inst *i)
 	    (r = mk_on_session_open(i, MK_PRIO_COPY, on_open)) < 0 ||
 	    (r = mk_on_session_close(i, MK_PRIO_COPY, on_close)) < 0 ||
 	    (r = mk_on_account_created_stored(i, MK_PRIO_COPY + 60, on_created)) < 0 ||
-	    (r = mk_on_account_removed_stored(i, MK_PRIO_LAST, on_removed)) < 0 ||
+	    (r = mk_removal_handle(i, &removal)) < 0 ||
 	    (r = mk_service_offer(i, "events", 1, &svc)) < 0 || (r = copies_start(i)) < 0 ||
 	    (r = prompt_start(i)) < 0 ||
 	    (r = mk_events_begin(i, &to_url, turn)) < 0)

@@ -14,6 +14,7 @@
 #include <meerkat/async.h>
 #include <meerkat/compatibility.h>
 #include <meerkat/content.h>
+#include <meerkat/removal.h>
 #include <meerkat/status.h>
 
 #define NS_MARKERS "urn:xmpp:chat-markers:0"
@@ -355,9 +356,8 @@ static void on_accepted(struct mk_inst *i, const struct mk_ev_stanza *ev)
 	note(i, &n, is_known);
 }
 
-static void on_removed(struct mk_inst *i, const struct mk_ev_account *ev)
+static void forget_account(struct mk_inst *, const struct mk_jid *)
 {
-	(void)i, (void)ev;
 	news_forget();
 }
 
@@ -472,6 +472,7 @@ static int start_requests(struct mk_inst *i)
 
 static int start(struct mk_inst *i)
 {
+	static const struct mk_removal_handler removal = { .size = sizeof removal, .forget = forget_account };
 	static const struct mk_inbox_svc svc = { .size = sizeof svc, .state = svc_state,
 		.is_muted = svc_is_muted, .total = svc_total, .each = query_each };
 	static const struct mk_room_notices_svc notices = { .size = sizeof notices, .wants = wants_notices };
@@ -481,7 +482,7 @@ static int start(struct mk_inst *i)
 	if ((r = mk_on_stanza_in(i, MK_PRIO_LAST + 1, MK_M_MESSAGE, on_in)) < 0 ||
 	    (r = mk_on_stanza_recovered(i, MK_PRIO_COPY + 1, MK_M_MESSAGE, on_in)) < 0 ||
 	    (r = mk_on_message_accepted(i, MK_PRIO_COPY + 1, on_accepted)) < 0 ||
-	    (r = mk_on_account_removed(i, MK_PRIO_COPY, on_removed)) < 0 ||
+	    (r = mk_removal_handle(i, &removal)) < 0 ||
 	    (r = start_requests(i)) < 0 || (r = mk_service_offer(i, "inbox", 1, &svc)) < 0 ||
 	    (r = mk_service_offer(i, "room-notices", 1, &notices)) < 0 || (r = displayed_start(i)) < 0 ||
 	    (r = portable_start(i)) < 0 || (r = missed_start(i)) < 0 ||

@@ -9,6 +9,7 @@
 
 #include <meerkat/compatibility.h>
 #include <meerkat/move.h>
+#include <meerkat/removal.h>
 #include <meerkat/svc/blocking.h>
 #include <meerkat/status.h>
 #include <meerkat/svc/portable.h>
@@ -149,9 +150,9 @@ static int lost_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session
 	return 0;
 }
 
-static void on_removed(struct mk_inst *i, const struct mk_ev_account *ev)
+static void forget_account(struct mk_inst *i, const struct mk_jid *user)
 {
-	gone_forget(i, ev->jid);
+	gone_forget(i, user);
 }
 
 /* ---- answers ---------------------------------------------------------------------------------- */
@@ -395,6 +396,7 @@ static const struct mk_portable_svc portable = { .size = sizeof portable, .what 
 
 static int start(struct mk_inst *i)
 {
+	static const struct mk_removal_handler removal = { .size = sizeof removal, .forget = forget_account };
 	static const struct mk_move_table own = { sizeof own, &last_table, "name", true, NULL };
 	int r;
 
@@ -406,7 +408,7 @@ static int start(struct mk_inst *i)
 	    (r = mk_on_session_lost(i, MK_PRIO_COPY, MK_M_ALL, on_lost)) < 0 ||
 	    (r = mk_on_session_resumed(i, MK_PRIO_COPY, on_resumed)) < 0 ||
 	    (r = mk_move_table_add(&own)) < 0 ||
-	    (r = mk_on_account_removed(i, MK_PRIO_COPY, on_removed)) < 0 ||
+	    (r = mk_removal_handle(i, &removal)) < 0 ||
 	    (r = mk_on_stanza_deliver(i, MK_PRIO_GUARD + 10, MK_M_IQ, on_deliver)) < 0 ||
 	    (r = mk_service_offer(i, "portable", 1, &portable)) < 0 ||
 	    (r = mk_disco_feature(i, MK_DISCO_HOST | MK_DISCO_ACCOUNT, NS)) < 0) {

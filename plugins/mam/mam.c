@@ -18,6 +18,7 @@
 #include <meerkat/auth.h>
 #include <meerkat/delivery.h>
 #include <meerkat/reads.h>
+#include <meerkat/removal.h>
 #include <meerkat/rights.h>
 #include <meerkat/sid.h>
 
@@ -425,15 +426,15 @@ static int svc_wait_inline(struct mk_inst *i, const struct mk_ev_stanza *ev)
 	return r;
 }
 
-static void on_removed(struct mk_inst *i, const struct mk_ev_account *ev)
+static void forget_account(struct mk_inst *i, const struct mk_jid *user)
 {
 	removals++;
 	days_forget();
 	count_forget();
-	prefs_forget(i, ev->jid);
+	prefs_forget(i, user);
 	/* An archive that has come from another region has ids and cursors up to now (meerkat/move.h). */
-	order_note(ev->jid, mk_uid());
-	waits_pass(ev->jid, mk_uid());
+	order_note(user, mk_uid());
+	waits_pass(user, mk_uid());
 	deletions_expect(i);
 }
 
@@ -543,6 +544,7 @@ static void catch_up(struct mk_inst *i, struct mk_store *st)
 
 static int start(struct mk_inst *i)
 {
+	static const struct mk_removal_handler removal = { .size = sizeof removal, .forget = forget_account };
 	static const struct mk_archive_svc svc = { .size = sizeof svc, .append = svc_append,
 		.query = svc_query, .recent = svc_recent, .range = svc_range, .get = svc_get,
 		.replace = svc_replace, .erase = svc_erase, .is_waiting = svc_is_waiting, .wait = svc_wait,
@@ -565,7 +567,7 @@ static int start(struct mk_inst *i)
 	    (r = mk_on_stanza_recovered(i, MK_PRIO_COPY, MK_M_MESSAGE, on_recovered)) < 0 ||
 	    (r = mk_on_stanza_deliver(i, MK_PRIO_REWRITE - 1, MK_M_MESSAGE, on_accept)) < 0 ||
 	    (r = mk_on_stanza_deliver(i, MK_PRIO_COPY, MK_M_MESSAGE, on_deliver)) < 0 ||
-	    (r = mk_on_account_removed(i, MK_PRIO_COPY, on_removed)) < 0 ||
+	    (r = mk_removal_handle(i, &removal)) < 0 ||
 	    (r = mk_rights_watch(i, &watcher)) < 0 ||
 	    (r = start_requests(i)) < 0 || (r = start_features(i)) < 0 ||
 	    (r = bound_start(i)) < 0 || (r = prefs_start(i)) < 0 || (r = portable_start(i)) < 0 ||

@@ -122,10 +122,10 @@ static int erase_markers_to(struct mk_inst *i, struct mk_store *st, const struct
 }
 
 /* The core erases the markers that the account has sent. */
-static int account_removed(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)
+static int account_removed(struct mk_inst *i, struct mk_store *st, const struct mk_removal *r)
 {
 	return markers_settle(st) != MK_STORE_OK ? -MK_EIO
-		: mk_removal_each_domain_naming(i, st, &marker_table, marker_peer_column, user,
+		: mk_removal_each_domain_naming(i, st, &marker_table, marker_peer_column, r->user,
 			erase_markers_to, NULL);
 }
 
@@ -430,7 +430,8 @@ static int start(struct mk_inst *i)
 		.name = "query", .fn = on_query };
 	static const struct mk_room_watch_svc watch = { .size = sizeof watch, .said = room_said,
 		.gone = room_gone };
-	static const struct mk_removal_svc removal = { sizeof removal, account_removed };
+	static const struct mk_removal_handler removal = { .size = sizeof removal,
+		.reasons = MK_REMOVAL_ACCOUNT, .erase = account_removed };
 	static const struct mk_move_table own = { sizeof own, &marker_table, "user", false, marker_is_own };
 	int r;
 
@@ -441,7 +442,7 @@ static int start(struct mk_inst *i)
 	    (r = mk_quota_add(i, &marker_quota)) < 0 || (r = portable_start(i)) < 0 ||
 	    (r = mk_cluster_handle(i, SETTLE, 1, on_settle)) < 0 || (r = side_start(i)) < 0 ||
 	    (r = mk_cluster_handle(i, FROM_ROOM, 1, on_from_room)) < 0 ||
-	    (r = mk_service_offer(i, MK_REMOVAL, 1, &removal)) < 0 ||
+	    (r = mk_removal_handle(i, &removal)) < 0 ||
 	    (r = mk_service_offer(i, "room-watch", 1, &watch)) < 0)
 		return r;
 	return mk_iq_handle(i, &query);

@@ -89,12 +89,13 @@ static int leave_rooms(struct mk_inst *i, struct mk_store *st, const struct mk_j
 	return err;
 }
 
-static int account_removed(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)
+static int on_removal(struct mk_inst *i, struct mk_store *st, const struct mk_removal *r)
 {
-	return mk_removal_each_domain_naming(i, st, &occupant_table, occupant_user_column, user, leave_rooms,
-		NULL);
+	return mk_removal_each_domain_naming(i, st, &occupant_table, occupant_user_column, r->user,
+		leave_rooms, NULL);
 }
-const struct mk_removal_svc light_removal = { sizeof light_removal, account_removed };
+const struct mk_removal_handler light_removal = { .size = sizeof light_removal,
+	.reasons = MK_REMOVAL_ACCOUNT | MK_REMOVAL_DATA, .erase = on_removal };
 
 /* ---- commands ------------------------------------------------------------------------------ */
 

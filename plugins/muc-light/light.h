@@ -126,7 +126,7 @@ void outcome_clear(struct outcome *o);
 /* ctl.c: like change_make, and has the room's home notify the members. Takes w. *refused gets the error
  * and its reason. */
 int change_from_job(struct mk_inst *i, struct mk_store *st, struct wish *w, struct outcome *refused);
-extern const struct mk_removal_svc light_removal;
+extern const struct mk_removal_handler light_removal;
 extern const struct mk_command *const light_commands[];
 
 /* ---- room.c -------------------------------------------------------------------------- */

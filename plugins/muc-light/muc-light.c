@@ -160,9 +160,7 @@ static int start(struct mk_inst *i)
 	if (err == 0)
 		err = mk_disco_extend(i, MK_DISCO_HOST, true, host_items);
 	if (err == 0)
-		err = mk_service_offer(i, MK_REMOVAL, 1, &light_removal);
-	if (err == 0)
-		err = mk_service_offer(i, MK_ERASURE, 1, &light_removal);
+		err = mk_removal_handle(i, &light_removal);
 	if (err == 0)
 		err = mk_quota_add(i, &rooms_quota);
 	if (err == 0)

@@ -132,10 +132,8 @@ void keep_fewer(const struct mk_jid *account)
 	}
 }
 
-void keep_account_removed(struct mk_inst *i, const struct mk_ev_account *ev)
+void keep_forget_account(struct mk_inst *, const struct mk_jid *)
 {
-	(void)i;
-	(void)ev;
 	atomic_fetch_add(&epoch, 1);
 }
 

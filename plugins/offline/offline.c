@@ -24,6 +24,7 @@
 #include <meerkat/full.h>
 #include <meerkat/reconcile.h>
 #include <meerkat/relay.h>
+#include <meerkat/removal.h>
 #include <meerkat/svc/presence.h>
 
 #define NS_EXPIRE "jabber:x:expire"
@@ -914,6 +915,8 @@ static const struct mk_offline_svc offline_svc = { .size = sizeof offline_svc,
 
 static int start(struct mk_inst *i)
 {
+	static const struct mk_removal_handler removal = { .size = sizeof removal,
+		.forget = keep_forget_account };
 	int r;
 
 	if ((r = mk_on_stanza_failed(i, MK_PRIO_LAST, MK_M_MESSAGE | MK_M_ERROR, keep_failed)) < 0 ||
@@ -923,7 +926,7 @@ static int start(struct mk_inst *i)
 	    (r = mk_on_session_close(i, MK_PRIO_ROUTE, on_close)) < 0 ||
 	    (r = mk_on_stanza_deliver(i, MK_PRIO_ROUTE - 10, MK_M_MESSAGE, on_message)) < 0)
 		return r;
-	if ((r = mk_on_account_removed(i, MK_PRIO_COPY, keep_account_removed)) < 0)
+	if ((r = mk_removal_handle(i, &removal)) < 0)
 		return r;
 	if ((r = portable_start(i)) < 0 || (r = limit_start(i)) < 0 || (r = retract_start(i)) < 0 ||
 	    (r = mk_reconcile_register(i, &reconcile_ops)) < 0 || (r = empty_start(i)) < 0 ||

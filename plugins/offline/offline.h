@@ -48,7 +48,7 @@ void deliver_later(struct mk_inst *i, const struct mk_ev_stanza *ev);
 /* Handlers: of a message that nobody took, and of one that must not overtake a delivery. */
 enum mk_verdict keep_failed(struct mk_inst *i, struct mk_ev_stanza *ev);
 enum mk_verdict keep_behind(struct mk_inst *i, struct mk_ev_stanza *ev);
-void keep_account_removed(struct mk_inst *i, const struct mk_ev_account *ev);
+void keep_forget_account(struct mk_inst *i, const struct mk_jid *user);
 
 /* Many messages of one account: made from what mk_offline_svc.store gets, then started. */
 struct batch;

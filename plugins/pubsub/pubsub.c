@@ -136,24 +136,19 @@ static int disown_at(struct mk_inst *i, struct mk_store *st, const struct mk_jid
 }
 
 /* Its own nodes and items, and what it was at others, go with the tables' rows of the user. */
-static int on_removed(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)
+static int on_removal(struct mk_inst *i, struct mk_store *st, const struct mk_removal *r)
 {
 	struct call c;
-	int err = mk_streq(mk_domain_type(user), mk_inst_type(i)) && call_begin(&c, i, st, user, NULL)
+	int err = mk_streq(mk_domain_type(r->user), mk_inst_type(i)) && call_begin(&c, i, st, r->user, NULL)
 		? people_erase(&c) : 0;
 
-	return err < 0 ? err : mk_removal_each_domain_naming(i, st, &node_table, node_creator_column, user,
-		disown_at, nodes_orphan);
+	if (err >= 0)
+		err = mk_removal_each_domain_naming(i, st, &node_table, node_creator_column, r->user,
+			disown_at, nodes_orphan);
+	return err < 0 || r->reason != MK_REMOVAL_DATA ? err : affils_erase_user(i, st, r->user);
 }
-static const struct mk_removal_svc removal = { sizeof removal, on_removed };
-
-static int on_erased(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)
-{
-	int err = on_removed(i, st, user);
-
-	return err < 0 ? err : affils_erase_user(i, st, user);
-}
-static const struct mk_removal_svc erasure = { sizeof erasure, on_erased };
+static const struct mk_removal_handler removal = { .size = sizeof removal,
+	.reasons = MK_REMOVAL_ACCOUNT | MK_REMOVAL_DATA, .erase = on_removal };
 
 /* ---- life ------------------------------------------------------------------------------------ */
 
@@ -232,9 +227,7 @@ static int start(struct mk_inst *i)
 		err = pending_start(i);
 	if (err == 0)
 		err = portable_start(i);
-	if (err == 0)
-		err = mk_service_offer(i, MK_ERASURE, 1, &erasure);
-	return err == 0 ? mk_service_offer(i, MK_REMOVAL, 1, &removal) : err;
+	return err == 0 ? mk_removal_handle(i, &removal) : err;
 }
 
 MK_PLUGIN(pubsub, "pubsub", .flags = MK_PLUGIN_PER_TYPE, .version = "1.0", .license = "BSD-2-Clause",

@@ -154,13 +154,12 @@ static int serve_erase(struct mk_store *st, region_id from, struct mk_str reques
 
 /* ---- the home -------------------------------------------------------------------------- */
 
-static int on_removed(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)
+static int note_removal(struct mk_store *st, const struct mk_jid *user)
 {
 	const region_id self = region_self();
 	struct removal x;
 	int r;
 
-	(void)i;
 	if (self == REGION_NONE || directory_home(user) != self)
 		return 0;
 	/* If this plugin was off at the removal, the name may have a new owner, who must keep it. */
@@ -273,11 +272,14 @@ int removal_is_pending(struct mk_store *st, const struct mk_jid *user)
 	return r != 0 ? r : get(st, user, &x) < 0 ? -MK_EAGAIN : x.is_pending;
 }
 
-static void on_ended(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)
+static int on_removal(struct mk_inst *i, struct mk_store *st, const struct mk_removal *r)
 {
-	if (removal_check(st, user) < 0)
+	if (r->reason == MK_REMOVAL_ACCOUNT)
+		return note_removal(st, r->user);
+	if (removal_check(st, r->user) < 0)
 		mk_log(i, MK_NOTICE, "the name of a removed account is free when all regions have erased it",
-			"user=%s", mk_jid_full(user));
+			"user=%s", mk_jid_full(r->user));
+	return 0;
 }
 
 static bool may_advance(const struct mk_value *row)
@@ -458,16 +460,14 @@ int removal_catch_up(struct mk_store *st, region_id from, enum catch_up_mode mod
 
 int removal_start(struct mk_inst *i)
 {
-	static const struct mk_removal_svc removal = { sizeof removal, on_removed };
-	static const struct mk_removal_end_svc end = { sizeof end, on_ended };
+	static const struct mk_removal_handler removal = { .size = sizeof removal,
+		.reasons = MK_REMOVAL_ACCOUNT | MK_REMOVAL_FINISHED, .erase = on_removal };
 	int r;
 
 	rpc_serve("removal", serve_erase);
 	rpc_serve("removal-lost", serve_lost);
 	rpc_serve("removal-notes", serve_notes);
-	if ((r = mk_service_offer(i, MK_REMOVAL, 1, &removal)) < 0 ||
-	    (r = mk_service_offer(i, MK_REMOVAL_END, 1, &end)) < 0 ||
-	    (r = mk_cluster_every(i, RETRY_MS, retry)) < 0)
+	if ((r = mk_removal_handle(i, &removal)) < 0 || (r = mk_cluster_every(i, RETRY_MS, retry)) < 0)
 		return r;
 	return mk_cluster_every(i, EXPIRE_MS, expire);
 }

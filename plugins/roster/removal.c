@@ -108,33 +108,6 @@ static int tell_contacts(struct mk_inst *i, struct mk_store *st, const struct mk
 	return err < 0 ? err : r.err;
 }
 
-static int on_erased(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)
-{
-	const char *type = mk_domain_type(user);
-
-	return type == NULL || mk_streq(type, mk_inst_type(i)) ? tell_contacts(i, st, user) : 0;
-}
-
-/* The hook has no result. The removal calls report_failure next, in the same job. */
-static _Thread_local bool has_failed;
-
-static int report_failure(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)
-{
-	int r = has_failed ? -MK_EAGAIN : 0;
-
-	(void)i, (void)st, (void)user;
-	has_failed = false;
-	return r;
-}
-
-static void on_removed(struct mk_inst *i, const struct mk_ev_account *ev, struct mk_store *st)
-{
-	has_failed = tell_contacts(i, st, ev->jid) < 0;
-	if (has_failed)
-		mk_log(i, MK_WARN, "contacts of a removed account could not be told", "user=%s",
-			mk_jid_full(ev->jid));
-}
-
 /* ---- after this plugin was off, or a restore has undone the stanzas of other regions ------------- */
 
 struct missed { struct mk_inst *inst; const struct mk_map *names; };
@@ -162,38 +135,22 @@ static int cancel_if_removed(void *missed, struct mk_store *st, const struct mk_
 	return r < 0 ? r : 0;
 }
 
-/* No index leads to the rosters that name an account. */
-static int on_missed(struct mk_inst *i, struct mk_store *st, const struct mk_map *names)
+static int on_removal(struct mk_inst *i, struct mk_store *st, const struct mk_removal *r)
 {
-	return mk_removal_each_row(st, &roster_table, cancel_if_removed, &(struct missed){ i, names });
-}
-
-static int on_erasure_missed(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)
-{
-	struct mk_map_item name = { 0 };
-	struct mk_map names = { 0 };
-	int r;
-
-	mk_map_add(&names, &name, mk_jid_bare(user));
-	r = on_missed(i, st, &names);
-	mk_map_remove(&names, &name.node);
-	mk_map_fini(&names);
-	return r;
+	/* No index leads to the rosters that name an account. */
+	if (r->reason == MK_REMOVAL_SEARCH)
+		return mk_removal_each_row(st, &roster_table, cancel_if_removed,
+			&(struct missed){ i, r->names });
+	/* `storage erase` also takes an address whose domain is gone. */
+	if (r->is_own || (r->reason == MK_REMOVAL_DATA && mk_domain_type(r->user) == NULL))
+		return tell_contacts(i, st, r->user);
+	return 0;
 }
 
 int roster_removal_start(struct mk_inst *i)
 {
-	static const struct mk_removal_missed_svc missed = { sizeof missed, on_missed };
-	static const struct mk_removal_svc removal = { sizeof removal, report_failure };
-	static const struct mk_removal_svc erasure = { sizeof erasure, on_erased };
-	static const struct mk_removal_svc erasure_missed = { sizeof erasure_missed, on_erasure_missed };
-	int r = mk_service_offer(i, MK_REMOVAL_MISSED, 1, &missed);
+	static const struct mk_removal_handler removal = { .size = sizeof removal,
+		.reasons = MK_REMOVAL_ACCOUNT | MK_REMOVAL_DATA | MK_REMOVAL_SEARCH, .erase = on_removal };
 
-	if (r == 0)
-		r = mk_service_offer(i, MK_REMOVAL, 1, &removal);
-	if (r == 0)
-		r = mk_service_offer(i, MK_ERASURE, 1, &erasure);
-	if (r == 0)
-		r = mk_service_offer(i, MK_ERASURE_MISSED, 1, &erasure_missed);
-	return r < 0 ? r : mk_on_account_removed_stored(i, MK_PRIO_ROUTE, on_removed);
+	return mk_removal_handle(i, &removal);
 }

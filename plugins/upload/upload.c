@@ -341,27 +341,18 @@ static int check(const struct mk_conf_view *v, struct mk_diag *d)
 	return r;
 }
 
-static int remove_user(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user, unsigned steps)
+/* After `storage erase` this node's files are gone at once, so that the next backup lacks them. */
+static int on_removal(struct mk_inst *i, struct mk_store *st, const struct mk_removal *removal)
 {
-	const char *type = mk_domain_type(user);
+	const unsigned steps = UPLOAD_BY_ROWS | (removal->reason == MK_REMOVAL_DATA ? UPLOAD_BY_NAMES : 0);
+	const char *type = mk_domain_type(removal->user);
 	int r;
 
 	if (type != NULL && !mk_streq(type, mk_inst_type(i)))
 		return 0;
-	r = upload_remove_user(i, st, user, steps);
-	upload_forget(i, user);
+	r = upload_remove_user(i, st, removal->user, steps);
+	upload_forget(i, removal->user);
 	return r;
-}
-
-static int on_removed(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)
-{
-	return remove_user(i, st, user, UPLOAD_BY_ROWS);
-}
-
-/* This node's files are gone when the command ends, so that the next backup lacks them. */
-static int on_erased(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)
-{
-	return remove_user(i, st, user, UPLOAD_BY_ROWS | UPLOAD_BY_NAMES);
 }
 
 /* The service handles only IQ requests. */
@@ -413,8 +404,8 @@ static int start(struct mk_inst *i)
 		.name = c->name };
 	static const struct mk_iq request = { sizeof request, MK_IQ_GET | MK_IQ_SERVICE, NS, "request",
 		on_request, NULL };
-	static const struct mk_removal_svc erasure = { sizeof erasure, on_erased };
-	static const struct mk_removal_svc removal = { sizeof removal, on_removed };
+	static const struct mk_removal_handler removal = { .size = sizeof removal,
+		.reasons = MK_REMOVAL_ACCOUNT | MK_REMOVAL_DATA, .erase = on_removal };
 	static const struct mk_upload_svc service = { sizeof service, url_setting };
 	int r;
 
@@ -426,8 +417,7 @@ static int start(struct mk_inst *i)
 	    (r = mk_disco_feature(i, MK_DISCO_SERVICE, NS_PURPOSE "#profile")) < 0 ||
 	    (r = mk_disco_feature(i, MK_DISCO_SERVICE, NS_PURPOSE "#ephemeral")) < 0 ||
 	    (r = mk_disco_extend(i, MK_DISCO_SERVICE, false, disco_form)) < 0 ||
-	    (r = mk_service_offer(i, MK_REMOVAL, 1, &removal)) < 0 ||
-	    (r = mk_service_offer(i, MK_ERASURE, 1, &erasure)) < 0 ||
+	    (r = mk_removal_handle(i, &removal)) < 0 ||
 	    (r = mk_service_offer(i, MK_GUESTS, 1, &upload_guests)) < 0 ||
 	    (r = mk_service_offer(i, "upload", 1, &service)) < 0 ||
 	    (r = mk_quota_add(i, &upload_quota)) < 0 ||
