@@ -35,8 +35,7 @@ void mk_account_forget(const struct mk_jid *user);
 void mk_account_forget_all(void);
 
 /* Call this after an account's rows have moved to or from another region. Drops this node's cached
- * state of the account, and runs the inline handlers of account_removed for the same purpose. 0 or
- * -MK_EAGAIN. Jobs only. */
+ * state of the account, and has plugins forget theirs. 0 or -MK_EAGAIN. Jobs only. */
 int mk_account_reload(struct mk_store *st, const struct mk_jid *user);
 
 /* A change of an account that all nodes must apply. These numbers go between nodes. */

@@ -85,7 +85,7 @@ void mk_account_end_here(struct mk_jid *const *user, size_t n, const char *condi
 /* Whether the session outlasts an ending with this text, which may be NULL. On its worker. */
 struct mk_session;
 bool mk_ending_spares(const char *text, const struct mk_session *s);
-/* Runs the inline handlers of account_removed: here before it returns, and soon on other nodes. Jobs only. */
+/* Has plugins forget what is in memory: here before it returns, and soon on other nodes. Jobs only. */
 void mk_account_removed(const struct mk_jid *user);
 /* suspend.c: lifts a suspension in the memory of all nodes. */
 void mk_suspended_end(const struct mk_jid *user);

@@ -63,11 +63,12 @@ PARTS = {
         ["core/store/journal_test", *wire("kill9"), *wire("power_cut", only="journal")]),
     "erasure": Part(
         ["core/account/admin.c::remov|erase", "core/account/removal.c",
+         "core/account/erasers.c::tell|enter_next|reasons_of|is_own",
          "core/store/admin.c::erase|drop|hand_over|each_domain|each_mixed|store_each_row",
          "plugins/antispam/removal.c", "plugins/blocking/removal.c", "plugins/mam/purged.c",
          "plugins/mam/retract.c", "plugins/roster/removal.c"],
         ["core/account/account_test", "storage/memory/memory_suite",
-         *wire("account_removal", "removal_addresses", "removal_plugin_off"),
+         *wire("account_removal", "removal_addresses", "removal_plugin_off", "removal_reasons"),
          *wire("domains", "register", "muc_persistence", only="remov"),
          *wire("rights_end", only="next_owner|nor_a_node"),
          *wire("antispam", "ctl", "groups", "mam", "mam_deferred", "mam_more", "offline", "pubsub_people",

@@ -5,8 +5,8 @@
  * most of them belong to a room or a service. A plugin that keeps an account's own data in a table that is
  * not OWNED says so with mk_move_table_add, or since 1.68 with MK_HOME_ACCOUNT (meerkat/table_home.h).
  *
- * In both regions, each node then empties all caches (meerkat/cache.h, mk_cluster_cache) and calls the inline
- * handlers of account_removed, which forget what is in memory. Nothing else of a removal happens.
+ * In both regions, each node then empties all caches (meerkat/cache.h, mk_cluster_cache) and calls `forget`
+ * (removal.h) and the inline handlers of account_removed. Nothing else of a removal happens.
  */
 #ifndef MK_MOVE_H
 #define MK_MOVE_H
