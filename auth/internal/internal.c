@@ -7,6 +7,7 @@
  */
 #include <stdatomic.h>
 
+#include <meerkat/array.h>
 #include <meerkat/credential.h>
 #include <meerkat/export.h>
 #include <meerkat/move.h>
@@ -225,7 +226,7 @@ static int list(struct mk_inst *i, struct mk_store *st, struct mk_str domain, st
 			mk_free(users);
 			return mk_store_code(s);
 		}
-		users = mk_realloc(users, ((size_t)n + rows.n) * sizeof *users);
+		MK_GROW(users, (size_t)n + rows.n);
 		for (uint32_t x = 0; x < rows.n; x++)
 			users[n++] = mk_value_str(&rows.row[x].v[COL_USER]);
 		r.after = &rows.row[rows.n - 1].v[COL_USER];

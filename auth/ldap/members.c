@@ -4,6 +4,7 @@
 #include "members.h"
 
 #include <ctype.h>
+#include <meerkat/array.h>
 #include <meerkat/async.h>
 #include <meerkat/cursor.h>
 #include <meerkat/hash.h>
@@ -31,9 +32,7 @@ static _Atomic(struct members *) kept;
 
 static void hashes_add(struct hashes *h, uint64_t hash)
 {
-	if ((h->n & (h->n - 1)) == 0)
-		h->v = mk_realloc(h->v, (2 * h->n + 1) * sizeof *h->v);
-	h->v[h->n++] = hash;
+	MK_PUSH(h->v, h->n) = hash;
 }
 
 static int by_value(const void *a, const void *b)

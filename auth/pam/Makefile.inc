@@ -8,8 +8,8 @@ modules_pam_so_LDADD = -lpthread
 
 if HAVE_PAM
 sbin_PROGRAMS += meerkat-pam
-meerkat_pam_SOURCES = auth/pam/meerkat-pam.c
-meerkat_pam_CPPFLAGS = -D_GNU_SOURCE
+meerkat_pam_SOURCES = auth/pam/meerkat-pam.c core/base/io.c
+meerkat_pam_CPPFLAGS = -D_GNU_SOURCE -I$(srcdir)/core -I$(srcdir)/core/include
 meerkat_pam_CFLAGS = $(AM_CFLAGS)
 meerkat_pam_LDADD = $(PAM_LIBS)
 dist_man_MANS += man/meerkat-pam.8

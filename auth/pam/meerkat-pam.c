@@ -26,6 +26,8 @@
 
 #include <security/pam_appl.h>
 
+#include <meerkat/io.h>
+
 #define SYSTEMD_FD 3
 #define CLIENTS_MAX 256
 #define PACKET_MAX 4096
@@ -105,19 +107,7 @@ static enum answer exists(const char *user)
 
 /* ---- a connection -------------------------------------------------------------------------- */
 
-static bool take(int fd, char *p, size_t n)
-{
-	while (n > 0) {
-		ssize_t r = read(fd, p, n);
-		if (r <= 0 && !(r < 0 && errno == EINTR))
-			return false;
-		if (r > 0) {
-			p += r;
-			n -= (size_t)r;
-		}
-	}
-	return true;
-}
+static bool take(int fd, char *p, size_t n) { return mk_read_fully(fd, p, n, MK_NO_OFFSET) == (ssize_t)n; }
 
 /* "auth:USER:DOMAIN:PASSWORD", "isuser:USER:DOMAIN" */
 static enum answer answer(char *question)

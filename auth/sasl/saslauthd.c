@@ -10,6 +10,8 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include <meerkat/io.h>
+
 #define ANSWER_MAX 1024
 #define SERVICE "xmpp"
 
@@ -61,19 +63,7 @@ static size_t pack(char *to, const struct mk_str *s, unsigned n)
 	return at;
 }
 
-static bool take(int fd, char *p, size_t n)
-{
-	while (n > 0) {
-		ssize_t r = recv(fd, p, n, 0);
-		if (r == 0 || (r < 0 && errno != EINTR))
-			return false;
-		if (r > 0) {
-			p += r;
-			n -= (size_t)r;
-		}
-	}
-	return true;
-}
+static bool take(int fd, char *p, size_t n) { return mk_read_fully(fd, p, n, MK_NO_OFFSET) == (ssize_t)n; }
 
 /* "OK" or "NO", and perhaps a reason. */
 static int answer(int fd)

@@ -8,6 +8,8 @@
 
 #include <pthread.h>
 #include <stdlib.h>
+
+#include <meerkat/array.h>
 #include "base/log.h"
 #include "loop/worker.h"
 #include "session/walk.h"
@@ -16,7 +18,7 @@
 #define BATCH_MS 100
 
 /* A split may cause many conflicts. They are collected, so that each worker scans its entities once. */
-static struct { pthread_mutex_t lock; uint64_t *v; size_t n, room; } lost = {
+static struct { pthread_mutex_t lock; uint64_t *v; size_t n; } lost = {
 	.lock = PTHREAD_MUTEX_INITIALIZER };
 struct batch { _Atomic unsigned workers; size_t n; uint64_t account[]; };
 struct task { struct mk_msg msg; struct mk_wtimer timer; struct batch *batch; uint32_t cursor; };
@@ -93,10 +95,7 @@ void mk_adapter_lost(uint64_t account)
 	bool is_first;
 
 	pthread_mutex_lock(&lost.lock);
-	if (lost.n == lost.room) {
-		lost.room = lost.room * 2 + 64;
-		lost.v = mk_realloc(lost.v, lost.room * sizeof lost.v[0]);
-	}
+	MK_GROW(lost.v, lost.n + 1);
 	is_first = lost.n == 0;
 	lost.v[lost.n++] = account;
 	pthread_mutex_unlock(&lost.lock);

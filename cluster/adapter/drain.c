@@ -11,6 +11,8 @@
 
 #include <poll.h>
 #include <stdio.h>
+
+#include <meerkat/array.h>
 #include <meerkat/svc/node-data.h>
 #include "cluster/adapter/reconcile.h"
 #include "cluster/proxy/proxy.h"
@@ -293,8 +295,7 @@ static bool note_type(struct mk_domain *domain, void *arg)
 		if (d->types[k] == type)
 			return true;
 	if (!domain->is_removed) {
-		d->types = mk_realloc(d->types, (d->n + 1) * sizeof(struct mk_host_type *));
-		d->types[d->n++] = type;
+		MK_PUSH(d->types, d->n) = type;
 	}
 	return true;
 }

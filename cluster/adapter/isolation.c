@@ -13,6 +13,7 @@
 #include "cluster/adapter/isolation.h"
 
 #include <sys/param.h>
+#include <meerkat/array.h>
 #include <meerkat/server.h>
 
 #include "account/account.h"
@@ -61,8 +62,7 @@ static void names_add(struct names *all, struct mk_str name)
 	for (size_t k = 0; k < all->n; k++)
 		if (mk_str_eqz(name, all->v[k]))
 			return;
-	all->v = mk_realloc(all->v, (all->n + 1) * sizeof *all->v);
-	all->v[all->n++] = mk_strndup(name.p, name.n);
+	MK_PUSH(all->v, all->n) = mk_strndup(name.p, name.n);
 }
 
 static void names_free(struct names *all)

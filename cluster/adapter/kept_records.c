@@ -17,7 +17,8 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "base/file.h"
+#include <meerkat/io.h>
+
 #include "base/log.h"
 #include "cluster/adapter/replicas.h"
 #include "cluster/node/id.h"
@@ -130,7 +131,7 @@ static bool begin_file(void)
 	char *path = path_of(here.next);
 
 	here.fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, 0600);
-	if (here.fd >= 0 && mk_file_sync_name(path) < 0)
+	if (here.fd >= 0 && mk_sync_name(path) < 0)
 		close_file();
 	mk_free(path);
 	if (here.fd < 0)
@@ -149,13 +150,8 @@ static bool begin_file(void)
 /* After a failure, the next call overwrites the incomplete part. */
 static bool append(struct mk_str records)
 {
-	for (size_t at = 0; at < records.n;) {
-		ssize_t n = pwrite(here.fd, records.p + at, records.n - at, (off_t)(here.written + at));
-
-		if (n <= 0)
-			return false;
-		at += (size_t)n;
-	}
+	if (mk_write_fully(here.fd, records.p, records.n, (int64_t)here.written) < 0)
+		return false;
 	here.written += records.n;
 	return true;
 }

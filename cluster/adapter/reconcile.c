@@ -7,6 +7,7 @@
  */
 #include "cluster/adapter/reconcile.h"
 
+#include <meerkat/array.h>
 #include <meerkat/backoff.h>
 #include "base/metric.h"
 #include "cluster/adapter/adapter.h"
@@ -33,7 +34,7 @@ struct todo {
 	struct mk_jid *jid;
 	int64_t first;                 /* rank of the handler that failed; INT64_MIN: none has */
 };
-struct todos { struct todo *v; size_t n, room; };
+struct todos { struct todo *v; size_t n; };
 
 static _Thread_local struct {
 	struct mk_adapter_later cleanup;       /* linked during a pass          */
@@ -66,11 +67,7 @@ static void count_pending(int64_t change)
 
 static void todos_add(struct todos *t, struct mk_jid *jid, int64_t first)
 {
-	if (t->n == t->room) {
-		t->room = t->room * 2 + 64;
-		t->v = mk_realloc(t->v, t->room * sizeof *t->v);
-	}
-	t->v[t->n++] = (struct todo){ jid, first };
+	MK_PUSH(t->v, t->n) = (struct todo){ jid, first };
 }
 
 static void todos_clear(struct todos *t)

@@ -11,6 +11,8 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include <meerkat/io.h>
+
 #include "base/file.h"
 #include "base/log.h"
 #include "cluster/node/id.h"
@@ -198,11 +200,8 @@ bool mk_spool_next_record(struct mk_str *records, struct mk_str *out)
 bool mk_spool_read(const char *path, struct mk_buf *records)
 {
 	int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
-	ssize_t n = fd < 0 && errno == ENOENT ? 0 : -1;
-	char block[16384];
+	int n = fd >= 0 ? mk_buf_read(records, fd) : errno == ENOENT ? 0 : -1;
 
-	while (fd >= 0 && (n = read(fd, block, sizeof block)) > 0)
-		mk_buf_add(records, block, (size_t)n);
 	if (n < 0)
 		mk_log(NULL, MK_ERROR, "saved copies of messages can't be read", "file=%s reason=%s", path,
 			strerror(errno));

@@ -9,6 +9,8 @@
 #include <pthread.h>
 #include <stdlib.h>
 
+#include <meerkat/array.h>
+
 #include "cluster/settings/settings.h"
 #include "plugin/dispatch.h"
 #include "plugin/implicit.h"
@@ -40,8 +42,7 @@ static char *list_plugins(void)
 			mk_buf_printf(&b, "%s %s %s %s", m->plugin->name, m->plugin->version,
 				i->type == mk_global_type ? "for all" : "on", i->type == mk_global_type
 				? "host types" : i->type->name);
-			line = mk_realloc(line, (n + 1) * sizeof *line);
-			line[n++] = mk_strdup(mk_buf_z(&b));
+			MK_PUSH(line, n) = mk_strdup(mk_buf_z(&b));
 			mk_buf_clear(&b);
 		}
 	}
@@ -84,8 +85,7 @@ static void set(int node, char *text)
 			all.v[k] = all.v[--all.n];
 		}
 	if (text != NULL) {
-		all.v = mk_realloc(all.v, (all.n + 1) * sizeof *all.v);
-		all.v[all.n++] = (struct other){ node, text };
+		MK_PUSH(all.v, all.n) = (struct other){ node, text };
 	}
 	pthread_mutex_unlock(&all.lock);
 }

@@ -11,6 +11,7 @@
  */
 #include "cluster/lease/inner.h"
 
+#include <meerkat/array.h>
 #include <meerkat/hash.h>
 #include "cluster/wire/field.h"
 #include "base/ban.h"
@@ -141,8 +142,7 @@ static bool adopt_if_newer(struct mk_lease *l, struct mk_str text, mk_usec now)
 
 static void take_reports(struct mk_lease *l, struct peer *p, const struct message *m, mk_usec now)
 {
-	if (m->reports_n > p->reports_n)
-		p->reports = mk_realloc(p->reports, m->reports_n * sizeof *p->reports);
+	MK_GROW(p->reports, m->reports_n);
 	p->reports_n = m->reports_n;
 	for (uint32_t k = 0; k < m->reports_n; k++) {
 		p->reports[k] = m->reports[k];

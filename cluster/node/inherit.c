@@ -4,6 +4,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
+
+#include <meerkat/array.h>
 #include "cluster/node/local.h"
 #include "base/ban.h"
 
@@ -44,10 +46,7 @@ void mk_node_inherit(uint64_t epoch, const char *text, int fd)
 
 void mk_node_inherit_account(uint64_t account)
 {
-	if ((mk_local.open.n & (mk_local.open.n - 1)) == 0)
-		mk_local.open.v =
-			mk_realloc(mk_local.open.v, (mk_local.open.n * 2 + 1) * sizeof(*mk_local.open.v));
-	mk_local.open.v[mk_local.open.n++] = account;
+	MK_PUSH(mk_local.open.v, mk_local.open.n) = account;
 }
 
 void mk_node_adopt_inherited(void)

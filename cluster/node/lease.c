@@ -6,8 +6,8 @@
  */
 #include <sys/mman.h>
 #include <unistd.h>
+#include <meerkat/io.h>
 #include <meerkat/log.h>
-#include "base/file.h"
 #include "base/metric.h"
 #include "cluster/admin/admin.h"
 #include "cluster/node/inner.h"
@@ -345,7 +345,7 @@ static void pack(void)
 
 	mk_lease_pack(mk_local.lease, &b);
 	here.handed_on = memfd_create("lease", MFD_CLOEXEC);
-	if (here.handed_on >= 0 && mk_file_fill(here.handed_on, b.p, b.n) < 0)
+	if (here.handed_on >= 0 && mk_write_fully(here.handed_on, b.p, b.n, 0) < 0)
 		close(mk_node_lend_lease());
 	mk_buf_free(&b);
 }

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
+#include <meerkat/io.h>
 #include <meerkat/log.h>
 #include "base/file.h"
 #include "base/uid.h"
@@ -72,7 +73,7 @@ void mk_node_save_state(void)
 static bool overwrite_state(const struct mk_buf *text)
 {
 	int fd = open(mk_local.file, O_WRONLY | O_CLOEXEC | O_NOFOLLOW);
-	bool is_written = fd >= 0 && mk_file_fill(fd, text->p, text->n) == 0 &&
+	bool is_written = fd >= 0 && mk_write_fully(fd, text->p, text->n, 0) == 0 &&
 		ftruncate(fd, (off_t)text->n) == 0 && fsync(fd) == 0;
 
 	if (fd >= 0)

@@ -11,6 +11,7 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
+#include <meerkat/array.h>
 #include <meerkat/auth.h>
 #include "conf/core.h"
 #include "conf/fill.h"
@@ -32,7 +33,7 @@ struct mk_digests {
 	uint8_t key[MK_DIGEST_KEY];
 	struct mk_arena *arena;
 	struct line *v;
-	size_t n, cap;
+	size_t n;
 };
 
 /* Continues the digest `before` with more bytes. */
@@ -104,10 +105,7 @@ static const char *name_of(struct mk_digests *d, const char *section, const char
 
 static struct line *add(struct mk_digests *d, const char *name, int parent, uint64_t value)
 {
-	if (d->n == d->cap) {
-		d->cap = 2 * d->cap + 256;
-		d->v = mk_realloc(d->v, d->cap * sizeof *d->v);
-	}
+	MK_GROW(d->v, d->n + 1);
 	d->v[d->n] = (struct line){ name, NULL, digest_more(d, value, mk_strz(name)), parent };
 	return &d->v[d->n++];
 }

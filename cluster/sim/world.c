@@ -6,6 +6,8 @@
  */
 #include <stdio.h>
 #include <stdlib.h>
+
+#include <meerkat/array.h>
 #include "base/assert.h"
 #include "base/buf.h"
 #include "base/list.h"
@@ -60,7 +62,7 @@ struct mk_world {
 	mk_usec now;
 	uint64_t events_made, bytes;
 	struct event *heap;
-	size_t heap_n, heap_cap;
+	size_t heap_n;
 	struct mk_list processes, pipes;
 	bool is_off[MK_WORLD_HOSTS];
 	uint8_t cuts[MK_WORLD_HOSTS][MK_WORLD_HOSTS];
@@ -79,10 +81,7 @@ static void schedule(struct mk_world *w, mk_usec at, enum what what, void *of, u
 	struct event e = { at, w->events_made++, what, of, arg };
 	size_t k = w->heap_n++;
 
-	if (w->heap_n > w->heap_cap) {
-		w->heap_cap = w->heap_cap * 2 + 64;
-		w->heap = mk_realloc(w->heap, w->heap_cap * sizeof(*w->heap));
-	}
+	MK_GROW(w->heap, w->heap_n);
 	for (; k > 0 && is_before(&e, &w->heap[(k - 1) / 2]); k = (k - 1) / 2)
 		w->heap[k] = w->heap[(k - 1) / 2];
 	w->heap[k] = e;

@@ -7,6 +7,7 @@
  */
 #include "account/activity.h"
 
+#include <meerkat/array.h>
 #include <meerkat/move.h>
 #include <meerkat/retention.h>
 
@@ -33,9 +34,7 @@ struct uses {
 
 static void add(struct uses *u, const struct mk_jid *account)
 {
-	if ((u->n & (u->n - 1)) == 0)
-		u->v = mk_realloc(u->v, (2 * u->n + 1) * sizeof *u->v);
-	u->v[u->n++] = (struct mk_use){ mk_jid_ref(account), u->time_ms, u->uid };
+	MK_PUSH(u->v, u->n) = (struct mk_use){ mk_jid_ref(account), u->time_ms, u->uid };
 }
 
 static int store_and_clear(struct mk_store *st, struct uses *u, enum mk_use_mode mode)

@@ -1,6 +1,7 @@
 /*
  * account/each.c - visits the accounts of all domains, a page at a time. Runs in jobs.
  */
+#include <meerkat/array.h>
 #include <meerkat/move.h>
 
 #include "account/inner.h"
@@ -16,9 +17,7 @@ static bool add_domain(struct mk_domain *d, void *domains)
 {
 	struct domains *all = domains;
 
-	if ((all->n & (all->n - 1)) == 0)
-		all->v = mk_realloc(all->v, (2 * all->n + 1) * sizeof *all->v);
-	all->v[all->n++] = d;
+	MK_PUSH(all->v, all->n) = d;
 	return true;
 }
 

@@ -3,6 +3,7 @@
  */
 #include "account/erasers.h"
 
+#include <meerkat/array.h>
 #include <meerkat/map.h>
 #include <pthread.h>
 
@@ -145,8 +146,7 @@ void mk_eraser_started(struct mk_inst *i)
 	x = find(mk_buf_z(&name));
 	e.name = x != NULL ? x->eraser.name : mk_strdup(mk_buf_z(&name));
 	if (x == NULL) {
-		entries = mk_realloc(entries, (entry_n + 1) * sizeof *entries);
-		x = &entries[entry_n++];
+		x = &MK_PUSH(entries, entry_n);
 	}
 	*x = (struct entry){ e, i };
 	pthread_mutex_unlock(&lock);

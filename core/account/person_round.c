@@ -5,6 +5,7 @@
  * alone, before anything is done. Each node also makes sure that its sessions' accounts have a record. A
  * timer of worker 0 starts the job, which has a thread of its own because a source may be slow.
  */
+#include <meerkat/array.h>
 #include <meerkat/table_home.h>
 
 #include "account/inner.h"
@@ -46,9 +47,7 @@ struct accounts {
 
 static void accounts_add(struct accounts *a, const struct mk_jid *user)
 {
-	if ((a->n & (a->n - 1)) == 0)
-		a->v = mk_realloc(a->v, (2 * a->n + 1) * sizeof *a->v);
-	a->v[a->n++] = mk_jid_ref(user);
+	MK_PUSH(a->v, a->n) = mk_jid_ref(user);
 }
 
 static void accounts_clear(struct accounts *a)

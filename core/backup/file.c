@@ -7,6 +7,8 @@
 #include <errno.h>
 #include <unistd.h>
 
+#include <meerkat/io.h>
+
 #include "store/crc32c.h"
 #include "base/ban.h"
 
@@ -28,20 +30,11 @@ static uint32_t crc_of(uint32_t place, uint32_t kind, const struct mk_buf *b)
 
 static int write_all(struct mk_backup_out *o, const void *from, size_t n, struct mk_diag *d)
 {
-	const char *p = from;
-
-	while (n > 0) {
-		ssize_t r = write(o->fd, p, n);
-		if (r < 0 && errno == EINTR)
-			continue;
-		if (r <= 0) {
-			mk_diag_add(d, "the backup can't be written: %s", strerror(r < 0 ? errno : ENOSPC));
-			return -MK_EIO;
-		}
-		p += r;
-		n -= (size_t)r;
-		o->bytes += (uint64_t)r;
+	if (mk_write_fully(o->fd, from, n, MK_NO_OFFSET) < 0) {
+		mk_diag_add(d, "the backup can't be written: %s", strerror(errno));
+		return -MK_EIO;
 	}
+	o->bytes += n;
 	return 0;
 }
 
@@ -71,24 +64,15 @@ int mk_backup_piece(struct mk_backup_out *o, enum mk_piece kind, struct mk_diag 
 /* 1, 0 where the file ends before, or -MK_E... after a line in d. */
 static int read_all(struct mk_backup_in *in, void *to, size_t n, struct mk_diag *d)
 {
-	char *p = to;
+	ssize_t r = mk_read_fully(in->fd, to, n, (int64_t)in->at);
 
-	while (n > 0) {
-		ssize_t r = pread(in->fd, p, n, (off_t)in->at);
-		if (r < 0 && errno == EINTR)
-			continue;
-		if (r < 0) {
-			mk_diag_add(d, "the backup can't be read: %s", errno == ESPIPE
-				? "it must be a file, not a pipe" : strerror(errno));
-			return errno == ESPIPE ? -MK_EINVAL : -MK_EIO;
-		}
-		if (r == 0)
-			return 0;
-		p += r;
-		n -= (size_t)r;
-		in->at += (uint64_t)r;
+	if (r < 0) {
+		mk_diag_add(d, "the backup can't be read: %s", errno == ESPIPE
+			? "it must be a file, not a pipe" : strerror(errno));
+		return errno == ESPIPE ? -MK_EINVAL : -MK_EIO;
 	}
-	return 1;
+	in->at += (uint64_t)r;
+	return (size_t)r == n;
 }
 
 int mk_backup_open(struct mk_backup_in *in, int fd, struct mk_diag *d)

@@ -10,6 +10,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <meerkat/array.h>
+
 #include "conf/fill.h"
 #include "conf/yaml.h"
 #include "backup/backup.h"
@@ -103,10 +105,7 @@ void mk_paths_add(struct mk_paths *l, const char *path)
 		mk_free(absolute);
 		return;
 	}
-	if (l->n + 2 > l->cap) {
-		l->cap = 2 * l->cap + 16;
-		l->v = mk_realloc(l->v, l->cap * sizeof *l->v);
-	}
+	MK_GROW(l->v, l->n + 2);
 	l->v[l->n++] = absolute;
 }
 

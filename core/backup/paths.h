@@ -8,7 +8,7 @@
 #include "conf/config.h"
 
 /* Absolute paths without "." and "..". v ends with NULL once mk_paths_finish has run. */
-struct mk_paths { char **v; size_t n, cap; };
+struct mk_paths { char **v; size_t n; };
 
 /* The path in that form; mk_free. */
 char *mk_path_absolute(const char *path);

@@ -9,7 +9,8 @@ libcore_a_SOURCES += \
 libcore_a_SOURCES += core/base/cluster_ops.c core/base/cluster_ops.h core/base/intern.c core/base/rate.h
 libcore_a_SOURCES += core/base/cpus.c core/base/cpus.h core/base/version.c core/base/version.h
 libcore_a_SOURCES += core/base/cgroup.c core/base/cgroup.h core/base/memory.c core/base/memory.h
-libcore_a_SOURCES += core/base/map_scan.h
+libcore_a_SOURCES += core/base/map_scan.h core/base/escape.c core/base/io.c
+pkginclude_HEADERS += core/include/meerkat/array.h core/include/meerkat/escape.h core/include/meerkat/io.h
 libcore_a_SOURCES += core/base/arena_cache.h
 pkginclude_HEADERS += core/include/meerkat/memory.h
 EXTRA_DIST += core/base/README.md
@@ -18,6 +19,11 @@ if HAVE_CMOCKA
 check_PROGRAMS += core/base/arena_test core/base/file_test core/base/log_test core/base/map_test \
 	core/base/metric_test core/base/rate_test core/base/recent_test core/base/text_test core/base/uid_test \
 	core/base/backoff_test core/base/cgroup_test core/base/list_test
+check_PROGRAMS += core/base/helpers_test
+core_base_helpers_test_SOURCES = core/base/helpers_test.c
+core_base_helpers_test_CPPFLAGS = $(TEST_CPPFLAGS)
+core_base_helpers_test_CFLAGS = $(TEST_CFLAGS)
+core_base_helpers_test_LDADD = $(TEST_LIBS)
 core_base_cgroup_test_SOURCES = core/base/cgroup_test.c
 core_base_cgroup_test_CPPFLAGS = $(TEST_CPPFLAGS)
 core_base_cgroup_test_CFLAGS = $(TEST_CFLAGS)

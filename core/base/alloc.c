@@ -3,9 +3,11 @@
  *
  * Any thread.
  */
+#include <malloc.h>
 #include <stdlib.h>
 #include <sys/mman.h>
 #include <unistd.h>
+#include <meerkat/array.h>
 #include <meerkat/compact.h>
 #include "base/arena.h"
 #include "base/assert.h"
@@ -45,6 +47,17 @@ void *mk_alloc_sparse(size_t bytes)
 void *mk_realloc(void *p, size_t bytes)
 {
 	return check(realloc(p, bytes + (bytes == 0)));
+}
+
+void *mk_grow(void *p, size_t count, size_t element_bytes)
+{
+	size_t bytes;
+	const bool is_too_large = __builtin_mul_overflow(count, element_bytes, &bytes);
+
+	mk_assert(!is_too_large && bytes <= SIZE_MAX / 2);
+	if (p != NULL && bytes <= malloc_usable_size(p))
+		return p;
+	return mk_realloc(p, p != NULL ? bytes + bytes / 2 : bytes);
 }
 
 void mk_free(void *p)

@@ -4,8 +4,11 @@
  * A buffer belongs to whoever holds it; struct mk_shared to all who hold a
  * reference, on any thread.
  */
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <unistd.h>
+#include <meerkat/io.h>
 #include "base/assert.h"
 #include "base/buf.h"
 
@@ -18,6 +21,16 @@ void mk_buf_grow(struct mk_buf *b, size_t more)
 		cap *= 2;
 	b->p = mk_realloc(b->p, cap);
 	b->cap = cap;
+}
+
+int mk_buf_read(struct mk_buf *b, int fd)
+{
+	for (ssize_t n; (n = read(fd, mk_buf_need(b, BUFSIZ), BUFSIZ)) != 0;)
+		if (n > 0)
+			b->n += (size_t)n;
+		else if (errno != EINTR)
+			return -1;
+	return 0;
 }
 
 void mk_buf_vprintf(struct mk_buf *b, const char *fmt, va_list ap)

@@ -14,6 +14,8 @@
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
+
+#include <meerkat/io.h>
 #include "base/ban.h"
 
 #define FIRST_ROOM 16384
@@ -164,40 +166,11 @@ const char *mk_file_error(int error)
 	}
 }
 
-int mk_file_sync_name(const char *path)
-{
-	const char *slash = strrchr(path, '/');
-	char *folder = slash != NULL && slash != path ? strndup(path, (size_t)(slash - path)) : NULL;
-	int fd = open(folder != NULL ? folder : slash != NULL ? "/" : ".",
-		O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	int r = fd >= 0 ? fsync(fd) : -1;
-
-	if (fd >= 0)
-		close(fd);
-	free(folder);
-	return r;
-}
-
 int mk_folder_make(const char *path, mode_t mode)
 {
 	if (mkdir(path, mode) < 0)
 		return errno == EEXIST ? 0 : -1;
-	return mk_file_sync_name(path);
-}
-
-int mk_file_fill(int fd, const void *p, size_t n)
-{
-	for (size_t at = 0; at < n;) {
-		ssize_t done = pwrite(fd, (const char *)p + at, n - at, (off_t)at);
-
-		if (done == 0)
-			errno = ENOSPC;
-		if (done > 0)
-			at += (size_t)done;
-		else if (errno != EINTR)
-			return -1;
-	}
-	return 0;
+	return mk_sync_name(path);
 }
 
 int mk_file_replace(const char *path, const void *p, size_t n)
@@ -211,8 +184,8 @@ int mk_file_replace(const char *path, const void *p, size_t n)
 		unlink(part);
 		fd = open(part, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW, 0600);
 	}
-	if (fd >= 0 && mk_file_fill(fd, p, n) == 0 && fsync(fd) == 0 && rename(part, path) == 0)
-		r = mk_file_sync_name(path);
+	if (fd >= 0 && mk_write_fully(fd, p, n, 0) == 0 && fsync(fd) == 0 && rename(part, path) == 0)
+		r = mk_sync_name(path);
 	error = errno;
 	if (fd >= 0)
 		close(fd);

@@ -20,13 +20,9 @@
 char *mk_file_text(int fd, size_t max, size_t *n_out);
 /* A text for errno after a failed open() or mk_file_text. */
 const char *mk_file_error(int error);
-/* Writes all n bytes at the start of the file, also after a short write. 0, or -1 with errno. */
-int mk_file_fill(int fd, const void *p, size_t n);
 /* Atomically replaces the file with these n bytes, readable only by its owner, and syncs its content
  * and name. On failure, returns -1 with errno, and the file is unchanged. */
 int mk_file_replace(const char *path, const void *p, size_t n);
-/* Syncs the folder that holds path, so that the name survives a power cut. 0, or -1 with errno. */
-int mk_file_sync_name(const char *path);
 /* Makes a folder unless it exists, and syncs its name. path has no slash at its end. 0, or -1 with errno. */
 int mk_folder_make(const char *path, mode_t mode);
 

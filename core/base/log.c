@@ -15,6 +15,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 #include <meerkat/audit.h>
+#include <meerkat/io.h>
 #include "base/assert.h"
 #include "base/log.h"
 #include "base/metric.h"
@@ -400,19 +401,9 @@ static void add_fields(struct mk_buf *line, const char *f, va_list *ap)
 static void write_line(struct mk_buf *b)
 {
 	int fd = atomic_load_explicit(&log_fd, memory_order_relaxed);
-	size_t at = 0;
-	ssize_t n;
 
-	while (at < b->n) {
-		n = write(fd, b->p + at, b->n - at);
-		if (n < 0 && errno == EINTR)
-			continue;
-		if (n <= 0) {
-			mk_metric_bump(atomic_load_explicit(&lost_metric, memory_order_relaxed), 1);
-			return;
-		}
-		at += (size_t)n;
-	}
+	if (mk_write_fully(fd, b->p, b->n, MK_NO_OFFSET) < 0)
+		mk_metric_bump(atomic_load_explicit(&lost_metric, memory_order_relaxed), 1);
 }
 
 /* Without the priority for the journal. */

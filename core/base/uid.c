@@ -25,9 +25,9 @@
 #include <sys/mman.h>
 #include <time.h>
 #include <unistd.h>
+#include <meerkat/io.h>
 #include <meerkat/retention.h>
 #include "base/assert.h"
-#include "base/file.h"
 #include "base/guard.h"
 #include "base/map.h"
 #include "base/uid.h"
@@ -417,7 +417,7 @@ int mk_uid_open(const char *path, int64_t after_wall_ms)
 	eras_prune(&s);
 	/* All of it is written before it is mapped, so that its block is there. */
 	memcpy(page, &s, sizeof s);
-	if (fd >= 0 && mk_file_fill(fd, page, sizeof page) == 0 && fdatasync(fd) == 0)
+	if (fd >= 0 && mk_write_fully(fd, page, sizeof page, 0) == 0 && fdatasync(fd) == 0)
 		mapped = mmap(NULL, FILE_BYTES, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
 	if (mapped != MAP_FAILED) {
 		file_fd = fd;

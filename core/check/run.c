@@ -3,6 +3,8 @@
  */
 #include "check/checks.h"
 
+#include <meerkat/array.h>
+
 #include "ctl/server.h"
 #include "store/store.h"
 #include "base/ban.h"
@@ -71,7 +73,7 @@ static void list_instances(void *arg)
 		struct mk_module *m = MK_CONTAINER(x, struct mk_module, node);
 
 		MK_LIST_EACH(y, &m->insts) {
-			all->v = mk_realloc(all->v, (all->n + 1) * sizeof(struct mk_inst *));
+			MK_GROW(all->v, all->n + 1);
 			all->v[all->n] = MK_CONTAINER(y, struct mk_inst, module_node);
 			mk_inst_ref(all->v[all->n++]);
 		}

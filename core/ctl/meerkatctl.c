@@ -7,6 +7,7 @@
  * without a server (`meerkatd --describe`). remote.c asks a server elsewhere.
  */
 #include <errno.h>
+#include <fcntl.h>
 #include <jansson.h>
 #include <signal.h>
 #include <stdbool.h>
@@ -18,6 +19,8 @@
 #include <sys/wait.h>
 #include <termios.h>
 #include <unistd.h>
+
+#include <meerkat/io.h>
 #include "base/file.h"
 #include "base/version.h"
 #include "ctl/client/files.h"
@@ -648,35 +651,35 @@ bool beside(const char *name, char *path, size_t size)
 	return true;
 }
 
-static void become_meerkatd(const char *what, const char *argument, const char *config)
+pid_t not_started(const char *name)
 {
-	char *words[6] = { (char *)"meerkatd" }, path[4160];
-	int k = 1;
+	if (errno == ENOENT)
+		fprintf(stderr, "meerkatctl: %s is not beside this program\n", name);
+	else
+		fprintf(stderr, "meerkatctl: %s can't be started: %s\n", name, strerror(errno));
+	return -1;
+}
 
-	if (config != NULL) {
-		words[k++] = (char *)"-c";
-		words[k++] = (char *)config;
-	}
-	words[k++] = (char *)what;
-	words[k] = (char *)argument;
-	if (beside("meerkatd", path, sizeof path))
-		execv(path, words);
-	fprintf(stderr, "meerkatctl: meerkatd is not beside this program\n");
-	_exit(EXIT_FAILED);
+static pid_t start_meerkatd(const char *what, const char *argument, const char *config, int in, int out)
+{
+	char path[4160] = "";
+	const char *const with[] = { path, "-c", config, what, argument, NULL };
+	const char *const without[] = { path, what, argument, NULL };
+
+	beside("meerkatd", path, sizeof path);
+	fflush(stdout);
+	pid_t pid = mk_spawn(config != NULL ? with : without, in, out, false);
+
+	return pid > 0 ? pid : not_started("meerkatd");
 }
 
 int run_meerkatd(const char *what, const char *argument, const char *config)
 {
 	int status;
-	pid_t pid;
+	pid_t pid = start_meerkatd(what, argument, config, STDIN_FILENO, STDOUT_FILENO);
 
-	fflush(stdout);
-	if ((pid = fork()) == 0)
-		become_meerkatd(what, argument, config);
-	if (pid < 0 || waitpid(pid, &status, 0) < 0) {
-		perror("meerkatctl");
+	if (pid < 0 || waitpid(pid, &status, 0) < 0)
 		return EXIT_FAILED;
-	}
 	return WIFEXITED(status) ? WEXITSTATUS(status) : EXIT_FAILED;
 }
 
@@ -684,17 +687,13 @@ int run_meerkatd(const char *what, const char *argument, const char *config)
 static int connect_description(const char *config)
 {
 	int fds[2];
-	pid_t pid;
 
-	if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, fds) < 0 || (pid = fork()) < 0) {
+	if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, fds) < 0) {
 		perror("meerkatctl");
 		return EXIT_FAILED;
 	}
-	if (pid == 0) {
-		dup2(fds[1], STDIN_FILENO);
-		dup2(fds[1], STDOUT_FILENO);
-		become_meerkatd("--describe", NULL, config);
-	}
+	if (start_meerkatd("--describe", NULL, config, fds[1], fds[1]) < 0)
+		return EXIT_FAILED;
 	close(fds[1]);
 	to = fdopen(fds[0], "w");
 	from = fdopen(dup(fds[0]), "r");
@@ -736,22 +735,17 @@ char *read_meerkatd(const char *what, const char *argument, const char *config)
 	size_t cap = 0;
 	pid_t pid;
 
-	if (pipe(fds) < 0 || (pid = fork()) < 0) {
+	if (pipe2(fds, O_CLOEXEC) < 0) {
 		perror("meerkatctl");
 		return NULL;
 	}
-	if (pid == 0) {
-		dup2(fds[1], STDOUT_FILENO);
-		close(fds[0]);
-		close(fds[1]);
-		become_meerkatd(what, argument, config);
-	}
+	pid = start_meerkatd(what, argument, config, STDIN_FILENO, fds[1]);
 	close(fds[1]);
 	FILE *f = fdopen(fds[0], "r");
 	ssize_t n = f != NULL ? getdelim(&line, &cap, '\0', f) : -1;
 	if (f != NULL)
 		fclose(f);
-	if (waitpid(pid, &status, 0) < 0 || status != 0 || n <= 1) {
+	if (pid < 0 || waitpid(pid, &status, 0) < 0 || status != 0 || n <= 1) {
 		free(line);
 		return NULL;
 	}
@@ -1164,7 +1158,7 @@ int main(int argc, char **argv)
 		goto end;
 	}
 	if (strcmp(l.words[0], "check-config") == 0)
-		become_meerkatd("--check", NULL, l.n > 1 ? l.words[1] : l.config);
+		return run_meerkatd("--check", NULL, l.n > 1 ? l.words[1] : l.config);
 	if (l.config != NULL && access(l.config, F_OK) < 0 && is_local_restore(&l)) {
 		r = restore_offline(&l);
 		goto end;

@@ -13,6 +13,7 @@
 #include <unistd.h>
 #include <meerkat/backend.h>
 #include <meerkat/descriptors.h>
+#include <meerkat/io.h>
 #include <meerkat/jid.h>
 #include "base/list.h"
 #include "base/ban.h"
@@ -68,13 +69,8 @@ static int open_file(void)
 
 static bool append(struct mk_cmd_spool *s, const struct mk_buf *b)
 {
-	for (size_t at = 0; at < b->n;) {
-		ssize_t n = write(s->fd, b->p + at, b->n - at);
-
-		if (n < 0 && errno != EINTR)
-			return false;
-		at += n > 0 ? (size_t)n : 0;
-	}
+	if (mk_write_fully(s->fd, b->p, b->n, MK_NO_OFFSET) < 0)
+		return false;
 	s->size += b->n;
 	return true;
 }

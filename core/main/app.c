@@ -5,6 +5,7 @@
  * domains, instances by need, journal replay, listeners. Stop is the reverse.
  * Main thread.
  */
+#include <meerkat/io.h>
 #include <meerkat/server.h>
 #include "main/inside.h"
 
@@ -244,7 +245,7 @@ static int open_journal(const struct mk_config *c, struct mk_diag *d)
 	int r = mk_journal_open(&jc, d);
 	mk_app.journal = r == 0;
 	/* The journal's folder and the file `clock` beside it may be new. */
-	if (r == 0 && !jc.is_lent && mk_file_sync_name(jc.dir) < 0)
+	if (r == 0 && !jc.is_lent && mk_sync_name(jc.dir) < 0)
 		mk_log(NULL, MK_WARN, "the data folder can't be synced", "dir=%s error=%s", c->data_dir,
 			strerror(errno));
 	mk_buf_free(&dir);

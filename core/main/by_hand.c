@@ -5,6 +5,8 @@
  */
 #include "main/inside.h"
 
+#include <meerkat/array.h>
+
 #include "account/account.h"
 #include "account/missed.h"
 #include "domain/domain.h"
@@ -176,8 +178,7 @@ int mk_app_plugin_reload(const char *name, struct mk_diag *d)
 		struct mk_running *run = MK_CONTAINER(x, struct mk_running, node);
 		if (run->module != m)
 			continue;
-		places = mk_realloc(places, (n + 1) * sizeof *places);
-		places[n++] = (struct place){ run->type, run->by_hand, false };
+		MK_PUSH(places, n) = (struct place){ run->type, run->by_hand, false };
 		mk_running_stop(run);
 	}
 	if ((r = mk_module_replace(m, &next, d)) == 0 && (r = start_at(m, places, n, d)) < 0)

@@ -6,6 +6,8 @@
  */
 #include "main/inside.h"
 
+#include <meerkat/array.h>
+
 #include "base/cluster_ops.h"
 #include "domain/domain.h"
 #include "loop/waiting.h"
@@ -13,14 +15,10 @@
 #include "tls/installed.h"
 #include "base/ban.h"
 
-struct certificates { const struct mk_config *c; struct mk_tls_cert_conf *v; size_t n, cap; };
+struct certificates { const struct mk_config *c; struct mk_tls_cert_conf *v; size_t n; };
 static void add_certificate(struct certificates *all, struct mk_tls_cert_conf conf)
 {
-	if (all->n == all->cap) {
-		all->cap = 2 * all->cap + 8;
-		all->v = mk_realloc(all->v, all->cap * sizeof *all->v);
-	}
-	all->v[all->n++] = conf;
+	MK_PUSH(all->v, all->n) = conf;
 }
 /* Tolerates missing files of a domain added at run time, since no operator is at hand to fix that. */
 static bool add_stored_certificate(struct mk_domain *d, void *arg)

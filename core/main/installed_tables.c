@@ -7,10 +7,11 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <spawn.h>
 #include <stdio.h>
 #include <sys/wait.h>
 #include <unistd.h>
+
+#include <meerkat/io.h>
 
 #include "backup/row.h"
 #include "base/log.h"
@@ -53,28 +54,21 @@ int mk_installed_tables_print(const struct mk_conf_list *folders)
 static int run_child(struct mk_arena *a, struct mk_buf *out)
 {
 	const struct mk_conf_list *folders = mk_plugin_dirs(mk_app_config());
-	char **argv = mk_arena_alloc(a, (folders->n + 3) * sizeof *argv);
-	posix_spawn_file_actions_t actions;
-	int ends[2], error;
-	ssize_t n;
-	pid_t pid;
+	const char **argv = mk_arena_alloc(a, (folders->n + 3) * sizeof *argv);
+	int output;
 
-	argv[0] = mk_arena_strdup(a, mk_program_path());
-	argv[1] = mk_arena_strdup(a, "--tables");
+	argv[0] = mk_program_path();
+	argv[1] = "--tables";
 	for (uint32_t k = 0; k < folders->n; k++)
-		argv[k + 2] = mk_arena_strdup(a, folders->v[k]);
-	if (pipe2(ends, O_CLOEXEC) < 0)
+		argv[k + 2] = folders->v[k];
+	const pid_t pid = mk_spawn_reading(argv, &output);
+
+	if (pid < 0)
 		return errno;
-	posix_spawn_file_actions_init(&actions);
-	posix_spawn_file_actions_adddup2(&actions, ends[1], STDOUT_FILENO);
-	error = posix_spawn(&pid, argv[0], &actions, NULL, argv, environ);
-	posix_spawn_file_actions_destroy(&actions);
-	close(ends[1]);
-	while ((n = read(ends[0], mk_buf_need(out, BUFSIZ), BUFSIZ)) > 0 || (n < 0 && errno == EINTR))
-		out->n += n > 0 ? (size_t)n : 0;
-	close(ends[0]);
-	if (error == 0)
-		waitpid(pid, NULL, 0);
+	const int error = mk_buf_read(out, output) < 0 ? errno : 0;
+
+	close(output);
+	waitpid(pid, NULL, 0);
 	return error;
 }
 

@@ -18,6 +18,8 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
+#include <meerkat/array.h>
+
 #include "base/cluster_ops.h"
 #include "base/log.h"
 #include "loop/slices.h"
@@ -43,7 +45,7 @@ struct load {
 	off_t end;                     /* of what is written there              */
 	int64_t n, busy, left_out;
 	int *fds;                      /* of all connections; borrowed          */
-	size_t fds_n, fds_size;
+	size_t fds_n;
 };
 
 /* For all files. They can outgrow the process, because each queue gets a copy of a shared stanza. */
@@ -63,10 +65,7 @@ static bool write_record(struct load *l)
 
 static void add_fds(struct load *l)
 {
-	if (l->fds_n + l->pack->fds_n > l->fds_size) {
-		l->fds_size = 2 * l->fds_size + l->pack->fds_n + 64;
-		l->fds = mk_realloc(l->fds, l->fds_size * sizeof *l->fds);
-	}
+	MK_GROW(l->fds, l->fds_n + l->pack->fds_n);
 	if (l->pack->fds_n > 0)
 		memcpy(l->fds + l->fds_n, l->pack->fds, l->pack->fds_n * sizeof *l->fds);
 	l->fds_n += l->pack->fds_n;
@@ -236,8 +235,7 @@ static struct {
 static struct part *coming(void)
 {
 	if (came.n == 0 || came.parts[came.n - 1].file >= 0) {
-		came.parts = mk_realloc(came.parts, (came.n + 1) * sizeof *came.parts);
-		came.parts[came.n++] = (struct part){ .file = -1 };
+		MK_PUSH(came.parts, came.n) = (struct part){ .file = -1 };
 	}
 	return &came.parts[came.n - 1];
 }
@@ -254,7 +252,7 @@ void mk_moving_hear(const struct mk_said *said)
 		part->n = said->number;
 	} else if (said->word == MK_WORD_SOCKETS) {
 		part = coming();
-		part->fds = mk_realloc(part->fds, (part->fds_n + said->fds_n) * sizeof *part->fds);
+		MK_GROW(part->fds, part->fds_n + said->fds_n);
 		memcpy(part->fds + part->fds_n, said->fds, said->fds_n * sizeof *part->fds);
 		part->fds_n += said->fds_n;
 	}

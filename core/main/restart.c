@@ -13,6 +13,8 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include <meerkat/io.h>
+
 #include "base/cluster_ops.h"
 #include "base/file.h"
 #include "base/log.h"
@@ -191,7 +193,7 @@ static int take_pending(const char *kept, struct mk_diag *d)
 			mk_log(NULL, MK_WARN, "storage is not empty, so it keeps its rows; "
 				"restore --force replaces them with those of the backup", NULL);
 		if (r == -MK_EIO || (r == 0 ? rename(path, kept) : unlink(path)) < 0 ||
-		    mk_file_sync_name(path) < 0) {
+		    mk_sync_name(path) < 0) {
 			mk_diag_add(d, "%s: %s", path, r == -MK_EIO ? "storage fails" : strerror(errno));
 			r = -MK_EIO;
 		} else {
@@ -218,7 +220,7 @@ static int fill_from(const char *path, struct mk_diag *d)
 		r = mk_cluster_linked->node_table_restored(d);
 	if (r == 0)
 		r = mk_former_restored(d);
-	if (r == 0 && (syncfs(fd) < 0 || unlink(path) < 0 || mk_file_sync_name(path) < 0))
+	if (r == 0 && (syncfs(fd) < 0 || unlink(path) < 0 || mk_sync_name(path) < 0))
 		r = -MK_EIO;
 	if (r < 0)
 		mk_diag_add(d, "storage can't be filled from the backup %s", path);

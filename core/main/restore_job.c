@@ -15,6 +15,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include <meerkat/io.h>
+
 #include "base/cluster_ops.h"
 #include "base/log.h"
 #include "base/uid.h"
@@ -138,8 +140,7 @@ static int read_report(int fd, struct mk_diag *d)
 	struct mk_buf report = { 0 };
 	char *text;
 
-	for (ssize_t n; (n = read(fd, mk_buf_need(&report, 4096), 4096)) > 0 || (n < 0 && errno == EINTR);)
-		report.n += n > 0 ? (size_t)n : 0;
+	mk_buf_read(&report, fd);
 	int r = (int)strtol(mk_buf_z(&report), &text, 10);
 	if (*text != ' ') {
 		mk_diag_add(d, "the process that opens storage has crashed or was killed");

@@ -11,7 +11,8 @@
 #include <grp.h>
 #include <sys/stat.h>
 #include <unistd.h>
-#include "base/file.h"
+
+#include <meerkat/io.h>
 #include "main/restore.h"
 #include "base/ban.h"
 
@@ -24,7 +25,7 @@ int mk_offline_make_data_dir(const struct mk_config *c, struct mk_diag *d)
 	if (r == 0 && user != NULL)
 		r = chown(c->data_dir, user->pw_uid, user->pw_gid);
 	if (r == 0)
-		r = mk_file_sync_name(c->data_dir);
+		r = mk_sync_name(c->data_dir);
 	if (r == 0 || errno == EEXIST)
 		return 0;
 	mk_diag_add(d, "%s: %s", c->data_dir, strerror(errno));

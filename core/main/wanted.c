@@ -7,6 +7,8 @@
 
 #include <unistd.h>
 
+#include <meerkat/array.h>
+
 #include "account/activity.h"
 #include "account/account.h"
 #include "account/missed.h"
@@ -150,7 +152,7 @@ static const struct mk_table **tables_add(const struct mk_table **to, size_t *n,
 	const struct mk_table *const *t)
 {
 	for (; t != NULL && *t != NULL; t++) {
-		to = mk_realloc(to, (*n + 2) * sizeof *to);
+		MK_GROW(to, *n + 2);
 		to[(*n)++] = *t;
 		to[*n] = NULL;
 	}

@@ -12,11 +12,11 @@
 #include <unistd.h>
 
 #include <meerkat/hash.h>
+#include <meerkat/io.h>
 #include <meerkat/log.h>
 #include "base/buf.h"
 #include "base/cluster_ops.h"
 #include "base/crash.h"
-#include "base/file.h"
 #include "base/suspect.h"
 #include "base/ban.h"
 
@@ -137,7 +137,7 @@ static void on_crash(const char *plugin, bool is_machine)
 	file.crash[0] = c;
 	file.unsaved++;
 	file.has_crashed = 1;
-	if (mk_file_fill(fd, &file, sizeof file) == 0)
+	if (mk_write_fully(fd, &file, sizeof file, 0) == 0)
 		fdatasync(fd);
 	if (c.blocks && mk_cluster != NULL)
 		report_to_peers();
@@ -154,7 +154,7 @@ void mk_crash_reported(void) { atomic_store(&to_report, NULL); }
 
 static void write_file(void)
 {
-	if (fd < 0 || mk_file_fill(fd, &file, sizeof file) < 0)
+	if (fd < 0 || mk_write_fully(fd, &file, sizeof file, 0) < 0)
 		mk_log(NULL, MK_WARN, "crashes can't be counted in the data folder", "file=crashes error=%s",
 			strerror(errno));
 }

@@ -11,6 +11,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <meerkat/io.h>
+
 #include "base/file.h"
 #include "backup/paths.h"
 #include "backup/row.h"
@@ -250,7 +252,7 @@ static int stage_file(struct mk_plan *p, const char *data_dir, const struct mk_b
 	int fd = mk_stage_private(p, path, is_same ? NULL : mk_arena_printf(a, "%s" MK_SET_ASIDE, path));
 	int r = fd < 0 ? fd : 0;
 
-	if (fd >= 0 && mk_file_fill(fd, piece->p + name_bytes, piece->n - name_bytes) < 0)
+	if (fd >= 0 && mk_write_fully(fd, piece->p + name_bytes, piece->n - name_bytes, 0) < 0)
 		r = failed(p, path);
 	if (fd >= 0)
 		close(fd);

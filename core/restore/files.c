@@ -15,6 +15,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <meerkat/io.h>
+
 #include "restore/databases.h"
 #include "backup/paths.h"
 #include "backup/row.h"
@@ -263,9 +265,8 @@ static int add_data(struct unpacking *u, struct mk_str piece)
 {
 	if (u->given >= 0)
 		compare(u, piece);
-	for (ssize_t n; u->fd >= 0 && piece.n > 0; piece.p += n, piece.n -= (size_t)n)
-		if ((n = write(u->fd, piece.p, piece.n)) <= 0)
-			return failed(u, u->part);
+	if (u->fd >= 0 && mk_write_fully(u->fd, piece.p, piece.n, MK_NO_OFFSET) < 0)
+		return failed(u, u->part);
 	return 0;
 }
 

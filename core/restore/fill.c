@@ -16,6 +16,8 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include <meerkat/io.h>
+
 #include "base/cluster_ops.h"
 #include "base/file.h"
 #include "base/log.h"
@@ -112,7 +114,7 @@ static int clean_up(struct filling *f)
 		if (is_in_place(f->marker, n->about) && (n->kind == MK_NOTE_RESTORING || is_outdated(f, n)))
 			r = mk_note_delete(n, f->diag);
 	if (r == 0 && f->marker != NULL &&
-	    ((unlink(f->marker_path) < 0 && errno != ENOENT) || mk_file_sync_name(f->marker_path) < 0))
+	    ((unlink(f->marker_path) < 0 && errno != ENOENT) || mk_sync_name(f->marker_path) < 0))
 		r = failed(f, f->marker_path);
 	if (r == 0 && access(f->saved_path, F_OK) == 0)
 		unlink(f->saved_path);

@@ -19,9 +19,9 @@
 #include <unistd.h>
 
 #include <meerkat/conf.h>
+#include <meerkat/io.h>
 
 #include "base/arena.h"
-#include "base/file.h"
 #include "base/ban.h"
 
 #define SUFFIX ".restoring-"
@@ -294,7 +294,7 @@ int mk_plan_commit(struct mk_plan *p, struct mk_diag *said)
 		return r;
 	if (fsync(p->fd) < 0 || rename(p->draft, p->path) < 0)
 		return failed(p, p->path);
-	if (mk_file_sync_name(p->path) == 0)
+	if (mk_sync_name(p->path) == 0)
 		return apply(&w);
 	r = failed(p, p->path);
 	rename(p->path, p->draft);

@@ -5,6 +5,7 @@
  */
 #include "route/node_inner.h"
 
+#include <meerkat/array.h>
 #include <meerkat/hash.h>
 #include "base/cluster_ops.h"
 #include "base/metric.h"
@@ -167,8 +168,7 @@ static bool add_node(void *arg, int node)
 {
 	struct all *a = arg;
 
-	a->node = mk_realloc(a->node, (a->n + 1) * sizeof *a->node);
-	a->node[a->n++] = node;
+	MK_PUSH(a->node, a->n) = node;
 	return true;
 }
 

@@ -6,6 +6,8 @@
 #ifndef MK_STORE_APPEND_ROW_H
 #define MK_STORE_APPEND_ROW_H
 
+#include <meerkat/array.h>
+
 #include "store/inner.h"
 
 struct mk_append_row {
@@ -46,15 +48,11 @@ static inline bool mk_append_row_is_due(const struct mk_append_row *row)
 }
 
 /* Zeroed: empty. */
-struct mk_append_batch { struct mk_append_row **rows; unsigned n, room; };
+struct mk_append_batch { struct mk_append_row **rows; unsigned n; };
 
 static inline void mk_append_batch_add(struct mk_append_batch *batch, struct mk_append_row *row)
 {
-	if (batch->n == batch->room) {
-		batch->room = batch->room * 2 + 256;
-		batch->rows = mk_realloc(batch->rows, batch->room * sizeof *batch->rows);
-	}
-	batch->rows[batch->n++] = row;
+	MK_PUSH(batch->rows, batch->n) = row;
 }
 
 #endif

@@ -6,6 +6,8 @@
  */
 #include "store/copy.h"
 
+#include <meerkat/array.h>
+
 #include "store/inactive.h"
 #include "store/page.h"
 #include "store/turns.h"
@@ -148,7 +150,7 @@ static void choose(void *arg, const struct mk_table_info *t)
 
 	if (!c->takes(c->arg, t))
 		return;
-	c->tables = mk_realloc(c->tables, (c->n + 2) * sizeof *c->tables);
+	MK_GROW(c->tables, c->n + 2);
 	c->tables[c->n++] = t->table;
 	c->tables[c->n] = NULL;
 }

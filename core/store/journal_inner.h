@@ -97,7 +97,7 @@ struct mk_journal {
 	_Atomic bool has_many_senders; /* a node: mk_journal_takes_whole_delay  */
 
 	struct live *live;             /* between open and replay               */
-	size_t live_n, live_cap;
+	size_t live_n;
 
 	_Atomic uint64_t syncs, errors, bad_files;
 	uint32_t metric_syncs, metric_errors, metric_usec, metric_live, metric_bytes;

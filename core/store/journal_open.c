@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <time.h>
+#include <meerkat/array.h>
 #include <meerkat/conf.h>
 #include "base/assert.h"
 #include "base/log.h"
@@ -34,10 +35,7 @@ static void on_loaded(void *arg, mk_mark *r, const struct mk_record_data *d)
 
 	(void)arg;
 	mk_journal_check_mark(r, d);
-	if (j->live_n == j->live_cap) {
-		j->live_cap = j->live_cap == 0 ? 1024 : j->live_cap * 2;
-		j->live = mk_realloc(j->live, j->live_cap * sizeof(*j->live));
-	}
+	MK_GROW(j->live, j->live_n + 1);
 	memcpy(addresses, d->from.p, d->from.n);
 	memcpy(addresses + d->from.n, d->to.p, d->to.n);
 	j->live[j->live_n] = (struct live){ d->uid, d->replaces, r, addresses, (uint16_t)d->from.n,
@@ -51,7 +49,7 @@ static void live_free(void)
 		mk_free(j->live[i].addresses);
 	mk_free(j->live);
 	j->live = NULL;
-	j->live_n = j->live_cap = 0;
+	j->live_n = 0;
 }
 
 /* Whether they are of one stanza to one address. What a room made of a client's has the same id. */

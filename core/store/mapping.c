@@ -3,6 +3,8 @@
  */
 #include "store/mapping.h"
 
+#include <meerkat/array.h>
+
 #include "base/log.h"
 #include "base/ban.h"
 
@@ -192,7 +194,7 @@ static void collect_name(void *arg, const struct mk_table_info *i)
 {
 	struct names *names = arg;
 
-	names->v = mk_realloc(names->v, (names->n + 2) * sizeof *names->v);
+	MK_GROW(names->v, names->n + 2);
 	names->v[names->n++] = i->table->name;
 	names->v[names->n] = NULL;
 }

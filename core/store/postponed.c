@@ -6,6 +6,8 @@
  */
 #include "store/postponed.h"
 
+#include <meerkat/array.h>
+
 #include "base/log.h"
 #include "base/ban.h"
 
@@ -151,8 +153,7 @@ static void add_related(void *arg, const struct mk_table_info *i)
 
 	if (i->backend != q->backend || !has_messages(i))
 		return;
-	q->related = mk_realloc(q->related, (q->related_n + 1) * sizeof(struct mk_table *));
-	q->related[q->related_n++] = i->table;
+	MK_PUSH(q->related, q->related_n) = i->table;
 }
 
 static bool is_unavailable(struct mk_postponed *p, struct probes *q, const struct mk_table_info *i,

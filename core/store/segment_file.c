@@ -6,6 +6,8 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <unistd.h>
+
+#include <meerkat/io.h>
 #include "store/crc32c.h"
 #include "base/ban.h"
 
@@ -86,20 +88,11 @@ void mk_segment_file_no_readahead(int fd)
 /* Bytes beyond the end of the file read as zeros. */
 static int read_fully(int fd, void *out, size_t n, uint32_t offset)
 {
-	size_t have = 0;
+	ssize_t have = mk_read_fully(fd, out, n, offset);
 
-	while (have < n) {
-		ssize_t got = pread(fd, (char *)out + have, n - have, (off_t)(offset + have));
-
-		if (got < 0 && errno == EINTR)
-			continue;
-		if (got < 0)
-			return -MK_EIO;
-		if (got == 0)
-			break;
-		have += (size_t)got;
-	}
-	memset((char *)out + have, 0, n - have);
+	if (have < 0)
+		return -MK_EIO;
+	memset((char *)out + have, 0, n - (size_t)have);
 	return 0;
 }
 

@@ -12,6 +12,7 @@
 #include <gnutls/x509.h>
 #include <pthread.h>
 #include <sys/stat.h>
+#include <meerkat/array.h>
 #include <meerkat/buf.h>
 #include <meerkat/conf.h>
 #include <meerkat/log.h>
@@ -253,8 +254,7 @@ static void alt_names(struct mk_tls_cred *c, gnutls_x509_crt_t leaf)
 		raw[n] = '\0';
 		if (!mk_tls_name(raw, name))
 			continue;
-		c->names = mk_realloc(c->names, (c->name_n + 1) * sizeof *c->names);
-		c->names[c->name_n++] = mk_strdup(name);
+		MK_PUSH(c->names, c->name_n) = mk_strdup(name);
 	}
 }
 

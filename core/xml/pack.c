@@ -8,6 +8,8 @@
 
 #include <unistd.h>
 
+#include <meerkat/array.h>
+
 #include "base/assert.h"
 #include "xml/moved.h"
 #include "base/ban.h"
@@ -126,10 +128,7 @@ void mk_pack_stanza(struct mk_pack *p, const struct mk_stanza *s)
 	if (s == NULL)
 		return;
 	if (p->is_local) {
-		if (p->stanzas_n == p->stanzas_size) {
-			p->stanzas_size = 2 * p->stanzas_size + 16;
-			p->stanzas = mk_realloc(p->stanzas, p->stanzas_size * sizeof *p->stanzas);
-		}
+		MK_GROW(p->stanzas, p->stanzas_n + 1);
 		mk_pack_int(p, p->stanzas_n);
 		p->stanzas[p->stanzas_n++] = mk_stanza_ref(s);
 		return;
@@ -167,10 +166,7 @@ void mk_pack_part_drop(struct mk_pack *p, size_t part)
 
 void mk_pack_fd(struct mk_pack *p, int fd)
 {
-	if (p->fds_n == p->fds_size) {
-		p->fds_size = p->fds_size * 2 + 4;
-		p->fds = mk_realloc(p->fds, p->fds_size * sizeof *p->fds);
-	}
+	MK_GROW(p->fds, p->fds_n + 1);
 	mk_pack_int(p, p->fds_n);
 	p->fds[p->fds_n++] = fd;
 }

@@ -15,14 +15,14 @@ struct mk_pack {
 	char *p;
 	size_t n, size;
 	int *fds;                      /* borrowed                              */
-	uint32_t fds_n, fds_size;
+	uint32_t fds_n;
 	bool with_streams;             /* for another process of this machine   */
 	bool with_far;                 /* that process continues proxied clients */
 	bool is_forced;                /* pack a busy entity, without the parts that are not ready */
 	bool is_copy;                  /* a replica: the sessions continue here */
 	bool is_local;                 /* for this process: stanzas are not serialised, */
 	struct mk_stanza **stanzas;    /* but kept here as refs                 */
-	uint32_t stanzas_n, stanzas_size;
+	uint32_t stanzas_n;
 };
 struct mk_unpack {
 	const char *p, *end;

@@ -10,6 +10,8 @@
 
 #include <string.h>
 
+#include <meerkat/escape.h>
+
 #include "base/assert.h"
 #include "base/ban.h"
 
@@ -521,12 +523,8 @@ static enum mk_scan_result run(struct mk_scan *s, const struct mk_scan_limits *l
 			__attribute__((fallthrough));
 		case CREF_DEC:
 		case CREF_HEX: {
-			unsigned base = s->state == CREF_HEX ? 16 : 10, digit = 16;
+			unsigned base = s->state == CREF_HEX ? 16 : 10, digit = (unsigned)mk_hex_digit(c);
 			q++;
-			if (c >= '0' && c <= '9')
-				digit = c - '0';
-			else if ((c | 0x20) >= 'a' && (c | 0x20) <= 'f')
-				digit = (c | 0x20) - 'a' + 10;
 			if (digit < base) {
 				if (!reference_digit(s, base, digit))
 					r = MK_SCAN_MALFORMED;

@@ -3,8 +3,10 @@
  */
 #include "acme.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <meerkat/async.h>
+#include <meerkat/io.h>
 #include <poll.h>
 #include <signal.h>
 #include <sys/wait.h>
@@ -19,8 +21,8 @@ const char *hook_run(struct mk_inst *i, struct mk_arena *a, const char *const *a
 	mk_usec limit = mk_now_usec() + TIMEOUT_MINUTES * INT64_C(60000000);
 	int input = open("/dev/null", O_RDONLY | O_CLOEXEC), status = -1;
 	char text[SPAWN_TEXT_MAX];
-	pid_t pid;
-	int error = spawn((char **)argv, input, STDERR_FILENO, &pid);
+	pid_t pid = mk_spawn(argv, input, STDERR_FILENO, true);
+	int error = pid < 0 ? errno : 0;
 
 	if (input >= 0)
 		close(input);

@@ -9,6 +9,7 @@
 
 #include <meerkat/activity.h>
 #include <meerkat/buf.h>
+#include <meerkat/escape.h>
 #include <meerkat/export.h>
 #include <meerkat/move.h>
 #include <meerkat/cache.h>
@@ -82,11 +83,6 @@ char *token_make(struct mk_arena *a, struct mk_str domain, struct token *out)
 	return text;
 }
 
-static int digit(char c)
-{
-	return c >= '0' && c <= '9' ? c - '0' : c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
-}
-
 static bool token_read(struct mk_arena *a, struct mk_str text, struct token *out)
 {
 	const char *bar = memchr(text.p, '_', text.n), *end = text.p + text.n;
@@ -104,9 +100,9 @@ static bool token_read(struct mk_arena *a, struct mk_str text, struct token *out
 			domain[n++] = *p;
 			continue;
 		}
-		if (end - p < 3 || digit(p[1]) < 0 || digit(p[2]) < 0)
+		if (end - p < 3 || mk_hex_number(p + 1, 2) < 0)
 			return false;
-		domain[n++] = (char)(digit(p[1]) * 16 + digit(p[2]));
+		domain[n++] = (char)mk_hex_number(p + 1, 2);
 		p += 2;
 	}
 	if (!mk_utf8_valid(domain, n) || memchr(domain, '\0', n) != NULL)

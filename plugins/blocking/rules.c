@@ -8,6 +8,7 @@
 
 #include <stdlib.h>
 
+#include <meerkat/array.h>
 #include <meerkat/cache.h>
 #include <meerkat/hash.h>
 #include <meerkat/svc/roster.h>
@@ -38,7 +39,7 @@ struct lists {
 	struct mk_arena *arena;        /* holds all of it but contact           */
 	struct list *first, *dflt;
 	struct contact *contact;       /* sorted                                */
-	uint32_t contacts_n, contacts_size;
+	uint32_t contacts_n;
 	bool needs_contacts;
 };
 
@@ -134,7 +135,7 @@ struct lists *lists_new(const struct mk_elem *document)
 
 size_t lists_bytes(const struct lists *l)
 {
-	return l != NULL ? sizeof *l + mk_arena_bytes(l->arena) + l->contacts_size * sizeof *l->contact : 0;
+	return l != NULL ? sizeof *l + mk_arena_bytes(l->arena) + l->contacts_n * sizeof *l->contact : 0;
 }
 
 void lists_free(struct lists **lp)
@@ -161,10 +162,7 @@ void lists_add_contact(struct lists *l, const char *contact, uint32_t subscripti
 {
 	const char **copy = mk_arena_alloc(l->arena, (groups_n + 1) * sizeof *copy);
 
-	if (l->contacts_n == l->contacts_size) {
-		l->contacts_size += l->contacts_size / 2 + 16;
-		l->contact = mk_realloc(l->contact, l->contacts_size * sizeof *l->contact);
-	}
+	MK_GROW(l->contact, l->contacts_n + 1);
 	for (uint32_t k = 0; k < groups_n; k++)
 		copy[k] = mk_arena_strdup(l->arena, groups[k]);
 	l->contact[l->contacts_n++] = (struct contact){ mk_arena_strdup(l->arena, contact), copy,

@@ -7,6 +7,7 @@
  */
 #include "component.h"
 
+#include <meerkat/array.h>
 #include <meerkat/descriptors.h>
 #include <meerkat/login.h>
 #include <meerkat/memory.h>
@@ -231,8 +232,7 @@ int conn_bind(struct conn *c, const struct mk_jid *host, const struct host_setti
 
 	if (r < 0)
 		return r;
-	c->bound = mk_realloc(c->bound, (c->bound_n + 1) * sizeof *c->bound);
-	c->bound[c->bound_n++] = (struct bound){ mk_strdup(s->address), settings_label(s->address),
+	MK_PUSH(c->bound, c->bound_n) = (struct bound){ mk_strdup(s->address), settings_label(s->address),
 		mk_jid_ref(host), mk_strdup(delegation_text(s)) };
 	health_note(host, NULL);
 	mk_log(c->inst, MK_INFO, "component connected", "host=%s address=%s", s->address,

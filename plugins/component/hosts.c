@@ -6,6 +6,7 @@
  */
 #include "component.h"
 
+#include <meerkat/array.h>
 #include <meerkat/hash.h>
 #include <meerkat/memory.h>
 #include <pthread.h>
@@ -110,8 +111,7 @@ static enum mk_verdict on_stanza(struct mk_inst *i, struct mk_ev_stanza *ev)
 
 static void add(struct host *h, struct conn *c)
 {
-	h->conn = mk_realloc(h->conn, (h->n + 1) * sizeof(struct conn *));
-	h->conn[h->n++] = conn_ref(c);
+	MK_PUSH(h->conn, h->n) = conn_ref(c);
 }
 
 /* Claims the address for its first connection. */

@@ -8,6 +8,7 @@
  * journal keeps them, and they are handed on when the stream or the session ends. Everything is on the
  * session's worker.
  */
+#include <meerkat/array.h>
 #include <meerkat/backlog.h>
 #include <meerkat/compact.h>
 #include <meerkat/memory.h>
@@ -53,7 +54,7 @@ struct held {
 struct csi {
 	struct mk_inst *inst;
 	bool is_inactive, is_sending;
-	uint32_t n, cap;
+	uint32_t n;
 	uint32_t message_bytes;        /* of those of kind CSI_MESSAGE          */
 	struct mk_jid *client;         /* ref, while there are such             */
 	struct held *held;             /* oldest first                          */
@@ -80,10 +81,7 @@ static void held_free(struct held *h)
 
 static void hold(struct csi *c, struct mk_stanza *s, const struct mk_jid *to, enum csi_kind kind)
 {
-	if (c->n == c->cap) {
-		c->cap = c->cap != 0 ? 2 * c->cap : 8;
-		c->held = mk_realloc(c->held, c->cap * sizeof *c->held);
-	}
+	MK_GROW(c->held, c->n + 1);
 	s = kind != CSI_NOW && kind != CSI_MESSAGE ? mk_stanza_compact(s) : mk_stanza_ref(s);
 	c->held[c->n++] = (struct held){ .to = mk_jid_ref(to), .kind = kind,
 		.stanza = mk_stanza_ref_queued(s) };
@@ -132,7 +130,7 @@ static void send_all(struct csi *c, struct mk_session *s)
 	uint32_t n = c->n;
 
 	c->held = NULL;
-	c->n = c->cap = c->message_bytes = 0;
+	c->n = c->message_bytes = 0;
 	mk_jid_unref(&c->client);
 	c->is_sending = true;
 	for (uint32_t i = 0; i < n; i++) {

@@ -10,13 +10,15 @@
 #include <stringprep.h>
 #include <wctype.h>
 
+#include <meerkat/array.h>
+
 enum { FIRST = 16, SYMBOLS = 32, MAX_NIBBLES = 6 };
 
 struct state { uint32_t next[SYMBOLS], fallback; struct rule_set ends; };
 
 struct phrases {
 	locale_t locale;               /* 0 if the system lacks C.UTF-8         */
-	uint32_t n, capacity;
+	uint32_t n;
 	struct state *states;          /* the first is the root                 */
 };
 
@@ -83,10 +85,7 @@ static int next_symbols(const struct phrases *p, struct mk_str *text, bool compo
 
 static uint32_t add_state(struct phrases *p)
 {
-	if (p->n == p->capacity) {
-		p->capacity += p->capacity / 2 + 1;
-		p->states = mk_realloc(p->states, p->capacity * sizeof *p->states);
-	}
+	MK_GROW(p->states, p->n + 1);
 	p->states[p->n] = (struct state){ 0 };
 	return p->n++;
 }

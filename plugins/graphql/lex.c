@@ -3,6 +3,8 @@
  *
  * Pure: it uses only an arena and bytes. parse.c has already rejected invalid UTF-8.
  */
+#include <meerkat/escape.h>
+
 #include "lex.h"
 
 static bool is_digit(char c) { return c >= '0' && c <= '9'; }
@@ -81,18 +83,7 @@ static int number(struct lexer *x)
 /* Parses the four hex digits after \u; -1 if they are invalid. */
 static int32_t unit(const struct lexer *x, const char *p)
 {
-	int32_t n = 0;
-
-	if (x->end - p < 4)
-		return -1;
-	for (int k = 0; k < 4; k++) {
-		char c = (char)(p[k] | 0x20);
-
-		if (!is_digit(p[k]) && (c < 'a' || c > 'f'))
-			return -1;
-		n = n * 16 + (is_digit(p[k]) ? p[k] - '0' : c - 'a' + 10);
-	}
-	return n;
+	return x->end - p < 4 ? -1 : (int32_t)mk_hex_number(p, 4);
 }
 
 static size_t put_utf8(char *out, uint32_t c)

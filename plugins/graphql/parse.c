@@ -4,6 +4,8 @@
  * One function for each rule. The first error ends it: all that follows sees the end of the text. Pure:
  * it knows an arena and bytes.
  */
+#include <meerkat/escape.h>
+
 #include "parse.h"
 #include "lex.h"
 
@@ -455,26 +457,12 @@ const char *gql_type_text(struct mk_arena *a, const struct gql_type *t)
 
 static const char *quoted(struct mk_arena *a, struct mk_str s)
 {
-	char *out = mk_arena_alloc(a, s.n * 6 + 3), *p = out;
+	struct mk_buf b = { 0 };
 
-	*p++ = '"';
-	for (size_t k = 0; k < s.n; k++) {
-		unsigned char c = (unsigned char)s.p[k];
+	mk_buf_add_json_string(&b, s);
+	const char *out = mk_arena_strndup(a, b.p, b.n);
 
-		if (c == '"' || c == '\\')
-			*p++ = '\\';
-		if (c >= 0x20) {
-			*p++ = (char)c;
-		} else {
-			memset(p, '0', 6);
-			p[0] = '\\';
-			p[1] = 'u';
-			p[4] = "0123456789abcdef"[c >> 4];
-			p[5] = "0123456789abcdef"[c & 15];
-			p += 6;
-		}
-	}
-	*p = '"';
+	mk_buf_free(&b);
 	return out;
 }
 

@@ -6,6 +6,7 @@
  * earlier group of that name, and does not count. Nor does one that is older than the removal of its account
  * or room, which the plugin misses while it is off.
  */
+#include <meerkat/array.h>
 #include <meerkat/cache.h>
 #include <meerkat/cursor.h>
 #include <meerkat/reconcile.h>
@@ -97,9 +98,9 @@ static int read_addresses(struct mk_store *st, const struct mk_table *t, const s
 		.before = range.before, .first_page = PAGE };
 	struct mk_arena *a = mk_store_arena(st);
 
-	out->v = mk_realloc(out->v, (out->n + 1) * sizeof *out->v);
+	MK_GROW(out->v, out->n + 1);
 	MK_EACH_PAGE(page, st, &c) {
-		out->v = mk_realloc(out->v, (out->n + page->n) * sizeof *out->v);
+		MK_GROW(out->v, out->n + page->n);
 		for (const struct mk_row *row = page->row; row < page->row + page->n; row++) {
 			int counts = check_row(st, t, g, row->v);
 

@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <strings.h>
 
+#include <meerkat/escape.h>
 #include <meerkat/rights.h>
 
 #define PAGE    100                    /* the default number of rows            */
@@ -107,32 +108,12 @@ static const struct route *find(const struct rest *x, const struct table *t, uin
 
 /* ---- its arguments -------------------------------------------------------------------------- */
 
-static int digit(char c)
-{
-	return c >= '0' && c <= '9' ? c - '0' : (c | 0x20) >= 'a' && (c | 0x20) <= 'f'
-		? (c | 0x20) - 'a' + 10 : -1;
-}
-
 /* Decodes a part of a query (application/x-www-form-urlencoded). NULL if it is malformed. */
 static char *decode(struct mk_arena *a, struct mk_str s)
 {
 	char *out = mk_arena_alloc(a, s.n + 1);
-	size_t n = 0;
 
-	for (size_t k = 0; k < s.n; k++) {
-		int high = 0, low = 0;
-
-		if (s.p[k] != '%') {
-			out[n++] = s.p[k] == '+' ? ' ' : s.p[k];
-			continue;
-		}
-		if (k + 2 >= s.n || (high = digit(s.p[k + 1])) < 0 || (low = digit(s.p[k + 2])) < 0 ||
-		    (high == 0 && low == 0))
-			return NULL;
-		out[n++] = (char)(high * 16 + low);
-		k += 2;
-	}
-	return mk_utf8_valid(out, n) ? out : NULL;
+	return mk_percent_decode(out, s, ' ') ? out : NULL;
 }
 
 /* Sets an argument from the text in a path or query. Returns NULL, or an error text. */

@@ -7,6 +7,8 @@
 
 #include <strings.h>
 
+#include <meerkat/escape.h>
+
 /* ---- characters (RFC 9110 5.6.2, RFC 3986) ------------------------------------------ */
 
 static bool is_digit(unsigned char c) { return c >= '0' && c <= '9'; }
@@ -25,14 +27,6 @@ static bool is_host_char(unsigned char c)
 	/* No ',': two Hosts that somebody in front joined. */
 	return is_digit(c) || is_alpha(c) || is_one_of(c, "-._~!$&'()*+;=:[]%");
 }
-static int hex(unsigned char c)
-{
-	if (is_digit(c))
-		return c - '0';
-	c |= 0x20;
-	return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
-}
-
 bool http_is_token(struct mk_str s)
 {
 	for (size_t i = 0; i < s.n; i++)
@@ -87,11 +81,9 @@ bool http_path_decode(struct mk_str path, char *out)
 		unsigned char c = (unsigned char)path.p[i];
 		bool escaped = c == '%';
 		if (escaped) {
-			int high, low;
-			if (path.n - i < 3 || (high = hex((unsigned char)path.p[i + 1])) < 0 ||
-			    (low = hex((unsigned char)path.p[i + 2])) < 0)
+			if (path.n - i < 3 || mk_hex_number(path.p + i + 1, 2) < 0)
 				return false;
-			c = (unsigned char)(high << 4 | low);
+			c = (unsigned char)mk_hex_number(path.p + i + 1, 2);
 			i += 2;
 		}
 		/* A slash that is none, and what ends or hides a name (S-12). */
@@ -369,7 +361,7 @@ int http_chunks_feed(struct http_chunks *c, const char *p, size_t n, size_t *use
 		i++;
 		switch (c->state) {
 		case SIZE:
-			digit = hex(x);
+			digit = mk_hex_digit(x);
 			if (digit >= 0) {
 				if (++c->digits > 7)
 					return bad();

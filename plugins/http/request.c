@@ -12,6 +12,8 @@
 #include <strings.h>
 #include <time.h>
 
+#include <meerkat/escape.h>
+
 static const struct { const char *name; uint32_t bit; } methods[] = {
 	{ "GET", MK_HTTP_GET }, { "HEAD", MK_HTTP_HEAD }, { "POST", MK_HTTP_POST },
 	{ "PUT", MK_HTTP_PUT }, { "DELETE", MK_HTTP_DELETE },
@@ -180,29 +182,12 @@ static const struct mk_cmd_asker *get_asker(const struct mk_http_req *r)
 static const struct mk_jid *get_account(const struct mk_http_req *r) { return r->account; }
 static void **get_own(struct mk_http_req *r) { return &r->own; }
 
-static int hex(char c)
-{
-	return c >= '0' && c <= '9' ? c - '0' : (c | 0x20) >= 'a' && (c | 0x20) <= 'f'
-		? (c | 0x20) - 'a' + 10 : -1;
-}
-
 /* One name or value of a form; NULL: it is none. */
 static const char *form_text(struct mk_arena *a, const char *p, size_t n)
 {
-	char *out = mk_arena_strndup(a, p, n), *to = out;
+	char *out = mk_arena_alloc(a, n + 1);
 
-	for (size_t k = 0; k < n; k++) {
-		if (p[k] != '%') {
-			*to++ = p[k] == '+' ? ' ' : p[k];
-			continue;
-		}
-		if (n - k < 3 || hex(p[k + 1]) < 0 || hex(p[k + 2]) < 0)
-			return NULL;
-		*to++ = (char)(hex(p[k + 1]) * 16 + hex(p[k + 2]));
-		k += 2;
-	}
-	*to = '\0';
-	return strlen(out) == (size_t)(to - out) && mk_utf8_valid(out, (size_t)(to - out)) ? out : NULL;
+	return mk_percent_decode(out, (struct mk_str){ p, n }, ' ') ? out : NULL;
 }
 
 static const char *form_value(struct mk_http_req *r, const char *form, const char *name)

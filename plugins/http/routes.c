@@ -8,6 +8,7 @@
 #include "workarounds.h"
 
 #include <meerkat/domains.h>
+#include <meerkat/escape.h>
 #include <meerkat/server.h>
 #include <stdio.h>
 
@@ -319,17 +320,11 @@ struct listing {
 
 static void json_text(struct mk_http_req *r, const char *z)
 {
-	char unicode[8];
+	struct mk_buf b = { 0 };
 
-	http_functions.write(r, MK_STR("\""));
-	for (; *z != '\0'; z++)
-		if (*z == '"' || *z == '\\' || (unsigned char)*z < 0x20) {
-			snprintf(unicode, sizeof unicode, "\\u%04x", (unsigned)(unsigned char)*z);
-			http_functions.write(r, mk_strz(unicode));
-		} else {
-			http_functions.write(r, (struct mk_str){ z, 1 });
-		}
-	http_functions.write(r, MK_STR("\""));
+	mk_buf_add_json_string(&b, mk_strz(z));
+	http_functions.write(r, (struct mk_str){ b.p, b.n });
+	mk_buf_free(&b);
 }
 
 /* Links must be of TLS (XEP-0156 2.2): what our own is, or what the operator says. */

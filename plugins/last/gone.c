@@ -11,6 +11,7 @@
 #include "last.h"
 
 #include <meerkat/address_state.h>
+#include <meerkat/array.h>
 #include <meerkat/removal.h>
 #include <meerkat/status.h>
 #include <meerkat/table_home.h>
@@ -49,7 +50,7 @@ struct one {
 	uint32_t n;
 	char status[];
 };
-struct list { struct one **v; uint32_t n, size; };
+struct list { struct one **v; uint32_t n; };
 struct gone {
 	pthread_mutex_t lock;
 	struct list waiting, written;  /* oldest first; the job has those of written */
@@ -66,7 +67,7 @@ static void list_clear(struct list *l)
 		mk_free(l->v[k]);
 	}
 	mk_free(l->v);
-	*l = (struct list){ NULL, 0, 0 };
+	*l = (struct list){ 0 };
 }
 
 struct gone *gone_new(void)
@@ -192,13 +193,13 @@ static void wait_for_turn(struct gone *g)
 /* Returns the entries to write now, in a: those of a failed write, or else the waiting ones. */
 static struct list take(struct gone *g, struct mk_arena *a)
 {
-	struct list l = { NULL, 0, 0 };
+	struct list l = { 0 };
 
 	pthread_mutex_lock(&g->lock);
 	g->has_run = true;
 	if (g->written.n == 0) {
 		g->written = g->waiting;
-		g->waiting = (struct list){ NULL, 0, 0 };
+		g->waiting = (struct list){ 0 };
 		g->is_urgent = false;
 	}
 	l.v = mk_arena_alloc(a, (g->written.n + 1) * sizeof *l.v);
@@ -225,7 +226,7 @@ static bool write_batch(struct mk_store *st, struct gone *g)
 		return false;
 	pthread_mutex_lock(&g->lock);
 	l = g->written;
-	g->written = (struct list){ NULL, 0, 0 };
+	g->written = (struct list){ 0 };
 	is_urgent = g->is_urgent;
 	pthread_mutex_unlock(&g->lock);
 	/* An account was removed during the write, which may have come after its erasure. */
@@ -313,11 +314,7 @@ void gone_add(struct mk_inst *i, const struct mk_jid *user, int64_t time_ms, str
 	pthread_mutex_lock(&g->lock);
 	/* An entry needs less memory than the session that a shutdown frees. */
 	if (l->n < MOST || why == MK_CLOSE_SHUTDOWN) {
-		if (l->n == l->size) {
-			l->size = l->size * 2 + 16;
-			l->v = mk_realloc(l->v, l->size * sizeof *l->v);
-		}
-		l->v[l->n++] = o;
+		MK_PUSH(l->v, l->n) = o;
 		o = NULL;
 		g->is_urgent |= why == MK_CLOSE_SHUTDOWN;
 		is_full = l->n == MOST && why != MK_CLOSE_SHUTDOWN;

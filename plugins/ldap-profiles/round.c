@@ -10,6 +10,7 @@
 
 #include <stdlib.h>
 
+#include <meerkat/array.h>
 #include <meerkat/async.h>
 #include <meerkat/auth.h>
 #include <meerkat/cursor.h>
@@ -22,7 +23,7 @@
 #define VALUE_MAX  1024                /* bytes                                 */
 
 struct known { uint64_t key, digest; enum standing standing; bool is_seen; };
-struct index { struct known *v; size_t n, room; };
+struct index { struct known *v; size_t n; };
 
 struct round {
 	struct mk_inst *inst;
@@ -53,11 +54,7 @@ static uint64_t mix_values(uint64_t h, const struct dir_values *values)
 
 static void index_add(struct index *x, struct mk_str key, uint64_t digest, enum standing standing)
 {
-	if (x->n == x->room) {
-		x->room = 2 * x->room + 256;
-		x->v = mk_realloc(x->v, x->room * sizeof *x->v);
-	}
-	x->v[x->n++] = (struct known){ mk_hash_str(key), digest, standing, false };
+	MK_PUSH(x->v, x->n) = (struct known){ mk_hash_str(key), digest, standing, false };
 }
 
 static int by_key(const void *a, const void *b)

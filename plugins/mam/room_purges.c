@@ -1,6 +1,8 @@
 /*
  * mam/room_purges.c - collects the purges of rooms, so that they share one search of all accounts' copies
  */
+#include <meerkat/array.h>
+
 #include "history.h"
 
 int room_purge_archive(struct mk_inst *i, struct mk_store *st, const struct mk_deletion *d, uint64_t *n)
@@ -12,9 +14,7 @@ int room_purge_archive(struct mk_inst *i, struct mk_store *st, const struct mk_d
 
 void room_purges_add(struct room_purges *p, const struct mk_deletion *d)
 {
-	if ((p->n & (p->n - 1)) == 0)
-		p->v = mk_realloc(p->v, (2 * p->n + 1) * sizeof *p->v);
-	struct mk_deletion *copy = &p->v[p->n++];
+	struct mk_deletion *copy = &MK_PUSH(p->v, p->n);
 
 	*copy = *d;
 	copy->owner = mk_jid_ref(d->owner);

@@ -5,6 +5,8 @@
 
 #include <stdlib.h>
 
+#include <meerkat/array.h>
+
 static const char *const names[] = { "none", "member", "owner" };
 
 const char *aff_name(enum aff a) { return names[a]; }
@@ -23,16 +25,12 @@ bool aff_parse(struct mk_str name, enum aff *out)
 
 void affs_add(struct affs *l, const struct mk_jid *bare, enum aff is, int64_t since)
 {
-	if (l->n == l->size) {
-		l->size += l->size / 2 + 4;
-		l->v = mk_realloc(l->v, l->size * sizeof *l->v);
-	}
-	l->v[l->n++] = (struct occupant){ .jid = mk_jid_ref(bare), .since = since, .is = (uint8_t)is };
+	MK_PUSH(l->v, l->n) = (struct occupant){ .jid = mk_jid_ref(bare), .since = since, .is = (uint8_t)is };
 }
 
 void affs_copy(struct affs *to, const struct affs *l)
 {
-	*to = (struct affs){ .v = mk_alloc((l->n + 1) * sizeof *to->v), .n = l->n, .size = l->n + 1 };
+	*to = (struct affs){ .v = mk_alloc((l->n + 1) * sizeof *to->v), .n = l->n };
 	for (uint32_t k = 0; k < l->n; k++) {
 		to->v[k] = l->v[k];
 		to->v[k].jid = mk_jid_ref(l->v[k].jid);

@@ -17,7 +17,7 @@ struct occupant {
 	int64_t since;                 /* the room version at which the user was added */
 	uint8_t is, was;               /* enum aff; was: of changes only        */
 };
-struct affs { struct occupant *v; uint32_t n, size; };
+struct affs { struct occupant *v; uint32_t n; };
 
 /* Takes a reference of its own. */
 void affs_add(struct affs *l, const struct mk_jid *bare, enum aff is, int64_t since);

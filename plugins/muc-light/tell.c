@@ -80,7 +80,7 @@ static void tell_one(struct mk_inst *i, const struct change *c, const struct occ
 	bool is_destroyed)
 {
 	struct occupant gone = *a;
-	struct affs only = { &gone, 1, 1 };
+	struct affs only = { &gone, 1 };
 	struct mk_elem *x;
 	struct mk_stanza *s = notice(c, a->jid, NS_AFFS, &x);
 

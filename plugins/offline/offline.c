@@ -13,6 +13,7 @@
 #include "offline.h"
 #include "workarounds.h"
 
+#include <meerkat/array.h>
 #include <meerkat/cache.h>
 #include <meerkat/reads.h>
 
@@ -765,7 +766,7 @@ static void svc_store(struct mk_inst *i, struct mk_entity *e, const struct mk_of
 	}
 }
 
-struct leftovers { struct mk_offline_item *items; uint32_t n, size; bool takes_full; };
+struct leftovers { struct mk_offline_item *items; uint32_t n; bool takes_full; };
 
 static bool take_leftover(struct mk_stanza *message, const struct mk_jid *to, void *arg)
 {
@@ -773,11 +774,7 @@ static bool take_leftover(struct mk_stanza *message, const struct mk_jid *to, vo
 
 	if (!is_for_later(message) || (!l->takes_full && !mk_jid_is_bare(to)))
 		return false;
-	if (l->n == l->size) {
-		l->size = l->size != 0 ? 2 * l->size : 64;
-		l->items = mk_realloc(l->items, l->size * sizeof *l->items);
-	}
-	l->items[l->n++] = (struct mk_offline_item){ mk_stanza_ref(message), mk_jid_ref(to) };
+	MK_PUSH(l->items, l->n) = (struct mk_offline_item){ mk_stanza_ref(message), mk_jid_ref(to) };
 	return true;
 }
 

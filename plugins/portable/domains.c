@@ -3,6 +3,7 @@
  */
 #include "inner.h"
 
+#include <meerkat/array.h>
 #include <meerkat/domains.h>
 #include <stdlib.h>
 
@@ -30,9 +31,7 @@ uint64_t *domains_add(struct domains *l, const struct mk_jid *domain)
 	if (d != NULL)
 		return &d->number;
 	d = mk_alloc(sizeof *d);
-	if ((l->n & (l->n - 1)) == 0)
-		l->v = mk_realloc(l->v, (2 * l->n + 1) * sizeof(struct mk_jid *));
-	d->jid = l->v[l->n++] = mk_jid_ref(domain);
+	d->jid = MK_PUSH(l->v, l->n) = mk_jid_ref(domain);
 	mk_map_add(&l->by_name, &d->item, mk_jid_domain(d->jid));
 	return &d->number;
 }

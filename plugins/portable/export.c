@@ -9,6 +9,7 @@
 #include <errno.h>
 #include <meerkat/address_state.h>
 #include <meerkat/export.h>
+#include <meerkat/io.h>
 #include <meerkat/person.h>
 #include <unistd.h>
 
@@ -34,13 +35,8 @@ struct exporting {
 
 int export_write(int fd, struct mk_buf *out)
 {
-	for (size_t at = 0; at < out->n;) {
-		const ssize_t n = write(fd, out->p + at, out->n - at);
-
-		if (n < 0 && errno != EINTR)
-			return errno;
-		at += n > 0 ? (size_t)n : 0;
-	}
+	if (mk_write_fully(fd, out->p, out->n, MK_NO_OFFSET) < 0)
+		return errno;
 	mk_buf_clear(out);
 	return 0;
 }

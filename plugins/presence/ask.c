@@ -6,6 +6,7 @@
  */
 #include "presence.h"
 
+#include <meerkat/array.h>
 #include <meerkat/claim.h>
 #include <meerkat/upgrade.h>
 
@@ -14,7 +15,7 @@ enum { WAIT_MS = 50, REPEATED_REQUESTS = 3 };
 /* Contacts of a session that are still to be asked. */
 struct asking {
 	struct mk_jid **v;             /* refs                                  */
-	uint32_t n, size;
+	uint32_t n;
 	struct mk_timer *timer;
 };
 static uint32_t slot;
@@ -33,11 +34,7 @@ static void go_on(struct mk_inst *i, void *session);
 
 static void push(struct asking *a, const struct mk_jid *contact)
 {
-	if (a->n == a->size) {
-		a->size = 2 * a->size + PROBES_AT_A_TIME;
-		a->v = mk_realloc(a->v, a->size * sizeof *a->v);
-	}
-	a->v[a->n++] = mk_jid_ref(contact);
+	MK_PUSH(a->v, a->n) = mk_jid_ref(contact);
 }
 
 /* The session goes to another node only when all are asked: its version may not read this slot. */

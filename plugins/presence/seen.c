@@ -3,6 +3,7 @@
  */
 #include "seen.h"
 
+#include <meerkat/array.h>
 #include <meerkat/hash.h>
 #include <meerkat/reconcile.h>
 #include <meerkat/region.h>
@@ -81,10 +82,7 @@ static struct seen_client *add(struct seen *s, const struct mk_jid *jid)
 {
 	uint32_t at = lower_bound(s, mk_jid_hash(jid));
 
-	if (s->n == s->size) {
-		s->size += s->size / 2 + 1;
-		s->v = mk_realloc(s->v, s->size * sizeof *s->v);
-	}
+	MK_GROW(s->v, s->n + 1);
 	memmove(&s->v[at + 1], &s->v[at], (s->n++ - at) * sizeof *s->v);
 	s->v[at] = (struct seen_client){ .jid = mk_jid_ref(jid) };
 	return &s->v[at];

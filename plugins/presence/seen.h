@@ -37,7 +37,7 @@ struct seen {
 	uint32_t losses;               /* lost.c: the worker's, at the last look */
 	bool has_doubts;
 	uint32_t probed_ms;            /* of the last seen_send_probe; 0: never */
-	uint32_t n, size;
+	uint32_t n;
 	struct seen_client *v;         /* sorted by mk_jid_hash, which ignores the resource */
 };
 

@@ -11,6 +11,7 @@
 #include "workarounds.h"
 
 #include <meerkat/address_state.h>
+#include <meerkat/array.h>
 #include <meerkat/auth.h>
 
 struct sub {
@@ -87,7 +88,7 @@ static void note_asker(const struct mk_roster_item *item, void *askers)
 {
 	struct askers *a = askers;
 
-	a->v = mk_realloc(a->v, (a->n + 1) * sizeof(struct mk_jid *));
+	MK_GROW(a->v, a->n + 1);
 	if (item->flags == MK_ROSTER_PENDING && mk_jid_parsez(item->contact, &a->v[a->n]) == 0)
 		a->n++;
 }

@@ -8,6 +8,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include <meerkat/array.h>
+#include <meerkat/escape.h>
 #include <meerkat/hash.h>
 
 #include "pubsub.h"
@@ -26,7 +28,7 @@ struct note {
 };
 struct notes {
 	struct note *v;
-	uint32_t n, room;
+	uint32_t n;
 	struct mk_timer *timer;
 };
 static uint32_t slot;
@@ -59,7 +61,7 @@ static uint64_t read_hex(const char *text, int digits)
 	uint64_t n = 0;
 
 	for (int k = 0; k < digits; k++)
-		n = n << 4 | ((unsigned)(text[k] <= '9' ? text[k] - '0' : text[k] - 'a' + 10) & 15);
+		n = n << 4 | ((unsigned)mk_hex_digit(text[k]) & 15);
 	return n;
 }
 
@@ -93,11 +95,7 @@ static void add(struct notes *l, const struct note *n)
 {
 	if (l->n == NOTES_MAX)
 		return;
-	if (l->n == l->room) {
-		l->room = 2 * l->room + 2;
-		l->v = mk_realloc(l->v, l->room * sizeof *l->v);
-	}
-	l->v[l->n++] = *n;
+	MK_PUSH(l->v, l->n) = *n;
 }
 
 static void on_timer(struct mk_inst *i, void *session)

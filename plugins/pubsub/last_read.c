@@ -3,6 +3,7 @@
  */
 #include "last_read.h"
 
+#include <meerkat/array.h>
 #include <meerkat/compact.h>
 #include <meerkat/cursor.h>
 
@@ -42,11 +43,7 @@ void last_read_want(struct last_read *r, const char *node)
 {
 	if (is_wanted(r, node))
 		return;
-	if (r->wanted_n == r->wanted_room) {
-		r->wanted_room = 2 * r->wanted_room + 8;
-		r->wanted = mk_realloc(r->wanted, r->wanted_room * sizeof *r->wanted);
-	}
-	r->wanted[r->wanted_n++] = mk_strdup(node);
+	MK_PUSH(r->wanted, r->wanted_n) = mk_strdup(node);
 }
 
 /* Items that are still to be read, and where their events belong. */

@@ -28,7 +28,7 @@ void account_unref(void *account);
 struct last_read {
 	struct mk_jid *jid;
 	char **wanted; /* nodes whose last item somebody wants */
-	uint32_t wanted_n, wanted_room;
+	uint32_t wanted_n;
 	struct account *result; /* stays NULL if the address is not served */
 };
 /* Adds a copy of the name, unless it is there. */

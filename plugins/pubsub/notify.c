@@ -12,6 +12,7 @@
  */
 #include "pubsub.h"
 
+#include <meerkat/array.h>
 #include <meerkat/async.h>
 #include <meerkat/map.h>
 #include <meerkat/svc/blocking.h>
@@ -32,7 +33,7 @@ struct notice {
 	char *node;
 	struct mk_stanza *message;
 	struct target *to;             /* subscribers                           */
-	uint32_t n, sent, room;
+	uint32_t n, sent;
 	bool is_account;
 	char *after;                   /* where the next page of them begins, or NULL */
 	int64_t access;
@@ -47,7 +48,7 @@ struct notice {
 	int64_t depth;
 	bool is_item;                  /* else: it is about the node            */
 	struct mk_jid **contacts;      /* of a roster that was read from storage */
-	uint32_t contacts_n, contacts_room;
+	uint32_t contacts_n;
 	bool contacts_left;
 	bool lacks_barred;             /* barred is still to be read, so contacts have to wait */
 	bool reads_lists;              /* the account's block list is not in memory, so jobs apply it */
@@ -139,11 +140,7 @@ static void add_target(struct call *c, struct notice *n, const struct sub *s, bo
 		mk_jid_unref(&jid);
 		return;
 	}
-	if (n->to == NULL || n->n == n->room) {
-		n->room = 2 * n->room + 8;
-		n->to = mk_realloc(n->to, n->room * sizeof *n->to);
-	}
-	n->to[n->n++] = (struct target){ jid, is_named ? mk_strdup(s->subid) : NULL, s->shows, s->says };
+	MK_PUSH(n->to, n->n) = (struct target){ jid, is_named ? mk_strdup(s->subid) : NULL, s->shows, s->says };
 }
 
 int sub_revoke(struct call *c, const struct node *n, const struct sub *s)
@@ -276,11 +273,7 @@ static void add_contact(const struct mk_roster_item *item, void *arg)
 			is_in = strcmp(item->groups[k], n->groups.v[g]) == 0;
 	if (!is_in || mk_jid_parsez(item->contact, &jid) < 0)
 		return;
-	if (n->contacts_n == n->contacts_room) {
-		n->contacts_room = 2 * n->contacts_room + 16;
-		n->contacts = mk_realloc(n->contacts, n->contacts_room * sizeof *n->contacts);
-	}
-	n->contacts[n->contacts_n++] = jid;
+	MK_PUSH(n->contacts, n->contacts_n) = jid;
 }
 
 struct fan {

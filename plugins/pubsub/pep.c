@@ -10,6 +10,7 @@
  */
 #include "pep.h"
 
+#include <meerkat/array.h>
 #include <meerkat/compact.h>
 #include <meerkat/hash.h>
 #include <meerkat/region.h>
@@ -36,7 +37,7 @@ struct client {
 	 * They stand in for its capabilities until those are known here. */
 	const char *carried;
 };
-struct far { struct mk_stanza **v; uint32_t n, room; };        /* compact presence of clients elsewhere */
+struct far { struct mk_stanza **v; uint32_t n; };        /* compact presence of clients elsewhere */
 /* Clients elsewhere that have the last items. */
 struct greeted {
 	uint64_t v[GREETED];           /* hashes; the lowest bit is REPEATED    */
@@ -449,11 +450,7 @@ static void far_keep(struct mk_entity *e, struct mk_stanza *s)
 	}
 	if (f->n == MOST_FAR)
 		return;
-	if (f->n == f->room) {
-		f->room = f->room + f->room / 2 + 2;
-		f->v = mk_realloc(f->v, f->room * sizeof *f->v);
-	}
-	f->v[f->n++] = mk_stanza_compact(s);
+	MK_PUSH(f->v, f->n) = mk_stanza_compact(s);
 }
 
 static void far_drop(struct mk_entity *e, const struct mk_jid *client)

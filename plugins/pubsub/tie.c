@@ -9,6 +9,7 @@
  * The watches are in memory, and a crash loses them. So they are periodically renewed from the
  * rows, which also finds addresses that have gone offline.
  */
+#include <meerkat/array.h>
 #include <meerkat/hash.h>
 #include <meerkat/region.h>
 
@@ -22,7 +23,7 @@
 enum { FAR_BITS = 1 << 16 };
 
 struct watch { struct mk_jid *who, *place; char *node; };
-struct watches { struct watch *v; uint32_t n, room; };
+struct watches { struct watch *v; uint32_t n; };
 /* A bitmap by hash of (federated user, account): set if they may have a tie. Other presence needs no
  * job. */
 struct far_ties { uint8_t bits[FAR_BITS / 8]; };
@@ -126,11 +127,7 @@ static void watch_add(struct watches *all, struct watch *w)
 			watch_fini(w);
 			return;
 		}
-	if (all->n == all->room) {
-		all->room = 2 * all->room + 2;
-		all->v = mk_realloc(all->v, all->room * sizeof *all->v);
-	}
-	all->v[all->n++] = *w;
+	MK_PUSH(all->v, all->n) = *w;
 }
 
 /* Reads an address and the line feed behind it. */

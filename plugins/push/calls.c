@@ -3,6 +3,7 @@
  */
 #include "calls.h"
 
+#include <meerkat/array.h>
 #include <meerkat/cache.h>
 #include <meerkat/compact.h>
 #include <meerkat/hash.h>
@@ -148,8 +149,7 @@ static uint64_t device_hash(const char *node) { return mk_fnv64(MK_FNV64_INIT, m
 
 static void add_device(struct call *c, uint64_t hash)
 {
-	c->devices = mk_realloc(c->devices, (c->n + 1) * sizeof *c->devices);
-	c->devices[c->n++] = hash;
+	MK_PUSH(c->devices, c->n) = hash;
 	c->has_rung = true;
 }
 

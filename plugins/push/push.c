@@ -7,6 +7,7 @@
  * are from the account's bare JID, so that answers come back to its home, whichever node of a cluster
  * that is.
  */
+#include <meerkat/array.h>
 #include <meerkat/async.h>
 #include <meerkat/cluster.h>
 #include <meerkat/compact.h>
@@ -134,7 +135,7 @@ static struct seen who_sees(struct mk_inst *i, const struct mk_jid *user)
 	     s = mk_session_next(s)) {
 		if (!mk_session_is_open(s) || mk_session_stream(s) == NULL || !mk_session_is_available(s))
 			continue;
-		all.by = mk_realloc(all.by, (all.n + 1) * sizeof *all.by);
+		MK_GROW(all.by, all.n + 1);
 		all.by[all.n] = (struct viewer){ mk_jid_ref(mk_session_jid(s)), !is_inactive(i, s) };
 		all.active_n += all.by[all.n++].is_active;
 	}

@@ -1,6 +1,8 @@
 /*
  * chunk.c - the elements of the queue, and its counts
  */
+#include <meerkat/array.h>
+
 #include "chunk.h"
 
 enum { CHUNK_BYTES = 128 << 10 };
@@ -38,9 +40,7 @@ void chunk_add(struct outbound *o, enum batch_kind kind, int64_t sequence, struc
 		c = chunk_new(o, kind, sequence, e.time_ms);
 	}
 	if (kind == BATCH_DURABLE) {
-		if ((c->stanzas & (c->stanzas - 1)) == 0)
-			c->records = mk_realloc(c->records,
-				(2 * c->stanzas + 1) * sizeof(struct mk_stanza *));
+		MK_GROW(c->records, c->stanzas + 1);
 		c->records[c->stanzas] = record;
 		o->durable_bytes += (int64_t)entry.n;
 		o->record_bytes += record_memory(1, (uint32_t)entry.n);
@@ -84,11 +84,7 @@ void chunk_is_stored(struct outbound *o, struct chunk *c)
 
 void chunk_delete_row(struct outbound *o, struct spool_key key)
 {
-	if (o->obsolete_n == o->obsolete_size) {
-		o->obsolete_size = 2 * o->obsolete_size + 16;
-		o->obsolete = mk_realloc(o->obsolete, o->obsolete_size * sizeof *o->obsolete);
-	}
-	o->obsolete[o->obsolete_n++] = key;
+	MK_PUSH(o->obsolete, o->obsolete_n) = key;
 }
 
 void chunk_free(struct chunk *c)

@@ -47,9 +47,9 @@ struct outbound {
 	mk_usec next_job;
 	struct mk_list rows;           /* chunks of the table, until is_loaded  */
 	struct restored *restored;     /* likewise, of the journal              */
-	uint32_t restored_n, restored_size;
+	uint32_t restored_n;
 	struct spool_key *obsolete;    /* rows to delete                        */
-	uint32_t obsolete_n, obsolete_size;
+	uint32_t obsolete_n;
 };
 
 static inline struct chunk *chunk_first(struct mk_list *l)

@@ -7,6 +7,8 @@
 
 #include <stdlib.h>
 
+#include <meerkat/array.h>
+
 enum {
 	STORE_AFTER_MS = 1000,         /* while the link is down                */
 	RECORD_BYTES_HIGH = 8 << 20,   /* while it is up                        */
@@ -74,11 +76,7 @@ void outbound_restore(struct peer *p, struct mk_stanza *record, const struct mk_
 		restore_now(o, record);
 		return;
 	}
-	if (o->restored_n == o->restored_size) {
-		o->restored_size = 2 * o->restored_size + 16;
-		o->restored = mk_realloc(o->restored, o->restored_size * sizeof *o->restored);
-	}
-	o->restored[o->restored_n++] = (struct restored){ sequence, record };
+	MK_PUSH(o->restored, o->restored_n) = (struct restored){ sequence, record };
 }
 
 static int by_sequence(const void *a, const void *b)

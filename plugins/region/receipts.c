@@ -7,6 +7,7 @@
  */
 #include "transit.h"
 
+#include <meerkat/array.h>
 #include <meerkat/cursor.h>
 #include <meerkat/table_home.h>
 
@@ -44,7 +45,7 @@ struct receipts {
 	int64_t row_id;
 	struct mk_buf row;             /* the keys of the newest row            */
 	struct mk_stanza **records;    /* with the keys that the table lacks    */
-	uint32_t records_n, records_size;
+	uint32_t records_n;
 	struct full_row full[ROWS_MAX + 1];    /* oldest first                  */
 	uint32_t full_n;
 	size_t full_keys;
@@ -124,11 +125,7 @@ static void hold(struct peer *p, struct mk_stanza *record, struct mk_str keys)
 {
 	struct receipts *r = p->receipts;
 
-	if (r->records_n == r->records_size) {
-		r->records_size = 2 * r->records_size + 16;
-		r->records = mk_realloc(r->records, r->records_size * sizeof(struct mk_stanza *));
-	}
-	r->records[r->records_n++] = mk_ev_keep(NULL, record);
+	MK_PUSH(r->records, r->records_n) = mk_ev_keep(NULL, record);
 	put_bytes(&r->row, (struct mk_str){ keys.p, keys.n - keys.n % sizeof(uint64_t) });
 	peer_wake(p);
 }

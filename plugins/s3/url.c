@@ -7,6 +7,7 @@
 
 #include <meerkat/auth.h>
 #include <meerkat/buf.h>
+#include <meerkat/escape.h>
 #include <stdlib.h>
 
 #define ALGORITHM "AWS4-HMAC-SHA256"
@@ -22,18 +23,12 @@ const char *escape(struct mk_arena *a, const char *text, const char *also)
 
 bool split_folder(struct mk_arena *a, char *url, const char **folder)
 {
-	char *slash = strrchr(strstr(url, "://") + 3, '/'), *to = slash;
+	char *slash = strrchr(strstr(url, "://") + 3, '/');
 
 	if (slash == NULL)
 		return false;
-	for (const char *p = slash + 1; *p != '\0'; to++)
-		if (*p == '%' && strspn(p + 1, "0123456789abcdefABCDEF") >= 2) {
-			*to = (char)strtol((char[]){ p[1], p[2], '\0' }, NULL, 16);
-			p += 3;
-		} else {
-			*to = *p++;
-		}
-	*folder = mk_arena_printf(a, "%.*s/%s", (int)(to - slash), slash, *folder);
+	mk_percent_decode(slash + 1, mk_strz(slash + 1), '+');
+	*folder = mk_arena_printf(a, "%s/%s", slash + 1, *folder);
 	*slash = '\0';
 	return true;
 }

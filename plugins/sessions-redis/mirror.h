@@ -26,7 +26,7 @@ struct change {
 	int state;                     /* its priority, UNAVAILABLE or ENDED    */
 };
 /* Zeroed: empty. */
-struct changes { struct change *v; size_t n, room; };
+struct changes { struct change *v; size_t n; };
 void changes_add(struct changes *l, const struct mk_session *s, int state);
 void changes_clear(struct changes *l);
 

@@ -12,6 +12,7 @@
 #include <stdio.h>
 #include <time.h>
 #include <unistd.h>
+#include <meerkat/array.h>
 #include <meerkat/backoff.h>
 
 #define HEARTBEAT_MS   1000
@@ -48,11 +49,7 @@ struct writer {
 
 void changes_add(struct changes *l, const struct mk_session *s, int state)
 {
-	if (l->n == l->room) {
-		l->room = l->room != 0 ? 2 * l->room : 16;
-		l->v = mk_realloc(l->v, l->room * sizeof *l->v);
-	}
-	l->v[l->n++] = (struct change){ mk_jid_ref(mk_session_jid(s)), mk_session_since_ms(s), state };
+	MK_PUSH(l->v, l->n) = (struct change){ mk_jid_ref(mk_session_jid(s)), mk_session_since_ms(s), state };
 }
 
 void changes_clear(struct changes *l)

@@ -3,6 +3,7 @@
  */
 #include "people.h"
 
+#include <meerkat/array.h>
 #include <meerkat/hash.h>
 #include <stdatomic.h>
 #include <stdlib.h>
@@ -31,7 +32,7 @@ struct people {
 	struct person *person;         /* by localpart, each once               */
 	struct group *group;           /* by name                               */
 	struct entry *entry;           /* by id; while it is built              */
-	uint32_t persons, persons_size, groups, groups_size, entries;
+	uint32_t persons, groups, entries;
 	bool sees_all;
 	uint64_t digest;               /* of all groups                         */
 };
@@ -72,21 +73,13 @@ struct mk_arena *people_arena(struct people *p) { return p->arena; }
 
 void people_add(struct people *p, const char *id, const char *local, const char *name)
 {
-	if (p->persons == p->persons_size) {
-		p->persons_size = 2 * p->persons_size + 64;
-		p->person = mk_realloc(p->person, p->persons_size * sizeof *p->person);
-	}
-	p->person[p->persons++] = (struct person){ .id = id, .local = local, .name = name };
+	MK_PUSH(p->person, p->persons) = (struct person){ .id = id, .local = local, .name = name };
 }
 
 void people_group(struct people *p, const char *id, const char *name, const struct people_member *members,
 	uint32_t n)
 {
-	if (p->groups == p->groups_size) {
-		p->groups_size = 2 * p->groups_size + 16;
-		p->group = mk_realloc(p->group, p->groups_size * sizeof *p->group);
-	}
-	p->group[p->groups++] = (struct group){ .id = id, .name = name, .members = members, .members_n = n };
+	MK_PUSH(p->group, p->groups) = (struct group){ .id = id, .name = name, .members = members, .members_n = n };
 }
 
 static int by_local(const void *pa, const void *pb)

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <strings.h>
 
+#include <meerkat/array.h>
 #include <meerkat/buf.h>
 
 #include "../lib/ldap-client/name.h"
@@ -131,7 +132,7 @@ static const char *first(struct mk_arena *a, const struct dir_values *v)
 
 /* Memberships that people's own entries tell. */
 struct membership { const char *group, *person; };
-struct memberships { struct membership *v; size_t n, room; };
+struct memberships { struct membership *v; size_t n; };
 
 struct reading {
 	const struct conf *conf;
@@ -147,11 +148,7 @@ static void membership_add(struct memberships *m, const char *group, const char 
 {
 	if (group == NULL)
 		return;
-	if (m->n == m->room) {
-		m->room = 2 * m->room + 64;
-		m->v = mk_realloc(m->v, m->room * sizeof *m->v);
-	}
-	m->v[m->n++] = (struct membership){ group, person };
+	MK_PUSH(m->v, m->n) = (struct membership){ group, person };
 }
 
 static int by_group(const void *pa, const void *pb)

@@ -13,6 +13,7 @@
 #include <errno.h>
 #include <meerkat/auth.h>
 #include <meerkat/domains.h>
+#include <meerkat/io.h>
 #include <meerkat/retention.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -162,16 +163,9 @@ static int write_chunk(struct mk_inst *i, int fd, const struct chunk *c)
 
 	if (fstat(fd, &st) == 0 && st.st_size < c->offset)
 		return -MK_ENOENT;
-	for (size_t at = 0; at < c->n; ) {
-		ssize_t n = pwrite(fd, c->bytes + at, c->n - at, c->offset + (int64_t)at);
-
-		if (n < 0 && errno == EINTR)
-			continue;
-		if (n <= 0) {
-			mk_log(i, MK_ERROR, "an upload can't be written", "error=%s", strerror(errno));
-			return -MK_EIO;
-		}
-		at += (size_t)n;
+	if (mk_write_fully(fd, c->bytes, c->n, c->offset) < 0) {
+		mk_log(i, MK_ERROR, "an upload can't be written", "error=%s", strerror(errno));
+		return -MK_EIO;
 	}
 	return 0;
 }

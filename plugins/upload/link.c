@@ -2,6 +2,7 @@
 
 #include <meerkat/auth.h>
 #include <meerkat/buf.h>
+#include <meerkat/escape.h>
 #include <stdio.h>
 #include <strings.h>
 
@@ -35,7 +36,7 @@ static bool number(const char *hex, int64_t *out)
 		char c = hex[i];
 		if (!((c >= '0' && c <= '9') || (c >= 'a' && c <= 'f')))
 			return false;
-		v = v << 4 | (uint64_t)(c <= '9' ? c - '0' : c - 'a' + 10);
+		v = v << 4 | (uint64_t)mk_hex_digit(c);
 	}
 	*out = (int64_t)v;
 	return true;
@@ -72,24 +73,11 @@ const char *upload_escape(struct mk_arena *a, const char *text)
 	return out;
 }
 
-static unsigned digit(char c)
-{
-	static const char hex[] = "0123456789ABCDEFabcdef";
-	const char *at = c != '\0' ? strchr(hex, c) : NULL;
-
-	return at == NULL ? 16 : (unsigned)(at - hex) - (c >= 'a' ? 6 : 0);
-}
-
 const char *upload_unescape(struct mk_arena *a, struct mk_str s, char plus)
 {
-	char *out = mk_arena_alloc(a, s.n + 1), *at = out;
+	char *out = mk_arena_alloc(a, s.n + 1);
 
-	for (size_t i = 0; i < s.n; i++) {
-		unsigned high = s.p[i] == '%' && i + 2 < s.n ? digit(s.p[i + 1]) : 16;
-		unsigned low = high < 16 ? digit(s.p[i + 2]) : 16;
-		*at++ = low < 16 ? (char)(high << 4 | low) : s.p[i] == '+' ? plus : s.p[i];
-		i += low < 16 ? 2 : 0;
-	}
+	mk_percent_decode(out, s, plus);
 	return out;
 }
 

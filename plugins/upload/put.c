@@ -12,6 +12,7 @@
 #include <meerkat/buf.h>
 #include <meerkat/export.h>
 #include <meerkat/fair.h>
+#include <meerkat/io.h>
 #include <meerkat/removal.h>
 #include <meerkat/rights.h>
 #include <meerkat/server.h>
@@ -118,23 +119,14 @@ static void write_out(struct mk_inst *i, struct mk_store *st, void *data)
 {
 	struct put *p = data;
 	const char *root = upload_root(i, mk_store_arena(st));
-	size_t at = 0;
 
 	p->has_run = true;
 	/* Uploads that began together may each have had room. */
 	if ((p->err = upload_check_disk(i, st, (int64_t)p->out.n)) < 0)
 		return;
 	mk_job_count_file(p->out.n, 0);
-	while (at < p->out.n) {
-		ssize_t n = write(p->fd, p->out.p + at, p->out.n - at);
-		if (n < 0 && errno == EINTR)
-			continue;
-		if (n <= 0) {
-			p->err = upload_cannot_store(i, &p->slot, "an upload can't be written", root);
-			return;
-		}
-		at += (size_t)n;
-	}
+	if (mk_write_fully(p->fd, p->out.p, p->out.n, MK_NO_OFFSET) < 0)
+		p->err = upload_cannot_store(i, &p->slot, "an upload can't be written", root);
 }
 
 static void finish(struct mk_inst *i, struct mk_store *st, void *data)

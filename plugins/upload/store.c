@@ -13,6 +13,7 @@
 #include <meerkat/backend.h>
 #include <meerkat/buf.h>
 #include <meerkat/descriptors.h>
+#include <meerkat/io.h>
 #include <meerkat/retention.h>
 #include <meerkat/table_home.h>
 #include <stdio.h>
@@ -134,29 +135,18 @@ const struct mk_files_svc *upload_bucket(struct mk_inst *i, struct mk_inst **giv
 	return mk_service_get(i, "files", 1, giver_out);
 }
 
-/* Makes the folder's file names durable. */
-static bool sync_folder(const char *path)
-{
-	int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	bool is_done = fd >= 0 && fsync(fd) == 0;
-
-	if (fd >= 0)
-		close(fd);
-	return is_done;
-}
-
 /* The name of a new folder is synced, or a power cut could take the folder with its files. */
-static bool make_folder(struct mk_arena *a, const char *path)
+static bool make_folder(const char *path)
 {
-	return mkdir(path, 0750) == 0 ? sync_folder(mk_arena_printf(a, "%s/..", path)) : errno == EEXIST;
+	return mkdir(path, 0750) == 0 ? mk_sync_name(path) == 0 : errno == EEXIST;
 }
 
 static bool make_folders(struct mk_inst *i, struct mk_arena *a, const char *domain, const char *user)
 {
 	const char *path = upload_root(i, a);
 
-	return make_folder(a, path) && make_folder(a, mk_arena_printf(a, "%s/%s", path, domain)) &&
-	       make_folder(a, upload_folder(i, a, domain, user));
+	return make_folder(path) && make_folder(mk_arena_printf(a, "%s/%s", path, domain)) &&
+	       make_folder(upload_folder(i, a, domain, user));
 }
 
 /* ---- rows ------------------------------------------------------------------------------------ */
@@ -517,7 +507,7 @@ static int keep(struct mk_inst *i, struct mk_arena *a, const struct upload_slot 
 	}
 	if (fdatasync(fd) < 0)
 		return upload_cannot_store(i, s, "an upload can't be written", part);
-	if (rename(part, path) < 0 || !sync_folder(upload_folder(i, a, s->domain, s->user)))
+	if (rename(part, path) < 0 || mk_sync_name(path) < 0)
 		return upload_cannot_store(i, s, "an uploaded file can't be renamed", path);
 	upload_set_fault(i, UPLOAD_WORKS, s);
 	return 0;
@@ -610,23 +600,18 @@ int upload_read(struct mk_inst *i, const struct upload_bytes *b, char *p, size_t
 {
 	struct mk_inst *giver;
 	const struct mk_files_svc *files = b->outside != NULL ? upload_bucket(i, &giver) : NULL;
-	ssize_t got = 0;
 
 	*n_out = 0;
 	if (b->outside != NULL) {
 		int r = files != NULL ? files->get(giver, b->outside, at, p, max, n_out) : -MK_EIO;
 		return r == 0 && *n_out == 0 ? -MK_EIO : r;
 	}
-	while (*n_out < max) {
-		got = pread(b->fd, p + *n_out, max - *n_out, at + (int64_t)*n_out);
-		if (got < 0 && errno == EINTR)
-			continue;
-		if (got <= 0)
-			break;
-		*n_out += (size_t)got;
-	}
-	if (*n_out != 0)
+	ssize_t got = mk_read_fully(b->fd, p, max, at);
+
+	if (got > 0) {
+		*n_out = (size_t)got;
 		return 0;
+	}
 	mk_log(i, MK_ERROR, "an upload can't be read", "offset=%lld error=%s", (long long)at,
 		got < 0 ? strerror(errno) : "the file is shorter than it was");
 	return -MK_EIO;

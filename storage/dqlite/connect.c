@@ -18,6 +18,8 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include <meerkat/array.h>
+
 #define SOCKET "socket"
 
 /* ---- within this machine ---------------------------------------------------------------- */
@@ -77,8 +79,7 @@ static bool admit_sql(struct mk_backend_db *db, int fd)
 	forget_sql_fds(db, false);
 	int copy = db->refuses_sql ? -1 : fcntl(fd, F_DUPFD_CLOEXEC, 0);
 	if (copy >= 0) {
-		db->sql_fd = mk_realloc(db->sql_fd, (db->sql_fd_n + 1) * sizeof *db->sql_fd);
-		db->sql_fd[db->sql_fd_n++] = copy;
+		MK_PUSH(db->sql_fd, db->sql_fd_n) = copy;
 	}
 	pthread_mutex_unlock(&db->lock);
 	return copy >= 0;

@@ -21,6 +21,7 @@
 #include <unistd.h>
 
 #include <meerkat/backup.h>
+#include <meerkat/io.h>
 
 #define DATA    "data"
 #define MEMBER  DATA "/member"
@@ -35,12 +36,7 @@ static int fail(struct mk_backend_db *db, const char *name, struct mk_diag *d)
 
 static bool sync_folder(const struct mk_backend_db *db, const char *name)
 {
-	int fd = openat(db->folder_fd, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	bool is_synced = fd >= 0 && fsync(fd) == 0;
-
-	if (fd >= 0)
-		close(fd);
-	return is_synced;
+	return mk_sync_folder(db->folder_fd, name) == 0;
 }
 
 int folder_open(struct mk_backend_db *db, struct mk_diag *d)

@@ -10,6 +10,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include <meerkat/array.h>
 #include <meerkat/cursor.h>
 
 #include "../sql/fts5.h"
@@ -241,12 +242,7 @@ static size_t begin(struct link *l, enum wire_request type, uint64_t number)
 static void end(struct link *l, size_t start, struct result *out)
 {
 	wire_end(&l->out, start);
-	if (l->expected_n == l->expected_cap) {
-		l->expected_cap = l->expected_cap * 2 + 16;
-		l->expected = (struct result **)mk_realloc((void *)l->expected,
-			l->expected_cap * sizeof(struct result *));
-	}
-	l->expected[l->expected_n++] = out;
+	MK_PUSH(l->expected, l->expected_n) = out;
 }
 
 void link_request(struct link *l, enum wire_request type, uint64_t number, struct result *out)
@@ -324,8 +320,7 @@ static bool prepare(struct link *l, struct statement *s, const char *sql, struct
 		return false;
 	}
 	s->id = (uint32_t)prepared.number;
-	l->statement = mk_realloc(l->statement, (l->statement_n + 1) * sizeof *s);
-	l->statement[l->statement_n++] = *s;
+	MK_PUSH(l->statement, l->statement_n) = *s;
 	return true;
 }
 

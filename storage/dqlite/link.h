@@ -47,7 +47,7 @@ struct link {
 	struct mk_buf out, in;
 	size_t sent, parsed;
 	struct result **expected;
-	uint32_t expected_n, expected_cap, answered;
+	uint32_t expected_n, answered;
 	struct statement *statement;
 	uint32_t statement_n;
 	struct sql_gen gen;

@@ -8,6 +8,7 @@
  */
 #include <pthread.h>
 
+#include <meerkat/array.h>
 #include <meerkat/plugin.h>
 #include <meerkat/backend.h>
 #include <meerkat/words.h>
@@ -490,7 +491,7 @@ static enum mk_store_status op_ping(struct mk_backend_conn *c)
 /* ---- transactions ----------------------------------------------------------------- */
 
 struct change { struct mem_table *m; struct mem_row *was, *is; };      /* or NULL */
-struct transaction { struct change *c; uint32_t n, cap; };
+struct transaction { struct change *c; uint32_t n; };
 
 /* Puts is in the place of was, of which either may be NULL. */
 static void swap_rows(struct mem_table *m, struct mem_row *was, struct mem_row *is)
@@ -511,11 +512,7 @@ static void swap_rows(struct mem_table *m, struct mem_row *was, struct mem_row *
 static void change(struct transaction *x, struct mem_table *m, struct mem_row *was,
 	struct mem_row *is)
 {
-	if (x->n == x->cap) {
-		x->cap = x->cap * 2 + 4;
-		x->c = mk_realloc(x->c, x->cap * sizeof *x->c);
-	}
-	x->c[x->n++] = (struct change){ m, was, is };
+	MK_PUSH(x->c, x->n) = (struct change){ m, was, is };
 	swap_rows(m, was, is);
 }
 

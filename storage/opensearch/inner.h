@@ -71,8 +71,6 @@ struct mk_backend_conn {
 
 /* ---- text.c: JSON values --------------------------------------------------------------------- */
 
-/* In quotes, escaped. */
-void text_string(struct mk_buf *t, struct mk_str s);
 /* A number, a string, a BLOB in base64, or null. */
 void text_value(struct mk_buf *t, const struct mk_value *v);
 

@@ -5,6 +5,7 @@
  */
 #include "inner.h"
 
+#include <meerkat/escape.h>
 #include <meerkat/hash.h>
 #include <stdio.h>
 
@@ -131,7 +132,7 @@ static enum mk_store_status write_query(struct mk_backend_conn *c, struct mk_buf
 		size_t n = strcspn(word, " ");
 		mk_buf_addz(out, ",{\"match_bool_prefix\":{\"" FIELD_WORDS "\":{\"operator\":\"and\","
 			"\"query\":");
-		text_string(out, (struct mk_str){ word, n });
+		mk_buf_add_json_string(out, (struct mk_str){ word, n });
 		mk_buf_addz(out, "}}}");
 		word += n + (word[n] == ' ');
 	}

@@ -9,6 +9,8 @@
 
 #include <stdio.h>
 
+#include <meerkat/escape.h>
+
 #define WINDOW_ROWS 5000               /* beyond four pages; more narrows the window */
 #define WIDTH_MIN (UINT64_C(1) << 24)
 
@@ -38,7 +40,7 @@ static enum mk_store_status page_walk(struct mk_backend_conn *c, struct page *p,
 		mk_buf_addz(&request, "}}}");
 		if (domain.n != 0) {
 			mk_buf_printf(&request, ",{\"term\":{\"%s\":", t->columns[0].name);
-			text_string(&request, domain);
+			mk_buf_add_json_string(&request, domain);
 			mk_buf_addz(&request, "}}");
 		}
 		if (before != NULL)
@@ -89,7 +91,7 @@ enum mk_store_status op_drop_domain(struct mk_backend_conn *c, const struct mk_t
 		if (s == MK_STORE_OK) {
 			mk_buf_printf(&request, "{\"sort\":[\"_doc\"],\"query\":{\"term\":{\"%s\":",
 				t->columns[0].name);
-			text_string(&request, domain);
+			mk_buf_add_json_string(&request, domain);
 			mk_buf_addz(&request, "}}");
 			s = page_search(c, &p, &request, NULL, 0, NULL);
 		}

@@ -47,7 +47,7 @@ struct mk_backend_db {
 struct words {
 	struct mk_buf bytes;
 	size_t *end;                   /* of each word                          */
-	uint32_t count, most;
+	uint32_t count;
 };
 
 struct mk_backend_conn {

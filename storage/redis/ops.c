@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include <meerkat/array.h>
 #include <meerkat/full.h>
 
 #include "../sql/call.h"
@@ -433,7 +434,7 @@ int tables_apply(struct mk_backend_conn *c, const struct mk_table *const *tables
 static void tables_keep(struct mk_backend_db *db, const struct mk_table *const *tables, uint32_t n)
 {
 	pthread_mutex_lock(&db->lock);
-	db->tables = mk_realloc(db->tables, (db->n + n + 1) * sizeof *db->tables);
+	MK_GROW(db->tables, db->n + n + 1);
 	for (uint32_t i = 0; i < n; i++) {
 		uint32_t k = 0;
 		while (k < db->n && db->tables[k] != tables[i])

@@ -6,6 +6,8 @@
 #include <endian.h>
 #include <stdio.h>
 
+#include <meerkat/array.h>
+
 void word_byte(struct words *w, unsigned char c)
 {
 	mk_buf_add(&w->bytes, &c, 1);
@@ -19,11 +21,7 @@ static void number(struct words *w, uint64_t n)
 
 void word_end(struct words *w)
 {
-	if (w->count == w->most) {
-		w->most = w->most * 2 + 64;
-		w->end = mk_realloc(w->end, w->most * sizeof *w->end);
-	}
-	w->end[w->count++] = w->bytes.n;
+	MK_PUSH(w->end, w->count) = w->bytes.n;
 }
 
 void words_fini(struct words *w)

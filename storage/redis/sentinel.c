@@ -12,6 +12,8 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include <meerkat/array.h>
+
 /* All calls wait while a Sentinel is asked. So one that fails rests for a multiple of the time it took. */
 #define TIMEOUT_MS  1000
 #define REST_FACTOR 20
@@ -223,8 +225,7 @@ struct sentinels *sentinels_new(struct mk_inst *i, const struct redis_target *t)
 	s->epoch = -1;
 	pthread_mutex_init(&s->lock, NULL);
 	for (const char *list = t->host; host_list_next(&list, next.host, sizeof next.host);) {
-		s->all = mk_realloc(s->all, (s->n + 1) * sizeof *s->all);
-		s->all[s->n++] = next;
+		MK_PUSH(s->all, s->n) = next;
 	}
 	return s;
 }

@@ -5,6 +5,8 @@
  * walks the b-trees itself. A first pass finds the tree of each page. If trees are damaged, each page that
  * was not reached goes to the one whose columns it fits. Indexes are only checked; a restore rebuilds them.
  */
+#include <meerkat/array.h>
+
 #include "btree.h"
 #include "damage.h"
 
@@ -67,7 +69,7 @@ static const char *text_of(struct dump *d, sqlite3_stmt *s, int column)
 static struct tree *tree_add(struct dump *d, const char *name, uint32_t root)
 {
 	d->last_tree++;
-	d->tree = mk_realloc(d->tree, ((size_t)d->last_tree + 1) * sizeof *d->tree);
+	MK_GROW(d->tree, (size_t)d->last_tree + 1);
 	d->tree[d->last_tree] = (struct tree){ .name = name, .root = root, .damage_depth = DEPTH_MAX,
 		.leaf_depth = DEPTH_MAX };
 	return &d->tree[d->last_tree];

@@ -18,6 +18,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <meerkat/io.h>
+
 #define MAGIC   0x377f0682u            /* plus 1: checksums read big-endian words */
 #define VERSION 3007000u
 enum { HEADER_VERSION = 4, HEADER_PAGE_SIZE = 8, HEADER_SALT = 16, HEADER_SUM = 24 };
@@ -263,29 +265,10 @@ static bool file_write(const char *path, const struct stat *like, const uint8_t 
 	int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, like->st_mode & 0777);
 	bool is_written = fd >= 0 && (geteuid() != 0 || fchown(fd, like->st_uid, like->st_gid) == 0);
 
-	while (is_written && n > 0) {
-		ssize_t done = write(fd, p, n);
-
-		is_written = done > 0;
-		p += is_written ? done : 0;
-		n -= is_written ? (size_t)done : 0;
-	}
-	is_written = is_written && fsync(fd) == 0;
+	is_written = is_written && mk_write_fully(fd, p, n, MK_NO_OFFSET) == 0 && fsync(fd) == 0;
 	if (fd >= 0)
 		close(fd);
 	return is_written;
-}
-
-static bool folder_sync(struct mk_arena *a, const char *path)
-{
-	const char *slash = strrchr(path, '/');
-	int fd = open(slash != NULL ? mk_arena_strndup(a, path, (size_t)(slash - path) + 1) : ".",
-		O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	bool is_synced = fd >= 0 && fsync(fd) == 0;
-
-	if (fd >= 0)
-		close(fd);
-	return is_synced;
 }
 
 /* Keeps a copy of the file fd, and replaces it by w in one step. */
@@ -305,7 +288,7 @@ static int replace(struct mk_backend_db *db, const struct wal *w, int fd, const 
 	size_t size = (size_t)st->st_size;
 	uint8_t *original = mmap(NULL, size, PROT_READ, MAP_PRIVATE, fd, 0);
 	bool is_done = original != MAP_FAILED && file_write(copy, st, original, size) &&
-		file_write(fresh, st, w->bytes, w->size) && rename(fresh, path) == 0 && folder_sync(a, path);
+		file_write(fresh, st, w->bytes, w->size) && rename(fresh, path) == 0 && mk_sync_name(path) == 0;
 
 	if (is_done) {
 		damage_count(db, METRIC_DAMAGE, 1);

@@ -5,7 +5,6 @@
 
 #include <errno.h>
 #include <limits.h>
-#include <spawn.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -14,6 +13,8 @@
 #include <sys/mman.h>
 #include <sys/wait.h>
 #include <unistd.h>
+
+#include <meerkat/io.h>
 
 /* npm reads the names of its variables in any case. prefix ends with '='. */
 static const char *npm_variable(const char *prefix)
@@ -63,18 +64,14 @@ static bool ask_npm(char *url_out, size_t size)
 {
 	static const char *const words[] = { "npm", "config", "--global", "get", "registry", NULL };
 	int fd = memfd_create("npm", MFD_CLOEXEC), status = -1;
-	posix_spawn_file_actions_t actions;
 	char line[2048] = "";
 	bool is_found;
 	pid_t pid;
 
 	if (fd < 0)
 		return false;
-	posix_spawn_file_actions_init(&actions);
-	posix_spawn_file_actions_adddup2(&actions, fd, STDOUT_FILENO);
-	if (posix_spawnp(&pid, words[0], &actions, NULL, (char *const *)(uintptr_t)words, environ) == 0)
+	if ((pid = mk_spawn(words, STDIN_FILENO, fd, false)) > 0)
 		waitpid(pid, &status, 0);
-	posix_spawn_file_actions_destroy(&actions);
 	is_found = status == 0 && pread(fd, line, sizeof line - 1, 0) > 0 && copy_url(line, url_out, size);
 	close(fd);
 	return is_found;

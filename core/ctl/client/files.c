@@ -14,6 +14,8 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
+#include <meerkat/io.h>
+
 static int file = -1;
 static char *path, *part;              /* part: the temporary name              */
 
@@ -94,19 +96,6 @@ size_t file_send(FILE *to, const char *request)
 	return sendmsg(fileno(to), &m, 0) == 1 ? 1 : 0;
 }
 
-/* Syncs the folder, so that the file's name is durable too. */
-static void sync_folder(void)
-{
-	char *copy = strdup(path);
-	int fd = copy != NULL ? open(dirname(copy), O_RDONLY | O_DIRECTORY | O_CLOEXEC) : -1;
-
-	if (fd >= 0) {
-		fsync(fd);
-		close(fd);
-	}
-	free(copy);
-}
-
 bool file_done(bool ok)
 {
 	if (file >= 0)
@@ -119,7 +108,7 @@ bool file_done(bool ok)
 	if (!ok)
 		unlink(part);
 	else
-		sync_folder();
+		mk_sync_name(path);
 	free(part);
 	free(path);
 	part = path = NULL;

@@ -1,11 +1,14 @@
 /*
  * ctl/client/import.c - meerkatctl: `import`, which gives the server what meerkat-convert makes of a source
  */
+#include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/socket.h>
 #include <unistd.h>
+
+#include <meerkat/io.h>
 
 #include "ctl/client/tool.h"
 
@@ -139,7 +142,7 @@ pid_t import_begin(char **words, int *n)
 	bool is_verify = *n > 2 && strcmp(words[1], "verify") == 0;
 	bool is_quick = is_verify && take_flag("--quick", words, n);
 	bool is_full = !is_verify && take_flag("--full", words, n);
-	char *convert[12] = { (char *)"meerkat-convert" }, path[4160], number[16];
+	char *convert[12] = { NULL }, path[4160], number[16];
 	int at = is_verify ? 2 : 1, fds[2];
 	pid_t pid;
 
@@ -165,8 +168,7 @@ pid_t import_begin(char **words, int *n)
 		*path = '\0';
 	if (strcmp(words[1], "config") == 0 && *n == 3) {
 		execl(path, "meerkat-convert", "--config", words[2], (char *)NULL);
-		fprintf(stderr, "meerkatctl: meerkat-convert is not beside this program\n");
-		return -1;
+		return not_started("meerkat-convert");
 	}
 	char *options[4] = { NULL };
 	int k = 1, taken = take_option("--uploads", words, n, options);
@@ -185,18 +187,10 @@ pid_t import_begin(char **words, int *n)
 		convert[k++] = number;
 	}
 	memcpy(convert + k, options, sizeof options);
-	if ((uses_marks ? socketpair(AF_UNIX, SOCK_STREAM, 0, fds) : pipe(fds)) < 0 || (pid = fork()) < 0) {
-		perror("meerkatctl");
-		return -1;
-	}
-	if (pid == 0) {
-		dup2(fds[1], STDOUT_FILENO);
-		close(fds[0]);
-		close(fds[1]);
-		execv(path, convert);
-		fprintf(stderr, "meerkatctl: meerkat-convert is not beside this program\n");
-		_exit(EXIT_FAILED);
-	}
+	convert[0] = path;
+	if ((uses_marks ? socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, fds) : pipe2(fds, O_CLOEXEC)) < 0 ||
+	    (pid = mk_spawn((const char *const *)convert, STDIN_FILENO, fds[1], false)) < 0)
+		return not_started("meerkat-convert");
 	dup2(fds[0], STDIN_FILENO);
 	close(fds[0]);
 	close(fds[1]);

@@ -16,7 +16,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/file.h"
+#include <meerkat/io.h>
+
 #include "ctl/client/tool.h"
 
 struct settings_file { char folder[PATH_MAX], temporary[PATH_MAX + 32], path[PATH_MAX + 32]; int fd; };
@@ -41,14 +42,10 @@ static bool create(struct settings_file *f, const char *config, const char *name
 static bool commit(const struct settings_file *f, const char *text)
 {
 	size_t n = strlen(text);
-	int folder;
 
-	if (mk_file_fill(f->fd, text, n) < 0 || fsync(f->fd) < 0 || rename(f->temporary, f->path) < 0)
+	if (mk_write_fully(f->fd, text, n, 0) < 0 || fsync(f->fd) < 0 || rename(f->temporary, f->path) < 0)
 		return false;
-	if ((folder = open(f->folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC)) >= 0) {
-		fsync(folder);
-		close(folder);
-	}
+	mk_sync_name(f->path);
 	return true;
 }
 

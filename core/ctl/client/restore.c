@@ -10,6 +10,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include <meerkat/io.h>
+
 #include "ctl/client/files.h"
 #include "ctl/client/setup.h"
 
@@ -55,10 +57,10 @@ json_t *restore_args(int argc, char **argv)
 	return NULL;
 }
 
-static void become_restore(const json_t *args, const char *config, const char *socket)
+static pid_t start_restore(const json_t *args, const char *config, const char *socket, int *output)
 {
-	const char *words[8 + FLAGS] = { "meerkatd", "--restore", field(args, "file") };
-	char path[4160];
+	char path[4160] = "";
+	const char *words[8 + FLAGS] = { path, "--restore", field(args, "file") };
 	size_t n = 3;
 
 	if (config != NULL) {
@@ -72,28 +74,21 @@ static void become_restore(const json_t *args, const char *config, const char *s
 	for (size_t k = 0; k < FLAGS; k++)
 		if (has(args, flags[k] + 2))
 			words[n++] = flags[k];
-	if (beside("meerkatd", path, sizeof path))
-		execv(path, (char **)words);
-	fputs("meerkatctl: meerkatd is not beside this program\n", stderr);
-	_exit(EXIT_FAILED);
+	beside("meerkatd", path, sizeof path);
+	pid_t pid = mk_spawn_reading(words, output);
+
+	return pid > 0 ? pid : not_started("meerkatd");
 }
 
 static int run_restore(const json_t *args, const char *config, const char *socket, bool as_json)
 {
-	int ends[2], r = EXIT_FAILED;
-	pid_t pid;
+	int output, r = EXIT_FAILED;
+	pid_t pid = start_restore(args, config, socket, &output);
 
-	if (pipe2(ends, O_CLOEXEC) < 0 || (pid = fork()) < 0) {
-		perror("meerkatctl");
+	if (pid < 0)
 		return r;
-	}
-	if (pid == 0) {
-		dup2(ends[1], STDOUT_FILENO);
-		become_restore(args, config, socket);
-	}
-	close(ends[1]);
-	json_t *answer = json_loadfd(ends[0], 0, NULL);
-	close(ends[0]);
+	json_t *answer = json_loadfd(output, 0, NULL);
+	close(output);
 	waitpid(pid, NULL, 0);
 	if (answer != NULL)
 		r = show(answer, as_json);

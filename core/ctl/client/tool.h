@@ -42,6 +42,8 @@ char *socket_of(const char *file);
 
 /* The path of a program beside this one, or where it is installed. */
 bool beside(const char *name, char *path, size_t size);
+/* Tells the user errno, as the reason why such a program did not start. Returns -1. */
+pid_t not_started(const char *name);
 
 /* ---- help.c --------------------------------------------------------------------------- */
 

@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <time.h>
 #include <unistd.h>
+#include <meerkat/array.h>
 #include <meerkat/export.h>
 #include <meerkat/svc/node-data.h>
 
@@ -82,8 +83,7 @@ static bool note_type(struct mk_domain *domain, void *arg)
 	for (size_t k = 0; k < job->n; k++)
 		if (job->types[k] == domain->type)
 			return true;
-	job->types = mk_realloc(job->types, (job->n + 1) * sizeof(struct mk_host_type *));
-	job->types[job->n++] = domain->type;
+	MK_PUSH(job->types, job->n) = domain->type;
 	return true;
 }
 

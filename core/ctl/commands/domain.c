@@ -6,6 +6,7 @@
 #include <pthread.h>
 #include <stdlib.h>
 
+#include <meerkat/array.h>
 #include <meerkat/cursor.h>
 #include <meerkat/map.h>
 
@@ -169,7 +170,7 @@ static int put_certificate(struct mk_store *st, const struct domain_change *x)
 
 struct domain_list {
 	struct mk_domain **v;
-	size_t n, cap;
+	size_t n;
 	const char *after, *type;      /* filters; may be NULL                  */
 	bool is_stored;                /* only those that the configuration does not name */
 };
@@ -181,11 +182,7 @@ static bool list_domain(struct mk_domain *d, void *arg)
 	    (l->after != NULL && strcmp(mk_jid_full(d->jid), l->after) <= 0) ||
 	    (l->type != NULL && strcmp(d->type->name, l->type) != 0))
 		return true;
-	if (l->n == l->cap) {
-		l->cap = l->cap != 0 ? l->cap * 2 : 64;
-		l->v = mk_realloc(l->v, l->cap * sizeof *l->v);
-	}
-	l->v[l->n++] = d;
+	MK_PUSH(l->v, l->n) = d;
 	return true;
 }
 

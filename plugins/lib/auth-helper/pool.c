@@ -22,6 +22,7 @@
 #include <time.h>
 #include <unistd.h>
 #include <meerkat/backoff.h>
+#include <meerkat/io.h>
 
 #include "../spawn/process.h"
 #include "words.h"
@@ -136,10 +137,14 @@ static struct process *process_start(const struct pool_conf *c, const char **why
 		x->to = in[1];
 		x->from = out[0];
 	}
-	if (x->to < 0 || x->from < 0 || out[1] < 0 || words == NULL)
+	if (x->to < 0 || x->from < 0 || out[1] < 0 || words == NULL) {
 		e = EMFILE;
-	else
-		e = spawn(words, in[0], out[1], &x->pid);
+	} else {
+		pid_t pid = mk_spawn((const char *const *)words, in[0], out[1], true);
+
+		e = pid < 0 ? errno : 0;
+		x->pid = pid < 0 ? 0 : pid;
+	}
 	shut(&in[0]);
 	shut(&out[1]);
 	mk_arena_free(&a);

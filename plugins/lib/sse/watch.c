@@ -6,6 +6,7 @@
  */
 #include "sse.h"
 
+#include <meerkat/array.h>
 #include <meerkat/workaround.h>
 #include <meerkat/map.h>
 #include <meerkat/svc/rooms.h>
@@ -180,8 +181,7 @@ static void on_accepted(struct mk_inst *i, const struct mk_ev_stanza *ev)
 	pthread_mutex_lock(&lock);
 	expire(mk_now_usec());
 	for (struct watch *w = NULL; (w = watch_next(ev->to, w)) != NULL;) {
-		x.node = mk_realloc(x.node, (x.n + 1) * sizeof *x.node);
-		x.node[x.n++] = w->node;
+		MK_PUSH(x.node, x.n) = w->node;
 		if (x.me == NULL)
 			x.me = mk_jid_ref(w->jid);
 	}

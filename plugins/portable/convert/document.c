@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include <meerkat/document.h>
+#include <meerkat/escape.h>
 #include "base/ban.h"
 
 #define NS_XINCLUDE "http://www.w3.org/2001/XInclude"
@@ -96,18 +97,9 @@ static void convert_file(const char *path, unsigned includes);
 
 char *uri_decoded(const char *uri)
 {
-	char *s = mk_strdup(uri), *to = s;
-	unsigned c;
+	char *s = mk_strdup(uri);
 
-	for (const char *p = s; *p != '\0'; p++, to++) {
-		*to = *p;
-		if (*p == '%' && strspn(p + 1, "0123456789abcdefABCDEF") >= 2 &&
-		    sscanf(p + 1, "%2x", &c) == 1) {
-			*to = (char)c;
-			p += 2;
-		}
-	}
-	*to = '\0';
+	mk_percent_decode(s, mk_strz(uri), '+');
 	return s;
 }
 

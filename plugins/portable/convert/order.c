@@ -6,20 +6,18 @@
 #include <stdlib.h>
 #include <strings.h>
 
+#include <meerkat/array.h>
+
 #include "base/ban.h"
 
 struct span { char *name; size_t begin, end; };
 
 static struct span *spans;
-static size_t count, room;
+static size_t count;
 
 void order_add(const char *name, size_t begin, size_t end)
 {
-	if (count == room) {
-		room = 2 * room + 64;
-		spans = mk_realloc(spans, room * sizeof *spans);
-	}
-	spans[count++] = (struct span){ mk_strdup(name), begin, end };
+	MK_PUSH(spans, count) = (struct span){ mk_strdup(name), begin, end };
 }
 
 /* Equal names keep their order, because an import takes the first. */

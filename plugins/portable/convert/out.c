@@ -8,6 +8,8 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include <meerkat/io.h>
+
 #include "xml/chars.h"
 #include "groups.h"
 #include "marks.h"
@@ -28,17 +30,12 @@ static bool sorts;
 
 static void write_bytes(const char *p, size_t n)
 {
-	for (size_t at = 0; at < n; ) {
-		ssize_t done = write(STDOUT_FILENO, p + at, n - at);
-
-		if (done < 0 && errno != EINTR) {
-			/* A reader that has stopped has said why. */
-			if (errno != EPIPE && errno != ECONNRESET)
-				perror("meerkat-convert: can't write");
-			exit(1);
-		}
-		at += done > 0 ? (size_t)done : 0;
-	}
+	if (mk_write_fully(STDOUT_FILENO, p, n, MK_NO_OFFSET) == 0)
+		return;
+	/* A reader that has stopped has said why. */
+	if (errno != EPIPE && errno != ECONNRESET)
+		perror("meerkat-convert: can't write");
+	exit(1);
 }
 
 static void write_all(void)

@@ -14,6 +14,9 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include <meerkat/array.h>
+#include <meerkat/io.h>
+
 #include "base/ban.h"
 
 const char *rows_domain = "";
@@ -85,22 +88,23 @@ void rows_next(struct rows *r)
 
 void rows_run(struct rows *r, const char *const *argv, const char *error, FILE **to)
 {
-	int fds[2], in[2] = { -1, -1 };
+	int fds[2], in[2] = { STDIN_FILENO, -1 };
 
-	if (pipe2(fds, O_CLOEXEC) < 0 || (to != NULL && pipe2(in, O_CLOEXEC) < 0) || (r->pid = fork()) < 0)
+	if (pipe2(fds, O_CLOEXEC) < 0 || (to != NULL && pipe2(in, O_CLOEXEC) < 0))
 		fail("a program can't be started: %s", strerror(errno));
-	if (r->pid == 0) {
-		dup2(fds[1], STDOUT_FILENO);
-		if (to != NULL)
-			dup2(in[0], STDIN_FILENO);
-		signal(SIGPIPE, SIG_DFL);
-		execvp(argv[0], (char *const *)(uintptr_t)argv);
-		/* MySQL installs the client under this name. */
-		if (errno == ENOENT && strcmp(argv[0], "mariadb") == 0)
-			execvp("mysql", (char *const *)(uintptr_t)argv);
-		fprintf(stderr, "meerkat-convert: there is no program %s: %s\n", argv[0], strerror(errno));
-		_exit(127);
+	r->pid = mk_spawn(argv, in[0], fds[1], false);
+	/* MySQL installs the client under this name. */
+	if (r->pid < 0 && errno == ENOENT && strcmp(argv[0], "mariadb") == 0) {
+		const char **words = NULL;
+		size_t n = 0;
+
+		for (const char *const *word = argv; n == 0 || words[n - 1] != NULL; word++)
+			MK_PUSH(words, n) = word == argv ? "mysql" : *word;
+		r->pid = mk_spawn(words, in[0], fds[1], false);
+		mk_free(words);
 	}
+	if (r->pid < 0)
+		fail("there is no program %s: %s", argv[0], strerror(errno));
 	close(fds[1]);
 	r->from = fdopen(fds[0], "r");
 	r->is_over = false;

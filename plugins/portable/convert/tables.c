@@ -9,6 +9,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include <meerkat/escape.h>
+
 #include "archives.h"
 #include "compressed.h"
 #include "marks.h"
@@ -288,9 +290,8 @@ static struct mk_str from_hex(struct mk_arena *a, const char *hex)
 	char *bytes = mk_arena_alloc(a, n + 1);
 
 	for (size_t k = 0; k < n; k++) {
-		const char *digits = "0123456789abcdef", *high = strchr(digits, hex[2 * k] | 0x20),
-			*low = strchr(digits, hex[2 * k + 1] | 0x20);
-		bytes[k] = high != NULL && low != NULL ? (char)((high - digits) << 4 | (low - digits)) : 0;
+		int64_t byte = mk_hex_number(hex + 2 * k, 2);
+		bytes[k] = byte >= 0 ? (char)byte : 0;
 	}
 	return (struct mk_str){ bytes, n };
 }

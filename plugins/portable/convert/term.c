@@ -7,6 +7,7 @@
 
 #include <ctype.h>
 #include <zlib.h>
+#include <meerkat/escape.h>
 #include <meerkat/json.h>
 
 #include "base/ban.h"
@@ -63,8 +64,8 @@ static uint64_t read_digits(struct reader *r, unsigned base)
 {
 	uint64_t n = 0;
 
-	for (; r->p < r->end && isxdigit((unsigned char)*r->p); r->p++) {
-		unsigned digit = (unsigned)(*r->p <= '9' ? *r->p - '0' : (*r->p | 0x20) - 'a' + 10);
+	for (; r->p < r->end; r->p++) {
+		unsigned digit = (unsigned)mk_hex_digit(*r->p);
 
 		if (digit >= base)
 			break;
