@@ -14,7 +14,7 @@
 # The formatter checks the C files and headers that git did not have at the commit `formatted_since`.
 #
 # --part also checks all those files. But the static analyzer, which takes nearly all of the time, gets only
-# those that have changed since COMMIT, and the Kth of N shares of the others.
+# the 150 with the most new lines since COMMIT, and the Kth of N shares of the others.
 #
 # --samples checks the tools themselves: each file of test/lint/refused must be refused, with every
 # finding that it names after "expect:".
@@ -47,7 +47,7 @@ fi
 
 part=1/1 changed=
 if [ "${1-}" = --part ]; then
-	part=$2 changed=$(git diff --name-only "$3" -- '*.c') || exit 2
+	part=$2 changed=$(git diff --numstat --no-renames "$3" -- '*.c' | LC_ALL=C sort -rn | sed -n 1,150p) || exit 2
 	shift 3
 fi
 is_analyzed() {
@@ -86,14 +86,14 @@ done
 tidy() {
 	local file=${*: -1} sums=
 	[ -z "$passed" ] || sums=$passed/$({ echo "$checks $*" && cat "$file"; } | sha256sum | cut -c 1-40)
-	clang-tidy --quiet --warnings-as-errors='*' -p build "$@" 2>/dev/null || return 1
+	clang-tidy-22 --quiet --warnings-as-errors='*' -p build "$@" 2>/dev/null || return 1
 	[ -n "$sums" ] || return 0
-	clang -M -MT '' @build/compile_flags.txt "$file" | tr ' ' '\n' | sed -n "s|^$PWD/||; /[.][a-z]/p" |
+	clang-22 -M -MT '' @build/compile_flags.txt "$file" | tr ' ' '\n' | sed -n "s|^$PWD/||; /[.][a-z]/p" |
 		xargs -r sha256sum >"$sums.$$"
 	mv "$sums.$$" "$sums"
 }
 passed=${MEERKAT_CACHE:+$MEERKAT_CACHE/clang-tidy}
-checks=$(clang-tidy --version | grep -i version | cat - .clang-tidy build/compile_flags.txt |
+checks=$(clang-tidy-22 --version | grep -i version | cat - .clang-tidy build/compile_flags.txt |
 	sed "s|$PWD||g" | sha256sum)
 export passed checks
 export -f tidy
