@@ -137,9 +137,9 @@ MK_OPTIONAL_MODULES([redis], [hiredis 0.14 or newer], [the plugins redis, events
 MK_OPTIONAL_MODULES([dqlite], [libdqlite 1.11 or newer], [the plugin dqlite], [dqlite >= 1.11])
 MK_OPTIONAL_MODULES([ldap], [libldap 2.5 or newer], [the plugins ldap and shared-roster], [ldap >= 2.5])
 MK_OPTIONAL_MODULES([unbound], [libunbound with libevent], [the plugin names], [libunbound libevent])
-MK_OPTIONAL_MODULES([curl], [libcurl 7.66 or newer],
+MK_OPTIONAL_MODULES([curl], [libcurl 7.75 or newer],
 	[the plugins http-client, acme, app-push, events, filter, http-users, jwt, oauthbearer, oidc, opensearch, otel and posh],
-	[libcurl >= 7.66])
+	[libcurl >= 7.75])
 have_new_curl=no
 PKG_CHECK_EXISTS([libcurl >= 7.88], [have_new_curl=$have_curl])
 MK_OPTIONAL([s3], [libcurl 7.88 or newer], [the plugins s3 and events-sns], [have_s3=$have_new_curl])

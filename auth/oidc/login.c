@@ -420,8 +420,6 @@ static struct refusal identify(struct request *q, struct login *l)
 	if (!is_ours)
 		return (struct refusal){ "expired", "this browser has not begun it, or too long ago" };
 	set_cookie(q, "", 0);
-	if (q->http->size <= offsetof(struct mk_http, session_open_for))
-		return UNAVAILABLE("the plugin http is older than this one");
 	if (mk_logins_are_refused())
 		return UNAVAILABLE("this node is cut off from the cluster");
 	const struct refusal no = redeem(q, code, &l->id);
@@ -438,7 +436,7 @@ static struct refusal check_second_factor(struct mk_inst *i, struct mk_store *st
 
 	if (mk_account_rank(user) == MK_RIGHTS_NONE && mk_account_rights(user) == MK_RIGHTS_NONE)
 		return ACCEPTED;
-	if (svc != NULL && svc->size > offsetof(struct mk_administrators_svc, code) && svc->code != NULL)
+	if (svc != NULL && svc->code != NULL)
 		without_code = svc->code(giver, st, mk_store_arena(st), user, NULL, &grant);
 	if (without_code == MK_AUTH_UNKNOWN)
 		return ACCEPTED;

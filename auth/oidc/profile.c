@@ -64,10 +64,7 @@ static const char *copy_name(struct mk_inst *i, struct mk_store *st, const struc
 	}
 	if (!has_changed)
 		return NULL;
-	if (vcards->size > offsetof(struct mk_vcard_svc, set_from))
-		r = vcards->set_from(giver, st, user, vcard, i, MK_STR_NONE);
-	else
-		r = vcards->set(giver, st, user, vcard);
+	r = vcards->set_from(giver, st, user, vcard, i, MK_STR_NONE);
 	return r < 0 ? mk_strerror(r) : NULL;
 }
 

@@ -138,7 +138,7 @@ enum mk_auth_answer mk_account_exists(struct mk_store *st, const struct mk_jid *
 
 static bool tells_keys(const struct mk_source *s)
 {
-	return s->size > offsetof(struct mk_source, keys) && s->keys != NULL;
+	return s->keys != NULL;
 }
 
 static bool has_keys(const struct mk_source *s)
@@ -263,7 +263,7 @@ void mk_scram_fake(const struct mk_jid *user, enum mk_hash h, struct mk_scram_ke
 			const struct mk_source *s = d->sources[i].s;
 			if (s->has_scram == NULL || !s->has_scram(d->sources[i].inst, h))
 				continue;
-			if (s->size > offsetof(struct mk_source, iterations) && s->iterations != NULL)
+			if (s->iterations != NULL)
 				out->iterations = s->iterations(d->sources[i].inst, h);
 			break;
 		}
@@ -375,13 +375,12 @@ static void add_missing_keys(struct mk_inst *i, const struct mk_source *s, struc
 
 static bool takes_typed(const struct mk_source *s)
 {
-	return s->size > offsetof(struct mk_source, plain_typed) && s->plain_typed != NULL;
+	return s->plain_typed != NULL;
 }
 
 static size_t password_max(const struct mk_source *s)
 {
-	uint32_t most = s->size > offsetof(struct mk_source, password_max) && takes_typed(s)
-		? s->password_max : 0;
+	uint32_t most = takes_typed(s) ? s->password_max : 0;
 
 	return most <= MK_PASSWORD_MAX ? MK_PASSWORD_MAX : most < MK_TOKEN_MAX ? most : MK_TOKEN_MAX;
 }
@@ -404,7 +403,7 @@ static enum mk_auth_answer ask_plain(struct mk_inst *i, const struct mk_source *
 
 static bool is_light(const struct mk_source *s)
 {
-	return s->size > offsetof(struct mk_source, flags) && (s->flags & MK_SOURCE_LIGHT);
+	return s->flags & MK_SOURCE_LIGHT;
 }
 
 /* Whether it could be somebody's password at all. */
@@ -503,8 +502,6 @@ enum mk_auth_answer mk_account_plain(struct mk_store *st, const struct mk_jid *u
 
 /* ---- tokens and certificates ---------------------------------------------------------- */
 
-#define HAS(s, fn) ((s)->size > offsetof(struct mk_source, fn) && (s)->fn != NULL)
-
 /* What a question is about. */
 struct about {
 	struct mk_store *st;
@@ -513,13 +510,13 @@ struct about {
 	struct mk_jid **user_out;
 };
 
-static bool has_token(const struct mk_source *s) { return HAS(s, token); }
+static bool has_token(const struct mk_source *s) { return s->token != NULL; }
 static enum mk_auth_answer ask_token(struct mk_inst *i, const struct mk_source *s, const struct about *q)
 {
 	return s->token(i, q->st, q->domain, q->token, q->user_out);
 }
 
-static bool has_certificate(const struct mk_source *s) { return HAS(s, certificate); }
+static bool has_certificate(const struct mk_source *s) { return s->certificate != NULL; }
 static enum mk_auth_answer ask_certificate(struct mk_inst *i, const struct mk_source *s,
 	const struct about *q)
 {

@@ -79,13 +79,13 @@ void mk_suspended_each(void (*fn)(void *arg, const struct mk_jid *user, int64_t 
 	const char *reason), void *arg);
 
 /*
- * Call these around a mechanism's step_stored, on its thread. If may_move is set, a source that has
+ * Call these around a mechanism's step_stored, on its thread. In between, a source that has
  * its own threads answers MK_AUTH_ELSEWHERE. step_end then returns that source, already entered,
  * and the step must be repeated in its pool. There, pass the result to step_begin as `from`
  * (borrowed), which skips the sources already asked. inst is NULL if the step need not move.
  */
 struct mk_move { struct mk_inst *inst; uint8_t question; };
-void mk_account_step_begin(bool may_move, struct mk_move from);
+void mk_account_step_begin(struct mk_move from);
 struct mk_move mk_account_step_end(void);
 
 /*

@@ -650,6 +650,16 @@ static void test_sources_are_asked_in_order(void **state)
 	assert_int_equal(mk_account_scram(STORE, juliet, MK_SHA1, &k), MK_AUTH_UNKNOWN);
 }
 
+static bool scram_cached(const struct mk_jid *user, enum mk_hash h, struct mk_scram_keys *out)
+{
+	struct mk_scram_long l;
+
+	if (!mk_account_scram_long_cached(user, h, &l))
+		return false;
+	*out = l.keys;
+	return true;
+}
+
 static void test_a_source_that_is_away_ends_the_question(void **state)
 {
 	struct mk_scram_keys k;
@@ -663,7 +673,7 @@ static void test_a_source_that_is_away_ends_the_question(void **state)
 	stopping = &two.inst;
 	assert_int_equal(log_in(romeo, "night"), MK_AUTH_LATER);
 	assert_int_equal(mk_account_scram(STORE, romeo, MK_SHA1, &k), MK_AUTH_LATER);
-	assert_false(mk_account_scram_cached(romeo, MK_SHA1, &k));
+	assert_false(scram_cached(romeo, MK_SHA1, &k));
 	assert_int_equal(mk_account_remove(STORE, romeo), -MK_EAGAIN);
 	assert_string_equal(trail, "");
 }
@@ -730,11 +740,11 @@ static void test_keys_are_cached_as_they_are(void **state)
 	struct mk_scram_keys asked, cached;
 
 	(void)state;
-	assert_false(mk_account_scram_cached(romeo, MK_SHA1, &cached));
+	assert_false(scram_cached(romeo, MK_SHA1, &cached));
 	assert_int_equal(mk_account_scram(STORE, romeo, MK_SHA1, &asked), MK_AUTH_YES);
-	assert_true(mk_account_scram_cached(romeo, MK_SHA1, &cached));
+	assert_true(scram_cached(romeo, MK_SHA1, &cached));
 	assert_memory_equal(&asked, &cached, sizeof asked);
-	assert_false(mk_account_scram_cached(romeo, MK_SHA512, &cached));
+	assert_false(scram_cached(romeo, MK_SHA512, &cached));
 }
 
 static void test_keys_are_kept_for_who_comes_back(void **state)
@@ -749,9 +759,9 @@ static void test_keys_are_kept_for_who_comes_back(void **state)
 	/* This entry occupies his bucket. */
 	assert_int_equal(log_in(paris, "count"), MK_AUTH_YES);
 	assert_int_equal(mk_account_scram(STORE, paris, MK_SHA1, &k), MK_AUTH_YES);
-	assert_false(mk_account_scram_cached(paris, MK_SHA1, &k));
+	assert_false(scram_cached(paris, MK_SHA1, &k));
 	assert_int_equal(mk_account_scram(STORE, paris, MK_SHA1, &k), MK_AUTH_YES);
-	assert_true(mk_account_scram_cached(paris, MK_SHA1, &k));
+	assert_true(scram_cached(paris, MK_SHA1, &k));
 	mk_jid_unref(&paris);
 }
 
@@ -763,10 +773,10 @@ static void test_entries_end_after_ten_minutes(void **state)
 	mk_account_scram(STORE, romeo, MK_SHA1, &k);
 	log_in(romeo, "night");
 	now_usec += INT64_C(599000000);
-	assert_true(mk_account_scram_cached(romeo, MK_SHA1, &k));
+	assert_true(scram_cached(romeo, MK_SHA1, &k));
 	assert_int_equal(mk_account_plain_cached(romeo, MK_STR("night")), 1);
 	now_usec += INT64_C(1000000);
-	assert_false(mk_account_scram_cached(romeo, MK_SHA1, &k));
+	assert_false(scram_cached(romeo, MK_SHA1, &k));
 	assert_int_equal(mk_account_plain_cached(romeo, MK_STR("night")), 0);
 }
 
@@ -778,7 +788,7 @@ static void test_a_changed_password_is_effective_at_once(void **state)
 	mk_account_scram(STORE, romeo, MK_SHA1, &old);
 	log_in(romeo, "night");
 	assert_int_equal(mk_account_set_password(STORE, romeo, MK_STR("day"), false), 0);
-	assert_false(mk_account_scram_cached(romeo, MK_SHA1, &k));
+	assert_false(scram_cached(romeo, MK_SHA1, &k));
 	assert_int_equal(mk_account_plain_cached(romeo, MK_STR("night")), 0);
 	assert_int_equal(log_in(romeo, "night"), MK_AUTH_NO);
 	assert_int_equal(log_in(romeo, "day"), MK_AUTH_YES);
@@ -801,7 +811,7 @@ static void test_a_change_during_a_login_wins(void **state)
 	(void)state;
 	two.meanwhile = change_meanwhile;
 	assert_int_equal(mk_account_scram(STORE, romeo, MK_SHA1, &k), MK_AUTH_YES);
-	assert_false(mk_account_scram_cached(romeo, MK_SHA1, &k));
+	assert_false(scram_cached(romeo, MK_SHA1, &k));
 	mk_account_forget_all();
 	snprintf(two.users[0].password, 32, "night");
 	two.meanwhile = change_meanwhile;
@@ -827,11 +837,11 @@ static void test_who_does_not_exist_has_lasting_keys(void **state)
 	assert_int_equal(c.iterations, MK_SCRAM_ITERATIONS);
 	/* The second attempt is answered as fast as a returning user's ... */
 	assert_int_equal(mk_account_scram(STORE, nobody, MK_SHA1, &b), MK_AUTH_UNKNOWN);
-	assert_true(mk_account_scram_cached(nobody, MK_SHA1, &b));
+	assert_true(scram_cached(nobody, MK_SHA1, &b));
 	assert_memory_equal(&a, &b, sizeof a);
 	/* ... until there is such a user. */
 	assert_int_equal(mk_account_set_password(STORE, nobody, MK_STR("x"), true), 0);
-	assert_false(mk_account_scram_cached(nobody, MK_SHA1, &b));
+	assert_false(scram_cached(nobody, MK_SHA1, &b));
 	assert_int_equal(mk_account_scram(STORE, nobody, MK_SHA1, &b), MK_AUTH_YES);
 	assert_false(b.is_fake);
 }
@@ -851,7 +861,7 @@ static void test_fakes_have_places_of_their_own(void **state)
 		mk_account_scram(STORE, j, MK_SHA1, &k);
 		mk_jid_unref(&j);
 	}
-	assert_true(mk_account_scram_cached(romeo, MK_SHA1, &k));
+	assert_true(scram_cached(romeo, MK_SHA1, &k));
 	assert_false(k.is_fake);
 }
 
@@ -904,7 +914,7 @@ static void test_logins_move_to_a_sources_own_threads(void **state)
 	swapped[1] = usual[0];
 	dispatch.sources = swapped;
 	mk_account_set_hash_rate(1);
-	mk_account_step_begin(true, none);
+	mk_account_step_begin(none);
 	assert_int_equal(log_in(juliet, "rose"), MK_AUTH_ELSEWHERE);
 	move = mk_account_step_end();
 	assert_ptr_equal(move.inst, &one.inst);
@@ -913,7 +923,7 @@ static void test_logins_move_to_a_sources_own_threads(void **state)
 	unsigned before = two.asked;
 	/* There it goes on where it was, and does not count again. */
 	pool_here = directory_pool;
-	mk_account_step_begin(true, move);
+	mk_account_step_begin(move);
 	assert_int_equal(log_in(juliet, "rose"), MK_AUTH_YES);
 	assert_null(mk_account_step_end().inst);
 	mk_inst_leave(move.inst);
@@ -921,7 +931,7 @@ static void test_logins_move_to_a_sources_own_threads(void **state)
 	assert_int_equal(two.asked, before);
 	/* What another source knows does not move. */
 	pool_here = NULL;
-	mk_account_step_begin(true, none);
+	mk_account_step_begin(none);
 	assert_int_equal(mk_account_scram(STORE, romeo, MK_SHA1, &k), MK_AUTH_YES);
 	assert_null(mk_account_step_end().inst);
 	dispatch.sources = usual;
@@ -934,11 +944,11 @@ static void test_a_step_that_asks_two_things_is_resumed_by_the_right_one(void **
 
 	(void)state;
 	directory();
-	mk_account_step_begin(true, none);
+	mk_account_step_begin(none);
 	assert_int_equal(log_in(nobody, "x"), MK_AUTH_ELSEWHERE);
 	move = mk_account_step_end();
 	pool_here = directory_pool;
-	mk_account_step_begin(true, move);
+	mk_account_step_begin(move);
 	assert_int_equal(mk_account_scram(STORE, romeo, MK_SHA1, &k), MK_AUTH_YES);
 	assert_int_equal(log_in(nobody, "x"), MK_AUTH_UNKNOWN);
 	assert_null(mk_account_step_end().inst);
@@ -978,10 +988,10 @@ static void test_a_right_password_forgets_the_keys_of_another(void **state)
 	dispatch.sources[0].s = &captures;
 	mk_account_scram(STORE, juliet, MK_SHA1, &k);
 	assert_int_equal(mk_account_scram(STORE, juliet, MK_SHA1, &k), MK_AUTH_YES);
-	assert_true(mk_account_scram_cached(juliet, MK_SHA1, &k));
+	assert_true(scram_cached(juliet, MK_SHA1, &k));
 	snprintf(one.users[0].password, 32, "thorn");
 	assert_int_equal(log_in(juliet, "thorn"), MK_AUTH_YES);
-	assert_false(mk_account_scram_cached(juliet, MK_SHA1, &k));
+	assert_false(scram_cached(juliet, MK_SHA1, &k));
 	assert_int_equal(mk_account_plain_cached(juliet, MK_STR("thorn")), 1);
 	dispatch.sources[0].s = usual;
 }
@@ -1025,7 +1035,7 @@ static void test_removal_goes_in_order(void **state)
 	mk_account_scram(STORE, romeo, MK_SHA1, &k);
 	assert_int_equal(mk_account_remove(STORE, romeo), 0);
 	assert_string_equal(trail, "source close close romeo@example.org erase ");
-	assert_false(mk_account_scram_cached(romeo, MK_SHA1, &k));
+	assert_false(scram_cached(romeo, MK_SHA1, &k));
 	assert_int_equal(mk_account_plain_cached(romeo, MK_STR("night")), 0);
 	/* What could not be erased can be tried again. */
 	trail[0] = '\0';
@@ -1171,7 +1181,7 @@ static void *hammer(void *arg)
 
 	for (int i = 0; i < 300; i++) {
 		mk_account_scram(STORE, romeo, MK_SHA1, &k);
-		if (mk_account_scram_cached(romeo, MK_SHA1, &k) && k.iterations != 10)
+		if (scram_cached(romeo, MK_SHA1, &k) && k.iterations != 10)
 			return arg;
 		log_in(romeo, "night");
 		if (mk_account_plain_cached(romeo, MK_STR("day")))

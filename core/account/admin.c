@@ -125,7 +125,7 @@ bool mk_account_can_set_password(struct mk_store *st, const struct mk_jid *user)
 
 static bool holds_links(const struct mk_source *s)
 {
-	return s->size > offsetof(struct mk_source, flags) && (s->flags & MK_SOURCE_LINKS);
+	return s->flags & MK_SOURCE_LINKS;
 }
 
 bool mk_account_can_remove(struct mk_store *st, const struct mk_jid *user)
@@ -288,7 +288,7 @@ int mk_account_add_keys(struct mk_store *st, const struct mk_jid *user,
 
 	for (uint32_t i = 0; d != NULL && i < d->source_count && (r == -MK_EPERM || r == -MK_ENOENT); i++) {
 		const struct mk_source *s = d->sources[i].s;
-		if (s->size <= offsetof(struct mk_source, add_keys) || s->add_keys == NULL)
+		if (s->add_keys == NULL)
 			continue;
 		if (mk_source_enter(d->sources[i].inst, MK_ASKS_OTHER) != MK_AUTH_YES)
 			return -MK_EAGAIN;

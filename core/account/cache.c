@@ -269,17 +269,6 @@ bool mk_account_scram_long_cached(const struct mk_jid *user, enum mk_hash h, str
 	return true;
 }
 
-bool mk_account_scram_cached(const struct mk_jid *user, enum mk_hash h, struct mk_scram_keys *out)
-{
-	struct mk_scram_long l;
-	bool ok = mk_account_scram_long_cached(user, h, &l) && l.keys.salt_n <= sizeof out->salt;
-
-	if (ok)
-		*out = l.keys;
-	explicit_bzero(&l, sizeof l);
-	return ok;
-}
-
 /* The verifier is valid only in this process. Returns false if the password is too long. */
 bool mk_verifier_make(const struct mk_jid *u, struct mk_str password, uint8_t out[32])
 {

@@ -66,8 +66,8 @@ bool mk_credentials_offer_scram(const struct mk_dispatch *d)
 bool mk_source_needs_plain(const struct mk_dispatch *d, uint32_t index)
 {
 	const struct mk_source *s = d->sources[index].s;
-	const bool takes_typed = s->size > offsetof(struct mk_source, plain_typed) && s->plain_typed != NULL;
-	const bool takes_tokens = s->size > offsetof(struct mk_source, token) && s->token != NULL;
+	const bool takes_typed = s->plain_typed != NULL;
+	const bool takes_tokens = s->token != NULL;
 
 	return (s->plain != NULL || takes_typed) && !takes_tokens &&
 		mk_list_empty(&d->sources[index].inst->mechs) && !has_any_keys(d, index);

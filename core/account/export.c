@@ -16,7 +16,7 @@ int mk_account_keys(struct mk_store *st, const struct mk_jid *user, struct mk_st
 	*value_out = MK_STR_NONE;
 	for (uint32_t i = 0; d != NULL && i < d->source_count && a == MK_AUTH_UNKNOWN; i++) {
 		const struct mk_source *s = d->sources[i].s;
-		if (s->size <= offsetof(struct mk_source, keys) || s->keys == NULL)
+		if (s->keys == NULL)
 			continue;
 		if (mk_source_enter(d->sources[i].inst, MK_ASKS_OTHER) != MK_AUTH_YES)
 			return -MK_EAGAIN;
@@ -31,7 +31,7 @@ static const struct mk_source *taker(const struct mk_dispatch *d, struct mk_inst
 	if (d != NULL)
 		MK_EACH_SOURCE(i, d) {
 			const struct mk_source *s = d->sources[i].s;
-			if (s->size > offsetof(struct mk_source, add_accounts) && s->add_accounts != NULL) {
+			if (s->add_accounts != NULL) {
 				*inst = d->sources[i].inst;
 				return s;
 			}

@@ -69,8 +69,7 @@ static bool ask_whether_shared(struct mk_inst *i, const void *fns, void *arg)
 	const struct mk_login_guard_svc *guard = fns;
 	struct sharing *s = arg;
 
-	s->is_shared = guard->size > offsetof(struct mk_login_guard_svc, is_shared) &&
-		guard->is_shared != NULL && guard->is_shared(i, s->address);
+	s->is_shared = guard->is_shared != NULL && guard->is_shared(i, s->address);
 	return !s->is_shared;
 }
 

@@ -69,8 +69,7 @@ static bool ask_for_setter(struct mk_inst *giver, const void *fns, void *arg)
 	const struct mk_administrators_svc *svc = fns;
 	struct setter_search *s = arg;
 
-	if (svc->size <= offsetof(struct mk_administrators_svc, password_setter) ||
-	    svc->password_setter == NULL) {
+	if (svc->password_setter == NULL) {
 		s->err = 0;
 	} else if (mk_inst_enter(giver)) {
 		s->err = svc->password_setter(giver, s->st, s->domain, &s->account);
@@ -109,7 +108,7 @@ static bool ask_for_token(struct mk_inst *giver, const void *fns, void *arg)
 	const struct check *x = s->check;
 	enum mk_auth_answer answer = MK_AUTH_LATER;
 
-	if (svc->size <= offsetof(struct mk_bearer_svc, check_name) || svc->check_name == NULL) {
+	if (svc->check_name == NULL) {
 		if (x->maker.generation == ANY_GENERATION)
 			s->result = -MK_EVERSION;
 		return true;

@@ -16,7 +16,7 @@ extern const struct mk_table mk_person_table, mk_person_doubt_table;
 
 static inline bool mk_source_has_states(const struct mk_source *s)
 {
-	return s != NULL && s->size > offsetof(struct mk_source, states) && s->states != NULL;
+	return s != NULL && s->states != NULL;
 }
 
 /* ---- the record and the sources' answer ---- */

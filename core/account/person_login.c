@@ -191,8 +191,7 @@ void mk_person_follow(struct mk_store *st, const struct mk_jid *user)
 static bool accepts_tokens(const struct mk_dispatch *d)
 {
 	for (uint32_t k = 0; k < d->source_count; k++)
-		if (d->sources[k].s->size > offsetof(struct mk_source, token) &&
-			d->sources[k].s->token != NULL)
+		if (d->sources[k].s->token != NULL)
 			return true;
 	return false;
 }

@@ -221,6 +221,7 @@ int mk_account_record(struct mk_store *st, const struct mk_jid *account, struct 
 	out->demotion = later(out->lifetime, g.of[MK_RECORD_DEMOTED]);
 	out->rank = mk_account_rank(account);
 	out->is_suspended = mk_account_is_suspended(account);
+	/* The caller allocates it, and nothing at load tells whether its build has these members. */
 	if (out->size > offsetof(struct mk_account_record, clients))
 		out->clients = later(out->reset, g.of[MK_RECORD_CLIENTS]);
 	if (out->size > offsetof(struct mk_account_record, second_factor))

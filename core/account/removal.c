@@ -238,33 +238,6 @@ int mk_removal_each_domain_naming(struct mk_inst *i, struct mk_store *st, const 
 	return mk_store_each_domain_where(st, t, &f, visit_domain, &v);
 }
 
-int mk_removal_each_domain(struct mk_inst *i, struct mk_store *st, const struct mk_table *t,
-	const struct mk_jid *user, mk_removal_fn *fn)
-{
-	return mk_store_each_domain(st, t, visit_domain, &(struct visit){ i, user, fn, NULL });
-}
-
-struct disabled_search { struct mk_str but; bool is_found; };
-
-static bool find_disabled(struct mk_domain *d, void *search)
-{
-	struct disabled_search *s = search;
-
-	s->is_found = !atomic_load(&d->enabled) && !mk_str_eq(mk_jid_domain(d->jid), s->but);
-	return !s->is_found;
-}
-
-int mk_removal_each_disabled_domain(struct mk_inst *i, struct mk_store *st, const struct mk_table *t,
-	const struct mk_jid *user, mk_removal_fn *fn)
-{
-	struct disabled_search s = { mk_jid_domain(user), false };
-
-	/* Most servers have none, and need no query. */
-	mk_domain_each(find_disabled, &s);
-	return s.is_found ? mk_store_each_domain(st, t, visit_domain, &(struct visit){ i, user, NULL, fn })
-		: 0;
-}
-
 int mk_removal_each_row(struct mk_store *st, const struct mk_table *t,
 	int (*fn)(void *arg, struct mk_store *st, const struct mk_row *row), void *arg)
 {
@@ -294,25 +267,11 @@ static int search_row(void *arg, struct mk_store *st, const struct mk_row *row)
 	return s->fn(s->inst, st, s->change, row);
 }
 
-static int search_table(struct mk_store *st, const struct mk_table *t, const struct mk_row_filter *f,
-	struct search s)
-{
-	const struct mk_rights_change *c = s.change;
-
-	/* When a domain is removed, one search serves all its accounts. */
-	if (c->reason != MK_CHANGE_REMOVED || (mk_jid_local(c->who).n != 0 && mk_domain_of(c->who) == NULL))
-		return 0;
-	return mk_each_row_where(st, t, MK_STR_NONE, f, search_row, &s);
-}
-
-int mk_rights_search(struct mk_inst *i, struct mk_store *st, const struct mk_rights_change *c,
-	const struct mk_table *t, uint32_t column, mk_rights_row_fn *fn)
-{
-	return search_table(st, t, NULL, (struct search){ i, c, column, fn });
-}
-
 int mk_rights_search_where(struct mk_inst *i, struct mk_store *st, const struct mk_rights_change *c,
 	const struct mk_table *t, const struct mk_row_filter *f, mk_rights_row_fn *fn)
 {
-	return search_table(st, t, f, (struct search){ i, c, f->column, fn });
+	/* When a domain is removed, one search serves all its accounts. */
+	if (c->reason != MK_CHANGE_REMOVED || (mk_jid_local(c->who).n != 0 && mk_domain_of(c->who) == NULL))
+		return 0;
+	return mk_each_row_where(st, t, MK_STR_NONE, f, search_row, &(struct search){ i, c, f->column, fn });
 }

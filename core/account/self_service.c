@@ -25,11 +25,6 @@ struct stopped {
 static struct stopped *stopped;
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 
-static bool outlasts_plugin(const struct mk_self_service_svc *svc)
-{
-	return svc->size > offsetof(struct mk_self_service_svc, outlasts_plugin) && svc->outlasts_plugin;
-}
-
 static bool judges_passwords(const struct mk_inst *i)
 {
 	MK_LIST_EACH(n, &i->services)
@@ -45,7 +40,7 @@ void mk_self_service_keep(struct mk_inst *i)
 		const bool is_for_commands = mk_streq(r->name, MK_SELF_SERVICE);
 
 		if (r->version != 1 || !(is_for_commands || mk_streq(r->name, MK_SELF_SERVICE_IN_BAND)) ||
-			!outlasts_plugin(r->fns))
+			!((const struct mk_self_service_svc *)r->fns)->outlasts_plugin)
 			continue;
 		struct stopped *s = mk_alloc(sizeof *s);
 		*s = (struct stopped){ stopped, i, r->fns, is_for_commands, judges_passwords(i) };

@@ -35,9 +35,9 @@ static _Thread_local struct { bool may_move; struct mk_move from, to; } moving;
 static pthread_mutex_t guest_lock = PTHREAD_MUTEX_INITIALIZER;
 static pthread_cond_t guest_left = PTHREAD_COND_INITIALIZER;
 
-void mk_account_step_begin(bool may_move, struct mk_move from)
+void mk_account_step_begin(struct mk_move from)
 {
-	moving.may_move = may_move;
+	moving.may_move = true;
 	moving.from = from;
 	moving.to = (struct mk_move){ NULL, 0 };
 }

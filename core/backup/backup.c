@@ -344,7 +344,7 @@ static void put_rows(void *arg, const struct mk_table_info *t)
 	w->sum->tables++;
 	w->table = t;
 	w->bad_rows = 0;
-	enum mk_store_status s = MK_BACKEND_HAS(be, dump) ? be->dump(conn, t->table, put_row, w, &damage)
+	enum mk_store_status s = be->dump != NULL ? be->dump(conn, t->table, put_row, w, &damage)
 		: scan_rows(w, conn);
 	if (w->result == 0 && s != MK_STORE_OK) {
 		mk_diag_add(w->diag, "storage backend %s does not answer, or its table %s is damaged",

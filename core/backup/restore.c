@@ -385,7 +385,7 @@ static int check_size(struct restoring *x, const struct mk_store_backend *b)
 {
 	uint64_t bytes = 0, limit = 0;
 
-	if (x->conf->obeys_size_limits && MK_BACKEND_HAS(b->be, usage))
+	if (x->conf->obeys_size_limits && b->be->usage != NULL)
 		b->be->usage(b->db, &bytes, &limit);
 	if (limit == 0 || bytes / 2 <= limit)
 		return 0;

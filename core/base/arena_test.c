@@ -117,7 +117,7 @@ static void *take_over(void *arg)
 {
 	struct mk_arena *a = arg;
 
-	mk_arena_strdup(a, "on another thread");
+	assert_non_null(mk_arena_strdup(a, "on another thread"));
 	mk_arena_free(&a);
 	return NULL;
 }

@@ -36,15 +36,10 @@ struct mk_breaker {
 	int64_t first_ms, max_ms;
 	pthread_mutex_t lock;          /* for the rest                          */
 	unsigned failures;             /* in a row; 0: closed                   */
-	mk_usec open_until, held_until, failed_at, logged_at;
+	mk_usec open_until, failed_at, logged_at;
 };
 
 static mk_usec after(mk_usec now, int64_t ms) { return now + 1000 * (ms < LONGEST_MS ? ms : LONGEST_MS); }
-
-static mk_usec refuses_until(const struct mk_breaker *b)
-{
-	return b->open_until > b->held_until ? b->open_until : b->held_until;
-}
 
 struct mk_breaker *mk_breaker_new(int64_t first_ms, int64_t max_ms)
 {
@@ -69,7 +64,7 @@ bool mk_breaker_allow(struct mk_breaker *b, int64_t timeout_ms, mk_usec *started
 {
 	pthread_mutex_lock(&b->lock);
 	mk_usec now = mk_now_usec();
-	bool is_allowed = now >= refuses_until(b);
+	bool is_allowed = now >= b->open_until;
 
 	if (is_allowed && b->failures != 0)
 		b->open_until = after(now, timeout_ms);
@@ -106,20 +101,10 @@ bool mk_breaker_succeeded(struct mk_breaker *b, mk_usec started)
 	return has_closed;
 }
 
-void mk_breaker_hold(struct mk_breaker *b, int64_t ms)
-{
-	mk_usec until = after(mk_now_usec(), ms > 0 ? ms : 0);
-
-	pthread_mutex_lock(&b->lock);
-	if (until > b->held_until)
-		b->held_until = until;
-	pthread_mutex_unlock(&b->lock);
-}
-
 int64_t mk_breaker_wait_ms(struct mk_breaker *b)
 {
 	pthread_mutex_lock(&b->lock);
-	mk_usec left = refuses_until(b) - mk_now_usec();
+	mk_usec left = b->open_until - mk_now_usec();
 
 	pthread_mutex_unlock(&b->lock);
 	return left > 0 ? (left + 999) / 1000 : 0;

@@ -100,26 +100,6 @@ static void test_results_from_before_a_failure_change_nothing(void **state)
 	mk_breaker_free(&b);
 }
 
-static void test_a_hold_outlasts_results(void **state)
-{
-	struct mk_breaker *b = mk_breaker_new(1000, 10000);
-	mk_usec started;
-
-	(void)state;
-	assert_true(mk_breaker_allow(b, 5000, &started));
-	mk_breaker_hold(b, 30000);
-	mk_breaker_hold(b, 5);
-	assert_true(mk_breaker_failed(b, started));
-	now += 29000000;
-	assert_false(mk_breaker_allow(b, 5000, &started));
-	now += 1000000;
-	assert_true(mk_breaker_allow(b, 5000, &started));
-	mk_breaker_hold(b, INT64_MAX);
-	assert_true(mk_breaker_succeeded(b, started));
-	assert_false(mk_breaker_allow(b, 5000, &started));
-	mk_breaker_free(&b);
-}
-
 static void test_one_log_line_in_ten_seconds(void **state)
 {
 	struct mk_breaker *b = mk_breaker_new(1000, 10000);
@@ -140,7 +120,6 @@ int main(void)
 		cmocka_unit_test(test_jitter_covers_the_upper_half),
 		cmocka_unit_test(test_one_probe_at_a_time_passes_an_open_breaker),
 		cmocka_unit_test(test_results_from_before_a_failure_change_nothing),
-		cmocka_unit_test(test_a_hold_outlasts_results),
 		cmocka_unit_test(test_one_log_line_in_ten_seconds),
 	};
 

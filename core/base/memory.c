@@ -266,7 +266,7 @@ void mk_memory_trim(int64_t freed_bytes)
 /* After a peak, much of the heap consists of gaps, which a new process does not have. */
 int64_t mk_memory_of_copy(void)
 {
-#if defined(__GLIBC__) && __GLIBC_MINOR__ >= 33
+#ifdef __GLIBC__
 	malloc_trim(0);
 	struct mallinfo2 heap = mallinfo2();
 

@@ -58,7 +58,7 @@ bool mk_check_is_over(struct mk_check *c)
 
 const struct mk_checks *mk_plugin_checks(const struct mk_plugin *p)
 {
-	return p->size > offsetof(struct mk_plugin, checks) ? p->checks : NULL;
+	return p->checks;
 }
 
 bool mk_check_has(const struct mk_check *c, const char *check, const char *subject, const char *text)

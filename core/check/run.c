@@ -159,8 +159,7 @@ void mk_check_databases(struct mk_check *c, struct mk_store *st)
 		const struct mk_plugin *p = plugins.v[k]->module->plugin;
 		const struct mk_checks *checks = mk_plugin_checks(p);
 
-		if (p->backend != NULL && checks != NULL &&
-		    checks->size > offsetof(struct mk_checks, services) && checks->services != NULL &&
+		if (p->backend != NULL && checks != NULL && checks->services != NULL &&
 		    !mk_check_is_over(c) && mk_inst_enter(plugins.v[k])) {
 			c->inst = plugins.v[k];
 			checks->services(c->inst, c, st);

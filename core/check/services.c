@@ -162,8 +162,7 @@ static void check_connections(struct mk_check *c, const struct mk_checks *checks
 	struct visitor v = { { check_connection }, c };
 
 	each_url(c, mk_settings_of(c->inst), check_url);
-	if (checks != NULL && checks->size > offsetof(struct mk_checks, connections) &&
-	    checks->connections != NULL)
+	if (checks != NULL && checks->connections != NULL)
 		checks->connections(&v.all, mk_inst_conf(c->inst));
 }
 
@@ -193,8 +192,7 @@ void mk_probe_services(struct mk_check *c, const struct mk_domain *domain, struc
 	if (mk_jid_make(MK_STR(MK_CHECK_USER), mk_jid_domain(domain->jid), MK_STR_NONE, &c->user) < 0)
 		return;
 	check_connections(c, checks);
-	if (checks != NULL && checks->size > offsetof(struct mk_checks, services) &&
-	    checks->services != NULL) {
+	if (checks != NULL && checks->services != NULL) {
 		checks->services(c->inst, c, st);
 	} else {
 		if (needs_http_client(p))

@@ -472,17 +472,10 @@ static int set_list(struct fill *f, const struct mk_conf_item *it, const struct 
 	return 0;
 }
 
-/* The schema of a map's entries; NULL: the plugin is older than maps. */
-static const struct mk_conf_schema *entry_schema(const struct mk_conf_schema *s,
-	const struct mk_conf_item *it)
-{
-	return s->item_size > offsetof(struct mk_conf_item, entry) ? it->entry : NULL;
-}
-
 static int set_map(struct fill *f, const struct mk_conf_item *it, const struct mk_node *n,
 	void *field)
 {
-	const struct mk_conf_schema *s = entry_schema(f->schema, it);
+	const struct mk_conf_schema *s = it->entry;
 	struct mk_conf_entry *v;
 	struct mk_conf_map m = { NULL, 0 };
 	int r = 0;

@@ -56,8 +56,7 @@ int mk_cmd_incomplete(struct mk_cmd *c, const char *why)
 
 const struct mk_arg_values *mk_cmd_values(const struct mk_command *command, const char *arg)
 {
-	const struct mk_arg_values *v = command->size > offsetof(struct mk_command, values)
-		? command->values : NULL;
+	const struct mk_arg_values *v = command->values;
 
 	while (v != NULL && v->arg != NULL && strcmp(v->arg, arg) != 0)
 		v++;

@@ -16,7 +16,7 @@ static void add_field(json_t *to, const char *p, size_t n)
 
 json_t *mk_cmd_describe_result(const struct mk_command *command)
 {
-	const char *p = command->size > offsetof(struct mk_command, result) ? command->result : NULL;
+	const char *p = command->result;
 	json_t *result, *to;
 
 	if (p == NULL)

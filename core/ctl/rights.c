@@ -17,17 +17,17 @@
 
 uint32_t mk_cmd_place(const struct mk_command *c)
 {
-	return c->size > offsetof(struct mk_command, place) ? c->place : MK_CMD_HOME;
+	return c->place;
 }
 
 uint32_t mk_cmd_who(const struct mk_command *c)
 {
-	return c->size > offsetof(struct mk_command, who) ? c->who : 0;
+	return c->who;
 }
 
 const char *mk_cmd_rest(const struct mk_command *c)
 {
-	return c->size > offsetof(struct mk_command, rest) ? c->rest : NULL;
+	return c->rest;
 }
 
 /* Whether {name} is in a path. */

@@ -48,8 +48,8 @@ bool mk_claim_host_ok(const char *host)
 
 struct mk_reg_claim *mk_claim_copy(const struct mk_claim *c, const char *host)
 {
-	const char *name = c->size > offsetof(struct mk_claim, name) ? c->name : NULL;
-	const char *type = c->size > offsetof(struct mk_claim, host_type) ? c->host_type : NULL;
+	const char *name = c->name;
+	const char *type = c->host_type;
 	size_t n = strlen(host) + 1, name_n = name != NULL ? strlen(name) + 1 : 0;
 	size_t type_n = type != NULL ? strlen(type) + 1 : 0;
 	struct mk_reg_claim *r = mk_alloc(sizeof *r + n + name_n + type_n);

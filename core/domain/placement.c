@@ -70,8 +70,7 @@ bool mk_region_has_lost(struct mk_store *st, const struct mk_jid *user)
 	const struct mk_placement *p = placement(&i);
 	bool is_lost;
 
-	if (p == NULL || p->size <= offsetof(struct mk_placement, has_lost) || p->has_lost == NULL ||
-	    !mk_inst_enter(i))
+	if (p == NULL || p->has_lost == NULL || !mk_inst_enter(i))
 		return false;
 	is_lost = p->has_lost(st, user);
 	mk_inst_leave(i);
@@ -84,7 +83,7 @@ int mk_region_was_removed(struct mk_store *st, const struct mk_jid *user, int64_
 	const struct mk_placement *p = placement(&i);
 	int r;
 
-	if (p == NULL || p->size <= offsetof(struct mk_placement, was_removed) || p->was_removed == NULL)
+	if (p == NULL || p->was_removed == NULL)
 		return 0;
 	if (!mk_inst_enter(i))
 		return -MK_EAGAIN;
@@ -99,7 +98,7 @@ int mk_region_give_up_lost(struct mk_store *st, const struct mk_jid *user)
 	const struct mk_placement *p = placement(&i);
 	int r;
 
-	if (p == NULL || p->size <= offsetof(struct mk_placement, give_up_lost) || p->give_up_lost == NULL)
+	if (p == NULL || p->give_up_lost == NULL)
 		return 0;
 	if (!mk_inst_enter(i))
 		return -MK_EAGAIN;

@@ -40,8 +40,6 @@ int mk_plugin_service(const char *plugin, const struct mk_jid *j, struct mk_jid 
 	return -MK_ENOENT;
 }
 
-static _Atomic int emulating_types;
-
 void mk_type_set_emulation(struct mk_host_type *t, bool emulates)
 {
 	const char *counting = mk_core_workarounds[MK_WA_TRAFFIC_METRICS].name;
@@ -49,8 +47,6 @@ void mk_type_set_emulation(struct mk_host_type *t, bool emulates)
 	/* The counters must exist before a worker sees the workaround. */
 	if (emulates && !mk_config_list_has(&t->workarounds_off, counting))
 		mk_traffic_add_type(t->name);
-	atomic_fetch_add(&emulating_types, emulates - atomic_exchange(&t->emulates_mongooseim, emulates));
+	atomic_store(&t->emulates_mongooseim, emulates);
 	mk_workarounds_update();
 }
-
-bool mk_any_type_emulates_mongooseim(void) { return atomic_load(&emulating_types) != 0; }

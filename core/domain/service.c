@@ -23,18 +23,6 @@ const char *mk_domain_type(const struct mk_jid *j)
 	return d != NULL ? d->type->name : NULL;
 }
 
-bool mk_emulates_mongooseim(const struct mk_inst *i)
-{
-	return atomic_load(&i->type->emulates_mongooseim);
-}
-
-bool mk_domain_emulates_mongooseim(const struct mk_jid *j)
-{
-	const struct mk_domain *d = mk_domain_of(j);
-
-	return d != NULL && atomic_load(&d->type->emulates_mongooseim);
-}
-
 bool mk_domain_workaround_at(const struct mk_jid *j, size_t index)
 {
 	const struct mk_domain *d = mk_domain_of(j);

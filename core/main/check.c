@@ -107,8 +107,7 @@ static int open_on_demand(const struct mk_config *c, const struct mk_plugin *p, 
  * uses the listener. One with `xmpp: yes` or `client_ca` needs its TLS. */
 static void set_default_tls(const struct mk_config_listener *l, const struct mk_transport *t)
 {
-	if (t->size > offsetof(struct mk_transport, is_plain_by_default) && t->is_plain_by_default &&
-	    mk_node_get(l->node, "tls") == NULL && !l->xmpp && l->client_ca == NULL)
+	if (t->is_plain_by_default && mk_node_get(l->node, "tls") == NULL && !l->xmpp && l->client_ca == NULL)
 		((struct mk_config_listener *)(uintptr_t)l)->tls = MK_TLS_NONE;
 }
 

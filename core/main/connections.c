@@ -53,8 +53,7 @@ static void try_plugin(struct trials *x, const struct mk_plugin *p, const struct
 {
 	const struct mk_checks *checks = mk_plugin_checks(p);
 
-	if (p->conf == NULL || checks == NULL || checks->size <= offsetof(struct mk_checks, connections) ||
-		checks->connections == NULL)
+	if (p->conf == NULL || checks == NULL || checks->connections == NULL)
 		return;
 	void *conf = mk_arena_alloc(x->arena, p->conf->struct_size);
 

@@ -151,8 +151,7 @@ static bool has_busy_plugin(void)
 	MK_LIST_EACH(n, &mk_all_running) {
 		struct mk_inst *i = MK_CONTAINER(n, struct mk_running, node)->inst;
 		const struct mk_drain *d = drain_of(i);
-		if (d != NULL && d->size > offsetof(struct mk_drain, is_busy) && d->is_busy != NULL &&
-		    d->is_busy(i))
+		if (d != NULL && d->is_busy != NULL && d->is_busy(i))
 			return true;
 	}
 	return false;

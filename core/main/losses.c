@@ -39,15 +39,11 @@ static void add(struct count *c, enum mk_loss why, bool can_resume)
 
 static void count_session(struct count *c, const struct mk_session *s)
 {
-	const struct mk_module *older;
 	bool can_resume = (s->flags & MK_SES_RESUMABLE) != 0;
 
 	if (s->stream == NULL || (s->flags & (MK_SES_PACKED | MK_SES_CLOSING)))
 		return;
-	if ((older = mk_session_older_plugin(s)) != NULL) {
-		c->losses->client_plugin = older->plugin->name;
-		add(c, MK_LOSS_PLUGIN, false);
-	} else if (c->is_packed && !mk_session_slots_are_ready(s, c->scratch)) {
+	if (c->is_packed && !mk_session_slots_are_ready(s, c->scratch)) {
 		add(c, MK_LOSS_BUSY, false);
 	} else if (mk_stream_is_carried(s->stream)) {
 		add(c, MK_LOSS_REGION, can_resume);
@@ -104,8 +100,7 @@ static void count_links(struct mk_losses *losses)
 		const struct mk_transport *t = mk_plugin_transport(x->module->plugin);
 		uint32_t lost;
 
-		if (t == NULL || t->size <= offsetof(struct mk_transport, upgrade_losses) ||
-		    t->upgrade_losses == NULL)
+		if (t == NULL || t->upgrade_losses == NULL)
 			continue;
 		lost = t->upgrade_losses(x->inst);
 		losses->clients[MK_LOSS_LINK] += lost;
@@ -141,11 +136,9 @@ void mk_losses_describe(const struct mk_losses *l, struct mk_buf *out)
 		[MK_LOSS_NODE] = "shared with another node while the number of workers changes",
 		[MK_LOSS_REGION] = "shared with another region",
 		[MK_LOSS_BUSY] = "with a request that did not finish in time",
-		[MK_LOSS_PLUGIN] = "with state of a plugin built before ABI 1.31: ",
 		[MK_LOSS_LINK] = "in a transfer through plugin ",
 	};
-	const char *const plugins[MK_LOSS_COUNT] = { [MK_LOSS_PLUGIN] = l->client_plugin,
-		[MK_LOSS_LINK] = l->link_plugin };
+	const char *const plugins[MK_LOSS_COUNT] = { [MK_LOSS_LINK] = l->link_plugin };
 	const char *separator = "";
 
 	for (int why = 0; why < MK_LOSS_COUNT; why++) {

@@ -9,14 +9,13 @@
 #include "base/buf.h"
 
 enum mk_loss {
-	MK_LOSS_LOGIN, MK_LOSS_TLS, MK_LOSS_TRANSPORT, MK_LOSS_NODE, MK_LOSS_BUSY, MK_LOSS_PLUGIN,
+	MK_LOSS_LOGIN, MK_LOSS_TLS, MK_LOSS_TRANSPORT, MK_LOSS_NODE, MK_LOSS_BUSY,
 	MK_LOSS_REGION, MK_LOSS_LINK, MK_LOSS_COUNT
 };
 struct mk_losses {
 	int64_t clients[MK_LOSS_COUNT];
 	int64_t can_resume;            /* of those, by XEP-0198                 */
 	int64_t rooms;                 /* entities whose MK_SLOT_KEEPS slot is dropped */
-	const char *client_plugin;     /* one that causes MK_LOSS_PLUGIN        */
 	const char *link_plugin;       /* one that causes MK_LOSS_LINK          */
 	const char *room_plugin;       /* one whose rooms are dropped           */
 };

@@ -49,7 +49,7 @@ static void print_settings(const struct mk_config *c, const struct mk_config_plu
 	const struct mk_module *m = mk_module_find(p->name);
 	const struct mk_checks *checks = m != NULL ? mk_plugin_checks(m->plugin) : NULL;
 
-	if (checks == NULL || checks->size <= offsetof(struct mk_checks, outline) || checks->outline == NULL)
+	if (checks == NULL || checks->outline == NULL)
 		return;
 	for (const struct mk_outline_item *item = checks->outline; item->key != NULL; item++) {
 		const struct mk_node *setting = mk_node_get(p->node, item->key);

@@ -8,7 +8,7 @@ libcore_a_SOURCES += core/plugin/orphan.c core/plugin/orphan.h
 libcore_a_SOURCES += core/plugin/workaround.c core/plugin/workaround.h core/plugin/workaround_table.c
 pkginclude_HEADERS += core/include/meerkat/workaround.h
 libcore_a_SOURCES += core/plugin/charges.c core/plugin/unique.c core/plugin/unique.h
-libcore_a_SOURCES += core/plugin/drop.h
+libcore_a_SOURCES += core/plugin/drop.h core/plugin/descriptor.c core/plugin/descriptor.h
 EXTRA_DIST += core/plugin/README.md
 
 if HAVE_CMOCKA

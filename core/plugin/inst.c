@@ -16,6 +16,7 @@
 #include "base/metric.h"
 #include "loop/slices.h"
 #include "plugin/async.h"
+#include "plugin/descriptor.h"
 #include "plugin/dispatch.h"
 #include "plugin/drop.h"
 #include "store/store.h"
@@ -224,12 +225,21 @@ int mk_disco_extend(struct mk_inst *i, uint32_t where, bool items, mk_disco_fn *
 	return disco_add(i, __func__, 'x', where, items, NULL, NULL, NULL, fn);
 }
 
+/* The start fails even if the plugin ignores the error, for it may be a guard that nobody would ask. */
+static int refuse_outdated(struct mk_inst *i, const char *call)
+{
+	i->is_outdated = true;
+	return mk_registration_refuse(i, -MK_EVERSION, call, MK_DESCRIPTOR_TOO_SMALL);
+}
+
 int mk_service_offer(struct mk_inst *i, const char *name, unsigned version, const void *fns)
 {
 	if (!mk_inst_may_register(i))
 		return -MK_EINVAL;
 	if (name == NULL || fns == NULL)
 		return MK_REGISTRATION_INVALID(i, "name and fns are required");
+	if ((fns = mk_descriptor_service(name, version, fns)) == NULL)
+		return refuse_outdated(i, __func__);
 	struct mk_reg_service *r = mk_alloc(sizeof *r);
 	r->name = name;
 	r->version = version;
@@ -279,17 +289,14 @@ int mk_job_threads(struct mk_inst *i, unsigned threads)
 _Atomic bool mk_has_outside_sources;
 void (*mk_on_first_outside_source)(void);
 
-/* The built-in source of an older release lacks the flag. */
-bool mk_source_is_internal(const struct mk_source *s)
-{
-	return (s->size > offsetof(struct mk_source, flags) && (s->flags & MK_SOURCE_INTERNAL)) ||
-		strcmp(s->name, "internal") == 0;
-}
+bool mk_source_is_internal(const struct mk_source *s) { return s->flags & MK_SOURCE_INTERNAL; }
 
 int mk_source_add(struct mk_inst *i, const struct mk_source *s)
 {
 	if (!mk_inst_may_register(i))
 		return -MK_EINVAL;
+	if ((s = mk_descriptor_source(s)) == NULL)
+		return refuse_outdated(i, __func__);
 	if (s->name == NULL || s->exists == NULL)
 		return MK_REGISTRATION_INVALID(i, "name and exists are required");
 	struct mk_reg_source *r = mk_alloc(sizeof *r);
@@ -298,8 +305,7 @@ int mk_source_add(struct mk_inst *i, const struct mk_source *s)
 	if (!mk_source_is_internal(s) && !atomic_exchange(&mk_has_outside_sources, true) &&
 	    mk_on_first_outside_source != NULL)
 		mk_on_first_outside_source();
-	unsigned threads = s->size > offsetof(struct mk_source, threads) && s->threads != NULL
-		? s->threads(i) : 0;
+	unsigned threads = s->threads != NULL ? s->threads(i) : 0;
 	if (threads > 0 && !i->has_own_pool)
 		return mk_job_threads(i, threads);
 	return 0;
@@ -608,6 +614,12 @@ int mk_inst_start(struct mk_module *m, struct mk_host_type *type, const void *va
 				mk_strerror(-r));
 			goto stop;
 		}
+	}
+	if (i->is_outdated) {
+		mk_diag_add(d, "plugin '%s' did not start on host type '%s': " MK_DESCRIPTOR_TOO_SMALL,
+			p->name, type->name);
+		r = -MK_EVERSION;
+		goto stop;
 	}
 	if ((r = mk_dispatch_build(type, d)) < 0)
 		goto stop;

@@ -73,6 +73,7 @@ struct mk_inst {
 	void *data;
 	struct mk_pool *pool;          /* where its jobs run                    */
 	bool has_own_pool;             /* mk_job_threads                        */
+	bool is_outdated;              /* it has registered too short a struct  */
 	uint32_t guests;               /* calls from other pools (account/)     */
 	bool guests_wait_in_vain;      /* likewise                              */
 	_Atomic uint32_t busy;         /* jobs and parked events inside it      */
@@ -164,8 +165,6 @@ bool  mk_slot_keeps(uint32_t slot);            /* an entity's: MK_SLOT_KEEPS */
 /* How a slot is packed, and whose it is; NULL: it is not. */
 const struct mk_slot *mk_slot_packing(enum mk_slot_scope scope, uint32_t slot,
 	const struct mk_module **owner);
-/* Its plugin was built before slots could be packed, so it has not said that it can do without. */
-bool  mk_slot_is_older(enum mk_slot_scope scope, uint32_t slot);
 bool  mk_slot_is_rebuilt(enum mk_slot_scope scope, uint32_t slot);     /* MK_SLOT_REBUILT */
 void  mk_worker_slots_drop(struct mk_inst *i);
 /* m registers its slots anew: they get the places they had. */

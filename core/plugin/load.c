@@ -21,6 +21,7 @@
 #include "base/crash.h"
 #include "conf/node.h"
 #include "plugin/debugger.h"
+#include "plugin/descriptor.h"
 #include "plugin/workaround.h"
 #include "plugin/implicit.h"
 #include "plugin/unique.h"
@@ -102,9 +103,6 @@ refuse:
 	return -MK_EPERM;
 }
 
-/* The descriptor as interface 1.0 had it. */
-#define SIZE_1_0 (offsetof(struct mk_plugin, backend) + sizeof(const struct mk_backend *))
-
 /* "NAME" or "NAME ...": no plugin takes the words of another. NAME may lack a final 's': "group add". */
 static bool commands_are_its_own(const struct mk_plugin *p, const char *path, struct mk_diag *d)
 {
@@ -135,7 +133,7 @@ static bool fits(const struct mk_plugin *p, const char *name, const char *path, 
 			                             : "it needs a newer server");
 		return false;
 	}
-	if (p->size < SIZE_1_0 || p->size > 4096) {
+	if (p->size < offsetof(struct mk_plugin, version) || p->size > 4096) {
 		mk_diag_add(d, "%s: its descriptor has an impossible size (%u bytes)", path,
 			(unsigned)p->size);
 		return false;
@@ -155,8 +153,7 @@ static bool fits(const struct mk_plugin *p, const char *name, const char *path, 
 			"plugins", path);
 		return false;
 	}
-	return (mk_plugin_is_always_on(name) || commands_are_its_own(p, path, d)) &&
-		mk_workarounds_register(p, path, d);
+	return true;
 }
 
 struct code { const struct link_map *map; const char *name; };
@@ -199,8 +196,10 @@ static const struct mk_plugin *load_fd(int fd, const char *name, const char *pat
 		const char *why = dlerror(), *symbol = strstr(why, missing);
 		if (symbol != NULL && strncmp(symbol + strlen(missing), "mk_", 3) == 0) {
 			/* Of our interface. The descriptor can't be read to ask for its number. */
-			mk_diag_add(d, "%s: it needs a newer server: this one has interface %u.%u, "
-				"without %s", path, MK_ABI_MAJOR, MK_ABI_MINOR, symbol + strlen(missing));
+			mk_diag_add(d, "%s: it calls %s, which this server (interface %u.%u) does not have: "
+				"if NEWS lists that as deleted, rebuild the plugin without it; otherwise it "
+				"needs a newer server",
+				path, symbol + strlen(missing), MK_ABI_MAJOR, MK_ABI_MINOR);
 			return NULL;
 		}
 		if (strncmp(why, spelling, strlen(spelling)) == 0)
@@ -216,6 +215,13 @@ static const struct mk_plugin *load_fd(int fd, const char *name, const char *pat
 	}
 	p = entry(MK_ABI_MAJOR << 16 | MK_ABI_MINOR);
 	if (!fits(p, name, path, d))
+		return NULL;
+	if ((p = mk_descriptor_plugin(p)) == NULL) {
+		mk_diag_add(d, "%s: " MK_DESCRIPTOR_TOO_SMALL, path);
+		return NULL;
+	}
+	if ((!mk_plugin_is_always_on(name) && !commands_are_its_own(p, path, d)) ||
+	    !mk_workarounds_register(p, path, d))
 		return NULL;
 	tell_code(h, p->name);
 	char *shared = mk_unique_find_shared(h, fd);

@@ -9,6 +9,7 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <cmocka.h>
+#include <meerkat/drain.h>
 
 #include <fcntl.h>
 #include <ftw.h>
@@ -20,6 +21,7 @@
 #include "base/buf.h"
 #include "conf/node.h"
 #include "plugin/dispatch.h"
+#include "plugin/descriptor.h"
 #include "plugin/workaround.h"
 #include "base/ban.h"
 
@@ -86,6 +88,7 @@ static void test_a_broken_descriptor_is_refused_with_its_reason(void **state)
 	assert_refused("bad-major", MK_EVERSION, major);
 	assert_refused("size-lie", MK_EVERSION,
 		"its descriptor has an impossible size (16 bytes)");
+	assert_refused("too-old", MK_EVERSION, MK_DESCRIPTOR_TOO_SMALL);
 	assert_refused("other-build", MK_EVERSION, build);
 	assert_refused("misnamed", MK_EVERSION,
 		"the plugin's name is 'named-otherwise', but its file is named 'misnamed'");
@@ -93,6 +96,30 @@ static void test_a_broken_descriptor_is_refused_with_its_reason(void **state)
 		"has neither the flag for host types nor the one for global plugins");
 	assert_refused("stolen-words", MK_EVERSION,
 		"its command 'account steal' does not begin with its name");
+}
+
+static void test_a_shorter_struct_is_completed_once(void **state)
+{
+	struct mk_drain drain;
+	const struct mk_drain *copy;
+
+	(void)state;
+	memset(&drain, 0xff, sizeof drain);
+	drain.size = sizeof drain;
+	assert_ptr_equal(mk_descriptor_service(MK_DRAIN, 1, &drain), &drain);
+	drain.size = offsetof(struct mk_drain, is_busy);
+	copy = mk_descriptor_service(MK_DRAIN, 1, &drain);
+	assert_true(copy->step == drain.step && copy->is_busy == NULL);
+	assert_ptr_equal(mk_descriptor_service(MK_DRAIN, 1, &drain), copy);
+	/* The same memory, with another function. */
+	drain.step = NULL;
+	assert_true(((const struct mk_drain *)mk_descriptor_service(MK_DRAIN, 1, &drain))->step == NULL);
+	assert_true(copy->step != NULL);
+	drain.size = offsetof(struct mk_drain, step);
+	assert_null(mk_descriptor_service(MK_DRAIN, 1, &drain));
+	assert_ptr_equal(mk_descriptor_service(MK_DRAIN, 2, &drain), &drain);
+	assert_ptr_equal(mk_descriptor_service("a-plugins-own", 1, &drain), &drain);
+	assert_null(mk_descriptor_source(&(struct mk_source){ .size = offsetof(struct mk_source, states) }));
 }
 
 static void test_a_wrong_workaround_is_refused_with_its_reason(void **state)
@@ -114,16 +141,13 @@ static void test_a_wrong_workaround_is_refused_with_its_reason(void **state)
 
 		assert_false(mk_workarounds_register(&p, "own.so", &d));
 		assert_string_equal(mk_diag_text(&d) + strlen("own.so: its workaround "), cases[k].words);
-		/* An older descriptor ends before the field. */
-		p.size = offsetof(struct mk_plugin, workarounds);
-		assert_true(mk_workarounds_register(&p, "own.so", &d));
 		mk_diag_fini(&d);
 	}
 }
 
 static void test_a_broken_shared_object_is_refused_with_its_reason(void **state)
 {
-	char *path = in(own, "text.so"), newer[160];
+	char *path = in(own, "text.so"), newer[256];
 	FILE *f = fopen(path, "we");
 
 	(void)state;
@@ -134,8 +158,9 @@ static void test_a_broken_shared_object_is_refused_with_its_reason(void **state)
 	mk_free(path);
 	assert_refused_in(own, "text", MK_EVERSION, "can't be loaded...");
 	assert_refused("no-entry", MK_EVERSION, "not a plugin: it has no symbol 'mk_plugin_entry'");
-	snprintf(newer, sizeof newer, "it needs a newer server: this one has interface %u.%u, "
-		"without mk_only_in_the_next_version", MK_ABI_MAJOR, MK_ABI_MINOR);
+	snprintf(newer, sizeof newer, "it calls mk_only_in_the_next_version, which this server (interface "
+		"%u.%u) does not have: if NEWS lists that as deleted, rebuild the plugin without it; "
+		"otherwise it needs a newer server", MK_ABI_MAJOR, MK_ABI_MINOR);
 	assert_refused("missing-symbol", MK_EVERSION, newer);
 }
 
@@ -429,6 +454,7 @@ static int teardown(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_a_shorter_struct_is_completed_once),
 		cmocka_unit_test(test_a_wrong_workaround_is_refused_with_its_reason),
 		cmocka_unit_test(test_a_broken_descriptor_is_refused_with_its_reason),
 		cmocka_unit_test(test_a_broken_shared_object_is_refused_with_its_reason),

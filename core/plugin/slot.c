@@ -18,19 +18,13 @@ struct slot_kind {
 	uint32_t bytes;
 	void (*fini)(void *);
 	struct mk_module *module;
-	bool orphan, keeps, is_older, is_rebuilt;
+	bool orphan, keeps, is_rebuilt;
 	struct mk_slot packing;        /* name NULL: it is not packed           */
 };
 /* Written by the main thread at load; an index is handed out after its entry
  * is complete. */
 static struct slot_kind kinds[4][SLOTS_MAX];
 static _Atomic uint32_t kind_count[4];
-
-/* Its struct is shorter. */
-static bool is_older(const struct mk_slot *s)
-{
-	return s->size < offsetof(struct mk_slot, unpack) + sizeof s->unpack;
-}
 
 int mk_slot_register(struct mk_module *m, const struct mk_slot *s, uint32_t *slot_out)
 {
@@ -44,9 +38,9 @@ int mk_slot_register(struct mk_module *m, const struct mk_slot *s, uint32_t *slo
 		return MK_REGISTRATION_INVALID(NULL, "bytes must be above 0");
 	if (keeps && scope != MK_SLOT_ENTITY)
 		return MK_REGISTRATION_INVALID(NULL, "MK_SLOT_KEEPS needs MK_SLOT_ENTITY");
-	struct slot_kind kind = { s->bytes, s->fini, m, false, keeps, is_older(s),
+	struct slot_kind kind = { s->bytes, s->fini, m, false, keeps,
 		(s->scope & MK_SLOT_REBUILT) != 0, { 0 } };
-	if (!kind.is_older && s->pack != NULL) {
+	if (s->pack != NULL) {
 		if (s->unpack == NULL || s->name == NULL)
 			return MK_REGISTRATION_INVALID(NULL, "pack needs unpack and name");
 		kind.packing = *s;
@@ -55,7 +49,7 @@ int mk_slot_register(struct mk_module *m, const struct mk_slot *s, uint32_t *slo
 			"a slot has neither pack nor MK_SLOT_REBUILT, so an upgrade loses its state",
 			"plugin=%s scope=%s slot=%s", m->plugin->name,
 			scope == MK_SLOT_SESSION ? "session" : scope == MK_SLOT_ENTITY ? "entity" : "worker",
-			!kind.is_older && s->name != NULL ? s->name : "unnamed");
+			s->name != NULL ? s->name : "unnamed");
 	}
 	uint32_t n = atomic_load(&kind_count[scope]);
 	/* A plugin loaded anew takes its old places again: what was in them ended
@@ -178,8 +172,6 @@ const struct mk_slot *mk_slot_packing(enum mk_slot_scope scope, uint32_t slot,
 	*owner = k->module;
 	return k->packing.name != NULL && !k->orphan ? &k->packing : NULL;
 }
-
-bool mk_slot_is_older(enum mk_slot_scope scope, uint32_t slot) { return kinds[scope][slot].is_older; }
 
 bool mk_slot_is_rebuilt(enum mk_slot_scope scope, uint32_t slot) { return kinds[scope][slot].is_rebuilt; }
 

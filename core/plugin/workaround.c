@@ -24,9 +24,8 @@ static const char *name_at(uint32_t index)
 static struct mk_workaround *const *list_of(const struct mk_plugin *p)
 {
 	static struct mk_workaround *const none[] = { NULL };
-	bool has_field = p->size > offsetof(struct mk_plugin, workarounds);
 
-	return has_field && p->workarounds != NULL ? p->workarounds : none;
+	return p->workarounds != NULL ? p->workarounds : none;
 }
 
 bool mk_inst_workaround_at(const struct mk_inst *i, size_t index)

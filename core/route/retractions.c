@@ -103,7 +103,7 @@ static bool ask_archive(struct mk_inst *giver, const void *fns, void *is_enabled
 {
 	const struct mk_archive_svc *svc = fns;
 
-	*(bool *)is_enabled = svc->size <= offsetof(struct mk_archive_svc, retracts) || svc->retracts(giver);
+	*(bool *)is_enabled = svc->retracts(giver);
 	return false;
 }
 
@@ -247,7 +247,7 @@ void mk_room_announcement_seen(const struct mk_jid *account, struct mk_stanza *s
 
 struct catching_up { const struct service *service; mk_retraction_fn *fn; };
 
-/* A plugin from before 1.70 has no holder, and keeps its copies. */
+/* A plugin without a holder keeps its copies. */
 static enum mk_store_status purge(struct mk_store *st, const struct mk_copy_holder *h,
 	const struct mk_retraction *r)
 {

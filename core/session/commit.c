@@ -210,7 +210,7 @@ struct mk_stanza *mk_ev_keep(const struct mk_ev_stanza *ev, struct mk_stanza *s)
 	if (awaited == MK_AWAITED_NOT || !mk_journal_is_open())
 		return ev->stanza;
 	position = awaited == MK_AWAITED_SYNCED ? mk_journal_write_for_ack(s) : mk_journal_write(s);
-	/* The sender waits for the rows. The record covers work that has no row yet (mk_append_late). */
+	/* The sender waits for the rows. The record covers work that has no row yet (mk_append_late_for). */
 	if (awaited == MK_AWAITED_ROWS)
 		return ev->stanza;
 	if (position < 0) {

@@ -150,23 +150,6 @@ const struct mk_module *mk_entity_dropped_by(const struct mk_entity *e, struct m
 	return NULL;
 }
 
-static const struct mk_module *older_plugin(enum mk_slot_scope scope, void *slots)
-{
-	size_t bytes;
-
-	for (uint32_t k = 0; k < mk_slot_count(scope); k++)
-		if (mk_slot_is_older(scope, k) && mk_slots_peek(slots, k) != NULL)
-			return mk_slot_module(scope, k, &bytes);
-	return NULL;
-}
-
-const struct mk_module *mk_session_older_plugin(const struct mk_session *s)
-{
-	const struct mk_module *m = older_plugin(MK_SLOT_SESSION, s->slots);
-
-	return m != NULL ? m : older_plugin(MK_SLOT_ENTITY, s->entity->slots);
-}
-
 /* The client has to send again what is not durable, which it does only when it resumes. */
 static bool has_unfinished_input(struct mk_session *s)
 {
@@ -180,7 +163,7 @@ static int pack_connection(struct mk_session *s, struct mk_pack *p)
 	uint32_t fds_n = p->fds_n;
 	int r;
 
-	if (mk_session_older_plugin(s) != NULL || (p->is_forced && !mk_session_slots_are_ready(s, p))) {
+	if (p->is_forced && !mk_session_slots_are_ready(s, p)) {
 		mk_pack_int(p, OVER);
 		return 0;
 	}

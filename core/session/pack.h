@@ -30,8 +30,6 @@ int  mk_entity_copy(const struct mk_entity *e, struct mk_pack *p, bool *is_behin
 void mk_entity_inherit(struct mk_entity *e, struct mk_str bytes);
 /* Marks e's sessions as not handed over after all, so that their clients are told if this process ends. */
 void mk_entity_stays_here(const struct mk_entity *e);
-/* A plugin from before ABI 1.31 that has state for s, so that s ends in the other process; or NULL. */
-const struct mk_module *mk_session_older_plugin(const struct mk_session *s);
 /* Whether all slots of s can be packed now. p is scratch space, and stays as it is. */
 bool mk_session_slots_are_ready(const struct mk_session *s, struct mk_pack *p);
 /* A plugin whose MK_SLOT_KEEPS slot of e is neither packed nor rebuilt; or NULL. With p, as above, also one

@@ -368,64 +368,6 @@ static void test_who_is_busy_is_asked_again(void **state)
 	mk_jid_unref(&t.bare);
 }
 
-/* Of a plugin that was built before there was packing: it can't say what it would lose. */
-static uint32_t older_slot, older_slot_of_entity;
-static int load_older(struct mk_module *m)
-{
-	struct mk_slot slot = { .size = offsetof(struct mk_slot, name), .scope = MK_SLOT_SESSION,
-		.bytes = 8 };
-	int r = mk_slot_register(m, &slot, &older_slot);
-
-	slot.scope = MK_SLOT_ENTITY;
-	return r < 0 ? r : mk_slot_register(m, &slot, &older_slot_of_entity);
-}
-PLUGIN(older, "older", .load = load_older);
-
-static void give_older_slot(void *arg)
-{
-	struct trip *t = arg;
-
-	mk_session_slot(mk_entity_sessions(mk_entity_find(t->bare)), older_slot);
-}
-
-static void give_entity_older_slot(void *arg)
-{
-	struct trip *t = arg;
-
-	mk_entity_slot(mk_entity_find(t->bare), older_slot_of_entity);
-}
-
-static void end_by_older_slot(void (*give)(void *arg), const char *trail)
-{
-	struct trip t = { jid("alice@example.org"), mk_pack_new(true), 0 };
-	struct mk_inst *i = older(notes_life);
-
-	may_go = true;
-	clients[0] = (struct client){ "one", NULL, t.bare, "one" };
-	clients[1] = (struct client){ "two", NULL, t.bare, "two" };
-	bind_begin(&clients[0]);
-	bind_begin(&clients[1]);
-	at_home(t.bare, give, &t);
-	at_home(t.bare, pack_it, &t);
-	assert_int_equal(t.r, 0);
-	close_all(&t);
-	at_home(t.bare, unpack_it, &t);
-	assert_int_equal(t.r, 0);
-	mk_workers_call(go_on, NULL);
-	assert_true(trail_is(trail));
-	close_all(&t);
-	stop(i);
-	mk_pack_free(&t.p);
-	mk_jid_unref(&t.bare);
-}
-
-static void test_what_an_older_plugin_keeps_ends_the_session(void **state)
-{
-	(void)state;
-	end_by_older_slot(give_older_slot, "close one");
-	end_by_older_slot(give_entity_older_slot, "close close");
-}
-
 /* The new program reads its settings anew. */
 static void test_an_account_whose_domain_is_gone_does_not_come(void **state)
 {
@@ -468,7 +410,6 @@ int main(void)
 		cmocka_unit_test(test_damaged_bytes_end_in_an_error),
 		cmocka_unit_test(test_a_client_that_can_not_come_is_lost),
 		cmocka_unit_test(test_who_is_busy_is_asked_again),
-		cmocka_unit_test(test_what_an_older_plugin_keeps_ends_the_session),
 		cmocka_unit_test(test_an_account_whose_domain_is_gone_does_not_come),
 	};
 	return cmocka_run_group_tests(tests, open_house, house_close_all);

@@ -55,7 +55,7 @@ static unsigned state_of(const struct mk_module *m, enum mk_slot_scope scope, vo
 			continue;
 		else if (is_room)
 			state |= UNPACKABLE_ROOM;
-		else if (mk_slot_is_older(scope, k) || m->plugin->abi_minor >= REBUILT_SINCE)
+		else if (m->plugin->abi_minor >= REBUILT_SINCE)
 			state |= UNPACKABLE;
 	}
 	return state;

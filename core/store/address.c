@@ -7,12 +7,6 @@
 
 #include "base/ban.h"
 
-static const struct mk_address *declared(const struct mk_table *t)
-{
-	return t->size >= offsetof(struct mk_table, addresses) + sizeof(const struct mk_address *)
-		? t->addresses : NULL;
-}
-
 /* Takes the first name off *list; n 0: there is none left. */
 static struct mk_str next_name(const char **list)
 {
@@ -28,7 +22,7 @@ struct mk_address mk_table_address(const struct mk_table *t, uint32_t column)
 	const struct mk_column *c = &t->columns[column];
 	struct mk_str name;
 
-	for (const struct mk_address *a = declared(t); a != NULL && a->columns != NULL; a++)
+	for (const struct mk_address *a = t->addresses; a != NULL && a->columns != NULL; a++)
 		for (const char *list = a->columns; (name = next_name(&list)).n != 0; )
 			if (mk_str_eqz(name, c->name))
 				return (struct mk_address){ c->name, a->use, a->why };
@@ -53,7 +47,7 @@ int mk_table_check_addresses(const struct mk_table *t, struct mk_diag *d)
 {
 	struct mk_str name;
 
-	for (const struct mk_address *a = declared(t); a != NULL && a->columns != NULL; a++) {
+	for (const struct mk_address *a = t->addresses; a != NULL && a->columns != NULL; a++) {
 		if (a->use < MK_ADDRESS_NONE || a->use > MK_ADDRESS_KEPT ||
 		    (a->use == MK_ADDRESS_KEPT && a->why == NULL)) {
 			mk_diag_add(d, "table %s: addresses: '%s' needs a use, and MK_ADDRESS_KEPT a reason",

@@ -478,8 +478,7 @@ int mk_store_erase_owned(struct mk_store *st, const struct mk_jid *user)
 
 static void erase_users_data(void *arg, const struct mk_table_info *t)
 {
-	if (t->table->size <= offsetof(struct mk_table, traits) ||
-	    !(t->table->traits & MK_TRAIT_SURVIVES_ERASE))
+	if (!(t->table->traits & MK_TRAIT_SURVIVES_ERASE))
 		erase_table(arg, t);
 }
 
@@ -560,7 +559,7 @@ static void drop_table(void *arg, const struct mk_table_info *t)
 	bool counts = (t->backend->caps & MK_CAP_DELETE_COUNT) != 0;
 	uint64_t n = 0, counted = counts ? 0 : count_domain(w, t);
 
-	if (t->table->size > offsetof(struct mk_table, traits) && (t->table->traits & MK_TRAIT_SURVIVES_DROP))
+	if (t->table->traits & MK_TRAIT_SURVIVES_DROP)
 		return;
 	struct mk_backend_conn *conn = mk_store_enter(w->st, t->backend, &began);
 	enum mk_store_status s = conn == NULL ? MK_STORE_RETRY : mk_store_leave(w->st, t->backend, MK_OP_DROP,
@@ -714,8 +713,7 @@ void mk_stores_forgotten(const char *backend, void (*fn)(void *arg, const char *
 	for (unsigned i = 0; i < mk_store_backend_count(); i++) {
 		const struct mk_store_backend *b = mk_store_backend_at(i);
 		struct mk_backend_conn *conn;
-		if ((backend != NULL && strcmp(b->name, backend) != 0) ||
-		    b->be->size <= offsetof(struct mk_backend, tables) || b->be->tables == NULL ||
+		if ((backend != NULL && strcmp(b->name, backend) != 0) || b->be->tables == NULL ||
 		    b->be->conn_open(b->db, &conn) < 0)
 			continue;
 		b->be->tables(conn, look_at_table, &l);
@@ -733,7 +731,7 @@ int mk_store_each_undeclared(struct mk_store *st, void (*fn)(void *arg, const ch
 		struct mk_backend_conn *conn;
 		mk_usec began;
 
-		if (b->be->size <= offsetof(struct mk_backend, tables) || b->be->tables == NULL)
+		if (b->be->tables == NULL)
 			continue;
 		conn = mk_store_enter(st, b, &began);
 		if (conn == NULL || mk_store_leave(st, b, MK_OP_SCAN, began,

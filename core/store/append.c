@@ -10,7 +10,7 @@
  * until it is durable (xml/pin.h): a crash
  * replays it, and the same key again is left as it is. A row stays queued, in
  * its order, for as long as the backend fails. The values of a late row
- * (mk_append_late) are made when that thread takes it. For a large batch it gets help (writers.h).
+ * (mk_append_late_for) are made when that thread takes it. For a large batch it gets help (writers.h).
  *
  * Rows of mk_append_deferred take the same way, but that thread then sets them aside (deferred.h). It writes
  * a partition when a call needs it, and all of them after storage.archive_wait or when they are too many.
@@ -444,12 +444,6 @@ void mk_append_watched(struct mk_inst *i, const struct mk_ev_stanza *ev, const s
 	if (!atomic_load_explicit(&has_watched_rows, memory_order_relaxed))
 		atomic_store(&has_watched_rows, true);
 	append(i, ev, t, row, MK_REPLAY_NONE, fn, data, bytes);
-}
-
-void mk_append_late(struct mk_inst *i, const struct mk_table *t, size_t bytes,
-	void (*fill)(void *data, struct mk_value *row), void (*free)(void *data), void *data)
-{
-	mk_append_late_for(i, 0, t, bytes, fill, free, data);
 }
 
 void mk_append_late_for(struct mk_inst *i, int64_t uid, const struct mk_table *t, size_t bytes,
@@ -941,7 +935,7 @@ static void make_range(void *arg, unsigned first, unsigned end)
 static int64_t rows_take(struct writer *w, struct mk_append_batch *to)
 {
 	struct mk_list *node;
-	bool is_limited = MK_BACKEND_HAS(w->b->be, usage) && w->b->deferred == NULL;
+	bool is_limited = w->b->be->usage != NULL && w->b->deferred == NULL;
 	int64_t bytes = 0, max_bytes = is_limited ? LIMITED_BATCH : INT64_MAX;
 	struct mk_batch_limits left = mk_writers_limits(w->writers);
 

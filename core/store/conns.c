@@ -6,8 +6,7 @@
  * reserved for write-behind, which holds up all senders if it can't write. A node reserves another one for
  * its lease. Write-behind may borrow those that no job uses, for one batch and up to half of all.
  *
- * Backends without MK_CAP_SHARED, or built before ABI 1.62, have no pool: each thread keeps a connection of
- * its own.
+ * Backends without MK_CAP_SHARED have no pool: each thread keeps a connection of its own.
  */
 #include "store/inner.h"
 

@@ -50,7 +50,7 @@ enum mk_store_status mk_filter_page_by_index(struct mk_store *st, const struct m
 	struct mk_backend_conn *conn;
 	mk_usec began;
 
-	if (!MK_BACKEND_HAS(be, scan_where))
+	if (be->scan_where == NULL)
 		return MK_STORE_NOTFOUND;
 	conn = mk_store_enter(st, i->backend, &began);
 	if (conn == NULL)

@@ -63,7 +63,7 @@ static void list_tables(struct search *s, struct mk_store_backend *b)
 	struct mk_backend_conn *conn;
 
 	s->backend = b;
-	if (!MK_BACKEND_HAS(b->be, tables))
+	if (b->be->tables == NULL)
 		return;
 	if (b->be->conn_open(b->db, &conn) < 0) {
 		s->has_failed = true;

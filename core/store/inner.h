@@ -37,7 +37,7 @@ struct mk_table_info {
 	_Atomic unsigned *watched;     /* watch.c; shared by the declarations of a name */
 };
 
-enum mk_store_op { MK_OP_GET, MK_OP_QUERY, MK_OP_COUNT, MK_OP_TAKE, MK_OP_ERASE,
+enum mk_store_op { MK_OP_GET, MK_OP_QUERY, MK_OP_COUNT, MK_OP_ERASE,
 	MK_OP_ADD, MK_OP_WRITE, MK_OP_APPEND, MK_OP_SCAN, MK_OP_DROP, MK_OP_EXPIRE, MK_OP_PING,
 	MK_OP_COUNT_ };
 
@@ -136,8 +136,6 @@ const char *mk_search_words(const char *search, struct mk_arena *a);
 
 /* ---- needs.c --------------------------------------------------------------- */
 
-/* Whether a backend has this optional function. */
-#define MK_BACKEND_HAS(be, member) ((be)->size > offsetof(struct mk_backend, member) && (be)->member != NULL)
 /* With those that a backend without MK_CAP_EXPLICIT has. */
 uint32_t mk_backend_caps(const struct mk_backend *be);
 bool mk_backend_has_snapshots(const struct mk_backend *be);

@@ -9,19 +9,13 @@
 
 #include "base/ban.h"
 
-#define ALL_NEEDS (MK_NEED_BATCH | MK_NEED_CONDITIONS | MK_NEED_KEY_ORDER | \
-	MK_NEED_DELETE_COUNT | MK_NEED_TAKE)
+#define ALL_NEEDS (MK_NEED_BATCH | MK_NEED_CONDITIONS | MK_NEED_KEY_ORDER | MK_NEED_DELETE_COUNT)
 #define IMPLIED_CAPS (MK_CAP_TRANSACTIONS | MK_CAP_CONDITIONS | MK_CAP_UNIQUE | MK_CAP_KEY_ORDER | \
 	MK_CAP_DELETE_COUNT)
 
-static bool is_since_1_64(const struct mk_table *t)
-{
-	return t->size >= offsetof(struct mk_table, feature) + sizeof t->feature;
-}
-
 uint32_t mk_table_needs(const struct mk_table *t)
 {
-	if (!is_since_1_64(t) || !(t->needs & MK_NEED_EXPLICIT))
+	if (!(t->needs & MK_NEED_EXPLICIT))
 		return ALL_NEEDS;
 	/* An export or an erasure finds the partitions of a user by their order. */
 	if ((t->flags & MK_TABLE_OWNED) && (t->columns[2].flags & MK_COL_PARTITION))
@@ -33,23 +27,21 @@ const char *mk_table_group(const struct mk_table *t)
 {
 	if (!(mk_table_needs(t) & MK_NEED_BATCH))
 		return NULL;
-	return is_since_1_64(t) && t->group != NULL ? t->group : t->name;
+	return t->group != NULL ? t->group : t->name;
 }
 
 const char *mk_table_feature(const struct mk_table *t)
 {
-	return is_since_1_64(t) ? t->feature : NULL;
+	return t->feature;
 }
 
 uint32_t mk_table_duplicates(const struct mk_table *t)
 {
-	return is_since_1_64(t) ? t->duplicates : MK_DUPLICATES_CHECK;
+	return t->duplicates;
 }
 
 const char *mk_table_needs_fault(const struct mk_table *t)
 {
-	if (!is_since_1_64(t))
-		return NULL;
 	if (t->needs != 0 && !(t->needs & MK_NEED_EXPLICIT))
 		return "its needs must be set with MK_NEEDS";
 	if (t->group != NULL && (!(t->needs & MK_NEED_BATCH) || !mk_table_name_ok(t->group)))
@@ -70,7 +62,7 @@ uint32_t mk_backend_caps(const struct mk_backend *be)
 
 bool mk_backend_has_snapshots(const struct mk_backend *be)
 {
-	return MK_BACKEND_HAS(be, snapshot_end) && be->snapshot_begin != NULL;
+	return be->snapshot_end != NULL && be->snapshot_begin != NULL;
 }
 
 bool mk_table_has_unique(const struct mk_table *t)
@@ -99,8 +91,6 @@ static const char *missing(const struct mk_table_info *i, const struct mk_store_
 		  "scans in key order" },
 		{ (i->needs & MK_NEED_DELETE_COUNT) != 0, (b->caps & MK_CAP_DELETE_COUNT) != 0,
 		  "exact counts of deleted rows" },
-		{ (i->needs & MK_NEED_TAKE) != 0, b->be->take != NULL || !(b->caps & MK_CAP_EXPLICIT),
-		  "reading and deleting in one step" },
 	};
 
 	for (size_t k = 0; k < sizeof all / sizeof *all; k++)
@@ -112,7 +102,7 @@ static const char *missing(const struct mk_table_info *i, const struct mk_store_
 bool mk_backend_can_hold(const struct mk_store_backend *b, const struct mk_table_info *i, struct mk_buf *why)
 {
 	const char *what = missing(i, b);
-	const char *reason = what == NULL && MK_BACKEND_HAS(b->be, refuses)
+	const char *reason = what == NULL && b->be->refuses != NULL
 		? b->be->refuses(b->conf, i->table) : NULL;
 
 	if (why != NULL && what != NULL)

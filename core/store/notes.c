@@ -71,7 +71,7 @@ static void add_note(struct mk_store_backend *holder, const struct mk_value *v, 
 static enum mk_store_status read_from(struct mk_store_backend *b, struct mk_backend_conn *conn,
 	struct mk_arena *a, struct mk_note **first, struct mk_diag *d)
 {
-	bool may_exist = !MK_BACKEND_HAS(b->be, tables);
+	bool may_exist = b->be->tables == NULL;
 	enum mk_store_status s = may_exist ? MK_STORE_OK : b->be->tables(conn, compare_name, &may_exist);
 	const struct mk_value *after = NULL;
 

@@ -62,8 +62,7 @@ static bool is_purged(const struct check *c, const struct mk_append_row *row, st
 {
 	const struct mk_table *t = row->table;
 
-	if (!(t->flags & MK_TABLE_TIME) || t->size <= offsetof(struct mk_table, feature) ||
-	    !mk_streq(t->feature, "archive"))
+	if (!(t->flags & MK_TABLE_TIME) || !mk_streq(t->feature, "archive"))
 		return false;
 	for (uint32_t k = 0; t->columns[k].name != NULL; k++)
 		if (mk_streq(t->columns[k].name, "peer"))
@@ -129,8 +128,7 @@ static bool strip(struct check *c, struct mk_append_row *row, struct mk_str owne
 
 static bool lists_waiting_messages(const struct mk_table *t)
 {
-	return (t->size > offsetof(struct mk_table, feature) && mk_streq(t->feature, "offline")) ||
-	       (t->size > offsetof(struct mk_table, group) && mk_streq(t->group, "archive_queue"));
+	return mk_streq(t->feature, "offline") || mk_streq(t->group, "archive_queue");
 }
 
 bool mk_appended_is_purged_offline(const struct mk_appended *row)

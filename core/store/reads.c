@@ -19,7 +19,7 @@ struct mk_reads_ahead {
 
 bool mk_backend_reads_many(const struct mk_backend *be)
 {
-	return be->size > offsetof(struct mk_backend, read_many) && be->read_many != NULL;
+	return be->read_many != NULL;
 }
 
 struct mk_value *mk_values_copy(struct mk_arena *a, const struct mk_value *v, uint32_t n)

@@ -303,9 +303,8 @@ static void thread_fini(void *data)
 
 static void metrics_make(struct mk_store_backend *b)
 {
-	static const char *const ops[MK_OP_COUNT_] = { "get", "query", "count", "take",
-		"delete_range", "add", "write", "append", "scan", "drop_domain", "expire",
-		"ping" };
+	static const char *const ops[MK_OP_COUNT_] = { "get", "query", "count", "delete_range", "add",
+		"write", "append", "scan", "drop_domain", "expire", "ping" };
 	struct mk_buf own = { 0 }, label = { 0 };
 
 	mk_metric_label(&own, "backend", mk_strz(b->name));
@@ -336,10 +335,8 @@ static int backend_add(const struct mk_store_backend_conf *c, struct mk_diag *d)
 	struct mk_store_backend *b = &set.backends[set.count];
 	const struct mk_backend *be = c->backend;
 
-	if (be == NULL || be->size < offsetof(struct mk_backend, get_many)) {
-		mk_diag_add(d, "storage backend %s: the plugin has no backend for this version of "
-			"the server",
-			c->name);
+	if (be == NULL) {
+		mk_diag_add(d, "storage backend %s: the plugin has no backend", c->name);
 		return -MK_EVERSION;
 	}
 	if (mk_store_backend(c->name) != NULL) {
@@ -432,8 +429,7 @@ int mk_stores_open(const struct mk_config *c, const struct mk_store_backend_conf
 	for (unsigned i = 0; !dry_run && r == 0 && i < set.count; i++) {
 		struct mk_store_backend *x = &set.backends[i];
 		x->pool = mk_pool_new(x->name, x->threads, thread_init, thread_fini, NULL);
-		/* Backends from before 1.62 may rely on a connection staying with one thread. */
-		if ((x->be->caps & MK_CAP_SHARED) && x->be->size > offsetof(struct mk_backend, read_many))
+		if (x->be->caps & MK_CAP_SHARED)
 			r = mk_conns_start(x, b[i].connections != 0 ? b[i].connections : x->threads + 2,
 				b[i].idle_ms > 0 ? b[i].idle_ms : IDLE_MS);
 		/* With a connection for each thread, a database server would get more than it expects. */
@@ -506,7 +502,7 @@ int mk_stores_add_checksums(void (*done)(void *arg, const char *backend, bool is
 	struct mk_diag *d)
 {
 	for (struct mk_store_backend *b = set.backends; b < set.backends + set.count; b++) {
-		if (!MK_BACKEND_HAS(b->be, add_checksums))
+		if (b->be->add_checksums == NULL)
 			continue;
 		int r = b->be->add_checksums(b->db, d);
 		if (r < 0)
@@ -934,7 +930,7 @@ enum mk_store_status mk_store_invalid(const struct mk_table *t, const char *what
 	if (conn == NULL)                                                      \
 		return MK_STORE_RETRY;                                             \
 	const struct mk_backend *be = (info)->backend->be;                     \
-	mk_write_needs_lease = (op) == MK_OP_TAKE;                             \
+	mk_write_needs_lease = false;                                          \
 	enum mk_store_status status_ = (expr);                                 \
 	return leave(st, (info)->backend, op, began_, status_,                 \
 		is_failure(status_) ? (owner) : OWNER_NONE);                   \
@@ -1076,7 +1072,7 @@ enum mk_store_status mk_backend_get_many(struct mk_backend_conn *conn, const str
 	const struct mk_table *t, const struct mk_value *const *keys, uint32_t n, struct mk_arena *a,
 	struct mk_row *rows_out)
 {
-	return MK_BACKEND_HAS(be, get_many) ? be->get_many(conn, t, keys, n, a, rows_out)
+	return be->get_many != NULL ? be->get_many(conn, t, keys, n, a, rows_out)
 		: get_each(conn, be, t, keys, n, a, rows_out);
 }
 
@@ -1187,34 +1183,6 @@ enum mk_store_status mk_count_rows(struct mk_store *st, const struct mk_table *t
 		be->count(conn, t, partition, &range, count_out));
 }
 
-static enum mk_store_status take(struct mk_store *st, const struct mk_table_info *i,
-	const struct mk_value *partition, const struct mk_range *r, struct mk_rows *rows_out)
-{
-	CALL(st, i, MK_OP_TAKE, range_owner(i, partition, r),
-		written(i, partition, i->parts, be->take(conn, i->table, partition, r, st->arena, rows_out)));
-}
-
-enum mk_store_status mk_take(struct mk_store *st, const struct mk_table *t,
-	const struct mk_value *partition, const struct mk_range *r, struct mk_rows *rows_out)
-{
-	MK_FIND_TABLE(i, t);
-	struct mk_range range;
-	enum mk_store_status s = partition_check(i, partition);
-	if (s == MK_STORE_OK)
-		s = range_check(st, i, r, &range);
-	if (s == MK_STORE_OK && !(i->needs & MK_NEED_TAKE))
-		s = mk_store_invalid(t, "taking, but the table does not declare that");
-	if (s == MK_STORE_OK)
-		s = mk_append_wait_table(st, i);
-	if (s != MK_STORE_OK)
-		return s;
-	if (range.limit == 0)
-		range.limit = 100;
-	s = take(st, i, partition, &range, rows_out);
-	return s == MK_STORE_OK ? mk_watch_rows(st, i, rows_out)
-		: mk_watch_prefix(st, i, partition, i->parts, s);
-}
-
 static enum mk_store_status delete_range(struct mk_store *st, const struct mk_table_info *i,
 	const struct mk_value *partition, const struct mk_range *r, uint64_t *count_out)
 {
@@ -1315,21 +1283,6 @@ enum mk_store_status mk_scan_after_partition(struct mk_store *st, const struct m
 	return s;
 }
 
-enum mk_store_status mk_scan_partition(struct mk_store *st, const struct mk_table *t,
-	struct mk_str domain, const struct mk_value *after, struct mk_row *row_out)
-{
-	MK_FIND_TABLE(i, t);
-	struct mk_rows rows;
-	enum mk_store_status s = after != NULL ? partition_check(i, after) : MK_STORE_OK;
-
-	if (s == MK_STORE_OK)
-		s = mk_scan_after_partition(st, i, domain, after, 1, &rows);
-	if (s != MK_STORE_OK || rows.n == 0)
-		return s != MK_STORE_OK ? s : MK_STORE_NOTFOUND;
-	*row_out = rows.row[0];
-	return MK_STORE_OK;
-}
-
 /* ---- retention ------------------------------------------------------------------- */
 
 #define EXPIRE_PARTITIONS 200          /* looked at in a step                   */
@@ -1379,8 +1332,7 @@ static enum mk_store_status expire(struct mk_store *st, const struct mk_table *t
 	if (e->after != NULL && !mk_values_ok(t, e->after, 0, i->parts))
 		return mk_store_invalid(t, "the partition does not fit the declaration");
 	e->rows = 0;
-	if (i->backend->be->size <= offsetof(struct mk_backend, expire) ||
-	    i->backend->be->expire == NULL)
+	if (i->backend->be->expire == NULL)
 		return expire_walk(st, i, e);
 	enum mk_store_status s = mk_append_wait_table(st, i);
 	if (s != MK_STORE_OK)

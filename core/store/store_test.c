@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include <cmocka.h>
+#include <meerkat/tombstone.h>
 
 #include "store/inner.h"
 #include "base/log.h"
@@ -567,8 +568,8 @@ static void test_a_late_row_is_as_it_was_when_it_was_taken(void **state)
 	assert_int_equal(open_fakes(&c, &d), 0);
 	st = mk_store_new();
 	append(1);
-	mk_append_late(NULL, &row_table, 100, late_fill, late_free, &good);
-	mk_append_late(NULL, &row_table, 100, late_fill, late_free, &bad);
+	mk_append_late_for(NULL, 0, &row_table, 100, late_fill, late_free, &good);
+	mk_append_late_for(NULL, 0, &row_table, 100, late_fill, late_free, &bad);
 	append(5);
 	good.number = 4;
 	assert_int_equal(good.filled, 0);
@@ -587,7 +588,7 @@ static void test_a_late_row_is_made_once_whatever_the_backend_says(void **state)
 
 	(void)state;
 	fake.status = MK_STORE_RETRY;
-	mk_append_late(NULL, &row_table, 100, late_fill, late_free, &late);
+	mk_append_late_for(NULL, 0, &row_table, 100, late_fill, late_free, &late);
 	while (fake.calls < 3)
 		usleep(200);
 	assert_int_equal(late.freed, 0);
@@ -881,7 +882,7 @@ static void test_a_cluster_needs_storage_that_all_nodes_see(void **state)
 	mk_diag_fini(&d);
 }
 
-static unsigned conns_for_two_stores(uint32_t backend_size)
+static unsigned conns_for_two_stores(uint32_t caps)
 {
 	struct mk_backend shared = fake_backend;
 	const struct mk_store_backend_conf b = { .name = "first", .backend = &shared, .threads = 1 };
@@ -892,8 +893,7 @@ static unsigned conns_for_two_stores(uint32_t backend_size)
 	struct mk_row row;
 
 	mk_stores_close();
-	shared.size = backend_size;
-	shared.caps |= MK_CAP_SHARED;
+	shared.caps |= caps;
 	fake.conns = 0;
 	fake.status = MK_STORE_NOTFOUND;
 	assert_int_equal(mk_stores_open(&c, &b, 1, tables, false, &d), 0);
@@ -908,11 +908,11 @@ static unsigned conns_for_two_stores(uint32_t backend_size)
 	return fake.conns;
 }
 
-static void test_connections_of_an_older_backend_are_not_shared(void **state)
+static void test_only_a_shared_backend_has_a_pool(void **state)
 {
 	(void)state;
-	assert_int_equal(conns_for_two_stores(sizeof(struct mk_backend)), 1);
-	assert_int_equal(conns_for_two_stores(offsetof(struct mk_backend, read_many)), 2);
+	assert_int_equal(conns_for_two_stores(MK_CAP_SHARED), 1);
+	assert_int_equal(conns_for_two_stores(0), 2);
 }
 
 static void test_backends_can_be_listed(void **state)
@@ -976,7 +976,7 @@ int main(void)
 		TEST(test_closing_with_a_backend_away_ends),
 		TEST(test_tables_are_checked_without_a_database),
 		TEST(test_a_cluster_needs_storage_that_all_nodes_see),
-		TEST(test_connections_of_an_older_backend_are_not_shared),
+		TEST(test_only_a_shared_backend_has_a_pool),
 		TEST(test_backends_can_be_listed),
 		TEST(test_statuses_become_stanza_errors),
 	};

@@ -69,7 +69,7 @@ int mk_store_sweep(struct mk_store *st, const struct mk_table *t, const struct m
 	bool is_needed = false;
 	int r;
 
-	if (t->size > offsetof(struct mk_table, traits) && (t->traits & MK_TRAIT_NO_SWEEP))
+	if (t->traits & MK_TRAIT_NO_SWEEP)
 		return 0;
 	for (uint32_t k = t->flags & MK_TABLE_OWNED ? 2 : 0; t->columns[k].name != NULL; k++) {
 		uint32_t use = mk_table_address(t, k).use;

@@ -72,12 +72,12 @@ static const char *column_fault(const struct mk_table *t, uint32_t at, uint32_t 
 
 const struct mk_table_link *mk_table_link(const struct mk_table *t)
 {
-	return t->size >= offsetof(struct mk_table, link) + sizeof t->link ? t->link : NULL;
+	return t->link;
 }
 
 const char *mk_table_user(const struct mk_table *t)
 {
-	return t->size >= offsetof(struct mk_table, user) + sizeof t->user ? t->user : NULL;
+	return t->user;
 }
 
 int mk_table_check(const struct mk_table *t, struct mk_diag *d)
@@ -91,7 +91,7 @@ int mk_table_check(const struct mk_table *t, struct mk_diag *d)
 			t->name != NULL ? t->name : "");
 		return -MK_EINVAL;
 	}
-	if (t->size < offsetof(struct mk_table, link) || t->columns == NULL || t->version == 0)
+	if (t->columns == NULL || t->version == 0)
 		return refuse(d, t, NULL, "the declaration is empty");
 	for (const struct mk_column *c = t->columns; c->name != NULL; c++, n++) {
 		if (n == MK_COLUMNS_MAX)

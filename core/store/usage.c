@@ -16,7 +16,7 @@
 
 void mk_usage_open(struct mk_store_backend *b, const char *label)
 {
-	if (!MK_BACKEND_HAS(b->be, usage))
+	if (b->be->usage == NULL)
 		return;
 	b->metric_bytes = mk_metric_id("meerkat_storage_used_bytes",
 		"Size of a database that has a size limit", MK_GAUGE, label);
@@ -44,15 +44,14 @@ uint64_t mk_partition_bytes(const struct mk_table *t)
 {
 	const struct mk_table_info *i = mk_table_find(t);
 
-	return i != NULL && i->backend->be->size > offsetof(struct mk_backend, partition_bytes)
-		? i->backend->be->partition_bytes : 0;
+	return i != NULL ? i->backend->be->partition_bytes : 0;
 }
 
 bool mk_usage_is_full(const struct mk_store_backend *b)
 {
 	uint64_t bytes = 0, limit = 0;
 
-	if (MK_BACKEND_HAS(b->be, usage))
+	if (b->be->usage != NULL)
 		b->be->usage(b->db, &bytes, &limit);
 	return limit != 0 ? bytes >= limit : atomic_load(&b->is_full);
 }
@@ -67,7 +66,7 @@ bool mk_storage_is_full(void)
 
 enum mk_store_status mk_usage_note(struct mk_store_backend *b, enum mk_store_op op, enum mk_store_status s)
 {
-	if (MK_BACKEND_HAS(b->be, usage))
+	if (b->be->usage != NULL)
 		read_usage(b);
 	if (op == MK_OP_APPEND)
 		atomic_store(&b->is_read_only, s == MK_BACKEND_READ_ONLY);

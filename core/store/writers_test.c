@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include <cmocka.h>
+#include <meerkat/tombstone.h>
 
 #include "base/log.h"
 #include "base/thread.h"
@@ -358,7 +359,7 @@ static void test_late_rows_of_a_table_without_the_trait_stay_on_one_thread(void 
 	for (int k = 0; k < ROWS / 3; k++) {
 		append_message(k % OWNERS, (k % OWNERS) ^ 1);
 		numbers[k] = next_number(NONE, NONE);
-		mk_append_late(NULL, &plain, 0, late_fill, late_free, &numbers[k]);
+		mk_append_late_for(NULL, 0, &plain, 0, late_fill, late_free, &numbers[k]);
 	}
 	assert_all_written_once_and_in_order();
 	assert_int_equal(late_calls, 2 * (ROWS / 3));

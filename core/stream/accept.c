@@ -25,7 +25,7 @@ bool mk_acceptor_is_proxy(const struct mk_acceptor *c, const struct mk_addr *pee
 	const struct mk_transport *t = c->transport;
 	const struct mk_conf_list *proxies;
 
-	if (t == NULL || t->size <= offsetof(struct mk_transport, proxies) || t->proxies == NULL)
+	if (t == NULL || t->proxies == NULL)
 		return false;
 	proxies = t->proxies(c->conf);
 	for (uint32_t k = 0; k < proxies->n; k++)
@@ -233,32 +233,22 @@ const void *mk_acceptor_conf_now(const struct mk_acceptor *c)
 
 const struct mk_transport *mk_plugin_transport(const struct mk_plugin *p)
 {
-	return p->size >= offsetof(struct mk_plugin, transport) + sizeof p->transport
-		? p->transport : NULL;
-}
-
-static bool has_starttls(const struct mk_transport *t)
-{
-	return t->size >= offsetof(struct mk_transport, has_starttls) + sizeof t->has_starttls &&
-	       t->has_starttls;
+	return p->transport;
 }
 
 static bool asks_certificate(const struct mk_transport *t)
 {
-	return t != NULL && t->size > offsetof(struct mk_transport, asks_certificate) &&
-	       t->asks_certificate;
+	return t != NULL && t->asks_certificate;
 }
 
 static bool has_own_certificate(const struct mk_transport *t)
 {
-	return t != NULL && t->size > offsetof(struct mk_transport, has_own_certificate) &&
-	       t->has_own_certificate;
+	return t != NULL && t->has_own_certificate;
 }
 
 static bool accepts_in_pause(const struct mk_transport *t)
 {
-	return t != NULL && t->size > offsetof(struct mk_transport, accepts_in_pause) &&
-	       t->accepts_in_pause != 0;
+	return t != NULL && t->accepts_in_pause != 0;
 }
 
 int mk_acceptor_check(const struct mk_config_listener *l, const struct mk_plugin *p,
@@ -276,7 +266,7 @@ int mk_acceptor_check(const struct mk_config_listener *l, const struct mk_plugin
 			"listeners of kind '%s' always have direct TLS", p->name);
 		return -MK_EINVAL;
 	}
-	if ((l->tls == MK_TLS_STARTTLS || l->tls == MK_TLS_STARTTLS_REQUIRED) && !has_starttls(t)) {
+	if ((l->tls == MK_TLS_STARTTLS || l->tls == MK_TLS_STARTTLS_REQUIRED) && !t->has_starttls) {
 		mk_diag_setting(d, mk_node_get(l->node, "tls"), where, "tls",
 			"listeners of kind '%s' have no STARTTLS; use none or direct", p->name);
 		return -MK_EINVAL;

@@ -293,7 +293,7 @@ static void on_drained(struct mk_conn *c)
 		return;
 	if (l->stream != NULL)
 		mk_stream_drained(l->stream);
-	else if (l->ops->size > offsetof(struct mk_link_ops, drained) && l->ops->drained != NULL)
+	else if (l->ops->drained != NULL)
 		l->ops->drained(l);
 }
 
@@ -302,8 +302,7 @@ static void on_secured(struct mk_conn *c)
 	struct mk_link *l = link_of(c);
 
 	mk_xmlstream_reached(l);
-	if (l->state == MK_LINK_OPEN && l->ops != NULL &&
-	    l->ops->size > offsetof(struct mk_link_ops, secured) && l->ops->secured != NULL)
+	if (l->state == MK_LINK_OPEN && l->ops != NULL && l->ops->secured != NULL)
 		l->ops->secured(l);
 }
 
@@ -412,12 +411,10 @@ static void on_reached(void *data, int fd, unsigned k, const struct mk_addr *pee
 		mk_xmlstream_reached(l);
 }
 
-#define TO_HAS(to, field) ((to)->size > offsetof(struct mk_link_to, field))
-
 /* All its addresses. */
 static int reach(const struct mk_link_to *to, struct mk_link *l)
 {
-	uint32_t more = TO_HAS(to, more_n) ? to->more_n : 0;
+	uint32_t more = to->more_n;
 	struct mk_link_at *at = mk_arena_alloc(&mk_self->turn, (more + 1) * sizeof *at);
 
 	at[0] = (struct mk_link_at){ to->address, to->port };
@@ -444,7 +441,7 @@ int mk_link_connect(struct mk_inst *i, const struct mk_link_to *to, const struct
 	l->ops = ops;
 	l->data = data;
 	l->reached = -1;
-	if (TO_HAS(to, own) && to->own != NULL)
+	if (to->own != NULL)
 		l->own = mk_strdup(to->own);
 	l->reaching = mk_alloc(sizeof *l->reaching);
 	if (to->tls != NULL) {
@@ -602,7 +599,6 @@ const void *mk_link_conf_now(const struct mk_link *l)
 {
 	return l->acceptor != NULL ? mk_acceptor_conf_now(l->acceptor) : NULL;
 }
-struct mk_stream *mk_link_stream(const struct mk_link *l) { return l->stream; }
 uint16_t mk_link_port(const struct mk_link *l)
 {
 	return l->acceptor != NULL ? l->acceptor->port : l->peer.port;

@@ -16,11 +16,6 @@
 #define NS_FAST "urn:xmpp:fast:0"
 #define SESSION_WAIT_MS 1000
 
-bool mk_stream_emulates_mongooseim(const struct mk_stream *st)
-{
-	return st->domain != NULL && atomic_load(&st->domain->type->emulates_mongooseim);
-}
-
 bool mk_stream_workaround_at(const struct mk_stream *st, size_t index)
 {
 	return st->domain != NULL && mk_type_workaround(st->domain->type, index);

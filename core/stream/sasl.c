@@ -425,7 +425,7 @@ static void exchange_free(struct mk_sasl *x)
 	struct mk_arena *a = x->arena;
 
 	if (x->inst != NULL) {         /* not if another node did it            */
-		if (x->mech->size > offsetof(struct mk_mech, end) && x->mech->end != NULL)
+		if (x->mech->end != NULL)
 			x->mech->end(x->inst, x->state);
 		mk_inst_leave(x->inst);
 	}
@@ -546,10 +546,9 @@ static bool expects_device_password(const struct mk_sasl *x, const char *conditi
 	for (uint32_t i = 0; i < d->source_count; i++) {
 		const struct mk_source *s = d->sources[i].s;
 
-		has_links |= s->size > offsetof(struct mk_source, flags) && (s->flags & MK_SOURCE_LINKS);
+		has_links |= (s->flags & MK_SOURCE_LINKS) != 0;
 		needs_plain |= mk_source_needs_plain(d, i);
-		checks_plain |= s->plain != NULL ||
-			(s->size > offsetof(struct mk_source, plain_typed) && s->plain_typed != NULL);
+		checks_plain |= s->plain != NULL || s->plain_typed != NULL;
 	}
 	return mk_credentials_are_for_apps(d) && (x->mech->flags & MK_MECH_SCRAM ? has_links || needs_plain
 		: has_links && !checks_plain && strcmp(x->mech->name, "PLAIN") == 0);
@@ -1077,8 +1076,7 @@ static void job_run(struct mk_job *j, void *thread_data)
 
 	struct mk_inst *before = x->move.inst;
 
-	/* An answer that older mechanisms don't know they don't get. */
-	mk_account_step_begin(x->inst->module->plugin->abi_minor >= 1, x->move);
+	mk_account_step_begin(x->move);
 	mk_account_heard();            /* forgets the answer to this thread's last job */
 	mk_login_was_no_guess();
 	mk_login_found_new_password();

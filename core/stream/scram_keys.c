@@ -36,8 +36,7 @@ static bool can_upgrade(const struct mk_dispatch *d, enum mk_hash h, struct mk_i
 {
 	for (uint32_t i = 0; i < d->source_count; i++) {
 		const struct mk_source *s = d->sources[i].s;
-		if (s->size > offsetof(struct mk_source, add_keys) && s->add_keys != NULL &&
-		    s->has_scram != NULL && s->has_scram(d->sources[i].inst, h)) {
+		if (s->add_keys != NULL && s->has_scram != NULL && s->has_scram(d->sources[i].inst, h)) {
 			*inst = d->sources[i].inst;
 			return true;
 		}

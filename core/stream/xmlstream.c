@@ -60,10 +60,6 @@ struct mk_xmlstream {
 	bool is_busy, is_over;
 };
 
-/* Whether the plugin was built with this callback, and wants it. */
-#define HAS(x, callback) ((x)->ops->size > offsetof(struct mk_xmlstream_ops, callback) && \
-	(x)->ops->callback != NULL)
-
 /* ---- the end ---------------------------------------------------------------------------- */
 
 static void leave(struct mk_xmlstream *x)
@@ -257,7 +253,7 @@ uint32_t mk_xmlstream_allow(struct mk_xmlstream *x, uint32_t bytes)
 
 static bool may_skip(const struct mk_xmlstream *x)
 {
-	return HAS(x, skipped) && x->has_header && !x->link->is_idle && x->skipped == NULL;
+	return x->ops->skipped != NULL && x->has_header && !x->link->is_idle && x->skipped == NULL;
 }
 
 /* The start tag that p begins with, as an empty element; "" if it is too long or incomplete. */
@@ -400,7 +396,7 @@ int mk_xmlstream_stanza(struct mk_xmlstream *x, struct mk_stanza **out)
 static void on_end(struct mk_xmlstream *x)
 {
 	x->has_ended = true;
-	if (!HAS(x, ending) || !x->is_open || x->ops->ending(x))
+	if (x->ops->ending == NULL || !x->is_open || x->ops->ending(x))
 		end(x, x->error != NULL ? MK_LINK_ERROR : MK_LINK_EOF, NULL, NULL);
 }
 
@@ -569,7 +565,7 @@ static void on_drained(struct mk_link *l)
 {
 	struct mk_xmlstream *x = mk_link_data(l);
 
-	if (!HAS(x, drained))
+	if (x->ops->drained == NULL)
 		return;
 	x->is_busy = true;
 	x->ops->drained(x);
@@ -612,7 +608,7 @@ void mk_xmlstream_part(struct mk_link *l)
 
 	if (x == NULL)
 		return;
-	if (HAS(x, parting) && !x->ops->parting(x)) {
+	if (x->ops->parting != NULL && !x->ops->parting(x)) {
 		/* The new process may be using the connection and its TLS keys. */
 		x->is_open = false;
 		x->is_finished = true;
@@ -640,7 +636,7 @@ void mk_xmlstream_open(struct mk_xmlstream *x, const struct mk_xmlstream_header 
 	mk_buf_clear(b);
 	MK_BUF_LIT(b, "<?xml version='1.0'?><stream:stream xmlns:stream='" MK_NS_STREAM "'");
 	add_attr(b, "xmlns", x->content);
-	if (h->size > offsetof(struct mk_xmlstream_header, has_dialback) && h->has_dialback)
+	if (h->has_dialback)
 		add_attr(b, "xmlns:db", MK_NS_DIALBACK);
 	add_attr(b, "from", h->from);
 	add_attr(b, "to", h->to);
@@ -771,7 +767,7 @@ void mk_xmlstream_pack(struct mk_xmlstream *x, const struct mk_jid *home, struct
 {
 	size_t part = mk_pack_part(p);
 
-	mk_assert(mk_xmlstream_can_pack(x) && HAS(x, pack));
+	mk_assert(mk_xmlstream_can_pack(x) && x->ops->pack != NULL);
 	mk_pack_int(p, mk_self->index);
 	mk_pack_jid(p, home);
 	mk_link_pack(x->link, p);
@@ -843,7 +839,7 @@ int mk_xmlstream_unpack(struct mk_inst *i, struct mk_unpack *all, const char *co
 	if (l == NULL)
 		return -MK_EINVAL;
 	x = mk_xmlstream_over(i, l, content, f, NULL);
-	mk_assert(HAS(x, continued));
+	mk_assert(x->ops->continued != NULL);
 	unpack_state(x, &u);
 	if (mk_unpack_ok(&u))
 		x->data = f->unpack(i, x, &u, version);

@@ -94,8 +94,7 @@ static int show(struct mk_inst *i, struct mk_link_tls *c, const struct mk_certif
 
 int mk_link_tls_new(struct mk_inst *i, const struct mk_link_tls_conf *conf, struct mk_link_tls **out)
 {
-	bool has_texts = conf->size > offsetof(struct mk_link_tls_conf, shown);
-	const char *pem = has_texts ? conf->trusted_pem : NULL;
+	const char *pem = conf->trusted_pem;
 	const char *file = pem != NULL ? NULL : conf->trusted != NULL ? conf->trusted : mk_ca_bundle();
 	struct mk_link_tls *c = mk_alloc(sizeof *c);
 	int r;
@@ -103,8 +102,7 @@ int mk_link_tls_new(struct mk_inst *i, const struct mk_link_tls_conf *conf, stru
 	atomic_init(&c->refs, 1);
 	if (conf->alpn != NULL)
 		c->alpn = mk_strdup(conf->alpn);
-	c->judges_later = conf->size > offsetof(struct mk_link_tls_conf, judges_later) &&
-		conf->judges_later;
+	c->judges_later = conf->judges_later;
 	r = gnutls_certificate_allocate_credentials(&c->trusted);
 	if (r == 0)
 		r = mk_tls_default_priorities(&c->priorities);
@@ -121,7 +119,7 @@ int mk_link_tls_new(struct mk_inst *i, const struct mk_link_tls_conf *conf, stru
 		mk_link_tls_free(&c);
 		return -MK_EINVAL;
 	}
-	c->has_own = has_texts && conf->shown != NULL;
+	c->has_own = conf->shown != NULL;
 	if (!c->has_own) {
 		gnutls_certificate_set_retrieve_function3(c->trusted, find_own);
 	} else if (show(i, c, conf->shown) < 0) {

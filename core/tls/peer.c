@@ -387,11 +387,6 @@ static bool is_of_record(const struct mk_names_tlsa *t, gnutls_x509_crt_t *crt, 
 	return false;
 }
 
-static bool asks_for_time(const struct mk_link_proof *p)
-{
-	return p->size > offsetof(struct mk_link_proof, in_time) && p->in_time;
-}
-
 /* NULL: it is valid now. */
 static const char *doubt_of_time(gnutls_x509_crt_t leaf)
 {
@@ -470,7 +465,7 @@ static const char *judge(const struct mk_tls_chain *c, const struct mk_link_proo
 {
 	struct wanted w;
 	bool is_named = prepare(p, &w) && has_name(c->names, &w);
-	const char *doubt = asks_for_time(p) ? doubt_of_time(crt[0]) : NULL;
+	const char *doubt = p->in_time ? doubt_of_time(crt[0]) : NULL;
 
 	if (doubt != NULL)
 		return doubt;
@@ -492,7 +487,7 @@ int mk_tls_chain_proves(struct mk_tls_chain *c, const struct mk_link_proof *p,
 
 	if (c == NULL) {
 		why = "it has shown no certificate";
-	} else if (c->judge == p->tls && p->tlsa_n == 0 && !asks_for_time(p)) {
+	} else if (c->judge == p->tls && p->tlsa_n == 0 && !p->in_time) {
 		why = judge(c, p, crt, 0);
 	} else if ((n = read_all(c, crt)) == 0) {
 		why = "its certificate can't be read";

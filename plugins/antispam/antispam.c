@@ -156,7 +156,7 @@ static bool is_unsolicited(struct mk_inst *i, const struct mk_ev_stanza *ev)
 		return !is_groupchat ||
 		       (!antispam_is_exempt(ev->from) && mk_room_writes_to_account(ev->from, ev->to));
 	presence = mk_service_get(i, "presence", 1, &giver);
-	if (presence == NULL || presence->size <= offsetof(struct mk_presence_svc, directed))
+	if (presence == NULL)
 		return !is_groupchat || mk_domain_type(ev->from) != NULL;
 	for (uint32_t k = 0; (room = presence->directed(giver, s, k)) != NULL; k++)
 		if (mk_jid_bare_eq(room, ev->from) && (is_groupchat || !mk_jid_is_bare(room)))

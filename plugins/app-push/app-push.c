@@ -234,12 +234,10 @@ static void send_one(struct mk_inst *i, const struct mk_push_device *d,
 			.sender = copy(a, fit_text(what->sender, SENDER_MAX)), .body = copy(a, what->body),
 			.call_id = copy(a, what->call_id),
 			.emulates_mongooseim = mk_workaround(i, &wa_mongoosepush) } };
-	if (what->size > offsetof(struct mk_push_notification, data) && what->data != NULL)
+	if (what->data != NULL)
 		n->data = mk_elem_copy(a, what->data);
-	if (what->size > offsetof(struct mk_push_notification, group_name)) {
-		n->sender_name = copy(a, fit_text(what->sender_name, SENDER_MAX));
-		n->group_name = copy(a, fit_text(what->group_name, SENDER_MAX));
-	}
+	n->sender_name = copy(a, fit_text(what->sender_name, SENDER_MAX));
+	n->group_name = copy(a, fit_text(what->group_name, SENDER_MAX));
 	/* It was imported, or the settings have changed since it was enabled. */
 	if ((why = target_read(i, d->options, a, &n->target)) != NULL) {
 		end(i, x, n->target.is_unserved ? MK_PUSH_RETRY : MK_PUSH_REJECTED, why);

@@ -20,7 +20,7 @@ static bool is_host(const char *pattern, const char *service, struct mk_str doma
 
 struct mk_str target_domain(const struct mk_push_device *d)
 {
-	return d->size > offsetof(struct mk_push_device, domain) && d->domain != NULL ? mk_strz(d->domain)
+	return d->domain != NULL ? mk_strz(d->domain)
 		: mk_jid_domain(d->user);
 }
 

@@ -221,8 +221,7 @@ void change_tell_presence(struct mk_inst *i, struct mk_session *s, const struct 
 
 	if (r == NULL || p == NULL || !mk_session_is_open(s))
 		return;
-	if (p->size > offsetof(struct mk_presence_svc, leave))
-		p->leave(pi, s, is_hidden_now, &t);
+	p->leave(pi, s, is_hidden_now, &t);
 	t.last = p->last(pi, s);
 	if (t.last == NULL)
 		return;

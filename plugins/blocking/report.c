@@ -76,9 +76,6 @@ static bool tell_events(struct mk_inst *events, const void *fns, void *arg)
 {
 	const struct mk_events_svc *svc = fns;
 	struct telling *t = arg;
-
-	if (svc->size <= offsetof(struct mk_events_svc, report))
-		return false;
 	struct mk_json *data = mk_json_object();
 
 	for (int k = C_REPORTER; k < C_COUNT; k++)

@@ -271,20 +271,8 @@ static void private_replaced(struct mk_inst *i, struct mk_store *st, const struc
 	end(&w);
 }
 
-/* For a `private` that is older than 1.61: the copy in PEP stands for what was replaced. */
-static void private_changed(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
-	const struct mk_elem *e)
-{
-	struct work w;
-
-	if (!mk_elem_is(e, "storage", NS_OLD))
-		return;
-	if (begin(&w, i, st, user))
-		storage_replaced(&w, e, w.in_pep, w.in_pep);
-	end(&w);
-}
-static const struct mk_private_watch_svc private_watch = { sizeof private_watch, private_changed,
-	private_replaced };
+static const struct mk_private_watch_svc private_watch = { .size = sizeof private_watch,
+	.replaced = private_replaced };
 
 /* ---- changes in PEP ------------------------------------------------------------------------------------ */
 
@@ -303,11 +291,6 @@ static void items_changed(struct work *w, enum mk_pubsub_event what, const struc
 	else
 		storage_remove(&s, room);
 	write_storage(w, &s);
-}
-
-static bool is_first(const struct mk_pubsub_item *item)
-{
-	return item->size > offsetof(struct mk_pubsub_item, is_first) && item->is_first;
 }
 
 static bool wants(struct mk_inst *i, const struct mk_jid *service, const char *node)
@@ -333,7 +316,7 @@ static void pep_changed(struct mk_inst *i, struct mk_store *st, enum mk_pubsub_e
 	}
 	/* The previous item is gone, but private storage has its copy. */
 	if (is_old)
-		storage_replaced(&w, item->payload, is_first(item) ? NULL : w.in_private, w.in_private);
+		storage_replaced(&w, item->payload, item->is_first ? NULL : w.in_private, w.in_private);
 	else
 		items_changed(&w, what, item);
 	end(&w);

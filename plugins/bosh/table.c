@@ -207,8 +207,7 @@ static void send_errand(struct session *s, unsigned worker)
 static void forward(struct mk_inst *i, struct request *r)
 {
 	const struct settings *c = mk_inst_conf(i);
-	int node = r->http->size > offsetof(struct mk_http, forward) ? sid_node(r->body.sid)
-		: MK_CLUSTER_NONE;
+	int node = sid_node(r->body.sid);
 	int err = node >= 0 ? r->http->forward(r->req, node, c->max_wait + FORWARD_MARGIN_MS) : -MK_ENOENT;
 
 	if (err < 0)
@@ -250,7 +249,7 @@ void session_continue(struct mk_inst *i, struct request *r)
 		mk_link_authenticated(l);
 	else if (is_known)
 		h->authenticated(req);
-	if (is_at_home && h->size > offsetof(struct mk_http, next_on))
+	if (is_at_home)
 		h->next_on(req, worker);
 	if (wakes)
 		send_errand(s, worker);

@@ -182,7 +182,7 @@ static void add_id(struct mk_inst *i, const struct mk_ev_stanza *ev, struct mk_e
 	const struct mk_archive_svc *svc = mk_service_get(i, "archive", 1, &archive);
 
 	if (svc == NULL || !mk_stanza_is_conversation(ev->stanza) ||
-	    (svc->size > offsetof(struct mk_archive_svc, wants_no_id) && svc->wants_no_id != NULL &&
+	    (svc->wants_no_id != NULL &&
 	     svc->wants_no_id(archive, message)))
 		return;
 	mk_stanza_id_add(message, mk_entity_jid(ev->entity), mk_stanza_uid(ev->stanza));

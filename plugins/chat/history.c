@@ -193,7 +193,7 @@ static struct mk_json *read_chat(struct mk_inst *i, struct reader *r, const stru
 			return not_in_group(h->user, owner);
 	}
 	mk_service_each(i, domain, "archive", 1, take_archive, r);
-	if (r->svc == NULL || r->svc->size <= offsetof(struct mk_archive_svc, following))
+	if (r->svc == NULL)
 		return failure("not-found", "this needs the plugin mam");
 	r->rows = mk_json_array();
 	const int64_t next = h->id != NULL ? read_one(r, owner) : read_range(r, owner);

@@ -75,7 +75,7 @@ struct mk_json *list_read(struct mk_inst *i, struct mk_store *st, const struct m
 	struct mk_inst *inbox;
 	const struct mk_inbox_svc *svc = mk_service_get(i, "inbox", 1, &inbox);
 
-	if (svc == NULL || svc->size <= offsetof(struct mk_inbox_svc, each))
+	if (svc == NULL)
 		return failure("not-found", "this needs the plugin inbox");
 	l.rows = l.limit != 0 ? mk_json_array() : NULL;
 	if (svc->each(inbox, st, account, before, l.limit == 0, add_chat, &l) < 0) {

@@ -43,7 +43,7 @@ static const char *field(const struct event *e, const char *key)
 	return mk_json_text(mk_json_get(e->json, key), "");
 }
 
-/* A plugin from before 1.70 declares its table without outlines. */
+/* The table is that of another plugin, and may end before the outlines. */
 static bool has_outlines(const struct mk_table *t) { return t->columns[MK_EVENT_OUTLINE].name != NULL; }
 
 static int visit(struct search *s, const struct mk_value *row, event_fn *fn)

@@ -257,7 +257,7 @@ static enum mk_verdict on_lost(struct mk_inst *i, struct mk_ev_session *ev)
 	struct mk_inst *giver;
 	const struct mk_sm_svc *sm = mk_service_get(i, "sm", 1, &giver);
 
-	if (ev->reason != MK_CLOSE_SHUTDOWN && sm != NULL && sm->size > offsetof(struct mk_sm_svc, unacked))
+	if (ev->reason != MK_CLOSE_SHUTDOWN && sm != NULL)
 		sm->unacked(giver, ev->session, on_unacked, &(struct happening){ .inst = i,
 			.kind = "unacknowledged", .who = mk_session_jid(ev->session) });
 	return MK_NEXT;

@@ -228,8 +228,7 @@ static bool take_old_type(struct mk_inst *pubsub, const void *fns, void *row)
 {
 	const struct mk_pubsub_svc *svc = fns;
 
-	if (svc->size > offsetof(struct mk_pubsub_svc, old_node_type))
-		((struct row *)row)->old_type = svc->old_node_type(pubsub);
+	((struct row *)row)->old_type = svc->old_node_type(pubsub);
 	return false;
 }
 

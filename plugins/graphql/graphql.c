@@ -236,8 +236,7 @@ static void check_kind(struct run *x)
 
 bool run_disables(const struct run *x, const char *category)
 {
-	if (x->http != NULL && x->http->size > offsetof(struct mk_http, allows) &&
-	    !x->http->allows(x->req, category))
+	if (x->http != NULL && !x->http->allows(x->req, category))
 		return true;
 	for (uint32_t k = 0; k < x->allowed.n; k++)
 		if (mk_streq(x->allowed.v[k], category))

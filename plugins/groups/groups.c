@@ -37,7 +37,7 @@ static bool renew_with(struct mk_inst *giver, const void *fns, void *renewing)
 	const struct mk_roster_svc *roster = fns;
 	const struct renewing *x = renewing;
 
-	if (x->only != NULL && roster->size > offsetof(struct mk_roster_svc, renew_contacts))
+	if (x->only != NULL)
 		roster->renew_contacts(giver, x->entity, x->only->v, x->only->n);
 	else
 		roster->renew(giver, x->entity);
@@ -192,8 +192,6 @@ static bool cancel_with(struct mk_inst *giver, const void *fns, void *cancelling
 	const struct mk_roster_svc *roster = fns;
 	struct cancelling *x = cancelling;
 
-	if (roster->size <= offsetof(struct mk_roster_svc, cancel))
-		return true;
 	for (uint32_t k = 0; k < x->group.members.n && x->result == 0; k++) {
 		MK_SCRATCH(x->st);
 		struct mk_jid *member = NULL;

@@ -58,18 +58,12 @@ static int record(const struct update *u, const struct mk_jid *room, enum given 
 	return mk_put(u->st, &given_table, row, MK_ANY) == MK_STORE_OK ? 0 : -MK_EAGAIN;
 }
 
-static bool can_describe(const struct update *u)
-{
-	return u->bookmarks != NULL && u->bookmarks->size > offsetof(struct mk_bookmarks_svc, update) &&
-	       u->muc->size > offsetof(struct mk_room_members_svc, describe);
-}
-
 static int add_bookmark(const struct update *u, const struct mk_jid *room)
 {
 	const char *name = NULL, *password = NULL;
 	int r;
 
-	if (!can_describe(u))
+	if (u->bookmarks == NULL)
 		r = u->bookmarks->add(u->bookmarks_inst, u->st, u->user, room);
 	else if ((r = u->muc->describe(u->muc_inst, u->st, room, &name, &password)) == 0)
 		r = u->bookmarks->add_named(u->bookmarks_inst, u->st, u->user, room, name, password);
@@ -83,7 +77,7 @@ static int update_bookmark(const struct update *u, const struct mk_jid *room)
 {
 	const char *given = NULL, *name, *password;
 	struct mk_row row;
-	int r = can_describe(u) ? read_record(u, room, GIVEN_BOOKMARK, &row) : 0;
+	int r = u->bookmarks != NULL ? read_record(u, room, GIVEN_BOOKMARK, &row) : 0;
 
 	if (r <= 0 || (r = u->muc->describe(u->muc_inst, u->st, room, &name, &password)) < 0)
 		return r;
@@ -112,8 +106,7 @@ static int give_ownership(const struct update *u, const struct mk_jid *room)
 {
 	const struct groups_conf *conf = mk_inst_conf(u->inst);
 
-	if (!conf->admin_as_owner || mk_account_rights(u->user) != MK_RIGHTS_SERVER ||
-	    u->muc->size <= offsetof(struct mk_room_members_svc, set_missing_owner))
+	if (!conf->admin_as_owner || mk_account_rights(u->user) != MK_RIGHTS_SERVER)
 		return 0;
 	const int r = u->muc->set_missing_owner(u->muc_inst, u->st, room, u->user);
 

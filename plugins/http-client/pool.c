@@ -246,12 +246,10 @@ static bool run_transfers(struct pool *p)
 		has_ended = true;
 		p->is_cold = p->was_idle = false;
 	}
-#if LIBCURL_VERSION_NUM >= 0x074300
 	/* libcurl does not wait for the server's limit, and closes a connection that refuses a stream. */
 	if (p->first_streams != 0)
 		curl_multi_setopt(p->multi, CURLMOPT_MAX_CONCURRENT_STREAMS,
 			(long)(p->is_cold ? p->first_streams : LATER_STREAMS));
-#endif
 	return has_ended;
 }
 

@@ -209,13 +209,9 @@ static bool set_credentials(const struct mk_http_client_request *q, CURL *h)
 	}
 	if (q->aws_sigv4 == NULL)
 		return true;
-#if LIBCURL_VERSION_NUM >= 0x074b00
 	curl_easy_setopt(h, CURLOPT_USERNAME, q->aws_key_id);
 	curl_easy_setopt(h, CURLOPT_PASSWORD, q->aws_secret);
 	return curl_easy_setopt(h, CURLOPT_AWS_SIGV4, q->aws_sigv4) == CURLE_OK;
-#else
-	return false;
-#endif
 }
 
 static void set_tls(const struct mk_http_client_request *q, CURL *h)

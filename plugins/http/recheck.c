@@ -126,7 +126,7 @@ static bool ask_for_password(struct mk_inst *giver, const void *fns, void *arg)
 	const struct mk_administrators_svc *a = fns;
 	struct search *x = arg;
 
-	if (a->size > offsetof(struct mk_administrators_svc, password) && a->password != NULL)
+	if (a->password != NULL)
 		x->answer = a->password(giver, x->st, x->login->jid, secret_of(x->login));
 	return x->answer == MK_AUTH_UNKNOWN;
 }

@@ -239,7 +239,7 @@ static bool check_setter(struct mk_inst *giver, const void *fns, void *arg)
 	struct setter_check *x = arg;
 	struct mk_jid *setter = NULL;
 
-	if (a->size <= offsetof(struct mk_administrators_svc, password_setter) || a->password_setter == NULL)
+	if (a->password_setter == NULL)
 		return true;
 	x->answer = a->password_setter(giver, x->st, x->name, &setter) < 0 ? MK_AUTH_LATER : MK_AUTH_YES;
 	if (setter != NULL)

@@ -170,7 +170,7 @@ static bool ask_for_code(struct mk_inst *giver, const void *fns, void *arg)
 	struct search *x = arg;
 	struct http_who *w = x->who;
 
-	if (a->size <= offsetof(struct mk_administrators_svc, code) || a->code == NULL)
+	if (a->code == NULL)
 		return true;
 	x->answer = a->code(giver, x->st, w->arena, w->account, w->code, &w->grant);
 	return x->answer == MK_AUTH_YES;
@@ -317,7 +317,7 @@ static bool ask_domain(struct mk_inst *giver, const void *fns, void *arg)
 	const struct mk_administrators_svc *a = fns;
 	struct search *x = arg;
 
-	if (a->size > offsetof(struct mk_administrators_svc, password) && a->password != NULL)
+	if (a->password != NULL)
 		x->answer = a->password(giver, x->st, x->who->account, x->who->secret);
 	return x->answer == MK_AUTH_UNKNOWN;
 }

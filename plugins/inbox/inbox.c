@@ -382,8 +382,7 @@ static int svc_state(struct mk_inst *i, struct mk_store *st, const struct mk_jid
 	if (s == MK_STORE_OK)
 		s = entry_find(st, account, conversation_of(i, account, with, false), &e);
 	out->unread = e.unread;
-	if (out->size > offsetof(struct mk_inbox_state, latest))
-		out->latest = e.id;
+	out->latest = e.id;
 	out->muted = e.muted >= mk_wall_ms() ? e.muted : 0;
 	return mk_store_failure(s);
 }

@@ -28,8 +28,7 @@ static int64_t retention_of(struct mk_inst *i)
 	struct mk_inst *giver;
 	const struct mk_archive_svc *svc = mk_service_get(i, "archive", 1, &giver);
 
-	return svc != NULL && svc->size > offsetof(struct mk_archive_svc, retention)
-		? svc->retention(giver) : 0;
+	return svc != NULL ? svc->retention(giver) : 0;
 }
 
 /* ---- one account ------------------------------------------------------------------------ */

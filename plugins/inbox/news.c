@@ -2,7 +2,7 @@
  * inbox/news.c - collects the changes of conversations (deltas) until they are stored
  *
  * All that happens in a conversation within half a second (storage.append_wait) becomes one row
- * (mk_append_late): a message costs a look into a table, not a row of its own. The row says what has
+ * (mk_append_late_for): a message costs a look into a table, not a row of its own. The row says what has
  * changed, so whoever writes it need not know the conversation. entries.c puts both together.
  *
  * A note has two owners: the worker, whose table leads to it, and the thread that writes rows. The

@@ -19,24 +19,16 @@ static int both(struct mk_roster_item *item, void *arg)
 	return MK_ROSTER_PUSH;
 }
 
-/* The contact is stored even if a group gives it too, so that it outlasts the group. */
-static int add_contact(const struct mk_roster_svc *r, struct mk_inst *ri, struct mk_store *st,
-	const struct mk_jid *user, const struct mk_jid *contact)
-{
-	if (r->size > offsetof(struct mk_roster_svc, change_stored))
-		return r->change_stored(ri, st, user, contact, both, NULL);
-	return r->change(ri, st, user, contact, both, NULL, NULL);
-}
-
+/* The contacts are stored even if a group gives them too, so that they outlast the group. */
 void contacts_make(struct mk_inst *i, struct mk_store *st, const struct mk_jid *a,
 	const struct mk_jid *b)
 {
 	struct mk_inst *ri;
 	const struct mk_roster_svc *r = mk_service_get(i, "roster", 1, &ri);
-	int err = r != NULL ? add_contact(r, ri, st, a, b) : -MK_ENOENT;
+	int err = r != NULL ? r->change_stored(ri, st, a, b, both, NULL) : -MK_ENOENT;
 
 	if (err >= 0)
-		err = add_contact(r, ri, st, b, a);
+		err = r->change_stored(ri, st, b, a, both, NULL);
 	if (err < 0)
 		mk_log(i, MK_WARN, "an invited user could not be added as a contact", "user=%s contact=%s",
 			mk_jid_full(a), mk_jid_full(b));

@@ -81,8 +81,7 @@ static const char *open_session(const struct page *p, struct mk_store *st, const
 	const struct mk_http *h = p->html.http;
 	const char *site = h->header(p->html.req, "Sec-Fetch-Site"), *secret = NULL;
 
-	if (p->login_page != NULL && (site == NULL || mk_streq(site, "same-origin")) &&
-	    h->size > offsetof(struct mk_http, session_open_for))
+	if (p->login_page != NULL && (site == NULL || mk_streq(site, "same-origin")))
 		h->session_open_for(p->html.req, st, user, true, &secret);
 	return secret;
 }
@@ -197,7 +196,7 @@ static void read_form(struct mk_inst *i, struct visit *x)
 	const struct mk_registration_svc *rules = mk_service_get(i, "registration", 1, &giver);
 	const struct mk_link *link = p->html.http->link(p->html.req);
 
-	if (rules != NULL && link != NULL && p->html.http->size > offsetof(struct mk_http, form)) {
+	if (rules != NULL && link != NULL) {
 		x->address = mk_arena_strdup(p->arena, mk_link_remote(link));
 		p->has_form = rules->is_open_for(giver, x->address, p->html.http->is_encrypted(p->html.req));
 		p->password_min = rules->password_min(giver);
@@ -222,7 +221,7 @@ static void on_page(struct mk_inst *i, const struct mk_http *h, struct mk_http_r
 
 	x->token = slash != NULL ? slash + 1 : rest;
 	x->page = (struct page){ .html = html_for(h, r), .arena = a,
-		.pages = h->size > offsetof(struct mk_http, pages) ? h->pages(r) : NULL,
+		.pages = h->pages(r),
 		.domain = normal_domain(a, slash != NULL ? (struct mk_str){ rest, (size_t)(slash - rest) }
 			: mk_strz(h->host(r))) };
 	if (slash != NULL)

@@ -163,8 +163,8 @@ int copy_publish(struct mk_inst *i, struct mk_store *st, const struct mk_jid *us
 
 	if (r < 0)
 		return r;
-	if (svc == NULL || svc->size <= offsetof(struct mk_vcard_svc, set_from))
-		return -MK_EVERSION;
+	if (svc == NULL)
+		return -MK_ENOENT;
 	differs |= profile_withdraw(old, now, vcard);
 	differs |= profile_apply(now, PUBLIC, vcard);
 	differs |= photo != NULL && photo_apply(photo, vcard);

@@ -95,9 +95,9 @@ static int move_to_offline(const struct deciding *d, const struct mk_value *v, s
 	if (s != MK_STORE_OK)
 		return s == MK_STORE_NOTFOUND ? 0 : -MK_EAGAIN;
 	if (!d->exists)
-		return svc != NULL && svc->size > offsetof(struct mk_offline_svc, no_account)
+		return svc != NULL && svc->no_account != NULL
 			? svc->no_account(offline, d->st, d->account, message) : 0;
-	if (svc == NULL || svc->size <= offsetof(struct mk_offline_svc, put))
+	if (svc == NULL)
 		return -MK_EAGAIN;
 	mk_stanza_id_add(message, d->account, v[ID].as.i);
 	return svc->put(offline, d->st, d->account, v[ID].as.i, message);

@@ -70,7 +70,7 @@ static const struct mk_offline_svc *offline_of(struct mk_inst *i, struct mk_inst
 {
 	const struct mk_offline_svc *svc = mk_service_get(i, "offline", 1, giver);
 
-	return svc != NULL && svc->size > offsetof(struct mk_offline_svc, expired) ? svc : NULL;
+	return svc != NULL && svc->expired != NULL ? svc : NULL;
 }
 
 bool unread_is_wanted(struct mk_inst *i)

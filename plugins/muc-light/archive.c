@@ -15,9 +15,7 @@
 
 static const struct mk_archive_svc *service(struct mk_inst *i, struct mk_inst **archive)
 {
-	const struct mk_archive_svc *svc = mk_service_get(i, "archive", 1, archive);
-
-	return svc != NULL && svc->size > offsetof(struct mk_archive_svc, append_again) ? svc : NULL;
+	return mk_service_get(i, "archive", 1, archive);
 }
 
 void archive_said(struct mk_inst *i, const struct mk_ev_stanza *ev, const struct mk_jid *room,
@@ -59,8 +57,7 @@ int archive_erase(struct mk_inst *i, struct mk_store *st, const struct mk_jid *r
 
 static bool has_prefs(const struct mk_inst *i, const struct mk_archive_svc *svc)
 {
-	return mk_workaround(i, &wa_room_preferences) && svc != NULL &&
-	       svc->size > offsetof(struct mk_archive_svc, load_prefs);
+	return mk_workaround(i, &wa_room_preferences) && svc != NULL;
 }
 
 enum mk_verdict archive_load_prefs(struct mk_inst *i, struct mk_ev_stanza *ev, mk_ev_done_fn *then)
@@ -107,27 +104,6 @@ static int may_read(struct mk_inst *i, struct mk_store *st, const struct mk_jid 
 	return err;
 }
 
-static int each_room(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
-	void (*fn)(void *arg, const struct mk_jid *room), void *arg)
-{
-	const struct light_conf *c = mk_inst_conf(i);
-	struct mk_jid *service = NULL, *room = NULL;
-	struct mk_str *rooms = NULL;
-	uint32_t n = 0;
-	int err;
-
-	if (mk_claim_address(c->host, mk_jid_domain(user), &service) < 0)
-		return 0;
-	err = rooms_of(st, service, user, &rooms, &n);
-	mk_jid_unref(&service);
-	for (uint32_t k = 0; err == 0 && k < n; k++) {
-		if (mk_jid_parse(rooms[k], &room) == 0)
-			fn(arg, room);
-		mk_jid_unref(&room);
-	}
-	return err;
-}
-
 static int is_owner(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
 	const struct mk_jid *user)
 {
@@ -159,7 +135,7 @@ static struct mk_str name_of(struct mk_inst *i, struct mk_store *st, const struc
 
 int archive_start(struct mk_inst *i)
 {
-	static const struct mk_room_readers_svc svc = { sizeof svc, may_read, each_room, name_of };
+	static const struct mk_room_readers_svc svc = { sizeof svc, may_read, .name = name_of };
 	static const struct mk_room_owners_svc owners = { sizeof owners, is_owner, rooms_each_owned };
 	int r = mk_service_offer(i, MK_ROOM_OWNERS, 1, &owners);
 

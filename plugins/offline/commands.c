@@ -14,9 +14,7 @@
 
 const struct mk_archive_svc *archive_of(struct mk_inst *i, struct mk_inst **giver)
 {
-	const struct mk_archive_svc *svc = mk_service_get(i, "archive", 1, giver);
-
-	return svc != NULL && svc->size > offsetof(struct mk_archive_svc, waiting_drop) ? svc : NULL;
+	return mk_service_get(i, "archive", 1, giver);
 }
 
 static int away(struct mk_cmd *c)

@@ -470,8 +470,7 @@ static int wait_in_archive(struct mk_inst *i, const struct mk_ev_stanza *ev)
 
 	if (svc == NULL)
 		return -MK_ENOENT;
-	return svc->size > offsetof(struct mk_archive_svc, wait_inline) && svc->wait_inline != NULL
-		? svc->wait_inline(inst, ev) : -MK_EAGAIN;
+	return svc->wait_inline != NULL ? svc->wait_inline(inst, ev) : -MK_EAGAIN;
 }
 
 static enum mk_verdict keep(struct mk_inst *i, struct mk_ev_stanza *ev, bool is_behind)
@@ -590,15 +589,8 @@ static void step_archive(struct mk_inst *i, struct mk_store *st, struct batch *b
 	for (uint32_t k = 0; k < n; k++)
 		if (!one[k].is_kept)
 			ids[m++] = mk_stanza_uid(one[k].stanza);
-	if (svc == NULL || m == 0)
+	if (svc == NULL || m == 0 || svc->wait_all(inst, st, b->account, ids, m, found) != 0)
 		return;
-	if (svc->size >= offsetof(struct mk_archive_svc, wait_all) + sizeof svc->wait_all) {
-		if (svc->wait_all(inst, st, b->account, ids, m, found) != 0)
-			return;
-	} else {
-		for (uint32_t k = 0; k < m; k++)
-			found[k] = svc->wait(inst, st, b->account, ids[k]) == 0;
-	}
 	for (uint32_t k = 0, x = 0; k < n; k++)
 		if (!one[k].is_kept)
 			one[k].is_kept = found[x++];

@@ -168,7 +168,7 @@ static void report_done(const struct delivery *d)
 	struct mk_inst *inst;
 	const struct mk_sm_svc *svc = mk_service_get(d->inst, "sm", 1, &inst);
 
-	if (svc != NULL && svc->size > offsetof(struct mk_sm_svc, offline_done))
+	if (svc != NULL)
 		svc->offline_done(inst, d->entity);
 }
 
@@ -308,7 +308,7 @@ static void reads_announce(struct delivery *d, struct mk_store *st, const struct
 	struct mk_value partition[] = { mk_text(mk_jid_domain(to)), mk_text(mk_jid_local(to)) };
 	struct mk_range first = { .size = sizeof first, .limit = d->limit };
 
-	if (svc == NULL || svc->size <= offsetof(struct mk_archive_svc, waiting_ahead))
+	if (svc == NULL)
 		return;
 	svc->waiting_ahead(archive, st, to, d->after, d->limit);
 	mk_read_ahead(st, &(struct mk_read){ .op = MK_READ_QUERY, .table = &offline_message,

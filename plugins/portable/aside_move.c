@@ -112,8 +112,7 @@ static bool copy_part(struct mk_inst *i, const struct mk_portable_svc *s, void *
 	const bool is_room = mk_claim_domain(address).n != 0;
 	int r = 1;
 
-	if (is_room ? !PART_HAS(s, write_room) || s->of_services ||
-				!(s->of_rooms || mk_claim_is_of(i, address))
+	if (is_room ? s->write_room == NULL || s->of_services || !(s->of_rooms || mk_claim_is_of(i, address))
 		    : s->write == NULL || mk_streq(mk_inst_plugin(i), "upload"))
 		return true;
 	c->p.state = NULL;
@@ -183,7 +182,7 @@ static bool discard_part(struct mk_inst *i, const struct mk_portable_svc *s, voi
 {
 	struct discarding *d = discarding;
 
-	if (!PART_HAS(s, discard) || !mk_claim_is_of(i, d->p.user))
+	if (s->discard == NULL || !mk_claim_is_of(i, d->p.user))
 		return true;
 	d->result = s->discard(i, d->st, d->p.user, &d->p);
 	return false;
@@ -193,7 +192,7 @@ static bool discard_additions(struct mk_inst *i, const struct mk_portable_svc *s
 {
 	struct discarding *d = discarding;
 
-	if (PART_HAS(s, discard) && s->of_rooms)
+	if (s->discard != NULL && s->of_rooms)
 		d->result = s->discard(i, d->st, d->p.user, &d->p);
 	return d->result == 0;
 }
@@ -229,7 +228,7 @@ static bool remove_rest(struct mk_inst *i, const struct mk_portable_svc *s, void
 	struct mk_portable p = HANDLE(.user = user, .arena = a, .into = all, .is_sync = true);
 	uint32_t cut;
 
-	if (s->write == NULL || !PART_HAS(s, remove))
+	if (s->write == NULL || s->remove == NULL)
 		return true;
 	while ((d->result = s->write(i, d->st, user, &p)) > 0)
 		continue;

@@ -134,9 +134,9 @@ typedef int write_fn(struct mk_inst *i, struct mk_store *st, const struct mk_jid
 
 static write_fn *writer_of(const struct account *a, const struct mk_portable_svc *s)
 {
-	if (PART_HAS(s, compare))
+	if (s->compare != NULL)
 		return NULL;
-	return !a->is_claimed ? s->write : PART_HAS(s, write_room) ? s->write_room : NULL;
+	return !a->is_claimed ? s->write : s->write_room;
 }
 
 static uint32_t cut_of(const struct mk_portable_svc *s, const struct mk_elem *e)
@@ -407,11 +407,11 @@ static bool pass_part(struct mk_inst *i, const struct mk_portable_svc *s, void *
 		return true;
 	p->part = s;
 	p->is_compared = written_by(a->comparison, s) != NULL;
-	if (PART_HAS(s, compare) && conf->differs != NULL)
+	if (s->compare != NULL && conf->differs != NULL)
 		verify_by_plugin(i, p);
-	else if (!PART_HAS(s, compare) && conf->sync && a->state == IS_HERE)
+	else if (s->compare == NULL && conf->sync && a->state == IS_HERE)
 		p->is_left = items_filter(p->e, cut, a->user, sync_item, p);
-	else if (!PART_HAS(s, compare))
+	else if (s->compare == NULL)
 		items_filter(p->e, cut, a->user, conf->differs != NULL ? verify_item : note_item, p);
 	return false;
 }
@@ -429,7 +429,7 @@ static bool is_dropped(const struct mk_elem *e, void *arg)
 	tally_add(tally, p.part->what, "compared", p.compared, NULL);
 	if (p.not_compared != 0)
 		tally_add(tally, p.part->what, mk_arena_printf(mk_store_arena(t->st), "not compared: %s",
-			PART_HAS(p.part, why_not_compared) ? p.part->why_not_compared
+			p.part->why_not_compared != NULL ? p.part->why_not_compared
 			: "their plugin can't write them"), p.not_compared, t->a->user);
 	tally_add(tally, p.part->what, "not compared: this server has no such options", p.unknown,
 		t->a->user);
@@ -507,7 +507,7 @@ static void report_displaced(const struct storing *t)
 static bool is_lacking(const struct pass *p, const struct mk_elem *e)
 {
 	/* A room's own elements come from the table of rooms. */
-	return !PART_HAS(p->part, make) &&
+	return p->part->make == NULL &&
 		(source_lacks(p->t->x, mk_elem_name(e)) || source_lacks(p->t->x, mk_elem_xmlns(e)));
 }
 
@@ -548,8 +548,8 @@ static bool is_gone(const struct item *item, void *arg)
 		tally_add(&t->x->tally, p->part->what, OF_UNKNOWN, r->digest[UNKNOWN] != 0, t->a->user);
 		return false;
 	}
-	r->is_conflict = is_changed_here(r) || !PART_HAS(p->part, remove);
-	if (PART_HAS(p->part, why_kept))
+	r->is_conflict = is_changed_here(r) || p->part->remove == NULL;
+	if (p->part->why_kept != NULL)
 		count_kept(p, p->part->why_kept);
 	else if (r->is_conflict)
 		tally_add(&t->x->tally, p->part->what, IMPORT_GONE, 1, t->a->user);
@@ -603,7 +603,7 @@ static bool remove_gone(struct mk_inst *i, const struct mk_portable_svc *s, void
 	const struct written *w = written_by(t->a->comparison, s);
 	bool is_trial = t->x->c->is_trial, takes_over = t->a->comparison->takes_over;
 
-	if (w == NULL && (takes_over || !PART_HAS(s, remove) || !import_owns(t->a, i, s)))
+	if (w == NULL && (takes_over || s->remove == NULL || !import_owns(t->a, i, s)))
 		return true;
 	struct mk_elem *all = w != NULL ? w->all : empty_elements(t->a->comparison->arena, s);
 
@@ -612,9 +612,9 @@ static bool remove_gone(struct mk_inst *i, const struct mk_portable_svc *s, void
 
 		if (!items_filter(e, cut_of(s, e), t->a->user,
 			w == NULL ? is_gone_unwritten : takes_over ? is_outsider : is_gone, &pass) ||
-		    !PART_HAS(s, remove) || t->x->c->differs != NULL)
+		    s->remove == NULL || t->x->c->differs != NULL)
 			continue;
-		if (takes_over && PART_HAS(s, make)) {
+		if (takes_over && s->make != NULL) {
 			remove_after_make(t->a, e);
 			continue;
 		}
@@ -624,7 +624,7 @@ static bool remove_gone(struct mk_inst *i, const struct mk_portable_svc *s, void
 				.is_sync = true);
 			t->result = s->remove(i, t->st, t->a->user, e, &p);
 			/* A room's last member can go when the new ones have come. */
-			if (t->result == 0 && p.lefts != 0 && PART_HAS(s, make) && pass.has_gone_member &&
+			if (t->result == 0 && p.lefts != 0 && s->make != NULL && pass.has_gone_member &&
 			    mk_elem_first(t->a->room) != NULL) {
 				remove_after_make(t->a, e);
 				p.lefts = 0;

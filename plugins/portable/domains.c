@@ -115,7 +115,7 @@ static bool ask_for_room(struct mk_inst *i, const struct mk_portable_svc *s, voi
 	struct asking *q = asking;
 	struct mk_portable p = HANDLE(.user = q->room, .is_trial = true);
 
-	if (!mk_claim_is_of(i, q->room) || !PART_HAS(s, find))
+	if (!mk_claim_is_of(i, q->room) || s->find == NULL)
 		return true;
 	q->result = s->find(i, q->st, q->room, &p);
 	return false;

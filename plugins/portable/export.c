@@ -220,7 +220,7 @@ static bool write_claimed_part(struct mk_inst *i, const struct mk_portable_svc *
 {
 	struct exporting *x = arg;
 	const bool is_service = mk_jid_local(x->user).n == 0;
-	const bool is_wanted = PART_HAS(s, write_room) && s->of_services == is_service &&
+	const bool is_wanted = s->write_room != NULL && s->of_services == is_service &&
 		(mk_claim_is_of(i, x->user) ? x->is_first : s->of_rooms && !x->is_first);
 
 	return !is_wanted || run_part(x, i, s, false);
@@ -282,7 +282,7 @@ static int write_address(void *arg, struct mk_str address)
 static bool write_addresses(struct mk_inst *i, const struct mk_portable_svc *s, void *arg)
 {
 	struct exporting *x = arg;
-	const int r = PART_HAS(s, each_address)
+	const int r = s->each_address != NULL
 		? s->each_address(i, x->st, mk_jid_domain(x->domain), write_address, x) : 0;
 
 	if (r < 0 && x->result == 0 && goes_on(x)) {

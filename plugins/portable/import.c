@@ -65,16 +65,15 @@ static bool is_host(const struct mk_inst *i, const struct account *a)
 /* Whether this plugin makes the room. */
 static bool makes(const struct account *a, const struct mk_inst *i, const struct mk_portable_svc *s)
 {
-	return is_host(i, a) && !a->is_service && s->size > offsetof(struct mk_portable_svc, make) &&
-		s->make != NULL;
+	return is_host(i, a) && !a->is_service && s->make != NULL;
 }
 
 /* Whether it has something of such accounts, or of rooms. */
 static bool has_part(const struct account *a, const struct mk_inst *i, const struct mk_portable_svc *s)
 {
-	if (a->is_service || PART_HAS(s, of_services))
-		return a->is_service && is_host(i, a) && PART_HAS(s, of_services);
-	return !a->is_claimed || (s->size > offsetof(struct mk_portable_svc, of_rooms) && s->of_rooms);
+	if (a->is_service || s->of_services)
+		return a->is_service && is_host(i, a) && s->of_services;
+	return !a->is_claimed || s->of_rooms;
 }
 
 bool import_owns(const struct account *a, const struct mk_inst *i, const struct mk_portable_svc *s)
@@ -376,7 +375,7 @@ static bool add_senders(struct mk_inst *i, const struct mk_portable_svc *s, void
 	const struct last_uid last = t->a->last;
 	uint32_t cut;
 
-	if (!PART_HAS(s, add_senders) || !import_takes(s, t->e, &cut))
+	if (s->add_senders == NULL || !import_takes(s, t->e, &cut))
 		return true;
 	t->result = -MK_EAGAIN;
 	for (int k = 0; import_retries(t->result, k); k++) {

@@ -55,9 +55,6 @@ uint64_t domains_number(const struct domains *l, const struct mk_jid *domain);
 struct domains domains_find(const struct mk_jid *only);
 void domains_free(struct domains *l);
 
-/* Whether a plugin, which may be older than the member, has set it. */
-#define PART_HAS(s, member) ((s)->size > offsetof(struct mk_portable_svc, member) && (s)->member)
-
 /* Calls fn for each part that the domain's plugins give, until it returns false. */
 typedef bool part_fn(struct mk_inst *i, const struct mk_portable_svc *s, void *arg);
 void parts_each(const struct mk_jid *domain, part_fn *fn, void *arg);

@@ -9,8 +9,6 @@
 #include <meerkat/retention.h>
 #include <meerkat/svc/archive.h>
 
-#define HAS(svc, member) ((svc)->size > offsetof(struct mk_archive_svc, member) && (svc)->member != NULL)
-
 /* What the settings delete of an element with messages, now or once they have waited. */
 struct limit {
 	struct storing *t;
@@ -36,14 +34,14 @@ static bool is_archive(const struct mk_elem *e)
 
 static struct limit limit_of(struct storing *t, struct mk_inst *archive, const struct mk_archive_svc *svc)
 {
-	int64_t age = HAS(svc, retention) ? svc->retention(archive) : 0;
+	int64_t age = svc->retention != NULL ? svc->retention(archive) : 0;
 
-	if (HAS(svc, configured_retention))
+	if (svc->configured_retention != NULL)
 		age = svc->configured_retention(archive, t->a->user);
 	return (struct limit){
 		.t = t,
 		.expired_ms = age != 0 ? mk_wall_ms() - age : INT64_MIN,
-		.has_quota = is_archive(t->e) && HAS(svc, has_quota) && svc->has_quota(archive),
+		.has_quota = is_archive(t->e) && svc->has_quota != NULL && svc->has_quota(archive),
 		.oldest_id = INT64_MAX,
 	};
 }
@@ -94,7 +92,7 @@ static int64_t count_new(struct mk_inst *i, const struct mk_portable_svc *s, con
 	struct mk_portable p = HANDLE(.user = t->a->user, .is_trial = true, .is_sync = true, .last = &last,
 		.part = s);
 
-	if (n == 0 || !is_sync(t) || !PART_HAS(s, compare))
+	if (n == 0 || !is_sync(t) || s->compare == NULL)
 		return n;
 	const int r = s->read(i, t->st, t->a->user, e, &p);
 
@@ -134,7 +132,7 @@ static int64_t check_messages(struct mk_inst *i, const struct mk_portable_svc *s
 	for (const struct mk_elem *m = mk_elem_first(t->e); m != NULL; m = mk_elem_next(m))
 		if (is_archive(t->e) && import_time_of(m) != INT64_MAX)
 			compare_note_time(t->a, import_time_of(m));
-	if (is_sync(t) && is_archive(t->e) && HAS(svc, range))
+	if (is_sync(t) && is_archive(t->e) && svc->range != NULL)
 		n = leave_out_deleted(&l, archive, svc);
 	tally_add(&t->x->tally, s->what, "left out: they were deleted here", l.left_out, t->a->user);
 	if (n == 0 && (n = count_expired(i, s, &l)) >= 0)

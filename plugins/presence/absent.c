@@ -98,7 +98,7 @@ void absent_check(struct mk_inst *i, struct mk_store *st, struct absent *a, cons
 	struct mk_inst *giver;
 	const struct mk_roster_svc *svc = rosters(i, &giver);
 
-	if (a != NULL && svc != NULL && svc->size > offsetof(struct mk_roster_svc, have_subscriber) &&
+	if (a != NULL && svc != NULL &&
 		svc->have_subscriber(giver, st, (const struct mk_jid *const *)a->contact, a->n, user,
 			a->is_subscribed) < 0)
 		memset(a->is_subscribed, 0, sizeof a->is_subscribed);

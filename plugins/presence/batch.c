@@ -56,7 +56,7 @@ static void read_batch(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_sto
 	int r;
 
 	(void)ev;
-	if (svc == NULL || svc->size <= offsetof(struct mk_roster_svc, have_subscriber))
+	if (svc == NULL)
 		return;
 	for (uint32_t k = 0; k < n; k++)
 		users[k] = b->probes[k]->user;

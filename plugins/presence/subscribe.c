@@ -149,8 +149,7 @@ static void work(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_store *st
 		s->err = r->change(ri, st, user, contact, change, s, &s->change);
 	/* A group hides its members' own subscriptions. An erased member still has to end them. */
 	if (s->err == -MK_EPERM && s->way == INBOUND &&
-	    (s->type == MK_TYPE_UNSUBSCRIBE || s->type == MK_TYPE_UNSUBSCRIBED) &&
-	    r->size > offsetof(struct mk_roster_svc, change_stored)) {
+	    (s->type == MK_TYPE_UNSUBSCRIBE || s->type == MK_TYPE_UNSUBSCRIBED)) {
 		struct sub hidden = *s;
 		s->err = r->change_stored(ri, st, user, contact, change, &hidden);
 	}

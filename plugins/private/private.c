@@ -156,7 +156,7 @@ static bool tell_watcher(struct mk_inst *giver, const void *fns, void *arg)
 	const struct change *c = arg;
 	struct mk_elem *before = NULL;
 
-	if (w->size <= offsetof(struct mk_private_watch_svc, replaced) || w->replaced == NULL) {
+	if (w->replaced == NULL) {
 		w->changed(giver, c->st, c->user, c->e);
 		return true;
 	}

@@ -91,7 +91,7 @@ static bool note_incomplete(struct mk_inst *giver, const void *fns, void *who)
 {
 	const struct mk_roster_more_svc *svc = fns;
 
-	if (svc->size > offsetof(struct mk_roster_more_svc, is_incomplete) && svc->is_incomplete != NULL)
+	if (svc->is_incomplete != NULL)
 		((struct who *)who)->is_roster_incomplete |= svc->is_incomplete(giver);
 	return true;
 }

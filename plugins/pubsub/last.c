@@ -257,8 +257,7 @@ static int may_hear(struct mk_inst *i, const struct account *a, const struct mk_
 
 	if (svc == NULL)
 		return 1;
-	return svc->size > offsetof(struct mk_blocking_svc, knows)
-		? svc->knows(giver, a->jid, client, MK_BLOCKING_PRESENCE_OUT) : -MK_EAGAIN;
+	return svc->knows(giver, a->jid, client, MK_BLOCKING_PRESENCE_OUT);
 }
 
 static void send_clone(const struct mk_stanza *message, const struct mk_jid *client)

@@ -297,9 +297,7 @@ static int lists_allow(const struct fan *f, const struct mk_jid *who)
 {
 	if (f->blocking == NULL)
 		return 1;
-	return f->blocking->size > offsetof(struct mk_blocking_svc, knows)
-		? f->blocking->knows(f->blocking_inst, f->n->service, who, MK_BLOCKING_PRESENCE_OUT)
-		: -MK_EAGAIN;
+	return f->blocking->knows(f->blocking_inst, f->n->service, who, MK_BLOCKING_PRESENCE_OUT);
 }
 
 /* If the user's block lists hide presence from an address, they hide the user's events too. */

@@ -482,7 +482,7 @@ void far_send(struct mk_inst *i, const struct mk_entity *e, const struct mk_jid 
 		 * gets the last items when they are known again. */
 		if (wants == MK_CAPS_YES)
 			mk_send_to(message, mk_stanza_from(presence));
-		else if (wants == MK_CAPS_UNKNOWN && c->size > offsetof(struct mk_caps_svc, presence_look_up))
+		else if (wants == MK_CAPS_UNKNOWN)
 			c->presence_look_up(ci, mk_entity_jid(e), presence);
 		mk_stanza_unref(&presence);
 	}

@@ -23,8 +23,8 @@ static int item_out(struct call *c, const struct item *item, struct mk_pubsub_it
 
 	if (item->payload.n != 0 && mk_elem_read(c->arena, item->payload, &payload) < 0)
 		return -MK_EIO;
-	/* The struct of a plugin that was built before 1.61 ends at is_first. */
-	out->size = offsetof(struct mk_pubsub_item, is_first);
+	out->size = sizeof *out;
+	out->is_first = false;
 	out->id = item->id;
 	out->payload = payload;
 	out->publisher = item->publisher;

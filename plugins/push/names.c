@@ -45,7 +45,7 @@ static bool ask_rooms(struct mk_inst *rooms, const void *fns, void *search)
 	const struct mk_room_readers_svc *svc = fns;
 	struct search *s = search;
 
-	if (svc->size > offsetof(struct mk_room_readers_svc, name) && svc->name != NULL)
+	if (svc->name != NULL)
 		s->name = svc->name(rooms, s->st, s->about);
 	return s->name.n == 0;
 }

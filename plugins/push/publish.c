@@ -110,7 +110,7 @@ void devices_changed(struct mk_inst *i, const struct mk_jid *user)
 	struct mk_entity *e = mk_entity_find(user);
 
 	known_forget(i, user);
-	if (e != NULL && sm != NULL && sm->size > offsetof(struct mk_sm_svc, review) && sm->review != NULL)
+	if (e != NULL && sm != NULL && sm->review != NULL)
 		sm->review(giver, e);
 }
 
@@ -374,7 +374,7 @@ static const struct mk_inbox_svc *inbox_of(struct mk_inst *i, struct mk_inst **g
 
 	if (((const struct push_conf *)mk_inst_conf(i))->muted)
 		return NULL;
-	return svc != NULL && svc->size > offsetof(struct mk_inbox_svc, is_muted) ? svc : NULL;
+	return svc;
 }
 
 static bool batch_check(struct mk_inst *i, struct mk_store *st, void *data)

@@ -379,8 +379,7 @@ static uint32_t count_unread(struct mk_inst *i, struct mk_store *st, const struc
 
 	if (inbox == NULL)
 		return n->count;
-	const bool is_total = ((const struct push_conf *)mk_inst_conf(i))->count == COUNT_TOTAL &&
-		inbox->size > offsetof(struct mk_inbox_svc, total);
+	const bool is_total = ((const struct push_conf *)mk_inst_conf(i))->count == COUNT_TOTAL;
 	if ((is_total ? inbox->total : inbox->state)(giver, st, n->user, from, &s) < 0)
 		return n->count;
 	/* The inbox may still be checking that the account exists. */
@@ -588,8 +587,7 @@ static void each_unacked(struct mk_inst *i, const struct mk_session *session,
 	const struct mk_sm_svc *sm = mk_service_get(i, "sm", 1, &giver);
 
 	/* An inactive client's device was told of each, unless rules decide. */
-	if (sm != NULL && sm->size > offsetof(struct mk_sm_svc, unacked) &&
-	    (has_rules(i) || !is_inactive(i, session)))
+	if (sm != NULL && (has_rules(i) || !is_inactive(i, session)))
 		sm->unacked(giver, session, fn, arg);
 }
 
@@ -598,7 +596,7 @@ static bool is_detached(struct mk_inst *i, const struct mk_session *s)
 	struct mk_inst *giver;
 	const struct mk_sm_svc *sm = mk_service_get(i, "sm", 1, &giver);
 
-	return sm != NULL && sm->size > offsetof(struct mk_sm_svc, is_detached) && sm->is_detached(giver, s);
+	return sm != NULL && sm->is_detached(giver, s);
 }
 
 struct search { int64_t uid; bool is_found; };

@@ -46,8 +46,7 @@ static void locate_work(struct mk_inst *i, struct mk_store *st, void *data)
 	struct showing *s = data;
 	struct mk_inst *inst;
 	const struct mk_invites_svc *svc = service(i, &inst);
-	int r = svc != NULL && svc->size > offsetof(struct mk_invites_svc, locate)
-		? svc->locate(inst, st, mk_strz(s->domain), s->token) : -MK_ENOENT;
+	int r = svc != NULL ? svc->locate(inst, st, mk_strz(s->domain), s->token) : -MK_ENOENT;
 
 	if (r > 0)
 		s->region = (unsigned)r;
@@ -142,6 +141,5 @@ int invited_reset(struct mk_inst *i, struct mk_store *st, const struct mk_jid *u
 	struct mk_inst *inst;
 	const struct mk_invites_svc *svc = service(i, &inst);
 
-	return token != NULL && svc != NULL && svc->size > offsetof(struct mk_invites_svc, reset)
-		? svc->reset(inst, st, user, token, password) : 0;
+	return token != NULL && svc != NULL ? svc->reset(inst, st, user, token, password) : 0;
 }

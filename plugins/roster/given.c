@@ -38,11 +38,9 @@ static bool ask_giver(struct mk_inst *giver, const void *fns, void *arg)
 	struct reading *r = arg;
 	uint32_t before = r->n;
 
-	if (svc->size > offsetof(struct mk_roster_more_svc, contacts) && svc->contacts != NULL &&
-	    svc->wants(giver))
+	if (svc->contacts != NULL && svc->wants(giver))
 		r->err = svc->contacts(giver, r->st, r->user, r->contact, take, r);
-	if (r->n != before &&
-	    (svc->size <= offsetof(struct mk_roster_more_svc, allows_naming) || !svc->allows_naming))
+	if (r->n != before && !svc->allows_naming)
 		r->forbids_naming = true;
 	return r->err == 0;
 }
@@ -63,7 +61,7 @@ static bool ask_coverage(struct mk_inst *giver, const void *fns, void *arg)
 
 	if (!svc->wants(giver))
 		return true;
-	if (svc->size <= offsetof(struct mk_roster_more_svc, covers) || svc->covers == NULL)
+	if (svc->covers == NULL)
 		c->more = ROSTER_MORE_ALWAYS;
 	else if (svc->covers(giver, c->user))
 		c->more = ROSTER_MORE_FOR_NOW;
@@ -288,8 +286,7 @@ static bool is_complete(struct mk_inst *giver, const void *fns, void *arg)
 	const struct mk_roster_more_svc *svc = fns;
 	struct reading *r = arg;
 
-	if (svc->size > offsetof(struct mk_roster_more_svc, is_incomplete) && svc->is_incomplete != NULL &&
-	    svc->is_incomplete(giver))
+	if (svc->is_incomplete != NULL && svc->is_incomplete(giver))
 		r->err = -MK_EIO;
 	return r->err == 0;
 }

@@ -144,7 +144,7 @@ static int do_reset(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	const struct mk_names_svc *svc = mk_service_get(i, "names", 1, &names);
 
 	(void)st;
-	if (svc != NULL && svc->size > offsetof(struct mk_names_svc, forget))
+	if (svc != NULL)
 		svc->forget(names);
 	remote_reset(i, mk_cmd_arg_jid(c, "domain"));
 	return 0;

@@ -1214,8 +1214,7 @@ static void redeliver_to_successor(struct sm *sm, struct mk_session *s, struct s
 
 static bool is_delivering(const struct mk_offline_svc *svc, struct mk_inst *inst, const struct mk_session *s)
 {
-	return svc->size > offsetof(struct mk_offline_svc, is_delivering) && svc->is_delivering != NULL &&
-	       svc->is_delivering(inst, mk_session_entity(s));
+	return svc->is_delivering != NULL && svc->is_delivering(inst, mk_session_entity(s));
 }
 
 /* All that is queued, when s ends. There may be thousands of messages: those that only
@@ -1228,8 +1227,7 @@ void sm_give_back(struct sm *sm, struct mk_session *s, bool is_replaced)
 	const struct mk_offline_svc *svc = mk_service_get(sm->inst, "offline", 1, &inst);
 	/* With MongooseIM's rules, the new session needs no presence to get what is for the bare address. */
 	bool to_storage = svc != NULL && (sm_is_alone(s) || is_delivering(svc, inst, s)) &&
-		!(is_replaced && mk_workaround(sm->inst, &wa_before_presence)) &&
-		svc->size >= offsetof(struct mk_offline_svc, store) + sizeof svc->store;
+		!(is_replaced && mk_workaround(sm->inst, &wa_before_presence));
 	struct mk_offline_item *items;
 	struct mk_map given = { 0 };
 	uint32_t n = 0;

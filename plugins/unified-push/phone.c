@@ -41,7 +41,7 @@ static void wake(struct mk_inst *i, const struct mk_jid *client, const struct mk
 	struct mk_inst *giver;
 	const struct mk_sm_wake_svc *svc = mk_service_get(i, MK_SM_WAKE, 1, &giver);
 
-	if (svc != NULL && svc->size > offsetof(struct mk_sm_wake_svc, wake))
+	if (svc != NULL)
 		svc->wake(giver, client, s);
 }
 
@@ -89,7 +89,7 @@ static enum mk_verdict on_lost(struct mk_inst *i, struct mk_ev_session *ev)
 	struct mk_inst *giver;
 	const struct mk_sm_svc *sm = mk_service_get(i, "sm", 1, &giver);
 
-	if (ev->reason != MK_CLOSE_SHUTDOWN && sm != NULL && sm->size > offsetof(struct mk_sm_svc, unacked))
+	if (ev->reason != MK_CLOSE_SHUTDOWN && sm != NULL)
 		sm->unacked(giver, ev->session, find_push, &x);
 	if (x.found != NULL)
 		wake(i, x.client, x.found);

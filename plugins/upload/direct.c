@@ -9,15 +9,13 @@
 
 static const struct mk_files_svc *store(struct mk_inst *i, struct mk_inst **giver_out)
 {
-	const struct mk_files_svc *files = mk_service_get(i, "files", 1, giver_out);
-
-	return files != NULL && files->size > offsetof(struct mk_files_svc, put_url) ? files : NULL;
+	return mk_service_get(i, "files", 1, giver_out);
 }
 
 static const char *public_url(const struct mk_files_svc *files, struct mk_inst *giver, struct mk_arena *a,
 	const char *object)
 {
-	if (files->size > offsetof(struct mk_files_svc, public_url) && files->public_url != NULL)
+	if (files->public_url != NULL)
 		return files->public_url(giver, a, object);
 	return files->url(giver, a, object);
 }

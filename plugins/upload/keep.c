@@ -44,7 +44,7 @@ static int64_t default_keep(struct mk_inst *i)
 	struct mk_inst *giver;
 	const struct mk_archive_svc *archive = mk_service_get(i, "archive", 1, &giver);
 
-	if (archive != NULL && archive->size > offsetof(struct mk_archive_svc, retention))
+	if (archive != NULL)
 		return longer(archive->retention(giver), LEAST_DEFAULT_MS);
 	return mk_service_get(i, "offline", 1, &giver) != NULL ? 0 : LEAST_DEFAULT_MS;
 }

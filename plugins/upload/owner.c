@@ -146,8 +146,7 @@ static int read_view(struct mk_inst *i, struct mk_store *st, struct view *v)
 	*v = (struct view){ .name = mk_arena_printf(a, MARKER "%u", mk_region_here()), .version = MK_NEW };
 	if ((v->files = upload_bucket(i, &v->giver)) == NULL)
 		return -MK_ENOENT;
-	const char *url = v->files->size > offsetof(struct mk_files_svc, url) && v->files->url != NULL
-		? v->files->url(v->giver, a, v->name)
+	const char *url = v->files->url != NULL ? v->files->url(v->giver, a, v->name)
 		: mk_arena_printf(a, "%s/%s", mk_inst_type(v->giver), v->name);
 	v->here = identify(a);
 	v->row[SCOPE] = mk_textz("*");

@@ -151,8 +151,7 @@ static void tell_contacts(struct mk_inst *i, struct mk_session *s, const struct 
 {
 	struct mk_inst *pi;
 	const struct mk_presence_svc *svc = mk_service_get(i, "presence", 1, &pi);
-	struct mk_stanza *st = svc != NULL && svc->size > offsetof(struct mk_presence_svc, tell)
-		? svc->last(pi, s) : NULL;
+	struct mk_stanza *st = svc != NULL ? svc->last(pi, s) : NULL;
 	struct mk_elem *x;
 
 	if (st == NULL)

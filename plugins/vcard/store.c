@@ -204,7 +204,7 @@ static bool matches(const struct mk_vcard_person *p, const struct mk_vcard_searc
 static int is_found(struct mk_inst *i, struct mk_store *st, const struct mk_vcard_search *s,
 	struct mk_vcard_person *p, struct mk_str fields)
 {
-	const struct mk_jid *asker = s->size > offsetof(struct mk_vcard_search, asker) ? s->asker : NULL;
+	const struct mk_jid *asker = s->asker;
 	struct mk_inst *si;
 	const struct mk_vcard_source_svc *source = mk_service_get(i, "vcard-source", 1, &si);
 	struct mk_account_record record = { .size = sizeof record };

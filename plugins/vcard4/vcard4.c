@@ -142,7 +142,7 @@ static int follow_vcard(struct mk_inst *pi, const struct mk_pubsub_svc *svc, str
 	static const struct mk_pubsub_option open[] = { { "access_model", "open" },
 		{ "persist_items", "true" }, { "max_items", "1" } };
 	struct mk_pubsub_item now = { .size = sizeof now }, item = { .size = sizeof item };
-	const struct mk_elem *before = c->size > offsetof(struct mk_vcard_change, before) ? c->before : NULL;
+	const struct mk_elem *before = c->before;
 	int r = read_four(pi, svc, st, c->user, &now);
 
 	if (r < 0)

@@ -116,11 +116,7 @@ static void answer(struct mk_inst *i, void *data)
 void password_serve(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r)
 {
 	struct fetch *f = mk_arena_alloc(h->arena(r), sizeof *f);
-	const bool is_known = h->size > offsetof(struct mk_http, session_password);
 
-	*f = (struct fetch){ h, r, is_known ? -MK_EAGAIN : -MK_EVERSION, NULL };
-	if (is_known)
-		mk_job_for(i, h->account(r), fetch, answer, f);
-	else
-		answer(i, f);
+	*f = (struct fetch){ h, r, -MK_EAGAIN, NULL };
+	mk_job_for(i, h->account(r), fetch, answer, f);
 }

@@ -112,7 +112,7 @@ static struct mk_jid *default_domain(const struct settings *c, const struct mk_h
 {
 	if (c->domain != NULL)
 		return mk_jid_to_domain(c->domain);
-	return h->size > offsetof(struct mk_http, domain) ? h->domain(r) : NULL;
+	return h->domain(r);
 }
 
 static void put_text(struct mk_json *config, const char *key, const char *text)

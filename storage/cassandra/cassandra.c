@@ -99,7 +99,7 @@ static const struct mk_backend backend = {
 	.db_open = db_open, .db_declare = db_declare, .db_close = db_close,
 	.conn_open = conn_open, .conn_close = conn_close,
 	.get = op_get, .get_many = op_get_many, .query = op_query, .count = op_count,
-	.write = op_write, .append = op_append, .take = op_take, .delete_range = op_delete_range,
+	.write = op_write, .append = op_append, .delete_range = op_delete_range,
 	.scan = op_scan, .drop_domain = op_drop_domain, .expire = op_expire,
 	.ping = op_ping, .tables = op_tables,
 };

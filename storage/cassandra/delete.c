@@ -1,5 +1,5 @@
 /*
- * cassandra/delete.c - deleting and taking ranges
+ * cassandra/delete.c - deleting ranges
  *
  * Rows are read a page at a time, and then deleted one partition after the other: by one range tombstone
  * where possible, because a read fails if it meets too many tombstones of single rows.
@@ -13,8 +13,6 @@ struct deletion {
 	struct mk_str owner;
 	const struct mk_range *range;
 	uint64_t limit, n;
-	struct mk_row *taken;          /* room for limit, or NULL               */
-	struct mk_arena *arena;        /* for their values                      */
 	bool more;
 };
 
@@ -102,15 +100,14 @@ static enum mk_store_status rows_delete(struct call *k, const struct deletion *d
 }
 
 /* Deletes the page that follows *cursor (SORT columns, or NULL), and moves that on. */
-static enum mk_store_status page_delete(struct call *k, struct deletion *d, struct mk_arena *a,
-	const struct mk_value **cursor)
+static enum mk_store_status page_delete(struct call *k, struct deletion *d, const struct mk_value **cursor)
 {
 	const struct layout *l = d->layout;
 	const struct mk_range *range = d->range;
 	uint32_t wanted = d->limit - d->n < PAGE_ROWS ? (uint32_t)(d->limit - d->n) : PAGE_ROWS;
 	struct reading r = { .layout = l, .equals = range->equals, .search = range->search,
-		.backward = range->backward, .is_keys_only = d->taken == NULL, .limit = wanted + 1,
-		.arena = a, .rows = mk_arena_alloc(k->arena, (wanted + 1) * sizeof(struct mk_row)) };
+		.backward = range->backward, .is_keys_only = true, .limit = wanted + 1,
+		.arena = k->arena, .rows = mk_arena_alloc(k->arena, (wanted + 1) * sizeof(struct mk_row)) };
 	enum mk_store_status s = read_owner(k, &r, d->owner,
 		*cursor != NULL && !range->backward ? *cursor : range->after,
 		*cursor != NULL && range->backward ? *cursor : range->before);
@@ -123,8 +120,6 @@ static enum mk_store_status page_delete(struct call *k, struct deletion *d, stru
 		s = rows_delete(k, d, r.rows + at, end - at);
 		if (s != MK_STORE_OK)
 			break;
-		if (d->taken != NULL)
-			memcpy(d->taken + d->n, r.rows + at, (end - at) * sizeof *r.rows);
 		d->n += end - at;
 		*cursor = r.rows[end - 1].v + l->shape.parts;
 	}
@@ -142,7 +137,7 @@ static enum mk_store_status deletion_run(struct call *k, struct deletion *d)
 		const struct mk_value *before = cursor;
 		struct call page = call_begin(k->conn);
 
-		s = page_delete(&page, d, d->taken != NULL ? d->arena : page.arena, &cursor);
+		s = page_delete(&page, d, &cursor);
 		if (cursor != before) {
 			struct mk_arena *previous = holder;
 
@@ -195,20 +190,4 @@ enum mk_store_status op_delete_range(struct mk_backend_conn *c, const struct mk_
 
 	*out = 0;
 	return call_end(&k, s == MK_STORE_OK ? delete_owner(&k, l, owner, range, out) : s);
-}
-
-enum mk_store_status op_take(struct mk_backend_conn *c, const struct mk_table *t,
-	const struct mk_value *partition, const struct mk_range *range, struct mk_arena *a,
-	struct mk_rows *out)
-{
-	struct call k = call_begin(c);
-	struct deletion d = { .layout = layout_of(&k, t), .range = range, .limit = range->limit, .arena = a,
-		.taken = mk_arena_alloc(a, range->limit * sizeof(struct mk_row)) };
-	enum mk_store_status s = owner_encode(&k, d.layout, partition, &d.owner);
-
-	if (s == MK_STORE_OK)
-		s = deletion_run(&k, &d);
-	if (s == MK_STORE_OK)
-		*out = (struct mk_rows){ d.taken, (uint32_t)d.n, d.more };
-	return call_end(&k, s);
 }

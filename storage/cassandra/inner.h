@@ -254,9 +254,6 @@ enum mk_store_status delete_owner(struct call *k, const struct layout *l, struct
 	const struct mk_range *range, uint64_t *count);
 enum mk_store_status op_delete_range(struct mk_backend_conn *c, const struct mk_table *t,
 	const struct mk_value *partition, const struct mk_range *range, uint64_t *out);
-enum mk_store_status op_take(struct mk_backend_conn *c, const struct mk_table *t,
-	const struct mk_value *partition, const struct mk_range *range, struct mk_arena *a,
-	struct mk_rows *out);
 
 /* ---- scan.c ---- */
 

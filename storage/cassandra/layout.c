@@ -30,7 +30,7 @@ const struct layout *layout_of(struct call *k, const struct mk_table *t)
 	l->start = (struct mk_str){ group != NULL ? t->name : "", l->end.n };  /* with the NUL */
 	l->has_periods = table_has_periods(t);
 	l->is_backdated = l->has_periods && t->duplicates == MK_DUPLICATES_BACKDATE;
-	l->is_counted = (needs & (MK_NEED_DELETE_COUNT | MK_NEED_TAKE)) != 0;
+	l->is_counted = (needs & MK_NEED_DELETE_COUNT) != 0;
 	/* Another table of the group may have conditions. */
 	l->is_transactional = l->is_counted || group != NULL ||
 		(needs & (MK_NEED_CONDITIONS | MK_NEED_HOME_CONDITIONS));

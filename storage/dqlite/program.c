@@ -64,9 +64,7 @@ static const char *spawn(const char *path, char *const *argv, int channel, int l
 	posix_spawn_file_actions_init(&files);
 	posix_spawn_file_actions_adddup2(&files, channel, STDIN_FILENO);
 	posix_spawn_file_actions_adddup2(&files, lock, LOCK_FD);
-#if defined __GLIBC__ && __GLIBC_PREREQ(2, 34)
 	posix_spawn_file_actions_addclosefrom_np(&files, LOCK_FD + 1);
-#endif
 	posix_spawnattr_init(&attributes);
 	posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSIGMASK);
 	posix_spawnattr_setsigmask(&attributes, &all);

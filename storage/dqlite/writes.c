@@ -155,45 +155,8 @@ struct range_request {
 	struct request r;
 	const struct mk_table *t;
 	struct sql_call call;
-	uint32_t limit;                /* of take */
-	struct mk_arena *arena;
-	struct mk_rows rows;
 	uint64_t count;
 };
-
-static enum mk_store_status run_take(struct mk_backend_db *db, struct link *l, struct request *r)
-{
-	struct range_request *q = (struct range_request *)r;
-	struct result found = { .arena = q->arena }, deleted = { 0 };
-	struct sql_call statement;
-
-	link_call(l, q->t, &q->call, &found);
-	link_sync(l);
-	enum mk_store_status s = rows_of(db, l, q->t, &found, q->limit, &q->rows);
-	if (s != MK_STORE_OK)
-		return s;
-	for (uint32_t k = 0; k < q->rows.n; k++) {
-		call_write(&statement, &(struct mk_write){ MK_WRITE_DELETE, q->t, q->rows.row[k].v, MK_ANY });
-		link_call(l, q->t, &statement, &deleted);
-	}
-	link_sync(l);
-	r->has_written = q->rows.n != 0;
-	return status_of(db, l, &deleted);
-}
-
-enum mk_store_status op_take(struct mk_backend_conn *c, const struct mk_table *t,
-	const struct mk_value *partition, const struct mk_range *r, struct mk_arena *a, struct mk_rows *out)
-{
-	struct range_request q = { .r.run = run_take, .t = t, .limit = r->limit, .arena = a };
-	char *words = fts5_words(r);
-
-	call_range(&q.call, t, STMT_ROWS, partition, r, words, (int64_t)r->limit + 1);
-	enum mk_store_status s = write_submit(c->db, &q.r);
-	if (s == MK_STORE_OK)
-		*out = q.rows;
-	mk_free(words);
-	return s;
-}
 
 static enum mk_store_status run_delete(struct mk_backend_db *db, struct link *l, struct request *r)
 {

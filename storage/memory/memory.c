@@ -336,9 +336,8 @@ static struct mem_row *walk_next(struct walk *w)
 	return NULL;
 }
 
-/* Up to limit rows; those of the database itself in found (of the arena). */
-static struct mem_row **collect(struct walk *w, uint32_t limit, struct mk_arena *a,
-	struct mk_rows *out)
+/* Copies up to limit rows. */
+static void collect(struct walk *w, uint32_t limit, struct mk_arena *a, struct mk_rows *out)
 {
 	struct mem_row **found = mk_arena_alloc(a, limit * sizeof *found), *row;
 	uint32_t n = 0;
@@ -349,7 +348,6 @@ static struct mem_row **collect(struct walk *w, uint32_t limit, struct mk_arena 
 	for (uint32_t i = 0; i < n; i++)
 		row_copy(found[i], w->a->columns, w->a->columns, a, &rows[i]);
 	*out = (struct mk_rows){ .row = rows, .n = n, .more = row != NULL };
-	return found;
 }
 
 /* ---- reading -------------------------------------------------------------------- */
@@ -597,23 +595,6 @@ static enum mk_store_status op_append(struct mk_backend_conn *c, const struct mk
 	return MK_STORE_OK;
 }
 
-static enum mk_store_status op_take(struct mk_backend_conn *c, const struct mk_table *t,
-	const struct mk_value *partition, const struct mk_range *r, struct mk_arena *a,
-	struct mk_rows *out)
-{
-	struct transaction x = { 0 };
-	struct walk w;
-
-	pthread_rwlock_wrlock(&c->db->lock);
-	walk_begin(&w, find(c->db, t), partition, r);
-	struct mem_row **found = collect(&w, r->limit, a, out);
-	for (uint32_t i = 0; i < out->n; i++)
-		change(&x, w.a->table, found[i], NULL);
-	transaction_end(&x, true);
-	pthread_rwlock_unlock(&c->db->lock);
-	return MK_STORE_OK;
-}
-
 static enum mk_store_status op_delete_range(struct mk_backend_conn *c, const struct mk_table *t,
 	const struct mk_value *partition, const struct mk_range *r, uint64_t *out)
 {
@@ -694,7 +675,7 @@ static const struct mk_backend backend = {
 	.caps = MK_CAP_SEARCH | MK_CAP_RANGE,
 	.db_open = db_open, .db_declare = db_declare, .db_close = db_close,
 	.conn_open = conn_open, .conn_close = conn_close,
-	.get = op_get, .query = op_query, .count = op_count, .take = op_take,
+	.get = op_get, .query = op_query, .count = op_count,
 	.delete_range = op_delete_range, .add = op_add, .write = op_write,
 	.append = op_append, .scan = op_scan, .drop_domain = op_drop_domain, .ping = op_ping,
 	.snapshot_begin = snapshot_begin, .snapshot_end = snapshot_end,

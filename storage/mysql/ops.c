@@ -402,56 +402,6 @@ enum mk_store_status op_append(struct mk_backend_conn *c, const struct mk_write 
 
 /* ---- ranges ------------------------------------------------------------------------ */
 
-/*
- * Reads and locks, then deletes just what was read: between two statements with the same range
- * others could add rows to it. Who takes from the same partition waits for the first row.
- */
-static enum mk_store_status take_once(struct mk_backend_conn *c, const struct mk_table *t,
-	const struct sql_call *q, struct reading *x)
-{
-	enum mk_store_status s;
-
-	if (!trip_begin(c, TRIP_TAKE, 1))
-		return trip_refused(c);
-	trip_open(c);
-	trip_call(c, t, q);
-	sql_add(&c->gen, " FOR UPDATE");
-	s = trip_end(c, END_OPEN, rows_read, x);
-	if (s != MK_STORE_OK)
-		return s;
-	if (x->rows.n == 0) {
-		trip_undo(c);
-		return MK_STORE_OK;
-	}
-	for (uint32_t i = 0; i < x->rows.n; i++) {
-		trip_next(c, x->rows.row[i].v);
-		sql_delete(&c->gen, t);
-		if (trip_is_long(c) && (s = trip_end(c, END_OPEN, NULL, NULL)) != MK_STORE_OK)
-			return s;
-	}
-	return trip_end(c, END_COMMITS, NULL, NULL);
-}
-
-enum mk_store_status op_take(struct mk_backend_conn *c, const struct mk_table *t,
-	const struct mk_value *partition, const struct mk_range *r, struct mk_arena *a,
-	struct mk_rows *out)
-{
-	enum mk_store_status status;
-	struct reading x;
-	struct sql_call q;
-	int attempt = 0;
-
-	call_range(&q, t, STMT_ROWS, partition, r, r->search, (int64_t)r->limit + 1);
-	do {
-		x = reading_of(t, a, r->limit);
-		x.at = 1;
-		status = take_once(c, t, &q, &x);
-	} while (try_again(c, status, attempt++));
-	if (status == MK_STORE_OK)
-		*out = x.rows;
-	return status;
-}
-
 static void written(void *arg, unsigned index, const struct answer *a)
 {
 	(void)index;

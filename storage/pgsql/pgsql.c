@@ -152,7 +152,7 @@ static const struct mk_backend backend = {
 	.caps = MK_CAP_SEARCH | MK_CAP_RANGE | MK_CAP_DURABLE | MK_CAP_SHARED | MK_CAP_PARALLEL_APPEND,
 	.db_open = db_open, .db_declare = db_declare, .db_close = db_close,
 	.conn_open = conn_open, .conn_close = conn_close,
-	.get = op_get, .query = op_query, .count = op_count, .take = op_take,
+	.get = op_get, .query = op_query, .count = op_count,
 	.delete_range = op_delete_range, .add = op_add, .write = op_write,
 	.append = op_append, .scan = op_scan, .drop_domain = op_drop_domain, .ping = op_ping,
 	.get_many = op_get_many, .expire = op_expire,

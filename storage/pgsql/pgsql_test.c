@@ -86,25 +86,6 @@ static void test_long_names_of_indexes_stay_different(void **state)
 	open_or_fail();
 }
 
-/* Nodes of two versions that take from one partition must wait for the same lock. */
-static void test_the_lock_of_a_partition_is_the_same_in_every_version(void **state)
-{
-	const struct mk_value partition[] = { mk_textz("d"), mk_textz("u") };
-	const struct mk_range all = { .size = sizeof all, .limit = 10 };
-	struct mk_rows rows;
-
-	(void)state;
-	open_or_fail();
-	assert_int_equal(put(1), MK_STORE_OK);
-	in_schema("CREATE TABLE held (key text); CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql "
-		"SET search_path FROM CURRENT AS 'BEGIN INSERT INTO held SELECT concat_ws(chr(32), classid, objid) "
-		"FROM pg_locks WHERE locktype = ''advisory'' AND pid = pg_backend_pid(); RETURN NULL; END'; "
-		"CREATE TRIGGER note AFTER DELETE ON \"order\" EXECUTE FUNCTION note()");
-	assert_int_equal(mk_take(st, &notes, partition, &all, &rows), MK_STORE_OK);
-	assert_int_equal(rows.n, 1);
-	assert_string_equal(in_schema("SELECT key FROM held"), "3093122398 4021936740");
-}
-
 static void test_a_dry_run_makes_nothing(void **state)
 {
 	struct mk_diag d = { 0 };
@@ -392,10 +373,6 @@ static void test_only_the_months_that_matter_are_read(void **state)
 		snprintf(values, sizeof values, "'{d,d}', '{u,v}', '{%lld,%lld}'", (long long)april,
 			(long long)april);
 		assert_int_equal(scans_in(plan_of(STMT_MANY, 0, modes[m], values)), 1);
-		snprintf(values, sizeof values, "'d', 'u', %lld, %lld, 5", (long long)april,
-			(long long)id_of("2024-05-02T00:00:00Z"));
-		assert_in_range(scans_in(plan_of(STMT_TAKE, SQL_AFTER | SQL_BEFORE | SQL_LIMIT, modes[m],
-			values)), 2, 3);
 		snprintf(values, sizeof values, "'{d,d}', '{u,v}', %lld, 3",
 			(long long)id_of("2022-02-20T00:00:00Z"));
 		assert_in_range(scans_in(plan_of(STMT_EXPIRE, 0, modes[m], values)), 2, 4);
@@ -781,7 +758,6 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(test_tables_are_plain_tables_for_an_operator),
 		TEST(test_long_names_of_indexes_stay_different),
-		TEST(test_the_lock_of_a_partition_is_the_same_in_every_version),
 		TEST(test_a_dry_run_makes_nothing),
 		TEST(test_a_newer_schema_is_refused),
 		TEST(test_a_database_of_another_encoding_is_refused),

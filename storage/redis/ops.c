@@ -125,15 +125,15 @@ static redisReply *range(struct mk_backend_conn *c, const char *what, const stru
 			word_value(w, &r->equals[i]);
 		}
 	unique_add(w, t, partition);
-	return call_end(c, *what == 't' || *what == 'e', status);
+	return call_end(c, *what == 'e', status);
 }
 
-static enum mk_store_status range_rows(struct mk_backend_conn *c, const char *what,
-	const struct mk_table *t, const struct mk_value *partition, const struct mk_range *r,
+static enum mk_store_status op_query(struct mk_backend_conn *c, const struct mk_table *t,
+	const struct mk_value *partition, const struct mk_range *r,
 	struct mk_arena *a, struct mk_rows *out)
 {
 	enum mk_store_status s;
-	redisReply *reply = range(c, what, t, partition, r, &s);
+	redisReply *reply = range(c, "rows", t, partition, r, &s);
 
 	if (reply == NULL)
 		return s;
@@ -143,20 +143,6 @@ static enum mk_store_status range_rows(struct mk_backend_conn *c, const char *wh
 		out->more = reply->element[0]->integer != 0;
 	freeReplyObject(reply);
 	return s;
-}
-
-static enum mk_store_status op_query(struct mk_backend_conn *c, const struct mk_table *t,
-	const struct mk_value *partition, const struct mk_range *r, struct mk_arena *a,
-	struct mk_rows *out)
-{
-	return range_rows(c, "rows", t, partition, r, a, out);
-}
-
-static enum mk_store_status op_take(struct mk_backend_conn *c, const struct mk_table *t,
-	const struct mk_value *partition, const struct mk_range *r, struct mk_arena *a,
-	struct mk_rows *out)
-{
-	return range_rows(c, "take", t, partition, r, a, out);
 }
 
 static enum mk_store_status range_number(struct mk_backend_conn *c, const char *what,
@@ -526,7 +512,7 @@ const struct mk_backend redis_backend = {
 	.caps = MK_CAP_RANGE | MK_CAP_DURABLE | MK_CAP_SHARED,
 	.db_open = db_open, .db_declare = db_declare, .db_close = db_close,
 	.conn_open = conn_open, .conn_close = conn_close,
-	.get = op_get, .query = op_query, .count = op_count, .take = op_take,
+	.get = op_get, .query = op_query, .count = op_count,
 	.delete_range = op_delete_range, .add = op_add, .write = op_write,
 	.append = op_append, .scan = op_scan, .drop_domain = op_drop_domain, .ping = op_ping,
 	.get_many = op_get_many, .tables = op_tables,

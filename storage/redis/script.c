@@ -146,14 +146,13 @@ const char redis_script[] =
 "  return names, call('HMGET', P .. 'r' .. t .. ':' .. part, unpack(names))\n"
 "end\n"
 
-/* what: rows, take (gives them back and deletes them), count, erase. Of rows and take, the
- * first answer tells whether there are more than limit. */
+/* what: rows, count or erase. Of rows, the first answer tells whether there are more than limit. */
 "function F.range()\n"
 "  local what, t, part, sorted, min, max = arg(), arg(), arg(), arg() == '1', arg(), arg()\n"
 "  local limit, back, equals = num(), arg() == '1', {}\n"
 "  for i = 1, num() do equals[i] = { num(), arg() } end\n"
-"  local us, reads = uniques(t), what == 'rows' or what == 'take'\n"
-"  local erases = what == 'take' or what == 'erase'\n"
+"  local us, reads = uniques(t), what == 'rows'\n"
+"  local erases = what == 'erase'\n"
 "  local out, gone, n = { 0 }, {}, 0\n"
 "  while reads or limit == 0 or n < limit do\n"
 "    local names, rows = page(t, part, sorted, min, max, back, #equals > 0 and 500 or\n"

@@ -19,7 +19,7 @@ struct sql_call {
 	struct mk_value v[CALL_VALUES];
 };
 
-/* Of ROWS, COUNT, ERASE and TAKE. search: r's words as the database wants them; limit: 0 =
+/* Of ROWS, COUNT and ERASE. search: r's words as the database wants them; limit: 0 =
  * none. */
 void call_range(struct sql_call *q, const struct mk_table *t, enum sql_stmt kind,
 	const struct mk_value *partition, const struct mk_range *r, const char *search,

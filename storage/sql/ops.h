@@ -17,9 +17,6 @@ enum mk_store_status op_count(struct mk_backend_conn *c, const struct mk_table *
 	const struct mk_value *partition, const struct mk_range *r, uint64_t *out);
 enum mk_store_status op_read_many(struct mk_backend_conn *c, struct mk_read *reads, uint32_t n,
 	struct mk_arena *a);
-enum mk_store_status op_take(struct mk_backend_conn *c, const struct mk_table *t,
-	const struct mk_value *partition, const struct mk_range *r, struct mk_arena *a,
-	struct mk_rows *out);
 enum mk_store_status op_delete_range(struct mk_backend_conn *c, const struct mk_table *t,
 	const struct mk_value *partition, const struct mk_range *r, uint64_t *out);
 enum mk_store_status op_add(struct mk_backend_conn *c, const struct mk_table *t,

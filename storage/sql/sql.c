@@ -378,16 +378,6 @@ void sql_range(struct sql_gen *g, const struct mk_table *t, enum sql_what what,
 		range_where(g, t, &s, bits, equals, true);
 		if (bits & SQL_LIMIT)
 			range_end(g, t, &s, bits);
-		return;
-	case SQL_TAKE:
-		sql_add(g, "WITH taken AS (DELETE");
-		range_first(g, t, &s, bits, equals);
-		sql_add(g, " RETURNING ");
-		names(g, t, 0, s.columns);
-		sql_add(g, ", _version) ");
-		select_row(g, t, s.columns);
-		sql_add(g, " FROM taken");
-		order(g, t, s.parts, s.keys, (bits & SQL_BACKWARD) != 0);
 	}
 }
 
@@ -1105,9 +1095,6 @@ void sql_stmt(struct sql_gen *g, const struct mk_table *t, enum sql_stmt kind, u
 		break;
 	case STMT_ERASE:
 		sql_range(g, t, SQL_DELETE, bits, columns);
-		break;
-	case STMT_TAKE:
-		sql_range(g, t, SQL_TAKE, bits, columns);
 		break;
 	case STMT_SCAN:
 		sql_scan(g, t, bits & 1, bits & 2);

@@ -120,8 +120,7 @@ void sql_get(struct sql_gen *g, const struct mk_table *t);
  * keys (call.h), without such numbers. Parameters: partition; the caller adds the values of the
  * last column and a bracket. */
 void sql_get_many(struct sql_gen *g, const struct mk_table *t);
-/* SQL_TAKE deletes and gives back the rows, in order; it needs SQL_LIMIT. */
-enum sql_what { SQL_ROWS, SQL_COUNT, SQL_DELETE, SQL_TAKE };
+enum sql_what { SQL_ROWS, SQL_COUNT, SQL_DELETE };
 enum sql_range_bit { SQL_AFTER = 1, SQL_BEFORE = 2, SQL_SEARCH = 4, SQL_BACKWARD = 8,
 	SQL_LIMIT = 16 };
 /* Parameters: partition, after, before, those columns of equals (bits), search,
@@ -167,10 +166,10 @@ void sql_expire(struct sql_gen *g, const struct mk_table *t);
 /* ---- statements by what they are made from --------------------------------------- */
 
 /* What a backend prepares once and finds again. */
-enum sql_stmt { STMT_GET = 1, STMT_MANY, STMT_ROWS, STMT_COUNT, STMT_ERASE, STMT_TAKE, STMT_SCAN,
+enum sql_stmt { STMT_GET = 1, STMT_MANY, STMT_ROWS, STMT_COUNT, STMT_ERASE, STMT_SCAN,
 	STMT_INSERT, STMT_APPEND, STMT_UPSERT, STMT_UPDATE, STMT_SET, STMT_SUM, STMT_DELETE,
 	STMT_DROP, STMT_DROP_SOME, STMT_OWNERS, STMT_EXPIRE };
-/* bits, columns: of ROWS, COUNT, ERASE and TAKE as sql_range's; of SCAN bit 1 has_domain,
+/* bits, columns: of ROWS, COUNT and ERASE as sql_range's; of SCAN bit 1 has_domain,
  * 2 has_after; of OWNERS bit 1 has_after; of SET and SUM columns is the column. */
 void sql_stmt(struct sql_gen *g, const struct mk_table *t, enum sql_stmt kind, uint32_t bits,
 	uint32_t columns);

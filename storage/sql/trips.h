@@ -12,7 +12,6 @@
 	X(GET, "get", "a row by its key")                                      \
 	X(QUERY, "query", "rows of a range")                                   \
 	X(COUNT, "count", "how many rows match")                               \
-	X(TAKE, "take", "rows read and deleted")                               \
 	X(ERASE, "erase", "ranges deleted")                                    \
 	X(ADD, "add", "sums")                                                  \
 	X(WRITE, "write", "puts, deletes and batches")                         \

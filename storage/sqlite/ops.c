@@ -296,35 +296,9 @@ struct range_request {
 	const struct mk_table *t;
 	const struct mk_value *partition;
 	const struct mk_range *range;
-	struct mk_arena *arena;
-	struct mk_rows rows;
 	uint32_t limit;
 	uint64_t count;
 };
-
-static enum mk_store_status take_run(struct mk_backend_conn *c, struct request *r)
-{
-	struct range_request *q = (struct range_request *)r;
-	enum mk_store_status s =
-		op_query(c, q->t, q->partition, q->range, q->arena, &q->rows);
-
-	for (uint32_t i = 0; s == MK_STORE_OK && i < q->rows.n; i++)
-		s = delete_key(c, q->t, q->rows.row[i].v);
-	return s;
-}
-
-enum mk_store_status op_take(struct mk_backend_conn *c, const struct mk_table *t,
-	const struct mk_value *partition, const struct mk_range *r, struct mk_arena *a,
-	struct mk_rows *out)
-{
-	struct range_request q = { .r.run = take_run, .r.is_repeatable = true, .t = t,
-		.partition = partition, .range = r, .arena = a, .r.reserve = MK_RESERVE_ALL };
-	enum mk_store_status s = write_submit(c, &q.r);
-
-	if (s == MK_STORE_OK)
-		*out = q.rows;
-	return s;
-}
 
 /* Whether q erases all of somebody's rows. */
 static bool erases_all(const struct range_request *q)

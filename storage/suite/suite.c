@@ -108,7 +108,7 @@ static const struct mk_backend *backend;
 
 /* What a case needs from the backend. */
 enum claim {
-	CONDITIONS = 1, BATCH = 2, TAKE = 4, UNIQUE = 8, SEARCH = 16, DURABLE = 32, SNAPSHOT = 64,
+	CONDITIONS = 1, BATCH = 2, UNIQUE = 8, SEARCH = 16, DURABLE = 32, SNAPSHOT = 64,
 	KEY_ORDER = 128, TRANSACTIONS = 256, DELETE_COUNT = 512,
 };
 static uint32_t claims;
@@ -122,7 +122,7 @@ static uint32_t claims_of(const struct mk_backend *be)
 
 	return (caps & (MK_CAP_CONDITIONS | MK_CAP_SERIAL_CONDITIONS) ? CONDITIONS : 0) |
 		(caps & (MK_CAP_TRANSACTIONS | MK_CAP_PARTITION_BATCH) ? BATCH : 0) |
-		(be->take != NULL ? TAKE : 0) | (caps & MK_CAP_UNIQUE ? UNIQUE : 0) |
+		(caps & MK_CAP_UNIQUE ? UNIQUE : 0) |
 		(caps & MK_CAP_SEARCH ? SEARCH : 0) | (caps & MK_CAP_DURABLE ? DURABLE : 0) |
 		(mk_backend_has_snapshots(be) ? SNAPSHOT : 0) | (caps & MK_CAP_KEY_ORDER ? KEY_ORDER : 0) |
 		(caps & MK_CAP_TRANSACTIONS ? TRANSACTIONS : 0) |
@@ -140,14 +140,14 @@ static void tables_fit(void)
 {
 	uint32_t conditions = !has(CONDITIONS) ? 0
 		: backend->caps & MK_CAP_SERIAL_CONDITIONS ? MK_NEED_HOME_CONDITIONS : MK_NEED_CONDITIONS;
-	uint32_t batch = has(BATCH) ? MK_NEED_BATCH : 0, take = has(TAKE) ? MK_NEED_TAKE : 0;
+	uint32_t batch = has(BATCH) ? MK_NEED_BATCH : 0;
 	uint32_t count = has(DELETE_COUNT) ? MK_NEED_DELETE_COUNT : 0;
 
 	things.needs = MK_NEEDS(conditions | batch | count | (has(KEY_ORDER) ? MK_NEED_KEY_ORDER : 0));
-	numbered.needs = MK_NEEDS(conditions | batch | take);
+	numbered.needs = MK_NEEDS(conditions | batch | count);
 	accounts.needs = MK_NEEDS(conditions | batch);
 	things.group = numbered.group = accounts.group = has(BATCH) ? "suite" : NULL;
-	texts.needs = timed.needs = MK_NEEDS(conditions | take);
+	texts.needs = timed.needs = MK_NEEDS(conditions | count);
 	letters.needs = MK_NEEDS(conditions);
 	letters.duplicates = MK_DUPLICATES_BACKDATE;
 	sorted.needs = deep.needs = keys.needs = named.needs = MK_NEEDS(0);
@@ -747,29 +747,6 @@ static void test_indexed_columns_filter(void **state)
 	assert_int_equal(n, 0);
 }
 
-static void test_take_reads_and_deletes(void **state)
-{
-	struct mk_rows rows;
-	uint64_t n;
-
-	(void)state;
-	for (int i = 0; i < 10; i++)
-		put_numbered("ann", i, i % 2 ? "odd" : "even", -1);
-	OK(mk_take(st, &numbered, V(T(D), T("ann")), RANGE(.limit = 3), &rows));
-	IDS(rows, 2, 0, 1, 2);
-	assert_true(rows.more);
-	OK(mk_take(st, &numbered, V(T(D), T("ann")), RANGE(.equals = V(NONE, NONE, NONE, T("odd"),
-		NONE, NONE), .backward = true), &rows));
-	IDS(rows, 2, 9, 7, 5, 3);
-	assert_false(rows.more);
-	OK(mk_count_rows(st, &numbered, V(T(D), T("ann")), NULL, &n));
-	assert_int_equal(n, 3);
-	OK(mk_take(st, &numbered, V(T(D), T("ann")), NULL, &rows));
-	IDS(rows, 2, 4, 6, 8);
-	OK(mk_take(st, &numbered, V(T(D), T("ann")), NULL, &rows));
-	assert_int_equal(rows.n, 0);
-}
-
 static void test_delete_range_deletes_what_matches(void **state)
 {
 	struct mk_rows rows;
@@ -905,6 +882,18 @@ static void test_scan_keeps_a_partition_together_in_a_stable_order(void **state)
 	}
 }
 
+static enum mk_store_status next_partition(struct mk_str domain, const struct mk_value *after,
+	struct mk_row *row_out)
+{
+	struct mk_rows rows;
+
+	OK(mk_scan_after_partition(st, mk_table_find(&things), domain, after, 1, &rows));
+	if (rows.n == 0)
+		return MK_STORE_NOTFOUND;
+	*row_out = rows.row[0];
+	return MK_STORE_OK;
+}
+
 static void test_each_partition_is_visited_once(void **state)
 {
 	const struct mk_value *after = NULL;
@@ -912,10 +901,10 @@ static void test_each_partition_is_visited_once(void **state)
 	struct mk_row row;
 
 	(void)state;
-	IS(mk_scan_partition(st, &things, MK_STR_NONE, NULL, &row), NOTFOUND);
+	IS(next_partition(MK_STR_NONE, NULL, &row), NOTFOUND);
 	partitions_make();
 	for (int i = 0; i < SCAN_USERS / 3 * 2; i++) {
-		OK(mk_scan_partition(st, &things, MK_STR(D), after, &row));
+		OK(next_partition(MK_STR(D), after, &row));
 		assert_true(mk_str_eqz(mk_value_str(&row.v[0]), D));
 		assert_true(mk_str_eqz(mk_value_str(&row.v[2]), "a"));
 		assert_false(is_seen[row.v[4].as.i / 3]);
@@ -924,7 +913,7 @@ static void test_each_partition_is_visited_once(void **state)
 		if (i % 2)
 			OK(mk_delete_range(st, &things, after, NULL, NULL));
 	}
-	IS(mk_scan_partition(st, &things, MK_STR(D), after, &row), NOTFOUND);
+	IS(next_partition(MK_STR(D), after, &row), NOTFOUND);
 }
 
 /* ---- cursors -------------------------------------------------------------------- */
@@ -992,7 +981,7 @@ static void test_a_large_job_reads_no_more_when_memory_is_short(void **state)
 
 	(void)state;
 	mk_memory_set_limits(INT64_C(1) << 40, INT64_MAX);
-	mk_arena_alloc(mk_store_arena(st), 9 << 20);
+	assert_non_null(mk_arena_alloc(mk_store_arena(st), 9 << 20));
 	OK(mk_query(st, &things, V(T(D), T("ann")), NULL, &rows));
 	assert_int_equal(mk_memory_charged(MK_MEMORY_JOBS) >> 20, 9);
 	mk_memory_set_limits(1 << 20, INT64_MAX);
@@ -1206,13 +1195,11 @@ static void test_a_call_beyond_the_declared_needs_is_refused(void **state)
 		{ MK_WRITE_PUT, &keys, V(T(D), T("ann"), mk_blob("k", 1)), MK_ANY },
 		{ MK_WRITE_PUT, &things, V(T(D), T("ann"), T("a"), NONE, I(1), NONE), MK_ANY },
 	};
-	struct mk_rows rows;
 
 	(void)state;
 	IS(mk_put(st, &named, row, MK_NEW), INVALID);
 	IS(mk_put(st, &named, row, 7), INVALID);
 	IS(mk_add(st, &named, row, "x", 1, NULL), INVALID);
-	IS(mk_take(st, &named, row, NULL, &rows), INVALID);
 	IS(mk_batch(st, w, 2, NULL), INVALID);
 	w[0].expect = MK_NEW;
 	IS(mk_write_each(st, w, 2, NULL), INVALID);
@@ -1305,12 +1292,6 @@ static void test_search_finds_words_in_any_case(void **state)
 	assert_int_equal(row.n, 6);
 	OK(mk_delete_range(st, &texts, V(T(D), T("ann")), RANGE(.search = "evening"), &n));
 	assert_int_equal(n, 1);
-	if (!has(TAKE))
-		return;
-	OK(mk_take(st, &texts, V(T(D), T("ann")), RANGE(.search = "lunch"), &rows));
-	IDS(rows, 2, 0);
-	rows = query(&texts, "ann", RANGE(.search = "noon"));
-	assert_int_equal(rows.n, 0);
 }
 
 static void test_search_survives_evil_words(void **state)
@@ -1661,12 +1642,7 @@ static void test_ids_that_are_times_are_ordered_over_years(void **state)
 	OK(mk_add(st, &timed, V(T(D), T("ann"), I(id_at(9000, 0))), "n", 5, &sum));
 	OK(mk_add(st, &timed, key, "n", 5, &sum));
 	assert_int_equal(sum, 5);
-	if (has(TAKE)) {
-		OK(mk_take(st, &timed, V(T(D), T("bob")), RANGE(.limit = 20), &rows));
-		assert_int_equal(rows.n, 20);
-	} else {
-		OK(mk_delete_range(st, &timed, V(T(D), T("bob")), RANGE(.limit = 20), NULL));
-	}
+	OK(mk_delete_range(st, &timed, V(T(D), T("bob")), RANGE(.limit = 20), NULL));
 	OK(mk_delete_range(st, &timed, V(T(D), T("bob")), RANGE(.limit = 30), &n));
 	assert_int_equal(n, 30);
 	OK(mk_delete_range(st, &timed, V(T(D), T("bob")), middle, &n));
@@ -2598,7 +2574,6 @@ static const struct { struct CMUnitTest test; uint32_t claims; } cases[] = {
 	CASE(test_a_range_has_exclusive_bounds, 0),
 	CASE(test_pages_cover_ten_thousand_rows_once, 0),
 	CASE(test_indexed_columns_filter, 0),
-	CASE(test_take_reads_and_deletes, TAKE),
 	CASE(test_delete_range_deletes_what_matches, 0),
 	CASE(test_count_ends_at_its_limit, 0),
 	CASE(test_scan_walks_a_domain_in_key_order, KEY_ORDER),
@@ -2692,8 +2667,8 @@ int main(int argc, char **argv)
 	tables_fit();
 	things2.needs = things.needs;
 	things2.group = things.group;
-	/* As a plugin from before ABI 1.64 declares it. */
-	late.needs = has(TRANSACTIONS | CONDITIONS | KEY_ORDER | DELETE_COUNT | TAKE) ? 0 : MK_NEEDS(0);
+	/* It declares no needs, if the backend allows that. */
+	late.needs = has(TRANSACTIONS | CONDITIONS | KEY_ORDER | DELETE_COUNT) ? 0 : MK_NEEDS(0);
 	for (size_t k = 0; k < CASES; k++) {
 		if (!matches(only, cases[k].test.name) || matches(except, cases[k].test.name))
 			continue;

@@ -28,6 +28,18 @@ modules_test_size_lie_so_CPPFLAGS = $(TEST_MODULE_CPPFLAGS)
 modules_test_size_lie_so_CFLAGS = $(PLUGIN_CFLAGS)
 modules_test_size_lie_so_LDFLAGS = $(PLUGIN_LINK)
 
+TEST_MODULES += modules-test/too-old.so
+modules_test_too_old_so_SOURCES = test/plugins/too-old.c
+modules_test_too_old_so_CPPFLAGS = $(TEST_MODULE_CPPFLAGS)
+modules_test_too_old_so_CFLAGS = $(PLUGIN_CFLAGS)
+modules_test_too_old_so_LDFLAGS = $(PLUGIN_LINK)
+
+TEST_MODULES += modules-test/short-service.so
+modules_test_short_service_so_SOURCES = test/plugins/short-service.c
+modules_test_short_service_so_CPPFLAGS = $(TEST_MODULE_CPPFLAGS)
+modules_test_short_service_so_CFLAGS = $(PLUGIN_CFLAGS)
+modules_test_short_service_so_LDFLAGS = $(PLUGIN_LINK)
+
 TEST_MODULES += modules-test/other-build.so
 modules_test_other_build_so_SOURCES = test/plugins/other-build.c
 modules_test_other_build_so_CPPFLAGS = $(TEST_MODULE_CPPFLAGS)
@@ -231,12 +243,6 @@ modules_test_abi_59_stateful_so_SOURCES = test/plugins/stateful.c
 modules_test_abi_59_stateful_so_CPPFLAGS = $(TEST_MODULE_CPPFLAGS) -DMK_ABI_TARGET=59
 modules_test_abi_59_stateful_so_CFLAGS = $(PLUGIN_CFLAGS)
 modules_test_abi_59_stateful_so_LDFLAGS = $(PLUGIN_LINK)
-
-TEST_MODULES += modules-test/hasty.so
-modules_test_hasty_so_SOURCES = test/plugins/hasty.c
-modules_test_hasty_so_CPPFLAGS = $(TEST_MODULE_CPPFLAGS)
-modules_test_hasty_so_CFLAGS = $(PLUGIN_CFLAGS)
-modules_test_hasty_so_LDFLAGS = $(PLUGIN_LINK)
 
 TEST_MODULES += modules-test/nodes.so
 modules_test_nodes_so_SOURCES = test/plugins/nodes.c

@@ -88,7 +88,7 @@ EXPORTED int clock_nanosleep(clockid_t id, int flags, const struct timespec *end
 /* Event loops wake often, and so notice that their timers are due. */
 EXPORTED int epoll_wait(int fd, struct epoll_event *events, int n, int ms)
 {
-#if defined(__GLIBC__) && __GLIBC_MINOR__ >= 33
+#ifdef __GLIBC__
 	if (shared->heap_bytes == 0) {
 		const struct mallinfo2 heap = mallinfo2();
 

@@ -2,14 +2,14 @@
  * test/plugins/stateful.c - slots that an upgrade can't take along
  *
  * <take xmlns='urn:test:stateful' what='...'/> to the host gives the asking session a slot:
- * `older` (as from before ABI 1.31), `room` (on the account: MK_SLOT_KEEPS, and neither packed nor
- * rebuilt), `busy` (never ready to be packed) or `late` (ready at the third try). For a reload,
+ * `plain` (neither packed nor rebuilt), `room` (the same on the account, with MK_SLOT_KEEPS),
+ * `busy` (never ready to be packed) or `late` (ready at the third try). For a reload,
  * `unreadable` holds a message back and fails to unpack, and `one failed start` and `two failed starts` make
  * start() fail. The result has a child if the session had the packed slot already.
  */
 #include <meerkat/plugin.h>
 
-static uint32_t older_slot, room_slot, busy_slot;
+static uint32_t plain_slot, room_slot, busy_slot;
 static _Atomic int refusals, failed_starts, unpack_result;
 
 static int pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_session *s,
@@ -43,14 +43,13 @@ static enum mk_verdict on_out(struct mk_inst *i, struct mk_ev_stanza *ev)
 
 static int load(struct mk_module *m)
 {
-	static const struct mk_slot older = { .size = offsetof(struct mk_slot, name),
-		.scope = MK_SLOT_SESSION, .bytes = 1 };
+	static const struct mk_slot plain = { .size = sizeof plain, .scope = MK_SLOT_SESSION, .bytes = 1 };
 	static const struct mk_slot room = { .size = sizeof room, .scope = MK_SLOT_ENTITY | MK_SLOT_KEEPS,
 		.bytes = 1, .name = "room" };
 	static const struct mk_slot busy = { .size = sizeof busy, .scope = MK_SLOT_SESSION,
 		.bytes = sizeof(struct mk_stanza *), .fini = fini,
 		.name = "busy", .version = 1, .pack = pack, .unpack = unpack };
-	int r = mk_slot_register(m, &older, &older_slot);
+	int r = mk_slot_register(m, &plain, &plain_slot);
 
 	if (r == 0)
 		r = mk_slot_register(m, &room, &room_slot);
@@ -64,8 +63,8 @@ static enum mk_verdict on_iq(struct mk_inst *i, struct mk_iq_req *r)
 	bool had_slot = mk_session_slot_peek(s, busy_slot) != NULL;
 
 	(void)i;
-	if (mk_streq(what, "older")) {
-		mk_session_slot(s, older_slot);
+	if (mk_streq(what, "plain")) {
+		mk_session_slot(s, plain_slot);
 	} else if (mk_streq(what, "room")) {
 		mk_entity_slot(mk_session_entity(s), room_slot);
 	} else {

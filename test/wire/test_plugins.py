@@ -465,11 +465,13 @@ def test_starting_and_stopping_side_by_side_with_its_commands(s, chat):
     ("newer-minor", "it needs a newer server"),
     ("bad-major", "build it against this server's headers"),
     ("size-lie", "its descriptor has an impossible size (16 bytes)"),
+    ("too-old", "rebuild it against this server's headers"),
+    ("short-service", "rebuild it against this server's headers"),
     ("other-build", "built for 'ilp32 be time32', this server for"),
     ("misnamed", "the plugin's name is 'named-otherwise', but its file is named 'misnamed'"),
     ("no-flags", "has neither the flag for host types nor the one for global plugins"),
     ("stolen-words", "its command 'account steal' does not begin with its name"),
-    ("missing-symbol", "without mk_only_in_the_next_version"),
+    ("missing-symbol", "it calls mk_only_in_the_next_version, which this server"),
     ("no-entry", "it has no symbol 'mk_plugin_entry'"),
     ("no-load", "load failed: limit reached"),
     ("no-start", "plugin 'no-start' did not start on host type 'people': input or output failed"),
@@ -505,7 +507,7 @@ class TestBroken:
         s.process = None
         p = subprocess.run([os.path.join(s.build, "meerkatd"), "--check", "-c",
                             s.path("meerkat.yml")], capture_output=True, text=True, timeout=60)
-        if plugin == "no-start":
+        if plugin in ("no-start", "short-service"):
             assert p.returncode == 0
         else:
             assert p.returncode == 1 and words in p.stderr

@@ -134,7 +134,7 @@ static bool welcome(struct mk_inst *giver, const void *fns, void *arg)
 	const struct mk_registration_svc *svc = fns;
 	const struct greeting *g = arg;
 
-	if (svc->size > offsetof(struct mk_registration_svc, welcome) && svc->welcome != NULL)
+	if (svc->welcome != NULL)
 		svc->welcome(giver, g->st, g->user);
 	return false;
 }

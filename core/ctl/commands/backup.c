@@ -68,8 +68,7 @@ static bool ask_plugin(struct mk_inst *giver, const void *fns, void *arg)
 {
 	const struct mk_node_data_svc *svc = fns;
 	struct backup_job *job = arg;
-	const char *text = svc->size > offsetof(struct mk_node_data_svc, missing) && svc->missing != NULL
-		? svc->missing(giver, job->st) : NULL;
+	const char *text = svc->missing != NULL ? svc->missing(giver, job->st) : NULL;
 
 	if (text != NULL)
 		mk_buf_printf(job->missing, "%s\n", text);

@@ -91,7 +91,7 @@ static void list_table(void *arg, const struct mk_table *t, const char *plugin)
 	static const struct { uint32_t need; const char *name; } names[] = {
 		{ MK_NEED_BATCH, "batches" }, { MK_NEED_CONDITIONS, "conditions" },
 		{ MK_NEED_HOME_CONDITIONS, "home-conditions" }, { MK_NEED_KEY_ORDER, "key-order" },
-		{ MK_NEED_DELETE_COUNT, "delete-count" }, { MK_NEED_TAKE, "take" },
+		{ MK_NEED_DELETE_COUNT, "delete-count" },
 	};
 	uint32_t needs = mk_table_needs(t);
 	struct mk_buf text = { 0 };

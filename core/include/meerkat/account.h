@@ -60,7 +60,7 @@ static inline int64_t mk_generation_of(const struct mk_value *column, int64_t ma
  * What the account administers, or will again when its domain is enabled and the plugin that names
  * administrators runs. Use it to protect the account, and mk_account_rights to authorize it. Any thread.
  */
-MK_API enum mk_rights mk_account_rank(const struct mk_jid *account);
+MK_API MK_MUST_USE enum mk_rights mk_account_rank(const struct mk_jid *account);
 
 /* Since 1.71: ends the grants that rest on the account's second factor. 0 or -MK_EAGAIN. Jobs only. */
 MK_API int mk_account_end_second_factor(struct mk_store *st, const struct mk_jid *account);

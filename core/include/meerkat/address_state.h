@@ -24,15 +24,16 @@ enum mk_address_state {
 /* A resource is ignored. */
 MK_API enum mk_address_state mk_address_state(struct mk_store *st, const struct mk_jid *user);
 /* Whether the address has an owner for whom data is kept: 1, 0 or -MK_EAGAIN. */
-MK_API int mk_address_has_owner(struct mk_store *st, const struct mk_jid *user);
+MK_API MK_MUST_USE int mk_address_has_owner(struct mk_store *st, const struct mk_jid *user);
 /* The same, but asks the account's region if that is another one. */
-MK_API int mk_region_address_has_owner(struct mk_store *st, const struct mk_jid *user);
+MK_API MK_MUST_USE int mk_region_address_has_owner(struct mk_store *st, const struct mk_jid *user);
 /*
  * Whether an account of this name was removed after since_ms (0: ever), or is being removed: 1, 0 or
  * -MK_EAGAIN. Contacts and rooms on other servers still trust such a name, so only an administrator may give
  * it out again. Ask after you have seen that it has no owner, since she could be removed in between.
  */
-MK_API int mk_address_was_removed(struct mk_store *st, const struct mk_jid *user, int64_t since_ms);
+MK_API MK_MUST_USE int mk_address_was_removed(struct mk_store *st, const struct mk_jid *user,
+	int64_t since_ms);
 
 /* Version 1, for a plugin that gives out guests' names or has records of them. A function may be NULL. */
 #define MK_GUESTS "guests"

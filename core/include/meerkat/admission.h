@@ -14,7 +14,7 @@ MK_BEGIN_DECLS
 
 /* Counts a message of so many bytes for the bare address of sender. False: refuse it, and let the sender try
  * again later; over HTTP with status 503. Any thread. */
-MK_API bool mk_admit_message(const struct mk_jid *sender, size_t bytes);
+MK_API MK_MUST_USE bool mk_admit_message(const struct mk_jid *sender, size_t bytes);
 
 MK_END_DECLS
 #endif

@@ -215,17 +215,17 @@ MK_API enum mk_auth_answer mk_account_scram_long(struct mk_store *st,
  * not exist cost what others do; MK_AUTH_LATER also when the node hashes as
  * many passwords as it may (limits.password_hashes). password: as the client sent it,
  * or prepared by mk_saslprep, which a core of 1.1 needs. */
-MK_API enum mk_auth_answer mk_account_plain(struct mk_store *st,
+MK_API MK_MUST_USE enum mk_auth_answer mk_account_plain(struct mk_store *st,
 	const struct mk_jid *user, struct mk_str password);
 /* Since 1.49, of a source within plain or plain_typed: a right password is remembered for so many ms, 0 for
  * not at all, and ten minutes at most. Since 1.72 also within scram or keys, for any answer. */
 MK_API void mk_account_remember(int64_t ms);
 /* Since 1.49: whose token this is, by the first source that knows it. *user_out is the caller's
  * reference, with MK_AUTH_YES alone. Nothing is remembered. */
-MK_API enum mk_auth_answer mk_account_token(struct mk_store *st, struct mk_str domain,
+MK_API MK_MUST_USE enum mk_auth_answer mk_account_token(struct mk_store *st, struct mk_str domain,
 	struct mk_str token, struct mk_jid **user_out);
 /* Since 1.49: whether some source says that the user has this certificate (DER). */
-MK_API enum mk_auth_answer mk_account_certificate(struct mk_store *st, const struct mk_jid *user,
+MK_API MK_MUST_USE enum mk_auth_answer mk_account_certificate(struct mk_store *st, const struct mk_jid *user,
 	struct mk_str der);
 /* By the first source that can; what was cached is forgotten. password is
  * prepared here. -MK_EINVAL: an empty or prohibited one; -MK_EEXIST (create):
@@ -256,16 +256,14 @@ MK_API int mk_account_suspend(struct mk_store *st, const struct mk_jid *user,
 	const char *reason);
 MK_API int mk_account_resume(struct mk_store *st, const struct mk_jid *user);
 /* Any thread. */
-MK_API bool mk_account_is_suspended(const struct mk_jid *user);
+MK_API MK_MUST_USE bool mk_account_is_suspended(const struct mk_jid *user);
 /* Without storage, from what is cached; false if it isn't. Any worker. For a
  * user whom mk_account_scram did not find it gives mk_scram_fake's, so that
  * the next attempt tells no more than the first. */
-MK_API bool mk_account_scram_cached(const struct mk_jid *user, enum mk_hash h,
-	struct mk_scram_keys *out);
 MK_API bool mk_account_scram_long_cached(const struct mk_jid *user, enum mk_hash h,
 	struct mk_scram_long *out);
 /* 1 yes, 0 unknown (ask in a job). password as above. Any thread. */
-MK_API int mk_account_plain_cached(const struct mk_jid *user, struct mk_str password);
+MK_API MK_MUST_USE int mk_account_plain_cached(const struct mk_jid *user, struct mk_str password);
 /* Keys that look like a user's and are the same each time, for users who do
  * not exist (S-08). Any thread. */
 MK_API void mk_scram_fake(const struct mk_jid *user, enum mk_hash h,

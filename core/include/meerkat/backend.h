@@ -137,14 +137,15 @@ struct mk_backend {
 		struct mk_arena *, struct mk_rows *out);
 	enum mk_store_status (*count)(struct mk_backend_conn *, const struct mk_table *,
 		const struct mk_value *partition, const struct mk_range *, uint64_t *out);
-	/* With MK_CAP_EXPLICIT, take and add may be NULL. The backend then gets no table with MK_NEED_TAKE,
-	 * and the core adds by get and a conditional write. add sets *out only if it returns OK. */
+	/* Never called; leave it NULL. */
 	enum mk_store_status (*take)(struct mk_backend_conn *, const struct mk_table *,
 		const struct mk_value *partition, const struct mk_range *,
 		struct mk_arena *, struct mk_rows *out);
 	enum mk_store_status (*delete_range)(struct mk_backend_conn *,
 		const struct mk_table *, const struct mk_value *partition,
 		const struct mk_range *, uint64_t *out);
+	/* With MK_CAP_EXPLICIT it may be NULL; the core then adds by get and a conditional write. It sets
+	 * *out only if it returns OK. */
 	enum mk_store_status (*add)(struct mk_backend_conn *, const struct mk_table *,
 		const struct mk_value *key, uint32_t column, int64_t n, int64_t *out);
 	/* put, delete and batches of them: one transaction. A single delete of

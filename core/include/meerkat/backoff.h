@@ -36,7 +36,7 @@ MK_API int64_t mk_jitter(int64_t delay);
  *		mk_log(i, MK_INFO, "the service is up again", ...);
  */
 struct mk_breaker;
-MK_API struct mk_breaker *mk_breaker_new(int64_t first_ms, int64_t max_ms);
+MK_API MK_MUST_USE struct mk_breaker *mk_breaker_new(int64_t first_ms, int64_t max_ms);
 /* Clears *b, which may be NULL. */
 MK_API void mk_breaker_free(struct mk_breaker **b);
 /* Whether a call may start now. If the call is the probe, others are refused until its result is
@@ -46,8 +46,6 @@ MK_API bool mk_breaker_allow(struct mk_breaker *b, int64_t timeout_ms, mk_usec *
  * started before the last counted failure is out of date, and changes nothing. */
 MK_API bool mk_breaker_failed(struct mk_breaker *b, mk_usec started);
 MK_API bool mk_breaker_succeeded(struct mk_breaker *b, mk_usec started);
-/* Refuses all calls for at least ms from now, whatever results come, as after a Retry-After. */
-MK_API void mk_breaker_hold(struct mk_breaker *b, int64_t ms);
 /* Milliseconds until mk_breaker_allow lets a call through; 0: now. */
 MK_API int64_t mk_breaker_wait_ms(struct mk_breaker *b);
 /* True at most once in ten seconds: for a log line that every call could cause. */

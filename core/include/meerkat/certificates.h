@@ -43,7 +43,7 @@ MK_API void mk_stream_ignore_certificate(struct mk_stream *st);
 /* Since 1.67, on a worker: that check, for the header fields Origin and Host, which may be NULL. True for
  * what is no browser, for the server's own pages, and for one of `sites` other than "*". */
 struct mk_conf_list;
-MK_API bool mk_origin_may_use_certificate(const char *origin, const char *host,
+MK_API MK_MUST_USE bool mk_origin_may_use_certificate(const char *origin, const char *host,
 	const struct mk_conf_list *sites);
 
 MK_END_DECLS

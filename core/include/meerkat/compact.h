@@ -35,7 +35,7 @@ MK_API struct mk_stanza *mk_stanza_clone(const struct mk_stanza *s);
  * For handlers that see every stanza. name may be NULL; xmlns may not. */
 MK_API const struct mk_elem *mk_stanza_child(const struct mk_stanza *s, const char *name, const char *xmlns);
 /* As mk_elem_copy of mk_stanza_elem(s), but a compact stanza is left without a tree. */
-MK_API struct mk_elem *mk_stanza_copy_elem(struct mk_arena *a, const struct mk_stanza *s);
+MK_API MK_MUST_USE struct mk_elem *mk_stanza_copy_elem(struct mk_arena *a, const struct mk_stanza *s);
 /* The memory that s holds now, for a cache that gives out only clones. Queues use mk_stanza_bytes, which
  * never changes and counts the tree that a compact stanza may get. */
 MK_API size_t mk_stanza_bytes_now(const struct mk_stanza *s);
@@ -54,7 +54,7 @@ MK_API void mk_intern_release(const char **z);
 
 /* Since 1.66: mk_alloc for a large table that may stay mostly empty. Its pages take no memory until they are
  * written to. It costs a system call. Free it with mk_free. Any thread. */
-MK_API void *mk_alloc_sparse(size_t bytes);
+MK_API MK_MUST_USE void *mk_alloc_sparse(size_t bytes);
 
 MK_END_DECLS
 #endif

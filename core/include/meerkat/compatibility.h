@@ -2,9 +2,8 @@
  * meerkat/compatibility.h - the setting `compatibility` of a host type (since 1.65)
  *
  * With `compatibility: mongooseim`, clients and scripts get the answers that MongooseIM gives, also where
- * these depart from a specification. A reload can change the setting, so ask each time. Any thread.
- *
- * A plugin should rather declare each difference (workaround.h), so that operators can turn it off.
+ * these depart from a specification. A plugin declares each difference (workaround.h), so that operators can
+ * turn it off.
  */
 #ifndef MK_COMPATIBILITY_H
 #define MK_COMPATIBILITY_H
@@ -13,15 +12,6 @@
 #include <meerkat/types.h>
 
 MK_BEGIN_DECLS
-
-/* For the instance's host type. False for a global instance. */
-MK_API bool mk_emulates_mongooseim(const struct mk_inst *i);
-/* For the domain of an address. False if that is no enabled domain of this server, as with a service. */
-MK_API bool mk_domain_emulates_mongooseim(const struct mk_jid *j);
-/* For answers that are about no domain: whether at least one host type has the setting. */
-MK_API bool mk_any_type_emulates_mongooseim(void);
-/* For the domain that a client's stream was opened to. The stream's worker. */
-MK_API bool mk_stream_emulates_mongooseim(const struct mk_stream *st);
 
 /*
  * Whether s counts for messages to the bare address: it is available, or, with core.before-presence, has not

@@ -61,7 +61,7 @@ static inline bool mk_stanza_may_wait(const struct mk_stanza *s)
 	return mk_stanza_class(s) >= MK_MESSAGE_PAYLOAD;
 }
 
-/* Since 1.71: mk_stanza_is_durable, or a payload. */
+/* Whether s has to reach its account even if the session that it addresses ends. */
 static inline bool mk_stanza_outlives_session(const struct mk_stanza *s)
 {
 	return mk_stanza_may_wait(s) || mk_stanza_is_refusal(s);

@@ -43,7 +43,7 @@ struct mk_credentials_svc {
 
 /*
  * Makes a random password for SCRAM and PLAIN. The caller stores *out, and shows *password_out once; both are
- * in the job's arena. Returns 0, -MK_EAGAIN, or -MK_EVERSION while the cluster has a node from before 1.70.
+ * in the job's arena. Returns 0 or -MK_EAGAIN.
  */
 MK_API int mk_credential_make(struct mk_store *st, const struct mk_jid *user, struct mk_credential *out,
 	const char **password_out);
@@ -97,7 +97,7 @@ MK_API bool mk_credentials_are_enabled(struct mk_str domain);
 MK_API bool mk_credentials_exist(struct mk_store *st, const struct mk_jid *user);
 
 /* These answer MK_AUTH_YES, and the session will have the credential; or MK_AUTH_NO or MK_AUTH_LATER. */
-MK_API enum mk_auth_answer mk_sasl_credential_plain(struct mk_sasl *x, struct mk_store *st,
+MK_API MK_MUST_USE enum mk_auth_answer mk_sasl_credential_plain(struct mk_sasl *x, struct mk_store *st,
 	const struct mk_jid *user, struct mk_str password);
 /* Calls fits with the keys of each credential, until it returns true. */
 MK_API enum mk_auth_answer mk_sasl_credential_scram(struct mk_sasl *x, struct mk_store *st,

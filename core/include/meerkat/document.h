@@ -19,7 +19,8 @@ MK_BEGIN_DECLS
 
 struct mk_document;
 /* read works as read(2), and sets errno. */
-MK_API struct mk_document *mk_document_new(ssize_t (*read)(void *arg, void *p, size_t n), void *arg);
+MK_API MK_MUST_USE struct mk_document *mk_document_new(ssize_t (*read)(void *arg, void *p, size_t n),
+	void *arg);
 MK_API void mk_document_free(struct mk_document **d);
 
 /* Returns 1 and the next start tag, in a; or 0 at the end of the entered element or of the document; or

@@ -38,8 +38,8 @@ MK_API bool mk_jid_bare_eq(const struct mk_jid *a, const struct mk_jid *b);
 /* Since 1.39: of the bare JID, for tables in memory: another process may have another one. */
 MK_API uint64_t mk_jid_hash(const struct mk_jid *j);
 /* The bare JID of j as a JID of its own: a new reference. */
-MK_API struct mk_jid *mk_jid_to_bare(const struct mk_jid *j);
-MK_API struct mk_jid *mk_jid_to_domain(const struct mk_jid *j);
+MK_API MK_MUST_USE struct mk_jid *mk_jid_to_bare(const struct mk_jid *j);
+MK_API MK_MUST_USE struct mk_jid *mk_jid_to_domain(const struct mk_jid *j);
 /* j's bare JID with this resource, which still needs preparing; -MK_EJID. */
 MK_API int mk_jid_with_resource(const struct mk_jid *j, struct mk_str resource,
                                 struct mk_jid **out);

@@ -52,14 +52,14 @@ MK_API bool mk_json_bool(const struct mk_json *j, bool dflt);
 
 /* ---- making --------------------------------------------------------------------- */
 
-MK_API struct mk_json *mk_json_object(void);
-MK_API struct mk_json *mk_json_array(void);
+MK_API MK_MUST_USE struct mk_json *mk_json_object(void);
+MK_API MK_MUST_USE struct mk_json *mk_json_array(void);
 /* Invalid UTF-8 is replaced with '?'. */
-MK_API struct mk_json *mk_json_new_text(struct mk_str s);
-MK_API struct mk_json *mk_json_new_int(int64_t n);
-MK_API struct mk_json *mk_json_new_real(double n);
-MK_API struct mk_json *mk_json_new_bool(bool is);
-MK_API struct mk_json *mk_json_new_null(void);
+MK_API MK_MUST_USE struct mk_json *mk_json_new_text(struct mk_str s);
+MK_API MK_MUST_USE struct mk_json *mk_json_new_int(int64_t n);
+MK_API MK_MUST_USE struct mk_json *mk_json_new_real(double n);
+MK_API MK_MUST_USE struct mk_json *mk_json_new_bool(bool is);
+MK_API MK_MUST_USE struct mk_json *mk_json_new_null(void);
 /* Since 1.61: returns another reference to j, to be freed or put like a new value. Nobody may change it
  * afterwards. */
 MK_API struct mk_json *mk_json_share(const struct mk_json *j);

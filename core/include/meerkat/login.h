@@ -15,7 +15,7 @@ MK_BEGIN_DECLS
  * Seconds until the client may try; 0: now. The arguments are as in struct mk_ev_login, and name is NULL
  * while it is not known. A refusal must not reveal whether the credentials were right.
  */
-MK_API uint32_t mk_login_wait(const char *address, const char *mechanism, const char *name);
+MK_API MK_MUST_USE uint32_t mk_login_wait(const char *address, const char *mechanism, const char *name);
 MK_API void mk_login_succeeded(const char *address, const char *mechanism, const char *name);
 
 /* Passed as the mechanism while a login has, or may turn out to have, a secret that nobody can guess. */

@@ -32,7 +32,8 @@ MK_API int mk_region_check_name(struct mk_store *st, const struct mk_jid *user);
 /* Since 1.70, in a job, for a name without an account: whether this region has lost it, as by a restore. */
 MK_API bool mk_region_has_lost(struct mk_store *st, const struct mk_jid *user);
 /* The part of mk_address_was_removed (meerkat/address_state.h) that only other regions know. */
-MK_API int mk_region_was_removed(struct mk_store *st, const struct mk_jid *user, int64_t since_ms);
+MK_API MK_MUST_USE int mk_region_was_removed(struct mk_store *st, const struct mk_jid *user,
+	int64_t since_ms);
 
 /* mk_cmd_pass_on (meerkat/carry.h) for a region's number. False if that is 0. */
 MK_API bool mk_cmd_pass_to_region(struct mk_cmd *c, struct mk_store *st, unsigned region);

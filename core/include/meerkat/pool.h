@@ -14,7 +14,7 @@ MK_BEGIN_DECLS
 struct mk_job_pool;
 
 /* From start(). name is for metrics. threads is at least 1. */
-MK_API struct mk_job_pool *mk_job_pool_new(const char *name, unsigned threads);
+MK_API MK_MUST_USE struct mk_job_pool *mk_job_pool_new(const char *name, unsigned threads);
 /* From stop(). Clears *p; NULL is fine. */
 MK_API void mk_job_pool_free(struct mk_job_pool **p);
 /* As mk_job (meerkat/slot.h), on the threads of p. Since 1.68 a job or a command of i may call it too, with

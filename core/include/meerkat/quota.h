@@ -63,11 +63,11 @@ MK_API struct mk_quota_amount mk_quota_limit(const struct mk_inst *i, const stru
  * The answer holds until the caller writes if the account is held meanwhile, as in the job of a request or
  * a stanza to it, and nothing else adds items. Otherwise use mk_quota_store.
  */
-MK_API int mk_quota_check(struct mk_inst *i, struct mk_store *st, const struct mk_quota *q,
+MK_API MK_MUST_USE int mk_quota_check(struct mk_inst *i, struct mk_store *st, const struct mk_quota *q,
 	const struct mk_jid *account, int64_t count, int64_t bytes);
 /* The same for a plugin that knows the usage already, from a counter of its own. 0 or -MK_ELIMIT. Any
  * thread. */
-MK_API int mk_quota_fits(struct mk_inst *i, const struct mk_quota *q, struct mk_quota_amount used,
+MK_API MK_MUST_USE int mk_quota_fits(struct mk_inst *i, const struct mk_quota *q, struct mk_quota_amount used,
 	int64_t count, int64_t bytes);
 
 /*

@@ -11,14 +11,14 @@ MK_BEGIN_DECLS
 /* A table of counters by key. It takes at most 16 MB. With more than about 200,000 keys at once, the
  * ones counted longest ago may be forgotten. All calls from any thread. */
 struct mk_rate;
-MK_API struct mk_rate *mk_rate_new(void);
+MK_API MK_MUST_USE struct mk_rate *mk_rate_new(void);
 /*
  * Since 1.62: like mk_rate_new, but the cluster's nodes share the counts of tables with the same
  * name, such as "PLUGIN/HOST-TYPE". mk_rate_take does not wait for them, so attempts at several
  * nodes within the same moment can exceed the limit. A node knows only what was counted while it
  * was running and reachable.
  */
-MK_API struct mk_rate *mk_rate_new_shared(const char *name);
+MK_API MK_MUST_USE struct mk_rate *mk_rate_new_shared(const char *name);
 /* Clears *r, which may be NULL. */
 MK_API void mk_rate_free(struct mk_rate **r);
 /*

@@ -25,11 +25,5 @@ MK_API void mk_send_refusal(struct mk_stanza **error, const struct mk_stanza *re
 /* Clients, components and other servers can't send one. mk_stanza_storable is false for it. */
 MK_API bool mk_stanza_is_refusal(const struct mk_stanza *s);
 
-/* Whether s has to reach its account even if the session that it addresses ends. */
-static inline bool mk_stanza_is_durable(const struct mk_stanza *s)
-{
-	return mk_stanza_storable(s) || mk_stanza_is_refusal(s);
-}
-
 MK_END_DECLS
 #endif

@@ -135,18 +135,9 @@ MK_API int mk_removal_track(struct mk_store *st, const struct mk_jid *room);
 /* For mk_room_data_erase. */
 MK_API int mk_removal_mark_tracked(struct mk_store *st, const struct mk_jid *room);
 
-/*
- * Calls fn for each enabled domain of i's host type that has rows in t, at the cost of one query a
- * domain. Rows that fn reads last until it returns. Returns 0, or the first error: fn's or -MK_EIO.
- */
+/* For mk_removal_each_domain_naming (row_filter.h). */
 typedef int mk_removal_fn(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 	struct mk_str domain);
-MK_API int mk_removal_each_domain(struct mk_inst *i, struct mk_store *st, const struct mk_table *t,
-	const struct mk_jid *user, mk_removal_fn *fn);
-/* Since 1.61: the same for disabled domains other than user's. Their services do not run, so fn can only
- * change rows. */
-MK_API int mk_removal_each_disabled_domain(struct mk_inst *i, struct mk_store *st, const struct mk_table *t,
-	const struct mk_jid *user, mk_removal_fn *fn);
 /* Since 1.64: calls fn for each row of t in all domains, until it returns an error. What fn reads lasts until
  * it returns. Returns 0, or fn's error, or -MK_EIO. */
 MK_API int mk_removal_each_row(struct mk_store *st, const struct mk_table *t,

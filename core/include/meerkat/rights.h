@@ -62,36 +62,31 @@ MK_API void mk_rights_changed(const struct mk_jid *who, enum mk_change_reason re
  * mk_rights_changed. Returns 0 or the first error. Jobs only. */
 MK_API int mk_rights_revoke(struct mk_store *st, const struct mk_jid *who, enum mk_change_reason reason);
 
-/*
- * For `revoke`, if grants are addresses within a text. If c is a removal, it calls fn for each row of t
- * whose column contains the address, also as part of another one, in the domains of i's host type. It reads
- * the whole table. Returns 0, or the first error: fn's or -MK_EIO.
- */
+/* For mk_rights_search_where (row_filter.h). */
 typedef int mk_rights_row_fn(struct mk_inst *i, struct mk_store *st, const struct mk_rights_change *c,
 	const struct mk_row *row);
-MK_API int mk_rights_search(struct mk_inst *i, struct mk_store *st, const struct mk_rights_change *c,
-	const struct mk_table *t, uint32_t column, mk_rights_row_fn *fn);
 /*
  * Whether an account of this name was removed after the id `since` (mk_uid) was made: 1, 0 or -MK_EAGAIN.
  * For grants that are too many to search at a removal: check their age when they are used. Jobs only.
  */
-MK_API int mk_account_removed_since(struct mk_store *st, const struct mk_jid *account, int64_t since);
+MK_API MK_MUST_USE int mk_account_removed_since(struct mk_store *st, const struct mk_jid *account,
+	int64_t since);
 
 /* ---- the rights that hold now: any thread, no storage ---------------------------------------- */
 
 /* Whether the domain of an account is enabled, and the account is not suspended. */
 MK_API bool mk_account_is_active(const struct mk_jid *account);
 /* What the configuration lets this address administer, whether the account exists or not. */
-MK_API enum mk_rights mk_account_rights(const struct mk_jid *account);
+MK_API MK_MUST_USE enum mk_rights mk_account_rights(const struct mk_jid *account);
 /*
  * Whether the address has more rights than the asker, who then must not act on it or read its data. The
  * core checks the arguments of each command. A command that works on all accounts of a domain has to
  * check each one, and so does whatever acts for an account without a command.
  */
-MK_API bool mk_account_outranks(const struct mk_jid *account, const struct mk_cmd_asker *asker);
+MK_API MK_MUST_USE bool mk_account_outranks(const struct mk_jid *account, const struct mk_cmd_asker *asker);
 
 /* Since 1.65: false if the asker's token is limited to other commands than this one. */
-MK_API bool mk_asker_has_command(const struct mk_cmd_asker *asker, const char *name);
+MK_API MK_MUST_USE bool mk_asker_has_command(const struct mk_cmd_asker *asker, const char *name);
 
 /* ---- for commands -------------------------------------------------------------------------- */
 

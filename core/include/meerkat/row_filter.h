@@ -30,13 +30,18 @@ struct mk_row_filter {
 MK_API int mk_each_row_where(struct mk_store *st, const struct mk_table *t, struct mk_str domain,
 	const struct mk_row_filter *f, int (*fn)(void *arg, struct mk_store *st, const struct mk_row *row),
 	void *arg);
-/* mk_rights_search in f's column, among the rows that f selects. */
+/*
+ * For `revoke` (rights.h), if grants are addresses within a text. If c is a removal, it calls fn for each row
+ * that f selects and whose column contains the address, also as part of another one, in the domains of i's
+ * host type. Returns 0, or the first error: fn's or -MK_EIO.
+ */
 MK_API int mk_rights_search_where(struct mk_inst *i, struct mk_store *st, const struct mk_rights_change *c,
 	const struct mk_table *t, const struct mk_row_filter *f, mk_rights_row_fn *fn);
 /*
- * Since 1.71: mk_removal_each_domain with `enabled`, and mk_removal_each_disabled_domain with `disabled`,
- * which may be NULL. It leaves out most domains that have no row with user's bare address in `column`, a key
- * or INDEX column. Prefer it to those two, as a site may have thousands of domains.
+ * Calls `enabled` for each enabled domain of i's host type that has rows in t, and `disabled`, which may be
+ * NULL, for each such disabled domain other than user's. The services of those do not run, so it can only
+ * change rows. Most domains that have no row with user's bare address in `column`, a key or INDEX column, are
+ * left out. Rows that a function reads last until it returns. Returns 0, its error, or -MK_EIO.
  */
 MK_API int mk_removal_each_domain_naming(struct mk_inst *i, struct mk_store *st, const struct mk_table *t,
 	uint32_t column, const struct mk_jid *user, mk_removal_fn *enabled, mk_removal_fn *disabled);

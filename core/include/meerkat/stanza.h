@@ -61,7 +61,7 @@ MK_API struct mk_str mk_stanza_write(struct mk_arena *a, const struct mk_stanza 
  * mk_stanza_arena), then hand it to mk_send (below), which seals it.
  * from and to are set here, borrowed; either may be NULL.
  */
-MK_API struct mk_stanza *mk_stanza_new(enum mk_stanza_kind kind, const char *type,
+MK_API MK_MUST_USE struct mk_stanza *mk_stanza_new(enum mk_stanza_kind kind, const char *type,
 	const struct mk_jid *from, const struct mk_jid *to);
 MK_API struct mk_elem *mk_stanza_root(struct mk_stanza *s);
 MK_API struct mk_arena *mk_stanza_arena(struct mk_stanza *s);
@@ -74,7 +74,7 @@ MK_API int mk_stanza_from_elem(const struct mk_elem *e, struct mk_stanza **out);
 /* Since 1.60: an open copy of s, which is sealed. Only the attributes of its root and the list of its
  * children may be changed; the children themselves are shared. It has the uid of s, and holds s and
  * its journal record. */
-MK_API struct mk_stanza *mk_stanza_derive(struct mk_stanza *s);
+MK_API MK_MUST_USE struct mk_stanza *mk_stanza_derive(struct mk_stanza *s);
 
 /*
  * An error answer to s (RFC 6120 8.3): from and to exchanged, id kept, the

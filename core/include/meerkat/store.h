@@ -78,7 +78,7 @@ enum mk_need {
 	/* Of concurrent deletions of one row, only one returns OK or counts it. Without this need, counts and
 	 * NOTFOUND may come from a read before the deletion. */
 	MK_NEED_DELETE_COUNT = 32,
-	MK_NEED_TAKE = 64,             /* mk_take                               */
+	/* 64 is reserved. */
 };
 #define MK_NEEDS(needs) (MK_NEED_EXPLICIT | (needs))
 /* Since 1.64: how a backend may handle an appended row whose key exists. Checking for the key costs some
@@ -255,10 +255,6 @@ MK_API enum mk_store_status mk_query(struct mk_store *st,
 MK_API enum mk_store_status mk_count_rows(struct mk_store *st,
 	const struct mk_table *t, const struct mk_value *partition,
 	const struct mk_range *r, uint64_t *count_out);
-/* Reads and deletes; not for what a peer has yet to acknowledge. */
-MK_API enum mk_store_status mk_take(struct mk_store *st,
-	const struct mk_table *t, const struct mk_value *partition,
-	const struct mk_range *r, struct mk_rows *rows_out);
 /* Deletes what matches r (the first r->limit of them; here 0 = all), or with r
  * NULL the partition; how many. */
 MK_API enum mk_store_status mk_delete_range(struct mk_store *st,
@@ -306,10 +302,6 @@ MK_API enum mk_store_status mk_expire_older(struct mk_inst *i, struct mk_store *
 MK_API enum mk_store_status mk_scan(struct mk_store *st, const struct mk_table *t,
 	struct mk_str domain, const struct mk_value *after, uint32_t limit,
 	struct mk_rows *rows_out);
-/* Since 1.64: the first row of the partition that follows `after` in the order of mk_scan. after: values of
- * the PARTITION columns, or NULL for the first partition. NOTFOUND: there is none. */
-MK_API enum mk_store_status mk_scan_partition(struct mk_store *st, const struct mk_table *t,
-	struct mk_str domain, const struct mk_value *after, struct mk_row *row_out);
 
 /* Several writes to one partition (its values; of one or more tables of one
  * backend), in order, in one transaction: all or nothing. Deleting what isn't
@@ -345,17 +337,6 @@ MK_API void mk_store_job_end(struct mk_store *st);
  * record lives until the row is durable. The same key twice is once. */
 MK_API void mk_append(struct mk_inst *i, const struct mk_ev_stanza *ev,
 	const struct mk_table *t, const struct mk_value *row);
-
-/*
- * Since 1.43: the same for a row whose values are made when it is written, which is up to
- * storage.append_wait later: what comes in between can become part of it, instead of rows of its own.
- * fill is called once, when the row is taken to be written; values may point into data, and from then
- * on none of it may change. free is called when the row is durable. Both run on the thread that writes,
- * also after i has stopped, and must not wait. They use nothing but data, which holds its own
- * references to stanzas. bytes: the memory of data, which counts for storage.append_memory.
- */
-MK_API void mk_append_late(struct mk_inst *i, const struct mk_table *t, size_t bytes,
-	void (*fill)(void *data, struct mk_value *row), void (*free)(void *data), void *data);
 
 /* How far mk_append got for t's backend, and, in a job, a wait until that much is
  * durable: RETRY after 10 s, or while the backend is away. So a reader sees what was

@@ -24,7 +24,7 @@ enum mk_table_home {
 /* mk_table.traits, also of a table that was compiled without that member. */
 static inline uint64_t mk_table_traits(const struct mk_table *t)
 {
-	return t->size > offsetof(struct mk_table, traits) ? t->traits : 0;
+	return t->traits;
 }
 
 #endif

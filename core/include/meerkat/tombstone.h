@@ -44,8 +44,16 @@ MK_API int mk_tombstones_apply(struct mk_store *st, const struct mk_jid *owner, 
 /* In a job: the id up to which the owner's data is erased, if that includes `uid`; otherwise 0, or
  * -MK_EAGAIN. It looks only for erasures that were made while this process ran. */
 MK_API int64_t mk_tombstone_erased_since(struct mk_store *st, const struct mk_jid *owner, int64_t uid);
-/* mk_append_late for a row that is made from the message with this mk_stanza_uid. The row is left out if its
- * owner was erased after that message. */
+/*
+ * As mk_append, for a row whose values are made when it is written, which is up to storage.append_wait later:
+ * what comes in between can become part of it, instead of rows of its own. uid: the mk_stanza_uid of the
+ * message that it is made from, or 0. The row is left out if its owner was erased after that message.
+ *
+ * fill is called once, when the row is taken to be written; values may point into data, and from then on none
+ * of it may change. free is called when the row is durable. Both run on the thread that writes, also after i
+ * has stopped, and must not wait. They use nothing but data, which holds its own references to stanzas.
+ * bytes: the memory of data, which counts for storage.append_memory.
+ */
 MK_API void mk_append_late_for(struct mk_inst *i, int64_t uid, const struct mk_table *t, size_t bytes,
 	void (*fill)(void *data, struct mk_value *row), void (*free)(void *data), void *data);
 

@@ -263,7 +263,7 @@ struct mk_link_proof {
  * Since 1.26, with TLS: whether the certificate that the other side has shown proves who it is. If
  * not, *why_out (may be NULL) is a text, static: -MK_ENOENT: it has shown none; -MK_EAUTH.
  */
-MK_API int mk_link_proves(const struct mk_link *l, const struct mk_link_proof *p,
+MK_API MK_MUST_USE int mk_link_proves(const struct mk_link *l, const struct mk_link_proof *p,
 	const char **why_out);
 /* Since 1.64: as mk_link_proves, but it tells the first host that the certificate names. */
 #define MK_LINK_NAME 255
@@ -346,8 +346,6 @@ struct mk_stream_links {
  */
 MK_API int mk_stream_apart(const struct mk_link *like, struct mk_inst *i, void *data,
 	const struct mk_framing *f, const struct mk_framing_conf *conf, struct mk_stream **out);
-/* What carries l, or NULL. */
-MK_API struct mk_stream *mk_link_stream(const struct mk_link *l);
 /* Whether a message may be handed over now. False while it waits for something
  * (then no more data comes in, and resume is called), moves, or is over. */
 MK_API bool mk_stream_takes(const struct mk_stream *st);

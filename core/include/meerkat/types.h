@@ -116,22 +116,22 @@ enum mk_stanza_error {
 
 /* Zeroed; never NULL (out of memory ends the process). Sizes that a peer
  * controls are bounded by the caller first. mk_free(NULL) is fine. */
-MK_API void *mk_alloc(size_t bytes) __attribute__((malloc, returns_nonnull));
-MK_API void *mk_realloc(void *p, size_t bytes) __attribute__((returns_nonnull));
+MK_API MK_MUST_USE void *mk_alloc(size_t bytes) __attribute__((malloc, returns_nonnull));
+MK_API MK_MUST_USE void *mk_realloc(void *p, size_t bytes) __attribute__((returns_nonnull));
 MK_API void  mk_free(void *p);
-MK_API char *mk_strdup(const char *z);
-MK_API char *mk_strndup(const char *p, size_t n);
+MK_API MK_MUST_USE char *mk_strdup(const char *z);
+MK_API MK_MUST_USE char *mk_strndup(const char *p, size_t n);
 
 /* Memory of an arena lives until its owner frees the arena; zeroed, never
  * NULL, aligned for any type. One thread at a time. */
-MK_API void *mk_arena_alloc(struct mk_arena *a, size_t bytes)
+MK_API MK_MUST_USE void *mk_arena_alloc(struct mk_arena *a, size_t bytes)
 	__attribute__((malloc, returns_nonnull));
-MK_API char *mk_arena_strndup(struct mk_arena *a, const char *p, size_t n);
-MK_API char *mk_arena_strdup(struct mk_arena *a, const char *z);
-MK_API char *mk_arena_printf(struct mk_arena *a, const char *fmt, ...)
+MK_API MK_MUST_USE char *mk_arena_strndup(struct mk_arena *a, const char *p, size_t n);
+MK_API MK_MUST_USE char *mk_arena_strdup(struct mk_arena *a, const char *z);
+MK_API MK_MUST_USE char *mk_arena_printf(struct mk_arena *a, const char *fmt, ...)
 	__attribute__((format(printf, 2, 3)));
 /* An arena of one's own, e.g. to build an element outside a handler. */
-MK_API struct mk_arena *mk_arena_new(void);
+MK_API MK_MUST_USE struct mk_arena *mk_arena_new(void);
 MK_API void mk_arena_free(struct mk_arena **a);
 /* Since 1.68: overwrites all that was allocated from a, because it held secrets. a stays usable. */
 MK_API void mk_arena_wipe(struct mk_arena *a);

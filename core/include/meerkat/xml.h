@@ -46,7 +46,7 @@ MK_API struct mk_str mk_elem_child_text(const struct mk_elem *e, const char *nam
 
 /* xmlns NULL: that of the place where it will be put (jabber:client at the
  * top of a stanza). All strings are copied into the arena. */
-MK_API struct mk_elem *mk_elem_new(struct mk_arena *a, const char *name,
+MK_API MK_MUST_USE struct mk_elem *mk_elem_new(struct mk_arena *a, const char *name,
                                    const char *xmlns);
 /* A new last child of e; xmlns NULL = e's own. */
 MK_API struct mk_elem *mk_elem_add(struct mk_elem *e, const char *name,
@@ -73,7 +73,7 @@ MK_API void mk_elem_remove(struct mk_elem *e, struct mk_elem *child);
 MK_API unsigned mk_elem_remove_if(struct mk_elem *e, bool (*is)(const struct mk_elem *c, void *arg),
 	void *arg);
 /* A deep copy in a. */
-MK_API struct mk_elem *mk_elem_copy(struct mk_arena *a, const struct mk_elem *e);
+MK_API MK_MUST_USE struct mk_elem *mk_elem_copy(struct mk_arena *a, const struct mk_elem *e);
 /* e as XML text in a, as it would stand alone; for storage and logs. */
 MK_API struct mk_str mk_elem_write(struct mk_arena *a, const struct mk_elem *e);
 /* The other way: one element, by the core's own scanner and parser with the

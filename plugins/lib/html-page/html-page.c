@@ -42,7 +42,7 @@ static const char *const translation_notes[LANGUAGE_COUNT] = { [LANGUAGE_DE] = "
 
 struct html html_for(const struct mk_http *h, struct mk_http_req *r)
 {
-	struct mk_jid *domain = h->size > offsetof(struct mk_http, domain) ? h->domain(r) : NULL;
+	struct mk_jid *domain = h->domain(r);
 	struct html p = { .http = h, .req = r, .language = language_for(h->header(r, "Accept-Language")) };
 
 	p.branding = mk_branding_of(h->arena(r), domain != NULL ? mk_jid_domain(domain) : MK_STR(""));

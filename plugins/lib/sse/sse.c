@@ -108,12 +108,10 @@ const struct mk_archive_svc *sse_archive(struct mk_inst *i, const struct mk_jid 
 	struct mk_inst **inst_out)
 {
 	const void *found[2] = { NULL, NULL };
-	const struct mk_archive_svc *svc;
 
 	mk_service_each(i, mk_jid_domain(account), "archive", 1, take_first, found);
-	svc = found[0];
 	*inst_out = (struct mk_inst *)(uintptr_t)found[1];
-	return svc != NULL && svc->size > offsetof(struct mk_archive_svc, range) ? svc : NULL;
+	return found[0];
 }
 
 /* ---- reading the archive, in a job ------------------------------------------------------------- */
@@ -238,8 +236,7 @@ static void read_news(struct mk_inst *i, struct mk_store *st, void *data)
 			x->err = r;
 	}
 	if (x->err == 0)
-		x->err = (svc->size > offsetof(struct mk_archive_svc, following) ? svc->following
-			: svc->range)(giver, st, x->me, &next, add_next, x);
+		x->err = svc->following(giver, st, x->me, &next, add_next, x);
 	add_live(x, INT64_MAX);
 }
 

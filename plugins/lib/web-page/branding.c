@@ -19,7 +19,7 @@ static struct mk_jid *domain_of(const struct mk_http *h, struct mk_http_req *r)
 
 	if (named != NULL && mk_jid_parsez(named, &j) == 0)
 		return j;
-	return h->size > offsetof(struct mk_http, domain) ? h->domain(r) : NULL;
+	return h->domain(r);
 }
 
 void web_page_send_branding(const struct mk_http *h, struct mk_http_req *r)

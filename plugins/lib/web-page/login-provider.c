@@ -22,8 +22,7 @@ void login_provider_send(const struct mk_http *h, struct mk_http_req *r)
 {
 	struct search x = { .arena = h->arena(r), .json = MK_STR("null") };
 
-	if (h->size > offsetof(struct mk_http, session_open_for))
-		x.domain = h->domain(r);
+	x.domain = h->domain(r);
 	if (x.domain != NULL)
 		mk_service_each(NULL, mk_jid_domain(x.domain), LOGIN_PROVIDER, 1, describe, &x);
 	mk_jid_unref(&x.domain);

@@ -60,7 +60,7 @@ void shared_login_change(struct mk_inst *i, const struct mk_http *h, struct mk_h
 	(void)i;
 	if (h->method(r) == MK_HTTP_DELETE)
 		err = h->session_close(r, st);
-	else if (h->size <= offsetof(struct mk_http, session_open_for) || h->asker(r)->is_token)
+	else if (h->asker(r)->is_token)
 		err = -MK_EPERM; /* A session must not outlive its logout by opening another. */
 	else
 		err = h->session_open_for(r, st, h->account(r), true, &secret);

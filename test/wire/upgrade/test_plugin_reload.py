@@ -14,7 +14,6 @@ from model import ClusterStory, Story
 from model.cluster import why_not_possible
 from model.plugins import WITH_SESSIONS
 from support.filter import judge  # noqa: F401
-from support.releases import needs_old_plugins
 
 MODULES_TEST = os.path.join(BUILD, "modules-test")
 
@@ -208,7 +207,7 @@ def take(c, what):
     return len(answer) != 0
 
 
-@pytest.mark.parametrize("what,sessions,rooms", [("older", 1, 0), ("busy", 1, 0), ("unreadable", 1, 0),
+@pytest.mark.parametrize("what,sessions,rooms", [("plain", 1, 0), ("busy", 1, 0), ("unreadable", 1, 0),
                                                  ("room", 0, 1)])
 def test_what_cannot_be_carried_over_ends_and_is_reported(make_server, connect, what, sessions, rooms):
     s = with_plugins(make_server, {"stateful": {}})
@@ -251,17 +250,6 @@ def test_the_old_version_gets_the_slots_back_if_the_new_one_does_not_start(make_
     assert take(c, "two failed starts")
     assert "sessions ended: 1" in s.ctl("plugin", "reload", "stateful", check=False).stderr
     c.expect_stream_error("system-shutdown")
-
-
-@needs_old_plugins
-def test_a_plugin_of_the_first_release(make_server, connect):
-    s = with_plugins(make_server, {"old-notes": {}})
-    c, idle = (connect(s.account(), server=s) for _ in range(2))
-    c.message(c.jid, "counted in a slot")
-    c.expect("message")
-    assert "sessions ended: 1" in s.ctl("plugin", "reload", "old-notes").stderr
-    c.expect_stream_error("system-shutdown")
-    idle.ping()
 
 
 def test_rooms_close_if_their_service_gets_another_address(make_server, connect):

@@ -130,16 +130,6 @@ def test_a_disconnected_client_resumes_unnoticed(s, sm, connect, is_logging_in):
     assert [e for e in seen if name(e) == "presence"] == []
 
 
-def test_state_of_a_plugin_from_before_packing_ends_only_its_session(s, connect):
-    account = s.account()
-    c, other = (connect(account, server=s, presence="") for _ in range(2))
-    take(c, "older")
-    refused(s, "before ABI 1.31: stateful")
-    assert counts(s.ctl_json("upgrade")[0]) == (1, 0, 0)
-    c.expect_stream_error("system-shutdown")
-    other.until(lambda e: e.get("from") == c.jid and e.get("type") == "unavailable")
-
-
 def test_a_room_that_is_not_packed_disconnects_nobody(s, connect):
     c = connect(s.account(), server=s, presence="")
     take(c, "room")

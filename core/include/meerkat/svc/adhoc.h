@@ -99,10 +99,7 @@ struct mk_adhoc {
 static inline int mk_adhoc_ask_as_user(const struct mk_adhoc *h, struct mk_adhoc_call *c, const char *command,
 	struct mk_json *args)
 {
-	if (h->size > offsetof(struct mk_adhoc, ask_as_user))
-		return h->ask_as_user(c, command, args);
-	mk_json_free(&args);
-	return h->fail(c, MK_ERR_FEATURE_NOT_IMPLEMENTED, "This needs a newer plugin adhoc.");
+	return h->ask_as_user(c, command, args);
 }
 
 struct mk_adhoc_command {

@@ -68,8 +68,7 @@ static inline struct mk_blocking_giver_ mk_blocking_find_(struct mk_inst *i, con
 
 	if (mk_jid_local(account).n != 0 && mk_domain_type(account) != NULL)
 		mk_service_each(i, mk_jid_domain(account), "blocking", 1, mk_blocking_take_, &g);
-	if (g.svc != NULL && g.svc->size > offsetof(struct mk_blocking_svc, has_lists) &&
-	    !g.svc->has_lists(g.inst, account))
+	if (g.svc != NULL && !g.svc->has_lists(g.inst, account))
 		g.svc = NULL;
 	return g;
 }
@@ -111,18 +110,13 @@ static inline int mk_blocking_check_many(struct mk_inst *i, struct mk_store *st,
 	struct mk_jid *bare;
 	int r = 0;
 
-	if (g.svc == NULL || g.svc->size <= offsetof(struct mk_blocking_svc, check_many)) {
-		for (uint32_t k = 0; k < n && r >= 0; k++) {
-			r = mk_blocking_check(i, st, account, others[k], what);
-			allowed_out[k] = r == 1;
-		}
-	} else {
+	if (g.svc != NULL) {
 		bare = mk_jid_to_bare(account);
 		r = g.svc->check_many(g.inst, st, bare, others, n, what, allowed_out);
 		mk_jid_unref(&bare);
 	}
-	for (uint32_t k = 0; k < n && r < 0; k++)
-		allowed_out[k] = false;
+	for (uint32_t k = 0; k < n && (g.svc == NULL || r < 0); k++)
+		allowed_out[k] = g.svc == NULL;
 	return r < 0 ? r : 0;
 }
 

@@ -24,7 +24,7 @@ struct mk_login_tokens_svc {
 };
 
 /* Whether a source of the user's domain confines this secret. Any thread. */
-MK_API bool mk_login_token_is_confined(const struct mk_jid *user, struct mk_str secret);
+MK_API MK_MUST_USE bool mk_login_token_is_confined(const struct mk_jid *user, struct mk_str secret);
 
 MK_END_DECLS
 #endif

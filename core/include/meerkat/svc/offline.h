@@ -31,12 +31,13 @@ struct mk_offline_svc {
 	/* Since 1.68: whether e's only available session is being given stored messages, so that further ones
 	 * are stored behind those. e's worker. */
 	bool (*is_delivering)(struct mk_inst *i, const struct mk_entity *e);
-	/* In a job: retention deletes a message that has waited for the account. Its sender gets an error, if
-	 * it is a direct message with content, and a limit on the rate of such errors allows. */
+	/* In a job; may be NULL. Retention deletes a message that has waited for the account. Its sender gets
+	 * an error, if it is a direct message with content, and a limit on the rate of such errors
+	 * allows. */
 	void (*expired)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account, int64_t uid,
 		const struct mk_elem *message);
-	/* In a job: a message was accepted during an outage, and its recipient turns out not to exist. Its
-	 * sender gets the error that she would have got at once. 0 or -MK_EAGAIN. */
+	/* In a job; may be NULL. A message was accepted during an outage, and its recipient turns out not to
+	 * exist. Its sender gets the error that she would have got at once. 0 or -MK_EAGAIN. */
 	int (*no_account)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *name,
 		const struct mk_elem *message);
 };

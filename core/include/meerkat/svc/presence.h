@@ -37,8 +37,7 @@ static inline bool mk_presence_is_pending(struct mk_inst *i, const struct mk_ses
 	const struct mk_presence_svc *svc = (const struct mk_presence_svc *)mk_service_get(i, "presence", 1,
 		&giver);
 
-	return svc != NULL && svc->size > offsetof(struct mk_presence_svc, is_pending) &&
-	       mk_session_is_open(s) && svc->is_pending(giver, s, min_priority);
+	return svc != NULL && mk_session_is_open(s) && svc->is_pending(giver, s, min_priority);
 }
 
 MK_END_DECLS

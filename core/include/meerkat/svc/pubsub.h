@@ -72,14 +72,11 @@ struct mk_pubsub_svc {
 	const char *(*old_node_type)(struct mk_inst *i);
 };
 
-/* publish_copy, or publish if the giver is older than 1.61. */
 static inline int mk_pubsub_publish_copy(const struct mk_pubsub_svc *svc, struct mk_inst *i,
 	struct mk_store *st, const struct mk_jid *service, const char *node,
 	const struct mk_pubsub_item *item, const struct mk_pubsub_option *options, uint32_t n)
 {
-	return svc->size > offsetof(struct mk_pubsub_svc, publish_copy)
-		? svc->publish_copy(i, st, service, node, item, options, n)
-		: svc->publish(i, st, service, node, item, options, n, NULL);
+	return svc->publish_copy(i, st, service, node, item, options, n);
 }
 
 /*

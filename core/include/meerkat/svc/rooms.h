@@ -107,10 +107,7 @@ struct mk_room_readers_svc {
 	 */
 	int (*may_read)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
 		const struct mk_jid *who, bool *hides_out);
-	/* Since 1.62, in a job; may be NULL. Calls fn for each room that sends its messages to the account of
-	 * user, whether a client has entered it or not. 0, -MK_EAGAIN, -MK_EIO. */
-	int (*rooms_of)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
-		void (*fn)(void *arg, const struct mk_jid *room), void *arg);
+	void (*reserved)(void);        /* NULL                                  */
 	/* Since 1.72, in a job; may be NULL. The name that the room was given, in the job's arena. Empty if
 	 * it has none, is another plugin's, or can't be read. */
 	struct mk_str (*name)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room);

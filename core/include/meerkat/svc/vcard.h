@@ -79,7 +79,7 @@ struct mk_vcard_change {
 /* Since 1.70: whether a plugin has only copied this from another place of the server. */
 static inline bool mk_vcard_change_is_copy(const struct mk_vcard_change *c)
 {
-	return c->by_plugin && (c->size <= offsetof(struct mk_vcard_change, source) || c->source == NULL);
+	return c->by_plugin && c->source == NULL;
 }
 struct mk_vcard_watch_svc {
 	uint32_t size;
