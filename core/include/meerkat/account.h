@@ -1,5 +1,5 @@
 /*
- * meerkat/account.h - the record that the core keeps for each account (since 1.68)
+ * meerkat/account.h - the record that the core keeps for each account
  *
  * A plugin may be off when an account is removed or gets a new password. So each grant (a token, a link, a
  * certificate) stores the generation of its owner's record, and is compared with the record at each use:
@@ -34,7 +34,7 @@ struct mk_account_record {
 	int64_t demotion;              /* the removal, or mk_maker_end (meerkat/maker.h) */
 	uint32_t rank;                 /* mk_account_rank                       */
 	bool is_suspended;
-	/* Since 1.71, likewise the oldest valid generation for a grant that ends with: */
+	/* Likewise the oldest valid generation for a grant that ends with: */
 	int64_t clients;               /* `reset`, or mk_account_end_other_clients (meerkat/password.h) */
 	int64_t second_factor;         /* the removal, or mk_account_end_second_factor */
 };
@@ -62,7 +62,7 @@ static inline int64_t mk_generation_of(const struct mk_value *column, int64_t ma
  */
 MK_API MK_MUST_USE enum mk_rights mk_account_rank(const struct mk_jid *account);
 
-/* Since 1.71: ends the grants that rest on the account's second factor. 0 or -MK_EAGAIN. Jobs only. */
+/* Ends the grants that rest on the account's second factor. 0 or -MK_EAGAIN. Jobs only. */
 MK_API int mk_account_end_second_factor(struct mk_store *st, const struct mk_jid *account);
 
 /*

@@ -1,5 +1,5 @@
 /*
- * meerkat/activity.h - when an account was created, and when it was last used (since 1.70)
+ * meerkat/activity.h - when an account was created, and when it was last used
  *
  * This part of the account's record is for whoever removes unused accounts. The core notes logins, open
  * sessions, and messages that a command or an API sends in the account's name.
@@ -29,7 +29,7 @@ MK_API void mk_account_used(const struct mk_jid *account);
 MK_API int mk_account_activity(struct mk_store *st, const struct mk_jid *account,
 	struct mk_account_activity *out);
 
-/* Since 1.72: whether the account has been used on this server, which its import alone is not. Of a domain:
+/* Whether the account has been used on this server, which its import alone is not. Of a domain:
  * whether any of its accounts has, which may read all their records. 1, 0 or -MK_EAGAIN. Jobs only. */
 MK_API int mk_account_was_used(struct mk_store *st, const struct mk_jid *account);
 

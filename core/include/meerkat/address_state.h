@@ -1,5 +1,5 @@
 /*
- * meerkat/address_state.h - whose a user's address is (since 1.71)
+ * meerkat/address_state.h - whose a user's address is
  *
  * mk_account_exists says whether a credential source has the name now, which is right for a login. Ask these
  * functions before you store, drop or delete something for an address. Jobs only.

@@ -1,5 +1,5 @@
 /*
- * meerkat/app_command.h - for commands that apps call at a high rate, with JSON in and out (since 1.72)
+ * meerkat/app_command.h - for commands that apps call at a high rate, with JSON in and out
  */
 #ifndef MK_APP_COMMAND_H
 #define MK_APP_COMMAND_H

@@ -1,5 +1,5 @@
 /*
- * meerkat/append.h - when write-behind rows are written: looking at them then, deferring them. Since 1.62
+ * meerkat/append.h - when write-behind rows are written: looking at them then, deferring them
  *
  * A row of mk_append is written up to storage.append_wait later, or much later if the database is
  * unavailable. Other nodes may have written in between. A plugin that depends on the order of rows
@@ -13,7 +13,7 @@
 MK_BEGIN_DECLS
 
 /*
- * Since 1.72, for mk_table.traits. A backend's appended rows become durable in their order. With this trait,
+ * For mk_table.traits. A backend's appended rows become durable in their order. With this trait,
  * a row keeps that order only among the rows of its owner in the tables that have it, and after the row that
  * it links to. The first two PARTITION columns name the owner. The row may overtake any other but a
  * tombstone, so a busy server can write through several connections. mk_append_wait and flushes still cover
@@ -23,7 +23,7 @@ MK_BEGIN_DECLS
  * on several threads at once, while a mk_append_watch_fn stays on one. No column may be UNIQUE.
  */
 #define MK_TRAIT_INDEPENDENT_OWNERS UINT64_C(0x10000)
-/* Since 1.72, for mk_backend.caps, with MK_CAP_SHARED: several connections append faster than one. */
+/* For mk_backend.caps, with MK_CAP_SHARED: several connections append faster than one. */
 #define MK_CAP_PARALLEL_APPEND 0x2000u
 
 struct mk_appended {
@@ -58,11 +58,11 @@ MK_API void mk_append_watched(struct mk_inst *i, const struct mk_ev_stanza *ev, 
 MK_API enum mk_store_status mk_insert_many(struct mk_store *st, const struct mk_table *t,
 	const struct mk_value *const *rows, uint32_t n);
 
-/* Since 1.64. The bytes of values that t's backend allows in one partition; 0: any number. A row beyond that
+/* The bytes of values that t's backend allows in one partition; 0: any number. A row beyond that
  * may be lost, so count them, and refuse the stanza instead of appending its row. Any thread. */
 MK_API uint64_t mk_partition_bytes(const struct mk_table *t);
 
-/* Since 1.63. What a replay after a crash has to repeat, so that a deferred row is appended again. */
+/* What a replay after a crash has to repeat, so that a deferred row is appended again. */
 enum mk_replay {
 	MK_REPLAY_NONE,                /* no replay would append it, so it is not deferred */
 	MK_REPLAY_SENDER,              /* stanza_recovered                      */
@@ -71,7 +71,7 @@ enum mk_replay {
 };
 
 /*
- * Since 1.63. mk_append for a row that may stay in the journal for storage.archive_wait, so that it is
+ * mk_append for a row that may stay in the journal for storage.archive_wait, so that it is
  * written together with later rows of its partition. That saves most of the writes to a table with many
  * partitions. The caller checks first that the journal has the message (mk_ev_is_journaled).
  *

@@ -1,5 +1,5 @@
 /*
- * meerkat/async.h - jobs that wait without occupying a thread (since 1.60)
+ * meerkat/async.h - jobs that wait without occupying a thread
  *
  * These work like mk_job, mk_ev_job_then and mk_iq_job_then, for work that an event loop of the plugin
  * or of a library does. start runs on the worker and must not block: it hands the work over. When the
@@ -31,7 +31,7 @@ MK_API enum mk_verdict mk_iq_async(struct mk_iq_req *r, mk_async_start_fn *start
 MK_API void mk_async_end(struct mk_async **a);
 
 /*
- * Since 1.68: mk_job for work that has nobody to report a failure to. While fn returns false, it runs again
+ * mk_job for work that has nobody to report a failure to. While fn returns false, it runs again
  * after a pause of up to 2 s, so don't hold an entity. The core gives up, and logs that, after an hour, at a
  * stop or an upgrade, or if 10,000 such jobs of this worker are failing. done runs once in any case.
  */

@@ -1,5 +1,5 @@
 /*
- * meerkat/audit.h - recording what administrators do, and keeping secrets from observers (since 1.68)
+ * meerkat/audit.h - recording what administrators do, and keeping secrets from observers
  *
  * The core does both for commands. These functions are for plugins that act or show stanzas without a
  * command. Any thread.

@@ -22,9 +22,9 @@ enum mk_backend_cap {
 	MK_CAP_SEARCH = 1,             /* MK_COL_SEARCH                         */
 	MK_CAP_RANGE = 2,              /* tables with SORT columns; a server needs it */
 	MK_CAP_DURABLE = 4,            /* survives the process                  */
-	MK_CAP_SHARED = 8,             /* since 1.25: other nodes of a cluster see the same data */
+	MK_CAP_SHARED = 8,             /* other nodes of a cluster see the same data */
 	/*
-	 * Since 1.64: the backend has only those of the capabilities below that it lists. Without this flag
+	 * The backend has only those of the capabilities below that it lists. Without this flag
 	 * it has TRANSACTIONS, CONDITIONS, UNIQUE, KEY_ORDER and DELETE_COUNT. The core gives a backend only
 	 * tables whose needs (mk_table_needs) it meets.
 	 */
@@ -65,15 +65,15 @@ enum mk_backend_cap {
 	MK_CAP_APPEND_TIMES = 4096,
 };
 
-/* Since 1.64. enum mk_need, with what is implied; all needs for a table that declares none. */
+/* enum mk_need, with what is implied; all needs for a table that declares none. */
 MK_API uint32_t mk_table_needs(const struct mk_table *t);
-/* Since 1.64. The name that t shares with the tables it is written with; NULL without MK_NEED_BATCH. Tables
+/* The name that t shares with the tables it is written with; NULL without MK_NEED_BATCH. Tables
  * of a group may be declared at different times. */
 MK_API const char *mk_table_group(const struct mk_table *t);
-/* Since 1.64. mk_table.feature, or NULL. */
+/* mk_table.feature, or NULL. */
 MK_API const char *mk_table_feature(const struct mk_table *t);
 
-/* Since 1.64, a status of write, add and append: nothing was written, because the database has reached its
+/* A status of write, add and append: nothing was written, because the database has reached its
  * size limit. Callers see RETRY and appended rows wait, but reads and deletions go on. */
 #define MK_BACKEND_FULL ((enum mk_store_status)7)
 
@@ -102,7 +102,7 @@ struct mk_backend_db;          /* the backend's own: one database           */
 struct mk_backend_conn;        /* the backend's own: one connection         */
 struct mk_row_filter;          /* meerkat/row_filter.h                      */
 
-/* Since 1.68, for mk_backend.dump. The row is borrowed. NULL is no row, and only lets the core cancel a long
+/* For mk_backend.dump. The row is borrowed. NULL is no row, and only lets the core cancel a long
  * call. False: stop, and return RETRY. */
 typedef bool mk_dump_fn(void *arg, const struct mk_value *row);
 /* What could not be read: pages with an unknown number of rows, and single rows. The layout never changes. */
@@ -116,7 +116,7 @@ struct mk_backend {
 	 * the end, whichever is newer. Other changes of columns are refused; name table and column in d.
 	 * dry_run: only says in d which tables and columns would be added (db_out stays NULL). This process
 	 * may have the database open meanwhile. i may be NULL.
-	 * -MK_EAGAIN (since 1.1): it can't be reached, and may be later: the
+	 * -MK_EAGAIN: it can't be reached, and may be later: the
 	 * start waits for it (storage.start_wait) and calls again. Anything that
 	 * a person has to mend first is another error. */
 	int  (*db_open)(struct mk_inst *i, const void *conf,
@@ -168,52 +168,52 @@ struct mk_backend {
 		const struct mk_table *, struct mk_str domain, uint64_t *out);
 	/* For health checks; RETRY if the backend is away. */
 	enum mk_store_status (*ping)(struct mk_backend_conn *);
-	/* since 1.1; may be NULL: the core calls get for each. n whole keys; v NULL
+	/* May be NULL: the core calls get for each. n whole keys; v NULL
 	 * in the row of one that isn't there. */
 	enum mk_store_status (*get_many)(struct mk_backend_conn *, const struct mk_table *,
 		const struct mk_value *const *keys, uint32_t n, struct mk_arena *,
 		struct mk_row *out);
-	/* since 1.1; may be NULL: the core then walks with scan and delete_range. A
+	/* May be NULL: the core then walks with scan and delete_range. A
 	 * step as of mk_expire, on a TIME table; e has the core's size, and after
 	 * comes to lie in the arena. */
 	enum mk_store_status (*expire)(struct mk_backend_conn *, const struct mk_table *,
 		struct mk_expiry *e, struct mk_arena *);
 	/*
-	 * since 1.12, for backups; both or neither. From snapshot_begin (if it answers OK) to
+	 * For backups; both or neither. From snapshot_begin (if it answers OK) to
 	 * snapshot_end, scan on this connection shows all tables as they were at one moment,
 	 * whatever others write meanwhile. Nothing but scan is called on it, for hours if
 	 * there is much to read; nobody else may have to wait for it.
 	 */
 	enum mk_store_status (*snapshot_begin)(struct mk_backend_conn *);
 	void (*snapshot_end)(struct mk_backend_conn *);
-	/* since 1.19, may be NULL: calls fn with the name of each table that the database has,
+	/* May be NULL: calls fn with the name of each table that the database has,
 	 * also of those that nobody declared. */
 	enum mk_store_status (*tables)(struct mk_backend_conn *, void (*fn)(void *arg, const char *name),
 		void *arg);
-	/* since 1.62, may be NULL: runs n reads in their order, in one round trip, and fills in their
+	/* May be NULL: runs n reads in their order, in one round trip, and fills in their
 	 * results, which are zeroed. Each has a whole range. A row that is not there is no failure. */
 	enum mk_store_status (*read_many)(struct mk_backend_conn *, struct mk_read *reads, uint32_t n,
 		struct mk_arena *);
-	/* Since 1.64, may be NULL. Why this backend, with these settings, can't hold t although it has the
+	/* May be NULL. Why this backend, with these settings, can't hold t although it has the
 	 * capabilities: a static text that follows "because", such as "it holds only search indexes". NULL:
 	 * it can. Called before db_open and by `meerkatd --check`, so it must not contact the database. */
 	const char *(*refuses)(const void *conf, const struct mk_table *t);
-	/* Since 1.64, may be NULL. For a database with a size limit: the bytes in use as last seen, and the
+	/* May be NULL. For a database with a size limit: the bytes in use as last seen, and the
 	 * limit (0: none). Any thread; it must not block. The core exports both as metrics and warns from 80
 	 * %. */
 	void (*usage)(struct mk_backend_db *db, uint64_t *bytes_out, uint64_t *limit_out);
-	/* Since 1.64, for a database that limits the size of a partition: how many bytes of values plugins
+	/* For a database that limits the size of a partition: how many bytes of values plugins
 	 * should let one have (mk_partition_bytes). Leave room for rows that can't be refused. 0: any. */
 	uint64_t partition_bytes;
-	/* Since 1.68, may be NULL. A backup calls it in place of scan, once for each table of a snapshot. It
+	/* May be NULL. A backup calls it in place of scan, once for each table of a snapshot. It
 	 * passes all rows to fn, in any order, and goes on behind damage. Of rows with one key, the first
 	 * counts. A failure that may pass is no damage, but RETRY. */
 	enum mk_store_status (*dump)(struct mk_backend_conn *, const struct mk_table *, mk_dump_fn *fn,
 		void *arg, struct mk_dump_damage *out);
-	/* Since 1.68, may be NULL. For `storage add-checksums`, in a job while others use the database.
+	/* May be NULL. For `storage add-checksums`, in a job while others use the database.
 	 * 1: they were added; 0: it has them; -MK_E... after a line in d. */
 	int  (*add_checksums)(struct mk_backend_db *db, struct mk_diag *d);
-	/* Since 1.68, may be NULL. As scan, and in its order, but only the rows that the filter selects. It
+	/* May be NULL. As scan, and in its order, but only the rows that the filter selects. It
 	 * creates an index for that if there is none. NOTFOUND: it could not, and the core uses scan. */
 	enum mk_store_status (*scan_where)(struct mk_backend_conn *, const struct mk_table *,
 		struct mk_str domain, const struct mk_row_filter *, const struct mk_value *after,

@@ -1,5 +1,5 @@
 /*
- * meerkat/backlog.h - stanzas that wait until a slow client has read (since 1.61)
+ * meerkat/backlog.h - stanzas that wait until a slow client has read
  *
  * A plugin may send to a session at any rate. While the session's connection is congested, or its output
  * is paused, stanzas pass the handlers of stanza_out below MK_PRIO_LAST and then wait in the session's
@@ -25,10 +25,10 @@ MK_BEGIN_DECLS
  * upgrade and the stop of any plugin end it, so call it again when the next stanza comes.
  */
 MK_API void mk_session_pause(struct mk_session *s, bool is_paused);
-/* Since 1.70: whether mk_session_acks_on was called. */
+/* Whether mk_session_acks_on was called. */
 MK_API bool mk_session_has_acks(const struct mk_session *s);
 /*
- * Since 1.70, for a transport whose client has lost its connection and may return. Unless the client
+ * For a transport whose client has lost its connection and may return. Unless the client
  * acknowledges stanzas, this pauses its session, even on another node or in another region.
  */
 struct mk_stream;
@@ -37,7 +37,7 @@ MK_API void mk_stream_set_away(struct mk_stream *st, bool is_away);
 /*
  * Whether the client has sent something that the server has not handled yet, as in an overload. An answer
  * that is overdue may be in there, so a plugin should not end the session for its lack. During that time
- * mk_session_active_usec returns the present. Both may cost a system call. Since 1.63.
+ * mk_session_active_usec returns the present. Both may cost a system call.
  */
 MK_API bool mk_session_has_unread_input(const struct mk_session *s);
 
@@ -57,7 +57,7 @@ MK_API void mk_session_send_only(struct mk_session *s, struct mk_stanza *message
 MK_API bool mk_session_misses(const struct mk_session *other, const struct mk_stanza *message);
 
 /*
- * Since 1.65, for a handler of stanza_out that holds messages back. mk_session_other_recipient tells which
+ * For a handler of stanza_out that holds messages back. mk_session_other_recipient tells which
  * other session gets the message now, too, or NULL. mk_session_send_held sends it later, with what was told
  * then. It is never refused. If s has lost its stream and keeps nothing, it is handed on with the backlog.
  */
@@ -69,7 +69,7 @@ MK_API void mk_session_send_held(struct mk_session *s, struct mk_stanza *message
 /* Memory of the stanzas in the backlog that are from the server or from the account's bare address. Other
  * senders can't raise it, so it tells whether a client asks for more than it reads. */
 MK_API size_t mk_session_backlog_own(const struct mk_session *s);
-/* Memory of all its stanzas. The rest of mk_session_unsent waits in the connection. Since 1.68. */
+/* Memory of all its stanzas. The rest of mk_session_unsent waits in the connection. */
 MK_API size_t mk_session_backlog_bytes(const struct mk_session *s);
 
 /*

@@ -1,5 +1,5 @@
 /*
- * meerkat/backoff.h - exponential back-off, jitter, and a circuit breaker (since 1.60)
+ * meerkat/backoff.h - exponential back-off, jitter, and a circuit breaker
  *
  * Any thread.
  */

@@ -1,5 +1,5 @@
 /*
- * meerkat/backup.h - files that `meerkatctl backup` must treat differently (since 1.61)
+ * meerkat/backup.h - files that `meerkatctl backup` must treat differently
  *
  * A backup names every file and folder of a setting of type MK_CONF_FILE, and everything in the data
  * folder. `backup --all` copies them. So most plugins need nothing from this header.
@@ -20,7 +20,7 @@ enum mk_backup_use {
 MK_API void mk_backup_declare_file(const char *path, enum mk_backup_use use);
 
 /*
- * Since 1.68, for a storage backend whose whole database is one local file or folder: the path to open in the
+ * For a storage backend whose whole database is one local file or folder: the path to open in the
  * place of that absolute path. conf: as given to db_open. During a restore the result names a new database
  * beside the old one, which the core renames after db_close, with its files *-wal, *-shm and *-journal.
  * Otherwise it is `path`. A backend that does not ask is emptied and filled in place.

@@ -1,5 +1,5 @@
 /*
- * meerkat/bounce.h - answering for a message that is not delivered (since 1.68)
+ * meerkat/bounce.h - answering for a message that is not delivered
  *
  * Before the core returns a message with an error, it asks the plugins that offer this service:
  *

@@ -1,5 +1,5 @@
 /*
- * meerkat/buf.h - a byte buffer that grows, and a hex encoder (since 1.68)
+ * meerkat/buf.h - a byte buffer that grows, and a hex encoder
  *
  * A zeroed buffer is empty, and its p is NULL. Appending cannot fail, and may move p. A buffer has no size
  * limit, so check what a peer sends before you append it. One thread at a time.

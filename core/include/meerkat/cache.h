@@ -1,5 +1,5 @@
 /*
- * meerkat/cache.h - copies of stored rows in memory, which writes invalidate on all nodes (since 1.60)
+ * meerkat/cache.h - copies of stored rows in memory, which writes invalidate on all nodes
  *
  * There are two kinds. mk_cache_add keeps what was used lately, within limits. mk_table_cache_add, further
  * down, keeps whole tables on each node. Both name their tables, and then follow every write, whoever makes
@@ -40,22 +40,21 @@ enum mk_cache_flags {
 	/* Expired entries stay until the cache is full, for mk_cache_get_stale. */
 	MK_CACHE_KEEP_STALE = 4,
 	/*
-	 * Since 1.62; not with SHARED or FORGET_ALL. Keys are bare addresses, and an entry is used only on
+	 * Not with SHARED or FORGET_ALL. Keys are bare addresses, and an entry is used only on
 	 * the home worker of its address. mk_cache_forget then tells at most three nodes instead of all, and
 	 * only those run `forgotten`. mk_cache_put refuses an entry that this node would not hear about.
 	 */
 	MK_CACHE_AT_HOME = 8,
-	/* Since 1.69: rows of mk_append invalidate nothing, because the plugin does that when it queues
-	 * them. */
+	/* Rows of mk_append invalidate nothing, because the plugin does that when it queues them. */
 	MK_CACHE_IGNORE_APPENDS = 16,
 	/*
-	 * Since 1.70, with AT_HOME: a node also keeps entries of an account that is logging in there and has
+	 * With AT_HOME: a node also keeps entries of an account that is logging in there and has
 	 * no session yet. Its previous home may still be writing then, so each change must cause
 	 * mk_cache_forget; mk_cache_remove is not enough.
 	 */
 	MK_CACHE_DURING_LOGIN = 32,
 	/*
-	 * Since 1.72; not with SHARED or FORGET_ALL. Keys are bare addresses, and only the worker of an
+	 * Not with SHARED or FORGET_ALL. Keys are bare addresses, and only the worker of an
 	 * address forgets it and runs `forgotten`, so a write wakes no other. AT_HOME without `forgotten`
 	 * implies this.
 	 */
@@ -79,7 +78,7 @@ struct mk_cache_spec {
 	void (*forgotten)(struct mk_inst *i, struct mk_str key);
 
 	/*
-	 * The rest is since 1.69, and may be NULL. After a write to one of these tables, also an uncertain
+	 * The rest may be NULL. After a write to one of these tables, also an uncertain
 	 * one, the core calls mk_cache_forget for the row's owner. On the writer's node that takes effect
 	 * before its job's completion runs. The first two key columns name the owner: the domain, and a local
 	 * part or a whole bare address. With FORGET_ALL any table will do. At most 8; ends with NULL.
@@ -138,12 +137,12 @@ MK_API void mk_cache_remove(struct mk_inst *i, const char *name, struct mk_str k
 MK_API void mk_cache_forget(struct mk_inst *i, const char *name, struct mk_str key);
 
 /*
- * Since 1.69, around writes after which the caller updates all copies itself, or that change nothing in them.
+ * Around writes after which the caller updates all copies itself, or that change nothing in them.
  * While this is on, only an uncertain write invalidates. Turn it off right after the write.
  */
 MK_API void mk_cache_bypass(struct mk_store *st, bool is_on);
 
-/* ---- whole tables (since 1.69) ------------------------------------------------------------ */
+/* ---- whole tables ------------------------------------------------------------------------- */
 
 /*
  * For rows that a worker needs without a job. All instances of a plugin on a node share one copy. It is read

@@ -1,5 +1,5 @@
 /*
- * meerkat/carry.h - work that has to be done in another region (since 1.64)
+ * meerkat/carry.h - work that has to be done in another region
  *
  * An account's credentials, sessions and data are in its home region only (meerkat/region.h). The core
  * carries clients' streams and operators' commands there by itself. A plugin needs this header only if it
@@ -45,7 +45,7 @@ enum mk_cmd_regions {
 	MK_CMD_NEW_ACCOUNT = 0x400,
 	/* If it names no account: in the home region of the account whose password the asker has shown. */
 	MK_CMD_ASKERS_HOME = 0x800,
-	/* Since 1.68. In its home, then in all others. The home's answer warns of those that failed. */
+	/* In its home, then in all others. The home's answer warns of those that failed. */
 	MK_CMD_HOME_THEN_ALL = 0x4000,
 };
 /* For run(), before it has answered anything. True: mk_region_of(j) has run the command instead, and run()

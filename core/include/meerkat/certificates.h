@@ -1,5 +1,5 @@
 /*
- * meerkat/certificates.h - certificates that a plugin obtains for the server (since 1.66)
+ * meerkat/certificates.h - certificates that a plugin obtains for the server
  *
  * All listeners show an installed certificate for the names in it, and so do connections to other servers.
  * It takes precedence over a configured file with the same name, unless only the file is still valid. It
@@ -35,12 +35,12 @@ MK_API int mk_certificate_install_challenge(struct mk_inst *i, const char *proto
 /* A host name as certificates have it: in lower case, with A-labels. False if it has no such form. */
 MK_API bool mk_certificate_name(const char *host, char name_out[MK_LINK_NAME]);
 
-/* Since 1.67. Once, right after mk_stream_apart: the client of st may log in with the certificate that it has
+/* Once, right after mk_stream_apart: the client of st may log in with the certificate that it has
  * shown on like, if any. A browser may show its certificate for any site's script, so check the origin. */
 MK_API void mk_stream_copy_certificate(struct mk_stream *st, const struct mk_link *like);
-/* Since 1.67. Right after mk_stream_over: the client of st may not log in with its certificate. */
+/* Right after mk_stream_over: the client of st may not log in with its certificate. */
 MK_API void mk_stream_ignore_certificate(struct mk_stream *st);
-/* Since 1.67, on a worker: that check, for the header fields Origin and Host, which may be NULL. True for
+/* On a worker: that check, for the header fields Origin and Host, which may be NULL. True for
  * what is no browser, for the server's own pages, and for one of `sites` other than "*". */
 struct mk_conf_list;
 MK_API MK_MUST_USE bool mk_origin_may_use_certificate(const char *origin, const char *host,

@@ -1,5 +1,5 @@
 /*
- * meerkat/chat.h - the JSON form of a chat message, for apps that know no XMPP (since 1.72)
+ * meerkat/chat.h - the JSON form of a chat message, for apps that know no XMPP
  *
  * docs/develop/chat.md describes the form. The chat commands, events and client libraries all use it.
  */

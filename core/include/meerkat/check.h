@@ -1,5 +1,5 @@
 /*
- * meerkat/check.h - a plugin's requirements and health checks (since 1.66)
+ * meerkat/check.h - a plugin's requirements and health checks
  *
  * A requirement is something without which the plugin starts, but can't do its work. An unmet one is a
  * warning of `meerkatd --check`, of a start and of a reload. mk_plugin.needs is for what it can't start
@@ -23,7 +23,7 @@ struct mk_requirements;        /* one plugin's place in a configuration    */
 struct mk_check;               /* one run of the health checks             */
 struct mk_connections;         /* meerkat/connection.h                     */
 
-/* Since 1.68. A setting that `meerkatd --outline` prints for `meerkatctl setup`, if the operator has written
+/* A setting that `meerkatd --outline` prints for `meerkatctl setup`, if the operator has written
  * it. It must not be a secret. */
 enum mk_outline_kind {
 	MK_OUTLINE_KEY = 1,            /* its key, in the domain's host type    */
@@ -55,7 +55,7 @@ struct mk_checks {
 	/* The address that it claims is only for this server's users, so other servers need not reach it. */
 	bool is_service_local;
 	/*
-	 * Since 1.68. Tries each outside service that the plugin uses, with its real credentials and past any
+	 * Tries each outside service that the plugin uses, with its real credentials and past any
 	 * circuit breaker, and calls mk_check_service. Runs in a job, at the start of a run's probes.
 	 *
 	 * Without it, the core checks what the descriptor shows. If the plugin needs the HTTP client, each
@@ -63,7 +63,7 @@ struct mk_checks {
 	 * is asked whether MK_CHECK_USER exists.
 	 */
 	void (*services)(struct mk_inst *i, struct mk_check *c, struct mk_store *st);
-	/* Since 1.68. Ends with a NULL key; may be NULL. */
+	/* Ends with a NULL key; may be NULL. */
 	const struct mk_outline_item *outline;
 	/* Calls mk_connections_add (meerkat/connection.h) for each host in the settings. It may block, and
 	 * may run with nothing started. */
@@ -89,8 +89,7 @@ MK_API bool mk_require_public_port(struct mk_requirements *r, uint16_t port, con
 	const char *consequence);
 /* A listener of any kind that has `key: yes`. */
 MK_API bool mk_require_listener_with(struct mk_requirements *r, const char *key, const char *consequence);
-/* Since 1.71. Warns of each listener that serves the route and has the setting `key`, which the route
- * ignores. */
+/* Warns of each listener that serves the route and has the setting `key`, which the route ignores. */
 MK_API void mk_require_route_without(struct mk_requirements *r, const char *name, const char *key);
 /* Any other warning. key is the setting that it is about, or NULL; advice says what to do. */
 MK_API void mk_require_warn(struct mk_requirements *r, const char *key, const char *advice,
@@ -113,20 +112,20 @@ enum mk_check_status {
 MK_API void mk_check_report(struct mk_check *c, enum mk_check_status status, const char *check,
 	const char *subject, const char *advice, const char *fmt, ...) __attribute__((format(printf, 6, 7)));
 /*
- * Since 1.68. Names a cause of the next finding. If an earlier problem has the same cause, the two become one
+ * Names a cause of the next finding. If an earlier problem has the same cause, the two become one
  * finding. Probes do this by themselves. The core's causes: "certificate" DOMAIN, "dns" NAME, "incoming"
  * DOMAIN (other servers can't connect), "listener" KIND, "plugin" NAME (its outside service), "route" NAME,
  * "zone" DOMAIN (records are missing); and with the name "", "disk", "resolver" and "storage".
  */
 MK_API void mk_check_cause(struct mk_check *c, const char *kind, const char *name);
-/* Since 1.68. Reports the outside service at `place`: that it works if fault is NULL, and else an error.
+/* Reports the outside service at `place`: that it works if fault is NULL, and else an error.
  * settings lists those that may be wrong. consequence ends the sentence "fails, so ...". */
 MK_API void mk_check_service(struct mk_check *c, const char *place, const char *settings,
 	const char *consequence, const char *fault);
-/* Since 1.68. MK_CHECK_USER at a domain that the instance serves, to ask a service about. For `services`. */
+/* MK_CHECK_USER at a domain that the instance serves, to ask a service about. For `services`. */
 #define MK_CHECK_USER "meerkat-check"
 MK_API const struct mk_jid *mk_check_user(const struct mk_check *c);
-/* Since 1.68. The domain of `check --peer`, or NULL. */
+/* The domain of `check --peer`, or NULL. */
 MK_API const char *mk_check_peer(const struct mk_check *c);
 /* False in an unattended run, unless the operator has allowed more. A check must then send nothing over
  * the network, not even a DNS query, and need not report that it was left out. */

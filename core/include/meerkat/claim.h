@@ -35,7 +35,7 @@ struct mk_claim {
 	enum mk_verdict (*stanza)(struct mk_inst *i, struct mk_ev_stanza *ev);
 
 	/*
-	 * Since 1.5, all three or none: an entity's state is in storage, and is loaded
+	 * All three or none: an entity's state is in storage, and is loaded
 	 * before a stanza is handled.
 	 *
 	 * needs_load  asked for each stanza to an entity, at its home: whether load must
@@ -55,7 +55,7 @@ struct mk_claim {
 	            const struct mk_stanza *s, void **state_out);
 	void (*loaded)(struct mk_inst *i, struct mk_entity *e, void *state);
 	/*
-	 * Since 1.5, may be NULL: for things that have no address of their own, like the
+	 * May be NULL: for things that have no address of their own, like the
 	 * nodes of PubSub. s is to the service itself. The answer is the name of the thing
 	 * that s is about, borrowed from s, or {NULL, 0}. With a name, s is handled at the
 	 * home of that thing's entity (mk_claim_entity), in order with all else about it:
@@ -63,17 +63,16 @@ struct mk_claim {
 	 */
 	struct mk_str (*entity)(struct mk_inst *i, const struct mk_stanza *s);
 	/*
-	 * Since 1.11, may be NULL: what people call the service; copied. It is among the items
+	 * May be NULL: what people call the service; copied. It is among the items
 	 * of its domain then, and requests to it that no IQ handler of this instance takes go
 	 * to plugins that serve all such services (MK_IQ_SERVICES), before stanza: `disco` tells
 	 * what is registered for MK_DISCO_SERVICE, `adhoc` offers this plugin's commands for
 	 * MK_ADHOC_SERVICE.
 	 */
 	const char *name;
-	/* Since 1.30, may be NULL: with "LABEL.@HOST@" in mk_claim_open, only below the domains of
-	 * this host type. */
+	/* May be NULL: with "LABEL.@HOST@" in mk_claim_open, only below the domains of this host type. */
 	const char *host_type;
-	/* Since 1.44: what comes from here as groupchat to the bare address of an account is for the
+	/* What comes from here as groupchat to the bare address of an account is for the
 	 * account, as a chat message is: its clients get it, or it waits for them. For rooms that
 	 * nobody enters. Other groupchat messages reach only clients (RFC 6121 8.5.2). */
 	bool writes_to_accounts;
@@ -88,16 +87,16 @@ MK_API int mk_claim_add(struct mk_inst *i, const struct mk_claim *c);
 MK_API bool mk_claim_host_ok(const char *host);
 
 /*
- * Since 1.7: claims an address at run time, for example for a gateway that has just connected.
+ * Claims an address at run time, for example for a gateway that has just connected.
  * c->host is one of these:
  *
  * "irc.example.org"   a domain, and all addresses at it.
- * "help@example.org"  since 1.17: one address at a domain of this server, which then can't be
+ * "help@example.org"  one address at a domain of this server, which then can't be
  *                     registered. An account of that name gets nothing any more: ask
  *                     mk_account_exists first.
- * "irc.@HOST@"        since 1.30: such a domain below each one of this server. What the plugins of
+ * "irc.@HOST@"        such a domain below each one of this server. What the plugins of
  *                     a host type claim below its domains (mk_claim_add) goes before.
- * MK_CLAIM_ELSEWHERE  since 1.17: every domain that neither this server has nor anybody claims,
+ * MK_CLAIM_ELSEWHERE  every domain that neither this server has nor anybody claims,
  *                     for a plugin that reaches other servers. All addresses at such a domain are
  *                     one entity, that of the domain itself, so that stanzas to it stay in order;
  *                     ev->to tells which one is meant. IQ handlers are not asked.
@@ -123,18 +122,18 @@ MK_API void mk_claim_close(struct mk_inst *i, const char *host);
  * address is not claimed, or lies below no domain that is enabled. Borrowed from j. Any thread.
  */
 MK_API struct mk_str mk_claim_domain(const struct mk_jid *j);
-/* Whether i claims the address j. Any thread. Since 1.11. */
+/* Whether i claims the address j. Any thread. */
 MK_API bool mk_claim_is_of(const struct mk_inst *i, const struct mk_jid *j);
 /* Whether j is an address of this server: at one of its domains, or claimed by a plugin, but not as
- * MK_CLAIM_ELSEWHERE. Any thread. Since 1.26. */
+ * MK_CLAIM_ELSEWHERE. Any thread. */
 MK_API bool mk_claim_is_here(const struct mk_jid *j);
-/* Whether who claims the address `from` writes to accounts (struct mk_claim). Any thread. Since 1.44. */
+/* Whether who claims the address `from` writes to accounts (struct mk_claim). Any thread. */
 MK_API bool mk_claim_writes_to_accounts(const struct mk_jid *from);
 /* The other way: the address of a claimed host ("LABEL.@HOST@") for a domain; a
  * reference. -MK_EJID if that would be too long. Any thread. */
 MK_API int mk_claim_address(const char *host, struct mk_str domain, struct mk_jid **out);
 
-/* Since 1.5: the bare address of the entity for a thing at a service (struct mk_claim,
+/* The bare address of the entity for a thing at a service (struct mk_claim,
  * entity), made of a hash of its name; a reference. For mk_entity_post and
  * mk_entity_find. Any thread. */
 MK_API struct mk_jid *mk_claim_entity(const struct mk_jid *service, struct mk_str name);

@@ -6,8 +6,6 @@
  * address from another node, cache stored data, or run a task on only one node.
  *
  * All of this also works on a standalone server, which counts as the only node.
- *
- * Since 1.28.
  */
 #ifndef MK_CLUSTER_H
 #define MK_CLUSTER_H
@@ -43,12 +41,12 @@ MK_API int mk_cluster_home(const struct mk_jid *bare);
 MK_API int mk_cluster_heir(const struct mk_jid *bare);
 
 /* False if the entity is not open on any reachable node. A standalone server always returns true.
- * Workers and jobs. Since 1.32. */
+ * Workers and jobs. */
 MK_API bool mk_cluster_is_open(const struct mk_jid *bare);
 /*
  * True if the entity was open on that node when the node was lost; MK_CLUSTER_ALL asks for any lost
  * node. It may be open elsewhere by now, since clients can be back before a plugin hears of the
- * loss. This is known for a minute, even if the node is back. Workers and jobs. Since 1.53.
+ * loss. This is known for a minute, even if the node is back. Workers and jobs.
  */
 MK_API bool mk_cluster_was_at(const struct mk_jid *bare, int node);
 
@@ -58,9 +56,9 @@ enum mk_cluster_event {
 	                                * open, and have new home nodes */
 	MK_CLUSTER_MOVED,              /* node is NONE: entities that are not open may have a new home
 	                                * node or successor */
-	MK_CLUSTER_MISSED,             /* since 1.51: the queue to the node overflowed and messages were
+	MK_CLUSTER_MISSED,             /* the queue to the node overflowed and messages were
 	                                * dropped. The node is reading again, so resend the state that
-	                                * it needs. Since 1.52 also reported if the node was lost
+	                                * it needs. Also reported if the node was lost
 	                                * meanwhile and some of the messages were for a HOME, which may
 	                                * be another node now */
 };
@@ -99,7 +97,7 @@ struct mk_cluster_question;
 typedef void mk_cluster_fn(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
 	struct mk_cluster_question *q);
 MK_API int mk_cluster_handle(struct mk_inst *i, const char *name, uint32_t version, mk_cluster_fn *fn);
-/* Since 1.70: the same for messages that never report a change of stored rows. They leave what a login has
+/* The same for messages that never report a change of stored rows. They leave what a login has
  * read in memory (mk_read_at_login). */
 MK_API int mk_cluster_handle_read_only(struct mk_inst *i, const char *name, uint32_t version,
 	mk_cluster_fn *fn);
@@ -112,8 +110,8 @@ MK_API void mk_cluster_answer(struct mk_cluster_question **q, int err, struct mk
  * in order. A message arrives once, or not at all if the node is lost. The exception is a message
  * for a HOME: it is resent to the next home node, so both nodes may handle it. Any thread.
  *
- * Since 1.51, messages are dropped while 128 MB are queued for a node that does not read; since
- * 1.52, those for a HOME are also dropped, from 256 MB. MK_CLUSTER_MISSED reports the end of this.
+ * Messages are dropped while 128 MB are queued for a node that does not read;
+ * those for a HOME are also dropped, from 256 MB. MK_CLUSTER_MISSED reports the end of this.
  * Caches (mk_cluster_cache) are invalidated automatically.
  */
 MK_API void mk_cluster_tell(struct mk_inst *i, const struct mk_cluster_msg *m);
@@ -123,7 +121,7 @@ struct mk_cluster_reply {
 	/*
 	 * 0 or the handler's error. -MK_ENOENT: i does not run there; -MK_EVERSION: it has no such
 	 * handler. -MK_ETIMEOUT: there is no answer yet; -MK_ECLOSED: the node was lost; either
-	 * way, the request may have been carried out. Since 1.51, -MK_ELIMIT: the queue to that
+	 * way, the request may have been carried out. -MK_ELIMIT: the queue to that
 	 * node was full, so it was not asked; or its queue to this node was full, so a long answer
 	 * was dropped.
 	 */

@@ -19,12 +19,12 @@ enum mk_arg_type { MK_ARG_TEXT = 1, MK_ARG_INT, MK_ARG_JID, MK_ARG_DOMAIN,
 	MK_ARG_WORDS /* the last: all that follows, as one text of lines; '-'
 	              * reads it from standard input and may call the command
 	              * several times, with a part each */,
-	/* Since 1.12. A file of the caller's, which he opens: mk_cmd_file. At most one. */
+	/* A file of the caller's, which he opens: mk_cmd_file. At most one. */
 	MK_ARG_FILE /* to read */,
 	MK_ARG_FILE_NEW /* to write: gets its name when the command has succeeded */,
-	/* Since 1.48, with MK_ARG_JID or MK_ARG_DOMAIN: it may be anybody's (enum mk_cmd_who). */
+	/* With MK_ARG_JID or MK_ARG_DOMAIN: it may be anybody's (enum mk_cmd_who). */
 	MK_ARG_ANYBODY = 0x100,
-	/* Since 1.51: what people say to each other. The log does not have it. */
+	/* What people say to each other. The log does not have it. */
 	MK_ARG_PRIVATE = 0x200 };
 struct mk_arg {
 	const char *name;              /* "--json"-style flags without dashes   */
@@ -33,13 +33,13 @@ struct mk_arg {
 	const char *doc;
 };
 /* What an argument can be: one of words, and nothing else is taken; or, to be offered by a
- * shell, what the rows of another command have under a key. Since 1.11. */
+ * shell, what the rows of another command have under a key. */
 struct mk_arg_values {
 	const char *arg;               /* its name                              */
 	const char *words;             /* "both|to|from", or NULL               */
 	const char *command, *key;     /* "plugin list", "plugin"; or NULL      */
 };
-/* On which node of a cluster a command runs. Since 1.32. */
+/* On which node of a cluster a command runs. */
 enum mk_cmd_place {
 	/* At the home of the first JID or domain among its arguments, if that is an account, a room or a
 	 * domain elsewhere; otherwise on the node that was asked. */
@@ -50,7 +50,7 @@ enum mk_cmd_place {
 	MK_CMD_ALL,
 };
 /*
- * Who may run a command beside the administrators of the whole server. Since 1.40. All ways to run one
+ * Who may run a command beside the administrators of the whole server. All ways to run one
  * check it.
  *
  * The first two are for people who may only touch what is theirs: the first JID or domain among the
@@ -60,7 +60,7 @@ enum mk_cmd_place {
 enum mk_cmd_who {
 	/* Administrators of a domain: it, its accounts and its rooms are theirs. */
 	MK_CMD_FOR_DOMAIN = 1,
-	/* Since 1.48. Any account: its own address is its own. */
+	/* Any account: its own address is its own. */
 	MK_CMD_FOR_ACCOUNT = 2,
 	/* Likewise, but not with a token: for what would give its thief the account. */
 	MK_CMD_FOR_OWNER = 4,
@@ -70,11 +70,11 @@ enum mk_cmd_who {
 	MK_CMD_NO_TOKEN = 16,
 };
 /*
- * Since 1.70, beside MK_CMD_FOR_ACCOUNT or MK_CMD_FOR_ALL: also a limited web session (svc/http.h). Scripts
+ * Beside MK_CMD_FOR_ACCOUNT or MK_CMD_FOR_ALL: also a limited web session (svc/http.h). Scripts
  * in the web chat can read that, so the command must not delete data or touch passwords and tokens.
  */
 #define MK_CMD_FOR_LIMITED 0x100u
-/* Since 1.70: mk_cmd_asker.commands of such a session, and the error for the account's other commands. */
+/* mk_cmd_asker.commands of such a session, and the error for the account's other commands. */
 #define MK_CMD_LIMITED "(limited)"
 #define MK_CMD_NOT_FOR_LIMITED "that needs the password or the provider again"
 struct mk_command {
@@ -84,18 +84,18 @@ struct mk_command {
 	const struct mk_arg *args;     /* ends with name == NULL; may be NULL   */
 	/* 0, or -MK_E... after mk_cmd_fail. i is NULL for the core's own. */
 	int (*run)(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st);
-	const struct mk_arg_values *values;    /* ends with arg == NULL; may be NULL; since 1.11 */
-	uint32_t place;                /* enum mk_cmd_place; since 1.32         */
-	uint32_t who;                  /* enum mk_cmd_who; since 1.40           */
+	const struct mk_arg_values *values;    /* ends with arg == NULL; may be NULL */
+	uint32_t place;                /* enum mk_cmd_place                     */
+	uint32_t who;                  /* enum mk_cmd_who                       */
 	/*
-	 * Since 1.48: how HTTP names it, below /api/v1: "PUT /accounts/{jid}/password". {NAME} stands for
+	 * How HTTP names it, below /api/v1: "PUT /accounts/{jid}/password". {NAME} stands for
 	 * an argument. GET says that the command changes nothing. One that shows something, or changes it
 	 * if more arguments are given, has two: "GET /log/level; PUT /log/level"; by GET it takes only the
 	 * arguments in the path. NULL: "POST /commands/NAME"; it may change something.
 	 */
 	const char *rest;
 	/*
-	 * Since 1.65: the fields of its answer, for OpenAPI: "count:int" for one record, "[jid, online:bool]"
+	 * The fields of its answer, for OpenAPI: "count:int" for one record, "[jid, online:bool]"
 	 * for a list of rows. A field is text unless int, bool, list or object follows it; any may be missing
 	 * or null. "*" stands for fields whose names depend on the data. NULL: none are declared.
 	 */
@@ -107,19 +107,19 @@ MK_API const char *mk_cmd_arg(const struct mk_cmd *c, const char *name);
 MK_API int64_t mk_cmd_arg_int(const struct mk_cmd *c, const char *name, int64_t dflt);
 MK_API const struct mk_jid *mk_cmd_arg_jid(const struct mk_cmd *c, const char *name);
 MK_API bool mk_cmd_flag(const struct mk_cmd *c, const char *name);
-/* The JID of an account of this server; NULL after a failure that is told. Since 1.11. */
+/* The JID of an account of this server; NULL after a failure that is told. */
 MK_API const struct mk_jid *mk_cmd_arg_account(struct mk_cmd *c, const char *name,
 	struct mk_store *st);
 /* Of MK_ARG_FILE...: its descriptor, which is closed after the command; it may be a pipe.
- * -MK_EINVAL after mk_cmd_fail: this front end gives none. Since 1.68, a command without such an argument
+ * -MK_EINVAL after mk_cmd_fail: this front end gives none. A command without such an argument
  * may ask too, and does not fail by that. */
 MK_API int mk_cmd_file(struct mk_cmd *c);
-/* Since 1.68: appends all text of fd, at most max bytes, to out (buf.h). UTF-16 becomes UTF-8, and a byte
- * order mark is dropped. 0, or -MK_EINVAL after mk_cmd_fail with the file's name. */
+/* Appends all text of fd, at most max bytes, to out (buf.h). A byte-order mark is skipped, and text
+ * that is not UTF-8 is refused. 0, or -MK_EINVAL after mk_cmd_fail with the file's name. */
 struct mk_buf;
 MK_API int mk_cmd_read_text(struct mk_cmd *c, int fd, const char *name, size_t max, struct mk_buf *out);
 
-/* Since 1.68, for long commands. False: give up, because the caller has left, or the plugin or the server
+/* For long commands. False: give up, because the caller has left, or the plugin or the server
  * stops. It is cheap, since it really looks only once a second. */
 MK_API bool mk_cmd_goes_on(struct mk_cmd *c);
 /* Sends a short line at once, if the caller is on the control socket. Older callers don't expect that, so do
@@ -132,39 +132,39 @@ MK_API void mk_cmd_str(struct mk_cmd *c, const char *key, const char *value);
 MK_API void mk_cmd_int(struct mk_cmd *c, const char *key, int64_t value);
 MK_API void mk_cmd_bool(struct mk_cmd *c, const char *key, bool value);
 /*
- * Since 1.61. A list is whole, or says that it is not: after its last row, call this if there are more.
+ * A list is whole, or says that it is not: after its last row, call this if there are more.
  * next: what the argument `after` needs for the next page; copied. NULL if there is no cursor, as with a
  * command that removes what it lists.
  */
 MK_API void mk_cmd_more(struct mk_cmd *c, const char *next);
 /*
- * Since 1.61: in place of mk_cmd_row, for things that are found in any order. The answer has the `limit`
+ * In place of mk_cmd_row, for things that are found in any order. The answer has the `limit`
  * rows with the lowest keys behind the argument `after`, in the order of bytes, and says whether there are
  * more. False: this row is not among them, so give it no values. key must be the row's first value, by
  * which the pages of a cluster's nodes are merged.
  */
 MK_API bool mk_cmd_row_sorted(struct mk_cmd *c, const char *key, uint32_t limit);
-/* Since 1.68: in place of any row, an empty list with the reason for people. */
+/* In place of any row, an empty list with the reason for people. */
 MK_API void mk_cmd_none(struct mk_cmd *c, const char *why);
 /* Or plain text, shown as it is. */
 MK_API void mk_cmd_text(struct mk_cmd *c, const char *fmt, ...)
 	__attribute__((format(printf, 2, 3)));
 /*
- * Since 1.11: runs a command as meerkatctl does; whether somebody may ask for it is the
+ * Runs a command as meerkatctl does; whether somebody may ask for it is the
  * caller's to decide. args: an object, an argument by each name; taken; NULL = none. done, on
  * this worker, gets {"ok": true, "rows": [...], "text": "..."}, as far as there are any, or
- * {"ok": false, "error": "...", "code": "..."}; since 1.32 also "warning": "...", if a
+ * {"ok": false, "error": "...", "code": "..."}; also "warning": "...", if a
  * node of the cluster is missing in it; borrowed; or NULL, if i stops first (the
  * command runs on). Workers only.
  */
 MK_API void mk_command_run(struct mk_inst *i, const char *name, struct mk_json *args,
 	void (*done)(struct mk_inst *i, const struct mk_json *answer, void *data), void *data);
-/* Since 1.40: the same for an administrator of only this domain. The answer to what is not theirs to
+/* The same for an administrator of only this domain. The answer to what is not theirs to
  * do (enum mk_cmd_who) has the code "not-allowed". domain NULL: of the whole server. */
 MK_API void mk_command_run_for(struct mk_inst *i, const struct mk_jid *domain, const char *name,
 	struct mk_json *args, void (*done)(struct mk_inst *i, const struct mk_json *answer, void *data),
 	void *data);
-/* Since 1.48: who asks for a command. All strings may be NULL. */
+/* Who asks for a command. All strings may be NULL. */
 struct mk_cmd_asker {
 	uint32_t size;
 	/* One of them, or none: an administrator of the whole server. */
@@ -177,16 +177,15 @@ struct mk_cmd_asker {
 	const char *commands;          /* these: "message send, account"; with their first word, all that
 	                                * begin so                              */
 };
-struct mk_cmd_spool;           /* rows in a temporary file; since 1.61     */
-/* Since 1.48: the answer. */
+struct mk_cmd_spool;           /* rows in a temporary file                 */
+/* The answer. */
 struct mk_cmd_told {
 	uint32_t size;
 	const char *code, *error;      /* why it was not done; NULL: it was     */
 	const char *text, *warning;    /* as above; may be NULL                 */
 	struct mk_str rows;            /* a JSON array as text; n 0: there is none */
 	bool is_record;                /* rows has one, which is a thing and no list */
-	bool is_missing;               /* since 1.50: no plugin that runs has the command */
-	/* Since 1.61. */
+	bool is_missing;               /* no plugin that runs has the command */
 	bool has_more;                 /* the list is not whole (mk_cmd_more)   */
 	const char *next;              /* its cursor, or NULL                   */
 	/* Only with may_spool, else NULL. If *spool is not NULL, it has the text in place of rows. The
@@ -194,14 +193,14 @@ struct mk_cmd_told {
 	struct mk_cmd_spool **spool;
 };
 /*
- * Since 1.48: mk_command_run for anybody; what asker may not do is answered with the code
+ * mk_command_run for anybody; what asker may not do is answered with the code
  * "not-allowed". asker is copied. The answer is text, ready to be sent, which is much faster for long
  * lists. told is borrowed; NULL: i stops first. Workers only.
  */
 MK_API void mk_command_ask(struct mk_inst *i, const struct mk_cmd_asker *asker, const char *name,
 	struct mk_json *args, void (*done)(struct mk_inst *i, const struct mk_cmd_told *told, void *data),
 	void *data);
-/* Since 1.61: mk_command_ask with a bound on the memory that the rows take. */
+/* mk_command_ask with a bound on the memory that the rows take. */
 struct mk_cmd_bounds {
 	uint32_t size;
 	/* What becomes of rows whose text exceeds `memory` bytes. False: the answer has the code "limit".
@@ -218,7 +217,7 @@ MK_API uint64_t mk_cmd_spool_left(const struct mk_cmd_spool *s);
 MK_API int mk_cmd_spool_read(struct mk_cmd_spool *s, char *to, uint32_t room);
 /* Clears *s; NULL is fine. Removing a large file may take a while, so prefer a job. */
 MK_API void mk_cmd_spool_free(struct mk_cmd_spool **s);
-/* Since 1.68: adds a line to the answer's warning. */
+/* Adds a line to the answer's warning. */
 MK_API void mk_cmd_warn(struct mk_cmd *c, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
 /* One line for the person; returns err. */
 MK_API int mk_cmd_fail(struct mk_cmd *c, int err, const char *fmt, ...)

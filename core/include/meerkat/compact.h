@@ -1,5 +1,5 @@
 /*
- * meerkat/compact.h - stanzas, strings and tables that are kept for long, in little memory (since 1.63)
+ * meerkat/compact.h - stanzas, strings and tables that are kept for long, in little memory
  *
  * A stanza with its tree takes 1 to 4 KB. A compact stanza is a sealed stanza that has only its addresses
  * and its XML text. Every function that takes a sealed stanza accepts it, on any thread. Sending copies the
@@ -52,7 +52,7 @@ MK_API const char *mk_intern(struct mk_str s);
 /* Gives up one result of mk_intern. *z may be NULL, and is so afterwards. Any thread. */
 MK_API void mk_intern_release(const char **z);
 
-/* Since 1.66: mk_alloc for a large table that may stay mostly empty. Its pages take no memory until they are
+/* mk_alloc for a large table that may stay mostly empty. Its pages take no memory until they are
  * written to. It costs a system call. Free it with mk_free. Any thread. */
 MK_API MK_MUST_USE void *mk_alloc_sparse(size_t bytes);
 

@@ -35,14 +35,13 @@ enum mk_conf_type {            /* field in the struct; how it is written    */
 	MK_CONF_LIST,                  /* struct mk_conf_list of strings; range
 	                                * may be "a|b|c": the words allowed; also
 	                                * written as one text: a, b, c          */
-	MK_CONF_MAP,                   /* since 1.26: struct mk_conf_map: entries whose names the
+	MK_CONF_MAP,                   /* struct mk_conf_map: entries whose names the
 	                                * operator chooses, with settings by a schema of their
 	                                * own (mk_conf_item.entry); a reload always changes it */
 };
 /* MK_CONF_RELOAD: a reload changes it while the plugin runs. Without it the plugin goes on
  * with the old value until it starts anew, and the reload says so. */
 enum { MK_CONF_REQUIRED = 1, MK_CONF_RELOAD = 2, MK_CONF_HIDDEN = 4 };
-/* Since 1.71. */
 enum {
 	MK_CONF_DELETES = 8,           /* a smaller number deletes users' content; see retention.h */
 	MK_CONF_ZERO_KEEPS_ALL = 16,   /* with MK_CONF_DELETES: 0 means no limit */
@@ -62,7 +61,7 @@ struct mk_conf_item {
 	                                * a list: words with commas             */
 	const char *range;             /* see enum mk_conf_type; NULL = any     */
 	const char *doc;               /* one sentence, goes to the man page    */
-	const struct mk_conf_schema *entry;    /* since 1.26, of MK_CONF_MAP    */
+	const struct mk_conf_schema *entry;    /* of MK_CONF_MAP                */
 };
 struct mk_conf_schema {
 	uint32_t size, item_size, struct_size;
@@ -99,14 +98,14 @@ extern "C++" template <typename Field, typename Wanted> constexpr size_t mk_conf
 	MK_CONF_FIELD(S, f, int, MK_CONF_ENUM, MK_CONF_RELOAD, d, words, doc)
 #define MK_CONF_LST(S, f, d, words, doc)                                   \
 	MK_CONF_FIELD(S, f, struct mk_conf_list, MK_CONF_LIST, MK_CONF_RELOAD, d, words, doc)
-/* Since 1.26. schema: of an entry. */
+/* schema: that of an entry. */
 #define MK_CONF_ENTRIES(S, f, schema, doc)                                 \
 	{ #f, MK_CONF_MAP, MK_CONF_RELOAD, (uint32_t)offsetof(S, f), NULL, NULL, doc, schema }
 #define MK_CONF_SCHEMA(S, it)                                              \
 	{ sizeof(struct mk_conf_schema), sizeof(struct mk_conf_item), sizeof(S), it }
 
 /*
- * Since 1.70: as the range of a string, a list or a map, these say what its value, its entries or their names
+ * As the range of a string, a list or a map, these say what its value, its entries or their names
  * are. The plugin gets them in one spelling, without spaces around them. An invalid one arrives as it was
  * written, and the operator gets a warning; check() may refuse it.
  */
@@ -130,7 +129,7 @@ MK_API const void *mk_conf_view_values(const struct mk_conf_view *v);
  * setting in front of it. */
 MK_API void mk_conf_refuse(const struct mk_conf_view *v, struct mk_diag *d,
 	const char *key, const char *fmt, ...) __attribute__((format(printf, 4, 5)));
-/* Since 1.12: for lists of networks; an IP address, or ADDRESS/BITS. */
+/* For lists of networks; an IP address, or ADDRESS/BITS. */
 MK_API bool mk_conf_is_network(const char *text);
 /* A line for the person who waits (reload, start). */
 MK_API void mk_diag_add(struct mk_diag *d, const char *fmt, ...)

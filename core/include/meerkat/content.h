@@ -1,5 +1,5 @@
 /*
- * meerkat/content.h - the kinds of content that a message can have, and what becomes of it (since 1.70)
+ * meerkat/content.h - the kinds of content that a message can have, and what becomes of it
  */
 #ifndef MK_CONTENT_H
 #define MK_CONTENT_H
@@ -21,7 +21,7 @@ enum mk_content {
 	/* A marker, reaction, correction, retraction, direct invitation or step of a call. */
 	MK_CONTENT_OTHER = 0x40,
 	MK_CONTENT_ANY = 0xffff,
-	/* Since 1.72: what apps show as a message of its own. */
+	/* What apps show as a message of its own. */
 	MK_CONTENT_SHOWN = MK_CONTENT_BODY | MK_CONTENT_ENCRYPTED | MK_CONTENT_FILE,
 };
 
@@ -30,11 +30,11 @@ MK_API unsigned mk_content_of(const struct mk_elem *child);
 /* Whether a child of the message has one of these kinds. */
 MK_API bool mk_message_contains(const struct mk_elem *message, unsigned kinds);
 
-/* Since 1.71: whether a child only describes its message, as a thread, a hint, an id or a delay does. */
+/* Whether a child only describes its message, as a thread, a hint, an id or a delay does. */
 MK_API bool mk_content_is_metadata(const struct mk_elem *child);
 
 /*
- * Since 1.71. Hints, settings and a user's preferences can give a message less than its class allows.
+ * Hints, settings and a user's preferences can give a message less than its class allows.
  * mk_message_archiving has the exact rule for archives.
  *
  *	class       journal, offline storage   stanza id, archive, inbox   if no client takes it
@@ -55,7 +55,7 @@ MK_API enum mk_message_class mk_stanza_class(const struct mk_stanza *s);
 /* The same for a stored <message/>, by its type and children alone. */
 MK_API enum mk_message_class mk_stored_message_class(const struct mk_elem *message);
 
-/* Since 1.71: mk_stanza_storable, or a payload. */
+/* mk_stanza_storable, or a payload. */
 static inline bool mk_stanza_may_wait(const struct mk_stanza *s)
 {
 	return mk_stanza_class(s) >= MK_MESSAGE_PAYLOAD;
@@ -67,7 +67,7 @@ static inline bool mk_stanza_outlives_session(const struct mk_stanza *s)
 	return mk_stanza_may_wait(s) || mk_stanza_is_refusal(s);
 }
 
-/* Since 1.72: whether archives take a message. Settings and preferences can still leave it out. */
+/* Whether archives take a message. Settings and preferences can still leave it out. */
 enum mk_archiving {
 	MK_ARCHIVING_FORBIDDEN,        /* by <no-store/> or <no-permanent-store/> */
 	MK_ARCHIVING_NO_CONTENT,
@@ -79,7 +79,7 @@ enum mk_archiving {
 };
 MK_API enum mk_archiving mk_message_archiving(const struct mk_elem *message);
 
-/* Since 1.72: whether the message is one of an account's conversation, and so has an id (XEP-0359). */
+/* Whether the message is one of an account's conversation, and so has an id (XEP-0359). */
 static inline bool mk_stanza_is_conversation(const struct mk_stanza *s)
 {
 	const enum mk_message_class found = mk_stanza_class(s);

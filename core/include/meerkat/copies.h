@@ -1,5 +1,5 @@
 /*
- * meerkat/copies.h - deletes a message from every place that has its text (since 1.70)
+ * meerkat/copies.h - deletes a message from every place that has its text
  *
  * Retention, a purge, a retraction and an erasure all call mk_copies_delete. A plugin that stores messages
  * registers with mk_copies_hold, and so takes part in each of them.

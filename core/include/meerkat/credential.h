@@ -1,5 +1,5 @@
 /*
- * meerkat/credential.h - further passwords of an account, each of which can be revoked alone (since 1.70)
+ * meerkat/credential.h - further passwords of an account, each of which can be revoked alone
  *
  * They open XMPP sessions only. A session remembers the id of its credential. Each grant that the session
  * makes, such as a token or a push registration, stores that id and checks it at every use. The id 0 stands
@@ -54,7 +54,7 @@ MK_API int mk_credential_end(struct mk_store *st, const struct mk_jid *user, int
 /* ---- for plugins that make grants ------------------------------------------------------------ */
 
 /*
- * Since 1.72: the id of a login with a confined token (svc/login-tokens.h). It is always valid, so grants
+ * The id of a login with a confined token (svc/login-tokens.h). It is always valid, so grants
  * such as push registrations last. But mk_sasl_credential_grant refuses it, so give it no token for logins.
  */
 #define MK_CREDENTIAL_LOGIN_TOKEN 1
@@ -103,7 +103,7 @@ MK_API MK_MUST_USE enum mk_auth_answer mk_sasl_credential_plain(struct mk_sasl *
 MK_API enum mk_auth_answer mk_sasl_credential_scram(struct mk_sasl *x, struct mk_store *st,
 	const struct mk_jid *user, enum mk_hash h, bool (*fits)(void *arg, const struct mk_scram_keys *keys),
 	void *arg);
-/* Since 1.72, after a source has accepted secret: marks the login if that is a confined token. Any thread. */
+/* After a source has accepted secret: marks the login if that is a confined token. Any thread. */
 MK_API void mk_sasl_credential_token(struct mk_sasl *x, const struct mk_jid *user, struct mk_str secret);
 /* After the client has shown a grant with this id, which may be 0. */
 MK_API enum mk_auth_answer mk_sasl_credential_grant(struct mk_sasl *x, struct mk_store *st,

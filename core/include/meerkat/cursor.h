@@ -1,5 +1,5 @@
 /*
- * meerkat/cursor.h - walks over any number of rows, with one page in memory (since 1.69)
+ * meerkat/cursor.h - walks over any number of rows, with one page in memory
  *
  *	struct mk_cursor c = { .table = &notes, .partition = owner };
  *

@@ -1,5 +1,5 @@
 /*
- * meerkat/delivery.h - the id and the progress of a message at its recipient. Since 1.60
+ * meerkat/delivery.h - the id and the progress of a message at its recipient
  *
  * The journal notes how far a message has got, so that a replay after a crash continues from there:
  *
@@ -9,7 +9,7 @@
  * - A message that a guard dropped, or that any handler refused, is not delivered. Only
  *   stanza_recovered sees it. A guard that holds a message in memory and sends it later
  *   returns MK_DONE instead.
- * - Since 1.68: a replayed message that a handler of stanza_deliver refuses with
+ * - A replayed message that a handler of stanza_deliver refuses with
  *   MK_ERR_INTERNAL_SERVER_ERROR is not returned, but tried again every second.
  */
 #ifndef MK_DELIVERY_H
@@ -44,7 +44,7 @@ MK_API bool mk_ev_accept(struct mk_ev_stanza *ev, int64_t newest);
 MK_API void mk_stanza_set_stored(struct mk_stanza *s, bool is_accepted);
 
 /*
- * Since 1.61. A dormant session has no connection and may wait days for its client. It stays available and
+ * A dormant session has no connection and may wait days for its client. It stays available and
  * gets every stanza, but it does not count as the recipient of a storable message: after mk_ev_deliver
  * the event is not taken, so the message goes on to offline storage unless another session takes it.
  * A new session may always replace a dormant one, if it needs its resource or its place among the account's
@@ -56,32 +56,32 @@ MK_API void mk_session_set_dormant(struct mk_session *s, bool is_dormant);
 MK_API bool mk_session_is_dormant(const struct mk_session *s);
 
 /*
- * Since 1.63. Whether a crash would bring the message back to this point, because the journal has it: from
+ * Whether a crash would bring the message back to this point, because the journal has it: from
  * stanza_in to stanza_recovered, from other hooks to ev->to. In stanza_in the record is written when the
  * chain lets the message pass. False for a message that is being replayed.
  */
 MK_API bool mk_ev_is_journaled(const struct mk_ev_stanza *ev);
 
 /*
- * Since 1.63. True for a replayed message that was completely handled before the crash. The journal kept it
+ * True for a replayed message that was completely handled before the crash. The journal kept it
  * only for rows of mk_append_deferred. Their plugin appends them again, and then ends the chain with
  * MK_DONE, so that the message is not delivered twice.
  */
 MK_API bool mk_ev_replays_rows_only(const struct mk_ev_stanza *ev);
 
 /*
- * Since 1.71. A client has acknowledged s, which was delivered to it by the address `to`. The journal may
+ * A client has acknowledged s, which was delivered to it by the address `to`. The journal may
  * still keep s, for unwritten rows or another client. A replay then ends before MK_PRIO_ROUTE, unless the
  * account has a session that is older than s.
  */
 MK_API void mk_stanza_acknowledged(const struct mk_stanza *s, const struct mk_jid *to);
 
-/* Since 1.68. In the handler of a claim: whether the stanza was sent with mk_send_once. Another one with its
+/* In the handler of a claim: whether the stanza was sent with mk_send_once. Another one with its
  * uid and addresses is then a repeat, whatever else differs. */
 MK_API bool mk_ev_is_sent_once(const struct mk_ev_stanza *ev);
 
 /*
- * Since 1.68, a session has a record of the messages that it has got lately, by mk_stanza_uid. mk_ev_deliver
+ * A session has a record of the messages that it has got lately, by mk_stanza_uid. mk_ev_deliver
  * leaves out a storable or replayed message that is in the record, and counts it as delivered. So do
  * mk_session_forward and mk_session_send_only for any message that has a uid. Give a copy the uid of its
  * message, and the client gets only one of them. mk_session_send always sends.

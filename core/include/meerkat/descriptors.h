@@ -1,5 +1,5 @@
 /*
- * meerkat/descriptors.h - the node's budget of file descriptors (since 1.68)
+ * meerkat/descriptors.h - the node's budget of file descriptors
  *
  * A part of the limit on open files is reserved for storage, the cluster and the control socket. When the
  * rest runs short, the core closes links of the consumers that have the most, with MK_LINK_ERROR. An accepted

@@ -1,5 +1,5 @@
 /*
- * meerkat/document.h - reading an XML document of any length, an element at a time (since 1.68)
+ * meerkat/document.h - reading an XML document of any length, an element at a time
  *
  * mk_document_next shows an element's start tag. The caller then enters the element to see its children,
  * reads it as a whole, or calls mk_document_next again to skip it. Only an element that is read as a whole

@@ -1,5 +1,5 @@
 /*
- * meerkat/domains.h - following and repeating changes of dynamic domains (since 1.64)
+ * meerkat/domains.h - following and repeating changes of dynamic domains
  *
  * For a plugin that keeps the domains of several databases alike. Domains of the configuration file and the
  * paths of certificates are not covered.
@@ -33,14 +33,14 @@ struct mk_domain_watch_svc {
 	int (*changed)(struct mk_inst *i, struct mk_store *st, const struct mk_domain_info *v, uint32_t n);
 };
 
-/* Since 1.65: calls fn for each enabled domain, also those of the configuration file, until it returns
+/* Calls fn for each enabled domain, also those of the configuration file, until it returns
  * false. Workers and jobs. */
 MK_API void mk_domains_each(bool (*fn)(const struct mk_jid *domain, void *arg), void *arg);
-/* Since 1.66: calls fn for each host below an enabled domain that a plugin has claimed with mk_claim_add, or
+/* Calls fn for each host below an enabled domain that a plugin has claimed with mk_claim_add, or
  * has reserved (meerkat/reserve.h). A host may come twice. Workers and jobs. */
 MK_API void mk_domain_services_each(const struct mk_jid *domain, void (*fn)(void *arg, const char *host),
 	void *arg);
-/* Since 1.72: whether this server has the domain of j, and it is disabled. Workers and jobs. */
+/* Whether this server has the domain of j, and it is disabled. Workers and jobs. */
 MK_API bool mk_domain_is_disabled(const struct mk_jid *j);
 /* All dynamic domains, in a. Jobs only. */
 MK_API uint32_t mk_domains_list(struct mk_arena *a, struct mk_domain_info **out);

@@ -1,5 +1,5 @@
 /*
- * meerkat/drain.h - finishing with other servers and components before an upgrade or a stop (since 1.61)
+ * meerkat/drain.h - finishing with other servers and components before an upgrade or a stop
  *
  * A plugin that needs round trips to end its connections without a loss offers a struct mk_drain in
  * start(): mk_service_offer(i, MK_DRAIN, 1, &drain). Workers, timers and all plugins run during a drain.

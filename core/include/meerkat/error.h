@@ -1,5 +1,5 @@
 /*
- * meerkat/error.h - stanza errors whose type differs from the default of their condition; since 1.61
+ * meerkat/error.h - stanza errors whose type differs from the default of their condition
  */
 #ifndef MK_ERROR_H
 #define MK_ERROR_H
@@ -14,7 +14,7 @@ MK_BEGIN_DECLS
  */
 MK_API void mk_iq_error_typed(struct mk_iq_req *r, uint16_t error, const char *type,
 	const struct mk_elem *detail, const char *text);
-/* Since 1.66: mk_iq_error with a copy of payload before <error/>, and no quote of the request. */
+/* mk_iq_error with a copy of payload before <error/>, and no quote of the request. */
 MK_API void mk_iq_error_with_payload(struct mk_iq_req *r, uint16_t error, const struct mk_elem *payload);
 
 MK_END_DECLS

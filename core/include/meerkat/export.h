@@ -1,5 +1,5 @@
 /*
- * meerkat/export.h - what a user has written into the rows of a room or a service (since 1.67)
+ * meerkat/export.h - what a user has written into the rows of a room or a service
  *
  * `storage export` finds a user's own rows by the declarations of the tables. With --services it also calls
  * each plugin of the user's host type that offers MK_EXPORT, version 1. The plugin searches the user's domain
@@ -46,7 +46,7 @@ MK_API int mk_export_each_row(const struct mk_export *e, const struct mk_table *
 	const struct mk_value *partition, const struct mk_range *r, mk_export_fn *fn);
 
 /*
- * Since 1.68, for a plugin that writes exports itself. Appends to names (buf.h), separated by commas, the
+ * For a plugin that writes exports itself. Appends to names (buf.h), separated by commas, the
  * tables that may have rows about accounts, except those of the plugins that is_covered accepts. Tables of
  * plugins that are off are included. only: an account, a domain, or NULL for all.
  */

@@ -1,5 +1,5 @@
 /*
- * meerkat/fair.h - jobs that count for an account (since 1.63)
+ * meerkat/fair.h - jobs that count for an account
  *
  * Job threads are shared fairly among accounts. A job counts for the account whose stanza has led to it,
  * without any help from the plugin. Work that begins elsewhere, as with an HTTP request, has to name its
@@ -18,15 +18,15 @@ MK_API void mk_job_for(struct mk_inst *i, const struct mk_jid *account,
 	void (*fn)(struct mk_inst *i, struct mk_store *st, void *data),
 	void (*done)(struct mk_inst *i, void *data), void *data);
 
-/* Since 1.64. In a job that has written to files: counts that for the job's account. CPU time and the
+/* In a job that has written to files: counts that for the job's account. CPU time and the
  * calls of store.h are counted anyway. */
 MK_API void mk_job_count_file(size_t bytes, unsigned syncs);
 
-/* Since 1.64. How many job threads the backend of a feature has, such as "archive"; 0 if that backend also
+/* How many job threads the backend of a feature has, such as "archive"; 0 if that backend also
  * keeps the table t, or there is no such feature. */
 MK_API unsigned mk_feature_threads(const char *feature, const struct mk_table *t);
 
-/* Since 1.64, from start(). For a plugin whose first table is t, and whose jobs also wait for the tables of
+/* From start(). For a plugin whose first table is t, and whose jobs also wait for the tables of
  * a feature. If these are in another backend, its jobs get threads of their own (mk_job_threads), so that
  * they can't occupy those of t's backend while the other one is slow. */
 static inline int mk_job_threads_if_apart(struct mk_inst *i, const struct mk_table *t, const char *feature)

@@ -1,6 +1,6 @@
 /*
  * meerkat/form.h - data forms (XEP-0004), pages of lists (XEP-0059), delay stamps
- * (XEP-0203), ids in archives (XEP-0359); since 1.3
+ * (XEP-0203), ids in archives (XEP-0359)
  *
  * Elements in, elements out: nothing here keeps state. Any thread.
  */
@@ -83,7 +83,7 @@ MK_API int mk_delay_find(const struct mk_elem *e, struct mk_str from, int64_t *w
 /* ---- ids in archives ------------------------------------------------------------ */
 
 /* Appends <stanza-id/> (XEP-0359) to a message, with the bare JID of `by`, and uid (see mk_stanza_uid)
- * as the id. Since 1.21. */
+ * as the id. */
 MK_API struct mk_elem *mk_stanza_id_add(struct mk_elem *message, const struct mk_jid *by,
 	int64_t uid);
 

@@ -1,5 +1,5 @@
 /*
- * meerkat/full.h - working with a backend that is full (MK_BACKEND_FULL). Since 1.68
+ * meerkat/full.h - working with a backend that is full (MK_BACKEND_FULL)
  *
  * Freeing space needs space: a deletion stores a tombstone, and queued rows should be written before it. So a
  * backend may keep a reserve beyond its limit, and the core tells it which writes may use that.

@@ -1,5 +1,5 @@
 /*
- * meerkat/gauge.h - gauges with a label, for things that are known only at run time (since 1.64)
+ * meerkat/gauge.h - gauges with a label, for things that are known only at run time
  */
 #ifndef MK_GAUGE_H
 #define MK_GAUGE_H

@@ -1,5 +1,5 @@
 /*
- * meerkat/generation.h - for a backend that fails over: which host has the current data (since 1.70)
+ * meerkat/generation.h - for a backend that fails over: which host has the current data
  *
  * The generation is a counter in the database that the backend raises at each change of host. A former
  * primary that comes back has a lower one. The server keeps the highest one in its data folder.

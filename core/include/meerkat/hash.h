@@ -1,5 +1,5 @@
 /*
- * meerkat/hash.h - hashes that are not cryptographic: a keyed one, and a stable one (since 1.60)
+ * meerkat/hash.h - hashes that are not cryptographic: a keyed one, and a stable one
  *
  * Any thread.
  */

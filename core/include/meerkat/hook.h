@@ -32,7 +32,7 @@ enum mk_match {
 	MK_M_ANSWER    = 1 << 5,       /* IQ result, IQ error                   */
 	MK_M_ERROR     = 1 << 6,       /* message or presence of type error     */
 	MK_M_ALL       = 0x7f,
-	/* Since 1.39, besides: the core leaves the handler out for accounts with which its plugin has
+	/* A further flag: the core leaves the handler out for accounts with which its plugin has
 	 * nothing to do (mk_entity_skip). */
 	MK_M_SKIPS     = 1 << 16,
 };
@@ -44,14 +44,14 @@ struct mk_ev_stanza {
 	struct mk_entity *entity;      /* whose home this is; the sender's in
 	                                * stanza_in, the recipient's otherwise;
 	                                * stanza_deliver: NULL if not open;
-	                                * see also the hooks of 1.60            */
+	                                * see also the hooks below              */
 	const struct mk_jid *from, *to;/* to: never NULL (own bare JID if none) */
 	uint16_t error;                /* enum mk_stanza_error, with MK_FAIL    */
 	uint16_t match;                /* the one mk_match bit it has           */
 	const char *error_text;        /* optional, with MK_FAIL; static        */
 };
 
-/* Since 1.7: refuses the stanza with an error and a text that need not be static: one of a
+/* Refuses the stanza with an error and a text that need not be static: one of a
  * setting, or one made for this stanza. Copied; NULL = none. Returns MK_FAIL, for the handler
  * to return. Also in a job. */
 MK_API enum mk_verdict mk_ev_refuse(struct mk_ev_stanza *ev, uint16_t error,
@@ -66,18 +66,18 @@ MK_API void mk_ev_set_attr(struct mk_ev_stanza *ev, const char *name,
 /* A new last child of the stanza, to be filled before the handler returns. */
 MK_API struct mk_elem *mk_ev_add(struct mk_ev_stanza *ev, const char *name,
 	const char *xmlns);
-/* The same for a <stanza-id/> (mk_stanza_id_add in form.h). Since 1.21. */
+/* The same for a <stanza-id/> (mk_stanza_id_add in form.h). */
 MK_API void mk_ev_add_id(struct mk_ev_stanza *ev, const struct mk_jid *by, int64_t uid);
 /* Removes every child that matches (NULL = any) and, if by is not NULL, whose
  * attribute 'by' equals it. How many were removed. */
 MK_API unsigned mk_ev_strip(struct mk_ev_stanza *ev, const char *name,
 	const char *xmlns, const char *by);
-/* 1.1: every child that is() says yes to; it sees some of them twice, and must say
+/* Every child that is() says yes to; it sees some of them twice, and must say
  * the same both times. What it costs grows no faster than the stanza. */
 typedef bool mk_ev_strip_fn(const struct mk_elem *child, void *arg);
 MK_API unsigned mk_ev_strip_if(struct mk_ev_stanza *ev, mk_ev_strip_fn *is, void *arg);
 /* stanza_deliver, stanza_failed: gives it to s and marks the event as taken;
- * the core answers an event that nobody took. Since 1.61 a message stays untaken in two cases, so ask
+ * the core answers an event that nobody took. A message stays untaken in two cases, so ask
  * mk_ev_is_taken afterwards. If the backlog of s is full (backlog.h), s does not get a message that can be
  * stored or returned. If s is dormant (delivery.h), it gets a storable message other than a headline, but
  * does not take it. */
@@ -87,14 +87,14 @@ MK_API bool mk_ev_was_delivered_to(const struct mk_ev_stanza *ev,
 MK_API bool mk_ev_is_taken(const struct mk_ev_stanza *ev);
 /* stanza_deliver: it went through this chain before, for a session that did not
  * take it (mk_redeliver); it is as the chain left it then. Not for what comes from
- * the journal at start, which is as its sender's chain left it. Since 1.61 it also works in
+ * the journal at start, which is as its sender's chain left it. It also works in
  * stanza_failed. */
 MK_API bool mk_ev_is_redelivery(const struct mk_ev_stanza *ev);
-/* Since 1.60: the stanza comes from the journal, after a restart. Its sender's session is gone, so an
+/* The stanza comes from the journal, after a restart. Its sender's session is gone, so an
  * error would reach nobody. */
 MK_API bool mk_ev_is_replay(const struct mk_ev_stanza *ev);
 /*
- * Since 1.9, for the handler of a claim (claim.h) that gets a message whose sender is to
+ * For the handler of a claim (claim.h) that gets a message whose sender is to
  * hear that the server has taken it (XEP-0198). The sender hears that when the handler is
  * through with ev. After a crash the handler may not get the message again. So what must
  * outlive a crash is s, a stanza of the handler's own: this call seals it and writes it to
@@ -103,7 +103,7 @@ MK_API bool mk_ev_is_replay(const struct mk_ev_stanza *ev);
  * sent to its 'to', which must be set.
  * Returns, borrowed, the stanza to pass to mk_append (as ev->stanza) with rows of the same
  * content: they hold it until they are written.
- * Since 1.60 ev may be NULL: s is written to the journal, and nobody waits for the disk.
+ * The argument ev may be NULL: s is written to the journal, and nobody waits for the disk.
  */
 MK_API struct mk_stanza *mk_ev_keep(const struct mk_ev_stanza *ev, struct mk_stanza *s);
 
@@ -120,13 +120,11 @@ enum mk_close_reason {
 	MK_CLOSE_REPLACED,             /* another bind of the resource          */
 	MK_CLOSE_KICKED,               /* mk_session_end, meerkatctl            */
 	MK_CLOSE_SHUTDOWN,
-	/* It goes on on another node, with what slots have packed: nobody is to hear of an end. Since
-	 * 1.46. */
+	/* It goes on on another node, with what slots have packed: nobody is to hear of an end. */
 	MK_CLOSE_MOVED,
 };
 struct mk_ev_account { const struct mk_jid *jid; };
 
-/* Since 1.60. */
 enum mk_login_failure {
 	MK_LOGIN_CREDENTIALS = 1,      /* wrong password, token, certificate or code */
 	MK_LOGIN_NO_ACCOUNT,           /* don't tell this to the client         */
@@ -135,7 +133,7 @@ enum mk_login_failure {
 	MK_LOGIN_ABORTED,              /* by the client                         */
 	MK_LOGIN_PROTOCOL,             /* malformed, unknown mechanism, no TLS  */
 };
-/* Since 1.60. All is borrowed. name and mechanism are a stranger's input. */
+/* All is borrowed. name and mechanism are a stranger's input. */
 struct mk_ev_login {
 	uint32_t size;
 	uint16_t reason;               /* enum mk_login_failure                 */
@@ -149,7 +147,6 @@ struct mk_ev_login {
 	                                * "401"                                 */
 };
 
-/* Since 1.60. */
 enum mk_leave_reason {
 	MK_LEAVE_SELF = 1,             /* it left, or its session ended         */
 	MK_LEAVE_KICKED,
@@ -160,7 +157,7 @@ enum mk_leave_reason {
 	MK_LEAVE_ACCOUNT_REMOVED,
 	MK_LEAVE_SHUTDOWN,             /* the service has stopped               */
 };
-/* Since 1.60. All is borrowed. */
+/* All is borrowed. */
 struct mk_ev_room {
 	uint32_t size;
 	uint16_t reason;               /* room_left: enum mk_leave_reason       */
@@ -183,8 +180,8 @@ struct mk_ev_room {
  *  session_resumed a stream was attached
  *  session_durable see mk_session_want_durable
  *  account_removed an account was unregistered (its tables are erased by the
- *                  core). A stored handler runs once, on the node that removes it. Since
- *                  1.59 an inline one runs before that, and on each node, on the account's
+ *                  core). A stored handler runs once, on the node that removes it.
+ *                  An inline one runs before that, and on each node, on the account's
  *                  worker: for what a plugin has in memory
  *  stanza_recovered at start, for each stanza that the journal hands back and that
  *                  came from an account here, before it is routed again (and
@@ -192,21 +189,21 @@ struct mk_ev_room {
  *                  NULL. It passed stanza_in before the crash: whoever appended
  *                  rows for it there appends them again, as they may not have been
  *                  durable; their keys make them once. Inline, or by mk_ev_job; a
- *                  verdict other than MK_NEXT only ends the chain. Since 1.60 also for a
+ *                  verdict other than MK_NEXT only ends the chain. Also for a
  *                  groupchat message that a handler of stanza_in appended a row for, or
  *                  still held; that one is not routed again.
- *  password_changed since 1.42: an account has another password, by whatever way that goes
+ *  password_changed an account has another password, by whatever way that goes
  *                  through this server; stored only
- *  session_leaving since 1.56: the client has closed its stream, and the server has not
+ *  session_leaving the client has closed its stream, and the server has not
  *                  yet: the last moment to write to it. session_close follows
- *  message_accepted since 1.60: a message for a local account has passed all guards and was
+ *  message_accepted a message for a local account has passed all guards and was
  *                  delivered or stored: stanza_deliver or stanza_failed took it, or ended
  *                  with MK_DONE. For plugins that only observe; inline only, no edits. It runs
  *                  once per message: not for a redelivery, and once for a private message
  *                  that a room sends to several clients. After a crash it runs again for
  *                  what the journal hands back. The recipient's home; session is NULL
  *
- * Since 1.60. The host type of a room or service is that of the domain above it. Where there is no host
+ * The host type of a room or service is that of the domain above it. Where there is no host
  * type, only the handlers of global plugins run.
  *  stanza_service  for an address that a plugin claims (claim.h): a room, a PubSub service, a component.
  *                  From anybody, other servers included, but not from that very address. Runs before the
@@ -250,7 +247,7 @@ struct mk_ev_room {
 	NOTIFY(21, room_left,      struct mk_ev_room)
 #define MK_HOOK_COUNT 22       /* ids start at 1                           */
 
-/* Since 1.72: the ids for mk_hook_add, such as MK_HOOK_stanza_in. C and C++ call mk_on_stanza_in instead,
+/* The ids for mk_hook_add, such as MK_HOOK_stanza_in. C and C++ call mk_on_stanza_in instead,
  * which checks the handler's type. */
 #define MK_HOOK_ID(n, name, ev) MK_HOOK_##name = n,
 enum mk_hook { MK_HOOKS(MK_HOOK_ID, MK_HOOK_ID) };
@@ -281,7 +278,7 @@ MK_API enum mk_verdict mk_ev_job(struct mk_ev_stanza *ev, mk_ev_job_fn *fn);
 
 /*
  * The same in two halves: work on a job thread, then done on the worker, where
- * sessions and slots can be reached; done's verdict counts (since 1.1 also
+ * sessions and slots can be reached; done's verdict counts (also
  * MK_WAIT, when it called this again for another job). The entity is held over
  * all of it, so what work read is still so in done, as far as this node writes it
  * in such handlers. data is the handler's;
@@ -297,7 +294,7 @@ MK_API enum mk_verdict mk_ev_job_then(struct mk_ev_stanza *ev, mk_ev_work_fn *wo
 	mk_ev_done_fn *done, void *data);
 
 /*
- * Since 1.60: raising hooks, for plugins that have rooms, logins or connections to other servers of their
+ * Raising hooks, for plugins that have rooms, logins or connections to other servers of their
  * own. Workers only. Handlers run before the call returns. The core raises stanza_service and s2s_out for
  * every claim.
  */
@@ -308,7 +305,7 @@ MK_API void mk_raise_login_failed(const struct mk_ev_login *ev);
  * addresses must be set. Takes *s. */
 MK_API void mk_send_incoming(struct mk_stanza **s);
 
-/* Since 1.68, the compiler warns of the functions below that the core always refuses. */
+/* The compiler warns of the functions below that the core always refuses. */
 #define MK_HOOK_INLINE_ONLY(name, ...)                                     \
 	static inline int mk_on_##name##_stored(struct mk_inst *, int, __VA_ARGS__) \
 	__attribute__((deprecated("always refused: this hook is inline only; use mk_on_" #name)));
@@ -359,7 +356,7 @@ MK_HOOK_STORED_ONLY(account_created, void (*)(struct mk_inst *, const struct mk_
 	{ return mk_hook_add(i, n, prio, MK_M_ALL, (mk_any_fn *)fn, MK_STORED); }
 MK_HOOKS(MK_HOOK_FILTER, MK_HOOK_NOTIFY)
 
-/* Since 1.60: mk_on_message_accepted with MK_M_SKIPS. */
+/* mk_on_message_accepted with MK_M_SKIPS. */
 static inline int mk_on_message_accepted_skips(struct mk_inst *i, int prio, mk_message_accepted_fn *fn)
 {
 	return mk_hook_add(i, 14, prio, MK_M_MESSAGE | MK_M_SKIPS, (mk_any_fn *)fn, MK_INLINE);

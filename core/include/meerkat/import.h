@@ -1,5 +1,5 @@
 /*
- * meerkat/import.h - moving accounts between servers without knowing their passwords (since 1.68)
+ * meerkat/import.h - moving accounts between servers without knowing their passwords
  *
  * An account's keys are one value, as mk_scram_keys_make writes it. To create an account together with its
  * data, call mk_removal_finish (removal.h) and mk_region_reserve, store the data, and then call
@@ -37,7 +37,7 @@ MK_API int mk_account_add_many(struct mk_store *st, struct mk_source_account *ac
 MK_API int mk_account_keys_changed(struct mk_store *st, const struct mk_jid *user, bool is_reset);
 
 /*
- * Since 1.70, for a credential source that creates an account by itself: it calls the first before it stores
+ * For a credential source that creates an account by itself: it calls the first before it stores
  * the new name, and the second afterwards. -MK_EEXIST: a service or another region has the name. -MK_EPERM: a
  * rule places it in another region.
  */

@@ -20,9 +20,9 @@ enum mk_iq_flag {
 	MK_IQ_ROOM = 128,              /* to a bare JID at one                  */
 	MK_IQ_SECRET = 256,            /* may hold a password (S-21): what came of it
 	                                * is overwritten when it is read, and its
-	                                * arena when it goes; since 1.1         */
+	                                * arena when it goes         */
 	MK_IQ_SERVICES = 512,          /* to services that have a name (claim.h), if
-	                                * their own plugin does not take it; since 1.11 */
+	                                * their own plugin does not take it */
 };
 /*
  * One handler per (xmlns, name, kind of target); a second registration fails
@@ -46,7 +46,7 @@ struct mk_iq {
 };
 MK_API int mk_iq_handle(struct mk_inst *i, const struct mk_iq *iq);
 
-/* From an inline handler: go on in a job. Returns MK_WAIT. Since 1.34 also after the handler has
+/* From an inline handler: go on in a job. Returns MK_WAIT. Also after the handler has
  * returned MK_DONE, on the same worker, as long as r is not answered. */
 MK_API enum mk_verdict mk_iq_job(struct mk_iq_req *r,
 	int (*stored_fn)(struct mk_inst *, struct mk_iq_req *, struct mk_store *));
@@ -55,7 +55,7 @@ MK_API enum mk_verdict mk_iq_job(struct mk_iq_req *r,
  * The same in two halves: stored_fn, then done on the worker with what it
  * returned. done runs exactly once, without stored_fn (err -MK_ECLOSED) if i is
  * stopping. If err is 0 and r was not answered, it is done's to answer, and
- * what done sends after that follows the answer. Since 1.1 it may call this
+ * what done sends after that follows the answer. It may call this
  * again instead, for another job.
  */
 MK_API enum mk_verdict mk_iq_job_then(struct mk_iq_req *r,
@@ -69,7 +69,7 @@ MK_API const struct mk_jid *mk_iq_from(const struct mk_iq_req *r);
 MK_API const struct mk_jid *mk_iq_to(const struct mk_iq_req *r);   /* not NULL */
 /* The asking session if this is its home, else NULL. Inline handlers only. */
 MK_API struct mk_session *mk_iq_session(const struct mk_iq_req *r);
-/* Since 1.5: the entity that r is for: the account's, the room's, or the one that a claim
+/* The entity that r is for: the account's, the room's, or the one that a claim
  * names (claim.h). NULL: it is not open, or there is none. Inline handlers only. */
 MK_API struct mk_entity *mk_iq_entity(const struct mk_iq_req *r);
 /* For the answer; lives as long as r. */
@@ -83,12 +83,12 @@ MK_API void **mk_iq_data(struct mk_iq_req *r);
  * mk_iq_arena(r). What is sent afterwards (not from a job) follows the answer. */
 MK_API void mk_iq_result(struct mk_iq_req *r, struct mk_elem *payload);
 MK_API void mk_iq_error(struct mk_iq_req *r, uint16_t error, const char *text);
-/* 1.1: the same with an application-specific condition (RFC 6120 8.3.4), borrowed. */
+/* The same with an application-specific condition (RFC 6120 8.3.4), borrowed. */
 MK_API void mk_iq_error_with(struct mk_iq_req *r, uint16_t error, const struct mk_elem *detail,
 	const char *text);
 
 /*
- * Since 1.30, from start(): fn is asked about each request to the server or to an account, before
+ * From start(): fn is asked about each request to the server or to an account, before
  * whoever handles its namespace. true: i sees to it, and sends an answer now or later, from any
  * worker; it keeps a reference to s for that. to is where s is going, also if it has no 'to'.
  */
@@ -98,7 +98,7 @@ MK_API int mk_iq_divert(struct mk_inst *i, mk_iq_divert_fn *fn);
 /*
  * Asks: sends s (an open IQ get or set, with to; from is the host's or an
  * account's), and calls fn at this worker with the answer, or with NULL after
- * timeout_ms or when i stops; since 1.52 also when another process takes over
+ * timeout_ms or when i stops; also when another process takes over
  * from this one (meerkatctl upgrade), which knows nothing of the question. Call
  * it at the home of 'to' if that is an account here. Takes *s.
  */
@@ -110,7 +110,7 @@ MK_API void mk_iq_ask(struct mk_inst *i, struct mk_stanza **s, int64_t timeout_m
 /* ---- XEP-0030 ---------------------------------------------------------------- */
 
 enum { MK_DISCO_HOST = 1, MK_DISCO_ACCOUNT = 2,
-	MK_DISCO_SERVICE = 4 /* since 1.11: the services that i claims, if they have a name
+	MK_DISCO_SERVICE = 4 /* the services that i claims, if they have a name
 	                      * (claim.h); if i claims none, all of them */ };
 /* Announces a feature of the host, of accounts, of services, or of several. */
 MK_API int mk_disco_feature(struct mk_inst *i, uint32_t where, const char *var);

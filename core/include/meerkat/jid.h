@@ -35,7 +35,7 @@ MK_API struct mk_str mk_jid_resource(const struct mk_jid *j);  /* n 0 = none  */
 MK_API bool mk_jid_is_bare(const struct mk_jid *j);
 MK_API bool mk_jid_eq(const struct mk_jid *a, const struct mk_jid *b);
 MK_API bool mk_jid_bare_eq(const struct mk_jid *a, const struct mk_jid *b);
-/* Since 1.39: of the bare JID, for tables in memory: another process may have another one. */
+/* Of the bare JID, for tables in memory: another process may have another one. */
 MK_API uint64_t mk_jid_hash(const struct mk_jid *j);
 /* The bare JID of j as a JID of its own: a new reference. */
 MK_API MK_MUST_USE struct mk_jid *mk_jid_to_bare(const struct mk_jid *j);
@@ -44,11 +44,11 @@ MK_API MK_MUST_USE struct mk_jid *mk_jid_to_domain(const struct mk_jid *j);
 MK_API int mk_jid_with_resource(const struct mk_jid *j, struct mk_str resource,
                                 struct mk_jid **out);
 
-/* Since 1.24: the domain of a JID as DNS, certificates and HTTP have it: "xn--..." for labels beyond
+/* The domain of a JID as DNS, certificates and HTTP have it: "xn--..." for labels beyond
  * ASCII. Its length, or -MK_EJID: it has no such form of at most 253 bytes. Any thread. */
 MK_API int mk_domain_ascii(struct mk_str domain, char out[254]);
 
-/* Since 1.10: whether two web origins (RFC 6454), such as "https://example.org:8443", are the same,
+/* Whether two web origins (RFC 6454), such as "https://example.org:8443", are the same,
  * whatever the spelling of their hosts: browsers send A-labels. */
 MK_API bool mk_origin_eq(const char *a, const char *b);
 

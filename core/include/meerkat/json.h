@@ -1,5 +1,5 @@
 /*
- * meerkat/json.h - reading and writing JSON (RFC 8259). Since 1.11.
+ * meerkat/json.h - reading and writing JSON (RFC 8259)
  *
  *	struct mk_json *o = mk_json_object();
  *	mk_json_put(o, "name", mk_json_new_text(name));
@@ -60,8 +60,7 @@ MK_API MK_MUST_USE struct mk_json *mk_json_new_int(int64_t n);
 MK_API MK_MUST_USE struct mk_json *mk_json_new_real(double n);
 MK_API MK_MUST_USE struct mk_json *mk_json_new_bool(bool is);
 MK_API MK_MUST_USE struct mk_json *mk_json_new_null(void);
-/* Since 1.61: returns another reference to j, to be freed or put like a new value. Nobody may change it
- * afterwards. */
+/* Returns another reference to j, to be freed or put like a new value. Nobody may change it afterwards. */
 MK_API struct mk_json *mk_json_share(const struct mk_json *j);
 /* Sets key in an object, replacing any old value, or appends to an array if key is NULL. Takes value.
  * The member is left out if key is not valid UTF-8. */

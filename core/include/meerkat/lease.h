@@ -1,5 +1,5 @@
 /*
- * meerkat/lease.h - a node of a cluster serves only while it holds a lease (since 1.68)
+ * meerkat/lease.h - a node of a cluster serves only while it holds a lease
  *
  * Without one it is paused: workers read no socket and run no timer, and storage calls wait. The pause ends
  * when the node gets a lease again, or with the process. Most plugins need not know of it.

@@ -1,5 +1,5 @@
 /*
- * meerkat/list.h - an intrusive, doubly linked list (since 1.60)
+ * meerkat/list.h - an intrusive, doubly linked list
  *
  * struct mk_list is both the head of a list and the node inside an element. A head needs
  * mk_list_init and must not be copied or moved afterwards. A node may start zeroed, and is in at

@@ -5,7 +5,7 @@
  * searched: mk_log(i, MK_INFO, "offline store is full", "user=%s n=%d", ...).
  * Secrets have no formatter: never pass one.
  *
- * Since 1.68, URLs lose their credentials, query and path. The fields advice, subject, node and xmlns keep
+ * URLs lose their credentials, query and path. The fields advice, subject, node and xmlns keep
  * the path.
  */
 #ifndef MK_LOG_H

@@ -1,5 +1,5 @@
 /*
- * meerkat/login.h - refusing logins by the client's address (since 1.66)
+ * meerkat/login.h - refusing logins by the client's address
  *
  * The core does this for SASL, and the plugin http for routes that need a login. A plugin with another way
  * to log in calls mk_login_wait, and then mk_login_succeeded or mk_raise_login_failed. Workers only.
@@ -29,7 +29,7 @@ MK_API bool mk_sasl_takes_only_saved(const struct mk_sasl *x);
 MK_API bool mk_login_address_is_shared(const char *address);
 
 /*
- * Since 1.72, in jobs. A credential source calls the first one before it refuses what nobody can have
+ * In jobs. A credential source calls the first one before it refuses what nobody can have
  * guessed, such as a well signed token that has expired. The second one tells, once, whether that happened
  * in this thread's last mk_account_plain. Raise such a failure as MK_LOGIN_PROTOCOL, which bans nobody.
  */
@@ -45,7 +45,7 @@ struct mk_login_guard_svc {
 	bool (*is_shared)(struct mk_inst *i, const char *address);     /* may be NULL */
 };
 
-/* Since 1.71: a global plugin offers this, in version 1, to refuse an account whose client has passed SASL.
+/* A global plugin offers this, in version 1, to refuse an account whose client has passed SASL.
  * The client is told that the account is disabled. */
 #define MK_ACCOUNT_GUARD "account-guard"
 struct mk_account_guard_svc {
@@ -55,14 +55,14 @@ struct mk_account_guard_svc {
 MK_API bool mk_login_is_denied(const struct mk_jid *account);
 
 /*
- * Since 1.71: a transport sets this note (mk_stream_note) on a new stream whose client is no browser. The
+ * A transport sets this note (mk_stream_note) on a new stream whose client is no browser. The
  * stream then lists the same mechanisms as TCP does. Other streams over links list no SCRAM while a
  * credential source needs PLAIN.
  */
 #define MK_NOTE_NO_BROWSER "no-browser"
 
 /*
- * Since 1.71, version 1: a credential source offers this if its people also have names such as COMPANY\anna.
+ * Version 1: a credential source offers this if its people also have names such as COMPANY\anna.
  * find runs in a job. It returns 0 with a reference to her address at domain, -MK_ENOENT or -MK_EAGAIN.
  */
 #define MK_LOGON_NAMES "logon-names"
@@ -71,7 +71,7 @@ struct mk_logon_names_svc {
 	int (*find)(struct mk_inst *i, struct mk_store *st, struct mk_str domain, const char *name,
 		struct mk_jid **user_out);
 };
-/* Since 1.71: asks those sources, and returns as find does. Jobs only. */
+/* Asks those sources, and returns as find does. Jobs only. */
 MK_API int mk_logon_name_find(struct mk_store *st, struct mk_str domain, const char *name,
 	struct mk_jid **user_out);
 

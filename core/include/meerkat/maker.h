@@ -1,5 +1,5 @@
 /*
- * meerkat/maker.h - grants that end with their maker's account or right (since 1.68)
+ * meerkat/maker.h - grants that end with their maker's account or right
  *
  * The maker of an invitation, a webhook or a token has seen its secret. So store the maker with the grant,
  * and check him at each use. All functions run in jobs. They may wait for the maker's region, so prefer

@@ -1,5 +1,5 @@
 /*
- * meerkat/map.h - an intrusive hash table (since 1.60)
+ * meerkat/map.h - an intrusive hash table
  *
  * An element contains its node and keeps its own key. The map owns only its slots, and grows and
  * shrinks by itself. One thread at a time. For keys that are strings or bytes:

@@ -1,5 +1,5 @@
 /*
- * meerkat/memory.h - the node's memory budget, for queues, answers, caches and logins (since 1.68)
+ * meerkat/memory.h - the node's memory budget, for queues, answers, caches and logins
  *
  * The server measures its memory and compares that with limits.memory, so what a plugin does not charge
  * still counts. Charging shows the operator what the memory is for, and makes all queues share one total.
@@ -53,7 +53,7 @@ MK_API int64_t mk_memory_limit(void);
 MK_API bool mk_memory_is_short(void);
 
 /*
- * Since 1.71, instead of malloc_trim: returns free pages to the kernel, unless the heap is so large that the
+ * Instead of malloc_trim: returns free pages to the kernel, unless the heap is so large that the
  * workers would wait too long. freed_bytes: about how much the caller has freed, or 0 for a few megabytes.
  * It blocks, so it is not for workers.
  */

@@ -15,7 +15,7 @@ MK_BEGIN_DECLS
 enum mk_metric_kind {
 	MK_COUNTER = 1,                /* only grows                            */
 	MK_GAUGE,                      /* goes up and down by mk_metric_add     */
-	MK_HISTOGRAM,                  /* observed microseconds or bytes; since 1.11
+	MK_HISTOGRAM,                  /* observed microseconds or bytes
 	                                * named _seconds it takes microseconds, and is
 	                                * shown in seconds                      */
 };

@@ -1,9 +1,9 @@
 /*
- * meerkat/move.h - an account moves to another region, with its data (since 1.64)
+ * meerkat/move.h - an account moves to another region, with its data
  *
  * The rows of OWNED tables go along by themselves. Rows that mk_table.user finds stay where they are, because
  * most of them belong to a room or a service. A plugin that keeps an account's own data in a table that is
- * not OWNED says so with mk_move_table_add, or since 1.68 with MK_HOME_ACCOUNT (meerkat/table_home.h).
+ * not OWNED says so with mk_move_table_add, or with MK_HOME_ACCOUNT (meerkat/table_home.h).
  *
  * In both regions, each node then empties all caches (meerkat/cache.h, mk_cluster_cache) and calls `forget`
  * (removal.h) and the inline handlers of account_removed. Nothing else of a removal happens.

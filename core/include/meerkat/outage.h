@@ -1,5 +1,5 @@
 /*
- * meerkat/outage.h - for a backend whose database can fail in part (since 1.70)
+ * meerkat/outage.h - for a backend whose database can fail in part
  */
 #ifndef MK_OUTAGE_H
 #define MK_OUTAGE_H

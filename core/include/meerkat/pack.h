@@ -1,5 +1,5 @@
 /*
- * meerkat/pack.h - serialising a plugin's state for a session, account or room (since 1.31)
+ * meerkat/pack.h - serialising a plugin's state for a session, account or room
  *
  * A session can move to another process, at an upgrade or to another node, without its client
  * noticing. For that, plugins serialise their slots (struct mk_slot in meerkat/slot.h), and restore

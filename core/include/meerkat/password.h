@@ -1,5 +1,5 @@
 /*
- * meerkat/password.h - replacing a password that was lost or stolen (since 1.66)
+ * meerkat/password.h - replacing a password that was lost or stolen
  */
 #ifndef MK_PASSWORD_H
 #define MK_PASSWORD_H
@@ -11,11 +11,11 @@ MK_BEGIN_DECLS
 /* As mk_account_set_password for an existing account. It also ends the account's sessions on all nodes, and
  * revokes its tokens and devices (MK_CHANGE_RESET of meerkat/rights.h). Jobs only. */
 MK_API int mk_account_reset_password(struct mk_store *st, const struct mk_jid *user, struct mk_str password);
-/* Since 1.71: false if only a source such as a directory has the account, or none. Jobs only. */
+/* False if only a source such as a directory has the account, or none. Jobs only. */
 MK_API bool mk_account_can_set_password(struct mk_store *st, const struct mk_jid *user);
 
 /*
- * Since 1.71, after a client (a full JID) has changed its account's password: ends the other sessions and the
+ * After a client (a full JID) has changed its account's password: ends the other sessions and the
  * unfinished logins, and their grants. Sessions with a credential (meerkat/credential.h) are left to its
  * plugin. Returns 0 or -MK_EAGAIN. In a job of that client's request.
  */
@@ -28,7 +28,7 @@ MK_API int mk_account_end_other_clients(struct mk_store *st, const struct mk_jid
  */
 MK_API void mk_account_report_password(struct mk_str origin, struct mk_str stored);
 
-/* "client-grants/1", since 1.71: offered by a plugin whose grants belong to a resource. */
+/* "client-grants/1": offered by a plugin whose grants belong to a resource. */
 struct mk_client_grants_svc {
 	uint32_t size;
 	/*

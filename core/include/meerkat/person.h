@@ -1,5 +1,5 @@
 /*
- * meerkat/person.h - what an outside credential source knows of an account's owner (since 1.70)
+ * meerkat/person.h - what an outside credential source knows of an account's owner
  */
 #ifndef MK_PERSON_H
 #define MK_PERSON_H
@@ -50,12 +50,12 @@ MK_API uint64_t mk_people_count_missing(struct mk_str domain);
 
 /* A mechanism sets this note (mk_sasl_note) if the client has shown a credential that this server issued. */
 #define MK_NOTE_SAVED_LOGIN "saved-login"
-/* Since 1.71: a mechanism sets this note if the login has limits that a token for later logins would lack. */
+/* A mechanism sets this note if the login has limits that a token for later logins would lack. */
 #define MK_NOTE_NO_TOKEN "no-token"
-/* Since 1.72: whether the login that has opened s, or resumed it last, had that note. On the worker of s. */
+/* Whether the login that has opened s, or resumed it last, had that note. On the worker of s. */
 struct mk_session;
 MK_API bool mk_session_gets_no_token(const struct mk_session *s);
-/* Since 1.72: mk_stream_is_encrypted for its last stream, which may end before a request is handled. */
+/* mk_stream_is_encrypted for its last stream, which may end before a request is handled. */
 MK_API bool mk_session_is_encrypted(const struct mk_session *s);
 /* The core sets this note if the login rests on such a source: when the real login was, in ms since 1970. */
 #define MK_NOTE_REAL_LOGIN "real-login"

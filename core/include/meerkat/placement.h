@@ -1,5 +1,5 @@
 /*
- * meerkat/placement.h - in which region rooms, names and a domain's data live (since 1.68)
+ * meerkat/placement.h - in which region rooms, names and a domain's data live
  *
  * Regions have the numbers of meerkat/carry.h. Without regions, the functions return 0.
  */
@@ -29,7 +29,7 @@ MK_API int mk_region_place_room(struct mk_store *st, const struct mk_jid *room, 
  * Otherwise 0 or -MK_EAGAIN.
  */
 MK_API int mk_region_check_name(struct mk_store *st, const struct mk_jid *user);
-/* Since 1.70, in a job, for a name without an account: whether this region has lost it, as by a restore. */
+/* In a job, for a name without an account: whether this region has lost it, as by a restore. */
 MK_API bool mk_region_has_lost(struct mk_store *st, const struct mk_jid *user);
 /* The part of mk_address_was_removed (meerkat/address_state.h) that only other regions know. */
 MK_API MK_MUST_USE int mk_region_was_removed(struct mk_store *st, const struct mk_jid *user,
@@ -66,10 +66,9 @@ struct mk_placement {
 	unsigned (*of_domain)(struct mk_str domain);
 	int (*place_room)(struct mk_store *st, const struct mk_jid *room, const struct mk_jid *creator);
 	int (*check_name)(struct mk_store *st, const struct mk_jid *user);
-	/* Since 1.70, before `account unregister`. If the account is lost, this ends its contacts'
+	/* Before `account unregister`. If the account is lost, this ends its contacts'
 	 * subscriptions in all regions, and returns 1. Otherwise 0 or -MK_EAGAIN. */
 	int (*give_up_lost)(struct mk_store *st, const struct mk_jid *user);
-	/* Since 1.70. */
 	bool (*has_lost)(struct mk_store *st, const struct mk_jid *user);
 	/* As mk_address_was_removed, for the removals from before this region joined. */
 	int (*was_removed)(struct mk_store *st, const struct mk_jid *user, int64_t since_ms);

@@ -77,11 +77,11 @@ struct mk_plugin {
 	void (*worker_stop)(struct mk_inst *i);
 	/* A storage backend (backend.h), or NULL. */
 	const struct mk_backend *backend;
-	/* since 1.1: a kind of listener (transport.h), or NULL. */
+	/* A kind of listener (transport.h), or NULL. */
 	const struct mk_transport *transport;
-	/* since 1.66: what it requires of the configuration, and its health checks (check.h), or NULL. */
+	/* What it requires of the configuration, and its health checks (check.h), or NULL. */
 	const struct mk_checks *checks;
-	/* since 1.68: those that it declares or reads (workaround.h); NULL-terminated, or NULL. */
+	/* Those that it declares or reads (workaround.h); NULL-terminated, or NULL. */
 	struct mk_workaround *const *workarounds;
 };
 
@@ -94,7 +94,7 @@ typedef const struct mk_plugin *mk_plugin_entry_fn(uint32_t core_abi);
 #endif
 
 /* id is a C name, plugin_name the name that operators write ("stanza-id"). */
-#ifdef __cplusplus             /* since 1.72; C++20 wants the members in the struct's order */
+#ifdef __cplusplus             /* C++20 wants the members in the struct's order */
 #define MK_PLUGIN(id, plugin_name, ...)                                    \
 	extern "C" MK_API mk_plugin_entry_fn MK_PLUGIN_ENTRY(id);              \
 	const struct mk_plugin *MK_PLUGIN_ENTRY(id)(uint32_t)                  \

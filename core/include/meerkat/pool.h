@@ -1,5 +1,5 @@
 /*
- * meerkat/pool.h - more than one set of threads for a plugin's jobs (since 1.64)
+ * meerkat/pool.h - more than one set of threads for a plugin's jobs
  *
  * mk_job_threads gives a plugin one set. A plugin needs another if some of its jobs wait for others of its
  * jobs, for example by way of another server. Threads start when they are needed.
@@ -17,13 +17,13 @@ struct mk_job_pool;
 MK_API MK_MUST_USE struct mk_job_pool *mk_job_pool_new(const char *name, unsigned threads);
 /* From stop(). Clears *p; NULL is fine. */
 MK_API void mk_job_pool_free(struct mk_job_pool **p);
-/* As mk_job (meerkat/slot.h), on the threads of p. Since 1.68 a job or a command of i may call it too, with
+/* As mk_job (meerkat/slot.h), on the threads of p. A job or a command of i may call it too, with
  * done NULL. Then fn runs even while i stops, so the caller can wait for it. */
 MK_API void mk_job_in(struct mk_inst *i, struct mk_job_pool *p,
 	void (*fn)(struct mk_inst *i, struct mk_store *st, void *data),
 	void (*done)(struct mk_inst *i, void *data), void *data);
 
-/* Since 1.72: if this node runs the functions of i's mk_cluster_every, their period ends now. One that is
+/* If this node runs the functions of i's mk_cluster_every, their period ends now. One that is
  * running runs once more afterwards. Workers only. */
 MK_API void mk_cluster_every_hurry(const struct mk_inst *i);
 

@@ -1,5 +1,5 @@
 /*
- * meerkat/probe.h - connections and waits for health checks (since 1.66)
+ * meerkat/probe.h - connections and waits for health checks
  *
  * For the job of a health check, if mk_check_may_probe. The functions block, observe the run's time limits,
  * and give up when the plugin or the server stops. Names are resolved by DNS alone, as a client elsewhere

@@ -1,5 +1,5 @@
 /*
- * meerkat/quota.h - limits on how much one account may store (since 1.60)
+ * meerkat/quota.h - limits on how much one account may store
  *
  * A plugin declares a quota as data and registers it in start(). `meerkatctl account usage` then shows it.
  * The core keeps no counters: usage is measured from the plugin's stored data. So it is correct after a

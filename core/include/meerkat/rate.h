@@ -1,5 +1,5 @@
 /*
- * meerkat/rate.h - rate limits, counted in time windows (since 1.47)
+ * meerkat/rate.h - rate limits, counted in time windows
  */
 #ifndef MK_RATE_H
 #define MK_RATE_H
@@ -13,7 +13,7 @@ MK_BEGIN_DECLS
 struct mk_rate;
 MK_API MK_MUST_USE struct mk_rate *mk_rate_new(void);
 /*
- * Since 1.62: like mk_rate_new, but the cluster's nodes share the counts of tables with the same
+ * Like mk_rate_new, but the cluster's nodes share the counts of tables with the same
  * name, such as "PLUGIN/HOST-TYPE". mk_rate_take does not wait for them, so attempts at several
  * nodes within the same moment can exceed the limit. A node knows only what was counted while it
  * was running and reachable.
@@ -31,7 +31,7 @@ MK_API bool mk_rate_take(struct mk_rate *r, const char *key, int64_t max, int64_
 /* Whether the key has reached max. It counts nothing, and is for limits on attempts that have failed. */
 MK_API bool mk_rate_is_reached(struct mk_rate *r, const char *key, int64_t max, int64_t now_ms);
 /*
- * Since 1.68: mk_rate_take for a stanza, which counts at written_ms, its mk_stanza_time. So stanzas that were
+ * mk_rate_take for a stanza, which counts at written_ms, its mk_stanza_time. So stanzas that were
  * written within the limit also pass if they arrive at once, after a cut between regions or a failover.
  * Those from before the key's current window are counted in windows of their own. Other nodes hear of a
  * stanza unless it is more than window_ms old.

@@ -1,5 +1,5 @@
 /*
- * meerkat/reads.h - several reads in one round trip to the database. Since 1.62
+ * meerkat/reads.h - several reads in one round trip to the database
  *
  * The reads of one round trip run in their order, and each sees what was committed before it. They are
  * not a snapshot. A backend that can't send them together runs them one by one.

@@ -1,5 +1,5 @@
 /*
- * meerkat/reconcile.h - "this node may have missed things about this entity" (since 1.62)
+ * meerkat/reconcile.h - "this node may have missed things about this entity"
  *
  * A node that is lost may not have sent what it was about to send, and messages between plugins can be
  * dropped. While a node runs a release without leases (lease.h), both sides of a split also serve, so storage
@@ -21,8 +21,7 @@
 MK_BEGIN_DECLS
 
 enum mk_reconcile_cause {
-	/* Another node took this one for lost, and may have been the entity's home. Read storage again.
-	 * Since 1.68, this happens only beside nodes of an older release. */
+	/* The server does not raise this: a node that others have taken for lost restarts. */
 	MK_RECONCILE_CUT_OFF = 1,
 	/* Another node is lost or has stopped. Its accounts and rooms are closed, or open elsewhere now. */
 	MK_RECONCILE_NODE_LOST = 2,
@@ -31,16 +30,16 @@ enum mk_reconcile_cause {
 	/* Messages between plugins (mk_cluster_tell) from or to this node were dropped. */
 	MK_RECONCILE_DROPPED = 8,
 	MK_RECONCILE_ANY = 15,         /* of those above                        */
-	/* Since 1.64; mk_region_link_to (region.h) tells which addresses are affected. The outage of another
+	/* mk_region_link_to (region.h) tells which addresses are affected. The outage of another
 	 * region has reached a new level. */
 	MK_RECONCILE_REGION_LOST = 16,
 	/* Presence from or to another region may have been lost, or sessions and rooms there have ended
 	 * unannounced. Now it can be asked again, and it raises this event, too. No message was lost. */
 	MK_RECONCILE_REGION_BACK = 32,
 	MK_RECONCILE_REGIONS = 48,
-	/* Since 1.70: another node has stored something for this account (mk_reconcile_when_stored). */
+	/* Another node has stored something for this account (mk_reconcile_when_stored). */
 	MK_RECONCILE_STORED = 64,
-	/* Since 1.71, at least once a second until then. If that node is lost, STORED may never come. */
+	/* At least once a second until then. If that node is lost, STORED may never come. */
 	MK_RECONCILE_STORING = 128,
 };
 
@@ -79,7 +78,7 @@ struct mk_reconcile_ops {
 MK_API int mk_reconcile_register(struct mk_inst *i, const struct mk_reconcile_ops *ops);
 
 /* In a cluster: for how long a node may be silent, at most, before it is declared lost. What was sent to it
- * in that time may not have arrived. Since 1.68, the result includes a pause of this node (lease.h) for some
+ * in that time may not have arrived. The result includes a pause of this node (lease.h) for some
  * seconds after its end, so ask each time. Any thread. */
 MK_API int64_t mk_cluster_detection_ms(void);
 
@@ -93,15 +92,15 @@ MK_API int mk_reconcile_job(struct mk_reconcile *r,
 	int (*done)(struct mk_inst *i, struct mk_reconcile *r, void *data), void *data);
 
 /*
- * Since 1.70. Call it when you store something for an account, by mk_append or in a job that holds it. If
+ * Call it when you store something for an account, by mk_append or in a job that holds it. If
  * storage is slow, the account may open on another node and read too early. That node then gets
  * MK_RECONCILE_STORED after the write. On the account's worker.
  *
- * Since 1.71 a job may call it too, after it has written. The event then comes on whichever node is the home.
+ * A job may call it too, after it has written. The event then comes on whichever node is the home.
  */
 MK_API void mk_reconcile_when_stored(const struct mk_jid *account);
 
-/* Since 1.64, for the plugin that connects regions: raises the event on this node. Any thread. */
+/* For the plugin that connects regions: raises the event on this node. Any thread. */
 MK_API void mk_reconcile_raise(uint32_t causes, int64_t since_ms);
 /* It calls this from worker_stop. Outside of a cluster, that ends what is left of its events. */
 MK_API void mk_reconcile_worker_stop(void);

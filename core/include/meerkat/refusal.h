@@ -1,5 +1,5 @@
 /*
- * meerkat/refusal.h - errors for messages that the server has acknowledged (since 1.68)
+ * meerkat/refusal.h - errors for messages that the server has acknowledged
  *
  * An acknowledged message can still be refused: by a room, a guard or a quota, possibly on another node or
  * hours later in another region. Its sender must learn of that. So such an error, a *refusal*, is journaled,

@@ -1,5 +1,5 @@
 /*
- * meerkat/region.h - addresses of this server's domains that live in another region (since 1.64)
+ * meerkat/region.h - addresses of this server's domains that live in another region
  *
  * A region is a cluster, or a single server, with its own database. Several regions can serve one domain.
  * Each account and each service with state then has one home region, which has all its data and sessions.

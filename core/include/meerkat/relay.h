@@ -1,5 +1,5 @@
 /*
- * meerkat/relay.h - the journal, for a plugin that relays stanzas exactly once (since 1.64)
+ * meerkat/relay.h - the journal, for a plugin that relays stanzas exactly once
  *
  * The sending side replaces a stanza's journal record by one of its own, and repeats the stanza until it is
  * acknowledged. The receiving side must recognize a repetition after a crash, too. So it writes a note into
@@ -17,7 +17,7 @@ MK_API struct mk_str mk_stanza_write_to(struct mk_arena *a, const struct mk_stan
 	const struct mk_jid *to);
 /* For an open stanza: mk_stanza_is_renamed is true from now on. */
 MK_API void mk_stanza_set_renamed(struct mk_stanza *s);
-/* Since 1.68, for an open stanza: its mk_stanza_time, at which rate limits count it. So it must come from a
+/* For an open stanza: its mk_stanza_time, at which rate limits count it. So it must come from a
  * trusted server, and never from the stanza's content. */
 MK_API void mk_stanza_set_time(struct mk_stanza *s, int64_t time_ms);
 
@@ -38,7 +38,7 @@ struct mk_pin;
 MK_API int mk_stanza_keep_noted(struct mk_stanza *s, const struct mk_jid *notify, const char *note,
 	struct mk_pin **pin_out);
 /*
- * Since 1.71. For a stanza of mk_stanza_keep_noted that is neither routed nor acknowledged yet, and that its
+ * For a stanza of mk_stanza_keep_noted that is neither routed nor acknowledged yet, and that its
  * sender will repeat, perhaps to another node. If the process ends while the record is tentative, the next
  * one discards it with its note. A replica is replayed in any case, and so is the record after a power cut.
  */
@@ -53,7 +53,7 @@ MK_API void mk_keep_flush(void);
 MK_API bool mk_replicated_then(struct mk_inst *i, void (*done)(struct mk_inst *i, void *data), void *data);
 
 /*
- * Since 1.72. mk_stanza_keep for who goes on to acknowledge s, or to delete another copy of it: after a
+ * mk_stanza_keep for who goes on to acknowledge s, or to delete another copy of it: after a
  * failure, mk_kept_then and mk_job_kept do not cover s. -MK_EAGAIN: the journal is full, or its disk fails.
  * -MK_ELIMIT: s is longer than a file of the journal.
  */

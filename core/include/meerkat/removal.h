@@ -64,26 +64,26 @@ struct mk_removal_svc {
 	int (*removed)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user);
 };
 
-/* Since 1.71, for the handlers of a removal or an erasure: a line for the operator who has asked for it on
+/* For the handlers of a removal or an erasure: a line for the operator who has asked for it on
  * the control socket. Nobody else sees it, so log the fact too. */
 MK_API void mk_removal_warn(const char *line);
 
-/* Since 1.68, version 1: a struct mk_removal_svc that `storage erase` calls before it erases rows. The
+/* Version 1: a struct mk_removal_svc that `storage erase` calls before it erases rows. The
  * account stays. After an error the rows stay too, and the operator repeats the command. */
 #define MK_ERASURE "account-erasure"
-/* Since 1.68, version 1: a further struct mk_removal_svc of a plugin that offers MK_ERASURE. It is called
+/* Version 1: a further struct mk_removal_svc of a plugin that offers MK_ERASURE. It is called
  * only for an instance that was off at the erasure, and so can't rely on the account's rows. */
 #define MK_ERASURE_MISSED "account-erasure-missed"
-/* Since 1.68, in jobs. The mk_uid of the account's last erasure or removal; 0: none. 0 or -MK_EAGAIN. */
+/* In jobs. The mk_uid of the account's last erasure or removal; 0: none. 0 or -MK_EAGAIN. */
 MK_API int mk_erasure_time(struct mk_store *st, const struct mk_jid *user, int64_t *uid_out);
 
 /*
- * Since 1.68, a removal ends with a sweep: if a table declares further columns as MK_ADDRESS_ERASED or
+ * A removal ends with a sweep: if a table declares further columns as MK_ADDRESS_ERASED or
  * MK_ADDRESS_HOME, the core reads all rows, and deletes those that still have the address there. Within a
  * longer text it counts only if the plugin has no handler for removals. MK_TRAIT_NO_SWEEP spares that.
  */
 
-/* Since 1.64. A global plugin offers this in start(), version 1. */
+/* A global plugin offers this in start(), version 1. */
 #define MK_REMOVAL_END "account-removal-end"
 struct mk_removal_end_svc {
 	uint32_t size;
@@ -91,7 +91,7 @@ struct mk_removal_end_svc {
 	void (*ended)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user);
 };
 
-/* Since 1.64, version 1. For a plugin that learns of the removals in other regions by stanzas, whose effect a
+/* Version 1. For a plugin that learns of the removals in other regions by stanzas, whose effect a
  * restore undoes. */
 #define MK_REMOVAL_MISSED "account-removal-missed"
 struct mk_removal_missed_svc {
@@ -103,8 +103,7 @@ struct mk_removal_missed_svc {
 /* In jobs: calls all handlers with MK_REMOVAL_SEARCH. 0, or -MK_EIO. */
 MK_API int mk_removal_missed(struct mk_store *st, const struct mk_map *names);
 
-/* Since 1.64, in jobs. Whether a removal of the account is under way, or was interrupted: 1, 0 or
- * -MK_EAGAIN. */
+/* In jobs. Whether a removal of the account is under way, or was interrupted: 1, 0 or -MK_EAGAIN. */
 MK_API int mk_removal_is_unfinished(struct mk_store *st, const struct mk_jid *user);
 /* For a name that no source knows: erases what such a removal has left. 0, or -MK_EAGAIN if data may still be
  * there. */
@@ -112,12 +111,12 @@ MK_API int mk_removal_finish(struct mk_store *st, const struct mk_jid *user);
 /* Another region has removed the account: erases the rights and rows that its name has here, as a removal
  * does. Its domain may be gone. 0, or an error, after which it can be repeated. */
 MK_API int mk_removal_repeat(struct mk_store *st, const struct mk_jid *user);
-/* Since 1.70, for a random name that is never given out again, at least 30 days after its removal: deletes
+/* For a random name that is never given out again, at least 30 days after its removal: deletes
  * the records of that removal. 0 or -MK_EAGAIN. */
 MK_API int mk_removal_forget(struct mk_store *st, const struct mk_jid *user);
 
 /*
- * Since 1.70, in jobs; 0 or -MK_EAGAIN. An import stores an account's data before it creates the account. For
+ * In jobs; 0 or -MK_EAGAIN. An import stores an account's data before it creates the account. For
  * an hour after RUNNING, the name can't be registered. Later, and after FAILED, a registration first erases
  * the data. mk_account_add_many and mk_account_add_imported keep it.
  */
@@ -127,7 +126,7 @@ MK_API int mk_import_note(struct mk_store *st, const struct mk_jid *user, enum m
 MK_API int mk_account_add_imported(struct mk_store *st, const struct mk_jid *user, struct mk_str password);
 
 /*
- * Since 1.66, in jobs; 0 or -MK_EAGAIN. A plugin that stores a grant for a room may be off when the room is
+ * In jobs; 0 or -MK_EAGAIN. A plugin that stores a grant for a room may be off when the room is
  * destroyed. It calls mk_removal_track first, and mk_account_removed_since then works for that address. Other
  * rooms leave no record, since users can destroy any number of them.
  */
@@ -138,7 +137,7 @@ MK_API int mk_removal_mark_tracked(struct mk_store *st, const struct mk_jid *roo
 /* For mk_removal_each_domain_naming (row_filter.h). */
 typedef int mk_removal_fn(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 	struct mk_str domain);
-/* Since 1.64: calls fn for each row of t in all domains, until it returns an error. What fn reads lasts until
+/* Calls fn for each row of t in all domains, until it returns an error. What fn reads lasts until
  * it returns. Returns 0, or fn's error, or -MK_EIO. */
 MK_API int mk_removal_each_row(struct mk_store *st, const struct mk_table *t,
 	int (*fn)(void *arg, struct mk_store *st, const struct mk_row *row), void *arg);

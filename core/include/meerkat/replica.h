@@ -1,5 +1,5 @@
 /*
- * meerkat/replica.h - in-memory state that survives the loss of its node (since 1.62)
+ * meerkat/replica.h - in-memory state that survives the loss of its node
  *
  * An item belongs to an account or a room, and lives on the home node of that address: the primary. The
  * service keeps a replica of it on the backup node, which is the node that would be the home next

@@ -1,5 +1,5 @@
 /*
- * meerkat/replicated.h - for a storage backend that keeps a copy of its database on each node (since 1.64)
+ * meerkat/replicated.h - for a storage backend that keeps a copy of its database on each node
  *
  * A node gets its id from storage, so such a backend starts before the cluster does. The core gives it
  * tunnels to the same backend on other nodes, on the cluster's port and inside its TLS, and tells it when

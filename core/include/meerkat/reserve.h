@@ -1,5 +1,5 @@
 /*
- * meerkat/reserve.h - domains that a plugin claims only at times (since 1.61)
+ * meerkat/reserve.h - domains that a plugin claims only at times
  */
 #ifndef MK_RESERVE_H
 #define MK_RESERVE_H

@@ -1,5 +1,5 @@
 /*
- * meerkat/restored.h - whether stored rows may be old copies from a backup (since 1.72)
+ * meerkat/restored.h - whether stored rows may be old copies from a backup
  */
 #ifndef MK_RESTORED_H
 #define MK_RESTORED_H

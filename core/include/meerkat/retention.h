@@ -1,5 +1,5 @@
 /*
- * meerkat/retention.h - the clock and the settings by which old data is deleted (since 1.70)
+ * meerkat/retention.h - the clock and the settings by which old data is deleted
  */
 #ifndef MK_RETENTION_H
 #define MK_RETENTION_H
@@ -33,7 +33,7 @@ static inline int64_t mk_retention_uid(int64_t age_ms)
 }
 
 /*
- * Since 1.71: declares a setting whose smaller values delete users' content. mk_inst_conf then has the
+ * Declares a setting whose smaller values delete users' content. mk_inst_conf then has the
  * greatest value that any node has had in the last seven days. That changes without a call of reload(), so
  * read it when you delete. kind: MK_CONF_INT, _DURATION or _SIZE. flags: 0 or MK_CONF_ZERO_KEEPS_ALL. It has
  * no effect in the entries of a map, or in a backend.
@@ -45,10 +45,10 @@ static inline int64_t mk_retention_uid(int64_t age_ms)
  * it is not set, its value is MK_KEEP_UNSET. In the wait for a lower value, that counts as 30 days. */
 enum { MK_CONF_MAY_BE_UNSET = 64 };
 #define MK_KEEP_UNSET (-30 * INT64_C(86400000))
-/* Since 1.72, any thread: the value that this node's files give such a setting. It is lower than that of
+/* Any thread: the value that this node's files give such a setting. It is lower than that of
  * mk_inst_conf while it waits. -1 if the plugin has no such setting. */
 MK_API int64_t mk_conf_configured(const struct mk_inst *i, const char *key);
-/* Since 1.72, any thread: whether a lower value of one of them waits. */
+/* Any thread: whether a lower value of one of them waits. */
 MK_API bool mk_conf_waits(const struct mk_inst *i);
 /* True while such settings must delete nothing in this domain, because it has had a host type that kept more,
  * or an import. mk_expire_older and mk_deletion_covers ask this themselves. Any thread. */
@@ -60,7 +60,7 @@ MK_API int64_t mk_domains_resumed(void);
 MK_API int mk_domain_keep_imported(struct mk_store *st, struct mk_str domain);
 
 /*
- * Since 1.72, in a job, before a room is created, which erases the archive of an earlier one. -MK_EPERM: the
+ * In a job, before a room is created, which erases the archive of an earlier one. -MK_EPERM: the
  * address has an archive, and its room may only be missing because rooms have been in another backend. Refuse
  * with MK_ROOM_IN_DOUBT_TEXT and an error of type wait. Otherwise 0 or -MK_EAGAIN.
  */

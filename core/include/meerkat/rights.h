@@ -1,5 +1,5 @@
 /*
- * meerkat/rights.h - a right ends when its reason ends (since 1.61)
+ * meerkat/rights.h - a right ends when its reason ends
  *
  * A plugin that checks credentials once and then keeps something (an open stream, a token, a cached
  * decision) has to learn when they change. The core reports new passwords, suspensions, the removal of
@@ -85,7 +85,7 @@ MK_API MK_MUST_USE enum mk_rights mk_account_rights(const struct mk_jid *account
  */
 MK_API MK_MUST_USE bool mk_account_outranks(const struct mk_jid *account, const struct mk_cmd_asker *asker);
 
-/* Since 1.65: false if the asker's token is limited to other commands than this one. */
+/* False if the asker's token is limited to other commands than this one. */
 MK_API MK_MUST_USE bool mk_asker_has_command(const struct mk_cmd_asker *asker, const char *name);
 
 /* ---- for commands -------------------------------------------------------------------------- */

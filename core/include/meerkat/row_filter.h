@@ -1,5 +1,5 @@
 /*
- * meerkat/row_filter.h - finds a few rows among all partitions of a table (since 1.68)
+ * meerkat/row_filter.h - finds a few rows among all partitions of a table
  *
  * For rare work, such as the removal of an account that other users' rows may name. Once a search has read a
  * thousand rows, the backend may create an index for its filter, without stopping writes: pgsql does so in

@@ -46,11 +46,11 @@ MK_API void mk_entity_post(struct mk_inst *i, const struct mk_jid *bare,
  */
 MK_API void mk_entity_hold(struct mk_entity *e);
 MK_API void mk_entity_release(struct mk_entity *e);
-/* Since 1.68. While e is held, stanzas for it wait, so a timer can't conclude that an answer is missing. */
+/* While e is held, stanzas for it wait, so a timer can't conclude that an answer is missing. */
 MK_API bool mk_entity_is_held(const struct mk_entity *e);
 
 /*
- * Since 1.39. i has nothing to do with what e sends and gets, until mk_entity_heed: its handlers that
+ * i has nothing to do with what e sends and gets, until mk_entity_heed: its handlers that
  * have MK_M_SKIPS are left out, and cost nothing. Other plugins may have such handlers, too; then they
  * may still be called, until those have said the same. Both are for e's home. heed: e NULL: every
  * entity of this worker. A stop of i forgets it.
@@ -94,8 +94,8 @@ MK_API void mk_session_end(struct mk_session *s, const char *condition,
 	const char *text);
 
 /*
- * Since 1.30: fn, soon, for each session that is open, on its own worker; don't end any in it. data is
- * the caller's; drop (may be NULL) gets it when all are through. Workers only; since 1.51 jobs, too,
+ * Calls fn soon for each session that is open, on its own worker; don't end any in it. data is
+ * the caller's; drop (may be NULL) gets it when all are through. Workers, and also jobs,
  * where it returns after that: one worker after the other has been visited then.
  */
 MK_API void mk_sessions_visit(struct mk_inst *i,
@@ -115,8 +115,8 @@ MK_API bool mk_stream_is_encrypted(const struct mk_stream *st);
 MK_API struct mk_str mk_stream_domain(const struct mk_stream *st);
 MK_API const struct mk_jid *mk_stream_jid(const struct mk_stream *st);
 MK_API const char *mk_stream_remote(const struct mk_stream *st);  /* address  */
-MK_API uint16_t mk_stream_remote_port(const struct mk_stream *st);         /* since 1.44 */
-/* Since 1.12: whether that is in a network, "192.0.2.0/24", "::1"; false for what is none. */
+MK_API uint16_t mk_stream_remote_port(const struct mk_stream *st);
+/* Whether that is in a network, "192.0.2.0/24", "::1"; false for what is none. */
 MK_API bool mk_stream_is_from(const struct mk_stream *st, const char *network);
 MK_API struct mk_session *mk_stream_session(const struct mk_stream *st);
 /* Client software as it told by SASL2 <user-agent id='...'/>; NULL if not. */
@@ -133,7 +133,7 @@ MK_API bool mk_stream_is_open(const struct mk_stream *st);
 MK_API void mk_stream_release(struct mk_stream *st);
 
 /*
- * Since 1.45, in state MK_STREAM_OPEN: keeps a text with st until it has logged in, or ends. name is the
+ * In state MK_STREAM_OPEN: keeps a text with st until it has logged in, or ends. name is the
  * plugin's own. noted: borrowed; NULL: there is none.
  */
 MK_API void mk_stream_note(struct mk_stream *st, const char *name, const char *text);
@@ -152,7 +152,7 @@ MK_API void mk_stream_fail_with(struct mk_stream *st, const char *condition,
 /* Closes with <see-other-host/> (RFC 6120 4.9.3.19): "host" or "host:port". */
 MK_API void mk_stream_redirect(struct mk_stream *st, const char *host);
 /* Where st's client reaches this very node of a cluster, in the same form (XEP-0198 'location'); NULL if the
- * settings don't tell. Valid until the callback returns. Since 1.58. */
+ * settings don't tell. Valid until the callback returns. */
 MK_API const char *mk_stream_location(const struct mk_stream *st);
 
 /* Called when <stream:features/> of a stream in one of states is written:
@@ -179,7 +179,7 @@ MK_API int mk_nonza_handle(struct mk_inst *i, const char *xmlns, const char *nam
  * into reply (<success/> or <bound/>).
  */
 enum { MK_INLINE_SASL2 = 1, MK_INLINE_BIND2 = 2,
-	/* Since 1.42, with SASL2: what is announced holds the plugin's mechanisms that have
+	/* With SASL2: what is announced holds the plugin's mechanisms that have
 	 * MK_MECH_INLINE (auth.h); without any, nothing is announced. Or nothing ever is. */
 	MK_INLINE_MECHANISMS = 4, MK_INLINE_SILENT = 8 };
 struct mk_inline_request {
@@ -191,15 +191,15 @@ struct mk_inline_request {
 	           const struct mk_elem *request, struct mk_elem *reply);
 };
 /*
- * Since 1.1: of Bind 2, <bind xmlns='urn:xmpp:bind:0'/> itself is a request, too, of
+ * Of Bind 2, <bind xmlns='urn:xmpp:bind:0'/> itself is a request, too, of
  * which nothing is announced. Its handlers run for each session that is bound this way,
  * behind what was asked for in it.
  */
 MK_API int mk_inline_handle(struct mk_inst *i, const struct mk_inline_request *r);
-/* Since 1.42, for fn: all of the client's <authenticate/>. Borrowed until fn returns. */
+/* For fn: all of the client's <authenticate/>. Borrowed until fn returns. */
 MK_API const struct mk_elem *mk_stream_authenticate(const struct mk_stream *st);
 /*
- * For fn, since 1.1: its answer needs storage. <success/> waits, and with it all input
+ * For fn: its answer needs storage. <success/> waits, and with it all input
  * and, with Bind 2, all that comes for the account, so that the answer is true when the
  * client reads it. work runs in a job, then done on the worker with fn's reply, or with
  * NULL if the client went meanwhile. done runs exactly once, without work if i is
@@ -225,7 +225,7 @@ MK_API void mk_inline_ready(struct mk_stream *st);
  */
 MK_API void mk_session_acks_on(struct mk_session *s);
 /*
- * Since 1.55: the caller will keep s if its stream breaks (session_lost). With cluster.session_copies,
+ * The caller will keep s if its stream breaks (session_lost). With cluster.session_copies,
  * another node has a copy of s from now on, made by the slots' pack (slot.h). To be called in unpack, too.
  */
 MK_API void mk_session_may_resume(struct mk_session *s);
@@ -237,7 +237,7 @@ MK_API uint32_t mk_session_in_durable(const struct mk_session *s);
  * job, or for those before them. in_count grows by that many. */
 MK_API uint32_t mk_session_in_pending(const struct mk_session *s);
 /* Fires the session_durable hook once, as soon as in_durable >= count (at
- * once, if it is). One count is wanted at a time, the latest. Since 1.70, if none is wanted, the hook also
+ * once, if it is). One count is wanted at a time, the latest. If none is wanted, the hook also
  * fires before a stop or a move disconnects the client. */
 MK_API void mk_session_want_durable(struct mk_session *s, uint32_t count);
 /*
@@ -247,7 +247,7 @@ MK_API void mk_session_want_durable(struct mk_session *s, uint32_t count);
  */
 MK_API void mk_stanza_keep(struct mk_stanza *s);
 /*
- * Since 1.29, for who acknowledges to another server what it took from there and gave to mk_stanza_keep:
+ * For who acknowledges to another server what it took from there and gave to mk_stanza_keep:
  * done runs when all that was kept on this worker by now is as durable as the host type of `to` demands,
  * NULL = on disk. is_kept is false if i, or the server, stops first: then it may not be acknowledged.
  * Workers only; done runs on this one, later.

@@ -1,5 +1,5 @@
 /*
- * meerkat/sid.h - stanza ids (XEP-0359) that only this server may assign. Since 1.60
+ * meerkat/sid.h - stanza ids (XEP-0359) that only this server may assign
  */
 #ifndef MK_SID_H
 #define MK_SID_H

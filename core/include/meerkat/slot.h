@@ -11,12 +11,12 @@ MK_BEGIN_DECLS
 
 enum mk_slot_scope {
 	MK_SLOT_SESSION = 1, MK_SLOT_ENTITY, MK_SLOT_WORKER,
-	MK_SLOT_KEEPS = 0x100,         /* with ENTITY (since 1.1): one that has it
+	MK_SLOT_KEEPS = 0x100,         /* with ENTITY: one that has it
 	                                * stays open until it is cleared: the state
 	                                * of what has no sessions (a room). The core
 	                                * clears it when the domain is disabled or
 	                                * removed                               */
-	MK_SLOT_REBUILT = 0x200,       /* with any scope (since 1.60): the slot needs
+	MK_SLOT_REBUILT = 0x200,       /* with any scope: the slot needs
 	                                * no pack, because the plugin rebuilds it on
 	                                * demand, as it does a cache. `meerkatd --check`
 	                                * reports a slot that has neither       */
@@ -27,7 +27,7 @@ struct mk_slot {
 	uint32_t size, scope, bytes;
 	void (*fini)(void *data);      /* on the owner's worker; may be NULL    */
 	/*
-	 * Since 1.31: how the data goes to another process with its session or entity (meerkat/pack.h).
+	 * How the data goes to another process with its session or entity (meerkat/pack.h).
 	 * pack NULL: it does not, and there the slot is as if nobody had asked for it. That is right
 	 * for what is read anew when it is needed, such as a copy of stored rows: say so with
 	 * MK_SLOT_REBUILT.
@@ -39,7 +39,7 @@ struct mk_slot {
 	 * served yet: nothing may be sent. No hook has run for them. It returns 0, or an error, after
 	 * which the slot is cleared and the session ends.
 	 *
-	 * Since 1.60 a worker's slot can be packed for an upgrade, too. Then e and s are NULL, i is any
+	 * A worker's slot can be packed for an upgrade, too. Then e and s are NULL, i is any
 	 * instance of the plugin, and pack must return 0. unpack runs on the worker with the same number,
 	 * which is home to the same accounts. If the number of workers changes, every new worker unpacks
 	 * what each old one wrote, so unpack has to add to data.
@@ -76,13 +76,13 @@ typedef void mk_timer_fn(struct mk_inst *i, void *data);
  * core stops the timers of an instance that stops, without calling fn. */
 MK_API struct mk_timer *mk_timer_start(struct mk_inst *i, int64_t delay_ms,
 	mk_timer_fn *fn, void *data);
-/* Since 1.54: the same, but late by about a millisecond only. For spreading work over time; a worker
+/* The same, but late by about a millisecond only. For spreading work over time; a worker
  * should have few of these, as starting one takes a step for each. */
 MK_API struct mk_timer *mk_timer_start_exact(struct mk_inst *i, int32_t delay_ms,
 	mk_timer_fn *fn, void *data);
 /* Of a timer that has not run, also if the core has stopped it; clears *t. NULL is fine. */
 MK_API void mk_timer_stop(struct mk_timer **t);
-/* Since 1.31: milliseconds until it runs, 0 if it is due. */
+/* Milliseconds until it runs, 0 if it is due. */
 MK_API int64_t mk_timer_left(const struct mk_timer *t);
 
 /* From start(): fn in a job every period_ms, never twice at once. */
@@ -95,7 +95,7 @@ MK_API void mk_job(struct mk_inst *i,
 	void (*done)(struct mk_inst *i, void *data), void *data);
 
 /*
- * Since 1.7, from start(): all jobs of i run on threads of their own, at most so many at a
+ * From start(): all jobs of i run on threads of their own, at most so many at a
  * time. For a plugin that waits for other servers (a push service, a web hook): other plugins'
  * jobs never wait behind its own. Threads start when they are needed; each that uses storage
  * has a connection of its own to the database. -MK_EINVAL: not in start(), threads is 0;
@@ -103,7 +103,7 @@ MK_API void mk_job(struct mk_inst *i,
  */
 MK_API int mk_job_threads(struct mk_inst *i, unsigned threads);
 
-/* ---- other workers (since 1.16) --------------------------------------------------- */
+/* ---- other workers ---------------------------------------------------------------- */
 
 /* The number of this worker. */
 MK_API unsigned mk_worker_here(void);
@@ -115,7 +115,7 @@ MK_API unsigned mk_worker_here(void);
 MK_API void mk_worker_ask(struct mk_inst *i, unsigned worker,
 	void (*fn)(struct mk_inst *i, void *data), void *data);
 
-/* ---- threads that are no workers (since 1.24) ------------------------------------- */
+/* ---- threads that are no workers -------------------------------------------------- */
 
 /*
  * i waits for something that another thread will tell: one that a library has, for example. done runs
@@ -151,7 +151,7 @@ MK_API const void *mk_service_get(struct mk_inst *i, const char *name,
 MK_API void mk_service_each(struct mk_inst *i, struct mk_str domain, const char *name,
 	unsigned version, bool (*fn)(struct mk_inst *giver, const void *fns, void *arg),
 	void *arg);
-/* Since 1.68: the same for a job that works on a domain's stored data. The domain may be disabled. A plugin
+/* The same for a job that works on a domain's stored data. The domain may be disabled. A plugin
  * that is stopping is skipped, and a stop that begins during fn waits for it. */
 MK_API void mk_service_each_stored(struct mk_str domain, const char *name, unsigned version,
 	bool (*fn)(struct mk_inst *giver, const void *fns, void *arg), void *arg);

@@ -52,7 +52,7 @@ MK_API size_t mk_stanza_bytes(const struct mk_stanza *s);
  * <no-store/> (XEP-0160, XEP-0334, reliability.md D1). */
 MK_API bool mk_stanza_storable(const struct mk_stanza *s);
 /* s as mk_elem_write writes its element. An open one keeps the text, so that whoever stores
- * it next need not write it again. Lives as long as s and a. Since 1.27. */
+ * it next need not write it again. Lives as long as s and a. */
 MK_API struct mk_str mk_stanza_write(struct mk_arena *a, const struct mk_stanza *s);
 
 /*
@@ -71,7 +71,7 @@ MK_API void mk_stanza_set_uid(struct mk_stanza *s, int64_t uid);
 /* An open stanza with a deep copy of e (a message, presence or iq) and its
  * addresses, e.g. of one read from storage; -MK_EINVAL, -MK_EJID. */
 MK_API int mk_stanza_from_elem(const struct mk_elem *e, struct mk_stanza **out);
-/* Since 1.60: an open copy of s, which is sealed. Only the attributes of its root and the list of its
+/* An open copy of s, which is sealed. Only the attributes of its root and the list of its
  * children may be changed; the children themselves are shared. It has the uid of s, and holds s and
  * its journal record. */
 MK_API MK_MUST_USE struct mk_stanza *mk_stanza_derive(struct mk_stanza *s);
@@ -98,18 +98,17 @@ MK_API void mk_send(struct mk_stanza **s);
  * rendered once.
  */
 MK_API void mk_send_to(struct mk_stanza *s, const struct mk_jid *to);
-/* Since 1.35: the same, but a client to which s is on its way already, by its mk_stanza_uid, does not get
+/* The same, but a client to which s is on its way already, by its mk_stanza_uid, does not get
  * it again. For what two nodes may send, the second one after the first was lost. */
 MK_API void mk_send_once(struct mk_stanza *s, const struct mk_jid *to);
-/* Since 1.26: answers s, which was on its way to that address, with an error, if it may be answered
+/* Answers s, which was on its way to that address, with an error, if it may be answered
  * (mk_stanza_error). text may be NULL. Any worker or job thread. */
 MK_API void mk_send_error(struct mk_stanza *s, const struct mk_jid *to, uint16_t error,
 	const char *text);
 /* To one session, past routing and stanza_deliver (but through stanza_out).
  * Borrows s. The session's home worker only. */
 MK_API void mk_session_send(struct mk_session *ses, struct mk_stanza *s);
-/* The same, as it would come to the address to: for who has held back what stanza_out gave him. Since
- * 1.41. */
+/* The same, as it would come to the address to: for who has held back what stanza_out gave him. */
 MK_API void mk_session_send_to(struct mk_session *ses, struct mk_stanza *s, const struct mk_jid *to);
 
 MK_END_DECLS

@@ -1,5 +1,5 @@
 /*
- * meerkat/start.h - reading storage before a plugin gets its first stanza (since 1.64)
+ * meerkat/start.h - reading storage before a plugin gets its first stanza
  */
 #ifndef MK_START_H
 #define MK_START_H

@@ -1,5 +1,5 @@
 /*
- * meerkat/status.h - turns the status of a storage call into an error code (since 1.69)
+ * meerkat/status.h - turns the status of a storage call into an error code
  */
 #ifndef MK_STATUS_H
 #define MK_STATUS_H

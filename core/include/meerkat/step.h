@@ -1,5 +1,5 @@
 /*
- * meerkat/step.h - tracing the processing of a stanza. Since 1.51.
+ * meerkat/step.h - tracing the processing of a stanza
  *
  * A step is what happens with a stanza in one place: all handlers of a hook that run for it, the handler
  * of a claimed address, or a request's handler. A message from one user to another has three steps:

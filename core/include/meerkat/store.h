@@ -30,12 +30,12 @@ enum mk_table_flag {
 	MK_TABLE_OWNED = 1,            /* partition is (domain, user, ...): rows
 	                                * are exported and erased with the user */
 	MK_TABLE_SECRET = 2,           /* left out of exports (credentials)     */
-	/* since 1.1: the one SORT column is INT and an id of mk_uid's kind, so the
+	/* The one SORT column is INT and an id of mk_uid's kind, so the
 	 * time is in it: a backend may keep rows in pieces by time, and mk_expire
 	 * lets the old go. No column may be UNIQUE.                               */
 	MK_TABLE_TIME = 4,
 };
-/* Since 1.60: whether a column can hold the address of an account, alone or within a text, and what
+/* Whether a column can hold the address of an account, alone or within a text, and what
  * the removal of that account does with the row. */
 enum mk_address_use {
 	MK_ADDRESS_NONE = 1,           /* it holds none                         */
@@ -53,7 +53,7 @@ struct mk_address {
 /* For mk_table.addresses, in C at file scope. */
 #define MK_ADDRESSES(...) ((const struct mk_address[]){ __VA_ARGS__, { NULL, 0, NULL } })
 /*
- * Since 1.64: what a table needs from its backend, apart from what its columns imply (SEARCH, UNIQUE).
+ * What a table needs from its backend, apart from what its columns imply (SEARCH, UNIQUE).
  * The fewer needs, the more backends can hold it. A call that exceeds the declaration is INVALID with
  * every backend, so tests on any backend check the declaration.
  */
@@ -81,7 +81,7 @@ enum mk_need {
 	/* 64 is reserved. */
 };
 #define MK_NEEDS(needs) (MK_NEED_EXPLICIT | (needs))
-/* Since 1.64: how a backend may handle an appended row whose key exists. Checking for the key costs some
+/* How a backend may handle an appended row whose key exists. Checking for the key costs some
  * backends a read for each row. */
 enum mk_duplicates {
 	MK_DUPLICATES_CHECK = 0,       /* it checks, and leaves the stored row  */
@@ -91,7 +91,7 @@ enum mk_duplicates {
 	 * every change and deletion since. So a deleted id can't be appended again, except by an import. */
 	MK_DUPLICATES_BACKDATE,
 };
-/* Since 1.68: how the core treats a table. Traits are not stored, so a change needs no new version. */
+/* How the core treats a table. Traits are not stored, so a change needs no new version. */
 enum mk_table_trait {
 	/* The rows record a decision about the account, such as a suspension, and not the user's data.
 	 * `storage erase` leaves them. The removal of the account erases them. */
@@ -108,24 +108,21 @@ struct mk_table {
 	const struct mk_column *columns;           /* PARTITION first, then SORT,
 	                                * then the rest; ends with name == NULL */
 	uint32_t flags;                /* enum mk_table_flag                    */
-	const struct mk_table_link *link;    /* since 1.1; or NULL                    */
+	const struct mk_table_link *link;    /* or NULL                         */
 	/*
-	 * Since 1.1, of a table that is not OWNED and whose partition is the domain:
+	 * Of a table that is not OWNED and whose partition is the domain:
 	 * an INDEX column of TEXT that holds a bare JID, or NULL. Rows that have a
-	 * user of the same domain there are exported and erased with the user. Since 1.60
+	 * user of the same domain there are exported and erased with the user.
 	 * the rows of all other domains are erased, too.
 	 */
 	const char *user;
 	/*
-	 * Since 1.60: covers each TEXT and BLOB column but the domain, the user of an OWNED table, and
+	 * Covers each TEXT and BLOB column but the domain, the user of an OWNED table, and
 	 * `user` above; ends with columns == NULL. It is not stored, so a change needs no new version.
 	 * `meerkatctl storage addresses` lists the columns, also those that are not declared.
 	 */
 	const struct mk_address *addresses;
-	/*
-	 * Since 1.64. Backends may lay out a table by its needs and its group, and then refuse a change of
-	 * either.
-	 */
+	/* Backends may lay out a table by its needs and its group, and then refuse a change of either. */
 	uint32_t needs;                /* MK_NEEDS(enum mk_need); 0: everything */
 	uint32_t duplicates;           /* enum mk_duplicates                    */
 	/* With MK_NEED_BATCH: a name, formed like a table's, shared by the tables that are written in one
@@ -135,7 +132,7 @@ struct mk_table {
 	 * (storage/README.md lists them), or NULL. `search` takes precedence for a table with SEARCH
 	 * columns. */
 	const char *feature;
-	uint64_t traits;               /* since 1.68: enum mk_table_trait       */
+	uint64_t traits;               /* enum mk_table_trait                   */
 };
 /*
  * Rows of an OWNED table that lead to another row of the same table, in which what they
@@ -262,7 +259,7 @@ MK_API enum mk_store_status mk_delete_range(struct mk_store *st,
 	const struct mk_range *r, uint64_t *count_out);
 
 /*
- * Retention (since 1.1): a step of a walk that deletes the rows of a TIME table, of
+ * Retention: a step of a walk that deletes the rows of a TIME table, of
  * all partitions, whose id is below before. The caller fills it in, and calls until
  * there is no more; what after then points to is in the job's arena, so that between
  * jobs the caller keeps a copy.
@@ -290,13 +287,13 @@ struct mk_expiry {
 MK_API enum mk_store_status mk_expire(struct mk_store *st, const struct mk_table *t,
 	struct mk_expiry *e);
 
-/* Since 1.39: all steps, for rows of the domains of i's host type that are older than age_ms. */
+/* All steps, for rows of the domains of i's host type that are older than age_ms. */
 MK_API enum mk_store_status mk_expire_older(struct mk_inst *i, struct mk_store *st,
 	const struct mk_table *t, int64_t age_ms);
 
 /* All rows of a domain, in key order, for administration: after is a whole
  * key or NULL. domain.n 0 = all domains.
- * If the table's needs lack MK_NEED_KEY_ORDER (since 1.64), the partitions may come in any stable order, even
+ * If the table's needs lack MK_NEED_KEY_ORDER, the partitions may come in any stable order, even
  * those of different domains mixed. The rows of a partition still come together, in SORT order. after need
  * not exist, but only its place within its own partition is known. */
 MK_API enum mk_store_status mk_scan(struct mk_store *st, const struct mk_table *t,
@@ -317,7 +314,7 @@ struct mk_write {
 MK_API enum mk_store_status mk_batch(struct mk_store *st, const struct mk_write *w,
 	uint32_t n, uint32_t *failed_out);
 /*
- * Since 1.64: up to 10000 writes that do not depend on each other, so their tables need no MK_NEED_BATCH and
+ * Up to 10000 writes that do not depend on each other, so their tables need no MK_NEED_BATCH and
  * may be in different backends. All are to one partition (its values), and no row occurs twice. If the call
  * fails, any of them may have been made, but those to a table only after all earlier ones to other tables.
  * A write whose condition fails is skipped and marked in refused_out (n flags, or NULL); the result is then
@@ -328,7 +325,7 @@ MK_API enum mk_store_status mk_write_each(struct mk_store *st, const struct mk_w
 
 /* Scratch memory of the job. */
 MK_API struct mk_arena *mk_store_arena(struct mk_store *st);
-/* Since 1.68: frees that memory and all rows that were read, as the end of the job does. A long job or
+/* Frees that memory and all rows that were read, as the end of the job does. A long job or
  * command calls it between its steps. A handler or a service must not: its caller may hold rows. */
 MK_API void mk_store_job_end(struct mk_store *st);
 
@@ -344,11 +341,11 @@ MK_API void mk_append(struct mk_inst *i, const struct mk_ev_stanza *ev,
 MK_API uint64_t mk_append_mark(const struct mk_table *t);
 MK_API enum mk_store_status mk_append_wait(struct mk_store *st,
 	const struct mk_table *t, uint64_t mark);
-/* Since 1.68, in jobs: waits until all that is queued now is written, at most 10 s for each backend. */
+/* In jobs: waits until all that is queued now is written, at most 10 s for each backend. */
 MK_API enum mk_store_status mk_append_flush(void);
 /* The same on all nodes of a cluster. about: the account that it is for, or NULL. */
 MK_API enum mk_store_status mk_append_flush_all(const struct mk_jid *about);
-/* Since 1.68: the rows queued for all backends. A bulk writer pauses while there are many. Any thread. */
+/* The rows queued for all backends. A bulk writer pauses while there are many. Any thread. */
 MK_API unsigned mk_append_queued(void);
 
 /* RFC 6120 condition for a status that is a failure: internal-server-error

@@ -1,5 +1,5 @@
 /*
- * meerkat/table_home.h - to what a table's rows belong, and so which region has them (since 1.68)
+ * meerkat/table_home.h - to what a table's rows belong, and so which region has them
  *
  * The rows of an OWNED table belong to the account, room or service in their key. Each other table names its
  * home with one of these bits in mk_table.traits. `meerkatctl storage tables` shows it. The rows of a table

@@ -1,5 +1,5 @@
 /*
- * meerkat/tombstone.h - erased and retracted messages stay so. Since 1.68
+ * meerkat/tombstone.h - erased and retracted messages stay so
  *
  * An erasure, a purge and a retraction each leave a tombstone in storage. The core checks them before it
  * delivers a message that is replayed or given back, and before a node of a cluster writes an overdue row of
@@ -25,10 +25,10 @@ MK_API bool mk_ev_is_purged(const struct mk_ev_stanza *ev);
  * sessions have are not covered. A replay passes only the handlers below MK_PRIO_ROUTE, as a message that is
  * taken (mk_ev_is_taken). 0 or -MK_EAGAIN. */
 MK_API int mk_tombstone_purge_offline(struct mk_store *st, const struct mk_jid *account);
-/* Since 1.70: the same for the messages with ids up to `until` from this bare address (n 0: from anybody). */
+/* The same for the messages with ids up to `until` from this bare address (n 0: from anybody). */
 MK_API int mk_tombstone_purge_offline_until(struct mk_store *st, const struct mk_jid *account,
 	struct mk_str peer, int64_t until);
-/* Since 1.70, in a job: whether a purge covers the owner's message with this bare peer and this id. 1, 0 or
+/* In a job: whether a purge covers the owner's message with this bare peer and this id. 1, 0 or
  * -MK_EAGAIN. */
 MK_API int mk_tombstone_is_purged(struct mk_store *st, const struct mk_jid *owner, struct mk_str peer,
 	int64_t uid);
@@ -77,13 +77,13 @@ struct mk_retractable { const struct mk_elem *message; int64_t uid; bool is_retr
 /* Among n messages, oldest first, marks the one that r names and its other versions (XEP-0308). A message
  * may be NULL. Returns whether there was one. */
 MK_API bool mk_retraction_select(const struct mk_retraction *r, struct mk_retractable *v, uint32_t n);
-/* Since 1.70, in a job: among n messages that are imported for the owner, oldest first, marks those that were
+/* In a job: among n messages that are imported for the owner, oldest first, marks those that were
  * retracted here. A message may be NULL. If its id is lost, uid is mk_uid_at of its time. 0 or -MK_EAGAIN. */
 MK_API int mk_tombstones_select_retracted(struct mk_store *st, const struct mk_jid *owner,
 	struct mk_retractable *v, uint32_t n);
-/* Since 1.70: a copy of a message with only the addresses and ids that mk_retraction_select needs. */
+/* A copy of a message with only the addresses and ids that mk_retraction_select needs. */
 MK_API struct mk_elem *mk_retraction_outline(struct mk_arena *a, const struct mk_elem *message);
-/* Since 1.70, in a room: the id of the message that r names, or 0 if r names it in another way. */
+/* In a room: the id of the message that r names, or 0 if r names it in another way. */
 MK_API int64_t mk_retraction_target_uid(const struct mk_retraction *r);
 /* Replaces the content of a message by <retracted/>. by_id and by_uid are of the retraction; by_id may be
  * NULL. */

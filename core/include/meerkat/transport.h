@@ -38,10 +38,9 @@ struct mk_link_ops {
 	void (*data)(struct mk_link *l, const char *p, size_t n);
 	/* Over, not by mk_link_close: l is gone when this returns. */
 	void (*closed)(struct mk_link *l, enum mk_link_end why);
-	/* Since 1.11, may be NULL: mk_link_unsent was above 0, and the connection has taken
-	 * all of it. */
+	/* May be NULL: mk_link_unsent was above 0, and the connection has taken all of it. */
 	void (*drained)(struct mk_link *l);
-	/* Since 1.64, may be NULL: the TLS handshake is over. It may close l. */
+	/* May be NULL: the TLS handshake is over. It may close l. */
 	void (*secured)(struct mk_link *l);
 };
 
@@ -60,31 +59,31 @@ struct mk_transport {
 	/* A new connection: mk_link_give it to i before this returns, else it is
 	 * closed. */
 	void (*accepted)(struct mk_inst *i, struct mk_link *l);
-	/* since 1.13: its listeners may have `tls: starttls`: links begin in clear, and the
+	/* Its listeners may have `tls: starttls`: links begin in clear, and the
 	 * plugin calls mk_link_start_tls. */
 	bool has_starttls;
-	/* Since 1.26: its listeners ask for a certificate; who has none, or any, may go on:
+	/* Its listeners ask for a certificate; who has none, or any, may go on:
 	 * mk_link_proves tells what it is worth. */
 	bool asks_certificate;
-	/* Since 1.61, may be NULL: the addresses and networks, among a listener's settings, of proxies
+	/* May be NULL: the addresses and networks, among a listener's settings, of proxies
 	 * that connect for many clients. The limits for one address do not apply to their connections;
 	 * mk_link_set_remote applies them to each client. */
 	const struct mk_conf_list *(*proxies)(const void *conf);
-	/* Since 1.64: its listeners need no certificate of a domain, and must have `tls: direct`. accepted
+	/* Its listeners need no certificate of a domain, and must have `tls: direct`. accepted
 	 * calls mk_link_will_judge with a mk_link_tls that has `shown`. */
 	bool has_own_certificate;
-	/* Since 1.66, may be NULL: how many clients would lose work if an upgrade closed the plugin's links
+	/* May be NULL: how many clients would lose work if an upgrade closed the plugin's links
 	 * now. `meerkatctl upgrade` reports them, and refuses with --strict. Main thread. */
 	uint32_t (*upgrade_losses)(struct mk_inst *i);
-	/* Since 1.66: a listener without the setting `tls` has none, instead of direct TLS. */
+	/* A listener without the setting `tls` has none, instead of direct TLS. */
 	bool is_plain_by_default;
-	/* Since 1.68, if not 0: while the node is paused (lease.h), its listeners accept, and the new links
+	/* If not 0: while the node is paused (lease.h), its listeners accept, and the new links
 	 * are read. The plugin may answer only health checks then, and must put off all else by a timer. */
 	uint64_t accepts_in_pause;
 };
-/* Since 1.64: whether the plugin has a listener. Any thread. */
+/* Whether the plugin has a listener. Any thread. */
 MK_API bool mk_transport_is_listening(const struct mk_inst *i);
-/* Since 1.66: the port of its first listener, or 0. Any thread. */
+/* The port of its first listener, or 0. Any thread. */
 MK_API uint16_t mk_transport_port(const struct mk_inst *i);
 
 /*
@@ -98,7 +97,7 @@ MK_API void *mk_link_data(const struct mk_link *l);
 MK_API struct mk_inst *mk_link_inst(const struct mk_link *l);
 /* The struct of its listener's settings, as long as l; NULL if it has no listener. */
 MK_API const void *mk_link_conf(const struct mk_link *l);
-/* Since 1.61: the settings that its listener has now, after reloads; for credentials. Valid until the
+/* The settings that its listener has now, after reloads; for credentials. Valid until the
  * callback returns. NULL if the listener is gone. */
 MK_API const void *mk_link_conf_now(const struct mk_link *l);
 /* Copies; written at the end of the turn. */
@@ -106,7 +105,7 @@ MK_API void mk_link_send(struct mk_link *l, const void *p, size_t n);
 /* As mk_session_unsent. */
 MK_API uint32_t mk_link_unsent(struct mk_link *l);
 /*
- * Since 1.29: bytes that were sent so far, and how many of them, from the first on, the machine of the
+ * Bytes that were sent so far, and how many of them, from the first on, the machine of the
  * other side has for certain: TCP has acknowledged them, though nobody may have read them. Also in
  * closed.
  */
@@ -121,16 +120,16 @@ MK_API void mk_link_close(struct mk_link *l);
 MK_API bool mk_link_is_encrypted(const struct mk_link *l);
 /* The peer's address as text (PROXY header respected), in the turn's arena. */
 MK_API const char *mk_link_remote(const struct mk_link *l);
-/* Since 1.61: the peer's port. */
+/* The peer's port. */
 MK_API uint16_t mk_link_remote_port(const struct mk_link *l);
 /*
- * Since 1.61, for an accepted link that carries no stream: a proxy has said who its client is. From now
+ * For an accepted link that carries no stream: a proxy has said who its client is. From now
  * on l has that address, in limits, logs and streams that begin over it. It counts as a new connection
  * of that address. -MK_EINVAL: that is no IP address; -MK_ELIMIT: the address has too many connections,
  * or makes them too fast. Neither changes l. The address of one of the listener's proxies always works.
  */
 MK_API int mk_link_set_remote(struct mk_link *l, const char *address, uint16_t port);
-/* Since 1.61: as mk_link_is_from, for an address as text. False if that is none. Any thread. */
+/* As mk_link_is_from, for an address as text. False if that is none. Any thread. */
 MK_API bool mk_address_is_in(const char *address, const char *prefix);
 /* Whether the peer is in prefix, "192.0.2.0/24", "::1"; false for what is none. */
 MK_API bool mk_link_is_from(const struct mk_link *l, const char *prefix);
@@ -142,30 +141,30 @@ MK_API void mk_link_guessed_wrong(const struct mk_link *l);
 /* The port that it came to, or connected to. */
 MK_API uint16_t mk_link_port(const struct mk_link *l);
 /*
- * Since 1.16: who is behind l has proved who it is. Until then an accepted link counts as one that
+ * Who is behind l has proved who it is. Until then an accepted link counts as one that
  * has not logged in: limits.preauth_per_address holds for it, and it may be closed when there are
  * more than limits.preauth_total. For an XML stream's link, too (mk_xmlstream_link). A second call
  * does nothing.
  */
 MK_API void mk_link_authenticated(struct mk_link *l);
-/* Since 1.70. TCP keepalive begins after this silence, of 1 to 32767 seconds, instead of nine minutes. */
+/* TCP keepalive begins after this silence, of 1 to 32767 seconds, instead of nine minutes. */
 MK_API void mk_link_set_keepalive(struct mk_link *l, uint16_t idle_s);
-/* Since 1.64, for a link to a trusted peer: output_bytes replaces limits.output, and limits.byte_rate no
+/* For a link to a trusted peer: output_bytes replaces limits.output, and limits.byte_rate no
  * longer applies. A shaper of its listener still does. */
 MK_API void mk_link_set_limits(struct mk_link *l, uint32_t output_bytes);
 /*
- * Since 1.57, for a link that carries no stream of any kind: l goes to another worker at the end of this
+ * For a link that carries no stream of any kind: l goes to another worker at the end of this
  * turn, with what was sent. arrived runs there before anything more is read. Until then nobody may touch l,
  * and no timer of this worker may refer to it. False: its plugin stops, and it stays.
  */
 MK_API bool mk_link_go(struct mk_link *l, unsigned worker, void (*arrived)(struct mk_link *l));
 
-/* ---- links to other servers (since 1.13) ------------------------------------------ */
+/* ---- links to other servers ------------------------------------------------------- */
 
-/* Since 1.64: a certificate and its private key, both as PEM. */
+/* A certificate and its private key, both as PEM. */
 struct mk_certificate { const char *certificate, *key; };
 /*
- * Since 1.64, for a plugin that has a CA of its own. Makes a key and a certificate for the host `name`, which
+ * For a plugin that has a CA of its own. Makes a key and a certificate for the host `name`, which
  * ca signs; ca NULL: it is a new CA. They never expire, so the plugin needs another way to withdraw one. *out
  * is in a. 0 or -MK_EIO. Jobs only.
  */
@@ -180,11 +179,11 @@ struct mk_link_tls_conf {
 	const char *trusted;
 	/* The protocol to ask for by ALPN ("xmpp-server"), NULL = none. */
 	const char *alpn;
-	/* Since 1.26: the server may show any certificate: the plugin asks mk_link_proves. */
+	/* The server may show any certificate: the plugin asks mk_link_proves. */
 	bool judges_later;
-	/* Since 1.64, may be NULL: certificates (PEM) in place of the file `trusted`, and of the system's. */
+	/* May be NULL: certificates (PEM) in place of the file `trusted`, and of the system's. */
 	const char *trusted_pem;
-	/* Since 1.64, may be NULL: what links show in place of a domain's certificate. That includes accepted
+	/* May be NULL: what links show in place of a domain's certificate. That includes accepted
 	 * ones, after mk_link_will_judge. */
 	const struct mk_certificate *shown;
 };
@@ -193,7 +192,6 @@ MK_API int mk_link_tls_new(struct mk_inst *i, const struct mk_link_tls_conf *con
 	struct mk_link_tls **out);
 MK_API void mk_link_tls_free(struct mk_link_tls **t);
 
-/* Since 1.50. */
 struct mk_link_at { const char *address; uint16_t port; };
 
 struct mk_link_to {
@@ -204,10 +202,10 @@ struct mk_link_to {
 	 * clear, at least until mk_link_start_tls. */
 	const struct mk_link_tls *tls;
 	const char *name;
-	/* Since 1.26: a domain of this server, whose certificate is shown if the other side asks for
+	/* A domain of this server, whose certificate is shown if the other side asks for
 	 * one; NULL = none is. */
 	const char *own;
-	/* Since 1.50: more addresses of the server, by preference. The next one is tried when those before
+	/* More addresses of the server, by preference. The next one is tried when those before
 	 * it have failed or not answered for a quarter of a second. The first that answers is used (RFC
 	 * 8305). */
 	const struct mk_link_at *more;
@@ -221,7 +219,7 @@ struct mk_link_to {
  */
 MK_API int mk_link_connect(struct mk_inst *i, const struct mk_link_to *to,
 	const struct mk_link_ops *ops, void *data, struct mk_link **out);
-/* Since 1.50: which address of a server that we connect to has answered: 0 is address, k is more[k - 1], -1:
+/* Which address of a server that we connect to has answered: 0 is address, k is more[k - 1], -1:
  * none so far. */
 MK_API int mk_link_reached(const struct mk_link *l);
 /*
@@ -231,17 +229,17 @@ MK_API int mk_link_reached(const struct mk_link *l);
  * came in clear. -MK_EIO: the link is broken; -MK_EINVAL: its listener has no TLS.
  */
 MK_API int mk_link_start_tls(struct mk_link *l, const struct mk_link_tls *tls, const char *name);
-/* Since 1.67: whether l was accepted by a listener that has TLS. */
+/* Whether l was accepted by a listener that has TLS. */
 MK_API bool mk_link_listener_has_tls(const struct mk_link *l);
 
 /*
- * Since 1.57, for a link that was accepted, in accepted and behind mk_link_start_tls: mk_link_proves will be
+ * For a link that was accepted, in accepted and behind mk_link_start_tls: mk_link_proves will be
  * asked with tls. Then the handshake and the check of the peer's signatures run on other threads than the
  * worker. Nothing happens unless a handshake is about to begin.
  */
 MK_API void mk_link_will_judge(struct mk_link *l, const struct mk_link_tls *tls);
 
-/* Since 1.26: who somebody should be, and what may prove it. */
+/* Who somebody should be, and what may prove it. */
 struct mk_link_proof {
 	uint32_t size;
 	const struct mk_link_tls *tls; /* who may sign                          */
@@ -255,17 +253,17 @@ struct mk_link_proof {
 	 * certificate, or its issuer, who need not be known then (DANE, RFC 7671). */
 	const struct mk_names_tlsa *tlsa;
 	uint32_t tlsa_n;
-	/* Since 1.40: a certificate proves nothing before it begins to be valid, and after it has
+	/* A certificate proves nothing before it begins to be valid, and after it has
 	 * expired, even if tlsa names it. */
 	bool in_time;
 };
 /*
- * Since 1.26, with TLS: whether the certificate that the other side has shown proves who it is. If
+ * With TLS: whether the certificate that the other side has shown proves who it is. If
  * not, *why_out (may be NULL) is a text, static: -MK_ENOENT: it has shown none; -MK_EAUTH.
  */
 MK_API MK_MUST_USE int mk_link_proves(const struct mk_link *l, const struct mk_link_proof *p,
 	const char **why_out);
-/* Since 1.64: as mk_link_proves, but it tells the first host that the certificate names. */
+/* As mk_link_proves, but it tells the first host that the certificate names. */
 #define MK_LINK_NAME 255
 MK_API int mk_link_peer_name(const struct mk_link *l, const struct mk_link_tls *tls,
 	char name_out[MK_LINK_NAME], const char **why_out);
@@ -293,7 +291,7 @@ struct mk_framing {
 	 * transport may be sent; l is the core's then, which closes it. lost: they
 	 * reach nobody. Can be called from within mk_stream_message. */
 	void (*end)(struct mk_link *l, bool lost);
-	/* ---- since 1.16, for mk_stream_apart, which needs all of them; else not called ---- */
+	/* ---- for mk_stream_apart, which needs all of them; else not called ---------------- */
 	/* Bytes that write got and that nobody has come for. More than limits.output, unless they are
 	 * one message, end the stream as if its connection were lost. */
 	uint32_t (*unsent)(struct mk_link *l);
@@ -322,7 +320,7 @@ struct mk_framing_conf {
 MK_API struct mk_stream *mk_stream_over(struct mk_link *l, const struct mk_framing *f,
 	const struct mk_framing_conf *conf);
 /*
- * Since 1.33: streams over links go to another process of this machine, and their clients notice
+ * Streams over links go to another process of this machine, and their clients notice
  * nothing (meerkat/pack.h). A plugin offers this in start(), as service MK_STREAM_LINKS, version 1.
  * Without it, its clients have to connect again.
  */
@@ -330,7 +328,7 @@ MK_API struct mk_stream *mk_stream_over(struct mk_link *l, const struct mk_frami
 struct mk_stream_links {
 	uint32_t size;
 	const struct mk_framing *framing;      /* of all its streams                */
-	const struct mk_link_ops *ops;         /* of their links; since 1.59 NULL: they are apart */
+	const struct mk_link_ops *ops;         /* of their links; NULL: they are apart */
 	/* What link data holds. -MK_EPERM: this one can't go. */
 	int (*pack)(struct mk_link *l, struct mk_pack *p);
 	/* Link data for l, which carries st; never NULL, also if u has failed: framing->end follows
@@ -338,7 +336,7 @@ struct mk_stream_links {
 	void *(*unpack)(struct mk_inst *i, struct mk_link *l, struct mk_stream *st, struct mk_unpack *u);
 };
 /*
- * Since 1.16: a stream that outlives connections, for messages that come and go by HTTP requests,
+ * A stream that outlives connections, for messages that come and go by HTTP requests,
  * for example. It gets a link of its own, with data as link data, which has the address, the
  * listener and the encryption of like, but no connection: it is not sent to, paused or closed, and
  * has no mk_link_ops. For limits it counts as a connection of that address.
@@ -355,7 +353,7 @@ MK_API uint32_t mk_stream_message_max(const struct mk_stream *st);
  * st takes it (see above). It need not be XML. */
 MK_API void mk_stream_message(struct mk_stream *st, const char *p, size_t n);
 /*
- * Since 1.16: any number of messages, one behind the other, with white space between them; n may be
+ * Any number of messages, one behind the other, with white space between them; n may be
  * 0: the client has given a sign of life. How many bytes st took: fewer than n if it is over, or
  * takes no more for now. Then hand over the rest in resume.
  */

@@ -133,7 +133,7 @@ MK_API MK_MUST_USE char *mk_arena_printf(struct mk_arena *a, const char *fmt, ..
 /* An arena of one's own, e.g. to build an element outside a handler. */
 MK_API MK_MUST_USE struct mk_arena *mk_arena_new(void);
 MK_API void mk_arena_free(struct mk_arena **a);
-/* Since 1.68: overwrites all that was allocated from a, because it held secrets. a stays usable. */
+/* Overwrites all that was allocated from a, because it held secrets. a stays usable. */
 MK_API void mk_arena_wipe(struct mk_arena *a);
 
 /* ---- small helpers every author needs --------------------------------------- */
@@ -156,11 +156,11 @@ MK_API int mk_time_parse(struct mk_str s, int64_t *wall_ms_out);
  * number of bytes, or -MK_EINVAL; out takes 3 * (n / 4) + 1 bytes. */
 MK_API size_t mk_base64_encode(char *out, const void *p, size_t n);
 MK_API int mk_base64_decode(void *out, const char *p, size_t n);
-/* The same for text in lines (RFC 2045 6.8): white space is passed over. Since 1.50. */
+/* The same for text in lines (RFC 2045 6.8): white space is passed over. */
 MK_API int mk_base64_decode_lines(void *out, const char *p, size_t n);
 /* What may stand in a URL or a form (RFC 3986 2.1): letters, digits, "-._~" and the bytes
  * that also names stay as they are, others become %XX. Takes 3 * s.n + 1 bytes,
- * NUL-terminated. Returns the length. Since 1.50. */
+ * NUL-terminated. Returns the length. */
 MK_API size_t mk_percent_encode(char *out, struct mk_str s, const char *also);
 /* Decimal, no sign unless the range has negatives, nothing before or after. */
 MK_API int mk_parse_int(struct mk_str s, int64_t min, int64_t max, int64_t *out);
@@ -173,13 +173,13 @@ MK_API int64_t mk_uid(void);
 MK_API int64_t mk_uid_wall_ms(int64_t uid);
 MK_API int64_t mk_uid_at(int64_t wall_ms);
 /*
- * Since 1.2, for people: when an id was made, and the smallest id that was made at that time
+ * For people: when an id was made, and the smallest id that was made at that time
  * or later. The time in an id is another one after the clock was set back, as ids grow
  * nevertheless.
  */
 MK_API int64_t mk_uid_time(int64_t uid);
 MK_API int64_t mk_uid_since(int64_t wall_ms);
-/* Since 1.2: an id was found in storage. New ones will be above it. (The rows of TIME
+/* An id was found in storage. New ones will be above it. (The rows of TIME
  * tables tell theirs by themselves.) */
 MK_API void mk_uid_seen(int64_t uid);
 

@@ -1,5 +1,5 @@
 /*
- * meerkat/update.h - changing a row that other jobs change too (since 1.72)
+ * meerkat/update.h - changing a row that other jobs change too
  *
  * Requests that succeed one after the other must also succeed together. So a job that reads a row, and
  * writes it with the version that it has read, repeats both in this loop:

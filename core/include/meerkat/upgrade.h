@@ -1,5 +1,5 @@
 /*
- * meerkat/upgrade.h - packing for `meerkatctl upgrade` and `plugin reload` (since 1.60)
+ * meerkat/upgrade.h - packing for `meerkatctl upgrade` and `plugin reload`
  */
 #ifndef MK_UPGRADE_H
 #define MK_UPGRADE_H
@@ -16,7 +16,7 @@ MK_BEGIN_DECLS
 MK_API bool mk_pack_is_for_upgrade(const struct mk_pack *p);
 
 /*
- * Since 1.69, `plugin reload` packs the plugin's slots, ends them, and unpacks them for the new instances.
+ * `plugin reload` packs the plugin's slots, ends them, and unpacks them for the new instances.
  * In between, this is true. The fini of a slot with pack should then only free it, and neither say goodbye
  * nor give stanzas back. i may be NULL. Any thread.
  */

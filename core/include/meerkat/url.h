@@ -1,5 +1,5 @@
 /*
- * meerkat/url.h - reading and checking http:// and https:// URLs (since 1.60)
+ * meerkat/url.h - reading and checking http:// and https:// URLs
  *
  * Pure functions, so a plugin's check() may use them. Any thread.
  */
@@ -25,7 +25,7 @@ MK_API int mk_url_parse(const char *text, struct mk_url *out);
  * the rest of a sentence that begins with the URL. */
 MK_API const char *mk_url_check(const char *text);
 
-/* Since 1.66: the setting with @HOST@ replaced by the domain in ASCII. The result is in a, or is setting. */
+/* The setting with @HOST@ replaced by the domain in ASCII. The result is in a, or is setting. */
 static inline const char *mk_url_for_domain(struct mk_arena *a, const char *setting, struct mk_str domain)
 {
 	const char *at = strstr(setting, "@HOST@");

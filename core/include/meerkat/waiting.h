@@ -1,5 +1,5 @@
 /*
- * meerkat/waiting.h - answering health checks while the start of the server waits (since 1.70)
+ * meerkat/waiting.h - answering health checks while the start of the server waits
  */
 #ifndef MK_WAITING_H
 #define MK_WAITING_H

@@ -1,7 +1,7 @@
 /*
  * meerkat/words.h - helpers for free text search
  *
- * Since 1.64. Pure functions; any thread.
+ * Pure functions; any thread.
  */
 #ifndef MK_WORDS_H
 #define MK_WORDS_H
@@ -53,13 +53,13 @@ static inline bool mk_row_has_words(const struct mk_table *t, const struct mk_va
 	return true;
 }
 
-/* Since 1.70: the value for a column with MK_COL_SEARCH. It is text, followed by about 64 KB at most of terms
+/* The value for a column with MK_COL_SEARCH. It is text, followed by about 64 KB at most of terms
  * by which words are found without their accents, and in scripts without spaces. In a, or text itself. */
 MK_API struct mk_str mk_words_to_store(struct mk_arena *a, struct mk_str text);
-/* Since 1.70: mk_range.search for such a column; NUL-terminated. In scripts without spaces, the first ten
+/* mk_range.search for such a column; NUL-terminated. In scripts without spaces, the first ten
  * characters of each word count. */
 MK_API struct mk_str mk_words_to_find(struct mk_arena *a, struct mk_str query);
-/* Since 1.70: text in lower case and without accents, for comparisons in memory; NUL-terminated. */
+/* Text in lower case and without accents, for comparisons in memory; NUL-terminated. */
 MK_API struct mk_str mk_words_fold(struct mk_arena *a, struct mk_str text);
 
 MK_END_DECLS

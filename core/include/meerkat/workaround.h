@@ -1,5 +1,5 @@
 /*
- * meerkat/workaround.h - named differences for the clients of MongooseIM, and for some apps (since 1.68)
+ * meerkat/workaround.h - named differences for the clients of MongooseIM, and for some apps
  *
  * A workaround is on for a host type that has `compatibility: mongooseim`, unless its setting
  * `workarounds_off` has the name. A plugin lists its workarounds in mk_plugin.workarounds:
@@ -19,7 +19,7 @@ MK_BEGIN_DECLS
 
 enum mk_workaround_flag {
 	MK_WEAKENS = 1u << 0,          /* it gives up a protection of users or their data */
-	MK_FOR_APPS = 1u << 1,         /* since 1.71: it is on without `compatibility`, too */
+	MK_FOR_APPS = 1u << 1,         /* it is on without `compatibility`, too */
 };
 
 struct mk_workaround {

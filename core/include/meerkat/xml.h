@@ -23,11 +23,11 @@ MK_API const char *mk_elem_xmlns(const struct mk_elem *e);     /* never NULL */
 MK_API bool mk_elem_is(const struct mk_elem *e, const char *name, const char *xmlns);
 /* An attribute without namespace, or xml:lang by the name "xml:lang"; NULL if absent. */
 MK_API const char *mk_elem_attr(const struct mk_elem *e, const char *name);
-/* Since 1.70: the same, but NULL for an empty value, too. */
+/* The same, but NULL for an empty value, too. */
 MK_API const char *mk_elem_attr_nonempty(const struct mk_elem *e, const char *name);
-/* Since 1.18: an attribute of a namespace, whatever its prefix; NULL if absent. */
+/* An attribute of a namespace, whatever its prefix; NULL if absent. */
 MK_API const char *mk_elem_attr_ns(const struct mk_elem *e, const char *name, const char *xmlns);
-/* Since 1.68: calls fn for each attribute, in order. xmlns is NULL for those that mk_elem_attr finds. */
+/* Calls fn for each attribute, in order. xmlns is NULL for those that mk_elem_attr finds. */
 MK_API void mk_elem_each_attr(const struct mk_elem *e,
 	void (*fn)(void *arg, const char *name, const char *xmlns, const char *value), void *arg);
 /* All direct text, joined; n 0 if there is none. */
@@ -56,7 +56,7 @@ MK_API struct mk_elem *mk_elem_add_text(struct mk_elem *e, const char *name,
                                         const char *xmlns, struct mk_str text);
 /* Sets or replaces; value NULL removes. Names as in mk_elem_attr. */
 MK_API void mk_elem_set(struct mk_elem *e, const char *name, const char *value);
-/* The same of what is no C string, and of a number in decimal digits (since 1.1). */
+/* The same of what is no C string, and of a number in decimal digits. */
 MK_API void mk_elem_set_str(struct mk_elem *e, const char *name, struct mk_str value);
 MK_API void mk_elem_set_int(struct mk_elem *e, const char *name, int64_t value);
 MK_API void mk_elem_setf(struct mk_elem *e, const char *name, const char *fmt, ...)
@@ -65,11 +65,11 @@ MK_API void mk_elem_setf(struct mk_elem *e, const char *name, const char *fmt, .
 MK_API void mk_elem_text_add(struct mk_elem *e, struct mk_str text);
 /* Puts child, of the same arena or of one that lives as long, last in e. */
 MK_API void mk_elem_adopt(struct mk_elem *e, struct mk_elem *child);
-/* Since 1.36: the same with a deep copy, for a child that may not live so long. */
+/* The same with a deep copy, for a child that may not live so long. */
 MK_API struct mk_elem *mk_elem_add_copy(struct mk_elem *e, const struct mk_elem *child);
 /* Removes child from e (it stays readable). */
 MK_API void mk_elem_remove(struct mk_elem *e, struct mk_elem *child);
-/* Since 1.68: removes every child element that is() says yes to, in one walk. Returns their number. */
+/* Removes every child element that is() says yes to, in one walk. Returns their number. */
 MK_API unsigned mk_elem_remove_if(struct mk_elem *e, bool (*is)(const struct mk_elem *c, void *arg),
 	void *arg);
 /* A deep copy in a. */
@@ -80,7 +80,7 @@ MK_API struct mk_str mk_elem_write(struct mk_arena *a, const struct mk_elem *e);
  * limits of a stanza. -MK_EXML. For what mk_elem_write stored. */
 MK_API int mk_elem_read(struct mk_arena *a, struct mk_str xml, struct mk_elem **out);
 /*
- * Since 1.68: appends e to b (buf.h) as XML. parent_ns is the namespace it will stand in ("" = none):
+ * Appends e to b (buf.h) as XML. parent_ns is the namespace it will stand in ("" = none):
  * namespaces are declared only where they differ from the parent's. e in the streams namespace is written
  * with the prefix "stream" if parent_ns is not "", as all streams declare it.
  */

@@ -1,5 +1,5 @@
 /*
- * meerkat/xmlstream.h - XML streams with other servers and components (since 1.13)
+ * meerkat/xmlstream.h - XML streams with other servers and components
  *
  * An XML stream (RFC 6120 4) over a link, whichever side connected. The plugin says which
  * namespace its content has ("jabber:server", "jabber:component:accept"), and what its elements
@@ -27,8 +27,8 @@ struct mk_xmlstream_header {
 	const char *from, *to;
 	const char *id;                /* made by the side that was connected to */
 	const char *version;           /* "1.0"                                 */
-	bool has_dialback;             /* its namespace is declared (XEP-0220 2.4.1); since 1.26 */
-	const char *is_subdomain;      /* of MongooseIM's components; only read; since 1.67 */
+	bool has_dialback;             /* its namespace is declared (XEP-0220 2.4.1) */
+	const char *is_subdomain;      /* of MongooseIM's components; only read */
 };
 
 /* Lives as long as the plugin's code. opened and element may close the stream. */
@@ -43,23 +43,23 @@ struct mk_xmlstream_ops {
 	 * stream. error: the condition of a stream error, by either side, or what happened to the link;
 	 * "" = none. */
 	void (*closed)(struct mk_xmlstream *x, enum mk_link_end why, const char *error);
-	/* Since 1.26, may be NULL: as mk_link_ops.drained. */
+	/* May be NULL: as mk_link_ops.drained. */
 	void (*drained)(struct mk_xmlstream *x);
-	/* Since 1.29, may be NULL: the other side has closed the stream. Output written here precedes
+	/* May be NULL: the other side has closed the stream. Output written here precedes
 	 * our closing tag. Return true to have closed called next, or false if the plugin has more to
 	 * write and will call mk_xmlstream_close soon. */
 	bool (*ending)(struct mk_xmlstream *x);
-	/* Since 1.40, may be NULL: a new process has taken over (meerkatctl upgrade), and this one is
+	/* May be NULL: a new process has taken over (meerkatctl upgrade), and this one is
 	 * exiting. Output written here precedes our closing tag. Return false to drop the connection
 	 * silently, so that the new process can resume the stream. The plugin's state is obsolete, so
 	 * do nothing else here. */
 	bool (*parting)(struct mk_xmlstream *x);
-	/* Since 1.61, may be NULL: called instead of element for one that exceeds a limit, or that the parser
+	/* May be NULL: called instead of element for one that exceeds a limit, or that the parser
 	 * rejects although its end is known. The stream goes on behind it. tag is its start tag, without
 	 * content, or NULL if that can't be read; why is a clause for people. Both are borrowed. Without this
 	 * callback, or before mk_link_authenticated, such an element ends the stream. */
 	void (*skipped)(struct mk_xmlstream *x, const struct mk_elem *tag, const char *why);
-	/* Since 1.61, only for mk_xmlstream_pack. pack writes what the plugin keeps of x, and changes
+	/* Only for mk_xmlstream_pack. pack writes what the plugin keeps of x, and changes
 	 * nothing. unpack reads it in the new process, and sends nothing. It returns the stream's data, or
 	 * NULL to drop the connection. continued is called when that process serves, before any input. */
 	void (*pack)(struct mk_xmlstream *x, struct mk_pack *p);
@@ -80,19 +80,19 @@ MK_API void *mk_xmlstream_data(const struct mk_xmlstream *x);
 MK_API struct mk_link *mk_xmlstream_link(const struct mk_xmlstream *x);
 
 /*
- * Since 1.61: once its link is authenticated, x takes elements of this size, or of limits.stanza if that is
+ * Once its link is authenticated, x takes elements of this size, or of limits.stanza if that is
  * more; the result is that size. The limits on elements and depth grow, too, because servers wrap what
  * clients have sent.
  */
 MK_API uint32_t mk_xmlstream_allow(struct mk_xmlstream *x, uint32_t bytes);
-/* Since 1.61, in closed: the text of the stream error that the other side has sent, "" if it has no
+/* In closed: the text of the stream error that the other side has sent, "" if it has no
  * text. NULL: the other side has sent no stream error. The text is untrusted input. */
 MK_API const char *mk_xmlstream_error_text(const struct mk_xmlstream *x);
 
 /* Sends our header: first thing if we connected, else in opened. */
 MK_API void mk_xmlstream_open(struct mk_xmlstream *x, const struct mk_xmlstream_header *h);
 /*
- * Since 1.57, right behind mk_xmlstream_over: both sides have agreed to send no headers, and the stream is
+ * Right behind mk_xmlstream_over: both sides have agreed to send no headers, and the stream is
  * open from its first byte on (XEP-0361). If we connected, opened is called with an empty header when the
  * other side is reached and TLS is up. Else it is not called.
  */
@@ -108,7 +108,7 @@ MK_API int mk_xmlstream_start_tls(struct mk_xmlstream *x, const struct mk_link_t
 MK_API void mk_xmlstream_write(struct mk_xmlstream *x, const struct mk_elem *e);
 /* Sends a stanza, which is borrowed. If to is not NULL, it replaces the stanza's 'to'. */
 MK_API void mk_xmlstream_send(struct mk_xmlstream *x, struct mk_stanza *s, const struct mk_jid *to);
-/* Since 1.61: the same if the stanza takes at most max bytes; else nothing is sent. Returns its size. */
+/* The same if the stanza takes at most max bytes; else nothing is sent. Returns its size. */
 MK_API size_t mk_xmlstream_send_within(struct mk_xmlstream *x, struct mk_stanza *s, const struct mk_jid *to,
 	size_t max);
 /*
@@ -119,7 +119,7 @@ MK_API size_t mk_xmlstream_send_within(struct mk_xmlstream *x, struct mk_stanza 
 MK_API int mk_xmlstream_stanza(struct mk_xmlstream *x, struct mk_stanza **out);
 
 /*
- * Since 1.40, in element: moves x and its link to the home worker of bare, which may be this one.
+ * In element: moves x and its link to the home worker of bare, which may be this one.
  * arrived runs there before any further input is read; x must not be used until then. If the plugin
  * is stopping, x does not move, and arrived runs here.
  */
@@ -127,13 +127,13 @@ MK_API void mk_xmlstream_go_home(struct mk_xmlstream *x, const struct mk_jid *ba
 	void (*arrived)(struct mk_xmlstream *x));
 
 /*
- * Since 1.61: at an upgrade, a stream can go on in the new process, and the other side notices nothing. Its
+ * At an upgrade, a stream can go on in the new process, and the other side notices nothing. Its
  * socket goes along, with TLS, the peer's certificates, unhandled input and unsent output. That needs a link
  * that was accepted and is authenticated, with TLS 1.3 or without TLS, and a stream that is not ending.
  */
 MK_API bool mk_xmlstream_can_pack(const struct mk_xmlstream *x);
 /*
- * Since 1.70: a stream that the plugin has opened counts as accepted by its listener from now on, so it can
+ * A stream that the plugin has opened counts as accepted by its listener from now on, so it can
  * be packed. It gets other callbacks and data; don't call this from one of them. -MK_EAGAIN: try again in a
  * moment. -MK_EPERM: there is no listener, or the TLS can't be packed, as without judges_later (transport.h).
  */
@@ -146,7 +146,7 @@ MK_API void mk_xmlstream_pack(struct mk_xmlstream *x, const struct mk_jid *home,
 MK_API int mk_xmlstream_unpack(struct mk_inst *i, struct mk_unpack *u, const char *content,
 	const struct mk_xmlstream_ops *f, uint32_t version);
 
-/* Since 1.29: closes our half of the stream (RFC 6120 4.4); nothing may be sent afterwards. Elements
+/* Closes our half of the stream (RFC 6120 4.4); nothing may be sent afterwards. Elements
  * still arrive until the peer closes its half, and then closed is called. To stop waiting, call
  * mk_xmlstream_close. */
 MK_API void mk_xmlstream_finish(struct mk_xmlstream *x);

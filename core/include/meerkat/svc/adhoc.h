@@ -37,13 +37,12 @@ enum mk_adhoc_where {
 	MK_ADHOC_HOST = 1,             /* at the domain: for its users          */
 	MK_ADHOC_ACCOUNT = 2,          /* at an account: for its owner          */
 	MK_ADHOC_SERVICE = 4,          /* at the services that the plugin claims, if they
-	                                * have a name (claim.h): for the domain's users;
-	                                * since 1.11                            */
+	                                * have a name (claim.h): for the domain's users */
 };
-/* Since 1.70, a command with `may` that is only at the domain counts as an administrator's, and is closed to
+/* A command with `may` that is only at the domain counts as an administrator's, and is closed to
  * sessions with a further password (meerkat/credential.h). This bit in `where` opens it to them. */
 #define MK_ADHOC_ANY_LOGIN 0x100
-/* Since 1.70, in `where`: it deletes data, so the web chat's password, which scripts can read, won't do. */
+/* In `where`: it deletes data, so the web chat's password, which scripts can read, won't do. */
 #define MK_ADHOC_DELETES 0x200
 enum mk_adhoc_action { MK_ADHOC_NEXT = 1, MK_ADHOC_COMPLETE = 2 };
 enum mk_adhoc_note { MK_ADHOC_INFO, MK_ADHOC_WARN, MK_ADHOC_ERROR };
@@ -83,18 +82,18 @@ struct mk_adhoc {
 	 * what run() returns. */
 	int (*fail)(struct mk_adhoc_call *c, uint16_t error, const char *text);
 	/*
-	 * Since 1.40: runs a command of the server (mk_command_run_for, command.h), and then run() again
+	 * Runs a command of the server (mk_command_run_for, command.h), and then run() again
 	 * for the same stage. Returns what run() returns. The answers in this stage, in their order:
 	 * told(c, 0), told(c, 1); NULL: it was not asked for yet.
 	 */
 	int (*ask)(struct mk_adhoc_call *c, const struct mk_jid *domain, const char *command,
 		struct mk_json *args);
 	const struct mk_json *(*told)(const struct mk_adhoc_call *c, uint32_t n);
-	/* Since 1.70: see mk_adhoc_ask_as_user. */
+	/* See mk_adhoc_ask_as_user. */
 	int (*ask_as_user)(struct mk_adhoc_call *c, const char *command, struct mk_json *args);
 };
 
-/* Since 1.70: ask() with only the rights of the client's own account. If the command fails, the client gets
+/* ask() with only the rights of the client's own account. If the command fails, the client gets
  * its error, and run() is not called again. If it deletes, also set MK_ADHOC_DELETES. */
 static inline int mk_adhoc_ask_as_user(const struct mk_adhoc *h, struct mk_adhoc_call *c, const char *command,
 	struct mk_json *args)

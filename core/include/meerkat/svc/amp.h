@@ -1,6 +1,5 @@
 /*
- * meerkat/svc/amp.h - "svc:amp/1": the sender's rules for a message that is not delivered (XEP-0079);
- * since 1.65
+ * meerkat/svc/amp.h - "svc:amp/1": the sender's rules for a message that is not delivered (XEP-0079)
  *
  * This is the service MK_BOUNCE under its older names. New code uses meerkat/bounce.h.
  */

@@ -16,7 +16,7 @@
 
 MK_BEGIN_DECLS
 
-/* Since 1.65: the features that MongooseIM lists for an archive of rooms, in its order. */
+/* The features that MongooseIM lists for an archive of rooms, in its order. */
 #define MK_ARCHIVE_MONGOOSEIM_FEATURES "urn:esl:message-retract-by-stanza-id:0", "urn:xmpp:mam:1", \
 	"urn:xmpp:mam:2", "urn:xmpp:mam:2#extended", "urn:xmpp:message-retract:0", \
 	"urn:xmpp:message-retract:0#tombstone"
@@ -48,7 +48,7 @@ struct mk_archive_query {
 	                                * as long as the instance that asks     */
 };
 
-/* Since 1.49: which entries. */
+/* Which entries. */
 struct mk_archive_range {
 	uint32_t size;
 	int64_t after, before;         /* ids, exclusive; 0 = no bound          */
@@ -89,7 +89,7 @@ struct mk_archive_svc {
 	int (*get)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *owner,
 		int64_t id, struct mk_archive_entry *out);
 	/* Puts message, a tombstone (XEP-0424, XEP-0425), in the place of what the
-	 * entry held; since 1.68 also of its other versions (XEP-0308). -MK_ENOENT. */
+	 * entry held; also of its other versions (XEP-0308). -MK_ENOENT. */
 	int (*replace)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *owner,
 		int64_t id, const struct mk_elem *message);
 	/* All of it: the room is no more. */
@@ -119,18 +119,18 @@ struct mk_archive_svc {
 	 * that came to wait meanwhile is touched. */
 	int (*delivered)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
 		const int64_t *id, uint32_t n);
-	/* Since 1.11, in a job: how many wait; and an end to the waiting of the first limit of
+	/* In a job: how many wait; and an end to the waiting of the first limit of
 	 * them (they stay in the archive), *n_out of which there were. */
 	int (*waiting_count)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
 		uint64_t *n_out);
 	int (*waiting_drop)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
 		uint32_t limit, uint64_t *n_out);
-	/* Since 1.15. wait() for n ids (<= 1000) at once; found[k]: id[k] is in the archive, and
+	/* wait() for n ids (<= 1000) at once; found[k]: id[k] is in the archive, and
 	 * waits from now on. 0, -MK_EAGAIN or -MK_EIO. */
 	int (*wait_all)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
 		const int64_t *id, uint32_t n, bool *found);
 
-	/* ---- since 1.44, inline: what a room sends to all ---- */
+	/* ---- inline: what a room sends to all ---- */
 
 	/*
 	 * append() of `sent`, by its mk_stanza_uid and without its 'to'; with as in the entry. The
@@ -146,46 +146,46 @@ struct mk_archive_svc {
 	 * was lives as long as ev. false: it is no such message. */
 	bool (*append_again)(struct mk_inst *i, const struct mk_ev_stanza *ev,
 		struct mk_archive_entry *out);
-	/* Since 1.49, in a job: as recent(), for any range. Also of accounts. */
+	/* In a job: as recent(), for any range. Also of accounts. */
 	int (*range)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *owner,
 		const struct mk_archive_range *r, void (*fn)(void *arg, const struct mk_archive_entry *entry),
 		void *arg);
 	/*
-	 * Since 1.61, inline, in stanza_deliver after MK_PRIO_COPY or in stanza_failed: wait() for the
+	 * Inline, in stanza_deliver after MK_PRIO_COPY or in stanza_failed: wait() for the
 	 * message of ev by write-behind, so that many share a transaction. -MK_ENOENT: the message is not
 	 * in the archive. -MK_EAGAIN: only wait() can tell.
 	 */
 	int (*wait_inline)(struct mk_inst *i, const struct mk_ev_stanza *ev);
-	/* Since 1.61, any thread: for how many milliseconds entries are kept; 0: for ever. A plugin that
+	/* Any thread: for how many milliseconds entries are kept; 0: for ever. A plugin that
 	 * stores copies of messages should not keep them longer. */
 	int64_t (*retention)(struct mk_inst *i);
-	/* Since 1.62, in a job that holds the account: announces the reads of waiting() with the same
+	/* In a job that holds the account: announces the reads of waiting() with the same
 	 * arguments, so that they share a round trip with the caller's own (mk_read_ahead). */
 	void (*waiting_ahead)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
 		int64_t after, uint32_t limit);
-	/* Since 1.65, in a job: the id of the entry that a client names by this stanza-id. An imported entry
+	/* In a job: the id of the entry that a client names by this stanza-id. An imported entry
 	 * is known to clients by the id that its former server gave. -MK_ENOENT; get() may say so, too. */
 	int (*find)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *owner, const char *id,
 		int64_t *id_out);
 
-	/* ---- since 1.66, at a room's home: its preferences, with `compatibility: mongooseim` ---- */
+	/* ---- at a room's home: its preferences, with `compatibility: mongooseim` ---- */
 
 	/* As query(), for <prefs/> (XEP-0441). erase() removes them. */
 	enum mk_verdict (*prefs)(struct mk_inst *i, struct mk_iq_req *r);
 	/* append_sent() follows them only while they are in memory. MK_NEXT: those of ev->to are, or do
 	 * not apply. Otherwise the handler returns the verdict, and `then` runs after a job, without data. */
 	enum mk_verdict (*load_prefs)(struct mk_inst *i, struct mk_ev_stanza *ev, mk_ev_done_fn *then);
-	/* Since 1.68, any thread: false if the operator wants retracted messages to be kept. */
+	/* Any thread: false if the operator wants retracted messages to be kept. */
 	bool (*retracts)(struct mk_inst *i);
-	/* Since 1.71, any thread: whether the oldest entries of a large archive are deleted, or will be. */
+	/* Any thread: whether the oldest entries of a large archive are deleted, or will be. */
 	bool (*has_quota)(struct mk_inst *i);
-	/* Since 1.71, any thread: true if this message is to get no <stanza-id/>. The archive leaves it out,
+	/* Any thread: true if this message is to get no <stanza-id/>. The archive leaves it out,
 	 * and apps would take its id for one that they can continue from. */
 	bool (*wants_no_id)(struct mk_inst *i, const struct mk_elem *message);
-	/* Since 1.72, any thread: as retention(), for this account or room, once no lower value waits. */
+	/* Any thread: as retention(), for this account or room, once no lower value waits. */
 	int64_t (*configured_retention)(struct mk_inst *i, const struct mk_jid *owner);
 	/*
-	 * Since 1.72, in a job: range() forward, but in the order of query(), so that a reader who continues
+	 * In a job: range() forward, but in the order of query(), so that a reader who continues
 	 * from its last entry misses no late one. Ids then need not ascend, and after a failover entries
 	 * can come again.
 	 */
@@ -195,7 +195,7 @@ struct mk_archive_svc {
 };
 #define MK_NS_ARCHIVED "urn:meerkat:muc:archived"
 
-/* Since 1.68, version 1. For a plugin that has copies of what its rooms have archived. */
+/* Version 1. For a plugin that has copies of what its rooms have archived. */
 #define MK_ARCHIVE_WATCH "archive-watch"
 struct mk_archive_watch_svc {
 	uint32_t size;

@@ -1,5 +1,5 @@
 /*
- * meerkat/svc/blocking.h - "svc:blocking/1": whether one address may reach another; since 1.38
+ * meerkat/svc/blocking.h - "svc:blocking/1": whether one address may reach another
  *
  * Stanzas from clients and to accounts are checked automatically, before other plugins see them.
  * This service is for plugins that send on a user's behalf: presence to contacts, events of
@@ -37,14 +37,13 @@ struct mk_blocking_svc {
 	 * -MK_EAGAIN or -MK_EIO. */
 	int (*check)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
 		const struct mk_jid *other, enum mk_blocking_what what);
-	/* Since 1.60, at the home of the account, which may be offline; from memory. 1, 0, or -MK_EAGAIN:
+	/* At the home of the account, which may be offline; from memory. 1, 0, or -MK_EAGAIN:
 	 * only check() can tell. */
 	int (*knows)(struct mk_inst *i, const struct mk_jid *account, const struct mk_jid *other,
 		enum mk_blocking_what what);
-	/* Since 1.61, on workers and in jobs: false if the account is known to have no lists. */
+	/* On workers and in jobs: false if the account is known to have no lists. */
 	bool (*has_lists)(struct mk_inst *i, const struct mk_jid *account);
-	/* Since 1.64. As check() for each of n addresses, with one read of the lists. 0, -MK_EAGAIN or
-	 * -MK_EIO. */
+	/* As check() for each of n addresses, with one read of the lists. 0, -MK_EAGAIN or -MK_EIO. */
 	int (*check_many)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
 		const struct mk_jid *const *others, uint32_t n, enum mk_blocking_what what,
 		bool *allowed_out);
@@ -73,7 +72,7 @@ static inline struct mk_blocking_giver_ mk_blocking_find_(struct mk_inst *i, con
 	return g;
 }
 
-/* Since 1.61, on workers and in jobs: false if mk_blocking_check would allow everybody, so that the caller
+/* On workers and in jobs: false if mk_blocking_check would allow everybody, so that the caller
  * needs no job. i is the caller's own instance. */
 static inline bool mk_blocking_needs_check(struct mk_inst *i, const struct mk_jid *account)
 {
@@ -81,7 +80,7 @@ static inline bool mk_blocking_needs_check(struct mk_inst *i, const struct mk_ji
 }
 
 /*
- * Since 1.61, in a job: whether the lists of account let `what` pass between it and other. 1, 0, -MK_EAGAIN
+ * In a job: whether the lists of account let `what` pass between it and other. 1, 0, -MK_EAGAIN
  * or -MK_EIO. i is the caller's own instance. account may be any address: one that is not an account of
  * this server, or whose host type does not run the service, allows everybody.
  */
@@ -100,8 +99,8 @@ static inline int mk_blocking_check(struct mk_inst *i, struct mk_store *st, cons
 	return r;
 }
 
-/* Since 1.64: the same for n addresses, with one read of the lists. After an error, none is allowed.
- * Since 1.68 it returns 0, or that error. */
+/* The same for n addresses, with one read of the lists. After an error, none is allowed.
+ * Returns 0, or that error. */
 static inline int mk_blocking_check_many(struct mk_inst *i, struct mk_store *st,
 	const struct mk_jid *account, const struct mk_jid *const *others, uint32_t n,
 	enum mk_blocking_what what, bool *allowed_out)

@@ -1,5 +1,5 @@
 /*
- * meerkat/svc/branding.h - a domain's name, logo, contact and legal links, for web pages (since 1.70)
+ * meerkat/svc/branding.h - a domain's name, logo, contact and legal links, for web pages
  */
 #ifndef MK_SVC_BRANDING_H
 #define MK_SVC_BRANDING_H

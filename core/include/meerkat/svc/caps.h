@@ -1,5 +1,5 @@
 /*
- * meerkat/svc/caps.h - "svc:caps/1": what clients can do (XEP-0115, 0390), for other plugins; since 1.37
+ * meerkat/svc/caps.h - "svc:caps/1": what clients can do (XEP-0115, 0390), for other plugins
  *
  * A client's presence names its capabilities by a hash. The plugin that gives this service asks
  * the client once for each hash, and checks the answer. Until then they are not known.
@@ -34,7 +34,7 @@ struct mk_caps_svc {
 		mk_caps_feature_fn *fn, void *arg);
 	bool (*presence_each)(struct mk_inst *i, const struct mk_stanza *presence,
 		struct mk_str suffix, mk_caps_feature_fn *fn, void *arg);
-	/* Since 1.61. For a presence that a client elsewhere has sent to user (bare) earlier, and whose
+	/* For a presence that a client elsewhere has sent to user (bare) earlier, and whose
 	 * capabilities are MK_CAPS_UNKNOWN now, as after an upgrade: looks them up in storage, or asks the
 	 * client. Watchers are told once they are known, never from within this call. At user's home. */
 	void (*presence_look_up)(struct mk_inst *i, const struct mk_jid *user, struct mk_stanza *presence);

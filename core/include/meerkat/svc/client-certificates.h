@@ -1,5 +1,5 @@
 /*
- * meerkat/svc/client-certificates.h - "svc:client-certificates/1": logins by certificate; since 1.71
+ * meerkat/svc/client-certificates.h - "svc:client-certificates/1": logins by certificate
  */
 #ifndef MK_SVC_CLIENT_CERTIFICATES_H
 #define MK_SVC_CLIENT_CERTIFICATES_H

@@ -1,5 +1,5 @@
 /*
- * meerkat/svc/csi.h - "svc:csi/1": whether a client is in active use (XEP-0352); since 1.41
+ * meerkat/svc/csi.h - "svc:csi/1": whether a client is in active use (XEP-0352)
  *
  * This state is private between a client and its server, and must not be revealed to anybody else.
  */

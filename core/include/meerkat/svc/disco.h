@@ -1,6 +1,5 @@
 /*
- * meerkat/svc/disco.h - "svc:disco/1": what service discovery would answer, for other plugins; since
- * 1.30
+ * meerkat/svc/disco.h - "svc:disco/1": what service discovery would answer, for other plugins
  */
 #ifndef MK_SVC_DISCO_H
 #define MK_SVC_DISCO_H

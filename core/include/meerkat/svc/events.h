@@ -1,6 +1,6 @@
 /*
  * meerkat/svc/events.h - "svc:events/1": server events, for plugins that forward them to another
- * system; since 1.51
+ * system
  *
  * The plugin `events` records users going online and offline, and their messages. A forwarding
  * plugin lists "svc:events/1" among its needs, declares a table for queued events, calls
@@ -26,7 +26,7 @@ MK_BEGIN_DECLS
  *	static const struct mk_table waiting = MK_EVENTS_TABLE("event_waiting_mine", columns);
  */
 enum { MK_EVENT_DOMAIN, MK_EVENT_ID, MK_EVENT_PART, MK_EVENT_USER, MK_EVENT_BODY,
-	MK_EVENT_OUTLINE /* since 1.70 */, MK_EVENT_COLUMNS };
+	MK_EVENT_OUTLINE, MK_EVENT_COLUMNS };
 #define MK_EVENTS_COLUMNS {                                                \
 	{ "domain", MK_TEXT, MK_COL_PARTITION },                               \
 	{ "id", MK_INT, MK_COL_SORT },         /* of the message, or new    */ \
@@ -48,10 +48,10 @@ enum mk_event_state {
 	MK_EVENT_TAKEN,
 	MK_EVENT_REFUSED,              /* rejected permanently                  */
 	MK_EVENT_FAILED,               /* the system is down or busy: all events wait */
-	/* Since 1.61. The system answered with an error that may be about this event alone, and may pass. If
+	/* The system answered with an error that may be about this event alone, and may pass. If
 	 * that happens again and again while it takes later events, those no longer wait for this one. */
 	MK_EVENT_DECLINED,
-	/* Since 1.70. Like DECLINED, but the event is given up once the system takes later ones. */
+	/* Like DECLINED, but the event is given up once the system takes later ones. */
 	MK_EVENT_INVALID,
 };
 struct mk_event {
@@ -62,7 +62,7 @@ struct mk_event {
 	enum mk_event_state state;
 };
 
-/* Since 1.61. Gives up an event that the system would refuse each time, and logs which one and why. */
+/* Gives up an event that the system would refuse each time, and logs which one and why. */
 static inline void mk_event_refuse(struct mk_inst *i, struct mk_event *e, const char *reason)
 {
 	e->state = MK_EVENT_REFUSED;
@@ -73,8 +73,8 @@ static inline void mk_event_refuse(struct mk_inst *i, struct mk_event *e, const 
 struct mk_events_to {
 	uint32_t size;
 	const struct mk_table *table;
-	/* Whether the plugin wants events of this kind: "online", "offline", "sent", "received", since
-	 * 1.52 "unacknowledged", since 1.72 "chat", "members", "account" and "report"; type: of a message,
+	/* Whether the plugin wants events of this kind: "online", "offline", "sent", "received",
+	 * "unacknowledged", "chat", "members", "account" and "report"; type: of a message,
 	 * else MK_TYPE_NONE. On a worker; the last two in a job. If the pointer is NULL, it gets all
 	 * events. */
 	bool (*wants)(struct mk_inst *i, const char *kind, enum mk_stanza_type type);
@@ -91,7 +91,7 @@ struct mk_events_svc {
 	/* In a job of i, on one node: delivers queued events, unless it is backing off after a failure. */
 	void (*turn)(struct mk_inst *events, struct mk_inst *i, struct mk_store *st,
 		const struct mk_events_to *to, struct mk_events_pause *pause);
-	/* Since 1.72, in a job: queues the event "report" of this account, if the site has turned that on.
+	/* In a job: queues the event "report" of this account, if the site has turned that on.
 	 * data is borrowed. Returns 0 or -MK_EAGAIN. */
 	int (*report)(struct mk_inst *events, struct mk_store *st, const struct mk_jid *reporter,
 		const struct mk_json *data);

@@ -1,5 +1,5 @@
 /*
- * meerkat/svc/files.h - "svc:files/1": remote file storage; since 1.48
+ * meerkat/svc/files.h - "svc:files/1": remote file storage
  *
  * All functions are for jobs only, since they may wait for another server. They take the instance
  * that mk_service_get gave, and return 0, or -MK_ENOENT, -MK_EIO; what was wrong is in the log. A
@@ -25,13 +25,13 @@ struct mk_files_svc {
 	 * start), in order, allocated in a. *n_out is 0 at the end. */
 	int (*list)(struct mk_inst *i, struct mk_arena *a, const char *prefix, const char *after,
 		struct mk_files_entry **out, uint32_t *n_out);
-	/* Since 1.67; these make no request, and return a URL in a. Where a file is, if it is public. */
+	/* These make no request, and return a URL in a. Where a file is, if it is public. */
 	const char *(*url)(struct mk_inst *i, struct mk_arena *a, const char *name);
 	/* A URL to which anybody may PUT a file of exactly this size and media type ("": any), valid
 	 * for `seconds`. */
 	const char *(*put_url)(struct mk_inst *i, struct mk_arena *a, const char *name, const char *type,
 		int64_t bytes, int64_t seconds);
-	/* Since 1.70; may be NULL. Where clients get a public file, if that can differ from `url`. */
+	/* May be NULL. Where clients get a public file, if that can differ from `url`. */
 	const char *(*public_url)(struct mk_inst *i, struct mk_arena *a, const char *name);
 };
 

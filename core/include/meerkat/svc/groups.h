@@ -1,5 +1,5 @@
 /*
- * meerkat/svc/groups.h - groups of accounts, and what their members get (since 1.66)
+ * meerkat/svc/groups.h - groups of accounts, and what their members get
  *
  * All functions run in jobs, take the instance that mk_service_get gave and bare addresses, and may also
  * return -MK_EAGAIN or -MK_EIO.
@@ -22,7 +22,7 @@ struct mk_groups_svc {
 	/* Adds an account to a group of its domain. It gets the group's rooms soon afterwards. 0,
 	 * -MK_ENOENT or -MK_ELIMIT. */
 	int (*add)(struct mk_inst *i, struct mk_store *st, const char *group, const struct mk_jid *user);
-	/* Since 1.71: 1 if the user became a member of the room through a group, or 0. */
+	/* 1 if the user became a member of the room through a group, or 0. */
 	int (*has_given)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
 		const struct mk_jid *user);
 };
@@ -40,15 +40,15 @@ struct mk_room_members_svc {
 	/* Sets the affiliation to `member` or `none`. 0, or -MK_ELIMIT. */
 	int (*set_member)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
 		const struct mk_jid *user, bool is_member);
-	/* Since 1.68: what a member's bookmark has. The texts are in the store's arena, or NULL. */
+	/* What a member's bookmark has. The texts are in the store's arena, or NULL. */
 	int (*describe)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
 		const char **name_out, const char **password_out);
-	/* Since 1.71: makes user the owner if the room has none. 1 if it did, or 0. */
+	/* Makes user the owner if the room has none. 1 if it did, or 0. */
 	int (*set_missing_owner)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
 		const struct mk_jid *user);
 };
 
-/* "room-description/1", since 1.68: a stored room tells the plugins that offer it when describe() has a new
+/* "room-description/1": a stored room tells the plugins that offer it when describe() has a new
  * result. This one function runs on the room's worker. */
 struct mk_room_description_svc {
 	uint32_t size;
@@ -64,10 +64,10 @@ struct mk_bookmarks_svc {
 	/* 0, also if there was none. */
 	int (*remove)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 		const struct mk_jid *room);
-	/* Since 1.68: add() with the room's name and password, which may be NULL. */
+	/* add() with the room's name and password, which may be NULL. */
 	int (*add_named)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 		const struct mk_jid *room, const char *name, const char *password);
-	/* Since 1.68: renames a bookmark that is still called old_name, and sets its password unless that is
+	/* Renames a bookmark that is still called old_name, and sets its password unless that is
 	 * NULL; "" removes it. The names may be NULL. 0, also if there is no such bookmark. */
 	int (*update)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 		const struct mk_jid *room, const char *old_name, const char *name, const char *password);

@@ -1,5 +1,5 @@
 /*
- * meerkat/svc/http-client.h - "svc:http-client/1": requests to web services (since 1.60)
+ * meerkat/svc/http-client.h - "svc:http-client/1": requests to web services
  *
  * List MK_HTTP_CLIENT in the plugin's needs. The server then loads the client by itself, and the
  * plugin links no HTTP library.
@@ -45,9 +45,9 @@ enum mk_http_client_flag {
 	 */
 	MK_HTTP_CLIENT_SHARED_BREAKER = 1u << 3,
 	MK_HTTP_CLIENT_NO_BREAKER     = 1u << 4,
-	/* Since 1.61: `retries` also applies to status 500, as Amazon's services ask. */
+	/* `retries` also applies to status 500, as Amazon's services ask. */
 	MK_HTTP_CLIENT_RETRY_500      = 1u << 5,
-	/* Since 1.66, for a service that is seldom called: closes the connection afterwards. An idle TLS
+	/* For a service that is seldom called: closes the connection afterwards. An idle TLS
 	 * connection keeps the parsed CA bundle, which takes 5 MB. */
 	MK_HTTP_CLIENT_NO_REUSE       = 1u << 6,
 	/* With SHARED_BREAKER, for requests whose content may be what makes them fail. The breaker opens
@@ -100,9 +100,9 @@ struct mk_http_client_request {
 	/* Signs with AWS Signature Version 4; aws_sigv4 is "aws:amz:REGION:SERVICE". */
 	const char *aws_sigv4, *aws_key_id, *aws_secret;
 	const char *addresses;         /* instead of DNS: "192.0.2.1,[2001:db8::1]" */
-	int64_t file_offset;           /* since 1.61: where in file its bytes begin */
+	int64_t file_offset;           /* where in file its bytes begin */
 	/*
-	 * Since 1.64. Requests of different groups share no connection and no limit: for a service that ties
+	 * Requests of different groups share no connection and no limit: for a service that ties
 	 * a connection to one login, or that must not delay another when it is silent. Each group has a
 	 * thread, so take the names from the settings. NULL is a group, too.
 	 */

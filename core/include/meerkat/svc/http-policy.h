@@ -1,5 +1,5 @@
 /*
- * meerkat/svc/http-policy.h - what a web service asks of its clients (since 1.68)
+ * meerkat/svc/http-policy.h - what a web service asks of its clients
  *
  * A plugin that uses meerkat/svc/http-client.h can declare a policy for each service that it calls. The
  * client applies it to all requests of the plugin, including those that `meerkatctl check` makes for it.
@@ -45,7 +45,7 @@ struct mk_http_policy {
 	/* For a service that refuses more streams than this on a new HTTP/2 connection. From the opening of a
 	 * connection until the next result, it limits each connection of the group. 0: no such limit. */
 	uint32_t first_streams;
-	/* Since 1.72, for a group with one host whose limit of streams is unknown. Only so many requests are
+	/* For a group with one host whose limit of streams is unknown. Only so many requests are
 	 * under way until the first result after a pause, and while a new connection has had none. 0: no such
 	 * limit. */
 	size_t first_requests;

@@ -27,43 +27,43 @@ enum mk_http_auth {
 	MK_HTTP_ADMIN,                 /* Basic: the listener's admin_user      */
 	MK_HTTP_NEAR,                  /* addresses in the listener's trusted,
 	                                * and admin_user from elsewhere         */
-	/* Since 1.48: whoever has logged in; asker() tells who. For ADMIN and NEAR, too, a token of an
+	/* Whoever has logged in; asker() tells who. For ADMIN and NEAR, too, a token of an
 	 * administrator of the whole server is as good as his password. */
 	MK_HTTP_TOKEN,                 /* admin_user, or a token (svc/logins.h) */
 	MK_HTTP_ACCOUNT,               /* or an account, with its password      */
 };
 enum mk_http_route_flag {
 	MK_HTTP_ALL_ORIGINS = 1,       /* CORS: scripts of any site may read it */
-	MK_HTTP_PROBLEMS = 2,          /* since 1.48: the http plugin says why it refuses a request as
+	MK_HTTP_PROBLEMS = 2,          /* the http plugin says why it refuses a request as
 	                                * RFC 9457 has it, not in plain text    */
-	MK_HTTP_GUESTS = 4,            /* since 1.50: lets in who shows neither password nor token, too;
+	MK_HTTP_GUESTS = 4,            /* lets in who shows neither password nor token, too;
 	                                * asker() is NULL then                  */
-	MK_HTTP_DOMAIN_IN_PATH = 8,    /* since 1.61: in /WORD/DOMAIN/..., DOMAIN instead of Host
+	MK_HTTP_DOMAIN_IN_PATH = 8,    /* in /WORD/DOMAIN/..., DOMAIN instead of Host
 	                                * chooses the host type whose route it is */
-	MK_HTTP_WHOLE_BODY = 16,       /* since 1.61: only the answer of a route with a stream is in pieces.
+	MK_HTTP_WHOLE_BODY = 16,       /* only the answer of a route with a stream is in pieces.
 	                                * fn is called when body() is complete  */
-	MK_HTTP_FORWARDS = 32,         /* since 1.62: fn may call forward(), and serves requests that other
+	MK_HTTP_FORWARDS = 32,         /* fn may call forward(), and serves requests that other
 	                                * nodes have forwarded. Needs MK_HTTP_OPEN and no stream */
-	MK_HTTP_AT_HOME = 64,          /* since 1.64: an account's requests are served in its home region */
-	MK_HTTP_USERS_AT_HOME = 128,   /* since 1.64: the same, but not those of administrators */
-	MK_HTTP_ANY_HOST = 256,        /* since 1.65: also gets a GET or HEAD whose Host has no route for the
+	MK_HTTP_AT_HOME = 64,          /* an account's requests are served in its home region */
+	MK_HTTP_USERS_AT_HOME = 128,   /* the same, but not those of administrators */
+	MK_HTTP_ANY_HOST = 256,        /* also gets a GET or HEAD whose Host has no route for the
 	                                * path. The host type is that of a domain above Host, or else
 	                                * the first with such a route among the first 100 domains */
-	MK_HTTP_YIELDS = 512,          /* since 1.65: another route with the same path goes first */
-	MK_HTTP_SESSIONS = 4096,       /* since 1.66: a session (session_open) counts as its password. Not for
+	MK_HTTP_YIELDS = 512,          /* another route with the same path goes first */
+	MK_HTTP_SESSIONS = 4096,       /* a session (session_open) counts as its password. Not for
 	                                * event streams                         */
-	MK_HTTP_CATCH_ALL = 8192,      /* since 1.67: most paths below it don't exist. With the workaround
+	MK_HTTP_CATCH_ALL = 8192,      /* most paths below it don't exist. With the workaround
 	                                * http.unknown-paths, other methods get 404 there, not 405 */
-	MK_HTTP_SHORT_NAMES = 16384,   /* since 1.68: a user name without '@', other than admin_user, is an
+	MK_HTTP_SHORT_NAMES = 16384,   /* a user name without '@', other than admin_user, is an
 	                                * account of domain()                   */
-	/* Since 1.70: lets in a limited session (session_open_for). Not for event streams. */
+	/* Lets in a limited session (session_open_for). Not for event streams. */
 	MK_HTTP_LIMITED_SESSIONS = 32768,
-	/* Since 1.70: only accounts log in, as to XMPP: without a second factor, an administrator's rights
+	/* Only accounts log in, as to XMPP: without a second factor, an administrator's rights
 	 * or a token. Where a password would be refused for want of TLS, guests get 403 too. */
 	MK_HTTP_AS_USER = 65536,
 };
 
-/* Since 1.68: a page for people, to which the home page links. All of it is static, and plain text. */
+/* A page for people, to which the home page links. All of it is static, and plain text. */
 struct mk_http_page_text { const char *language, *title, *summary; };
 struct mk_http_page {
 	uint32_t size;
@@ -118,7 +118,7 @@ struct mk_http {
 	 * rest of this turn. r is gone. Only if link() is not NULL. */
 	struct mk_link *(*upgrade)(struct mk_http_req *r, const char *protocol,
 		struct mk_str *rest_out);
-	/* ---- since 1.11, for routes with a struct mk_http_stream, but own(); not in jobs ---- */
+	/* ---- for routes with a struct mk_http_stream, but own(); not in jobs ---- */
 	/* The handler's own pointer; NULL at first. */
 	void **(*own)(struct mk_http_req *r);
 	/* Status and fields go out; the body follows in pieces, length bytes in all, or -1: nobody
@@ -129,21 +129,19 @@ struct mk_http {
 	bool (*send)(struct mk_http_req *r, struct mk_str piece);
 	/* No further pieces of the request's body come until it is called with false. */
 	void (*hold)(struct mk_http_req *r, bool holds);
-	/* ---- since 1.48 ---- */
+	/* ---- for all routes ---- */
 	/* Who has logged in, for mk_command_ask; NULL: nobody had to. As long as r. */
 	const struct mk_cmd_asker *(*asker)(const struct mk_http_req *r);
 	/* The account that has, whatever it administers, or whose token it was; NULL: somebody without
 	 * one. */
 	const struct mk_jid *(*account)(const struct mk_http_req *r);
-	/* ---- since 1.50 ---- */
 	/* What the query has for a name, decoded (application/x-www-form-urlencoded); NULL: nothing, or no
 	 * UTF-8. */
 	const char *(*param)(struct mk_http_req *r, const char *name);
-	/* ---- since 1.57 ---- */
 	/* The client's next requests are best served on this worker: its connection goes there when r is
 	 * answered. A connection moves a few times at most, as it may be a proxy's. Not in jobs. */
 	void (*next_on)(struct mk_http_req *r, unsigned worker);
-	/* ---- since 1.62; not in jobs ---- */
+	/* ---- not in jobs ---- */
 	/*
 	 * Instead of answer(), for a route with MK_HTTP_FORWARDS whose state is on another node
 	 * (meerkat/cluster.h): the same route serves r there, and the client gets that response. There link()
@@ -161,7 +159,7 @@ struct mk_http {
 	/* mk_link_is_encrypted and mk_link_authenticated for the client's connection, on any node. */
 	bool (*is_encrypted)(const struct mk_http_req *r);
 	void (*authenticated)(struct mk_http_req *r);
-	/* ---- since 1.66; in stored_fn ---- */
+	/* ---- in stored_fn ---- */
 	/*
 	 * Opens a session for the user whose password r has. For 12 hours, or until his password or rights
 	 * end, "Authorization: Session base64(NAME:SECRET)" then stands for it. *secret_out lives as long as
@@ -170,20 +168,19 @@ struct mk_http {
 	int (*session_open)(struct mk_http_req *r, struct mk_store *st, const char **secret_out);
 	/* Ends the session that r has. -MK_EPERM: it has none; -MK_EAGAIN. */
 	int (*session_close)(struct mk_http_req *r, struct mk_store *st);
-	/* ---- since 1.66 ---- */
+	/* ---- in fn, too ---- */
 	/* As param(), for a form in the request's body. */
 	const char *(*form)(struct mk_http_req *r, const char *name);
-	/* ---- since 1.67 ---- */
 	/* Whether allowed_categories of the listener that the client has reached admit one of
 	 * MK_HTTP_CATEGORIES. Not for requests that another node has forwarded. */
 	bool (*allows)(const struct mk_http_req *r, const char *category);
-	/* ---- since 1.68; not in jobs ---- */
+	/* ---- not in jobs ---- */
 	/* The domain that the visitor means: Host, a domain above it, or the server's only domain. A
 	 * reference, or NULL. */
 	struct mk_jid *(*domain)(const struct mk_http_req *r);
 	/* The pages that r's listener serves for its Host, in their order; as long as r. NULL: none. */
 	const struct mk_http_page_link *(*pages)(struct mk_http_req *r);
-	/* ---- since 1.70; in stored_fn ---- */
+	/* ---- in stored_fn ---- */
 	/*
 	 * session_open for an account that the caller has authenticated in another way. A limited session may
 	 * do only what a chat client may (MK_CMD_FOR_LIMITED), and lasts 30 days. In its first five minutes,
@@ -199,7 +196,7 @@ struct mk_http {
 	int (*session_password)(struct mk_http_req *r, struct mk_store *st, bool is_renewed,
 		const char **password_out);
 };
-/* Since 1.70: this service of the http plugin is a struct mk_credentials_svc (credential.h) that lists those
+/* This service of the http plugin is a struct mk_credentials_svc (credential.h) that lists those
  * passwords. They work only while a plugin passes it on as "credentials", so other sites pay nothing. */
 #define MK_HTTP_CREDENTIALS "http-credentials"
 #define MK_HTTP_CATEGORIES "account|blocklist|broadcast|cets|checkAuth|domain|externalServices|gdpr|" \
@@ -207,7 +204,7 @@ struct mk_http {
 	"stat|token|vcard"
 
 /*
- * Since 1.11: bodies that come and go in pieces, so that they can be of any length. fn is called
+ * Bodies that come and go in pieces, so that they can be of any length. fn is called
  * when the head of the request has come, the functions here follow, all on the connection's
  * worker. answer() may be called at any time, once; what has not come of the request's body by then
  * is not read, and the connection ends.
@@ -231,7 +228,7 @@ struct mk_http_route {
 	uint32_t flags;                /* enum mk_http_route_flag               */
 	const char *name;              /* in a listener's `routes`: "metrics"   */
 	const char *path;              /* "/metrics"; with a slash at its end:
-	                                * all that begins so. Since 1.61 "/a"
+	                                * all that begins so. "/a"
 	                                * also gets "/a/", and path() is "/a"   */
 	int auth;                      /* enum mk_http_auth                     */
 	uint32_t body_max;             /* bytes; larger ones are refused (413); of
@@ -242,24 +239,24 @@ struct mk_http_route {
 		struct mk_store *st);
 	/* For host-meta (XEP-0156), or NULL: the relation, and "wss" or "https". */
 	const char *rel, *scheme;
-	const struct mk_http_stream *stream;   /* since 1.11; with fn; NULL: the whole body is
+	const struct mk_http_stream *stream;   /* with fn; NULL: the whole body is
 	                                * there when fn is called               */
-	/* Since 1.20, with fn and without stream, for answers that may take long; may be NULL.
+	/* With fn and without stream, for answers that may take long; may be NULL.
 	 * The client is gone, or has closed its side; r is to be answered all the same. */
 	void (*lost)(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r);
-	/* Since 1.50. Writes the body of an answer by which the http plugin refuses a request, with its
+	/* Writes the body of an answer by which the http plugin refuses a request, with its
 	 * Content-Type; NULL: as flags say. */
 	void (*refused)(const struct mk_http *h, struct mk_http_req *r, int status);
-	/* Since 1.62. Sets status, fields and body after forward() has failed for good, but does not call
+	/* Sets status, fields and body after forward() has failed for good, but does not call
 	 * answer(). It may run after the plugin has stopped. NULL: the status is 503. */
 	void (*node_gone)(const struct mk_http *h, struct mk_http_req *r);
-	/* Since 1.66, for paths that change at run time; may be NULL. path has to be "/". It is asked, on a
+	/* For paths that change at run time; may be NULL. path has to be "/". It is asked, on a
 	 * worker, about requests that no ordinary route has a path for. */
 	bool (*matches)(struct mk_inst *i, const char *host, const char *path);
-	/* Since 1.68, or NULL: the home page links to path. */
+	/* If not NULL, the home page links to path. */
 	const struct mk_http_page *page;
 };
-/* For a plugin's check(): whether a setting can be the path of a route. Since 1.22. */
+/* For a plugin's check(): whether a setting can be the path of a route. */
 static inline bool mk_http_path_ok(const char *path)
 {
 	size_t n = strlen(path);
@@ -276,7 +273,7 @@ struct mk_http_routes {
 	sizeof(struct mk_http_route), v }
 
 /*
- * Since 1.61, the service "http-ready", version 1, of the http plugin: a plugin tells /ready when it
+ * The service "http-ready", version 1, of the http plugin: a plugin tells /ready when it
  * cannot do its work. Call add at the end of start(), and remove at the beginning of stop().
  */
 struct mk_http_ready_svc {

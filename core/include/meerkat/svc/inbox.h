@@ -1,5 +1,5 @@
 /*
- * meerkat/svc/inbox.h - "svc:inbox/1": what is unread in a user's conversations; since 1.43
+ * meerkat/svc/inbox.h - "svc:inbox/1": what is unread in a user's conversations
  */
 #ifndef MK_SVC_INBOX_H
 #define MK_SVC_INBOX_H
@@ -12,10 +12,10 @@ struct mk_inbox_state {
 	uint32_t size;
 	int64_t unread;
 	int64_t muted;                 /* muted until this time (ms since 1970); 0: not muted */
-	int64_t latest;                /* since 1.67: mk_stanza_uid of the newest message that counts */
+	int64_t latest;                /* mk_stanza_uid of the newest message that counts */
 };
 
-/* Since 1.72. Borrowed for the call. */
+/* Borrowed for the call. */
 struct mk_inbox_entry {
 	uint32_t size;
 	struct mk_inbox_state state;
@@ -31,27 +31,27 @@ struct mk_inbox_svc {
 	 * -MK_EIO. i: as mk_service_get gave it. */
 	int (*state)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
 		const struct mk_jid *with, struct mk_inbox_state *out);
-	/* Since 1.60, in a job: whether the account has muted the conversation that an incoming message
+	/* In a job: whether the account has muted the conversation that an incoming message
 	 * belongs to. Cheaper than state(): it writes nothing. 1, 0, -MK_EAGAIN or -MK_EIO. */
 	int (*is_muted)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
 		const struct mk_stanza *message);
-	/* Since 1.72, in a job: as state(), but `unread` counts all conversations outside the bin. */
+	/* In a job: as state(), but `unread` counts all conversations outside the bin. */
 	int (*total)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
 		const struct mk_jid *with, struct mk_inbox_state *out);
-	/* Since 1.72, in a job: calls fn for the conversations outside the bin, the newest first, until it
+	/* In a job: calls fn for the conversations outside the bin, the newest first, until it
 	 * returns false. before: only those with a lower `latest`; 0: all. 0, -MK_EAGAIN or -MK_EIO. */
 	int (*each)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account, int64_t before,
 		bool only_unread, bool (*fn)(void *arg, const struct mk_inbox_entry *e), void *arg);
 };
 
-/* Since 1.68, any thread: storage has inboxes, but no plugin keeps those of this account's or room's host
+/* Any thread: storage has inboxes, but no plugin keeps those of this account's or room's host
  * type. The core then postpones (tombstone.h) the retractions that accounts get, so rooms must still send
  * those to their members. It does the same with each message that has an mk_light_affiliation. */
 MK_API bool mk_inbox_is_off(const struct mk_jid *owner);
 
 #define MK_NS_LIGHT_AFFILIATIONS "urn:xmpp:muclight:0#affiliations"
 
-/* Since 1.68: the user's new affiliation in a <message/> from a MUC Light room, or NULL. */
+/* The user's new affiliation in a <message/> from a MUC Light room, or NULL. */
 static inline const char *mk_light_affiliation(const struct mk_elem *message, const struct mk_jid *user)
 {
 	const struct mk_elem *x = mk_elem_child(message, "x", MK_NS_LIGHT_AFFILIATIONS);

@@ -1,6 +1,6 @@
 /*
  * meerkat/svc/invites.h - "svc:invites/1": invitation tokens, for the plugin that registers
- * accounts; since 1.45
+ * accounts
  *
  * All in jobs. Functions take the instance that mk_service_get gave. They return 0, -MK_EAGAIN,
  * -MK_EIO, or the errors listed below.
@@ -27,24 +27,24 @@ struct mk_invites_svc {
 	 * false), the token can be used again. */
 	void (*taken)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user, const char *token,
 		bool is_made);
-	/* Since 1.64, in a mk_region_job (meerkat/carry.h): the number of the other region in which check()
+	/* In a mk_region_job (meerkat/carry.h): the number of the other region in which check()
 	 * accepts the token. -MK_ENOENT: there is none. */
 	int (*locate)(struct mk_inst *i, struct mk_store *st, struct mk_str domain, const char *token);
-	/* Since 1.66, check() also accepts the token of a password reset link. Call this before take().
+	/* check() also accepts the token of a password reset link. Call this before take().
 	 * 1: the password of user was replaced; 0: the token is an invitation; -MK_EPERM: it is not valid
 	 * for user; or an error of mk_account_set_password. */
 	int (*reset)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user, const char *token,
 		struct mk_str password);
 };
 
-/* Since 1.66, "admin-grants/1", for invitations of administrators. */
+/* "admin-grants/1", for invitations of administrators. */
 struct mk_admin_grants_svc {
 	uint32_t size;
 	/* Makes an existing account an administrator of the whole server. */
 	int (*grant)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account);
 };
 
-/* Since 1.61, "reserved-names/1": offered by the plugin that makes accounts, so that nobody is invited to a
+/* "reserved-names/1": offered by the plugin that makes accounts, so that nobody is invited to a
  * name that it would refuse. */
 struct mk_reserved_names_svc {
 	uint32_t size;

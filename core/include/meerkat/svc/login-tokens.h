@@ -1,5 +1,5 @@
 /*
- * meerkat/svc/login-tokens.h - "login-tokens/1": short-lived tokens that serve as passwords; since 1.72
+ * meerkat/svc/login-tokens.h - "login-tokens/1": short-lived tokens that serve as passwords
  *
  * A site can confine such a token: it opens sessions and the HTTP API, but yields no credential that outlives
  * it. Its XMPP sessions have the credential MK_CREDENTIAL_LOGIN_TOKEN (meerkat/credential.h), and its

@@ -1,5 +1,5 @@
 /*
- * meerkat/svc/logins.h - authentication and administrator rights; since 1.48
+ * meerkat/svc/logins.h - authentication and administrator rights
  *
  * For HTTP (svc/http.h) and other ways to log in that don't use an XMPP stream.
  */
@@ -23,7 +23,7 @@ struct mk_bearer_svc {
 	enum mk_auth_answer (*check)(struct mk_inst *i, struct mk_store *st, struct mk_arena *a,
 		struct mk_str token, struct mk_cmd_asker *out);
 	/*
-	 * Since 1.66, in a job; may be NULL. Returns what check would answer now, for things that
+	 * In a job; may be NULL. Returns what check would answer now, for things that
 	 * must expire with the token that created them. name is the token's mk_cmd_asker.name, and
 	 * domain one that it was valid for. A revoked token is MK_AUTH_UNKNOWN, and so is one of
 	 * another region.
@@ -38,14 +38,14 @@ struct mk_administrators_svc {
 	uint32_t size;
 	enum mk_rights (*rights)(struct mk_inst *i, const struct mk_jid *account);
 	/*
-	 * Since 1.51, in a job; may be NULL. Checks the password of an administrator of name's
+	 * In a job; may be NULL. Checks the password of an administrator of name's
 	 * domain who has no account. Returns MK_AUTH_YES or _NO; MK_AUTH_UNKNOWN: there is no such
 	 * name; MK_AUTH_LATER.
 	 */
 	enum mk_auth_answer (*password)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *name,
 		struct mk_str password);
 	/*
-	 * Since 1.52, in a job; may be NULL. Checks the second factor, after the password of a
+	 * In a job; may be NULL. Checks the second factor, after the password of a
 	 * domain or of an account with rights. code is a one-time code, the *grant_out of an
 	 * earlier call with a code, or NULL if none was given. MK_AUTH_YES: it is correct, or not
 	 * required; MK_AUTH_NO; MK_AUTH_UNKNOWN: a code is required; MK_AUTH_LATER. *grant_out is
@@ -54,7 +54,7 @@ struct mk_administrators_svc {
 	enum mk_auth_answer (*code)(struct mk_inst *i, struct mk_store *st, struct mk_arena *a,
 		const struct mk_jid *name, const char *code, const char **grant_out);
 	/*
-	 * Since 1.61, in a job; may be NULL. The account that has set the password of the domain, and on
+	 * In a job; may be NULL. The account that has set the password of the domain, and on
 	 * whose rights it rests: a new reference in *account_out, which stays as it is if there is none.
 	 * Returns 0 or -MK_EAGAIN.
 	 */

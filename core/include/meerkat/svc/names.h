@@ -55,7 +55,7 @@ struct mk_names_svc {
 	/*
 	 * Looks up where service is at domain. service names the SRV records of direct TLS and of
 	 * STARTTLS: "_xmpps-server/_xmpp-server"; one of them may be left out ("/_xmpp-server").
-	 * "https" is the web server of a domain, at its own address. Since 1.40.
+	 * "https" is the web server of a domain, at its own address.
 	 * domain is one of a JID: a name in Unicode or ASCII, or an IP address, with or without
 	 * brackets. All is borrowed for the call.
 	 *
@@ -70,7 +70,7 @@ struct mk_names_svc {
 	 * Any thread; also when the service has stopped. */
 	const struct mk_names_answer *(*keep)(const struct mk_names_answer *a);
 	void (*free)(const struct mk_names_answer **a);
-	/* Since 1.61 (check size): empties the cache, so that later lookups ask DNS again. It reads files:
+	/* Empties the cache, so that later lookups ask DNS again. It reads files:
 	 * not on a worker. */
 	void (*forget)(struct mk_inst *i);
 };

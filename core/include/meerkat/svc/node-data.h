@@ -1,5 +1,5 @@
 /*
- * meerkat/svc/node-data.h - data that a plugin keeps on only one node of a cluster (since 1.72)
+ * meerkat/svc/node-data.h - data that a plugin keeps on only one node of a cluster
  */
 #ifndef MK_SVC_NODE_DATA_H
 #define MK_SVC_NODE_DATA_H

@@ -17,18 +17,18 @@ struct mk_offline_item { struct mk_stanza *stanza; const struct mk_jid *to; };
 struct mk_offline_svc {
 	uint32_t size;
 	/*
-	 * Since 1.15. Stores n messages that went to a session of e and were not acknowledged, oldest
+	 * Stores n messages that went to a session of e and were not acknowledged, oldest
 	 * first, in one job. Meanwhile e is held. What can't be stored goes back to routing
 	 * (mk_redeliver). Only when no session of e could take them, or while is_delivering. e's worker;
 	 * borrows.
 	 */
 	void (*store)(struct mk_inst *i, struct mk_entity *e, const struct mk_offline_item *items,
 		uint32_t n);
-	/* Since 1.68, in a job: stores a message that has waited in the archive and can't stay there. It was
+	/* In a job: stores a message that has waited in the archive and can't stay there. It was
 	 * accepted already, so no limit applies. 0 or -MK_EAGAIN. */
 	int (*put)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account, int64_t uid,
 		const struct mk_elem *message);
-	/* Since 1.68: whether e's only available session is being given stored messages, so that further ones
+	/* Whether e's only available session is being given stored messages, so that further ones
 	 * are stored behind those. e's worker. */
 	bool (*is_delivering)(struct mk_inst *i, const struct mk_entity *e);
 	/* In a job; may be NULL. Retention deletes a message that has waited for the account. Its sender gets

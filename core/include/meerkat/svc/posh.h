@@ -1,7 +1,7 @@
 /*
  * meerkat/svc/posh.h - "svc:posh/1": the certificates that the web server of a domain names (RFC 7711)
  *
- * For plugins that connect to other servers. Since 1.40.
+ * For plugins that connect to other servers.
  */
 #ifndef MK_SVC_POSH_H
 #define MK_SVC_POSH_H

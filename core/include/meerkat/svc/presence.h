@@ -1,6 +1,5 @@
 /*
- * meerkat/svc/presence.h - "svc:presence/1": the current presence of sessions, for other plugins;
- * since 1.30
+ * meerkat/svc/presence.h - "svc:presence/1": the current presence of sessions, for other plugins
  */
 #ifndef MK_SVC_PRESENCE_H
 #define MK_SVC_PRESENCE_H
@@ -14,23 +13,23 @@ struct mk_presence_svc {
 	/* The presence that s has now, from its full JID and without 'to': a reference; NULL if it has
 	 * none. At the home of s. */
 	struct mk_stanza *(*last)(struct mk_inst *i, const struct mk_session *s);
-	/* Since 1.37: broadcasts st as the new presence of s, as if its client had sent it. st is from
+	/* Broadcasts st as the new presence of s, as if its client had sent it. st is from
 	 * the full JID, has no 'to', and is borrowed. The session keeps its priority. Does nothing if s
 	 * is not available. At the home of s. */
 	void (*tell)(struct mk_inst *i, struct mk_session *s, struct mk_stanza *st);
-	/* Since 1.38. Sends unavailable presence to those recipients of the directed presence of s (RFC
+	/* Sends unavailable presence to those recipients of the directed presence of s (RFC
 	 * 6121 4.6), such as rooms, for which is() returns true. */
 	void (*leave)(struct mk_inst *i, struct mk_session *s,
 		bool (*is)(const struct mk_jid *to, void *arg), void *arg);
-	/* Since 1.61: whether the client of s has sent initial presence with at least this priority,
+	/* Whether the client of s has sent initial presence with at least this priority,
 	 * which failed because storage was unavailable and will be repeated. At the home of s. */
 	bool (*is_pending)(struct mk_inst *i, const struct mk_session *s, int min_priority);
-	/* Since 1.62: address number k, from 0, of those that have the directed presence of s; borrowed. NULL
+	/* Address number k, from 0, of those that have the directed presence of s; borrowed. NULL
 	 * after the last one. At the home of s. */
 	const struct mk_jid *(*directed)(struct mk_inst *i, const struct mk_session *s, uint32_t k);
 };
 
-/* Since 1.68: is_pending for an open session; false without that function. */
+/* is_pending for an open session; false without the service. */
 static inline bool mk_presence_is_pending(struct mk_inst *i, const struct mk_session *s, int min_priority)
 {
 	struct mk_inst *giver;

@@ -1,6 +1,5 @@
 /*
- * meerkat/svc/private.h - "svc:private/1": what clients keep on the server (XEP-0049), for other plugins;
- * since 1.37
+ * meerkat/svc/private.h - "svc:private/1": what clients keep on the server (XEP-0049), for other plugins
  *
  * Functions take the instance that mk_service_get gave, and run in jobs. user: bare, of this server.
  * They return 0, -MK_EAGAIN or -MK_EIO if storage can't be used, and what is told below.
@@ -29,7 +28,7 @@ struct mk_private_watch_svc {
 	uint32_t size;
 	void (*changed)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 		const struct mk_elem *e);
-	/* Since 1.61: if not NULL, it is called instead of changed. before: the previous element, or NULL. */
+	/* If not NULL, it is called instead of changed. before: the previous element, or NULL. */
 	void (*replaced)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 		const struct mk_elem *e, const struct mk_elem *before);
 };

@@ -1,5 +1,5 @@
 /*
- * meerkat/svc/probe.h - "svc:probe/1": between the core's health checks and the plugin probe (since 1.68)
+ * meerkat/svc/probe.h - "svc:probe/1": between the core's health checks and the plugin probe
  *
  * The core has sockets, TLS and the list of findings. The plugin knows DNS, HTTP, and what clients and other
  * servers expect of a domain. Other plugins use meerkat/probe.h instead of this header.

@@ -1,5 +1,5 @@
 /*
- * meerkat/svc/pubsub.h - "svc:pubsub/1": nodes and items (XEP-0060, 0163), for other plugins; since 1.37
+ * meerkat/svc/pubsub.h - "svc:pubsub/1": nodes and items (XEP-0060, 0163), for other plugins
  *
  * Each account is a service with nodes of its own (XEP-0163): its address is the account's bare
  * JID. There is also one at pubsub.DOMAIN. A plugin reads and writes nodes here as their owner
@@ -18,7 +18,7 @@ struct mk_pubsub_item {
 	const struct mk_elem *payload; /* what <item/> holds; NULL = nothing    */
 	const char *publisher;         /* JID; publish: NULL = the service itself */
 	int64_t time_ms;               /* time of publication, since 1970; ignored by publish */
-	/* Since 1.61, only for watchers of MK_PUBSUB_PUBLISHED: the node had no item before. */
+	/* Only for watchers of MK_PUBSUB_PUBLISHED: the node had no item before. */
 	bool is_first;
 };
 /* A node configuration option, named as in a form, without "pubsub#": { "access_model", "open" }. */
@@ -62,12 +62,12 @@ struct mk_pubsub_svc {
 	/* Whether somebody may read a node; asker: bare or full. -MK_EPERM: no. */
 	int (*may_read)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *service,
 		const char *node, const struct mk_jid *asker);
-	/* Since 1.61: publish() for a copy of data that the server has already accepted elsewhere. The limits
+	/* publish() for a copy of data that the server has already accepted elsewhere. The limits
 	 * on the size of one payload do not apply; the account's quota does. */
 	int (*publish_copy)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *service,
 		const char *node, const struct mk_pubsub_item *item,
 		const struct mk_pubsub_option *options, uint32_t n);
-	/* Since 1.67: what MongooseIM's mod_pubsub_old calls the type of the service's nodes; static. NULL
+	/* What MongooseIM's mod_pubsub_old calls the type of the service's nodes; static. NULL
 	 * with `pep: yes`, which stands for its newer module. Any thread. */
 	const char *(*old_node_type)(struct mk_inst *i);
 };
@@ -102,7 +102,7 @@ struct mk_pubsub_watch_svc {
 		const struct mk_jid *by);
 };
 
-/* "svc:pubsub-access-watch/1", since 1.61: offer it to be notified when a node's access model changes,
+/* "svc:pubsub-access-watch/1": offer it to be notified when a node's access model changes,
  * in the job that has stored it. For plugins that keep a public copy of an item. */
 struct mk_pubsub_access_watch_svc {
 	uint32_t size;

@@ -1,5 +1,5 @@
 /*
- * meerkat/svc/push.h - "push-sender", version 1: delivering notifications without an app server (since 1.64)
+ * meerkat/svc/push.h - "push-sender", version 1: delivering notifications without an app server
  *
  * The plugin `push` stores devices, and decides who is notified of what. Usually it publishes a notification
  * to the address that the device named (XEP-0357). A sender takes over that step for the devices that it
@@ -23,7 +23,7 @@ struct mk_push_device {
 	const struct mk_jid *user;     /* bare                                  */
 	const char *service, *node;
 	const struct mk_elem *options; /* the form of publish-options, or NULL  */
-	/* Since 1.67. Of a push node: the local domain of the PubSub service, and user is the publisher, who
+	/* Of a push node: the local domain of the PubSub service, and user is the publisher, who
 	 * may be of any server. Otherwise NULL. */
 	const char *domain;
 };
@@ -35,9 +35,9 @@ struct mk_push_notification {
 	uint32_t count;                /* of messages                           */
 	struct mk_str sender, body;    /* n 0: not to be told                   */
 	struct mk_str call_id;         /* XEP-0353                              */
-	/* Since 1.67: a form whose fields an app gets as data, in place of the above; or NULL. */
+	/* A form whose fields an app gets as data, in place of the above; or NULL. */
 	const struct mk_elem *data;
-	struct mk_str sender_name, group_name; /* since 1.72; n 0: none         */
+	struct mk_str sender_name, group_name; /* n 0: none                     */
 };
 
 enum mk_push_outcome {

@@ -1,5 +1,5 @@
 /*
- * meerkat/svc/registration.h - "registration/1": the rules of the plugin register, for web pages (since 1.66)
+ * meerkat/svc/registration.h - "registration/1": the rules of the plugin register, for web pages
  */
 #ifndef MK_SVC_REGISTRATION_H
 #define MK_SVC_REGISTRATION_H
@@ -31,7 +31,7 @@ struct mk_registration_svc {
 	 * has checked is_open_for, and that the token is valid (svc/invites.h). */
 	enum mk_registration_result (*submit)(struct mk_inst *i, struct mk_store *st,
 		const struct mk_jid *user, struct mk_str password, const char *token, const char *address);
-	/* Since 1.68, in a job: sends the welcome message to an account that a command has created. */
+	/* In a job: sends the welcome message to an account that a command has created. */
 	void (*welcome)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user);
 };
 

@@ -1,5 +1,5 @@
 /*
- * meerkat/svc/room-invitations.h - who invites a user to a room, and whether she may be added (since 1.68)
+ * meerkat/svc/room-invitations.h - who invites a user to a room, and whether she may be added
  *
  * An invitation has the room as its sender, and adding a member sends no stanza between the two users. A
  * plugin that filters stanzas by their sender uses this header to judge the inviter instead.

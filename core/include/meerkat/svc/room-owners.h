@@ -1,5 +1,5 @@
 /*
- * meerkat/svc/room-owners.h - who owns a room, for commands that its owners may run (since 1.70)
+ * meerkat/svc/room-owners.h - who owns a room, for commands that its owners may run
  */
 #ifndef MK_SVC_ROOM_OWNERS_H
 #define MK_SVC_ROOM_OWNERS_H

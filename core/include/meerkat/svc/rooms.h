@@ -1,5 +1,5 @@
 /*
- * meerkat/svc/rooms.h - services between chat rooms and other plugins; since 1.43
+ * meerkat/svc/rooms.h - services between chat rooms and other plugins
  *
  * A room's stanzas reach only its current occupants. A plugin that stores something for every
  * member, or needs a message's real author, uses these services.
@@ -24,7 +24,7 @@ struct mk_room_message {
 	/* Calls fn for each user who belongs to the room, whether he is there or not. */
 	void (*members)(const struct mk_room_message *m,
 		void (*fn)(void *arg, const struct mk_jid *member), void *arg);
-	/* Since 1.49: whether this member is currently in the room. */
+	/* Whether this member is currently in the room. */
 	bool (*is_there)(const struct mk_room_message *m, const struct mk_jid *member);
 };
 
@@ -39,7 +39,7 @@ struct mk_room_watch_svc {
 };
 
 /*
- * "room-notices/1", since 1.60: for plugins that act for each member of a room, present or not. If one of
+ * "room-notices/1": for plugins that act for each member of a room, present or not. If one of
  * them wants it, a room sends a notice to the bare address of its members on the same host type: a groupchat
  * message as the occupants get it, with one more child, <notice xmlns=MK_NS_ROOM_NOTICE/>. The member's
  * guards (block lists) apply to it. No client or archive gets it, only the hook message_accepted.
@@ -49,7 +49,7 @@ struct mk_room_watch_svc {
  */
 enum mk_room_audience {
 	MK_ROOM_NOBODY, MK_ROOM_ABSENT_MEMBERS, MK_ROOM_ALL_MEMBERS,
-	MK_ROOM_OTHER_MEMBERS,         /* since 1.70: all but the author        */
+	MK_ROOM_OTHER_MEMBERS,         /* all but the author                    */
 };
 struct mk_room_notices_svc {
 	uint32_t size;
@@ -58,7 +58,7 @@ struct mk_room_notices_svc {
 	enum mk_room_audience (*wants)(struct mk_inst *i, const struct mk_stanza *s, uint32_t members);
 };
 
-/* The attribute 'role' of <notice/>; its attribute 'members' is as in wants(). Since 1.61, a
+/* The attribute 'role' of <notice/>; its attribute 'members' is as in wants(). A
  * non-anonymous room names the author in 'from'. */
 enum mk_room_notice {
 	MK_ROOM_NOTICE_NONE,           /* the message is no notice              */
@@ -83,7 +83,7 @@ static inline enum mk_room_notice mk_room_notice_of(const struct mk_ev_stanza *e
 }
 
 /*
- * "room-guard/1", since 1.50: offer it to decide who may enter the rooms of its host type, and
+ * "room-guard/1": offer it to decide who may enter the rooms of its host type, and
  * speak in them. A room's members are exempt.
  */
 struct mk_room_guard_svc {
@@ -96,8 +96,7 @@ struct mk_room_guard_svc {
 		const struct mk_jid *who);
 };
 
-/* "room-readers/1", since 1.51: offered by plugins that host rooms, to decide who may read their
- * archives. */
+/* "room-readers/1": offered by plugins that host rooms, to decide who may read their archives. */
 struct mk_room_readers_svc {
 	uint32_t size;
 	/*
@@ -108,14 +107,14 @@ struct mk_room_readers_svc {
 	int (*may_read)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
 		const struct mk_jid *who, bool *hides_out);
 	void (*reserved)(void);        /* NULL                                  */
-	/* Since 1.72, in a job; may be NULL. The name that the room was given, in the job's arena. Empty if
+	/* In a job; may be NULL. The name that the room was given, in the job's arena. Empty if
 	 * it has none, is another plugin's, or can't be read. */
 	struct mk_str (*name)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room);
 };
 #define MK_NS_ROOM_AUTHOR "http://jabber.org/protocol/muc#user"
 
 /*
- * "room-posts/1", since 1.66: other plugins can post to the stored rooms of the plugin that offers it. At the
+ * "room-posts/1": other plugins can post to the stored rooms of the plugin that offers it. At the
  * room's home, they send it an IQ set from the room's own address (mk_iq_ask), with
  * <post xmlns=MK_NS_ROOM_POST nick='NAME'>TEXT</post>. The answer is a result, item-not-found, or
  * not-acceptable if the text is too long.
@@ -142,7 +141,7 @@ static inline struct mk_stanza *mk_room_post_message(const struct mk_elem *post,
 	return s;
 }
 
-/* "room-data/1", since 1.66: for data that a later room of the same address must never inherit. */
+/* "room-data/1": for data that a later room of the same address must never inherit. */
 struct mk_room_data_svc {
 	uint32_t size;
 	/* In a job, when a room leaves storage, and again before a new one enters it. An error keeps the new

@@ -1,5 +1,5 @@
 /*
- * meerkat/svc/roster-gained.h - "svc:roster-gained/1": hears of a user's new subscriptions (since 1.68)
+ * meerkat/svc/roster-gained.h - "svc:roster-gained/1": hears of a user's new subscriptions
  *
  * Use it instead of watching for stanzas of type `subscribed`. Groups, invitations, gateways and commands
  * give a subscription without one.

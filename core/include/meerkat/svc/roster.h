@@ -87,36 +87,36 @@ struct mk_roster_svc {
 	 * Reads, changes and writes one item in a transaction. out NULL: what
 	 * follows from it is done at the user's home later. Else *out, which may be
 	 * NULL, is for apply() in the second half of the same job. -MK_ELIMIT: too
-	 * many items or requests; or what fn said. -MK_EPERM, since 1.50: another plugin
+	 * many items or requests; or what fn said. -MK_EPERM: another plugin
 	 * gives this contact (mk_roster_more_svc.contacts), and nothing changes.
 	 */
 	int (*change)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 		const struct mk_jid *contact, mk_roster_change_fn *fn, void *arg,
 		struct mk_roster_change **out);
 
-	/* Since 1.50, at e's home: other plugins give other contacts than they did (struct
+	/* At e's home: other plugins give other contacts than they did (struct
 	 * mk_roster_more_svc). Clients and contacts hear of the difference, soon. */
 	void (*renew)(struct mk_inst *i, struct mk_entity *e);
-	/* Since 1.68, in a job: ends the user's stored subscriptions with a contact whose account was
+	/* In a job: ends the user's stored subscriptions with a contact whose account was
 	 * removed, even if another plugin still gives that contact. */
 	int (*cancel)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 		const struct mk_jid *contact);
-	/* Since 1.68: as renew, if only these contacts (bare addresses, borrowed) can have changed. For a
+	/* As renew, if only these contacts (bare addresses, borrowed) can have changed. For a
 	 * few of them, the rest of the roster is not read. */
 	void (*renew_contacts)(struct mk_inst *i, struct mk_entity *e, const char *const *contacts,
 		uint32_t n);
-	/* Since 1.68, in a job, with one read: whether the stored roster of each of n users (at most 1000)
+	/* In a job, with one read: whether the stored roster of each of n users (at most 1000)
 	 * has contact with MK_ROSTER_FROM. After false, get() may still find it given by another plugin. */
 	int (*have_subscriber)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *const *users,
 		uint32_t n, const struct mk_jid *contact, bool *out);
-	/* Since 1.69, in a job: as change with out NULL, but also for the stored item of a contact that
+	/* In a job: as change with out NULL, but also for the stored item of a contact that
 	 * another plugin gives. Clients see that change when the contact is no longer given. */
 	int (*change_stored)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 		const struct mk_jid *contact, mk_roster_change_fn *fn, void *arg);
 };
 
 /*
- * "svc:roster-watch/1", since 1.30: who gives it is told of each change that clients are told of, at
+ * "svc:roster-watch/1": who gives it is told of each change that clients are told of, at
  * the user's home. user: bare.
  */
 struct mk_roster_watch_svc {
@@ -128,19 +128,18 @@ struct mk_roster_watch_svc {
 };
 
 /*
- * "svc:roster-more/1", since 1.44: who gives it adds items of its own to the rosters that clients
+ * "svc:roster-more/1": who gives it adds items of its own to the rosters that clients
  * ask for. Clients are told nothing when those of add() change; while wants() says yes, rosters
  * have no versions.
  */
 struct mk_roster_more_svc {
 	uint32_t size;
 	bool (*wants)(struct mk_inst *i);
-	/* In a job: <item/>s for user as children of query. 0, -MK_EAGAIN, -MK_EIO. Since 1.50 it may
-	 * be NULL. */
+	/* In a job: <item/>s for user as children of query. 0, -MK_EAGAIN, -MK_EIO. It may be NULL. */
 	int (*add)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 		struct mk_elem *query);
 	/*
-	 * Since 1.50; NULL: there are none. In a job, which should not have to wait: user's contacts by the
+	 * NULL: there are none. In a job, which should not have to wait: user's contacts by the
 	 * will of somebody else, such as the colleagues whom a directory names. Presence, PEP and all others
 	 * who use rosters take them for contacts like the user's own, but nobody can change or remove them.
 	 * fn borrows each; of its flags, TO and FROM count. contact NULL: all, each once; else this one, if
@@ -149,13 +148,13 @@ struct mk_roster_more_svc {
 	int (*contacts)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 		const struct mk_jid *contact, void (*fn)(const struct mk_roster_item *item, void *arg),
 		void *arg);
-	/* Since 1.66; NULL: all users. Whether this user (bare) may get items. The rosters of the others keep
+	/* NULL: all users. Whether this user (bare) may get items. The rosters of the others keep
 	 * their versions. From memory, on any thread. Since then, fn may also get a contact repeatedly. */
 	bool (*covers)(struct mk_inst *i, const struct mk_jid *user);
-	/* Since 1.66. The user's clients may give these contacts a name and more groups. That stores an item
+	/* The user's clients may give these contacts a name and more groups. That stores an item
 	 * of the user's own, without a subscription, which stays when the contact is no longer given. */
 	bool allows_naming;
-	/* Since 1.70; NULL: never. Whether contacts are missing for now, because their source has not
+	/* NULL: never. Whether contacts are missing for now, because their source has not
 	 * answered. Then nothing may be deleted for the lack of a contact. In a job. */
 	bool (*is_incomplete)(struct mk_inst *i);
 };

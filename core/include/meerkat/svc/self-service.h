@@ -1,5 +1,5 @@
 /*
- * meerkat/svc/self-service.h - limits what users may do to their own accounts (since 1.66)
+ * meerkat/svc/self-service.h - limits what users may do to their own accounts
  *
  * A plugin that forbids something offers struct mk_self_service_svc in start(), version 1, under one of the
  * two names. Code that does something for a user asks mk_self_service_check first.
@@ -14,20 +14,20 @@ MK_BEGIN_DECLS
 
 /* Rules only for commands that a user runs who is no administrator, by any API or page. */
 #define MK_SELF_SERVICE "self-service"
-/* Rules for XMPP clients. Since 1.72 they also hold for those commands. */
+/* Rules for XMPP clients. They also hold for those commands. */
 #define MK_SELF_SERVICE_IN_BAND "self-service-in-band"
 
-/* Since 1.68, for mk_plugin.gives: the plugin has the commands behind that field of `account features`, which
+/* For mk_plugin.gives: the plugin has the commands behind that field of `account features`, which
  * is then true for the domains that it serves. The account page shows a section for each. */
 #define MK_GIVES_ACCOUNT_FEATURE(field) ("svc:account-feature." field "/1")
 
 enum mk_self_service_action {
 	MK_SELF_PASSWORD_CHANGE = 1,
 	MK_SELF_REMOVAL,
-	/* Since 1.68, asked of MK_SELF_SERVICE_IN_BAND by the core: a change that is allowed is about to be
+	/* Asked of MK_SELF_SERVICE_IN_BAND by the core: a change that is allowed is about to be
 	 * made. The plugin counts it, and refuses it if there were too many. */
 	MK_SELF_PASSWORD_COUNT,
-	/* Since 1.70, only for MK_SELF_SERVICE_PERMIT. */
+	/* Only for MK_SELF_SERVICE_PERMIT. */
 	MK_SELF_DELETION,              /* of history and files; also a shorter retention */
 	MK_SELF_INVITATION,            /* to a new account                      */
 };
@@ -43,7 +43,7 @@ struct mk_self_service_svc {
 	uint32_t size;
 	/* A static text for the user, or NULL if it is allowed or the action is unknown. Runs in a job. */
 	const char *(*refusal)(struct mk_inst *i, const struct mk_self_service_request *r);
-	/* Since 1.72: refusal uses nothing of i but mk_inst_conf, and does not block. Then it is still asked
+	/* `refusal` uses nothing of i but mk_inst_conf, and does not block. Then it is still asked
 	 * after the plugin has stopped, until the configuration is reloaded, except for
 	 * MK_SELF_PASSWORD_COUNT. */
 	bool outlasts_plugin;
@@ -51,7 +51,7 @@ struct mk_self_service_svc {
 
 enum mk_self_service_way { MK_SELF_BY_STANZA = 1, MK_SELF_BY_COMMAND };
 /*
- * Since 1.72, in a job: whether the user may do that, by the rules of all plugins. A password change that
+ * In a job: whether the user may do that, by the rules of all plugins. A password change that
  * has a password is counted. Returns 0, or with a static text in *why_out: -MK_EPERM if the action is
  * forbidden, -MK_EINVAL if this password is, or -MK_ELIMIT after too many changes.
  */
@@ -59,7 +59,7 @@ MK_API int mk_self_service_check(const struct mk_self_service_request *r, enum m
 	const char **why_out);
 
 #define MK_SELF_SERVICE_IS_OFF "on this server only administrators may do that"
-/* Since 1.70: the refusal of MK_SELF_PASSWORD_COUNT. */
+/* The refusal of MK_SELF_PASSWORD_COUNT. */
 #define MK_SELF_TOO_MANY_CHANGES "too many password changes; try again later"
 
 struct mk_self_service_walk_ { const struct mk_self_service_request *request; const char *refusal; };
@@ -80,7 +80,7 @@ static inline const char *mk_self_service_refusal(struct mk_inst *i, const char 
 	return w.refusal;
 }
 
-/* Since 1.70, version 1: for actions that are forbidden unless a plugin of the domain allows them. */
+/* Version 1: for actions that are forbidden unless a plugin of the domain allows them. */
 #define MK_SELF_SERVICE_PERMIT "self-service-permit"
 struct mk_self_service_permit_svc {
 	uint32_t size;

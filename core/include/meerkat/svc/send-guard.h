@@ -1,5 +1,5 @@
 /*
- * meerkat/svc/send-guard.h - applies a filter of stanzas to what a user does over HTTP (since 1.72)
+ * meerkat/svc/send-guard.h - applies a filter of stanzas to what a user does over HTTP
  *
  * Her messages and presence pass stanza_in on every way in. Her IQs through an API don't, and some commands
  * read or change a room without any stanza of hers. So a plugin that restricts whom she reaches offers this

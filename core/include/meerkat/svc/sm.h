@@ -23,20 +23,20 @@ struct mk_sm_svc {
 	 * session_close's handlers up to MK_PRIO_ROUTED.
 	 */
 	int (*room)(struct mk_inst *i, const struct mk_session *s);
-	/* Since 1.41: each stanza that s was to get and has not acknowledged, oldest first. */
+	/* Each stanza that s was to get and has not acknowledged, oldest first. */
 	void (*unacked)(struct mk_inst *i, const struct mk_session *s,
 		void (*fn)(const struct mk_stanza *stanza, void *arg), void *arg);
-	/* Since 1.61: can_wake (below) may now say no for a client of e. Its session then ends. */
+	/* can_wake (below) may now say no for a client of e. Its session then ends. */
 	void (*review)(struct mk_inst *i, struct mk_entity *e);
-	/* Since 1.61: offline storage has delivered all that it had for e. Resumed sessions then no longer
+	/* Offline storage has delivered all that it had for e. Resumed sessions then no longer
 	 * need to recognize its copies of what they got while they hibernated. */
 	void (*offline_done)(struct mk_inst *i, struct mk_entity *e);
-	/* Since 1.67: whether s waits for its client; in session_close, whether it did so until now. */
+	/* Whether s waits for its client; in session_close, whether it did so until now. */
 	bool (*is_detached)(struct mk_inst *i, const struct mk_session *s);
 };
 
 /*
- * "svc:sm-wake/1", since 1.61: offered by a plugin that can wake a client without a connection. The session
+ * "svc:sm-wake/1": offered by a plugin that can wake a client without a connection. The session
  * of such a client hibernates instead of ending: it waits for days, and stays in its rooms.
  */
 #define MK_SM_WAKE "sm-wake"
@@ -44,7 +44,7 @@ struct mk_sm_wake_svc {
 	uint32_t size;
 	/* In a job. client: the session's full JID. Returns 1, 0, or -MK_EIO. */
 	int (*can_wake)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *client);
-	/* Since 1.68, at the account's home: wakes the client for s, which waits for it and is not a message.
+	/* At the account's home: wakes the client for s, which waits for it and is not a message.
 	 * The client need not have a session. */
 	void (*wake)(struct mk_inst *i, const struct mk_jid *client, const struct mk_stanza *s);
 };

@@ -1,5 +1,5 @@
 /*
- * meerkat/svc/upload.h - the service "upload", version 1 (since 1.70). Workers and jobs.
+ * meerkat/svc/upload.h - the service "upload", version 1. Workers and jobs.
  */
 #ifndef MK_SVC_UPLOAD_H
 #define MK_SVC_UPLOAD_H

@@ -1,5 +1,5 @@
 /*
- * meerkat/svc/vcard.h - "svc:vcard/1": people's vCards (XEP-0054), for other plugins; since 1.37
+ * meerkat/svc/vcard.h - "svc:vcard/1": people's vCards (XEP-0054), for other plugins
  *
  * Functions take the instance that mk_service_get gave, and run in jobs. user: bare, of this server.
  * They return 0, -MK_EAGAIN or -MK_EIO if storage can't be used, and what is told below.
@@ -40,7 +40,7 @@ struct mk_vcard_search {
 	struct mk_str after, before;
 	bool backward;
 	uint32_t limit;
-	/* Since 1.61: who searches, or NULL. People who block this address are left out. */
+	/* Who searches, or NULL. People who block this address are left out. */
 	const struct mk_jid *asker;
 };
 
@@ -54,11 +54,11 @@ struct mk_vcard_svc {
 		const struct mk_elem *vcard);
 	/* Calls fn for each match, which lives in the job's arena. *more_out is true if the limit cut
 	 * off the results. -MK_EINVAL: the search has no words.
-	 * Since 1.69, -MK_ELIMIT: it takes too long. */
+	 * -MK_ELIMIT: it takes too long. */
 	int (*search)(struct mk_inst *i, struct mk_store *st, struct mk_str domain,
 		const struct mk_vcard_search *s, void (*fn)(void *arg, const struct mk_vcard_person *p),
 		void *arg, bool *more_out);
-	/* Since 1.70: set(), for a plugin that has the data from outside, such as a directory. The copies in
+	/* set(), for a plugin that has the data from outside, such as a directory. The copies in
 	 * PEP follow, as after the user's own change. words: as of mk_vcard_source_svc.merge, or empty. */
 	int (*set_from)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 		const struct mk_elem *vcard, const struct mk_inst *source, struct mk_str words);
@@ -73,10 +73,10 @@ struct mk_vcard_change {
 	/* SHA-1 of the picture in hexadecimal digits, now and before; "": there is none. */
 	const char *photo, *photo_before;
 	bool by_plugin;                /* mk_vcard_svc.set, not the user or an operator */
-	const struct mk_elem *before;  /* since 1.61: the previous vCard, or NULL */
-	const char *source;            /* since 1.70: the plugin that has it from outside, or NULL */
+	const struct mk_elem *before;  /* the previous vCard, or NULL */
+	const char *source;            /* the plugin that has it from outside, or NULL */
 };
-/* Since 1.70: whether a plugin has only copied this from another place of the server. */
+/* Whether a plugin has only copied this from another place of the server. */
 static inline bool mk_vcard_change_is_copy(const struct mk_vcard_change *c)
 {
 	return c->by_plugin && c->source == NULL;
@@ -86,7 +86,7 @@ struct mk_vcard_watch_svc {
 	void (*changed)(struct mk_inst *i, struct mk_store *st, const struct mk_vcard_change *c);
 };
 
-/* "svc:vcard-view/1", since 1.66: adds to the public vCard what only some askers may see. The owner gets the
+/* "svc:vcard-view/1": adds to the public vCard what only some askers may see. The owner gets the
  * public one, since her client would store the additions with its next change. */
 struct mk_vcard_view_svc {
 	uint32_t size;
@@ -95,7 +95,7 @@ struct mk_vcard_view_svc {
 		const struct mk_jid *asker, struct mk_elem **vcard);
 };
 
-/* "svc:vcard-source/1", since 1.70: for the one plugin of a host type whose fields users can't change. */
+/* "svc:vcard-source/1": for the one plugin of a host type whose fields users can't change. */
 struct mk_vcard_source_svc {
 	uint32_t size;
 	/* Called before anybody else's vCard is stored. It may replace *vcard with one in the job's arena.
@@ -103,7 +103,7 @@ struct mk_vcard_source_svc {
 	int (*merge)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 		const struct mk_elem *before, const struct mk_elem **vcard, struct mk_str *words_out);
 	/* Called for each candidate of a search. It fills in the private fields that asker, who may be NULL,
-	 * can see. Returns 1, 0 to hide the person, or an error. Since 1.71, the e-mail field may have
+	 * can see. Returns 1, 0 to hide the person, or an error. The e-mail field may have
 	 * several addresses, one a line. */
 	int (*found)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 		const struct mk_jid *asker, struct mk_vcard_person *p);
