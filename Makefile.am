@@ -11,9 +11,9 @@ CORE_CPPFLAGS = -D_GNU_SOURCE -I$(srcdir)/core/include -I$(srcdir)/core \
 	-DMK_PLUGIN_DIR='"$(plugindir)"' -DMK_SYSCONF_DIR='"$(sysconfdir)/meerkat"' \
 	-DMK_VERSION='"$(PACKAGE_VERSION)"' $(PROBE_CPPFLAGS)
 CORE_CFLAGS = $(AM_CFLAGS) $(XML_CFLAGS) $(GNUTLS_CFLAGS) \
-	$(YAML_CFLAGS) $(JANSSON_CFLAGS) $(IDN_CFLAGS)
+	$(YAML_CFLAGS) $(JANSSON_CFLAGS) $(IDN_CFLAGS) $(NETTLE_CFLAGS) $(URING_CFLAGS)
 CORE_LIBS = $(XML_LIBS) $(GNUTLS_LIBS) $(YAML_LIBS) $(EVENT_LIBS) \
-	$(JANSSON_LIBS) $(IDN_LIBS) -ldl -lpthread
+	$(JANSSON_LIBS) $(IDN_LIBS) $(NETTLE_LIBS) $(UNISTRING_LIBS) $(URING_LIBS) -ldl -lpthread
 # ... everything else the public headers only.
 PLUGIN_CPPFLAGS = -I$(srcdir)/core/include
 PLUGIN_CFLAGS = $(AM_CFLAGS) -fPIC

@@ -111,6 +111,13 @@ PKG_CHECK_MODULES([IDN], [libidn libidn2])
 PKG_CHECK_MODULES([EVENT], [libevent_core >= 2.1])
 PKG_CHECK_MODULES([SQLITE], [sqlite3])
 PKG_CHECK_MODULES([ZLIB], [zlib])
+PKG_CHECK_MODULES([ARCHIVE], [libarchive >= 3.3.3])
+PKG_CHECK_MODULES([NETTLE], [nettle])
+PKG_CHECK_MODULES([URING], [liburing >= 2.3])
+# libunistring brings no .pc file.
+AC_CHECK_HEADER([unistr.h], [AC_CHECK_LIB([unistring], [u8_mbsnlen], [UNISTRING_LIBS=-lunistring])])
+AS_IF([test -z "$UNISTRING_LIBS"], [AC_MSG_ERROR([libunistring was not found])])
+AC_SUBST([UNISTRING_LIBS])
 
 dnl MK_OPTIONAL(NAME, LIBRARY, WHAT-NEEDS-IT, CHECK)
 dnl Adds --with-NAME, --without-NAME and the conditional HAVE_NAME. CHECK sets have_NAME=yes if it finds LIBRARY.

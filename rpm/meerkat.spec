@@ -26,11 +26,14 @@ Source0:        %{name}-%{version}.tar.xz
 
 BuildRequires:  cyrus-sasl-devel
 BuildRequires:  gcc
+BuildRequires:  libarchive-devel
 BuildRequires:  libcmocka-devel
 BuildRequires:  libcurl-devel
 BuildRequires:  libevent-devel
 BuildRequires:  libidn-devel
 BuildRequires:  libidn2-devel
+BuildRequires:  libunistring-devel
+BuildRequires:  liburing-devel >= 2.3
 BuildRequires:  libxml2-devel
 BuildRequires:  libyaml-devel
 BuildRequires:  gnutls-devel

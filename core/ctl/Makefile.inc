@@ -20,7 +20,7 @@ meerkatctl_SOURCES = core/ctl/meerkatctl.c core/base/control.h core/base/distanc
 	core/ctl/client/tool.h core/ctl/client/top.c core/ctl/client/webchat.c
 meerkatctl_CPPFLAGS = -D_GNU_SOURCE -I$(srcdir)/core -I$(srcdir)/core/include -DMK_VERSION='"$(PACKAGE_VERSION)"'
 meerkatctl_CFLAGS = $(AM_CFLAGS) $(JANSSON_CFLAGS) $(GNUTLS_CFLAGS) $(ZLIB_CFLAGS)
-meerkatctl_LDADD = $(JANSSON_LIBS) $(GNUTLS_LIBS) $(ZLIB_LIBS)
+meerkatctl_LDADD = $(JANSSON_LIBS) $(GNUTLS_LIBS) $(UNISTRING_LIBS) $(ZLIB_LIBS)
 if HAVE_CURL
 meerkatctl_CPPFLAGS += -DWITH_CURL
 meerkatctl_CFLAGS += $(CURL_CFLAGS)
@@ -31,7 +31,7 @@ libcore_a_SOURCES += core/ctl/regions.c core/ctl/regions.h
 libcore_a_SOURCES += core/ctl/caller.c core/ctl/commands/scram_keys.c
 libcore_a_SOURCES += core/ctl/deferred.c
 libcore_a_SOURCES += core/ctl/json_numbers.c core/ctl/json_numbers.h
-meerkatctl_SOURCES += core/ctl/json_numbers.c core/base/io.c
+meerkatctl_SOURCES += core/ctl/json_numbers.c core/base/io.c core/base/utf8.c
 pkginclude_HEADERS += core/include/meerkat/app_command.h
 EXTRA_DIST += core/ctl/README.md
 

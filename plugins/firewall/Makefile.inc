@@ -5,7 +5,7 @@ modules_firewall_so_SOURCES = plugins/firewall/compile.c plugins/firewall/firewa
 modules_firewall_so_CPPFLAGS = $(PLUGIN_CPPFLAGS) $(IDN_CFLAGS) -D_GNU_SOURCE
 modules_firewall_so_CFLAGS = $(PLUGIN_CFLAGS)
 modules_firewall_so_LDFLAGS = $(PLUGIN_LINK)
-modules_firewall_so_LDADD = $(IDN_LIBS)
+modules_firewall_so_LDADD = $(IDN_LIBS) $(UNISTRING_LIBS)
 EXTRA_DIST += plugins/firewall/README.md
 EXTRA_DIST += plugins/firewall/phrases_fuzz.c plugins/firewall/phrases_fuzz.seeds
 

@@ -29,8 +29,8 @@ modules_graphql_so_SOURCES += plugins/graphql/admin-rest.c plugins/graphql/cli.c
 nodist_modules_graphql_so_SOURCES = plugins/graphql/texts.c
 modules_graphql_so_SOURCES += plugins/graphql/workarounds.c plugins/graphql/workarounds.h
 modules_graphql_so_CPPFLAGS = $(PLUGIN_CPPFLAGS) -I$(srcdir)/plugins/graphql -D_GNU_SOURCE
-modules_graphql_so_CFLAGS = $(PLUGIN_CFLAGS) $(ZLIB_CFLAGS)
-modules_graphql_so_LDADD = $(ZLIB_LIBS)
+modules_graphql_so_CFLAGS = $(PLUGIN_CFLAGS) $(ARCHIVE_CFLAGS) $(ZLIB_CFLAGS)
+modules_graphql_so_LDADD = $(ARCHIVE_LIBS) $(UNISTRING_LIBS) $(ZLIB_LIBS)
 modules_graphql_so_LDFLAGS = $(PLUGIN_LINK)
 
 if HAVE_CMOCKA

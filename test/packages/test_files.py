@@ -14,7 +14,8 @@ from mk.server import BUILD, ROOT, is_sanitized
 # What the package `meerkat` may need. All of them are small, or on every system anyway.
 LIBRARIES = {"ld-linux-x86", "libc", "libcurl-gnutls", "libevent", "libgmp", "libgnutls", "libhogweed",
              "libidn", "libidn2", "libjansson", "libm", "libnettle", "libpam", "libresolv", "libsqlite3",
-             "libevent_core", "libqrencode", "libunbound", "libxml2", "libyaml", "libz"}
+             "libevent_core", "libqrencode", "libunbound", "libxml2", "libyaml", "libz",
+             "libarchive", "libunistring", "liburing"}
 
 
 def read(*path):

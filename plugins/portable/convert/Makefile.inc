@@ -25,8 +25,8 @@ meerkat_convert_SOURCES += plugins/portable/convert/riak.c $(riak_client)
 meerkat_convert_SOURCES += plugins/portable/convert/holders.c
 # The readers of remote databases share their protocol code with the backends in storage/.
 meerkat_convert_CPPFLAGS = $(CORE_CPPFLAGS) -I$(srcdir)
-meerkat_convert_CFLAGS = $(CORE_CFLAGS) $(SQLITE_CFLAGS) $(ZLIB_CFLAGS)
-meerkat_convert_LDADD = libcore.a $(CORE_LIBS) $(SQLITE_LIBS) $(ZLIB_LIBS)
+meerkat_convert_CFLAGS = $(CORE_CFLAGS) $(ARCHIVE_CFLAGS) $(SQLITE_CFLAGS) $(ZLIB_CFLAGS)
+meerkat_convert_LDADD = libcore.a $(CORE_LIBS) $(ARCHIVE_LIBS) $(SQLITE_LIBS) $(ZLIB_LIBS)
 if HAVE_CURL
 meerkat_convert_SOURCES += plugins/portable/convert/elasticsearch.c storage/remote/http.c \
 	storage/remote/http.h $(libcurl_init)
@@ -91,8 +91,9 @@ plugins_portable_convert_dump_fuzz_SOURCES = $(convert_output) \
 	plugins/portable/convert/sorted.c plugins/portable/convert/tables.c plugins/portable/convert/term.c \
 	plugins/portable/convert/dump_fuzz.c
 plugins_portable_convert_dump_fuzz_CPPFLAGS = $(CORE_CPPFLAGS) -I$(srcdir)
-plugins_portable_convert_dump_fuzz_CFLAGS = $(CORE_CFLAGS) $(ZLIB_CFLAGS) -ffunction-sections
+plugins_portable_convert_dump_fuzz_CFLAGS = $(CORE_CFLAGS) $(ARCHIVE_CFLAGS) $(ZLIB_CFLAGS) \
+	-ffunction-sections
 # The unused functions of these files need the readers of other sources.
 plugins_portable_convert_dump_fuzz_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_LDFLAGS) -Wl,--gc-sections,-z,start-stop-gc \
 	-Wl,--wrap=sorted_begin,--wrap=sorted_put,--wrap=sorted_convert,--wrap=out_source
-plugins_portable_convert_dump_fuzz_LDADD = libcore.a $(CORE_LIBS) $(ZLIB_LIBS)
+plugins_portable_convert_dump_fuzz_LDADD = libcore.a $(CORE_LIBS) $(ARCHIVE_LIBS) $(ZLIB_LIBS)

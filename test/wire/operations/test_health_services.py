@@ -49,7 +49,8 @@ OTHERWISE = {
 }
 BUILT = {os.path.basename(p)[:-3]: p for p in glob.glob(os.path.join(BUILD, "modules", "*.so"))}
 SELF_CONTAINED = {"c", "m", "dl", "pthread", "gcc_s", "asan", "tsan", "ubsan", "gnutls", "z", "jansson",
-                  "crypt", "nettle", "hogweed", "gmp", "idn", "idn2", "unistring", "xml2", "qrencode"}
+                  "crypt", "nettle", "hogweed", "gmp", "idn", "idn2", "unistring", "xml2", "qrencode",
+                  "archive"}
 
 
 def problems(s, **args):
