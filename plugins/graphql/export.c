@@ -3,11 +3,12 @@
  *
  * Administrators of a domain choose its name, so it is a new file named *.zip, directly in the server's data
  * directory or in export_folder. It is written in a job.
- * Format: PKWARE's APPNOTE, without compression.
  */
 #include "graphql.h"
 
 #include <meerkat/audit.h>
+#include <archive.h>
+#include <archive_entry.h>
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -24,108 +25,42 @@ struct export {
 	const char *code, *error;
 };
 
-static uint32_t crc_of(struct mk_str s)
+static bool write_file(struct archive *zip, const char *name, struct mk_str data)
 {
-	uint32_t crc = UINT32_MAX;
+	struct archive_entry *entry = archive_entry_new();
 
-	for (size_t k = 0; k < s.n; k++) {
-		crc ^= (uint8_t)s.p[k];
-		for (int bit = 0; bit < 8; bit++)
-			crc = crc >> 1 ^ (crc & 1 ? 0xedb88320 : 0);
-	}
-	return ~crc;
-}
+	if (entry == NULL)
+		return false;
+	archive_entry_set_pathname(entry, name);
+	archive_entry_set_mode(entry, AE_IFREG | 0600);
+	archive_entry_set_size(entry, (la_int64_t)data.n);
+	archive_entry_set_mtime(entry, mk_wall_ms() / 1000, 0);
+	int r = archive_write_header(zip, entry);
 
-struct record { uint8_t bytes[128 * (EXPORT_CSV_FILES + 1)]; size_t n; };
-
-static void add(struct record *r, uint64_t value, unsigned bytes)
-{
-	for (unsigned k = 0; k < bytes; k++)
-		r->bytes[r->n++] = k < 8 ? (uint8_t)(value >> 8 * k) : 0;
-}
-
-/* What the local header and the directory's have in common. */
-static void add_entry(struct record *r, const char *name, uint32_t crc, size_t size)
-{
-	add(r, 10, 2);                 /* the version needed                    */
-	add(r, 0, 6);                  /* flags, method, time                   */
-	add(r, 1 << 5 | 1, 2);         /* the first date that there is          */
-	add(r, crc, 4);
-	add(r, size, 4);
-	add(r, size, 4);
-	add(r, strlen(name), 2);
-	add(r, 0, 2);                  /* no extra field                        */
-}
-
-static void add_name(struct record *r, const char *name)
-{
-	for (; *name != '\0'; name++)
-		add(r, (uint8_t)*name, 1);
-}
-
-static bool write_all(int fd, const void *p, size_t n)
-{
-	for (size_t at = 0; at < n;) {
-		ssize_t done = write(fd, (const char *)p + at, n - at);
-
-		if (done < 0 && errno != EINTR)
-			return false;
-		at += done > 0 ? (size_t)done : 0;
-	}
-	return true;
-}
-
-struct zip { int fd; unsigned files; size_t written; struct record directory; };
-
-static bool write_file(struct zip *z, const char *name, struct mk_str data)
-{
-	struct record head = { 0 };
-	uint32_t crc = crc_of(data);
-
-	add(&head, 0x04034b50, 4);
-	add_entry(&head, name, crc, data.n);
-	add_name(&head, name);
-	add(&z->directory, 0x02014b50, 4);
-	add(&z->directory, 10, 2);
-	add_entry(&z->directory, name, crc, data.n);
-	add(&z->directory, 0, 10);     /* comment, disk, attributes             */
-	add(&z->directory, z->written, 4);
-	add_name(&z->directory, name);
-	z->files++;
-	z->written += head.n + data.n;
-	return write_all(z->fd, head.bytes, head.n) && write_all(z->fd, data.p, data.n);
-}
-
-static bool write_directory(const struct zip *z)
-{
-	struct record end = { 0 };
-
-	add(&end, 0x06054b50, 4);
-	add(&end, 0, 4);               /* disks                                 */
-	add(&end, z->files, 2);
-	add(&end, z->files, 2);
-	add(&end, z->directory.n, 4);
-	add(&end, z->written, 4);
-	add(&end, 0, 2);               /* comment                               */
-	return write_all(z->fd, z->directory.bytes, z->directory.n) && write_all(z->fd, end.bytes, end.n);
+	archive_entry_free(entry);
+	return r == ARCHIVE_OK && archive_write_data(zip, data.p, data.n) == (la_ssize_t)data.n;
 }
 
 static bool write_zip(struct mk_inst *i, int fd, struct mk_str json)
 {
-	struct zip z = { .fd = fd };
+	struct archive *zip = archive_write_new();
 	struct mk_json *rows = NULL;
-	bool is_ok = write_file(&z, "personal-data.json", json) && mk_json_read(json, NULL, &rows) == 0;
+	bool is_ok = zip != NULL && archive_write_set_format_zip(zip) == ARCHIVE_OK &&
+		archive_write_open_fd(zip, fd) == ARCHIVE_OK && write_file(zip, "personal-data.json", json) &&
+		mk_json_read(json, NULL, &rows) == 0;
 
 	for (unsigned k = 0; is_ok && k < EXPORT_CSV_FILES; k++) {
 		struct mk_arena *a = mk_arena_new();
 		const char *name;
 		struct mk_str csv = export_csv(i, a, rows, k, &name);
 
-		is_ok = csv.n == 0 || write_file(&z, name, csv);
+		is_ok = csv.n == 0 || write_file(zip, name, csv);
 		mk_arena_free(&a);
 	}
 	mk_json_free(&rows);
-	return is_ok && write_directory(&z) && fsync(fd) == 0;
+	is_ok = is_ok && archive_write_close(zip) == ARCHIVE_OK;
+	archive_write_free(zip);
+	return is_ok && fsync(fd) == 0;
 }
 
 static bool is_zip(const char *name)

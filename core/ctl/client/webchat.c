@@ -108,6 +108,7 @@ static bool get_release(int fd)
 
 /* ---- unpacking -------------------------------------------------------------------------- */
 
+/* Not libarchive: loading it would add 60 % to the instructions with which every meerkatctl starts. */
 struct tar_header { char name[100], mode_and_owner[24], size[12], rest[376]; };
 
 static bool cannot_write(const char *path)
