@@ -4,6 +4,7 @@
  * Any thread; no state.
  */
 #include <limits.h>
+#include <nettle/base64.h>
 #include "base/assert.h"
 #include <meerkat/types.h>
 #include "base/ban.h"
@@ -42,28 +43,9 @@ bool mk_equal_ct(const void *a, const void *b, size_t n)
 
 size_t mk_base64_encode(char *out, const void *p, size_t n)
 {
-	static const char alphabet[] =
-		"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-	const unsigned char *b = p;
-	char *o = out;
-	uint32_t v;
-
-	for (; n >= 3; n -= 3, b += 3) {
-		v = (uint32_t)b[0] << 16 | (uint32_t)b[1] << 8 | b[2];
-		*o++ = alphabet[v >> 18];
-		*o++ = alphabet[v >> 12 & 63];
-		*o++ = alphabet[v >> 6 & 63];
-		*o++ = alphabet[v & 63];
-	}
-	if (n > 0) {
-		v = (uint32_t)b[0] << 16 | (n == 2 ? (uint32_t)b[1] << 8 : 0);
-		*o++ = alphabet[v >> 18];
-		*o++ = alphabet[v >> 12 & 63];
-		*o++ = n == 2 ? alphabet[v >> 6 & 63] : '=';
-		*o++ = '=';
-	}
-	*o = '\0';
-	return (size_t)(o - out);
+	base64_encode_raw(out, n, p);
+	out[BASE64_ENCODE_RAW_LENGTH(n)] = '\0';
+	return BASE64_ENCODE_RAW_LENGTH(n);
 }
 
 size_t mk_percent_encode(char *out, struct mk_str s, const char *also)
@@ -87,73 +69,30 @@ size_t mk_percent_encode(char *out, struct mk_str s, const char *also)
 	return (size_t)(o - out);
 }
 
-/* The value of a base64 digit, or -1. No table: decoding a secret leaves no
- * trace of which cache lines it touched. */
-static int base64_value(unsigned char c)
+/* Of the n bytes, `digits` must be digits or padding. nettle skips all white space and takes "A===", but
+ * then the result is too short for that number. */
+static int decode(void *out, const char *p, size_t n, size_t digits)
 {
-	int v = -1;
+	struct base64_decode_ctx c;
+	size_t out_n = digits / 4 * 3;
 
-	v = c >= 'A' && c <= 'Z' ? c - 'A' : v;
-	v = c >= 'a' && c <= 'z' ? c - 'a' + 26 : v;
-	v = c >= '0' && c <= '9' ? c - '0' + 52 : v;
-	v = c == '+' ? 62 : v;
-	v = c == '/' ? 63 : v;
-	return v;
-}
-
-int mk_base64_decode(void *out, const char *p, size_t n)
-{
-	unsigned char *o = out;
-	const char *end;
-	int a, b, c, d;
-
-	if (n == 0)                            /* p may be NULL             */
-		return 0;
-	if (n % 4 != 0 || n > INT_MAX)
+	if (digits % 4 != 0 || digits > INT_MAX)
 		return -MK_EINVAL;
-	for (end = p + n; p != end; p += 4) {
-		a = base64_value((unsigned char)p[0]);
-		b = base64_value((unsigned char)p[1]);
-		c = base64_value((unsigned char)p[2]);
-		d = base64_value((unsigned char)p[3]);
-		if ((a | b) < 0)
-			return -MK_EINVAL;
-		if ((c | d) < 0) {
-			/* The last group: xx== or xxx=, the spare bits being
-			 * zero, else two texts would mean the same bytes. */
-			if (p + 4 != end || p[3] != '=')
-				return -MK_EINVAL;
-			if (p[2] == '=') {
-				if ((b & 15) != 0)
-					return -MK_EINVAL;
-				*o++ = (unsigned char)(a << 2 | b >> 4);
-				break;
-			}
-			if (c < 0 || (c & 3) != 0)
-				return -MK_EINVAL;
-			*o++ = (unsigned char)(a << 2 | b >> 4);
-			*o++ = (unsigned char)(b << 4 | c >> 2);
-			break;
-		}
-		*o++ = (unsigned char)(a << 2 | b >> 4);
-		*o++ = (unsigned char)(b << 4 | c >> 2);
-		*o++ = (unsigned char)(c << 6 | d);
-	}
-	return (int)(o - (unsigned char *)out);
+	base64_decode_init(&c);
+	if (!base64_decode_update(&c, &out_n, out, n, p) || !base64_decode_final(&c))
+		return -MK_EINVAL;
+	return BASE64_ENCODE_RAW_LENGTH(out_n) == digits ? (int)out_n : -MK_EINVAL;
 }
+
+int mk_base64_decode(void *out, const char *p, size_t n) { return decode(out, p, n, n); }
 
 int mk_base64_decode_lines(void *out, const char *p, size_t n)
 {
-	char *dense = mk_alloc(n + 1);
-	size_t k = 0;
-	int r;
+	size_t digits = n;
 
 	for (size_t i = 0; i < n; i++)
-		if (strchr(" \t\r\n", p[i]) == NULL || p[i] == '\0')
-			dense[k++] = p[i];
-	r = mk_base64_decode(out, dense, k);
-	mk_free(dense);
-	return r;
+		digits -= p[i] == ' ' || p[i] == '\t' || p[i] == '\r' || p[i] == '\n';
+	return decode(out, p, n, digits);
 }
 
 int mk_parse_int(struct mk_str s, int64_t min, int64_t max, int64_t *out)
@@ -206,7 +145,8 @@ static bool is_ascii(const char *p, size_t n)
 	return (high & UINT64_C(0x8080808080808080)) == 0;
 }
 
-/* RFC 3629 4: no overlong forms, no surrogates, nothing above U+10FFFF. */
+/* RFC 3629 4: no overlong forms, no surrogates, nothing above U+10FFFF. Not libunistring's u8_check, which
+ * reads ASCII byte by byte, and would slow down long messages. */
 bool mk_utf8_valid(const char *p, size_t n)
 {
 	const unsigned char *s = (const unsigned char *)p, *end;

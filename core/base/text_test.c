@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <meerkat/types.h>
+#include <meerkat/utf8.h>
 
 #define COUNT(a) (sizeof(a) / sizeof(*(a)))
 
@@ -59,6 +60,45 @@ static void test_base64_in_lines(void **state)
 	assert_int_equal(mk_base64_decode_lines(out, "Zm9\0v", 5), -MK_EINVAL);
 	assert_int_equal(mk_base64_decode_lines(out, " ", 1), 0);
 	assert_int_equal(mk_base64_decode_lines(out, NULL, 0), 0);
+}
+
+/* All texts of up to eight of these bytes: nettle is laxer than mk_base64_decode may be. */
+static void test_base64_has_one_text_for_the_same_bytes(void **state)
+{
+	static const char some[] = "AB= \v";
+
+	(void)state;
+	for (size_t n = 0, texts = 1; n <= 8; n++, texts *= 5)
+		for (size_t t = 0; t < texts; t++) {
+			char text[8], dense[8], out[8], again[9];
+			size_t dense_n = 0;
+
+			for (size_t k = 0, rest = t; k < n; k++, rest /= 5)
+				if ((text[k] = some[rest % 5]) != ' ')
+					dense[dense_n++] = text[k];
+			int r = mk_base64_decode(out, text, n);
+			if (r >= 0) {
+				assert_int_equal(mk_base64_encode(again, out, (size_t)r), n);
+				assert_memory_equal(again, text, n);
+			}
+			out[3 * (n / 4) + 1] = '!';
+			r = mk_base64_decode_lines(out, text, n);
+			assert_int_equal(out[3 * (n / 4) + 1], '!');
+			assert_int_equal(r, mk_base64_decode(out, dense, dense_n));
+		}
+}
+
+static void test_utf8_is_cut_between_characters(void **state)
+{
+	const struct mk_str text = MK_STR("a\xc3\x9f\xe2\x82\xac\xf0\x9f\x98\x80\x80\x80\xe2\x82");
+	static const size_t kept[] = { 0, 1, 1, 3, 3, 3, 6, 6, 6, 6, 10, 11, 12, 13, 14, 14 };
+
+	(void)state;
+	for (size_t max = 0; max < COUNT(kept); max++)
+		assert_int_equal(mk_utf8_cut(text, max).n, kept[max]);
+	assert_int_equal(mk_utf8_cut(MK_STR_NONE, 0).n, 0);
+	assert_int_equal(mk_utf8_count(mk_utf8_cut(text, 10)), 4);
+	assert_int_equal(mk_utf8_count(MK_STR_NONE), 0);
 }
 
 static void test_base64_round_trip(void **state)
@@ -259,6 +299,7 @@ int main(void)
 		cmocka_unit_test(test_base64_of_rfc_4648),
 		cmocka_unit_test(test_base64_decoding_is_strict),
 		cmocka_unit_test(test_base64_in_lines),
+		cmocka_unit_test(test_base64_has_one_text_for_the_same_bytes),
 		cmocka_unit_test(test_base64_round_trip),
 		cmocka_unit_test(test_percent_encoding),
 		cmocka_unit_test(test_dates_of_xep_0082),
@@ -266,6 +307,7 @@ int main(void)
 		cmocka_unit_test(test_dates_round_trip),
 		cmocka_unit_test(test_numbers),
 		cmocka_unit_test(test_utf8_of_rfc_3629),
+		cmocka_unit_test(test_utf8_is_cut_between_characters),
 		cmocka_unit_test(test_comparing_in_constant_time),
 		cmocka_unit_test(test_tokens_are_base32_and_differ),
 		cmocka_unit_test(test_every_error_has_a_name),

@@ -41,18 +41,8 @@ int64_t mk_wall_ms(void)
 	return (int64_t)ts.tv_sec * 1000 + ts.tv_nsec / 1000000;
 }
 
-/* Days since 1970-01-01 in the Gregorian calendar, for year >= 0. Years begin
- * in March here, so that the leap day is the last one. */
-static int64_t days_from_date(int year, int month, int day)
-{
-	int64_t y = month <= 2 ? year - 1 : year;
-	int64_t era = (y >= 0 ? y : y - 399) / 400;
-	int64_t of_era = y - era * 400;
-	int64_t of_year = (153 * (month + (month > 2 ? -3 : 9)) + 2) / 5 + day - 1;
-
-	return era * 146097 + of_era * 365 + of_era / 4 - of_era / 100 + of_year - 719468;
-}
-
+/* Not gmtime_r, which takes a lock that all threads share: a page of an archive has 50 stamps, and the
+ * handler of a crash writes one. Years begin in March here, so that the leap day is the last one. */
 static void date_from_days(int64_t days, int *year, int *month, int *day)
 {
 	int64_t z = days + 719468;
@@ -78,8 +68,7 @@ static char *put(char *out, int v, int count, char behind)
 
 void mk_time_format(char out[32], int64_t wall_ms)
 {
-	const int64_t min = days_from_date(0, 1, 1) * DAY_MS;
-	const int64_t max = days_from_date(10000, 1, 1) * DAY_MS - 1;
+	const int64_t min = -719528 * DAY_MS, max = 2932897 * DAY_MS - 1;      /* the years 0 to 9999 */
 	int year, month, day, ms;
 	int64_t days;
 
@@ -127,10 +116,8 @@ static bool literal(const char **p, const char *end, char c)
 
 int mk_time_parse(struct mk_str s, int64_t *wall_ms_out)
 {
-	static const int month_days[] = { 31, 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31 };
 	const char *p, *end;
 	int year, month, day, hour, min, sec, ms = 0, scale = 100, offset = 0, sign, h, m;
-	bool leap;
 
 	if (s.n == 0)
 		return -MK_EINVAL;
@@ -143,9 +130,11 @@ int mk_time_parse(struct mk_str s, int64_t *wall_ms_out)
 	if (month < 1 || month > 12 || !literal(&p, end, '-'))
 		return -MK_EINVAL;
 	day = digits(&p, end, 2);
-	leap = year % 4 == 0 && (year % 100 != 0 || year % 400 == 0);
-	if (day < 1 || day > month_days[month - 1] + (month == 2 && leap) ||
-	    !literal(&p, end, 'T'))
+	/* timegm moves a day that the month lacks into another. Noon is far from any leap second. */
+	struct tm date = { .tm_year = year - 1900, .tm_mon = month - 1, .tm_mday = day, .tm_hour = 12 };
+	const int64_t noon = timegm(&date), days = noon / 86400 - (noon < 0);
+
+	if (noon == -1 || date.tm_mday != day || !literal(&p, end, 'T'))
 		return -MK_EINVAL;
 	hour = digits(&p, end, 2);
 	if (hour < 0 || hour > 23 || !literal(&p, end, ':'))
@@ -174,7 +163,7 @@ int mk_time_parse(struct mk_str s, int64_t *wall_ms_out)
 	}
 	if (p != end)
 		return -MK_EINVAL;
-	*wall_ms_out = days_from_date(year, month, day) * DAY_MS +
+	*wall_ms_out = days * DAY_MS +
 		((int64_t)hour * 3600 + ((int64_t)min - offset) * 60 + sec) * 1000 + ms;
 	return 0;
 }
