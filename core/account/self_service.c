@@ -7,6 +7,7 @@
 #include "account/self_service.h"
 
 #include <meerkat/svc/self-service.h>
+#include <meerkat/utf8.h>
 #include <pthread.h>
 
 #include "domain/domain.h"
@@ -125,11 +126,7 @@ static bool has_password_rules(const struct mk_jid *account)
 
 static bool is_short(const char *password)
 {
-	size_t n = 0;
-
-	for (; *password != '\0'; password++)
-		n += ((unsigned char)*password & 0xc0) != 0x80;
-	return n < PASSWORD_MIN;
+	return mk_utf8_count(mk_strz(password)) < PASSWORD_MIN;
 }
 
 int mk_self_service_check(const struct mk_self_service_request *r, enum mk_self_service_way way,

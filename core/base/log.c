@@ -14,8 +14,10 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
+#include <unistr.h>
 #include <meerkat/audit.h>
 #include <meerkat/io.h>
+#include <meerkat/utf8.h>
 #include "base/assert.h"
 #include "base/log.h"
 #include "base/metric.h"
@@ -180,36 +182,16 @@ int mk_log_reopen(void)
 	return log_path != NULL ? aim(log_path) : 0;
 }
 
-/* Length of the UTF-8 character at s, 0 if it isn't one (or is not whole). */
-static size_t utf8_len(const unsigned char *s, size_t n)
-{
-	size_t len = s[0] < 0x80 ? 1 : s[0] < 0xe0 ? 2 : s[0] < 0xf0 ? 3 : 4;
-
-	return len <= n && mk_utf8_valid((const char *)s, len) ? len : 0;
-}
-
-/* Not below n, so that no character is cut in two. */
-static size_t cut(struct mk_str v)
-{
-	size_t n = MK_LOG_VALUE_MAX;
-
-	if (v.n <= n)
-		return v.n;
-	while (n > MK_LOG_VALUE_MAX - 4 && ((unsigned char)v.p[n] & 0xc0) == 0x80)
-		n--;
-	return n;
-}
-
 static void add_escaped(struct mk_buf *b, struct mk_str v, bool json)
 {
 	static const char hex[] = "0123456789abcdef";
 	const unsigned char *s = (const unsigned char *)v.p;
-	size_t n = cut(v), len;
+	size_t n = mk_utf8_cut(v, MK_LOG_VALUE_MAX).n, len;
 	unsigned code;
 
 	for (size_t i = 0; i < n; i += len) {
-		len = utf8_len(s + i, n - i);
-		if (len == 0) {
+		len = s[i] < 0x80 ? 1 : (size_t)u8_mblen(s + i, n - i);
+		if (len == (size_t)-1) {
 			len = 1;
 			if (json)
 				MK_BUF_LIT(b, "\xef\xbf\xbd");

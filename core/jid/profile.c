@@ -3,6 +3,8 @@
  */
 #include "jid/profile.h"
 
+#include <unistr.h>
+
 #include "base/assert.h"
 #include "base/ban.h"
 
@@ -12,36 +14,28 @@ int mk_prep_decode(struct mk_str s, uint32_t *out)
 {
 	int n = 0;
 
-	if (!mk_utf8_valid(s.p, s.n))
-		return -1;
-	for (size_t i = 0; i < s.n; n++) {
-		uint8_t c = (uint8_t)s.p[i];
-		unsigned more = c < 0x80 ? 0 : c < 0xe0 ? 1 : c < 0xf0 ? 2 : 3;
-		uint32_t v = more == 0 ? c : c & (0x3fu >> more);
-		for (i++; more > 0; more--, i++)
-			v = v << 6 | ((uint8_t)s.p[i] & 0x3f);
-		if (v == 0)
+	for (size_t at = 0; at < s.n; n++) {
+		int length = u8_mbtoucr(&out[n], (const uint8_t *)s.p + at, s.n - at);
+
+		if (length < 0 || out[n] == 0)
 			return -1;
-		out[n] = v;
+		at += (size_t)length;
 	}
 	return n;
 }
 
 int mk_prep_encode(const uint32_t *in, size_t n, char *out, size_t size)
 {
-	size_t k = 0;
+	int k = 0;
 
 	for (size_t i = 0; i < n; i++) {
-		uint32_t v = in[i];
-		unsigned more = v < 0x80 ? 0 : v < 0x800 ? 1 : v < 0x10000 ? 2 : 3;
-		static const uint8_t lead[] = { 0, 0xc0, 0xe0, 0xf0 };
-		if (size - k < more + 1)
+		int length = u8_uctomb((uint8_t *)out + k, in[i], (int)size - k);
+
+		if (length < 0)
 			return -1;
-		out[k++] = (char)(lead[more] | v >> 6 * more);
-		while (more-- > 0)
-			out[k++] = (char)(0x80 | (v >> 6 * more & 0x3f));
+		k += length;
 	}
-	return (int)k;
+	return k;
 }
 
 /* The profile without its rule on directions. libidn has a flag for that, but XMPP's

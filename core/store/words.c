@@ -4,6 +4,7 @@
  * Backends find only the beginnings of words, and most of them tell accented letters from plain ones. So a
  * text is stored with further terms. A query keeps its spelling, and still finds rows that lack those.
  */
+#include <unistr.h>
 #include <meerkat/buf.h>
 #include <meerkat/jid.h>
 #include <meerkat/words.h>
@@ -36,11 +37,8 @@ static struct character character_at(struct mk_str s, size_t at)
 {
 	struct character c = { (unsigned char)s.p[at], { s.p + at, 1 } };
 
-	if (c.code < 0xc0)
-		return c;
-	c.code &= c.code < 0xe0 ? 0x1f : 0x0f;
-	while (c.bytes.n < 4 && at + c.bytes.n < s.n && (c.bytes.p[c.bytes.n] & 0xc0) == 0x80)
-		c.code = c.code << 6 | (uint32_t)(c.bytes.p[c.bytes.n++] & 0x3f);
+	if (c.code >= 0x80)
+		c.bytes.n = (size_t)u8_mbtouc(&c.code, (const uint8_t *)s.p + at, s.n - at);
 	return c;
 }
 

@@ -13,6 +13,7 @@
 #include <meerkat/certificates.h>
 #include <meerkat/login.h>
 #include <meerkat/server.h>
+#include <meerkat/utf8.h>
 #include "stream/sasl.h"
 
 #include <stdlib.h>
@@ -498,7 +499,6 @@ static const char *claimed_name(const struct mk_sasl *x)
 {
 	enum { INVALID_NAME_MAX = 256 };
 	const char *name = noted(x, "invalid-name");
-	int n = INVALID_NAME_MAX;
 
 	if (x == NULL || x->claimed != NULL)
 		return x != NULL ? x->claimed : NULL;
@@ -506,9 +506,8 @@ static const char *claimed_name(const struct mk_sasl *x)
 		return x->user != NULL ? mk_jid_full(x->user) : NULL;
 	if (strlen(name) <= INVALID_NAME_MAX)
 		return name;
-	while (n > 0 && ((unsigned char)name[n] & 0xc0) == 0x80)
-		n--;
-	return mk_arena_printf(x->arena, "%.*s...", n, name);
+	return mk_arena_printf(x->arena, "%.*s...", (int)mk_utf8_cut(mk_strz(name), INVALID_NAME_MAX).n,
+		name);
 }
 
 static const char *reason_of_condition(const char *condition)

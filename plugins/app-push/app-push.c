@@ -5,6 +5,7 @@
  * is written and judged on its account's worker. Only a new access token of Google needs a job.
  */
 #include <meerkat/backoff.h>
+#include <meerkat/utf8.h>
 
 #include "faults.h"
 #include "keyring.h"
@@ -231,13 +232,13 @@ static void send_one(struct mk_inst *i, const struct mk_push_device *d,
 
 	*x = (struct delivery){ .user = copy(a, mk_jid_bare(d->user)).p, .done = done, .data = data,
 		.notice = { .arena = a, .domain = copy(a, target_domain(d)).p, .count = what->count,
-			.sender = copy(a, fit_text(what->sender, SENDER_MAX)), .body = copy(a, what->body),
+			.sender = copy(a, mk_utf8_cut(what->sender, SENDER_MAX)), .body = copy(a, what->body),
 			.call_id = copy(a, what->call_id),
 			.emulates_mongooseim = mk_workaround(i, &wa_mongoosepush) } };
 	if (what->data != NULL)
 		n->data = mk_elem_copy(a, what->data);
-	n->sender_name = copy(a, fit_text(what->sender_name, SENDER_MAX));
-	n->group_name = copy(a, fit_text(what->group_name, SENDER_MAX));
+	n->sender_name = copy(a, mk_utf8_cut(what->sender_name, SENDER_MAX));
+	n->group_name = copy(a, mk_utf8_cut(what->group_name, SENDER_MAX));
 	/* It was imported, or the settings have changed since it was enabled. */
 	if ((why = target_read(i, d->options, a, &n->target)) != NULL) {
 		end(i, x, n->target.is_unserved ? MK_PUSH_RETRY : MK_PUSH_REJECTED, why);

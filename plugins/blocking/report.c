@@ -10,6 +10,7 @@
 #include <meerkat/status.h>
 #include <meerkat/svc/events.h>
 #include <meerkat/table_home.h>
+#include <meerkat/utf8.h>
 
 #define NS_REPORTING "urn:xmpp:reporting:1"
 #define NS_SID       "urn:xmpp:sid:0"
@@ -41,15 +42,6 @@ const struct mk_table report_table = { .size = sizeof report_table, .version = 1
 		{ "reason messages", MK_ADDRESS_NONE, NULL }) };
 
 /* ---- keeping ------------------------------------------------------------------------------- */
-
-/* Truncates at a character boundary. */
-static struct mk_str cut(struct mk_str s, size_t max)
-{
-	if (s.n > max)
-		for (s.n = max; s.n > 0 && ((unsigned char)s.p[s.n] & 0xc0) == 0x80;)
-			s.n--;
-	return s;
-}
 
 static struct mk_value ids_of(struct mk_arena *a, const struct mk_elem *report)
 {
@@ -88,8 +80,8 @@ static bool tell_events(struct mk_inst *events, const void *fns, void *arg)
 static int keep(struct mk_inst *i, struct mk_store *st, const struct mk_jid *reporter,
 	const struct mk_jid *about, const struct mk_elem *report)
 {
-	struct mk_str reason = cut(mk_strz(mk_elem_attr(report, "reason")), 256);
-	struct mk_str text = cut(mk_elem_child_text(report, "text", NS_REPORTING), TEXT_MAX);
+	struct mk_str reason = mk_utf8_cut(mk_strz(mk_elem_attr(report, "reason")), 256);
+	struct mk_str text = mk_utf8_cut(mk_elem_child_text(report, "text", NS_REPORTING), TEXT_MAX);
 	struct mk_value row[C_COUNT] = { mk_text(mk_jid_domain(reporter)), mk_int(mk_uid()),
 		mk_text(mk_jid_bare(reporter)), mk_textz(mk_jid_full(about)), mk_text(reason),
 		text.n != 0 ? mk_text(text) : mk_absent(), ids_of(mk_store_arena(st), report) };

@@ -7,6 +7,7 @@
 #include "chat.h"
 
 #include <meerkat/buf.h>
+#include <meerkat/utf8.h>
 
 #define NS_RETRACT "urn:xmpp:message-retract:1"
 #define DATA_TYPE "urn:meerkat:chat:data"
@@ -133,15 +134,6 @@ static struct mk_elem *add_fallback(struct mk_elem *message, const char *xmlns)
 	return mk_elem_add(fallback, "body", NULL);
 }
 
-static int64_t code_points(const struct mk_buf *text)
-{
-	int64_t n = 0;
-
-	for (size_t k = 0; k < text->n; k++)
-		n += (text->p[k] & 0xc0) != 0x80;
-	return n;
-}
-
 /* The body is the text, and then a line for each file. */
 static void add_text_and_files(struct mk_stanza *s, struct mk_str text, const struct mk_json *files)
 {
@@ -149,8 +141,6 @@ static void add_text_and_files(struct mk_stanza *s, struct mk_str text, const st
 
 	if (text.n != 0)
 		mk_buf_add(&body, text.p, text.n);
-	const int64_t text_end = code_points(&body);
-
 	for (size_t k = 0; k < mk_json_count(files); k++)
 		mk_buf_printf(&body, "%s%s", body.n != 0 ? "\n" : "", text_at(mk_json_at(files, k), "url"));
 	add_if_given(mk_stanza_root(s), "body", mk_buf_z(&body));
@@ -159,8 +149,8 @@ static void add_text_and_files(struct mk_stanza *s, struct mk_str text, const st
 	if (mk_json_count(files) != 0) {
 		struct mk_elem *range = add_fallback(mk_stanza_root(s), MK_NS_FILE_SHARING);
 
-		mk_elem_set_int(range, "start", text_end);
-		mk_elem_set_int(range, "end", code_points(&body));
+		mk_elem_set_int(range, "start", (int64_t)mk_utf8_count(text));
+		mk_elem_set_int(range, "end", (int64_t)mk_utf8_count((struct mk_str){ body.p, body.n }));
 	}
 	mk_buf_free(&body);
 }

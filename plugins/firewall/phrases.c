@@ -8,6 +8,7 @@
 #include <idn-free.h>
 #include <locale.h>
 #include <stringprep.h>
+#include <unistr.h>
 #include <wctype.h>
 
 #include <meerkat/array.h>
@@ -25,15 +26,9 @@ struct phrases {
 /* Takes one character from the UTF-8 text. */
 static uint32_t next_character(struct mk_str *text)
 {
-	uint32_t c = (unsigned char)text->p[0];
-	size_t length = c < 0xc0 ? 1 : c < 0xe0 ? 2 : c < 0xf0 ? 3 : 4;
+	uint32_t c;
+	size_t length = (size_t)u8_mbtouc(&c, (const uint8_t *)text->p, text->n);
 
-	if (length > text->n)
-		length = 1;
-	if (length > 1)
-		c &= 0x7fU >> length;
-	for (size_t k = 1; k < length; k++)
-		c = c << 6 | (text->p[k] & 0x3f);
 	text->p += length;
 	text->n -= length;
 	return c;

@@ -7,6 +7,8 @@
 
 #include "lex.h"
 
+#include <unistr.h>
+
 static bool is_digit(char c) { return c >= '0' && c <= '9'; }
 static bool begins_name(char c) { return ((c | 0x20) >= 'a' && (c | 0x20) <= 'z') || c == '_'; }
 static bool is_blank(char c) { return c == ' ' || c == '\t'; }
@@ -86,16 +88,7 @@ static int32_t unit(const struct lexer *x, const char *p)
 	return x->end - p < 4 ? -1 : (int32_t)mk_hex_number(p, 4);
 }
 
-static size_t put_utf8(char *out, uint32_t c)
-{
-	size_t n = c < 0x80 ? 1 : c < 0x800 ? 2 : c < 0x10000 ? 3 : 4;
-	static const uint8_t first[] = { 0, 0, 0xC0, 0xE0, 0xF0 };
-
-	for (size_t k = n - 1; k > 0; k--, c >>= 6)
-		out[k] = (char)(0x80 | (c & 0x3F));
-	out[0] = (char)(first[n] | c);
-	return n;
-}
+static size_t put_utf8(char *out, uint32_t c) { return (size_t)u8_uctomb((uint8_t *)out, c, 4); }
 
 /* Decodes the escape after a backslash, and advances x->p past it. Returns the bytes written, or 0 if
  * it is invalid. */

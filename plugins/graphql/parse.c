@@ -7,6 +7,8 @@
 #include <meerkat/escape.h>
 
 #include "parse.h"
+
+#include <meerkat/utf8.h>
 #include "lex.h"
 
 struct parser {
@@ -31,10 +33,8 @@ static void *fail(struct parser *p, const char *why)
 
 static void *unexpected(struct parser *p)
 {
-	int n = p->x.word.n < 40 ? (int)p->x.word.n : 40;
+	int n = (int)mk_utf8_cut(p->x.word, 40).n;
 
-	while (n > 0 && n < (int)p->x.word.n && ((unsigned char)p->x.word.p[n] & 0xC0) == 0x80)
-		n--;                   /* a character stays whole               */
 	return fail(p, mk_arena_printf(p->arena, "syntax error before: %.*s", n, n > 0 ? p->x.word.p : ""));
 }
 

@@ -15,6 +15,7 @@
 #include <meerkat/removal.h>
 #include <meerkat/status.h>
 #include <meerkat/table_home.h>
+#include <meerkat/utf8.h>
 
 #include <pthread.h>
 #include <stdlib.h>
@@ -272,15 +273,6 @@ static void written(struct mk_inst *i, void *data)
 		again(i, g);
 }
 
-/* Truncates at a character boundary, since storage needs valid UTF-8. */
-static struct mk_str cut(struct mk_str s)
-{
-	if (s.n > TEXT_MAX)
-		for (s.n = TEXT_MAX; s.n > 0 && ((unsigned char)s.p[s.n] & 0xc0) == 0x80;)
-			s.n--;
-	return s;
-}
-
 void gone_forget(struct mk_inst *i, const struct mk_jid *user)
 {
 	struct gone *g = mk_inst_data(i);
@@ -303,7 +295,7 @@ void gone_add(struct mk_inst *i, const struct mk_jid *user, int64_t time_ms, str
 	struct one *o;
 	bool is_first = false, is_full = false;
 
-	status = cut(status);
+	status = mk_utf8_cut(status, TEXT_MAX);
 	o = mk_alloc(sizeof *o + status.n + 1);
 	o->user = mk_jid_ref(user);
 	o->time_ms = time_ms;

@@ -7,8 +7,7 @@
 #include <meerkat/svc/rooms.h>
 #include <meerkat/svc/roster.h>
 #include <meerkat/svc/vcard.h>
-
-#include "../lib/json-fit/fit.h"
+#include <meerkat/utf8.h>
 
 #define NAME_BYTES 128
 
@@ -52,7 +51,7 @@ static bool ask_rooms(struct mk_inst *rooms, const void *fns, void *search)
 
 static char *copy_name(struct mk_str name)
 {
-	name = fit_text(name, NAME_BYTES);
+	name = mk_utf8_cut(name, NAME_BYTES);
 	return name.n != 0 ? mk_strndup(name.p, name.n) : NULL;
 }
 

@@ -7,8 +7,8 @@
 #include <meerkat/running.h>
 #include <meerkat/svc/inbox.h>
 #include <meerkat/svc/sm.h>
+#include <meerkat/utf8.h>
 
-#include "../lib/json-fit/fit.h"
 #include "history.h"
 #include "known.h"
 #include "notice.h"
@@ -57,7 +57,7 @@ static struct sent *sent_new(const struct mk_jid *user, const char *service, con
 
 static void sent_set(struct sent *x, uint32_t outcome, const char *detail)
 {
-	struct mk_str text = fit_text(mk_strz(detail != NULL ? detail : ""), DETAIL_MAX);
+	struct mk_str text = mk_utf8_cut(mk_strz(detail != NULL ? detail : ""), DETAIL_MAX);
 
 	x->outcome = outcome;
 	x->detail = mk_strndup(text.p, text.n);

@@ -22,6 +22,7 @@
 #include <stdio.h>
 #include <meerkat/svc/self-service.h>
 #include <meerkat/transport.h>
+#include <meerkat/utf8.h>
 #include <strings.h>
 
 #include "answer.h"
@@ -119,11 +120,7 @@ static const struct mk_metric *const metrics[] = { &metric_registered, &metric_r
 
 static enum mk_registration_result judge_password(const struct register_conf *c, struct mk_str p)
 {
-	int64_t n = 0;
-
-	for (size_t i = 0; i < p.n; i++)
-		n += ((unsigned char)p.p[i] & 0xc0) != 0x80;
-	if (n < c->password_min)
+	if ((int64_t)mk_utf8_count(p) < c->password_min)
 		return MK_REGISTRATION_PASSWORD_SHORT;
 	if (p.n > MK_PASSWORD_MAX)
 		return MK_REGISTRATION_PASSWORD_LONG;

@@ -11,6 +11,7 @@
 #include <search.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <meerkat/utf8.h>
 
 #define TRAIL_MAX 2048
 #define QUOTE_MAX 400                  /* bytes of another server's text    */
@@ -113,10 +114,8 @@ void record_say(struct record *r, enum record_side side, const char *fmt, ...)
 void record_quote(struct record *r, enum record_side side, struct mk_str text)
 {
 	char line[QUOTE_MAX + 1];
-	size_t n = text.n < QUOTE_MAX ? text.n : QUOTE_MAX;
+	size_t n = mk_utf8_cut(text, QUOTE_MAX).n;
 
-	while (n > 0 && n < text.n && (text.p[n] & 0xc0) == 0x80)      /* inside a character */
-		n--;
 	if (n == 0)
 		return;
 	for (size_t k = 0; k < n; k++)

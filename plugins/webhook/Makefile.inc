@@ -3,7 +3,7 @@ modules_webhook_so_SOURCES = plugins/webhook/commands.c plugins/webhook/post.c \
 	plugins/webhook/request.c plugins/webhook/slack.c \
 	plugins/webhook/slack.h plugins/webhook/store.c \
 	plugins/webhook/webhook.c plugins/webhook/webhook.h \
-	$(base64url_sources) $(json_fit_sources)
+	$(base64url_sources)
 modules_webhook_so_CPPFLAGS = $(PLUGIN_CPPFLAGS)
 modules_webhook_so_CFLAGS = $(PLUGIN_CFLAGS)
 modules_webhook_so_LDFLAGS = $(PLUGIN_LINK)

@@ -4,9 +4,9 @@
 #include "webhook.h"
 
 #include <meerkat/region.h>
+#include <meerkat/utf8.h>
 #include <strings.h>
 
-#include "../lib/json-fit/fit.h"
 #include "slack.h"
 
 enum { TIMEOUT_MS = 30 * 1000 };
@@ -55,7 +55,7 @@ static struct mk_str read_slack(struct mk_arena *a, struct mk_str json, size_t m
 
 	if (text.n <= max || max < sizeof mark)
 		return text;
-	text = fit_text(text, max - strlen(mark));
+	text = mk_utf8_cut(text, max - strlen(mark));
 	return mk_strz(mk_arena_printf(a, "%.*s%s", (int)text.n, text.p, mark));
 }
 

@@ -6,7 +6,7 @@ EXTRA_DIST += plugins/webpush/README.md $(webpush_sources) plugins/webpush/seal_
 
 if HAVE_WEBPUSH
 plugin_PROGRAMS += modules/webpush.so
-modules_webpush_so_SOURCES = $(webpush_sources) $(json_fit_sources) plugins/webpush/webpush.c
+modules_webpush_so_SOURCES = $(webpush_sources) plugins/webpush/webpush.c
 modules_webpush_so_CPPFLAGS = $(PLUGIN_CPPFLAGS) -D_GNU_SOURCE
 modules_webpush_so_CFLAGS = $(PLUGIN_CFLAGS) $(GNUTLS_CFLAGS) $(WEBPUSH_CFLAGS)
 modules_webpush_so_LDFLAGS = $(PLUGIN_LINK)

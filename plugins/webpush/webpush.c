@@ -10,8 +10,8 @@
 #include <meerkat/auth.h>
 #include <meerkat/json.h>
 #include <meerkat/plugin.h>
+#include <meerkat/utf8.h>
 
-#include "../lib/json-fit/fit.h"
 #include "post.h"
 #include "seal.h"
 
@@ -95,7 +95,7 @@ static struct mk_str describe(struct mk_arena *a, const struct mk_elem *notifica
 	if (x != NULL && mk_parse_int(mk_form_value(x, "message-count", 0), 0, INT32_MAX, &count) == 0)
 		mk_json_put(o, "message-count", mk_json_new_int(count));
 	for (size_t i = 0; x != NULL && i < sizeof fields / sizeof *fields; i++) {
-		text = fit_text(mk_form_value(x, fields[i], 0), 1024); /* JSON may need three times that */
+		text = mk_utf8_cut(mk_form_value(x, fields[i], 0), 1024); /* JSON may need three times that */
 		if (text.n != 0)
 			mk_json_put(o, fields[i], mk_json_new_text(text));
 	}

@@ -1,24 +1,18 @@
 #include "fit.h"
 
-struct mk_str fit_text(struct mk_str text, size_t max)
-{
-	if (text.n <= max)
-		return text;
-	while (max > 0 && ((unsigned char)text.p[max] & 0xc0) == 0x80)
-		max--;
-	return (struct mk_str){ text.p, max };
-}
+#include <meerkat/utf8.h>
 
 static struct mk_str write_with(struct mk_arena *a, const struct mk_json *root, const struct fit *f, size_t n)
 {
-	mk_json_put(f->object, f->key, mk_json_new_text(f->text.n != 0 ? fit_text(f->text, n) : MK_STR("")));
+	mk_json_put(f->object, f->key,
+		mk_json_new_text(f->text.n != 0 ? mk_utf8_cut(f->text, n) : MK_STR("")));
 	return mk_json_write(a, root);
 }
 
 /* Escapes make the JSON longer than the text by an unknown amount, hence the binary search. */
 struct mk_str json_fit(struct mk_arena *a, const struct mk_json *root, struct fit *f, size_t max)
 {
-	size_t fits = 0, too_long = fit_text(f->text, max).n;
+	size_t fits = 0, too_long = mk_utf8_cut(f->text, max).n;
 	struct mk_str json = write_with(a, root, f, too_long);
 	struct mk_arena *scratch;
 
@@ -36,6 +30,6 @@ struct mk_str json_fit(struct mk_arena *a, const struct mk_json *root, struct fi
 			too_long = n;
 	}
 	mk_arena_free(&scratch);
-	f->text = fit_text(f->text, fits);
+	f->text = mk_utf8_cut(f->text, fits);
 	return write_with(a, root, f, fits);
 }

@@ -6,9 +6,6 @@
 
 #include <meerkat/json.h>
 
-/* The longest beginning of UTF-8 text that has at most max bytes and ends with a whole character. */
-struct mk_str fit_text(struct mk_str text, size_t max);
-
 struct fit {
 	struct mk_json *object;        /* root, or an object inside it          */
 	const char *key;

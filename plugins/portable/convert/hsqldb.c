@@ -7,6 +7,7 @@
 #include <ctype.h>
 #include <errno.h>
 #include <stdlib.h>
+#include <unistr.h>
 
 #include "sqlite.h"
 #include "base/ban.h"
@@ -63,16 +64,6 @@ static long take_unit(struct reader *r)
 	return strtol(digits, NULL, 16);
 }
 
-static char *put_utf8(char *to, long c)
-{
-	int more = (c >= 0x80) + (c >= 0x800) + (c >= 0x10000);
-
-	*to++ = (char)((more != 0 ? 0xff80 >> more : 0) | c >> 6 * more);
-	while (more-- > 0)
-		*to++ = (char)(0x80 | (c >> 6 * more & 0x3f));
-	return to;
-}
-
 static char *take_value(struct reader *r)
 {
 	if (take(r, "NULL") || !take(r, "'")) {
@@ -97,7 +88,7 @@ static char *take_value(struct reader *r)
 		if (c < 0)
 			*to++ = *r->at++;
 		else
-			to = put_utf8(to, c);
+			to += u8_uctomb((uint8_t *)to, (ucs4_t)c, 4);
 	}
 	return value;
 }

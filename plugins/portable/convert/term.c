@@ -6,6 +6,7 @@
 #include "convert.h"
 
 #include <ctype.h>
+#include <unistr.h>
 #include <zlib.h>
 #include <meerkat/escape.h>
 #include <meerkat/json.h>
@@ -84,21 +85,9 @@ static bool take_one_of(struct reader *r, const char *bytes)
 
 static void add_utf8(struct mk_buf *b, unsigned long c)
 {
-	if (c < 0x80) {
-		mk_buf_addc(b, (char)c);
-	} else if (c < 0x800) {
-		mk_buf_addc(b, (char)(0xc0 | c >> 6));
-		mk_buf_addc(b, (char)(0x80 | (c & 0x3f)));
-	} else if (c < 0x10000) {
-		mk_buf_addc(b, (char)(0xe0 | c >> 12));
-		mk_buf_addc(b, (char)(0x80 | (c >> 6 & 0x3f)));
-		mk_buf_addc(b, (char)(0x80 | (c & 0x3f)));
-	} else {
-		mk_buf_addc(b, (char)(0xf0 | (c >> 18 & 7)));
-		mk_buf_addc(b, (char)(0x80 | (c >> 12 & 0x3f)));
-		mk_buf_addc(b, (char)(0x80 | (c >> 6 & 0x3f)));
-		mk_buf_addc(b, (char)(0x80 | (c & 0x3f)));
-	}
+	const bool is_character = c < 0xd800 || (c > 0xdfff && c <= 0x10ffff);
+
+	b->n += (size_t)u8_uctomb((uint8_t *)mk_buf_need(b, 4), is_character ? (ucs4_t)c : 0xfffd, 4);
 }
 
 /* Decodes the escape after a backslash. */

@@ -6,6 +6,7 @@
 #include <ctype.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistr.h>
 
 #include "report.h"
 #include "base/ban.h"
@@ -46,18 +47,14 @@ static void skip(struct toml *t, bool any_line)
 /* \uXXXX or \UXXXXXXXX, as UTF-8. */
 static void code_point(struct toml *t)
 {
-	static const unsigned char lead[] = { 0, 0xc0, 0xe0, 0xf0 };
-	int digits = t->p[1] == 'u' ? 4 : 8, more;
+	int digits = t->p[1] == 'u' ? 4 : 8;
 	unsigned long c = strtoul(format("%.*s", digits, t->p + 2), NULL, 16);
 
 	if (strspn(t->p + 2, "0123456789abcdefABCDEF") < (size_t)digits || c == 0 || c > 0x10ffff ||
 	    (c >= 0xd800 && c < 0xe000))
 		bad(t, "this escape sequence is no character");
 	t->p += 2 + digits;
-	more = (c >= 0x80) + (c >= 0x800) + (c >= 0x10000);
-	t->string[t->n++] = (char)(lead[more] | c >> (6 * more));
-	while (more-- > 0)
-		t->string[t->n++] = (char)(0x80 | ((c >> (6 * more)) & 0x3f));
+	t->n += (size_t)u8_uctomb((uint8_t *)t->string + t->n, (ucs4_t)c, 4);
 }
 
 static void escaped(struct toml *t)
