@@ -43,7 +43,7 @@ int mk_node_read_file(const char *data_dir, const char *name, char **out, size_t
 
 	if (fd < 0 && errno == ENOENT)
 		r = -MK_ENOENT;
-	else if (fd < 0 || (*out = mk_file_text(fd, FILE_MAX, n_out)) == NULL)
+	else if (fd < 0 || (*out = mk_file_secret(fd, FILE_MAX, n_out)) == NULL)
 		r = fault(d, path, mk_file_error(errno));
 	if (fd >= 0)
 		close(fd);

@@ -109,7 +109,7 @@ static int open_state(struct mk_diag *d)
 static char *read_secret(const char *path, struct mk_diag *d)
 {
 	int fd = open(path, O_RDONLY | O_CLOEXEC);
-	char *text = fd >= 0 ? mk_file_text(fd, SECRET_BYTES, &(size_t){ 0 }) : NULL;
+	char *text = fd >= 0 ? mk_file_secret(fd, SECRET_BYTES, &(size_t){ 0 }) : NULL;
 
 	if (text == NULL)
 		mk_diag_add(d, "the cluster's secret: %s: %s", path, mk_file_error(errno));

@@ -44,7 +44,7 @@ int mk_node_state_read(const char *path, struct mk_node_state *out, struct mk_di
 		*out = k;
 		return 0;
 	}
-	text = fd >= 0 ? mk_file_text(fd, BYTES_MAX, &n) : NULL;
+	text = fd >= 0 ? mk_file_bytes(fd, BYTES_MAX, &n) : NULL;
 	if (text == NULL) {
 		mk_diag_add(d, "%s: %s", path, mk_file_error(errno));
 		r = -MK_EIO;

@@ -1,5 +1,5 @@
 /*
- * base/file.c - reads text files in editors' encodings, and replaces files atomically
+ * base/file.c - reads whole files, and replaces files atomically
  *
  * Any thread.
  */
@@ -14,6 +14,7 @@
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
+#include <unistr.h>
 
 #include <meerkat/io.h>
 #include "base/ban.h"
@@ -27,7 +28,7 @@ static void wipe(char *p, size_t n)
 	free(p);
 }
 
-static char *read_all(int fd, size_t max, size_t *n_out)
+char *mk_file_bytes(int fd, size_t max, size_t *n_out)
 {
 	size_t cap = FIRST_ROOM, n = 0;
 	char *p = malloc(cap);
@@ -61,102 +62,46 @@ static char *read_all(int fd, size_t max, size_t *n_out)
 	return NULL;
 }
 
-static size_t put(char *out, uint32_t c)
+static char *not_utf8(char *p, size_t n)
 {
-	if (c < 0x80) {
-		out[0] = (char)c;
-		return 1;
-	}
-	if (c < 0x800) {
-		out[0] = (char)(0xc0 | c >> 6);
-		out[1] = (char)(0x80 | (c & 0x3f));
-		return 2;
-	}
-	if (c < 0x10000) {
-		out[0] = (char)(0xe0 | c >> 12);
-		out[1] = (char)(0x80 | (c >> 6 & 0x3f));
-		out[2] = (char)(0x80 | (c & 0x3f));
-		return 3;
-	}
-	out[0] = (char)(0xf0 | c >> 18);
-	out[1] = (char)(0x80 | (c >> 12 & 0x3f));
-	out[2] = (char)(0x80 | (c >> 6 & 0x3f));
-	out[3] = (char)(0x80 | (c & 0x3f));
-	return 4;
+	wipe(p, n);
+	errno = EILSEQ;
+	return NULL;
 }
 
-static uint32_t unit(const char *p, bool is_big)
+char *mk_file_secret(int fd, size_t max, size_t *n_out)
 {
-	uint8_t a = (uint8_t)p[0], b = (uint8_t)p[1];
+	size_t n;
+	char *p = mk_file_bytes(fd, max, &n);
 
-	return is_big ? (uint32_t)a << 8 | b : (uint32_t)b << 8 | a;
-}
-
-/* n bytes of UTF-16 as UTF-8, in new memory; NULL: broken. */
-static char *from_utf16(const char *p, size_t n, bool is_big, size_t *n_out)
-{
-	char *out = malloc(n / 2 * 3 + 1);
-	size_t at = 0, i = 0;
-	bool is_broken = n % 2 != 0;
-
-	while (out != NULL && !is_broken && i < n) {
-		uint32_t c = unit(p + i, is_big);
-		i += 2;
-		if (c >= 0xd800 && c < 0xe000) {
-			uint32_t low = i + 2 <= n ? unit(p + i, is_big) : 0;
-			is_broken = c >= 0xdc00 || low < 0xdc00 || low >= 0xe000;
-			c = 0x10000 + ((c & 0x3ff) << 10) + (low & 0x3ff);
-			i += 2;
-		}
-		at += put(out + at, c);
-	}
-	if (out == NULL || is_broken) {
-		wipe(out, at);
-		errno = out == NULL ? ENOMEM : EILSEQ;
+	if (p == NULL)
 		return NULL;
+	/* UTF-16 without a mark is refused too, since it would pass for a secret of one letter. */
+	if (n >= 2 && (memcmp(p, "\xff\xfe", 2) == 0 || memcmp(p, "\xfe\xff", 2) == 0 || strlen(p) < 2))
+		return not_utf8(p, n);
+	if (strncmp(p, "\xef\xbb\xbf", 3) == 0) {
+		n -= 3;
+		memmove(p, p + 3, n);
+		explicit_bzero(p + n, 3);
 	}
-	out[at] = '\0';
-	*n_out = at;
-	return out;
+	*n_out = n;
+	return p;
 }
 
 char *mk_file_text(int fd, size_t max, size_t *n_out)
 {
-	size_t n, skip = 0;
-	char *p = read_all(fd, max, &n), *text;
-	bool is_little, is_big;
+	char *p = mk_file_secret(fd, max, n_out);
 
-	if (p == NULL)
-		return NULL;
-	if (n >= 3 && memcmp(p, "\xef\xbb\xbf", 3) == 0) {
-		memmove(p, p + 3, n - 3 + 1);
-		*n_out = n - 3;
-		return p;
-	}
-	is_little = n >= 2 && memcmp(p, "\xff\xfe", 2) == 0;
-	is_big = n >= 2 && memcmp(p, "\xfe\xff", 2) == 0;
-	if (is_little || is_big) {
-		skip = 2;
-	} else {
-		is_little = n >= 2 && p[0] != '\0' && p[1] == '\0';
-		is_big = n >= 2 && p[0] == '\0' && p[1] != '\0';
-	}
-	if (!is_little && !is_big) {
-		*n_out = n;
-		return p;
-	}
-	text = from_utf16(p + skip, n - skip, is_big, n_out);
-	int error = errno;
-	wipe(p, n);
-	errno = error;
-	return text;
+	if (p != NULL && (strlen(p) != *n_out || u8_check((const uint8_t *)p, *n_out) != NULL))
+		return not_utf8(p, *n_out);
+	return p;
 }
 
 const char *mk_file_error(int error)
 {
 	switch (error) {
 	case EILSEQ:
-		return "it looks like UTF-16, but is cut off or broken; save it as UTF-8";
+		return "this is not UTF-8 text; save it as UTF-8";
 	case EFBIG:
 		return "too large";
 	case EISDIR:

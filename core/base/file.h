@@ -1,7 +1,7 @@
 /*
- * base/file.h - reads text files in editors' encodings, and replaces files atomically
+ * base/file.h - reads whole files, and replaces files atomically
  *
- * Needs libc only, so that meerkatctl can use it, too.
+ * Needs only libc and libunistring, so that meerkatctl can use it, too.
  */
 #ifndef MK_BASE_FILE_H
 #define MK_BASE_FILE_H
@@ -10,15 +10,15 @@
 #include <sys/types.h>
 
 /*
- * Reads all of fd as UTF-8: a byte-order mark is left out, UTF-16 is converted (it is known by its
- * mark, or by the zeros in its first character). Other bytes stay as they are. What is read is not
- * left behind in freed memory.
- *
- * The text ends with a NUL that *n_out does not count; free() it. NULL with errno:
- * that of read(), EFBIG (more than max bytes), or EILSEQ (broken UTF-16).
+ * Reads all of fd, and leaves nothing of it behind in freed memory. The result ends with a NUL that *n_out
+ * does not count; free() it. NULL with errno: that of read(), or EFBIG (more than max bytes).
  */
+char *mk_file_bytes(int fd, size_t max, size_t *n_out);
+/* The same for a secret or a key that a person has saved: skips UTF-8's byte-order mark. EILSEQ: UTF-16. */
+char *mk_file_secret(int fd, size_t max, size_t *n_out);
+/* The same for text. EILSEQ: it is not UTF-8, or has a NUL. */
 char *mk_file_text(int fd, size_t max, size_t *n_out);
-/* A text for errno after a failed open() or mk_file_text. */
+/* A text for errno after a failed open() or one of these functions. */
 const char *mk_file_error(int error);
 /* Atomically replaces the file with these n bytes, readable only by its owner, and syncs its content
  * and name. On failure, returns -1 with errno, and the file is unchanged. */

@@ -80,8 +80,10 @@ static const struct mistake mistakes[] = {
 	  "expected ':' while scanning a simple key that begins at 2:1 (at 2:4 is a wide colon (U+FF1A); type ':')\n" },
 	{ "log: { level: \"info }", "m.yml:1:22: not YAML: found unexpected end of stream while "
 	  "scanning a quoted scalar\n" },
-	{ "log:\n  level: inf\xff" "o\n", "m.yml:2:13: this is not UTF-8: invalid leading UTF-8 octet\n" },
-	{ "log:\n  level: in\x01" "fo\n", "m.yml:2:12: this is not UTF-8: control characters are not allowed\n" },
+	{ "log:\n  level: inf\xff" "o\n", "m.yml:2:13: this is not UTF-8: invalid leading UTF-8 octet; "
+	  "save it as UTF-8\n" },
+	{ "log:\n  level: in\x01" "fo\n", "m.yml:2:12: this is not UTF-8: control characters are not allowed; "
+	  "save it as UTF-8\n" },
 	{ "- a\n", "m.yml:1:1: a configuration consists of named sections (such as 'domains:'), "
 	  "not of a list or a text\n" },
 	{ "hello\n", "m.yml:1:1: a configuration consists of named sections (such as 'domains:'), "

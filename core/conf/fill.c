@@ -11,11 +11,13 @@
 #include <fcntl.h>
 #include <limits.h>
 #include <pthread.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
 #include <meerkat/jid.h>
 #include <meerkat/plugin.h>
 #include <meerkat/retention.h>
+#include <meerkat/utf8.h>
 #include "base/file.h"
 #include "conf/value.h"
 #include "base/redact.h"
@@ -49,21 +51,13 @@ const struct mk_conf_item *mk_conf_item(const struct mk_conf_schema *schema,
 
 const char *mk_conf_shown(const struct mk_node *n, char out[80])
 {
-	size_t len, i = 0;
-
 	if (n->is_secret)
 		return "(not shown)";
-	len = strlen(n->text);
-	for (; i < len && i < 70; i++)
+	size_t len = mk_utf8_cut(mk_strz(n->text), 70).n;
+
+	for (size_t i = 0; i < len; i++)
 		out[i] = iscntrl((unsigned char)n->text[i]) ? '?' : n->text[i];
-	if (i < len) {
-		/* Not in the middle of a character. */
-		while (i > 0 && ((unsigned char)n->text[i] & 0xc0) == 0x80)
-			i--;
-		memcpy(out + i, "...", 3);
-		i += 3;
-	}
-	out[i] = '\0';
+	snprintf(out + len, 80 - len, "%s", n->text[len] != '\0' ? "..." : "");
 	return out;
 }
 
@@ -370,7 +364,7 @@ static int secret_file(struct fill *f, const struct mk_conf_item *it,
 	const char *path = mk_conf_path(n, n->text, f->arena);
 	int fd = open(mk_conf_staged(path, f->arena), O_RDONLY | O_CLOEXEC | O_NOCTTY), r = 0;
 	size_t size;
-	char *text = fd >= 0 ? mk_file_text(fd, SECRET_MAX, &size) : NULL;
+	char *text = fd >= 0 ? mk_file_secret(fd, SECRET_MAX, &size) : NULL;
 
 	if (text == NULL) {
 		r = refuse(f, it, n, "%s: %s", path, mk_file_error(errno));

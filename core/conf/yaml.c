@@ -143,7 +143,7 @@ static int next(struct reader *r, yaml_event_t *e)
 		return 0;
 	if (y->error == YAML_READER_ERROR) {
 		at_mark(&at, r, mark_of(r, y->problem_offset));
-		mk_diag_at(r->d, &at, "this is not UTF-8: %s", y->problem);
+		mk_diag_at(r->d, &at, "this is not UTF-8: %s; save it as UTF-8", y->problem);
 		return -MK_EINVAL;
 	}
 	at_mark(&at, r, y->problem_mark);
@@ -462,8 +462,10 @@ int mk_yaml_parse(const char *file, struct mk_str text, struct mk_arena *arena,
 	}
 	if (!yaml_parser_initialize(&r.yaml))
 		mk_assert(!"there is not enough memory");
-	yaml_parser_set_encoding(&r.yaml, YAML_UTF8_ENCODING);
-	yaml_parser_set_input_string(&r.yaml, (const unsigned char *)text.p, text.n);
+	/* libyaml would skip this mark too, but the hints need positions in r.text. */
+	if (text.n >= 3 && memcmp(text.p, "\xef\xbb\xbf", 3) == 0)
+		r.text = (struct mk_str){ text.p + 3, text.n - 3 };
+	yaml_parser_set_input_string(&r.yaml, (const unsigned char *)r.text.p, r.text.n);
 	x = document(&r, out);
 	yaml_parser_delete(&r.yaml);
 	return x;
@@ -509,11 +511,13 @@ static char *slurp(struct set *s, const char *path, const struct mk_node *from,
 			*again = true;
 			goto out;
 		}
-	text = mk_file_text(fd, MK_YAML_FILE_MAX, n_out);
+	text = mk_file_bytes(fd, MK_YAML_FILE_MAX, n_out);
 	f = mk_arena_alloc(s->arena, sizeof *f);
 	*f = (struct mk_conf_file){ s->files, mk_arena_strdup(s->arena, path),
 		text != NULL ? *n_out : 0, false, st.st_dev, st.st_ino };
-	f->ends_line = f->bytes != 0 && strchr("\r\n", text[f->bytes - 1]) != NULL;
+	/* In UTF-16, a zero byte may follow the line's end. */
+	size_t last = f->bytes - 1 - (f->bytes > 1 && text[f->bytes - 1] == '\0');
+	f->ends_line = f->bytes != 0 && (text[last] == '\r' || text[last] == '\n');
 	s->files = f;
 	if (text == NULL && errno == EFBIG) {
 		mk_diag_at(s->d, from, "%s: larger than %d MB", path, MK_YAML_FILE_MAX >> 20);

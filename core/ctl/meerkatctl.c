@@ -21,6 +21,7 @@
 #include <unistd.h>
 
 #include <meerkat/io.h>
+#include <meerkat/utf8.h>
 #include "base/file.h"
 #include "base/version.h"
 #include "ctl/client/files.h"
@@ -161,9 +162,7 @@ static const char *names_of(const json_t *array, char *b, size_t n)
 		int r = snprintf(b + used, n - used, "%s%s", i == 0 ? "" : json_is_string(v) ? ", " : " ",
 			name != NULL ? name : "?");
 		if (r < 0 || (size_t)r >= n - used) {
-			for (used = n - sizeof "..."; used > 0 && (b[used] & 0xc0) == 0x80; used--)
-				continue;
-			memcpy(b + used, "...", sizeof "...");
+			memcpy(b + mk_utf8_cut(mk_strz(b), n - sizeof "...").n, "...", sizeof "...");
 			break;
 		}
 		used += (size_t)r;
@@ -192,14 +191,8 @@ static const char *text_of(const json_t *v, char *b, size_t n)
 	return b;
 }
 
-/* Bytes that begin no UTF-8 continuation: good enough for alignment. */
-static int width_of(const char *z)
-{
-	int n = 0;
-	for (; *z != '\0'; z++)
-		n += ((unsigned char)*z & 0xc0) != 0x80;
-	return n;
-}
+/* Code points are good enough for alignment. */
+static int width_of(const char *z) { return (int)mk_utf8_count(mk_strz(z)); }
 
 static void show_one(const json_t *row)
 {
@@ -378,7 +371,7 @@ static void print_command(const json_t *c, bool in_full)
 
 #define INPUT_MAX (1 << 30)
 
-/* Whoever types ends a line and not the text; all else is read whole, as it may be UTF-16. */
+/* Whoever types ends a line and not the text; all else is read whole, as a file is. */
 char *next_line(void)
 {
 	static char *text, *at;
@@ -394,7 +387,7 @@ char *next_line(void)
 		return NULL;
 	}
 	if (text == NULL) {
-		text = at = mk_file_text(0, INPUT_MAX, &n);
+		text = at = mk_file_secret(0, INPUT_MAX, &n);
 		if (text == NULL) {
 			fprintf(stderr, "meerkatctl: standard input: %s\n", mk_file_error(errno));
 			exit(EXIT_USAGE);

@@ -42,7 +42,7 @@ const char *mk_last_run_text(const struct mk_config *c, struct mk_arena *a)
 
 	if (fd < 0)
 		return NULL;
-	char *text = mk_file_text(fd, FILE_MAX, &n);
+	char *text = mk_file_bytes(fd, FILE_MAX, &n);
 	const char *record = text != NULL && *text == '\n' ? mk_arena_strdup(a, text) : NULL;
 
 	free(text);

@@ -43,7 +43,7 @@ static int hide_example(const struct mk_config *c, struct mk_diag *d)
 	if (dom == NULL || dom->certificate == NULL || access(dom->certificate, F_OK) == 0)
 		return 0;
 	fd = open(dom->node->file, O_RDWR | O_CLOEXEC);
-	text = fd >= 0 ? mk_file_text(fd, 1 << 24, &n) : NULL;
+	text = fd >= 0 ? mk_file_bytes(fd, 1 << 24, &n) : NULL;
 	at = text != NULL ? strstr(text, example) : NULL;
 	/* Overwriting two blanks comments the line out, and keeps the file, its owner and its mode. */
 	if (text == NULL || (at != NULL && pwrite(fd, "# ", 2, at + 1 - text) != 2))

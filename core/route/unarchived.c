@@ -34,7 +34,7 @@ void mk_unarchived_open(const char *data_dir, bool is_upgrade)
 	mk_buf_printf(&path, "%s/archiving", data_dir);
 	if (is_upgrade || (fd = open(mk_buf_z(&path), O_RDONLY | O_CLOEXEC)) < 0)
 		return;
-	before_crash = mk_file_text(fd, FILE_MAX, &n);
+	before_crash = mk_file_bytes(fd, FILE_MAX, &n);
 	if (before_crash == NULL)
 		mk_log(NULL, MK_WARN, "the list of host types with an archive can't be read",
 			"file=%s error=%s", mk_buf_z(&path), mk_file_error(errno));

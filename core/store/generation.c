@@ -46,7 +46,7 @@ static const char *path_of(const void *conf, const char *database, const char *e
 static const char *read_file(const char *path, struct mk_arena *a)
 {
 	int fd = path != NULL ? open(path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW) : -1;
-	char *text = fd >= 0 ? mk_file_text(fd, FILE_MAX, &(size_t){ 0 }) : NULL;
+	char *text = fd >= 0 ? mk_file_bytes(fd, FILE_MAX, &(size_t){ 0 }) : NULL;
 	const char *copy = text != NULL ? mk_arena_strdup(a, text) : "";
 
 	if (fd >= 0)

@@ -217,12 +217,12 @@ static void read_pem(struct mk_tls_heap *h, struct mk_str text, const char *path
 	}
 }
 
-/* Returns 0, or the errno of open() or mk_file_text. */
+/* Returns 0, or the errno of open() or mk_file_secret. */
 static int read_file(struct mk_tls_heap *h, const char *path)
 {
 	int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY), error;
 	size_t n;
-	char *text = fd >= 0 ? mk_file_text(fd, FILE_MAX_BYTES, &n) : NULL;
+	char *text = fd >= 0 ? mk_file_secret(fd, FILE_MAX_BYTES, &n) : NULL;
 
 	error = errno;
 	if (fd >= 0)

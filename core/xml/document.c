@@ -30,7 +30,7 @@ struct mk_document {
 	struct mk_buf in;
 	size_t at;                     /* bytes consumed                        */
 	size_t tag;                    /* bytes of the start tag at `at` that was shown; 0: none was */
-	bool is_over, has_begun, has_root;
+	bool is_over, has_root;
 	unsigned long line;
 	uint64_t used;
 	struct mk_parser *parser;
@@ -161,51 +161,6 @@ static int skip_to(struct mk_document *d, const char *what)
 	return 0;
 }
 
-/* ---- how it was saved ------------------------------------------------------------------------ */
-
-static const struct { const char *magic; size_t n; const char *is; } others[] = {
-	{ "\x1f\x8b", 2, "compressed by gzip" }, { "BZh", 3, "compressed by bzip2" },
-	{ "\xfd" "7zXZ", 5, "compressed by xz" }, { "\x28\xb5\x2f\xfd", 4, "compressed by zstd" },
-	{ "PK\x03\x04", 4, "a ZIP archive" }, { "\xff\xfe", 2, "UTF-16" }, { "\xfe\xff", 2, "UTF-16" },
-	{ "<\0", 2, "UTF-16" }, { "\0<", 2, "UTF-16" }, { "SQLite format 3", 15, "an SQLite database" },
-};
-
-/* Rejects an XML declaration that names another encoding. */
-static int declaration(struct mk_document *d)
-{
-	const char *p = d->in.p + d->at, *end, *e;
-	size_t n = 0;
-
-	while ((end = memmem(p, left(d), "?>", 2)) == NULL && left(d) < 1024 && fill(d) > 0)
-		p = d->in.p + d->at;
-	if (end == NULL || (e = memmem(p, (size_t)(end - p), "encoding", 8)) == NULL)
-		return 0;
-	e += 8;
-	while (e < end && strchr(" \t\r\n='\"", *e) != NULL)
-		e++;
-	while (e + n < end && strchr("'\"", e[n]) == NULL)
-		n++;
-	if ((n == 5 && strncasecmp(e, "UTF-8", 5) == 0) || (n == 4 && strncasecmp(e, "UTF8", 4) == 0) ||
-	    (n == 8 && strncasecmp(e, "US-ASCII", 8) == 0))
-		return 0;
-	return mk_document_refuse(d, "it is encoded as %.*s, and should be UTF-8", (int)(n < 40 ? n : 40), e);
-}
-
-static int begin(struct mk_document *d)
-{
-	int r = fill(d);
-
-	if (r < 0)
-		return r;
-	d->has_begun = true;
-	for (size_t k = 0; k < sizeof others / sizeof *others; k++)
-		if (begins(d, others[k].magic, others[k].n))
-			return mk_document_refuse(d, "this is no XML in UTF-8, but %s", others[k].is);
-	if (BEGINS(d, "\xef\xbb\xbf"))
-		use(d, 3);
-	return BEGINS(d, "<?xml") ? declaration(d) : 0;
-}
-
 /* ---- start tags ------------------------------------------------------------------------------ */
 
 /* The length of the tag at p, from '<' to '>'; 0 if it is incomplete. */
@@ -243,7 +198,7 @@ static int scan_failed(struct mk_document *d, enum mk_scan_result r)
 {
 	return mk_document_refuse(d, r == MK_SCAN_RESTRICTED
 		? "a comment, a processing instruction or an entity stands within data"
-		: r == MK_SCAN_ENCODING ? "these bytes are no UTF-8"
+		: r == MK_SCAN_ENCODING ? "these bytes are no UTF-8; save it as UTF-8"
 		: r == MK_SCAN_LIMIT ? "too many elements within each other, or attributes"
 			: "this is no well-formed XML");
 }
@@ -307,6 +262,8 @@ static int to_tag(struct mk_document *d)
 			if (r <= 0)
 				return r;
 			r = 0;
+		} else if (d->used == 0 && BEGINS(d, "\xef\xbb\xbf")) {
+			use(d, 3);
 		} else if (BEGINS(d, "<!--")) {
 			r = skip_to(d, "-->");
 		} else if (BEGINS(d, "<?")) {
@@ -315,9 +272,11 @@ static int to_tag(struct mk_document *d)
 			r = mk_document_refuse(d, "it has a DTD or a CDATA section where none may be");
 		} else if (BEGINS(d, "</")) {
 			r = 2;
+		} else if (d->in.p[d->at] == '<' && !BEGINS(d, "<\0")) {
+			r = 1;
 		} else {
-			r = d->in.p[d->at] == '<' ? 1
-				: mk_document_refuse(d, "there is text between elements");
+			r = mk_document_refuse(d, d->has_root ? "there is text between elements"
+				: "this is no XML in UTF-8; unpack it, or save it as UTF-8");
 		}
 	}
 	return r;
@@ -326,9 +285,9 @@ static int to_tag(struct mk_document *d)
 int mk_document_next(struct mk_document *d, struct mk_arena *a, struct mk_elem **out)
 {
 	struct level *l = &d->level[d->depth];
-	int r = d->has_begun ? 0 : begin(d);
+	int r = 0;
 
-	if (r == 0 && d->tag != 0) {
+	if (d->tag != 0) {
 		r = mk_document_read(d, NULL, NULL);
 		r = r == -MK_ELIMIT ? 0 : r;
 	}

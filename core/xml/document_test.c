@@ -104,7 +104,7 @@ static void test_what_is_wrong_is_told_with_its_line(void **state)
 {
 	static const struct { const char *document, *expected; } wrong[] = {
 		{ "", "| line 1: there is no XML in it" },
-		{ "\n\nx", "| line 3: there is text between elements" },
+		{ "<A>\n\nx", "A{}(| line 3: there is text between elements" },
 		{ "<A>\n<b>", "A{}(| line 2: the document ends in the middle" },
 		{ "<A>\n<b", "A{}(| line 2: the document ends within a start tag" },
 		{ "<A>", "A{}(| line 1: the document ends in the middle" },
@@ -117,10 +117,10 @@ static void test_what_is_wrong_is_told_with_its_line(void **state)
 		{ "<A><b><!-- c --></b></A>", "A{}(| line 1: a comment, a processing instruction "
 			"or an entity "
 			"stands within data" },
-		{ "<?xml version='1.0' encoding='latin1'?><A/>",
-			"| line 1: it is encoded as latin1, and should be "
-			"UTF-8" },
-		{ "\x1f\x8b", "| line 1: this is no XML in UTF-8, but compressed by gzip" },
+		{ "<?xml version='1.0' encoding='latin1'?><A b='\xe4'/>",
+			"| line 1: these bytes are no UTF-8; save it as UTF-8" },
+		{ "\x1f\x8b", "| line 1: this is no XML in UTF-8; unpack it, or save it as UTF-8" },
+		{ "\xff\xfe<", "| line 1: this is no XML in UTF-8; unpack it, or save it as UTF-8" },
 	};
 
 	(void)state;

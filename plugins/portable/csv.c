@@ -12,6 +12,7 @@
 #include <meerkat/backend.h>
 #include <meerkat/rights.h>
 #include <meerkat/svc/registration.h>
+#include <meerkat/utf8.h>
 #include <stdio.h>
 #include <string.h>
 #include <strings.h>
@@ -197,12 +198,10 @@ static bool take_password_min(struct mk_inst *giver, const void *fns, void *arg)
 /* The rules of the plugin register bind no administrator, who may be bringing old passwords along. */
 static bool is_short(const struct mk_jid *jid, struct mk_str password)
 {
-	int64_t least = 0, characters = 0;
+	int64_t least = 0;
 
 	mk_service_each(NULL, mk_jid_domain(jid), "registration", 1, take_password_min, &least);
-	for (size_t k = 0; k < password.n; k++)
-		characters += ((unsigned char)password.p[k] & 0xc0) != 0x80;
-	return characters < least;
+	return (int64_t)mk_utf8_count(password) < least;
 }
 
 /* Sets *jid_out if the record has a valid address. */
@@ -343,12 +342,8 @@ static int run_import_csv(struct mk_inst *i, struct mk_cmd *c, struct mk_store *
 	(void)i;
 	if (r < 0)
 		return r;
-	if (!mk_utf8_valid(text.p, text.n))
-		mk_cmd_warn(c, "some lines are not UTF-8; save the file in that encoding\n");
-	if (strlen(mk_buf_z(&text)) != text.n)
-		r = mk_cmd_fail(c, -MK_EINVAL, "that is no text");
-	else
-		r = add_all(&(struct run){ .cmd = c, .st = st }, text.p);
+	mk_buf_z(&text);
+	r = add_all(&(struct run){ .cmd = c, .st = st }, text.p);
 	explicit_bzero(text.p, text.n);
 	mk_buf_free(&text);
 	return r;

@@ -290,14 +290,22 @@ def test_a_suspended_account(make_server, connect):
 
 
 @pytest.mark.parametrize("saved", [
-    "geheim\u00e4\r\n".encode(), "\ufeffgeheim\u00e4\n".encode(),
-    "\ufeffgeheim\u00e4\r\n".encode("utf-16-le")], ids=["CRLF", "BOM", "UTF-16"])
+    "geheim\u00e4\r\n".encode(), "\ufeffgeheim\u00e4\n".encode()], ids=["CRLF", "BOM"])
 def test_a_password_file_may_come_from_windows(s, saved):
     account = s.account()
     p = subprocess.run([os.path.join(s.build, "meerkatctl"), "-s", s.path("ctl"), "account",
                         "password", account.jid, "-"], input=saved, capture_output=True, timeout=60)
     assert p.returncode == 0, p.stderr
     s.ctl("account", "check", account.jid, "geheim\u00e4")
+
+
+@pytest.mark.parametrize("encoding", ["utf-16", "utf-16-le"])
+def test_a_password_file_in_utf_16_is_refused(s, encoding):
+    account = s.account()
+    p = subprocess.run([os.path.join(s.build, "meerkatctl"), "-s", s.path("ctl"), "account", "password",
+                        account.jid, "-"], input="geheim\n".encode(encoding), capture_output=True, timeout=60)
+    assert p.returncode == 2 and b"standard input: " in p.stderr and b"save it as UTF-8" in p.stderr
+    s.ctl("account", "check", account.jid, account.password)
 
 
 def test_a_secret_comes_from_standard_input(s):

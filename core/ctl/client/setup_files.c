@@ -92,6 +92,11 @@ char *setup_read(const char *path)
 	int fd = open(path, O_RDONLY | O_CLOEXEC);
 	char *text = fd >= 0 ? mk_file_text(fd, FILE_MAX, &(size_t){ 0 }) : NULL;
 
+	/* Callers would take the file for a missing one, and replace it. */
+	if (text == NULL && errno == EILSEQ) {
+		fprintf(stderr, "meerkatctl: %s: %s\n", path, mk_file_error(errno));
+		exit(EXIT_FAILED);
+	}
 	if (fd >= 0)
 		close(fd);
 	return text;

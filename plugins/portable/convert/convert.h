@@ -89,14 +89,13 @@ void put_item(struct mk_arena *a, const char *id, const char *publisher, int64_t
 
 /* ---- input.c: decompression and text encodings -------------------------------------------- */
 
-/* Text in UTF-8 from a file, which may be compressed, or in another encoding. name: for messages. */
+/* A file, unpacked. XML that declares another encoding becomes UTF-8. name: for messages. */
 struct input;
 struct input *input_open(int fd, const char *name);
-/* Whether it is UTF-8 and begins with this text. Before it is read. */
+/* Whether it begins with this text. Before it is read. */
 bool input_begins(const struct input *i, const char *text);
-/* For mk_document_new. */
+/* For mk_document_new. Calls fail if the file is damaged. */
 ssize_t input_read(void *input, void *p, size_t n);
-/* Calls fail if the decompressor has failed. */
 void input_close(struct input **i);
 
 /* ---- document.c: XEP-0227 in one file or in many -------------------------------------------- */

@@ -8,8 +8,11 @@
 
 #include <ctype.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <stdlib.h>
+#include <unistd.h>
 
+#include "base/file.h"
 #include "prosody.h"
 #include "base/ban.h"
 
@@ -106,15 +109,15 @@ static void read_member(struct section *s, char *line)
 void groups_from_file(const char *path)
 {
 	struct section s = { .name = "default" };
-	FILE *f = fopen(path, "re");
-	char *buffer = NULL;
-	size_t room = 0;
+	int fd = open(path, O_RDONLY | O_CLOEXEC);
+	char *text = fd >= 0 ? mk_file_text(fd, SIZE_MAX, &(size_t){ 0 }) : NULL;
 
-	if (f == NULL)
-		fail("%s: %s", path, strerror(errno));
+	if (text == NULL)
+		fail("%s: %s", path, mk_file_error(errno));
+	close(fd);
 	s.arena = mk_arena_new();
-	while (getline(&buffer, &room, f) >= 0) {
-		char *line = trimmed(buffer);
+	for (char *rest = text; rest != NULL;) {
+		char *line = trimmed(strsep(&rest, "\n"));
 		size_t n = strlen(line), skipped;
 
 		if (line[0] == '[' && line[n - 1] == ']') {
@@ -127,11 +130,8 @@ void groups_from_file(const char *path)
 			read_member(&s, line);
 		}
 	}
-	free(buffer);
+	free(text);
 	mk_arena_free(&s.arena);
-	if (ferror(f))
-		fail("%s: %s", path, strerror(errno));
-	fclose(f);
 }
 
 /* ---- the stores of Prosody's mod_groups_internal --------------------------------------------- */

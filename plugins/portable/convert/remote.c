@@ -81,7 +81,7 @@ static const char *read_password(struct mk_arena *a, const char *path)
 {
 	int fd = open(path, O_RDONLY | O_CLOEXEC);
 	size_t n;
-	char *text = fd >= 0 ? mk_file_text(fd, PASSWORD_BYTES, &n) : NULL;
+	char *text = fd >= 0 ? mk_file_secret(fd, PASSWORD_BYTES, &n) : NULL;
 	const char *password;
 
 	if (text == NULL)

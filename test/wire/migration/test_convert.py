@@ -7,6 +7,7 @@ The other server has stopped when its files are read. Files that no server is ne
 import bz2
 import gzip
 import json
+import lzma
 import os
 import re
 import subprocess
@@ -140,11 +141,20 @@ def test_a_room_that_is_here(server, tmp_path):
 # ---- files -------------------------------------------------------------------------------------------------
 
 
+def latin_1(document):
+    return document.replace(b"UTF-8", b"ISO-8859-1").decode().encode("latin-1")
+
+
+def zstd_frame(data):
+    """RFC 8878 3.1.1: a frame with a window of 128 KB, and one raw block."""
+    return b"\x28\xb5\x2f\xfd\x00\x38" + (len(data) << 3 | 1).to_bytes(3, "little") + data
+
+
 @pytest.mark.parametrize("save", [
-    gzip.compress, bz2.compress, lambda b: b.decode().encode("utf-16"), lambda b: b"\xef\xbb\xbf" + b,
-    lambda b: b.replace(b"UTF-8", b"ISO-8859-1").decode().encode("latin-1"),
-    lambda b: gzip.compress(b.decode().encode("utf-16-be")),
-], ids=["gzip", "bzip2", "utf-16", "mark", "latin-1", "both"])
+    gzip.compress, bz2.compress, lzma.compress, zstd_frame, lambda b: b"\xef\xbb\xbf" + b, latin_1,
+    lambda b: gzip.compress(latin_1(b)), lambda b: gzip.compress(b[:99]) + gzip.compress(b[99:]),
+    lambda b: latin_1(b + b"<!--" + "\u00fc".encode() * 200000 + b"-->"),
+], ids=["gzip", "bzip2", "xz", "zstd", "mark", "latin-1", "both", "two parts", "long"])
 def test_files_as_people_save_them(server, tmp_path, save):
     document = DOCUMENT.replace("Juliet Capulet", "J\u00fcliet Capulet")
     path = tmp_path / "accounts"
@@ -152,6 +162,26 @@ def test_files_as_people_save_them(server, tmp_path, save):
     assert rows(server.ctl_json("import", path))[("accounts", "stored")] == 2
     out = server.ctl("account", "export", "-", "juliet@meerkat.test").stdout
     assert "J\u00fcliet Capulet" in out and "Call me but love" in out
+
+
+@pytest.mark.parametrize("encoding", ["utf-16", "utf-16-le", "utf-16-be", "cp1252"])
+def test_an_encoding_that_is_not_declared_is_refused(server, tmp_path, encoding):
+    path = tmp_path / "saved.xml"
+    path.write_bytes(DOCUMENT.replace("Juliet Capulet", "J\u00fcliet Capulet").encode(encoding))
+    p = server.ctl("import", path, check=False)
+    assert p.returncode == 1 and "saved.xml" in p.stderr and "save it as UTF-8" in p.stderr, p.stderr
+
+
+@pytest.mark.parametrize("damage", [
+    lambda b: gzip.compress(b, 0).replace(b"Juliet", b"Julius"), lambda b: gzip.compress(b)[:-4],
+    lambda b: bz2.compress(b)[:-4], lambda b: lzma.compress(b)[:-4], lambda b: zstd_frame(b + b"\n")[:-1],
+], ids=["gzip's checksum", "gzip", "bzip2", "xz", "zstd"])
+def test_a_damaged_compressed_file_is_refused(server, tmp_path, damage):
+    """All of the XML is there and well-formed, so only the unpacking can notice."""
+    path = tmp_path / "damaged"
+    path.write_bytes(damage(DOCUMENT.encode()))
+    p = server.ctl("import", path, check=False)
+    assert p.returncode == 1 and "damaged can't be" in p.stderr, p.stderr
 
 
 def test_a_document_in_many_files(server, tmp_path):

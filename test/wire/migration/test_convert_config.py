@@ -963,7 +963,7 @@ def test_a_fault_in_toml_is_named_with_its_line(config, line, why):
 
 @pytest.mark.parametrize("name, content, why", [
     ("a.yml", "modules: {}", "this is no ejabberd.yml"), ("a.toml", "[auth]", "this is no mongooseim.toml"),
-    ("a.yml", "hosts: [", "a.yml:"), ("a.yml", "hosts: \0", "this is no text"),
+    ("a.yml", "hosts: [", "a.yml:"), ("a.yml", "hosts: \0", "save it as UTF-8"),
     ("a.yml", "hosts: [ A ]\ndefine_macro: { A: [ A ] }", "a macro contains itself"),
     ("a.yml", "include_config_file: a.yml", "includes are nested too deeply"),
     ("a.lua", 'Include "a.lua"', "nested too deeply"), ("a.lua", "\na = { 1", "a.lua:2: '}' is missing"),

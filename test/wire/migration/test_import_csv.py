@@ -24,7 +24,7 @@ def load(server, tmp_path):
 @pytest.mark.parametrize("user, text, encoding", [
     ("comma", '{u},{d},"{p}"', "utf-8"),
     ("semicolon", '{u};{d};"{p}"\r\n', "utf-8"),
-    ("tab", "{u}\t{d}\t{p}\r\n", "utf-16"),
+    ("tab", "{u}\t{d}\t{p}\r\n", "utf-8"),
     ("header", 'Username,Domain,Password\n{u},{d},"{p}"\n', "utf-8-sig"),
     ("order", '"password";"user";"host";\n"{p}";{u};{d};\n', "utf-8"),
     ("blank", '{u};{d};"{p}"\r\n;;\r\n', "utf-8"),
@@ -82,9 +82,13 @@ def test_further_columns_of_a_header_are_reported(server, load):
     assert "2 columns" in printed
 
 
-def test_another_encoding_is_named(server, load):
-    status, _, printed = load("csv-latin;%s;p\xe4ss\n" % server.domain, "cp1252")
-    assert status == 1 and "UTF-8" in printed
+@pytest.mark.parametrize("encoding", ["cp1252", "utf-16", "utf-16-le"])
+def test_another_encoding_is_refused_as_a_whole(server, tmp_path, encoding):
+    jid = "csv-%s@%s" % (encoding, server.domain)
+    (tmp_path / "a.csv").write_bytes(("%s;plain\nx%s;p\xe4ss\n" % (jid, jid)).encode(encoding))
+    p = server.ctl("account", "import-csv", tmp_path / "a.csv", check=False)
+    assert p.returncode == 1 and "a.csv" in p.stderr and "save it as UTF-8" in p.stderr, p.stderr
+    assert not server.request("account check", jid=jid)["ok"]
 
 
 def test_a_table_without_accounts_fails(server, tmp_path):

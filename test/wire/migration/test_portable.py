@@ -224,10 +224,10 @@ def test_what_is_left_out_is_named(new):
 
 @pytest.mark.parametrize("document,why", [
     (b"", "there is no XML in it"),
-    (b"hello", "text between elements"),
-    (gzip.compress(DOCUMENT.encode()), "compressed by gzip"),
-    (DOCUMENT.encode("utf-16"), "UTF-16"),
-    (DOCUMENT.replace("UTF-8", "ISO-8859-1").encode(), "encoded as ISO-8859-1"),
+    (users("hello").encode(), "text between elements"),
+    (gzip.compress(DOCUMENT.encode()), "unpack it"),
+    (DOCUMENT.encode("utf-16"), "save it as UTF-8"),
+    (users("<user name='\xe4'/>").replace("UTF-8", "ISO-8859-1").encode("latin-1"), "save it as UTF-8"),
     (b"<!DOCTYPE x [<!ENTITY a 'b'>]><server-data xmlns='urn:xmpp:pie:0'/>", "DTD"),
     (users("<user name='a'><vCard xmlns='vcard-temp'><FN>&lol;</FN></vCard></user>").encode(), "entity"),
     (users("<user name='a'>%s</user>" % ("<a xmlns='urn:x'>" * 300 + "</a>" * 300)).encode(),

@@ -120,7 +120,7 @@ def test_accounts_from_a_csv_file(s, b, tmp_path):
     choose(b, "Import from CSV")
     upload(b, path, table.encode("latin-1"))
     b.says("with the encoding UTF-8")
-    upload(b, path, table.encode("utf-16"))
+    upload(b, path, table.encode("utf-8-sig"))
     b.says("New accounts: 1. Existing or repeated: 1. Wrong lines: 1.")
     assert b.texts("td")[0] == "line 4" and not s.request("account check", jid=jid)["ok"]
     looks_right(b)

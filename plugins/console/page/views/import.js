@@ -8,13 +8,11 @@ export const forDomains = true;
 
 const FILE_MAX_KB = 512;                       // as for the command
 
-// Spreadsheets also save UTF-16. Any other encoding is refused, since a guess would change passwords.
+// Any encoding but UTF-8 is refused, since a guess would change passwords.
 async function readText(file) {
 	if (file.size > FILE_MAX_KB * 1024)
 		throw new Problem(400, "limit", t("csv_too_large", { n: FILE_MAX_KB }));
-	const bytes = new Uint8Array(await file.arrayBuffer());
-	const encoding = { "255,254": "utf-16le", "254,255": "utf-16be" }[bytes.slice(0, 2)] ?? "utf-8";
-	const text = new TextDecoder(encoding).decode(bytes);
+	const text = await file.text();
 
 	if (/[\0\ufffd]/.test(text))
 		throw new Problem(400, "invalid", t("csv_not_text"));

@@ -49,7 +49,7 @@ void convert_config(const char *path)
 	report_begin();
 	source = file_text(path);
 	if (source == NULL)
-		refuse(path, 0, errno == EILSEQ ? "this is no text" : mk_file_error(errno));
+		refuse(path, 0, mk_file_error(errno));
 	result_begin(folder_of(path));
 	root = read_source(path, source);
 	if (result.hosts == NULL)

@@ -19,15 +19,13 @@
 const char *file_text(const char *path)
 {
 	int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY), error;
-	size_t n = 0;
-	char *bytes = fd >= 0 ? mk_file_text(fd, MK_YAML_FILE_MAX, &n) : NULL;
-	const char *content = NULL;
+	char *bytes = fd >= 0 ? mk_file_text(fd, MK_YAML_FILE_MAX, &(size_t){ 0 }) : NULL;
 
-	error = bytes != NULL ? EILSEQ : errno;
+	error = errno;
 	if (fd >= 0)
 		close(fd);
-	if (bytes != NULL && strlen(bytes) == n)
-		content = format("%s", bytes + (strncmp(bytes, "\xef\xbb\xbf", 3) == 0 ? 3 : 0));
+	const char *content = bytes != NULL ? format("%s", bytes) : NULL;
+
 	free(bytes);
 	errno = error;
 	return content;
