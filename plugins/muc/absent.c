@@ -189,8 +189,7 @@ struct question { struct mk_jid *room, *client; int64_t since; bool is_verifying
 
 static void note_answer(struct room *r, struct seat *s, int err, bool is_verifying)
 {
-	/* -MK_EVERSION: that node is too old to tell. */
-	if (err == 0 || err == -MK_EVERSION) {
+	if (err == 0) {
 		if (s->is_absent)
 			come_back(r, s);
 	} else if (err == -MK_EAGAIN) {

@@ -81,18 +81,13 @@ void archive_add(struct room *r, const struct mk_ev_stanza *ev, const struct sea
 			s == NULL ? NULL : marks ? add_public_author : add_author, (void *)(uintptr_t)s);
 }
 
-static bool has_prefs(const struct mk_archive_svc *svc)
-{
-	return svc != NULL && svc->size > offsetof(struct mk_archive_svc, load_prefs);
-}
-
 enum mk_verdict archive_load_prefs(struct room *r, struct mk_ev_stanza *ev, mk_ev_done_fn *then)
 {
 	struct mk_inst *archive = NULL;
 	const struct mk_archive_svc *svc = mk_workaround(r->inst, &wa_room_preferences)
 		? service(r->inst, &archive) : NULL;
 
-	return has_prefs(svc) && room_is_archived(r) ? svc->load_prefs(archive, ev, then) : MK_NEXT;
+	return svc != NULL && room_is_archived(r) ? svc->load_prefs(archive, ev, then) : MK_NEXT;
 }
 
 void archive_again(struct room *r, const struct copied_message *m, const struct mk_stanza *sent)
@@ -324,8 +319,7 @@ enum mk_verdict archive_iq(struct mk_inst *i, struct room *r, struct mk_iq_req *
 	else if (!room_allows(r, mk_iq_from(q), RIGHT_READ))
 		mk_iq_error(q, mk_workaround(r->inst, &wa_errors) ? MK_ERR_NOT_ALLOWED : MK_ERR_FORBIDDEN,
 			NULL);
-	else if (mk_workaround(r->inst, &wa_room_preferences) && has_prefs(svc) &&
-	         mk_elem_is(mk_iq_payload(q), "prefs", NULL)) {
+	else if (mk_workaround(r->inst, &wa_room_preferences) && mk_elem_is(mk_iq_payload(q), "prefs", NULL)) {
 		if (room_affil(r, mk_iq_from(q)) == AFFIL_OWNER)
 			return svc->prefs(archive, q);
 		mk_iq_error(q, MK_ERR_NOT_ALLOWED, "The preferences of a room's archive are for its owners.");

@@ -53,7 +53,7 @@ static int reconcile(struct mk_inst *i, struct mk_reconcile *ev)
 	}
 	if (ev->causes & MK_RECONCILE_ANY)
 		absent_look_soon(r);
-	if (ev->causes & (MK_RECONCILE_CUT_OFF | MK_RECONCILE_DROPPED)) {
+	if (ev->causes & MK_RECONCILE_DROPPED) {
 		reload_since(r, mk_uid_since(ev->since_ms));
 		absent_verify(r);
 	}
@@ -90,7 +90,7 @@ void cluster_pack(const struct room *r, struct mk_pack *p)
 	if (r->cluster == NULL)
 		return;
 	mk_pack_int(p, r->cluster->since);
-	/* Two fields that only older releases use. */
+	/* Two unused fields, which 0.4.0 reads and writes too. */
 	mk_pack_int(p, 0);
 	mk_pack_str(p, MK_STR_NONE);
 	absent_pack(r, p);

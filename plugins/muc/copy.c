@@ -6,7 +6,6 @@
 #include <meerkat/compact.h>
 #include <stdio.h>
 
-/* Older releases also write the kind 'a'. */
 enum kind { BEGIN = 'b', HEAD = 'h', CLIENT = 'c', GONE = 'g', MESSAGE = 'm', LOOSE = 'l',
 	RETRACTED = 'r', STORED = 'p', SINCE = 's', RECENT = 'x', NICK = 'n', DROPPED = 'd', CHANGED = 'v' };
 #define NUMBERED "bhmlrxndv"           /* kinds whose key is a number           */
@@ -114,7 +113,6 @@ void text_add_nick(struct text *t, int64_t id, struct mk_str nick)
 	add_message(t, NICK, &(struct copied_message){ .id = id, .xml = nick });
 }
 
-/* It has a kind of its own, because older releases would keep each NICK for ever. */
 void text_add_changed(struct text *t, int64_t id, struct mk_str nick, int64_t settled_id)
 {
 	add_message(t, CHANGED, &(struct copied_message){ .id = id, .source = settled_id, .xml = nick });

@@ -198,14 +198,12 @@ const struct mk_elem *operator_question(struct mk_inst *i, struct mk_store *st, 
 
 	if (creates && mk_region_others() != 0) {
 		struct mk_elem *place = mk_elem_new(mk_store_arena(st), PLACE, NS_OPERATOR);
-		const struct mk_elem *answer, *error;
+		const struct mk_elem *answer;
 
 		mk_elem_set(place, "owner", mk_elem_attr(payload, "owner"));
 		mk_elem_set(place, "for", mk_elem_attr(payload, "for"));
 		answer = call_room(i, st, room, true, place);
-		error = answer != NULL ? mk_elem_child(answer, "error", NULL) : NULL;
-		/* Other errors are from an older version, which creates the room in its own region. */
-		if (answer == NULL || (error != NULL && mk_streq(mk_elem_attr(error, "type"), "wait")))
+		if (answer == NULL || mk_elem_child(answer, "error", NULL) != NULL)
 			return answer;
 	}
 	return call_room(i, st, room, is_set, payload);

@@ -190,7 +190,7 @@ static struct part in_memory(struct listings *all, struct mk_arena *a, const str
 
 /* Messages between nodes are sequences of NUL-terminated strings. */
 enum { ANSWER_MS = 2000, NUMBER = 24 /* bytes of one at the most */ };
-/* Only a region reports stored rooms, so older nodes never see the second flag. */
+/* Only a region reports stored rooms. */
 enum { IS_PUBLIC = 1, IS_STORED = 2 };
 
 static struct mk_str copy(struct mk_arena *a, struct mk_str s)

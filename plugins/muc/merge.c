@@ -1,9 +1,9 @@
 /*
  * muc/merge.c - takes in the copy of a room that is open here already
  *
- * In a failover or a drain, a stanza can open the room on its new home node before the copy arrives. A node
- * of a release without leases also sends a copy after a split. The open room keeps its configuration and
- * affiliations, and seats those clients of the copy that it admits. The others get status 333.
+ * In a failover or a drain, a stanza can open the room on its new home node before the copy arrives. The
+ * open room keeps its configuration and affiliations, and seats those clients of the copy that it admits. The
+ * others get status 333.
  */
 #include "undecided.h"
 

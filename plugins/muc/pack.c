@@ -287,7 +287,7 @@ int room_pack(const struct room *r, struct mk_pack *p)
 	return 0;
 }
 
-void room_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_unpack *u, uint32_t version)
+void room_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_unpack *u)
 {
 	struct room *r = room_open(i, e);
 
@@ -298,7 +298,7 @@ void room_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_unpack *u, ui
 	history_unpack(r, u);
 	for (uint32_t n = mk_unpack_count(u); n > 0 && mk_unpack_ok(u); n--)
 		occupant_unpack(r, u);
-	if (version >= 2 && cluster_unpack(r, u) && version >= 3)
+	if (cluster_unpack(r, u))
 		password_ids_unpack(r, u);
 	if (!mk_unpack_ok(u))
 		return;

@@ -61,12 +61,8 @@ static void gather(struct mk_inst *i, const struct mk_cluster_reply *replies, si
 	g->has_stopped |= replies == NULL;
 	for (size_t k = 0; replies != NULL && k < n; k++) {
 		const struct mk_cluster_reply *r = &replies[k];
-		char *bytes;
+		char *bytes = mk_arena_alloc(a, r->bytes.n + 1);
 
-		/* An older region has no handler, and no rooms of the service. */
-		if (r->node == MK_CLUSTER_NONE && r->err == -MK_EVERSION)
-			continue;
-		bytes = mk_arena_alloc(a, r->bytes.n + 1);
 		if (r->bytes.n != 0)
 			memcpy(bytes, r->bytes.p, r->bytes.n);
 		g->replies = mk_realloc(g->replies, (g->n + 1) * sizeof *g->replies);

@@ -260,8 +260,7 @@ static int has_only_group_members(struct mk_inst *i, struct mk_store *st, const 
 	for (uint32_t k = 0; k < l->n && r > 0; k++) {
 		const struct loaded_affil *f = &l->affils[k];
 
-		if (groups == NULL || groups->size <= offsetof(struct mk_groups_svc, has_given) ||
-		    (f->affil != AFFIL_MEMBER && (f->affil != AFFIL_OWNER || owners++ != 0)))
+		if (groups == NULL || (f->affil != AFFIL_MEMBER && (f->affil != AFFIL_OWNER || owners++ != 0)))
 			return 0;
 		r = groups->has_given(giver, st, l->jid, f->jid);
 	}
@@ -379,7 +378,7 @@ static int remove_subject_or_avatar(struct mk_inst *i, struct mk_store *st, cons
 	return mk_portable_is_trial(p) ? 0 : ask(i, st, room, empty);
 }
 
-/* One by one, since a room on a node of an earlier version refuses to lose its last owner. */
+/* One by one, so that a refusal concerns only one of them. */
 static int remove_people(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
 	const struct mk_elem *gone, struct mk_portable *p)
 {

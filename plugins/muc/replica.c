@@ -182,7 +182,7 @@ void replica_message(struct room *r, const struct seat *author, int64_t source, 
 
 /* ---- the end ------------------------------------------------------------------------- */
 
-/* The room was drained, or a node of a release without leases has it too and keeps it. */
+/* The room was drained. */
 static bool has_other_home(const struct room *r) { return mk_cluster_home(r->jid) >= 0; }
 
 bool replica_has_successor(const struct room *r)

@@ -32,8 +32,7 @@ static int64_t parse_id(const char *text)
 static int find_entry(struct mk_inst *archive, const struct mk_archive_svc *svc, struct mk_store *st,
 	const struct mk_jid *room, const char *named, int64_t *id, struct mk_archive_entry *out)
 {
-	int err = svc->size > offsetof(struct mk_archive_svc, find) ? svc->find(archive, st, room, named, id)
-		: 0;
+	int err = svc->find(archive, st, room, named, id);
 
 	return err < 0 ? err : svc->get(archive, st, room, *id, out);
 }

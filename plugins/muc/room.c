@@ -13,6 +13,8 @@
 #include <gnutls/crypto.h>
 #include <meerkat/buf.h>
 
+enum { PACKED_VERSION = 3 };
+
 struct place { struct room *room; };
 static uint32_t place_slot;
 
@@ -251,7 +253,9 @@ static int place_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_sessio
 {
 	(void)s;
 	(void)data;
-	room_unpack(i, e, u, version);
+	if (version < PACKED_VERSION)
+		return -MK_EVERSION;
+	room_unpack(i, e, u);
 	return 0;
 }
 
@@ -259,7 +263,7 @@ int room_load_slots(struct mk_module *m)
 {
 	static const struct mk_slot place = { .size = sizeof place,
 		.scope = MK_SLOT_ENTITY | MK_SLOT_KEEPS, .bytes = sizeof(struct place), .fini = place_fini,
-		.name = "room", .version = 3, .pack = place_pack, .unpack = place_unpack };
+		.name = "room", .version = PACKED_VERSION, .pack = place_pack, .unpack = place_unpack };
 
 	int err = mk_slot_register(m, &place, &place_slot);
 	return err < 0 ? err : selfping_load(m);

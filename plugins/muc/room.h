@@ -477,7 +477,7 @@ void arrival_unpack(struct room *r, struct seat *s, struct mk_unpack *u);
 
 /* To another process: 0 or -MK_EAGAIN; there, in e's slot. */
 int  room_pack(const struct room *r, struct mk_pack *p);
-void room_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_unpack *u, uint32_t version);
+void room_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_unpack *u);
 
 /* ---- message.c ----------------------------------------------------------------------- */
 

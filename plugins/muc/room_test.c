@@ -48,9 +48,9 @@ void archive_drop(struct room *r) { (void)r; }
 void activity_save(struct room *r) { (void)r; }
 void arrival_end(struct seat *s) { (void)s; }
 int room_pack(const struct room *r, struct mk_pack *p) { (void)r; (void)p; return 0; }
-void room_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_unpack *u, uint32_t version)
+void room_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_unpack *u)
 {
-	(void)i, (void)e, (void)u, (void)version;
+	(void)i, (void)e, (void)u;
 }
 void absent_gone(struct room *r, struct seat *s) { (void)r; (void)s; }
 void absence_end(struct room *r) { (void)r; }

@@ -102,8 +102,6 @@ static struct presence_service presence_service(struct mk_inst *i, const struct 
 	struct presence_service p = { NULL, NULL };
 
 	mk_service_each(i, mk_jid_domain(mk_session_jid(s)), "presence", 1, take_service, &p);
-	if (p.fns != NULL && p.fns->size <= offsetof(struct mk_presence_svc, directed))
-		p.fns = NULL;
 	return p;
 }
 
