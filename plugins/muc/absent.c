@@ -3,13 +3,13 @@
  *
  * Such clients may resume their sessions on another node, so they stay occupants for the time `grace`. They
  * are sent only private messages, which are stored for them. A client whose session turns out to go on
- * gets what it has missed (recent.c). The others are removed with status 333.
+ * gets what it has missed (catch_up.c). The others are removed with status 333.
  *
  * An open account proves nothing: another client may have the same resource by now. So the room asks the
  * user's home node whether that session is in the room, and repeats the question with a growing delay.
  * The session may be restored later, so "no" is not final before the grace period ends.
  */
-#include "room.h"
+#include "cluster.h"
 
 #include <meerkat/backoff.h>
 #include <meerkat/region.h>
@@ -21,35 +21,7 @@ enum { VERIFY_MS = 4000 };
 enum { BOUNCES_MS = 60 * 1000 };
 enum { TICK_MS = 100 };                /* the unit of seat.deadline             */
 
-struct absence {
-	uint32_t n;                    /* absent seats                          */
-	uint32_t deadline;             /* of the timer `over`                   */
-	int64_t delay_ms;              /* until the next look                   */
-	struct mk_timer *over, *look;
-};
-
 static uint32_t now_ticks(void) { return (uint32_t)(mk_now_usec() / 1000 / TICK_MS); }
-
-void absence_end(struct room *r)
-{
-	if (r->absence == NULL)
-		return;
-	mk_timer_stop(&r->absence->over);
-	mk_timer_stop(&r->absence->look);
-	mk_free(r->absence);
-	r->absence = NULL;
-}
-
-void absent_gone(struct room *r, struct seat *s)
-{
-	if (!s->is_absent)
-		return;
-	s->is_absent = s->is_denied = false;
-	replica_client(r, s->occupant);
-	/* r->absence is NULL while the room is being closed. */
-	if (r->absence != NULL && --r->absence->n == 0)
-		absence_end(r);
-}
 
 static void come_back(struct room *r, struct seat *s)
 {

@@ -9,7 +9,7 @@
 #include <stdio.h>
 #include <cmocka.h>
 
-#include "room.h"
+#include "cluster.h"
 
 /* ---- the world ------------------------------------------------------------------------ */
 

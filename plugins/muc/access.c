@@ -4,7 +4,7 @@
  * At the room's home. Messages and presence go to all occupants, so occupant_review removes those whom
  * admission_error no longer admits. Everything else asks allows() when it is about to leave the room.
  */
-#include "admin.h"
+#include "room.h"
 
 enum origin origin_of(const struct mk_jid *who, struct mk_str own_domain)
 {

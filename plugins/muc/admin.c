@@ -6,23 +6,9 @@
  * are written (room_change_iq) before anybody hears of them; roles are of this visit
  * and change at once.
  */
-#include "admin.h"
+#include "requests.h"
 
 /* ---- who is who -------------------------------------------------------------------------- */
-
-struct occupant *room_occupant_of(const struct room *r, const struct mk_jid *jid)
-{
-	struct seat *s = room_seat(r, jid);
-
-	return s != NULL ? s->occupant : NULL;
-}
-
-struct standing room_standing(const struct room *r, const struct mk_jid *jid)
-{
-	const struct occupant *o = room_occupant_of(r, jid);
-
-	return (struct standing){ room_affil(r, jid), o != NULL ? (enum role)o->role : ROLE_NONE };
-}
 
 static struct standing standing_of(const struct occupant *o)
 {
@@ -109,59 +95,7 @@ static enum mk_verdict admin_get(struct room *r, struct mk_iq_req *q)
 	return MK_DONE;
 }
 
-/* ---- changes of affiliations, also for other files -------------------------------------------- */
-
-/* What c makes of jid: the last that it says, or what is. */
-static enum affil affil_after(const struct room_change *c, const struct mk_jid *jid,
-	enum affil now)
-{
-	for (const struct affil_change *a = c->affils; a != NULL; a = a->next)
-		if (mk_jid_eq(a->jid, jid))
-			now = (enum affil)a->affil;
-	return now;
-}
-
-struct owners { const struct room_change *change; uint32_t now, after; };
-
-static void count_owners(struct affil_entry *a, void *arg)
-{
-	struct owners *o = arg;
-
-	if (a->affil != AFFIL_OWNER)
-		return;
-	o->now++;
-	o->after += affil_after(o->change, a->jid, AFFIL_OWNER) == AFFIL_OWNER;
-}
-
-uint16_t affils_leave_owner(const struct room *r, const struct room_change *c)
-{
-	struct owners o = { c, 0, 0 };
-
-	room_affils_each(r, count_owners, &o);
-	for (const struct affil_change *a = c->affils; a != NULL; a = a->next)
-		o.after += affil_after(c, a->jid, AFFIL_NONE) == AFFIL_OWNER;
-	return o.now != 0 && o.after == 0 ? MK_ERR_CONFLICT : 0;
-}
-
-uint16_t affil_change_ok(const struct room *r, const struct room_change *c,
-	const struct mk_jid *jid, enum affil a, const char **text_out)
-{
-	const struct muc_conf *m = mk_inst_conf(r->inst);
-	uint32_t n = r->affils.count;
-
-	if (mk_jid_local(jid).n == 0 && a >= AFFIL_ADMIN) {
-		*text_out = "a domain can't run a room";
-		return MK_ERR_NOT_ACCEPTABLE;
-	}
-	if (a == AFFIL_NONE || m->max_affiliations == 0)
-		return 0;
-	for (const struct affil_change *o = c->affils; o != NULL; o = o->next)
-		n++;
-	if (n < m->max_affiliations || affil_after(c, jid, room_affil(r, jid)) != AFFIL_NONE)
-		return 0;
-	*text_out = "the room has reached its limit of affiliations";
-	return MK_ERR_RESOURCE_CONSTRAINT;
-}
+/* ---- changes of affiliations ------------------------------------------------------------------ */
 
 /* Whether it is so already. */
 static bool is_so(const struct room *r, const struct room_change *c, const struct mk_jid *jid,
@@ -177,119 +111,6 @@ static bool is_so(const struct room *r, const struct room_change *c, const struc
 		return a == AFFIL_NONE;
 	return e->affil == a && mk_str_eq(mk_strz(e->reason), reason) &&
 	       (nick == NULL || mk_streq(*nick != '\0' ? nick : NULL, e->nick));
-}
-
-bool may_bother(struct room *r, const struct mk_jid *jid, enum bother kind, int64_t written_ms)
-{
-	enum { EVERY_MS = 60 * 1000 };
-
-	if (slow_take(&r->asked[kind], jid, EVERY_MS, written_ms) == 0)
-		return true;
-	mk_metric_add(r->inst, FLOODS, 1);
-	return false;
-}
-
-/* ---- versions (XEP-0463) ------------------------------------------------------------------------ */
-
-/* Items of one message. */
-enum { MAV_ITEMS = 500 };
-
-struct answering {
-	struct room *room;
-	const struct seat *to;
-	struct mk_stanza *stanza;
-	struct mk_elem *x;
-	int64_t since;                 /* 0: all of them                        */
-	bool may[AFFIL_OWNER + 1];
-	uint32_t n, sent;
-};
-
-static void answer_begin(struct answering *w)
-{
-	const int64_t until = w->room->affil_version;
-
-	w->stanza = affils_message(w->room, &w->x);
-	/* A further message goes on from where the first one has led to. */
-	mav_show(w->x, w->sent != 0 ? until : w->since, until);
-	w->n = 0;
-}
-
-static void answer_end(struct answering *w)
-{
-	mk_send_to(w->stanza, w->to->jid);
-	mk_stanza_unref(&w->stanza);
-	w->sent++;
-}
-
-static void answer_item(void *arg, const struct mk_jid *jid, enum affil a)
-{
-	struct answering *w = arg;
-	struct mk_elem *item;
-
-	/* A difference must take a banned member off the list, also for those who don't see bans. */
-	if (a == AFFIL_OUTCAST && !w->may[a] && w->since != 0)
-		a = AFFIL_NONE;
-	if (!w->may[a])
-		return;
-	if (w->stanza != NULL && w->n == MAV_ITEMS)
-		answer_end(w);
-	if (w->stanza == NULL)
-		answer_begin(w);
-	item = mk_elem_add(w->x, "item", NS_MUC_USER);
-	mk_elem_set(item, "jid", mk_jid_full(jid));
-	mk_elem_set(item, "affiliation", affil_name(a));
-	w->n++;
-}
-
-static void answer_entry(struct affil_entry *e, void *arg)
-{
-	if (e->affil != AFFIL_NONE)
-		answer_item(arg, e->jid, (enum affil)e->affil);
-}
-
-bool affils_answer(struct room *r, const struct seat *s, const char *id, const struct mk_elem *x)
-{
-	const struct mk_elem *mav = x != NULL ? mk_elem_child(x, "mav", NS_MAV) : NULL;
-	struct answering w = { .room = r, .to = s };
-	struct standing by = standing_of(s->occupant);
-	bool may_any = false;
-	/* Dino and Movim ask at every join, and Movim takes any message with a version for the whole list.
-	 * So a room that does not advertise versions sends that list in one message, or nothing. */
-	bool is_advertised = room_shows_versions(r);
-
-	if (mav == NULL || (!is_advertised && r->affils.count > MAV_ITEMS))
-		return false;
-	for (int a = AFFIL_OUTCAST; a <= AFFIL_OWNER; a++) {
-		w.may[a] = a != AFFIL_NONE && may_list_affil(r, by, (enum affil)a) == 0;
-		may_any |= w.may[a];
-	}
-	if (!may_any && !is_advertised)
-		return false;
-	if (!may_any) {
-		struct mk_stanza *m = mk_stanza_new(MK_MESSAGE, "error", r->jid, s->jid);
-		struct mk_elem *e = mk_elem_add(mk_stanza_root(m), "error", NULL);
-		if (id != NULL)
-			mk_stanza_set_id(m, id);
-		mk_elem_set(e, "by", mk_jid_full(r->jid));
-		mk_elem_set(e, "type", "auth");
-		mk_elem_add(e, "forbidden", NS_STANZAS);
-		mk_send(&m);
-		return false;
-	}
-	w.since = mav_parse(mk_elem_attr(mav, "since"));
-	if (w.since == r->affil_version)
-		return true;
-	/* Who left the members' list is none of it any more. */
-	w.may[AFFIL_NONE] = w.may[AFFIL_MEMBER];
-	if (!is_advertised || w.since == 0 || !mav_since(r->mav, w.since, answer_item, &w) ||
-	    w.sent + w.n == 0) {
-		w.since = 0;
-		if (w.stanza == NULL)          /* even if it has no item (4.2.1) */
-			answer_begin(&w);
-		room_affils_each(r, answer_entry, &w);
-	}
-	answer_end(&w);
-	return true;
 }
 
 const char *nick_to_reserve(const struct room *r, struct mk_arena *a, struct mk_str nick,

@@ -4,27 +4,9 @@
  * Requests of admins and owners, invitations, registrations, commands and groups all make a room_change, for
  * which change.c calls affils_changed. The removal of an account gets there by room_forget_account.
  */
-#include "admin.h"
+#include "protocol.h"
 
-bool room_shows_versions(const struct room *r)
-{
-	const struct muc_conf *c = mk_inst_conf(r->inst);
-
-	return c->affiliation_versions;
-}
-
-struct mk_stanza *affils_message(const struct room *r, struct mk_elem **x_out)
-{
-	struct mk_stanza *s = mk_stanza_new(MK_MESSAGE, NULL, r->jid, NULL);
-	char id[40];
-
-	mk_token(id, sizeof id, 16);
-	mk_stanza_set_id(s, id);
-	*x_out = mk_elem_add(mk_stanza_root(s), "x", NS_MUC_USER);
-	/* Apps would take a copy from the user's archive for the present state. */
-	mk_elem_add(mk_stanza_root(s), "no-store", NS_HINTS);
-	return s;
-}
+#include <meerkat/svc/room-invitations.h>
 
 void occupant_review(struct room *r, struct occupant *o, void *why)
 {
@@ -40,6 +22,21 @@ void occupant_review(struct room *r, struct occupant *o, void *why)
 	} else if (a != was) {
 		occupant_set(r, o, a, rules_role_after((enum role)o->role, was, a, room_mutes(r)), why);
 	}
+}
+
+static void renew_owner(struct room *r, struct occupant *o, void *arg)
+{
+	if (o->affil == AFFIL_OWNER)
+		occupant_review(r, o, arg);
+}
+
+void room_renew_owners(struct room *r)
+{
+	uint32_t seats = r->seats_n;
+
+	room_occupants_each(r, renew_owner, NULL);
+	if (r->seats_n != seats)
+		room_check(r);
 }
 
 struct telling {
@@ -101,6 +98,55 @@ static void tell_outsider(const struct room *r, const struct affil_change *a)
 	mk_send(&s);
 }
 
+static const struct affil_change *find_held(const struct room_change *c, const struct mk_jid *user)
+{
+	const struct affil_change *f = c->held;
+
+	while (f != NULL && !mk_jid_bare_eq(f->jid, user))
+		f = f->next;
+	return f;
+}
+
+void invitation_send(const struct room *r, const struct room_change *c, const struct mk_jid *from,
+	const struct mk_jid *to, const struct mk_stanza *wish, struct mk_str reason,
+	const struct mk_elem *continued)
+{
+	struct mk_stanza *s = mk_stanza_new(MK_MESSAGE, NULL, r->jid, to);
+	struct mk_elem *x = mk_elem_add(mk_stanza_root(s), "x", NS_MUC_USER), *e;
+	const char *id = wish != NULL ? mk_stanza_id(wish) : NULL;
+	const struct affil_change *held = find_held(c, to);
+	struct mk_jid *inviter;
+	char token[40];
+
+	if (wish != NULL)
+		message_comes_of(r, s, wish);
+	if (id == NULL)
+		mk_token(token, sizeof token, 16);
+	mk_stanza_set_id(s, id != NULL ? id : token);
+	e = mk_elem_add(x, "invite", NS_MUC_USER);
+	/* An operator's requests come from the room's address, but Gajim fails if the inviter is a room. */
+	inviter = mk_jid_eq(from, r->jid) ? mk_jid_to_domain(from) : mk_jid_ref(from);
+	mk_elem_set(e, "from", mk_jid_full(inviter));
+	mk_jid_unref(&inviter);
+	if (reason.n != 0)
+		mk_elem_add_text(e, "reason", NS_MUC_USER, reason);
+	if (continued != NULL)
+		mk_elem_set(mk_elem_add(e, "continue", NS_MUC_USER), "thread",
+			mk_elem_attr(continued, "thread"));
+	if (held != NULL) {
+		e = mk_elem_add(mk_stanza_root(s), "held", MK_NS_HELD_INVITATION);
+		mk_elem_set(e, "jid", mk_jid_full(held->jid));
+		mk_elem_set(e, "affiliation", affil_name((enum affil)held->affil));
+	}
+	if (held == NULL && r->conf.password != NULL &&
+	    ((const struct muc_conf *)mk_inst_conf(r->inst))->password_url == NULL)
+		mk_elem_add_text(x, "password", NS_MUC_USER, mk_strz(r->conf.password));
+	/* Who is away shall find it later (XEP-0334); it has no body. */
+	mk_elem_add(mk_stanza_root(s), "store", NS_HINTS);
+	mk_stanza_keep(s);
+	mk_send(&s);
+}
+
 /* The user is not in the room. A new member of a members-only room is invited (9.5). */
 static void tell_user(const struct room *r, const struct room_change *c, const struct affil_change *a)
 {
@@ -111,17 +157,6 @@ static void tell_user(const struct room *r, const struct room_change *c, const s
 		invitation_send(r, c, c->by, a->jid, NULL, mk_strz(a->reason), NULL);
 	else if (a->affil != a->was && !a->is_unwelcome)
 		tell_outsider(r, a);
-}
-
-void affils_apply(struct room *r, const struct room_change *c)
-{
-	for (const struct affil_change *a = c->affils; a != NULL; a = a->next) {
-		room_set_affil(r, a->jid, (enum affil)a->affil, a->nick, a->reason);
-		room_set_password_id(r, a->jid, a->password_id);
-		if (!only_invites(a))
-			mav_note(&r->mav, a->since, a->until, a->jid, (enum affil)a->affil);
-		r->affil_version = a->until;
-	}
 }
 
 void affils_changed(struct room *r, struct room_change *c)

@@ -7,7 +7,7 @@
  * see it. What a room gives to those who enter after it was read again from storage
  * is the end of its archive. All is at the room's home but what says "job".
  */
-#include "room.h"
+#include "storage.h"
 
 #include <meerkat/svc/archive.h>
 
@@ -34,20 +34,6 @@ void archive_by_default(const struct room *r, struct config *c)
 	if ((r->is_stored || (c->is_logged && mk_workaround(r->inst, &wa_temporary_archives))) &&
 	    !c->is_persistent && archive_is_offered(r->inst))
 		c->has_temporary_archive = true;
-}
-
-/* Settings of the room decide, and whether there is a plugin that keeps archives, which an
- * operator may start and stop at any time. */
-void archive_tell(struct room *r)
-{
-	static const int codes[2][2] = { { 171, 0 }, { 170, 0 } };
-	bool is_archived = room_is_archived(r);
-
-	if (is_archived == r->is_known_archived)
-		return;
-	r->is_known_archived = is_archived;
-	if (!mk_workaround(r->inst, &wa_fewer_notices))
-		room_tell_codes(r, codes[is_archived]);
 }
 
 /* Who was the author, for those who may know. */
@@ -319,7 +305,8 @@ enum mk_verdict archive_iq(struct mk_inst *i, struct room *r, struct mk_iq_req *
 	else if (!room_allows(r, mk_iq_from(q), RIGHT_READ))
 		mk_iq_error(q, mk_workaround(r->inst, &wa_errors) ? MK_ERR_NOT_ALLOWED : MK_ERR_FORBIDDEN,
 			NULL);
-	else if (mk_workaround(r->inst, &wa_room_preferences) && mk_elem_is(mk_iq_payload(q), "prefs", NULL)) {
+	else if (mk_workaround(r->inst, &wa_room_preferences) &&
+	         mk_elem_is(mk_iq_payload(q), "prefs", NULL)) {
 		if (room_affil(r, mk_iq_from(q)) == AFFIL_OWNER)
 			return svc->prefs(archive, q);
 		mk_iq_error(q, MK_ERR_NOT_ALLOWED, "The preferences of a room's archive are for its owners.");

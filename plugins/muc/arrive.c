@@ -11,7 +11,7 @@
  * behind it is shown later as he is then. So nothing is copied, and of presence nothing
  * waits. Messages do, as references. All at the room's home but what says otherwise.
  */
-#include "room.h"
+#include "protocol.h"
 
 #include <meerkat/region.h>
 #include <meerkat/svc/sm.h>
@@ -323,11 +323,7 @@ bool arrival_catch_up(struct room *r, struct seat *s)
 
 void arrival_go(struct seat *s)
 {
-	struct arrival *a = arrival_of(s);
-
-	if (!a->is_in)
-		avatar_announce(a->room, s);
-	go_on(a);
+	go_on(arrival_of(s));
 }
 
 bool arrival_knows(const struct seat *s, const struct occupant *o)

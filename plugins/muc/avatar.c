@@ -4,7 +4,7 @@
  * The vCard is kept as text with the room; the photos' hashes (XEP-0153) are made
  * once, when it is set. At the room's home.
  */
-#include "room.h"
+#include "requests.h"
 
 #include <meerkat/buf.h>
 
@@ -42,24 +42,6 @@ static const char *hashes(struct mk_arena *a, const struct mk_elem *vcard)
 		all = mk_arena_printf(a, "%s%s\n", all, hash);
 	}
 	return all;
-}
-
-/* XEP-0486 prefers service discovery, but Dino and Psi learn of an avatar only from the room's presence. */
-void avatar_announce(struct room *r, const struct seat *to)
-{
-	const char *all = r->avatar != NULL ? r->avatar : "";
-	struct mk_stanza *s;
-
-	if (to != NULL && *all == '\0')
-		return;
-	s = mk_stanza_new(MK_PRESENCE, NULL, r->jid, NULL);
-	mk_elem_add_text(mk_elem_add(mk_stanza_root(s), "x", NS_VCARD ":x:update"), "photo", NULL,
-		(struct mk_str){ all, strcspn(all, "\n") });
-	if (to != NULL)
-		seat_send(to, s);
-	else
-		room_send(r, s, TO_ALL);
-	mk_stanza_unref(&s);
 }
 
 /* ---- requests ------------------------------------------------------------------------ */

@@ -5,83 +5,13 @@
  * the room, and only then applied in memory, so memory is never ahead of storage. Temporary rooms
  * have no rows, and change in memory at once. A room that becomes persistent is written whole.
  */
-#include "admin.h"
-#include "undecided.h"
+#include "protocol.h"
 
 #include <meerkat/retention.h>
 #include <meerkat/svc/blocking.h>
 #include <meerkat/svc/room-invitations.h>
 
 #define TOO_MANY "You own as many rooms as you are allowed to."
-
-/* ---- what a change says ---------------------------------------------------------------- */
-
-struct room_change *room_change_new(const struct room *r)
-{
-	struct mk_arena *a = mk_arena_new();
-	struct room_change *c = mk_arena_alloc(a, sizeof *c);
-
-	(void)r;
-	c->arena = a;
-	c->time_ms = mk_wall_ms();
-	return c;
-}
-
-void room_change_free(struct room_change **cp)
-{
-	struct room_change *c = *cp;
-	struct mk_arena *a;
-
-	*cp = NULL;
-	if (c == NULL)
-		return;
-	if (c->conf != NULL)
-		config_clear(c->conf);
-	for (struct affil_change *f = c->affils; f != NULL; f = f->next)
-		mk_jid_unref(&f->jid);
-	for (struct affil_change *f = c->held; f != NULL; f = f->next)
-		mk_jid_unref(&f->jid);
-	mk_jid_unref(&c->by);
-	a = c->arena;
-	mk_arena_free(&a);
-}
-
-struct config *room_change_conf(struct room_change *c, const struct room *r)
-{
-	if (c->conf == NULL) {
-		c->conf = mk_arena_alloc(c->arena, sizeof *c->conf);
-		config_copy(c->conf, &r->conf);
-	}
-	return c->conf;
-}
-
-static const char *copy_text(struct mk_arena *a, const char *z)
-{
-	return z != NULL ? mk_arena_strdup(a, z) : NULL;
-}
-
-void room_change_affil(struct room_change *c, const struct room *r, const struct mk_jid *jid,
-	enum affil a, const char *nick, const char *reason)
-{
-	struct affil_change *f = mk_arena_alloc(c->arena, sizeof *f), **end = &c->affils;
-	const struct affil_entry *now = room_affil_entry(r, jid);
-
-	if (now != NULL && !mk_str_eq(mk_jid_bare(now->jid), mk_jid_bare(jid)))
-		now = NULL;            /* the domain's                              */
-	f->jid = mk_jid_to_bare(jid);
-	f->affil = (uint8_t)a;
-	f->was = now != NULL ? now->affil : (uint8_t)AFFIL_NONE;
-	f->password_id = now != NULL ? now->password_id : -1;
-	if (nick == NULL)
-		nick = now != NULL && a >= AFFIL_MEMBER ? now->nick : NULL;
-	f->nick = nick != NULL && *nick != '\0' ? copy_text(c->arena, nick) : NULL;
-	f->reason = copy_text(c->arena, reason);
-	f->since = r->affil_version;
-	for (; *end != NULL; end = &(*end)->next)
-		f->since = (*end)->until;
-	f->until = only_invites(f) ? f->since : mav_new_version();
-	*end = f;
-}
 
 /* ---- writing it, and what follows ------------------------------------------------------- */
 

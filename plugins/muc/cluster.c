@@ -3,7 +3,7 @@
  *
  * Each worker keeps its own view of the lost nodes, which all instances of the plugin share.
  */
-#include "room.h"
+#include "cluster.h"
 
 enum { NODES = 1024 };                 /* ids have 10 bits for the node         */
 
@@ -60,13 +60,6 @@ static int reconcile(struct mk_inst *i, struct mk_reconcile *ev)
 	if (ev->causes & MK_RECONCILE_REGIONS)
 		regions_reconcile(r, ev);
 	return 0;
-}
-
-void cluster_open(struct room *r)
-{
-	r->cluster = mk_alloc(sizeof *r->cluster);
-	recent_init(r);
-	r->cluster->replica = mk_replica_open(muc_replicas(r->inst), r->jid, MK_STR_NONE, r);
 }
 
 bool cluster_close(struct room *r)

@@ -7,7 +7,7 @@
  * checks, writes and tells of changes, and a room that is asleep is read first. The job
  * waits for the answer; what they share is freed by who lets go of it last.
  */
-#include "admin.h"
+#include "requests.h"
 #include "ctl_fields.h"
 #include "export.h"
 #include "members.h"

@@ -4,7 +4,7 @@
  * They go from user to user, so this runs at the home of the inviter, or of the guest if the inviter is no
  * user of this server. The room gets its note before the guest gets the invitation, and invite.c decides.
  */
-#include "room.h"
+#include "requests.h"
 
 static void tell_room(struct mk_inst *i, const struct mk_ev_stanza *ev)
 {

@@ -4,7 +4,7 @@
  *
  * Which rooms a service has is in listing.c.
  */
-#include "room.h"
+#include "requests.h"
 #include "search.h"
 
 #include <meerkat/svc/archive.h>

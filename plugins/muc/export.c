@@ -7,8 +7,7 @@
 
 #include <meerkat/cursor.h>
 
-#include "admin.h"
-#include "loaded.h"
+#include "requests.h"
 
 enum { PEOPLE = 1000 }; /* in one element */
 

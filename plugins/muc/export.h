@@ -24,10 +24,4 @@ int export_addresses(struct mk_inst *i, struct mk_store *st, struct mk_str domai
 struct room;
 enum mk_verdict discard_iq(struct room *r, struct mk_iq_req *q);
 
-/* nicks.c: those of other domains' users, or all for a comparison. An account's own is exported with the
- * account. */
-int nicks_export(struct mk_inst *i, struct mk_store *st, const struct mk_jid *service, struct mk_portable *p);
-/* tombstone.c: <destroyed jid='ROOM' by='OWNER' venue='ROOM' reason='TEXT'/> */
-extern const struct mk_portable_svc tombstone_portable;
-
 #endif

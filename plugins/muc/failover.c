@@ -8,16 +8,14 @@
  * Most copies include the room's configuration and affiliations, so they are opened without storage. The
  * others stay pending until storage answers.
  */
-#include "room.h"
+#include "cluster.h"
 
 #include <meerkat/backoff.h>
 #include <meerkat/relay.h>
 
 #define NS_COPY "urn:meerkat:muc:copy"         /* never on the wire             */
 #define NS_DEFERRED "urn:meerkat:muc:deferred" /* in the journals of older releases */
-#define MERGE   "merge"
 
-enum { VERSION = 1 };
 /* Archive rows that a lost node appended longer ago are written. For as long, senders may repeat messages. */
 enum { WRITTEN_MS = 60 * 1000 };
 /* Messages that are this close to the last one may have reached the backup node but not all occupants. */
@@ -59,7 +57,7 @@ void failover_stop(struct mk_inst *i)
 		mk_map_fini(&pendings);
 }
 
-struct copy *failover_take(const struct mk_jid *room)
+static struct copy *failover_take(const struct mk_jid *room)
 {
 	struct pending *p = pending_of(room);
 	struct copy *c;
@@ -73,22 +71,12 @@ struct copy *failover_take(const struct mk_jid *room)
 	return c;
 }
 
-void failover_send(struct mk_inst *i, const struct mk_jid *room, const struct text *t)
-{
-	if (t->is_truncated)
-		mk_log(i, MK_WARN, "a room is too large to move to another node; some history or occupants "
-			"are left out", "room=%s", mk_jid_full(room));
-	mk_cluster_tell(i, &(struct mk_cluster_msg){ .size = sizeof(struct mk_cluster_msg),
-		.version = VERSION, .name = MERGE, .node = MK_CLUSTER_HOME, .about = room,
-		.bytes = { t->bytes.p, t->bytes.n } });
-}
-
-void failover_send_copy(struct mk_inst *i, const struct mk_jid *room, const struct copy *c)
+static void failover_send_copy(struct mk_inst *i, const struct mk_jid *room, const struct copy *c)
 {
 	struct text t = { .limit = MK_CLUSTER_BYTES };
 
 	copy_write(c, &t);
-	failover_send(i, room, &t);
+	replica_send(i, room, &t);
 	text_free(&t);
 }
 
@@ -196,7 +184,7 @@ bool failover_open(struct mk_inst *i, struct mk_entity *e)
 		return false;
 	if (p->copy->stored == NULL && (p->copy->head == NULL || *p->copy->head == '\0'))
 		return true;
-	room_loaded(i, e, NULL);
+	failover_loaded(i, e, NULL);
 	/* A lost node has not heard of the accounts that were removed while it was silent. */
 	if (room_peek(e) != NULL)
 		reload_since(room_peek(e), recent_settled_id());
@@ -216,17 +204,6 @@ struct seat *copied_seat(struct room *r, const struct copied_client *x, enum aff
 	s->presence = mk_intern(mk_strz(x->presence));
 	s->since = x->since;
 	mk_jid_unref(&address);
-	return s;
-}
-
-struct mk_stanza *copied_stanza(const struct copied_message *m)
-{
-	struct mk_stanza *s = NULL;
-	struct mk_elem *e;
-
-	if (mk_elem_read(mk_turn_arena(), m->xml, &e) < 0 || mk_stanza_from_elem(e, &s) < 0)
-		return NULL;
-	mk_stanza_set_uid(s, m->id);
 	return s;
 }
 
@@ -295,11 +272,9 @@ static void forget_previous(struct mk_inst *i, void *data)
 	copy_free(&c->previous);
 }
 
-void failover_restore(struct room *r, struct copy **copy)
+/* r was opened for c, and gets its occupants and history. Takes c. */
+static void restore(struct room *r, struct copy *c)
 {
-	struct copy *c = *copy;
-
-	*copy = NULL;
 	send_to_home(r->inst, c->next);
 	c->next = NULL;
 	/* The client that enters last is the one that the others see under a nickname. */
@@ -318,6 +293,30 @@ void failover_restore(struct room *r, struct copy **copy)
 	for (const struct copied_message *m = c->is_replica ? c->kept.oldest : NULL; m != NULL; m = m->next)
 		if (m->time_ms > c->kept.newest->time_ms - IN_FLIGHT_MS)
 			send_again(r, m->id);
+}
+
+bool failover_loaded(struct mk_inst *i, struct mk_entity *e, struct loaded *rows)
+{
+	struct copy *c = failover_take(mk_entity_jid(e));
+	struct loaded *copied = NULL;
+
+	if (c == NULL)
+		return false;
+	if (rows == NULL)
+		copied = store_unpack(i, mk_entity_jid(e), c->stored != NULL ? c->stored : c->head);
+	if (copied != NULL)
+		copied->is_found = c->stored != NULL;
+	if (rows == NULL && copied == NULL) {
+		copy_free(&c);
+		return true;
+	}
+	struct room *r = room_restore(i, e, rows != NULL ? rows : copied);
+
+	restore(r, c);
+	undecided_open(r);
+	room_check(r);
+	room_unload(copied);
+	return true;
 }
 
 void failover_close(struct room *r)
@@ -449,10 +448,10 @@ static void on_merge(struct mk_inst *i, const struct mk_cluster_msg *m, struct m
 
 int failover_start(struct mk_inst *i, struct mk_replica_set **replicas_out)
 {
-	static const struct mk_replica_ops ops = { .size = sizeof ops, .version = VERSION, .name = "room",
-		.write = replica_write, .apply = apply, .discard = discard, .take_over = take_over,
-		.late = late };
+	static const struct mk_replica_ops ops = { .size = sizeof ops, .version = COPY_VERSION,
+		.name = "room", .write = replica_write, .apply = apply, .discard = discard,
+		.take_over = take_over, .late = late };
 	int err = mk_replica_register(i, &ops, replicas_out);
 
-	return err < 0 || *replicas_out == NULL ? err : mk_cluster_handle(i, MERGE, VERSION, on_merge);
+	return err < 0 || *replicas_out == NULL ? err : mk_cluster_handle(i, MERGE, COPY_VERSION, on_merge);
 }

@@ -4,7 +4,7 @@
  * At the room's home, before the room sees a presence or a message. Members are known to those who
  * administrate the room, so they are exempt.
  */
-#include "room.h"
+#include "requests.h"
 
 #include <meerkat/svc/rooms.h>
 

@@ -6,7 +6,7 @@
  * so a session is a name and nothing is kept. A change of hats is a room_change like
  * others.
  */
-#include "admin.h"
+#include "requests.h"
 
 #define FORM_HATS    "urn:xmpp:hats:commands"
 #define NODE(name)   "urn:xmpp:hats:commands:" name

@@ -4,7 +4,7 @@
  * What the room sends is made anew from what it was asked for: who invites is the
  * room's to say. Of a direct invitation (XEP-0249) the room gets only a note (direct.c).
  */
-#include "admin.h"
+#include "requests.h"
 
 #include <meerkat/svc/room-invitations.h>
 
@@ -12,55 +12,6 @@
 #define INVITES_MAX 20
 /* Invited outsiders of one room. Any occupant can add them, and must leave space for members and bans. */
 #define OUTSIDERS_MAX 1000
-
-static const struct affil_change *find_held(const struct room_change *c, const struct mk_jid *user)
-{
-	const struct affil_change *f = c->held;
-
-	while (f != NULL && !mk_jid_bare_eq(f->jid, user))
-		f = f->next;
-	return f;
-}
-
-void invitation_send(const struct room *r, const struct room_change *c, const struct mk_jid *from,
-	const struct mk_jid *to, const struct mk_stanza *wish, struct mk_str reason,
-	const struct mk_elem *continued)
-{
-	struct mk_stanza *s = mk_stanza_new(MK_MESSAGE, NULL, r->jid, to);
-	struct mk_elem *x = mk_elem_add(mk_stanza_root(s), "x", NS_MUC_USER), *e;
-	const char *id = wish != NULL ? mk_stanza_id(wish) : NULL;
-	const struct affil_change *held = find_held(c, to);
-	struct mk_jid *inviter;
-	char token[40];
-
-	if (wish != NULL)
-		message_comes_of(r, s, wish);
-	if (id == NULL)
-		mk_token(token, sizeof token, 16);
-	mk_stanza_set_id(s, id != NULL ? id : token);
-	e = mk_elem_add(x, "invite", NS_MUC_USER);
-	/* An operator's requests come from the room's address, but Gajim fails if the inviter is a room. */
-	inviter = mk_jid_eq(from, r->jid) ? mk_jid_to_domain(from) : mk_jid_ref(from);
-	mk_elem_set(e, "from", mk_jid_full(inviter));
-	mk_jid_unref(&inviter);
-	if (reason.n != 0)
-		mk_elem_add_text(e, "reason", NS_MUC_USER, reason);
-	if (continued != NULL)
-		mk_elem_set(mk_elem_add(e, "continue", NS_MUC_USER), "thread",
-			mk_elem_attr(continued, "thread"));
-	if (held != NULL) {
-		e = mk_elem_add(mk_stanza_root(s), "held", MK_NS_HELD_INVITATION);
-		mk_elem_set(e, "jid", mk_jid_full(held->jid));
-		mk_elem_set(e, "affiliation", affil_name((enum affil)held->affil));
-	}
-	if (held == NULL && r->conf.password != NULL &&
-	    ((const struct muc_conf *)mk_inst_conf(r->inst))->password_url == NULL)
-		mk_elem_add_text(x, "password", NS_MUC_USER, mk_strz(r->conf.password));
-	/* Who is away shall find it later (XEP-0334); it has no body. */
-	mk_elem_add(mk_stanza_root(s), "store", NS_HINTS);
-	mk_stanza_keep(s);
-	mk_send(&s);
-}
 
 /* Whether by may invite here; in a members-only room that makes members (9.5). */
 static uint16_t may_invite(const struct room *r, struct standing by)

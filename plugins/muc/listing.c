@@ -8,8 +8,7 @@
  * of both kinds.
  */
 #include "placement.h"
-#include "room.h"
-#include "search.h"
+#include "storage.h"
 
 #include <meerkat/list.h>
 #include <pthread.h>

@@ -7,7 +7,7 @@
 
 #include <meerkat/svc/groups.h>
 
-#include "room.h"
+#include "requests.h"
 
 static int ask(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room, bool is_set,
 	const struct mk_elem *payload, const struct mk_elem **out)

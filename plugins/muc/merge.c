@@ -5,7 +5,7 @@
  * open room keeps its configuration and affiliations, and seats those clients of the copy that it admits. The
  * others get status 333.
  */
-#include "undecided.h"
+#include "cluster.h"
 
 static bool is_served(const struct copy *c, const struct mk_jid *client)
 {

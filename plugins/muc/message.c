@@ -1,71 +1,20 @@
 /*
- * muc/message.c - messages to all and to one, the subject, history, requests to
- * occupants (XEP-0045 7.2.13 - 7.2.15, 7.4, 7.5, 8.1, 13.3; XEP-0410)
+ * muc/message.c - messages to all and to one, the subject, requests to
+ * occupants (XEP-0045 7.4, 7.5, 8.1, 13.3; XEP-0410)
  *
  * At the room's home. A message to all is built once and rendered once; the history
  * keeps a reference to the very stanza. What only the room may say is taken out of
  * what it passes on.
  */
-#include "undecided.h"
+#include "requests.h"
 
 #include <meerkat/content.h>
 #include <meerkat/svc/blocking.h>
 
-#include <stdlib.h>
-
-#include <meerkat/sid.h>
-
 #define NS_PING "urn:xmpp:ping"
-#define NS_ADDRESS "http://jabber.org/protocol/address"
 #define ASK_MS  (60 * 1000)
 
 /* ---- passing on ---------------------------------------------------------------------- */
-
-/* Another's word of an address is no concern of ours, but ours nobody else gives. */
-/* Whether by names the room, its service, or a domain of this server. */
-static bool is_ours(const struct mk_jid *room, const char *by)
-{
-	struct mk_jid *j = NULL;
-	bool yes;
-
-	if (by == NULL || mk_jid_parsez(by, &j) < 0)
-		return false;
-	yes = mk_jid_bare_eq(j, room) || (mk_jid_local(j).n == 0 &&
-		(mk_str_eq(mk_jid_domain(j), mk_jid_domain(room)) || mk_domain_type(j) != NULL));
-	mk_jid_unref(&j);
-	return yes;
-}
-
-bool is_forged(const struct mk_jid *room, const struct mk_elem *e)
-{
-	const char *ns = mk_elem_xmlns(e);
-
-	if (strncmp(ns, NS_MUC, sizeof NS_MUC - 1) == 0)
-		return true;
-	if (mk_streq(ns, NS_OCCUPANT) || mk_streq(ns, "urn:xmpp:hats:0"))
-		return true;
-	/* Who took back what another said, only the room can tell (XEP-0425 5); and only
-	 * an archive has tombstones. */
-	if (mk_streq(ns, NS_MODERATE) || mk_elem_is(e, "retracted", NS_RETRACT) ||
-	    (mk_elem_is(e, "retract", NS_RETRACT) && mk_elem_child(e, NULL, NS_MODERATE) != NULL))
-		return true;
-	if (mk_streq(ns, NS_MODERATE_0) ||
-	    (mk_streq(ns, NS_FASTEN) && mk_elem_child(e, NULL, NS_MODERATE_0) != NULL))
-		return true;
-	if (mk_elem_is(e, "stanza-id", NS_SID))
-		return mk_stanza_id_is_local(e) || is_ours(room, mk_elem_attr(e, "by"));
-	if (mk_elem_is(e, "delay", MK_NS_DELAY))
-		return is_ours(room, mk_elem_attr(e, "from"));
-	if (mk_elem_is(e, "x", "jabber:x:delay"))
-		return is_ours(room, mk_elem_attr(e, "from"));
-	return mk_elem_is(e, "addresses", NS_ADDRESS);
-}
-
-void message_comes_of(const struct room *r, struct mk_stanza *made, const struct mk_stanza *s)
-{
-	if (r->cluster != NULL)
-		mk_stanza_set_uid(made, mk_stanza_uid(s));
-}
 
 /* s from the occupant; to NULL: to all. Open. */
 static struct mk_stanza *from_occupant(const struct room *r, const struct occupant *o,
@@ -89,268 +38,15 @@ static struct mk_stanza *from_occupant(const struct room *r, const struct occupa
 	return copy;
 }
 
-static void add_id(struct mk_elem *root, const char *occupant_id)
-{
-	mk_elem_set(mk_elem_add(root, "occupant-id", NS_OCCUPANT), "id", occupant_id);
-}
-
 static void add_occupant_id(struct mk_elem *root, const struct room *r, const struct occupant *o)
 {
 	char id[33];
 
 	occupant_id_text(r, o, id);
-	add_id(root, id);
-}
-
-/* XEP-0359: what it is known by in this room, in its archive, and to all. */
-void message_add_id(struct mk_stanza *s, const struct mk_jid *room)
-{
-	mk_stanza_id_add(mk_stanza_root(s), room, mk_stanza_uid(s));
-}
-
-/* ---- history ------------------------------------------------------------------------- */
-
-void history_clear(struct room *r)
-{
-	for (uint32_t k = 0; k < r->history_n; k++)
-		mk_stanza_unref(&r->history[(r->history_at + k) % r->history_size].stanza);
-	r->history_n = r->history_at = 0;
-}
-
-uint32_t history_most(const struct room *r)
-{
-	const struct muc_conf *c = mk_inst_conf(r->inst);
-
-	return (uint32_t)(r->conf.history < c->history ? r->conf.history : c->history);
-}
-
-static void history_trim(struct room *r, uint32_t most)
-{
-	while (r->history_n > most) {
-		mk_stanza_unref(&r->history[r->history_at].stanza);
-		r->history_at = (r->history_at + 1) % r->history_size;
-		r->history_n--;
-	}
-}
-
-/* From the oldest, 0, on. */
-static struct message *history_at(const struct room *r, uint32_t k)
-{
-	return &r->history[(r->history_at + k) % r->history_size];
-}
-
-int64_t history_last(const struct room *r)
-{
-	return r->history_n != 0 ? mk_stanza_uid(history_at(r, r->history_n - 1)->stanza) : 0;
-}
-
-struct message *history_find(const struct room *r, int64_t id, int64_t source)
-{
-	for (uint32_t k = r->history_n; k-- > 0;) {
-		struct message *m = history_at(r, k);
-		if ((source != 0 && m->source == source) || mk_stanza_uid(m->stanza) == id)
-			return m;
-	}
-	return NULL;
-}
-
-#define HISTORY_BYTES (6 << 20)
-#define LARGE_BYTES   (64 << 10)
-
-/* How many of the newest messages fit into so many bytes. */
-static uint32_t history_within(const struct room *r, size_t most)
-{
-	size_t bytes = 0;
-	uint32_t n = 0;
-
-	while (n < r->history_n &&
-	       (bytes += mk_stanza_bytes(history_at(r, r->history_n - 1 - n)->stanza)) <= most)
-		n++;
-	return n;
-}
-
-void history_add(struct room *r, struct mk_stanza *s, int64_t time_ms, int64_t source)
-{
-	uint32_t most = history_most(r), k;
-	int64_t id = mk_stanza_uid(s);
-
-	if (most == 0) {
-		history_clear(r);
-		return;
-	}
-	if (r->history_n >= most && id < mk_stanza_uid(history_at(r, 0)->stanza))
-		return;
-	history_trim(r, most - 1);
-	if (mk_stanza_bytes(s) > LARGE_BYTES)
-		history_trim(r, history_within(r, HISTORY_BYTES));
-	if (r->history_n == r->history_size) {
-		uint32_t size = r->history_size * 2 + 4;
-		struct message *v = mk_alloc(size * sizeof *v);
-		for (uint32_t k = 0; k < r->history_n; k++)
-			v[k] = r->history[(r->history_at + k) % r->history_size];
-		mk_free(r->history);
-		r->history = v;
-		r->history_size = size;
-		r->history_at = 0;
-	}
-	for (k = r->history_n++; k > 0 && mk_stanza_uid(history_at(r, k - 1)->stanza) > id; k--)
-		*history_at(r, k) = *history_at(r, k - 1);
-	*history_at(r, k) = (struct message){ .stanza = mk_stanza_compact(s), .time_ms = time_ms,
-		.source = source };
-}
-
-bool history_remove(struct room *r, int64_t id)
-{
-	for (uint32_t k = 0; k < r->history_n; k++) {
-		struct message *m = &r->history[(r->history_at + k) % r->history_size];
-
-		if (mk_stanza_uid(m->stanza) != id)
-			continue;
-		replica_retracted(r, id);
-		mk_stanza_unref(&m->stanza);
-		for (; k + 1 < r->history_n; k++)
-			r->history[(r->history_at + k) % r->history_size] =
-				r->history[(r->history_at + k + 1) % r->history_size];
-		r->history_n--;
-		return true;
-	}
-	return false;
-}
-
-int64_t history_retract(struct room *r, const struct mk_stanza *s)
-{
-	struct mk_arena *a = mk_arena_new();
-	uint32_t n = r->history_n;
-	struct mk_retractable *v = mk_arena_alloc(a, (n + 1) * sizeof *v);
-	int64_t newest = 0;
-
-	for (uint32_t k = 0; k < n; k++) {
-		v[k].message = mk_stanza_copy_elem(a, history_at(r, k)->stanza);
-		v[k].uid = mk_stanza_uid(history_at(r, k)->stanza);
-	}
-	mk_retraction_select(&(struct mk_retraction){ .owner = r->jid, .message = mk_stanza_elem(s) }, v, n);
-	for (uint32_t k = 0; k < n; k++)
-		if (v[k].is_retracted && history_remove(r, v[k].uid))
-			newest = v[k].uid;
-	mk_arena_free(&a);
-	return newest;
-}
-
-/* With <delay/>, made when somebody first wants it; another node may have done that. */
-static void make_delayed(struct room *r, struct message *m)
-{
-	struct mk_str room = mk_strz(mk_jid_full(r->jid));
-	struct mk_stanza *s;
-	struct mk_arena *a;
-	struct mk_elem *e;
-	int64_t since;
-
-	if (m->is_delayed)
-		return;
-	a = mk_arena_new();
-	e = mk_stanza_copy_elem(a, m->stanza);
-	if (mk_delay_find(e, room, &since) != 0 && mk_stanza_from_elem(e, &s) == 0) {
-		mk_delay_add(mk_stanza_root(s), room, m->time_ms);
-		mk_stanza_set_uid(s, mk_stanza_uid(m->stanza));
-		mk_stanza_unref(&m->stanza);
-		m->stanza = mk_stanza_compact(s);
-		mk_stanza_unref(&s);
-	}
-	mk_arena_free(&a);
-	m->is_delayed = true;
-}
-
-struct mk_stanza *history_late(struct room *r, struct message *m)
-{
-	make_delayed(r, m);
-	return m->stanza;
-}
-
-static int64_t chars(const struct mk_stanza *s)
-{
-	struct mk_str text = mk_stanza_write(mk_turn_arena(), s);
-	int64_t n = 0;
-
-	for (size_t k = 0; k < text.n; k++)
-		n += ((unsigned char)text.p[k] & 0xc0) != 0x80;
-	return n;
-}
-
-static int64_t number(const struct mk_elem *e, const char *name, int64_t dflt)
-{
-	const char *z = e != NULL ? mk_elem_attr(e, name) : NULL;
-	int64_t n;
-
-	return z != NULL && mk_parse_int(mk_strz(z), 0, INT64_MAX, &n) == 0 ? n : dflt;
-}
-
-void history_send(struct room *r, struct seat *s, const struct mk_elem *join)
-{
-	const struct mk_elem *wish = join != NULL ? mk_elem_child(join, "history", NULL) : NULL;
-	int64_t most = number(wish, "maxstanzas", history_most(r)), left, since = 0, seconds;
-	const char *from = wish != NULL ? mk_elem_attr(wish, "since") : NULL;
-	uint32_t first;
-
-	left = number(wish, "maxchars", INT64_MAX);
-	seconds = number(wish, "seconds", -1);
-	if (from != NULL && mk_time_parse(mk_strz(from), &since) < 0)
-		since = 0;
-	if (seconds >= 0 && seconds < INT64_MAX / 1000 && mk_wall_ms() - seconds * 1000 > since)
-		since = mk_wall_ms() - seconds * 1000;
-	/* By ids, which are in order even if the clock was set. */
-	since = since > 0 ? mk_uid_since(since) : 0;
-	history_trim(r, history_most(r));
-	/* Back from the newest until one of the limits is reached (7.2.14). */
-	for (first = r->history_n; first > 0 && most > 0; first--, most--) {
-		struct message *m = &r->history[(r->history_at + first - 1) % r->history_size];
-		if (since > 0 && mk_stanza_uid(m->stanza) < since)
-			break;
-		if (left != INT64_MAX) {
-			make_delayed(r, m);
-			left -= chars(m->stanza);
-			if (left < 0)
-				break;
-		}
-	}
-	for (uint32_t k = first; k < r->history_n; k++) {
-		struct message *m = &r->history[(r->history_at + k) % r->history_size];
-		struct mk_stanza *clone = mk_stanza_clone(history_late(r, m));
-
-		seat_send(s, clone);
-		mk_stanza_unref(&clone);
-	}
+	mk_elem_set(mk_elem_add(root, "occupant-id", NS_OCCUPANT), "id", id);
 }
 
 /* ---- the subject --------------------------------------------------------------------- */
-
-/* Of who set it, as far as that is known: an address of this room, or the room's. */
-static struct mk_stanza *subject_stanza(const struct room *r)
-{
-	struct mk_jid *from = NULL;
-	struct mk_stanza *s;
-
-	if (r->subject_nick != NULL)
-		mk_jid_with_resource(r->jid, mk_strz(r->subject_nick), &from);
-	s = mk_stanza_new(MK_MESSAGE, "groupchat", from != NULL ? from : r->jid, NULL);
-	mk_elem_add_text(mk_stanza_root(s), "subject", NULL,
-		mk_strz(r->subject != NULL ? r->subject : ""));
-	/* The nickname may be another's by now (XEP-0421 4: in every message). */
-	if (r->subject_id != NULL)
-		add_id(mk_stanza_root(s), r->subject_id);
-	mk_jid_unref(&from);
-	return s;
-}
-
-void subject_send(struct room *r, struct seat *s)
-{
-	struct mk_stanza *st = subject_stanza(r);
-
-	/* Earlier imports have stored no time. */
-	if (r->subject != NULL && r->subject_ms != 0)
-		mk_delay_add(mk_stanza_root(st), mk_strz(mk_jid_full(r->jid)), r->subject_ms);
-	seat_send(s, st);
-	mk_stanza_unref(&st);
-}
 
 static void subject_changed(struct room *r, struct mk_ev_stanza *ev, struct room_change *c, int err)
 {
@@ -406,24 +102,6 @@ static enum mk_verdict change_subject(struct room *r, struct seat *s, struct mk_
 }
 
 /* ---- messages to all ----------------------------------------------------------------- */
-
-static bool is_to_archive(const struct mk_elem *root)
-{
-	return mk_message_archiving(root) == MK_ARCHIVING_CONTENT;
-}
-
-bool message_is_history(const struct mk_elem *root)
-{
-	return (mk_elem_child(root, "body", NULL) != NULL || mk_message_contains(root, MK_CONTENT_SHOWN)) &&
-	       mk_message_archiving(root) != MK_ARCHIVING_FORBIDDEN;
-}
-
-bool message_is_lasting(const struct mk_stanza *s)
-{
-	/* Also what must not be stored: it is only delivered late. */
-	return mk_stanza_kind(s) == MK_MESSAGE && (is_to_archive(mk_stanza_elem(s)) ||
-	       mk_elem_child(mk_stanza_elem(s), "body", NULL) != NULL || mk_jid_is_bare(mk_stanza_from(s)));
-}
 
 static bool is_too_long(struct mk_inst *i, const struct mk_stanza *s)
 {
@@ -488,7 +166,7 @@ void message_publish(struct room *r, const struct seat *s, const struct mk_ev_st
 	struct mk_stanza *st)
 {
 	const struct mk_elem *root = mk_stanza_elem(st);
-	const bool is_history = message_is_history(root), is_archived = is_to_archive(root);
+	const bool is_history = message_is_history(root), is_archived = message_is_to_archive(root);
 
 	mk_metric_add(r->inst, MESSAGES, 1);
 	notices_send(r, ev, s->jid, st);
@@ -533,12 +211,12 @@ static enum mk_verdict to_all(struct room *r, struct seat *s, struct mk_ev_stanz
 	add_occupant_id(mk_stanza_root(st), r, s->occupant);
 	/* Clients continue from the last id that they saw, so a chat state has none. A text that is not
 	 * archived needs one for moderation. */
-	if (is_to_archive(root) || mk_elem_child(root, "body", NULL) != NULL)
+	if (message_is_to_archive(root) || mk_elem_child(root, "body", NULL) != NULL)
 		message_add_id(st, r->jid);
 	if (mk_elem_child(root, "body", NULL) != NULL &&
 	    mk_elem_child(root, "replace", "urn:xmpp:message-correct:0") == NULL)
 		room_spoke(r);
-	message_retract(r, s->occupant, st, is_to_archive(root) && r->is_known_archived);
+	message_retract(r, s->occupant, st, message_is_to_archive(root) && r->is_known_archived);
 	message_publish(r, s, ev, source, st);
 	mk_stanza_unref(&st);
 	return MK_DONE;
@@ -624,6 +302,21 @@ static enum mk_verdict to_one(struct room *r, struct seat *s, struct mk_ev_stanz
 }
 
 /* ---- whatever comes ------------------------------------------------------------------ */
+
+/* MK_NEXT, unless ev is the room's own request to store what undecided.c has found. */
+static enum mk_verdict undecided_message(struct room *r, struct mk_ev_stanza *ev)
+{
+	if (!mk_jid_eq(ev->from, r->jid) ||
+		mk_elem_child(mk_stanza_elem(ev->stanza), "decide", NS_OPERATOR) == NULL)
+		return MK_NEXT;
+	if (!r->conf.is_undecided)
+		return MK_DONE;
+	struct room_change *c = room_change_new(r);
+
+	room_change_conf(c, r)->is_undecided = false;
+	c->reads_senders = room_has_archive(r) && !r->conf.has_read_archive;
+	return room_change_ev(r, ev, c, NULL);
+}
 
 enum mk_verdict message_handle(struct mk_inst *i, struct room *r, struct mk_ev_stanza *ev)
 {

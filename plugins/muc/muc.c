@@ -7,10 +7,9 @@
  * where they are needed, so that a reload counts at once; but for the host's name,
  * which is claimed at start and stays until then (no MK_CONF_RELOAD).
  */
-#include "loaded.h"
+#include "requests.h"
 #include "members.h"
 #include "placement.h"
-#include "room.h"
 #include "search.h"
 
 #include <meerkat/retention.h>
@@ -159,61 +158,6 @@ static const struct mk_metric *const metrics[] = { &m_rooms, &m_occupants, &m_me
 	&m_deliveries, &m_presences, &m_created, &m_refused, &m_floods, &m_loaded, &m_failed, &m_gaps,
 	&m_orphans, NULL };
 
-static bool is_chosen(int choice, bool if_auto)
-{
-	return choice == CHOICE_AUTO ? if_auto : choice == CHOICE_YES;
-}
-
-void config_init(struct config *c, const struct mk_inst *i)
-{
-	const struct muc_conf *m = mk_inst_conf(i);
-	bool emulates = mk_workaround(i, &wa_new_rooms), is_open = mk_workaround(i, &wa_open_rooms);
-	int64_t users = m->new_max_users == 0 && emulates ? 200 : m->new_max_users;
-
-	*c = (struct config){
-		.max_users = users < m->max_users ? users : m->max_users,
-		.history = m->new_history < m->history ? m->new_history : m->history,
-		.is_persistent = is_chosen(m->is_persistent, !is_open),
-		.is_public = is_chosen(m->is_public, is_open),
-		.is_members_only = m->is_members_only, .is_moderated = m->is_moderated,
-		.is_logged = m->is_logged,
-		.several_clients = m->several_clients,
-		.strangers_speak = m->strangers_speak, .members_invite = m->members_invite,
-		.visitors_change_nick = true, .visitors_send_status = true,
-		.allow_pm = (uint8_t)m->allow_pm, .whois = m->shows_jids ? WHOIS_ANYONE : WHOIS_MODERATORS,
-		.broadcast = ALL_ROLES,
-		.get_members = emulates ? 0 : ALL_ROLES,
-		.lists_occupants = mk_workaround(i, &wa_public_list), .passes_requests = true,
-		.occupants_set_subject = is_chosen(m->occupants_set_subject, emulates),
-	};
-	if (m->is_protected)
-		config_protect(c);
-}
-
-/* What rooms on all workers share. */
-struct shared {
-	struct listings *listings;
-	struct mk_replica_set *replicas;
-	struct mk_rate *rates;         /* of searches and of passwords          */
-};
-
-struct mk_rate *muc_rates(const struct mk_inst *i)
-{
-	return ((const struct shared *)mk_inst_data(i))->rates;
-}
-
-struct listings *muc_listings(const struct mk_inst *i)
-{
-	return ((const struct shared *)mk_inst_data(i))->listings;
-}
-
-struct mk_replica_set *muc_replicas(const struct mk_inst *i)
-{
-	return ((const struct shared *)mk_inst_data(i))->replicas;
-}
-
-bool muc_is_clustered(const struct mk_inst *i) { return muc_replicas(i) != NULL; }
-
 /* ---- stanzas ------------------------------------------------------------------------- */
 
 enum mk_verdict room_take(struct mk_inst *i, struct room *r, struct mk_ev_stanza *ev)
@@ -249,6 +193,13 @@ static bool needs_room(struct mk_inst *i, struct mk_entity *e, const struct mk_s
 	default: return (type == MK_TYPE_GET || type == MK_TYPE_SET) &&
 		mk_elem_child(mk_stanza_elem(s), HEADCOUNT, NS_OPERATOR) == NULL;
 	}
+}
+
+static void on_loaded(struct mk_inst *i, struct mk_entity *e, void *state)
+{
+	if (!(muc_is_clustered(i) && failover_loaded(i, e, state)) && state != NULL)
+		room_loaded(i, e, state);
+	room_unload(state);
 }
 
 static bool is_service_request(const struct mk_stanza *s);
@@ -382,6 +333,9 @@ static bool is_service_request(const struct mk_stanza *s)
 
 /* ---- life ---------------------------------------------------------------------------- */
 
+static const struct mk_table *const muc_tables[] = { &room_table, &affil_table, &vcard_table,
+	&activity_table, &nicks_table, &tombstone_table, NULL };
+
 static const char *const needs[] = { "?svc:archive/1", NULL };
 
 static int check(const struct mk_conf_view *v, struct mk_diag *d)
@@ -439,12 +393,12 @@ static int start(struct mk_inst *i)
 {
 	const struct muc_conf *c = mk_inst_conf(i);
 	const struct mk_claim claim = { .size = sizeof claim, .host = c->host, .stanza = on_stanza,
-		.needs_load = needs_room, .load = room_load, .loaded = room_loaded };
+		.needs_load = needs_room, .load = room_load, .loaded = on_loaded };
 	struct mk_replica_set *replicas = NULL;
 	int err = mk_claim_add(i, &claim);
 
 	if (err == 0)
-		err = mk_job_threads_if_apart(i, muc_tables[0], "archive");
+		err = mk_job_threads_if_apart(i, &room_table, "archive");
 	for (size_t k = 0; err == 0 && k < sizeof service_iqs / sizeof *service_iqs; k++)
 		err = mk_iq_handle(i, &service_iqs[k]);
 	for (size_t k = 0; err == 0 && k < ROOM_IQS; k++) {

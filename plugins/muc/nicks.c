@@ -12,8 +12,7 @@
 #include <meerkat/cursor.h>
 #include <meerkat/table_home.h>
 
-#include "export.h"
-#include "room.h"
+#include "storage.h"
 
 #define NS_REGISTER "jabber:iq:register"
 #define VAR_NICK    "nick"

@@ -6,6 +6,7 @@
 #define MUC_NICKS_H
 
 #include <meerkat/plugin.h>
+#include <meerkat/svc/portable.h>
 
 #define NICK_TAKEN_TEXT "Another user has registered this nickname"
 
@@ -26,6 +27,10 @@ int nicks_of(struct mk_store *st, const struct mk_jid *address, const struct mk_
  * another user's. */
 int nicks_set(struct mk_store *st, const struct mk_jid *service,
 	const struct mk_jid *user, struct mk_str nick);
+
+/* In a job: exports those of other domains' users, or all for a comparison. An account's own is
+ * exported with the account. */
+int nicks_export(struct mk_inst *i, struct mk_store *st, const struct mk_jid *service, struct mk_portable *p);
 
 /* jabber:iq:register at the service. */
 enum mk_verdict nicks_iq(struct mk_inst *i, struct mk_iq_req *q);

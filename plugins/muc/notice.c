@@ -10,7 +10,7 @@
  * still in inboxes, so there each notice of a retraction is a record of its own. In a cluster, the other
  * nodes journal the notices of their accounts.
  */
-#include "room.h"
+#include "protocol.h"
 
 #include <meerkat/copies.h>
 #include <meerkat/svc/inbox.h>

@@ -7,28 +7,13 @@
 #include <meerkat/hash.h>
 #include <meerkat/svc/archive.h>
 
-#include "admin.h"
+#include "requests.h"
 
 #include <strings.h>
 
 /* Hidden: the admins and owners whom the form has shown, with spaces between them; see was_shown. */
 #define VAR_SHOWS_ADMINS "{urn:meerkat:muc}shows_admins"
 #define VAR_SHOWS_OWNERS "{urn:meerkat:muc}shows_owners"
-
-struct config_limits muc_limits(struct mk_inst *i)
-{
-	const struct muc_conf *m = mk_inst_conf(i);
-	struct mk_inst *archive = NULL;
-
-	return (struct config_limits){
-		.max_users = m->max_users, .max_history = m->history,
-		.max_name = m->max_name, .max_desc = m->max_desc, .max_password = m->max_password,
-		.has_archive = mk_service_get(i, "archive", 1, &archive) != NULL,
-		.has_public_list = mk_workaround(i, &wa_public_list),
-		.is_always_open = mk_workaround(i, &wa_open_rooms),
-		.has_extra_fields = mk_workaround(i, &wa_form), .has_password_url = m->password_url != NULL,
-	};
-}
 
 /* Its resource begins with "movim", or with "Movim." after Bind 2. */
 static bool is_movim(const struct mk_jid *client)
@@ -318,38 +303,6 @@ static enum mk_verdict configure(struct room *r, struct mk_iq_req *q, const stru
 	c->conf->was_anonymous |= d->whois_changes && !r->is_unused;
 	d->gives_voice = room_mutes(r) && (!c->conf->is_moderated || c->conf->strangers_speak);
 	return room_change_iq(r, q, c, configured);
-}
-
-/* ---- a room that nobody configures ------------------------------------------------------------- */
-
-/* Dino creates such rooms. Prosody's lock lasts as long. */
-enum { LOCK_MS = 5 * 60 * 1000, ANSWER_MS = 20 * 1000 };
-
-static void on_unlocked(struct mk_inst *i, const struct mk_stanza *answer, void *data)
-{
-	(void)data;
-	if (answer != NULL && mk_stanza_type(answer) == MK_TYPE_ERROR)
-		mk_log(i, MK_INFO, "a new room can't take the default settings, and stays locked", "room=%s",
-			mk_jid_full(mk_stanza_from(answer)));
-}
-
-static void accept_defaults(struct mk_inst *i, void *data)
-{
-	struct room *r = data;
-	struct mk_stanza *s;
-
-	r->unlocking = NULL;
-	if (!r->is_locked)
-		return;
-	s = mk_stanza_new(MK_IQ, "set", r->jid, r->jid);
-	mk_form_add(mk_elem_add(mk_stanza_root(s), "query", NS_MUC_OWNER), "submit", FORM_CONFIG);
-	mk_iq_ask(i, &s, ANSWER_MS, on_unlocked, NULL);
-}
-
-void room_lock(struct room *r)
-{
-	r->is_locked = true;
-	r->unlocking = mk_timer_start(r->inst, LOCK_MS, accept_defaults, r);
 }
 
 /* ---- the end of a room ---------------------------------------------------------------------------- */

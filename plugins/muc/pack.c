@@ -5,7 +5,7 @@
  * Not transferred: who spoke lately (slow mode), and the history of affiliation versions, so a
  * client gets the whole list once.
  */
-#include "undecided.h"
+#include "requests.h"
 
 /* ---- configuration --------------------------------------------------------------------- */
 

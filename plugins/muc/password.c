@@ -4,7 +4,7 @@
  * The request and its answer are those of MongooseIM's http_auth_pool. Runs at the room's home. The room
  * waits for the answer, so the time and the number of attempts are limited.
  */
-#include "room.h"
+#include "requests.h"
 
 #include <meerkat/check.h>
 #include <meerkat/rate.h>

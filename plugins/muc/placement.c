@@ -7,7 +7,7 @@
 #include <meerkat/placement.h>
 #include <meerkat/region.h>
 
-#include "room.h"
+#include "storage.h"
 
 /* ---- a room that a command creates ------------------------------------------------------ */
 

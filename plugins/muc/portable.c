@@ -6,14 +6,13 @@
  * rest as one operator request (ctl.c), so a new room is written as a whole. An existing room is
  * reconfigured as if by an owner, and its occupants are notified.
  */
-#include "admin.h"
+#include "requests.h"
 
 #include <meerkat/retention.h>
 #include <meerkat/svc/groups.h>
 #include <stdlib.h>
 
 #include "export.h"
-#include "loaded.h"
 #include "nicks.h"
 
 static bool is_error(const struct mk_elem *answer)
@@ -260,7 +259,8 @@ static int has_only_group_members(struct mk_inst *i, struct mk_store *st, const 
 	for (uint32_t k = 0; k < l->n && r > 0; k++) {
 		const struct loaded_affil *f = &l->affils[k];
 
-		if (groups == NULL || (f->affil != AFFIL_MEMBER && (f->affil != AFFIL_OWNER || owners++ != 0)))
+		if (groups == NULL ||
+		    (f->affil != AFFIL_MEMBER && (f->affil != AFFIL_OWNER || owners++ != 0)))
 			return 0;
 		r = groups->has_given(giver, st, l->jid, f->jid);
 	}

@@ -1,7 +1,7 @@
 /*
  * muc/post.c - messages that another plugin posts to a room without entering it ("room-posts", svc/rooms.h)
  */
-#include "room.h"
+#include "requests.h"
 
 #include <meerkat/svc/rooms.h>
 

@@ -2,30 +2,17 @@
  * muc/recent.c - the last messages and presence changes of a room, for clients that missed them
  *
  * A node is declared lost some seconds after it stopped receiving, so each room logs what it sent in that
- * time. While a client is absent, the log keeps growing, and absent.c sends from it when the client is back.
- * It references the stanzas, and has one entry for each nickname whose presence changed.
+ * time. While a client is absent, the log keeps growing, and catch_up.c sends from it when the client is
+ * back. It references the stanzas, and has one entry for each nickname whose presence changed.
  *
  * If a limit evicts a message that a client still needs, that client gets a notice about the gap.
  */
-#include "room.h"
-
-#define GAP_TEXT "The connection between this room and you was interrupted, and some messages could not " \
-	"be delivered."
+#include "storage.h"
 
 enum { ROOM_BYTES = 8 << 20, WORKER_BYTES = 64 << 20 };
 /* A room may use this much even if its worker is at the limit. */
 enum { RESERVED_BYTES = 64 << 10 };
 enum { MARGIN_MS = 4000 };
-
-struct recent {
-	struct mk_list node;
-	struct mk_map_item item;       /* by_id or by_nick                      */
-	int64_t id;
-	mk_usec added;
-	struct message message;        /* stanza NULL: the entry is for nick    */
-	size_t bytes;
-	char nick[];
-};
 
 static _Thread_local size_t worker_bytes;
 
@@ -37,12 +24,13 @@ static struct mk_str id_key(const int64_t *id) { return (struct mk_str){ (const 
 
 /* ---- eviction ------------------------------------------------------------------------ */
 
-static struct recent *oldest(struct recent_log *log)
+static struct recent_entry *oldest(struct recent_log *log)
 {
-	return mk_list_empty(&log->entries) ? NULL : MK_CONTAINER(log->entries.next, struct recent, node);
+	return mk_list_empty(&log->entries) ? NULL
+		: MK_CONTAINER(log->entries.next, struct recent_entry, node);
 }
 
-static void entry_free(struct recent_log *log, struct recent *e)
+static void entry_free(struct recent_log *log, struct recent_entry *e)
 {
 	mk_list_remove(&e->node);
 	mk_map_remove(e->message.stanza != NULL ? &log->by_id : &log->by_nick, &e->item.node);
@@ -53,7 +41,7 @@ static void entry_free(struct recent_log *log, struct recent *e)
 	mk_free(e);
 }
 
-static void evict(struct recent_log *log, struct recent *e, bool may_be_needed)
+static void evict(struct recent_log *log, struct recent_entry *e, bool may_be_needed)
 {
 	int64_t *newest = e->message.stanza == NULL ? &log->dropped_nick_id
 		: may_be_needed ? &log->dropped_id : &log->expired_id;
@@ -68,7 +56,7 @@ static void expire(struct mk_inst *i, void *data)
 	struct room *r = data;
 	struct recent_log *log = &r->cluster->recent;
 	mk_usec before = mk_now_usec() - window_ms() * 1000;
-	struct recent *e;
+	struct recent_entry *e;
 
 	log->timer = NULL;
 	while (r->absence == NULL && (e = oldest(log)) != NULL && e->added < before)
@@ -88,7 +76,7 @@ void recent_clear(struct room *r)
 	struct recent_log *log = &r->cluster->recent;
 
 	MK_LIST_EACH(n, &log->entries)
-		entry_free(log, MK_CONTAINER(n, struct recent, node));
+		entry_free(log, MK_CONTAINER(n, struct recent_entry, node));
 	mk_map_fini(&log->by_id);
 	mk_map_fini(&log->by_nick);
 	mk_timer_stop(&log->timer);
@@ -101,7 +89,7 @@ static bool is_too_large(const struct recent_log *log)
 	return log->bytes > (worker_bytes > WORKER_BYTES ? RESERVED_BYTES : ROOM_BYTES);
 }
 
-static void add(struct room *r, struct recent *e)
+static void add(struct room *r, struct recent_entry *e)
 {
 	struct recent_log *log = &r->cluster->recent;
 
@@ -115,19 +103,19 @@ static void add(struct room *r, struct recent *e)
 		log->timer = mk_timer_start(r->inst, window_ms(), expire, r);
 }
 
-static struct recent *by_id(const struct room *r, int64_t id)
+static struct recent_entry *by_id(const struct room *r, int64_t id)
 {
-	return MK_MAP_GET(&r->cluster->recent.by_id, id_key(&id), struct recent, item);
+	return MK_MAP_GET(&r->cluster->recent.by_id, id_key(&id), struct recent_entry, item);
 }
 
-static struct recent *by_nick(const struct room *r, struct mk_str nick)
+static struct recent_entry *by_nick(const struct room *r, struct mk_str nick)
 {
-	return MK_MAP_GET(&r->cluster->recent.by_nick, nick, struct recent, item);
+	return MK_MAP_GET(&r->cluster->recent.by_nick, nick, struct recent_entry, item);
 }
 
 void recent_add_message(struct room *r, struct mk_stanza *s, int64_t time_ms)
 {
-	struct recent *e;
+	struct recent_entry *e;
 
 	if (by_id(r, mk_stanza_uid(s)) != NULL)
 		return;
@@ -141,7 +129,7 @@ void recent_add_message(struct room *r, struct mk_stanza *s, int64_t time_ms)
 
 void recent_add_nick(struct room *r, struct mk_str nick, int64_t id)
 {
-	struct recent *e = by_nick(r, nick);
+	struct recent_entry *e = by_nick(r, nick);
 
 	if (e != NULL)
 		entry_free(&r->cluster->recent, e);
@@ -156,7 +144,7 @@ void recent_add_nick(struct room *r, struct mk_str nick, int64_t id)
 
 struct message *recent_message(const struct room *r, int64_t id)
 {
-	struct recent *e = by_id(r, id);
+	struct recent_entry *e = by_id(r, id);
 
 	return e != NULL ? &e->message : NULL;
 }
@@ -167,7 +155,7 @@ void recent_write(const struct room *r, struct text *t)
 
 	text_add_dropped(t, log->dropped_id);
 	MK_LIST_EACH(n, &log->entries) {
-		const struct recent *e = MK_CONTAINER(n, struct recent, node);
+		const struct recent_entry *e = MK_CONTAINER(n, struct recent_entry, node);
 
 		if (e->message.stanza == NULL)
 			text_add_nick(t, e->id, e->item.key);
@@ -178,6 +166,17 @@ void recent_write(const struct room *r, struct text *t)
 }
 
 /* ---- upgrade ------------------------------------------------------------------------- */
+
+struct mk_stanza *copied_stanza(const struct copied_message *m)
+{
+	struct mk_stanza *s = NULL;
+	struct mk_elem *e;
+
+	if (mk_elem_read(mk_turn_arena(), m->xml, &e) < 0 || mk_stanza_from_elem(e, &s) < 0)
+		return NULL;
+	mk_stanza_set_uid(s, m->id);
+	return s;
+}
 
 void recent_pack(const struct room *r, struct mk_pack *p)
 {
@@ -211,76 +210,4 @@ void recent_unpack(struct room *r, struct mk_unpack *u)
 	for (const struct copied_message *m = c.nicks.oldest; m != NULL; m = m->next)
 		recent_add_nick(r, m->xml, m->id);
 	copy_clear(&c);
-}
-
-/* ---- catching up --------------------------------------------------------------------- */
-
-void recent_send_nick(struct room *r, struct seat *to, struct mk_str nick)
-{
-	struct occupant *o = room_occupant(r, nick);
-	struct mk_jid *address = NULL;
-	struct mk_stanza *s;
-
-	if (o == to->occupant) {
-		presence_own(r, to, &(struct entry){ .id = NULL });
-		return;
-	}
-	if (o != NULL && presence_is_visible(r, o->role))
-		s = presence_shown(r, o, room_shows_jids(r, to->occupant));
-	else if (mk_jid_with_resource(r->jid, nick, &address) == 0)
-		s = presence_past(address, false);
-	else
-		return;
-	seat_send(to, s);
-	mk_stanza_unref(&s);
-	mk_jid_unref(&address);
-}
-
-static void send_unlogged(struct room *r, struct occupant *o, void *seat)
-{
-	if (presence_is_visible(r, o->role) && by_nick(r, occupant_nick(o)) == NULL)
-		recent_send_nick(r, seat, occupant_nick(o));
-}
-
-void recent_send_presence(struct room *r, struct seat *s)
-{
-	struct recent_log *log = &r->cluster->recent;
-
-	if (s->since < log->dropped_nick_id)
-		room_occupants_each(r, send_unlogged, s);
-	MK_LIST_EACH(n, &log->entries) {
-		const struct recent *e = MK_CONTAINER(n, struct recent, node);
-
-		if (e->message.stanza == NULL && e->id > s->since)
-			recent_send_nick(r, s, e->item.key);
-	}
-}
-
-static void send_gap(struct room *r, struct seat *s)
-{
-	struct mk_stanza *notice = mk_stanza_new(MK_MESSAGE, "groupchat", r->jid, NULL);
-
-	mk_elem_add_text(mk_stanza_root(notice), "body", NULL, mk_strz(room_is_archived(r)
-		? GAP_TEXT " They are in the room's archive." : GAP_TEXT));
-	seat_send(s, notice);
-	mk_stanza_unref(&notice);
-	mk_metric_add(r->inst, GAPS, 1);
-}
-
-void recent_send_messages(struct room *r, struct seat *s)
-{
-	struct recent_log *log = &r->cluster->recent;
-	bool is_paced = arrival_catch_up(r, s);
-
-	if (s->has_gap || s->since < log->dropped_id)
-		send_gap(r, s);
-	s->has_gap = false;
-	MK_LIST_EACH(n, &log->entries) {
-		struct recent *e = MK_CONTAINER(n, struct recent, node);
-
-		if (e->message.stanza != NULL && e->id > s->since)
-			seat_send(s, history_late(r, &e->message));
-	}
-	if (is_paced)
-		arrival_go(s);
 }

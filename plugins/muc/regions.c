@@ -4,7 +4,7 @@
  * They keep their seats through a cut, and what the room sends waits for them. They are removed if the cut
  * lasts too long, or if their session turns out to have ended without a word, as in a crash.
  */
-#include "room.h"
+#include "cluster.h"
 
 #include <meerkat/region.h>
 

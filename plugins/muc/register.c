@@ -6,7 +6,7 @@
  * enter, the admins are asked; nothing is kept of that, since an approval is no more than a member made by
  * the admin's own right.
  */
-#include "admin.h"
+#include "requests.h"
 
 #define NS_REGISTER "jabber:iq:register"
 #define NS_HINTS    "urn:xmpp:hints"

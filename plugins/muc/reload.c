@@ -7,7 +7,7 @@
  *
  * A temporary room has no rows. It asks storage which of its affiliated accounts were removed meanwhile.
  */
-#include "room.h"
+#include "cluster.h"
 
 #include <meerkat/backoff.h>
 #include <meerkat/rights.h>
@@ -63,19 +63,19 @@ static void forget_removed(struct room *r, const struct reload *l)
 
 /* ---- telling the occupants ----------------------------------------------------------- */
 
-static void renew_owner(struct room *r, struct occupant *o, void *arg)
+/* r takes over what room_load has read. Takes l. False if that is NULL. Nobody is told. */
+static bool room_refresh(struct room *r, struct loaded *l)
 {
-	if (o->affil == AFFIL_OWNER)
-		occupant_review(r, o, arg);
-}
-
-void room_renew_owners(struct room *r)
-{
-	uint32_t seats = r->seats_n;
-
-	room_occupants_each(r, renew_owner, NULL);
-	if (r->seats_n != seats)
-		room_check(r);
+	if (l == NULL)
+		return false;
+	room_affils_clear(r);
+	loaded_apply(r, l);
+	if (l->is_found && r->activity.hour == 0)
+		r->activity = l->activity;
+	undecided_open(r);
+	listing_update(r);
+	room_unload(l);
+	return true;
 }
 
 static void tell_changes(struct room *r, const struct config *before, int64_t subject_ms)

@@ -4,7 +4,7 @@
  * A message is replicated at once, so that its sender's acknowledgement waits for the backup node. Other
  * changes are collected until the end of the loop iteration. failover.c is the receiving side.
  */
-#include "room.h"
+#include "storage.h"
 
 #include <meerkat/server.h>
 
@@ -112,6 +112,13 @@ static bool has_backup(const struct room *r)
 	return r->cluster != NULL && mk_replica_backup(r->cluster->replica) != MK_CLUSTER_NONE;
 }
 
+void replica_open(struct room *r)
+{
+	r->cluster = mk_alloc(sizeof *r->cluster);
+	recent_init(r);
+	r->cluster->replica = mk_replica_open(muc_replicas(r->inst), r->jid, MK_STR_NONE, r);
+}
+
 void replica_resend(struct room *r)
 {
 	if (r->cluster == NULL)
@@ -190,12 +197,22 @@ bool replica_has_successor(const struct room *r)
 	return r->cluster != NULL && (has_backup(r) || has_other_home(r));
 }
 
+void replica_send(struct mk_inst *i, const struct mk_jid *room, const struct text *t)
+{
+	if (t->is_truncated)
+		mk_log(i, MK_WARN, "a room is too large to move to another node; some history or occupants "
+			"are left out", "room=%s", mk_jid_full(room));
+	mk_cluster_tell(i, &(struct mk_cluster_msg){ .size = sizeof(struct mk_cluster_msg),
+		.version = COPY_VERSION, .name = MERGE, .node = MK_CLUSTER_HOME, .about = room,
+		.bytes = { t->bytes.p, t->bytes.n } });
+}
+
 static void hand_over(struct room *r)
 {
 	struct text t = { .limit = MK_CLUSTER_BYTES };
 
 	write_room(&(struct writer){ .room = r, .text = &t });
-	failover_send(r->inst, r->jid, &t);
+	replica_send(r->inst, r->jid, &t);
 	text_free(&t);
 }
 

@@ -6,7 +6,7 @@
  * tombstone takes its place in the archive. That it was taken back is a message of
  * its own, which is archived like others. At the room's home but what says "job".
  */
-#include "room.h"
+#include "requests.h"
 
 #include <endian.h>
 
@@ -17,6 +17,45 @@
 static const struct mk_archive_svc *service(struct mk_inst *i, struct mk_inst **archive)
 {
 	return mk_service_get(i, "archive", 1, archive);
+}
+
+/* The message with this stanza-id goes; whether it was there. */
+static bool history_remove(struct room *r, int64_t id)
+{
+	for (uint32_t k = 0; k < r->history_n; k++) {
+		struct message *m = &r->history[(r->history_at + k) % r->history_size];
+
+		if (mk_stanza_uid(m->stanza) != id)
+			continue;
+		replica_retracted(r, id);
+		mk_stanza_unref(&m->stanza);
+		for (; k + 1 < r->history_n; k++)
+			r->history[(r->history_at + k) % r->history_size] =
+				r->history[(r->history_at + k + 1) % r->history_size];
+		r->history_n--;
+		return true;
+	}
+	return false;
+}
+
+/* All versions of the message that s retracts go. Returns the id of the newest, or 0. */
+static int64_t history_retract(struct room *r, const struct mk_stanza *s)
+{
+	struct mk_arena *a = mk_arena_new();
+	uint32_t n = r->history_n;
+	struct mk_retractable *v = mk_arena_alloc(a, (n + 1) * sizeof *v);
+	int64_t newest = 0;
+
+	for (uint32_t k = 0; k < n; k++) {
+		v[k].message = mk_stanza_copy_elem(a, history_at(r, k)->stanza);
+		v[k].uid = mk_stanza_uid(history_at(r, k)->stanza);
+	}
+	mk_retraction_select(&(struct mk_retraction){ .owner = r->jid, .message = mk_stanza_elem(s) }, v, n);
+	for (uint32_t k = 0; k < n; k++)
+		if (v[k].is_retracted && history_remove(r, v[k].uid))
+			newest = v[k].uid;
+	mk_arena_free(&a);
+	return newest;
 }
 
 /* What a stanza-id of ours says; 0: it is none, but it may be of the server that the room came from. */

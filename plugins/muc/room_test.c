@@ -1,7 +1,7 @@
 /*
  * room_test.c - who is in a room, under which names, with which affiliations
  *
- * Rooms made by hand: no entity, no worker. What room.c asks others for stands here.
+ * Rooms made by hand: no entity, no worker. What seats.c asks others for stands here.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -9,7 +9,7 @@
 #include <stdio.h>
 #include <cmocka.h>
 
-#include "room.h"
+#include "protocol.h"
 
 /* ---- what it needs of others --------------------------------------------------------- */
 
@@ -32,32 +32,11 @@ void __wrap_mk_metric_add(struct mk_inst *i, uint32_t index, int64_t n)
 		occupants += n;
 }
 
-void listing_remove(struct room *r) { (void)r; }
-void presence_gone(struct room *r, struct seat *s) { (void)r, (void)s; }
-void room_tell_stop(struct room *r) { (void)r; }
-bool message_is_lasting(const struct mk_stanza *s) { (void)s; return false; }
-void recent_add_message(struct room *r, struct mk_stanza *s, int64_t time_ms) { (void)r, (void)s, (void)time_ms; }
-void history_clear(struct room *r) { (void)r; }
-bool archive_is_offered(struct mk_inst *i) { (void)i; return false; }
-void config_init(struct config *c, const struct mk_inst *i) { (void)c; (void)i; }
-void occupant_stale(struct occupant *o) { (void)o; }
-bool arrival_keep(const struct seat *s, struct mk_stanza *st) { (void)s; (void)st; return false; }
+void room_touch(struct room *) {}
 void arrivals_moved(struct room *r, struct occupant *o, uint32_t from) { (void)r; (void)o; (void)from; }
 void arrival_move(struct seat *s, struct occupant *to) { (void)s; (void)to; }
-void archive_drop(struct room *r) { (void)r; }
-void activity_save(struct room *r) { (void)r; }
 void arrival_end(struct seat *s) { (void)s; }
-int room_pack(const struct room *r, struct mk_pack *p) { (void)r; (void)p; return 0; }
-void room_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_unpack *u)
-{
-	(void)i, (void)e, (void)u;
-}
 void absent_gone(struct room *r, struct seat *s) { (void)r; (void)s; }
-void absence_end(struct room *r) { (void)r; }
-bool muc_is_clustered(const struct mk_inst *i) { (void)i; return false; }
-int selfping_load(struct mk_module *m) { (void)m; return 0; }
-void cluster_open(struct room *r) { (void)r; }
-bool cluster_close(struct room *r) { (void)r; return false; }
 void replica_client(struct room *r, struct occupant *o) { (void)r; (void)o; }
 void replica_left(struct room *r, const struct mk_jid *client) { (void)r; (void)client; }
 

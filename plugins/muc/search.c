@@ -13,7 +13,7 @@
 #include <meerkat/rate.h>
 
 #include "placement.h"
-#include "room.h"
+#include "requests.h"
 
 enum { ANSWER_MS = 5000, RATE_SECONDS = 60, PAGE_ITEMS = 50 };
 /* More than fit into a message between regions. */

@@ -10,7 +10,7 @@
  * A session's rooms are the rooms of this plugin that have its directed presence, except those that have
  * told it that it is out. Only these exceptions, and running checks, take memory.
  */
-#include "room.h"
+#include "cluster.h"
 
 #include <meerkat/region.h>
 #include <meerkat/svc/presence.h>

@@ -6,17 +6,15 @@
  * only the owner who destroyed the room, the service's administrators and operators can create it.
  *
  * A tombstone has two rows. The first has an empty `jid`. The second names the owner, so that the removal
- * of that account erases only the owner's right. All functions but tombstone_refuse run in jobs.
+ * of that account erases only the owner's right. All of it runs in jobs.
  */
-#include "room.h"
+#include "storage.h"
 
 #include <meerkat/cursor.h>
 #include <meerkat/removal.h>
 #include <meerkat/retention.h>
 #include <meerkat/status.h>
 #include <meerkat/table_home.h>
-
-#include "export.h"
 
 enum { T_DOMAIN, T_ROOM, T_JID, T_USER, T_TIME, T_VENUE, T_REASON, T_COLUMNS };
 static const struct mk_column columns[] = {
@@ -176,34 +174,6 @@ void tombstone_clear(struct tombstone *t)
 {
 	mk_free(t->venue);
 	mk_free(t->reason);
-}
-
-/* Appends an address as the path of an XMPP URI (RFC 5122 2.2). */
-static void add_uri(struct mk_elem *e, const char *jid)
-{
-	mk_elem_text_add(e, MK_STR("xmpp:"));
-	while (*jid != '\0') {
-		size_t n = strcspn(jid, " \"#%<>?\\^`{|}");
-
-		mk_elem_text_add(e, (struct mk_str){ jid, n });
-		jid += n;
-		if (*jid != '\0')
-			mk_elem_text_add(e, mk_strz(mk_arena_printf(mk_turn_arena(), "%%%02X", *jid++)));
-	}
-	mk_elem_text_add(e, MK_STR("?join"));
-}
-
-void tombstone_refuse(struct mk_inst *i, const struct mk_ev_stanza *ev, const struct tombstone *t)
-{
-	struct mk_stanza *s = room_refusal(i, ev->stanza, ev->to, MK_ERR_GONE,
-		t->reason != NULL ? t->reason : TOMBSTONE_TEXT);
-
-	if (s == NULL)
-		return;
-	if (t->venue != NULL)          /* RFC 6120 8.3.3.5                      */
-		add_uri(mk_elem_child(mk_elem_child(mk_stanza_root(s), "error", NULL), "gone", NS_STANZAS),
-			t->venue);
-	mk_send_refusal(&s, ev->stanza);
 }
 
 /* ---- export and import ------------------------------------------------------------------- */

@@ -5,7 +5,7 @@
  * occupants, its members or its archive's senders, and likewise for this server's other domains. That is
  * stored when the room is first opened, so that later invitations and retention don't change it.
  */
-#include "undecided.h"
+#include "storage.h"
 
 #include <meerkat/cursor.h>
 #include <meerkat/svc/archive.h>
@@ -116,18 +116,4 @@ void undecided_open(struct room *r)
 		undecided_note(&r->conf, r->domain, r->seats[k]->jid);
 	if (r->deciding == NULL)
 		r->deciding = mk_timer_start(r->inst, 0, ask_to_decide, r);
-}
-
-enum mk_verdict undecided_message(struct room *r, struct mk_ev_stanza *ev)
-{
-	if (!mk_jid_eq(ev->from, r->jid) ||
-		mk_elem_child(mk_stanza_elem(ev->stanza), "decide", NS_OPERATOR) == NULL)
-		return MK_NEXT;
-	if (!r->conf.is_undecided)
-		return MK_DONE;
-	struct room_change *c = room_change_new(r);
-
-	room_change_conf(c, r)->is_undecided = false;
-	c->reads_senders = room_has_archive(r) && !r->conf.has_read_archive;
-	return room_change_ev(r, ev, c, NULL);
 }

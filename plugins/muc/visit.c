@@ -5,7 +5,7 @@
  * sees nothing new. The room decides at its home what the user may see, by the same rules as for
  * clients.
  */
-#include "admin.h"
+#include "requests.h"
 
 #include <meerkat/auth.h>
 #include <meerkat/rights.h>

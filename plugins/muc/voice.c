@@ -4,7 +4,7 @@
  * Nothing is kept of a request: the approval that a moderator sends back says all,
  * and is no more than a role changed by his own right.
  */
-#include "admin.h"
+#include "requests.h"
 
 #define FORM_REQUEST "http://jabber.org/protocol/muc#request"
 
