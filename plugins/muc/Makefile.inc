@@ -6,12 +6,12 @@ modules_muc_so_SOURCES = \
 	plugins/muc/catch_up.c plugins/muc/change.c plugins/muc/cluster.c plugins/muc/cluster.h \
 	plugins/muc/copy.c plugins/muc/copy.h plugins/muc/ctl.c plugins/muc/ctl_fields.c \
 	plugins/muc/ctl_fields.h plugins/muc/direct.c plugins/muc/disco.c plugins/muc/export.c \
-	plugins/muc/export.h plugins/muc/failover.c plugins/muc/form.c plugins/muc/form.h \
-	plugins/muc/guard.c plugins/muc/hats.c plugins/muc/hats.h plugins/muc/hats_commands.c \
-	plugins/muc/history.c plugins/muc/invite.c plugins/muc/join.c plugins/muc/life.c \
-	plugins/muc/listing.c plugins/muc/load.c plugins/muc/mav.c plugins/muc/mav.h plugins/muc/members.c \
-	plugins/muc/members.h plugins/muc/merge.c plugins/muc/message.c plugins/muc/muc.c \
-	plugins/muc/nicks.c plugins/muc/nicks.h plugins/muc/notice.c plugins/muc/owner.c \
+	plugins/muc/export.h plugins/muc/failover.c plugins/muc/fields.c plugins/muc/fields.h \
+	plugins/muc/form.c plugins/muc/form.h plugins/muc/guard.c plugins/muc/hats.c plugins/muc/hats.h \
+	plugins/muc/hats_commands.c plugins/muc/history.c plugins/muc/invite.c plugins/muc/join.c \
+	plugins/muc/life.c plugins/muc/listing.c plugins/muc/load.c plugins/muc/mav.c plugins/muc/mav.h \
+	plugins/muc/members.c plugins/muc/members.h plugins/muc/merge.c plugins/muc/message.c \
+	plugins/muc/muc.c plugins/muc/nicks.c plugins/muc/nicks.h plugins/muc/notice.c plugins/muc/owner.c \
 	plugins/muc/ownerless.c plugins/muc/pack.c plugins/muc/password.c plugins/muc/placement.c \
 	plugins/muc/placement.h plugins/muc/portable.c plugins/muc/post.c plugins/muc/presence.c \
 	plugins/muc/protocol.h plugins/muc/recent.c plugins/muc/regions.c plugins/muc/register.c \
@@ -52,7 +52,7 @@ plugins_muc_copy_test_CPPFLAGS = $(TEST_CPPFLAGS)
 plugins_muc_copy_test_CFLAGS = $(TEST_CFLAGS)
 plugins_muc_copy_test_LDADD = $(TEST_LIBS)
 
-plugins_muc_form_test_SOURCES = plugins/muc/form_test.c plugins/muc/form.c plugins/muc/rules.c
+plugins_muc_form_test_SOURCES = plugins/muc/form_test.c plugins/muc/fields.c plugins/muc/form.c plugins/muc/rules.c
 plugins_muc_form_test_CPPFLAGS = $(TEST_CPPFLAGS)
 plugins_muc_form_test_CFLAGS = $(TEST_CFLAGS)
 plugins_muc_form_test_LDADD = $(TEST_LIBS)
@@ -77,7 +77,7 @@ plugins_muc_mav_test_CPPFLAGS = $(TEST_CPPFLAGS)
 plugins_muc_mav_test_CFLAGS = $(TEST_CFLAGS)
 plugins_muc_mav_test_LDADD = $(TEST_LIBS)
 
-plugins_muc_room_test_SOURCES = plugins/muc/room_test.c plugins/muc/form.c plugins/muc/hats.c \
+plugins_muc_room_test_SOURCES = plugins/muc/room_test.c plugins/muc/fields.c plugins/muc/form.c plugins/muc/hats.c \
 	plugins/muc/mav.c plugins/muc/room.c plugins/muc/rules.c plugins/muc/slow.c \
 	plugins/muc/history.c plugins/muc/seats.c plugins/muc/service.c plugins/muc/workarounds.c
 plugins_muc_room_test_CPPFLAGS = $(TEST_CPPFLAGS)

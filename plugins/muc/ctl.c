@@ -235,30 +235,20 @@ static int ask(struct mk_inst *i, struct mk_cmd *cmd, struct mk_store *st, bool 
 
 /* ---- what only operators ask for ------------------------------------------------------- */
 
-static void set_int(struct mk_elem *e, const char *name, int64_t n)
-{
-	mk_elem_setf(e, name, "%lld", (long long)n);
-}
-
 static void room_describe(const struct room *r, struct mk_elem *e)
 {
-	const struct config *c = &r->conf;
-
-	mk_elem_set(e, "name", c->name);
-	mk_elem_set(e, "description", c->desc);
+	for (const struct field *f = room_fields; f->var != NULL; f++)
+		if (f->command != NULL && field_is_text(f))
+			mk_elem_set(e, f->command, field_text(&r->conf, f));
+		else if (f->command != NULL)
+			mk_elem_set_int(e, f->command, field_number(&r->conf, f));
 	mk_elem_set(e, "subject", r->subject);
-	set_int(e, "occupants", r->by_nick.count);
-	set_int(e, "clients", r->seats_n);
-	set_int(e, "affiliations", r->affils.count);
-	set_int(e, "history", r->history_n);
-	set_int(e, "persistent", c->is_persistent);
-	set_int(e, "public", c->is_public);
-	set_int(e, "members_only", c->is_members_only);
-	set_int(e, "moderated", c->is_moderated);
-	set_int(e, "password", c->password != NULL);
-	set_int(e, "shows_addresses", c->whois == WHOIS_ANYONE);
-	set_int(e, "archived", room_is_archived(r));
-	set_int(e, "locked", r->is_locked);
+	mk_elem_set_int(e, "occupants", r->by_nick.count);
+	mk_elem_set_int(e, "clients", r->seats_n);
+	mk_elem_set_int(e, "affiliations", r->affils.count);
+	mk_elem_set_int(e, "history", r->history_n);
+	mk_elem_set_int(e, "archived", room_is_archived(r));   /* it takes more than the setting */
+	mk_elem_set_int(e, "locked", r->is_locked);
 }
 
 struct listing_to { struct mk_elem *query; };
@@ -343,7 +333,7 @@ enum mk_verdict operator_iq(struct mk_inst *i, struct room *r, struct mk_iq_req 
 	if (mk_streq(mk_elem_name(ask), "moved") && r == NULL)
 		return moved_iq(i, q);
 	if (mk_streq(mk_elem_name(ask), HEADCOUNT)) {
-		set_int(e, "occupants", r != NULL ? r->by_nick.count : 0);
+		mk_elem_set_int(e, "occupants", r != NULL ? r->by_nick.count : 0);
 		mk_iq_result(q, e);
 		return MK_DONE;
 	}
@@ -481,32 +471,23 @@ COMMAND(info, "muc info", "GET /rooms/{room}",
 	"Shows a room: its settings, and the number of its occupants.", room_args,
 	.result = INFO)
 {
-	static const struct { const char *name; enum { TEXT, NUMBER, BOOL } kind; } keys[] = {
-		{ "name", TEXT }, { "description", TEXT }, { "subject", TEXT }, { "occupants", NUMBER },
-		{ "clients", NUMBER }, { "affiliations", NUMBER }, { "history", NUMBER },
-		{ "persistent", BOOL }, { "public", BOOL }, { "members_only", BOOL },
-		{ "moderated", BOOL }, { "password", BOOL }, { "shows_addresses", BOOL },
-		{ "archived", BOOL }, { "locked", BOOL },
-	};
 	const struct mk_elem *e;
 	int err = ask(i, c, st, false, question(st, "info"), &e);
 
 	if (err < 0)
 		return err;
 	mk_cmd_str(c, "room", mk_jid_full(mk_cmd_arg_jid(c, "room")));
-	for (size_t k = 0; k < sizeof keys / sizeof *keys; k++) {
-		const char *v = mk_elem_attr(e, keys[k].name);
-		int64_t n = 0;
-		if (keys[k].kind == TEXT) {
-			mk_cmd_str(c, keys[k].name, v);
-			continue;
-		}
-		if (v == NULL || mk_parse_int(mk_strz(v), 0, INT64_MAX, &n) < 0)
-			n = 0;
-		if (keys[k].kind == BOOL)
-			mk_cmd_bool(c, keys[k].name, n != 0);
+	for (const char *at = INFO; (at = strchr(at, ' ')) != NULL;) {
+		const size_t length = strcspn(++at, ":,");
+		const char *key = mk_arena_strndup(mk_store_arena(st), at, length), *v = mk_elem_attr(e, key);
+		int64_t n;
+
+		if (at[length] != ':')
+			mk_cmd_str(c, key, v);
+		else if (at[length + 1] == 'b')
+			mk_cmd_bool(c, key, mk_streq(v, "1"));
 		else
-			mk_cmd_int(c, keys[k].name, n);
+			mk_cmd_int(c, key, mk_parse_int(mk_strz(v), 0, INT64_MAX, &n) == 0 ? n : 0);
 	}
 	return 0;
 }

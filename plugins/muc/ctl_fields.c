@@ -30,22 +30,16 @@ static const char *as_bool(const char *value)
 /* Translates the names that `muc info` prints, and where necessary their values. */
 static const char *translate(const char *name, const char **value)
 {
-	static const char *const names[][2] = { { "name", "roomname" }, { "description", "roomdesc" },
-		{ "persistent", "persistentroom" }, { "public", "publicroom" },
-		{ "members_only", "membersonly" }, { "moderated", "moderatedroom" },
-		{ "archived", "enablelogging" } };
 	const char *flag = as_bool(*value);
 
-	for (size_t k = 0; k < sizeof names / sizeof *names; k++)
-		if (mk_streq(name, names[k][0]))
-			return names[k][1];
-	if (mk_streq(name, "password"))
-		return flag != NULL ? "passwordprotectedroom" : "roomsecret";
-	if (!mk_streq(name, "shows_addresses"))
-		return name;
-	if (flag != NULL)
-		*value = *flag == '1' ? "anyone" : "moderators";
-	return "whois";
+	for (const struct field *f = room_fields; f->var != NULL; f++) {
+		if (!mk_streq(name, f->command))
+			continue;
+		if (f->kind == FIELD_CHOICE && flag != NULL)
+			*value = f->words[*flag == '1'].word;
+		return f->kind == FIELD_PROTECTED && flag == NULL ? "roomsecret" : f->var;
+	}
+	return name;
 }
 
 static void add_value(struct reader *r, const char *name, const char *value)

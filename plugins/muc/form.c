@@ -1,8 +1,5 @@
 /*
- * muc/form.c - what can be set of a room, and the form it is set by
- *
- * One table has the fields; the form that is shown, what is taken from the one that
- * comes back, copies and comparisons all come from it.
+ * muc/form.c - the form by which a room is configured; fields.h has its fields
  */
 #include "form.h"
 
@@ -16,96 +13,13 @@
 #define JIDS_MAX 500
 #define SLOW_MAX 86400         /* seconds                               */
 
-enum kind {
-	TEXT,                          /* char *                                */
-	LANG,                          /* the same, a tag of RFC 5646           */
-	SECRET,                        /* char *; goes with the boolean before it */
-	PROTECTED,                     /* whether there is a SECRET             */
-	BOOL,                          /* bool                                  */
-	USERS,                         /* int64_t of a list; 0 is "none"       */
-	NUMBER,                        /* int64_t                               */
-	CHOICE,                        /* uint8_t: index of words               */
-	ROLES,                         /* uint8_t: ROLE_BIT                     */
-};
-enum { NEEDS_ARCHIVE = 1, NEEDS_PUBLIC_LIST = 2, NEEDS_EXTRA_FIELDS = 4 };
-struct word { const char *word, *label; };
-struct field {
-	const char *var, *label;
-	enum kind kind;
-	size_t offset;
-	const struct word *words;
-	unsigned flags;
-};
-
-static const struct word pm_words[] = {
-	[PM_ANYONE] = { "anyone", "Anyone" },
-	[PM_PARTICIPANTS] = { "participants", "Anyone with Voice" },
-	[PM_MODERATORS] = { "moderators", "Moderators Only" },
-	[PM_NONE] = { "none", "Nobody" },
-	{ NULL, NULL }
-};
-static const struct word whois_words[] = {
-	[WHOIS_MODERATORS] = { "moderators", "Moderators Only" },
-	[WHOIS_ANYONE] = { "anyone", "Anyone" },
-	{ NULL, NULL }
-};
 static const struct { enum role role; const char *label; } roles[] = {
 	{ ROLE_MODERATOR, "Moderator" }, { ROLE_PARTICIPANT, "Participant" },
 	{ ROLE_VISITOR, "Visitor" },
 };
 static const int64_t users_options[] = { 10, 20, 30, 50, 100, 200, 500, 1000, 5000, 20000 };
 
-#define AT(member)  offsetof(struct config, member)
 #define ROOM(name) "muc#roomconfig_" name
-static const struct field fields[] = {
-	{ ROOM("roomname"), "Natural-Language Room Name", TEXT, AT(name), NULL, 0 },
-	{ ROOM("roomdesc"), "Short Description of Room", TEXT, AT(desc), NULL, 0 },
-	{ ROOM("lang"), "Natural Language for Room Discussions", LANG, AT(lang), NULL, 0 },
-	{ ROOM("pubsub"), "XMPP URI of Associated Publish-Subscribe Node", TEXT, AT(pubsub), NULL,
-	  0 },
-	{ ROOM("enablelogging"), "Keep the Discussion in the Room's Archive?", BOOL, AT(is_logged),
-	  NULL, NEEDS_ARCHIVE },
-	{ ROOM("changesubject"), "Allow Occupants to Change Subject?", BOOL, AT(occupants_set_subject),
-	  NULL, 0 },
-	{ ROOM("allowinvites"), "Allow Members to Invite Others?", BOOL, AT(members_invite), NULL,
-	  0 },
-	/* So MongooseIM names it. */
-	{ ROOM("allowmultisessions"), "Allow Users to Enter with Several Clients?", BOOL,
-	  AT(several_clients), NULL, 0 },
-	{ ROOM("allowvisitornickchange"), "Allow Visitors to Change Their Nicknames?", BOOL,
-	  AT(visitors_change_nick), NULL, 0 },
-	{ ROOM("allowvisitorstatus"), "Allow Visitors to Send Status Texts?", BOOL,
-	  AT(visitors_send_status), NULL, 0 },
-	{ ROOM("allowpm"), "Who Can Send Private Messages?", CHOICE, AT(allow_pm), pm_words, 0 },
-	{ ROOM("maxusers"), "Maximum Number of Occupants", USERS, AT(max_users), NULL, 0 },
-	{ ROOM("presencebroadcast"), "Roles for which Presence is Broadcasted", ROLES,
-	  AT(broadcast), NULL, 0 },
-	{ ROOM("getmemberlist"), "Roles that May Retrieve Member List", ROLES, AT(get_members),
-	  NULL, 0 },
-	{ ROOM("publicroom"), "Make Room Publicly Searchable?", BOOL, AT(is_public), NULL, 0 },
-	{ ROOM("persistentroom"), "Make Room Persistent?", BOOL, AT(is_persistent), NULL, 0 },
-	{ ROOM("moderatedroom"), "Make Room Moderated?", BOOL, AT(is_moderated), NULL, 0 },
-	/* So ejabberd and MongooseIM name it. */
-	{ "members_by_default", "Let Everybody Who Enters a Moderated Room Speak?", BOOL,
-	  AT(strangers_speak), NULL, 0 },
-	{ ROOM("membersonly"), "Make Room Members-Only?", BOOL, AT(is_members_only), NULL, 0 },
-	{ "allow_other_servers", "Admit Anybody from Other Servers, Even If the Room Is Not Listed?", BOOL,
-	  AT(admits_servers), NULL, 0 },
-	{ "allow_other_domains", "Admit the Users of This Server's Other Domains?", BOOL, AT(admits_domains),
-	  NULL, 0 },
-	{ ROOM("passwordprotectedroom"), "Password Required to Enter?", PROTECTED, AT(password),
-	  NULL, 0 },
-	{ ROOM("roomsecret"), "Password", SECRET, AT(password), NULL, 0 },
-	{ ROOM("whois"), "Who May Discover Real JIDs?", CHOICE, AT(whois), whois_words, 0 },
-	{ "muc#maxhistoryfetch", "Maximum Number of History Messages Returned by Room", NUMBER,
-	  AT(history), NULL, 0 },
-	{ ROOM("slow_mode_duration"), "Slow Mode", NUMBER, AT(slow_mode_s), NULL, 0 },
-	{ "public_list", "Show Occupants to Those Outside?", BOOL, AT(lists_occupants), NULL,
-	  NEEDS_PUBLIC_LIST },
-	{ "allow_query_users", "Pass Requests from One Occupant to Another?", BOOL, AT(passes_requests), NULL,
-	  NEEDS_EXTRA_FIELDS },
-};
-#define FIELDS     (sizeof fields / sizeof *fields)
 #define VAR_ADMINS ROOM("roomadmins")
 #define VAR_OWNERS ROOM("roomowners")
 /* MongooseIM's boolean for allowpm. */
@@ -129,16 +43,16 @@ static const char *lacking(unsigned needs, const struct config_limits *l)
 
 static bool is_offered(const struct field *f, const struct config_limits *l)
 {
-	return lacking(f->flags, l) == NULL;
+	return lacking(f->needs, l) == NULL;
 }
 
 static bool is_shown(const struct field *f, const struct config *c, const struct config_limits *l)
 {
 	const bool is_moot = l->is_always_open && l->is_for_app;
 
-	if (f->offset == AT(admits_domains))
+	if (f->offset == CONFIG_AT(admits_domains))
 		return c->admits_domains && !is_moot;
-	return f->offset == AT(admits_servers) ? !is_moot : is_offered(f, l);
+	return f->offset == CONFIG_AT(admits_servers) ? !is_moot : is_offered(f, l);
 }
 
 static bool is_named(const char *var, const char *name)
@@ -152,90 +66,16 @@ struct form_field form_find(const char *name, const struct config_limits *l)
 {
 	if (is_named(VAR_ARCHIVING, name))
 		name = VAR_LOGGING;
-	for (const struct field *f = fields; f < fields + FIELDS; f++)
+	for (const struct field *f = room_fields; f->var != NULL; f++)
 		if (is_named(f->var, name))
-			return (struct form_field){ f->var, lacking(f->flags, l),
-				.is_bool = f->kind == BOOL || f->kind == PROTECTED,
-				.is_list = f->kind == ROLES };
+			return (struct form_field){ f->var, lacking(f->needs, l),
+				.is_bool = f->kind == FIELD_BOOL || f->kind == FIELD_PROTECTED,
+				.is_list = f->kind == FIELD_ROLES };
 	if (is_named(VAR_PRIVATE, name))
 		return (struct form_field){ VAR_PRIVATE, lacking(NEEDS_EXTRA_FIELDS, l), .is_bool = true };
 	if (is_named(VAR_ADMINS, name))
 		return (struct form_field){ VAR_ADMINS, .is_list = true };
 	return (struct form_field){ is_named(VAR_OWNERS, name) ? VAR_OWNERS : NULL, .is_list = true };
-}
-
-static char **text_of(const struct config *c, const struct field *f)
-{
-	return (char **)((char *)(uintptr_t)c + f->offset);
-}
-static bool *bool_of(const struct config *c, const struct field *f)
-{
-	return (bool *)((char *)(uintptr_t)c + f->offset);
-}
-static int64_t *number_of(const struct config *c, const struct field *f)
-{
-	return (int64_t *)(void *)((char *)(uintptr_t)c + f->offset);
-}
-static uint8_t *byte_of(const struct config *c, const struct field *f)
-{
-	return (uint8_t *)((char *)(uintptr_t)c + f->offset);
-}
-
-static bool has_text(const struct field *f)
-{
-	return f->kind == TEXT || f->kind == LANG || f->kind == SECRET;
-}
-
-static void set_text(char **at, struct mk_str v)
-{
-	mk_free(*at);
-	*at = v.n != 0 ? mk_strndup(v.p, v.n) : NULL;
-}
-
-/* ---- the struct -------------------------------------------------------------------------- */
-
-void config_copy(struct config *to, const struct config *from)
-{
-	*to = *from;
-	for (size_t k = 0; k < FIELDS; k++)
-		if (has_text(&fields[k]) && *text_of(from, &fields[k]) != NULL)
-			*text_of(to, &fields[k]) = mk_strdup(*text_of(from, &fields[k]));
-}
-
-void config_clear(struct config *c)
-{
-	for (size_t k = 0; k < FIELDS; k++)
-		if (has_text(&fields[k]))
-			set_text(text_of(c, &fields[k]), MK_STR_NONE);
-}
-
-static bool is_same(const struct config *a, const struct config *b, const struct field *f)
-{
-	switch (f->kind) {
-	case TEXT: case LANG: case SECRET: case PROTECTED:
-		return mk_streq(*text_of(a, f), *text_of(b, f));
-	case BOOL:
-		return *bool_of(a, f) == *bool_of(b, f);
-	case USERS: case NUMBER:
-		return *number_of(a, f) == *number_of(b, f);
-	default:
-		return *byte_of(a, f) == *byte_of(b, f);
-	}
-}
-
-void config_changes(const struct config *from, const struct config *to, int codes_out[4])
-{
-	unsigned n = 0;
-
-	if (from->whois != to->whois)
-		codes_out[n++] = to->whois == WHOIS_ANYONE ? 172 : 173;
-	for (size_t k = 0; k < FIELDS; k++)
-		if (fields[k].offset != AT(is_logged) && fields[k].offset != AT(whois) &&
-		    !is_same(from, to, &fields[k])) {
-			codes_out[n++] = 104;
-			break;
-		}
-	codes_out[n] = 0;
 }
 
 void form_jids_clear(struct form_jids *j)
@@ -289,26 +129,26 @@ static void build_field(struct mk_elem *x, const struct field *f, const struct c
 	struct mk_elem *e;
 
 	switch (f->kind) {
-	case TEXT: case LANG:
-		mk_form_add_field(x, f->var, "text-single", f->label, *text_of(c, f));
+	case FIELD_TEXT: case FIELD_LANG:
+		mk_form_add_field(x, f->var, "text-single", f->label, field_text(c, f));
 		break;
-	case SECRET:
-		mk_form_add_field(x, f->var, "text-private", f->label, *text_of(c, f));
+	case FIELD_SECRET:
+		mk_form_add_field(x, f->var, "text-private", f->label, field_text(c, f));
 		break;
-	case PROTECTED:
-		mk_form_add_field(x, f->var, "boolean", f->label, *text_of(c, f) != NULL ? "1" : "0");
+	case FIELD_PROTECTED:
+		mk_form_add_field(x, f->var, "boolean", f->label, field_number(c, f) ? "1" : "0");
 		e = mk_elem_add(x, "field", MK_NS_FORM);
 		mk_elem_set(e, "type", "fixed");
 		mk_form_add_value(e, MK_STR("If a password is required to enter this room, you must specify "
 			"the password below."));
 		break;
-	case BOOL:
-		mk_form_add_field(x, f->var, "boolean", f->label, *bool_of(c, f) ? "1" : "0");
+	case FIELD_BOOL:
+		mk_form_add_field(x, f->var, "boolean", f->label, field_number(c, f) ? "1" : "0");
 		break;
-	case NUMBER:
-		snprintf(text, sizeof text, "%lld", (long long)*number_of(c, f));
+	case FIELD_NUMBER:
+		snprintf(text, sizeof text, "%lld", (long long)field_number(c, f));
 		e = mk_form_add_field(x, f->var, "text-single", f->label, text);
-		if (f->offset == AT(slow_mode_s)) {      /* XEP-0500 4.1          */
+		if (f->offset == CONFIG_AT(slow_mode_s)) {      /* XEP-0500 4.1          */
 			struct mk_elem *v = mk_elem_add(e, "validate", NS_VALIDATE);
 			mk_elem_set(v, "datatype", "xs:integer");
 			v = mk_elem_add(v, "range", NS_VALIDATE);
@@ -318,21 +158,21 @@ static void build_field(struct mk_elem *x, const struct field *f, const struct c
 				MK_STR("Seconds between two messages of one user; 0 is off."));
 		}
 		break;
-	case CHOICE:
+	case FIELD_CHOICE:
 		e = mk_form_add_field(x, f->var, "list-single", f->label,
-			f->words[*byte_of(c, f)].word);
+			f->words[field_number(c, f)].word);
 		for (const struct word *w = f->words; w->word != NULL; w++)
 			mk_form_add_option(e, w->label, w->word);
 		break;
-	case ROLES:
+	case FIELD_ROLES:
 		e = mk_form_add_field(x, f->var, "list-multi", f->label, NULL);
 		for (size_t k = 0; k < sizeof roles / sizeof *roles; k++)
-			if (*byte_of(c, f) & ROLE_BIT(roles[k].role))
+			if (field_number(c, f) & ROLE_BIT(roles[k].role))
 				mk_form_add_value(e, mk_strz(role_name(roles[k].role)));
 		for (size_t k = 0; k < sizeof roles / sizeof *roles; k++)
 			mk_form_add_option(e, roles[k].label, role_name(roles[k].role));
 		break;
-	case USERS:
+	case FIELD_USERS:
 		break;
 	}
 }
@@ -383,13 +223,12 @@ struct mk_elem *form_build(struct mk_elem *parent, const char *room, const struc
 	snprintf(title, sizeof title, "Configuration for \"%s\" Room", room);
 	x = form_begin(parent, title,
 		"Complete this form to modify the configuration of your room.", FORM_CONFIG);
-	for (size_t k = 0; k < FIELDS; k++) {
-		const struct field *f = &fields[k];
+	for (const struct field *f = room_fields; f->var != NULL; f++) {
 		if (!is_shown(f, c, l))
 			continue;
-		if (f->kind == USERS)
-			build_users(x, f, *number_of(c, f), l->max_users);
-		else if (f->offset == AT(is_logged) && l->is_for_app)
+		if (f->kind == FIELD_USERS)
+			build_users(x, f, field_number(c, f), l->max_users);
+		else if (f->offset == CONFIG_AT(is_logged) && l->is_for_app)
 			build_archiving(x, f, c);
 		else
 			build_field(x, f, c);
@@ -426,9 +265,8 @@ static bool is_lang(struct mk_str v)
 	return true;
 }
 
-static const char *apply_roles(const struct mk_elem *e, uint8_t *out)
+static const char *apply_roles(const struct mk_elem *e, int64_t *bits)
 {
-	uint8_t bits = 0;
 	enum role r;
 
 	for (const struct mk_elem *v = mk_elem_first(e); v != NULL; v = mk_elem_next(v)) {
@@ -439,19 +277,18 @@ static const char *apply_roles(const struct mk_elem *e, uint8_t *out)
 			continue;
 		if (!role_parse(s.p, &r) || r == ROLE_NONE)
 			return "a role must be moderator, participant or visitor";
-		bits |= (uint8_t)ROLE_BIT(r);
+		*bits |= ROLE_BIT(r);
 	}
-	*out = bits;
 	return NULL;
 }
 
 static size_t longest(const struct field *f, const struct config_limits *l)
 {
 	switch (f->offset) {
-	case AT(name): return (size_t)l->max_name;
-	case AT(desc): return (size_t)l->max_desc;
-	case AT(password): return (size_t)l->max_password;
-	case AT(lang): return 35;
+	case CONFIG_AT(name): return (size_t)l->max_name;
+	case CONFIG_AT(desc): return (size_t)l->max_desc;
+	case CONFIG_AT(password): return (size_t)l->max_password;
+	case CONFIG_AT(lang): return 35;
 	default: return 1024;
 	}
 }
@@ -466,39 +303,44 @@ static const char *apply_field(const struct field *f, const struct mk_elem *e,
 	const struct config_limits *l, struct config *c)
 {
 	struct mk_str v = mk_elem_child_text(e, "value", MK_NS_FORM);
+	const char *wrong = NULL;
+	int64_t n = 0;
+	bool flag;
 
 	switch (f->kind) {
-	case TEXT: case LANG: case SECRET:
+	case FIELD_TEXT: case FIELD_LANG: case FIELD_SECRET:
 		if (v.n > longest(f, l))
 			return "a text is too long";
-		if (f->kind == LANG && !is_lang(v))
+		if (f->kind == FIELD_LANG && !is_lang(v))
 			return "this is not a language tag";
-		set_text(text_of(c, f), v);
+		field_set_text(c, f, v.n != 0 ? v : MK_STR_NONE);
 		return NULL;
-	case BOOL:
-		return mk_form_bool(v, bool_of(c, f)) == 0 ? NULL : "a value must be 0 or 1";
-	case USERS:
-		if (v.n != 0 && !mk_str_eqz(v, "none") && !mk_str_eqz(v, "0"))
-			return apply_number(v, 1, l->max_users != 0 ? l->max_users : INT32_MAX,
-				number_of(c, f));
-		*number_of(c, f) = 0;
-		return NULL;
-	case NUMBER:
-		return apply_number(v, 0, f->offset == AT(history) ? l->max_history : SLOW_MAX,
-			number_of(c, f));
-	case CHOICE:
-		for (uint8_t k = 0; f->words[k].word != NULL; k++)
-			if (mk_str_eqz(v, f->words[k].word)) {
-				*byte_of(c, f) = k;
-				return NULL;
-			}
-		return "a value is not among the options";
-	case ROLES:
-		return apply_roles(e, byte_of(c, f));
-	case PROTECTED:
+	case FIELD_BOOL:
+		if (mk_form_bool(v, &flag) != 0)
+			return "a value must be 0 or 1";
+		n = flag;
 		break;
+	case FIELD_USERS:
+		if (v.n != 0 && !mk_str_eqz(v, "none") && !mk_str_eqz(v, "0"))
+			wrong = apply_number(v, 1, l->max_users != 0 ? l->max_users : INT32_MAX, &n);
+		break;
+	case FIELD_NUMBER:
+		wrong = apply_number(v, 0, f->offset == CONFIG_AT(history) ? l->max_history : SLOW_MAX, &n);
+		break;
+	case FIELD_CHOICE:
+		while (f->words[n].word != NULL && !mk_str_eqz(v, f->words[n].word))
+			n++;
+		wrong = f->words[n].word == NULL ? "a value is not among the options" : NULL;
+		break;
+	case FIELD_ROLES:
+		wrong = apply_roles(e, &n);
+		break;
+	case FIELD_PROTECTED:
+		return NULL;
 	}
-	return NULL;
+	if (wrong == NULL)
+		field_set_number(c, f, n);
+	return wrong;
 }
 
 static uint16_t apply_jids(const struct mk_elem *e, struct form_jids *out)
@@ -521,14 +363,6 @@ static uint16_t apply_jids(const struct mk_elem *e, struct form_jids *out)
 		mk_jid_unref(&j);
 	}
 	return 0;
-}
-
-void config_protect(struct config *c)
-{
-	char token[40];
-
-	mk_token(token, sizeof token, 16);
-	set_text(&c->password, mk_strz(token));
 }
 
 /* The value of a boolean field. An app may leave out any field, even a hidden one. */
@@ -558,8 +392,10 @@ static const char *apply_protection(const struct mk_elem *x, bool was_protected,
 		config_protect(c);
 	if (is_protected && c->password == NULL)
 		return "a password is missing";
-	if (!is_protected)
-		set_text(&c->password, MK_STR_NONE);
+	if (!is_protected) {
+		mk_free(c->password);
+		c->password = NULL;
+	}
 	return NULL;
 }
 
@@ -621,10 +457,9 @@ uint16_t form_apply(const struct mk_elem *x, const struct config_limits *l,
 		*text_out = "this is not a room's configuration form";
 		return MK_ERR_BAD_REQUEST;
 	}
-	for (size_t k = 0; k < FIELDS; k++) {
-		const struct field *f = &fields[k];
+	for (const struct field *f = room_fields; f->var != NULL; f++) {
 		e = submitted(x, f->var);
-		if (e == NULL || !is_offered(f, l) || (f->kind == SECRET && keeps_password(x, l)))
+		if (e == NULL || !is_offered(f, l) || (f->kind == FIELD_SECRET && keeps_password(x, l)))
 			continue;
 		*text_out = apply_field(f, e, l, c);
 		if (*text_out != NULL)

@@ -229,6 +229,66 @@ static void test_the_number_of_users_is_among_its_options(void **state)
 	}
 }
 
+/* A process of 0.4.0 packs them in this order, and muc_room has them at these places. */
+static void test_released_places_stay(void **)
+{
+	static const struct { const char *var; unsigned column; } packed[] = {
+		{ "roomname", 2 }, { "roomdesc", 3 }, { "lang", 4 }, { "pubsub", 5 }, { "roomsecret", 6 },
+		{ "persistentroom", 0 }, { "publicroom", 10 }, { "membersonly", 11 }, { "moderatedroom", 12 },
+		{ "enablelogging", 13 }, { "members_by_default", 29 }, { "allowmultisessions", 30 },
+		{ "changesubject", 14 }, { "allowinvites", 15 }, { "allowvisitornickchange", 16 },
+		{ "allowvisitorstatus", 17 }, { "maxusers", 7 }, { "maxhistoryfetch", 8 },
+		{ "slow_mode_duration", 9 }, { "allowpm", 18 }, { "whois", 19 }, { "presencebroadcast", 20 },
+		{ "getmemberlist", 21 },
+	};
+
+	for (unsigned k = 0; k < sizeof packed / sizeof *packed; k++) {
+		const struct field *f = field_packed_at(k + 1);
+
+		assert_non_null(f);
+		assert_string_equal(f->var, form_find(packed[k].var, &limits).var);
+		assert_int_equal(f->column, packed[k].column);
+	}
+}
+
+/* As a row or a packed room carries them. */
+static void copy_fields(struct config *to, const struct config *from, bool is_row)
+{
+	for (const struct field *f = room_fields; f->var != NULL; f++)
+		if ((is_row ? f->column : f->packed) != 0 && field_is_text(f))
+			field_set_text(to, f, mk_strz(field_text(from, f)));
+		else if ((is_row ? f->column : f->packed) != 0)
+			field_set_stored(to, f, field_stored(from, f));
+}
+
+static void test_each_setting_is_stored_and_packed(void **)
+{
+	for (const struct field *f = room_fields; f->var != NULL; f++) {
+		struct config c = { 0 }, stored = { .is_persistent = true }, packed = { 0 };
+
+		if (f->kind == FIELD_PROTECTED)
+			config_protect(&c);
+		else if (field_is_text(f))
+			field_set_text(&c, f, MK_STR("x"));
+		else
+			field_set_number(&c, f, f->kind == FIELD_ROLES ? ROLE_BIT(ROLE_VISITOR) : 1);
+		copy_fields(&stored, &c, true);
+		copy_fields(&packed, &c, false);
+		if (field_is_text(f)) {
+			assert_string_equal(field_text(&stored, f), "x");
+			assert_string_equal(field_text(&packed, f), "x");
+		} else {
+			assert_int_equal(field_number(&stored, f), field_number(&c, f));
+			assert_int_equal(field_number(&packed, f), field_number(&c, f));
+		}
+		if (f->packed != 0)
+			assert_ptr_equal(field_packed_at(f->packed), f);
+		config_clear(&c);
+		config_clear(&stored);
+		config_clear(&packed);
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -238,6 +298,8 @@ int main(void)
 		cmocka_unit_test(test_a_password_goes_with_its_boolean),
 		cmocka_unit_test(test_changes_are_told_by_their_codes),
 		cmocka_unit_test(test_the_number_of_users_is_among_its_options),
+		cmocka_unit_test(test_released_places_stay),
+		cmocka_unit_test(test_each_setting_is_stored_and_packed),
 	};
 
 	return cmocka_run_group_tests(tests, open_arena, close_arena);

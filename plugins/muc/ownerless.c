@@ -52,7 +52,7 @@ static bool is_unused(struct mk_store *st, const struct mk_value *room)
 	const struct mk_range r = { .size = sizeof r, .after = first, .limit = 1 };
 	struct mk_rows rows;
 
-	return room[R_MEMBERS_ONLY].as.i != 0 &&
+	return room[R_is_members_only].as.i != 0 &&
 		mk_query(st, &affil_table, &room[R_DOMAIN], &r, &rows) == MK_STORE_OK &&
 		(rows.n == 0 || !is_of_room(rows.row, room));
 }

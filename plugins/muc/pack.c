@@ -9,38 +9,37 @@
 
 /* ---- configuration --------------------------------------------------------------------- */
 
-enum { TEXTS = 5, FLAGS = 11 };
-
-static void config_fields(struct config *c, char **texts[TEXTS], bool *flags[FLAGS])
+static void config_pack(const struct config *c, struct mk_pack *p)
 {
-	char **const t[TEXTS] = { &c->name, &c->desc, &c->lang, &c->pubsub, &c->password };
-	bool *const f[FLAGS] = { &c->is_persistent, &c->is_public, &c->is_members_only,
-		&c->is_moderated, &c->is_logged, &c->strangers_speak, &c->several_clients,
-		&c->occupants_set_subject, &c->members_invite, &c->visitors_change_nick,
-		&c->visitors_send_status };
+	const struct field *f;
 
-	memcpy(texts, t, sizeof t);
-	memcpy(flags, f, sizeof f);
+	for (unsigned place = 1; (f = field_packed_at(place)) != NULL; place++)
+		if (field_is_text(f))
+			mk_pack_str(p, mk_strz(field_text(c, f)));
+		else
+			mk_pack_int(p, field_stored(c, f));
 }
 
-static void config_pack(const struct config *from, struct mk_pack *p)
+static int64_t largest(const struct field *f)
 {
-	struct config c = *from;
-	char **texts[TEXTS];
-	bool *flags[FLAGS];
+	int64_t n = 0;
 
-	config_fields(&c, texts, flags);
-	for (int k = 0; k < TEXTS; k++)
-		mk_pack_str(p, mk_strz(*texts[k]));
-	for (int k = 0; k < FLAGS; k++)
-		mk_pack_int(p, *flags[k]);
-	mk_pack_int(p, c.max_users);
-	mk_pack_int(p, c.history);
-	mk_pack_int(p, c.slow_mode_s);
-	mk_pack_int(p, c.allow_pm);
-	mk_pack_int(p, c.whois);
-	mk_pack_int(p, c.broadcast);
-	mk_pack_int(p, config_access(&c));
+	if (f->kind != FIELD_CHOICE)
+		return f->kind == FIELD_BOOL ? 1 : f->kind == FIELD_ROLES ? UINT8_MAX : INT64_MAX;
+	while (f->words[n + 1].word != NULL)
+		n++;
+	return n;
+}
+
+static void config_unpack(struct config *c, struct mk_unpack *u)
+{
+	const struct field *f;
+
+	for (unsigned place = 1; (f = field_packed_at(place)) != NULL; place++)
+		if (field_is_text(f))
+			field_set_text(c, f, mk_unpack_str(u));
+		else
+			field_set_stored(c, f, mk_unpack_int(u, 0, largest(f)));
 }
 
 static char *text_unpack(struct mk_unpack *u)
@@ -48,26 +47,6 @@ static char *text_unpack(struct mk_unpack *u)
 	struct mk_str s = mk_unpack_str(u);
 
 	return s.p != NULL ? mk_strndup(s.p, s.n) : NULL;
-}
-
-static void config_unpack(struct config *c, struct mk_unpack *u)
-{
-	char **texts[TEXTS];
-	bool *flags[FLAGS];
-
-	config_clear(c);
-	config_fields(c, texts, flags);
-	for (int k = 0; k < TEXTS; k++)
-		*texts[k] = text_unpack(u);
-	for (int k = 0; k < FLAGS; k++)
-		*flags[k] = mk_unpack_int(u, 0, 1);
-	c->max_users = mk_unpack_int(u, 0, INT64_MAX);
-	c->history = mk_unpack_int(u, 0, INT64_MAX);
-	c->slow_mode_s = mk_unpack_int(u, 0, INT64_MAX);
-	c->allow_pm = (uint8_t)mk_unpack_int(u, PM_ANYONE, PM_NONE);
-	c->whois = (uint8_t)mk_unpack_int(u, WHOIS_MODERATORS, WHOIS_ANYONE);
-	c->broadcast = (uint8_t)mk_unpack_int(u, 0, UINT8_MAX);
-	config_set_access(c, mk_unpack_int(u, 0, UINT8_MAX));
 }
 
 /* ---- what it is like ------------------------------------------------------------------- */

@@ -12,7 +12,7 @@ struct mk_str store_name(struct mk_inst *i, struct mk_store *st, const struct mk
 
 	if (!mk_claim_is_of(i, jid) || mk_get(st, &room_table, key, &row) != MK_STORE_OK)
 		return MK_STR_NONE;
-	return value_text(&row.v[R_NAME]);
+	return value_text(&row.v[R_name]);
 }
 
 int store_has_room(struct mk_inst *i, struct mk_store *st, const struct mk_jid *jid)
@@ -44,7 +44,7 @@ int store_list(struct mk_store *st, struct mk_str domain, struct mk_str after, s
 		.backward = backward,
 		.after = after.n != 0 ? &low : NULL,
 		.before = before.n != 0 ? &high : NULL,
-		.equals = hidden_too ? NULL : equal_to(a, R_COLUMNS, R_PUBLIC, mk_int(1)) };
+		.equals = hidden_too ? NULL : equal_to(a, R_COLUMNS, R_is_public, mk_int(1)) };
 	struct mk_rows rows;
 	enum mk_store_status s = mk_query(st, &room_table, &key, &range, &rows);
 
@@ -57,7 +57,7 @@ int store_list(struct mk_store *st, struct mk_str domain, struct mk_str after, s
 	*out = mk_arena_alloc(a, (rows.n + 1) * sizeof **out);
 	for (uint32_t k = 0; k < rows.n; k++)
 		(*out)[k] = (struct stored_room){ mk_value_str(&rows.row[k].v[R_ROOM]),
-			value_text(&rows.row[k].v[R_NAME]), rows.row[k].v[R_PUBLIC].as.i != 0, true };
+			value_text(&rows.row[k].v[R_name]), rows.row[k].v[R_is_public].as.i != 0, true };
 	*n_out = rows.n;
 	return 0;
 }
@@ -85,7 +85,7 @@ int store_channels(struct mk_store *st, struct mk_str domain, struct mk_arena *a
 	struct mk_range range = { .size = sizeof range,
 		.limit = BATCH,
 		.after = *after != NULL ? &low : NULL,
-		.equals = equal_to(mk_store_arena(st), R_COLUMNS, R_PUBLIC, mk_int(1)) };
+		.equals = equal_to(mk_store_arena(st), R_COLUMNS, R_is_public, mk_int(1)) };
 	struct mk_rows rows;
 	enum mk_store_status s = mk_query(st, &room_table, &key, &range, &rows);
 
@@ -96,11 +96,11 @@ int store_channels(struct mk_store *st, struct mk_str domain, struct mk_arena *a
 
 		fn(arg,
 			&(struct channel){ .address = value_copy(st, &v[R_ROOM]),
-				.name = value_copy(st, &v[R_NAME]),
-				.description = value_copy(st, &v[R_DESC]),
-				.language = value_copy(st, &v[R_LANG]),
-				.is_open = v[R_MEMBERS_ONLY].as.i == 0 && v[R_PASSWORD].type == 0,
-				.shows_addresses = v[R_WHOIS].as.i == WHOIS_ANYONE,
+				.name = value_copy(st, &v[R_name]),
+				.description = value_copy(st, &v[R_desc]),
+				.language = value_copy(st, &v[R_lang]),
+				.is_open = v[R_is_members_only].as.i == 0 && v[R_password].type == 0,
+				.shows_addresses = v[R_whois].as.i == WHOIS_ANYONE,
 				.is_stored = true });
 	}
 	if (rows.n < BATCH)
@@ -114,7 +114,7 @@ int store_count(struct mk_store *st, struct mk_str domain, struct mk_str before,
 	struct mk_value key = mk_text(domain), high = mk_text(before);
 	struct mk_range all = { .size = sizeof all,
 		.before = before.n != 0 ? &high : NULL,
-		.equals = equal_to(mk_store_arena(st), R_COLUMNS, R_PUBLIC, mk_int(1)) };
+		.equals = equal_to(mk_store_arena(st), R_COLUMNS, R_is_public, mk_int(1)) };
 	enum mk_store_status s = mk_count_rows(st, &room_table, &key, &all, out);
 
 	if (s == MK_STORE_NOTFOUND)

@@ -8,41 +8,20 @@
 
 #include <meerkat/table_home.h>
 
-static const struct mk_column room_columns[] = {
-	{ "domain", MK_TEXT, MK_COL_PARTITION },
-	{ "room", MK_TEXT, MK_COL_SORT }, /* bare JID */
-	{ "name", MK_TEXT, MK_COL_NULL },
-	{ "description", MK_TEXT, MK_COL_NULL },
-	{ "lang", MK_TEXT, MK_COL_NULL },
-	{ "pubsub", MK_TEXT, MK_COL_NULL },
-	{ "password", MK_TEXT, MK_COL_NULL },
-	{ "max_users", MK_INT, 0 }, /* 0 = the service's */
-	{ "history", MK_INT, 0 },
-	{ "slow_mode", MK_INT, 0 }, /* seconds */
-	{ "is_public", MK_INT, MK_COL_INDEX },
-	{ "members_only", MK_INT, 0 },
-	{ "moderated", MK_INT, 0 },
-	{ "logged", MK_INT, 0 },
-	{ "occupants_set_subject", MK_INT, 0 },
-	{ "members_invite", MK_INT, 0 },
-	{ "visitors_change_nick", MK_INT, 0 },
-	{ "visitors_send_status", MK_INT, 0 },
-	{ "allow_pm", MK_INT, 0 },    /* enum allow_pm */
-	{ "whois", MK_INT, 0 },       /* enum whois */
-	{ "broadcast", MK_INT, 0 },   /* ROLE_BITs */
-	{ "get_members", MK_INT, 0 }, /* config_access */
-	{ "subject", MK_TEXT, MK_COL_NULL },
-	{ "subject_nick", MK_TEXT, MK_COL_NULL },
-	{ "subject_time", MK_INT, 0 },              /* ms since 1970 */
-	{ "secret", MK_BLOB, 0 },                   /* of occupant ids */
-	{ "hats", MK_TEXT, MK_COL_NULL },           /* as hats_write has them */
-	{ "affiliations", MK_INT, 0 },              /* their version (mav_hash) */
-	{ "subject_id", MK_TEXT, MK_COL_NULL },     /* occupant id (XEP-0421); since version 2 */
-	{ "strangers_speak", MK_INT, MK_COL_NULL }, /* since version 3 */
-	{ "several_clients", MK_INT, MK_COL_NULL }, /* since version 4 */
-	{ "password_id", MK_INT, MK_COL_NULL },     /* since version 5 */
-	{ 0 },
-};
+#define COLUMN(member, kind, place, name, flags, ...) \
+	[place] = { name, FIELD_##kind <= FIELD_SECRET ? MK_TEXT : MK_INT, flags },
+static const struct mk_column room_columns[R_COLUMNS + 1] = { [R_DOMAIN] = { "domain", MK_TEXT,
+								      MK_COL_PARTITION },
+	[R_ROOM] = { "room", MK_TEXT, MK_COL_SORT }, /* bare JID */
+	[R_SUBJECT] = { "subject", MK_TEXT, MK_COL_NULL },
+	[R_SUBJECT_NICK] = { "subject_nick", MK_TEXT, MK_COL_NULL },
+	[R_SUBJECT_TIME] = { "subject_time", MK_INT, 0 },        /* ms since 1970 */
+	[R_SECRET] = { "secret", MK_BLOB, 0 },                   /* of occupant ids */
+	[R_HATS] = { "hats", MK_TEXT, MK_COL_NULL },             /* as hats_write has them */
+	[R_VERSION] = { "affiliations", MK_INT, 0 },             /* their version (mav_hash) */
+	[R_SUBJECT_ID] = { "subject_id", MK_TEXT, MK_COL_NULL }, /* occupant id (XEP-0421) */
+	[R_PASSWORD_ID] = { "password_id", MK_INT, MK_COL_NULL },
+	ROOM_FIELDS(COLUMN, FIELD_SKIP, FIELD_SKIP) };
 const struct mk_table room_table = {
 	.size = sizeof room_table,
 	.version = 5,
@@ -155,26 +134,10 @@ void room_row(struct mk_arena *a, struct mk_value *v, const struct room *r, cons
 
 	v[R_DOMAIN] = mk_text(r->domain);
 	v[R_ROOM] = mk_textz(mk_jid_full(r->jid));
-	v[R_NAME] = text_or_none(c->name);
-	v[R_DESC] = text_or_none(c->desc);
-	v[R_LANG] = text_or_none(c->lang);
-	v[R_PUBSUB] = text_or_none(c->pubsub);
-	v[R_PASSWORD] = text_or_none(c->password);
-	v[R_MAX_USERS] = mk_int(c->max_users);
-	v[R_HISTORY] = mk_int(c->history);
-	v[R_SLOW] = mk_int(c->slow_mode_s);
-	v[R_PUBLIC] = mk_int(c->is_public);
-	v[R_MEMBERS_ONLY] = mk_int(c->is_members_only);
-	v[R_MODERATED] = mk_int(c->is_moderated);
-	v[R_LOGGED] = mk_int(c->is_logged);
-	v[R_SUBJECT_BY_ALL] = mk_int(c->occupants_set_subject);
-	v[R_INVITE] = mk_int(c->members_invite);
-	v[R_VISITOR_NICK] = mk_int(c->visitors_change_nick);
-	v[R_VISITOR_STATUS] = mk_int(c->visitors_send_status);
-	v[R_ALLOW_PM] = mk_int(c->allow_pm);
-	v[R_WHOIS] = mk_int(c->whois);
-	v[R_BROADCAST] = mk_int(c->broadcast);
-	v[R_GET_MEMBERS] = mk_int(config_access(c));
+	for (const struct field *f = room_fields; f->var != NULL; f++)
+		if (f->column != 0)
+			v[f->column] = field_is_text(f) ? text_or_none(field_text(c, f))
+							: mk_int(field_stored(c, f));
 	v[R_SUBJECT] = text_or_none(r->subject);
 	v[R_SUBJECT_NICK] = text_or_none(r->subject_nick);
 	v[R_SUBJECT_TIME] = mk_int(r->subject_ms);
@@ -182,39 +145,21 @@ void room_row(struct mk_arena *a, struct mk_value *v, const struct room *r, cons
 	v[R_HATS] = hats.n != 0 ? mk_text(hats) : mk_absent();
 	v[R_VERSION] = mk_int(r->affil_version);
 	v[R_SUBJECT_ID] = text_or_none(r->subject_id);
-	v[R_STRANGERS_SPEAK] = mk_int(c->strangers_speak);
-	v[R_SEVERAL_CLIENTS] = mk_int(c->several_clients);
 	v[R_PASSWORD_ID] = mk_int(c->password_id);
 }
 
 void row_config(struct config *c, const struct mk_value *v)
 {
-	*c = (struct config){
-		.name = value_dup(&v[R_NAME]),
-		.desc = value_dup(&v[R_DESC]),
-		.lang = value_dup(&v[R_LANG]),
-		.pubsub = value_dup(&v[R_PUBSUB]),
-		.password = value_dup(&v[R_PASSWORD]),
-		.max_users = v[R_MAX_USERS].as.i,
-		.history = v[R_HISTORY].as.i,
-		.slow_mode_s = v[R_SLOW].as.i,
-		.is_persistent = true,
-		.is_public = v[R_PUBLIC].as.i != 0,
-		.is_members_only = v[R_MEMBERS_ONLY].as.i != 0,
-		.is_moderated = v[R_MODERATED].as.i != 0,
-		.is_logged = v[R_LOGGED].as.i != 0,
-		.strangers_speak = v[R_STRANGERS_SPEAK].type != 0 && v[R_STRANGERS_SPEAK].as.i != 0,
-		.several_clients = v[R_SEVERAL_CLIENTS].type == 0 || v[R_SEVERAL_CLIENTS].as.i != 0,
-		.occupants_set_subject = v[R_SUBJECT_BY_ALL].as.i != 0,
-		.members_invite = v[R_INVITE].as.i != 0,
-		.visitors_change_nick = v[R_VISITOR_NICK].as.i != 0,
-		.visitors_send_status = v[R_VISITOR_STATUS].as.i != 0,
-		.allow_pm = (uint8_t)v[R_ALLOW_PM].as.i,
-		.whois = (uint8_t)v[R_WHOIS].as.i,
-		.broadcast = (uint8_t)v[R_BROADCAST].as.i,
-		.password_id = v[R_PASSWORD_ID].type != 0 ? v[R_PASSWORD_ID].as.i : 0,
-	};
-	config_set_access(c, v[R_GET_MEMBERS].as.i);
+	*c = (struct config){ .is_persistent = true,
+		.password_id = v[R_PASSWORD_ID].type != 0 ? v[R_PASSWORD_ID].as.i : 0 };
+	for (const struct field *f = room_fields; f->var != NULL; f++) {
+		const struct mk_value *value = &v[f->column];
+
+		if (f->column != 0 && field_is_text(f))
+			field_set_text(c, f, value_text(value));
+		else if (f->column != 0)
+			field_set_stored(c, f, value->type != 0 ? value->as.i : f->if_absent);
+	}
 }
 
 void affil_row(struct mk_value *v, const struct room *r, const struct mk_jid *jid, uint8_t affil,
