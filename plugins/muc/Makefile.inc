@@ -12,18 +12,18 @@ modules_muc_so_SOURCES = \
 	plugins/muc/life.c plugins/muc/listing.c plugins/muc/load.c plugins/muc/mav.c plugins/muc/mav.h \
 	plugins/muc/members.c plugins/muc/members.h plugins/muc/merge.c plugins/muc/message.c \
 	plugins/muc/muc.c plugins/muc/nicks.c plugins/muc/nicks.h plugins/muc/notice.c plugins/muc/owner.c \
-	plugins/muc/ownerless.c plugins/muc/pack.c plugins/muc/password.c plugins/muc/placement.c \
-	plugins/muc/placement.h plugins/muc/portable.c plugins/muc/post.c plugins/muc/presence.c \
-	plugins/muc/protocol.h plugins/muc/recent.c plugins/muc/regions.c plugins/muc/register.c \
-	plugins/muc/reload.c plugins/muc/removal.c plugins/muc/replica.c plugins/muc/requests.h \
-	plugins/muc/retract.c plugins/muc/room.c plugins/muc/room.h plugins/muc/room_change.c \
-	plugins/muc/rules.c plugins/muc/rules.h plugins/muc/search.c plugins/muc/search.h \
-	plugins/muc/search_form.c plugins/muc/seats.c plugins/muc/selfping.c plugins/muc/send.c \
-	plugins/muc/service.c plugins/muc/show.c plugins/muc/show.h plugins/muc/slot.c plugins/muc/slow.c \
-	plugins/muc/slow.h plugins/muc/storage.h plugins/muc/store.c plugins/muc/store_activity.c \
-	plugins/muc/store_lists.c plugins/muc/store_xml.c plugins/muc/tables.c plugins/muc/tables.h \
-	plugins/muc/tombstone.c plugins/muc/undecided.c plugins/muc/visit.c plugins/muc/voice.c \
-	plugins/muc/watch.c plugins/muc/workarounds.c plugins/muc/workarounds.h
+	plugins/muc/owner_workarounds.c plugins/muc/ownerless.c plugins/muc/pack.c plugins/muc/password.c \
+	plugins/muc/placement.c plugins/muc/placement.h plugins/muc/portable.c plugins/muc/post.c \
+	plugins/muc/presence.c plugins/muc/protocol.h plugins/muc/recent.c plugins/muc/regions.c \
+	plugins/muc/register.c plugins/muc/reload.c plugins/muc/removal.c plugins/muc/replica.c \
+	plugins/muc/requests.h plugins/muc/retract.c plugins/muc/room.c plugins/muc/room.h \
+	plugins/muc/room_change.c plugins/muc/rules.c plugins/muc/rules.h plugins/muc/search.c \
+	plugins/muc/search.h plugins/muc/search_form.c plugins/muc/seats.c plugins/muc/selfping.c \
+	plugins/muc/send.c plugins/muc/service.c plugins/muc/show.c plugins/muc/show.h plugins/muc/slot.c \
+	plugins/muc/slow.c plugins/muc/slow.h plugins/muc/storage.h plugins/muc/store.c \
+	plugins/muc/store_activity.c plugins/muc/store_lists.c plugins/muc/store_xml.c plugins/muc/tables.c \
+	plugins/muc/tables.h plugins/muc/tombstone.c plugins/muc/undecided.c plugins/muc/visit.c \
+	plugins/muc/voice.c plugins/muc/watch.c plugins/muc/workarounds.c plugins/muc/workarounds.h
 modules_muc_so_CPPFLAGS = $(PLUGIN_CPPFLAGS)
 modules_muc_so_CFLAGS = $(PLUGIN_CFLAGS) $(GNUTLS_CFLAGS)
 modules_muc_so_LDFLAGS = $(PLUGIN_LINK)

@@ -485,10 +485,5 @@ uint16_t form_apply(const struct mk_elem *x, const struct config_limits *l,
 		error = apply_jids(e, owners);
 	if (error != 0)
 		*text_out = "the lists of admins and owners may contain only addresses";
-	/* Movim returns both lists, but only one address of each. */
-	if (l->may_cut_lists && admins->is_given && owners->is_given && admins->n <= 1 && owners->n <= 1) {
-		admins->may_be_cut = admins->n == 1;
-		owners->may_be_cut = owners->n == 1;
-	}
 	return error;
 }

@@ -23,8 +23,8 @@ struct config_limits {
 	bool is_always_open;           /* the workaround muc.open-rooms         */
 	bool has_password_url;         /* a protected room needs no password of its own */
 	bool is_for_app;               /* not for a command or an export        */
-	/* The workarounds muc.cut-lists, muc.password-checkbox and muc.private-archive. */
-	bool may_cut_lists, may_miss_checkbox, keeps_private_archive;
+	/* The workarounds muc.password-checkbox and muc.private-archive. */
+	bool may_miss_checkbox, keeps_private_archive;
 };
 
 struct form_field {
@@ -40,7 +40,7 @@ struct form_jids {
 	bool is_given;
 	struct mk_jid **v;             /* refs, bare; freed by form_jids_clear  */
 	uint32_t n;
-	bool may_be_cut;               /* the app may have dropped further addresses */
+	bool only_adds;                /* whom it leaves out keeps the rank     */
 };
 void form_jids_clear(struct form_jids *j);
 

@@ -5,34 +5,12 @@
  * of it is written, or nothing.
  */
 #include <meerkat/hash.h>
-#include <meerkat/svc/archive.h>
 
 #include "requests.h"
-
-#include <strings.h>
 
 /* Hidden: the admins and owners whom the form has shown, with spaces between them; see was_shown. */
 #define VAR_SHOWS_ADMINS "{urn:meerkat:muc}shows_admins"
 #define VAR_SHOWS_OWNERS "{urn:meerkat:muc}shows_owners"
-
-/* Its resource begins with "movim", or with "Movim." after Bind 2. */
-static bool is_movim(const struct mk_jid *client)
-{
-	const struct mk_str resource = mk_jid_resource(client), name = MK_STR("movim");
-
-	return resource.n >= name.n && strncasecmp(resource.p, name.p, name.n) == 0;
-}
-
-static struct config_limits limits_for(const struct room *r, struct mk_iq_req *q)
-{
-	struct config_limits l = muc_limits(r->inst);
-
-	l.is_for_app = !mk_jid_eq(mk_iq_from(q), r->jid);
-	l.may_cut_lists = is_movim(mk_iq_from(q)) && mk_workaround(r->inst, &wa_cut_lists);
-	l.may_miss_checkbox = l.is_for_app && mk_workaround(r->inst, &wa_password_checkbox);
-	l.keeps_private_archive = mk_workaround(r->inst, &wa_private_archive);
-	return l;
-}
 
 /* ---- the form that is shown ------------------------------------------------------------------ */
 
@@ -75,7 +53,7 @@ static void add_shown(struct mk_elem *x, const char *var, const struct form_jids
 static void owner_get(struct room *r, struct mk_iq_req *q)
 {
 	struct form_jids admins = { 0 }, owners = { 0 };
-	struct config_limits l = limits_for(r, q);
+	struct config_limits l = limits_for(r, mk_iq_from(q));
 	struct mk_elem *query = mk_elem_new(mk_iq_arena(q), "query", NS_MUC_OWNER);
 	struct mk_str local = mk_jid_local(r->jid);
 	struct config shown = r->conf;
@@ -98,11 +76,9 @@ static void owner_get(struct room *r, struct mk_iq_req *q)
 /* ---- the form that comes back ------------------------------------------------------------------ */
 
 struct configuring {
-	int codes[4];
-	bool logging_changes;
+	struct news news;
 	bool gives_voice;
 	uint8_t broadcast;             /* as it was                             */
-	bool whois_changes;
 	bool has_cut_list;             /* of admins or owners                   */
 	const char *shown_admins, *shown_owners;       /* each between spaces   */
 	uint64_t form;                 /* hash of those and of its sender       */
@@ -140,18 +116,15 @@ static uint16_t set_list(const struct room *r, struct room_change *c,
 	const struct form_jids *listed, enum affil a, const struct form_jids *above,
 	enum affil otherwise, const char **text_out)
 {
-	struct configuring *d = c->data;
+	const struct configuring *d = c->data;
 	struct form_jids now = { 0 };
 	uint16_t error = 0;
 
 	if (!listed->is_given)
 		return 0;
 	collect_affil(r, a, &now);
-	bool is_cut = listed->may_be_cut && now.n > 1;
-
-	d->has_cut_list |= is_cut;
 	/* An owner whom a form leaves out becomes an admin, and stays one if the form is submitted again. */
-	for (uint32_t k = 0; k < now.n && !is_cut; k++)
+	for (uint32_t k = 0; k < now.n && !listed->only_adds; k++)
 		if (!has_jid(listed, now.v[k]) && !has_jid(above, now.v[k]) &&
 		    !(a == AFFIL_ADMIN && was_shown(c, now.v[k], AFFIL_OWNER)))
 			room_change_affil(c, r, now.v[k], otherwise,
@@ -206,22 +179,6 @@ static void give_voice(struct room *r, struct occupant *o, void *arg)
 		occupant_set(r, o, (enum affil)o->affil, ROLE_PARTICIPANT, NULL);
 }
 
-static void warn_of_cut_list(const struct room *r, const struct mk_jid *owner)
-{
-	const struct seat *seat = room_seat(r, owner);
-	struct mk_stanza *s = seat != NULL ? mk_stanza_new(MK_MESSAGE, "groupchat", r->jid, NULL)
-		: mk_stanza_new(MK_MESSAGE, NULL, r->jid, owner);
-
-	mk_elem_add_text(mk_stanza_root(s), "body", NULL, MK_STR("The settings are saved. Admins and owners "
-		"whom the form left out keep their rank. To demote one, change that person's affiliation."));
-	if (seat == NULL) {
-		mk_send(&s);
-		return;
-	}
-	seat_send(seat, s);
-	mk_stanza_unref(&s);
-}
-
 static void configured(struct room *r, struct mk_iq_req *q, struct room_change *c, int err)
 {
 	struct configuring *d = c->data;
@@ -234,13 +191,11 @@ static void configured(struct room *r, struct mk_iq_req *q, struct room_change *
 	was_archived = r->is_known_archived;
 	archive_tell(r);
 	/* If archiving neither starts nor ends with it, it is a change like others. */
-	if (d->logging_changes && was_archived == r->is_known_archived && d->codes[0] == 0)
-		d->codes[0] = 104;
-	if (mk_workaround(r->inst, &wa_fewer_notices))          /* MongooseIM tells only of 172 and 173  */
-		d->codes[d->whois_changes && d->codes[0] != 0] = 0;
-	if (d->codes[0] != 0)
-		room_tell_codes(r, d->codes);
-	room_show_anew(r, d->broadcast, d->whois_changes && !mk_workaround(r->inst, &wa_fewer_notices));
+	if (d->news.logging_changes && was_archived == r->is_known_archived && d->news.codes[0] == 0)
+		d->news.codes[0] = 104;
+	if (d->news.codes[0] != 0)
+		room_tell_codes(r, d->news.codes);
+	room_show_anew(r, d->broadcast, d->news.whois_changes);
 	affils_changed(r, c);
 	if (c->affils != NULL)
 		r->last_form = d->form;
@@ -251,21 +206,11 @@ static void configured(struct room *r, struct mk_iq_req *q, struct room_change *
 		room_occupants_each(r, give_voice, NULL);
 }
 
-/* Dino asks for the features of a locked room when it enters, and again only after a notice. */
-static bool tells_first_settings(const struct room *r, const struct config *c)
-{
-	int codes[4];
-
-	config_changes(&r->conf, c, codes);
-	return codes[0] != 0 && mk_workaround(r->inst, &wa_first_settings) &&
-	       !mk_workaround(r->inst, &wa_fewer_notices);
-}
-
 static enum mk_verdict configure(struct room *r, struct mk_iq_req *q, const struct mk_elem *x)
 {
 	struct form_jids admins = { 0 }, owners = { 0 };
 	struct room_change *c = room_change_new(r);
-	struct config_limits l = limits_for(r, q);
+	struct config_limits l = limits_for(r, mk_iq_from(q));
 	struct configuring *d = mk_arena_alloc(c->arena, sizeof *d);
 	const char *text = NULL;
 	uint16_t error;
@@ -278,6 +223,7 @@ static enum mk_verdict configure(struct room *r, struct mk_iq_req *q, const stru
 	d->shown_owners = read_shown(c, x, VAR_SHOWS_OWNERS, &owners);
 	d->form = mk_hash_str(mk_strz(mk_arena_printf(c->arena, "%s/%s/%s", d->shown_admins, d->shown_owners,
 		mk_jid_full(mk_iq_from(q)))));
+	d->has_cut_list = find_cut_lists(r, mk_iq_from(q), &admins, &owners);
 	if (error == 0)
 		error = set_lists(r, c, &admins, &owners, &text);
 	form_jids_clear(&admins);
@@ -290,17 +236,16 @@ static enum mk_verdict configure(struct room *r, struct mk_iq_req *q, const stru
 	archive_by_default(r, c->conf);
 	/* Before it is configured nobody was told how it is. */
 	if (!r->is_locked) {
-		config_changes(&r->conf, c->conf, d->codes);
-		d->logging_changes = c->conf->is_logged != r->conf.is_logged;
-	} else if (tells_first_settings(r, c->conf)) {
-		d->codes[0] = 104;
+		config_changes(&r->conf, c->conf, d->news.codes);
+		d->news.logging_changes = c->conf->is_logged != r->conf.is_logged;
 	}
 	if (c->conf->password != NULL && !mk_streq(c->conf->password, r->conf.password))
 		c->conf->password_id = c->time_ms > r->conf.password_id ? c->time_ms
 			: r->conf.password_id + 1;
 	d->broadcast = r->conf.broadcast;
-	d->whois_changes = c->conf->whois != r->conf.whois;
-	c->conf->was_anonymous |= d->whois_changes && !r->is_unused;
+	d->news.whois_changes = c->conf->whois != r->conf.whois;
+	c->conf->was_anonymous |= d->news.whois_changes && !r->is_unused;
+	adjust_news(r, c->conf, &d->news);
 	d->gives_voice = room_mutes(r) && (!c->conf->is_moderated || c->conf->strangers_speak);
 	return room_change_iq(r, q, c, configured);
 }

@@ -77,6 +77,23 @@ enum mk_verdict voice_message(struct room *r, struct mk_ev_stanza *ev);
 
 enum mk_verdict owner_iq(struct mk_inst *i, struct room *r, struct mk_iq_req *q);
 
+/* ---- owner_workarounds.c ---------------------------------------------------------------- */
+
+/* muc_limits for the form of this sender. */
+struct config_limits limits_for(const struct room *r, const struct mk_jid *sender);
+/* Sets only_adds of the submitted lists that the sender's app has cut. Whether there is one. */
+bool find_cut_lists(const struct room *r, const struct mk_jid *sender, struct form_jids *admins,
+	struct form_jids *owners);
+void warn_of_cut_list(const struct room *r, const struct mk_jid *owner);
+/* What the occupants are to be told of new settings. */
+struct news {
+	int codes[4];         /* as config_changes has them */
+	bool logging_changes; /* 104, unless there is another code or archive_tell tells of it */
+	bool whois_changes;   /* all get the presences again */
+};
+/* r does not have the settings c yet. */
+void adjust_news(const struct room *r, const struct config *c, struct news *n);
+
 /* ---- admin.c ---------------------------------------------------------------------------- */
 
 enum mk_verdict admin_iq(struct mk_inst *i, struct room *r, struct mk_iq_req *q);
