@@ -86,12 +86,6 @@ static int refuse(struct work *w, int err, uint16_t error, const char *text)
 
 /* ---- block lists and guards -------------------------------------------------------------- */
 
-static void set_true(struct room *r, struct occupant *o, void *arg)
-{
-	(void)r, (void)o;
-	*(bool *)arg = true;
-}
-
 /* Operators ask from the room's own address. An invitation's entry gives the user nothing unwanted. */
 static bool is_by_other_user(const struct work *w, const struct affil_change *f)
 {
@@ -321,7 +315,7 @@ static struct work *work_new(struct room *r, struct room_change *c, const struct
 	w->entity = r->entity;
 	w->err = -MK_ECLOSED;
 	for (struct affil_change *f = c->affils; f != NULL; f = f->next) {
-		room_occupants_of(r, f->jid, set_true, &f->is_inside);
+		f->is_inside = room_has_user(r, f->jid);
 		if (brings_password(r, c, f))
 			f->password_id = r->conf.password_id;
 	}

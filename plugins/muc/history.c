@@ -10,7 +10,7 @@
 void history_clear(struct room *r)
 {
 	for (uint32_t k = 0; k < r->history_n; k++)
-		mk_stanza_unref(&r->history[(r->history_at + k) % r->history_size].stanza);
+		mk_stanza_unref(&history_at(r, k)->stanza);
 	r->history_n = r->history_at = 0;
 }
 
@@ -83,7 +83,7 @@ void history_add(struct room *r, struct mk_stanza *s, int64_t time_ms, int64_t s
 		uint32_t size = r->history_size * 2 + 4;
 		struct message *v = mk_alloc(size * sizeof *v);
 		for (uint32_t k = 0; k < r->history_n; k++)
-			v[k] = r->history[(r->history_at + k) % r->history_size];
+			v[k] = *history_at(r, k);
 		mk_free(r->history);
 		r->history = v;
 		r->history_size = size;

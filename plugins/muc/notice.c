@@ -56,12 +56,6 @@ static bool ask(struct mk_inst *giver, const void *fns, void *arg)
 	return x->audience != MK_ROOM_ALL_MEMBERS;
 }
 
-static void found(struct room *r, struct occupant *o, void *arg)
-{
-	(void)r, (void)o;
-	*(bool *)arg = true;
-}
-
 /* Without <notice/>. */
 static struct mk_stanza *copy_to(const struct mk_stanza *said, const struct mk_jid *to, int64_t uid)
 {
@@ -113,14 +107,11 @@ static void send_one(struct affil_entry *a, void *arg)
 {
 	struct sending *x = arg;
 	enum mk_room_notice role = MK_ROOM_NOTICE_AUTHOR;
-	bool is_present = false;
 
 	if (!is_recipient(x->room, a))
 		return;
-	if (!mk_jid_bare_eq(a->jid, x->author)) {
-		room_occupants_of((struct room *)x->room, a->jid, found, &is_present);
-		role = is_present ? MK_ROOM_NOTICE_PRESENT : MK_ROOM_NOTICE_ABSENT;
-	}
+	if (!mk_jid_bare_eq(a->jid, x->author))
+		role = room_has_user(x->room, a->jid) ? MK_ROOM_NOTICE_PRESENT : MK_ROOM_NOTICE_ABSENT;
 	if (role == MK_ROOM_NOTICE_AUTHOR ? x->audience != MK_ROOM_ALL_MEMBERS
 	    : role == MK_ROOM_NOTICE_PRESENT && x->audience == MK_ROOM_ABSENT_MEMBERS)
 		return;

@@ -162,7 +162,7 @@ static void history_pack(const struct room *r, struct mk_pack *p)
 {
 	mk_pack_int(p, r->history_n);
 	for (uint32_t k = 0; k < r->history_n; k++) {
-		const struct message *m = &r->history[(r->history_at + k) % r->history_size];
+		const struct message *m = history_at(r, k);
 		mk_pack_stanza(p, m->stanza);
 		mk_pack_int(p, m->time_ms);
 		mk_pack_int(p, m->is_delayed);
@@ -178,10 +178,8 @@ static void history_unpack(struct room *r, struct mk_unpack *u)
 		if (s != NULL)
 			history_add(r, s, time_ms, 0);
 		/* The new settings may allow no history. */
-		if (s != NULL && r->history_n != 0) {
-			uint32_t last = (r->history_at + r->history_n - 1) % r->history_size;
-			r->history[last].is_delayed = is_delayed;
-		}
+		if (s != NULL && r->history_n != 0)
+			history_at(r, r->history_n - 1)->is_delayed = is_delayed;
 		mk_stanza_unref(&s);
 	}
 }

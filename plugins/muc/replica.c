@@ -75,7 +75,7 @@ static void write_room(struct writer *w)
 	write_occupants(w, true);
 	recent_write(r, w->text);
 	for (uint32_t k = 0; k < r->history_n; k++) {
-		const struct message *m = &r->history[(r->history_at + k) % r->history_size];
+		const struct message *m = history_at(r, k);
 
 		/* No author: the receiver does not archive it again. */
 		text_add_message(w->text, &(struct copied_message){ .id = mk_stanza_uid(m->stanza),

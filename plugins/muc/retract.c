@@ -23,15 +23,14 @@ static const struct mk_archive_svc *service(struct mk_inst *i, struct mk_inst **
 static bool history_remove(struct room *r, int64_t id)
 {
 	for (uint32_t k = 0; k < r->history_n; k++) {
-		struct message *m = &r->history[(r->history_at + k) % r->history_size];
+		struct message *m = history_at(r, k);
 
 		if (mk_stanza_uid(m->stanza) != id)
 			continue;
 		replica_retracted(r, id);
 		mk_stanza_unref(&m->stanza);
 		for (; k + 1 < r->history_n; k++)
-			r->history[(r->history_at + k) % r->history_size] =
-				r->history[(r->history_at + k + 1) % r->history_size];
+			*history_at(r, k) = *history_at(r, k + 1);
 		r->history_n--;
 		return true;
 	}

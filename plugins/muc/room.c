@@ -327,6 +327,14 @@ void room_occupants_of(struct room *r, const struct mk_jid *bare,
 	mk_free(v);
 }
 
+bool room_has_user(const struct room *r, const struct mk_jid *user)
+{
+	for (uint32_t k = 0; k < r->seats_n; k++)
+		if (mk_jid_bare_eq(r->seats[k]->jid, user))
+			return true;
+	return false;
+}
+
 void room_occupants_each(struct room *r, void (*fn)(struct room *r, struct occupant *o, void *arg),
 	void *arg)
 {

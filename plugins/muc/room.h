@@ -307,6 +307,8 @@ bool presence_is_visible(const struct room *r, enum role role);
 /* For each occupant that is a user of bare; fn may remove it. */
 void room_occupants_of(struct room *r, const struct mk_jid *bare,
 	void (*fn)(struct room *r, struct occupant *o, void *arg), void *arg);
+/* Whether any client of the user is in the room. */
+bool room_has_user(const struct room *r, const struct mk_jid *user);
 /* Every occupant; fn may remove it. */
 void room_occupants_each(struct room *r, void (*fn)(struct room *r, struct occupant *o, void *arg),
 	void *arg);

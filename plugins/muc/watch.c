@@ -25,19 +25,9 @@ static void members(const struct mk_room_message *m,
 	room_affils_each(e.room, member, &e);
 }
 
-static void is_one(struct room *r, struct occupant *o, void *arg)
-{
-	(void)r;
-	(void)o;
-	*(bool *)arg = true;
-}
-
 static bool is_there(const struct mk_room_message *m, const struct mk_jid *member)
 {
-	bool is = false;
-
-	room_occupants_of((struct room *)((const struct said *)m)->room, member, is_one, &is);
-	return is;
+	return room_has_user(((const struct said *)m)->room, member);
 }
 
 static bool tell(struct mk_inst *i, const void *fns, void *arg)
