@@ -186,18 +186,23 @@ static int revoke_grants(struct mk_inst *i, struct mk_store *st, const struct mk
 	return erase_in_all_domains(i, st, c->who);
 }
 
+static int on_removal(struct mk_inst *i, struct mk_store *st, const struct mk_removal *r)
+{
+	return r->reason == MK_REMOVAL_DATA ? account_erased(i, st, r->user)
+					    : account_removed(i, st, r->user);
+}
+
 int removal_start(struct mk_inst *i)
 {
 	static const struct mk_rights_watcher watcher = { sizeof watcher, on_rights_changed, revoke_grants };
-	static const struct mk_removal_svc removal = { sizeof removal, account_removed };
-	static const struct mk_removal_svc erasure = { sizeof erasure, account_erased };
+	static const struct mk_removal_handler removal = { .size = sizeof removal,
+		.reasons = MK_REMOVAL_ACCOUNT | MK_REMOVAL_DATA,
+		.erase = on_removal };
 	int err = mk_cluster_handle(i, REMOVED, 1, affil_forget);
 
-	if (err == 0)
-		err = mk_service_offer(i, MK_ERASURE, 1, &erasure);
 	if (err == 0)
 		err = mk_rights_watch(i, &watcher);
 	if (err == 0)
 		err = mk_cluster_cache(i, AFFILIATIONS, forget_in_temporary_rooms);
-	return err < 0 ? err : mk_service_offer(i, MK_REMOVAL, 1, &removal);
+	return err < 0 ? err : mk_removal_handle(i, &removal);
 }
