@@ -102,7 +102,7 @@ rule 'XML parser options that resolve or load (S-01)' "$(places \
 
 # These print lines that begin with the kind of the fault.
 findings=$(python3 test/lint/includes.py "${all[@]}" && python3 -B test/lint/features.py "${all[@]}" &&
-	python3 test/lint/assertions.py "${python[@]}") ||
+	python3 test/lint/calls.py "${all[@]}" && python3 test/lint/assertions.py "${python[@]}") ||
 	echo "a script in test/lint ended with status $?" >&2
 found() { sed -n "s/^$1 /  /p" <<<"$findings"; }
 
@@ -113,6 +113,8 @@ rule 'public headers include only each other and libc' "$(found public)"
 rule 'a folder of core/ includes what core/README.md does not allow it' "$(found core)"
 rule 'a folder of cluster/ includes what cluster/README.md does not allow it' "$(found cluster)"
 rule 'a table of folders could allow a cycle of includes' "$(found cycle)"
+rule 'a file calls a later part of its folder, or its README does not list it' "$(found part)"
+rule 'more than eight files call each other in a circle' "$(found circle)"
 rule 'the daemon names a plugin or a namespace that core/README.md does not list' "$(found feature)"
 
 rule 'a test expects any failure (name the exception, or match its text)' "$(found raises)"

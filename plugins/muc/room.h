@@ -117,7 +117,7 @@ struct seat {
 struct occupant {
 	struct mk_map_node node;       /* room.by_nick                          */
 	struct seat *seats;            /* never NULL; the one that is seen first */
-	struct mk_stanza **shown;      /* presence.c: NULL, or two: its presence without,
+	struct mk_stanza **shown;      /* show.c: NULL, or two: its presence without,
 	                                * and with the real address, while many want it */
 	struct arrival *arrivals;      /* arrive.c: of its seats; or NULL       */
 	uint32_t at;
@@ -151,7 +151,7 @@ static inline bool needs_entry(enum affil a, const char *nick, const char *reaso
 
 enum { HOUR_MS = 60 * 60 * 1000 };
 
-/* What anybody can have the room send to somebody: once a minute (admin.c). */
+/* What anybody can have the room send to somebody: once a minute (may_bother). */
 enum bother { ASKED_VOICE, ASKED_MEMBERSHIP, DECLINED, ASKED_KINDS };
 
 struct message {               /* of the history; newest last           */
@@ -214,7 +214,7 @@ struct room {
 	struct mk_timer *cooling;      /* runs while there are shown ones       */
 	bool is_shown_used;            /* since that timer started              */
 	_Atomic uint32_t occupant_count;       /* by_nick.count, for other threads */
-	struct listing *listing;       /* disco.c; NULL: not listed from memory */
+	struct listing *listing;       /* listing.c; NULL: not listed from memory */
 	struct room_cluster *cluster;  /* NULL: this server is no node of a cluster */
 	struct absence *absence;       /* absent.c; NULL: nobody is absent      */
 };

@@ -28,6 +28,17 @@ def bodies(*texts: str) -> dict[str, str]:
     return each("test/wire/test_*.py", *("def test_it():\n " + t.replace("\n", "\n ") for t in texts))
 
 
+def parts(*rows: str) -> str:
+    """A README whose table has a part for each row of files."""
+    return "| part | header | job | files |\n|-|-|-|-|\n" + "".join("| a | b | c | %s |\n" % r for r in rows)
+
+
+def ring(folder: str, size: int) -> dict[str, str]:
+    """Files of which each calls the next, and the last the first."""
+    return {"%s/r%d.c" % (folder, k): "void r%d(void)\n{\n\tr%d();\n}\n" % (k, (k + 1) % size)
+            for k in range(size)}
+
+
 # A small tree that breaks no rule, although some of it looks as if it did. The samples are added to it.
 ACCEPTED = {
     **dict.fromkeys((
@@ -44,6 +55,13 @@ ACCEPTED = {
     "core/xml/parse.c": "xmlCreatePushParserCtxt(a);\n",
     "cluster/node/node.h": '#include "cluster/wire/wire.h"\n#include "cluster/env.h"\n',
     "plugins/ping/ping.c": '#include <meerkat/plugin.h>\n#include <zlib.h>\n#include "../lib/sse/sse.h"\n',
+    "plugins/layers/README.md": parts("low.c call.c pointer.c data.c", "high.c", " ".join(ring("", 8))),
+    "plugins/layers/low.c": 'static int up(void) { return up() + a.top + a->top; } /* top */ f("top");\n',
+    "plugins/layers/high.c": "const int top[] = { 1 };\nstruct a *up(int a,\n\tint b)\n{\n}\n",
+    **dict.fromkeys(("plugins/layers/call.c", "plugins/layers/pointer.c", "plugins/layers/data.c"), ""),
+    **ring("plugins/layers", 8),
+    "plugins/ring/README.md": parts(" ".join(ring("", 9))),
+    **dict.fromkeys(ring("plugins/ring", 9), ""),
     "test/wire/test_good.py": "def test_it():\n with raises(AssertionError, match='x'): assert f() == f()\n",
 }
 
@@ -91,6 +109,11 @@ REFUSED = {
     "a table of folders": {
         "core/README.md": "| `base/` | a | libc |\n| `route/` | b | stream |\n| `stream/` | c | route |\n",
         "cluster/README.md": "| `wire/` | a | libc |\n| `node/` | b | wire |\n| `wire/` | c | node |\n"},
+    "a file calls": {"plugins/layers/call.c": "void f(void)\n{\n\tup(1, 2);\n}\n",
+                     "plugins/layers/pointer.c": "static const struct ops ops = { .run = up };\n",
+                     "plugins/layers/data.c": "int g(void) { return top[0]; }\n",
+                     "plugins/layers/unlisted.c": ""},
+    "more than eight files": ring("plugins/ring", 9),
     "the daemon names": each(
         "core/route/*.c", 'f("muc");', 'f("mu" "c");', 'f("?svc:muc/1");', 'mk_plugin_runs_for(\n"ping", j);',
         "#include <meerkat/svc/muc.h>", "f(MK_NS_ROOM);", '#define NS "urn:xmpp:ping"', 'f("jabber:x:oob");',

@@ -10,7 +10,8 @@ from lint.samples import ACCEPTED, ALONE, REFUSED
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 COPIED = ("test/lint.sh", "test/lint/includes.py", "test/lint/assertions.py", "test/lint/features.py",
-          "test/lint/tarball.py", "test/lint/checkout-only.txt", "core/README.md", "cluster/README.md")
+          "test/lint/calls.py", "test/lint/tarball.py", "test/lint/checkout-only.txt",
+          "core/README.md", "cluster/README.md")
 
 
 def lint(folder, samples, *options):
