@@ -88,8 +88,12 @@ static void add_row(void *arg, const char *what, uint64_t n, const char *result,
 
 static void failed(struct mk_cmd *c, int r, struct mk_buf *error, const char *what, bool has_imported)
 {
-	mk_cmd_fail(c, r, "%s%s", mk_buf_z(error), has_imported
-		? "The accounts before that are here. The same command goes on behind them." : "");
+	const char *file = mk_cmd_arg(c, "file");
+	const bool is_named = r == -MK_EINVAL && file != NULL && !mk_streq(file, "-");
+
+	mk_cmd_fail(c, r, "%s%s%s%s", is_named ? file : "", is_named ? ": " : "", mk_buf_z(error),
+		has_imported ? "The accounts before that are here. The same command goes on behind them."
+			: "");
 	mk_log(NULL, MK_ERROR, what, "reason=%s", mk_buf_z(error));
 }
 

@@ -241,7 +241,7 @@ def test_a_wrong_file_is_refused_with_the_reason(server, tmp_path, document, why
     path = tmp_path / "wrong.xml"
     path.write_bytes(document)
     p = server.ctl("account", "import", path, check=False)
-    assert p.returncode == 1 and why in p.stderr and "line " in p.stderr, p.stderr
+    assert p.returncode == 1 and why in p.stderr and "wrong.xml: line " in p.stderr, p.stderr
 
 
 def test_files_as_people_save_them(new):
