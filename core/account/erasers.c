@@ -36,12 +36,6 @@ static uint32_t reasons_of(const struct mk_reg_service *s)
 {
 	if (is_offer(s, MK_REMOVAL, 2))
 		return ((const struct mk_removal_handler *)s->fns)->reasons;
-	if (is_offer(s, MK_ERASURE, 1))
-		return MK_REMOVAL_DATA;
-	if (is_offer(s, MK_REMOVAL_MISSED, 1))
-		return MK_REMOVAL_SEARCH;
-	if (is_offer(s, MK_REMOVAL_END, 1))
-		return MK_REMOVAL_FINISHED;
 	return is_offer(s, MK_REMOVAL, 1) ? MK_REMOVAL_ACCOUNT : 0;
 }
 
@@ -85,16 +79,12 @@ static int tell(struct mk_inst *i, struct mk_store *st, enum mk_removal_reason r
 
 	MK_LIST_EACH(n, &i->services) {
 		const struct mk_reg_service *s = MK_CONTAINER(n, struct mk_reg_service, node);
-		int r = 0;
+		int r;
 
 		if (!(reasons_of(s) & reason))
 			continue;
 		if (s->version == 2)
 			r = ((const struct mk_removal_handler *)s->fns)->erase(i, st, &what);
-		else if (reason == MK_REMOVAL_SEARCH)
-			r = ((const struct mk_removal_missed_svc *)s->fns)->missed(i, st, names);
-		else if (reason == MK_REMOVAL_FINISHED)
-			((const struct mk_removal_end_svc *)s->fns)->ended(i, st, user);
 		else
 			r = ((const struct mk_removal_svc *)s->fns)->removed(i, st, user);
 		if (r < 0)

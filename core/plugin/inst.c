@@ -589,6 +589,21 @@ static mk_usec timed_call(void (*fn)(struct mk_worker *w, void *arg), struct wor
 
 static bool wind_down(struct mk_inst *i, int64_t wait_ms);
 
+const char *const mk_deleted_services[] = { "account-erasure", "account-erasure-missed",
+	"account-removal-end", "account-removal-missed", NULL };
+
+/* mk_service_offer does not refuse them itself, because a plugin may ignore its result. */
+static int refuse_deleted_services(const struct mk_inst *i, struct mk_diag *d)
+{
+	MK_LIST_EACH(n, &i->services)
+		for (const char *const *name = mk_deleted_services; *name != NULL; name++)
+			if (mk_streq(MK_CONTAINER(n, struct mk_reg_service, node)->name, *name)) {
+				mk_diag_add(d, MK_DELETED_SERVICE, i->module->path, *name);
+				return -MK_EVERSION;
+			}
+	return 0;
+}
+
 int mk_inst_start(struct mk_module *m, struct mk_host_type *type, const void *values,
 	struct mk_arena *arena, struct mk_diag *d, struct mk_inst **out)
 {
@@ -621,7 +636,7 @@ int mk_inst_start(struct mk_module *m, struct mk_host_type *type, const void *va
 		r = -MK_EVERSION;
 		goto stop;
 	}
-	if ((r = mk_dispatch_build(type, d)) < 0)
+	if ((r = refuse_deleted_services(i, d)) < 0 || (r = mk_dispatch_build(type, d)) < 0)
 		goto stop;
 	atomic_store(&i->state, MK_INST_RUNNING);
 	mk_everies_start(i);

@@ -106,6 +106,12 @@ int  mk_module_reopen(struct mk_module *m, struct mk_diag *d);
  * instance. m->loaded false: load() of the old code failed now, told in d. */
 void mk_module_return(struct mk_module *m, struct mk_diag *d);
 
+/* Nothing calls these services, so a plugin that offers one would leave a removed account's data. The list
+ * ends with NULL. The message takes the plugin's path and the name. */
+extern const char *const mk_deleted_services[];
+#define MK_DELETED_SERVICE "%s: it offers '%s', which this server does not call, so it would not erase " \
+	"an account's data; change it to use mk_removal_handle (meerkat/removal.h)"
+
 /*
  * Starts plugin m on type with checked settings (values, of arena, taken).
  * Dispatch is rebuilt. On failure nothing is left. Main thread.

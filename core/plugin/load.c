@@ -15,6 +15,7 @@
 #include <limits.h>
 #include <link.h>
 #include <stdio.h>
+#include <sys/mman.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -156,6 +157,36 @@ static bool fits(const struct mk_plugin *p, const char *name, const char *path, 
 	return true;
 }
 
+/* The last interface whose headers named mk_deleted_services. */
+#define DELETED_SERVICES_MINOR 72
+
+static bool has_string(const char *file, size_t size, const char *s)
+{
+	for (const char *at = file + 1; (at = memmem(at, size - (size_t)(at - file), s, strlen(s) + 1)); at++)
+		if (!isgraph((unsigned char)at[-1]) && at[-1] != ' ')
+			return true;
+	return false;
+}
+
+/* Only start() shows what a plugin offers, and `meerkatd --check` does not run it. So that an operator learns
+ * of it before a restart, this looks for the names in the file. */
+static bool names_deleted_service(int fd, const char *path, struct mk_diag *d)
+{
+	const char *const *name = mk_deleted_services;
+	struct stat s;
+	char *file = fstat(fd, &s) == 0 ? mmap(NULL, (size_t)s.st_size, PROT_READ, MAP_PRIVATE, fd, 0)
+		: MAP_FAILED;
+
+	if (file == MAP_FAILED)
+		return false;
+	while (*name != NULL && !has_string(file, (size_t)s.st_size, *name))
+		name++;
+	munmap(file, (size_t)s.st_size);
+	if (*name != NULL)
+		mk_diag_add(d, MK_DELETED_SERVICE, path, *name);
+	return *name != NULL;
+}
+
 struct code { const struct link_map *map; const char *name; };
 
 static int find_code(struct dl_phdr_info *i, size_t size, void *arg)
@@ -215,6 +246,8 @@ static const struct mk_plugin *load_fd(int fd, const char *name, const char *pat
 	}
 	p = entry(MK_ABI_MAJOR << 16 | MK_ABI_MINOR);
 	if (!fits(p, name, path, d))
+		return NULL;
+	if (p->abi_minor <= DELETED_SERVICES_MINOR && names_deleted_service(fd, path, d))
 		return NULL;
 	if ((p = mk_descriptor_plugin(p)) == NULL) {
 		mk_diag_add(d, "%s: " MK_DESCRIPTOR_TOO_SMALL, path);

@@ -91,3 +91,19 @@ def test_the_first_functions_are_few_and_in_the_headers_that_the_guide_names():
     for name, header in named:
         assert name + "(" in (INCLUDE / "meerkat" / header).read_text(), name
         assert "<meerkat/%s>" % header in (INCLUDE / "meerkat/plugin.h").read_text()
+
+
+@pytest.mark.parametrize("service", ["account-erasure", "account-removal-missed", "my-account-erasure",
+                                     "account-erasure-report", "account-removal"])
+def test_the_check_finds_a_binary_that_offers_a_deleted_service(make_server, tmp_path, service):
+    s = make_server({"server": {"plugin_dirs": [str(BUILD / "modules"), str(tmp_path)]}})
+    build(tmp_path, "old", """#include <meerkat/plugin.h>
+        static int start(struct mk_inst *i) { return mk_service_offer(i, "%s", 1, ""); }
+        MK_PLUGIN(old, "old", .flags = MK_PLUGIN_PER_TYPE, .version = "1", .start = start)""" % service,
+          "-DMK_ABI_TARGET=72")
+    s.config["host_types"]["people"]["plugins"]["old"] = {}
+    s.write_config()
+    p = subprocess.run([BUILD / "meerkatd", "--check", "-c", s.path("meerkat.yml")], text=True,
+                       capture_output=True, timeout=60)
+    is_deleted = service in ("account-erasure", "account-removal-missed")
+    assert (p.returncode, "old.so: it offers '%s'" % service in p.stderr) == (int(is_deleted), is_deleted)

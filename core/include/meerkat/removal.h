@@ -68,12 +68,6 @@ struct mk_removal_svc {
  * the control socket. Nobody else sees it, so log the fact too. */
 MK_API void mk_removal_warn(const char *line);
 
-/* Version 1: a struct mk_removal_svc that `storage erase` calls before it erases rows. The
- * account stays. After an error the rows stay too, and the operator repeats the command. */
-#define MK_ERASURE "account-erasure"
-/* Version 1: a further struct mk_removal_svc of a plugin that offers MK_ERASURE. It is called
- * only for an instance that was off at the erasure, and so can't rely on the account's rows. */
-#define MK_ERASURE_MISSED "account-erasure-missed"
 /* In jobs. The mk_uid of the account's last erasure or removal; 0: none. 0 or -MK_EAGAIN. */
 MK_API int mk_erasure_time(struct mk_store *st, const struct mk_jid *user, int64_t *uid_out);
 
@@ -83,23 +77,6 @@ MK_API int mk_erasure_time(struct mk_store *st, const struct mk_jid *user, int64
  * longer text it counts only if the plugin has no handler for removals. MK_TRAIT_NO_SWEEP spares that.
  */
 
-/* A global plugin offers this in start(), version 1. */
-#define MK_REMOVAL_END "account-removal-end"
-struct mk_removal_end_svc {
-	uint32_t size;
-	/* In the job that has removed one account, after all of its data was erased. */
-	void (*ended)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user);
-};
-
-/* Version 1. For a plugin that learns of the removals in other regions by stanzas, whose effect a
- * restore undoes. */
-#define MK_REMOVAL_MISSED "account-removal-missed"
-struct mk_removal_missed_svc {
-	uint32_t size;
-	/* In a job, for each instance. The keys of names are the bare addresses of the removed accounts.
-	 * Returns 0, or an error, after which it is called again. */
-	int (*missed)(struct mk_inst *i, struct mk_store *st, const struct mk_map *names);
-};
 /* In jobs: calls all handlers with MK_REMOVAL_SEARCH. 0, or -MK_EIO. */
 MK_API int mk_removal_missed(struct mk_store *st, const struct mk_map *names);
 

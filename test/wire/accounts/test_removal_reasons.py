@@ -86,3 +86,12 @@ def test_one_node_erases_and_all_forget():
         nodes[0].command("account unregister", jid=jid)
         wanted = [MEMORY, MEMORY + OWN + ["own-finished"]]
         until(lambda: sorted((calls(n, jid)[0] for n in nodes), key=len) == wanted, TIMEOUT)
+
+
+@pytest.mark.parametrize("service", ["account-erasure", "account-erasure-missed", "account-removal-end",
+                                     "account-removal-missed"])
+def test_a_plugin_that_offers_a_deleted_service_does_not_start(service):
+    with contextlib.closing(mk.Server(config(offers=service))) as s:
+        with pytest.raises(AssertionError, match="'%s'.* mk_removal_handle" % service):
+            s.start()
+        s.process = None
