@@ -79,7 +79,8 @@ void mk_crash_message_save(const struct mk_crash *c)
 	m.stage = mk_stanza_stage(*at);
 	memcpy(m.plugin, c->plugin, sizeof m.plugin);
 	memcpy(m.to, e->ev.to->text, strnlen(e->ev.to->text, sizeof m.to - 1));
-	if (mk_write_fully(fd, &m, HEAD_BYTES + mk_elem_write_fixed(m.xml, sizeof m.xml, (*at)->root), 0) == 0)
+	if (mk_write_fully(fd, &m, HEAD_BYTES + mk_elem_write_fixed(m.xml, sizeof m.xml, (*at)->root),
+	    0) == 0)
 		fdatasync(fd);
 	close(fd);
 }

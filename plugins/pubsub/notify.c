@@ -140,7 +140,8 @@ static void add_target(struct call *c, struct notice *n, const struct sub *s, bo
 		mk_jid_unref(&jid);
 		return;
 	}
-	MK_PUSH(n->to, n->n) = (struct target){ jid, is_named ? mk_strdup(s->subid) : NULL, s->shows, s->says };
+	MK_PUSH(n->to, n->n) =
+		(struct target){ jid, is_named ? mk_strdup(s->subid) : NULL, s->shows, s->says };
 }
 
 int sub_revoke(struct call *c, const struct node *n, const struct sub *s)

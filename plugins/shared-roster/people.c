@@ -79,7 +79,8 @@ void people_add(struct people *p, const char *id, const char *local, const char 
 void people_group(struct people *p, const char *id, const char *name, const struct people_member *members,
 	uint32_t n)
 {
-	MK_PUSH(p->group, p->groups) = (struct group){ .id = id, .name = name, .members = members, .members_n = n };
+	MK_PUSH(p->group, p->groups) =
+		(struct group){ .id = id, .name = name, .members = members, .members_n = n };
 }
 
 static int by_local(const void *pa, const void *pb)

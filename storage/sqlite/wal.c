@@ -288,7 +288,8 @@ static int replace(struct mk_backend_db *db, const struct wal *w, int fd, const 
 	size_t size = (size_t)st->st_size;
 	uint8_t *original = mmap(NULL, size, PROT_READ, MAP_PRIVATE, fd, 0);
 	bool is_done = original != MAP_FAILED && file_write(copy, st, original, size) &&
-		file_write(fresh, st, w->bytes, w->size) && rename(fresh, path) == 0 && mk_sync_name(path) == 0;
+		file_write(fresh, st, w->bytes, w->size) && rename(fresh, path) == 0 &&
+		mk_sync_name(path) == 0;
 
 	if (is_done) {
 		damage_count(db, METRIC_DAMAGE, 1);

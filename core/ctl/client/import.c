@@ -188,7 +188,8 @@ pid_t import_begin(char **words, int *n)
 	}
 	memcpy(convert + k, options, sizeof options);
 	convert[0] = path;
-	if ((uses_marks ? socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, fds) : pipe2(fds, O_CLOEXEC)) < 0 ||
+	if ((uses_marks ? socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, fds)
+		: pipe2(fds, O_CLOEXEC)) < 0 ||
 	    (pid = mk_spawn((const char *const *)convert, STDIN_FILENO, fds[1], false)) < 0)
 		return not_started("meerkat-convert");
 	dup2(fds[0], STDIN_FILENO);

@@ -27,9 +27,9 @@ MK_API int mk_sync_folder(int at, const char *path);
 /* The same for the folder that holds path. */
 MK_API int mk_sync_name(const char *path);
 
-/* Starts argv[0] with default signal handling, and with in and out as its standard input and output. A helper
- * gets a process group of its own, and no other descriptor but standard error. Another program is looked up in
- * PATH, unless its name has a slash. Returns the process, for which the caller has to wait. */
+/* Starts argv[0] with default signal handling, and with in and out as its standard input and output. A
+ * helper gets a process group of its own, and no other descriptor but standard error. Another program is
+ * looked up in PATH, unless its name has a slash. Returns the process, for which the caller has to wait. */
 MK_API pid_t mk_spawn(const char *const *argv, int in, int out, bool is_helper);
 /* Starts a program that is no helper, and sets *output to a pipe with its standard output. */
 MK_API pid_t mk_spawn_reading(const char *const *argv, int *output);
