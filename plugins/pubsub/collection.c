@@ -141,8 +141,7 @@ static void tell_each(struct call *c, const struct node *n, const struct texts *
 		struct mk_elem *e;
 		if (texts_have(but, collections->v[k]))
 			continue;
-		struct mk_stanza *s = event_new(c, n, &e);
-		e = mk_elem_add(e, "collection", NULL);
+		struct mk_stanza *s = event_new(c, n, "collection", &e);
 		mk_elem_set(e, "node", collections->v[k]);
 		mk_elem_set(mk_elem_add(e, what, NULL), "node", n->name);
 		event_collection(c, n, collections->v[k], s);

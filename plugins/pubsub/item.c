@@ -161,15 +161,13 @@ static int store(struct call *c, struct node *n, const struct item *item, bool h
 static void tell(struct call *c, const struct node *n, const struct item *item, bool has_item,
 	const struct leaving *l)
 {
-	struct mk_elem *event, *items;
+	struct mk_elem *items;
 	struct mk_stanza *s;
 
 	mk_metric_add(c->inst, PUBLISHED, 1);
 	if (!n->config.notifies)
 		return;
-	s = event_new(c, n, &event);
-	items = mk_elem_add(event, "items", NULL);
-	mk_elem_set(items, "node", n->name);
+	s = event_new(c, n, "items", &items);
 	if (has_item)
 		item_elem(mk_stanza_arena(s), items, n, item, n->config.has_payloads);
 	if (c->at.is_account)
@@ -179,9 +177,7 @@ static void tell(struct call *c, const struct node *n, const struct item *item, 
 	if (l->n == l->replaced || n->config.when_full != FULL_RETRACTS || !n->config.tells_retract ||
 	    (n->config.max_items == 1 && (c->at.is_account || !mk_workaround(c->inst, &wa_notices))))
 		return;
-	s = event_new(c, n, &event);
-	items = mk_elem_add(event, "items", NULL);
-	mk_elem_set(items, "node", n->name);
+	s = event_new(c, n, "items", &items);
 	for (uint32_t k = l->replaced; k < l->n; k++)
 		mk_elem_set(mk_elem_add(items, "retract", NULL), "id", l->v[k].id);
 	event_send(c, n, &s);
@@ -335,7 +331,7 @@ static int take_out(struct call *c, const char *node, const char *id, struct nod
 int retract(struct call *c, const char *node, const char *id, bool tells)
 {
 	const struct item item = { .id = id };
-	struct mk_elem *event, *items;
+	struct mk_elem *items;
 	struct mk_stanza *s;
 	struct node n;
 	int err = -MK_ECONFLICT;
@@ -346,9 +342,7 @@ int retract(struct call *c, const char *node, const char *id, bool tells)
 		return err == -MK_ECONFLICT ? -MK_EAGAIN : err;
 	if (tells || n.config.tells_retract) {
 		removed_note(c, node, id, NULL);
-		s = event_new(c, &n, &event);
-		items = mk_elem_add(event, "items", NULL);
-		mk_elem_set(items, "node", node);
+		s = event_new(c, &n, "items", &items);
 		mk_elem_set(mk_elem_add(items, "retract", NULL), "id", id);
 		event_send(c, &n, &s);
 	}

@@ -190,8 +190,7 @@ static void tell_collections(struct call *c, const struct node *n, const char *w
 
 	if (n->config.collections.n == 0)
 		return;
-	s = event_new(c, n, &event);
-	mk_elem_set(mk_elem_add(event, what, NULL), "node", n->name);
+	s = event_new(c, n, what, &event);
 	event_collections(c, n, s);
 	mk_stanza_unref(&s);
 }
@@ -217,14 +216,12 @@ int node_create(struct call *c, const char *name, const struct wish *w)
 /* 8.2.5.3 */
 static void tell_configuration(struct call *c, const struct node *n)
 {
-	struct mk_elem *event, *e;
+	struct mk_elem *e;
 	struct mk_stanza *s;
 
 	if (!n->config.tells_config)
 		return;
-	s = event_new(c, n, &event);
-	e = mk_elem_add(event, "configuration", NULL);
-	mk_elem_set(e, "node", n->name);
+	s = event_new(c, n, "configuration", &e);
 	if (n->config.has_payloads)
 		config_fields(mk_form_add(e, "result", FORM_CONFIG), &n->config, false);
 	event_send(c, n, &s);
@@ -357,12 +354,10 @@ int node_drop(struct call *c, const struct node *n)
 static int delete_and_tell(struct call *c, const struct node *n, const char *uri)
 {
 	struct notice *notice = NULL;
-	struct mk_elem *event, *e;
-	struct mk_stanza *s = event_new(c, n, &event);
+	struct mk_elem *e;
+	struct mk_stanza *s = event_new(c, n, "delete", &e);
 	int err;
 
-	e = mk_elem_add(event, "delete", NULL);
-	mk_elem_set(e, "node", n->name);
 	if (uri != NULL)
 		mk_elem_set(mk_elem_add(e, "redirect", NULL), "uri", uri);
 	err = n->config.tells_delete ? event_collect(c, n, &s, &notice) : 0;
@@ -414,9 +409,8 @@ int node_purge(struct call *c, const char *name)
 	}
 	if (err < 0)
 		return err == -MK_ECONFLICT ? -MK_EAGAIN : err;
-	s = event_new(c, &n, &event);
+	s = event_new(c, &n, "purge", &event);
 	removed_note(c, name, NULL, mk_stanza_id(s));
-	mk_elem_set(mk_elem_add(event, "purge", NULL), "node", name);
 	event_send(c, &n, &s);
 	tell_watchers(c, MK_PUBSUB_PURGED, name, NULL, NULL);
 	return 0;

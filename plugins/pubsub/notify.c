@@ -63,7 +63,7 @@ struct notice {
 struct queue { struct mk_map_item item; struct mk_jid *home; struct notice *last; uint32_t n; };
 static _Thread_local struct mk_map queues;
 
-static void notice_free(struct notice *n)
+static void forget_sent(struct notice *n)
 {
 	for (uint32_t k = 0; k < n->n; k++) {
 		mk_jid_unref(&n->to[k].jid);
@@ -71,6 +71,12 @@ static void notice_free(struct notice *n)
 	}
 	for (uint32_t k = 0; k < n->contacts_n; k++)
 		mk_jid_unref(&n->contacts[k]);
+	n->n = n->sent = n->contacts_n = 0;
+}
+
+static void notice_free(struct notice *n)
+{
+	forget_sent(n);
 	mk_free(n->to);
 	mk_free(n->contacts);
 	mk_free(n->after);
@@ -84,7 +90,7 @@ static void notice_free(struct notice *n)
 
 /* ---- events ------------------------------------------------------------------------------- */
 
-struct mk_stanza *event_new(struct call *c, const struct node *n, struct mk_elem **event_out)
+struct mk_stanza *event_new(struct call *c, const struct node *n, const char *what, struct mk_elem **out)
 {
 	bool is_kept = n->config.style == STYLE_NORMAL && !n->config.needs_presence;
 	struct mk_stanza *s = mk_stanza_new(MK_MESSAGE, is_kept ? NULL : "headline", c->at.jid, NULL);
@@ -92,7 +98,8 @@ struct mk_stanza *event_new(struct call *c, const struct node *n, struct mk_elem
 
 	mk_token(id, sizeof id, 16);
 	mk_stanza_set_id(s, id);
-	*event_out = mk_elem_add(mk_stanza_root(s), "event", NS_EVENT);
+	*out = mk_elem_add(mk_elem_add(mk_stanza_root(s), "event", NS_EVENT), what, NULL);
+	mk_elem_set(*out, "node", n->name);
 	return s;
 }
 
@@ -443,17 +450,6 @@ static bool read_more(struct mk_inst *i, struct mk_store *st, void *data)
 
 static void work(struct mk_inst *i, struct mk_store *st, void *data) { read_more(i, st, data); }
 
-static void forget_sent(struct notice *n)
-{
-	for (uint32_t k = 0; k < n->n; k++) {
-		mk_jid_unref(&n->to[k].jid);
-		mk_free(n->to[k].subids);
-	}
-	for (uint32_t k = 0; k < n->contacts_n; k++)
-		mk_jid_unref(&n->contacts[k]);
-	n->n = n->sent = n->contacts_n = 0;
-}
-
 static void go_on(struct mk_inst *i, void *data);
 static void send_first(struct mk_inst *i, struct mk_entity *e, struct notice *n);
 
@@ -697,11 +693,9 @@ void event_send(struct call *c, const struct node *node, struct mk_stanza **s)
 
 struct mk_stanza *event_of_item(struct call *c, const struct node *n, const struct item *item)
 {
-	struct mk_elem *event, *items;
-	struct mk_stanza *s = event_new(c, n, &event);
+	struct mk_elem *items;
+	struct mk_stanza *s = event_new(c, n, "items", &items);
 
-	items = mk_elem_add(event, "items", NULL);
-	mk_elem_set(items, "node", n->name);
 	item_elem(mk_stanza_arena(s), items, n, item, n->config.has_payloads);
 	mk_delay_add(mk_stanza_root(s), MK_STR_NONE, mk_uid_time(item->seq));
 	if (c->at.is_account)
@@ -784,12 +778,10 @@ void send_to_owners(struct call *c, const struct node *n, struct mk_stanza *s)
 void event_subscription(struct call *c, const struct node *n, const struct sub *sub, const char *state,
 	bool is_own)
 {
-	struct mk_elem *event, *e;
-	struct mk_stanza *s = event_new(c, n, &event);
+	struct mk_elem *e;
+	struct mk_stanza *s = event_new(c, n, "subscription", &e);
 	struct mk_jid *jid;
 
-	e = mk_elem_add(event, "subscription", NULL);
-	mk_elem_set(e, "node", n->name);
 	mk_elem_set(e, "jid", sub->jid);
 	mk_elem_set(e, "subid", sub->subid);
 	mk_elem_set(e, "subscription", state);

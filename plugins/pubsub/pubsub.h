@@ -461,8 +461,8 @@ extern const struct mk_checks pubsub_checks;
 
 /* Deletes a subscription whose user has lost her right, and tells her. */
 int sub_revoke(struct call *c, const struct node *n, const struct sub *s);
-/* A message from the service; *event_out: its <event/>. */
-struct mk_stanza *event_new(struct call *c, const struct node *n, struct mk_elem **event_out);
+/* A message from the service; *out: the child of its <event/>, which names the node. */
+struct mk_stanza *event_new(struct call *c, const struct node *n, const char *what, struct mk_elem **out);
 /* Queues an event for all recipients of n's notifications, in order. Takes *s. */
 void event_send(struct call *c, const struct node *n, struct mk_stanza **s);
 /* event_send in two steps, for a node that is deleted in between. event_collect reads the recipients,

@@ -84,11 +84,9 @@ static bool add_removals(struct catch_up *u, struct call *c, const struct source
 
 	for (const struct mk_elem *e = mk_elem_first(removed); e != NULL; e = mk_elem_next(e)) {
 		const char *id = mk_elem_attr(e, "id");
-		struct mk_elem *event, *what;
-		struct mk_stanza *s = event_new(c, n, &event);
+		struct mk_elem *what;
+		struct mk_stanza *s = event_new(c, n, id != NULL ? "items" : "purge", &what);
 
-		what = mk_elem_add(event, id != NULL ? "items" : "purge", NULL);
-		mk_elem_set(what, "node", n->name);
 		if (id != NULL)
 			mk_elem_set(mk_elem_add(what, "retract", NULL), "id", id);
 		else if (mk_elem_attr(e, "event") != NULL)
