@@ -174,6 +174,7 @@ static void flush(struct mk_backend_conn *c)
 {
 	int r;
 
+	c->unflushed = 0;
 	while (!c->lost && (r = PQflush(c->h)) != 0) {
 		if (r < 0) {
 			lose_pq(c);
@@ -527,7 +528,8 @@ static void sent(struct mk_backend_conn *c, int ok, size_t bytes)
 	}
 	c->sent++;
 	c->deadline += each;
-	if (bytes > FLUSH_AT || c->sent % 256 == 0)
+	c->unflushed += bytes;
+	if (c->unflushed > FLUSH_AT || c->sent % 256 == 0)
 		flush(c);
 }
 

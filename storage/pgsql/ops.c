@@ -8,12 +8,15 @@
 #include "pgsql.h"
 
 #include <meerkat/hash.h>
+#include <meerkat/memory.h>
 #include <endian.h>
 #include <stdio.h>
+#include <sys/param.h>
 
 #define PATIENCE   6                   /* times statement_timeout: whole partitions */
 #define DROP_ROWS  5000                /* deleted in one transaction               */
 #define ARRAY_BYTES (16 << 20)         /* of the rows of one INSERT, about         */
+#define ARRAY_SHARE 256                /* and at most this part of limits.memory   */
 #define MANY       32                  /* rows for which it matters what a row costs */
 
 /* ---- arrays ------------------------------------------------------------------------ */
@@ -414,8 +417,11 @@ static void append_send(struct mk_backend_conn *c, const struct mk_table *t,
 	struct sql_shape s = sql_measure(t);
 	struct params p = { 0 };
 	uint32_t end = *at, rows = 0;
+	/* Each writer has the statement twice, and libpq never shrinks its copy. Rows that share a text in
+	 * the queue don't share it here. */
+	const size_t most = (size_t)MIN(ARRAY_BYTES, mk_memory_limit() / ARRAY_SHARE);
 
-	for (size_t bytes = 0; end < n && bytes < ARRAY_BYTES; end++)
+	for (size_t bytes = 0; end < n && bytes < most; end++)
 		if (w[end].table == t) {
 			bytes += row_bytes(&w[end], s.columns);
 			rows++;

@@ -84,6 +84,7 @@ struct mk_backend_conn {
 	enum trip trip;
 	mk_usec began, deadline;
 	unsigned sent;                 /* statements                            */
+	size_t unflushed;              /* bytes of them that libpq may still hold */
 	unsigned hidden;               /* statements before them, whose answers are skipped */
 	bool needs_settings;           /* pooled: they go before the next statement */
 	bool lost;                     /* of no use any more                    */
