@@ -23,6 +23,7 @@
 #include <meerkat/delivery.h>
 #include <meerkat/fair.h>
 #include <meerkat/full.h>
+#include <meerkat/memory.h>
 #include <meerkat/reconcile.h>
 #include <meerkat/relay.h>
 #include <meerkat/removal.h>
@@ -357,6 +358,14 @@ static enum mk_store_status status_of(int r)
 	return r >= 0 ? MK_STORE_OK : r == -MK_EAGAIN ? MK_STORE_RETRY : MK_STORE_UNCERTAIN;
 }
 
+/* The size of messages is known only after they are read, and any of them may fill PAGE_BYTES. */
+static uint32_t within_memory(uint32_t messages)
+{
+	const int64_t most = mk_memory_limit() / 16 / PAGE_BYTES;
+
+	return messages < most ? messages : (uint32_t)most;
+}
+
 /* Job: lets go of the page that was sent, and reads the next. */
 static void turn_page(struct mk_inst *i, struct mk_store *st, void *data)
 {
@@ -402,7 +411,8 @@ static void turn_page(struct mk_inst *i, struct mk_store *st, void *data)
 		mk_append_wait(st, &offline_message, mk_append_mark(&offline_message));
 	for (uint32_t k = 0; k < d->n; k++)
 		bytes += d->page->bytes[k];
-	d->limit = bytes > PAGE_BYTES ? (uint32_t)(PAGE_BYTES * (size_t)d->n / bytes) + 1 : PAGE;
+	d->limit = within_memory(bytes > PAGE_BYTES ? (uint32_t)(PAGE_BYTES * (size_t)d->n / bytes) + 1
+		: PAGE);
 }
 
 static void page_turned(struct mk_inst *i, void *data);
@@ -605,7 +615,7 @@ static void prepare(struct mk_inst *i, struct mk_session *s)
 	d = mk_alloc(sizeof *d);
 	((struct place *)mk_entity_slot(e, place_slot))->delivery = d;
 	d->is_new = true;
-	d->limit = PAGE_FIRST;
+	d->limit = within_memory(PAGE_FIRST);
 	d->inst = i;
 	d->entity = e;
 	d->session = mk_session_ref(s);
@@ -843,7 +853,7 @@ static void place_read(struct delivery *d, struct mk_unpack *u)
 {
 	uint32_t n;
 
-	d->limit = PAGE_FIRST;
+	d->limit = within_memory(PAGE_FIRST);
 	d->reads_again = true;         /* it is not packed, and may have been set */
 	uint8_t place = mk_unpack_int(u, 0, 1) ? IN_ARCHIVE : IN_ROWS;
 	d->after = mk_unpack_int(u, INT64_MIN, INT64_MAX);
