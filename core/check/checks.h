@@ -31,9 +31,6 @@ void mk_probe_services(struct mk_check *c, const struct mk_domain *domain, struc
 /* people.c */
 void mk_check_people(struct mk_check *c, struct mk_store *st);
 
-/* relay.c */
-void mk_probe_former_relay(struct mk_check *c);
-
 /* boot.c */
 void mk_check_boot(struct mk_check *c);
 

@@ -185,7 +185,6 @@ void mk_check_run(struct mk_check *c, const struct mk_domain *only, struct mk_st
 	if (c->may_probe) {
 		mk_probe_config_files(c);
 		mk_probe_time_server(c);
-		mk_probe_former_relay(c);
 	} else {
 		mk_check_machine(c);
 		report_coverage(c, &domains);
