@@ -4,7 +4,7 @@ EXTRA_DIST += test/compat/README.md test/compat/data test/compat/story.py \
 	test/compat/test_release.py test/compat/test_mixed_cluster.py \
 	test/compat/backup-2 test/compat/test_backup_2.py \
 	test/compat/faults.py test/compat/newer_plugins.py test/compat/two_regions.py test/compat/company.py \
-	test/compat/test_mixed_settings.py test/compat/test_mixed_caches.py test/compat/test_going_back.py \
+	test/compat/write_older.py test/compat/test_mixed_caches.py test/compat/test_going_back.py \
 	test/compat/test_sync_baselines.py test/compat/postponed.py \
 	test/compat/imported.py test/compat/build.sh test/compat/commit.sh test/compat/test_upgrade_retention.py \
 	test/compat/test_abi_1_72.py

@@ -1,24 +1,22 @@
-"""Nodes of this version and of an older release keep each other's copies in memory current."""
+"""Nodes of this version and of the last release keep each other's copies in memory current."""
 
 import contextlib
-import os
 
 import pytest
 
 from mk.nodes import Nodes
 from mk.server import DOMAIN
 from support import caches
-from support.releases import BEFORE_0_2, BEFORE_0_3, BEFORE_0_4, LAST, RELEASES
+from support.releases import LAST_BUILD, RELEASES, install
 
 pytestmark = [pytest.mark.heavy, pytest.mark.simulated(only=True),
               pytest.mark.skipif(not RELEASES, reason="no build of an older release")]
 
 
-@pytest.fixture(scope="module", params=[BEFORE_0_2, BEFORE_0_3, BEFORE_0_4, LAST])
-def nodes(request):
+@pytest.fixture(scope="module")
+def nodes():
     with contextlib.closing(Nodes(2, caches.SETTINGS)) as n:
-        n[0].build = os.path.join(RELEASES, request.param, "build")
-        n[0].config["server"]["plugin_dirs"] = [os.path.join(n[0].build, "modules")]
+        install(n[0], LAST_BUILD)
         for s in n:
             caches.prepare(s)
         n.start().agree()

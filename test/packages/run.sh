@@ -6,7 +6,7 @@
 #   build  the packages of this checkout, in a signed repository; without optimisation, unit tests and symbols
 #   lint   lintian finds nothing, hints for perfectionists included
 #   dist   the release's tarball, which `build` builds from, lacks no file; uninstall and distclean leave none
-#   old    packages of an earlier commit, for an upgrade
+#   old    packages of the last release, for an upgrade
 #   older  instead of them, the new packages under an older version, which takes a moment
 #   use    on a bare Debian: install the old ones, chat, load a plugin, upgrade under the chat, purge
 #   first  on a bare Debian: seconds from apt install to the first chat, with the new packages
@@ -87,7 +87,7 @@ step_dist() {
 
 step_old() {
 	local earlier
-	earlier=$(test/compat/commit.sh 0.1.0-3)
+	earlier=$(test/compat/commit.sh 0.4.0)
 	git cat-file -e "$earlier" || { echo "git does not know the commit $earlier"; return 1; }
 	[ ! -f "$work/old/$earlier" ] || return 0
 	rm -rf "$work/old" "$work/old-source"

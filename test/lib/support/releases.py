@@ -1,4 +1,4 @@
-"""Servers and clusters that run the builds of earlier releases."""
+"""Servers and clusters that run the build of the last release."""
 
 import contextlib
 import os
@@ -12,7 +12,8 @@ from mk.server import BUILD
 from mk.split import Machines
 
 RELEASES = os.environ.get("MEERKAT_RELEASES", "")          # the folder that compat/build.sh fills
-WITHOUT_LEASES, BEFORE_0_2, BEFORE_0_3, BEFORE_0_4, LAST = "0.1.0-3", "0.1.0-4", "0.2.0", "0.3.0", "0.4.0"
+LAST = "0.4.0"
+LAST_BUILD = os.path.join(RELEASES, LAST, "build")
 HEADERS = os.path.join(BUILD, "released-headers")
 needs_old_plugins = pytest.mark.skipif(not os.path.isdir(HEADERS), reason="git does not have the releases")
 
@@ -29,15 +30,15 @@ def install(server, build):
 
 
 class Cluster:
-    """Three nodes, of which those with a name in `old` start with the older release."""
+    """Three nodes, of which those with a name in `old` start with the last release."""
 
-    def __init__(self, stack, sm, old, release):
+    def __init__(self, stack, sm, old):
         self.sm, self.machines = sm, stack.enter_context(contextlib.closing(Machines(3)))
         self.nodes = stack.enter_context(contextlib.closing(
             Nodes(3, {"cluster": {"session_copies": True}}, db=database.shared("pgsql"), detector=True)))
         for s in self.nodes:
             stack.callback(s.kill)
-            install(s, os.path.join(RELEASES, release, "build") if s.name in old else BUILD)
+            install(s, LAST_BUILD if s.name in old else BUILD)
         self.machines.start(self.nodes)
         self.nodes.agree()
 

@@ -1,7 +1,6 @@
 """Whoever is locked, deleted or replaced in a directory loses all access (docs/people/leavers.md)."""
 
 import contextlib
-import shutil
 import sqlite3
 import time
 
@@ -18,7 +17,6 @@ from support.leavers import (
     DAY, DOMAIN, EVERYTHING, GRANTS, PASSWORD, Person, Staff, minutes_pass, needs_slapd, serving,
     settings_for, suspended)
 from support.passing_time import PassingTime, take_peak
-from support.releases import BEFORE_0_2, RELEASES
 
 pytestmark = needs_slapd
 simulated = pytest.mark.simulated(only=True)
@@ -378,22 +376,6 @@ def test_the_record_and_the_suspension_move_to_another_region():
             assert (suspended(old), suspended(new)) == ({}, {"ben": "replaced", "carl": "missing"})
             for s in old, new:
                 assert [Person(s, name).logs_in() for name in NAMES] == [True, False, False, True]
-
-
-@simulated
-@pytest.mark.heavy
-@pytest.mark.skipif(not RELEASES, reason="no build of an older release")
-def test_the_plugin_from_before_0_2_tells_only_of_deletions(tmp_path):
-    def use_old_plugin(server):
-        shutil.copy(f"{RELEASES}/{BEFORE_0_2}/build/modules/ldap.so", tmp_path)
-        server.config["server"]["plugin_dirs"].insert(0, str(tmp_path))
-    with contextlib.closing(Staff(NAMES)) as d:
-        with serving(["ldap"], use_old_plugin, ldap=d.start().settings()) as s:
-            people = [Person(s, name).connect() for name in NAMES]
-            d.lock("ben"), d.remove("carl")
-            minutes_pass(10, *people)
-            assert suspended(s) == {"carl": "missing"}
-            assert [p.is_online() for p in people] == [True, True, False, True]
 
 
 @simulated

@@ -1,7 +1,6 @@
 """The plugin oidc: each cell of the manual's table of states, and what counts as each event."""
 
 import contextlib
-import os
 import pathlib
 import re
 import time
@@ -10,7 +9,6 @@ import pytest
 
 import mk
 from mk.nodes import Nodes
-from support import releases
 from support.oidc import Provider, Refused, Visitor, config
 from support.oidc_site import DISABLED, DOWN, SIGNED_OUT, TOO_OLD, UNEXPLAINED, Employee, refusal, serve, wait
 
@@ -249,28 +247,3 @@ def test_a_login_at_one_node_ends_a_thiefs_at_another(p, connect):
         Visitor(nodes[1], p).log_in(thief.subject)
         session.expect_stream_error("not-authorized")
         assert not thief.chats() and not thief.browser.has_access()
-
-
-@pytest.mark.heavy
-@pytest.mark.skipif(not releases.RELEASES, reason="no build of an older release")
-def test_release_0_2_shares_the_rows(make_server, p):
-    def run(build):
-        s.stop()
-        releases.install(s, build)
-        s.start()
-    s = serve(make_server, p)
-    anna, ben, thief = people = [Employee(s) for _ in range(3)]
-    anna.gets(TOO_OLD)
-    ben.gets(TOO_OLD)
-    wait(45)
-    run(os.path.join(releases.RELEASES, releases.BEFORE_0_3, "build"))
-    assert anna.chats()
-    anna.log_in()
-    anna.gets(None)
-    thief.gets(SIGNED_OUT)
-    wait(45)
-    run(mk.server.BUILD)
-    assert [e.state() for e in people] == ["active", "revoked", "revoked"]
-    for e in people:
-        e.log_in()
-    assert [e.chats() for e in people] == [True, True, False]

@@ -18,7 +18,6 @@ from mk import database, to_str
 from mk.nodes import Nodes
 from mk.pubsub import ENTRY, PUBSUB, Node, items, ok
 from support.burst_steps import VALUES, Command, families
-from support.releases import BEFORE_0_4, RELEASES, install
 
 pytestmark = pytest.mark.real_time("needs threads that run at the same time, and a database server")
 N, PARTS, THREADS = 40, 8, 16
@@ -30,7 +29,7 @@ numbers = itertools.count()
 
 
 @contextlib.contextmanager
-def servers_of(kind, old=(), **plugins):
+def servers_of(kind, **plugins):
     changes = {"server": {"jobs": THREADS, "workers": 4, "watchdog": "60s"},
                "host_types": {"people": {"plugins": PLUGINS | plugins}}}
     if kind == "nodes":
@@ -38,8 +37,6 @@ def servers_of(kind, old=(), **plugins):
             for s in nodes:
                 s.config["storage"]["backends"]["pgsql"]["threads"] = THREADS
                 s.add_http()
-                if s.name in old:
-                    install(s, os.path.join(RELEASES, BEFORE_0_4, "build"))
             yield list(nodes.start())
         return
     with contextlib.closing(mk.Server(changes)) as s:
@@ -171,11 +168,3 @@ def check_quota(servers):
 def test_a_burst_fills_the_quota_exactly(kind):
     with servers_of(kind, pubsub={"service_quota": "100KB"}) as servers:
         assert check_quota(servers) == ["resource-constraint"] * 20
-
-
-@pytest.mark.heavy
-@pytest.mark.skipif(not RELEASES, reason="no build of an older release")
-def test_the_quota_holds_beside_a_node_of_the_last_release():
-    """That node may still refuse a publication of its own."""
-    with servers_of("nodes", old="b", pubsub={"service_quota": "100KB"}) as servers:
-        assert "resource-constraint" in check_quota(servers)

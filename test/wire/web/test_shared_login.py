@@ -1,16 +1,12 @@
-"""The login of the web chat with a directory, across regions, and beside a node of the last release."""
+"""The login of the web chat with a directory, and across regions."""
 
 import contextlib
-import os
 
 import pytest
 
 import mk
-from mk import database, slapd
-from mk.nodes import Nodes
+from mk import slapd
 from mk.regions import Regions
-from mk.server import BUILD
-from support.releases import BEFORE_0_2, RELEASES, install
 from support.web_login import call, chat_account, log_in
 
 
@@ -47,37 +43,3 @@ def test_an_account_of_another_region(connect):
         assert call(eu, session, "DELETE", "/chat/session")[0] == 200
         tab.expect_stream_error("not-authorized")
         assert call(eu, session, "GET", "/chat/session")[0] == 401
-
-
-@pytest.mark.heavy
-@pytest.mark.skipif(not RELEASES, reason="no build of an older release")
-def test_a_node_from_before_0_2_gets_neither_the_session_nor_its_password(connect):
-    with contextlib.closing(Nodes(2, {}, db=database.shared("pgsql"))) as nodes:
-        new, old = nodes
-        install(old, os.path.join(RELEASES, BEFORE_0_2, "build"))
-        for s in nodes:
-            add_pages(s)
-        new.config["host_types"]["people"]["plugins"]["device-passwords"] = {}
-        nodes.start()
-        nodes.agree()
-        for home in nodes:
-            alice = home.account()
-            phone = connect(alice, server=home)
-            session, path = log_in(new, alice), "/api/v1/accounts/%s/usage" % alice.jid
-            assert [call(s, session, "GET", path)[0] for s in nodes] == [200, 401]
-            assert call(new, session, "POST", "/chat/password")[0] == 503
-            error = new.request("device-password create", user=alice.jid, name="a")["error"]
-            assert ("upgrade all nodes" if home is new else "no such command") in error
-            logins = call(new, session, "GET", path.replace("usage", "web-logins"))
-            assert logins[0] == (200 if home is new else 404)
-            phone.barrier()
-        assert call(new, None, "GET", "/chat/config.json")[1]["shared_login"] is False
-        install(old, BUILD)
-        old.config["host_types"]["people"]["plugins"]["device-passwords"] = {}
-        old.restart()
-        nodes.agree()
-        assert call(new, None, "GET", "/chat/config.json")[1]["shared_login"] is True
-        assert new.request("device-password create", user=alice.jid, name="a")["ok"]
-        tab = connect(chat_account(new, session), server=old)
-        assert call(new, session, "DELETE", "/chat/session")[0] == 200
-        tab.expect_stream_error("not-authorized")
