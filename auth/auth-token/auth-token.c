@@ -508,15 +508,10 @@ static enum mk_store_status revoke(struct mk_inst *i, struct mk_store *st, const
 	return s;
 }
 
-/* For older nodes, which do not check the generation. Without a row, their next token begins a new one. */
-static void on_password(struct mk_inst *i, const struct mk_ev_account *ev, struct mk_store *st)
+/* The tokens have ended with the account's generation. */
+static void on_password(struct mk_inst *i, const struct mk_ev_account *, struct mk_store *)
 {
-	const struct mk_value key[] = { mk_text(mk_jid_domain(ev->jid)), mk_text(mk_jid_local(ev->jid)) };
-
 	mk_metric_add(i, M_REVOKED, 1);
-	if (mk_delete(st, &numbers, key) > MK_STORE_NOTFOUND)
-		mk_log(i, MK_WARN, "the tokens of an account could not be deleted after a new password",
-			"user=%s", mk_jid_full(ev->jid));
 }
 
 static int run_request(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)

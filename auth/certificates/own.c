@@ -65,16 +65,6 @@ static enum mk_store_status read_all(struct mk_store *st, const struct mk_jid *u
 	return MK_STORE_OK;
 }
 
-/* Older nodes do not check the generation, so the rows go at once. */
-static int delete_ended(struct mk_inst *i, struct mk_store *st, const struct mk_rights_change *c)
-{
-	struct mk_rows rows;
-
-	if (mk_jid_local(c->who).n == 0 || !mk_streq(mk_domain_type(c->who), mk_inst_type(i)))
-		return 0;
-	return read_all(st, c->who, &rows) == MK_STORE_OK ? 0 : -MK_EAGAIN;
-}
-
 int own_find(struct mk_store *st, const struct mk_jid *user, struct mk_str der, enum own *out)
 {
 	struct mk_rows rows;
@@ -464,11 +454,8 @@ int own_start(struct mk_inst *i)
 		{ sizeof(struct mk_iq), MK_IQ_SET | MK_IQ_ACCOUNT, NS_SASLCERT, "disable", on_disable, NULL },
 		{ sizeof(struct mk_iq), MK_IQ_SET | MK_IQ_ACCOUNT, NS_SASLCERT, "revoke", on_revoke, NULL },
 	};
-	static const struct mk_rights_watcher watcher = { sizeof watcher, NULL, delete_ended };
 	int r = mk_on_stanza_in(i, MK_PRIO_GUARD, MK_M_IQ, guard_password);
 
-	if (r == 0)
-		r = mk_rights_watch(i, &watcher);
 	if (r == 0)
 		r = mk_cluster_cache(i, "revoked", has_missed);
 	for (size_t x = 0; x < sizeof requests / sizeof *requests && r == 0; x++)

@@ -63,9 +63,9 @@ void mk_account_apply_change(const struct mk_account_change *n);
 extern const struct mk_table mk_ended_table;
 int  mk_ended_note(struct mk_store *st, const struct mk_jid *who, const char *condition, const char *why);
 int  mk_ended_read(struct mk_store *st);
-/* Calls fn for the password resets among them, from a little before *cursor on, and advances that. */
+/* Calls fn for the password resets among them. */
 #define MK_ENDED_BY_RESET "the password was reset"
-int  mk_ended_each_reset(struct mk_store *st, int64_t *cursor,
+int  mk_ended_each_reset(struct mk_store *st,
 	int (*fn)(struct mk_store *st, const struct mk_jid *account, int64_t id));
 /* An ending with this text spares the sessions that have a credential (meerkat/credential.h). */
 #define MK_ENDED_BY_CHANGE "The password was changed on another device."

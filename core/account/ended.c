@@ -189,11 +189,11 @@ int mk_ended_read(struct mk_store *st)
 	return mk_store_code(c.status);
 }
 
-int mk_ended_each_reset(struct mk_store *st, int64_t *cursor,
+int mk_ended_each_reset(struct mk_store *st,
 	int (*fn)(struct mk_store *st, const struct mk_jid *account, int64_t id))
 {
-	struct mk_value scope = mk_textz("*"), after = mk_int(mk_uid_at(mk_uid_wall_ms(*cursor) - LATE_MS));
-	struct mk_cursor c = { .table = &mk_ended_table, .partition = &scope, .after = &after };
+	struct mk_value scope = mk_textz("*");
+	struct mk_cursor c = { .table = &mk_ended_table, .partition = &scope };
 	int r = 0;
 
 	if (mk_cluster == NULL)
@@ -202,7 +202,6 @@ int mk_ended_each_reset(struct mk_store *st, int64_t *cursor,
 		const struct mk_value *v = row->v;
 		struct mk_jid *who = NULL;
 
-		*cursor = v[ID].as.i;
 		if (mk_str_eqz(mk_value_str(&v[WHY]), MK_ENDED_BY_RESET) &&
 		    mk_str_eqz(mk_value_str(&v[CONDITION]), "not-authorized") &&
 		    mk_jid_parse(mk_value_str(&v[WHO]), &who) == 0)

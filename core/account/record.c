@@ -158,11 +158,7 @@ static int store(struct mk_store *st, const struct mk_jid *account, enum mk_reco
 	return mk_put(st, &mk_generation_table, row, MK_ANY) == MK_STORE_OK ? 0 : -MK_EAGAIN;
 }
 
-/* ---- resets by older nodes, which only the table session_ended tells ------------------------- */
-
-static _Atomic uint64_t resets_reported = 1, resets_read;      /* 1: those from before the start */
-
-void mk_records_expect_reset(void) { resets_reported++; }
+/* ---- resets that versions without generations have stored only in session_ended -------------- */
 
 static bool lacks_reset(const struct mk_generations *g, int64_t id)
 {
@@ -184,23 +180,19 @@ static int store_reset(struct mk_store *st, const struct mk_jid *account, int64_
 
 static int read_resets(struct mk_store *st)
 {
-	static _Atomic int64_t last;
-	const uint64_t reported = resets_reported;
-	int64_t cursor = last;
+	static _Atomic bool are_read;
 
-	if (resets_read == reported)
+	if (are_read)
 		return 0;
-	if (mk_ended_each_reset(st, &cursor, store_reset) < 0)
+	if (mk_ended_each_reset(st, store_reset) < 0)
 		return -MK_EAGAIN;
-	last = cursor;
-	resets_read = reported;
+	are_read = true;
 	return 0;
 }
 
 int mk_records_refresh(struct mk_store *st)
 {
 	mk_record_forget(NULL);
-	mk_records_expect_reset();
 	return mk_ranks_load(st) < 0 ? -MK_EAGAIN : read_resets(st);
 }
 

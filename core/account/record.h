@@ -38,8 +38,6 @@ int mk_records_load(struct mk_store *st);
 void mk_records_start(void);
 /* The record in memory may be out of date; with NULL, any record may be. */
 void mk_record_forget(const struct mk_jid *account);
-/* Another node has reset a password. If it is of an older version, it has stored no generation. */
-void mk_records_expect_reset(void);
 /* After this process may have missed changes. */
 int mk_records_refresh(struct mk_store *st);
 

@@ -142,8 +142,6 @@ static void on_message(struct mk_inst *i, const struct mk_cluster_msg *m, struct
 		mk_account_forget(who);
 	if (who != NULL)
 		mk_record_forget(who);
-	if (reason == MK_CHANGE_RESET)
-		mk_records_expect_reset();
 	post_to_workers(who, reason);
 	mk_jid_unref(&who);
 }

@@ -44,8 +44,7 @@ void upload_refuse(const struct mk_http *h, struct mk_http_req *r, int status, c
 
 /* ---- jobs ------------------------------------------------------------------------------ */
 
-/* When an administrator last reset an account's password. Older slots are void. Older versions have this
- * table in place of the account's record. */
+/* The account's record has replaced this table. It is declared so that stored rows end with their account. */
 static const struct mk_column reset_columns[] = {
 	{ "domain", MK_TEXT, MK_COL_PARTITION }, { "user", MK_TEXT, MK_COL_PARTITION },
 	{ "reset_id", MK_INT, 0 },     /* mk_uid                                */
@@ -55,37 +54,6 @@ const struct mk_table upload_reset_table = { .size = sizeof upload_reset_table, 
 	.name = "upload_reset", .columns = reset_columns, .flags = MK_TABLE_OWNED | MK_TABLE_SECRET,
 	.needs = MK_NEEDS(0),
 	.traits = MK_TRAIT_EXPORTED };
-
-static int on_revoke(struct mk_inst *i, struct mk_store *st, const struct mk_rights_change *c)
-{
-	const struct mk_value row[] = { mk_text(mk_jid_domain(c->who)), mk_text(mk_jid_local(c->who)),
-		mk_int(mk_uid()) };
-
-	if (c->reason != MK_CHANGE_RESET || !mk_streq(mk_domain_type(c->who), mk_inst_type(i)))
-		return 0;
-	return mk_put(st, &upload_reset_table, row, MK_ANY) == MK_STORE_OK ? 0 : -MK_EAGAIN;
-}
-
-int upload_put_start(struct mk_inst *i)
-{
-	static const struct mk_rights_watcher watcher = { sizeof watcher, NULL, on_revoke };
-
-	return mk_rights_watch(i, &watcher);
-}
-
-/* 1, 0 or -MK_EAGAIN. */
-static int is_before_reset(struct mk_store *st, const struct upload_slot *s)
-{
-	const struct mk_value key[] = { mk_textz(s->domain), mk_textz(s->user) };
-	struct mk_row row;
-	enum mk_store_status status = mk_get(st, &upload_reset_table, key, &row);
-
-	if (status != MK_STORE_OK)
-		return status == MK_STORE_NOTFOUND ? 0 : -MK_EAGAIN;
-	/* Slots from now on must be newer, also if the clock was set back. */
-	mk_uid_seen(row.v[2].as.i);
-	return row.v[2].as.i > s->id;
-}
 
 /* A slot is only a signature, so it is checked here whether its account may still upload: 0, -MK_EPERM or
  * -MK_EAGAIN. The slots of a domain or a component have no account. */
@@ -101,7 +69,7 @@ static int check_account(struct mk_store *st, const struct put *p)
 	if (r == 0)
 		r = mk_erasure_time(st, p->owner, &erased);
 	if (r == 0)
-		r = p->slot.id < record.reset || p->slot.id <= erased ? 1 : is_before_reset(st, &p->slot);
+		r = p->slot.id < record.reset || p->slot.id <= erased;
 	return r > 0 ? -MK_EPERM : r;
 }
 

@@ -424,7 +424,6 @@ static int start(struct mk_inst *i)
 	    (r = mk_quota_add(i, &upload_day_quota)) < 0 ||
 	    (r = mk_job_threads(i, 4)) < 0 ||
 	    (r = upload_clean_start(i)) < 0 ||
-	    (r = upload_put_start(i)) < 0 ||
 	    (r = upload_far_start(i)) < 0 ||
 	    (r = upload_nodes_start(i)) < 0 ||
 	    (r = upload_moved_start(i)) < 0 ||

@@ -315,7 +315,6 @@ void upload_fault_stop(struct mk_inst *i);
 #define UPLOAD_PATH "/upload/"
 
 extern const struct mk_http_stream upload_put_stream, upload_get_stream;
-int  upload_put_start(struct mk_inst *i);
 void upload_put(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r);
 void upload_get(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r);
 /* Answers with a status and a sentence. */

@@ -286,21 +286,8 @@ def test_a_password_reset_ends_an_endpoint_on_all_nodes(connect):
         one.ctl("account", "password", ann.jid, "another one")
         until(lambda: [post(node, url).status for node in (one, two)] == [404, 404], 30)
 
-        # An older node stores no generation, but only the row in session_ended.
+        # Older versions have stored no generation, but only the row in session_ended.
         run_sql = cluster.db.psql if nodes.KIND == "pgsql" else cluster.db.sql
         run_sql("DELETE FROM account_generation", schema=cluster.schema)
         two.restart()
         assert post(two, url).status == 404
-
-        # Another node turns that row into a generation first, after this one has cached that there is none.
-        for node in one, two:
-            node.stop()                # a refresh that has read the row would store the generation again
-        run_sql("UPDATE account_generation SET kind = -kind; UPDATE session_ended SET id = -id",
-                schema=cluster.schema)
-        cluster.start().agree()
-        time.sleep(5)                  # for the refresh that follows a return
-        assert post(two, url).status == 201
-        run_sql("UPDATE account_generation SET kind = -kind; UPDATE session_ended SET id = -id",
-                schema=cluster.schema)
-        one.ctl("account", "password", one.account().jid, "another one")
-        until(lambda: post(two, url).status == 404, 5)
