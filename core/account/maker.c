@@ -149,7 +149,7 @@ static int ask_region(struct check *x, unsigned region)
 		mk_json_write(mk_store_arena(x->st), o), &answer);
 	mk_json_free(&o);
 	if (r < 0 || mk_json_read(answer, NULL, &o) < 0)
-		return r == -MK_EVERSION ? r : -MK_EAGAIN;
+		return -MK_EAGAIN;
 	x->generation = mk_json_int(mk_json_get(o, "generation"), 0);
 	r = (int)mk_json_int(mk_json_get(o, "result"), -MK_EAGAIN);
 	mk_json_free(&o);
@@ -185,9 +185,6 @@ static int check_in(struct check *x, uint64_t regions)
 		r = check_account(x, who);
 	else
 		r = regions != 0 ? ask_region(x, mk_region_of(who)) : -MK_EAGAIN;
-	/* An older region can't be asked, but it reports its removals to this one. */
-	if (r == -MK_EVERSION && x->maker.generation != ANY_GENERATION)
-		r = mk_account_rights(who) < rights_needed(x, who) ? -MK_EPERM : check_record(x, who);
 	mk_jid_unref(&who);
 	return r;
 }
@@ -230,10 +227,8 @@ int mk_maker_find(struct mk_store *st, struct mk_maker *m, const struct mk_maker
 int mk_maker_check(struct mk_store *st, const struct mk_maker *m, const struct mk_maker_needs *needs)
 {
 	struct check x = { st, *m, *needs, 0 };
-	int r = m->name[0] != '\0' ? check_in(&x, mk_region_others()) : 0;
 
-	/* No token of an older region was stored as a maker. */
-	return r == -MK_EVERSION ? -MK_ENOENT : r;
+	return m->name[0] != '\0' ? check_in(&x, mk_region_others()) : 0;
 }
 
 int mk_maker_end(struct mk_store *st, const struct mk_jid *who)

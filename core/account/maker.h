@@ -7,7 +7,7 @@
 #include <meerkat/maker.h>
 
 /* For a new grant: as mk_maker_check, and sets m->generation to the current one, or 0. -MK_EVERSION: no check
- * is possible, because the maker's region or the plugin of his token is too old. */
+ * is possible, because the plugin of his token can't check names. */
 int mk_maker_find(struct mk_store *st, struct mk_maker *m, const struct mk_maker_needs *needs);
 
 /* For mk_region_core_answer: checks a maker for another region. */

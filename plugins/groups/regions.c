@@ -322,7 +322,7 @@ int regions_change(struct mk_inst *i, struct mk_store *st, const struct change *
 	r = is_original(&own) ? hand_over(i, st, home, c->id) : 0;
 	if (r == 0)
 		r = ask_home(i, st, home, c);
-	/* A home of an older version has groups of its own. */
+	/* A home without this plugin has no groups. */
 	if (r == -MK_EVERSION)
 		return own.flags & GROUP_COPY ? -MK_EAGAIN : table_change(i, st, c);
 	/* A room ends also during a cut. The home hears of it when this region next reads the group. */

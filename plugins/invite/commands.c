@@ -338,8 +338,7 @@ static int run_reset(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	t.rights = mk_account_rank(user);
 	if ((r = check_terms(i, c, &v, &t)) < 0 || (r = mk_cmd_maker(c, st, v.domain, &t.maker)) < 0)
 		return r;
-	/* The tokens of a region with an older version can't be checked, but may still make links. */
-	if (mk_cmd_asked_by(c)->is_token && !t.maker.is_token && mk_region_others() == 0)
+	if (mk_cmd_asked_by(c)->is_token && !t.maker.is_token)
 		return mk_cmd_fail(c, -MK_EPERM, "a reset link needs a password or a valid API token");
 	r = invite_delete_resets(st, user);
 	return r < 0 ? mk_cmd_fail(c, r, "storage does not answer") : store_and_show(i, c, st, &v, t);

@@ -47,8 +47,6 @@ int announce_members(struct mk_cmd *c, struct mk_store *st, uint64_t regions)
 			r = rpc_call(st, to, "members", writer_str(&list), &reply, ASK_MS);
 	}
 	mk_buf_free_secret(&list);
-	if (r == -MK_EVERSION)
-		return mk_cmd_fail(c, r, "region %s runs an older version; upgrade it first", name);
 	if (r < 0)
 		return mk_cmd_fail(c, -MK_EAGAIN, "region %s does not answer; repeat the command", name);
 	return 0;

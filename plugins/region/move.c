@@ -350,7 +350,6 @@ struct attempt {
 	struct move move;
 	struct move_sum sum;
 	const char *why;
-	bool is_to_older;              /* the new region runs an older version  */
 };
 
 static int fail_at(struct attempt *a, int r, region_id region, struct mk_str reason)
@@ -411,10 +410,6 @@ static int copy(struct attempt *a)
 
 	if (r == 0 && (r = move_rows_send(a->st, &a->move, &a->sum, &why)) < 0)
 		fail_at(a, r, r == -MK_EIO && why == NULL ? a->move.from : a->move.to, mk_strz(why));
-	/* Leaving out the rows that it can't take would end a grant, or revive revoked tokens. */
-	if (a->is_to_older && why != NULL && (r == -MK_ENOENT || r == -MK_EVERSION))
-		a->why = mk_arena_printf(mk_store_arena(a->st), "%s; that region runs an older version, so "
-			"upgrade it first", a->why);
 	mk_free(why);
 	if (r == 0 && (r = move_rows_sum(a->st, &a->move, &after)) < 0)
 		fail_at(a, r, a->move.from, MK_STR_NONE);
@@ -433,12 +428,9 @@ static int prepare(struct attempt *a)
 		return fail_at(a, -MK_EAGAIN, a->move.from, MK_STR_NONE);
 	if (exists != MK_AUTH_YES)
 		return fail_at(a, -MK_ENOENT, a->move.from, MK_STR("the account was removed meanwhile"));
-	/* An older region lacks the tables of the rows that plugins write for a move. */
-	r = placement_check_region(a->st, a->move.to);
-	a->is_to_older = r == -MK_EVERSION;
-	if (r < 0 && !a->is_to_older)
+	if ((r = placement_check_region(a->st, a->move.to)) < 0)
 		return fail_at(a, r, a->move.to, MK_STR_NONE);
-	if (r == 0 && (r = mk_move_prepare(a->st, a->move.user)) < 0)
+	if ((r = mk_move_prepare(a->st, a->move.user)) < 0)
 		return fail_at(a, r, a->move.from, MK_STR_NONE);
 	for (int k = 0; k < COPIES && (r = copy(a)) > 0; k++)
 		;
@@ -493,11 +485,10 @@ static int attempt(struct attempt *a)
 	return -MK_EAGAIN;
 }
 
-/* In a region where an administrator has no rights, a token could set his password. Older regions do not tell
- * whether a token asks. */
+/* In a region where an administrator has no rights, a token could set his password. */
 static bool is_allowed(struct attempt *a, struct reader *in)
 {
-	if (in->n == 0 || get_u8(in) == 0 || mk_account_rank(a->move.user) == MK_RIGHTS_NONE)
+	if (get_u8(in) == 0 || mk_account_rank(a->move.user) == MK_RIGHTS_NONE)
 		return true;
 	a->why = "for an administrator's account, that needs a password instead of a token";
 	return false;

@@ -256,16 +256,12 @@ static void end_asking(struct asking *a, int result)
 
 static void on_replies(struct mk_inst *i, const struct mk_cluster_reply *replies, size_t n, void *asking)
 {
-	int failure = -MK_EAGAIN;
 	bool have_all = replies != NULL;
 
 	(void)i;
 	for (size_t k = 0; have_all && k < n; k++)
 		have_all = replies[k].err == 0;
-	for (size_t k = 0; replies != NULL && k < n; k++)
-		if (replies[k].err == -MK_EVERSION)
-			failure = -MK_EVERSION;
-	end_asking(asking, have_all ? 0 : failure);
+	end_asking(asking, have_all ? 0 : -MK_EAGAIN);
 }
 
 static void ask_on_worker(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *bare, void *asking)

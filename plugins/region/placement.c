@@ -100,14 +100,14 @@ static int step_in_region(struct mk_store *st, region_id r, enum node_step step,
 	return rpc_call(st, r, "placement-step", writer_finish(&w, mk_store_arena(st)), &reply, ASK_MS);
 }
 
-/* An older node would look for the room in the primary. One in a third region that is away does no harm,
- * because the primary forwards its stanzas. The primary comes last, when the others' stanzas are there. */
+/* A third region that is away does no harm, because the primary forwards its stanzas. The primary comes last,
+ * when the others' stanzas are there. */
 static bool hold_everywhere(struct mk_store *st, const struct mk_jid *room, region_id to)
 {
 	for (region_id k = REGION_MAX; k >= REGION_PRIMARY; k--) {
 		int r = step_in_region(st, k, NODE_HOLD_ROOM, room);
 
-		if (r == -MK_EVERSION || (r < 0 && (k == to || k == REGION_PRIMARY)))
+		if (r < 0 && (k == to || k == REGION_PRIMARY))
 			return false;
 	}
 	return true;
@@ -154,7 +154,7 @@ static const char *obstacle(struct mk_store *st, const struct mk_jid *room, cons
 	if (homes_room_count() >= ROOMS_MAX)
 		return "the directory has its largest number of rooms";
 	if (!hold_everywhere(st, room, to))
-		return "a region does not answer, or has an older version";
+		return "a region does not answer";
 	if (!mk_rate_take(room_rate, mk_arena_strndup(mk_store_arena(st), name.p, name.n), ROOMS_PER_DAY,
 	                  DAY_MS, mk_now_usec() / 1000))
 		return "its creator has created too many rooms today";
@@ -287,7 +287,7 @@ static int was_removed(struct mk_store *st, const struct mk_jid *user, int64_t s
 	const int r = rpc_call(st, REGION_PRIMARY, "name-removed", writer_finish(&w, mk_store_arena(st)),
 		&reply, ASK_MS);
 
-	return r == -MK_EVERSION ? 0 : r < 0 ? -MK_EAGAIN : reply.n != 0;
+	return r < 0 ? -MK_EAGAIN : reply.n != 0;
 }
 
 int placement_start(struct mk_inst *i)

@@ -6,8 +6,7 @@
 
 #include "region.h"
 
-/* In a job. 0 if all nodes of region r have interface 1.68, and have applied this node's directory.
- * -MK_EVERSION: a node is older. */
+/* In a job. 0 if all nodes of region r have applied this node's directory. */
 int placement_check_region(struct mk_store *st, region_id r);
 /* In a job, before this node asks for a name that has no entry. If the registration then fails, its user may
  * repeat it. */

@@ -106,10 +106,10 @@ static struct mk_jid *get_removal(struct reader *in, struct removal *out)
 	return user;
 }
 
-/* Continues above the id that ends a message; older versions send none. True if it was ahead of this node. */
+/* Continues above the id that ends a message. True if it was ahead of this node. */
 static bool follow_id(struct reader *in)
 {
-	int64_t id = in->n != 0 ? (int64_t)get_u64(in) : 0;
+	int64_t id = (int64_t)get_u64(in);
 	bool is_ahead = id > mk_uid();
 
 	mk_uid_seen(id);
@@ -385,14 +385,14 @@ static void expire(struct mk_inst *i, struct mk_store *st)
 	mk_removal_each_row(st, &removal_table, expire_row, NULL);
 }
 
-/* The request is the name after which the page begins, and a byte for CATCH_UP_CHECK, which older versions
- * do not send. An empty page is the last. */
+/* The request is the name after which the page begins, and a byte for CATCH_UP_CHECK. An empty page is the
+ * last. */
 static int serve_notes(struct mk_store *st, region_id from, struct mk_str request, struct mk_str *reply_out)
 {
 	struct reader in = reader_of(request);
 	const struct mk_value scope = mk_textz("*"), after = mk_text(get_text(&in, ADDRESS_MAX));
 	const struct mk_range range = { .size = sizeof range, .after = &after, .limit = 10 * PAGE };
-	const uint64_t asker = in.n != 0 && get_u8(&in) != 0 ? bit(from) : 0;
+	const uint64_t asker = get_u8(&in) != 0 ? bit(from) : 0;
 	struct mk_buf w = { 0 };
 	struct mk_rows rows;
 

@@ -15,7 +15,7 @@ int removal_start(struct mk_inst *i);
 int removal_is_pending(struct mk_store *st, const struct mk_jid *user);
 /* Before an account is created here: tries to finish such a removal. 0, or -MK_EAGAIN. */
 int removal_check(struct mk_store *st, const struct mk_jid *user);
-/* Ends all subscriptions of the name, in all regions. -MK_EVERSION: one of them is too old for that. */
+/* Ends all subscriptions of the name, in all regions. */
 int removal_end_contacts(struct mk_store *st, const struct mk_jid *user);
 /* As mk_placement.give_up_lost. */
 int removal_give_up_lost(struct mk_store *st, const struct mk_jid *user);

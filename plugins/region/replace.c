@@ -129,7 +129,7 @@ static int repeat_removal(void *replacing, struct mk_store *st, const struct mk_
 		return move_erase_stale(st, user);
 	/* The name was registered again after its removal, and that account is lost. */
 	r = directory_entry(user) == region_self() ? removal_end_contacts(st, user) : 0;
-	if (r < 0 && r != -MK_EVERSION)
+	if (r < 0)
 		return r;
 	r = mk_address_has_owner(st, user) != 0 ? mk_account_remove(st, user) : 0;
 	return r == -MK_ENOENT ? 0 : r;
