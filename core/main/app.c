@@ -468,6 +468,8 @@ static int start_all(struct mk_patience *p, struct mk_diag *d)
 	bool takes_over = mk_takeover_is_due();
 	int r;
 
+	if (takes_over && (r = mk_takeover_check_version(c, d)) < 0)
+		return r;
 	raise_files();
 	if ((r = make_dir(c->data_dir, d)) < 0 || (r = make_dir(c->run_dir, d)) < 0)
 		return r;

@@ -3,8 +3,7 @@
  *
  * Libraries (libmariadb, hiredis, libnats and others) open descriptors without close-on-exec, so an
  * upgrade or a restore would carry them into the next program, where nothing closes them. The new program
- * does the cleaning: that also covers an upgrade from an older release, and can't race with a thread that
- * is just connecting.
+ * does the cleaning, because that can't race with a thread that is just connecting.
  *
  * Descriptors that the operator gave to the first process stay open, because the configuration may name
  * them as /dev/fd/N. The first process lists them in the environment.

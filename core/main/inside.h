@@ -95,6 +95,8 @@ bool mk_takeover_is_due(void);         /* another server still runs         */
 /* Call this once everything is started that two processes can hold at once. Takes over the rest, and
  * leaves the workers paused. On failure, returns -MK_E... with a line in d. */
 int  mk_takeover_begin(struct mk_diag *d);
+/* -MK_EVERSION if the old server is too old to hand over. Call it before anything is changed. */
+int  mk_takeover_check_version(const struct mk_config *c, struct mk_diag *d);
 /* Call this once the start can no longer fail. The old process then exits. */
 void mk_takeover_end(bool as_node);    /* returns once the old process has stopped being a node */
 /* Reports a failed start. If an old server still runs, sends it the reason and does not return. */

@@ -99,10 +99,7 @@ void mk_restore_find_order(void)
 	if (order == NULL)
 		return;
 	restore.file = (int)strtol(order, &end, 10);
-	restore.answer_to = (int)strtol(end, &end, 10);
-	/* An older version adds why the restore must not happen. */
-	if (*end == ' ' && end[1] != '\0')
-		restore.why_not = mk_strdup(end + 1);
+	restore.answer_to = (int)strtol(end, NULL, 10);
 	if (restore.file >= 0)
 		fcntl(restore.file, F_SETFD, FD_CLOEXEC);
 	else
@@ -116,7 +113,7 @@ static int restore_backup(struct mk_config *c, struct mk_diag *d)
 {
 	struct mk_diag said = { 0 }, why = { 0 };
 
-	if (restore.why_not == NULL && mk_restore_rows(restore.file, c, &restore.sum, &said, &why) < 0)
+	if (mk_restore_rows(restore.file, c, &restore.sum, &said, &why) < 0)
 		restore.why_not = mk_strdup(mk_diag_text(&why));
 	restore.answer = restore.why_not != NULL ? mk_ctl_restored(NULL, restore.why_not)
 		: mk_ctl_restored(&restore.sum, mk_diag_text(&said));

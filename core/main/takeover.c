@@ -7,6 +7,8 @@
 #include "main/inside.h"
 
 #include <fcntl.h>
+#include <jansson.h>
+#include <poll.h>
 #include <stdlib.h>
 #include <sys/syscall.h>
 #include <unistd.h>
@@ -18,17 +20,19 @@
 #include "loop/worker.h"
 #include "main/handover.h"
 #include "net/listen.h"
+#include "restore/lock.h"
 #include "base/ban.h"
 
 #define WAIT_MS  60000                 /* at a time                             */
 #define END_MS   10000                 /* for it to tell other nodes that it ends */
+#define ASK_MS   5000                  /* for its answer to a command           */
+#define OLDEST   "0.4.0"               /* the first version whose state this one understands */
 
 static int old = -1;                   /* the old server                        */
 static pid_t first;                    /* 0: this process                       */
 static int first_fd = -1;              /* readable when that has ended          */
 
-/* Reads the hash key, which was sent before this process started, unless the old version does not send
- * one. */
+/* Reads the hash key, which was sent before this process started. */
 static void hear_key(void)
 {
 	struct mk_said *said = mk_alloc(sizeof *said);
@@ -68,6 +72,50 @@ bool mk_takeover_is_due(void) { return old >= 0; }
 pid_t mk_takeover_first(void) { return first != 0 ? first : getpid(); }
 int mk_takeover_first_fd(void) { return first_fd; }
 
+/* NULL if it does not answer. */
+static json_t *ask_old_server(const struct mk_config *c, const char *command)
+{
+	struct pollfd p = { mk_server_request(c->control_socket, command), POLLIN, 0 };
+
+	if (p.fd < 0)
+		return NULL;
+	json_t *answer = poll(&p, 1, ASK_MS) > 0 ? json_loadfd(p.fd, JSON_DISABLE_EOF_CHECK, NULL) : NULL;
+
+	close(p.fd);
+	return answer;
+}
+
+/* Such nodes would refuse this process once it has taken over. Version 0.4.0 reports them in these words. */
+static bool has_outdated_peer(const struct mk_config *c)
+{
+	json_t *status = ask_old_server(c, "cluster status");
+	const char *text = json_string_value(json_object_get(status, "text"));
+	const bool has_one = text != NULL && strstr(text, "it runs an older version") != NULL;
+
+	json_decref(status);
+	return has_one;
+}
+
+int mk_takeover_check_version(const struct mk_config *c, struct mk_diag *d)
+{
+	json_t *status = ask_old_server(c, "status");
+	const char *version = NULL;
+	int r = -MK_EVERSION;
+
+	json_unpack(status, "{s:[{s:s}]}", "rows", "version", &version);
+	if (version != NULL && strverscmp(version, OLDEST) < 0)
+		mk_diag_add(d, "version %s can't hand over to this one; upgrade to " OLDEST " first, or stop "
+			"the server, with all nodes and regions, for the upgrade", version);
+	else if (version != NULL && !mk_streq(version, mk_version) && c->cluster.name != NULL &&
+	         has_outdated_peer(c))
+		mk_diag_add(d, "another node runs a version before " OLDEST "; upgrade all nodes to " OLDEST
+			" first, or stop all of them for the upgrade");
+	else
+		r = 0;
+	json_decref(status);
+	return r;
+}
+
 /* Packing millions of sessions can take minutes. If the old server ends or gives up, the socket closes. */
 static int hear_without_limit(struct mk_said *said)
 {
@@ -105,8 +153,7 @@ int mk_takeover_begin(struct mk_diag *d)
 
 /*
  * There is no time limit: an old server that stalls may still commit, and then somebody has to serve.
- * Versions without COMMIT close the socket both when they end and when they give up, but they read
- * TAKEN only in the first case.
+ * One that has read TAKEN never gives up, so it has crashed if it then closes the socket.
  */
 static bool is_committed(void)
 {

@@ -7,6 +7,7 @@
 #include <fcntl.h>
 #include <jansson.h>
 #include <poll.h>
+#include <stdio.h>
 #include <sys/file.h>
 #include <sys/socket.h>
 #include <sys/un.h>
@@ -31,17 +32,6 @@ int mk_data_share(const char *data_dir, struct mk_diag *d)
 	return -MK_ECONFLICT;
 }
 
-/* Older versions lock only their journal. */
-static bool has_open_journal(int folder)
-{
-	int fd = openat(folder, "journal", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	bool is_open = fd >= 0 && is_busy(fd, LOCK_EX);
-
-	if (fd >= 0)
-		close(fd);
-	return is_open;
-}
-
 int mk_data_lock(const char *data_dir, int server, int64_t wait_ms, struct mk_diag *d)
 {
 	int fd = open(data_dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -51,7 +41,7 @@ int mk_data_lock(const char *data_dir, int server, int64_t wait_ms, struct mk_di
 		mk_diag_add(d, "%s: %s", data_dir, strerror(errno));
 		return -MK_EIO;
 	}
-	for (; is_busy(fd, LOCK_EX) || has_open_journal(fd); wait_ms -= POLL_MS)
+	for (; is_busy(fd, LOCK_EX); wait_ms -= POLL_MS)
 		if (poll(&answer, 1, POLL_MS) > 0 || (server < 0 && wait_ms <= 0)) {
 			mk_diag_add(d, "a server or another restore is using %s; stop it first", data_dir);
 			close(fd);
@@ -60,9 +50,10 @@ int mk_data_lock(const char *data_dir, int server, int64_t wait_ms, struct mk_di
 	return fd;
 }
 
-int mk_server_pause(const char *socket_path)
+int mk_server_request(const char *socket_path, const char *command)
 {
-	static const char request[] = "{\"command\":\"restart\",\"args\":{}}\n";
+	char request[64];
+	const int length = snprintf(request, sizeof request, "{\"command\":\"%s\",\"args\":{}}\n", command);
 	struct sockaddr_un a = { .sun_family = AF_UNIX };
 	size_t n = strlen(socket_path);
 	int fd = n < sizeof a.sun_path ? socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0) : -1;
@@ -71,11 +62,13 @@ int mk_server_pause(const char *socket_path)
 		return -1;
 	memcpy(a.sun_path, socket_path, n);
 	if (connect(fd, (struct sockaddr *)&a, sizeof a) == 0 &&
-	    send(fd, request, sizeof request - 1, MSG_NOSIGNAL) == sizeof request - 1)
+	    send(fd, request, (size_t)length, MSG_NOSIGNAL) == length)
 		return fd;
 	close(fd);
 	return -1;
 }
+
+int mk_server_pause(const char *socket_path) { return mk_server_request(socket_path, "restart"); }
 
 int mk_server_await(int server, struct mk_diag *d)
 {

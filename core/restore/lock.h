@@ -17,5 +17,7 @@ int mk_data_lock(const char *data_dir, int server, int64_t wait_ms, struct mk_di
 int mk_server_pause(const char *socket_path);
 /* Waits until it serves again, and closes the connection. */
 int mk_server_await(int server, struct mk_diag *d);
+/* Sends a command with a short name and no arguments. Returns the connection for its answer, or -1. */
+int mk_server_request(const char *socket_path, const char *command);
 
 #endif

@@ -259,7 +259,6 @@ static int pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_se
 		mk_pack_jid(p, s->v[k].jid);
 		mk_pack_int(p, s->v[k].state);
 	}
-	/* Since version 2. These come last, where older releases ignore them. */
 	for (uint32_t k = 0; k < s->n; k++)
 		mk_pack_int(p, s->v[k].is_unconfirmed ? 0 : s->v[k].hash);
 	return 0;
@@ -267,7 +266,7 @@ static int pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_se
 
 /* The account may have come because its node was lost, and its contacts' with it. */
 static int unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *session, void *data,
-	struct mk_unpack *u, uint32_t version)
+	struct mk_unpack *u, uint32_t)
 {
 	struct seen *s = seen_of(i, e);
 	const uint32_t n = mk_unpack_count(u);
@@ -276,9 +275,9 @@ static int unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *ses
 	(void)session, (void)data;
 	for (uint32_t k = 0; k < n; k++) {
 		struct mk_jid *jid = clients[k] = mk_unpack_jid(u);
-		enum seen_state state = (enum seen_state)mk_unpack_int(u, THERE, HIDDEN);
+		enum seen_state state = (enum seen_state)mk_unpack_int(u, THERE, PROBED);
 
-		if (jid != NULL && state != HIDDEN && find(s, jid) == NULL) {
+		if (jid != NULL && find(s, jid) == NULL) {
 			struct seen_client *c = add(s, jid);
 
 			seen_become(c, state);
@@ -287,7 +286,7 @@ static int unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *ses
 	}
 	for (uint32_t k = 0; k < n; k++) {
 		struct seen_client *c = clients[k] != NULL ? find(s, clients[k]) : NULL;
-		const uint32_t hash = version >= 2 ? (uint32_t)mk_unpack_int(u, 0, HASH_MASK) : 0;
+		const uint32_t hash = (uint32_t)mk_unpack_int(u, 0, HASH_MASK);
 
 		if (c != NULL)
 			c->hash = hash & HASH_MASK;

@@ -16,7 +16,6 @@ enum seen_state {
 	THERE,
 	DOUBTED,                       /* its node is lost                      */
 	PROBED,                        /* a probe is unanswered                 */
-	HIDDEN,                        /* only from older releases: it was shown as unavailable */
 };
 enum seen_kind {
 	LOCAL_CONTACT,

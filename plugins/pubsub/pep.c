@@ -681,14 +681,14 @@ static int client_pack(struct mk_inst *i, const struct mk_entity *e, const struc
 }
 
 static int client_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *s, void *data,
-	struct mk_unpack *u, uint32_t version)
+	struct mk_unpack *u, uint32_t)
 {
 	struct client *of = data;
 	struct mk_str features;
 
 	(void)i, (void)e, (void)s;
 	of->asked = (uint64_t)mk_unpack_int(u, INT64_MIN, INT64_MAX);
-	features = version >= 2 ? mk_unpack_str(u) : MK_STR_NONE;
+	features = mk_unpack_str(u);
 	if (features.n != 0)
 		of->carried = mk_intern(features);
 	return 0;

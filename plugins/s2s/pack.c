@@ -253,7 +253,7 @@ static void unpack_guest(const struct remote *r, struct mk_unpack *u)
 }
 
 int remote_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *s, void *data,
-	struct mk_unpack *u, uint32_t version)
+	struct mk_unpack *u, uint32_t)
 {
 	struct remote *r = remote_get(i, mk_entity_jid(e));
 	struct waiting *w;
@@ -265,12 +265,10 @@ int remote_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *s, 
 	for (uint32_t lists = mk_unpack_count(u); lists > 0 && mk_unpack_ok(u); lists--)
 		for (uint32_t n = mk_unpack_count(u); n > 0 && (w = unpack_one(u)) != NULL; n--)
 			route_restore(r, w);
-	if (version >= 2)
-		for (uint32_t n = mk_unpack_count(u); n > 0 && mk_unpack_ok(u); n--)
-			unpack_guest(r, u);
-	if (version >= 3)
-		for (uint32_t n = mk_unpack_count(u); n > 0 && mk_unpack_ok(u); n--)
-			tally_unpack(r->jid, u);
+	for (uint32_t n = mk_unpack_count(u); n > 0 && mk_unpack_ok(u); n--)
+		unpack_guest(r, u);
+	for (uint32_t n = mk_unpack_count(u); n > 0 && mk_unpack_ok(u); n--)
+		tally_unpack(r->jid, u);
 	remote_leave(r);
 	return mk_unpack_ok(u) ? 0 : -MK_EINVAL;
 }

@@ -1389,7 +1389,7 @@ static int sm_pack(struct mk_inst *i, const struct mk_entity *e, const struct mk
 }
 
 static int sm_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *s, void *data,
-	struct mk_unpack *u, uint32_t version)
+	struct mk_unpack *u, uint32_t)
 {
 	struct sm *sm = data;
 	int64_t left_ms, grace_ms;
@@ -1417,8 +1417,7 @@ static int sm_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *
 	unpack_queue(s, &sm->out, u);
 	/* While an <r/> has no answer, its timer runs, and the kind of the later stanzas is not known. */
 	sm->wants_ack_soon = sm->asked_at != 0;
-	if (version >= 2)
-		hibernate_unpack(sm, s, u);
+	hibernate_unpack(sm, s, u);
 	if (!mk_unpack_ok(u))          /* the core routes the queue             */
 		return 0;
 	sm->flags |= flags;

@@ -59,7 +59,7 @@ def test_it_ends_silently_if_the_old_program_gives_up(taken):
         client.recv(1)
 
 
-@pytest.mark.parametrize("says_commit", [True, False], ids=["commit", "earlier version"])
+@pytest.mark.parametrize("says_commit", [True, False], ids=["commit", "crash"])
 def test_it_serves_once_the_old_program_has_confirmed(taken, says_commit):
     s, old, client = taken
     assert hear(old) == TAKEN
