@@ -63,9 +63,6 @@ static int run_create(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	r = r < 0 || mk_account_record(st, user, &record) < 0 || devices_prune(i, st, user) < 0
 		? -MK_EAGAIN
 		: mk_credential_make(st, user, &made, &password);
-	if (r == -MK_EVERSION)
-		return mk_cmd_fail(c, -MK_EAGAIN,
-			"a node of the cluster is too old for device passwords; upgrade all nodes first");
 	if (r < 0)
 		return mk_cmd_fail(c, -MK_EAGAIN, "storage or a credential source does not answer");
 

@@ -45,9 +45,8 @@ static bool send_to_peer(void *arg, int peer)
 {
 	const struct mk_buf *b = arg;
 
-	if (mk_node_knows(peer, 3))
-		mk_cluster_tell(NULL, &(struct mk_cluster_msg){ .size = sizeof(struct mk_cluster_msg),
-			.version = VERSION, .name = MESSAGE, .node = peer, .bytes = { b->p, b->n } });
+	mk_cluster_tell(NULL, &(struct mk_cluster_msg){ .size = sizeof(struct mk_cluster_msg),
+		.version = VERSION, .name = MESSAGE, .node = peer, .bytes = { b->p, b->n } });
 	return true;
 }
 

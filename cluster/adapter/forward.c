@@ -195,7 +195,7 @@ void mk_adapter_forward_init(void)
 {
 	static const struct mk_channel_ops ops = { .received = on_frame, .acked = on_acked, .lost = on_lost,
 		.dropped = parcel_free, .cut = on_frames_lost, .confirmed = mk_replicas_confirmed,
-		.broken = mk_node_channel_lost, .minor = mk_node_minor,
+		.broken = mk_node_channel_lost,
 		.malformed = mk_node_report_malformed, .pack_peer = mk_node_pack, .unpack_peer =
 			mk_node_unpack };
 

@@ -6,8 +6,7 @@
  * whole directory, and has written the rows that it had queued. If that takes too long, entities are
  * reconciled anyway, and once more when the nodes have settled.
  *
- * A process that was declared lost comes back only while leases do not bind, and is then told that it was
- * cut off. All state belongs to worker 0.
+ * All state belongs to worker 0.
  */
 #include "cluster/adapter/reconcile.h"
 
@@ -26,15 +25,13 @@
 enum { VERSION = 1, POLL_MS = 300, BACKLOG_MS = 600000 };
 #define QUIET_MS      mk_nodes_timeout(700)    /* until the homes have moved    */
 #define DETECTION_MS  mk_nodes_timeout(6000)   /* from a fault until a node is declared lost, at most */
-#define SILENCE_MS    mk_nodes_timeout(1000)   /* the same, at least            */
 #define ANSWER_MS     mk_nodes_timeout(3000)
 #define SETTLE_MAX_MS mk_nodes_timeout(10000)
 
 struct peer {
 	bool is_up;
-	int64_t up_ms, lost_ms;
-	int64_t reset_ms;              /* when a channel with it last began anew */
-	uint64_t epoch;                /* when it last came up; 0: it never has */
+	bool was_up;                   /* ever                                  */
+	int64_t lost_ms;
 	struct mk_missed to_report;    /* until the peer has confirmed it       */
 	uint32_t reports;              /* counts additions to to_report         */
 	uint32_t sent;                 /* its value when the last report went   */
@@ -118,8 +115,6 @@ static void reconcile_now(void)
 	struct mk_missed missed = here.missed;
 
 	missed.since_ms += mk_wall_ms() - now_ms();
-	if (missed.causes & MK_RECONCILE_CUT_OFF)
-		mk_log(NULL, MK_NOTICE, "this node was cut off; reconciling its accounts and rooms", NULL);
 	mk_reconcile_all(missed);
 	mk_metric_bump(mk_metric_id("meerkat_cluster_reconciles_total",
 		"Times that this node began to reconcile its accounts and rooms.", MK_COUNTER, NULL), 1);
@@ -132,9 +127,8 @@ static void have_answers(struct mk_inst *i, const struct mk_cluster_reply *repli
 
 	(void)i, (void)data;
 	here.is_asking = false;
-	/* Nodes of an older version don't know the question. */
 	for (size_t k = 0; are_settled && k < n; k++)
-		are_settled = replies[k].err == 0 || replies[k].err == -MK_EVERSION;
+		are_settled = replies[k].err == 0;
 	if (!are_settled)
 		return;
 	reconcile_now();
@@ -192,7 +186,7 @@ static void report_answered(struct mk_inst *i, const struct mk_cluster_reply *re
 	p->sent = 0;
 	if (replies == NULL)
 		return;
-	if (is_latest && (replies->err == 0 || replies->err == -MK_EVERSION))
+	if (is_latest && replies->err == 0)
 		p->to_report.causes = 0;
 	else if (p->is_up && mk_node_is_running() && replies->err != -MK_EINVAL)
 		send_report(p);
@@ -221,29 +215,13 @@ static void report(struct peer *p, uint32_t causes, int64_t since_ms)
 		send_report(p);
 }
 
-struct received { struct mk_msg msg; int peer; struct mk_missed missed; };
-
-/*
- * Whether this process has stalled: the peer has lost it, although it has never lost the peer. A release
- * without leases also tells a new process of the loss of the former one, which it may notice only when they
- * meet. But it can't lose this one that soon, nor without resetting its channels.
- */
-static bool was_given_up(const struct peer *p, int64_t lost_ms)
-{
-	return p->is_up && lost_ms >= p->up_ms + SILENCE_MS && p->reset_ms >= p->up_ms + SILENCE_MS;
-}
+struct received { struct mk_msg msg; struct mk_missed missed; };
 
 static void take_report(struct mk_msg *m)
 {
 	struct received *r = MK_CONTAINER(m, struct received, msg);
-	const struct peer *p = &here.peer[r->peer];
-	bool is_cut_off = r->missed.causes & MK_RECONCILE_CUT_OFF;
 
-	if (is_cut_off && was_given_up(p, r->missed.since_ms))
-		mk_node_give_way();
-	/* A loss from before this process started is that of an earlier one. */
-	else if (r->missed.causes != MK_RECONCILE_CUT_OFF || r->missed.since_ms >= here.started_ms)
-		note_missed(r->missed.causes, r->missed.since_ms);
+	note_missed(r->missed.causes, r->missed.since_ms);
 	mk_free(r);
 }
 
@@ -260,7 +238,7 @@ static void on_report(struct mk_inst *i, const struct mk_cluster_msg *m, struct 
 	if (is_valid) {
 		struct received *r = mk_alloc(sizeof *r);
 
-		*r = (struct received){ .msg.fn = take_report, .peer = m->node, .missed = missed };
+		*r = (struct received){ .msg.fn = take_report, .missed = missed };
 		mk_worker_post(mk_worker(0), &r->msg);
 	}
 	if (q != NULL)
@@ -276,19 +254,13 @@ static void peer_is_lost(struct peer *p)
 	note_missed(MK_RECONCILE_NODE_LOST, p->lost_ms);
 }
 
-static void peer_is_up(struct peer *p, int node)
+/* A process that was lost never comes back, and a new one has missed nothing. */
+static void peer_is_up(struct peer *p)
 {
-	uint64_t before = p->epoch;
-
-	p->is_up = true;
-	p->up_ms = now_ms();
-	p->epoch = mk_node_peer_epoch(node);
-	if (before != 0)
+	if (p->was_up)
 		note_missed(MK_RECONCILE_NODE_BACK, p->lost_ms);
-	if (before == p->epoch)
-		report(p, MK_RECONCILE_CUT_OFF, p->lost_ms);
-	else
-		p->to_report.causes = 0;
+	p->is_up = p->was_up = true;
+	p->to_report.causes = 0;
 }
 
 static void on_node(struct mk_inst *i, enum mk_cluster_event what, int node)
@@ -302,7 +274,7 @@ static void on_node(struct mk_inst *i, enum mk_cluster_event what, int node)
 	if (p == NULL)
 		return;
 	if (what == MK_CLUSTER_UP) {
-		peer_is_up(p, node);
+		peer_is_up(p);
 	} else if (what == MK_CLUSTER_LOST) {
 		peer_is_lost(p);
 	} else if (what == MK_CLUSTER_MISSED) {
@@ -317,16 +289,12 @@ static void on_node(struct mk_inst *i, enum mk_cluster_event what, int node)
 
 struct reset { struct mk_msg msg; int peer; };
 
-/* A peer before wire version 3 sends no report, and may have given up on this node long ago. */
 static void take_reset(struct mk_msg *m)
 {
 	struct reset *r = MK_CONTAINER(m, struct reset, msg);
 
-	here.peer[r->peer].reset_ms = now_ms();
-	if (mk_adapter_is_up(r->peer) && mk_node_knows(r->peer, 3))
+	if (mk_adapter_is_up(r->peer))
 		note_missed(MK_RECONCILE_DROPPED, now_ms());
-	else if (mk_adapter_is_up(r->peer))
-		note_missed(MK_RECONCILE_CUT_OFF, now_ms() - BACKLOG_MS);
 	mk_free(r);
 }
 

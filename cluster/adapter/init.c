@@ -222,7 +222,6 @@ static const struct mk_cluster_ops ops = {
 	.node_name = mk_node_name,
 	.each_peer = mk_adapter_each_peer,
 	.is_up = mk_adapter_is_up,
-	.node_knows = mk_node_knows,
 	.node_name_lost = mk_node_name_lost,
 	.runs_shared_timers = mk_adapter_runs_shared_timers,
 	.node_home_of = mk_node_home_of,

@@ -3,9 +3,9 @@
  *
  * A node keeps passwords, tokens, suspensions and domains in memory, and learns of changes from the node that
  * made them. That memory is confirmed up to now, until a node is lost or a catch-up is pending. Then it has
- * to be read from storage. Once is enough, because a lost node has no lease, and changes nothing more. Only
- * for a node of a release without leases is the reading repeated. Logins are accepted for max_isolation after
- * the confirmation, or after the last promise of the lost nodes (cluster/lease).
+ * to be read from storage. Once is enough, because a lost node has no lease, and changes nothing more. Logins
+ * are accepted for max_isolation after the confirmation, or after the last promise of the lost nodes
+ * (cluster/lease).
  *
  * The result is a deadline, so logins are refused in time even if storage hangs or this process stalls.
  * The state belongs to worker 0.
@@ -31,7 +31,6 @@
 #define CHECKS       8                 /* within max_isolation, at least        */
 #define CHECK_MAX_MS 1000
 #define DUE_MAX_MS   15000             /* until storage is read, at most        */
-#define ROWS_MAX     2048              /* of the table of nodes; it never has as many */
 
 struct names { char **v; size_t n; };
 
@@ -106,7 +105,7 @@ static const char *missing_node(void)
 
 /* ---- reading storage ---- */
 
-struct listing { struct mk_job job; struct names names; bool is_read; };
+struct listing { struct mk_job job; bool is_read; };
 
 static bool is_due(mk_usec since)
 {
@@ -115,25 +114,14 @@ static bool is_due(mk_usec since)
 	return mk_now_usec() - since >= MIN(half, DUE_MAX_MS) * 1000;
 }
 
-static bool needs_no_lease(struct mk_str name)
-{
-	int peer = mk_node_named(name);
-
-	return peer >= 0 && !mk_node_knows(peer, MK_LEASES_SINCE);
-}
-
 static void read_nodes(struct mk_job *job, void *store)
 {
 	struct listing *l = MK_CONTAINER(job, struct listing, job);
-	const struct mk_range range = { .size = sizeof range, .limit = ROWS_MAX };
+	const struct mk_range range = { .size = sizeof range, .limit = 1 };
 	const struct mk_value scope = mk_textz("*");
 	struct mk_rows rows;
 
 	l->is_read = mk_query(store, &mk_node_id_table, &scope, &range, &rows) == MK_STORE_OK;
-	/* Rows with a negative number are not nodes. */
-	for (uint32_t k = 0; l->is_read && k < rows.n; k++)
-		if (rows.row[k].v[1].as.i >= 0 && needs_no_lease(mk_value_str(&rows.row[k].v[2])))
-			names_add(&l->names, mk_value_str(&rows.row[k].v[2]));
 	mk_store_job_end(store);
 }
 
@@ -147,11 +135,8 @@ static void on_nodes_read(struct mk_job *job)
 		if (missing_node() != NULL)
 			here.gap_end = mk_now_usec();
 		names_free(&here.others);
-		here.others = l->names;
 		mk_cluster_each(add_peer, NULL);
 		mk_admin_refresh_soon();
-	} else {
-		names_free(&l->names);
 	}
 	mk_free(l);
 }

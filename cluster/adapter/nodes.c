@@ -185,7 +185,7 @@ void mk_adapter_send_message(int peer, struct mk_parcel *p)
 		s->bytes.n = 0;
 	}
 	atomic_fetch_add(&queued[peer], size_of(s));
-	if (!is_plain_notice(p) || !mk_node_knows(peer, MK_SHARED_FRAMES_SINCE)) {
+	if (!is_plain_notice(p)) {
 		mk_channel_send(peer, MK_FRAME_MESSAGE, write_message(&b, p), p, MK_ACK_RECEIVED);
 	} else if (!s->is_for_home) {
 		mk_channel_send(peer, MK_FRAME_MESSAGE, write_message(&b, p), p, MK_ACK_BATCHED);

@@ -6,7 +6,7 @@
  * polls.
  *
  * When a node joins, it becomes the default owner of accounts on which another node may still be working. So
- * for some seconds, a login also asks the former default owner. Nodes up to 0.2.0 refuse that at once.
+ * for some seconds, a login also asks the former default owner.
  */
 #include "cluster/adapter/adapter.h"
 

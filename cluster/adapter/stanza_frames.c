@@ -7,7 +7,7 @@
  * Each recipient keeps its own envelope, which is acknowledged and rerouted separately.
  *
  * A login brings many compact stanzas: the presence of occupants, and contacts' last items. Their frames
- * carry a summary, with which the receiver makes them again without parsing. Older nodes skip the summary.
+ * carry a summary, with which the receiver makes them again without parsing.
  * Stanzas that are neither journaled nor waited for are appended to the open frame as a whole.
  */
 #include "cluster/adapter/adapter.h"
@@ -38,7 +38,7 @@ enum {
 	TAG_COPY = 17,                 /* it gets a copy that is addressed to it */
 	TAG_STANZA = 18,               /* with the body of a STANZA frame; more recipients may follow */
 };
-enum { FANOUT_MINOR = 3, JID_MAX = 3071 };
+enum { JID_MAX = 3071 };
 /* Of the addresses in one journal record. They count as memory of the stanza for each recipient. */
 enum { RECIPIENTS_BYTES = 512 };
 
@@ -175,12 +175,12 @@ static void extend(int peer, int tag, struct mk_str text, struct mk_parcel *p)
 void mk_adapter_send_stanza(int peer, struct mk_parcel *p)
 {
 	const struct mk_parcel *last = mk_channel_open_context(peer);
-	const bool fans_out = may_fan_out(p) && mk_node_knows(peer, FANOUT_MINOR);
+	const bool fans_out = may_fan_out(p);
 	const int tag = fans_out ? tag_after(last, p) : 0;
 
 	if (tag != 0)
 		extend(peer, tag, mk_strz(mk_jid_full(p->to)), p);
-	else if (may_share_frame(last) && may_share_frame(p) && mk_node_knows(peer, MK_SHARED_FRAMES_SINCE))
+	else if (may_share_frame(last) && may_share_frame(p))
 		extend(peer, TAG_STANZA, write_stanza(p), p);
 	else if (fans_out)
 		mk_channel_send_open(peer, MK_FRAME_STANZA, write_stanza(p), p, ack_of(p));

@@ -68,7 +68,6 @@ struct sender {
 	int peer;
 	uint64_t generation;           /* a new one restarts the sequence numbers */
 	struct link *link;             /* NULL while it is being dialled */
-	uint32_t minor;                /* the peer's version when the last link began */
 	struct mk_list unacked;        /* oldest first */
 	size_t bytes;
 	uint64_t seq;
@@ -1167,29 +1166,13 @@ static void on_up(struct mk_msg *msg)
 		reroute(tx);
 }
 
-/* Which parts may share a frame depends on the peer's version. A frame with one part suits every version. */
-static bool has_shared_frames(const struct sender *tx)
-{
-	unsigned parts = 0;
-
-	MK_LIST_EACH(n, &tx->unacked) {
-		parts = MK_CONTAINER(n, struct unacked, node)->n == 0 ? parts + 1 : 0;
-		if (parts > 1)
-			return true;
-	}
-	return false;
-}
-
 static void start_sending(struct sender *tx, struct link *l)
 {
-	const uint32_t minor = ops.minor(tx->peer);
 	struct mk_buf b = { 0 };
 	size_t at = mk_frame_begin(&b, &(struct mk_frame){ .type = MK_FRAME_BEGIN });
 
-	/* A peer that has gone back to an older release would skip the parts that it does not know. */
-	if (tx->is_lost || (minor < tx->minor && has_shared_frames(tx)))
+	if (tx->is_lost)
 		reroute(tx);
-	tx->minor = minor;
 	close_frame(tx);
 	if (tx->link != NULL)
 		link_end(tx->link);

@@ -39,8 +39,6 @@ struct mk_channel_ops {
 	void (*cut)(int peer);
 	/* This worker's outgoing link to the peer broke, and has to be dialled again. */
 	void (*broken)(int peer, unsigned worker);
-	/* The minor version of the protocol that the peer speaks now. */
-	uint32_t (*minor)(int peer);
 	/* Serialise a peer for an upgrade. unpack_peer returns below 0 after it has failed u. */
 	void (*pack_peer)(int peer, struct mk_pack *p);
 	int  (*unpack_peer)(struct mk_unpack *u);

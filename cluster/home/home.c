@@ -541,11 +541,13 @@ static void defer_all(struct mk_homes *h, int peer)
 			defer(h, MK_CONTAINER(n, struct request, node));
 }
 
+/* A peer that is silent or has no data link still holds a lease. It may grant its accounts, so no other node
+ * may decide them in its place. */
 static bool must_wait_for_peer(const struct mk_homes *h)
 {
 	for (const struct peer *p = h->peer; p < h->peer + h->peers; p++)
 		if (p->is_visible && (p->is_silent || !p->is_linked))
-			return h->conf.peers_hold_leases != NULL && h->conf.peers_hold_leases(h->conf.arg);
+			return true;
 	return false;
 }
 

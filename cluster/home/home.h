@@ -60,11 +60,6 @@ struct mk_homes_conf {
 	 * must be retried. May be NULL.
 	 */
 	bool (*is_expected)(void *arg, uint64_t account);
-	/*
-	 * Returns true if a peer that is silent or has no data link still holds a lease. It may then grant
-	 * its accounts, so no other node may decide them in its place. May be NULL.
-	 */
-	bool (*peers_hold_leases)(void *arg);
 };
 
 struct mk_homes;

@@ -22,7 +22,6 @@ struct node {
 	struct mk_directory *directory;
 	struct mk_share *share;
 	struct mk_homes *homes;
-	bool is_old;                   /* a version without ownership frames */
 	bool is_busy;                  /* does not settle accounts by itself */
 	uint64_t ticket, lost;
 	unsigned requests, answers;    /* frames that it sent                   */
@@ -99,8 +98,7 @@ static void receive(int from, int to)
 		at += (size_t)r;
 		assert_int_equal(mk_control_read(&f, &c), 0);
 		mk_share_receive(node[to].share, name, &c);
-		if (!node[to].is_old)
-			mk_homes_receive(node[to].homes, from, &c);
+		mk_homes_receive(node[to].homes, from, &c);
 	}
 	mk_buf_free(&b);
 }
@@ -109,8 +107,7 @@ static void pass(mk_usec time)
 {
 	for (mk_usec end = now + time; now <= end; now += MS) {
 		for (int k = 0; k < NODES; k++) {
-			if (!node[k].is_old)
-				mk_homes_flush(node[k].homes, now);
+			mk_homes_flush(node[k].homes, now);
 			mk_share_flush(node[k].share, now);
 		}
 		for (int k = 0; k < NODES * NODES; k++)
@@ -139,14 +136,14 @@ static void link_nodes(int a, int b, enum mk_member_state state)
 	meet(b, a, state);
 }
 
-/* The last node may be an old one. others: as in mk_homes_conf. */
-static void make_nodes(bool has_old_one, int others)
+/* others: as in mk_homes_conf. */
+static void make_nodes(int others)
 {
 	for (int k = 0; k < NODES; k++) {
 		struct node *n = &node[k];
 		char name[] = { (char)('a' + k), '\0' };
 
-		*n = (struct node){ .directory = mk_directory_new(), .is_old = has_old_one && k == NODES - 1 };
+		*n = (struct node){ .directory = mk_directory_new() };
 		n->share = mk_share_new(&(struct mk_share_conf){ .directory = n->directory,
 			.log_size = 4096, .arg = n, .send = share_to });
 		n->homes = mk_homes_new(&(struct mk_homes_conf){ .env = &env, .directory = n->directory,
@@ -155,9 +152,9 @@ static void make_nodes(bool has_old_one, int others)
 	}
 }
 
-static void begin(bool has_old_one)
+static void begin(void)
 {
-	make_nodes(has_old_one, 0);
+	make_nodes(0);
 	for (int k = 0; k < NODES; k++)
 		link_nodes(k, (k + 1) % NODES, MK_MEMBER_ALIVE);
 	pass(1000 * MS);
@@ -193,7 +190,7 @@ static void test_concurrent_requests_are_batched(void **state)
 	unsigned requests, answers;
 
 	(void)state;
-	begin(false);
+	begin();
 	requests = node[0].requests;
 	answers = node[1].answers;
 	for (unsigned k = 0; k < REQUESTS; k++) {
@@ -217,7 +214,7 @@ static void test_each_node_is_default_owner_of_its_share(void **state)
 	unsigned of[NODES] = { 0 };
 
 	(void)state;
-	begin(false);
+	begin();
 	for (unsigned k = 0; k < 3000; k++) {
 		int home = mk_homes_find(node[0].homes, account_of(k));
 
@@ -236,7 +233,7 @@ static void test_default_owners_are_the_same_in_every_version(void **state)
 	char owners[33] = "";
 
 	(void)state;
-	begin(false);
+	begin();
 	for (unsigned k = 0; k < sizeof owners - 1; k++) {
 		int home = mk_homes_find(node[0].homes, account_of(k));
 
@@ -251,7 +248,7 @@ static void test_all_nodes_agree_on_the_successor(void **state)
 	int successor[3000];
 
 	(void)state;
-	begin(false);
+	begin();
 	for (unsigned k = 0; k < 3000; k++) {
 		successor[k] = mk_homes_successor(node[1].homes, account_of(k));
 		assert_int_not_equal(successor[k], mk_homes_find(node[1].homes, account_of(k)));
@@ -274,7 +271,7 @@ static void test_all_nodes_agree_on_the_successor(void **state)
 static void test_the_former_default_owner_is_known_for_ten_seconds(void **state)
 {
 	(void)state;
-	begin(false);
+	begin();
 	const uint64_t moves = account_with(2), stays = account_with(0);
 	mk_homes_retire(node[2].homes);
 	pass(11000 * MS);
@@ -296,7 +293,7 @@ static void test_the_accounts_of_a_lost_node_are_known_after_its_return(void **s
 	uint64_t account;
 
 	(void)state;
-	begin(false);
+	begin();
 	account = account_with(2);
 	mk_homes_acquire(node[2].homes, account, &home);
 	pass(100 * MS);
@@ -318,7 +315,7 @@ static void test_the_default_owner_settles_before_another_node_opens(void **stat
 	uint64_t account;
 
 	(void)state;
-	begin(false);
+	begin();
 	account = account_with(1);
 	node[1].is_busy = true;
 	mk_homes_acquire(node[0].homes, account, &home);
@@ -353,7 +350,7 @@ static void test_the_first_owner_wins_a_conflict(void **state)
 	for (int first = 0; first < 2; first++) {
 		int home[2] = { NOT_ANSWERED, NOT_ANSWERED }, again = NOT_ANSWERED;
 
-		begin(false);
+		begin();
 		link_nodes(0, 1, MK_MEMBER_UNREACHABLE);
 		link_nodes(0, 2, MK_MEMBER_UNREACHABLE);
 		pass(1000 * MS);
@@ -386,7 +383,7 @@ static void test_requests_of_one_node_share_an_answer(void **state)
 	uint64_t account;
 
 	(void)state;
-	begin(false);
+	begin();
 	account = account_with(1);
 	mk_homes_acquire(node[0].homes, account, &home[0]);
 	mk_homes_acquire(node[0].homes, account, &home[1]);
@@ -403,25 +400,10 @@ static void test_requests_of_one_node_share_an_answer(void **state)
 	assert_int_equal(home[0], NOT_ANSWERED);
 }
 
-static void test_an_older_version_is_no_default_owner(void **state)
-{
-	(void)state;
-	begin(true);
-	for (unsigned k = 0; k < 300; k++) {
-		int home = NOT_ANSWERED;
-
-		assert_int_not_equal(mk_homes_find(node[0].homes, account_of(k)), 2);
-		mk_homes_acquire(node[0].homes, account_of(k), &home);
-		pass(2 * MS);
-		assert_int_equal(home, MK_HOME_HERE);
-	}
-	end();
-}
-
 static void test_after_an_upgrade_a_node_waits_for_those_that_were_there(void **state)
 {
 	(void)state;
-	make_nodes(false, 2);
+	make_nodes(2);
 	link_nodes(0, 1, MK_MEMBER_ALIVE);
 	pass(1000 * MS);
 	assert_false(mk_homes_is_ready(node[0].homes));
@@ -442,7 +424,7 @@ static void test_malformed_cells_do_no_harm(void **state)
 	int home = NOT_ANSWERED;
 
 	(void)state;
-	begin(false);
+	begin();
 	node[0].is_busy = true;
 	mk_homes_acquire(node[0].homes, account_with(1), &home);
 	for (int k = 0; k < 2000; k++) {
@@ -493,7 +475,7 @@ static void test_any_thread_may_look_while_nodes_come_and_go(void **state)
 	void *wrong;
 
 	(void)state;
-	begin(false);
+	begin();
 	assert_int_equal(pthread_create(&reader, NULL, look, NULL), 0);
 	for (int k = 0; k < 300; k++) {
 		link_nodes(0, 1 + k % 2, k % 4 < 2 ? MK_MEMBER_UNREACHABLE : MK_MEMBER_ALIVE);
@@ -518,7 +500,6 @@ int main(void)
 		cmocka_unit_test(test_the_default_owner_settles_before_another_node_opens),
 		cmocka_unit_test(test_the_first_owner_wins_a_conflict),
 		cmocka_unit_test(test_requests_of_one_node_share_an_answer),
-		cmocka_unit_test(test_an_older_version_is_no_default_owner),
 		cmocka_unit_test(test_after_an_upgrade_a_node_waits_for_those_that_were_there),
 		cmocka_unit_test(test_malformed_cells_do_no_harm),
 		cmocka_unit_test(test_any_thread_may_look_while_nodes_come_and_go),

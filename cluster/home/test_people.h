@@ -25,7 +25,7 @@ struct person {
 struct people {
 	struct mk_world *w;
 	struct mk_homes *homes;
-	mk_usec resumed;                       /* when the process last resumed from a stall */
+	mk_usec resumed;                       /* when the process last ended a stall, or a wait for a peer */
 	bool keeps_all;                        /* losing a conflict is an error */
 	struct person person[PEOPLE];
 	struct { uint64_t ticket; mk_usec at; } settle[PEOPLE_SETTLES];

@@ -239,8 +239,6 @@ bool mk_lease_unpack(struct mk_lease *l, struct mk_str bytes, mk_usec now)
 		unpack_peer(l, &f, now);
 	l->row.confirmed_at = (mk_usec)mk_field_tagged(&f, TAG_ROW_CONFIRMED);
 	l->row.refused_at = (mk_usec)mk_field_tagged(&f, TAG_ROW_REFUSED);
-	if (l->row.confirmed_at == 0)          /* an older release does not tell */
-		l->row.confirmed_at = l->confirmed_at;
 	/* The new program may have another default. */
 	l->row.needs_wait_change = true;
 	return mk_fields_end(&f) == 0;

@@ -54,7 +54,7 @@ struct link {
 	bool is_open;
 	char name[MK_NODE_NAME_MAX + 1];
 	uint64_t epoch;
-	uint32_t serial, minor;
+	uint32_t serial;
 };
 
 struct mk_mesh {
@@ -332,7 +332,7 @@ static void announce(struct mk_mesh *m, const struct mk_who *who, struct link *l
 	}
 }
 
-static void open_link(struct link *l, const struct mk_who *who, uint32_t minor)
+static void open_link(struct link *l, const struct mk_who *who)
 {
 	struct mk_mesh *m = l->mesh;
 	struct link *old;
@@ -340,7 +340,6 @@ static void open_link(struct link *l, const struct mk_who *who, uint32_t minor)
 
 	memcpy(l->name, who->name.p, who->name.n);
 	l->epoch = who->epoch;
-	l->minor = minor;
 	old = link_with(m, l->name, MK_LINK_CONTROL);
 	/* A data link requires a control link to the same process. */
 	if (l->kind == MK_LINK_DATA &&
@@ -371,26 +370,22 @@ static void open_link(struct link *l, const struct mk_who *who, uint32_t minor)
 	}
 	dial_soon(m, target_set(m, who, MK_LINK_DATA));
 	if (m->conf.greeted != NULL)
-		m->conf.greeted(m->conf.arg, l->name, l->epoch, minor);
+		m->conf.greeted(m->conf.arg, l->name, l->epoch);
 	/* This may close the links of an earlier process of that node. */
 	mk_members_linked(m->members, who);
 	l->is_open = true;
 	announce(m, who, l);
 }
 
-static uint32_t own_minor(const struct mk_mesh *m)
+static enum mk_refusal verify(const struct mk_mesh *m, const struct mk_who *who)
 {
-	return m->conf.lease_received != NULL ? MK_WIRE_MINOR : MK_LEASES_SINCE - 1;
+	return m->conf.verify != NULL && who->epoch != m->epoch ? m->conf.verify(who) : MK_REFUSED_NOT;
 }
 
-static bool uses_proofs(const struct mk_mesh *m, uint32_t minor)
+static void report_if_outdated(const struct mk_mesh *m, struct mk_str name, uint32_t minor)
 {
-	return m->conf.verify != NULL && minor >= MK_PROOFS_SINCE;
-}
-
-static enum mk_refusal verify(const struct mk_mesh *m, const struct mk_who *who, uint32_t minor)
-{
-	return uses_proofs(m, minor) && who->epoch != m->epoch ? m->conf.verify(who) : MK_REFUSED_NOT;
+	if (minor < MK_WIRE_MINOR_MIN && m->conf.outdated != NULL)
+		m->conf.outdated(m->conf.arg, name, minor);
 }
 
 static void on_hello(struct link *l, int r)
@@ -404,12 +399,14 @@ static void on_hello(struct link *l, int r)
 		end_malformed(l);
 		return;
 	}
+	if (r == 0 && memcmp(in->cluster, m->conf.cluster, MK_CLUSTER_ID) == 0)
+		report_if_outdated(m, in->who.name, in->minor_max);
 	if (r == -MK_EVERSION || in->minor_min > MK_WIRE_MINOR || in->minor_max < MK_WIRE_MINOR_MIN)
 		out->refusal = MK_REFUSED_VERSION;
 	else if (memcmp(in->cluster, m->conf.cluster, MK_CLUSTER_ID) != 0)
 		out->refusal = MK_REFUSED_CLUSTER;
 	else
-		out->refusal = verify(m, &in->who, in->minor_max);
+		out->refusal = verify(m, &in->who);
 	if (out->refusal == MK_REFUSED_NOT && mk_str_eqz(in->who.name, m->name)) {
 		out->refusal = in->who.epoch == m->epoch ? MK_REFUSED_SELF : MK_REFUSED_NAME;
 		known = m->epoch;
@@ -417,7 +414,7 @@ static void on_hello(struct link *l, int r)
 		out->refusal = mk_members_judge(m->members, &in->who, &known);
 	}
 	out->type = MK_FRAME_HELLO_ACK;
-	out->minor = in->minor_max < own_minor(m) ? in->minor_max : own_minor(m);
+	out->minor = in->minor_max < MK_WIRE_MINOR ? in->minor_max : MK_WIRE_MINOR;
 	out->who = mk_mesh_self(m);
 	out->known_epoch = known;
 	write_to(l, out);
@@ -427,7 +424,7 @@ static void on_hello(struct link *l, int r)
 	}
 	l->serial = in->serial;
 	l->kind = (enum mk_link_kind)in->kind;
-	open_link(l, &in->who, out->minor);
+	open_link(l, &in->who);
 }
 
 static void on_refused(struct link *l, enum mk_refusal why, uint64_t known)
@@ -461,11 +458,15 @@ static void on_refused(struct link *l, enum mk_refusal why, uint64_t known)
 /* The verdict of both sides, after a HELLO_ACK. */
 static enum mk_refusal verify_answer(const struct mk_mesh *m, const struct mk_control *in)
 {
-	enum mk_refusal ours = verify(m, &in->who, in->minor);
+	if (in->refusal == MK_REFUSED_VERSION) {
+		report_if_outdated(m, in->who.name, in->minor);
+		return in->refusal;
+	}
+	enum mk_refusal ours = verify(m, &in->who);
 
 	if (in->refusal != MK_REFUSED_CLUSTER && in->refusal != MK_REFUSED_UNPROVEN)
 		return ours;
-	if (uses_proofs(m, in->minor))
+	if (m->conf.doubted != NULL)
 		m->conf.doubted(in->who.epoch, in->refusal);
 	return in->refusal;
 }
@@ -497,7 +498,7 @@ static void on_hello_ack(struct link *l, int r)
 		end(l);
 	else {
 		l->target->refusal = MK_REFUSED_NOT;
-		open_link(l, &in->who, in->minor);
+		open_link(l, &in->who);
 	}
 }
 
@@ -515,13 +516,13 @@ static void on_changed(void *arg, const struct mk_member *member, enum mk_member
 /* ---- frames ------------------------------------------------------------------ */
 
 /* The peer has links to the listed nodes: dial those that this node lacks. */
-static void on_alive(struct mk_mesh *m, uint32_t minor)
+static void on_alive(struct mk_mesh *m)
 {
 	for (uint32_t k = 0; k < m->in.list_n; k++) {
 		const struct mk_who *who = &m->in.list[k];
 		const struct target *p = target_with(m, who->name, MK_LINK_CONTROL);
 
-		if (uses_proofs(m, minor))
+		if (m->conf.vouched != NULL)
 			m->conf.vouched(who->epoch);
 		if (mk_str_eqz(who->name, m->name) || who->address.n == 0 ||
 		    (p == NULL && m->targets_n >= 2 * MK_NODES_MAX) ||
@@ -551,7 +552,7 @@ static void on_frame(struct link *l, const struct mk_frame *f)
 			m->conf.received(m->conf.arg, l->name, &m->in);
 	} else {
 		if (r == 0 && m->in.type == MK_FRAME_ALIVE)
-			on_alive(m, l->minor);
+			on_alive(m);
 		mk_members_receive(m->members, mk_strz(l->name), r == 0 ? &m->in : NULL);
 		if (r == 0 && m->in.type == MK_FRAME_LEASE && m->conf.lease_received != NULL &&
 		    !m->conf.lease_received(m->conf.arg, l->name, l->epoch, m->in.bytes))
@@ -674,7 +675,7 @@ static void dial(struct mk_mesh *m, struct target *p)
 	m->out.type = MK_FRAME_HELLO;
 	memcpy(m->out.cluster, m->conf.cluster, MK_CLUSTER_ID);
 	m->out.minor_min = MK_WIRE_MINOR_MIN;
-	m->out.minor_max = own_minor(m);
+	m->out.minor_max = MK_WIRE_MINOR;
 	m->out.who = mk_mesh_self(m);
 	m->out.kind = l->kind;
 	m->out.serial = l->serial;

@@ -49,9 +49,11 @@ struct mk_mesh_conf {
 	/* A link was closed because of a malformed frame. May be NULL. */
 	void (*broken)(void *arg, const char *address);
 
-	/* These three may be NULL. A control link is open, and `changed` may follow. minor: of the wire. */
-	void (*greeted)(void *arg, const char *name, uint64_t epoch, uint32_t minor);
-	/* A LEASE frame has arrived; false if it is malformed. Without it, the wire version is older. */
+	/* These four may be NULL. A control link is open, and `changed` may follow. */
+	void (*greeted)(void *arg, const char *name, uint64_t epoch);
+	/* That node has been refused, or has refused this one, because its wire version is too old. */
+	void (*outdated)(void *arg, struct mk_str name, uint32_t minor);
+	/* A LEASE frame has arrived; false if it is malformed. */
 	bool (*lease_received)(void *arg, const char *name, uint64_t epoch, struct mk_str message);
 	/* True if that process may have a data link and channels. Without it, each member may. */
 	bool (*admits)(void *arg, const char *name, uint64_t epoch);
@@ -60,8 +62,8 @@ struct mk_mesh_conf {
 	void (*before_heartbeat)(void);
 
 	/*
-	 * All three or none; only for peers from MK_PROOFS_SINCE on. Whether that process shares the
-	 * database: MK_REFUSED_NOT, _CLUSTER or _UNPROVEN. Until it does, nothing that it says is obeyed.
+	 * All three or none. Whether that process shares the database: MK_REFUSED_NOT, _CLUSTER or
+	 * _UNPROVEN. Until it does, nothing that it says is obeyed.
 	 */
 	enum mk_refusal (*verify)(const struct mk_who *who);
 	/* A peer has a link to that process. */

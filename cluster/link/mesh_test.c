@@ -66,6 +66,7 @@ struct process {
 	mk_usec changed[SESSIONS];
 	int sessions;
 	struct people people;
+	uint64_t visible, silent, linked;      /* a bit for each peer         */
 	mk_usec last_frame[STRANGER + 1];      /* by peer                     */
 	mk_usec disconnected[STRANGER + 1];    /* when the two were last not connected both ways */
 };
@@ -137,6 +138,11 @@ static struct process *running(struct run *r, unsigned node)
 	return NULL;
 }
 
+static void set_bit(uint64_t *peers, const char *name, bool is_set)
+{
+	*peers = (*peers & ~(UINT64_C(1) << peer_of(name))) | (uint64_t)is_set << peer_of(name);
+}
+
 static void on_changed(void *arg, const struct mk_member *m, enum mk_member_state was)
 {
 	struct process *l = arg, *of = process_of(l->run, m->name, m->epoch), *holder;
@@ -144,6 +150,8 @@ static void on_changed(void *arg, const struct mk_member *m, enum mk_member_stat
 
 	mk_share_changed(l->share, m);
 	mk_homes_changed(l->people.homes, peer_of(m->name), m);
+	set_bit(&l->visible, m->name, mk_member_is_visible(m));
+	set_bit(&l->silent, m->name, m->state == MK_MEMBER_SUSPECT);
 	/* Of two processes with the same name, one has no links and sees no members. */
 	if (of == NULL || of->mesh == NULL || l->has_rival || of->has_rival ||
 	    now - l->run->harm < 5 * SECOND)
@@ -177,6 +185,7 @@ static void on_linked(void *arg, const char *name, uint64_t epoch)
 
 	mk_share_linked(l->share, name, epoch);
 	mk_homes_linked(l->people.homes, peer_of(name));
+	set_bit(&l->linked, name, true);
 }
 
 static void on_unlinked(void *arg, const char *name)
@@ -185,6 +194,7 @@ static void on_unlinked(void *arg, const char *name)
 
 	mk_share_unlinked(l->share, name);
 	mk_homes_unlinked(l->people.homes, peer_of(name));
+	set_bit(&l->linked, name, false);
 }
 
 static void on_received(void *arg, const char *name, const struct mk_control *c)
@@ -198,6 +208,9 @@ static void on_received(void *arg, const char *name, const struct mk_control *c)
 
 static void flush(struct process *l)
 {
+	/* Requests wait for such a peer, which a real node would reach through a relay, or outlast. */
+	if (l->visible & (l->silent | ~l->linked))
+		l->people.resumed = mk_world_now(l->run->w);
 	mk_homes_flush(l->people.homes, mk_env_now(l->env));
 	mk_share_flush(l->share, mk_env_now(l->env));
 }

@@ -67,13 +67,6 @@ static const char *state_of(const struct mk_node_seen *n)
 	return n->is_here ? "here" : n->is_joining ? "joining" : words[n->state];
 }
 
-static bool lacks_replicas(const struct mk_node_seen *n)
-{
-	int peer = n->is_here || n->state != MK_MEMBER_ALIVE ? MK_NODE_NONE : mk_node_named(mk_strz(n->name));
-
-	return peer >= 0 && !mk_node_knows(peer, MK_REPLICAS_SINCE);
-}
-
 static void describe_database(struct mk_cmd *c)
 {
 	struct mk_diag d = { 0 };
@@ -112,9 +105,6 @@ COMMAND(cluster_status, "cluster status", "GET /cluster",
 		mk_cmd_int(c, "for_s", n->is_here ? (mk_now_usec() - mk_server->started()) / 1000000 :
 			(mk_now_usec() - n->since) / 1000000);
 		mk_cmd_bool(c, "in_step", n->is_complete);
-		if (lacks_replicas(n))
-			mk_cmd_text(c, "Node %s runs an older version: there are no replicas between it and "
-				"this node until it is upgraded.\n", n->name);
 	}
 	if (v.trouble[0] != '\0')
 		mk_cmd_text(c, "%s\n", v.trouble);

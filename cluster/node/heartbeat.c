@@ -16,7 +16,6 @@
 #include <meerkat/log.h>
 #include "cluster/node/id.h"
 #include "cluster/node/inner.h"
-#include "cluster/node/lease_row.h"
 #include "cluster/node/pipe.h"
 #include "cluster/node/state.h"
 #include "store/shared.h"
@@ -195,46 +194,55 @@ static bool load_clocks(struct mk_store *st)
 	return true;
 }
 
-static bool is_unchanged(const struct mk_rows *before, const struct mk_row *row)
+/* The one among rows that belongs to the same node as row, or NULL. */
+static const struct mk_row *row_of_node(const struct mk_rows *rows, const struct mk_row *row)
 {
-	for (uint32_t k = 0; k < before->n; k++)
-		if (number_of(&before->row[k]) == number_of(row))
-			return before->row[k].version == row->version;
-	return false;
+	for (uint32_t k = 0; k < rows->n; k++)
+		if (number_of(&rows->row[k]) == number_of(row))
+			return &rows->row[k];
+	return NULL;
 }
 
+/* Which heartbeats to watch, and the error for a node that turns out to be running. */
+struct watch {
+	bool (*read)(struct mk_store *st, struct mk_rows *out);
+	int (*found)(struct mk_diag *d, struct mk_str node);
+};
+
 /* How long the nodes that still have rows must stay silent, in ms; 0 if there are none. */
-static int64_t compare(const struct mk_rows *before, const struct mk_rows *now, struct mk_diag *d)
+static int64_t compare(const struct watch *w, const struct mk_rows *before, const struct mk_rows *now,
+	struct mk_diag *d)
 {
 	int64_t wait_ms = 0;
 
 	for (uint32_t k = 0; k < now->n; k++) {
+		const struct mk_row *former = row_of_node(before, &now->row[k]);
 		struct mk_str name;
 		int64_t silence_ms = MISSED * parse_row(&now->row[k], &name);
 
 		if (number_of(&now->row[k]) == own.number)
 			continue;
-		if (!is_unchanged(before, &now->row[k]))
-			return in_use(d, name);
+		if (former == NULL || former->version != now->row[k].version)
+			return w->found(d, name);
 		wait_ms = silence_ms > wait_ms ? silence_ms : wait_ms;
 	}
 	return wait_ms;
 }
 
-static int watch_rows(struct mk_store *st, struct mk_diag *d)
+static int watch_rows(struct mk_store *st, const struct watch *w, struct mk_diag *d)
 {
 	struct mk_rows before, now;
 	int64_t wait_ms;
 
-	if (!read_rows(st, SCOPE, &before))
+	if (!w->read(st, &before))
 		return unavailable(d);
-	wait_ms = compare(&before, &before, d);
+	wait_ms = compare(w, &before, &before, d);
 	if (wait_ms > 0)
 		mk_log(NULL, MK_NOTICE, "waiting to see whether nodes of a cluster still use the database",
 			"at_most_ms=%lld", (long long)wait_ms);
 	for (int64_t waited_ms = 0; waited_ms < wait_ms; waited_ms += POLL_MS) {
 		poll(NULL, 0, POLL_MS);
-		wait_ms = read_rows(st, SCOPE, &now) ? compare(&before, &now, d) : unavailable(d);
+		wait_ms = w->read(st, &now) ? compare(w, &before, &now, d) : unavailable(d);
 	}
 	/* These nodes have crashed. The next check need not wait for them. */
 	for (uint32_t k = 0; wait_ms > 0 && k < before.n; k++)
@@ -243,7 +251,37 @@ static int watch_rows(struct mk_store *st, struct mk_diag *d)
 	return wait_ms < 0 ? (int)wait_ms : 0;
 }
 
-/* ---- nodes of older versions, which write no heartbeats --------------------------------- */
+static bool read_heartbeats(struct mk_store *st, struct mk_rows *out) { return read_rows(st, SCOPE, out); }
+
+/* The versions that know no leases write a heartbeat, but no clock. */
+static bool read_without_clock(struct mk_store *st, struct mk_rows *out)
+{
+	struct mk_rows all, clocks;
+	uint32_t n = 0;
+
+	if (!read_heartbeats(st, &all) || !read_rows(st, CLOCK_SCOPE, &clocks))
+		return false;
+	struct mk_row *found = mk_arena_alloc(mk_store_arena(st), (all.n + 1) * sizeof *found);
+
+	for (uint32_t k = 0; k < all.n; k++)
+		if (row_of_node(&clocks, &all.row[k]) == NULL)
+			found[n++] = all.row[k];
+	*out = (struct mk_rows){ found, n, false };
+	return true;
+}
+
+static int outdated(struct mk_diag *d, struct mk_str node)
+{
+	mk_diag_add(d, "node %.*s " MK_NODE_OUTDATED, (int)node.n, node.p);
+	return -MK_EVERSION;
+}
+
+int mk_heartbeat_check_versions(struct mk_store *st, struct mk_diag *d)
+{
+	return watch_rows(st, &(struct watch){ read_without_clock, outdated }, d);
+}
+
+/* ---- nodes whose heartbeats go to another database -------------------------------------- */
 
 static bool connects(const struct sockaddr_storage *a)
 {
@@ -267,14 +305,6 @@ static bool is_listening(const char *address)
 		if (connects(&l.found[k]))
 			return true;
 	return false;
-}
-
-/* Otherwise the former peers may be those of the machine from which this one was copied. */
-static bool had_only_older_nodes(struct mk_store *st)
-{
-	struct mk_rows ids;
-
-	return mk_lease_row_is_missing(st) && read_rows(st, "*", &ids) && ids.n != 0;
 }
 
 /* After a switch to an unfinished copy, the other nodes still write their heartbeats into its source. */
@@ -333,9 +363,9 @@ int mk_node_check_alone(const struct mk_config *c, struct mk_diag *d)
 	if ((r = mk_node_table_declare(d)) < 0)
 		return r;
 	st = mk_store_new();
-	r = watch_rows(st, d);
-	if (r == 0 && own.number == 0 && mk_stores_are_shared(NULL) &&
-	    (had_only_older_nodes(st) || (c->cluster.name != NULL && reads_copied_rows(st))))
+	r = watch_rows(st, &(struct watch){ read_heartbeats, in_use }, d);
+	if (r == 0 && own.number == 0 && c->cluster.name != NULL && mk_stores_are_shared(NULL) &&
+	    reads_copied_rows(st))
 		r = probe_former_peers(c->data_dir, d);
 	mk_store_job_end(st);
 	mk_store_free(&st);

@@ -13,6 +13,8 @@
 #include <meerkat/store.h>
 #include "conf/config.h"
 
+/* As mk_node_check_alone, but only for nodes that would serve beside this one without a lease. */
+int  mk_heartbeat_check_versions(struct mk_store *st, struct mk_diag *d);
 /* Writes the first heartbeat of the node with this id. Main thread; workers run. 0 or -MK_EAGAIN. */
 int  mk_heartbeat_start(struct mk_store *st, const struct mk_config_cluster *c, int node_id);
 /* is_replaced: another process continues as this node, and keeps the row. Main thread. */

@@ -9,8 +9,6 @@
 #include "cluster/node/local.h"
 #include "base/ban.h"
 
-#define BINDS " leases"                 /* ends the identity if leases bind     */
-
 uint64_t mk_node_lend(char text[MK_NODE_IDENTITY], int *fd_out)
 {
 	struct mk_node_view v = { 0 };
@@ -20,8 +18,8 @@ uint64_t mk_node_lend(char text[MK_NODE_IDENTITY], int *fd_out)
 	for (size_t k = 1; k < v.n; k++)
 		others += v.node[k].state <= MK_MEMBER_SUSPECT && !v.node[k].is_joining;
 	mk_free(v.node);
-	snprintf(text, MK_NODE_IDENTITY, "%s %s %d%s", mk_local.name, mk_local.address, others,
-		mk_local.leases_bind ? BINDS : "");
+	/* Without the last word, version 0.4.0 would go on without a lease. */
+	snprintf(text, MK_NODE_IDENTITY, "%s %s %d leases", mk_local.name, mk_local.address, others);
 	*fd_out = mk_sockets_listener(mk_local.sockets);
 	return mk_local.epoch;
 }
@@ -29,15 +27,13 @@ uint64_t mk_node_lend(char text[MK_NODE_IDENTITY], int *fd_out)
 void mk_node_inherit(uint64_t epoch, const char *text, int fd)
 {
 	struct mk_buf own = { 0 };
-	char *rest;
 
 	mk_buf_printf(&own, "%s %s ", mk_local.name, mk_local.address);
 	if (strncmp(text, mk_buf_z(&own), own.n) == 0) {
 		mk_local.epoch = epoch;
 		mk_local.listener = fd;
 		mk_local.is_inherited = true;
-		mk_local.others = (int)strtol(text + own.n, &rest, 10);
-		mk_local.leases_bind = mk_streq(rest, BINDS);
+		mk_local.others = (int)strtol(text + own.n, NULL, 10);
 	} else {
 		close(fd);
 	}

@@ -55,4 +55,8 @@ void mk_node_remove_file(const char *data_dir, const char *name);
 /* Frees a buffer that has held a key or a secret. */
 void mk_node_wipe(struct mk_buf *b);
 
+/* Follows the name of a node that runs a version with which this one can't form a cluster. */
+#define MK_NODE_OUTDATED \
+	"runs a version before 0.4.0; upgrade all nodes to 0.4.0 first, or stop all of them for the upgrade"
+
 #endif

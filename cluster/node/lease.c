@@ -1,9 +1,9 @@
 /*
  * node/lease.c - runs the lease protocol (cluster/lease) on the control thread, and acts on its results
  *
- * It pauses this node, restarts it, and tells visible.c when the members have changed. Leases do not bind
- * while a node of an older release runs, as that one would serve without one.
+ * It pauses this node, restarts it, and tells visible.c when the members have changed.
  */
+#include <stdio.h>
 #include <sys/mman.h>
 #include <unistd.h>
 #include <meerkat/io.h>
@@ -24,6 +24,7 @@
 #define SHORT_PAUSE  INT64_C(1000000)          /* longer than most joins        */
 #define LONG_PAUSE   INT64_C(5000000)          /* longer than a join or a takeover by a half */
 #define PAUSE_MEMORY INT64_C(12000000)         /* a takeover so soon after a pause may be part of it */
+#define REDIAL_TIME  INT64_C(10000000)         /* longer than the pause between two dials of a peer */
 #define STATE_MAX    (1 << 20)                 /* bytes that an upgrade hands on */
 
 static struct {
@@ -40,6 +41,9 @@ static struct {
 	_Atomic uint64_t member;       /* this process, once it has been in the view */
 	_Atomic uint64_t highest_epoch;
 	_Atomic mk_usec all_promised_at;
+	char outdated[MK_NODE_NAME_MAX + 1];   /* the last node that was too old for a link */
+	mk_usec outdated_until;                /* it counts as running for so long */
+	mk_usec yields_until;                  /* the same, for one that serves without a lease */
 } here = { .handed_on = -1 };
 
 static void run_soon(void) { here.next_run = 0; }
@@ -59,7 +63,7 @@ static bool is_reachable(void *arg, const char *name, uint64_t process)
 	(void)arg;
 	if (m == NULL || m->epoch != process || !mk_member_is_visible(m))
 		return mk_proof_is_awaited_by(process);
-	return !mk_node_is_older(name);
+	return true;
 }
 
 static void on_stored(const struct mk_lease_row *row)
@@ -91,6 +95,19 @@ bool mk_node_lease_receive(const char *name, uint64_t process, struct mk_str mes
 {
 	run_soon();
 	return mk_lease_receive(mk_local.lease, name, process, message, mk_now_usec());
+}
+
+void mk_node_lease_outdated(struct mk_str name, uint32_t minor)
+{
+	const mk_usec now = mk_now_usec();
+
+	snprintf(here.outdated, sizeof here.outdated, "%.*s", (int)name.n, name.p);
+	if (now >= here.outdated_until)
+		mk_log(NULL, MK_ERROR, "a node " MK_NODE_OUTDATED, "node=%s", here.outdated);
+	here.outdated_until = now + REDIAL_TIME;
+	if (minor < MK_LEASES_SINCE)
+		here.yields_until = here.outdated_until;
+	run_soon();
 }
 
 void mk_node_lease_configure(int64_t failover_delay_ms, int64_t takeover_wait_ms)
@@ -148,7 +165,9 @@ static void explain_pause(void)
 		return;
 	}
 	mk_node_name_unreachable_members(&names);
-	if (mk_proof_suspects_host())
+	if (mk_now_usec() < here.outdated_until)
+		mk_buf_printf(&why, "node %s " MK_NODE_OUTDATED, here.outdated);
+	else if (mk_proof_suspects_host())
 		mk_buf_addz(&why, "it may use a former primary: other nodes refuse it, and a host of the "
 			"database does not answer");
 	else if (names.n != 0)
@@ -226,17 +245,17 @@ void mk_node_restart(const char *reason)
 	mk_rejoin_request();
 }
 
-static void update_binding(bool has_lease)
+/* A process that has restarted to rejoin goes on waiting, since nobody would start it again. */
+static void report_slow_start(mk_usec now)
 {
-	bool binds = !mk_node_has_older_peers() &&
-		(mk_local.leases_bind || (has_lease && mk_node_shows_only_members()));
-
-	if (binds == mk_local.leases_bind)
-		return;
-	mk_local.leases_bind = binds;
-	mk_log(NULL, MK_NOTICE, binds ? "all nodes support leases, so these bind from now on"
-		: "a node runs a release without leases, so each side of a split would serve", NULL);
-	mk_node_show_all();
+	if (now < here.outdated_until && !mk_is_rejoining() && !mk_local.is_inherited) {
+		mk_log(NULL, MK_ERROR, "the server can't start beside a node that " MK_NODE_OUTDATED,
+			"node=%s", here.outdated);
+		mk_rejoin_fail_start();
+	}
+	if (!here.has_reported)
+		log_waiting("this node waits to become a member of the cluster");
+	here.has_reported = true;
 }
 
 static void hand_on_wait(void)
@@ -267,8 +286,7 @@ void mk_node_lease_run(void)
 		return;
 	}
 	note_view(mk_lease_view(l));
-	update_binding(now < mk_lease_end(l));
-	end = mk_local.leases_bind ? mk_lease_end(l) : MK_NO_LEASE_NEEDED;
+	end = now < here.yields_until ? 0 : mk_lease_end(l);
 	if (now < end)
 		note_lease(end, now);
 	if (was_serving != (now < end))
@@ -278,15 +296,13 @@ void mk_node_lease_run(void)
 		mk_node_show_all();
 	here.changes = mk_lease_changes(l);
 	here.all_promised_at = mk_lease_all_promised_at(l);
-	mk_store_use_until(mk_local.leases_bind ? mk_lease_storage_end(l) : INT64_MAX);
+	mk_store_use_until(mk_lease_storage_end(l));
 	mk_pause_at(end);
 	explain_pause();
 	mk_proof_compare_hosts(!here.is_serving && now - here.paused_at >= SHORT_PAUSE, now);
 	follow_order(now);
-	if (!mk_local.has_served && !here.has_reported && now - here.paused_at >= LONG_PAUSE) {
-		here.has_reported = true;
-		log_waiting("this node waits to become a member of the cluster");
-	}
+	if (!mk_local.has_served && now - here.paused_at >= LONG_PAUSE)
+		report_slow_start(now);
 }
 
 bool mk_node_may_take_over(void) { return here.is_serving && !here.is_restarting && here.leaves_as == 0; }
@@ -384,7 +400,7 @@ void mk_node_lease_start(void)
 	mk_lease_unpack_wait(mk_local.lease, mk_rejoin_handed_on(), here.paused_at);
 	mk_metric_bump(paused_metric(), 1);
 	mk_pause_at(0);
-	if (mk_local.is_inherited && !unpack() && mk_local.leases_bind)
+	if (mk_local.is_inherited && !unpack())
 		mk_node_restart("the former program has not handed on its lease");
 }
 

@@ -3,7 +3,7 @@
  *
  * The row has a thread of its own, so that it never queues behind users' jobs, which wait during a pause.
  * The file has a line: a hash of the cluster's id, the process, the epoch, and 1 if that process has left.
- * A second line, which older releases ignore, has the epoch of the last takeover.
+ * A second line has the epoch of the last takeover.
  */
 #include "cluster/node/lease_row.h"
 

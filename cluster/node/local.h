@@ -16,8 +16,6 @@ struct peer {
 	char name[MK_NODE_NAME_MAX + 1];       /* "": the slot is free */
 	bool is_up;
 	bool is_relayed;               /* a channel to it has gone through a third node */
-	bool is_older;                 /* its release has no leases             */
-	bool missed_in_minority;       /* while it was away, this node has been on the smaller side */
 	struct mk_member shown;        /* what was last reported of it; epoch 0: nothing */
 	_Atomic uint64_t epoch;
 };
@@ -49,7 +47,7 @@ struct mk_local_node {
 	struct mk_mesh *mesh;
 	struct mk_dialer *dialer;
 	struct mk_lease *lease;
-	bool has_served;                       /* it has had a lease, or has needed none */
+	bool has_served;                       /* it has had a lease                    */
 	struct tables tables;
 	struct mk_list requests;               /* ownership requests without an answer */
 	char trouble[256];
@@ -58,7 +56,6 @@ struct mk_local_node {
 	/* Shared with other threads. */
 	pthread_t thread;
 	_Atomic bool is_over, is_replaced;
-	_Atomic bool leases_bind;              /* no node of an older release runs */
 	_Atomic(struct mk_homes *) homes;
 	_Atomic uint32_t minor[MK_NODES_MAX];  /* wire version by peer; 0 before its first channel */
 	pthread_mutex_t lock;                  /* protects the two fields below */
@@ -96,6 +93,7 @@ void mk_node_lease_ask(void);
 void mk_node_lease_linked(const char *name, uint64_t process);
 bool mk_node_lease_receive(const char *name, uint64_t process, struct mk_str message);
 void mk_node_lease_renewed(uint64_t process);
+void mk_node_lease_outdated(struct mk_str name, uint32_t minor);
 /* Notes the stop on disk, and returns the flags for mk_node_lease_leave. Any thread that may block. */
 unsigned mk_node_lease_prepare_leave(void);
 void mk_node_lease_leave(unsigned flags);
@@ -109,14 +107,10 @@ void mk_node_restart(const char *reason);
 /* The failure detector or the lease protocol may have another opinion of this peer, or of any. */
 void mk_node_show(int peer);
 void mk_node_show_all(void);
-bool mk_node_shows_only_members(void);
-/* True if a node of a release without leases may be running. */
-bool mk_node_has_older_peers(void);
 
 /* peers.c */
 /* Returns the peer of this name, which is added if need be; MK_NODE_NONE if all slots are in use. */
 int  mk_node_add_peer(const char *name);
-bool mk_node_is_older(const char *name);
 /* These set the callbacks through which each part reports to this node. */
 void mk_node_wire_mesh(struct mk_mesh_conf *c);
 void mk_node_wire_tables(struct mk_share_conf *share, struct mk_homes_conf *homes);

@@ -104,8 +104,6 @@ int  mk_node_expect(struct mk_str name);
 /* In peer_going_down: takes over an account of that peer, without an ownership request. */
 void mk_node_adopt(uint64_t account);
 bool mk_node_is_running(void);
-/* A node of a release without leases has served in the place of this one, which restarts. Any thread. */
-void mk_node_give_way(void);
 /* This node stops being a default owner: what is open nowhere belongs to other nodes. Any thread. */
 void mk_node_retire(void);
 /* Takes that back. */

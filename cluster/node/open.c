@@ -186,9 +186,9 @@ static int open_shared(const struct mk_config *c, struct mk_diag *d)
 {
 	uint8_t secret[MK_SECRET_LEN];
 	struct mk_store *st = mk_store_new();
-	int r = mk_ca_register(c, st, d), id = 0;
+	int r = mk_heartbeat_check_versions(st, d), id = 0;
 
-	if (r < 0) {
+	if (r < 0 || (r = mk_ca_register(c, st, d)) < 0) {
 		mk_store_free(&st);
 		return r;
 	}
@@ -222,7 +222,6 @@ int mk_node_open(const struct mk_config *c, struct mk_diag *d)
 
 	mk_local.conf = &c->cluster;
 	mk_local.data_dir = c->data_dir;
-	mk_local.leases_bind = true;
 	snprintf(mk_local.name, sizeof(mk_local.name), "%s", c->cluster.name);
 	snprintf(mk_local.address, sizeof(mk_local.address), "%s", c->cluster.address);
 	mk_local.timeout_factor = c->cluster.patience;

@@ -2,14 +2,14 @@
  * node/peer_bench.c - a simulated cluster node with many sessions, for test/bench/capacity
  *
  *	peer_bench NAME ADDRESS CA CERTIFICATE SECRET CLUSTER-ID SESSIONS LOGINS-PER-SECOND WORKERS
- *	           TIMEOUT-FACTOR REAL-NAME REAL-ADDRESS OTHER-NAME...
+ *	           TIMEOUT-FACTOR REAL-NAME REAL-ADDRESS EPOCH OTHER-NAME...
  *
  * It runs a node's own mesh, directory and ownership code over TLS, but its sessions are only directory
  * entries. Each login adds one and ends the oldest. Frames on channels are acknowledged and dropped.
  *
  * Many of these share one machine, so each talks only to the real node, and assumes that the other simulated
- * peers are up. The real node gets the same directory and ownership traffic as in a full cluster. Leases need
- * links between all members, so these peers count as nodes of a release without them.
+ * peers are up. The real node gets the same directory and ownership traffic as in a full cluster. The caller
+ * enters the peers in the stored view, and they grant each lease that the real node asks for.
  *
  * It prints a line for each event: "loaded", "ready TIME" when the real node becomes a default owner, and
  * "suspect TIME" when its heartbeats are missing. TIME is the monotonic clock in seconds. SIGUSR1 prints
@@ -37,7 +37,7 @@
 #define REAL         0                 /* the peer of the real node */
 
 enum { NAME = 1, ADDRESS, CA, CERTIFICATE, SECRET, CLUSTER_ID, SESSIONS, RATE, WORKERS,
-	TIMEOUT_FACTOR, REAL_NAME, REAL_ADDRESS, OTHERS };
+	TIMEOUT_FACTOR, REAL_NAME, REAL_ADDRESS, EPOCH, OTHERS };
 
 /* worker is -1 on a channel from the real node. */
 struct channel { int fd, worker; gnutls_session_t tls; struct mk_buf in; };
@@ -116,10 +116,33 @@ static void on_received(void *arg, const char *name, const struct mk_control *c)
 	mk_homes_receive(self.homes, REAL, c);
 }
 
+/* Agrees with the view of the real node, and grants its request (lease/message.c). */
+static bool on_lease(void *, const char *name, uint64_t process, struct mk_str message)
+{
+	struct mk_fields f = mk_fields_of(message);
+	struct mk_buf b = { 0 };
+	const uint64_t view = mk_field_int(&f, UINT64_MAX);
+
+	mk_field_int(&f, 1);
+	const uint64_t request = mk_field_int(&f, UINT64_MAX), length = mk_field_int(&f, UINT64_MAX);
+
+	mk_field_add_int(&b, view);
+	mk_field_add_int(&b, true);
+	mk_field_add_int(&b, (uint64_t)mk_now_usec());
+	mk_field_add_int(&b, length);
+	mk_field_add_u64(&b, process);
+	mk_field_add_int(&b, request);
+	mk_field_add_int(&b, 0);
+	mk_field_add_str(&b, MK_STR(""));
+	mk_mesh_send_lease(self.mesh, name, (struct mk_str){ b.p, b.n });
+	mk_buf_free(&b);
+	return true;
+}
+
 static void on_refused(void *arg, const char *address, enum mk_refusal why)
 {
 	(void)arg;
-	if (why != MK_REFUSED_EPOCH)
+	if (why != MK_REFUSED_EPOCH && why != MK_REFUSED_UNPROVEN)
 		fprintf(stderr, "%s refuses this peer, for reason %d\n", address, why);
 }
 
@@ -305,11 +328,11 @@ static int join(char **argv)
 	static struct mk_env_ops ops;
 	static struct mk_mesh_conf mesh = { .changed = on_changed, .refused = on_refused,
 		.renewed = on_renewed, .linked = on_linked, .unlinked = on_unlinked, .received = on_received,
-		.writable = on_writable, .broken = on_broken };
+		.writable = on_writable, .broken = on_broken, .lease_received = on_lease };
 	const gnutls_datum_t hex = { (uint8_t *)argv[CLUSTER_ID], (unsigned)strlen(argv[CLUSTER_ID]) };
 
 	mesh.env = mk_sockets_env(self.sockets, MK_PEER_MESH);
-	mesh.epoch = (uint64_t)mk_wall_ms();
+	mesh.epoch = strtoull(argv[EPOCH], NULL, 10);
 	mesh.name = argv[NAME];
 	mesh.address = argv[ADDRESS];
 	mesh.seeds = &self.real_address;

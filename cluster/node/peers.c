@@ -47,13 +47,6 @@ int mk_node_add_peer(const char *name)
 	return k;
 }
 
-bool mk_node_is_older(const char *name)
-{
-	int k = peer_of(NULL, name);
-
-	return k >= 0 && mk_local.peer[k].is_older;
-}
-
 int mk_node_expect(struct mk_str name)
 {
 	int k = 0;
@@ -101,7 +94,7 @@ static bool admits(void *arg, const char *name, uint64_t epoch)
 	return k >= 0 && mk_local.peer[k].is_up && mk_local.peer[k].shown.epoch == epoch;
 }
 
-static void on_greeted(void *arg, const char *name, uint64_t epoch, uint32_t minor)
+static void on_greeted(void *arg, const char *name, uint64_t epoch)
 {
 	int k = mk_node_add_peer(name);
 
@@ -109,13 +102,12 @@ static void on_greeted(void *arg, const char *name, uint64_t epoch, uint32_t min
 	mk_local.trouble[0] = '\0';
 	has_had_peer = true;
 	mk_proof_linked(epoch);
-	if (k >= 0)
-		mk_local.peer[k].is_older = minor < MK_LEASES_SINCE;
 	if (admits(NULL, name, epoch) && mk_local.events->probe != NULL)
 		mk_local.events->probe(k);
-	if (minor >= MK_LEASES_SINCE)
-		mk_node_lease_linked(name, epoch);
+	mk_node_lease_linked(name, epoch);
 }
+
+static void on_outdated(void *, struct mk_str name, uint32_t minor) { mk_node_lease_outdated(name, minor); }
 
 static void on_changed(void *arg, const struct mk_member *m, enum mk_member_state was)
 {
@@ -222,6 +214,7 @@ void mk_node_wire_mesh(struct mk_mesh_conf *c)
 	c->writable = on_writable;
 	c->broken = on_broken;
 	c->greeted = on_greeted;
+	c->outdated = on_outdated;
 	c->lease_received = on_lease;
 	c->admits = admits;
 	c->before_heartbeat = mk_node_lease_ask;
@@ -278,12 +271,6 @@ static bool is_expected(void *arg, uint64_t account)
 	return mk_local.events->is_expected != NULL && mk_local.events->is_expected(account);
 }
 
-static bool peers_hold_leases(void *arg)
-{
-	(void)arg;
-	return mk_local.leases_bind;
-}
-
 void mk_node_wire_tables(struct mk_share_conf *share, struct mk_homes_conf *homes)
 {
 	share->send = share_send;
@@ -293,7 +280,6 @@ void mk_node_wire_tables(struct mk_share_conf *share, struct mk_homes_conf *home
 	homes->lost = on_lost;
 	homes->moved = on_moved;
 	homes->is_expected = is_expected;
-	homes->peers_hold_leases = peers_hold_leases;
 }
 
 /* ---- channels ------------------------------------------------------------------- */

@@ -119,14 +119,6 @@ static void on_leave(struct mk_msg *m)
 	mk_free(o);
 }
 
-static void on_give_way(struct mk_msg *m)
-{
-	mk_node_restart("a node of a release without leases has served in its place");
-	mk_free(MK_CONTAINER(m, struct request, msg));
-}
-
-void mk_node_give_way(void) { post_request(on_give_way, (struct request){ 0 }); }
-
 static void on_retire(struct mk_msg *m)
 {
 	mk_homes_retire(mk_local.tables.homes);

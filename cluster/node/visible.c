@@ -1,8 +1,8 @@
 /*
  * node/visible.c - decides which peers the rest of the server sees as up, and reports each change
  *
- * While leases bind, a peer is up from when it joins the view until its lease has certainly ended, however
- * silent it is. Otherwise the failure detector decides. Control thread.
+ * A peer is up from when it joins the view until its lease has certainly ended, however silent it is.
+ * Control thread.
  */
 #include <meerkat/log.h>
 #include "cluster/lease/lease.h"
@@ -56,7 +56,6 @@ static void report(int k, uint64_t epoch, enum mk_member_state state)
 	if (is_up == was_up)
 		return;
 	p->is_up = is_up;
-	p->missed_in_minority = false;
 	mk_local.others_up += is_up ? 1 : -1;
 	/* When this node joins, each peer dials a data link and a channel per worker. Assume equal nodes. */
 	mk_sockets_expect(mk_local.sockets, (unsigned)mk_local.others_up * (1 + mk_worker_count));
@@ -80,73 +79,30 @@ static void show(int k, uint64_t epoch, enum mk_member_state state)
 		report(k, epoch, state);
 }
 
-/* ---- without leases ---------------------------------------------------------------------- */
-
-static bool is_on_larger_side(void)
-{
-	int lost = 0;
-
-	for (const struct peer *p = mk_local.peer; p < mk_local.peer + MK_NODES_MAX; p++)
-		lost += p->shown.epoch != 0 && !p->is_up && p->shown.state != MK_MEMBER_LEFT;
-	return mk_local.others_up + 1 > lost;
-}
-
-/* Both sides of a split have served, and the smaller one gives way when a process that it knows is back.
- * A peer that has restarted may come first, and counts for this side afterwards, so the others are marked. */
-static void show_detected(int k)
-{
-	const struct peer *p = &mk_local.peer[k];
-	const struct mk_member *m = detected(p->name);
-
-	if (m == NULL) {
-		show(k, p->shown.epoch, MK_MEMBER_DEAD);
-		return;
-	}
-	bool is_back = !p->is_up && mk_member_is_visible(m);
-
-	if (is_back && !is_on_larger_side())
-		for (struct peer *other = mk_local.peer; other < mk_local.peer + MK_NODES_MAX; other++)
-			other->missed_in_minority = !other->is_up;
-	if (is_back && m->epoch == p->shown.epoch && p->missed_in_minority)
-		mk_node_restart("it was cut off from nodes of a release without leases");
-	else
-		show(k, m->epoch, m->state);
-}
-
-/* ---- with leases ------------------------------------------------------------------------- */
-
-static void show_member(int k)
-{
-	const struct mk_lease *l = mk_local.lease;
-	const struct mk_view *v = mk_lease_view(l);
-	const struct peer *p = &mk_local.peer[k];
-	const struct mk_member *m = detected(p->name);
-	int at = mk_view_find(v, mk_local.epoch) >= 0 ? mk_view_named(v, p->name) : -1;
-	uint64_t epoch = p->shown.epoch;
-
-	if (p->is_up && !mk_lease_is_member(l, epoch) && mk_node_may_take_over())
-		show(k, epoch, mk_lease_has_stopped(l, epoch) ? MK_MEMBER_LEFT : MK_MEMBER_UNREACHABLE);
-	if (!p->is_up && at >= 0 && mk_lease_is_member(l, v->member[at].process))
-		epoch = v->member[at].process;
-	else if (!p->is_up) {
-		if (p->shown.state == MK_MEMBER_UNREACHABLE && (m == NULL || m->state >= MK_MEMBER_DEAD))
-			show(k, epoch, MK_MEMBER_DEAD);
-		return;
-	}
-	show(k, epoch, m != NULL && m->epoch == epoch && m->state == MK_MEMBER_ALIVE ? MK_MEMBER_ALIVE
-		: MK_MEMBER_SUSPECT);
-}
-
 /* ---- the interface ----------------------------------------------------------------------- */
 
 void mk_node_show(int peer)
 {
 	if (peer < 0 || mk_local.is_leaving)
 		return;
-	if (mk_local.leases_bind)
-		show_member(peer);
-	else
-		show_detected(peer);
+	const struct mk_lease *l = mk_local.lease;
+	const struct mk_view *v = mk_lease_view(l);
+	const struct peer *p = &mk_local.peer[peer];
+	const struct mk_member *m = detected(p->name);
+	int at = mk_view_find(v, mk_local.epoch) >= 0 ? mk_view_named(v, p->name) : -1;
+	uint64_t epoch = p->shown.epoch;
+
+	if (p->is_up && !mk_lease_is_member(l, epoch) && mk_node_may_take_over())
+		show(peer, epoch, mk_lease_has_stopped(l, epoch) ? MK_MEMBER_LEFT : MK_MEMBER_UNREACHABLE);
+	if (!p->is_up && at >= 0 && mk_lease_is_member(l, v->member[at].process))
+		epoch = v->member[at].process;
+	else if (!p->is_up) {
+		if (p->shown.state == MK_MEMBER_UNREACHABLE && (m == NULL || m->state >= MK_MEMBER_DEAD))
+			show(peer, epoch, MK_MEMBER_DEAD);
+		return;
+	}
+	show(peer, epoch, m != NULL && m->epoch == epoch && m->state == MK_MEMBER_ALIVE ? MK_MEMBER_ALIVE
+		: MK_MEMBER_SUSPECT);
 }
 
 void mk_node_show_all(void)
@@ -159,23 +115,4 @@ void mk_node_show_all(void)
 	for (int k = 0; k < MK_NODES_MAX; k++)
 		if (mk_local.peer[k].name[0] != '\0')
 			mk_node_show(k);
-}
-
-bool mk_node_shows_only_members(void)
-{
-	for (const struct peer *p = mk_local.peer; p < mk_local.peer + MK_NODES_MAX; p++)
-		if (p->is_up && !mk_lease_is_member(mk_local.lease, p->shown.epoch))
-			return false;
-	return true;
-}
-
-bool mk_node_has_older_peers(void)
-{
-	for (const struct peer *p = mk_local.peer; p < mk_local.peer + MK_NODES_MAX; p++) {
-		const struct mk_member *m = p->is_older ? detected(p->name) : NULL;
-
-		if (m != NULL && m->state < MK_MEMBER_DEAD)
-			return true;
-	}
-	return false;
 }

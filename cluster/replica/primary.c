@@ -39,7 +39,7 @@ static void run_due(struct mk_task *t);
 
 static bool can_back_up(int peer)
 {
-	return peer >= 0 && mk_replica_peer_is_up(peer) && mk_node_knows(peer, MK_REPLICAS_SINCE);
+	return peer >= 0 && mk_replica_peer_is_up(peer);
 }
 
 /* The nodes form a ring by their names, so each is the backup of exactly one other. */

@@ -60,8 +60,7 @@ static struct mk_str text_of(const struct mk_buf *b) { return (struct mk_str){ b
 static uint64_t send_body(int peer, bool is_batched, enum mk_channel_ack ack)
 {
 	uint64_t seq = 0;
-	struct mk_buf *batch = is_batched && mk_node_knows(peer, MK_REPLICA_BATCHES_SINCE)
-		? mk_channel_batch(peer, MK_FRAME_REPLICA_BATCH, &seq) : NULL;
+	struct mk_buf *batch = is_batched ? mk_channel_batch(peer, MK_FRAME_REPLICA_BATCH, &seq) : NULL;
 	struct mk_buf last = here.batched;
 
 	if (batch == NULL)
@@ -80,7 +79,7 @@ void mk_replica_send(const struct mk_replica_change *c)
 	const bool may_wait = c->set != NULL && c->set->inst != NULL;
 	struct mk_buf *b = &here.body;
 
-	if (here.has_ended || !mk_replica_peer_is_up(c->peer) || !mk_node_knows(c->peer, MK_REPLICAS_SINCE))
+	if (here.has_ended || !mk_replica_peer_is_up(c->peer))
 		return;
 	mk_buf_clear(b);
 	mk_field_add_int(b, c->op);

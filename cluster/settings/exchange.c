@@ -128,8 +128,6 @@ static void compare(struct mk_job *j, void *store)
 
 static const char *why_unknown(const struct mk_cluster_reply *r, const char *own_list)
 {
-	if (r->err == -MK_EVERSION)
-		return "it runs an older version";
 	if (r->err == -MK_ELIMIT)
 		return "their list could not be sent";
 	if (r->err != 0)

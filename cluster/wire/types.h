@@ -16,12 +16,8 @@
 /* Both nodes need the same major version. They use the highest minor version that both know. */
 #define MK_WIRE_MAJOR 1
 #define MK_WIRE_MINOR 7
-#define MK_WIRE_MINOR_MIN 1            /* the oldest that is still understood */
-#define MK_REPLICAS_SINCE 3            /* the first with the replica service */
-#define MK_LEASES_SINCE 4
-#define MK_REPLICA_BATCHES_SINCE 5
-#define MK_PROOFS_SINCE 6              /* a process proves that it shares the database */
-#define MK_SHARED_FRAMES_SINCE 7       /* a FANOUT has several stanzas, a MESSAGE several addresses */
+#define MK_WIRE_MINOR_MIN 7            /* the oldest that is still understood */
+#define MK_LEASES_SINCE 4              /* a node with an older one serves although it is refused */
 
 enum mk_frame_type {
 	/* The first frames of every connection (control.h). */
@@ -42,7 +38,7 @@ enum mk_frame_type {
 	MK_FRAME_OWNER_RES = 18,       /* both  1  their answers, and whether the sender is ready        */
 	MK_FRAME_FOLLOW = 19,          /* both  1  subscribes to directory changes after a given one     */
 	MK_FRAME_SNAPSHOT = 21,        /* both  1  a part of all directory entries of the sender         */
-	MK_FRAME_CRASH = 22,           /* both  3  the sender crashes on a message; some of 3 skip it    */
+	MK_FRAME_CRASH = 22,           /* both  3  the sender crashes on a message                       */
 
 	/* Channels (channel/channel.c). Frames that go out are numbered, but for BEGIN. */
 	MK_FRAME_STANZA = 32,          /* out   1  a stanza for an address whose home is the receiver    */
@@ -54,11 +50,7 @@ enum mk_frame_type {
 	MK_FRAME_PROXY = 48,           /* out   1  data or an event of a proxied client stream           */
 	MK_FRAME_INVALIDATE = 49,      /* out   1  an account has changed: password, suspension, removal */
 	MK_FRAME_MESSAGE = 50,         /* out   1  a message between plugins (meerkat/cluster.h)         */
-	/* 51 to 54 come from nodes before minor version 3. Newer nodes only skip them. */
-	MK_FRAME_COPY_BY_UID = 51,     /* out   1  a replica of an undelivered message, by its id        */
-	MK_FRAME_COPY_ENDS = 52,       /* out   1  drops such replicas                                   */
-	MK_FRAME_COPY_REPLAYED = 53,   /* out   1  replicas that the sender delivered in a failover      */
-	MK_FRAME_COPY = 54,            /* out   2  as 51, by id and addresses                            */
+	/* 51 to 54 have been used. */
 	MK_FRAME_REPLICA = 55,         /* out   3  the replica service (meerkat/replica.h)               */
 	MK_FRAME_REPLICA_BATCH = 56,   /* out   5  bodies of 55, each as its difference from the last    */
 	MK_FRAME_FANOUT = 60,          /* out   3  as 32, followed by more recipients of the stanza      */

@@ -34,9 +34,6 @@ bool mk_source_needs_plain(const struct mk_dispatch *d, uint32_t index);
 
 /* ---- credential_keys.c ----------------------------------------------------------------------- */
 
-/* NULL without a cluster. It waits for the other nodes, so it runs in jobs. */
-extern bool (*mk_nodes_know_credentials)(void);
-
 bool mk_credential_has_password(const struct mk_credential *c, struct mk_str password);
 bool mk_credential_keys(const struct mk_credential *c, enum mk_hash h, struct mk_scram_long *out);
 /* Gives k the salt and the iterations that the account's credentials have for k's hash. Returns 1, 0 if it

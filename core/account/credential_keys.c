@@ -119,8 +119,6 @@ int mk_scram_keys_make_for(struct mk_store *st, const struct mk_jid *user, uint3
 	return n;
 }
 
-bool (*mk_nodes_know_credentials)(void);
-
 int mk_credential_make(struct mk_store *st, const struct mk_jid *user, struct mk_credential *out,
 	const char **password_out)
 {
@@ -129,8 +127,6 @@ int mk_credential_make(struct mk_store *st, const struct mk_jid *user, struct mk
 	uint8_t *keys = mk_arena_alloc(mk_store_arena(st), DIGEST_BYTES + MK_SCRAM_KEYS_MAX);
 	int n = (int)mk_scram_keys_make(0, 0, password, keys + DIGEST_BYTES);
 
-	if (mk_nodes_know_credentials != NULL && !mk_nodes_know_credentials())
-		return -MK_EVERSION;
 	mk_hash_digest(MK_SHA256, password.p, password.n, keys);
 	for (int h = MK_SHA1; h < MK_HASH_LAST_ && n >= 0; h++) {
 		struct mk_scram_long k = { 0 };

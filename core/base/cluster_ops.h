@@ -108,8 +108,6 @@ struct mk_cluster_ops {
 	/* Calls fn for each reachable peer, until it returns false. */
 	void (*each_peer)(bool (*fn)(void *arg, int node), void *arg);
 	bool (*is_up)(int node);
-	/* True if the peer speaks this minor version of the wire. */
-	bool (*node_knows)(int node, uint32_t minor);
 	/* Appends the names of unreachable nodes that did not leave on purpose. Not for workers. */
 	void (*node_name_lost)(struct mk_buf *names);
 	/* True if this node runs the instance's cluster-wide timers (mk_cluster_every). Worker 0. */

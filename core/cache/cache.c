@@ -261,14 +261,13 @@ static bool has_tenure(const struct cache *c, struct entry *e, struct mk_str key
 
 struct notice { struct mk_inst *inst; struct mk_cluster_msg msg; bool is_for_all; int home, successor; };
 
-/* The successor of a home that is not the default owner is the default owner. Nodes before wire version 3
- * keep entries whoever is the home. */
+/* The successor of a home that is not the default owner is the default owner. */
 static bool tell_peer(void *arg, int node)
 {
 	struct notice *n = arg;
 
 	n->msg.node = node;
-	if (n->is_for_all || (node != n->home && (node == n->successor || !mk_cluster->node_knows(node, 3))))
+	if (n->is_for_all || (node != n->home && node == n->successor))
 		mk_cluster_tell(n->inst, &n->msg);
 	return true;
 }

@@ -45,6 +45,13 @@ static _Noreturn void exit_paused(void)
 	_exit(0);
 }
 
+_Noreturn void mk_rejoin_fail_start(void)
+{
+	if (before_end != NULL)
+		before_end();
+	_exit(1);
+}
+
 void mk_rejoin_note_pause(void)
 {
 	if (is_stopping)

@@ -20,6 +20,9 @@ struct mk_str mk_rejoin_handed_on(void);
 /* The lease has ended. This ends the process if it is stopping. */
 void mk_rejoin_note_pause(void);
 
+/* Ends a process that has never had a lease, with the status of a failed start. */
+_Noreturn void mk_rejoin_fail_start(void);
+
 /* ---- main thread ---- */
 
 /* fn runs right before this process ends or restarts without a lease, on any thread but a worker. */

@@ -115,7 +115,7 @@ static int run(struct mk_inst *i, struct mk_reconcile *r)
 /* Before the roster, so that a new contact who is blocked as well gets no presence. */
 int reconcile_start(struct mk_inst *i)
 {
-	static const struct mk_reconcile_ops ops = { sizeof ops, MK_RECONCILE_CUT_OFF | MK_RECONCILE_DROPPED,
+	static const struct mk_reconcile_ops ops = { sizeof ops, MK_RECONCILE_DROPPED,
 		MK_RECONCILE_RULES - 10, run };
 
 	return mk_reconcile_register(i, &ops);

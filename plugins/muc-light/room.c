@@ -242,7 +242,7 @@ static int reconcile(struct mk_inst *i, struct mk_reconcile *ev)
 int rooms_start(struct mk_inst *i)
 {
 	static const struct mk_reconcile_ops ops = { .size = sizeof ops, .priority = MK_RECONCILE_RULES,
-		.causes = MK_RECONCILE_CUT_OFF | MK_RECONCILE_DROPPED, .run = reconcile };
+		.causes = MK_RECONCILE_DROPPED, .run = reconcile };
 	int err = mk_cluster_handle(i, CHANGED, 1, on_changed);
 
 	return err < 0 ? err : mk_reconcile_register(i, &ops);

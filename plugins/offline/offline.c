@@ -641,7 +641,7 @@ static int reconcile(struct mk_inst *i, struct mk_reconcile *r)
 
 	if (r->causes & MK_RECONCILE_STORING)
 		mk_entity_slot(r->entity, other_writer_slot);
-	if (!(r->causes & (MK_RECONCILE_CUT_OFF | MK_RECONCILE_STORED)) &&
+	if (!(r->causes & MK_RECONCILE_STORED) &&
 	    !((r->causes & MK_RECONCILE_ANY) && may_lack_report(r, s)))
 		return 0;
 	/* A delivery that is under way may be past them. It can wait long for its client, and an unfinished

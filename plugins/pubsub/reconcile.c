@@ -339,7 +339,7 @@ static bool may_have_missed(struct mk_inst *i, const struct mk_reconcile *r)
 {
 	struct mk_inst *ri;
 	const struct mk_roster_svc *roster = mk_service_get(i, "roster", 1, &ri);
-	bool has_missed = (r->causes & (MK_RECONCILE_CUT_OFF | MK_RECONCILE_DROPPED)) || has_new_session(r) ||
+	bool has_missed = (r->causes & MK_RECONCILE_DROPPED) || has_new_session(r) ||
 		mk_cluster_was_at(mk_entity_jid(r->entity), MK_CLUSTER_ALL);
 
 	if (!has_missed && roster != NULL)
@@ -371,7 +371,7 @@ static int run(struct mk_inst *i, struct mk_reconcile *r)
 int reconcile_start(struct mk_inst *i)
 {
 	static const struct mk_reconcile_ops ops = { sizeof ops,
-		MK_RECONCILE_CUT_OFF | MK_RECONCILE_DROPPED | MK_RECONCILE_NODE_LOST,
+		MK_RECONCILE_DROPPED | MK_RECONCILE_NODE_LOST,
 		MK_RECONCILE_CONTENT + 10, run };
 	int r = sent_start(i);
 

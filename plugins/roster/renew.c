@@ -316,7 +316,7 @@ void roster_renew_contacts(struct mk_inst *i, struct mk_entity *e, const char *c
 	mk_job(i, partial_work, partial_done, r);
 }
 
-/* ---- after a node was cut off -------------------------------------------------------------- */
+/* ---- after messages were dropped ----------------------------------------------------------- */
 
 static int reconciled(struct mk_inst *i, struct mk_reconcile *r, void *data)
 {
@@ -343,7 +343,7 @@ int roster_reconcile_start(struct mk_inst *i)
 	static const struct mk_table *const cached[] = { &roster_table, &roster_version_table, NULL };
 	static const struct mk_cache_spec cache = { .size = sizeof cache, .flags = MK_CACHE_AT_HOME,
 		.name = "rosters", .tables = cached, .entity_forgotten = on_written };
-	static const struct mk_reconcile_ops ops = { sizeof ops, MK_RECONCILE_CUT_OFF | MK_RECONCILE_DROPPED,
+	static const struct mk_reconcile_ops ops = { sizeof ops, MK_RECONCILE_DROPPED,
 		MK_RECONCILE_RULES, reconcile };
 	int r = mk_cache_add(i, &cache);
 

@@ -14,8 +14,8 @@ from .client import TIMEOUT
 
 HELLO, HELLO_ACK, STANZA, ACK, BEGIN, PROXY, INVALIDATE, MESSAGE = 1, 2, 32, 33, 34, 48, 49, 50
 REPLICA, REPLICA_BATCH, FANOUT = 55, 56, 60
-COPY_BY_UID, COPY_ENDS, COPY_REPLAYED, COPY = 51, 52, 53, 54
 CRITICAL = 1
+CONTROL_LINK, CHANNEL_LINK = 0, 2
 
 
 def number(n: int) -> bytes:
@@ -71,8 +71,8 @@ def exported(secret: bytes, label: bytes, digest: str) -> bytes:
 class Channel:
     """To the node `to`, with the certificate of the node `of`. Both are of `nodes`."""
 
-    def __init__(self, nodes: Any, of: Any, to: Any) -> None:
-        self.nodes, self.of = nodes, of
+    def __init__(self, nodes: Any, of: Any, to: Any, link: int = CHANNEL_LINK) -> None:
+        self.nodes, self.of, self.link = nodes, of, link
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         context.load_verify_locations(nodes.ca.file)
         context.load_cert_chain(of.config["cluster"]["certificate"])
@@ -83,10 +83,11 @@ class Channel:
                                             server_hostname=to.name)
             secret, = (bytes.fromhex(line.split()[2]) for line in keys if line.startswith("EXPORTER_SECRET"))
         binding = exported(secret, b"EXPORTER-meerkat-cluster", "sha%d" % (len(secret) * 8))
-        self.sock.sendall(b"\1" + 2 * hmac.digest(nodes.secret.encode(), binding + b"\1\1", "sha256"))
+        kind = bytes([link == CHANNEL_LINK])
+        self.sock.sendall(kind + 2 * hmac.digest(nodes.secret.encode(), binding + kind + b"\1", "sha256"))
         self.read(65)
 
-    def hello(self, worker: int, who: Any = None, major: int = 1, minor: int = 1) -> bytes:
+    def hello(self, worker: int, who: Any = None, major: int = 1, minor: int = 7) -> bytes:
         """The body of a HELLO in the name of that node."""
         who = who or self.of
         if not hasattr(self.nodes, "id"):
@@ -96,7 +97,7 @@ class Channel:
             epoch, = (int(line.split()[1]) for line in f if line.startswith("epoch "))
         sender = string(who.name) + string(who.config["cluster"]["address"]) + u64(epoch)
         return (b"MKC1" + number(major) + 2 * number(minor) + bytes(self.nodes.id) +
-                number(len(sender)) + sender + number(2) + number(0) + number(worker))
+                number(len(sender)) + sender + number(self.link) + number(0) + number(worker))
 
     def greet(self, worker: int) -> "Channel":
         self.send(frame(HELLO, self.hello(worker)))

@@ -8,9 +8,8 @@ import pytest
 
 from mk import name, text
 from mk.database import KIND
-from mk.member import (ACK, BEGIN, COPY, COPY_BY_UID, COPY_ENDS, COPY_REPLAYED, CRITICAL, FANOUT, HELLO,
-                       INVALIDATE, MESSAGE, PROXY, REPLICA, REPLICA_BATCH, STANZA, Channel, frame, node_hash,
-                       number, string, u64)
+from mk.member import (ACK, BEGIN, CRITICAL, FANOUT, HELLO, INVALIDATE, MESSAGE, PROXY, REPLICA,
+                       REPLICA_BATCH, STANZA, Channel, frame, node_hash, number, string, u64)
 from mk.nodes import Nodes, states
 
 pytestmark = pytest.mark.skipif(KIND != "pgsql", reason="reads the cluster's id with psql")
@@ -97,9 +96,6 @@ WHOLE = {"stanza": (STANZA, stanza()), "stream": (PROXY, far(3)), "news": (INVAL
          "message": (MESSAGE, message()), "replica": (REPLICA, replica()),
          "presence with a summary": (STANZA, summarised()),
          "stanza with a clock": (STANZA, stanza() + number(1) + number(8) + u64(2 ** 64 - 1))}
-# Nodes before wire version 3 send these. They are skipped unread, so a cut one is no fault.
-OBSOLETE = [(COPY, 4 * u64(1) + b"x"), (COPY_BY_UID, 3 * u64(1) + b"x"), (COPY_ENDS, 2 * u64(1)),
-            (COPY_REPLAYED, u64(1))]
 BAD = {
     "a bad recipient": BEGUN + frame(FANOUT, stanza() + recipient(SHARED, "@"), 1),
     **{"cut " + what: BEGUN + frame(kind, body[:-1], 1) for what, (kind, body) in WHOLE.items()},
@@ -136,11 +132,12 @@ def test_a_bad_frame_ends_its_channel(nodes, channel, what):
     assert broken(nodes[0]) == before + 1
 
 
-@pytest.mark.parametrize("what", ["cut", "huge", "major", "minor", "another's name", "hasty"])
+@pytest.mark.parametrize("what", ["cut", "huge", "major", "minor", "older", "another's name", "hasty"])
 def test_a_bad_handshake_ends_its_channel(nodes, channel, what):
     before, x, k = broken(nodes[0]), channel(), next(workers)
     x.send({"cut": frame(HELLO, x.hello(k)[:-1]), "huge": frame(HELLO, b"", length=2 ** 20),
             "major": frame(HELLO, x.hello(k, major=2)), "minor": frame(HELLO, x.hello(k, minor=99)),
+            "older": frame(HELLO, x.hello(k, minor=6)),
             "another's name": frame(HELLO, x.hello(k, who=nodes[0])),
             "hasty": frame(HELLO, x.hello(k)) + BEGUN}[what])
     x.until_ended()
@@ -150,7 +147,7 @@ def test_a_bad_handshake_ends_its_channel(nodes, channel, what):
 def test_what_a_newer_node_may_say_is_no_fault(nodes, channel):
     """Also that each frame which is cut above is good when it is whole."""
     before, x = broken(nodes[0]), channel().greet(next(workers))
-    frames = [*WHOLE.values(), *OBSOLETE, (200, b"newer"),
+    frames = [*WHOLE.values(), (200, b"newer"),
               (STANZA, stanza() + number(9) + string("a newer field"))]
     x.send(BEGUN + b"".join(frame(kind, body, k + 1) for k, (kind, body) in enumerate(frames)))
     x.until_acked(len(frames))

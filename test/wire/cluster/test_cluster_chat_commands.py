@@ -39,7 +39,6 @@ def test_any_node_serves_any_account():
         alice, bob = App(a, account_at(a, "a")), App(a, account_at(a, "b"))
         converse([a, b], alice, bob, Group(a, alice, bob))
 
-        # As a node of an older release.
         b.ctl("plugin", "stop", "chat")
         assert bob.post(alice, text="a")[0] == bob("GET", "/chats")[0] == 503
         b.ctl("plugin", "start", "chat")
