@@ -549,7 +549,12 @@ static void bounds_make(struct bounds *b, const struct box_range *r)
 	}
 }
 
-struct days { struct mk_value owner[2], after[2], before[2]; struct mk_cursor cursor; };
+struct days {
+	struct mk_value owner[2], after[2], before[2];
+	struct mk_cursor cursor;
+	bool has_begun, is_busy;
+};
+enum { DAYS_DAY = 3, FEW_DAYS = 3, JOINED_DAYS = 32, ROWS_PER_READ = 64 };
 
 /* Days on which there is something with r->with, within r, in the order of reading. */
 static struct mk_cursor *days_of(struct days *d, struct owner o, const struct box_range *r)
@@ -558,14 +563,15 @@ static struct mk_cursor *days_of(struct days *d, struct owner o, const struct bo
 		{ mk_text(r->with), mk_int(day_of(r->after < 0 ? 0 : r->after) - 1) },
 		{ mk_text(r->with), mk_int(day_of(r->before) + 1) },
 		{ .table = &archive_days, .partition = d->owner, .after = d->after, .before = d->before,
-			.backward = r->backward, .first_page = FIRST_MAX } };
+			.backward = r->backward, .first_page = FIRST_MAX }, false, false };
 	return &d->cursor;
 }
 
-/* r, within one day. */
-static struct box_range day_range(const struct box_range *r, int64_t day)
+/* r, within two days and those between them. */
+static struct box_range day_range(const struct box_range *r, int64_t day, int64_t other_day)
 {
-	int64_t first = mk_uid_at(day * DAY_MS), next = mk_uid_at((day + 1) * DAY_MS);
+	int64_t first = mk_uid_at((day < other_day ? day : other_day) * DAY_MS);
+	int64_t next = mk_uid_at(((day < other_day ? other_day : day) + 1) * DAY_MS);
 	struct box_range d = *r;
 
 	if (d.after < first - 1)
@@ -573,6 +579,35 @@ static struct box_range day_range(const struct box_range *r, int64_t day)
 	if (d.before > next)
 		d.before = next;
 	return d;
+}
+
+/* Sets *out to r within the first of the n days, and returns how many those are. One read takes days that
+ * follow each other. It also crosses the gaps between days, if the rows there cost less than more reads. */
+static uint32_t next_days(struct mk_store *st, struct days *d, const struct box_range *r,
+	const struct mk_row *day, uint32_t n, struct box_range *out)
+{
+	const int64_t first = day[0].v[DAYS_DAY].as.i;
+	const uint32_t most = n < JOINED_DAYS ? n : JOINED_DAYS;
+	uint32_t k = 1;
+
+	while (k < n && llabs(day[k].v[DAYS_DAY].as.i - first) == k)
+		k++;
+	/* The first days often fill the page. */
+	if (d->has_begun && !d->is_busy && most >= k + FEW_DAYS) {
+		const struct box_range all = { .after = r->after, .before = r->before,
+			.limit = most * ROWS_PER_READ };
+		const struct box_range span = day_range(&all, first, day[most - 1].v[DAYS_DAY].as.i);
+		struct bounds b;
+		uint64_t rows;
+
+		bounds_make(&b, &span);
+		d->is_busy = mk_count_rows(st, &archive_box, d->owner, &b.range, &rows) != MK_STORE_OK ||
+			rows >= all.limit;
+		k = d->is_busy ? k : most;
+	}
+	d->has_begun = true;
+	*out = day_range(r, first, day[k - 1].v[DAYS_DAY].as.i);
+	return k;
 }
 
 struct walk {
@@ -654,12 +689,14 @@ enum mk_store_status box_each_part(struct mk_store *st, struct owner o, const st
 		return s;
 	if (r->with.n == 0 || r->search != NULL)
 		return walk_range(&w, r);
-	MK_EACH_ROW(day, st, days_of(&days, o, r)) {
-		const struct box_range d = day_range(r, day->v[3].as.i);
+	MK_EACH_PAGE(page, st, days_of(&days, o, r))
+		for (uint32_t k = 0; k < page->n;) {
+			struct box_range d;
 
-		if ((s = walk_range(&w, &d)) != MK_STORE_OK || w.is_over)
-			return s;
-	}
+			k += next_days(st, &days, r, page->row + k, page->n - k, &d);
+			if ((s = walk_range(&w, &d)) != MK_STORE_OK || w.is_over)
+				return s;
+		}
 	return days.cursor.status;
 }
 
@@ -727,18 +764,21 @@ static enum mk_store_status count_with(struct mk_store *st, struct owner o,
 	struct days days;
 
 	*out = 0;
-	MK_EACH_ROW(day, st, days_of(&days, o, r)) {
-		struct box_range d = day_range(r, day->v[3].as.i);
-		struct bounds b;
-		uint64_t n = 0;
-		if (r->limit != 0)
-			d.limit = r->limit - (uint32_t)*out;
-		bounds_make(&b, &d);
-		enum mk_store_status s = mk_count_rows(st, &archive_box, days.owner, &b.range, &n);
-		*out += n;
-		if (s != MK_STORE_OK || (r->limit != 0 && *out >= r->limit))
-			return s;
-	}
+	MK_EACH_PAGE(page, st, days_of(&days, o, r))
+		for (uint32_t k = 0; k < page->n;) {
+			struct box_range d;
+			struct bounds b;
+			uint64_t n = 0;
+
+			k += next_days(st, &days, r, page->row + k, page->n - k, &d);
+			if (r->limit != 0)
+				d.limit = r->limit - (uint32_t)*out;
+			bounds_make(&b, &d);
+			enum mk_store_status s = mk_count_rows(st, &archive_box, days.owner, &b.range, &n);
+			*out += n;
+			if (s != MK_STORE_OK || (r->limit != 0 && *out >= r->limit))
+				return s;
+		}
 	return days.cursor.status;
 }
 
@@ -1321,7 +1361,7 @@ static int export_message(const struct mk_export *e, const struct mk_row *row)
 static int export_day(const struct mk_export *e, const struct mk_row *day)
 {
 	const struct box_range all = { .after = e->since, .before = INT64_MAX, .with = mk_jid_bare(e->user) };
-	const struct box_range r = day_range(&all, day->v[3].as.i);
+	const struct box_range r = day_range(&all, day->v[DAYS_DAY].as.i, day->v[DAYS_DAY].as.i);
 	struct bounds b;
 
 	bounds_make(&b, &r);
