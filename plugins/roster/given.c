@@ -117,6 +117,22 @@ int roster_is_given(struct mk_inst *i, struct mk_store *st, const struct mk_jid 
 	return err < 0 ? err : r.n != 0;
 }
 
+int roster_have_subscriber(struct mk_inst *i, struct mk_store *st, const struct mk_jid *const *users,
+	uint32_t n, const struct mk_jid *contact, bool *out)
+{
+	int err = roster_have_stored_subscriber(i, st, users, n, contact, out);
+
+	for (uint32_t k = 0; err == 0 && k < n; k++) {
+		struct reading r = { .st = st, .user = users[k], .contact = contact };
+
+		/* After a giver's failure, the caller asks for that user alone. */
+		if (!out[k] && read_given(i, &r) == 0)
+			for (const struct given *g = r.first; g != NULL; g = g->next)
+				out[k] |= (g->item->flags & MK_ROSTER_FROM) != 0;
+	}
+	return err;
+}
+
 /* The givers are asked after the write. If one ends later than that, the item is read again anyway. */
 int roster_change_stored(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 	const struct mk_jid *contact, mk_roster_change_fn *fn, void *arg)

@@ -45,6 +45,8 @@ int roster_state_get(struct mk_store *st, const struct mk_jid *user,
 	struct roster_state *out);
 int roster_get(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 	const struct mk_jid *contact, struct mk_roster_item *out);
+int roster_have_stored_subscriber(struct mk_inst *i, struct mk_store *st,
+	const struct mk_jid *const *users, uint32_t n, const struct mk_jid *contact, bool *out);
 int roster_have_subscriber(struct mk_inst *i, struct mk_store *st, const struct mk_jid *const *users,
 	uint32_t n, const struct mk_jid *contact, bool *out);
 int roster_items(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,

@@ -185,8 +185,8 @@ int roster_get(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user
 	return 0;
 }
 
-int roster_have_subscriber(struct mk_inst *i, struct mk_store *st, const struct mk_jid *const *users,
-	uint32_t n, const struct mk_jid *contact, bool *out)
+int roster_have_stored_subscriber(struct mk_inst *i, struct mk_store *st,
+	const struct mk_jid *const *users, uint32_t n, const struct mk_jid *contact, bool *out)
 {
 	struct mk_arena *a = mk_store_arena(st);
 	const struct mk_value **keys = mk_arena_alloc(a, (n + 1) * sizeof *keys);

@@ -105,8 +105,8 @@ struct mk_roster_svc {
 	 * few of them, the rest of the roster is not read. */
 	void (*renew_contacts)(struct mk_inst *i, struct mk_entity *e, const char *const *contacts,
 		uint32_t n);
-	/* In a job, with one read: whether the stored roster of each of n users (at most 1000)
-	 * has contact with MK_ROSTER_FROM. After false, get() may still find it given by another plugin. */
+	/* In a job, with one read: whether the roster of each of n users (at most 1000)
+	 * has contact with MK_ROSTER_FROM. It is also false if a plugin that gives contacts has failed. */
 	int (*have_subscriber)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *const *users,
 		uint32_t n, const struct mk_jid *contact, bool *out);
 	/* In a job: as change with out NULL, but also for the stored item of a contact that
