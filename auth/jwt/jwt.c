@@ -90,6 +90,8 @@ static const char *add_file(struct keys *k, const char *path)
 		return strerror(errno);
 	n = fread(text, 1, FILE_MAX, f);
 	why = ferror(f) ? "can't be read" : n == FILE_MAX ? "is too long"
+		: memcmp(text, "\xff\xfe", 2) == 0 || memcmp(text, "\xfe\xff", 2) == 0
+			? "is not UTF-8 text; save it as UTF-8"
 		: keys_add(k, (struct mk_str){ text, n });
 	fclose(f);
 	explicit_bzero(text, n);       /* JSON Web Keys may be secret           */

@@ -5,10 +5,12 @@
  * this program ends in an orderly way, and never sent to who can't prove to be that host.
  */
 #include <errno.h>
+#include <fcntl.h>
 #include <jansson.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/file.h"
 #include "ctl/client/tool.h"
@@ -18,6 +20,7 @@
 
 #define ANSWER_MAX ((size_t)256 << 20)
 #define CONNECT_S  15
+#define TOKEN_FILE_MAX 65536
 
 static struct { CURL *curl; const char *url; struct curl_slist *fields; } remote;
 struct answer { char *text; size_t n; };
@@ -58,9 +61,6 @@ static bool is_safe(const char *url)
 static char *read_token(const char *file)
 {
 	const char *given = getenv("MEERKAT_TOKEN");
-	char *line = NULL;
-	size_t cap = 0;
-	FILE *f;
 
 	if (file == NULL) {
 		if (given != NULL && *given != '\0')
@@ -68,16 +68,20 @@ static char *read_token(const char *file)
 		fputs("meerkatctl: a token is needed: --token FILE, or $MEERKAT_TOKEN\n", stderr);
 		return NULL;
 	}
-	f = fopen(file, "r");
-	if (f == NULL || getline(&line, &cap, f) <= 0) {
-		fprintf(stderr, "meerkatctl: %s: %s\n", file, f == NULL ? strerror(errno) : "it is empty");
+	int fd = open(file, O_RDONLY | O_CLOEXEC);
+	size_t n = 0;
+	char *line = fd >= 0 ? mk_file_secret(fd, TOKEN_FILE_MAX, &n) : NULL;
+
+	if (n == 0) {
+		fprintf(stderr, "meerkatctl: %s: %s\n", file,
+			line == NULL ? mk_file_error(errno) : "it is empty");
 		free(line);
 		line = NULL;
 	} else {
 		line[strcspn(line, "\r\n")] = '\0';
 	}
-	if (f != NULL)
-		fclose(f);
+	if (fd >= 0)
+		close(fd);
 	return line;
 }
 

@@ -347,6 +347,10 @@ def test_meerkatctl_from_another_machine(s, root, tmp_path):
     assert r.returncode == 1 and "own machine" in r.stderr
     r = ctl("domain", "import", "people", "-", input="".join("r%d.db\n" % k for k in range(5000)))
     assert r.returncode == 0 and "5000" in r.stdout
+    token.write_text(token.read_text(), encoding="utf-8-sig")
+    assert ctl("account", "check", jid).returncode == 0
+    token.write_text(token.read_text(encoding="utf-8-sig"), encoding="utf-16")
+    assert "save it as UTF-8" in ctl("account", "check", jid).stderr
     token.write_text("wrong\n")
     r = ctl("status")
     assert r.returncode == 3 and "does not take this token" in r.stderr

@@ -294,6 +294,7 @@ def test_settings_that_can_not_work(make_server, tmp_path):
     server = make_server({})
     (tmp_path / "key.pem").write_text("-----BEGIN PUBLIC KEY-----\nAAAA\n-----END PUBLIC KEY-----\n")
     (tmp_path / "key.json").write_text('{"kty": "oct", "k": "c2hvcnQ"}')
+    (tmp_path / "wide.pem").write_text((tmp_path / "key.pem").read_text(), encoding="utf-16")
     for settings, why in (({"algorithm": "none", "secret": "x"}, "algorithm"),
                           ({"algorithm": "HS256"}, "is needed"),
                           ({"algorithm": "HS256", "secret": "x" * 31}, "too short"),
@@ -301,6 +302,7 @@ def test_settings_that_can_not_work(make_server, tmp_path):
                           ({"algorithm": "HS256", "key_file": str(tmp_path / "key.json")}, "too short"),
                           ({"algorithm": "RS256", "secret": "x"}, "is one of public keys"),
                           ({"algorithm": "RS256", "key_file": str(tmp_path / "key.pem")}, "can't be read"),
+                          ({"algorithm": "RS256", "key_file": str(tmp_path / "wide.pem")}, "UTF-8"),
                           ({"algorithm": "RS256", "secret": {"file": str(tmp_path / "key.pem")}}, "key_file"),
                           ({"algorithm": "RS256", "jwks_url": "keys"}, "is no address")):
         server.config["host_types"]["people"]["plugins"]["jwt"] = {**USUAL, **settings}
