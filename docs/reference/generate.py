@@ -236,13 +236,11 @@ def included(text: str) -> set[str]:
     return set(re.findall(r"#include <meerkat/(\S+)>", text))
 
 
-def header_summary(name: str, text: str) -> tuple[str, str]:
-    """What the header is for, and the version that has added it, if its first paragraph tells that."""
+def header_summary(name: str, text: str) -> str:
     match = re.match(rf"(?s)/\*\n \* meerkat/{re.escape(name)} - (.*?)\n \*/?\n", text)
     if match is None:
         raise ValueError(f"{name} does not begin with the comment 'meerkat/{name} - SUMMARY'")
-    summary, *since = re.split(r"[.;]? \(?[Ss]ince (\d+\.\d+)", match[1].replace("\n *", ""))
-    return prose(summary.split(". ")[0]), since[0] if since else ""
+    return prose(match[1].replace("\n *", "").split(". ")[0])
 
 
 def headers() -> str:
@@ -252,7 +250,7 @@ def headers() -> str:
     def row(name: str) -> tuple[str, ...]:
         links = list(map(link, users[name]))
         examples = ", ".join(links[:3]) + (" and others" if links[3:] else "")
-        return f"`{name}`", *header_summary(name, texts[name]), "`plugin.h`" if name in common else examples
+        return f"`{name}`", header_summary(name, texts[name]), "`plugin.h`" if name in common else examples
 
     top = ROOT / "core/include/meerkat"
     texts = {str(path.relative_to(top)): path.read_text() for path in top.rglob("*.h")}
@@ -278,7 +276,7 @@ def headers() -> str:
             ("Special purposes", "At most one shipped plugin includes each of these.", special)):
         ordered = sorted(names, key=lambda name: (name != "plugin.h", name not in common, name))
         page += f"\n## {title}\n\n{sentence}\n"
-        page += table(("header", "for", "since", "included by"), map(row, ordered))
+        page += table(("header", "for", "included by"), map(row, ordered))
     return page
 
 
