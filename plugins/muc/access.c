@@ -98,12 +98,6 @@ bool room_shows_jids_to_all(const struct room *r)
 	return allows(r, NULL, (struct standing){ AFFIL_NONE, ROLE_VISITOR }, false, RIGHT_ADDRESSES);
 }
 
-static void take_role(struct room *r, struct occupant *o, void *standing)
-{
-	(void)r;
-	((struct standing *)standing)->role = (enum role)o->role;
-}
-
 bool member_may_read(const struct room *r, const struct affil_entry *member)
 {
 	struct standing s = { (enum affil)member->affil, ROLE_NONE };
@@ -112,7 +106,8 @@ bool member_may_read(const struct room *r, const struct affil_entry *member)
 	if (allows(r, member->jid, s, member->password_id >= r->conf.password_id, RIGHT_READ))
 		return true;
 	s.affil = room_affil(r, member->jid);
-	room_occupants_of((struct room *)r, member->jid, take_role, &s);
+	EACH_OCCUPANT(o, r, member->jid)
+		s.role = (enum role)o->role;
 	return allows(r, member->jid, s, false, RIGHT_READ);
 }
 

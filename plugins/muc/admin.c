@@ -27,43 +27,41 @@ static bool is_list_granted(const struct room *r, const struct mk_jid *who, stru
 	return r->conf.get_members != ALL_ROLES && (r->conf.get_members & ROLE_BIT(role)) != 0;
 }
 
-struct asked_list { struct room *room; struct mk_elem *query; enum affil affil; enum role role; };
-
-static void list_affil(struct affil_entry *a, void *arg)
+static void list_affil(const struct room *r, enum affil affil, struct mk_elem *query)
 {
-	struct asked_list *l = arg;
-	struct mk_elem *item;
+	EACH_AFFIL(a, r) {
+		if (a->affil != affil)
+			continue;
+		struct mk_elem *item = mk_elem_add(query, "item", NS_MUC_ADMIN);
 
-	if (a->affil != l->affil)
-		return;
-	item = mk_elem_add(l->query, "item", NS_MUC_ADMIN);
-	mk_elem_set(item, "affiliation", affil_name((enum affil)a->affil));
-	mk_elem_set(item, "jid", mk_jid_full(a->jid));
-	mk_elem_set(item, "nick", a->nick);
-	if (a->reason != NULL && *a->reason != '\0')
-		mk_elem_add_text(item, "reason", NS_MUC_ADMIN, mk_strz(a->reason));
+		mk_elem_set(item, "affiliation", affil_name(affil));
+		mk_elem_set(item, "jid", mk_jid_full(a->jid));
+		mk_elem_set(item, "nick", a->nick);
+		if (a->reason != NULL && *a->reason != '\0')
+			mk_elem_add_text(item, "reason", NS_MUC_ADMIN, mk_strz(a->reason));
+	}
 }
 
-static void list_role(struct room *r, struct occupant *o, void *arg)
+static void list_role(const struct room *r, enum role role, struct mk_elem *query)
 {
-	struct asked_list *l = arg;
-	struct mk_elem *item;
+	EACH_OCCUPANT(o, r, NULL) {
+		if (o->role != role)
+			continue;
+		struct mk_elem *item = mk_elem_add(query, "item", NS_MUC_ADMIN);
 
-	(void)r;
-	if (o->role != l->role)
-		return;
-	item = mk_elem_add(l->query, "item", NS_MUC_ADMIN);
-	mk_elem_set(item, "affiliation", affil_name((enum affil)o->affil));
-	mk_elem_set(item, "jid", mk_jid_full(o->seats->jid));
-	mk_elem_set(item, "nick", o->nick);
-	mk_elem_set(item, "role", role_name((enum role)o->role));
+		mk_elem_set(item, "affiliation", affil_name((enum affil)o->affil));
+		mk_elem_set(item, "jid", mk_jid_full(o->seats->jid));
+		mk_elem_set(item, "nick", o->nick);
+		mk_elem_set(item, "role", role_name(role));
+	}
 }
 
 static enum mk_verdict admin_get(struct room *r, struct mk_iq_req *q)
 {
 	const struct mk_elem *item = mk_elem_child(mk_iq_payload(q), "item", NS_MUC_ADMIN);
 	struct standing by = room_standing(r, mk_iq_from(q));
-	struct asked_list l = { r, NULL, AFFIL_NONE, ROLE_NONE };
+	struct standing of = { AFFIL_NONE, ROLE_NONE };
+	struct mk_elem *query;
 	const char *affil, *role;
 	uint16_t error = MK_ERR_BAD_REQUEST;
 
@@ -73,12 +71,12 @@ static enum mk_verdict admin_get(struct room *r, struct mk_iq_req *q)
 	role = mk_elem_attr(item, "role");
 	if ((affil == NULL) == (role == NULL))
 		return MK_FAIL;
-	if (affil != NULL && affil_parse(affil, &l.affil))
-		error = may_list_affil(r, by, l.affil);
-	else if (role != NULL && role_parse(role, &l.role) && l.role != ROLE_NONE)
+	if (affil != NULL && affil_parse(affil, &of.affil))
+		error = may_list_affil(r, by, of.affil);
+	else if (role != NULL && role_parse(role, &of.role) && of.role != ROLE_NONE)
 		/* 8.5, 9.8: who could change the list. */
 		error = by.affil >= AFFIL_ADMIN ||
-		        (by.role == ROLE_MODERATOR && l.role != ROLE_MODERATOR) ? 0 : MK_ERR_FORBIDDEN;
+		        (by.role == ROLE_MODERATOR && of.role != ROLE_MODERATOR) ? 0 : MK_ERR_FORBIDDEN;
 	if (error == MK_ERR_FORBIDDEN && mk_workaround(r->inst, &wa_member_lists) &&
 	    (is_list_granted(r, mk_iq_from(q), by) || (role != NULL && by.role == ROLE_MODERATOR)))
 		error = 0;
@@ -86,12 +84,12 @@ static enum mk_verdict admin_get(struct room *r, struct mk_iq_req *q)
 		room_refuse_iq(q, error, NULL);
 		return MK_DONE;
 	}
-	l.query = mk_elem_new(mk_iq_arena(q), "query", NS_MUC_ADMIN);
+	query = mk_elem_new(mk_iq_arena(q), "query", NS_MUC_ADMIN);
 	if (affil != NULL)
-		room_affils_each(r, list_affil, &l);
+		list_affil(r, of.affil, query);
 	else
-		room_occupants_each(r, list_role, &l);
-	mk_iq_result(q, l.query);
+		list_role(r, of.role, query);
+	mk_iq_result(q, query);
 	return MK_DONE;
 }
 

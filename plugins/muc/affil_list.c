@@ -66,12 +66,6 @@ static void answer_item(void *arg, const struct mk_jid *jid, enum affil a)
 	w->n++;
 }
 
-static void answer_entry(struct affil_entry *e, void *arg)
-{
-	if (e->affil != AFFIL_NONE)
-		answer_item(arg, e->jid, (enum affil)e->affil);
-}
-
 bool affils_answer(struct room *r, const struct seat *s, const char *id, const struct mk_elem *x)
 {
 	const struct mk_elem *mav = x != NULL ? mk_elem_child(x, "mav", NS_MAV) : NULL;
@@ -111,7 +105,9 @@ bool affils_answer(struct room *r, const struct seat *s, const char *id, const s
 		w.since = 0;
 		if (w.stanza == NULL) /* even if it has no item (4.2.1) */
 			answer_begin(&w);
-		room_affils_each(r, answer_entry, &w);
+		EACH_AFFIL(e, r)
+			if (e->affil != AFFIL_NONE)
+				answer_item(&w, e->jid, (enum affil)e->affil);
 	}
 	answer_end(&w);
 	return true;

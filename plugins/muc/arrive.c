@@ -35,7 +35,7 @@ struct arrival {
 	bool is_in;                    /* has its own presence: now what waits  */
 	bool is_catching_up;           /* it may have some of what waits        */
 	struct mk_stanza **waiting;    /* refs; history, subject, live ones     */
-	uint32_t first, n, size;       /* first to send, behind the last        */
+	uint32_t first, n;             /* first to send, behind the last        */
 	size_t bytes;                  /* of live ones                          */
 	struct mk_timer *timer;
 };
@@ -241,18 +241,12 @@ void arrival_pack(const struct seat *s, struct mk_pack *p)
 
 static void waiting_unpack(struct arrival *a, struct mk_unpack *u)
 {
-	uint32_t n = mk_unpack_count(u);
-
-	if (n == 0)
-		return;
-	a->waiting = mk_alloc(n * sizeof *a->waiting);
-	a->size = n;
-	for (; n > 0 && mk_unpack_ok(u); n--) {
+	for (uint32_t n = mk_unpack_count(u); n > 0 && mk_unpack_ok(u); n--) {
 		struct mk_stanza *s = mk_unpack_stanza(u);
 		if (s == NULL)
 			mk_unpack_fail(u);
 		else
-			a->waiting[a->n++] = s;
+			MK_PUSH(a->waiting, a->n) = s;
 	}
 }
 
@@ -348,11 +342,7 @@ bool arrival_keep(const struct seat *s, struct mk_stanza *st)
 		if (mk_stanza_id(st) == NULL)
 			return true;
 	}
-	if (a->n == a->size) {
-		a->size += a->size / 2 + 8;
-		a->waiting = mk_realloc(a->waiting, a->size * sizeof *a->waiting);
-	}
-	a->waiting[a->n++] = mk_stanza_ref(st);
+	MK_PUSH(a->waiting, a->n) = mk_stanza_ref(st);
 	if (a->serial != 0)
 		a->bytes += mk_stanza_bytes(st);
 	if (a->bytes > WAITING_BYTES) {

@@ -28,19 +28,16 @@ void recent_send_nick(struct room *r, struct seat *to, struct mk_str nick)
 	mk_jid_unref(&address);
 }
 
-static void send_unlogged(struct room *r, struct occupant *o, void *seat)
-{
-	if (presence_is_visible(r, o->role) &&
-		MK_MAP_GET(&r->cluster->recent.by_nick, occupant_nick(o), struct recent_entry, item) == NULL)
-		recent_send_nick(r, seat, occupant_nick(o));
-}
-
 void recent_send_presence(struct room *r, struct seat *s)
 {
 	struct recent_log *log = &r->cluster->recent;
 
 	if (s->since < log->dropped_nick_id)
-		room_occupants_each(r, send_unlogged, s);
+		EACH_OCCUPANT(o, r, NULL)
+			if (presence_is_visible(r, o->role) &&
+				MK_MAP_GET(&log->by_nick, occupant_nick(o), struct recent_entry, item) ==
+					NULL)
+				recent_send_nick(r, s, occupant_nick(o));
 	MK_LIST_EACH(n, &log->entries) {
 		const struct recent_entry *e = MK_CONTAINER(n, struct recent_entry, node);
 

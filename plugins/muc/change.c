@@ -47,33 +47,25 @@ static bool must_write(const struct room *r, const struct room_change *c)
 	return !c->is_destroyed && lasts(r, c) && (!r->is_locked || c->unlocks);
 }
 
-struct owner { const struct mk_jid *jid; };
-
-static void find_owner(struct affil_entry *e, void *arg)
-{
-	struct owner *o = arg;
-
-	if (e->affil == AFFIL_OWNER && (o->jid == NULL ||
-	    strcmp(mk_jid_full(e->jid), mk_jid_full(o->jid)) < 0))
-		o->jid = e->jid;
-}
-
 /* In a job: checks the owner's limit of persistent rooms before this one becomes persistent. 0,
  * -MK_ELIMIT or another error. */
 static int check_owned(struct mk_store *st, const struct room *r, const struct room_change *c)
 {
 	const struct muc_conf *conf = mk_inst_conf(r->inst);
-	struct owner o = { NULL };
+	const struct mk_jid *owner = NULL;
 	uint64_t n;
 	int err;
 
-	room_affils_each(r, find_owner, &o);
-	for (const struct affil_change *f = c->affils; f != NULL && o.jid == NULL; f = f->next)
+	EACH_AFFIL(e, r)
+		if (e->affil == AFFIL_OWNER &&
+		    (owner == NULL || strcmp(mk_jid_full(e->jid), mk_jid_full(owner)) < 0))
+			owner = e->jid;
+	for (const struct affil_change *f = c->affils; f != NULL && owner == NULL; f = f->next)
 		if (f->affil == AFFIL_OWNER)
-			o.jid = f->jid;
-	if (conf->max_rooms == 0 || o.jid == NULL || room_is_service_admin(r, o.jid))
+			owner = f->jid;
+	if (conf->max_rooms == 0 || owner == NULL || room_is_service_admin(r, owner))
 		return 0;
-	err = store_owned(st, r->jid, o.jid, &n);
+	err = store_owned(st, r->jid, owner, &n);
 	return err < 0 ? err : n >= (uint64_t)conf->max_rooms ? -MK_ELIMIT : 0;
 }
 

@@ -251,15 +251,10 @@ static void room_describe(const struct room *r, struct mk_elem *e)
 	mk_elem_set_int(e, "locked", r->is_locked);
 }
 
-struct listing_to { struct mk_elem *query; };
-
-static void list_occupant(struct room *r, struct occupant *o, void *arg)
+static void list_occupant(const struct occupant *o, struct mk_elem *list)
 {
-	struct listing_to *l = arg;
-
-	(void)r;
 	for (const struct seat *s = o->seats; s != NULL; s = s->next) {
-		struct mk_elem *item = mk_elem_add(l->query, "item", NULL);
+		struct mk_elem *item = mk_elem_add(list, "item", NULL);
 		mk_elem_set(item, "nick", o->nick);
 		mk_elem_set(item, "jid", mk_jid_full(s->jid));
 		mk_elem_set(item, "role", role_name((enum role)o->role));
@@ -267,10 +262,9 @@ static void list_occupant(struct room *r, struct occupant *o, void *arg)
 	}
 }
 
-static void list_affil(struct affil_entry *a, void *arg)
+static void list_affil(const struct affil_entry *a, struct mk_elem *list)
 {
-	struct listing_to *l = arg;
-	struct mk_elem *item = mk_elem_add(l->query, "item", NULL);
+	struct mk_elem *item = mk_elem_add(list, "item", NULL);
 
 	mk_elem_set(item, "jid", mk_jid_full(a->jid));
 	mk_elem_set(item, "affiliation", affil_name((enum affil)a->affil));
@@ -322,7 +316,6 @@ enum mk_verdict operator_iq(struct mk_inst *i, struct room *r, struct mk_iq_req 
 {
 	const struct mk_elem *ask = mk_iq_payload(q);
 	struct mk_elem *e = mk_elem_new(mk_iq_arena(q), mk_elem_name(ask), NS_OPERATOR);
-	struct listing_to l = { e };
 
 	if (!mk_jid_eq(mk_iq_from(q), mk_iq_to(q)))
 		return MK_NEXT;
@@ -352,9 +345,11 @@ enum mk_verdict operator_iq(struct mk_inst *i, struct room *r, struct mk_iq_req 
 	else if (mk_streq(mk_elem_name(ask), "info"))
 		room_describe(r, e);
 	else if (mk_streq(mk_elem_name(ask), "occupants"))
-		room_occupants_each(r, list_occupant, &l);
+		EACH_OCCUPANT(o, r, NULL)
+			list_occupant(o, e);
 	else if (mk_streq(mk_elem_name(ask), "affiliations"))
-		room_affils_each(r, list_affil, &l);
+		EACH_AFFIL(a, r)
+			list_affil(a, e);
 	else if (mk_streq(mk_elem_name(ask), "standing"))
 		members_answer(r, ask, e);
 	else {

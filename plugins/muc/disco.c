@@ -186,16 +186,6 @@ static int by_nick(const void *a, const void *b)
 	return strcmp((*x)->nick, (*y)->nick);
 }
 
-struct list { struct occupant **v; uint32_t n; const struct mk_jid *asker; bool has_hidden; };
-
-static void add_occupant(struct room *r, struct occupant *o, void *arg)
-{
-	struct list *l = arg;
-
-	if (l->has_hidden || presence_is_visible(r, o->role) || mk_jid_bare_eq(o->seats->jid, l->asker))
-		l->v[l->n++] = o;
-}
-
 static struct mk_str address_at(void *arg, uint32_t k)
 {
 	return mk_strz(((const char **)arg)[k]);
@@ -205,9 +195,10 @@ static struct mk_str address_at(void *arg, uint32_t k)
 static uint16_t room_occupants(struct room *r, const struct mk_jid *asker, const struct mk_rsm *p,
 	struct mk_arena *a, struct mk_elem *query)
 {
-	struct list l = { NULL, 0, asker, room_allows(r, asker, RIGHT_HIDDEN_OCCUPANTS) };
+	const bool has_hidden = room_allows(r, asker, RIGHT_HIDDEN_OCCUPANTS);
+	struct occupant **v;
 	const char **address;
-	uint32_t from, to;
+	uint32_t n = 0, from, to;
 	uint16_t error;
 
 	if (!room_allows(r, asker, RIGHT_OCCUPANTS) &&
@@ -218,20 +209,22 @@ static uint16_t room_occupants(struct room *r, const struct mk_jid *asker, const
 			mk_rsm_write(query, MK_STR_NONE, MK_STR_NONE, -1, 0);
 		return 0;
 	}
-	l.v = mk_arena_alloc(a, (r->by_nick.count + 1) * sizeof *l.v);
-	room_occupants_each(r, add_occupant, &l);
-	qsort(l.v, l.n, sizeof *l.v, by_nick);
-	address = mk_arena_alloc(a, (l.n + 1) * sizeof *address);
-	for (uint32_t k = 0; k < l.n; k++)
-		address[k] = mk_arena_printf(a, "%s/%s", mk_jid_full(r->jid), l.v[k]->nick);
-	error = mk_rsm_page(p, l.n, PAGE, address_at, address, &from, &to);
+	v = mk_arena_alloc(a, (r->by_nick.count + 1) * sizeof *v);
+	EACH_OCCUPANT(o, r, NULL)
+		if (has_hidden || presence_is_visible(r, o->role) || mk_jid_bare_eq(o->seats->jid, asker))
+			v[n++] = o;
+	qsort(v, n, sizeof *v, by_nick);
+	address = mk_arena_alloc(a, (n + 1) * sizeof *address);
+	for (uint32_t k = 0; k < n; k++)
+		address[k] = mk_arena_printf(a, "%s/%s", mk_jid_full(r->jid), v[k]->nick);
+	error = mk_rsm_page(p, n, PAGE, address_at, address, &from, &to);
 	if (error != 0)
 		return error;
 	for (uint32_t k = from; k < to; k++)
 		mk_elem_set(mk_elem_add(query, "item", NULL), "jid", address[k]);
-	if (p->is_given || to - from < l.n)
+	if (p->is_given || to - from < n)
 		mk_rsm_write(query, from < to ? mk_strz(address[from]) : MK_STR_NONE,
-			from < to ? mk_strz(address[to - 1]) : MK_STR_NONE, from, l.n);
+			from < to ? mk_strz(address[to - 1]) : MK_STR_NONE, from, n);
 	return 0;
 }
 

@@ -3,6 +3,7 @@
  */
 #include "hats.h"
 
+#include <meerkat/array.h>
 #include <meerkat/hash.h>
 #include <ctype.h>
 #include <inttypes.h>
@@ -143,8 +144,7 @@ int hats_wear(struct hats *h, const struct mk_jid *jid, struct mk_str uri, bool 
 	}
 	if (h->worn_n == WORN_MAX)
 		return -MK_ELIMIT;
-	h->worn = mk_realloc(h->worn, (h->worn_n + 1) * sizeof *h->worn);
-	h->worn[h->worn_n++] = (struct worn){ mk_jid_to_bare(jid), (uint32_t)(at - h->hat) };
+	MK_PUSH(h->worn, h->worn_n) = (struct worn){ mk_jid_to_bare(jid), (uint32_t)(at - h->hat) };
 	return 1;
 }
 

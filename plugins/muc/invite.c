@@ -23,11 +23,6 @@ static uint16_t may_invite(const struct room *r, struct standing by)
 	return r->conf.members_invite ? 0 : MK_ERR_FORBIDDEN;
 }
 
-static void count_invited(struct affil_entry *e, void *n)
-{
-	*(int64_t *)n += is_invitation((enum affil)e->affil, e->reason);
-}
-
 /* For a room that is not members-only. guest has no affiliation. 0, or the stanza error. */
 static uint16_t admit_guest(const struct room *r, struct room_change *c, const struct mk_jid *guest,
 	const char **text_out)
@@ -41,7 +36,8 @@ static uint16_t admit_guest(const struct room *r, struct room_change *c, const s
 	for (const struct affil_change *f = c->affils; f != NULL; f = f->next, n++)
 		if (mk_jid_bare_eq(f->jid, guest))
 			return 0;
-	room_affils_each(r, count_invited, &n);
+	EACH_AFFIL(each, r)
+		n += is_invitation((enum affil)each->affil, each->reason);
 	if (n >= OUTSIDERS_MAX || n >= m->max_affiliations / 2) {
 		*text_out = "the room has reached its limit of invited users from other domains";
 		return MK_ERR_RESOURCE_CONSTRAINT;
@@ -161,12 +157,6 @@ static enum mk_verdict invite(struct room *r, struct mk_ev_stanza *ev, const str
 
 /* ---- direct invitations (XEP-0249) ------------------------------------------------------------ */
 
-static void take_role(struct room *r, struct occupant *o, void *standing)
-{
-	(void)r;
-	((struct standing *)standing)->role = (enum role)o->role;
-}
-
 /* The invitation itself has gone to the guest, so there is no stanza to refuse. */
 static void tell_inviter(const struct room *r, const struct mk_jid *inviter, const struct mk_jid *guest,
 	const char *why)
@@ -204,7 +194,8 @@ static enum mk_verdict invite_directly(struct room *r, struct mk_ev_stanza *ev, 
 		struct standing by = { room_affil(r, d->inviter), ROLE_NONE };
 
 		/* Another of her clients, or a command, may have sent it. */
-		room_occupants_of(r, d->inviter, take_role, &by);
+		EACH_OCCUPANT(o, r, d->inviter)
+			by.role = (enum role)o->role;
 		if (may_invite(r, by) == 0 && room_affil(r, d->guest) == AFFIL_NONE) {
 			c->unlocks = r->is_locked && r->unlocking != NULL;
 			if (admit_guest(r, c, d->guest, &why) != 0)
@@ -272,16 +263,6 @@ static enum mk_verdict release(struct room *r, struct mk_ev_stanza *ev, const st
 
 /* ---- declining -------------------------------------------------------------------------------- */
 
-struct declining { const struct room *room; struct mk_stanza *stanza; };
-
-static void decline_to(struct room *r, struct occupant *o, void *arg)
-{
-	struct declining *d = arg;
-
-	(void)r;
-	occupant_send(o, d->stanza);
-}
-
 /*
  * To who invited, if he is inside: anybody may decline, and the room shall carry
  * nothing from anybody to just anybody. That nobody was there to be told is nobody's
@@ -293,7 +274,7 @@ static void decline(struct room *r, const struct mk_ev_stanza *ev, const struct 
 	const char *address = mk_elem_attr(e, "to");
 	struct mk_str reason = mk_elem_child_text(e, "reason", NS_MUC_USER);
 	struct mk_jid *to = NULL, *by;
-	struct declining d = { r, NULL };
+	struct mk_stanza *s;
 	struct mk_elem *x;
 
 	if (address == NULL || mk_jid_parse(mk_strz(address), &to) < 0) {
@@ -304,10 +285,10 @@ static void decline(struct room *r, const struct mk_ev_stanza *ev, const struct 
 	if (m->max_reason != 0 && reason.n > (size_t)m->max_reason)
 		reason = MK_STR_NONE;
 	by = mk_jid_to_bare(ev->from);
-	d.stanza = mk_stanza_new(MK_MESSAGE, NULL, r->jid, NULL);
-	message_comes_of(r, d.stanza, ev->stanza);
-	mk_stanza_set_id(d.stanza, mk_stanza_id(ev->stanza));
-	x = mk_elem_add(mk_stanza_root(d.stanza), "x", NS_MUC_USER);
+	s = mk_stanza_new(MK_MESSAGE, NULL, r->jid, NULL);
+	message_comes_of(r, s, ev->stanza);
+	mk_stanza_set_id(s, mk_stanza_id(ev->stanza));
+	x = mk_elem_add(mk_stanza_root(s), "x", NS_MUC_USER);
 	x = mk_elem_add(x, "decline", NS_MUC_USER);
 	mk_elem_set(x, "from", mk_jid_full(by));
 	if (reason.n != 0)
@@ -315,11 +296,12 @@ static void decline(struct room *r, const struct mk_ev_stanza *ev, const struct 
 	if (mk_jid_bare_eq(to, r->jid)) {
 		struct occupant *o = room_occupant(r, mk_jid_resource(to));
 		if (o != NULL)
-			occupant_send(o, d.stanza);
+			occupant_send(o, s);
 	} else {
-		room_occupants_of(r, to, decline_to, &d);
+		EACH_OCCUPANT(o, r, to)
+			occupant_send(o, s);
 	}
-	mk_stanza_unref(&d.stanza);
+	mk_stanza_unref(&s);
 	mk_jid_unref(&by);
 	mk_jid_unref(&to);
 }

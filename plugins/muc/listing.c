@@ -434,11 +434,8 @@ static int walk_part(struct mk_inst *i, struct mk_store *st, const struct region
 	int r = mk_claim_address(((const struct muc_conf *)mk_inst_conf(i))->host, want->domain, &service);
 
 	w.service = want->hidden_too ? NULL : service;
-	while (r >= 0 && out->n < want->most && (r = walk_next(&w, &next)) > 0) {
-		if (out->n % PAGE == 0)
-			out->v = mk_realloc(out->v, (out->n + PAGE) * sizeof *out->v);
-		out->v[out->n++] = next;
-	}
+	while (r >= 0 && out->n < want->most && (r = walk_next(&w, &next)) > 0)
+		MK_PUSH(out->v, out->n) = next;
 	mk_jid_unref(&service);
 	if (out->n != 0)
 		qsort(out->v, out->n, sizeof *out->v, by_room);

@@ -34,7 +34,6 @@ void room_unload(struct loaded *l)
 
 void loaded_add_affil(struct loaded *l, struct mk_inst *i, const struct mk_value *v)
 {
-	struct loaded_affil *a;
 	struct mk_jid *jid = NULL;
 
 	if (mk_jid_parse(mk_value_str(&v[A_JID]), &jid) < 0) {
@@ -42,12 +41,7 @@ void loaded_add_affil(struct loaded *l, struct mk_inst *i, const struct mk_value
 			mk_jid_full(l->jid));
 		return;
 	}
-	if (l->n == l->size) {
-		l->size += l->size / 2 + 8;
-		l->affils = mk_realloc(l->affils, l->size * sizeof *l->affils);
-	}
-	a = &l->affils[l->n++];
-	*a = (struct loaded_affil){ jid, value_dup(&v[A_NICK]), value_dup(&v[A_REASON]),
+	MK_PUSH(l->affils, l->n) = (struct loaded_affil){ jid, value_dup(&v[A_NICK]), value_dup(&v[A_REASON]),
 		(uint8_t)v[A_AFFILIATION].as.i, v[A_PASSWORD_ID].type != 0 ? v[A_PASSWORD_ID].as.i : 0 };
 }
 

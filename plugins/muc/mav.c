@@ -4,6 +4,7 @@
 #include "mav.h"
 
 #include <inttypes.h>
+#include <meerkat/escape.h>
 #include <meerkat/hash.h>
 #include <meerkat/jid.h>
 
@@ -79,12 +80,9 @@ int64_t mav_parse(const char *text)
 	if (text == NULL || strlen(text) != 16)
 		return 0;
 	for (const char *p = text; *p != '\0'; p++) {
-		if (*p >= '0' && *p <= '9')
-			v = v * 16 + (uint64_t)(*p - '0');
-		else if (*p >= 'a' && *p <= 'f')
-			v = v * 16 + (uint64_t)(*p - 'a' + 10);
-		else
+		if (mk_hex_digit(*p) < 0)
 			return 0;
+		v = v * 16 + (uint64_t)mk_hex_digit(*p);
 	}
 	return v <= INT64_MAX ? (int64_t)v : 0;
 }

@@ -35,11 +35,11 @@ static bool is_recipient(const struct room *r, const struct affil_entry *a)
 	       mk_streq(mk_domain_type(a->jid), mk_inst_type(r->inst));
 }
 
-static void count(struct affil_entry *a, void *arg)
+static void count_members(struct sending *x)
 {
-	struct sending *x = arg;
-
-	x->members += is_recipient(x->room, a);
+	if (x->members == 0)
+		EACH_AFFIL(a, x->room)
+			x->members += is_recipient(x->room, a);
 }
 
 static bool ask(struct mk_inst *giver, const void *fns, void *arg)
@@ -48,8 +48,7 @@ static bool ask(struct mk_inst *giver, const void *fns, void *arg)
 	struct sending *x = arg;
 	enum mk_room_audience audience;
 
-	if (x->members == 0)
-		room_affils_each(x->room, count, x);
+	count_members(x);
 	audience = svc->wants(giver, x->said, x->members);
 	if (audience == MK_ROOM_ALL_MEMBERS || audience > x->audience)
 		x->audience = audience;
@@ -103,9 +102,8 @@ static bool is_retraction(const struct sending *x)
 	return mk_retraction_target(mk_stanza_elem(x->said), NULL) != NULL;
 }
 
-static void send_one(struct affil_entry *a, void *arg)
+static void send_one(struct sending *x, const struct affil_entry *a)
 {
-	struct sending *x = arg;
 	enum mk_room_notice role = MK_ROOM_NOTICE_AUTHOR;
 
 	if (!is_recipient(x->room, a))
@@ -133,8 +131,7 @@ static bool is_wanted(struct sending *x)
 	mk_service_each(x->room->inst, x->room->domain, "room-notices", 1, ask, x);
 	if (x->audience != MK_ROOM_ALL_MEMBERS && is_retraction(x) && mk_inbox_is_off(x->room->jid)) {
 		x->audience = MK_ROOM_ALL_MEMBERS;
-		if (x->members == 0)
-			room_affils_each(x->room, count, x);
+		count_members(x);
 	}
 	return x->audience != MK_ROOM_NOBODY && x->members != 0;
 }
@@ -143,7 +140,8 @@ static bool is_wanted(struct sending *x)
 static void send_all(struct sending *x)
 {
 	x->absent = mk_arena_alloc(mk_turn_arena(), x->members * sizeof *x->absent);
-	room_affils_each(x->room, send_one, x);
+	EACH_AFFIL(a, x->room)
+		send_one(x, a);
 	for (uint32_t k = 0; k < x->absent_n; k++)
 		mk_send_to(x->notice[MK_ROOM_NOTICE_ABSENT], x->absent[k]);
 	for (size_t k = 0; k < sizeof x->notice / sizeof x->notice[0]; k++)

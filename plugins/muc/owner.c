@@ -14,27 +14,12 @@
 
 /* ---- the form that is shown ------------------------------------------------------------------ */
 
-struct collecting { enum affil affil; struct form_jids *out; uint32_t size; };
-
-static void collect(struct affil_entry *a, void *arg)
-{
-	struct collecting *c = arg;
-
-	if (a->affil != c->affil)
-		return;
-	if (c->out->n == c->size) {
-		c->size = c->size != 0 ? c->size * 2 : 16;
-		c->out->v = mk_realloc(c->out->v, c->size * sizeof(struct mk_jid *));
-	}
-	c->out->v[c->out->n++] = mk_jid_ref(a->jid);
-}
-
 /* All who have the affiliation; form_jids_clear. */
 static void collect_affil(const struct room *r, enum affil a, struct form_jids *out)
 {
-	struct collecting c = { a, out, 0 };
-
-	room_affils_each(r, collect, &c);
+	EACH_AFFIL(e, r)
+		if (e->affil == a)
+			MK_PUSH(out->v, out->n) = mk_jid_ref(e->jid);
 }
 
 /* One value, because some apps return only one of each field. */
@@ -171,14 +156,6 @@ static uint16_t set_lists(const struct room *r, struct room_change *c,
 	return error != 0 ? error : affils_leave_owner(r, c);
 }
 
-/* 5.1.2: in an unmoderated room all have voice. */
-static void give_voice(struct room *r, struct occupant *o, void *arg)
-{
-	(void)arg;
-	if (o->role == ROLE_VISITOR)
-		occupant_set(r, o, (enum affil)o->affil, ROLE_PARTICIPANT, NULL);
-}
-
 static void configured(struct room *r, struct mk_iq_req *q, struct room_change *c, int err)
 {
 	struct configuring *d = c->data;
@@ -202,8 +179,11 @@ static void configured(struct room *r, struct mk_iq_req *q, struct room_change *
 	room_occupants_each(r, occupant_review, NULL);
 	if (d->has_cut_list)
 		warn_of_cut_list(r, c->by);
+	/* 5.1.2: in an unmoderated room all have voice. */
 	if (d->gives_voice)
-		room_occupants_each(r, give_voice, NULL);
+		EACH_OCCUPANT(o, r, NULL)
+			if (o->role == ROLE_VISITOR)
+				occupant_set(r, o, (enum affil)o->affil, ROLE_PARTICIPANT, NULL);
 }
 
 static enum mk_verdict configure(struct room *r, struct mk_iq_req *q, const struct mk_elem *x)

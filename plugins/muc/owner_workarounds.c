@@ -25,24 +25,21 @@ struct config_limits limits_for(const struct room *r, const struct mk_jid *sende
 	return l;
 }
 
-static void count_ranks(struct affil_entry *e, void *counts)
-{
-	if (e->affil <= AFFIL_OWNER)
-		((uint32_t *)counts)[e->affil]++;
-}
-
 /* Movim returns both lists, but only one address of each. */
 bool find_cut_lists(const struct room *r, const struct mk_jid *sender, struct form_jids *admins,
 	struct form_jids *owners)
 {
-	uint32_t counts[AFFIL_OWNER + 1] = { 0 };
+	uint32_t admins_now = 0, owners_now = 0;
 
 	if (!is_movim(sender) || !mk_workaround(r->inst, &wa_cut_lists) || !admins->is_given ||
 		!owners->is_given || admins->n > 1 || owners->n > 1)
 		return false;
-	room_affils_each(r, count_ranks, counts);
-	admins->only_adds = admins->n == 1 && counts[AFFIL_ADMIN] > 1;
-	owners->only_adds = owners->n == 1 && counts[AFFIL_OWNER] > 1;
+	EACH_AFFIL(e, r) {
+		admins_now += e->affil == AFFIL_ADMIN;
+		owners_now += e->affil == AFFIL_OWNER;
+	}
+	admins->only_adds = admins->n == 1 && admins_now > 1;
+	owners->only_adds = owners->n == 1 && owners_now > 1;
 	return admins->only_adds || owners->only_adds;
 }
 

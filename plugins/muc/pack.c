@@ -106,16 +106,6 @@ static void state_unpack(struct room *r, struct mk_unpack *u)
 
 /* ---- affiliations, history ------------------------------------------------------------- */
 
-static void affil_pack(struct affil_entry *a, void *arg)
-{
-	struct mk_pack *p = arg;
-
-	mk_pack_jid(p, a->jid);
-	mk_pack_int(p, a->affil);
-	mk_pack_str(p, mk_strz(a->nick));
-	mk_pack_str(p, mk_strz(a->reason));
-}
-
 static void affil_unpack(struct room *r, struct mk_unpack *u)
 {
 	struct mk_jid *jid = mk_unpack_jid(u);
@@ -131,18 +121,16 @@ static void affil_unpack(struct room *r, struct mk_unpack *u)
 	mk_jid_unref(&jid);
 }
 
-static void password_id_pack(struct affil_entry *a, void *p)
-{
-	mk_pack_jid(p, a->jid);
-	mk_pack_int(p, a->password_id);
-}
-
 static void password_ids_pack(const struct room *r, struct mk_pack *p)
 {
 	mk_pack_int(p, r->conf.password_id);
 	mk_pack_int(p, r->conf.password != NULL ? r->affils.count : 0);
-	if (r->conf.password != NULL)
-		room_affils_each(r, password_id_pack, p);
+	if (r->conf.password == NULL)
+		return;
+	EACH_AFFIL(a, r) {
+		mk_pack_jid(p, a->jid);
+		mk_pack_int(p, a->password_id);
+	}
 }
 
 static void password_ids_unpack(struct room *r, struct mk_unpack *u)
@@ -253,7 +241,12 @@ int room_pack(const struct room *r, struct mk_pack *p)
 	config_pack(&r->conf, p);
 	state_pack(r, p);
 	mk_pack_int(p, r->affils.count);
-	room_affils_each(r, affil_pack, p);
+	EACH_AFFIL(a, r) {
+		mk_pack_jid(p, a->jid);
+		mk_pack_int(p, a->affil);
+		mk_pack_str(p, mk_strz(a->nick));
+		mk_pack_str(p, mk_strz(a->reason));
+	}
 	history_pack(r, p);
 	mk_pack_int(p, r->by_nick.count);
 	for (int role = ROLE_NONE; role <= ROLE_MODERATOR; role++)

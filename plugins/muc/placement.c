@@ -65,8 +65,8 @@ static void gather(struct mk_inst *i, const struct mk_cluster_reply *replies, si
 
 		if (r->bytes.n != 0)
 			memcpy(bytes, r->bytes.p, r->bytes.n);
-		g->replies = mk_realloc(g->replies, (g->n + 1) * sizeof *g->replies);
-		g->replies[g->n++] = (struct mk_cluster_reply){ r->node, r->err, { bytes, r->bytes.n } };
+		MK_PUSH(g->replies, g->n) =
+			(struct mk_cluster_reply){ r->node, r->err, { bytes, r->bytes.n } };
 	}
 	if (--g->waiting != 0)
 		return;

@@ -9,7 +9,6 @@
 #include "requests.h"
 
 #define NS_REGISTER "jabber:iq:register"
-#define NS_HINTS    "urn:xmpp:hints"
 #define VAR_NICK    "muc#register_roomnick"
 #define VAR_JID     "muc#register_jid"
 #define VAR_ALLOW   "muc#register_allow"
@@ -64,49 +63,34 @@ static void registered(struct room *r, struct mk_iq_req *q, struct room_change *
 		mk_iq_result(q, NULL);
 }
 
-struct asking { struct mk_stanza *stanza; unsigned n; };
-
-static void ask_inside(struct room *r, struct occupant *o, void *arg)
-{
-	struct asking *a = arg;
-
-	(void)r;
-	if (o->affil < AFFIL_ADMIN)
-		return;
-	occupant_send(o, a->stanza);
-	a->n++;
-}
-
-static void ask_outside(struct affil_entry *e, void *arg)
-{
-	struct asking *a = arg;
-
-	if (e->affil < AFFIL_ADMIN || a->n == ADMINS_MAX)
-		return;
-	mk_send_to(a->stanza, e->jid);
-	a->n++;
-}
-
 /* 9.9: the form, filled in, with the decision left open. */
 static void ask_admins(struct room *r, const struct mk_jid *user, const char *nick)
 {
-	struct asking a = { mk_stanza_new(MK_MESSAGE, NULL, r->jid, NULL), 0 };
-	struct mk_elem *x = form_begin(mk_stanza_root(a.stanza), "Registration request",
+	struct mk_stanza *s = mk_stanza_new(MK_MESSAGE, NULL, r->jid, NULL);
+	struct mk_elem *x = form_begin(mk_stanza_root(s), "Registration request",
 		"To approve this registration request, select the \"Allow this person to register with "
 		"the room?\" checkbox and click OK. To skip this request, click the cancel button.",
 		FORM_REGISTER);
+	unsigned outside = ADMINS_MAX;
 	char id[40];
 
 	mk_token(id, sizeof id, 16);
-	mk_stanza_set_id(a.stanza, id);
+	mk_stanza_set_id(s, id);
 	mk_form_add_field(x, VAR_JID, "jid-single", "User ID", mk_jid_full(user));
 	mk_form_add_field(x, VAR_NICK, "text-single", "Desired Nickname", nick);
 	mk_form_add_field(x, VAR_ALLOW, "boolean", "Allow this person to register with the room?", "0");
-	mk_elem_add(mk_stanza_root(a.stanza), "store", NS_HINTS);
-	room_occupants_each(r, ask_inside, &a);
-	if (a.n == 0)
-		room_affils_each(r, ask_outside, &a);
-	mk_stanza_unref(&a.stanza);
+	mk_elem_add(mk_stanza_root(s), "store", NS_HINTS);
+	EACH_OCCUPANT(o, r, NULL)
+		if (o->affil >= AFFIL_ADMIN) {
+			occupant_send(o, s);
+			outside = 0;
+		}
+	EACH_AFFIL(e, r)
+		if (e->affil >= AFFIL_ADMIN && outside != 0) {
+			mk_send_to(s, e->jid);
+			outside--;
+		}
+	mk_stanza_unref(&s);
 }
 
 static enum mk_verdict submit(struct room *r, struct mk_iq_req *q, const struct mk_elem *x)

@@ -29,14 +29,6 @@ struct reload {
 
 /* ---- removed accounts ---------------------------------------------------------------- */
 
-static void add_account(struct affil_entry *a, void *reload)
-{
-	struct reload *l = reload;
-
-	if (mk_jid_local(a->jid).n != 0)
-		l->accounts[l->accounts_n++].jid = mk_jid_ref(a->jid);
-}
-
 /* Job. */
 static int find_removed(struct reload *l, struct mk_store *st)
 {
@@ -177,10 +169,11 @@ void reload_start(struct room *r)
 	reload_stop(r);
 	*l = (struct reload){ .room = r, .jid = mk_jid_ref(r->jid), .changes = r->cluster->changes,
 		.err = -MK_ECLOSED, .removals_since = r->cluster->removals_since };
-	if (!r->is_stored && l->removals_since != 0 && r->affils.count != 0) {
-		l->accounts = mk_alloc(r->affils.count * sizeof *l->accounts);
-		room_affils_each(r, add_account, l);
-	}
+	if (!r->is_stored && l->removals_since != 0)
+		EACH_AFFIL(a, r)
+			if (mk_jid_local(a->jid).n != 0)
+				MK_PUSH(l->accounts, l->accounts_n) =
+					(struct account){ mk_jid_ref(a->jid), false };
 	r->cluster->reload = l;
 	mk_job(r->inst, read_rows, rows_read, l);
 }

@@ -107,11 +107,20 @@ bool room_exists_for(const struct room *r, const struct mk_jid *jid)
 	return r != NULL && (!r->is_locked || room_affil(r, jid) == AFFIL_OWNER);
 }
 
-void room_affils_each(const struct room *r, void (*fn)(struct affil_entry *a, void *arg),
-	void *arg)
+struct affil_entry *room_next_affil(const struct room *r, const struct affil_entry *a)
 {
-	MK_MAP_EACH(n, &r->affils)
-		fn(MK_CONTAINER(n, struct affil_entry, node), arg);
+	struct mk_map_node *n = mk_map_next(&r->affils, a != NULL ? &a->node : NULL);
+
+	return n != NULL ? MK_CONTAINER(n, struct affil_entry, node) : NULL;
+}
+
+struct occupant *room_next_occupant(const struct room *r, const struct mk_jid *user, const struct occupant *o)
+{
+	for (struct mk_map_node *n = mk_map_next(&r->by_nick, o != NULL ? &o->node : NULL); n != NULL;
+	     n = mk_map_next(&r->by_nick, n))
+		if (user == NULL || mk_jid_bare_eq(MK_CONTAINER(n, struct occupant, node)->seats->jid, user))
+			return MK_CONTAINER(n, struct occupant, node);
+	return NULL;
 }
 
 struct affil_entry *room_nick_owner(const struct room *r, struct mk_str nick,
@@ -319,9 +328,8 @@ void room_occupants_of(struct room *r, const struct mk_jid *bare,
 	if (r->by_nick.count == 0)
 		return;
 	v = mk_alloc(r->by_nick.count * sizeof(struct occupant *));
-	MK_MAP_EACH(n, &r->by_nick)
-		if (bare == NULL || mk_jid_bare_eq(MK_CONTAINER(n, struct occupant, node)->seats->jid, bare))
-			v[count++] = MK_CONTAINER(n, struct occupant, node);
+	EACH_OCCUPANT(o, r, bare)
+		v[count++] = o;
 	for (uint32_t k = 0; k < count; k++)
 		fn(r, v[k], arg);
 	mk_free(v);

@@ -13,6 +13,7 @@
 #ifndef MUC_ROOM_H
 #define MUC_ROOM_H
 
+#include <meerkat/array.h>
 #include <meerkat/cluster.h>
 #include <meerkat/compact.h>
 #include <meerkat/map.h>
@@ -162,7 +163,7 @@ struct message {               /* of the history; newest last           */
 };
 
 /* The occupants of one role: who is shown to all is found without a look at who isn't. */
-struct crowd { struct occupant **v; uint32_t n, size; };
+struct crowd { struct occupant **v; uint32_t n; };
 
 struct room {
 	struct room *next, **link;     /* all that are open on this worker      */
@@ -184,7 +185,7 @@ struct room {
 	struct mk_map reserved;        /* affils with a nickname, by that       */
 	struct crowd of_role[ROLE_MODERATOR + 1];
 	struct seat **seats;           /* all, for sending                      */
-	uint32_t seats_n, seats_size;
+	uint32_t seats_n;
 	uint32_t arriving;             /* seats with an arrival                 */
 	struct known_id *ids;          /* KNOWN_IDS, since somebody entered     */
 
@@ -261,9 +262,16 @@ bool room_is_service_admin(const struct room *r, const struct mk_jid *jid);
 /* Whether there is a room for jid: one that is locked exists for its owners only (10.1.1).
  * r may be NULL. */
 bool room_exists_for(const struct room *r, const struct mk_jid *jid);
-/* Everybody with an affiliation or a nickname, in no order; fn must not change it. */
-void room_affils_each(const struct room *r, void (*fn)(struct affil_entry *a, void *arg),
-	void *arg);
+/* Loops in no order, whose bodies must not add or remove any: over everybody with an affiliation or a
+ * nickname, and over the occupants that a user is (NULL: all occupants). */
+#define EACH_AFFIL(a, r) \
+	for (struct affil_entry *a = room_next_affil(r, NULL); a != NULL; a = room_next_affil(r, a))
+#define EACH_OCCUPANT(o, r, user) \
+	for (struct occupant *o = room_next_occupant(r, user, NULL); o != NULL; \
+	     o = room_next_occupant(r, user, o))
+struct affil_entry *room_next_affil(const struct room *r, const struct affil_entry *a);
+struct occupant *room_next_occupant(const struct room *r, const struct mk_jid *user,
+	const struct occupant *o);
 /* Whoever has it reserved and is not jid's user. */
 struct affil_entry *room_nick_owner(const struct room *r, struct mk_str nick,
 	const struct mk_jid *jid);

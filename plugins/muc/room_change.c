@@ -78,29 +78,18 @@ enum affil affil_after(const struct room_change *c, const struct mk_jid *jid, en
 	return now;
 }
 
-struct owners {
-	const struct room_change *change;
-	uint32_t now, after;
-};
-
-static void count_owners(struct affil_entry *a, void *arg)
-{
-	struct owners *o = arg;
-
-	if (a->affil != AFFIL_OWNER)
-		return;
-	o->now++;
-	o->after += affil_after(o->change, a->jid, AFFIL_OWNER) == AFFIL_OWNER;
-}
-
 uint16_t affils_leave_owner(const struct room *r, const struct room_change *c)
 {
-	struct owners o = { c, 0, 0 };
+	uint32_t now = 0, after = 0;
 
-	room_affils_each(r, count_owners, &o);
+	EACH_AFFIL(e, r)
+		if (e->affil == AFFIL_OWNER) {
+			now++;
+			after += affil_after(c, e->jid, AFFIL_OWNER) == AFFIL_OWNER;
+		}
 	for (const struct affil_change *a = c->affils; a != NULL; a = a->next)
-		o.after += affil_after(c, a->jid, AFFIL_NONE) == AFFIL_OWNER;
-	return o.now != 0 && o.after == 0 ? MK_ERR_CONFLICT : 0;
+		after += affil_after(c, a->jid, AFFIL_NONE) == AFFIL_OWNER;
+	return now != 0 && after == 0 ? MK_ERR_CONFLICT : 0;
 }
 
 uint16_t affil_change_ok(const struct room *r, const struct room_change *c, const struct mk_jid *jid,

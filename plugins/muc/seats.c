@@ -24,12 +24,8 @@ static void crowd_add(struct room *r, struct occupant *o)
 {
 	struct crowd *c = &r->of_role[o->role];
 
-	if (c->n == c->size) {
-		c->size += c->size / 8 + 4;
-		c->v = mk_realloc(c->v, c->size * sizeof *c->v);
-	}
 	o->at = c->n;
-	c->v[c->n++] = o;
+	MK_PUSH(c->v, c->n) = o;
 }
 
 static void crowd_remove(struct room *r, struct occupant *o)
@@ -89,12 +85,8 @@ struct seat *room_enter(struct room *r, const struct mk_jid *jid, const struct m
 	o->seats = s;
 	occupant_stale(o);
 	mk_map_insert(&r->seats_by_jid, &s->node, mk_hash_str(mk_strz(mk_jid_full(jid))));
-	if (r->seats_n == r->seats_size) {
-		r->seats_size += r->seats_size / 2 + 4;
-		r->seats = mk_realloc(r->seats, r->seats_size * sizeof *r->seats);
-	}
 	s->at = r->seats_n;
-	r->seats[r->seats_n++] = s;
+	MK_PUSH(r->seats, r->seats_n) = s;
 	replica_client(r, o);
 	mk_metric_add(r->inst, OCCUPANTS, 1);
 	mk_timer_stop(&r->idle);

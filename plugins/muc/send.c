@@ -4,6 +4,7 @@
 #include "protocol.h"
 
 #include <meerkat/sid.h>
+#include <meerkat/utf8.h>
 
 static void send_now(const struct seat *to, struct mk_stanza *s)
 {
@@ -169,16 +170,6 @@ void message_add_id(struct mk_stanza *s, const struct mk_jid *room)
 
 /* ---- history and subject ---------------------------------------------------------------- */
 
-static int64_t chars(const struct mk_stanza *s)
-{
-	struct mk_str text = mk_stanza_write(mk_turn_arena(), s);
-	int64_t n = 0;
-
-	for (size_t k = 0; k < text.n; k++)
-		n += ((unsigned char)text.p[k] & 0xc0) != 0x80;
-	return n;
-}
-
 static int64_t number(const struct mk_elem *e, const char *name, int64_t dflt)
 {
 	const char *z = e != NULL ? mk_elem_attr(e, name) : NULL;
@@ -209,7 +200,7 @@ void history_send(struct room *r, struct seat *s, const struct mk_elem *join)
 		if (since > 0 && mk_stanza_uid(m->stanza) < since)
 			break;
 		if (left != INT64_MAX) {
-			left -= chars(history_late(r, m));
+			left -= (int64_t)mk_utf8_count(mk_stanza_write(mk_turn_arena(), history_late(r, m)));
 			if (left < 0)
 				break;
 		}

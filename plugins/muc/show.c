@@ -221,20 +221,14 @@ static int64_t cool_ms(const struct room *r)
 	return ms < COOL_MIN_MS ? COOL_MIN_MS : ms < COOL_MAX_MS ? ms : COOL_MAX_MS;
 }
 
-static void cool_one(struct room *r, struct occupant *o, void *arg)
-{
-	(void)r;
-	(void)arg;
-	occupant_stale(o);
-}
-
 static void cool(struct mk_inst *i, void *data)
 {
 	struct room *r = data;
 
 	r->cooling = r->is_shown_used ? mk_timer_start(i, cool_ms(r), cool, r) : NULL;
 	if (!r->is_shown_used)
-		room_occupants_each(r, cool_one, NULL);
+		EACH_OCCUPANT(o, r, NULL)
+			occupant_stale(o);
 	r->is_shown_used = false;
 }
 

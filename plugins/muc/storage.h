@@ -72,7 +72,7 @@ struct loaded {
 	struct activity activity;
 	int64_t affil_version;
 	struct loaded_affil *affils;
-	uint32_t n, size;
+	uint32_t n;
 	struct recalled *history; /* refs; oldest first */
 	uint32_t history_n;
 };

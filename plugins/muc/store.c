@@ -41,14 +41,6 @@ static void batch_vcard(struct batch *b, const struct room *r, const char *vcard
 	v[V_AVATAR] = mk_textz(avatar != NULL ? avatar : "");
 }
 
-struct all { struct batch *b; const struct room *r; };
-
-static void batch_one(struct affil_entry *e, void *arg)
-{
-	struct all *x = arg;
-	batch_affil(x->b, x->r, e->jid, e->affil, e->nick, e->reason, e->password_id);
-}
-
 int store_erase(struct mk_inst *i, struct mk_store *st, const struct mk_jid *jid, bool keeps_archive)
 {
 	struct mk_str room = mk_strz(mk_jid_full(jid));
@@ -78,17 +70,13 @@ int store_erase(struct mk_inst *i, struct mk_store *st, const struct mk_jid *jid
 	return archive_erase(i, st, jid);
 }
 
-static void add_hash(struct affil_entry *e, void *hashes)
-{
-	*(int64_t *)hashes ^= mav_hash(e->jid, (enum affil)e->affil);
-}
-
 /* What the room's row has after c; see mav_hash. */
 static int64_t stored_version(const struct room *r, const struct room_change *c)
 {
 	int64_t version = r->affil_version, hashes = 0;
 
-	room_affils_each(r, add_hash, &hashes);
+	EACH_AFFIL(e, r)
+		hashes ^= mav_hash(e->jid, (enum affil)e->affil);
 	for (const struct affil_change *f = c->affils; f != NULL; f = f->next) {
 		const struct affil_change *later = f->next;
 
@@ -110,10 +98,9 @@ int store_write(struct mk_store *st, const struct room *r, const struct room_cha
 	for (const struct affil_change *f = c->affils; f != NULL; f = f->next)
 		b.size++;
 	b.w = mk_arena_alloc(b.arena, b.size * sizeof *b.w);
-	if (!r->is_stored) {
-		struct all x = { &b, r };
-		room_affils_each(r, batch_one, &x);
-	}
+	if (!r->is_stored)
+		EACH_AFFIL(e, r)
+			batch_affil(&b, r, e->jid, e->affil, e->nick, e->reason, e->password_id);
 	for (const struct affil_change *f = c->affils; f != NULL; f = f->next)
 		batch_affil(&b, r, f->jid, f->affil, f->nick, f->reason, f->password_id);
 	const struct affil_entry *e = c->confirms_password ? room_affil_entry(r, c->by) : NULL;

@@ -43,24 +43,10 @@ static void row_unpack(struct mk_arena *a, const struct mk_elem *e, const struct
 	}
 }
 
-struct packing {
-	struct mk_elem *parent;
-	const struct room *room;
-};
-
-static void pack_affil(struct affil_entry *e, void *arg)
-{
-	const struct packing *x = arg;
-	struct mk_value v[A_COLUMNS];
-
-	affil_row(v, x->room, e->jid, e->affil, e->nick, e->reason, e->password_id);
-	row_pack(mk_elem_add(x->parent, "affiliation", NULL), affil_table.columns, v);
-}
-
 struct mk_str store_pack(struct mk_arena *a, const struct room *r)
 {
 	struct mk_elem *e = mk_elem_new(a, "room", NULL);
-	struct mk_value v[R_COLUMNS];
+	struct mk_value v[R_COLUMNS], affil[A_COLUMNS];
 
 	room_row(a, v, r, &r->conf);
 	row_pack(e, room_table.columns, v);
@@ -70,7 +56,10 @@ struct mk_str store_pack(struct mk_arena *a, const struct room *r)
 		mk_elem_set(e, "temporary_archive", "1");
 	mk_elem_set(e, "vcard", r->vcard);
 	mk_elem_set(e, "avatar", r->avatar);
-	room_affils_each(r, pack_affil, &(struct packing){ e, r });
+	EACH_AFFIL(f, r) {
+		affil_row(affil, r, f->jid, f->affil, f->nick, f->reason, f->password_id);
+		row_pack(mk_elem_add(e, "affiliation", NULL), affil_table.columns, affil);
+	}
 	return mk_elem_write(a, e);
 }
 

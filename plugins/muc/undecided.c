@@ -81,14 +81,6 @@ int undecided_load(struct mk_inst *i, struct mk_store *st, struct loaded *l)
 
 /* ---- at the room's home -------------------------------------------------------------- */
 
-static void note_member(struct affil_entry *e, void *room)
-{
-	struct room *r = room;
-
-	if (e->affil >= AFFIL_MEMBER)
-		undecided_note(&r->conf, r->domain, e->jid);
-}
-
 /* A change needs a stanza, behind which the room's other stanzas wait. Repeats while storage fails. */
 static void ask_to_decide(struct mk_inst *i, void *data)
 {
@@ -111,7 +103,9 @@ void undecided_open(struct room *r)
 		r->conf.is_undecided = false;
 	if (!r->conf.is_undecided)
 		return;
-	room_affils_each(r, note_member, r);
+	EACH_AFFIL(e, r)
+		if (e->affil >= AFFIL_MEMBER)
+			undecided_note(&r->conf, r->domain, e->jid);
 	for (uint32_t k = 0; k < r->seats_n; k++)
 		undecided_note(&r->conf, r->domain, r->seats[k]->jid);
 	if (r->deciding == NULL)

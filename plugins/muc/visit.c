@@ -15,73 +15,55 @@
 
 /* ---- at the room's home ---------------------------------------------------------------- */
 
-static void take_first(struct room *r, struct occupant *o, void *arg)
-{
-	struct seat **s = arg;
-
-	(void)r;
-	if (*s == NULL)
-		*s = o->seats;
-}
-
 /* For a bare address, returns the seat of its first client. */
 static struct seat *seat_of(struct room *r, const struct mk_jid *who)
 {
-	struct seat *s = NULL;
-
 	if (!mk_jid_is_bare(who))
 		return room_seat(r, who);
-	room_occupants_of(r, who, take_first, &s);
-	return s;
+	const struct occupant *o = room_next_occupant(r, who, NULL);
+
+	return o != NULL ? o->seats : NULL;
 }
 
-struct view { struct mk_elem *all; bool hides; const char *only; uint32_t affils; };
-
-static void show_occupant(struct room *r, struct occupant *o, void *arg)
-{
-	const struct view *v = arg;
-	struct mk_elem *item;
-
-	if (!presence_is_visible(r, o->role))
-		return;
-	item = mk_elem_add(v->all, "item", NULL);
-	mk_elem_set(item, "nick", o->nick);
-	mk_elem_set(item, "jid", v->hides ? NULL : mk_jid_full(o->seats->jid));
-	mk_elem_set(item, "role", role_name((enum role)o->role));
-	mk_elem_set(item, "affiliation", affil_name((enum affil)o->affil));
-}
-
-static void show_affil(struct affil_entry *a, void *arg)
-{
-	const struct view *v = arg;
-	struct mk_elem *item;
-
-	if (!(v->affils & (1u << a->affil)))
-		return;
-	item = mk_elem_add(v->all, "item", NULL);
-	mk_elem_set(item, "jid", mk_jid_full(a->jid));
-	mk_elem_set(item, "affiliation", affil_name((enum affil)a->affil));
-}
+struct view { struct mk_elem *all; const char *only; };
 
 static uint16_t show_people(struct room *r, const struct mk_jid *who, struct view *v)
 {
 	if (!room_allows(r, who, RIGHT_OCCUPANTS))
 		return MK_ERR_FORBIDDEN;
-	v->hides = !room_allows(r, who, RIGHT_ADDRESSES);
-	room_occupants_each(r, show_occupant, v);
+	const bool shows_jids = room_allows(r, who, RIGHT_ADDRESSES);
+
+	EACH_OCCUPANT(o, r, NULL) {
+		if (!presence_is_visible(r, o->role))
+			continue;
+		struct mk_elem *item = mk_elem_add(v->all, "item", NULL);
+
+		mk_elem_set(item, "nick", o->nick);
+		mk_elem_set(item, "jid", shows_jids ? mk_jid_full(o->seats->jid) : NULL);
+		mk_elem_set(item, "role", role_name((enum role)o->role));
+		mk_elem_set(item, "affiliation", affil_name((enum affil)o->affil));
+	}
 	return 0;
 }
 
 static uint16_t show_members(struct room *r, const struct mk_jid *who, struct view *v)
 {
 	static const enum affil all[] = { AFFIL_OUTCAST, AFFIL_MEMBER, AFFIL_ADMIN, AFFIL_OWNER };
+	uint32_t shown = 0;
 
 	for (size_t k = 0; k < sizeof all / sizeof *all; k++)
 		if (may_list_affil(r, room_standing(r, who), all[k]) == 0 &&
 		    (v->only == NULL || mk_streq(v->only, affil_name(all[k]))))
-			v->affils |= 1u << all[k];
-	room_affils_each(r, show_affil, v);
-	return v->affils != 0 ? 0 : MK_ERR_FORBIDDEN;
+			shown |= 1u << all[k];
+	EACH_AFFIL(a, r) {
+		if (!(shown & (1u << a->affil)))
+			continue;
+		struct mk_elem *item = mk_elem_add(v->all, "item", NULL);
+
+		mk_elem_set(item, "jid", mk_jid_full(a->jid));
+		mk_elem_set(item, "affiliation", affil_name((enum affil)a->affil));
+	}
+	return shown != 0 ? 0 : MK_ERR_FORBIDDEN;
 }
 
 static uint16_t show_reader(struct room *r, const struct mk_jid *who, struct view *v)

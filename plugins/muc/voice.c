@@ -26,15 +26,6 @@ static void request(struct room *r, const struct seat *s)
 	mk_stanza_unref(&m);
 }
 
-static void find_visitor(struct room *r, struct occupant *o, void *arg)
-{
-	struct occupant **found = arg;
-
-	(void)r;
-	if (*found == NULL || o->role < ROLE_PARTICIPANT)
-		*found = o;
-}
-
 /* Who asked, as the form names it: by its full or bare address or its nickname. An address
  * tells who it is even if the nickname has changed hands. */
 static struct occupant *asker(struct room *r, const struct mk_elem *x)
@@ -46,7 +37,8 @@ static struct occupant *asker(struct room *r, const struct mk_elem *x)
 	if (mk_jid_parse(text, &jid) < 0 || mk_jid_local(jid).n == 0)
 		o = room_occupant(r, nick.n != 0 ? nick : text);
 	else if (mk_jid_is_bare(jid))
-		room_occupants_of(r, jid, find_visitor, &o);
+		EACH_OCCUPANT(each, r, jid)
+			o = o == NULL || each->role < ROLE_PARTICIPANT ? each : o;
 	else
 		o = room_occupant_of(r, jid);
 	mk_jid_unref(&jid);

@@ -7,22 +7,15 @@
 #include <meerkat/svc/rooms.h>
 
 struct said { struct mk_room_message m; const struct room *room; };
-struct each { void (*fn)(void *arg, const struct mk_jid *member); void *arg; const struct room *room; };
-
-static void member(struct affil_entry *a, void *arg)
-{
-	const struct each *e = arg;
-
-	if (a->affil >= AFFIL_MEMBER && mk_jid_local(a->jid).n != 0 && member_may_read(e->room, a))
-		e->fn(e->arg, a->jid);
-}
 
 static void members(const struct mk_room_message *m,
 	void (*fn)(void *arg, const struct mk_jid *member), void *arg)
 {
-	struct each e = { fn, arg, ((const struct said *)m)->room };
+	const struct room *r = ((const struct said *)m)->room;
 
-	room_affils_each(e.room, member, &e);
+	EACH_AFFIL(a, r)
+		if (a->affil >= AFFIL_MEMBER && mk_jid_local(a->jid).n != 0 && member_may_read(r, a))
+			fn(arg, a->jid);
 }
 
 static bool is_there(const struct mk_room_message *m, const struct mk_jid *member)
