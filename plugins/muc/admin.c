@@ -80,10 +80,8 @@ static enum mk_verdict admin_get(struct room *r, struct mk_iq_req *q)
 	if (error == MK_ERR_FORBIDDEN && mk_workaround(r->inst, &wa_member_lists) &&
 	    (is_list_granted(r, mk_iq_from(q), by) || (role != NULL && by.role == ROLE_MODERATOR)))
 		error = 0;
-	if (error != 0) {
-		room_refuse_iq(q, error, NULL);
-		return MK_DONE;
-	}
+	if (error != 0)
+		return room_refuse_iq(q, error, NULL);
 	query = mk_elem_new(mk_iq_arena(q), "query", NS_MUC_ADMIN);
 	if (affil != NULL)
 		list_affil(r, of.affil, query);
@@ -291,8 +289,7 @@ static enum mk_verdict admin_set(struct room *r, struct mk_iq_req *q)
 		error = affils_leave_owner(r, c);
 	if (error != 0) {
 		room_change_free(&c);
-		room_refuse_iq(q, error, text);
-		return MK_DONE;
+		return room_refuse_iq(q, error, text);
 	}
 	return room_change_iq(r, q, c, admin_done);
 }
@@ -300,9 +297,7 @@ static enum mk_verdict admin_set(struct room *r, struct mk_iq_req *q)
 enum mk_verdict admin_iq(struct mk_inst *i, struct room *r, struct mk_iq_req *q)
 {
 	(void)i;
-	if (r == NULL) {
-		room_refuse_iq(q, MK_ERR_ITEM_NOT_FOUND, NULL);
-		return MK_DONE;
-	}
+	if (r == NULL)
+		return room_refuse_iq(q, MK_ERR_ITEM_NOT_FOUND, NULL);
 	return mk_iq_is_set(q) ? admin_set(r, q) : admin_get(r, q);
 }

@@ -65,14 +65,10 @@ static enum mk_verdict set(struct mk_inst *i, struct room *r, struct mk_iq_req *
 	struct mk_str text = mk_elem_write(mk_iq_arena(q), vcard);
 	struct room_change *c;
 
-	if (room_affil(r, mk_iq_from(q)) != AFFIL_OWNER) {
-		mk_iq_error(q, MK_ERR_FORBIDDEN, "Only owners are allowed to set avatars.");
-		return MK_DONE;
-	}
-	if (text.n > (size_t)conf->max_vcard) {
-		mk_iq_error(q, MK_ERR_NOT_ACCEPTABLE, "The vCard is too large.");
-		return MK_DONE;
-	}
+	if (room_affil(r, mk_iq_from(q)) != AFFIL_OWNER)
+		return room_refuse_iq(q, MK_ERR_FORBIDDEN, "Only owners are allowed to set avatars.");
+	if (text.n > (size_t)conf->max_vcard)
+		return room_refuse_iq(q, MK_ERR_NOT_ACCEPTABLE, "The vCard is too large.");
 	c = room_change_new(r);
 	c->sets_vcard = true;
 	if (mk_elem_first(vcard) != NULL)
@@ -91,10 +87,8 @@ enum mk_verdict avatar_iq(struct mk_inst *i, struct room *r, struct mk_iq_req *q
 
 	if (!mk_elem_is(mk_iq_payload(q), "vCard", NS_VCARD))
 		return MK_NEXT;
-	if (r == NULL) {
-		mk_iq_error(q, MK_ERR_ITEM_NOT_FOUND, NULL);
-		return MK_DONE;
-	}
+	if (r == NULL)
+		return room_refuse_iq(q, MK_ERR_ITEM_NOT_FOUND, NULL);
 	if (mk_iq_is_set(q))
 		return set(i, r, q);
 	if (r->vcard == NULL || mk_elem_read(mk_iq_arena(q), mk_strz(r->vcard), &vcard) < 0)

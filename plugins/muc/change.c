@@ -414,9 +414,9 @@ static enum mk_verdict ev_written(struct mk_inst *i, struct mk_ev_stanza *ev, vo
 	int err = r == NULL && w->err >= 0 ? -MK_ECLOSED : w->err;
 
 	if (w->refusal != 0)
-		room_refuse(i, ev->stanza, ev->to, w->refusal, w->refusal_text);
+		room_refuse_ev(i, ev, w->refusal, w->refusal_text);
 	else if (err < 0 && !w->change->confirms_password)     /* her next join tries again */
-		room_refuse(i, ev->stanza, ev->to, MK_ERR_INTERNAL_SERVER_ERROR, NULL);
+		room_refuse_ev(i, ev, MK_ERR_INTERNAL_SERVER_ERROR, NULL);
 	if (w->ev_done != NULL)
 		w->ev_done(r, ev, w->change, err);
 	work_end(w);

@@ -293,8 +293,7 @@ enum mk_verdict operator_make(struct mk_inst *i, struct mk_iq_req *q, const char
 		return MK_FAIL;
 	if (nick != NULL && !nick_is_ok(mk_inst_conf(i), mk_strz(nick))) {
 		mk_jid_unref(&full);
-		mk_iq_error(q, MK_ERR_NOT_ACCEPTABLE, "this nickname is not allowed");
-		return MK_DONE;
+		return room_refuse_iq(q, MK_ERR_NOT_ACCEPTABLE, "this nickname is not allowed");
 	}
 	bare = mk_jid_to_bare(full);
 	r = room_open(i, mk_entity_find(mk_iq_to(q)));
@@ -330,10 +329,8 @@ enum mk_verdict operator_iq(struct mk_inst *i, struct room *r, struct mk_iq_req 
 		mk_iq_result(q, e);
 		return MK_DONE;
 	}
-	if (r == NULL) {
-		mk_iq_error(q, MK_ERR_ITEM_NOT_FOUND, NULL);
-		return MK_DONE;
-	}
+	if (r == NULL)
+		return room_refuse_iq(q, MK_ERR_ITEM_NOT_FOUND, NULL);
 	if (mk_streq(mk_elem_name(ask), "unload"))
 		return unload_iq(r, q);
 	if (mk_streq(mk_elem_name(ask), "discard"))
@@ -352,10 +349,8 @@ enum mk_verdict operator_iq(struct mk_inst *i, struct room *r, struct mk_iq_req 
 			list_affil(a, e);
 	else if (mk_streq(mk_elem_name(ask), "standing"))
 		members_answer(r, ask, e);
-	else {
-		mk_iq_error(q, MK_ERR_CONFLICT, "The room exists already.");
-		return MK_DONE;
-	}
+	else
+		return room_refuse_iq(q, MK_ERR_CONFLICT, "The room exists already.");
 	mk_iq_result(q, e);
 	return MK_DONE;
 }

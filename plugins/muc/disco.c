@@ -68,10 +68,8 @@ enum mk_verdict service_disco(struct mk_inst *i, struct mk_iq_req *q)
 	bool is_items = mk_streq(mk_elem_xmlns(payload), NS_ITEMS);
 	struct mk_elem *query = mk_elem_new(mk_iq_arena(q), "query", mk_elem_xmlns(payload));
 
-	if (mk_elem_attr_nonempty(payload, "node") != NULL) {
-		mk_iq_error(q, no_node(is_items, mk_elem_attr_nonempty(payload, "node")), NULL);
-		return MK_DONE;
-	}
+	if (mk_elem_attr_nonempty(payload, "node") != NULL)
+		return room_refuse_iq(q, no_node(is_items, mk_elem_attr_nonempty(payload, "node")), NULL);
 	if (!is_items) {
 		identity(query, c->name);
 		service_features(i, query);
@@ -254,10 +252,8 @@ enum mk_verdict room_disco(struct mk_inst *i, struct room *r, struct mk_iq_req *
 	uint16_t error;
 
 	(void)i;
-	if (r == NULL) {
-		mk_iq_error(q, MK_ERR_ITEM_NOT_FOUND, NULL);
-		return MK_DONE;
-	}
+	if (r == NULL)
+		return room_refuse_iq(q, MK_ERR_ITEM_NOT_FOUND, NULL);
 	if (!is_items && mk_streq(node, "x-roomuser-item")) {
 		const struct affil_entry *a = room_affil_entry(r, mk_iq_from(q));
 		mk_elem_set(query, "node", node);
@@ -275,17 +271,13 @@ enum mk_verdict room_disco(struct mk_inst *i, struct room *r, struct mk_iq_req *
 		mk_iq_result(q, query);
 		return MK_DONE;
 	}
-	if (node != NULL) {
-		mk_iq_error(q, no_node(is_items, node), NULL);
-		return MK_DONE;
-	}
+	if (node != NULL)
+		return room_refuse_iq(q, no_node(is_items, node), NULL);
 	error = mk_rsm_read(payload, &page);
 	if (error == 0 && is_items)
 		error = room_occupants(r, mk_iq_from(q), &page, mk_iq_arena(q), query);
-	if (error != 0) {
-		mk_iq_error(q, error, NULL);
-		return MK_DONE;
-	}
+	if (error != 0)
+		return room_refuse_iq(q, error, NULL);
 	if (!is_items)
 		room_info(r, mk_iq_from(q), query);
 	mk_iq_result(q, query);

@@ -8,6 +8,8 @@
 
 #include <meerkat/svc/rooms.h>
 
+#define BLOCKED_TEXT "Your address is on a block list."
+
 struct asking {
 	struct mk_store *st;           /* in a job                              */
 	const struct mk_jid *room, *who;
@@ -35,19 +37,14 @@ static void work(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_store *st
 	*(int *)data = a.may;
 }
 
-static enum mk_verdict refuse(struct mk_inst *i, struct mk_ev_stanza *ev)
-{
-	room_refuse(i, ev->stanza, ev->to, MK_ERR_FORBIDDEN, "Your address is on a block list.");
-	return MK_DONE;
-}
-
 static enum mk_verdict done(struct mk_inst *i, struct mk_ev_stanza *ev, void *data)
 {
 	int may = *(int *)data;
 
 	mk_free(data);
 	/* A storage failure keeps nobody out. */
-	return may == 0 ? refuse(i, ev) : room_take(i, room_peek(mk_entity_find(ev->to)), ev);
+	return may == 0 ? room_refuse_ev(i, ev, MK_ERR_FORBIDDEN, BLOCKED_TEXT)
+		: room_take(i, room_peek(mk_entity_find(ev->to)), ev);
 }
 
 enum mk_verdict guard_ask(struct mk_inst *i, const struct room *r, struct mk_ev_stanza *ev)
@@ -64,7 +61,7 @@ enum mk_verdict guard_ask(struct mk_inst *i, const struct room *r, struct mk_ev_
 	    (r != NULL && room_affil(r, ev->from) >= AFFIL_MEMBER))
 		return MK_NEXT;
 	if (a.may == 0)
-		return refuse(i, ev);
+		return room_refuse_ev(i, ev, MK_ERR_FORBIDDEN, BLOCKED_TEXT);
 	may = mk_alloc(sizeof *may);
 	*may = -MK_ECLOSED;
 	return mk_ev_job_then(ev, work, done, may);

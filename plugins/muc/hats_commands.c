@@ -22,12 +22,6 @@ static const struct { const char *node, *name; } nodes[] = {
 };
 #define NODES (sizeof nodes / sizeof *nodes)
 
-static enum mk_verdict refuse(struct mk_iq_req *q, uint16_t error, const char *text)
-{
-	room_refuse_iq(q, error, text);
-	return MK_DONE;
-}
-
 /* Who may do it (admins), or see it: who wears what is told by address. */
 static bool may(const struct room *r, const struct mk_jid *jid, enum command n)
 {
@@ -217,7 +211,7 @@ static enum mk_verdict change(struct room *r, struct mk_iq_req *q, enum command 
 
 	if (!mk_form_is(x, FORM_HATS)) {
 		room_change_free(&c);
-		return refuse(q, MK_ERR_BAD_REQUEST, NULL);
+		return room_refuse_iq(q, MK_ERR_BAD_REQUEST, NULL);
 	}
 	d->node = n;
 	text = hats_write(c->arena, r->hats);
@@ -230,7 +224,7 @@ static enum mk_verdict change(struct room *r, struct mk_iq_req *q, enum command 
 		if (d->jid != NULL)
 			mk_jid_unref(&d->jid);
 		room_change_free(&c);
-		return refuse(q, error, NULL);
+		return room_refuse_iq(q, error, NULL);
 	}
 	c->data = d;
 	c->sets_hats = true;
@@ -248,13 +242,13 @@ enum mk_verdict commands_iq(struct mk_inst *i, struct room *r, struct mk_iq_req 
 
 	(void)i;
 	if (r == NULL)
-		return refuse(q, MK_ERR_ITEM_NOT_FOUND, NULL);
+		return room_refuse_iq(q, MK_ERR_ITEM_NOT_FOUND, NULL);
 	while (n < NODES && !mk_streq(node, nodes[n].node))
 		n++;
 	if (n == NODES)
-		return refuse(q, MK_ERR_ITEM_NOT_FOUND, NULL);
+		return room_refuse_iq(q, MK_ERR_ITEM_NOT_FOUND, NULL);
 	if (!may(r, mk_iq_from(q), (enum command)n))
-		return refuse(q, MK_ERR_FORBIDDEN, NULL);
+		return room_refuse_iq(q, MK_ERR_FORBIDDEN, NULL);
 	if (mk_streq(action, "cancel")) {
 		mk_iq_result(q, answer(q, (enum command)n, "canceled"));
 		return MK_DONE;

@@ -138,10 +138,8 @@ static enum mk_verdict invite(struct room *r, struct mk_ev_stanza *ev, const str
 
 	if (error == 0 && s != NULL && !seat_may_send(r, s, MK_MESSAGE, mk_stanza_time(ev->stanza)))
 		error = MK_ERR_POLICY_VIOLATION;
-	if (error != 0) {
-		room_refuse(r->inst, ev->stanza, ev->to, error, NULL);
-		return MK_DONE;
-	}
+	if (error != 0)
+		return room_refuse_ev(r->inst, ev, error, NULL);
 	c = room_change_new(r);
 	c->has_invitations = true;
 	if (r->is_locked)
@@ -149,8 +147,7 @@ static enum mk_verdict invite(struct room *r, struct mk_ev_stanza *ev, const str
 	error = check(r, x, c, &text);
 	if (error != 0) {
 		room_change_free(&c);
-		room_refuse(r->inst, ev->stanza, ev->to, error, text);
-		return MK_DONE;
+		return room_refuse_ev(r->inst, ev, error, text);
 	}
 	return room_change_ev(r, ev, c, invited);
 }
@@ -278,8 +275,8 @@ static void decline(struct room *r, const struct mk_ev_stanza *ev, const struct 
 	struct mk_elem *x;
 
 	if (address == NULL || mk_jid_parse(mk_strz(address), &to) < 0) {
-		room_refuse(r->inst, ev->stanza, ev->to,
-			address == NULL ? MK_ERR_BAD_REQUEST : MK_ERR_JID_MALFORMED, NULL);
+		room_refuse_ev(r->inst, ev, address == NULL ? MK_ERR_BAD_REQUEST : MK_ERR_JID_MALFORMED,
+			NULL);
 		return;
 	}
 	if (m->max_reason != 0 && reason.n > (size_t)m->max_reason)

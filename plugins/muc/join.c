@@ -121,7 +121,7 @@ static void change_nick(struct room *r, struct seat *s, struct mk_ev_stanza *ev)
 		: nick_error(r, s->jid, mk_jid_resource(ev->to));
 
 	if (error != 0) {
-		room_refuse(r->inst, ev->stanza, ev->to, error, why_not(error));
+		room_refuse_ev(r->inst, ev, error, why_not(error));
 		return;
 	}
 	presence_rename(r, s, ev);
@@ -233,11 +233,11 @@ static enum mk_verdict address_checked(struct mk_inst *i, struct mk_ev_stanza *e
 	int err = k->err;
 
 	if (k->is_in_doubt)
-		room_refuse(i, ev->stanza, ev->to, MK_ERR_RESOURCE_CONSTRAINT, MK_ROOM_IN_DOUBT_TEXT);
+		room_refuse_ev(i, ev, MK_ERR_RESOURCE_CONSTRAINT, MK_ROOM_IN_DOUBT_TEXT);
 	else if (err == -MK_EPERM)
 		tombstone_refuse(i, ev, &k->tombstone);
 	else if (err < 0)
-		room_refuse(i, ev->stanza, ev->to, MK_ERR_INTERNAL_SERVER_ERROR, NULL);
+		room_refuse_ev(i, ev, MK_ERR_INTERNAL_SERVER_ERROR, NULL);
 	tombstone_clear(&k->tombstone);
 	mk_free(k);
 	if (err < 0)
@@ -251,16 +251,10 @@ static enum mk_verdict create(struct mk_inst *i, struct mk_ev_stanza *ev)
 {
 	struct address_check *k;
 
-	if (!may_create(i, ev->from)) {
-		room_refuse(i, ev->stanza, ev->to, MK_ERR_NOT_ALLOWED,
-			"You may not create rooms "
-			"here.");
-		return MK_DONE;
-	}
-	if (!nick_is_ok(mk_inst_conf(i), mk_jid_resource(ev->to))) {
-		room_refuse(i, ev->stanza, ev->to, MK_ERR_NOT_ACCEPTABLE, NULL);
-		return MK_DONE;
-	}
+	if (!may_create(i, ev->from))
+		return room_refuse_ev(i, ev, MK_ERR_NOT_ALLOWED, "You may not create rooms here.");
+	if (!nick_is_ok(mk_inst_conf(i), mk_jid_resource(ev->to)))
+		return room_refuse_ev(i, ev, MK_ERR_NOT_ACCEPTABLE, NULL);
 	k = mk_alloc(sizeof *k);
 	k->err = -MK_ECLOSED;
 	return mk_ev_job_then(ev, check_address, address_checked, k);
@@ -373,29 +367,23 @@ static enum mk_verdict available(struct mk_inst *i, struct room *r, struct seat 
 
 	if (mk_jid_is_bare(ev->to)) {
 		/* To the room itself: of no use but to ask in (7.2.1). */
-		room_refuse(i, ev->stanza, ev->to, MK_ERR_JID_MALFORMED, NULL);
-		return MK_DONE;
+		return room_refuse_ev(i, ev, MK_ERR_JID_MALFORMED, NULL);
 	}
-	if (is_too_long(i, ev)) {
-		room_refuse(i, ev->stanza, ev->to, MK_ERR_NOT_ACCEPTABLE, "The presence is too large.");
-		return MK_DONE;
-	}
+	if (is_too_long(i, ev))
+		return room_refuse_ev(i, ev, MK_ERR_NOT_ACCEPTABLE, "The presence is too large.");
 	if (s == NULL && join_of(ev) == NULL && !c->old_join) {
 		if (mk_workaround(i, &wa_errors) && r == NULL && !may_create(i, ev->from))
 			return create(i, ev); /* which refuses         */
 		if (mk_workaround(i, &wa_errors) && r != NULL && !room_exists_for(r, ev->from))
-			room_refuse(i, ev->stanza, ev->to, MK_ERR_ITEM_NOT_FOUND,
-				why_not(MK_ERR_ITEM_NOT_FOUND));
+			room_refuse_ev(i, ev, MK_ERR_ITEM_NOT_FOUND, why_not(MK_ERR_ITEM_NOT_FOUND));
 		else
 			kick_stranger(i, ev);
 		return MK_DONE;
 	}
-	if (is_new_nick && nick.n > (size_t)c->max_nick) {
-		room_refuse(i, ev->stanza, ev->to, MK_ERR_NOT_ACCEPTABLE,
+	if (is_new_nick && nick.n > (size_t)c->max_nick)
+		return room_refuse_ev(i, ev, MK_ERR_NOT_ACCEPTABLE,
 			mk_arena_printf(mk_turn_arena(), "The nickname is too long: the limit is %lld bytes.",
 				(long long)c->max_nick));
-		return MK_DONE;
-	}
 	if (is_new_nick && known == NULL && !nicks_is_free(ev->to, nick) &&
 		!is_reserved_for(r, ev->from, nick)) {
 		struct nick_check *k = mk_alloc(sizeof *k);
@@ -407,7 +395,7 @@ static enum mk_verdict available(struct mk_inst *i, struct room *r, struct seat 
 									       : create(i, ev);
 	if (s != NULL && (!is_new_nick || known == NULL || !known->is_taken)) {
 		if (!seat_may_send(r, s, MK_PRESENCE, mk_stanza_time(ev->stanza)))
-			room_refuse(i, ev->stanza, ev->to, MK_ERR_POLICY_VIOLATION,
+			room_refuse_ev(i, ev, MK_ERR_POLICY_VIOLATION,
 				"You send too many stanzas. Please wait a moment.");
 		else if (!is_new_nick)
 			presence_update(r, s, ev);
@@ -420,7 +408,7 @@ static enum mk_verdict available(struct mk_inst *i, struct room *r, struct seat 
 	if (error == 0 && known != NULL && known->is_taken)
 		error = MK_ERR_CONFLICT;
 	if (error != 0)
-		room_refuse(i, ev->stanza, ev->to, error, why_not(error));
+		room_refuse_ev(i, ev, error, why_not(error));
 	else if (awaits_password(c, r, known))
 		return check_password(i, ev);
 	else
@@ -445,8 +433,7 @@ static enum mk_verdict nick_checked(struct mk_inst *i, struct mk_ev_stanza *ev, 
 	if (known.err == 0)
 		return available(i, r, r != NULL ? room_seat(r, ev->from) : NULL, ev, &known);
 	mk_metric_add(i, FAILED, 1);
-	room_refuse(i, ev->stanza, ev->to, MK_ERR_INTERNAL_SERVER_ERROR, NULL);
-	return MK_DONE;
+	return room_refuse_ev(i, ev, MK_ERR_INTERNAL_SERVER_ERROR, NULL);
 }
 
 enum mk_verdict presence_handle(struct mk_inst *i, struct room *r, struct mk_ev_stanza *ev)

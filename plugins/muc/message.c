@@ -88,10 +88,8 @@ static enum mk_verdict change_subject(struct room *r, struct seat *s, struct mk_
 		refuse_subject(r, s, ev);
 		return MK_DONE;
 	}
-	if (text.n > (size_t)conf->max_subject) {
-		room_refuse(r->inst, ev->stanza, ev->to, MK_ERR_NOT_ACCEPTABLE, "The subject is too long.");
-		return MK_DONE;
-	}
+	if (text.n > (size_t)conf->max_subject)
+		return room_refuse_ev(r->inst, ev, MK_ERR_NOT_ACCEPTABLE, "The subject is too long.");
 	c = room_change_new(r);
 	c->sets_subject = true;
 	c->subject = mk_arena_strndup(c->arena, text.p != NULL ? text.p : "", text.n);
@@ -283,10 +281,8 @@ static enum mk_verdict to_one(struct room *r, struct seat *s, struct mk_ev_stanz
 		why = "You may not send private messages here.";
 	} else
 		error = may_speak(r, s, ev->stanza, &why);
-	if (error != 0) {
-		room_refuse(r->inst, ev->stanza, ev->to, error, why);
-		return MK_DONE;
-	}
+	if (error != 0)
+		return room_refuse_ev(r->inst, ev, error, why);
 	/* Addressed to the user, who gets it after a crash, when nobody is in the room. */
 	st = from_occupant(r, s->occupant, ev->stanza, type_name(mk_stanza_type(ev->stanza)),
 		to->seats->jid);
@@ -334,10 +330,8 @@ enum mk_verdict message_handle(struct mk_inst *i, struct room *r, struct mk_ev_s
 		return MK_DONE;
 	if (s == NULL && is_to_room && type == MK_TYPE_GROUPCHAT && failover_forward(i, ev))
 		return MK_DONE;
-	if (!room_exists_for(r, ev->from)) {
-		room_refuse(i, ev->stanza, ev->to, MK_ERR_ITEM_NOT_FOUND, NULL);
-		return MK_DONE;
-	}
+	if (!room_exists_for(r, ev->from))
+		return room_refuse_ev(i, ev, MK_ERR_ITEM_NOT_FOUND, NULL);
 	if (is_to_room && type != MK_TYPE_GROUPCHAT) {
 		v = undecided_message(r, ev);
 		if (v == MK_NEXT)
@@ -348,15 +342,15 @@ enum mk_verdict message_handle(struct mk_inst *i, struct room *r, struct mk_ev_s
 			return v;
 	}
 	if (s == NULL)
-		room_refuse(i, ev->stanza, ev->to, MK_ERR_NOT_ACCEPTABLE, JOIN_FIRST_TEXT);
+		room_refuse_ev(i, ev, MK_ERR_NOT_ACCEPTABLE, JOIN_FIRST_TEXT);
 	else if (!is_to_room)
 		return to_one(r, s, ev);
 	else if (type == MK_TYPE_GROUPCHAT)
 		return say(r, s, ev);
 	else if (mk_workaround(r->inst, &wa_errors) && (type == MK_TYPE_CHAT || type == MK_TYPE_HEADLINE))
-		room_refuse(i, ev->stanza, ev->to, MK_ERR_NOT_ACCEPTABLE, NULL);
+		room_refuse_ev(i, ev, MK_ERR_NOT_ACCEPTABLE, NULL);
 	else
-		room_refuse(i, ev->stanza, ev->to, MK_ERR_BAD_REQUEST, NULL);
+		room_refuse_ev(i, ev, MK_ERR_BAD_REQUEST, NULL);
 	return MK_DONE;
 }
 
@@ -512,10 +506,8 @@ enum mk_verdict occupant_iq(struct mk_inst *i, struct room *r, struct mk_ev_stan
 		error = MK_ERR_NOT_ALLOWED;
 	else
 		error = may_speak(r, s, ev->stanza, &why);
-	if (error != 0) {
-		room_refuse(i, ev->stanza, ev->to, error, why);
-		return MK_DONE;
-	}
+	if (error != 0)
+		return room_refuse_ev(i, ev, error, why);
 	if (to == s->occupant && mk_elem_is(payload, "ping", NS_PING) &&
 	    mk_stanza_type(ev->stanza) == MK_TYPE_GET) {
 		/* XEP-0410 3.1: who is in need not be asked. */

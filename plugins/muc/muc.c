@@ -210,9 +210,9 @@ static enum mk_verdict to_service(struct mk_inst *i, struct mk_ev_stanza *ev)
 	if (!mk_workaround(i, &wa_errors) || mk_stanza_type(ev->stanza) == MK_TYPE_ERROR)
 		return MK_NEXT;
 	if (mk_stanza_kind(ev->stanza) == MK_MESSAGE)
-		room_refuse(i, ev->stanza, ev->to, MK_ERR_FORBIDDEN, "The service accepts no messages.");
+		room_refuse_ev(i, ev, MK_ERR_FORBIDDEN, "The service accepts no messages.");
 	else if (ev->match == MK_M_IQ && !is_service_request(ev->stanza))
-		room_refuse(i, ev->stanza, ev->to, MK_ERR_FEATURE_NOT_IMPLEMENTED, NULL);
+		room_refuse_ev(i, ev, MK_ERR_FEATURE_NOT_IMPLEMENTED, NULL);
 	else
 		return MK_NEXT;
 	return MK_DONE;
@@ -389,6 +389,15 @@ static bool drain_step(struct mk_inst *i, enum mk_drain_stage stage)
 }
 static const struct mk_drain drain = { .size = sizeof drain, .step = drain_step };
 
+static int (*const starts[])(struct mk_inst *i) = { removal_start, portable_start, watch_start, posts_start,
+	members_start, notices_start, visit_start, direct_start, retract_start, nicks_start };
+/* What other workers, nodes and regions ask. */
+static const struct { const char *name; mk_cluster_fn *fn; } questions[] = {
+	{ ARRIVAL, arrival_look }, { STILL_IN, selfping_asked }, { OPERATOR, operator_ask },
+	{ LISTING, listing_asked }, { CHANNELS, channels_asked }, { REGION_LISTING, listing_region_asked },
+	{ REGION_CHANNELS, channels_region_asked },
+};
+
 static int start(struct mk_inst *i)
 {
 	const struct muc_conf *c = mk_inst_conf(i);
@@ -410,45 +419,15 @@ static int start(struct mk_inst *i)
 	if (err == 0)
 		err = mk_disco_extend(i, MK_DISCO_HOST, true, host_items);
 	if (err == 0)
-		err = removal_start(i);
-	if (err == 0)
-		err = mk_cluster_handle(i, ARRIVAL, 1, arrival_look);
-	if (err == 0)
-		err = mk_cluster_handle(i, STILL_IN, 1, selfping_asked);
-	if (err == 0)
-		err = mk_cluster_handle(i, OPERATOR, 1, operator_ask);
-	if (err == 0)
-		err = portable_start(i);
-	if (err == 0)
-		err = watch_start(i);
-	if (err == 0)
-		err = posts_start(i);
-	if (err == 0)
 		err = mk_quota_add(i, &rooms_quota);
 	if (err == 0)
 		err = mk_service_offer(i, MK_DRAIN, 1, &drain);
-	if (err == 0)
-		err = members_start(i);
-	if (err == 0)
-		err = notices_start(i);
-	if (err == 0)
-		err = visit_start(i);
-	if (err == 0)
-		err = direct_start(i);
-	if (err == 0)
-		err = retract_start(i);
+	for (size_t k = 0; err == 0 && k < sizeof starts / sizeof *starts; k++)
+		err = starts[k](i);
 	if (err == 0)
 		err = cluster_start(i, &replicas);
-	if (err == 0)
-		err = mk_cluster_handle(i, LISTING, 1, listing_asked);
-	if (err == 0)
-		err = mk_cluster_handle(i, CHANNELS, 1, channels_asked);
-	if (err == 0)
-		err = mk_cluster_handle(i, REGION_LISTING, 1, listing_region_asked);
-	if (err == 0)
-		err = mk_cluster_handle(i, REGION_CHANNELS, 1, channels_region_asked);
-	if (err == 0)
-		err = nicks_start(i);
+	for (size_t k = 0; err == 0 && k < sizeof questions / sizeof *questions; k++)
+		err = mk_cluster_handle(i, questions[k].name, 1, questions[k].fn);
 	if (err == 0) {
 		struct shared *s = mk_alloc(sizeof *s);
 		*s = (struct shared){ listings_new(), replicas, mk_rate_new() };

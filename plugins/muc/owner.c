@@ -210,8 +210,7 @@ static enum mk_verdict configure(struct room *r, struct mk_iq_req *q, const stru
 	form_jids_clear(&owners);
 	if (error != 0) {
 		room_change_free(&c);
-		room_refuse_iq(q, error, text);
-		return MK_DONE;
+		return room_refuse_iq(q, error, text);
 	}
 	archive_by_default(r, c->conf);
 	/* Before it is configured nobody was told how it is. */
@@ -263,12 +262,6 @@ static enum mk_verdict end_room(struct room *r, struct mk_iq_req *q, struct mk_s
 	return room_change_iq(r, q, c, ended);
 }
 
-static enum mk_verdict refuse(struct mk_iq_req *q, uint16_t error, const char *text)
-{
-	room_refuse_iq(q, error, text);
-	return MK_DONE;
-}
-
 static enum mk_verdict destroy(struct room *r, struct mk_iq_req *q, const struct mk_elem *d)
 {
 	const struct muc_conf *m = mk_inst_conf(r->inst);
@@ -280,9 +273,9 @@ static enum mk_verdict destroy(struct room *r, struct mk_iq_req *q, const struct
 
 	if ((m->max_reason != 0 && reason.n > (size_t)m->max_reason) ||
 	    (m->max_password != 0 && password.n > (size_t)m->max_password))
-		return refuse(q, MK_ERR_NOT_ACCEPTABLE, "a text is too long");
+		return room_refuse_iq(q, MK_ERR_NOT_ACCEPTABLE, "a text is too long");
 	if (venue != NULL && *venue != '\0' && mk_jid_parse(mk_strz(venue), &j) < 0)
-		return refuse(q, MK_ERR_JID_MALFORMED, NULL);
+		return room_refuse_iq(q, MK_ERR_JID_MALFORMED, NULL);
 	v = end_room(r, q, j != NULL ? mk_strz(mk_jid_full(j)) : MK_STR_NONE, password, reason);
 	if (j != NULL)
 		mk_jid_unref(&j);
@@ -295,9 +288,9 @@ enum mk_verdict owner_iq(struct mk_inst *i, struct room *r, struct mk_iq_req *q)
 
 	(void)i;
 	if (r == NULL)
-		return refuse(q, MK_ERR_ITEM_NOT_FOUND, NULL);
+		return room_refuse_iq(q, MK_ERR_ITEM_NOT_FOUND, NULL);
 	if (room_affil(r, mk_iq_from(q)) != AFFIL_OWNER)
-		return refuse(q, MK_ERR_FORBIDDEN, NULL);
+		return room_refuse_iq(q, MK_ERR_FORBIDDEN, NULL);
 	mk_timer_stop(&r->unlocking);
 	if (!mk_iq_is_set(q)) {
 		owner_get(r, q);

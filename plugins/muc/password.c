@@ -85,7 +85,7 @@ static enum mk_verdict on_response(struct mk_inst *i, struct mk_ev_stanza *ev,
 	} else if (code != 0) {
 		const char *reason = mk_json_text(mk_json_get(answer, "msg"), "");
 
-		room_refuse(i, ev->stanza, ev->to, MK_ERR_NOT_AUTHORIZED, mk_arena_printf(mk_turn_arena(),
+		room_refuse_ev(i, ev, MK_ERR_NOT_AUTHORIZED, mk_arena_printf(mk_turn_arena(),
 			"%lld %s", (long long)code, reason));
 	}
 	mk_json_free(&answer);
@@ -100,15 +100,11 @@ enum mk_verdict password_ask(struct mk_inst *i, struct mk_ev_stanza *ev, struct 
 		.flags = MK_HTTP_CLIENT_ALLOW_PRIVATE, .max_response_bytes = RESPONSE_BYTES };
 	struct attempt *a;
 
-	if (password.n == 0) {
-		room_refuse(i, ev->stanza, ev->to, MK_ERR_NOT_AUTHORIZED, "This room needs a password.");
-		return MK_DONE;
-	}
-	if (!may_try(i, ev)) {
-		room_refuse(i, ev->stanza, ev->to, MK_ERR_RESOURCE_CONSTRAINT,
+	if (password.n == 0)
+		return room_refuse_ev(i, ev, MK_ERR_NOT_AUTHORIZED, "This room needs a password.");
+	if (!may_try(i, ev))
+		return room_refuse_ev(i, ev, MK_ERR_RESOURCE_CONSTRAINT,
 			"Too many attempts to enter this room. Try again in a minute.");
-		return MK_DONE;
-	}
 	/* MongooseIM asks every time, so users get in as soon as the service is back. */
 	q.flags |= mk_workaround(i, &wa_password_retry) ? MK_HTTP_CLIENT_NO_BREAKER
 		: MK_HTTP_CLIENT_SHARED_BREAKER;

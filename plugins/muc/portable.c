@@ -500,10 +500,8 @@ enum mk_verdict discard_iq(struct room *r, struct mk_iq_req *q)
 
 	if (mk_elem_attr(mk_iq_payload(q), "in-use") == NULL &&
 	    (r->seats_n != 0 || r->history_n != 0 || r->is_activity_new ||
-	     mk_parse_int(mk_strz(people), 0, UINT32_MAX, &n) < 0 || n != (int64_t)r->affils.count)) {
-		mk_iq_error(q, MK_ERR_CONFLICT, NULL);
-		return MK_DONE;
-	}
+	     mk_parse_int(mk_strz(people), 0, UINT32_MAX, &n) < 0 || n != (int64_t)r->affils.count))
+		return room_refuse_iq(q, MK_ERR_CONFLICT, NULL);
 	c = room_change_new(r);
 	c->is_destroyed = c->is_moved = true;
 	return room_change_iq(r, q, c, discarded);

@@ -23,15 +23,11 @@ enum mk_verdict post_iq(struct mk_inst *i, struct room *r, struct mk_iq_req *q)
 
 	if (!mk_jid_eq(mk_iq_from(q), mk_iq_to(q)))
 		return MK_NEXT;
-	if (r == NULL || !r->is_stored) {
-		mk_iq_error(q, MK_ERR_ITEM_NOT_FOUND, NULL);
-		return MK_DONE;
-	}
+	if (r == NULL || !r->is_stored)
+		return room_refuse_iq(q, MK_ERR_ITEM_NOT_FOUND, NULL);
 	if ((c->max_message != 0 && mk_elem_text(post).n > (size_t)c->max_message) ||
-	    mk_jid_with_resource(r->jid, mk_strz(mk_elem_attr(post, "nick")), &author.jid) < 0) {
-		mk_iq_error(q, MK_ERR_NOT_ACCEPTABLE, NULL);
-		return MK_DONE;
-	}
+	    mk_jid_with_resource(r->jid, mk_strz(mk_elem_attr(post, "nick")), &author.jid) < 0)
+		return room_refuse_iq(q, MK_ERR_NOT_ACCEPTABLE, NULL);
 	s = mk_room_post_message(post, is_nick_free(r, mk_jid_resource(author.jid)) ? author.jid : r->jid,
 		NULL);
 	occupant_id_make(r, mk_strz(mk_jid_full(author.jid)), id);

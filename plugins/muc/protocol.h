@@ -67,8 +67,10 @@ void room_refuse(struct mk_inst *i, const struct mk_stanza *s, const struct mk_j
 /* That answer, open and not sent yet; or NULL. */
 struct mk_stanza *room_refusal(struct mk_inst *i, const struct mk_stanza *s, const struct mk_jid *to,
 	uint16_t error, const char *text);
-/* The same for a request. */
-void room_refuse_iq(struct mk_iq_req *q, uint16_t error, const char *text);
+/* These refuse the stanza of an event, or a request, and return MK_DONE. */
+enum mk_verdict room_refuse_ev(struct mk_inst *i, const struct mk_ev_stanza *ev, uint16_t error,
+	const char *text);
+enum mk_verdict room_refuse_iq(struct mk_iq_req *q, uint16_t error, const char *text);
 /* A message of type groupchat from the room to all: <x xmlns='…#user'> with these
  * status codes (104, 170 ...; ended by 0). */
 void room_tell_codes(struct room *r, const int *codes);

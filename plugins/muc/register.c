@@ -16,12 +16,6 @@
 /* Admins who are written to if none is in the room. */
 #define ADMINS_MAX 20
 
-static enum mk_verdict refuse(struct mk_iq_req *q, uint16_t error, const char *text)
-{
-	room_refuse_iq(q, error, text);
-	return MK_DONE;
-}
-
 /* ---- asking what is needed -------------------------------------------------------------------- */
 
 static void describe(const struct room *r, struct mk_iq_req *q)
@@ -110,21 +104,22 @@ static enum mk_verdict submit(struct room *r, struct mk_iq_req *q, const struct 
 	if (error == 0)
 		error = affil_change_ok(r, c, user, a, &text);
 	if (error != 0) {
-		refuse(q, error, text);
+		room_refuse_iq(q, error, text);
 		room_change_free(&c);
 	} else if (needs_approval && !may_bother(r, user, ASKED_MEMBERSHIP, mk_wall_ms())) {
-		refuse(q, MK_ERR_RESOURCE_CONSTRAINT, "You have asked already. Please try again "
-			"later.");
+		room_refuse_iq(q, MK_ERR_RESOURCE_CONSTRAINT,
+			"You have asked already. Please try again later.");
 		room_change_free(&c);
 	} else if (needs_approval) {
 		ask_admins(r, user, prepared);
 		mk_iq_result(q, NULL);
 		room_change_free(&c);
 	} else if (is_new && room_mutes(r)) {
-		refuse(q, MK_ERR_NOT_ALLOWED, "This room is moderated, so only its admins grant membership.");
+		room_refuse_iq(q, MK_ERR_NOT_ALLOWED,
+			"This room is moderated, so only its admins grant membership.");
 		room_change_free(&c);
 	} else if (is_new && !room_allows(r, mk_iq_from(q), RIGHT_READ)) {
-		refuse(q, MK_ERR_NOT_AUTHORIZED, "Enter the room with its password first.");
+		room_refuse_iq(q, MK_ERR_NOT_AUTHORIZED, "Enter the room with its password first.");
 		room_change_free(&c);
 	} else {
 		room_change_affil(c, r, user, a, prepared, NULL);
@@ -145,7 +140,7 @@ static enum mk_verdict unregister(struct room *r, struct mk_iq_req *q)
 
 	if (a == NULL || !mk_jid_eq(a->jid, user) || (a->nick == NULL && now != AFFIL_MEMBER)) {
 		mk_jid_unref(&user);
-		return refuse(q, MK_ERR_REGISTRATION_REQUIRED, NULL);
+		return room_refuse_iq(q, MK_ERR_REGISTRATION_REQUIRED, NULL);
 	}
 	c = room_change_new(r);
 	room_change_affil(c, r, user, now == AFFIL_MEMBER ? AFFIL_NONE : now, "", NULL);
@@ -160,9 +155,9 @@ enum mk_verdict register_iq(struct mk_inst *i, struct room *r, struct mk_iq_req 
 
 	(void)i;
 	if (r == NULL)
-		return refuse(q, MK_ERR_ITEM_NOT_FOUND, NULL);
+		return room_refuse_iq(q, MK_ERR_ITEM_NOT_FOUND, NULL);
 	if (room_affil(r, mk_iq_from(q)) == AFFIL_OUTCAST)
-		return refuse(q, MK_ERR_NOT_ALLOWED, NULL);
+		return room_refuse_iq(q, MK_ERR_NOT_ALLOWED, NULL);
 	if (!mk_iq_is_set(q)) {
 		describe(r, q);
 		return MK_DONE;
@@ -205,7 +200,7 @@ enum mk_verdict register_message(struct room *r, struct mk_ev_stanza *ev, const 
 	}
 	if (error != 0) {
 		room_change_free(&c);
-		room_refuse(r->inst, ev->stanza, ev->to, error, text);
+		room_refuse_ev(r->inst, ev, error, text);
 	} else {
 		room_change_affil(c, r, user, AFFIL_MEMBER, prepared, NULL);
 		c->is_requested = true;

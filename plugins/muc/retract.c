@@ -288,23 +288,17 @@ enum mk_verdict moderate_iq(struct mk_inst *i, struct room *r, struct mk_iq_req 
 	struct moderating *m;
 	char id[33];
 
-	if (r == NULL) {
-		room_refuse_iq(q, MK_ERR_ITEM_NOT_FOUND, NULL);
-		return MK_DONE;
-	}
+	if (r == NULL)
+		return room_refuse_iq(q, MK_ERR_ITEM_NOT_FOUND, NULL);
 	if ((s == NULL || s->occupant->role != ROLE_MODERATOR) &&
-	    room_affil(r, mk_iq_from(q)) < AFFIL_ADMIN) {
-		room_refuse_iq(q, MK_ERR_FORBIDDEN,
+	    room_affil(r, mk_iq_from(q)) < AFFIL_ADMIN)
+		return room_refuse_iq(q, MK_ERR_FORBIDDEN,
 			"Only moderators are allowed to moderate other participants' messages");
-		return MK_DONE;
-	}
 	if (!mk_iq_is_set(q) || moderate == NULL || mk_elem_attr(e, "id") == NULL)
 		return MK_FAIL;
 	reason = mk_elem_child_text(moderate, "reason", mk_elem_xmlns(moderate));
-	if (reason.n > (size_t)c->max_reason) {
-		room_refuse_iq(q, MK_ERR_NOT_ACCEPTABLE, "The reason is too long.");
-		return MK_DONE;
-	}
+	if (reason.n > (size_t)c->max_reason)
+		return room_refuse_iq(q, MK_ERR_NOT_ACCEPTABLE, "The reason is too long.");
 	m = mk_arena_alloc(mk_iq_arena(q), sizeof *m);
 	m->named = mk_elem_attr(e, "id");
 	m->id = parse_id(m->named);

@@ -109,9 +109,17 @@ void room_refuse(struct mk_inst *i, const struct mk_stanza *s, const struct mk_j
 		mk_send_refusal(&answer, s);
 }
 
-void room_refuse_iq(struct mk_iq_req *q, uint16_t error, const char *text)
+enum mk_verdict room_refuse_ev(struct mk_inst *i, const struct mk_ev_stanza *ev, uint16_t error,
+	const char *text)
+{
+	room_refuse(i, ev->stanza, ev->to, error, text);
+	return MK_DONE;
+}
+
+enum mk_verdict room_refuse_iq(struct mk_iq_req *q, uint16_t error, const char *text)
 {
 	mk_iq_error(q, error, text);
+	return MK_DONE;
 }
 
 void room_tell_codes(struct room *r, const int *codes)

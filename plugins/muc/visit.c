@@ -145,9 +145,8 @@ static enum mk_verdict open_for(struct mk_inst *i, struct room *r, struct mk_iq_
 {
 	if (r == NULL && may_create(i, who))
 		return operator_make(i, q, mk_jid_full(who));
-	mk_iq_error(q, r != NULL ? MK_ERR_CONFLICT : MK_ERR_NOT_ALLOWED,
+	return room_refuse_iq(q, r != NULL ? MK_ERR_CONFLICT : MK_ERR_NOT_ALLOWED,
 		r != NULL ? "the room exists already" : "this user may not make rooms here");
-	return MK_DONE;
 }
 
 enum mk_verdict visitor_iq(struct mk_inst *i, struct room *r, struct mk_iq_req *q, const char *text)

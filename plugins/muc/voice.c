@@ -113,6 +113,6 @@ enum mk_verdict voice_message(struct room *r, struct mk_ev_stanza *ev)
 	else if (s->occupant->role < ROLE_PARTICIPANT)
 		request(r, s);
 	if (error != 0)
-		room_refuse(r->inst, ev->stanza, ev->to, error, NULL);
+		room_refuse_ev(r->inst, ev, error, NULL);
 	return MK_DONE;
 }
