@@ -7,6 +7,7 @@ only functions and variables of that row and of the rows above it. Prints a line
 fault.
 """
 
+import glob
 import os
 import re
 import sys
@@ -19,6 +20,9 @@ NOT_CODE = re.compile(r"""/\*.*?\*/|//[^\n]*|"(?:\\.|[^"\\\n])*"|'\\?.'""", re.S
 FUNCTION = re.compile(r"^(static\b)?[\w *]*?\b(\w+)\([^;{]*\)\s*\{", re.M)
 VARIABLE = re.compile(r"^(?!extern|typedef|(?:struct|union) \w+;)"
                       r"(static\b)?[\w *]*[ *](\w+)(?:\[\w*\])* *[=;]", re.M)
+# Code in a header belongs to each file that uses it.
+MACRO = re.compile(r"^#define (\w+)((?:.*\\\n)*.*)", re.M)
+INLINE = re.compile(r"^static inline [\w *]*?(\w+)\((.*?)^}", re.M | re.S)
 NAME = re.compile(r"(?<![.\w])(?<!->)(?<!struct )\w+")
 
 # For each file, the files that it uses, each with one of the names that it uses there.
@@ -43,6 +47,10 @@ def graph_of(paths: list[str]) -> Graph:
     code = {path: NOT_CODE.sub(" ", read(path)) for path in paths}
     defined = {path: {name: bool(static) for static, name in FUNCTION.findall(text) + VARIABLE.findall(text)}
                for path, text in code.items()}
+    headers = NOT_CODE.sub(" ", "".join(map(read, glob.glob(os.path.dirname(paths[0]) + "/*.h"))))
+    shared = dict(MACRO.findall(headers) + INLINE.findall(headers))
+    for path in paths:
+        code[path] += " ".join(shared.get(name, "") for name in set(NAME.findall(code[path])))
     home = {name: path for path in paths for name, is_static in defined[path].items() if not is_static}
     return {path: {home[name]: name for name in NAME.findall(text)
                    if name in home and name not in defined[path]}
