@@ -45,6 +45,7 @@ void room_send(struct room *r, struct mk_stanza *s, int whom)
 
 void occupant_send(const struct occupant *o, struct mk_stanza *s)
 {
+	const struct mk_jid *first = o->seats->jid;
 	bool is_sent = false;
 
 	for (const struct seat *seat = o->seats; seat != NULL; seat = seat->next) {
@@ -52,7 +53,7 @@ void occupant_send(const struct occupant *o, struct mk_stanza *s)
 		seat_send(seat, s);
 	}
 	if (!is_sent)
-		mk_send_to(s, o->seats->jid); /* it is stored for the user             */
+		mk_send_to(s, first); /* it is stored for the user */
 }
 
 static void set_by(struct mk_elem *root, const struct mk_jid *room, const char *type)
