@@ -46,13 +46,16 @@ struct mk_account_change {
 	const struct mk_jid *user;
 	const char *condition, *text;  /* with ENDS: of the stream error; SUSPENDED: text is the reason */
 	struct mk_stanza *last;        /* ENDS: a last stanza for one of its sessions */
-	union { int64_t since_ms, id; };       /* SUSPENDED; ENDS: above that of mk_ended_note, or 0 */
+	union { int64_t since_ms, id; };       /* SUSPENDED; others: above that of mk_ended_note, or 0 */
 };
 /* Whether this node has ended the account's sessions since then. It remembers only the latest accounts, which
  * is enough for a login that is under way. Any thread. */
 bool mk_account_ended_since(const struct mk_jid *user, mk_usec since);
 /* Applies a change that a peer has broadcast. Borrows n. The user's home worker. */
 void mk_account_apply_change(const struct mk_account_change *n);
+/* After mk_ended_note, unless mk_account_end_all follows: tells all nodes that later sessions of the account
+ * are not meant. The record's id can be seconds ahead of all clocks. */
+void mk_ended_announce(const struct mk_jid *who);
 
 /*
  * In a cluster, mk_ended_note records that the current sessions of `who` (an account, one session,

@@ -40,6 +40,13 @@ int64_t mk_account_end_heard_ms(const struct mk_jid *user, int64_t id)
 		: INT64_MAX;
 }
 
+static void note_heard(const struct mk_account_change *n)
+{
+	if (n->id != 0)
+		heard[(n->user->bare_hash >> 32) % HEARD] =
+			(struct heard){ n->user->bare_hash, n->id, mk_wall_ms() };
+}
+
 bool mk_ending_spares(const char *text, const struct mk_session *s)
 {
 	return mk_streq(text, MK_ENDED_BY_CHANGE) && mk_session_credential(s) != 0;
@@ -60,9 +67,7 @@ static void end_sessions(const struct mk_account_change *n, const struct mk_jid 
 
 	recently_ended[n->user->bare_hash % RECENT].hash = n->user->bare_hash;
 	recently_ended[n->user->bare_hash % RECENT].time = mk_now_usec();
-	if (n->id != 0)
-		heard[(n->user->bare_hash >> 32) % HEARD] =
-			(struct heard){ n->user->bare_hash, n->id, mk_wall_ms() };
+	note_heard(n);
 	if (mk_account_ends != NULL)
 		mk_account_ends(n->user);
 	if (e == NULL)
@@ -116,6 +121,24 @@ void mk_account_end_all(const struct mk_jid *user, const char *condition, const 
 		mk_workers_call(at_home, &x);
 	broadcast(&x.change);
 	mk_jid_unref(&one);
+}
+
+static void hear(struct mk_worker *w, void *change)
+{
+	const struct mk_account_change *n = change;
+
+	if (mk_home_of(n->user) == w)
+		note_heard(n);
+}
+
+void mk_ended_announce(const struct mk_jid *who)
+{
+	struct mk_jid *user = mk_jid_to_bare(who);
+	struct mk_account_change n = { .kind = MK_ACCOUNT_CHANGED, .user = user, .id = mk_uid() };
+
+	mk_workers_call(hear, &n);
+	broadcast(&n);
+	mk_jid_unref(&user);
 }
 
 struct other_clients { struct mk_store *st; const struct mk_jid *kept; struct mk_jid *user; int err; };
@@ -223,6 +246,7 @@ void mk_account_apply_change(const struct mk_account_change *n)
 {
 	switch (n->kind) {
 	case MK_ACCOUNT_CHANGED:
+		note_heard(n);
 		mk_account_forget(n->user);
 		break;
 	case MK_ACCOUNT_ENDS:

@@ -139,6 +139,8 @@ int64_t mk_kick(struct mk_cmd *c, struct mk_store *st, const struct mk_jid *jid,
 	if (mk_ended_note(st, jid, l.condition, why) < 0)
 		mk_buf_addz(&c->warning, "storage does not answer: nodes that can't be reached now will not "
 			"hear of this");
+	if (mk_cluster != NULL && mk_jid_local(jid).n != 0)
+		mk_ended_announce(jid);
 	mk_workers_call(kick_worker, &l);
 	return l.n;
 }

@@ -531,3 +531,17 @@ def test_a_new_password_during_a_failover_returns_a_held_room_message():
         s.reset_password("cat", "command")
         s.login("cat/phone", "legacy", True, "a")
     assert s.seen.bounced == {"msg-1": "not-acceptable"} and "msg-1" not in s.seen.acked
+
+
+@pytest.mark.simulated(only=True)
+def test_a_login_right_after_an_erasure_outlasts_the_start_of_a_node():
+    """After an upgrade, the id of the stored end of her sessions is seconds ahead of the clocks."""
+    with FullClusterStory() as s:
+        s.login("cat/laptop", "legacy", True, "c")
+        s.upgrade("c")
+        s.erase("cat")
+        s.login("cat/phone", "legacy", True, "c")
+        s.stop_node("b")
+        s.start_node("b")
+        s.check()
+    assert not s.left_out
