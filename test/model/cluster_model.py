@@ -218,7 +218,15 @@ class ClusterModel(Model):
                 self._doubt(m, account)
         return creates
 
+    def _replays_meet_blocks(self):
+        """A takeover replays what waits in a detached session, and a replay obeys today's block list."""
+        detached = {owner(d) for d, s in self.sessions.items() if not s.connected}
+        for m in self.messages if self.lost_nodes else ():
+            if m.kind == "chat" and m.to in detached and self.blocks(m.to, owner(m.sender)):
+                self._may_bounce(m)
+
     def _block_changed(self, me, other):
+        self._replays_meet_blocks()
         self._forget_rooms_left(self.delayed)
         for m in self.delayed:
             if m.kind == "chat" and {m.to, owner(m.sender)} == {me, other}:
@@ -319,6 +327,7 @@ class ClusterModel(Model):
     def lose_processes(self, count):
         self.lost_nodes += count
         self._fault("takeover")
+        self._replays_meet_blocks()
         for account, room in self.left_rooms:
             self._note(account, room, "maybe in")
         for m in self.messages:

@@ -352,9 +352,13 @@ class Model:
         need(history and not self.blocks(me, peer) and (how == "reset" or peer in ACCOUNTS))
         last = history[-1]
         need(how == "reset" or owner(last.sender) != me)
+        # A marker that does not name the last message resets nothing.
+        may_have_later = any(what.endswith("in") and m is None and epoch >= last.epoch
+                             for what, m, epoch in account.inbox[peer])
         if how == "reset":
             self._note(me, peer, "read")
-        elif not self.sessions[device].sm or any(m.epoch == last.epoch for m in history[:-1]):
+        elif (not self.sessions[device].sm or may_have_later
+              or any(m.epoch == last.epoch for m in history[:-1])):
             self._note(me, peer, "maybe read")
         else:
             self._note(me, peer, "read", last)
