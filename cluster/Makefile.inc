@@ -26,6 +26,7 @@ libcluster_a_SOURCES = cluster/env.h cluster/node/health.c cluster/node/health.h
 	cluster/wire/frame.c cluster/wire/frame.h cluster/wire/types.h
 libcluster_a_SOURCES += cluster/adapter/healing.c cluster/adapter/reconcile.c cluster/adapter/reconcile.h
 pkginclude_HEADERS += core/include/meerkat/reconcile.h
+libcluster_a_SOURCES += cluster/node/changes.c
 libcluster_a_SOURCES += cluster/adapter/claim_table.c cluster/adapter/claims.c cluster/adapter/withheld.c \
 	cluster/admin/admin.h cluster/admin/barrier.c \
 	cluster/admin/commands.c cluster/admin/credentials.c \

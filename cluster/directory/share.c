@@ -86,10 +86,13 @@ struct mk_cell mk_cells_at(struct mk_str cells, size_t k)
 }
 
 /* Applies a change to a set of entries and to its checksum. */
-static void apply(struct mk_directory *d, struct set *set, struct mk_cell c)
+static void apply(const struct mk_share *s, struct set *set, struct mk_cell c)
 {
+	struct mk_directory *d = s->conf.directory;
 	struct mk_place p = mk_place_unpack(c, set->owner), was;
 
+	if (s->conf.changed != NULL)
+		s->conf.changed(s->conf.arg, &(uint64_t){ p.account });
 	if ((c.b & PRESENT) != 0 ? mk_directory_put(d, &p, &was) : mk_directory_remove(d, &p, &was))
 		set->sum -= mix(mk_place_pack(&was));
 	if ((c.b & PRESENT) != 0)
@@ -158,6 +161,8 @@ uint16_t mk_share_owner(struct mk_share *s)
 
 static void show(struct mk_share *s, const struct remote *r, bool is_visible)
 {
+	if (s->conf.changed != NULL)
+		s->conf.changed(s->conf.arg, NULL);
 	if (is_visible && s->watch.shown != NULL)
 		s->watch.shown(s->watch.arg, r->name, r->shown.owner);
 	mk_directory_show(s->conf.directory, r->shown.owner, is_visible);
@@ -270,7 +275,7 @@ static void on_ops(struct mk_share *s, struct remote *r, const struct mk_control
 	for (size_t k = 0; k < n; k++) {
 		struct mk_cell cell = mk_cells_at(c->cells, k);
 
-		apply(s->conf.directory, set, cell);
+		apply(s, set, cell);
 		if ((cell.b & PRESENT) == 0 || set != &r->shown || !r->is_visible ||
 			s->watch.appeared == NULL)
 			continue;
@@ -304,7 +309,7 @@ static void on_snapshot(struct mk_share *s, struct remote *r, const struct mk_co
 	if (r->incoming.owner == 0)
 		return;
 	for (size_t k = 0; k < c->cells.n / sizeof(struct mk_cell); k++)
-		apply(s->conf.directory, &r->incoming, mk_cells_at(c->cells, k));
+		apply(s, &r->incoming, mk_cells_at(c->cells, k));
 	r->incoming.seq = c->seq;
 }
 
@@ -426,7 +431,7 @@ static void change(struct mk_share *s, struct mk_cell c)
 {
 	struct set own = { .sum = s->sum };
 
-	apply(s->conf.directory, &own, c);
+	apply(s, &own, c);
 	s->sum = own.sum;
 	s->log[++s->seq % s->conf.log_size] = c;
 }

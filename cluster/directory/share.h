@@ -19,6 +19,8 @@ struct mk_share_conf {
 	void *arg;
 	/* Sends to that node. Returns false if the link is full; the caller flushes once it has room. */
 	bool (*send)(void *arg, const char *to, const struct mk_control *c);
+	/* An entry of any node for that account is changed; with NULL, for any account. May be NULL. */
+	void (*changed)(void *arg, const uint64_t *account);
 };
 
 struct mk_share;

@@ -125,4 +125,7 @@ void mk_node_save_state(void);
 /* inherit.c: enters the accounts of the previous process in the new directory. */
 void mk_node_adopt_inherited(void);
 
+/* changes.c: the home node of that account, or with NULL of any, may be another one now. */
+void mk_node_note_change(void *arg, const uint64_t *account);
+
 #endif

@@ -248,7 +248,7 @@ static void on_answered(void *arg, void *request, int home)
 
 static void on_settle(void *arg, uint64_t account, uint64_t ticket)
 {
-	(void)arg;
+	mk_node_note_change(arg, &account);
 	mk_local.events->settle(account, ticket);
 }
 
@@ -260,7 +260,7 @@ static void on_lost(void *arg, uint64_t account)
 
 static void on_moved(void *arg)
 {
-	(void)arg;
+	mk_node_note_change(arg, NULL);
 	if (mk_local.events->moved != NULL)
 		mk_local.events->moved();
 }
@@ -274,6 +274,7 @@ static bool is_expected(void *arg, uint64_t account)
 void mk_node_wire_tables(struct mk_share_conf *share, struct mk_homes_conf *homes)
 {
 	share->send = share_send;
+	share->changed = mk_node_note_change;
 	homes->send = homes_send;
 	homes->answered = on_answered;
 	homes->settle = on_settle;

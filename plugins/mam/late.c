@@ -6,8 +6,11 @@
  * The end of an archive is read from the database if a row
  *
  * - has an id that is not above the highest one that this node has written or read of the archive;
- * - is replayed, or has an old id: the archive may have had another home since;
- * - is contested: writing was interrupted, or a node has failed over, so another node may be writing, too.
+ * - is replayed, or has an old id and the archive may have had another home since;
+ * - is contested, so that another node may be writing, too: a write has failed, a node has failed over, or the
+ *   row has waited long and the archive may have had another home meanwhile.
+ *
+ * Waiting alone causes no read, because that would make an overloaded node slower still.
  *
  * The entries of archive_moved are written before their rows. Contested archives are read again after the
  * batch, because the other node may have written in between.
@@ -24,8 +27,8 @@
 
 #define PLACES 16384
 /* Below the 3 s after which an account gets a new home although rows of it still wait. */
-#define INTERRUPTED_USEC (2000 * 1000)
-#define STILL_HOME_USEC  (1000 * 1000)
+#define OVERDUE_USEC    (2000 * 1000)
+#define STILL_HOME_USEC (1000 * 1000)
 #define READ_MAX 10000
 #define KEYS_MAX 1000
 
@@ -82,7 +85,14 @@ void late_note_read(struct owner o, int64_t id)
 	note_highest(owner_hash(o), id);
 }
 
-static void note_rows(const struct mk_appended *rows, uint32_t n)
+static bool may_be_shared(struct mk_arena *a, const struct mk_appended *row)
+{
+	const struct owner o = { mk_value_str(&row->row[0]), mk_value_str(&row->row[1]) };
+
+	return nodes_may_have_shared(a, o, ((const struct pending *)row->data)->id);
+}
+
+static void note_rows(struct mk_arena *a, const struct mk_appended *rows, uint32_t n)
 {
 	pthread_mutex_lock(&lock);
 	for (uint32_t k = 0; k < n; k++) {
@@ -92,9 +102,9 @@ static void note_rows(const struct mk_appended *rows, uint32_t n)
 		if (r->is_noted)
 			continue;
 		p = place_of(r->owner);
-		/* A node that is overloaded has only old ids, and must not read for each of them. */
 		r->needs_check = r->id <= p->highest || r->id <= p->evicted || r->is_replay ||
-			(r->is_old && (p->appended == 0 || r->appended - p->appended > STILL_HOME_USEC));
+			(r->is_old && (p->appended == 0 || r->appended - p->appended > STILL_HOME_USEC) &&
+			 may_be_shared(a, &rows[k]));
 		r->is_noted = true;
 		p->appended = r->appended;
 		if (r->id > p->highest)
@@ -247,10 +257,10 @@ static void decide(struct group *g, const struct mk_rows *last, bool is_failover
 
 /* ---- a batch ----------------------------------------------------------------------------------- */
 
-/* The account was not open here, so another node may have opened it without waiting for the row. */
-static bool is_overdue(const struct pending *r, mk_usec now)
+/* Another node may have opened the account without waiting for the row. */
+static bool is_overdue(struct mk_arena *a, const struct mk_appended *row, mk_usec now)
 {
-	return r->waits && now - r->appended > INTERRUPTED_USEC;
+	return now - ((const struct pending *)row->data)->appended > OVERDUE_USEC && may_be_shared(a, row);
 }
 
 /* Returns the archives that have to be read. contested_until: rows appended up to then are contested. */
@@ -267,7 +277,8 @@ static uint32_t groups_make(struct mk_arena *a, const struct mk_appended *rows, 
 	*out = mk_arena_alloc(a, n * sizeof **out);
 	for (uint32_t first = 0, end; first < n; first = end) {
 		const struct pending *head = sorted[first]->data;
-		bool is_contested = head->appended <= contested_until, is_wanted = false;
+		bool is_contested = head->appended <= contested_until || is_overdue(a, sorted[first], now);
+		bool is_wanted = false;
 
 		for (end = first; end < n; end++) {
 			const struct pending *r = sorted[end]->data;
@@ -275,7 +286,6 @@ static uint32_t groups_make(struct mk_arena *a, const struct mk_appended *rows, 
 			if (r->owner != head->owner)
 				break;
 			is_wanted |= r->needs_check;
-			is_contested |= is_overdue(r, now);
 		}
 		if (!is_wanted && !is_contested)
 			continue;
@@ -316,10 +326,13 @@ static enum mk_store_status moves_write(struct mk_store *st, struct group *g, ui
 
 /* Whether another node may have delivered to the account before this row was there, or may have written
  * the row without BOX_WAITS. */
-static bool is_late(const struct pending *r, mk_usec now, int64_t wall_ms)
+static bool is_late(struct mk_arena *a, const struct mk_appended *row, mk_usec now, int64_t wall_ms)
 {
-	return r->has_entry || r->is_repeated || is_overdue(r, now) ||
-		wall_ms - mk_uid_wall_ms(r->id) > INTERRUPTED_USEC / 1000;
+	const struct pending *r = row->data;
+
+	return r->has_entry || r->is_repeated || is_overdue(a, row, now) ||
+		(wall_ms - mk_uid_wall_ms(r->id) > OVERDUE_USEC / 1000 &&
+		 (r->is_replay || r->has_no_event || may_be_shared(a, row)));
 }
 
 /* After their rows: the list drops entries that have none. */
@@ -335,7 +348,7 @@ static enum mk_store_status list_late(struct mk_store *st, const struct mk_appen
 	for (uint32_t k = 0; k < n; k++) {
 		const struct pending *r = rows[k].data;
 
-		if (!r->waits || !(may_drain || is_late(r, now, wall_ms)))
+		if (!r->waits || !(may_drain || is_late(mk_store_arena(st), &rows[k], now, wall_ms)))
 			continue;
 		if (keys == NULL)
 			keys = mk_arena_alloc(mk_store_arena(st), n * sizeof(struct mk_value *));
@@ -393,39 +406,28 @@ static enum mk_store_status cancel_purged(struct mk_store *st, const struct mk_a
 static enum mk_store_status watch(struct mk_store *st, const struct mk_appended *rows, uint32_t n,
 	enum mk_append_stage stage)
 {
-	static mk_usec progress;       /* when this last returned OK            */
-	static mk_usec interrupted;    /* when the last interruption was noticed */
+	static mk_usec interrupted;    /* when the last failure was noticed     */
 	const struct pending *first = rows[0].data;
 	const bool is_written = stage == MK_APPEND_WRITTEN, is_retry = first->is_noted && !is_written;
-	mk_usec since = progress > first->appended ? progress : first->appended;
-	bool is_failover = nodes_fail_over(), is_contested, is_wanted;
+	bool is_failover = nodes_fail_over(), is_wanted;
 	enum mk_store_status s;
 	mk_usec now = mk_now_usec();
 
-	/* A long queue alone is no interruption: reading would make it longer. */
-	if (now - since > INTERRUPTED_USEC || is_retry || stage == MK_APPEND_UNCERTAIN)
+	if (is_retry || stage == MK_APPEND_UNCERTAIN)
 		interrupted = now;
 	s = cancel_purged(st, rows, n);
 	if (s != MK_STORE_OK)
 		return s;
-	note_rows(rows, n);
+	note_rows(mk_store_arena(st), rows, n);
 	for (uint32_t k = 0; k < n && stage != MK_APPEND_UNWRITTEN; k++)
 		((struct pending *)rows[k].data)->is_sent = true;
-	is_wanted = is_contested = is_failover || first->appended <= interrupted;
+	is_wanted = is_failover || first->appended <= interrupted;
 	for (uint32_t k = 0; k < n && !is_wanted; k++)
 		is_wanted = ((const struct pending *)rows[k].data)->needs_check ||
-			is_overdue(rows[k].data, now);
+			is_overdue(mk_store_arena(st), &rows[k], now);
 	if (is_wanted)
 		s = check(st, rows, n, is_failover ? INT64_MAX : interrupted, is_failover, is_written);
-	if (s == MK_STORE_OK && is_written)
-		s = list_late(st, rows, n);
-	if (s != MK_STORE_OK)
-		return s;
-	/* If the node stalls while it reads, the call after the write has to notice it. Reading all
-	 * archives of a batch takes long by itself, and they are read again anyway. */
-	if (is_written || is_contested || !is_wanted)
-		progress = mk_now_usec();
-	return s;
+	return s == MK_STORE_OK && is_written ? list_late(st, rows, n) : s;
 }
 
 void late_append(struct mk_inst *i, const struct mk_ev_stanza *ev, uint64_t owner, const struct mk_value *row,

@@ -29,6 +29,8 @@ extern _Atomic bool is_clustered;
 int nodes_start(struct mk_inst *i);
 /* Notes an id that is being archived. True: another node may have archived higher ones before. Any thread. */
 bool nodes_id_is_old(struct mk_inst *i, int64_t id);
+/* False if no other node can have been the archive's home since that id was made. Any thread. */
+bool nodes_may_have_shared(struct mk_arena *a, struct owner o, int64_t id);
 /* Whether a node was lost or came back lately, and may be writing to the same archives. Any thread. */
 bool nodes_fail_over(void);
 

@@ -8,6 +8,7 @@
  * and its journal is replayed when it returns. For a while after either event, archives may have two writers.
  */
 #include <meerkat/cluster.h>
+#include <meerkat/reconcile.h>
 #include <meerkat/table_home.h>
 #include <pthread.h>
 #include <stdatomic.h>
@@ -20,6 +21,7 @@
 #define BOUND_RUNS_MS (60 * 1000)      /* the bound grows with time for so long */
 #define LOST_MS       (60 * 1000)      /* a failover lasts so long after a loss */
 #define BACK_MS       (10 * 1000)      /* and after the node's return           */
+#define MARGIN_MS     1000             /* for the directory to show a new home  */
 #define NODES_MAX     1024
 
 /* Only releases without leases use this table. It stays, so that their backups can be restored. */
@@ -39,7 +41,7 @@ _Atomic bool is_clustered;
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 /* Written under the lock. The bound is offset_ms plus the monotonic time, up to until_ms of that. */
 static _Atomic int64_t offset_ms, until_ms;
-static _Atomic int64_t failover_until_ms;
+static _Atomic int64_t failover_until_ms, started_ms;
 static unsigned lost_n;                /* under the lock, like is_lost          */
 static bool is_lost[NODES_MAX];
 
@@ -98,6 +100,15 @@ bool nodes_id_is_old(struct mk_inst *i, int64_t id)
 	return ms < bound - OLD_MS || ms < mk_wall_ms() - OLD_MS;
 }
 
+bool nodes_may_have_shared(struct mk_arena *a, struct owner o, int64_t id)
+{
+	const int64_t bound = bound_ms(), wall = mk_wall_ms();
+	const int64_t since_ms = now_ms() - ((bound > wall ? bound : wall) - mk_uid_wall_ms(id)) - MARGIN_MS;
+
+	/* What this node wrote before the plugin started is as unknown as another node's rows. */
+	return since_ms <= started_ms || mk_cluster_may_have_moved(owner_address(a, o), since_ms * 1000);
+}
+
 /* ---- failovers --------------------------------------------------------------------------------- */
 
 static void on_node(struct mk_inst *i, enum mk_cluster_event what, int node)
@@ -131,6 +142,7 @@ int nodes_start(struct mk_inst *i)
 		return 0;
 	if (!is_clustered) {
 		bound_raise(mk_uid_wall_ms(mk_uid()));
+		started_ms = now_ms();
 		is_clustered = true;
 	}
 	r = mk_cluster_handle(i, CLOCK_MESSAGE, 1, on_clock);

@@ -120,5 +120,9 @@ MK_API bool mk_reconcile_is_active(void);
 MK_API void mk_reconcile_note_sent(uint64_t key, uint64_t version);
 MK_API bool mk_reconcile_was_sent(uint64_t key, uint64_t version);
 
+/* In a cluster: false if this node has been the home of a bare address since that time (mk_now_usec), given
+ * that it was at some moment of it. Then no other node has written its rows. Any thread. */
+MK_API bool mk_cluster_may_have_moved(struct mk_str bare, mk_usec since);
+
 MK_END_DECLS
 #endif
