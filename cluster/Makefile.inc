@@ -36,6 +36,7 @@ libcluster_a_SOURCES += cluster/adapter/claim_table.c cluster/adapter/claims.c c
 	cluster/proxy/table.c
 libcluster_a_SOURCES += cluster/adapter/acquire.c cluster/adapter/conflict.c cluster/adapter/later.c \
 	cluster/adapter/release.c cluster/adapter/settle.c
+libcluster_a_SOURCES += cluster/adapter/handover.c cluster/adapter/handover.h
 EXTRA_DIST += cluster/admin/README.md cluster/proxy/README.md
 libcluster_a_SOURCES += cluster/settings/compare.c cluster/settings/compare.h cluster/settings/digests.c \
 	cluster/settings/digests.h cluster/settings/exchange.c cluster/settings/settings.h

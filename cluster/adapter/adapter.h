@@ -97,6 +97,8 @@ void mk_adapter_entity_ended(const struct mk_jid *who);
 
 /* settle.c */
 void mk_adapter_entity_held(const struct mk_jid *who, bool is_held);
+/* Whether stanzas wait for a job here, although their recipient has another home node by now. Workers. */
+bool mk_adapter_works_for_others(void);
 void mk_adapter_settle(uint64_t account, uint64_t ticket);     /* mk_node_events.settle */
 void mk_adapter_settle_begin(void);    /* main thread, before there are plugins */
 /* Asks that node to settle the account, and calls done on this worker, after three seconds at the latest. */

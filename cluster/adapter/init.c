@@ -8,6 +8,7 @@
 #include "account/account.h"
 #include "cluster/adapter/counts.h"
 #include "cluster/adapter/drain.h"
+#include "cluster/adapter/handover.h"
 #include "cluster/adapter/isolation.h"
 #include "cluster/adapter/reconcile.h"
 #include "cluster/adapter/replicas.h"
@@ -63,12 +64,14 @@ static void on_going_down(int peer, bool is_on_purpose)
 
 static void on_moved(void)
 {
+	mk_handover_owners_changed();
 	mk_adapter_moved();
 	mk_replicas_rebalance();
 }
 
 static void on_down(int peer)
 {
+	mk_handover_peer_down(peer);
 	mk_adapter_peer_lost(peer);
 	mk_adapter_set_up(peer, false);
 	mk_saved_replicas_peer_down(peer);
@@ -87,7 +90,7 @@ static int mk_adapter_open(const struct mk_config *c, struct mk_diag *d)
 	mk_nodes_set_patience(c->cluster.patience);
 	mk_adapter_forward_init();
 	mk_adapter_claims_init();
-	mk_flush_init();
+	mk_flush_init(mk_adapter_works_for_others);
 	mk_barrier_init();
 	mk_locks_init();
 	mk_isolation_set_limit(c->cluster.max_isolation);
@@ -146,6 +149,8 @@ static void prepare_replay(void)
 static void leave(void)
 {
 	mk_saved_replicas_save_unanswered();
+	if (is_open)
+		mk_handover_all();
 	mk_node_leave();
 }
 
@@ -168,6 +173,7 @@ static void mk_adapter_stop(bool is_replaced)
 		mk_workers_call(mk_counts_stop, NULL);
 	}
 	mk_node_stop(is_replaced);
+	mk_handover_cancel();
 	mk_spool_review_stop();
 	if (is_open)
 		mk_workers_call(mk_adapter_forward_stop, NULL);
@@ -186,6 +192,7 @@ static void mk_adapter_worker_fini(void)
 
 static bool mk_adapter_is_at_rest(void)
 {
+	mk_handover_cancel();
 	mk_replicas_pause();
 	return !mk_withheld_flush_all() && mk_proxies_are_at_rest() && mk_channels_are_at_rest() &&
 	       !mk_replicas_are_failing_over();
@@ -287,6 +294,7 @@ static const struct mk_cluster_ops ops = {
 	.admin_run_remote = mk_admin_run_remote,
 	.admin_broadcast = mk_admin_broadcast,
 	.admin_plugins_changed = mk_admin_plugins_changed,
+	.handover_await = mk_handover_await,
 };
 
 __attribute__((constructor)) static void register_ops(void)

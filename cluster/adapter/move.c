@@ -4,7 +4,8 @@
  * 1. An account's clients are disconnected. Resumable sessions (XEP-0198) are packed, and the others end. A
  *    room waits until its rows are written.
  * 2. The successor gets the packed state (OFFER), and holds the entity, so stanzas and logins queue there.
- * 3. This node releases the entity. A room's plugin sends its state to the successor itself.
+ * 3. This node releases the entity. A room's plugin sends its state to the successor itself. An account's
+ *    rows may still be queued here, so the successor's write-behind waits for them (handover.h).
  * 4. Peers may still send here. This node forwards those stanzas until every worker of every node has sent
  *    MARK and all have arrived. After COMPLETE the successor sorts its queue and continues.
  */
@@ -13,6 +14,7 @@
 #include <stdio.h>
 
 #include "base/log.h"
+#include "cluster/adapter/handover.h"
 #include "cluster/channel/channel.h"
 #include "cluster/channel/order.h"
 #include "cluster/proxy/proxy.h"
@@ -559,6 +561,7 @@ static void on_acquired(void *arg, struct mk_away *node)
 		return;
 	}
 	if (c->n != 0) {
+		mk_handover_from(c->from);
 		mk_entity_unpack((struct mk_str){ c->bytes, c->n }, NULL, 0);
 		mk_entity_go_on(c->entity);
 	}

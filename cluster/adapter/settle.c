@@ -35,6 +35,13 @@ void mk_adapter_entity_held(const struct mk_jid *who, bool is_held)
 		mk_counts_decrement(&held, mk_node_fingerprint(who));
 }
 
+static bool has_new_home(uint64_t account)
+{
+	return mk_node_look_for(account, &(bool){ false }) != MK_NODE_HERE && !mk_adapter_is_leaving(account);
+}
+
+bool mk_adapter_works_for_others(void) { return mk_counts_any(&held, has_new_home); }
+
 struct settling {
 	struct mk_adapter_later later;
 	struct mk_msg msg;

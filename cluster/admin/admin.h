@@ -54,9 +54,15 @@ void mk_barrier_wait(struct mk_buf *warning);
 
 /* ---- flush.c ------------------------------------------------------------------------ */
 
-/* Main thread, before plugins start. */
-void mk_flush_init(void);
+/* Main thread, before plugins start. has_work: whether a handover has to wait for rows that are yet to come. */
+void mk_flush_init(bool (*has_work)(void));
 bool mk_flush_nodes(const struct mk_jid *about);
+/* Has a node, or MK_CLUSTER_ALL, write its queued rows for adapter/handover.h. A node answers at once if its
+ * database takes no rows, or if its own write-behind waits like that, perhaps for this node. Workers. */
+void mk_flush_for_handover(int node,
+	void (*done)(struct mk_inst *i, const struct mk_cluster_reply *replies, size_t n, void *data),
+	void *data);
+extern _Atomic unsigned mk_flush_waiting_writers;
 /* Fails the requests that this worker has not answered yet. */
 void mk_flush_worker_fini(void);
 

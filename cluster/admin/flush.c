@@ -8,7 +8,7 @@
 
 #include "loop/worker.h"
 #include "route/nodes.h"
-#include "store/store.h"
+#include "store/admission.h"
 #include "base/ban.h"
 
 #define LIMIT_MS mk_nodes_timeout(10000)
@@ -20,7 +20,10 @@ struct flush {
 	struct mk_cluster_question *question;
 	struct mk_append_point rows;
 	mk_usec until;
+	bool is_for_handover, has_all_rows;
 };
+static bool (*has_more)(void);
+_Atomic unsigned mk_flush_waiting_writers;
 static _Thread_local struct mk_list waiting;
 
 static void answer(struct flush *f, int err)
@@ -35,8 +38,15 @@ static void poll_rows(struct mk_wtimer *t)
 {
 	struct flush *f = MK_CONTAINER(t, struct flush, timer);
 
-	if (mk_append_is_stored(&f->rows))
+	if (!f->has_all_rows) {
+		f->has_all_rows = !f->is_for_handover || !has_more();
+		mk_append_point(&f->rows);
+		mk_append_hurry();
+	}
+	if (f->has_all_rows && mk_append_is_stored(&f->rows))
 		answer(f, 0);
+	else if (f->is_for_handover && (mk_flush_waiting_writers != 0 || !mk_admission_takes_rows()))
+		answer(f, -MK_EAGAIN);
 	else if (mk_self->now >= f->until)
 		answer(f, -MK_ETIMEOUT);
 	else
@@ -48,17 +58,16 @@ static void on_flush(struct mk_inst *i, const struct mk_cluster_msg *m, struct m
 {
 	struct flush *f;
 
-	(void)i, (void)m, (void)e;
+	(void)i, (void)e;
 	if (q == NULL)
 		return;
 	if (waiting.next == NULL)
 		mk_list_init(&waiting);
 	f = mk_alloc(sizeof *f);
 	f->question = q;
+	f->is_for_handover = m->bytes.n != 0;
 	f->until = mk_self->now + LIMIT_MS * INT64_C(1000);
 	mk_list_push(&waiting, &f->node);
-	mk_append_point(&f->rows);
-	mk_append_hurry();
 	poll_rows(&f->timer);
 }
 
@@ -79,8 +88,17 @@ bool mk_flush_nodes(const struct mk_jid *about)
 	return is_done;
 }
 
-void mk_flush_init(void)
+void mk_flush_for_handover(int node,
+	void (*done)(struct mk_inst *i, const struct mk_cluster_reply *replies, size_t n, void *data),
+	void *data)
 {
+	mk_cluster_ask(NULL, &(struct mk_cluster_msg){ .size = sizeof(struct mk_cluster_msg), .version = 1,
+		.name = "flush", .node = node, .bytes = MK_STR("handover") }, LIMIT_MS, done, data);
+}
+
+void mk_flush_init(bool (*has_work)(void))
+{
+	has_more = has_work;
 	mk_cluster_handle(NULL, "flush", 1, on_flush);
 }
 

@@ -623,6 +623,10 @@ void mk_channels_stop_batching(void) { mk_workers_call(stop_batching, NULL); }
 
 /* ---- receiving ------------------------------------------------------------------ */
 
+static _Atomic bool is_leaving;
+
+void mk_channels_stop_receiving(void) { is_leaving = true; }
+
 static struct receiver *receiver_of(int peer, unsigned worker)
 {
 	for (struct receiver *rx = receivers; rx != NULL; rx = rx->next)
@@ -993,7 +997,7 @@ static bool on_frame(struct link *l, const struct mk_frame *f)
 	/*
 	 * Skip what the sender repeats after a broken link. A malformed frame therefore closes only one link.
 	 */
-	if (f->seq <= rx->seq)
+	if (f->seq <= rx->seq || is_leaving)
 		return true;
 	note_frame(rx, f);
 	current = rx;

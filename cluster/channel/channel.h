@@ -49,7 +49,11 @@ void mk_channels_init(const struct mk_channel_ops *ops);
 void mk_channels_close(struct mk_worker *w, void *arg);
 /* Before a stop: sends the batched acknowledgements, and asks for those of the peers. Main thread. */
 void mk_channels_stop_batching(void);
-/* Before an account or room moves: the same for this worker, and there is no group commit for a while. */
+/* Before this node leaves: further frames are neither handled nor acknowledged, so that the peers reroute
+ * them. Main thread. */
+void mk_channels_stop_receiving(void);
+/* Before an account or room moves: as mk_channels_stop_batching for this worker, and there is no group commit
+ * for a while. */
 void mk_channels_hurry(void);
 
 /* Call just before the directory stops naming the peer as a home; mk_channel_down follows. Control thread. */

@@ -227,6 +227,16 @@ int mk_homes_successor(const struct mk_homes *h, uint64_t account)
 
 bool mk_homes_is_ready(const struct mk_homes *h) { return atomic_load(&h->is_default_owner); }
 
+bool mk_homes_is_default_owner(const struct mk_homes *h, int peer)
+{
+	const struct ready *r = atomic_load(&h->ready);
+
+	for (int k = 0; k < r->n; k++)
+		if (r->node[k].peer == peer)
+			return true;
+	return false;
+}
+
 static void publish(struct mk_homes *h)
 {
 	struct ready *r = mk_alloc(sizeof(*r)), *old = atomic_load(&h->ready);

@@ -116,6 +116,8 @@ int mk_homes_successor(const struct mk_homes *h, uint64_t account);
 int64_t mk_homes_tenure(const struct mk_homes *h, uint64_t account);
 /* True if this node acts as a default owner, which requires the complete directory. Any thread at all. */
 bool mk_homes_is_ready(const struct mk_homes *h);
+/* The same of a peer, or of MK_HOME_HERE. */
+bool mk_homes_is_default_owner(const struct mk_homes *h, int peer);
 /* True if this node owns the account, even if it is about to lose it in a conflict. */
 bool mk_homes_has(const struct mk_homes *h, uint64_t account);
 static inline int mk_homes_find(const struct mk_homes *h, uint64_t account)

@@ -58,6 +58,8 @@ bool mk_node_was_at(const struct mk_jid *bare, int peer)
 	return h != NULL && mk_homes_was_at(h, mk_node_fingerprint(bare), peer);
 }
 
+bool mk_node_is_default_owner(int peer) { return mk_homes_is_default_owner(mk_local.tables.homes, peer); }
+
 int64_t mk_node_tenure_of(const struct mk_jid *bare)
 {
 	const struct mk_homes *h = atomic_load_explicit(&mk_local.homes, memory_order_acquire);

@@ -136,6 +136,8 @@ int  mk_node_look_for(uint64_t account, bool *is_open_out);
 bool mk_node_was_at(const struct mk_jid *bare, int peer);
 /* Returns the node that would be the home if the present one were lost; MK_HOME_NONE if there is none. */
 int  mk_node_successor_of(const struct mk_jid *bare);
+/* Whether a peer, or MK_NODE_HERE, is the default owner of any address. Control thread. */
+bool mk_node_is_default_owner(int peer);
 /* See mk_homes_tenure. */
 int64_t mk_node_tenure_of(const struct mk_jid *bare);
 /* Waits up to 5 s until this node has the directory entries of all peers. Not for workers. */

@@ -57,3 +57,25 @@ bool mk_counts_has(struct mk_counts *t, uint64_t account)
 	pthread_mutex_unlock(&s->lock);
 	return has;
 }
+
+struct search { bool (*fn)(uint64_t account); bool is_found; };
+
+static bool is_not_found(struct mk_map_node *n, void *search)
+{
+	struct search *x = search;
+
+	x->is_found = x->fn(n->hash);
+	return !x->is_found;
+}
+
+bool mk_counts_any(struct mk_counts *t, bool (*fn)(uint64_t account))
+{
+	struct search x = { fn, false };
+
+	for (struct mk_shard *s = t->shard; s < t->shard + MK_SHARDS && !x.is_found; s++) {
+		pthread_mutex_lock(&s->lock);
+		mk_map_each(&s->map, is_not_found, &x);
+		pthread_mutex_unlock(&s->lock);
+	}
+	return x.is_found;
+}

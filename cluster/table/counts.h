@@ -17,5 +17,7 @@ void mk_counts_increment(struct mk_counts *t, uint64_t account);
 void mk_counts_decrement(struct mk_counts *t, uint64_t account);
 /* Whether the account's count is above 0. It takes no lock if the account's shard is empty. */
 bool mk_counts_has(struct mk_counts *t, uint64_t account);
+/* Whether fn is true of any account with a count. It runs under a lock of t. */
+bool mk_counts_any(struct mk_counts *t, bool (*fn)(uint64_t account));
 
 #endif

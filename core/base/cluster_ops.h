@@ -257,6 +257,11 @@ struct mk_cluster_ops {
 	void (*admin_broadcast)(struct mk_cmd *c, const char *command, struct json_t *args);
 	/* The set of running plugins may have changed. Main thread. */
 	void (*admin_plugins_changed)(void);
+
+	/* ---- write-behind ---- */
+
+	/* Before a batch: blocks while the former home node of an account may have older rows to write. */
+	void (*handover_await)(void);
 };
 
 /* The operations, if cluster/ is linked to this program. Set before main(). */

@@ -38,6 +38,17 @@ static bool is_taking_rows(const struct mk_store_backend *b)
 	return b->open_until == 0 && (since == 0 || mk_now_usec() - since < STALLED_USEC);
 }
 
+bool mk_admission_takes_rows(void)
+{
+	for (unsigned k = 0; k < mk_store_backend_count(); k++) {
+		const struct mk_store_backend *b = mk_store_backend_at(k);
+
+		if (!is_taking_rows(b) || b->is_read_only || b->is_full)
+			return false;
+	}
+	return true;
+}
+
 static bool is_rationed(void)
 {
 	for (unsigned k = 0; mk_admission_has_long_queue && k < mk_store_backend_count(); k++)

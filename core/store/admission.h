@@ -29,6 +29,10 @@ static inline bool mk_admission_applies(void)
 /* A stream has brought a stanza of so many bytes. False: it must not be read for now. */
 bool mk_admission_may_go_on(uint64_t sender, size_t bytes, bool is_message);
 bool mk_admission_may_resume(uint64_t sender);
+/* mk_admission_shortage, but of this node alone. */
+uint32_t mk_admission_own_shortage(void);
+/* False while a database is away, refuses rows, or hangs. */
+bool mk_admission_takes_rows(void);
 
 /* ---- for append.c ---------------------------------------------------------------------------- */
 

@@ -1119,6 +1119,8 @@ static void *writer(void *arg)
 		if (!gave_up)
 			batch_postpone(&w, st, 0);
 		is_last = w.stop && w.batch.n == 0 && mk_list_empty(&w.taken) && b->queue->newest == NULL;
+		if (mk_cluster != NULL && w.batch.n > 0 && !w.stop)
+			mk_cluster->handover_await();
 		mk_admission_batch_begins(b, w.batch.n, w.postponed.rows.n);
 		while (w.batch.n > 0 && !gave_up && !writer_attempt(&w, st)) {
 			gave_up = w.stop;
