@@ -49,6 +49,7 @@ libcluster_a_SOURCES += cluster/replica/backup.c cluster/replica/confirm.c clust
 	cluster/adapter/replayed.c cluster/adapter/session_replicas.c
 libcluster_a_SOURCES += cluster/adapter/saved_replicas.c cluster/adapter/spool.c cluster/adapter/spool.h \
 	cluster/adapter/spool_review.c cluster/adapter/kept_records.c
+libcluster_a_SOURCES += cluster/adapter/shortage.c cluster/adapter/shortage.h
 libcluster_a_SOURCES += cluster/wire/delta.c cluster/wire/delta.h
 EXTRA_DIST += cluster/replica/README.md cluster/FAILOVER.md
 libcluster_a_SOURCES += cluster/adapter/counts.c cluster/adapter/counts.h \

@@ -8,6 +8,7 @@
 
 #include "cluster/adapter/replicas.h"
 #include "cluster/adapter/reconcile.h"
+#include "cluster/adapter/shortage.h"
 #include "cluster/channel/channel.h"
 #include "cluster/channel/order.h"
 #include "cluster/node/pack.h"
@@ -17,6 +18,7 @@
 #include "route/nodes.h"
 #include "route/route.h"
 #include "route/stage.h"
+#include "store/admission.h"
 #include "store/journal.h"
 #include "base/ban.h"
 
@@ -54,6 +56,16 @@ static void take_here(struct mk_msg *m)
 		p->dest.away->take(p->dest.away, p);
 }
 
+/* A message that no node has acknowledged yet, and that is not a room's. */
+static bool is_new_message(const struct mk_parcel *p)
+{
+	const struct mk_stanza *s = p->stanza;
+
+	return s->match == MK_M_MESSAGE && p->hops == 0 && mk_errand_of(p) == MK_ERRAND_DELIVER &&
+	       !(s->flags & (MK_STANZA_REPLAYED | MK_STANZA_FANOUT)) &&
+	       (s->type != MK_TYPE_GROUPCHAT || p->dest.domain == NULL);
+}
+
 static void take(struct mk_away *a, struct mk_parcel *p)
 {
 	const struct mk_stanza *s = p->stanza;
@@ -69,7 +81,8 @@ static void take(struct mk_away *a, struct mk_parcel *p)
 		mk_adapter_send_message(peer_of(a), p);
 		return;
 	}
-	if (p->kind->refuse != NULL && mk_channel_is_full(peer_of(a)) && s->match != MK_M_ANSWER) {
+	if (p->kind->refuse != NULL && ((mk_channel_is_full(peer_of(a)) && s->match != MK_M_ANSWER) ||
+	    (mk_shortage_is_severe(peer_of(a)) && is_new_message(p)))) {
 		p->kind->refuse(p);
 		return;
 	}
@@ -134,6 +147,8 @@ void mk_adapter_proxy_stream(struct mk_stream *st, struct mk_away *node)
 
 static bool on_frame(int peer, const struct mk_frame *f)
 {
+	if (MK_UNLIKELY(mk_admission_applies()))
+		mk_shortage_check();
 	if (f->type == MK_FRAME_STANZA || f->type == MK_FRAME_FANOUT)
 		return mk_adapter_receive_stanza(f);
 	if (f->type == MK_FRAME_PROXY)

@@ -12,6 +12,7 @@
 #include "cluster/adapter/isolation.h"
 #include "cluster/adapter/reconcile.h"
 #include "cluster/adapter/replicas.h"
+#include "cluster/adapter/shortage.h"
 #include "cluster/adapter/spool.h"
 #include "cluster/admin/admin.h"
 #include "cluster/channel/batching.h"
@@ -97,6 +98,7 @@ static int mk_adapter_open(const struct mk_config *c, struct mk_diag *d)
 	mk_healing_begin(&c->cluster);
 	mk_adapter_move_begin();
 	mk_adapter_settle_begin();
+	mk_shortage_begin();
 	mk_exchange_start(c);
 	is_open = true;
 	is_tls_compact = c->tls_compact;

@@ -54,7 +54,7 @@ void mk_barrier_wait(struct mk_buf *warning);
 
 /* ---- flush.c ------------------------------------------------------------------------ */
 
-/* Main thread, before plugins start. has_work: whether a handover has to wait for rows that are yet to come. */
+/* Main thread, before plugins start. has_work: whether a handover has to wait for further rows. */
 void mk_flush_init(bool (*has_work)(void));
 bool mk_flush_nodes(const struct mk_jid *about);
 /* Has a node, or MK_CLUSTER_ALL, write its queued rows for adapter/handover.h. A node answers at once if its

@@ -1,6 +1,6 @@
 libcore_a_SOURCES += core/store/segment_space.c
 libcore_a_SOURCES += core/store/move.c
-libcore_a_SOURCES += core/store/admission.c core/store/admission.h
+libcore_a_SOURCES += core/store/admission.c core/store/admission.h core/store/pace.c core/store/pace.h
 pkginclude_HEADERS += core/include/meerkat/admission.h
 libcore_a_SOURCES += core/store/append_queue.c core/store/append_queue.h
 libcore_a_SOURCES += core/store/writers.c core/store/writers.h core/store/split.c core/store/split.h \

@@ -9,6 +9,7 @@
 
 #include "base/metric.h"
 #include "store/inner.h"
+#include "store/lag.h"
 #include "base/ban.h"
 
 #define QUEUE_USEC 800000 /* of work that may wait behind a batch */
@@ -19,6 +20,11 @@
 #define STREAM_MESSAGES 32
 #define REQUEST_MESSAGES 256
 #define BUCKET_BITS 12
+/* Shortages. That of a long queue is its lag, between these. */
+#define CROWDED_MS 100
+#define LONG_MS 1000
+#define FULL_MS 5000
+#define AFTER_LONG_USEC 10000000
 
 _Atomic bool mk_admission_has_long_queue;
 static _Atomic uint32_t round_number;
@@ -73,8 +79,12 @@ static bool is_within(uint64_t sender, uint32_t more, uint32_t most)
 
 static bool has_room(uint64_t sender, size_t bytes, uint32_t messages, uint32_t most)
 {
-	const bool has = mk_append_has_room(bytes) && (messages == 0 || is_within(sender, messages, most));
+	const bool has = mk_append_has_room(bytes) &&
+		(messages == 0 || (is_within(sender, messages, most) && mk_pace_allows(sender)));
 
+	/* A stream's message is handled in any case. */
+	if (messages != 0 && (has || most == STREAM_MESSAGES))
+		mk_pace_charge(sender, bytes, most);
 	if (!has)
 		mk_metric_bump(mk_append_metric_held_back, 1);
 	return has;
@@ -87,7 +97,43 @@ bool mk_admission_may_go_on(uint64_t sender, size_t bytes, bool is_message)
 
 bool mk_admission_may_resume(uint64_t sender)
 {
-	return !mk_append_full() && is_within(sender, 0, STREAM_MESSAGES);
+	return !mk_append_full() && is_within(sender, 0, STREAM_MESSAGES) && mk_pace_allows(sender);
+}
+
+static int64_t shortage_of(const struct mk_store_backend *b)
+{
+	static _Atomic mk_usec long_until;
+	const int64_t lag_ms = mk_lag_of(b) / 1000;
+
+	if (b->conns == NULL || !is_taking_rows(b))
+		return 0;
+	if (is_long(b)) {
+		long_until = mk_now_usec() + AFTER_LONG_USEC;
+		return lag_ms < LONG_MS ? LONG_MS : lag_ms < FULL_MS ? lag_ms : FULL_MS;
+	}
+	/* A sender who has waited would bring all messages at once, and gets twice the database's speed. */
+	return mk_now_usec() < long_until ? STREAM_MESSAGES * QUEUE_USEC / 2000 / b->queue->timely_rows : 0;
+}
+
+uint32_t mk_admission_own_shortage(void)
+{
+	int64_t worst = mk_append_is_crowded() ? CROWDED_MS : 0;
+
+	if (mk_append_full())
+		return mk_append_is_overfull() ? MK_SHORTAGE_MAX : FULL_MS;
+	for (unsigned k = 0; k < mk_store_backend_count(); k++) {
+		const int64_t ms = shortage_of(mk_store_backend_at(k));
+
+		worst = ms > worst ? ms : worst;
+	}
+	return (uint32_t)worst;
+}
+
+uint32_t mk_admission_shortage(void)
+{
+	const uint32_t own = mk_admission_own_shortage(), of_peers = mk_pace_of_all();
+
+	return own > of_peers ? own : of_peers;
 }
 
 bool mk_admit_message(const struct mk_jid *sender, size_t bytes)

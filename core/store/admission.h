@@ -11,6 +11,7 @@
 #ifndef MK_STORE_ADMISSION_H
 #define MK_STORE_ADMISSION_H
 
+#include "store/pace.h"
 #include "store/store.h"
 
 /* How often a stream that waits asks mk_admission_may_resume. */
@@ -23,7 +24,7 @@ extern uint32_t mk_append_metric_held_back;
 static inline bool mk_admission_applies(void)
 {
 	return atomic_load_explicit(&mk_admission_has_long_queue, memory_order_relaxed) ||
-		mk_append_is_crowded();
+		atomic_load_explicit(&mk_pace_until, memory_order_relaxed) != 0 || mk_append_is_crowded();
 }
 
 /* A stream has brought a stanza of so many bytes. False: it must not be read for now. */
@@ -37,6 +38,9 @@ bool mk_admission_takes_rows(void);
 /* ---- for append.c ---------------------------------------------------------------------------- */
 
 struct mk_store_backend;
+
+/* Whether the queues hold twice what mk_append_full allows. */
+bool mk_append_is_overfull(void);
 
 /* Before the backend's writing thread starts. */
 void mk_admission_open(struct mk_store_backend *b);

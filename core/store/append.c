@@ -161,6 +161,13 @@ bool mk_append_full(void)
 	return may_be_crowded && has_reached(bytes_limit);
 }
 
+bool mk_append_is_overfull(void)
+{
+	struct mk_append_load load = mk_append_queues_load();
+
+	return load.rows / 2 >= queue_limit || load.bytes / 2 >= bytes_limit;
+}
+
 bool mk_append_is_crowded(void)
 {
 	return may_be_crowded && has_reached(bytes_limit / 2);

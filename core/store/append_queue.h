@@ -26,7 +26,7 @@ struct mk_append_queue {
 	_Atomic bool was_long;         /* in this round                         */
 	_Atomic int64_t batch_since;   /* 0: no batch is being written          */
 	_Atomic int64_t long_since;    /* in every round; 0: it has not been    */
-	int64_t timely_rows;           /* so many may wait behind a batch       */
+	_Atomic int64_t timely_rows;   /* so many may wait behind a batch       */
 	uint64_t round_end;            /* when so many are written              */
 };
 

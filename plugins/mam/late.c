@@ -7,8 +7,8 @@
  *
  * - has an id that is not above the highest one that this node has written or read of the archive;
  * - is replayed, or has an old id and the archive may have had another home since;
- * - is contested, so that another node may be writing, too: a write has failed, a node has failed over, or the
- *   row has waited long and the archive may have had another home meanwhile.
+ * - is contested, so that another node may be writing, too: a write has failed, a node has failed over, or
+ *   the row has waited long and the archive may have had another home meanwhile.
  *
  * Waiting alone causes no read, because that would make an overloaded node slower still.
  *

@@ -6,6 +6,8 @@
  */
 #include "transit.h"
 
+#include <meerkat/admission.h>
+
 #include "conn.h"
 
 /* A sender keeps within these by itself. */
@@ -39,6 +41,7 @@ static void answered(struct mk_inst *i, const struct mk_cluster_reply *replies, 
 {
 	struct passed *x = data;
 	struct accepted *a = x->by;
+	struct mk_buf shortage = { 0 };
 	int err = replies != NULL && n == 1 ? replies[0].err : -MK_ECLOSED;
 
 	(void)i;
@@ -52,7 +55,9 @@ static void answered(struct mk_inst *i, const struct mk_cluster_reply *replies, 
 		free_if_done(a);
 		return;
 	}
-	conn_send(a->conn, MK_STR("\1"), MK_STR_NONE);
+	put_u32(&shortage, mk_admission_shortage());
+	conn_send(a->conn, MK_STR("\1"), writer_str(&shortage));
+	mk_buf_free(&shortage);
 	if (a->is_paused && !is_full(a)) {
 		a->is_paused = false;
 		conn_resume(a->conn);

@@ -40,6 +40,7 @@ struct outbound {
 	bool has_missed, is_missed_queued;     /* BATCH_MISSED                  */
 	mk_usec down_since, next_dial;
 	int64_t sent_stanzas, sent_bytes;
+	uint32_t shortage;             /* of the region, as of its last acknowledgement */
 
 	/* overflow.c */
 	bool is_loaded;                /* what an earlier queue has left is in `waiting` */

@@ -6,6 +6,7 @@
  */
 #include "transit.h"
 
+#include <meerkat/admission.h>
 #include <meerkat/placement.h>
 
 #include "conf.h"
@@ -345,7 +346,8 @@ static bool may_go_on(const struct peer *p)
 	const struct inbound *in = p->in;
 
 	return !mk_list_empty(&in->waiting) && !in->is_catching_up && !in->is_replicating &&
-	       !pace_is_waiting(in->pace) && !p->is_stopping && receipts_are_ready(p);
+	       !pace_is_waiting(in->pace) && !p->is_stopping && receipts_are_ready(p) &&
+	       mk_admission_shortage() < MK_SHORTAGE_MAX;
 }
 
 /* About as many stanzas as a frame can have. False: none of them is durable. */
@@ -378,6 +380,9 @@ void inbound_run(struct peer *p)
 		else
 			route_admitted(p);
 	}
+	/* Nothing tells when there is room again. Meanwhile the other region queues, as in a cut. */
+	if (!mk_list_empty(&p->in->waiting))
+		peer_wake(p);
 	acknowledge(p);
 }
 

@@ -169,6 +169,7 @@ static void disconnected(struct peer *p)
 
 	o->conn = NULL;
 	o->is_up = false;
+	o->shortage = 0;
 	o->next_dial = mk_now_usec() + DIAL_AGAIN_MS * INT64_C(1000);
 	if (!was_up)
 		return;
@@ -217,6 +218,7 @@ static void on_acknowledged(struct conn *conn, struct mk_str bytes)
 		outbound_disconnect(p, "malformed frame");
 		return;
 	}
+	o->shortage = get_u32(&(struct reader){ .p = bytes.p + 1, .n = bytes.n - 1 });
 	o->sent_stanzas -= c->stanzas + 1;
 	o->sent_bytes -= c->bytes;
 	mk_metric_add(region_inst, METRIC_SENT, c->stanzas);
@@ -329,6 +331,8 @@ enum mk_verdict outbound_add(struct peer *p, struct mk_ev_stanza *ev)
 			mk_jid_full(ev->to), e.xml.n);
 		return mk_ev_refuse(ev, MK_ERR_POLICY_VIOLATION, "It is too large for another region.");
 	}
+	if (p->out->shortage != 0 && kind == BATCH_DURABLE && ev->from != NULL)
+		pace_sender(ev->from, p->out->shortage);
 	put_u64(&w, (uint64_t)sequence);
 	entry_put(&w, &e);
 	entry = (struct mk_str){ w.p + sizeof sequence, w.n - sizeof sequence };

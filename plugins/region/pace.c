@@ -4,10 +4,15 @@
  * After a frame of late stanzas, each recipient's home is asked whether its clients have room. The question
  * waits behind the stanzas, so it also tells that they are handled. A recipient that makes the others wait
  * for too long is left out for a while, and is then treated like any client that reads too slowly.
+ *
+ * In the other direction, senders are slowed down while the region that they write to is short of room.
  */
 #include "transit.h"
 
+#include <meerkat/admission.h>
+
 #define HAS_ROOM "has-room"
+#define SLOW_DOWN "slow-down"
 enum {
 	UNSENT_MAX = 64 << 10,         /* bytes that wait for a client that has room */
 	AGAIN_MS = 10,
@@ -48,7 +53,36 @@ static void on_question(struct mk_inst *i, const struct mk_cluster_msg *m, struc
 		mk_cluster_answer(&q, has_room ? 0 : -MK_EAGAIN, MK_STR_NONE);
 }
 
-int pace_start(struct mk_inst *i) { return mk_cluster_handle(i, HAS_ROOM, 1, on_question); }
+static void on_slow_down(struct mk_inst *, const struct mk_cluster_msg *m, struct mk_entity *,
+	struct mk_cluster_question *q)
+{
+	struct reader r = reader_of(m->bytes);
+
+	if (m->about != NULL)
+		mk_admission_slow_down(m->about, get_u32(&r));
+	if (q != NULL)
+		mk_cluster_answer(&q, 0, MK_STR_NONE);
+}
+
+void pace_sender(const struct mk_jid *sender, uint32_t shortage)
+{
+	struct mk_buf w = { 0 };
+
+	if (!mk_admission_slow_down(sender, shortage))
+		return;
+	put_u32(&w, shortage);
+	mk_cluster_tell(region_inst, &(struct mk_cluster_msg){ .size = sizeof(struct mk_cluster_msg),
+		.version = 1, .name = SLOW_DOWN, .node = MK_CLUSTER_ALL, .about = sender,
+		.bytes = writer_str(&w) });
+	mk_buf_free(&w);
+}
+
+int pace_start(struct mk_inst *i)
+{
+	int err = mk_cluster_handle(i, HAS_ROOM, 1, on_question);
+
+	return err < 0 ? err : mk_cluster_handle_read_only(i, SLOW_DOWN, 1, on_slow_down);
+}
 
 static void recipient_free(struct recipient *r)
 {

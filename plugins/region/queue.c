@@ -95,6 +95,7 @@ static void tick(struct mk_inst *i, void *data)
 	is_busy = outbound_tick(p);
 	if (receipts_tick(p) || is_busy)
 		peer_wake(p);
+	inbound_run(p);
 }
 
 void peer_wake(struct peer *p)

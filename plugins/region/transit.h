@@ -24,7 +24,8 @@
 
 /* ---- entry.c: what goes over the link --------------------------------------------------- */
 
-/* A frame is a batch of stanzas of one kind, or a signal. Each is acknowledged by a frame of one byte. */
+/* A frame is a batch of stanzas of one kind, or a signal. Each is acknowledged by a frame with the byte 1,
+ * and the receiver's mk_admission_shortage (u32), which older versions leave out. */
 enum batch_kind {
 	BATCH_DURABLE = 1,             /* kept until acknowledged               */
 	BATCH_TRANSIENT,               /* survives a short cut: presence, answers, chat states */
@@ -166,6 +167,8 @@ void pace_free(struct pace **x);
 /* After stanzas were routed to `to`. Then inbound_run is called when pace_is_waiting has become false. */
 void pace_check(struct pace *x, const struct mk_jid *to);
 bool pace_is_waiting(const struct pace *x);
+/* He sends to a region that is short of room. Slows him down, on whichever node he is connected. */
+void pace_sender(const struct mk_jid *sender, uint32_t shortage);
 
 /* ---- receipts.c: the keys of the durable stanzas that have arrived -------------------------- */
 
