@@ -1,6 +1,9 @@
 # Backends, each a plugin; storage/suite proves them.
 EXTRA_DIST += storage/README.md storage/suite/README.md
 
+sql_server = storage/sql/driver.h storage/sql/server.c storage/sql/server.h storage/sql/server_conn.c \
+	storage/sql/server_ops.c storage/sql/server_schema.c
+
 include storage/remote/Makefile.inc
 include storage/memory/Makefile.inc
 include storage/sqlite/Makefile.inc

@@ -1,9 +1,9 @@
 mysql_sources = storage/mysql/conn.c storage/mysql/dialect.c storage/mysql/inner.h storage/mysql/mysql.c \
-	storage/mysql/ops.c storage/mysql/parts.c storage/mysql/schema.c storage/mysql/standby.c \
+	storage/mysql/ops.c storage/mysql/parts.c storage/mysql/schema.c \
 	plugins/lib/mariadb/mariadb.c plugins/lib/mariadb/mariadb.h \
 	storage/sql/call.c storage/sql/call.h storage/sql/months.c storage/sql/months.h \
 	storage/mysql/health.c storage/mysql/generation.c storage/sql/primary.c storage/sql/primary.h $(remote_audit) \
-	storage/sql/sql.c storage/sql/sql.h storage/sql/ops.h storage/sql/trips.c storage/sql/trips.h
+	storage/sql/sql.c storage/sql/sql.h storage/sql/ops.h storage/sql/trips.c storage/sql/trips.h $(sql_server)
 
 EXTRA_DIST += storage/mysql/README.md
 

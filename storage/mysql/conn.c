@@ -19,7 +19,6 @@
 #include "inner.h"
 
 #include <errmsg.h>
-#include <errno.h>
 #include <mysqld_error.h>
 #include <poll.h>
 #include <pthread.h>
@@ -31,7 +30,6 @@
 #include <meerkat/lease.h>
 #include <meerkat/outage.h>
 
-#define GRACE      (1000 * 1000)       /* usec: the server's own timeout comes first */
 #define TEXT_LONG  (2 << 20)           /* bytes that are collected before they are sent */
 #define TEXT_KEPT  (1 << 20)           /* bytes of memory that stay with a connection */
 /* MySQL's own numbers (MariaDB's are in mysqld_error.h). */
@@ -40,58 +38,20 @@
 
 /* ---- failures ---------------------------------------------------------------------- */
 
-/* Logs at most one line a second, since every call fails while the server is down. */
-static void complain(struct mk_backend_conn *c, const char *what)
+void complain(struct mk_backend_conn *c, const char *what)
 {
-	mk_usec now = mk_now_usec(), last = atomic_load(&c->db->complained);
-
-	if ((last == 0 || now - last > 1000000) &&
-	    atomic_compare_exchange_strong(&c->db->complained, &last, now))
-		mk_log(c->db->inst, MK_ERROR, what, "host=%s database=%s code=%u reason=%s",
-			c->db->conf->host, c->db->conf->database, c->code, c->reason);
-}
-
-/* text may overlap c->reason. */
-static void reason_set(struct mk_backend_conn *c, const char *text)
-{
-	size_t n = strcspn(text, "\n");
-
-	n = n < sizeof c->reason ? n : sizeof c->reason - 1;
-	memmove(c->reason, text, n);
-	c->reason[n] = '\0';
-}
-
-static void metric_add(struct mk_backend_conn *c, uint32_t index)
-{
-	if (c->db->inst != NULL)
-		mk_metric_add(c->db->inst, index, 1);
-}
-
-/* The connection is of no use any more. */
-static void lose(struct mk_backend_conn *c, const char *why)
-{
-	if (!c->lost) {
-		c->code = 0;
-		reason_set(c, why);
-	}
-	c->lost = true;
+	if (may_complain(c->db))
+		mk_log(c->db->inst, MK_ERROR, what, "host=%s database=%s code=%u reason=%s", c->db->host,
+			c->db->database, c->code, c->reason);
 }
 
 static void lose_my(struct mk_backend_conn *c)
 {
 	bool was = c->lost;
 
-	lose(c, mysql_error(c->h));
+	lose(c, mysql_error(c->own->h));
 	if (!was)
-		c->code = mysql_errno(c->h);
-}
-
-/* A permanent failure: retrying won't help. */
-static int refuse(struct mk_backend_conn *c, const char *why)
-{
-	lose(c, why);
-	c->refused = true;
-	return -MK_EIO;
+		c->code = mysql_errno(c->own->h);
 }
 
 /*
@@ -142,15 +102,15 @@ static bool says_read_only(unsigned code)
 /* The server, or the library while it reads, says that a statement failed. */
 static enum mk_store_status failure(struct mk_backend_conn *c)
 {
-	unsigned code = mysql_errno(c->h);
+	unsigned code = mysql_errno(c->own->h);
 
-	c->failed = c->done;
+	c->failed = c->own->done;
 	if (mariadb_is_lost(code)) {
 		lose_my(c);
 		return MK_STORE_RETRY;
 	}
 	c->code = code;
-	reason_set(c, mysql_error(c->h));
+	reason_set(c, mysql_error(c->own->h));
 	/* trip_add_deadline: it has passed there but not here, so the server's clock has jumped. */
 	if (code == ER_DATA_OUT_OF_RANGE && strstr(c->reason, "@@") != NULL) {
 		c->again = c->has_wrong_clock = true;
@@ -174,42 +134,50 @@ int64_t row_int(MYSQL_ROW row, unsigned f)
 	return row[f] != NULL ? strtoll(row[f], NULL, 10) : 0;
 }
 
-struct mk_value row_value(MYSQL_ROW row, const unsigned long *length, unsigned f, uint16_t type,
-	struct mk_arena *a)
+bool answer_next(struct answer *a)
 {
-	if (row[f] == NULL)
+	if (a->rows == NULL || (a->row = mysql_fetch_row(a->rows)) == NULL)
+		return false;
+	a->length = mysql_fetch_lengths(a->rows);
+	return true;
+}
+
+const char *answer_text(const struct answer *a, unsigned f)
+{
+	return a->row[f] != NULL ? a->row[f] : "";
+}
+
+int64_t answer_int(const struct answer *a, unsigned f)
+{
+	return row_int(a->row, f);
+}
+
+struct mk_value answer_value(const struct answer *a, unsigned f, uint16_t type, struct mk_arena *arena)
+{
+	if (a->row[f] == NULL)
 		return mk_absent();
 	if (type == MK_INT)
-		return mk_int(row_int(row, f));
-	struct mk_value v = mk_blob(mk_arena_strndup(a, row[f], length[f]), length[f]);
+		return mk_int(answer_int(a, f));
+	struct mk_value v = mk_blob(mk_arena_strndup(arena, a->row[f], a->length[f]), a->length[f]);
 	v.type = (uint8_t)type;
 	return v;
 }
 
-/* ---- opening ----------------------------------------------------------------------- */
-
-/* Until the socket can be read; false at the deadline. */
-static bool wait_for(int fd, mk_usec deadline)
+uint64_t answer_count(const struct answer *a)
 {
-	for (;;) {
-		struct pollfd p = { .fd = fd, .events = POLLIN };
-		mk_usec left = deadline - mk_now_usec();
-		int n = poll(&p, 1, left <= 0 ? 0 : (int)((left + 999) / 1000));
-		if (n > 0)
-			return true;
-		if (n == 0 || errno != EINTR)
-			return false;
-	}
+	return a->count;
 }
+
+/* ---- opening ----------------------------------------------------------------------- */
 
 static void disconnect(struct mk_backend_conn *c)
 {
 	/* Saying goodbye would wait for a server that does not read. */
-	if (c->h != NULL && c->lost && mysql_get_socket(c->h) >= 0)
-		shutdown(mysql_get_socket(c->h), SHUT_RDWR);
-	mysql_close(c->h);             /* NULL is fine                          */
-	c->h = NULL;
-	c->has_begun = false;
+	if (c->own->h != NULL && c->lost && mysql_get_socket(c->own->h) >= 0)
+		shutdown(mysql_get_socket(c->own->h), SHUT_RDWR);
+	mysql_close(c->own->h);             /* NULL is fine                          */
+	c->own->h = NULL;
+	c->own->has_begun = false;
 }
 
 /* True for errors that only an operator can fix. */
@@ -234,14 +202,22 @@ static bool is_refusal(unsigned code, const char *text)
 	return false;
 }
 
+static void library_begin(void)
+{
+	mysql_library_init(0, NULL, NULL);
+}
+
 static int start(struct mk_backend_conn *c, const char *host)
 {
-	if ((c->h = mysql_init(NULL)) == NULL) {
+	static pthread_once_t once = PTHREAD_ONCE_INIT;
+
+	pthread_once(&once, library_begin);
+	if ((c->own->h = mysql_init(NULL)) == NULL) {
 		lose(c, "out of memory");
 		return -MK_EIO;
 	}
 	const char *refusal;
-	int r = mariadb_open(c->h, c->db->conf, host, CLIENT_MULTI_STATEMENTS, &refusal);
+	int r = mariadb_open(c->own->h, c->db->conf, host, CLIENT_MULTI_STATEMENTS, &refusal);
 	if (refusal != NULL)
 		return refuse(c, refusal);
 	if (r < 0) {
@@ -268,7 +244,7 @@ static void switches_read(struct server *s, MYSQL_RES *rows)
 	}
 }
 
-static void server_read(void *arg, unsigned index, const struct answer *a)
+static void server_read(void *arg, unsigned index, struct answer *a)
 {
 	struct server *s = arg;
 	MYSQL_ROW row;
@@ -320,12 +296,12 @@ static int session_set(struct mk_backend_conn *c, struct host_state *out)
 		lose(c, c->reason);
 		return -MK_EIO;
 	}
-	c->packet_max = (size_t)server.packet;
+	c->own->packet_max = (size_t)server.packet;
 	c->clock_offset = server.clock_offset;
 	c->has_wrong_clock = false;
-	c->shares_data = server.is_galera || server.is_reader;
+	c->own->shares_data = server.is_galera || server.is_reader;
 	out->is_read_only = server.is_read_only != 0;
-	if (!server.is_durable && !out->is_read_only && !atomic_exchange(&c->db->warned, true))
+	if (!server.is_durable && !out->is_read_only && !atomic_exchange(&c->db->has_remarked, true))
 		mk_log(c->db->inst, MK_WARN, "what is stored can be lost if the database's machine "
 			"fails", "host=%s needs=innodb_flush_log_at_trx_commit=1,sync_binlog=1",
 			conf->host);
@@ -336,19 +312,19 @@ static int session_set(struct mk_backend_conn *c, struct host_state *out)
 	return 0;
 }
 
-static int conn_try(struct mk_backend_conn *c, const char *host, struct host_state *out)
+int conn_try(struct mk_backend_conn *c, const struct place *place, struct host_state *out)
 {
 	c->trip = TRIP_OTHER;
-	c->sent = c->done = 0;
-	c->factor = 1;
+	c->sent = c->own->done = 0;
+	c->own->factor = 1;
 	c->lost = c->again = c->refused = false;
-	c->packet_max = TEXT_LONG;
+	c->own->packet_max = TEXT_LONG;
 	c->began = mk_now_usec();
-	c->deadline = c->began + 2 * c->db->conf->connect_timeout * 1000;
-	if (start(c, host) < 0)
+	c->deadline = c->began + 2 * conf_of(c)->connect_timeout * 1000;
+	if (start(c, place->host) < 0)
 		return -MK_EIO;
-	c->is_mariadb = strstr(mysql_get_server_info(c->h), "MariaDB") != NULL;
-	if (mysql_get_server_version(c->h) < (c->is_mariadb ? 100600 : 80000))
+	c->own->is_mariadb = strstr(mysql_get_server_info(c->own->h), "MariaDB") != NULL;
+	if (mysql_get_server_version(c->own->h) < (c->own->is_mariadb ? 100600 : 80000))
 		return refuse(c, "MariaDB 10.6 or MySQL 8.0 or newer is needed");
 	if (session_set(c, out) < 0 || !generation_read(c, out))
 		return -MK_EIO;
@@ -356,84 +332,32 @@ static int conn_try(struct mk_backend_conn *c, const char *host, struct host_sta
 	return 0;
 }
 
-static int host_open(struct mk_backend_conn *c, const struct place *place, struct host_state *out)
-{
-	if (conn_try(c, place->host, out) == 0)
-		return 0;
-	disconnect(c);
-	memcpy(out->reason, c->reason, sizeof out->reason);
-	return c->refused ? -MK_EIO : -MK_EAGAIN;
-}
-
 const struct primary_ops conn_ops = { NULL, host_open, disconnect, generation_store, generation_why_standby };
 
-static void library_begin(void)
+bool conn_refresh(struct mk_backend_conn *c)
 {
-	mysql_library_init(0, NULL, NULL);
-}
-
-int conn_init(struct mk_backend_conn *c, struct mk_backend_db *db)
-{
-	static pthread_once_t once = PTHREAD_ONCE_INIT;
-
-	pthread_once(&once, library_begin);
-	c->db = db;
-	int r = primary_connect(&db->primary, c, &c->link, c->reason);
-	if (r == 0)
-		return 0;
+	/* An idle connection that can be read was closed: the server was restarted. */
+	if (c->own->h != NULL && !c->lost && !c->has_wrong_clock &&
+	    !primary_is_due(&c->db->primary, &c->link) &&
+	    wait_for(mysql_get_socket(c->own->h), POLLIN, 0) == 0)
+		return true;
 	c->lost = true;
-	c->refused = r == -MK_EIO;
-	metric_add(c, TRIP_COUNT_ + TRIP_OTHER);
-	complain(c, "the MySQL server can't be reached");
-	return c->refused ? -MK_EIO : -MK_EAGAIN;
+	disconnect(c);
+	return conn_init(c) == 0;
 }
 
 void conn_fini(struct mk_backend_conn *c)
 {
 	disconnect(c);
-	sql_fini(&c->gen);
 }
 
 /* ---- round trips ------------------------------------------------------------------- */
 
-bool trip_begin(struct mk_backend_conn *c, enum trip kind, int factor)
+void trip_reset(struct mk_backend_conn *c, int factor)
 {
-	if (!standby_admits(c, kind))
-		return false;
-	if (c->is_open) {
-		if (c->lost)
-			return false;
-	} else if (c->h == NULL || c->lost || c->has_wrong_clock ||
-	           primary_is_due(&c->db->primary, &c->link) || wait_for(mysql_get_socket(c->h), 0)) {
-		/* An idle connection that can be read was closed: the server was restarted. */
-		c->lost = true;
-		disconnect(c);
-		if (conn_init(c, c->db) < 0)
-			return false;
-	}
-	c->is_held_back = c->link.is_read_only && trip_may_write(kind);
-	if (c->is_held_back)
-		return false;
-	c->trip = kind;
-	c->factor = factor;
-	c->began = mk_now_usec();
-	c->deadline = c->began + c->db->conf->statement_timeout * 1000 * factor + GRACE;
-	c->sent = c->done = 0;
-	c->again = false;
+	c->own->factor = factor;
+	c->own->done = 0;
 	sql_begin(&c->gen, &mysql_dialect);
-	return true;
-}
-
-enum mk_store_status trip_refused(struct mk_backend_conn *c)
-{
-	if (!c->is_held_back)
-		return MK_STORE_RETRY;
-	c->code = 0;
-	reason_set(c, c->link.is_read_only ? READ_ONLY_REASON
-		: "earlier commits wait for a synchronous standby");
-	complain(c, "the MySQL server takes no writes");
-	metric_add(c, TRIP_COUNT_ + TRIP_WRITE);
-	return MK_BACKEND_READ_ONLY;
 }
 
 void trip_next(struct mk_backend_conn *c, const struct mk_value *v)
@@ -446,9 +370,9 @@ void trip_next(struct mk_backend_conn *c, const struct mk_value *v)
 	c->gen.params = 0;
 	c->sent++;
 	/* MySQL has no time limit for writes; only MariaDB does. */
-	if (c->factor > 1 && c->trip == TRIP_ERASE && c->is_mariadb) {
+	if (c->own->factor > 1 && c->trip == TRIP_ERASE && c->own->is_mariadb) {
 		snprintf(patience, sizeof patience, "SET STATEMENT max_statement_time = %lld FOR ",
-			(long long)(c->db->conf->statement_timeout * c->factor / 1000));
+			(long long)(c->db->statement_timeout * c->own->factor / 1000));
 		sql_add(&c->gen, patience);
 	}
 }
@@ -466,16 +390,22 @@ void trip_text(struct mk_backend_conn *c, const char *sql, const struct mk_value
 	}
 }
 
-void trip_call(struct mk_backend_conn *c, const struct mk_table *t, const struct sql_call *q)
+void trip_plain(struct mk_backend_conn *c, const char *sql)
+{
+	trip_text(c, sql, NULL);
+}
+
+bool trip_call(struct mk_backend_conn *c, const struct mk_table *t, const struct sql_call *q)
 {
 	trip_next(c, q->v);
 	sql_stmt(&c->gen, t, q->kind, q->bits, q->columns);
+	return true;
 }
 
 void trip_open(struct mk_backend_conn *c)
 {
 	trip_text(c, "START TRANSACTION", NULL);
-	c->has_begun = true;
+	c->own->has_begun = true;
 }
 
 void trip_add_deadline(struct mk_backend_conn *c)
@@ -505,7 +435,7 @@ static void deadline_prepend(struct mk_backend_conn *c)
 
 bool trip_is_long(const struct mk_backend_conn *c)
 {
-	return c->gen.text.n > TEXT_LONG || c->gen.text.n > c->packet_max / 2;
+	return c->gen.text.n > TEXT_LONG || c->gen.text.n > c->own->packet_max / 2;
 }
 
 /* Reads each statement's answer in turn, up to the first failure. */
@@ -515,13 +445,14 @@ static enum mk_store_status answers_read(struct mk_backend_conn *c, bool has_dea
 	const bool streams = c->trip == TRIP_QUERY || c->trip == TRIP_SCAN;
 	struct answer a;
 
-	if (!wait_for(mysql_get_socket(c->h), c->deadline)) {
+	if (!wait_for(mysql_get_socket(c->own->h), POLLIN, c->deadline)) {
 		lose(c, "timeout: the database does not answer");
 		return MK_STORE_RETRY;
 	}
-	for (int r = mysql_read_query_result(c->h) != 0; r >= 0; r = mysql_next_result(c->h)) {
-		a.rows = r != 0 ? NULL : streams ? mysql_use_result(c->h) : mysql_store_result(c->h);
-		if (r > 0 || (a.rows == NULL && mysql_field_count(c->h) != 0))
+	for (int r = mysql_read_query_result(c->own->h) != 0; r >= 0; r = mysql_next_result(c->own->h)) {
+		a.rows = r != 0 ? NULL :
+			streams ? mysql_use_result(c->own->h) : mysql_store_result(c->own->h);
+		if (r > 0 || (a.rows == NULL && mysql_field_count(c->own->h) != 0))
 			return failure(c);
 		if (has_deadline) {
 			MYSQL_ROW row = mysql_fetch_row(a.rows);
@@ -532,24 +463,24 @@ static enum mk_store_status answers_read(struct mk_backend_conn *c, bool has_dea
 			has_deadline = false;
 			continue;
 		}
-		a.count = mysql_affected_rows(c->h);
+		a.count = mysql_affected_rows(c->own->h);
 		if (fn != NULL)
-			fn(arg, c->done, &a);
+			fn(arg, c->own->done, &a);
 		while (streams && a.rows != NULL && mysql_fetch_row(a.rows) != NULL)
 			continue;
 		mysql_free_result(a.rows);     /* NULL is fine                  */
-		if (streams && mysql_errno(c->h) != 0)
+		if (streams && mysql_errno(c->own->h) != 0)
 			return failure(c);
-		c->done++;
+		c->own->done++;
 	}
 	return MK_STORE_OK;
 }
 
 void trip_undo(struct mk_backend_conn *c)
 {
-	if (c->has_begun && !c->lost && mysql_real_query(c->h, "ROLLBACK", 8) != 0)
+	if (c->own->has_begun && !c->lost && mysql_real_query(c->own->h, "ROLLBACK", 8) != 0)
 		lose_my(c);
-	c->has_begun = false;
+	c->own->has_begun = false;
 }
 
 /* A row that is longer than the server takes can't be written by any later attempt. */
@@ -557,7 +488,7 @@ static enum mk_store_status too_long(struct mk_backend_conn *c)
 {
 	c->code = ER_NET_PACKET_TOO_LARGE;
 	snprintf(c->reason, sizeof c->reason, "max_allowed_packet is %zu, and a row needs %zu",
-		c->packet_max, c->gen.text.n);
+		c->own->packet_max, c->gen.text.n);
 	complain(c, "the MySQL server refused");
 	return MK_STORE_INVALID;
 }
@@ -566,17 +497,17 @@ enum mk_store_status trip_end(struct mk_backend_conn *c, enum trip_end end, trip
 	void *arg)
 {
 	bool commits = end == END_WRITES || end == END_COMMITS, is_sent = false;
-	bool has_deadline = commits && c->factor == 1;
+	bool has_deadline = commits && c->own->factor == 1;
 	enum mk_store_status s = MK_STORE_RETRY;
 
 	if (end == END_COMMITS)
 		trip_text(c, "COMMIT", NULL);
 	if (has_deadline)
 		deadline_prepend(c);
-	if (c->gen.text.n >= c->packet_max) {
+	if (c->gen.text.n >= c->own->packet_max) {
 		s = too_long(c);
 	} else if (!c->lost) {
-		is_sent = mysql_send_query(c->h, c->gen.text.p, c->gen.text.n) == 0;
+		is_sent = mysql_send_query(c->own->h, c->gen.text.p, c->gen.text.n) == 0;
 		if (is_sent)
 			s = answers_read(c, has_deadline, fn, arg);
 		else
@@ -597,7 +528,7 @@ enum mk_store_status trip_end(struct mk_backend_conn *c, enum trip_end end, trip
 		trip_undo(c);
 	}
 	if (end == END_COMMITS)
-		c->has_begun = false;
+		c->own->has_begun = false;
 	if (c->db->inst != NULL && (end != END_OPEN || s != MK_STORE_OK))
 		mk_metric_observe(c->db->inst, c->trip, mk_now_usec() - c->began);
 	if (s != MK_STORE_OK && s != MK_STORE_CONFLICT && s != MK_STORE_NOTFOUND)

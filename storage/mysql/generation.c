@@ -1,34 +1,9 @@
 /*
- * mysql/generation.c - reads and writes the row of meerkat_generation (sql/primary.h)
+ * mysql/generation.c - writes the row of meerkat_generation (sql/primary.h)
  *
  * All of this is a part of connecting, and has its deadline.
  */
 #include "inner.h"
-
-#include <stdio.h>
-
-static void read_row(void *arg, unsigned index, const struct answer *a)
-{
-	MYSQL_ROW row = a->rows != NULL ? mysql_fetch_row(a->rows) : NULL;
-	struct mk_generation *g = arg;
-
-	(void)index;
-	if (row == NULL)
-		return;
-	g->number = row_int(row, 0);
-	snprintf(g->host, sizeof g->host, "%s", row[1]);
-	snprintf(g->server, sizeof g->server, "%s", row[2]);
-}
-
-bool generation_read(struct mk_backend_conn *c, struct host_state *out)
-{
-	c->may_lack_table = true;
-	trip_text(c, GENERATION_READ, NULL);
-	enum mk_store_status s = trip_end(c, END_READS, read_row, &out->stored);
-	c->may_lack_table = false;
-	out->has_table = s == MK_STORE_OK;
-	return s <= MK_STORE_NOTFOUND;
-}
 
 bool generation_store(struct mk_backend_conn *c, const struct mk_generation *g)
 {
@@ -41,24 +16,21 @@ bool generation_store(struct mk_backend_conn *c, const struct mk_generation *g)
 }
 
 /* MariaDB counts its running replication threads. MySQL has a row for each source. */
-static void read_sources(void *arg, unsigned index, const struct answer *a)
+static void read_sources(void *arg, unsigned, struct answer *a)
 {
-	MYSQL_ROW row = a->rows != NULL ? mysql_fetch_row(a->rows) : NULL;
-
-	(void)index;
-	if (row != NULL)
-		*(bool *)arg = !mk_streq(row[0], "Slaves_running") || row_int(row, 1) != 0;
+	if (answer_next(a))
+		*(bool *)arg = !mk_streq(answer_text(a, 0), "Slaves_running") || answer_int(a, 1) != 0;
 }
 
 const char *generation_why_standby(struct mk_backend_conn *c)
 {
 	bool replicates = false;
 
-	if (c->shares_data)
+	if (c->own->shares_data)
 		return "and is a replica";
 	/* read_only does not bind administrators. */
 	trip_text(c, "SET SESSION TRANSACTION READ ONLY", NULL);
-	trip_text(c, c->is_mariadb ? "SHOW GLOBAL STATUS LIKE 'Slaves_running'" : "SHOW REPLICA STATUS",
+	trip_text(c, c->own->is_mariadb ? "SHOW GLOBAL STATUS LIKE 'Slaves_running'" : "SHOW REPLICA STATUS",
 		NULL);
 	if (trip_end(c, END_READS, read_sources, &replicates) != MK_STORE_OK)
 		return "and may be a replica; the privilege REPLICATION CLIENT is needed to tell";

@@ -9,7 +9,8 @@
 
 #define PACKET_MIN (16 << 20)          /* MariaDB's default                     */
 
-static const char query[] = "SELECT @@innodb_flush_log_at_trx_commit, @@log_bin, @@sync_binlog, "
+const char settings_query[] =
+	"SELECT @@innodb_flush_log_at_trx_commit, @@log_bin, @@sync_binlog, "
 	"@@max_allowed_packet, @@binlog_format";
 enum { FLUSH_LOG, HAS_BINLOG, SYNC_BINLOG, PACKET, BINLOG_FORMAT };
 
@@ -18,7 +19,7 @@ static const struct audit_setting flush_log = { "innodb_flush_log_at_trx_commit"
 static const struct audit_setting binlog_format = { "binlog_format", "ROW", "STATEMENT",
 	"it refuses Meerkat's writes" };
 
-static void compare(void *arg, unsigned index, const struct answer *answer)
+void settings_compare(void *arg, unsigned index, struct answer *answer)
 {
 	MYSQL_ROW row = answer->rows != NULL ? mysql_fetch_row(answer->rows) : NULL;
 	struct audit *a = arg;
@@ -36,66 +37,6 @@ static void compare(void *arg, unsigned index, const struct answer *answer)
 		audit_warn(a, "set max_allowed_packet to 64M in the database", "has max_allowed_packet %lld, "
 			"so it can refuse rows of half that size", (long long)row_int(row, PACKET));
 	audit_end(a);
-}
-
-static bool takes_writes(struct mk_backend_conn *c)
-{
-	static const char *const probe[] = WRITE_PROBE;
-
-	if (!trip_begin(c, TRIP_WRITE, 1)) {
-		trip_refused(c);
-		return false;
-	}
-	trip_text(c, "START TRANSACTION", NULL);
-	for (const char *const *sql = probe; *sql != NULL; sql++)
-		trip_text(c, *sql, NULL);
-	return trip_end(c, END_READS, NULL, NULL) == MK_STORE_OK;
-}
-
-static void audit_server(struct mk_backend_conn *c, struct audit *a)
-{
-	if (!takes_writes(c)) {
-		audit_writes_refused(a, c->reason);
-		c->lost = true;        /* ends the transaction                  */
-	}
-	if (trip_begin(c, TRIP_OTHER, 1)) {
-		trip_text(c, query, NULL);
-		trip_end(c, END_READS, compare, a);
-	}
-}
-
-static void check_health(struct mk_inst *i, struct mk_check *check, struct mk_store *st)
-{
-	const struct mk_backend_db *db = mk_inst_data(i);
-
-	(void)st;
-	if (db != NULL)
-		primary_health(&db->primary,
-			&(struct audit){ .check = check, .plugin = "mysql", .host = db->conf->host });
-}
-
-static void check_services(struct mk_inst *i, struct mk_check *check, struct mk_store *st)
-{
-	struct mk_backend_conn c = { .db = mk_inst_data(i) };
-
-	(void)st;
-	if (c.db == NULL)
-		return;
-	struct audit a = { .check = check, .plugin = "mysql", .host = c.db->conf->host };
-	bool is_awaited = false;
-
-	primary_audit(&c.db->primary, &c, &a);
-	if (conn_init(&c, c.db) == 0 && standby_is_awaited(&c, &is_awaited) == MK_STORE_OK && is_awaited) {
-		mk_check_report(check, MK_CHECK_ERROR, a.plugin, a.host, "start the replica, or turn off "
-			"semi-synchronous replication", "waits for a synchronous standby, so writes fail");
-	} else if (c.refused) {
-		audit_refused(&a, c.reason);
-	} else if (c.lost) {
-		audit_unreachable(&a, c.reason);
-	} else {
-		audit_server(&c, &a);
-	}
-	conn_fini(&c);
 }
 
 static void connections(struct mk_connections *all, const void *conf)

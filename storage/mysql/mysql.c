@@ -1,127 +1,35 @@
 /*
  * mysql/mysql.c - storage in a MariaDB or MySQL database
- *
- * A database lives from db_open to db_close and is nothing but its settings; the core opens
- * connections for its job threads in between. What concerns tables uses a connection of its
- * own for a moment.
  */
 #include "inner.h"
 
 #include <meerkat/append.h>
-#include <meerkat/connection_limit.h>
 #include <stdio.h>
 
-static void tell_allowed(void *db, unsigned index, const struct answer *a)
+const struct sql_driver sql_driver = {
+	.plugin = "mysql", .product = "MySQL server", .conn_size = sizeof(struct driver_conn),
+	.begin = "START TRANSACTION",
+	/* The user may have a lower limit than the server. */
+	.connections_query = "SELECT IF(@@max_user_connections > 0, LEAST(@@max_user_connections, "
+		"@@max_connections), @@max_connections)",
+	.standby_query = "SELECT 1 FROM information_schema.processlist WHERE state LIKE "
+		"'Waiting for semi-sync ACK%' AND time > 0 LIMIT 1",
+	.settings_query = settings_query,
+	.unreachable = "the MySQL server can't be reached",
+	.takes_no_writes = "the MySQL server takes no writes",
+	.standby_advice = "start the replica, or turn off semi-synchronous replication",
+};
+
+int db_configure(struct mk_backend_db *db, struct mk_diag *)
 {
-	MYSQL_ROW row = a->rows != NULL ? mysql_fetch_row(a->rows) : NULL;
+	const struct mysql_conf *c = db->conf;
 
-	(void)index;
-	if (row != NULL)
-		mk_backend_allows_connections(((struct mk_backend_db *)db)->conf, row_int(row, 0));
-}
-
-/* The user may have a lower limit than the server. */
-static void ask_allowed(struct mk_backend_conn *c)
-{
-	if (!trip_begin(c, TRIP_OTHER, 1))
-		return;
-	trip_text(c, "SELECT IF(@@max_user_connections > 0, LEAST(@@max_user_connections, "
-		"@@max_connections), @@max_connections)", NULL);
-	trip_end(c, END_READS, tell_allowed, c->db);
-}
-
-static int with_connection(struct mk_backend_db *db, const struct mk_table *const *tables,
-	bool dry_run, bool is_start, struct mk_diag *d)
-{
-	struct mk_backend_conn *c = mk_alloc(sizeof *c);
-	int r = conn_init(c, db);
-
-	if (r < 0)
-		mk_diag_add(d, "MySQL server at %s: %s", db->conf->host, c->reason);
-	else
-		r = schema_apply(c, tables, dry_run, d);
-	if (r == 0 && is_start)
-		ask_allowed(c);
-	if (r == -MK_EIO && (c->lost || c->link.is_read_only) && !c->refused)
-		r = -MK_EAGAIN;
-	conn_fini(c);
-	mk_free(c);
-	return r;
-}
-
-static struct mk_backend_db *db_new(struct mk_inst *i, const struct mysql_conf *c, bool dry_run)
-{
-	struct mk_backend_db *db = mk_alloc(sizeof *db);
-
-	db->inst = i;
-	db->conf = c;
-	db->primary = (struct primary){ .ops = &conn_ops, .inst = i, .conf = c, .hosts = c->host,
-		.is_dry_run = dry_run };
+	db->host = c->host;
+	db->database = c->database;
+	db->statement_timeout = c->statement_timeout;
 	snprintf(db->primary.database, sizeof db->primary.database, "%lld %s", (long long)c->port,
 		c->database);
-	primary_init(&db->primary);
-	return db;
-}
-
-static enum mk_host_comparison compare_hosts(void *db)
-{
-	struct mk_backend_conn *c = mk_alloc(sizeof *c);
-
-	c->db = db;
-	enum mk_host_comparison answer = primary_compare(&c->db->primary, c);
-	conn_fini(c);
-	mk_free(c);
-	return answer;
-}
-
-static void db_close(struct mk_backend_db *db)
-{
-	mk_generation_unwatch(db);
-	audit_detach(db->inst, db);
-	primary_fini(&db->primary);
-	mk_free(db);
-}
-
-static int db_open(struct mk_inst *i, const void *conf, const struct mk_table *const *tables,
-	bool dry_run, struct mk_diag *d, struct mk_backend_db **db_out)
-{
-	struct mk_backend_db *db = db_new(i, conf, dry_run);
-
-	int r = with_connection(db, tables, dry_run, !dry_run, d);
-	if (r < 0 || dry_run) {
-		db_close(db);
-		return r;
-	}
-	audit_attach(i, db);
-	if (strchr(db->conf->host, ',') != NULL)
-		mk_generation_watch(db, compare_hosts);
-	*db_out = db;
-	return r;
-}
-
-static int db_declare(struct mk_backend_db *db, const struct mk_table *const *tables,
-	struct mk_diag *d)
-{
-	return with_connection(db, tables, false, false, d);
-}
-
-static int conn_open(struct mk_backend_db *db, struct mk_backend_conn **out)
-{
-	struct mk_backend_conn *c = mk_alloc(sizeof *c);
-
-	if (conn_init(c, db) < 0) {
-		conn_fini(c);
-		mk_free(c);
-		return -MK_EIO;
-	}
-	*out = c;
 	return 0;
-}
-
-static void conn_close(struct mk_backend_conn *c)
-{
-	conn_fini(c);
-	mk_free(c);
 }
 
 static int check(const struct mk_conf_view *v, struct mk_diag *d)

@@ -9,69 +9,8 @@
 #include <stdio.h>
 
 #define PATIENCE   6                   /* times statement_timeout: whole partitions */
-#define DROP_ROWS  5000                /* deleted in one transaction               */
 
 /* ---- reading --------------------------------------------------------------------- */
-
-struct reading {
-	const struct mk_table *table;
-	struct mk_arena *arena;
-	uint32_t columns, limit;
-	unsigned at;                   /* the statement that reads              */
-	unsigned field;                /* of the row, with the count            */
-	struct mk_rows rows;
-	uint64_t count;
-};
-
-static struct reading reading_of(const struct mk_table *t, struct mk_arena *a, uint32_t limit)
-{
-	return (struct reading){ .table = t, .arena = a, .columns = sql_measure(t).columns,
-		.limit = limit };
-}
-
-static void row_read(const struct reading *x, MYSQL_RES *rows, MYSQL_ROW row, struct mk_row *out)
-{
-	struct mk_value *v = mk_arena_alloc(x->arena, x->columns * sizeof *v);
-	const unsigned long *length = mysql_fetch_lengths(rows);
-
-	for (uint32_t i = 0; i < x->columns; i++)
-		v[i] = row_value(row, length, i, x->table->columns[i].type, x->arena);
-	out->v = v;
-	out->n = x->columns;
-	out->version = (uint64_t)row_int(row, x->columns);
-}
-
-/* The row after limit only tells that there are more. */
-static void rows_read(void *arg, unsigned index, const struct answer *a)
-{
-	struct reading *x = arg;
-	struct mk_row *out;
-	MYSQL_ROW row;
-
-	if (index != x->at || a->rows == NULL)
-		return;
-	while ((row = mysql_fetch_row(a->rows)) != NULL)
-		if ((out = page_add(&x->rows, x->limit, x->arena)) != NULL)
-			row_read(x, a->rows, row, out);
-}
-
-enum mk_store_status op_get(struct mk_backend_conn *c, const struct mk_table *t,
-	const struct mk_value *key, struct mk_arena *a, struct mk_row *out)
-{
-	struct reading x = reading_of(t, a, 1);
-
-	if (!trip_begin(c, TRIP_GET, 1))
-		return MK_STORE_RETRY;
-	trip_next(c, key);
-	sql_get(&c->gen, t);
-	enum mk_store_status status = trip_end(c, END_READS, rows_read, &x);
-	if (status != MK_STORE_OK)
-		return status;
-	if (x.rows.n == 0)
-		return MK_STORE_NOTFOUND;
-	*out = x.rows.row[0];
-	return MK_STORE_OK;
-}
 
 struct many {
 	struct reading x;
@@ -93,15 +32,14 @@ static uint32_t place_of(const struct many *m, uint32_t from, uint32_t end, int6
 	return from;
 }
 
-static void many_read(void *arg, unsigned index, const struct answer *a)
+static void many_read(void *arg, unsigned index, struct answer *a)
 {
 	struct many *m = arg;
 	uint32_t from = m->first[index], end = m->first[index + 1];
-	MYSQL_ROW row;
 
-	while (a->rows != NULL && (row = mysql_fetch_row(a->rows)) != NULL)
-		row_read(&m->x, a->rows, row, &m->out[end - from == 1 ? from :
-			place_of(m, from, end, row_int(row, m->parts))]);
+	while (answer_next(a))
+		row_read(&m->x, a, 0, &m->out[end - from == 1 ? from :
+			place_of(m, from, end, answer_int(a, m->parts))]);
 }
 
 /* A statement for each run of neighbours. */
@@ -137,63 +75,6 @@ enum mk_store_status op_get_many(struct mk_backend_conn *c, const struct mk_tabl
 	return trip_end(c, END_READS, many_read, &m);
 }
 
-enum mk_store_status op_query(struct mk_backend_conn *c, const struct mk_table *t,
-	const struct mk_value *partition, const struct mk_range *r, struct mk_arena *a,
-	struct mk_rows *out)
-{
-	struct reading x = reading_of(t, a, r->limit);
-	enum mk_store_status status = MK_STORE_RETRY;
-	struct sql_call q;
-
-	call_range(&q, t, STMT_ROWS, partition, r, r->search, (int64_t)r->limit + 1);
-	if (trip_begin(c, TRIP_QUERY, 1)) {
-		trip_call(c, t, &q);
-		status = trip_end(c, END_READS, rows_read, &x);
-	}
-	if (status == MK_STORE_OK)
-		*out = x.rows;
-	return status;
-}
-
-static void count_read(void *arg, unsigned index, const struct answer *a)
-{
-	struct reading *x = arg;
-	MYSQL_ROW row;
-
-	if (index == x->at && a->rows != NULL && (row = mysql_fetch_row(a->rows)) != NULL)
-		x->count = (uint64_t)row_int(row, x->field);
-}
-
-enum mk_store_status op_count(struct mk_backend_conn *c, const struct mk_table *t,
-	const struct mk_value *partition, const struct mk_range *r, uint64_t *out)
-{
-	enum mk_store_status status = MK_STORE_RETRY;
-	struct reading x = { 0 };
-	struct sql_call q;
-
-	call_range(&q, t, STMT_COUNT, partition, r, r->search, r->limit);
-	if (trip_begin(c, TRIP_COUNT, 1)) {
-		trip_call(c, t, &q);
-		status = trip_end(c, END_READS, count_read, &x);
-	}
-	if (status == MK_STORE_OK)
-		*out = x.count;
-	return status;
-}
-
-struct pipeline { struct mk_read *reads; struct mk_arena *arena; };
-
-static void pipeline_read(void *arg, unsigned index, const struct answer *a)
-{
-	const struct pipeline *p = arg;
-	struct mk_read *r = &p->reads[index];
-	struct reading x = reading_of(r->table, p->arena, r->op == MK_READ_GET ? 1 : r->range->limit);
-
-	(r->op == MK_READ_COUNT ? count_read : rows_read)(&x, 0, a);
-	r->rows = x.rows;
-	r->count = x.count;
-}
-
 enum mk_store_status op_read_many(struct mk_backend_conn *c, struct mk_read *reads, uint32_t n,
 	struct mk_arena *a)
 {
@@ -208,57 +89,7 @@ enum mk_store_status op_read_many(struct mk_backend_conn *c, struct mk_read *rea
 	return trip_end(c, END_READS, pipeline_read, &(struct pipeline){ reads, a });
 }
 
-enum mk_store_status op_scan(struct mk_backend_conn *c, const struct mk_table *t,
-	struct mk_str domain, const struct mk_value *after, uint32_t limit, struct mk_arena *a,
-	struct mk_rows *out)
-{
-	struct reading x = reading_of(t, a, limit);
-	struct sql_call q;
-
-	if (!call_scan(&q, t, domain, after, (int64_t)limit + 1)) {
-		*out = (struct mk_rows){ 0 };
-		return MK_STORE_OK;
-	}
-	if (!trip_begin(c, TRIP_SCAN, 1))
-		return MK_STORE_RETRY;
-	trip_call(c, t, &q);
-	enum mk_store_status status = trip_end(c, END_READS, rows_read, &x);
-	if (status == MK_STORE_OK)
-		*out = x.rows;
-	return status;
-}
-
-enum mk_store_status op_ping(struct mk_backend_conn *c)
-{
-	if (!trip_begin(c, TRIP_OTHER, 1))
-		return MK_STORE_RETRY;
-	trip_text(c, "SELECT COUNT(*) FROM meerkat_tables", NULL);
-	return trip_end(c, END_READS, NULL, NULL);
-}
-
 /* ---- writing ---------------------------------------------------------------------- */
-
-/* The results of a batch. */
-struct writing {
-	const struct mk_write *w;
-	uint32_t n, failed;            /* failed: n, or the one whose condition
-	                                * didn't hold                           */
-	unsigned before;               /* statements in front of it             */
-	bool is_missing;               /* a delete found nothing                */
-};
-
-static void write_look(void *arg, unsigned index, const struct answer *a)
-{
-	struct writing *x = arg;
-	uint32_t i = index - x->before;
-
-	if (index < x->before || i >= x->n || a->count != 0)
-		return;
-	if (x->w[i].op == MK_WRITE_DELETE)
-		x->is_missing = true;
-	else if (has_condition(&x->w[i]) && x->failed == x->n)
-		x->failed = i;
-}
 
 /* Sends all writes, but not the COMMIT of a batch (n > 1) whose results must be checked first. */
 static enum mk_store_status write_send(struct mk_backend_conn *c, struct writing *x, bool judged)
@@ -306,14 +137,6 @@ static enum mk_store_status write_once(struct mk_backend_conn *c, const struct m
 	return n == 1 && x.is_missing ? MK_STORE_NOTFOUND : MK_STORE_OK;
 }
 
-bool try_again(struct mk_backend_conn *c, enum mk_store_status s, int attempt)
-{
-	if (s != MK_STORE_RETRY || !c->again || c->lost || attempt + 1 >= ATTEMPTS)
-		return false;
-	trip_pause(c->db->inst, attempt);
-	return true;
-}
-
 enum mk_store_status op_write(struct mk_backend_conn *c, const struct mk_write *w,
 	uint32_t n, uint32_t *failed_out)
 {
@@ -327,15 +150,6 @@ enum mk_store_status op_write(struct mk_backend_conn *c, const struct mk_write *
 }
 
 /* ---- write-behind ------------------------------------------------------------------ */
-
-/* Whether a row before i is of the same table. */
-static bool was_seen(const struct mk_write *w, uint32_t i)
-{
-	for (uint32_t k = 0; k < i; k++)
-		if (w[k].table == w[i].table)
-			return true;
-	return false;
-}
 
 /* Appends all rows that have the same table as the first, in as few statements as possible. */
 static enum mk_store_status append_table(struct mk_backend_conn *c, const struct mk_write *w,
@@ -379,7 +193,7 @@ static enum mk_store_status append_once(struct mk_backend_conn *c, const struct 
 		return trip_refused(c);
 	trip_open(c);
 	for (uint32_t i = 0; i < n; i++) {
-		if (i != 0 && (w[i].table == w[i - 1].table || was_seen(w, i)))
+		if (!is_first_of_table(w, i))
 			continue;
 		enum mk_store_status s = append_table(c, w + i, n - i);
 		if (s != MK_STORE_OK)
@@ -401,12 +215,6 @@ enum mk_store_status op_append(struct mk_backend_conn *c, const struct mk_write 
 }
 
 /* ---- ranges ------------------------------------------------------------------------ */
-
-static void written(void *arg, unsigned index, const struct answer *a)
-{
-	(void)index;
-	*(uint64_t *)arg += a->count;
-}
 
 enum mk_store_status op_delete_range(struct mk_backend_conn *c, const struct mk_table *t,
 	const struct mk_value *partition, const struct mk_range *r, uint64_t *out)
@@ -434,40 +242,22 @@ enum mk_store_status op_delete_range(struct mk_backend_conn *c, const struct mk_
 	return s;
 }
 
-/* A transaction per DROP_ROWS: a domain may have any number of rows. */
-enum mk_store_status op_drop_domain(struct mk_backend_conn *c, const struct mk_table *t,
-	struct mk_str domain, uint64_t *out)
-{
-	const struct mk_value v[] = { mk_text(domain), mk_int(DROP_ROWS) };
-	uint64_t n, sum = 0;
-	int attempt = 0;
-
-	do {
-		n = 0;
-		if (!trip_begin(c, TRIP_DROP, 1))
-			return trip_refused(c);
-		trip_next(c, v);
-		sql_drop_some(&c->gen, t);
-		enum mk_store_status s = trip_end(c, END_WRITES, written, &n);
-		if (s != MK_STORE_OK) {
-			n = DROP_ROWS;
-			if (try_again(c, s, attempt++))
-				continue;
-			return s;
-		}
-		attempt = 0;
-		sum += n;
-	} while (n == DROP_ROWS);
-	*out = sum;
-	return MK_STORE_OK;
-}
-
 /* ---- sums --------------------------------------------------------------------------- */
+
+struct sum { uint32_t column; int64_t value; };
+
+static void sum_read(void *arg, unsigned index, struct answer *a)
+{
+	struct sum *x = arg;
+
+	if (index == 2 && answer_next(a))
+		x->value = answer_int(a, x->column);
+}
 
 enum mk_store_status op_add(struct mk_backend_conn *c, const struct mk_table *t,
 	const struct mk_value *key, uint32_t column, int64_t n, int64_t *out)
 {
-	struct reading x = { .at = 2, .field = column };
+	struct sum x = { .column = column };
 	enum mk_store_status status;
 	struct sql_call q;
 	int attempt = 0;
@@ -481,10 +271,10 @@ enum mk_store_status op_add(struct mk_backend_conn *c, const struct mk_table *t,
 		/* Nobody else changes the row before the COMMIT. */
 		trip_next(c, key);
 		sql_get(&c->gen, t);
-		status = trip_end(c, END_COMMITS, count_read, &x);
+		status = trip_end(c, END_COMMITS, sum_read, &x);
 	} while (try_again(c, status, attempt++));
 	if (status == MK_STORE_OK)
-		*out = (int64_t)x.count;
+		*out = x.value;
 	return status;
 }
 
@@ -501,36 +291,4 @@ enum mk_store_status op_snapshot_begin(struct mk_backend_conn *c)
 	/* After a refusal the transaction might stay open. */
 	c->lost = c->lost || s != MK_STORE_OK;
 	return s;
-}
-
-void op_snapshot_end(struct mk_backend_conn *c)
-{
-	if (trip_begin(c, TRIP_SCAN, 1)) {
-		trip_text(c, "ROLLBACK", NULL);
-		c->lost = trip_end(c, END_READS, NULL, NULL) != MK_STORE_OK || c->lost;
-	}
-	c->is_open = false;
-}
-
-struct telling { void (*fn)(void *arg, const char *name); void *arg; };
-
-static void tell_tables(void *arg, unsigned index, const struct answer *a)
-{
-	const struct telling *t = arg;
-	MYSQL_ROW row;
-
-	(void)index;
-	while (a->rows != NULL && (row = mysql_fetch_row(a->rows)) != NULL)
-		t->fn(t->arg, row[0]);
-}
-
-enum mk_store_status op_tables(struct mk_backend_conn *c, void (*fn)(void *arg, const char *name),
-	void *arg)
-{
-	struct telling t = { fn, arg };
-
-	if (!trip_begin(c, TRIP_OTHER, 1))
-		return MK_STORE_RETRY;
-	trip_text(c, "SELECT name FROM meerkat_tables", NULL);
-	return trip_end(c, END_READS, tell_tables, &t);
 }

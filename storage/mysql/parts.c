@@ -14,7 +14,6 @@
 
 #include "../sql/months.h"
 
-#define OWNERS     200                 /* looked at in a step                     */
 #define STEP_ROWS  20000               /* deleted in a step, about                */
 #define LEAST_ROWS 100                 /* of an owner in one statement            */
 
@@ -66,7 +65,7 @@ void parts_add(struct sql_gen *g)
 struct part { const char *name; int64_t from, to, rows; };
 struct parts { struct mk_arena *arena; struct part *part; uint32_t n; };
 
-static void parts_read(void *arg, unsigned index, const struct answer *a)
+static void parts_read(void *arg, unsigned index, struct answer *a)
 {
 	struct parts *x = arg;
 	int64_t from = INT64_MIN;
@@ -119,19 +118,6 @@ int parts_ahead(struct mk_backend_conn *c, const char *table, struct mk_diag *d)
 	return r;
 }
 
-#define NAMES 64                       /* of tables                               */
-struct names { unsigned n; char z[NAMES][64]; };
-
-static void names_read(void *arg, unsigned index, const struct answer *a)
-{
-	struct names *x = arg;
-	MYSQL_ROW row;
-
-	(void)index;
-	while (a->rows != NULL && (row = mysql_fetch_row(a->rows)) != NULL && x->n < NAMES)
-		snprintf(x->z[x->n++], sizeof x->z[0], "%s", row[0]);
-}
-
 void parts_renew(struct mk_backend_conn *c)
 {
 	int month = month_at(mk_wall_ms()), was = atomic_load(&c->db->ahead);
@@ -153,15 +139,13 @@ void parts_renew(struct mk_backend_conn *c)
 
 struct domain { char z[256]; bool found; };
 
-static void domain_read(void *arg, unsigned index, const struct answer *a)
+static void domain_read(void *arg, unsigned, struct answer *a)
 {
 	struct domain *x = arg;
-	MYSQL_ROW row = a->rows != NULL ? mysql_fetch_row(a->rows) : NULL;
 
-	(void)index;
-	x->found = row != NULL;
+	x->found = answer_next(a);
 	if (x->found)
-		snprintf(x->z, sizeof x->z, "%s", row[0]);
+		snprintf(x->z, sizeof x->z, "%s", answer_text(a, 0));
 }
 
 /* Whether all domains that have rows in a partition want them to go: OK, or CONFLICT. */
@@ -255,66 +239,44 @@ static enum mk_store_status parts_drop(struct mk_backend_conn *c, const struct m
 	return MK_STORE_OK;
 }
 
-/* Partitions of the table, as the declaration has it: values of their columns. */
-struct owners {
-	const struct mk_table *table;
-	struct mk_arena *arena;
-	uint32_t parts, n;
-	const struct mk_value **v;
-	/* of a deletion */
-	uint64_t limit, rows;
-	uint32_t left;                 /* the first of v that may have more     */
-};
-
-static void owners_read(void *arg, unsigned index, const struct answer *a)
+enum mk_store_status parts_expire(struct mk_backend_conn *c, const struct mk_table *t, struct mk_expiry *e,
+	struct mk_arena *a, int64_t *below)
 {
-	struct owners *x = arg;
+	const struct mk_value name = mk_textz(t->name);
+	struct parts parts = { .arena = a };
 
-	(void)index;
-	if (a->rows == NULL)
-		return;
-	x->n = (uint32_t)mysql_num_rows(a->rows);
-	x->v = mk_arena_alloc(x->arena, x->n * sizeof *x->v + 1);
-	for (uint32_t i = 0; i < x->n; i++) {
-		MYSQL_ROW row = mysql_fetch_row(a->rows);
-		const unsigned long *length = mysql_fetch_lengths(a->rows);
-		struct mk_value *v = mk_arena_alloc(x->arena, x->parts * sizeof *v);
-		for (uint32_t k = 0; k < x->parts; k++)
-			v[k] = row_value(row, length, k, x->table->columns[k].type, x->arena);
-		x->v[i] = v;
-	}
-}
-
-static enum mk_store_status owners_find(struct mk_backend_conn *c, int64_t below,
-	const struct mk_value *after, struct owners *x)
-{
-	struct sql_call q = { .kind = STMT_OWNERS, .bits = after != NULL ? 1 : 0 };
-
-	q.v[q.n++] = mk_int(below);
-	for (uint32_t i = 0; after != NULL && i < x->parts; i++)
-		q.v[q.n++] = after[i];
-	q.v[q.n++] = mk_int(OWNERS);
 	if (!trip_begin(c, TRIP_EXPIRE, 1))
 		return trip_refused(c);
-	trip_call(c, x->table, &q);
-	return trip_end(c, END_READS, owners_read, x);
+	trip_text(c, PARTS, &name);
+	enum mk_store_status s = trip_end(c, END_READS, parts_read, &parts);
+	bool is_cut = parts.n != 0;
+	if (s == MK_STORE_OK)
+		s = parts_drop(c, t, &parts, e);
+	*below = !is_cut ? INT64_MAX : parts.n != 0 ? parts.part[parts.n - 1].to : INT64_MIN;
+	return s;
 }
 
-static void deleted_look(void *arg, unsigned index, const struct answer *a)
-{
-	struct owners *x = arg;
+struct deletion {
+	struct owners *owners;
+	uint64_t limit, rows;
+	uint32_t left;                 /* how many owners may have more         */
+};
 
-	if (index == 0 || index > x->n)        /* begin and commit              */
+static void deleted_look(void *arg, unsigned index, struct answer *a)
+{
+	struct deletion *d = arg;
+
+	if (index == 0 || index > d->owners->n)        /* begin and commit      */
 		return;
-	x->rows += a->count;
-	if (a->count == x->limit)
-		x->v[x->left++] = x->v[index - 1];
+	d->rows += a->count;
+	if (a->count == d->limit)
+		d->owners->v[d->left++] = d->owners->v[index - 1];
 }
 
-/* Deletes up to x->limit rows of each owner. Those that may have more stay in x. */
-static enum mk_store_status owners_expire(struct mk_backend_conn *c, struct owners *x,
-	int64_t before)
+/* Deletes up to d->limit rows of each owner. Those that may have more stay. */
+static enum mk_store_status owners_delete(struct mk_backend_conn *c, struct deletion *d, int64_t before)
 {
+	struct owners *x = d->owners;
 	const struct mk_value id = mk_int(before);
 	const struct mk_range r = { .size = sizeof r, .before = &id };
 	const struct mk_value **v = mk_arena_alloc(x->arena, x->n * sizeof *v);
@@ -325,69 +287,33 @@ static enum mk_store_status owners_expire(struct mk_backend_conn *c, struct owne
 	memcpy(v, x->v, x->n * sizeof *v);
 	do {
 		memcpy(x->v, v, x->n * sizeof *v);
-		x->rows = x->left = 0;
+		d->rows = d->left = 0;
 		if (!trip_begin(c, TRIP_EXPIRE, 1))
 			return trip_refused(c);
 		trip_open(c);
 		for (uint32_t i = 0; i < x->n; i++) {
-			call_range(&q, x->table, STMT_ERASE, v[i], &r, NULL, (int64_t)x->limit);
+			call_range(&q, x->table, STMT_ERASE, v[i], &r, NULL, (int64_t)d->limit);
 			trip_call(c, x->table, &q);
 		}
-		s = trip_end(c, END_COMMITS, deleted_look, x);
+		s = trip_end(c, END_COMMITS, deleted_look, d);
 	} while (try_again(c, s, attempt++));
-	x->n = x->left;
+	x->n = d->left;
 	return s;
 }
 
-enum mk_store_status op_expire(struct mk_backend_conn *c, const struct mk_table *t,
-	struct mk_expiry *e, struct mk_arena *a)
+enum mk_store_status owners_expire(struct mk_backend_conn *c, struct owners *x, struct mk_expiry *e)
 {
-	struct owners x = { .table = t, .arena = a, .parts = sql_measure(t).parts };
-	const struct mk_value name = mk_textz(t->name);
-	struct parts parts = { .arena = a };
-	enum mk_store_status s;
 	uint64_t rows = 0;
 
-	if (!trip_begin(c, TRIP_EXPIRE, 1))
-		return trip_refused(c);
-	trip_text(c, PARTS, &name);
-	s = trip_end(c, END_READS, parts_read, &parts);
-	bool is_cut = parts.n != 0;
-	if (s == MK_STORE_OK)
-		s = parts_drop(c, t, &parts, e);
-	if (s != MK_STORE_OK)
-		return s;
-	e->more = false;
-	if (is_cut && parts.n == 0) {
-		e->after = NULL;
-		return s;
-	}
-	/* In what is below this bound every row counts, so that the next owner is found
-	 * by the index at once, and partitions above are not looked at. */
-	s = owners_find(c, is_cut ? parts.part[parts.n - 1].to : INT64_MAX, e->after, &x);
-	if (s != MK_STORE_OK)
-		return s;
-	uint32_t found = x.n;
-	const struct mk_value *last = found > 0 ? x.v[found - 1] : NULL;
-	x.n = 0;
-	for (uint32_t i = 0; i < found; i++)
-		if (e->wanted == NULL || e->wanted(e->arg, mk_value_str(&x.v[i][0])))
-			x.v[x.n++] = x.v[i];
-	while (x.n > 0 && rows < STEP_ROWS) {
-		x.limit = (STEP_ROWS - rows) / x.n;
-		if (x.limit < LEAST_ROWS)
-			x.limit = LEAST_ROWS;
-		s = owners_expire(c, &x, e->before);
+	while (x->n > 0 && rows < STEP_ROWS) {
+		struct deletion d = { .owners = x, .limit = (STEP_ROWS - rows) / x->n };
+		if (d.limit < LEAST_ROWS)
+			d.limit = LEAST_ROWS;
+		enum mk_store_status s = owners_delete(c, &d, e->before);
 		if (s != MK_STORE_OK)
 			return s;
-		rows += x.rows;
+		rows += d.rows;
 	}
 	e->rows += rows;
-	if (x.n > 0) {
-		e->more = true;                /* these again                           */
-		return s;
-	}
-	e->more = found == OWNERS;
-	e->after = e->more ? last : NULL;
-	return s;
+	return MK_STORE_OK;
 }

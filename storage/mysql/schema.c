@@ -9,7 +9,6 @@
 #include "inner.h"
 
 #include <mysqld_error.h>
-#include <poll.h>
 #include <stdio.h>
 
 /* Whole minutes: an index of a large table takes its time. */
@@ -19,16 +18,15 @@
 
 /* ---- one statement at a time ---------------------------------------------------------- */
 
-/* The last statement has not got a lock in time. schema_apply reports that. */
-static bool is_blocked(const struct mk_backend_conn *c)
+bool schema_is_blocked(const struct mk_backend_conn *c)
 {
 	return c->code == ER_LOCK_WAIT_TIMEOUT;
 }
 
 static int told(struct mk_backend_conn *c, const char *what, struct mk_diag *d)
 {
-	if (d != NULL && !is_blocked(c))
-		mk_diag_add(d, "%s: %s: %s", c->db->conf->host, what, c->reason);
+	if (d != NULL && !schema_is_blocked(c))
+		mk_diag_add(d, "%s: %s: %s", c->db->host, what, c->reason);
 	return -MK_EIO;
 }
 
@@ -44,13 +42,10 @@ int schema_run(struct mk_backend_conn *c, const char *what, const char *sql,
 }
 
 /* The number in the first field of an answer. */
-static void number_read(void *arg, unsigned index, const struct answer *a)
+static void number_read(void *arg, unsigned, struct answer *a)
 {
-	MYSQL_ROW row;
-
-	(void)index;
-	if (a->rows != NULL && (row = mysql_fetch_row(a->rows)) != NULL)
-		*(int64_t *)arg = row_int(row, 0);
+	if (answer_next(a))
+		*(int64_t *)arg = answer_int(a, 0);
 }
 
 /* 1, 0 or -MK_EIO. */
@@ -88,24 +83,13 @@ void schema_unlock(struct mk_backend_conn *c)
 
 /* ---- records ------------------------------------------------------------------------ */
 
-struct record {
-	struct mk_arena *arena;
-	bool found;
-	int64_t version;
-	struct mk_str columns;
-};
-
-static void record_got(void *arg, unsigned index, const struct answer *a)
+int record_read(struct mk_backend_conn *c, const struct mk_table *t, trip_fn *fn, void *arg,
+	struct mk_diag *d)
 {
-	struct record *x = arg;
-	MYSQL_ROW row;
+	const struct mk_value name = mk_textz(t->name);
 
-	(void)index;
-	if (a->rows == NULL || (row = mysql_fetch_row(a->rows)) == NULL)
-		return;
-	x->found = true;
-	x->version = row_int(row, 0);
-	x->columns = mk_strz(mk_arena_strdup(x->arena, row[1]));
+	return schema_run(c, "meerkat_tables", "SELECT version, columns FROM meerkat_tables WHERE name = ?",
+		&name, fn, arg, d);
 }
 
 static int record_write(struct mk_backend_conn *c, const struct mk_table *t, struct mk_diag *d)
@@ -157,7 +141,7 @@ static int remains_drop(struct mk_backend_conn *c, const struct mk_table *t, str
 	return schema_run(c, t->name, sql, NULL, NULL, NULL, d);
 }
 
-static int create(struct mk_backend_conn *c, const struct mk_table *t, struct mk_diag *d)
+int table_create(struct mk_backend_conn *c, const struct mk_table *t, struct mk_diag *d)
 {
 	int r = remains_drop(c, t, d);
 
@@ -172,7 +156,7 @@ static int create(struct mk_backend_conn *c, const struct mk_table *t, struct mk
 	return r == 0 ? record_write(c, t, d) : r;
 }
 
-static int change(struct mk_backend_conn *c, const struct mk_table *t,
+int table_change(struct mk_backend_conn *c, const struct mk_table *t,
 	const struct sql_change *what, struct mk_diag *d)
 {
 	static const struct {
@@ -196,42 +180,14 @@ static int change(struct mk_backend_conn *c, const struct mk_table *t,
 	return record_write(c, t, d);
 }
 
-static int table_apply(struct mk_backend_conn *c, const struct mk_table *t, bool recorded,
-	bool dry_run, struct mk_arena *a, struct mk_diag *d)
+int table_check(struct mk_backend_conn *c, const struct mk_table *t, struct mk_diag *d)
 {
-	const struct mk_value name = mk_textz(t->name);
-	struct record x = { .arena = a };
-	struct sql_change what;
-	int r = 0;
+	int r = table_exists(c, t->name, d);
 
-	if (strncmp(t->name, "meerkat_", 8) == 0) {
-		mk_diag_add(d, "table %s: names that begin with meerkat_ are reserved", t->name);
-		return -MK_EINVAL;
-	}
-	if (recorded)
-		r = schema_run(c, "meerkat_tables", "SELECT version, columns FROM meerkat_tables "
-			"WHERE name = ?", &name, record_got, &x, d);
-	if (r < 0)
-		return r;
-	if (!x.found) {
-		if (dry_run)
-			mk_diag_add(d, "table %s: is created (version %u)", t->name, t->version);
-		return dry_run ? 0 : create(c, t, d);
-	}
-	r = table_exists(c, t->name, d);
-	if (r == 0) {
-		mk_diag_add(d, TABLE_INCOMPLETE, t->name, "is missing");
-		return -MK_EINVAL;
-	}
-	if (r > 0)
-		r = sql_compare(t, x.version, x.columns, &what, d);
-	if (r < 0)
-		return r;
-	if (r > 0)
-		sql_tell(c->db->inst, t, x.version, &what, dry_run, d);
-	if (r > 0 && !dry_run && (r = change(c, t, &what, d)) < 0)
-		return r;
-	return !dry_run && (t->flags & MK_TABLE_TIME) ? parts_ahead(c, t->name, d) : 0;
+	if (r != 0)
+		return r < 0 ? r : 0;
+	mk_diag_add(d, TABLE_INCOMPLETE, t->name, "is missing");
+	return -MK_EINVAL;
 }
 
 /* ---- all of them -------------------------------------------------------------------- */
@@ -258,20 +214,13 @@ static int apply(struct mk_backend_conn *c, const struct mk_table *const *tables
 			"ENGINE=InnoDB DEFAULT CHARSET=utf8mb4 COLLATE=utf8mb4_bin", NULL, NULL, NULL, d);
 	if (r == 0 && !dry_run)
 		r = generation_make(c, d);
-	struct mk_arena *a = mk_arena_new();
-	/* Report all faulty declarations, not only the first. */
-	for (; r != -MK_EIO && tables != NULL && *tables != NULL; tables++) {
-		int e = table_apply(c, *tables, recorded != 0 || !dry_run, dry_run, a, d);
-		if (e < 0)
-			r = e;
-	}
-	mk_arena_free(&a);
-	return r;
+	return r == -MK_EIO ? r : tables_apply(c, tables, recorded != 0 || !dry_run, dry_run, d);
 }
 
-static int attempt(struct mk_backend_conn *c, const struct mk_table *const *tables,
+int schema_attempt(struct mk_backend_conn *c, const struct mk_table *const *tables,
 	bool dry_run, struct mk_diag *d)
 {
+	c->code = 0;
 	/* The connection is closed afterwards. */
 	int r = schema_run(c, "session", "SET SESSION lock_wait_timeout = 120 "
 		"/*M!100600 , max_statement_time = 0 */", NULL, NULL, NULL, d);
@@ -283,19 +232,4 @@ static int attempt(struct mk_backend_conn *c, const struct mk_table *const *tabl
 	r = apply(c, tables, false, d);
 	schema_unlock(c);
 	return r;
-}
-
-int schema_apply(struct mk_backend_conn *c, const struct mk_table *const *tables,
-	bool dry_run, struct mk_diag *d)
-{
-	for (int n = 0; n < MIGRATION_ATTEMPTS; n++) {
-		if (n > 0)
-			poll(NULL, 0, MIGRATION_PAUSE_MS);
-		c->code = 0;
-		int r = attempt(c, tables, dry_run, d);
-		if (r != -MK_EIO || !is_blocked(c))
-			return r;
-	}
-	mk_diag_add(d, MIGRATION_BLOCKED, c->db->conf->host);
-	return -MK_EAGAIN;
 }

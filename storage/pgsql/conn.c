@@ -21,7 +21,6 @@
 
 #include <arpa/inet.h>
 #include <endian.h>
-#include <errno.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -32,7 +31,6 @@
 #include <meerkat/outage.h>
 
 #define FLUSH_AT (256 * 1024)          /* bytes queued until we wait for the socket */
-#define GRACE    (1000 * 1000)         /* usec: the server's own timeout comes first */
 
 #define SERVER_USEC "(extract(epoch FROM clock_timestamp()) * 1000000)::bigint"
 /* Returns the server's time, or fails if that is past $1. */
@@ -41,32 +39,16 @@
 
 /* ---- failures ---------------------------------------------------------------------- */
 
-/* One line a second: with the server away every call fails. */
-static void complain(struct mk_backend_conn *c, const char *what, const char *code)
+static void complain_of(struct mk_backend_conn *c, const char *what, const char *code)
 {
-	mk_usec now = mk_now_usec(), last = atomic_load(&c->db->complained);
-
-	if ((last == 0 || now - last > 1000000) &&
-	    atomic_compare_exchange_strong(&c->db->complained, &last, now))
-		mk_log(c->db->inst, MK_ERROR, what, "host=%s database=%s code=%s reason=%s",
-			c->db->conf->host, c->db->conf->database, code, c->reason);
+	if (may_complain(c->db))
+		mk_log(c->db->inst, MK_ERROR, what, "host=%s database=%s code=%s reason=%s", c->db->host,
+			c->db->database, code, c->reason);
 }
 
-/* Keeps the first line of a message. */
-static void reason_set(struct mk_backend_conn *c, const char *text)
+void complain(struct mk_backend_conn *c, const char *what)
 {
-	size_t n = strcspn(text, "\n");
-
-	if (n >= sizeof c->reason)
-		n = sizeof c->reason - 1;
-	memcpy(c->reason, text, n);
-	c->reason[n] = '\0';
-}
-
-static void metric_add(struct mk_backend_conn *c, uint32_t index)
-{
-	if (c->db->inst != NULL)
-		mk_metric_add(c->db->inst, index, 1);
+	complain_of(c, what, "-");
 }
 
 /*
@@ -91,41 +73,11 @@ static enum mk_store_status status_of(const char *state)
 
 /* ---- waiting ----------------------------------------------------------------------- */
 
-/* Until the socket can do what is asked; 0 at the deadline. */
-static short wait_for(int fd, short events, mk_usec deadline)
-{
-	for (;;) {
-		struct pollfd p = { .fd = fd, .events = events };
-		mk_usec left = deadline - mk_now_usec();
-		int n = poll(&p, 1, left <= 0 ? 0 : (int)((left + 999) / 1000));
-		if (n > 0)
-			return p.revents;
-		if (n == 0 || errno != EINTR)
-			return 0;
-	}
-}
-
-/* The connection is of no use any more. */
-static void lose(struct mk_backend_conn *c, const char *why)
-{
-	if (!c->lost)
-		reason_set(c, why);
-	c->lost = true;
-}
-
 static void lose_pq(struct mk_backend_conn *c)
 {
-	const char *text = PQerrorMessage(c->h);
+	const char *text = PQerrorMessage(c->own->h);
 
 	lose(c, text != NULL && *text != '\0' ? text : "the database closed the connection");
-}
-
-/* It won't be better the next time. */
-static int refuse(struct mk_backend_conn *c, const char *why)
-{
-	lose(c, why);
-	c->refused = true;
-	return -MK_EIO;
 }
 
 /*
@@ -159,7 +111,7 @@ static const char *refusal(const char *text)
 
 static int not_connected(struct mk_backend_conn *c)
 {
-	const char *why = refusal(PQerrorMessage(c->h));
+	const char *why = refusal(PQerrorMessage(c->own->h));
 
 	if (why != NULL)
 		return refuse(c, why);
@@ -174,16 +126,16 @@ static void flush(struct mk_backend_conn *c)
 {
 	int r;
 
-	c->unflushed = 0;
-	while (!c->lost && (r = PQflush(c->h)) != 0) {
+	c->own->unflushed = 0;
+	while (!c->lost && (r = PQflush(c->own->h)) != 0) {
 		if (r < 0) {
 			lose_pq(c);
 			return;
 		}
-		short can = wait_for(PQsocket(c->h), POLLIN | POLLOUT, c->deadline);
+		short can = wait_for(PQsocket(c->own->h), POLLIN | POLLOUT, c->deadline);
 		if (can == 0)
 			lose(c, "timeout: the database does not read what is sent");
-		else if ((can & (POLLIN | POLLERR | POLLHUP)) && PQconsumeInput(c->h) == 0)
+		else if ((can & (POLLIN | POLLERR | POLLHUP)) && PQconsumeInput(c->own->h) == 0)
 			lose_pq(c);
 	}
 }
@@ -191,20 +143,20 @@ static void flush(struct mk_backend_conn *c)
 /* The next result; NULL: the end of a statement's, or lost. */
 static PGresult *next_result(struct mk_backend_conn *c)
 {
-	while (PQisBusy(c->h)) {
+	while (PQisBusy(c->own->h)) {
 		if (c->lost)
 			break;
-		if (wait_for(PQsocket(c->h), POLLIN, c->deadline) == 0) {
+		if (wait_for(PQsocket(c->own->h), POLLIN, c->deadline) == 0) {
 			/* PQgetResult would wait on. */
 			lose(c, "timeout: the database does not answer");
 			return NULL;
 		}
-		if (PQconsumeInput(c->h) == 0)
+		if (PQconsumeInput(c->own->h) == 0)
 			lose_pq(c);    /* what came before the end is still read */
 	}
-	if (c->lost && PQstatus(c->h) != CONNECTION_BAD)
+	if (c->lost && PQstatus(c->own->h) != CONNECTION_BAD)
 		return NULL;
-	return PQgetResult(c->h);
+	return PQgetResult(c->own->h);
 }
 
 /* ---- opening ----------------------------------------------------------------------- */
@@ -271,14 +223,14 @@ static int start(struct mk_backend_conn *c, const struct place *place)
 	SET("keepalives_count", "3");
 #undef SET
 	keys[n] = values[n] = NULL;
-	c->h = PQconnectStartParams(keys, values, 0);
-	if (c->h == NULL) {
+	c->own->h = PQconnectStartParams(keys, values, 0);
+	if (c->own->h == NULL) {
 		lose(c, "out of memory");
 		return -MK_EIO;
 	}
-	if (PQstatus(c->h) == CONNECTION_BAD)
+	if (PQstatus(c->own->h) == CONNECTION_BAD)
 		return not_connected(c);
-	PQsetErrorVerbosity(c->h, PQERRORS_VERBOSE);
+	PQsetErrorVerbosity(c->own->h, PQERRORS_VERBOSE);
 	return 0;
 }
 
@@ -289,12 +241,12 @@ static int connect_wait(struct mk_backend_conn *c)
 	while (s != PGRES_POLLING_OK) {
 		if (s == PGRES_POLLING_FAILED)
 			return not_connected(c);
-		if (wait_for(PQsocket(c->h), s == PGRES_POLLING_READING ? POLLIN : POLLOUT,
+		if (wait_for(PQsocket(c->own->h), s == PGRES_POLLING_READING ? POLLIN : POLLOUT,
 		    c->deadline) == 0) {
 			lose(c, "connecting: timeout");
 			return -MK_EIO;
 		}
-		s = PQconnectPoll(c->h);
+		s = PQconnectPoll(c->own->h);
 	}
 	return 0;
 }
@@ -309,8 +261,8 @@ static void hidden_send(struct mk_backend_conn *c, const char *sql, int n, const
 {
 	if (c->lost)
 		return;
-	if (PQsendQueryParams(c->h, sql, n, NULL, v, NULL, NULL, 0) == 1)
-		c->hidden++;
+	if (PQsendQueryParams(c->own->h, sql, n, NULL, v, NULL, NULL, 0) == 1)
+		c->own->hidden++;
 	else
 		lose_pq(c);
 }
@@ -321,10 +273,11 @@ static void settings_send(struct mk_backend_conn *c)
 	const struct pgsql_conf *conf = c->db->conf;
 	char timeout[24], commit[24];
 	const char *v[] = { conf->schema, timeout,
-		word_of(PGSQL_COMMIT_MODES, conf->synchronous_commit, commit), c->is_pooled ? "t" : "f" };
+		word_of(PGSQL_COMMIT_MODES, conf->synchronous_commit, commit),
+		c->own->is_pooled ? "t" : "f" };
 
 	snprintf(timeout, sizeof timeout, "%lld", (long long)conf->statement_timeout);
-	c->needs_settings = false;
+	c->own->needs_settings = false;
 	/* enable_...: every statement of ours has an index, but the planner
 	 * doesn't trust it while a table is new and has no statistics. */
 	hidden_send(c, "SELECT set_config('search_path', quote_ident($1), $4), "
@@ -345,25 +298,25 @@ static mk_usec clock_offset_read(const PGresult *r, int field)
 	return strtoll(PQgetvalue(r, 0, field), NULL, 10) - mk_now_usec();
 }
 
-static void server_read(void *arg, unsigned index, const PGresult *r)
+static void server_read(void *arg, unsigned index, struct answer *r)
 {
 	struct server *s = arg;
 
 	(void)index;
-	if (PQntuples(r) != 1)
+	if (PQntuples(r->res) != 1)
 		return;
-	s->is_utf8 = strcmp(PQgetvalue(r, 0, 0), "UTF8") == 0;
-	s->is_read_committed = strcmp(PQgetvalue(r, 0, 1), "read committed") == 0;
-	s->pid = strtol(PQgetvalue(r, 0, 2), NULL, 10);
-	s->clock_offset = clock_offset_read(r, 3);
-	s->host->is_read_only = strcmp(PQgetvalue(r, 0, 4), "on") == 0;
-	snprintf(s->host->server, sizeof s->host->server, "%s", PQgetvalue(r, 0, 5));
+	s->is_utf8 = strcmp(PQgetvalue(r->res, 0, 0), "UTF8") == 0;
+	s->is_read_committed = strcmp(PQgetvalue(r->res, 0, 1), "read committed") == 0;
+	s->pid = strtol(PQgetvalue(r->res, 0, 2), NULL, 10);
+	s->clock_offset = clock_offset_read(r->res, 3);
+	s->host->is_read_only = strcmp(PQgetvalue(r->res, 0, 4), "on") == 0;
+	snprintf(s->host->server, sizeof s->host->server, "%s", PQgetvalue(r->res, 0, 5));
 }
 
 /* Looks at the server, and sets up the session if it is ours alone. */
 static int session_set(struct mk_backend_conn *c, struct host_state *out)
 {
-	int mode = c->db->conf->pool_mode;
+	int mode = conf_of(c)->pool_mode;
 	struct server s = { .host = out };
 
 	trip_text(c, "SELECT current_setting('server_encoding'), "
@@ -376,42 +329,45 @@ static int session_set(struct mk_backend_conn *c, struct host_state *out)
 	c->clock_offset = s.clock_offset;
 	c->has_wrong_clock = false;
 	/* A pooler makes up the process id that it reports at login: cancel requests must come to it. */
-	c->is_pooled = mode == POOL_AUTO ? s.pid != PQbackendPID(c->h) : mode == POOL_TRANSACTION;
-	c->sets_isolation = c->is_pooled && !s.is_read_committed;
-	if (c->is_pooled) {
-		if (!atomic_exchange(&c->db->has_logged_pooler, true))
+	c->own->is_pooled = mode == POOL_AUTO ? s.pid != PQbackendPID(c->own->h) : mode == POOL_TRANSACTION;
+	c->own->sets_isolation = c->own->is_pooled && !s.is_read_committed;
+	if (c->own->is_pooled) {
+		if (!atomic_exchange(&c->db->has_remarked, true))
 			mk_log(c->db->inst, MK_INFO, "PostgreSQL is used through a connection pooler",
-				"host=%s", c->db->conf->host);
+				"host=%s", c->db->host);
 		return 0;
 	}
 	c->sent = 0;
 	settings_send(c);
-	if (PQsendPrepare(c->h, "deadline", DEADLINE_CHECK, 0, NULL) == 1)
-		c->hidden++;
+	if (PQsendPrepare(c->own->h, "deadline", DEADLINE_CHECK, 0, NULL) == 1)
+		c->own->hidden++;
 	else
 		lose_pq(c);
 	return trip_end(c, END_READS, NULL, NULL) == MK_STORE_OK ? 0 : -MK_EIO;
 }
 
-static int conn_try(struct mk_backend_conn *c, const struct place *place, struct host_state *out)
+int conn_try(struct mk_backend_conn *c, const struct place *place, struct host_state *out)
 {
 	c->trip = TRIP_OTHER;
-	c->sent = c->hidden = 0;
-	c->lost = c->again = c->refused = c->needs_settings = c->is_pooled = false;
+	c->sent = c->own->hidden = 0;
+	c->lost = c->again = c->refused = c->own->needs_settings = c->own->is_pooled = false;
 	c->began = mk_now_usec();
-	c->deadline = c->began + c->db->conf->connect_timeout * 1000;
+	c->deadline = c->began + conf_of(c)->connect_timeout * 1000;
 	if (start(c, place) < 0 || connect_wait(c) < 0)
 		return -MK_EIO;
-	PQsetNoticeReceiver(c->h, ignore_notice, NULL);
-	if (PQparameterStatus(c->h, "crdb_version") != NULL)
+	PQsetNoticeReceiver(c->own->h, ignore_notice, NULL);
+	if (PQparameterStatus(c->own->h, "crdb_version") != NULL)
 		return refuse(c, "this is CockroachDB, which is not supported; use PostgreSQL");
-	if (PQserverVersion(c->h) < 130000)
+	if (PQserverVersion(c->own->h) < 130000)
 		return refuse(c, "PostgreSQL 13 or newer is needed");
-	if (PQsetnonblocking(c->h, 1) != 0 || PQenterPipelineMode(c->h) != 1) {
+	if (PQsetnonblocking(c->own->h, 1) != 0 || PQenterPipelineMode(c->own->h) != 1) {
 		lose_pq(c);
 		return -MK_EIO;
 	}
-	if (session_set(c, out) < 0 || !generation_read(c, out))
+	if (session_set(c, out) < 0)
+		return -MK_EIO;
+	generation_begin(c);
+	if (!generation_read(c, out))
 		return -MK_EIO;
 	metric_add(c, METRIC_CONNECTS);
 	return 0;
@@ -419,101 +375,62 @@ static int conn_try(struct mk_backend_conn *c, const struct place *place, struct
 
 static void disconnect(struct mk_backend_conn *c)
 {
-	PQfinish(c->h);                /* NULL is fine                          */
-	c->h = NULL;
-}
-
-static int host_open(struct mk_backend_conn *c, const struct place *place, struct host_state *out)
-{
-	if (conn_try(c, place, out) == 0)
-		return 0;
-	disconnect(c);
-	memcpy(out->reason, c->reason, sizeof out->reason);
-	return c->refused ? -MK_EIO : -MK_EAGAIN;
+	PQfinish(c->own->h);                /* NULL is fine                          */
+	c->own->h = NULL;
 }
 
 const struct primary_ops conn_ops = { places_resolve, host_open, disconnect, generation_store,
 	generation_why_standby };
 
-int conn_init(struct mk_backend_conn *c, struct mk_backend_db *db)
-{
-	c->db = db;
-	int r = primary_connect(&db->primary, c, &c->link, c->reason);
-	if (r == 0)
-		return 0;
-	c->lost = true;
-	c->refused = r == -MK_EIO;
-	metric_add(c, TRIP_COUNT_ + TRIP_OTHER);
-	complain(c, "PostgreSQL can't be reached", "-");
-	return c->refused ? -MK_EIO : -MK_EAGAIN;
-}
-
 void conn_fini(struct mk_backend_conn *c)
 {
 	disconnect(c);
-	sql_fini(&c->gen);
-	for (size_t i = 0; i < sizeof c->column / sizeof *c->column; i++)
-		mk_buf_free(&c->column[i]);
-	memset(c->column, 0, sizeof c->column);
-}
-
-/* Opens it again; statements are prepared anew. */
-static bool conn_again(struct mk_backend_conn *c)
-{
-	disconnect(c);
-	memset(c->stmt, 0, sizeof c->stmt);
-	c->stmts = 0;
-	return conn_init(c, c->db) == 0;
+	for (size_t i = 0; i < sizeof c->own->column / sizeof *c->own->column; i++)
+		mk_buf_free(&c->own->column[i]);
 }
 
 /* Whether the server closed an idle connection (it was restarted). */
 static bool is_stale(struct mk_backend_conn *c)
 {
-	while (PQstatus(c->h) == CONNECTION_OK && wait_for(PQsocket(c->h), POLLIN, 0) != 0)
-		if (PQconsumeInput(c->h) == 0)
+	while (PQstatus(c->own->h) == CONNECTION_OK && wait_for(PQsocket(c->own->h), POLLIN, 0) != 0)
+		if (PQconsumeInput(c->own->h) == 0)
 			return true;
-	return PQstatus(c->h) != CONNECTION_OK;
+	return PQstatus(c->own->h) != CONNECTION_OK;
+}
+
+bool conn_refresh(struct mk_backend_conn *c)
+{
+	if (c->own->h != NULL && !c->lost && !c->has_wrong_clock && c->own->stmts <= STMT_SLOTS / 4 * 3 &&
+	    !primary_is_due(&c->db->primary, &c->link) && !is_stale(c))
+		return true;
+	disconnect(c);
+	/* Statements are prepared anew. */
+	memset(c->own->stmt, 0, sizeof c->own->stmt);
+	c->own->stmts = 0;
+	return conn_init(c) == 0;
 }
 
 /* ---- round trips ------------------------------------------------------------------- */
 
-bool trip_begin(struct mk_backend_conn *c, enum trip kind, int factor)
+void trip_reset(struct mk_backend_conn *c, int)
 {
-	if (!standby_admits(c, kind))
-		return false;
-	if (c->is_open) {
-		if (c->lost)
-			return false;
-	} else if ((c->h == NULL || c->lost || c->has_wrong_clock || c->stmts > STMT_SLOTS / 4 * 3 ||
-	            primary_is_due(&c->db->primary, &c->link) || is_stale(c)) && !conn_again(c)) {
-		return false;
-	}
-	c->is_held_back = c->link.is_read_only && trip_may_write(kind);
-	if (c->is_held_back)
-		return false;
-	c->trip = kind;
-	c->began = mk_now_usec();
-	c->deadline = c->began + c->db->conf->statement_timeout * 1000 * factor + GRACE;
-	c->sent = 0;
-	c->again = false;
-	c->needs_settings = c->is_pooled && !c->is_open;
-	return true;
+	c->own->needs_settings = c->own->is_pooled && !c->is_open;
 }
 
 void trip_snapshot(struct mk_backend_conn *c)
 {
 	/* The isolation level can't be changed after a query, which the settings are. */
 	hidden_send(c, "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY", 0, NULL);
-	if (c->needs_settings)
+	if (c->own->needs_settings)
 		settings_send(c);
 }
 
 /* Before each statement: the first one of a pooled transaction is preceded by the settings. */
 static void transaction_set_up(struct mk_backend_conn *c)
 {
-	if (!c->needs_settings)
+	if (!c->own->needs_settings)
 		return;
-	if (c->sets_isolation)
+	if (c->own->sets_isolation)
 		hidden_send(c, "SET transaction_isolation = 'read committed'", 0, NULL);
 	settings_send(c);
 }
@@ -528,8 +445,8 @@ static void sent(struct mk_backend_conn *c, int ok, size_t bytes)
 	}
 	c->sent++;
 	c->deadline += each;
-	c->unflushed += bytes;
-	if (c->unflushed > FLUSH_AT || c->sent % 256 == 0)
+	c->own->unflushed += bytes;
+	if (c->own->unflushed > FLUSH_AT || c->sent % 256 == 0)
 		flush(c);
 }
 
@@ -554,21 +471,22 @@ void trip_send(struct mk_backend_conn *c, const struct stmt *s, const struct par
 		return;
 	for (int i = 0; i < p->n; i++)
 		bytes += (size_t)p->length[i];
-	if (c->is_pooled) {
+	if (c->own->is_pooled) {
 		stmt_generate(c, s);
-		sent(c, PQsendQueryParams(c->h, c->gen.text.p, p->n, NULL, p->v, p->length, binary, 1),
+		sent(c, PQsendQueryParams(c->own->h, c->gen.text.p, p->n, NULL, p->v, p->length, binary, 1),
 			bytes);
 		return;
 	}
 	snprintf(name, sizeof name, "m%u", s->name);
-	sent(c, PQsendQueryPrepared(c->h, name, p->n, p->v, p->length, binary, 1), bytes);
+	sent(c, PQsendQueryPrepared(c->own->h, name, p->n, p->v, p->length, binary, 1), bytes);
 }
 
 void trip_generated(struct mk_backend_conn *c, const struct params *p)
 {
 	transaction_set_up(c);
 	if (!c->lost)
-		sent(c, PQsendQueryParams(c->h, c->gen.text.p, p->n, NULL, p->v, p->length, binary, 1), 0);
+		sent(c, PQsendQueryParams(c->own->h, c->gen.text.p, p->n, NULL, p->v, p->length, binary, 1),
+			0);
 }
 
 bool trip_prepared(struct mk_backend_conn *c, const struct params *p)
@@ -585,7 +503,12 @@ void trip_text(struct mk_backend_conn *c, const char *sql, int n, const char *co
 {
 	transaction_set_up(c);
 	if (!c->lost)
-		sent(c, PQsendQueryParams(c->h, sql, n, NULL, v, NULL, NULL, 0), 0);
+		sent(c, PQsendQueryParams(c->own->h, sql, n, NULL, v, NULL, NULL, 0), 0);
+}
+
+void trip_plain(struct mk_backend_conn *c, const char *sql)
+{
+	trip_text(c, sql, 0, NULL);
 }
 
 /* Follows the caller's statements. A transaction of several trips needs none: the server ends it after
@@ -597,8 +520,8 @@ static void deadline_send(struct mk_backend_conn *c)
 
 	snprintf(deadline, sizeof deadline, "%lld",
 		(long long)(mk_write_deadline(c->deadline) + c->clock_offset));
-	if ((c->is_pooled ? PQsendQueryParams(c->h, DEADLINE_CHECK, 1, NULL, v, NULL, NULL, 0)
-	                  : PQsendQueryPrepared(c->h, "deadline", 1, v, NULL, NULL, 0)) != 1)
+	if ((c->own->is_pooled ? PQsendQueryParams(c->own->h, DEADLINE_CHECK, 1, NULL, v, NULL, NULL, 0)
+	                  : PQsendQueryPrepared(c->own->h, "deadline", 1, v, NULL, NULL, 0)) != 1)
 		lose_pq(c);
 }
 
@@ -622,7 +545,7 @@ static void failure(struct mk_backend_conn *c, const PGresult *r, struct outcome
 		return;
 	}
 	/* The pooler's own: it closes the connection, and doesn't know what the server has done. */
-	if (c->is_pooled && strcmp(state, "08P01") == 0 && text != NULL) {
+	if (c->own->is_pooled && strcmp(state, "08P01") == 0 && text != NULL) {
 		lose(c, text);
 		c->refused = strstr(text, "statement pooling") != NULL;
 		return;
@@ -630,7 +553,7 @@ static void failure(struct mk_backend_conn *c, const PGresult *r, struct outcome
 	if (o->status != MK_STORE_OK)
 		return;
 	reason_set(c, text != NULL ? text : "");
-	snprintf(c->state, sizeof c->state, "%s", state);
+	snprintf(c->own->state, sizeof c->own->state, "%s", state);
 	c->failed = o->done;
 	c->again = strcmp(state, "40001") == 0 || strcmp(state, "40P01") == 0;
 	o->status = c->may_lack_table && strcmp(state, "42P01") == 0 ? MK_STORE_NOTFOUND : status_of(state);
@@ -653,33 +576,33 @@ static void failure(struct mk_backend_conn *c, const PGresult *r, struct outcome
 	/* A table that is in use is migrated, or loses its partition, another time. */
 	bool is_busy = (c->trip == TRIP_EXPIRE || c->trip == TRIP_OTHER) && strcmp(state, "55P03") == 0;
 	if ((o->status == MK_STORE_RETRY && !c->again && !is_busy) || o->status == MK_BACKEND_FULL)
-		complain(c, "PostgreSQL refused", state);
+		complain_of(c, "PostgreSQL refused", state);
 }
 
 static void results_read(struct mk_backend_conn *c, trip_fn *fn, void *arg, struct outcome *o)
 {
 	while (!o->synced) {
 		/* libpq refuses this until the statements in front have been read. */
-		if (o->wants_single_rows && c->hidden == 0)
-			o->wants_single_rows = o->done == 0 && PQsetSingleRowMode(c->h) == 0;
+		if (o->wants_single_rows && c->own->hidden == 0)
+			o->wants_single_rows = o->done == 0 && PQsetSingleRowMode(c->own->h) == 0;
 		PGresult *r = next_result(c);
 		if (r == NULL) {
-			if (c->lost || PQstatus(c->h) == CONNECTION_BAD)
+			if (c->lost || PQstatus(c->own->h) == CONNECTION_BAD)
 				return;
 			continue;
 		}
 		switch (PQresultStatus(r)) {
 		case PGRES_SINGLE_TUPLE:
 			if (fn != NULL)
-				fn(arg, o->done, r);
+				fn(arg, o->done, &(struct answer){ r, -1 });
 			PQclear(r);
 			continue;
 		case PGRES_COMMAND_OK:
 		case PGRES_TUPLES_OK:
-			if (c->hidden == 0 && o->done == c->sent && PQntuples(r) == 1)
+			if (c->own->hidden == 0 && o->done == c->sent && PQntuples(r) == 1)
 				c->clock_offset = clock_offset_read(r, 0);
-			else if (fn != NULL && c->hidden == 0)
-				fn(arg, o->done, r);
+			else if (fn != NULL && c->own->hidden == 0)
+				fn(arg, o->done, &(struct answer){ r, -1 });
 			break;
 		case PGRES_PIPELINE_SYNC:
 			o->synced = true;
@@ -689,8 +612,8 @@ static void results_read(struct mk_backend_conn *c, trip_fn *fn, void *arg, stru
 		default:
 			failure(c, r, o);
 		}
-		if (c->hidden != 0)
-			c->hidden--;
+		if (c->own->hidden != 0)
+			c->own->hidden--;
 		else if (!o->synced)
 			o->done++;
 		PQclear(r);
@@ -714,7 +637,7 @@ enum mk_store_status trip_end(struct mk_backend_conn *c, enum trip_end end, trip
 		deadline_send(c);
 	if (!c->lost) {
 		may_commit = end == END_WRITES || end == END_COMMITS;
-		if (PQpipelineSync(c->h) != 1)
+		if (PQpipelineSync(c->own->h) != 1)
 			lose_pq(c);
 		flush(c);
 		results_read(c, fn, arg, &o);
@@ -725,7 +648,7 @@ enum mk_store_status trip_end(struct mk_backend_conn *c, enum trip_end end, trip
 		 * not carried out; COMMIT may have been. */
 		bool nothing = !may_commit || (o.told && end == END_WRITES);
 		if (!o.told)
-			complain(c, "PostgreSQL was lost", "-");
+			complain(c, "PostgreSQL was lost");
 		o.status = nothing ? MK_STORE_RETRY : MK_STORE_UNCERTAIN;
 		c->db->unanswered += !nothing;
 	}
@@ -740,24 +663,13 @@ enum mk_store_status trip_end_within(struct mk_backend_conn *c, mk_usec wait)
 {
 	struct outcome o = { .status = MK_STORE_OK };
 
-	if (!c->lost && PQpipelineSync(c->h) != 1)
+	if (!c->lost && PQpipelineSync(c->own->h) != 1)
 		lose_pq(c);
 	flush(c);
 	c->deadline = mk_now_usec() + wait;
 	results_read(c, NULL, NULL, &o);
 	c->lost = c->lost || !o.synced;
 	return o.synced ? o.status : MK_STORE_UNCERTAIN;
-}
-
-enum mk_store_status trip_refused(struct mk_backend_conn *c)
-{
-	if (!c->is_held_back)
-		return MK_STORE_RETRY;
-	reason_set(c, c->link.is_read_only ? READ_ONLY_REASON
-		: "earlier commits wait for a synchronous standby");
-	complain(c, "PostgreSQL takes no writes", "-");
-	metric_add(c, TRIP_COUNT_ + TRIP_WRITE);
-	return MK_BACKEND_READ_ONLY;
 }
 
 /* ---- statements -------------------------------------------------------------------- */
@@ -770,7 +682,7 @@ static bool stmt_prepare(struct mk_backend_conn *c, const struct stmt *s)
 	stmt_generate(c, s);
 	snprintf(name, sizeof name, "m%u", s->name);
 	c->trip = TRIP_OTHER;
-	sent(c, PQsendPrepare(c->h, name, c->gen.text.p, 0, NULL), 0);
+	sent(c, PQsendPrepare(c->own->h, name, c->gen.text.p, 0, NULL), 0);
 	bool prepared = trip_end(c, END_READS, NULL, NULL) == MK_STORE_OK;
 	c->sent = 0;
 	c->trip = trip;
@@ -786,20 +698,20 @@ struct stmt *stmt_get(struct mk_backend_conn *c, const struct mk_table *t,
 	struct stmt *s;
 
 	for (;; i = (i + 1) % STMT_SLOTS) {
-		s = &c->stmt[i];
+		s = &c->own->stmt[i];
 		if (s->name == 0)
 			break;
 		if (s->table == t && s->kind == kind && s->bits == bits && s->columns == columns)
 			return s;
 	}
-	if (c->lost || c->stmts >= STMT_SLOTS - 1)
+	if (c->lost || c->own->stmts >= STMT_SLOTS - 1)
 		return NULL;
 	struct stmt want = { .table = t, .kind = kind, .bits = bits, .columns = columns,
-		.name = ++c->last_name, .careful = CAREFUL };
-	if (!c->is_pooled && !stmt_prepare(c, &want))
+		.name = ++c->own->last_name, .careful = CAREFUL };
+	if (!c->own->is_pooled && !stmt_prepare(c, &want))
 		return NULL;
 	*s = want;
-	c->stmts++;
+	c->own->stmts++;
 	return s;
 }
 
@@ -845,30 +757,38 @@ void params_bytes(struct params *p, const struct mk_buf *b)
 	p->length[p->n++] = (int)b->n;
 }
 
-int64_t result_int(const PGresult *res, int r, int f)
+bool answer_next(struct answer *a)
+{
+	return ++a->row < PQntuples(a->res);
+}
+
+const char *answer_text(const struct answer *a, unsigned f)
+{
+	return PQgetvalue(a->res, a->row, (int)f);
+}
+
+int64_t answer_int(const struct answer *a, unsigned f)
 {
 	uint64_t v = 0;
 
-	if (!PQgetisnull(res, r, f) && PQgetlength(res, r, f) == sizeof v)
-		memcpy(&v, PQgetvalue(res, r, f), sizeof v);
+	if (!PQgetisnull(a->res, a->row, (int)f) && PQgetlength(a->res, a->row, (int)f) == sizeof v)
+		memcpy(&v, answer_text(a, f), sizeof v);
 	return (int64_t)be64toh(v);
 }
 
-struct mk_value result_value(const PGresult *res, int r, int f, uint16_t type,
-	struct mk_arena *a)
+struct mk_value answer_value(const struct answer *a, unsigned f, uint16_t type, struct mk_arena *arena)
 {
-	if (PQgetisnull(res, r, f))
+	if (PQgetisnull(a->res, a->row, (int)f))
 		return mk_absent();
 	if (type == MK_INT)
-		return mk_int(result_int(res, r, f));
-	size_t n = (size_t)PQgetlength(res, r, f);
-	struct mk_value v = mk_blob(mk_arena_strndup(a, PQgetvalue(res, r, f), n), n);
+		return mk_int(answer_int(a, f));
+	size_t n = (size_t)PQgetlength(a->res, a->row, (int)f);
+	struct mk_value v = mk_blob(mk_arena_strndup(arena, answer_text(a, f), n), n);
 	v.type = (uint8_t)type;
 	return v;
 }
 
-uint64_t result_count(const PGresult *res)
+uint64_t answer_count(const struct answer *a)
 {
-	/* PQcmdTuples wants to clear a cache in it. */
-	return strtoull(PQcmdTuples((PGresult *)(uintptr_t)res), NULL, 10);
+	return strtoull(PQcmdTuples(a->res), NULL, 10);
 }

@@ -28,12 +28,12 @@ enum state { READY = 'r', MISSING = 'm', BROKEN = 'b', BUSY = 'w', UNKNOWN = '?'
 
 struct word { char z[64]; };
 
-static void word_read(void *arg, unsigned index, const PGresult *r)
+static void word_read(void *arg, unsigned index, struct answer *r)
 {
 	struct word *w = arg;
 
 	(void)index;
-	snprintf(w->z, sizeof w->z, "%s", PQgetvalue(r, 0, 0));
+	snprintf(w->z, sizeof w->z, "%s", PQgetvalue(r->res, 0, 0));
 }
 
 static enum state state_of(struct mk_backend_conn *c, const struct mk_table *t, const struct mk_row_filter *f)
@@ -55,12 +55,12 @@ static bool run_concurrently(struct mk_backend_conn *c, const struct mk_table *t
 	enum mk_store_status s = MK_STORE_RETRY;
 	bool is_ready = trip_begin(c, TRIP_OTHER, 1);
 
-	if (is_ready && !c->is_pooled) {
+	if (is_ready && !c->own->is_pooled) {
 		trip_text(c, NO_LIMITS, 0, NULL);
 		is_ready = trip_end(c, END_READS, NULL, NULL) == MK_STORE_OK && trip_begin(c, TRIP_OTHER, 1);
 	}
 	if (is_ready) {
-		c->needs_settings = false;
+		c->own->needs_settings = false;
 		trip_text(c, sql, 0, NULL);
 		s = trip_end_within(c, WAIT_USEC);
 	}
@@ -74,7 +74,7 @@ static bool run_concurrently(struct mk_backend_conn *c, const struct mk_table *t
 static bool build(struct mk_backend_conn *c, const struct mk_table *t, const struct mk_row_filter *f,
 	enum state state)
 {
-	const char *schema = c->db->conf->schema;
+	const char *schema = conf_of(c)->schema;
 	struct sql_gen g = { 0 };
 
 	if (state == BROKEN) {

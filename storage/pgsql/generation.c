@@ -1,41 +1,16 @@
 /*
- * pgsql/generation.c - reads and writes the row of meerkat_generation (sql/primary.h)
+ * pgsql/generation.c - writes the row of meerkat_generation (sql/primary.h)
  */
 #include "pgsql.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 
-/* In place of trip_begin, which may connect again. */
-static void begin(struct mk_backend_conn *c)
+void generation_begin(struct mk_backend_conn *c)
 {
 	c->began = mk_now_usec();
-	c->deadline = c->began + c->db->conf->connect_timeout * 1000;
+	c->deadline = c->began + conf_of(c)->connect_timeout * 1000;
 	c->sent = 0;
-	c->needs_settings = c->is_pooled;
-}
-
-static void read_row(void *arg, unsigned index, const PGresult *r)
-{
-	struct mk_generation *g = arg;
-
-	(void)index;
-	if (PQntuples(r) != 1)
-		return;
-	g->number = strtoll(PQgetvalue(r, 0, 0), NULL, 10);
-	snprintf(g->host, sizeof g->host, "%s", PQgetvalue(r, 0, 1));
-	snprintf(g->server, sizeof g->server, "%s", PQgetvalue(r, 0, 2));
-}
-
-bool generation_read(struct mk_backend_conn *c, struct host_state *out)
-{
-	begin(c);
-	c->may_lack_table = true;
-	trip_text(c, GENERATION_READ, 0, NULL);
-	enum mk_store_status s = trip_end(c, END_READS, read_row, &out->stored);
-	c->may_lack_table = false;
-	out->has_table = s == MK_STORE_OK;
-	return s <= MK_STORE_NOTFOUND;
+	c->own->needs_settings = c->own->is_pooled;
 }
 
 bool generation_store(struct mk_backend_conn *c, const struct mk_generation *g)
@@ -44,7 +19,7 @@ bool generation_store(struct mk_backend_conn *c, const struct mk_generation *g)
 	const char *v[] = { number, g->host, g->server };
 
 	snprintf(number, sizeof number, "%lld", (long long)g->number);
-	begin(c);
+	generation_begin(c);
 	/* A primary that was just promoted may have no standby yet, and reads must not wait for one. */
 	trip_text(c, "SELECT set_config('synchronous_commit', 'local', true)", 0, NULL);
 	trip_text(c, "INSERT INTO meerkat_generation AS g VALUES (1, $1::bigint, $2, $3) ON CONFLICT (id) "
@@ -53,17 +28,17 @@ bool generation_store(struct mk_backend_conn *c, const struct mk_generation *g)
 	return trip_end(c, END_COMMITS, NULL, NULL) == MK_STORE_OK;
 }
 
-static void read_flag(void *arg, unsigned index, const PGresult *r)
+static void read_flag(void *arg, unsigned index, struct answer *r)
 {
 	(void)index;
-	*(bool *)arg = PQntuples(r) == 1 && mk_streq(PQgetvalue(r, 0, 0), "t");
+	*(bool *)arg = PQntuples(r->res) == 1 && mk_streq(PQgetvalue(r->res, 0, 0), "t");
 }
 
 const char *generation_why_standby(struct mk_backend_conn *c)
 {
 	bool replicates = true;
 
-	begin(c);
+	generation_begin(c);
 	trip_text(c, "SELECT pg_is_in_recovery() OR EXISTS (SELECT 1 FROM pg_catalog.pg_stat_subscription "
 		"WHERE pid IS NOT NULL)", 0, NULL);
 	if (trip_end(c, END_READS, read_flag, &replicates) != MK_STORE_OK)

@@ -14,7 +14,6 @@
 #include <sys/param.h>
 
 #define PATIENCE   6                   /* times statement_timeout: whole partitions */
-#define DROP_ROWS  5000                /* deleted in one transaction               */
 #define ARRAY_BYTES (16 << 20)         /* of the rows of one INSERT, about         */
 #define ARRAY_SHARE 256                /* and at most this part of limits.memory   */
 #define MANY       32                  /* rows for which it matters what a row costs */
@@ -58,78 +57,25 @@ void params_arrays(struct mk_backend_conn *c, struct params *p, const struct mk_
 	uint32_t columns, const struct mk_value *const *rows, uint32_t n)
 {
 	for (uint32_t k = 0; k < columns; k++) {
-		array_begin(&c->column[k], t->columns[k].type, n);
+		array_begin(&c->own->column[k], t->columns[k].type, n);
 		for (uint32_t i = 0; i < n; i++)
-			array_add(&c->column[k], &rows[i][k]);
-		params_bytes(p, &c->column[k]);
+			array_add(&c->own->column[k], &rows[i][k]);
+		params_bytes(p, &c->own->column[k]);
 	}
 }
 
 /* ---- reading --------------------------------------------------------------------- */
 
-struct reading {
-	const struct mk_table *table;
-	struct mk_arena *arena;
-	uint32_t columns, limit;
-	struct mk_rows rows;
-	struct mk_row *many;
-	uint64_t count;
-};
+struct many { struct reading x; struct mk_row *out; };
 
-/* Row r, whose columns begin with field first. */
-static void row_read(const struct reading *x, const PGresult *res, int r, int first,
-	struct mk_row *out)
+static void many_read(void *arg, unsigned, struct answer *a)
 {
-	struct mk_value *v = mk_arena_alloc(x->arena, x->columns * sizeof *v);
+	struct many *m = arg;
 
-	for (uint32_t i = 0; i < x->columns; i++)
-		v[i] = result_value(res, r, first + (int)i, x->table->columns[i].type, x->arena);
-	out->v = v;
-	out->n = x->columns;
-	out->version = (uint64_t)result_int(res, r, first + (int)x->columns);
-}
-
-/* The row after limit only tells that there are more. */
-static void rows_read(void *arg, unsigned index, const PGresult *res)
-{
-	struct reading *x = arg;
-	struct mk_row *row;
-
-	(void)index;
-	for (int r = 0; r < PQntuples(res) && (row = page_add(&x->rows, x->limit, x->arena)) != NULL; r++)
-		row_read(x, res, r, 0, row);
-}
-
-enum mk_store_status op_get(struct mk_backend_conn *c, const struct mk_table *t,
-	const struct mk_value *key, struct mk_arena *a, struct mk_row *out)
-{
-	struct sql_shape s = sql_measure(t);
-	struct reading x = { .table = t, .arena = a, .columns = s.columns, .limit = 1 };
-	struct params p = { 0 };
-	const struct stmt *stmt;
-
-	if (!trip_begin(c, TRIP_GET, 1) || (stmt = stmt_get(c, t, STMT_GET, 0, 0)) == NULL)
-		return trip_refused(c);
-	params_add(&p, key, s.keys);
-	trip_send(c, stmt, &p);
-	enum mk_store_status status = trip_end(c, END_READS, rows_read, &x);
-	if (status != MK_STORE_OK)
-		return status;
-	if (x.rows.n == 0)
-		return MK_STORE_NOTFOUND;
-	*out = x.rows.row[0];
-	return MK_STORE_OK;
-}
-
-static void many_read(void *arg, unsigned index, const PGresult *res)
-{
-	struct reading *x = arg;
-
-	(void)index;
-	for (int r = 0; r < PQntuples(res); r++) {
-		int64_t number = result_int(res, r, 0);
-		if (number >= 1 && number <= x->limit)
-			row_read(x, res, r, 1, &x->many[number - 1]);
+	while (answer_next(a)) {
+		int64_t number = answer_int(a, 0);
+		if (number >= 1 && number <= m->x.limit)
+			row_read(&m->x, a, 1, &m->out[number - 1]);
 	}
 }
 
@@ -137,7 +83,7 @@ enum mk_store_status op_get_many(struct mk_backend_conn *c, const struct mk_tabl
 	const struct mk_value *const *keys, uint32_t n, struct mk_arena *a, struct mk_row *out)
 {
 	struct sql_shape s = sql_measure(t);
-	struct reading x = { .table = t, .arena = a, .columns = s.columns, .limit = n, .many = out };
+	struct many m = { reading_of(t, a, n), out };
 	struct params p = { 0 };
 	const struct stmt *stmt;
 
@@ -146,61 +92,7 @@ enum mk_store_status op_get_many(struct mk_backend_conn *c, const struct mk_tabl
 		return trip_refused(c);
 	params_arrays(c, &p, t, s.keys, keys, n);
 	trip_send(c, stmt, &p);
-	return trip_end(c, END_READS, many_read, &x);
-}
-
-enum mk_store_status op_query(struct mk_backend_conn *c, const struct mk_table *t,
-	const struct mk_value *partition, const struct mk_range *r, struct mk_arena *a,
-	struct mk_rows *out)
-{
-	struct reading x = { .table = t, .arena = a, .columns = sql_measure(t).columns,
-		.limit = r->limit };
-	struct sql_call q;
-
-	call_range(&q, t, STMT_ROWS, partition, r, r->search, (int64_t)r->limit + 1);
-	if (!trip_begin(c, TRIP_QUERY, 1) || !trip_call(c, t, &q))
-		return trip_refused(c);
-	enum mk_store_status status = trip_end(c, END_STREAMS, rows_read, &x);
-	if (status == MK_STORE_OK)
-		*out = x.rows;
-	return status;
-}
-
-static void count_read(void *arg, unsigned index, const PGresult *res)
-{
-	struct reading *x = arg;
-
-	(void)index;
-	x->count = (uint64_t)result_int(res, 0, 0);
-}
-
-enum mk_store_status op_count(struct mk_backend_conn *c, const struct mk_table *t,
-	const struct mk_value *partition, const struct mk_range *r, uint64_t *out)
-{
-	struct reading x = { 0 };
-	struct sql_call q;
-
-	call_range(&q, t, STMT_COUNT, partition, r, r->search, r->limit);
-	if (!trip_begin(c, TRIP_COUNT, 1) || !trip_call(c, t, &q))
-		return trip_refused(c);
-	enum mk_store_status status = trip_end(c, END_READS, count_read, &x);
-	if (status == MK_STORE_OK)
-		*out = x.count;
-	return status;
-}
-
-struct pipeline { struct mk_read *reads; struct mk_arena *arena; };
-
-static void pipeline_read(void *arg, unsigned index, const PGresult *res)
-{
-	const struct pipeline *p = arg;
-	struct mk_read *r = &p->reads[index];
-	struct reading x = { .table = r->table, .arena = p->arena, .columns = sql_measure(r->table).columns,
-		.limit = r->op == MK_READ_GET ? 1 : r->range->limit };
-
-	(r->op == MK_READ_COUNT ? count_read : rows_read)(&x, 0, res);
-	r->rows = x.rows;
-	r->count = x.count;
+	return trip_end(c, END_READS, many_read, &m);
 }
 
 enum mk_store_status op_read_many(struct mk_backend_conn *c, struct mk_read *reads, uint32_t n,
@@ -225,31 +117,11 @@ enum mk_store_status op_read_many(struct mk_backend_conn *c, struct mk_read *rea
 	return trip_end(c, END_READS, pipeline_read, &(struct pipeline){ reads, a });
 }
 
-enum mk_store_status op_scan(struct mk_backend_conn *c, const struct mk_table *t,
-	struct mk_str domain, const struct mk_value *after, uint32_t limit, struct mk_arena *a,
-	struct mk_rows *out)
-{
-	struct reading x = { .table = t, .arena = a, .columns = sql_measure(t).columns,
-		.limit = limit };
-	struct sql_call q;
-
-	if (!call_scan(&q, t, domain, after, (int64_t)limit + 1)) {
-		*out = (struct mk_rows){ 0 };
-		return MK_STORE_OK;
-	}
-	if (!trip_begin(c, TRIP_SCAN, 1) || !trip_call(c, t, &q))
-		return trip_refused(c);
-	enum mk_store_status status = trip_end(c, END_STREAMS, rows_read, &x);
-	if (status == MK_STORE_OK)
-		*out = x.rows;
-	return status;
-}
-
 enum mk_store_status op_scan_where(struct mk_backend_conn *c, const struct mk_table *t,
 	struct mk_str domain, const struct mk_row_filter *f, const struct mk_value *after, uint32_t limit,
 	struct mk_arena *a, struct mk_rows *out)
 {
-	struct reading x = { .table = t, .arena = a, .columns = sql_measure(t).columns, .limit = limit };
+	struct reading x = reading_of(t, a, limit);
 	const struct mk_value value = mk_text(f->equals);
 	struct params p = { 0 };
 	struct sql_call q;
@@ -270,14 +142,6 @@ enum mk_store_status op_scan_where(struct mk_backend_conn *c, const struct mk_ta
 	return status;
 }
 
-enum mk_store_status op_ping(struct mk_backend_conn *c)
-{
-	if (!trip_begin(c, TRIP_OTHER, 1))
-		return trip_refused(c);
-	trip_text(c, "SELECT count(*) FROM meerkat_tables", 0, NULL);
-	return trip_end(c, END_READS, NULL, NULL);
-}
-
 /* ---- writing ---------------------------------------------------------------------- */
 
 static const struct stmt *stmt_of(struct mk_backend_conn *c, const struct mk_write *w)
@@ -293,28 +157,6 @@ static void write_send(struct mk_backend_conn *c, const struct mk_write *w)
 
 	call_write(&q, w);
 	(void)trip_call(c, w->table, &q);      /* is prepared                   */
-}
-
-/* What the answers of a batch say. */
-struct writing {
-	const struct mk_write *w;
-	uint32_t n, failed;            /* failed: n, or the one whose condition
-	                                * didn't hold                           */
-	unsigned before;               /* statements in front of it             */
-	bool is_missing;               /* a delete found nothing                */
-};
-
-static void write_look(void *arg, unsigned index, const PGresult *res)
-{
-	struct writing *x = arg;
-	uint32_t i = index - x->before;
-
-	if (index < x->before || result_count(res) != 0)
-		return;
-	if (x->w[i].op == MK_WRITE_DELETE)
-		x->is_missing = true;
-	else if (has_condition(&x->w[i]) && x->failed == x->n)
-		x->failed = i;
 }
 
 static enum mk_store_status end_open(struct mk_backend_conn *c, const char *how,
@@ -365,14 +207,6 @@ static enum mk_store_status write_once(struct mk_backend_conn *c, const struct m
 	return n == 1 && x.is_missing ? MK_STORE_NOTFOUND : MK_STORE_OK;
 }
 
-bool try_again(struct mk_backend_conn *c, enum mk_store_status s, int attempt)
-{
-	if (s != MK_STORE_RETRY || !c->again || c->lost || attempt + 1 >= ATTEMPTS)
-		return false;
-	trip_pause(c->db->inst, attempt);
-	return true;
-}
-
 enum mk_store_status op_write(struct mk_backend_conn *c, const struct mk_write *w,
 	uint32_t n, uint32_t *failed_out)
 {
@@ -383,12 +217,6 @@ enum mk_store_status op_write(struct mk_backend_conn *c, const struct mk_write *
 		s = write_once(c, w, n, failed_out);
 	while (try_again(c, s, attempt++) || (attempt < ATTEMPTS && parts_missed(c, s, w, n)));
 	return s;
-}
-
-static void written(void *arg, unsigned index, const PGresult *res)
-{
-	(void)index;
-	*(uint64_t *)arg = result_count(res);
 }
 
 /* ---- write-behind ------------------------------------------------------------------
@@ -427,17 +255,17 @@ static void append_send(struct mk_backend_conn *c, const struct mk_table *t,
 			rows++;
 		}
 	for (uint32_t k = 0; k <= s.columns; k++)
-		array_begin(&c->column[k], k < s.columns ? t->columns[k].type : MK_INT, rows);
+		array_begin(&c->own->column[k], k < s.columns ? t->columns[k].type : MK_INT, rows);
 	for (uint32_t i = *at; i < end; i++) {
 		if (w[i].table != t)
 			continue;
 		struct mk_value version = mk_int(mk_uid());
 		for (uint32_t k = 0; k < s.columns; k++)
-			array_add(&c->column[k], &w[i].row[k]);
-		array_add(&c->column[s.columns], &version);
+			array_add(&c->own->column[k], &w[i].row[k]);
+		array_add(&c->own->column[s.columns], &version);
 	}
 	for (uint32_t k = 0; k <= s.columns; k++)
-		params_bytes(&p, &c->column[k]);
+		params_bytes(&p, &c->own->column[k]);
 	struct stmt *any = stmt_get(c, t, STMT_APPEND, 0, 0);
 	if (rows > 0)
 		trip_send(c, any->careful != 0 || rows < MANY ? any :
@@ -445,15 +273,6 @@ static void append_send(struct mk_backend_conn *c, const struct mk_table *t,
 	any->end = c->sent;
 	any->careful -= any->careful != 0;
 	*at = end;
-}
-
-/* Whether a row before i is of the same table. */
-static bool was_seen(const struct mk_write *w, uint32_t i)
-{
-	for (uint32_t k = 0; k < i; k++)
-		if (w[k].table == w[i].table)
-			return true;
-	return false;
 }
 
 static enum mk_store_status append_once(struct mk_backend_conn *c, const struct mk_write *w,
@@ -467,7 +286,7 @@ static enum mk_store_status append_once(struct mk_backend_conn *c, const struct 
 		     stmt_get(c, w[i].table, STMT_APPEND, 1, 0) == NULL))
 			return trip_refused(c);
 	for (uint32_t i = 0; i < n; i++)
-		if (i == 0 || (w[i].table != w[i - 1].table && !was_seen(w, i)))
+		if (is_first_of_table(w, i))
 			for (uint32_t at = i; at < n; )
 				append_send(c, w[i].table, w, n, &at);
 	return trip_end(c, END_WRITES, NULL, NULL);
@@ -478,7 +297,7 @@ static enum mk_store_status append_once(struct mk_backend_conn *c, const struct 
 static bool be_careful(struct mk_backend_conn *c, const struct mk_write *w, uint32_t n)
 {
 	for (uint32_t i = 0; i < n; i++) {
-		if (i != 0 && (w[i].table == w[i - 1].table || was_seen(w, i)))
+		if (!is_first_of_table(w, i))
 			continue;
 		struct stmt *s = stmt_get(c, w[i].table, STMT_APPEND, 0, 0);
 		if (s != NULL && s->end > c->failed) {
@@ -500,9 +319,9 @@ enum mk_store_status op_append(struct mk_backend_conn *c, const struct mk_write 
 		s = append_once(c, w, n);
 	while ((s == MK_STORE_CONFLICT && be_careful(c, w, n)) || try_again(c, s, attempt++) ||
 	       (attempt < ATTEMPTS && parts_missed(c, s, w, n)));
-	for (size_t i = 0; i < sizeof c->column / sizeof *c->column; i++)
-		if (c->column[i].cap > ARRAY_BYTES / 16)
-			mk_buf_free(&c->column[i]);
+	for (size_t i = 0; i < sizeof c->own->column / sizeof *c->own->column; i++)
+		if (c->own->column[i].cap > ARRAY_BYTES / 16)
+			mk_buf_free(&c->own->column[i]);
 	return s;
 }
 
@@ -514,7 +333,7 @@ static void be_patient(struct mk_backend_conn *c)
 	char ms[24];
 	const char *v[] = { ms };
 
-	snprintf(ms, sizeof ms, "%lld", (long long)(c->db->conf->statement_timeout * PATIENCE));
+	snprintf(ms, sizeof ms, "%lld", (long long)(c->db->statement_timeout * PATIENCE));
 	trip_text(c, "SELECT set_config('statement_timeout', $1, true)", 1, v);
 }
 
@@ -549,52 +368,20 @@ enum mk_store_status op_delete_range(struct mk_backend_conn *c, const struct mk_
 	return s;
 }
 
-/* A transaction per DROP_ROWS: a domain may have any number of rows. */
-enum mk_store_status op_drop_domain(struct mk_backend_conn *c, const struct mk_table *t,
-	struct mk_str domain, uint64_t *out)
-{
-	struct mk_value d = mk_text(domain), limit = mk_int(DROP_ROWS);
-	uint64_t n, sum = 0;
-	int attempt = 0;
-
-	do {
-		struct params p = { 0 };
-		const struct stmt *stmt;
-		n = 0;
-		if (!trip_begin(c, TRIP_DROP, 1) ||
-		    (stmt = stmt_get(c, t, STMT_DROP_SOME, 0, 0)) == NULL)
-			return trip_refused(c);
-		params_add(&p, &d, 1);
-		params_add(&p, &limit, 1);
-		trip_send(c, stmt, &p);
-		enum mk_store_status s = trip_end(c, END_WRITES, written, &n);
-		if (s != MK_STORE_OK) {
-			n = DROP_ROWS;
-			if (try_again(c, s, attempt++))
-				continue;
-			return s;
-		}
-		attempt = 0;
-		sum += n;
-	} while (n == DROP_ROWS);
-	*out = sum;
-	return MK_STORE_OK;
-}
-
 /* ---- sums --------------------------------------------------------------------------- */
 
 static enum mk_store_status add_once(struct mk_backend_conn *c, const struct mk_table *t,
-	const struct sql_call *q, struct reading *x)
+	const struct sql_call *q, uint64_t *sum)
 {
 	if (!trip_begin(c, TRIP_ADD, 1) || !trip_call(c, t, q))
 		return trip_refused(c);
-	return trip_end(c, END_WRITES, count_read, x);
+	return trip_end(c, END_WRITES, count_read, sum);
 }
 
 enum mk_store_status op_add(struct mk_backend_conn *c, const struct mk_table *t,
 	const struct mk_value *key, uint32_t column, int64_t n, int64_t *out)
 {
-	struct reading x = { 0 };
+	uint64_t sum = 0;
 	enum mk_store_status status;
 	struct sql_call q;
 	int attempt = 0;
@@ -602,11 +389,11 @@ enum mk_store_status op_add(struct mk_backend_conn *c, const struct mk_table *t,
 	call_sum(&q, t, key, column, n);
 	const struct mk_write w = { .op = MK_WRITE_PUT, .table = t, .row = q.v };
 	do
-		status = add_once(c, t, &q, &x);
+		status = add_once(c, t, &q, &sum);
 	while (try_again(c, status, attempt++) ||
 	       (attempt < ATTEMPTS && parts_missed(c, status, &w, 1)));
 	if (status == MK_STORE_OK)
-		*out = (int64_t)x.count;
+		*out = (int64_t)sum;
 	return status;
 }
 
@@ -624,34 +411,4 @@ enum mk_store_status op_snapshot_begin(struct mk_backend_conn *c)
 	/* After a refusal the transaction would stay open. */
 	c->lost = c->lost || s != MK_STORE_OK;
 	return s;
-}
-
-void op_snapshot_end(struct mk_backend_conn *c)
-{
-	if (trip_begin(c, TRIP_SCAN, 1)) {
-		trip_text(c, "ROLLBACK", 0, NULL);
-		c->lost = trip_end(c, END_READS, NULL, NULL) != MK_STORE_OK || c->lost;
-	}
-	c->is_open = false;
-}
-
-struct telling { void (*fn)(void *arg, const char *name); void *arg; };
-static void tell_tables(void *arg, unsigned index, const PGresult *r)
-{
-	const struct telling *t = arg;
-
-	(void)index;
-	for (int i = 0; i < PQntuples(r); i++)
-		t->fn(t->arg, PQgetvalue(r, i, 0));
-}
-
-enum mk_store_status op_tables(struct mk_backend_conn *c, void (*fn)(void *arg, const char *name),
-	void *arg)
-{
-	struct telling t = { fn, arg };
-
-	if (!trip_begin(c, TRIP_OTHER, 1))
-		return trip_refused(c);
-	trip_text(c, "SELECT name FROM meerkat_tables", 0, NULL);
-	return trip_end(c, END_READS, tell_tables, &t);
 }

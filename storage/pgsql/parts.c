@@ -17,7 +17,6 @@
 
 #include <meerkat/outage.h>
 
-#define OWNERS     200                 /* looked at in a step                     */
 #define ROWS       5000                /* deleted in one transaction              */
 #define TIMES      4                   /* ... and so often in a step              */
 #define LOCK_WAIT  "200ms"             /* others wait behind one who waits        */
@@ -36,10 +35,10 @@ static bool is_parted(const struct mk_table *t)
 #define PARTS "FROM pg_catalog.pg_inherits JOIN pg_catalog.pg_class ON " \
 	"pg_class.oid = inhrelid WHERE inhparent = to_regclass(quote_ident($1))"
 
-static void first_is(void *arg, unsigned index, const PGresult *r)
+static void first_is(void *arg, unsigned index, struct answer *r)
 {
 	(void)index;
-	*(bool *)arg = PQntuples(r) > 0 && *PQgetvalue(r, 0, 0) == 't';
+	*(bool *)arg = PQntuples(r->res) > 0 && *PQgetvalue(r->res, 0, 0) == 't';
 }
 
 /* Whether an id has its place. */
@@ -88,18 +87,6 @@ int parts_ahead(struct mk_backend_conn *c, const char *table, struct mk_diag *d)
 	int r = part_make(c, table, month_first(month), d);
 
 	return r < 0 ? r : part_make(c, table, month_first(month + 1), d);
-}
-
-#define NAMES 64                       /* of tables: more are made when missed    */
-struct names { unsigned n; char z[NAMES][64]; };
-
-static void names_read(void *arg, unsigned index, const PGresult *r)
-{
-	struct names *x = arg;
-
-	(void)index;
-	for (int i = 0; i < PQntuples(r) && x->n < NAMES; i++)
-		snprintf(x->z[x->n++], sizeof x->z[0], "%s", PQgetvalue(r, i, 0));
 }
 
 void parts_renew(struct mk_backend_conn *c)
@@ -153,19 +140,19 @@ bool parts_missed(struct mk_backend_conn *c, enum mk_store_status s, const struc
 struct part { char *name; int64_t to, rows; };     /* name: in quotes where it must be */
 struct parts { struct mk_arena *arena; struct part *part; uint32_t n; };
 
-static void parts_read(void *arg, unsigned index, const PGresult *r)
+static void parts_read(void *arg, unsigned index, struct answer *r)
 {
 	struct parts *x = arg;
 
 	(void)index;
-	x->n = (uint32_t)PQntuples(r);
+	x->n = (uint32_t)PQntuples(r->res);
 	x->part = mk_arena_alloc(x->arena, x->n * sizeof *x->part + 1);
 	for (uint32_t i = 0; i < x->n; i++) {
 		struct part *p = &x->part[i];
-		p->name = mk_arena_strdup(x->arena, PQgetvalue(r, (int)i, 0));
-		if (mk_parse_int(mk_strz(PQgetvalue(r, (int)i, 1)), INT64_MIN, INT64_MAX, &p->to) < 0)
+		p->name = mk_arena_strdup(x->arena, PQgetvalue(r->res, (int)i, 0));
+		if (mk_parse_int(mk_strz(PQgetvalue(r->res, (int)i, 1)), INT64_MIN, INT64_MAX, &p->to) < 0)
 			p->to = INT64_MAX;
-		if (mk_parse_int(mk_strz(PQgetvalue(r, (int)i, 2)), 0, INT64_MAX, &p->rows) < 0)
+		if (mk_parse_int(mk_strz(PQgetvalue(r->res, (int)i, 2)), 0, INT64_MAX, &p->rows) < 0)
 			p->rows = 0;
 	}
 }
@@ -187,14 +174,14 @@ static enum mk_store_status parts_find(struct mk_backend_conn *c, const struct m
 
 struct unwanted { struct mk_expiry *e; bool found; };
 
-static void unwanted_look(void *arg, unsigned index, const PGresult *r)
+static void unwanted_look(void *arg, unsigned index, struct answer *r)
 {
 	struct unwanted *x = arg;
 
 	if (index != 2)                        /* behind timeout and lock       */
 		return;
-	for (int i = 0; i < PQntuples(r) && !x->found; i++)
-		x->found = !x->e->wanted(x->e->arg, mk_strz(PQgetvalue(r, i, 0)));
+	for (int i = 0; i < PQntuples(r->res) && !x->found; i++)
+		x->found = !x->e->wanted(x->e->arg, mk_strz(PQgetvalue(r->res, i, 0)));
 }
 
 /*
@@ -238,7 +225,7 @@ static enum mk_store_status part_drop(struct mk_backend_conn *c, const struct mk
 		s = trip_end(c, END_COMMITS, NULL, NULL);
 	}
 	bool is_busy = !c->lost && s != MK_STORE_OK &&
-		(c->again || strcmp(c->state, "55P03") == 0);
+		(c->again || strcmp(c->own->state, "55P03") == 0);
 	if (!c->lost && (s != MK_STORE_OK || x.found) && trip_begin(c, TRIP_EXPIRE, 1)) {
 		trip_text(c, "ROLLBACK", 0, NULL);
 		(void)trip_end(c, END_READS, NULL, NULL);
@@ -274,54 +261,20 @@ static enum mk_store_status parts_drop(struct mk_backend_conn *c, const struct m
 	return MK_STORE_OK;
 }
 
-struct owners {
-	const struct mk_table *table;
-	struct mk_arena *arena;
-	uint32_t parts, n;
-	const struct mk_value **v;     /* n partitions: values of their columns */
-};
-
-static void owners_read(void *arg, unsigned index, const PGresult *r)
+enum mk_store_status parts_expire(struct mk_backend_conn *c, const struct mk_table *t, struct mk_expiry *e,
+	struct mk_arena *a, int64_t *below)
 {
-	struct owners *x = arg;
+	struct parts parts = { .arena = a };
+	enum mk_store_status s = parts_find(c, t, e->before, &parts);
 
-	(void)index;
-	x->n = (uint32_t)PQntuples(r);
-	x->v = mk_arena_alloc(x->arena, x->n * sizeof *x->v + 1);
-	for (uint32_t i = 0; i < x->n; i++) {
-		struct mk_value *v = mk_arena_alloc(x->arena, x->parts * sizeof *v);
-		for (uint32_t k = 0; k < x->parts; k++)
-			v[k] = result_value(r, (int)i, (int)k, x->table->columns[k].type, x->arena);
-		x->v[i] = v;
-	}
-}
-
-static enum mk_store_status owners_find(struct mk_backend_conn *c, const struct mk_table *t,
-	int64_t below, const struct mk_value *after, struct owners *x)
-{
-	struct mk_value id = mk_int(below), limit = mk_int(OWNERS);
-	const struct stmt *stmt;
-	struct params p = { 0 };
-
-	if (!trip_begin(c, TRIP_EXPIRE, 1) ||
-	    (stmt = stmt_get(c, t, STMT_OWNERS, after != NULL ? 1 : 0, 0)) == NULL)
-		return trip_refused(c);
-	params_add(&p, &id, 1);
-	if (after != NULL)
-		params_add(&p, after, x->parts);
-	params_add(&p, &limit, 1);
-	trip_send(c, stmt, &p);
-	return trip_end(c, END_READS, owners_read, x);
-}
-
-static void deleted_read(void *arg, unsigned index, const PGresult *r)
-{
-	(void)index;
-	*(uint64_t *)arg = result_count(r);
+	if (s == MK_STORE_OK && e->after == NULL)
+		s = parts_drop(c, t, &parts, e);
+	*below = parts.n != 0 ? parts.part[parts.n - 1].to : INT64_MIN;
+	return s;
 }
 
 /* Up to ROWS of theirs. */
-static enum mk_store_status owners_expire(struct mk_backend_conn *c, const struct mk_table *t,
+static enum mk_store_status owners_delete(struct mk_backend_conn *c, const struct mk_table *t,
 	const struct owners *x, int64_t before, uint64_t *n)
 {
 	struct mk_value id = mk_int(before), limit = mk_int(ROWS);
@@ -338,50 +291,21 @@ static enum mk_store_status owners_expire(struct mk_backend_conn *c, const struc
 		params_add(&p, &id, 1);
 		params_add(&p, &limit, 1);
 		trip_send(c, stmt, &p);
-		s = trip_end(c, END_WRITES, deleted_read, n);
+		s = trip_end(c, END_WRITES, written, n);
 	} while (try_again(c, s, attempt++));
 	return s;
 }
 
-enum mk_store_status op_expire(struct mk_backend_conn *c, const struct mk_table *t,
-	struct mk_expiry *e, struct mk_arena *a)
+enum mk_store_status owners_expire(struct mk_backend_conn *c, struct owners *x, struct mk_expiry *e)
 {
-	struct owners x = { .table = t, .arena = a, .parts = sql_measure(t).parts };
-	struct parts parts = { .arena = a };
-	enum mk_store_status s = parts_find(c, t, e->before, &parts);
-	uint64_t n = ROWS;
-
-	if (s == MK_STORE_OK && e->after == NULL)
-		s = parts_drop(c, t, &parts, e);
-	if (s != MK_STORE_OK)
-		return s;
-	e->more = false;
-	if (parts.n == 0) {
-		e->after = NULL;
-		return s;
-	}
-	/* In what is below this bound every row counts, so that the next owner is found
-	 * by the index at once, and partitions above are not looked at. */
-	s = owners_find(c, t, parts.part[parts.n - 1].to, e->after, &x);
-	if (s != MK_STORE_OK)
-		return s;
-	uint32_t found = x.n;
-	const struct mk_value *last = found > 0 ? x.v[found - 1] : NULL;
-	x.n = 0;
-	for (uint32_t i = 0; i < found; i++)
-		if (e->wanted == NULL || e->wanted(e->arg, mk_value_str(&x.v[i][0])))
-			x.v[x.n++] = x.v[i];
-	for (int k = 0; k < TIMES && x.n > 0 && n == ROWS; k++) {
-		s = owners_expire(c, t, &x, e->before, &n);
+	for (int k = 0; k < TIMES && x->n > 0; k++) {
+		uint64_t n = ROWS;
+		enum mk_store_status s = owners_delete(c, x->table, x, e->before, &n);
 		if (s != MK_STORE_OK)
 			return s;
 		e->rows += n;
+		if (n != ROWS)
+			x->n = 0;
 	}
-	if (x.n > 0 && n == ROWS) {
-		e->more = true;                /* these again                           */
-		return s;
-	}
-	e->more = found == OWNERS;
-	e->after = e->more ? last : NULL;
-	return s;
+	return MK_STORE_OK;
 }

@@ -1,133 +1,40 @@
 /*
  * pgsql/pgsql.c - storage in a PostgreSQL database
- *
- * A database lives from db_open to db_close and is nothing but its settings;
- * the core opens connections for its job threads in between. What concerns
- * tables uses a connection of its own for a moment.
  */
 #include "pgsql.h"
 
 #include <meerkat/append.h>
-#include <meerkat/connection_limit.h>
 #include <stdio.h>
-#include <stdlib.h>
 
-static void tell_allowed(void *db, unsigned index, const PGresult *r)
-{
-	(void)index;
-	if (PQntuples(r) == 1)
-		mk_backend_allows_connections(((struct mk_backend_db *)db)->conf,
-			strtoll(PQgetvalue(r, 0, 0), NULL, 10));
-}
-
-/* The role and the database may have lower limits than the server. */
-static void ask_allowed(struct mk_backend_conn *c)
-{
-	if (!trip_begin(c, TRIP_OTHER, 1))
-		return;
-	trip_text(c, "SELECT least(current_setting('max_connections')::int, "
+const struct sql_driver sql_driver = {
+	.plugin = "pgsql", .product = "PostgreSQL", .conn_size = sizeof(struct driver_conn),
+	.reserved = "pg_", .begin = "BEGIN",
+	/* The role and the database may have lower limits than the server. */
+	.connections_query = "SELECT least(current_setting('max_connections')::int, "
 		"(SELECT nullif(rolconnlimit, -1) FROM pg_catalog.pg_roles WHERE rolname = session_user), "
 		"(SELECT nullif(datconnlimit, -1) FROM pg_catalog.pg_database "
-		"WHERE datname = current_database()))", 0, NULL);
-	trip_end(c, END_READS, tell_allowed, c->db);
-}
+		"WHERE datname = current_database()))",
+	.standby_query = "SELECT 1 FROM pg_catalog.pg_stat_activity WHERE wait_event = 'SyncRep' AND "
+		"usename = session_user AND query_start < clock_timestamp() - interval '1 s' LIMIT 1",
+	.settings_query = settings_query,
+	.unreachable = "PostgreSQL can't be reached",
+	.takes_no_writes = "PostgreSQL takes no writes",
+	.standby_advice = "start the standby, or remove it from synchronous_standby_names",
+};
 
-static int with_connection(struct mk_backend_db *db, const struct mk_table *const *tables,
-	bool dry_run, bool is_start, struct mk_diag *d)
+int db_configure(struct mk_backend_db *db, struct mk_diag *d)
 {
-	struct mk_backend_conn *c = mk_alloc(sizeof *c);
-	int r = conn_init(c, db);
+	const struct pgsql_conf *c = db->conf;
 
-	if (r < 0)
-		mk_diag_add(d, "PostgreSQL at %s: %s", db->conf->host, c->reason);
-	else
-		r = schema_apply(c, tables, dry_run, d);
-	if (r == 0 && is_start)
-		ask_allowed(c);
-	if (r == -MK_EIO && (c->lost || c->link.is_read_only) && !c->refused)
-		r = -MK_EAGAIN;
-	conn_fini(c);
-	mk_free(c);
-	return r;
-}
-
-static struct mk_backend_db *db_new(struct mk_inst *i, const struct pgsql_conf *c, bool dry_run)
-{
-	struct mk_backend_db *db = mk_alloc(sizeof *db);
-
-	db->inst = i;
-	db->conf = c;
-	db->primary = (struct primary){ .ops = &conn_ops, .inst = i, .conf = c, .hosts = c->host,
-		.is_dry_run = dry_run };
+	db->host = c->host;
+	db->database = c->database;
+	db->statement_timeout = c->statement_timeout;
 	snprintf(db->primary.database, sizeof db->primary.database, "%lld %s %s", (long long)c->port,
 		c->database, c->schema);
-	primary_init(&db->primary);
-	return db;
-}
-
-static enum mk_host_comparison compare_hosts(void *db)
-{
-	struct mk_backend_conn *c = mk_alloc(sizeof *c);
-
-	c->db = db;
-	enum mk_host_comparison answer = primary_compare(&c->db->primary, c);
-	conn_fini(c);
-	mk_free(c);
-	return answer;
-}
-
-static void db_close(struct mk_backend_db *db)
-{
-	mk_generation_unwatch(db);
-	audit_detach(db->inst, db);
-	primary_fini(&db->primary);
-	mk_free(db);
-}
-
-static int db_open(struct mk_inst *i, const void *conf, const struct mk_table *const *tables,
-	bool dry_run, struct mk_diag *d, struct mk_backend_db **db_out)
-{
-	struct mk_backend_db *db = db_new(i, conf, dry_run);
-	int r = -MK_EVERSION;
-
-	if (PQlibVersion() < 140000 || !PQisthreadsafe())
-		mk_diag_add(d, "this libpq (%d) is too old, or built without threads", PQlibVersion());
-	else
-		r = with_connection(db, tables, dry_run, !dry_run, d);
-	if (r < 0 || dry_run) {
-		db_close(db);
-		return r;
-	}
-	audit_attach(i, db);
-	if (strchr(db->conf->host, ',') != NULL)
-		mk_generation_watch(db, compare_hosts);
-	*db_out = db;
-	return r;
-}
-
-static int db_declare(struct mk_backend_db *db, const struct mk_table *const *tables,
-	struct mk_diag *d)
-{
-	return with_connection(db, tables, false, false, d);
-}
-
-static int conn_open(struct mk_backend_db *db, struct mk_backend_conn **out)
-{
-	struct mk_backend_conn *c = mk_alloc(sizeof *c);
-
-	if (conn_init(c, db) < 0) {
-		conn_fini(c);
-		mk_free(c);
-		return -MK_EIO;
-	}
-	*out = c;
-	return 0;
-}
-
-static void conn_close(struct mk_backend_conn *c)
-{
-	conn_fini(c);
-	mk_free(c);
+	if (PQlibVersion() >= 140000 && PQisthreadsafe())
+		return 0;
+	mk_diag_add(d, "this libpq (%d) is too old, or built without threads", PQlibVersion());
+	return -MK_EVERSION;
 }
 
 static int check(const struct mk_conf_view *v, struct mk_diag *d)

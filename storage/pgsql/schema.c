@@ -8,7 +8,6 @@
  */
 #include "pgsql.h"
 
-#include <poll.h>
 #include <stdio.h>
 
 /* Whole minutes: an index of a large table takes its time. */
@@ -106,22 +105,21 @@ const struct sql_dialect pgsql_dialect = {
 
 /* ---- one statement at a time ---------------------------------------------------------- */
 
-/* The last statement has not got a lock in time. schema_apply reports that. */
-static bool is_blocked(const struct mk_backend_conn *c)
+bool schema_is_blocked(const struct mk_backend_conn *c)
 {
-	return strcmp(c->state, "55P03") == 0;
+	return strcmp(c->own->state, "55P03") == 0;
 }
 
 int schema_run(struct mk_backend_conn *c, const char *what, const char *sql, int n,
 	const char *const *v, trip_fn *fn, void *arg, struct mk_diag *d)
 {
-	if (trip_begin(c, TRIP_OTHER, c->is_migrating ? PATIENCE : 1)) {
+	if (trip_begin(c, TRIP_OTHER, c->own->is_migrating ? PATIENCE : 1)) {
 		trip_text(c, sql, n, v);
 		if (trip_end(c, END_OPEN, fn, arg) == MK_STORE_OK)
 			return 0;
 	}
-	if (d != NULL && !is_blocked(c))
-		mk_diag_add(d, "%s: %s: %s", c->db->conf->host, what, c->reason);
+	if (d != NULL && !schema_is_blocked(c))
+		mk_diag_add(d, "%s: %s: %s", c->db->host, what, c->reason);
 	return -MK_EIO;
 }
 
@@ -130,35 +128,22 @@ static int run_gen(struct mk_backend_conn *c, const struct mk_table *t, struct m
 	return schema_run(c, t->name, c->gen.text.p, 0, NULL, NULL, NULL, d);
 }
 
-static void first_field(void *arg, unsigned index, const PGresult *r)
+static void first_field(void *arg, unsigned index, struct answer *r)
 {
 	char *out = arg;               /* of 64 bytes                           */
 
 	(void)index;
-	snprintf(out, 64, "%s", PQntuples(r) > 0 && !PQgetisnull(r, 0, 0)
-		? PQgetvalue(r, 0, 0) : "");
+	snprintf(out, 64, "%s", PQntuples(r->res) > 0 && !PQgetisnull(r->res, 0, 0)
+		? PQgetvalue(r->res, 0, 0) : "");
 }
 
 /* ---- records ------------------------------------------------------------------------ */
 
-struct record {
-	struct mk_arena *arena;
-	bool found;
-	int64_t version;
-	struct mk_str columns;
-};
-
-static void record_got(void *arg, unsigned index, const PGresult *r)
+int record_read(struct mk_backend_conn *c, const struct mk_table *t, trip_fn *fn, void *arg,
+	struct mk_diag *d)
 {
-	struct record *x = arg;
-
-	(void)index;
-	x->found = PQntuples(r) > 0;
-	if (!x->found)
-		return;
-	if (mk_parse_int(mk_strz(PQgetvalue(r, 0, 0)), 0, INT64_MAX, &x->version) < 0)
-		x->version = INT64_MAX;
-	x->columns = mk_strz(mk_arena_strdup(x->arena, PQgetvalue(r, 0, 1)));
+	return schema_run(c, "meerkat_tables", "SELECT version, columns FROM meerkat_tables WHERE name = $1",
+		1, &t->name, fn, arg, d);
 }
 
 static int record_write(struct mk_backend_conn *c, const struct mk_table *t, struct mk_diag *d)
@@ -197,15 +182,15 @@ static int search_make(struct mk_backend_conn *c, const struct mk_table *t, stru
 		return r;
 	const char *fold = collation[0] != '\0' ? collation : "\"default\"";
 	sql_begin(&c->gen, &pgsql_dialect);
-	long_words_function(&c->gen, c->db->conf->schema, fold);
+	long_words_function(&c->gen, conf_of(c)->schema, fold);
 	if ((r = run_gen(c, t, d)) < 0)
 		return r;
 	sql_begin(&c->gen, &pgsql_dialect);
-	words_function(&c->gen, c->db->conf->schema, fold);
+	words_function(&c->gen, conf_of(c)->schema, fold);
 	return run_gen(c, t, d);
 }
 
-static int create(struct mk_backend_conn *c, const struct mk_table *t, struct mk_diag *d)
+int table_create(struct mk_backend_conn *c, const struct mk_table *t, struct mk_diag *d)
 {
 	struct sql_shape s = sql_measure(t);
 	int r = s.has_search ? search_make(c, t, d) : 0;
@@ -238,7 +223,7 @@ static int create(struct mk_backend_conn *c, const struct mk_table *t, struct mk
 
 /* A TIME table has partitions, and no other has: what an older version made otherwise
  * can't be changed on the way. A dump creates the primary keys after it has loaded the rows. */
-static int kind_check(struct mk_backend_conn *c, const struct mk_table *t, struct mk_diag *d)
+int table_check(struct mk_backend_conn *c, const struct mk_table *t, struct mk_diag *d)
 {
 	bool is_time = (t->flags & MK_TABLE_TIME) != 0;
 	const char *v[] = { t->name };
@@ -273,7 +258,7 @@ static int table_reserve(struct mk_backend_conn *c, const struct mk_table *t, st
 	return r < 0 ? r : schema_run(c, t->name, SHORT_WAIT, 0, NULL, NULL, NULL, d);
 }
 
-static int change(struct mk_backend_conn *c, const struct mk_table *t,
+int table_change(struct mk_backend_conn *c, const struct mk_table *t,
 	const struct sql_change *what, struct mk_diag *d)
 {
 	static void (*const make[])(struct sql_gen *, const struct mk_table *, uint32_t) = {
@@ -292,40 +277,6 @@ static int change(struct mk_backend_conn *c, const struct mk_table *t,
 	return r == 0 ? record_write(c, t, d) : r;
 }
 
-static int table_apply(struct mk_backend_conn *c, const struct mk_table *t, bool recorded,
-	bool dry_run, struct mk_arena *a, struct mk_diag *d)
-{
-	struct sql_change what;
-	struct record x = { .arena = a };
-	const char *v[] = { t->name };
-	int r = 0;
-
-	if (strncmp(t->name, "pg_", 3) == 0 || strncmp(t->name, "meerkat_", 8) == 0) {
-		mk_diag_add(d, "table %s: names that begin with pg_ or meerkat_ are reserved", t->name);
-		return -MK_EINVAL;
-	}
-	if (recorded)
-		r = schema_run(c, "meerkat_tables", "SELECT version, columns FROM meerkat_tables "
-			"WHERE name = $1", 1, v, record_got, &x, d);
-	if (r < 0)
-		return r;
-	if (!x.found) {
-		if (dry_run)
-			mk_diag_add(d, "table %s: is created (version %u)", t->name, t->version);
-		return dry_run ? 0 : create(c, t, d);
-	}
-	r = kind_check(c, t, d);
-	if (r == 0)
-		r = sql_compare(t, x.version, x.columns, &what, d);
-	if (r < 0)
-		return r;
-	if (r > 0)
-		sql_tell(c->db->inst, t, x.version, &what, dry_run, d);
-	if (r > 0 && !dry_run && (r = change(c, t, &what, d)) < 0)
-		return r;
-	return !dry_run && (t->flags & MK_TABLE_TIME) ? parts_ahead(c, t->name, d) : 0;
-}
-
 /* ---- all of them -------------------------------------------------------------------- */
 
 /* Looks for the records; 1, 0 (there are none), or -MK_EIO. */
@@ -341,7 +292,7 @@ static int records_find(struct mk_backend_conn *c, struct mk_diag *d)
 /* The schema and the table of records, if they are missing. */
 static int records_make(struct mk_backend_conn *c, struct mk_diag *d)
 {
-	const char *v[] = { c->db->conf->schema };
+	const char *v[] = { conf_of(c)->schema };
 	char name[64] = "", sql[160];
 	int r = schema_run(c, "schema", "SELECT quote_ident($1) || CASE WHEN EXISTS (SELECT 1 FROM "
 		"pg_catalog.pg_namespace WHERE nspname = $1) THEN '' ELSE '!' END", 1, v,
@@ -389,15 +340,7 @@ static int apply(struct mk_backend_conn *c, const struct mk_table *const *tables
 		r = records_make(c, d);
 	if (r == 0 && !dry_run)
 		r = generation_make(c, d);
-	struct mk_arena *a = mk_arena_new();
-	/* All faults of declarations are told, not only the first. */
-	for (; r != -MK_EIO && tables != NULL && *tables != NULL; tables++) {
-		int e = table_apply(c, *tables, recorded == 1 || !dry_run, dry_run, a, d);
-		if (e < 0)
-			r = e;
-	}
-	mk_arena_free(&a);
-	return r;
+	return r == -MK_EIO ? r : tables_apply(c, tables, recorded != 0 || !dry_run, dry_run, d);
 }
 
 static int begin(struct mk_backend_conn *c, const char *how, struct mk_diag *d)
@@ -427,29 +370,15 @@ int schema_end(struct mk_backend_conn *c, int r, struct mk_diag *d)
 	return r;
 }
 
-static int attempt(struct mk_backend_conn *c, const struct mk_table *const *tables,
+int schema_attempt(struct mk_backend_conn *c, const struct mk_table *const *tables,
 	bool dry_run, struct mk_diag *d)
 {
-	c->is_migrating = true;
+	c->own->state[0] = '\0';
+	c->own->is_migrating = true;
 	int r = begin(c, dry_run ? "BEGIN READ ONLY" : "BEGIN", d);
 
 	if (r == 0)
 		r = schema_end(c, apply(c, tables, dry_run, d), d);
-	c->is_migrating = false;
+	c->own->is_migrating = false;
 	return r;
-}
-
-int schema_apply(struct mk_backend_conn *c, const struct mk_table *const *tables,
-	bool dry_run, struct mk_diag *d)
-{
-	for (int n = 0; n < MIGRATION_ATTEMPTS; n++) {
-		if (n > 0)
-			poll(NULL, 0, MIGRATION_PAUSE_MS);
-		c->state[0] = '\0';
-		int r = attempt(c, tables, dry_run, d);
-		if (r != -MK_EIO || !is_blocked(c))
-			return r;
-	}
-	mk_diag_add(d, MIGRATION_BLOCKED, c->db->conf->host);
-	return -MK_EAGAIN;
 }

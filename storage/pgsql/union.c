@@ -78,7 +78,7 @@ static void add_branch(struct sql_gen *g, struct params *p, const struct layout 
 	sql_add(g, ") AS _branch");
 }
 
-static void read_row(const struct layout *l, struct mk_read *r, const PGresult *res, int at)
+static void read_row(const struct layout *l, struct mk_read *r, const struct answer *a)
 {
 	struct mk_row *row = page_add(&r->rows, r->op == MK_READ_GET ? 1 : r->range->limit, l->arena);
 	uint32_t next[MK_BLOB + 1] = { FIELD_VALUES };
@@ -93,23 +93,22 @@ static void read_row(const struct layout *l, struct mk_read *r, const PGresult *
 	for (uint32_t k = 0; k < n; k++) {
 		const uint16_t type = r->table->columns[k].type;
 
-		v[k] = result_value(res, at, (int)next[type]++, type, l->arena);
+		v[k] = answer_value(a, next[type]++, type, l->arena);
 	}
-	*row = (struct mk_row){ .v = v, .n = n, .version = (uint64_t)result_int(res, at, FIELD_VERSION) };
+	*row = (struct mk_row){ .v = v, .n = n, .version = (uint64_t)answer_int(a, FIELD_VERSION) };
 }
 
-static void read_result(void *layout, unsigned index, const PGresult *res)
+static void read_result(void *layout, unsigned, struct answer *a)
 {
 	const struct layout *l = layout;
 
-	(void)index;
-	for (int at = 0; at < PQntuples(res); at++) {
-		const uint64_t k = (uint64_t)result_int(res, at, FIELD_READ);
+	while (answer_next(a)) {
+		const uint64_t k = (uint64_t)answer_int(a, FIELD_READ);
 
 		if (k < l->n && l->reads[k].op == MK_READ_COUNT)
-			l->reads[k].count = (uint64_t)result_int(res, at, FIELD_VERSION);
+			l->reads[k].count = (uint64_t)answer_int(a, FIELD_VERSION);
 		else if (k < l->n)
-			read_row(l, &l->reads[k], res, at);
+			read_row(l, &l->reads[k], a);
 	}
 }
 
