@@ -10,6 +10,7 @@
 #include <meerkat/region.h>
 #include "loop/worker.h"
 #include "route/route.h"
+#include "route/stage.h"
 #include "session/commit.h"
 #include "base/ban.h"
 
@@ -61,6 +62,16 @@ void mk_send_late_refusal(struct mk_stanza **error)
 	mk_send(error);
 }
 
+/* The message's record stays for as long as the error needs one, and a replay judges the message again. */
+static void borrow_record(struct mk_stanza *error, const struct mk_stanza *refused)
+{
+	if (error->original != NULL || !mk_stanza_is_kept(refused))
+		return;
+	mk_stanza_uid(error); /* or it would get the message's */
+	error->original = mk_stanza_ref(refused);
+	mk_stage_leave_unfinished(refused);
+}
+
 void mk_send_refusal(struct mk_stanza **error, const struct mk_stanza *refused)
 {
 	bool lacks_record = false;
@@ -70,6 +81,8 @@ void mk_send_refusal(struct mk_stanza **error, const struct mk_stanza *refused)
 		make_refusal(*error);
 		lacks_record = mk_self != NULL && !mk_commits_keep_refusal(*error, refused);
 	}
+	if (lacks_record)
+		borrow_record(*error, refused);
 	mk_send(error);
 	if (lacks_record && refused->awaited != MK_AWAITED_NOT)
 		mk_commits_await_error(refused);

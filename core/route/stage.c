@@ -56,16 +56,20 @@ void mk_stage_routed(struct mk_stanza *s, const struct mk_jid *to)
 	advance(s, MK_STAGE_ROUTED);
 }
 
+static _Thread_local int64_t unfinished_uid;
+
+void mk_stage_leave_unfinished(const struct mk_stanza *s) { unfinished_uid = mk_stanza_uid(s); }
+
 void mk_stage_judged(struct mk_stanza *s, const struct mk_jid *to, enum mk_verdict v)
 {
 	/* MK_DONE may come from a guard that holds the message in memory. */
-	if (v != MK_DONE && is_tracked(s, to))
+	if (v != MK_DONE && is_tracked(s, to) && (v == MK_NEXT || mk_stanza_uid(s) != unfinished_uid))
 		advance(s, v == MK_NEXT ? MK_STAGE_ACCEPTED : MK_STAGE_FINISHED);
 }
 
 void mk_stage_returned(struct mk_stanza *s, const struct mk_jid *to)
 {
-	if (is_tracked(s, to))
+	if (is_tracked(s, to) && mk_stanza_uid(s) != unfinished_uid)
 		set_progress(s, MK_STAGE_FINISHED);
 }
 

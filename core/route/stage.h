@@ -21,6 +21,8 @@ void mk_stage_routed(struct mk_stanza *s, const struct mk_jid *to);
 void mk_stage_judged(struct mk_stanza *s, const struct mk_jid *to, enum mk_verdict v);
 /* The first delivery of s has failed, and its sender gets an error. */
 void mk_stage_returned(struct mk_stanza *s, const struct mk_jid *to);
+/* s is being refused, and its error has no record. So the two calls above must not finish it. */
+void mk_stage_leave_unfinished(const struct mk_stanza *s);
 /* Another node has s in its journal now, so a replay here must not deliver it. */
 void mk_stage_forwarded(struct mk_stanza *s, const struct mk_jid *to);
 

@@ -129,3 +129,20 @@ def test_the_error_comes_before_the_acknowledgement(make_server, sm, judge, reas
         return name(e) == "a" and int(e.get("h")) >= 2
     assert name(ann.until(lambda e: e.get("type") == "error" or covers_it(e))) == "message"
     ann.until(covers_it)
+
+
+def test_a_refusal_without_a_record_outlasts_a_crash(make_server, sm, connect):
+    """The messages fit into the journal, but not all of their errors, which Ann never acknowledges."""
+    server = small_server(make_server)
+    ann, bob = forgetful(sm, server), connect(server.account(), server=server)
+    ann.answers = False
+    bob.iq("set", "<block xmlns='urn:xmpp:blocking'><item jid='%s'/></block>" % ann.bare)
+    ann.send("".join("<message type='chat' id='%d-%s' to='%s'><body>Hi</body></message>"
+                     % (k, "i" * 900, bob.bare) for k in range(400)))
+    errors = [ann.until(lambda e: e.get("type") == "error") for _ in range(400)]
+    refused = {e.get("id") for e in errors if not is_refusal(e)}
+    assert 0 < len(refused) < 400
+    server.restart(hard=True)
+    phone = connect(ann.account, server=server, presence="")
+    while refused:
+        refused.discard(phone.until(lambda e: e.get("type") == "error").get("id"))
