@@ -13,6 +13,7 @@ import pytest
 import mk
 from mk.nodes import Nodes, where
 from support import javascript
+from support.filter import judge  # noqa: F401
 from support.javascript import Network, Node, token
 
 pytestmark = [pytest.mark.outside("starts Node"),
@@ -386,6 +387,16 @@ def test_a_connection_that_has_fallen_silent_is_replaced(js):
     js("globalThis.sent = alice.chat(bob.user).send('Hi');\n until(() => alice.error?.code === 'timeout')")
     js.mend("alice")
     assert js("await sent; await until(() => bob.got.length);\n bob.got") == ["Hi"]
+
+
+def test_a_silently_blocked_message_holds_up_no_later_one(project, make_server, judge):  # noqa: F811
+    s = make_server(javascript.SETTINGS, start=False)
+    javascript.add_web(s)
+    s.config["host_types"]["people"]["plugins"]["filter"] = {"url": judge.url}
+    with app(project, s.start()) as js:
+        js.pair("group")
+        js("a.send('spam').catch(() => {}); await a.send('next');\n until(() => bob.got.length)")
+        assert js("[bob.got, a.messages.find((m) => m.text === 'spam').status]") == [["next"], "sending"]
 
 
 def test_history_that_is_asked_for_during_a_break_comes_after_it(js):

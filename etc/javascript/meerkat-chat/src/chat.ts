@@ -90,6 +90,7 @@ export class ChatState implements Chat {
 		this.#outbox = new Outbox({
 			timeout: host.timeout,
 			prepare: (item) => this.#prepare(item),
+			flush: () => this.flush(),
 			accepted: (item) => {
 				this.#timeline.see(item);
 				this.#timeline.add(item);

@@ -4,16 +4,19 @@
 // id. After a break, the chat first catches up, which confirms what had arrived. Only the rest is sent again.
 //
 // A group gets one entry at a time. So an entry can name the id of the one before, and none overtakes
-// another that has met the group's rate limit.
+// another that has met the group's rate limit. A filter may drop an entry without an error, so one whose copy
+// is overdue no longer holds up the others.
 
 import type { Element } from "@xmpp/xml";
 import { ChatError } from "./errors.js";
-import { type Item, type OwnEntry, writeEntry } from "./form.js";
+import { type Item, keyOf, type OwnEntry, writeEntry } from "./form.js";
 import type { Session } from "./session.js";
 
 const WAITING_MAX = 1000;
 /** A group counts each member's messages for a second. */
 const RATE_PAUSE = 1000;
+/** The server acknowledges an entry after the group has handled it, so its copy or error is on the way. */
+const COPY_DUE = 1000;
 
 export interface OwnItem extends Item {
 	entry: OwnEntry;
@@ -29,6 +32,7 @@ interface Waiting {
 	session?: Session;
 	attempt?: Element;
 	isAcknowledged?: boolean;
+	isOverdue?: boolean;
 	timer?: ReturnType<typeof setTimeout>;
 }
 
@@ -37,6 +41,8 @@ export interface Owner {
 	/** Runs each time before an entry is sent. */
 	prepare(item: OwnItem): void;
 	accepted(item: OwnItem): void;
+	/** The next entry may be sent. */
+	flush(): void;
 	failed(item: OwnItem, error: ChatError): void;
 }
 
@@ -72,9 +78,15 @@ export class Outbox {
 
 	/** Sends what this session has not carried yet. */
 	flush(session: Session): void {
+		const overdue = new Set<string>();
 		for (const waiting of this.#waiting.values()) {
+			const { entry, key } = waiting.item;
+			const named = "reply_to" in entry ? entry.reply_to : entry.target;
+			// It needs the id that the other's copy brings.
+			if (named !== null && overdue.has(keyOf(entry.from, named))) return;
 			if (waiting.session !== session) this.#send(waiting, session);
-			if (waiting.item.entry.type === "group") return;
+			if (waiting.isOverdue) overdue.add(key);
+			else if (entry.type === "group") return;
 		}
 	}
 
@@ -85,6 +97,7 @@ export class Outbox {
 		const isTooFast = error.reason === "policy-violation" && error.message.includes("too many messages");
 		if (!session || !isTooFast || waiting.item.entry.type !== "group") return this.settle(key, error);
 		waiting.isAcknowledged = false;
+		waiting.isOverdue = false;
 		waiting.attempt = undefined;
 		clearTimeout(waiting.timer);
 		waiting.timer = setTimeout(() => session.isOpen && this.#send(waiting, session), RATE_PAUSE);
@@ -133,6 +146,12 @@ export class Outbox {
 		const { key, entry } = waiting.item;
 		const error = new ChatError("timeout", `The group ${entry.chat} has not confirmed the message.`);
 		clearTimeout(waiting.timer);
-		waiting.timer = setTimeout(() => session.isOpen && this.settle(key, error), this.#owner.timeout);
+		waiting.timer = setTimeout(() => {
+			if (!session.isOpen) return;
+			const left = Math.max(0, this.#owner.timeout - COPY_DUE);
+			waiting.timer = setTimeout(() => session.isOpen && this.settle(key, error), left);
+			waiting.isOverdue = true;
+			this.#owner.flush();
+		}, COPY_DUE);
 	}
 }
