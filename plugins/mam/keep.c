@@ -170,6 +170,8 @@ static bool keep_owner(struct mk_inst *i, struct mk_store *st, struct owner o,
 	struct dropping d = { i, st, o, left, MK_STORE_OK, OVER_QUOTA };
 	const uint32_t was_left = *left;
 
+	if (before != INT64_MIN && unread_spare(i, st, o, &before) < 0)
+		return false;
 	if (c->room_retention != 0 && owner_is_room(o) && mk_retention_uid(c->room_retention) > before) {
 		before = mk_retention_uid(c->room_retention);
 		d.reason = EXPIRED;

@@ -501,6 +501,8 @@ extern const struct mk_quota archive_quota;
 bool unread_is_wanted(struct mk_inst *i);
 /* In a job, before the owner's entries below that id expire. Negative: an error, and nothing was reported. */
 int unread_report(struct mk_inst *i, struct mk_store *st, struct owner o, int64_t before);
+/* The same before a quota deletes them: lowers *before to the first waiting message that was not seen. */
+int unread_spare(struct mk_inst *i, struct mk_store *st, struct owner o, int64_t *before);
 
 /* ---- copies.c ------------------------------------------------------------------ */
 

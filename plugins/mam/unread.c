@@ -1,5 +1,7 @@
 /*
- * mam/unread.c - hands the waiting messages that retention is about to delete to the plugin offline. In jobs.
+ * mam/unread.c - waiting messages that are due for deletion. In jobs.
+ *
+ * Retention hands them to the plugin offline, which tells their senders. A quota spares them.
  *
  * A message also goes on waiting if an app has read it in the archive, of which there is no record. So any
  * sign that the account has seen it counts, and then its sender gets no error.
@@ -66,6 +68,13 @@ static bool is_answered(struct mk_store *st, const struct mk_jid *account, const
 	return is_found;
 }
 
+static bool is_unseen(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account, int64_t used_ms,
+	const struct mk_archive_entry *e)
+{
+	return e->message != NULL && used_ms < mk_uid_time(e->id) + LOST_SESSION_MS &&
+		!is_read_in_inbox(i, st, account, e) && !is_answered(st, account, e);
+}
+
 static const struct mk_offline_svc *offline_of(struct mk_inst *i, struct mk_inst **giver)
 {
 	const struct mk_offline_svc *svc = mk_service_get(i, "offline", 1, giver);
@@ -95,8 +104,7 @@ static int report(struct mk_inst *i, struct mk_store *st, const struct mk_jid *a
 	for (const struct mk_archive_entry *e = x->entry; e < x->entry + x->n; e++) {
 		MK_SCRATCH(st);
 
-		if (e->message != NULL && record.used_ms < mk_uid_time(e->id) + LOST_SESSION_MS &&
-			!is_read_in_inbox(i, st, account, e) && !is_answered(st, account, e))
+		if (is_unseen(i, st, account, record.used_ms, e))
 			offline->expired(giver, st, account, e->id, e->message);
 	}
 	/* They wait no longer, so a round that begins anew repeats no error. */
@@ -115,6 +123,41 @@ int unread_report(struct mk_inst *i, struct mk_store *st, struct owner o, int64_
 	x->before = before;
 	const int r = report(i, st, account, x);
 
+	mk_jid_unref(&account);
+	return r;
+}
+
+/* Ends the waiting of a page of seen messages. Returns 1 if another page may follow, else 0 or an error. */
+static int spare_page(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account, int64_t *before)
+{
+	MK_SCRATCH(st);
+	struct expiring *x = mk_arena_alloc(mk_store_arena(st), sizeof *x);
+	uint32_t seen = 0;
+
+	x->before = *before;
+	const int r = svc_waiting(i, st, account, 1, EXAMINED_MAX, add_if_old, x);
+
+	if (r < 0 || x->n == 0)
+		return r < 0 ? r : 0;
+	/* That the account was used later is too weak a sign to delete a message without an error. */
+	while (seen < x->n && !is_unseen(i, st, account, 0, &x->entry[seen]))
+		seen++;
+	/* Full storage may fail until the deletions have made room. */
+	if (svc_delivered(i, st, account, x->id, seen) == 0 && seen == x->n)
+		return seen == EXAMINED_MAX;
+	*before = seen < x->n ? x->id[seen] : x->id[seen - 1] + 1;
+	return 0;
+}
+
+int unread_spare(struct mk_inst *i, struct mk_store *st, struct owner o, int64_t *before)
+{
+	struct mk_jid *account;
+	int r;
+
+	if (owner_is_room(o) || mk_jid_make(o.user, o.domain, MK_STR_NONE, &account) < 0)
+		return 0;
+	while ((r = spare_page(i, st, account, before)) > 0)
+		;
 	mk_jid_unref(&account);
 	return r;
 }

@@ -4,9 +4,10 @@
  * Room traffic is stored only while the queue is below max_messages and half of its bytes. Personal
  * messages and apps' payloads each have max_messages to themselves, so a queue holds at most thrice that.
  *
- * max_waiting is applied at the user's home, before the archive sees the message, so a message that is
- * returned is not stored. A job counts what waits; then the worker counts along, and asks again when its
- * number is old or reaches the limit. Its number may be too high, because it does not see deliveries.
+ * max_waiting is applied at the user's home, before the archive sees the message. At the limit, the oldest
+ * ones stop waiting, and stay in the archive. A job counts what waits; then the worker counts along, and asks
+ * again when its number is old or reaches the limit. Its number may be too high, because it does not see
+ * deliveries.
  */
 #include <meerkat/compact.h>
 #include <meerkat/cursor.h>
@@ -20,7 +21,8 @@
 
 #define PLACES     16384               /* per worker                            */
 #define VALID_USEC (10 * 60 * INT64_C(1000000))
-#define RETRY_USEC INT64_C(1000000)    /* the limit is reached, or storage failed */
+#define RETRY_USEC INT64_C(1000000)    /* after storage has failed              */
+#define DROP_PARTS 100                 /* of max_waiting, so that not each message needs a count */
 
 /* ---- stored messages ---------------------------------------------------------------------- */
 
@@ -113,7 +115,7 @@ struct place {
 	uint64_t account;              /* mk_jid_hash                           */
 	int64_t count;
 	mk_usec until;
-	bool is_full, is_half_full;    /* by the job's count                    */
+	bool is_half_full;             /* by the job's count                    */
 };
 struct table { struct place *places; };
 static uint32_t table_slot;
@@ -148,28 +150,27 @@ bool limit_may_wait_in_archive(const struct mk_ev_stanza *ev)
 	return p == NULL || p->account != mk_jid_hash(ev->to) || !p->is_half_full;
 }
 
-static enum mk_verdict admit(struct mk_inst *i, struct mk_ev_stanza *ev, struct place *p)
+static enum mk_verdict admit(const struct mk_ev_stanza *ev, struct place *p)
 {
-	const struct offline_conf *c = mk_inst_conf(i);
-	char text[MK_QUOTA_TEXT];
-
-	if (!limit_may_wait_in_archive(ev))
-		return MK_NEXT;
-	if (!p->is_full) {
-		p->count++;
-		return MK_NEXT;
-	}
-	mk_metric_add(i, FULL, 1);
-	return mk_ev_refuse(ev, c->when_full == 0 ? MK_ERR_SERVICE_UNAVAILABLE : MK_ERR_RESOURCE_CONSTRAINT,
-		mk_quota_text(i, &waiting, text));
+	p->count += limit_may_wait_in_archive(ev);
+	return MK_NEXT;
 }
 
 static void count_work(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_store *st, void *data)
 {
-	struct mk_quota_amount used;
+	const int64_t most = ((const struct offline_conf *)mk_inst_conf(i))->max_waiting;
+	struct mk_inst *archive;
+	const struct mk_archive_svc *svc = archive_of(i, &archive);
+	uint64_t count, dropped = 0;
 
-	if (measure_waiting(i, st, ev->to, &used) == 0)
-		*(int64_t *)data = used.count;
+	if (svc == NULL || svc->waiting_count(archive, st, ev->to, &count) < 0)
+		return;
+	const int64_t excess = (int64_t)count + 1 - most;
+
+	if (excess > 0 && mk_stanza_type(ev->stanza) != MK_TYPE_GROUPCHAT &&
+	    svc->waiting_drop(archive, st, ev->to, (uint32_t)(excess + most / DROP_PARTS), &dropped) < 0)
+		return;
+	*(int64_t *)data = (int64_t)(count - dropped);
 }
 
 static enum mk_verdict count_done(struct mk_inst *i, struct mk_ev_stanza *ev, void *data)
@@ -180,10 +181,9 @@ static enum mk_verdict count_done(struct mk_inst *i, struct mk_ev_stanza *ev, vo
 	mk_free(data);
 	/* Without storage the message is let in: the journal keeps it. */
 	*p = (struct place){ .account = mk_jid_hash(ev->to), .count = count < 0 ? 0 : count };
-	p->is_full = mk_quota_fits(i, &waiting, (struct mk_quota_amount){ p->count, -1 }, 1, 0) < 0;
 	p->is_half_full = 2 * p->count >= ((const struct offline_conf *)mk_inst_conf(i))->max_waiting;
-	p->until = mk_now_usec() + (p->is_full || count < 0 ? RETRY_USEC : VALID_USEC);
-	return admit(i, ev, p);
+	p->until = mk_now_usec() + (count < 0 ? RETRY_USEC : VALID_USEC);
+	return admit(ev, p);
 }
 
 static bool has_recipient(const struct mk_ev_stanza *ev)
@@ -202,15 +202,15 @@ static __attribute__((noinline)) enum mk_verdict check_room(struct mk_inst *i, s
 	struct place *p;
 	int64_t *count;
 
-	/* A message that comes again was acknowledged, and its sender may no longer get an error. */
+	/* A message that comes again may be waiting already. */
 	if (!is_for_later(ev->stanza) || mk_ev_is_redelivery(ev) || mk_ev_is_replay(ev) ||
-	    archive_of(i, &archive) == NULL)
+	    mk_stanza_class(ev->stanza) == MK_MESSAGE_PAYLOAD || archive_of(i, &archive) == NULL)
 		return MK_NEXT;
 	p = place_of(ev->to);
 	if (p->account == mk_jid_hash(ev->to) && p->until > mk_now_usec() &&
 	    (mk_stanza_type(ev->stanza) == MK_TYPE_GROUPCHAT
-	     ? p->is_half_full || 2 * p->count < c->max_waiting : p->is_full || p->count < c->max_waiting))
-		return admit(i, ev, p);
+	     ? p->is_half_full || 2 * p->count < c->max_waiting : p->count < c->max_waiting))
+		return admit(ev, p);
 	count = mk_alloc(sizeof *count);
 	*count = -1;
 	return mk_ev_job_then(ev, count_work, count_done, count);

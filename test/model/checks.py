@@ -97,7 +97,7 @@ def delivery(story):
         for device, _ in connected(story):
             if device.name in m.devices - anyhow and (archive or device.account) in device.synced:
                 yield Failure("lost", "%s never reached %s" % (describe(m), device.name))
-            elif device.name in m.live - live:
+            elif device.name in m.live - live and not m.may_stop_waiting:
                 yield Failure("not live", "%s did not reach the session of %s" % (describe(m), device.name))
 
 
@@ -109,7 +109,7 @@ def delivery_without_paging(story):
         if not model.available(account) or not all(s.connected for s in sessions):
             continue
         for m in promised(story):
-            is_owed = (m.kind == "chat" and account in m.recipients
+            is_owed = (m.kind == "chat" and account in m.recipients and not m.may_stop_waiting
                        and frozenset((account, owner(m.sender))) not in model.were_blocked)
             if is_owed and not any(s.account == account and s.where == "live"
                                    for s in story.seen.sightings[m.text]):

@@ -42,6 +42,7 @@ class Message:
     has_event: bool = True       # the event stream must report it as sent
     to_nobody: bool = False      # no account had the address
     may_bounce: bool = False
+    may_stop_waiting: bool = False  # too many have waited, so it may be only in the archive
     may_fail: bool = False       # it may bounce because storage fails, and that error is kept for its sender
     error_waits: bool = False    # such an error may wait until her account has an available session
     may_vanish: bool = False     # it may have bounced, with an error that its sender has not read yet

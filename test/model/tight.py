@@ -1,4 +1,5 @@
-"""Stories with tiny limits. A full queue returns a message to its sender, and a quota takes the oldest."""
+"""Stories with tiny limits. A full queue returns a message to its sender or leaves its oldest one to the
+archive, and a quota takes the oldest."""
 
 import collections
 
@@ -56,6 +57,8 @@ class TightModel(ErasureModel, GroupModel):
             self.queued[to] += 1
             for other in self.in_flight():
                 other.may_bounce |= other.to == to and self.queued[to] > QUEUE
+            for other in self.messages if self.queued[to] > QUEUE else ():
+                other.may_stop_waiting |= other.to == to and (not other.live or other in self.in_flight())
             m.may_bounce |= kind == "private" or "mam" in self.stopped
         self._takes_room({owner(device), to} if to in ACCOUNTS else [to], m)
         return m

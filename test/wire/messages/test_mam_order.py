@@ -10,7 +10,7 @@ from mk import NS, StreamClosed, children, messages, name, settled, text
 from mk.blocking import block, condition, unblock
 from mk.light import Light
 from support.filter import judge  # noqa: F401
-from support.mam import query, rsm
+from support.mam import query, rsm, set_quota, until
 
 
 @pytest.fixture
@@ -236,19 +236,44 @@ def test_delivered_messages_do_not_come_again_after_a_restart(serve, connect, ac
 
 # ---- the limit ---------------------------------------------------------------------------
 
-def test_waiting_messages_are_limited(serve, connect):
+def test_the_oldest_waiting_message_makes_room(serve, connect):
     s = serve(offline={"max_waiting": 3})
     a, juliet = connect(s.account(), server=s), s.account()
-    ids = [a.message(juliet.jid, str(k)) for k in range(5)]
-    errors = messages(a.settle(juliet.jid))
-    assert [(e.get("id"), condition(e)) for e in errors] == [(i, "service-unavailable") for i in ids[3:]]
+    a.send("<message type='chat' to='%s'><body>unarchived</body>"
+           "<no-permanent-store xmlns='urn:xmpp:hints'/></message>" % juliet.jid)
+    for words in "01234":
+        a.message(juliet.jid, words)
+    assert messages(a.settle(juliet.jid)) == []
     assert re.search(r"waiting\D+3\D+3", s.ctl("account", "usage", juliet.jid).stdout)
     s.restart()
     a = connect(a.account, server=s)
-    a.message(juliet.jid, "still full")
-    assert len(messages(a.settle(juliet.jid))) == 1
+    a.message(juliet.jid, "5")
+    assert messages(a.settle(juliet.jid)) == []
     b = connect(juliet, server=s, presence="")
-    assert bodies(settled(b)[0]) == ["0", "1", "2"] == query(b).bodies
+    assert bodies(settled(b)[0]) == ["unarchived", "3", "4", "5"]
+    assert query(b).bodies == list("012345")
     b.close()
     a.message(juliet.jid, "room again")
     assert messages(a.settle(juliet.jid)) == []
+
+
+def test_a_quota_spares_waiting_messages_that_nobody_has_seen(serve, connect):
+    s = serve()
+    a, b = connect(s.account(), server=s), connect(s.account(), server=s, presence="")
+    juliet = b.account
+    a.message(juliet.jid, "delivered")
+    got(b, "delivered")
+    b.close()
+    a.message(juliet.jid, "answered")
+    a.settle(juliet.jid)
+    s.ctl("message", "write", juliet.jid, a.bare, "answer")
+    for words in "01234":
+        a.message(juliet.jid, words)
+    a.settle(juliet.jid)
+    set_quota(s, 2)
+    b = connect(juliet, server=s)
+    until(lambda: len(query(b).bodies) < 8)
+    assert query(b).bodies == list("01234")
+    assert bodies(settled(connect(juliet, server=s, presence=""))[0]) == list("01234")
+    set_quota(s, 1)
+    until(lambda: query(b).bodies == ["4"])
