@@ -514,7 +514,7 @@ int login_start(struct mk_inst *i)
 			.path = CALLBACK_PATH,
 			.fn = on_callback },
 		{ .methods = MK_HTTP_POST,
-			.flags = MK_HTTP_DOMAIN_IN_PATH,
+			.flags = MK_HTTP_DOMAIN_IN_PATH | MK_HTTP_ALWAYS_ADMITTED,
 			.name = "oidc",
 			.path = "/oidc/",
 			.body_max = 16384,

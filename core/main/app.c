@@ -195,6 +195,7 @@ static void replay_one(void *arg, struct mk_stanza *s)
 {
 	uint64_t *n = arg;
 
+	mk_replay_pace(mk_stanza_bytes(s));
 	mk_crash_messages_replayed(s);
 	if (!is_node || !mk_cluster->was_replayed(s)) {
 		(*n)++;
@@ -795,7 +796,9 @@ void mk_app_stop(void)
 	mk_app.serves = false;
 	mk_calls_refuse();
 	mk_budgets_stop();
-	mk_fan_outs_hurry(true);
+	if (drains)
+		mk_fan_outs_await(mk_app.config->shutdown_ms / 5);
+	mk_fan_outs_hurry(is_node ? MK_HURRY_ALL : MK_HURRY_UNKEPT);
 	if (is_node)
 		mk_cluster->channels_stop_batching();
 	mk_monitor_interrupt();

@@ -19,6 +19,7 @@
 
 #define ROUND_MS  3                    /* between two rounds of calls           */
 #define INPUT_MS  20                   /* between two looks for unread input    */
+#define FAN_OUTS_MS 10000
 #define DRAIN_MS  5000                 /* before an upgrade, or a plugin's stop */
 #define BUSY_MS   3000                 /* clients wait so long for a busy plugin */
 #define SETTLE_MS 500                  /* for stanzas to pass workers and jobs  */
@@ -141,8 +142,9 @@ void mk_drain_sessions(void) { mk_workers_call_together(release_all, NULL); }
 
 void mk_drain_for_upgrade(void)
 {
+	mk_fan_outs_await(FAN_OUTS_MS);
 	mk_app_pause_listeners(NULL, true);
-	mk_fan_outs_hurry(true);
+	mk_fan_outs_hurry(MK_HURRY_ALL);
 	run_stage(MK_DRAIN_UPGRADE, NULL, DRAIN_MS);
 }
 
@@ -174,7 +176,7 @@ bool mk_inst_is_ending(const struct mk_inst *i)
 void mk_drain_cancel(void)
 {
 	run_round(MK_DRAIN_NONE, NULL);
-	mk_fan_outs_hurry(false);
+	mk_fan_outs_hurry(MK_HURRY_NONE);
 	mk_app_pause_listeners(NULL, false);
 }
 

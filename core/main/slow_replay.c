@@ -3,6 +3,7 @@
  */
 #include "main/slow_replay.h"
 
+#include <meerkat/memory.h>
 #include <poll.h>
 
 #include "base/suspect.h"
@@ -14,6 +15,28 @@
 #define ONE_USEC 1000000
 /* The rest is replayed as usual. Finished messages leave the journal, so the next start gets further. */
 #define ALL_USEC (10 * INT64_C(1000000))
+#define MEMORY_SHARE 64 /* of limits.memory, between two waits */
+#define STALLED_USEC (3 * INT64_C(1000000))
+#define BUSY_USEC 200000 /* a node's workers may never be quiet */
+
+void mk_replay_pace(size_t bytes)
+{
+	static int64_t ahead;
+	static bool is_stalled;
+
+	ahead += (int64_t)bytes;
+	if (ahead < mk_memory_limit() / MEMORY_SHARE || is_stalled)
+		return;
+	ahead = 0;
+	const mk_usec began = mk_now_usec();
+
+	while (!is_stalled &&
+		(mk_append_full() || (!mk_workers_are_quiet() && mk_now_usec() - began < BUSY_USEC))) {
+		poll(NULL, 0, 1);
+		/* The server has to start even if its database takes no rows. */
+		is_stalled = mk_now_usec() - began >= STALLED_USEC;
+	}
+}
 
 void mk_recover_alone(struct mk_stanza *s)
 {

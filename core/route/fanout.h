@@ -8,8 +8,15 @@
 
 /* Sends the room's waiting copies now, before it moves to another node. Its home worker. */
 void mk_fan_outs_finish(const struct mk_jid *room);
-/* For a stop or an upgrade: while it is on, no copy waits for room. Main thread. */
-void mk_fan_outs_hurry(bool is_on);
+/* Waits until no copy is left to send, but at most so long. Main thread. */
+void mk_fan_outs_await(int64_t limit_ms);
+/* Which copies no longer wait for room. The stop of a single server leaves those with a record to the journal. */
+enum mk_hurry { MK_HURRY_NONE, MK_HURRY_UNKEPT, MK_HURRY_ALL };
+/* Main thread. */
+void mk_fan_outs_hurry(enum mk_hurry how);
 void mk_fan_outs_worker_fini(void);
+
+/* route.c: mk_send_to, with the weight of its parcel. */
+void mk_route_weighed(struct mk_stanza *s, const struct mk_jid *to, uint32_t weight);
 
 #endif

@@ -379,29 +379,39 @@ void mk_send(struct mk_stanza **s)
 	mk_jid_unref(&to);
 }
 
-static void send_one_of_many(const struct mk_parcel_kind *kind, struct mk_stanza *s,
-	const struct mk_jid *to)
+static struct mk_stanza *one_of_many(struct mk_stanza *s)
 {
 	if (!(s->flags & MK_STANZA_SEALED)) {
 		s->flags |= MK_STANZA_FANOUT;
 		mk_stanza_seal(s);
 	}
-	send_new(kind, mk_stanza_ref(s), to);
+	return mk_stanza_ref(s);
 }
 
-void mk_send_to(struct mk_stanza *s, const struct mk_jid *to) { send_one_of_many(&deliveries, s, to); }
+void mk_send_to(struct mk_stanza *s, const struct mk_jid *to) { send_new(&deliveries, one_of_many(s), to); }
 
-void mk_send_once(struct mk_stanza *s, const struct mk_jid *to) { send_one_of_many(&onces, s, to); }
+void mk_send_once(struct mk_stanza *s, const struct mk_jid *to) { send_new(&onces, one_of_many(s), to); }
 
-void mk_route_copy(struct mk_stanza *s, const struct mk_jid *to, uint32_t weight)
+static void send_weighed(const struct mk_parcel_kind *kind, struct mk_stanza *s, const struct mk_jid *to,
+	uint32_t weight)
 {
 	struct mk_parcel *p;
 
-	if ((mk_may_be_held(to) && mk_hold_takes(&onces, s, to)) ||
-	    (p = address_parcel(&onces, s, to, 0)) == NULL)
+	if ((mk_may_be_held(to) && mk_hold_takes(kind, s, to)) ||
+	    (p = address_parcel(kind, s, to, 0)) == NULL)
 		return;
 	mk_parcel_weigh(p, weight);
 	mk_parcel_send(p);
+}
+
+void mk_route_copy(struct mk_stanza *s, const struct mk_jid *to, uint32_t weight)
+{
+	send_weighed(&onces, s, to, weight);
+}
+
+void mk_route_weighed(struct mk_stanza *s, const struct mk_jid *to, uint32_t weight)
+{
+	send_weighed(&deliveries, one_of_many(s), to, weight);
 }
 
 /* XEP-0203: it is late, and who says so is the recipient's server. The copy has the

@@ -133,7 +133,7 @@ static void send_as(struct mk_inst *i, struct mk_stanza **sp, const struct mk_ji
 		mk_stanza_unref(&s);
 		end(x, MK_ERR_RECIPIENT_UNAVAILABLE, NULL);
 	} else if (s->kind == MK_MESSAGE && actor == NULL &&
-	           !mk_admit_message(s->from, mk_stanza_bytes(s))) {
+	           !mk_admit_input(s->from->bare_hash, mk_stanza_bytes(s), true)) {
 		/* An actor would not repeat it. Its stream waits instead. */
 		mk_stanza_unref(&s);
 		end(x, MK_ERR_RESOURCE_CONSTRAINT, NO_ROOM);
@@ -478,7 +478,7 @@ int mk_send_checked(struct mk_inst *i, struct mk_store *st, struct mk_stanza **s
 {
 	const char *excess = mk_exceeded_limit(mk_stanza_elem(*sp));
 
-	if (excess == NULL && mk_admit_message((*sp)->from, mk_stanza_bytes(*sp)))
+	if (excess == NULL && mk_admit_input((*sp)->from->bare_hash, mk_stanza_bytes(*sp), true))
 		return send_checked(i, st, sp, AS_SERVER, why_out);
 	mk_stanza_unref(sp);
 	*why_out = excess != NULL ? reason(mk_store_arena(st), MK_ERR_POLICY_VIOLATION, excess)

@@ -118,8 +118,20 @@ static void post(struct mk_parcel *p)
 		mk_worker_post_batched(p->dest.worker, &p->msg);
 }
 
+/* No account's window of pending work limits the messages of components and other servers. */
+static void weigh_if_large(struct mk_parcel *p)
+{
+	const struct mk_stanza *s = p->stanza;
+
+	if (s != NULL && s->kind == MK_MESSAGE && !(s->flags & MK_STANZA_FANOUT) && p->weight == 0 &&
+	    mk_stanza_bytes(s) >= MK_PARCEL_LARGE)
+		mk_parcel_weigh(p, (uint32_t)mk_stanza_bytes(s));
+}
+
 void mk_parcel_send(struct mk_parcel *p)
 {
+	if (p->cause == 0)
+		weigh_if_large(p);
 	if (MK_UNLIKELY(p->dest.away != NULL)) {
 		p->dest.away->take(p->dest.away, p);
 	} else if (p->dest.worker == mk_self) {

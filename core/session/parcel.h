@@ -78,6 +78,8 @@ void mk_parcels_thread_end(void);
 /* Sets the bytes that p adds to mk_parcels_weight until it is freed. Any thread. */
 void mk_parcel_weigh(struct mk_parcel *p, uint32_t bytes);
 int64_t mk_parcels_weight(void);
+/* From this size on, mk_parcel_send weighs a message that no account has caused. */
+#define MK_PARCEL_LARGE (8 << 10)
 /* Call this when p goes to another node: makes the completion of the stanza being handled (mk_handled)
  * wait for p too. */
 static inline void mk_parcel_follows(struct mk_parcel *p)

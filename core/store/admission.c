@@ -4,10 +4,9 @@
 #include "store/admission.h"
 
 #include <meerkat/admission.h>
-#include <meerkat/hash.h>
-#include <meerkat/jid.h>
 
 #include "base/metric.h"
+#include "loop/cause.h"
 #include "store/inner.h"
 #include "store/lag.h"
 #include "base/ban.h"
@@ -20,6 +19,8 @@
 #define STREAM_MESSAGES 32
 #define REQUEST_MESSAGES 256
 #define BUCKET_BITS 12
+#define SHARE_PARTS 16 /* a sender's share is this part of the queue */
+#define SHARE_MAX (1 << 20)
 /* Shortages. That of a long queue is its lag, between these. */
 #define CROWDED_MS 100
 #define LONG_MS 1000
@@ -31,6 +32,68 @@ static _Atomic uint32_t round_number;
 /* The round in the high half, and its messages in the low one. Senders who share a bucket share its count,
  * and a race only loses a few messages from it. */
 static _Atomic uint64_t buckets[1 << BUCKET_BITS];
+
+/* What a sender has added since the queue became crowded. Another sender may take over the place. */
+struct added {
+	_Atomic uint64_t owner; /* the sender plus crowded_times */
+	_Atomic int64_t bytes, at_login;
+};
+static struct added added[1 << BUCKET_BITS];
+static _Atomic uint32_t crowded_times;
+static _Atomic int64_t expected;
+
+static size_t place_of(uint64_t sender)
+{
+	return sender * UINT64_C(0x9e3779b97f4a7c15) >> (64 - BUCKET_BITS);
+}
+
+/* ---- shares of a crowded queue --------------------------------------------------------------- */
+
+void mk_admission_note_crowded(void)
+{
+	crowded_times++;
+}
+
+static struct added *added_by(uint64_t sender)
+{
+	struct added *a = &added[place_of(sender)];
+	const uint64_t owner = sender + crowded_times;
+
+	if (a->owner != owner && atomic_exchange(&a->owner, owner) != owner)
+		a->bytes = a->at_login = 0;
+	return a;
+}
+
+void mk_admission_charge(uint64_t sender, size_t bytes)
+{
+	if (sender != 0 && mk_append_is_crowded())
+		added_by(sender)->bytes += mk_append_weight(bytes);
+}
+
+void mk_admission_note_login(uint64_t account)
+{
+	if (mk_append_is_crowded()) {
+		struct added *a = added_by(account);
+
+		a->at_login = a->bytes;
+	}
+}
+
+static bool is_within_share(uint64_t sender, size_t bytes, bool is_message)
+{
+	const struct added *a = added_by(sender);
+	const int64_t part = mk_append_limit() / SHARE_PARTS, share = part < SHARE_MAX ? part : SHARE_MAX;
+
+	return is_message ? a->bytes + (int64_t)bytes < share && mk_append_has_reserve()
+			  : a->bytes - a->at_login < share;
+}
+
+uint64_t mk_charge_to(uint64_t sender)
+{
+	return mk_cause_swap(sender);
+}
+
+/* ---- rounds of a long queue ------------------------------------------------------------------ */
 
 static bool is_long(const struct mk_store_backend *b)
 {
@@ -68,7 +131,7 @@ static bool is_within(uint64_t sender, uint32_t more, uint32_t most)
 {
 	if (!is_rationed())
 		return true;
-	_Atomic uint64_t *bucket = &buckets[sender * UINT64_C(0x9e3779b97f4a7c15) >> (64 - BUCKET_BITS)];
+	_Atomic uint64_t *bucket = &buckets[place_of(sender)];
 	const uint64_t seen = *bucket, now = round_number;
 	const uint32_t count = (seen >> 32 == now ? (uint32_t)seen : 0) + more;
 
@@ -77,16 +140,31 @@ static bool is_within(uint64_t sender, uint32_t more, uint32_t most)
 	return count < most;
 }
 
-static bool has_room(uint64_t sender, size_t bytes, uint32_t messages, uint32_t most)
+/* ---- decisions ------------------------------------------------------------------------------- */
+
+void mk_admission_expect(int64_t bytes)
 {
-	const bool has = mk_append_has_room(bytes) &&
-		(messages == 0 || (is_within(sender, messages, most) && mk_pace_allows(sender)));
+	expected += bytes;
+}
+
+static bool is_booked_up(void)
+{
+	return mk_append_is_crowded() && mk_append_queued_bytes() + expected >= mk_append_limit();
+}
+
+static bool has_room(uint64_t sender, size_t bytes, bool is_message, uint32_t most)
+{
+	const bool has_for_all = mk_append_has_room(bytes) && !is_booked_up();
+	const bool has = (has_for_all || is_within_share(sender, bytes, is_message)) &&
+		(!is_message || (is_within(sender, 1, most) && mk_pace_allows(sender)));
 
 	/* A stream's message is handled in any case. */
-	if (messages != 0 && (has || most == STREAM_MESSAGES))
+	if (is_message && (has || most == STREAM_MESSAGES))
 		mk_pace_charge(sender, bytes, most);
 	if (!has)
 		mk_metric_bump(mk_append_metric_held_back, 1);
+	else if (is_message && sender != mk_cause) /* or else its rows are charged */
+		mk_admission_charge(sender, bytes);
 	return has;
 }
 
@@ -97,7 +175,8 @@ bool mk_admission_may_go_on(uint64_t sender, size_t bytes, bool is_message)
 
 bool mk_admission_may_resume(uint64_t sender)
 {
-	return !mk_append_full() && is_within(sender, 0, STREAM_MESSAGES) && mk_pace_allows(sender);
+	return !mk_append_full() && !is_booked_up() && is_within(sender, 0, STREAM_MESSAGES) &&
+		mk_pace_allows(sender);
 }
 
 static int64_t shortage_of(const struct mk_store_backend *b)
@@ -136,10 +215,23 @@ uint32_t mk_admission_shortage(void)
 	return own > of_peers ? own : of_peers;
 }
 
-bool mk_admit_message(const struct mk_jid *sender, size_t bytes)
+bool mk_admit_input(uint64_t sender, size_t bytes, bool is_message)
 {
-	return !mk_admission_applies() ||
-		has_room(mk_hash_str(mk_jid_bare(sender)), bytes, 1, REQUEST_MESSAGES);
+	return !mk_admission_applies() || has_room(sender, bytes, is_message, REQUEST_MESSAGES);
+}
+
+bool mk_admit_copy(uint64_t sender, size_t bytes)
+{
+	if ((mk_append_is_crowded() && !is_within_share(sender, bytes, true)) ||
+		!is_within(sender, 1, REQUEST_MESSAGES))
+		return false;
+	mk_admission_charge(sender, bytes);
+	return true;
+}
+
+bool mk_storage_is_behind(void)
+{
+	return mk_append_is_crowded();
 }
 
 /* ---- what a database takes in that time ------------------------------------------------------ */

@@ -6,6 +6,9 @@
  * add only a few messages in a round, which lasts until the rows from before that round are written.
  * The queue of a database that takes no rows does not count as long.
  *
+ * From half of its limit on the queue is crowded, and what each sender adds is counted. Those who stay within
+ * a small share may use a reserve beyond the limit.
+ *
  * A sender is any number, such as the hash of an account. Any thread, unless a function says otherwise.
  */
 #ifndef MK_STORE_ADMISSION_H
@@ -34,6 +37,21 @@ bool mk_admission_may_resume(uint64_t sender);
 uint32_t mk_admission_own_shortage(void);
 /* False while a database is away, refuses rows, or hangs. */
 bool mk_admission_takes_rows(void);
+/* What the account has added so far does not hold up the requests of its new stream. */
+void mk_admission_note_login(uint64_t account);
+void mk_admission_charge(uint64_t sender, size_t bytes);
+/* Adds to the bytes of copies that wait in fan-outs. They count as part of a crowded queue. */
+void mk_admission_expect(int64_t bytes);
+/* mk_admit_input for a copy of a fan-out. It stops earlier, because many copies are under way at once. */
+bool mk_admit_copy(uint64_t sender, size_t bytes);
+
+/* ---- from append.c --------------------------------------------------------------------------- */
+
+/* In bytes. */
+int64_t mk_append_limit(void);
+/* The part of that limit which a row takes. A small one counts by the limit on rows. */
+int64_t mk_append_weight(size_t bytes);
+bool mk_append_has_reserve(void);
 
 /* ---- for append.c ---------------------------------------------------------------------------- */
 
@@ -44,6 +62,7 @@ bool mk_append_is_overfull(void);
 
 /* Before the backend's writing thread starts. */
 void mk_admission_open(struct mk_store_backend *b);
+void mk_admission_note_crowded(void);
 /* A row was added to a queue that is long. */
 void mk_admission_note_long(struct mk_store_backend *b);
 

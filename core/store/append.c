@@ -22,6 +22,7 @@
  */
 #include "store/deferred.h"
 
+#include <meerkat/admission.h>
 #include <meerkat/backoff.h>
 #include <time.h>
 
@@ -140,25 +141,30 @@ void mk_append_open(const struct mk_config *c)
 	is_made = true;
 }
 
-static bool has_reached(int64_t bytes)
+/* In quarters of the limits. */
+enum { CROWDED = 2, FULL = 4, RESERVE_USED = 5 };
+
+static bool has_reached(int quarters)
 {
 	struct mk_append_load load = mk_append_queues_load();
 
-	return load.rows >= queue_limit || load.bytes >= bytes;
+	return load.rows >= queue_limit * quarters / 4 || load.bytes >= bytes_limit / 4 * quarters;
 }
 
 /* After each change of a queue. The second test also covers rows that come during the first. */
 static void note_crowding(void)
 {
-	if (may_be_crowded && !has_reached(bytes_limit / 2))
+	if (may_be_crowded && !has_reached(CROWDED))
 		may_be_crowded = false;
-	if (!may_be_crowded && has_reached(bytes_limit / 2))
+	if (!may_be_crowded && has_reached(CROWDED)) {
+		mk_admission_note_crowded();
 		may_be_crowded = true;
+	}
 }
 
 bool mk_append_full(void)
 {
-	return may_be_crowded && has_reached(bytes_limit);
+	return may_be_crowded && has_reached(FULL);
 }
 
 bool mk_append_is_overfull(void)
@@ -170,7 +176,16 @@ bool mk_append_is_overfull(void)
 
 bool mk_append_is_crowded(void)
 {
-	return may_be_crowded && has_reached(bytes_limit / 2);
+	return may_be_crowded && has_reached(CROWDED);
+}
+
+bool mk_append_has_reserve(void) { return !has_reached(RESERVE_USED); }
+
+int64_t mk_append_limit(void) { return bytes_limit; }
+
+int64_t mk_append_weight(size_t bytes)
+{
+	return (int64_t)bytes > bytes_limit / queue_limit ? (int64_t)bytes : bytes_limit / queue_limit;
 }
 
 bool mk_append_has_room(size_t bytes)
@@ -383,6 +398,7 @@ static void enqueue(struct mk_store_backend *b, struct mk_append_row *row)
 {
 	struct mk_append_queue *q = b->queue;
 	bool is_awaited = row->ticket != NULL, is_first;
+	const uint32_t bytes = row->bytes;     /* the writer may free a queued row      */
 
 	if (MK_UNLIKELY(mk_cluster != NULL)) {
 		row->queued_ms = (uint32_t)((mk_self != NULL ? mk_self->now : mk_now_usec()) / 1000);
@@ -395,6 +411,8 @@ static void enqueue(struct mk_store_backend *b, struct mk_append_row *row)
 	if (is_awaited)
 		mk_append_queue_want(q, q->last);
 	note_crowding();
+	if (MK_UNLIKELY(may_be_crowded))
+		mk_admission_charge(mk_cause, bytes);
 	if (MK_UNLIKELY(q->rows > q->long_at))
 		mk_admission_note_long(b);
 	if (q->is_watched && (is_first || is_enough(b))) {
@@ -533,6 +551,10 @@ static enum mk_store_status unless_freeing(const struct mk_store_backend *b, enu
 	return MK_STORE_OK;
 }
 
+static _Thread_local bool waits_briefly;
+
+void mk_append_wait_briefly(bool is_on) { waits_briefly = is_on; }
+
 /* Under the lock: waits for the end of a batch, or a short while. False: the caller has to give up. */
 static bool await_batch(struct mk_store_backend *b, mk_usec began, bool is_flush)
 {
@@ -543,6 +565,8 @@ static bool await_batch(struct mk_store_backend *b, mk_usec began, bool is_flush
 	/* Of one that is known to be away nobody waits: its threads are few. */
 	if (atomic_load(&b->open_until) != 0 || (mk_usage_is_full(b) && !may_use_reserve(b)) ||
 	    atomic_load(&b->is_read_only) || mk_now_usec() >= began + WAIT_MAX * INT64_C(1000))
+		return false;
+	if (waits_briefly && is_lagging && mk_append_is_crowded())
 		return false;
 	/* Logins need the same threads. A local database has one writer, which senders wait for instead. */
 	if ((is_long || is_lagging) && mk_job_step_aside() == MK_ASIDE_AT_LIMIT && is_lagging && !is_flush &&

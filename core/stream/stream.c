@@ -30,6 +30,7 @@
 #include "stream/crowd.h"
 #include "stream/sasl.h"
 #include "stream/settle.h"
+#include "store/admission.h"
 #include "base/ban.h"
 
 #define NEWCOMER_MS 5000               /* of a session that began among other logins */
@@ -602,6 +603,7 @@ void mk_stream_bound(struct mk_stream *st)
 
 	st->phase = MK_PHASE_BOUND;
 	mk_crowd_session_began(st->session);
+	mk_admission_note_login(st->jid->bare_hash);
 	if (!mk_deferred_any())
 		st->conn->is_newcomer = false;
 	mk_list_remove(&st->login->list);

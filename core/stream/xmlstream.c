@@ -17,6 +17,8 @@
 #include "xml/plain.h"
 #include "xml/refusal.h"
 #include "xml/delay.h"
+#include <meerkat/memory.h>
+#include "session/parcel.h"
 #include "store/admission.h"
 #include "base/ban.h"
 
@@ -372,6 +374,9 @@ static int read_addresses(struct mk_stanza *s, struct mk_given *given)
 	return r;
 }
 
+/* Messages that have not reached their recipients have no rows yet, so admission does not see them. */
+static bool is_far_ahead(void) { return mk_parcels_weight() >= mk_memory_limit() / 16; }
+
 int mk_xmlstream_stanza(struct mk_xmlstream *x, struct mk_stanza **out)
 {
 	struct mk_given given;
@@ -386,8 +391,12 @@ int mk_xmlstream_stanza(struct mk_xmlstream *x, struct mk_stanza **out)
 		return r;
 	mk_refusal_distrust(&x->coming);
 	mk_delay_distrust(&x->coming);
-	if (MK_UNLIKELY(mk_admission_applies()) && x->coming->kind == MK_MESSAGE)
-		x->lacks_room = !mk_admission_may_go_on((uintptr_t)x, mk_stanza_bytes(x->coming), true);
+	if (x->coming->kind == MK_MESSAGE) {
+		const size_t bytes = mk_stanza_bytes(x->coming);
+
+		x->lacks_room = (mk_admission_applies() && !mk_admission_may_go_on((uintptr_t)x, bytes, true)) ||
+			(bytes >= MK_PARCEL_LARGE && is_far_ahead());
+	}
 	*out = x->coming;
 	x->coming = NULL;
 	return 0;
@@ -457,7 +466,7 @@ static void rate_allows(struct mk_wtimer *t)
 {
 	struct mk_xmlstream *x = MK_CONTAINER(t, struct mk_xmlstream, timer);
 
-	x->lacks_room = x->lacks_room && !mk_admission_may_resume((uintptr_t)x);
+	x->lacks_room = x->lacks_room && (!mk_admission_may_resume((uintptr_t)x) || is_far_ahead());
 	if (x->lacks_room)
 		mk_wtimer_start(t, MK_ADMISSION_POLL_MS, rate_allows);
 	else

@@ -25,6 +25,14 @@ extern const struct mk_table seen_table;
 /* Builds a message from domain, without a recipient. */
 struct mk_stanza *announcement(const struct mk_jid *domain, struct mk_str subject, struct mk_str text);
 
+/* Of the announcements that are not yet sent, for each worker or domain. */
+#define WAITING_BYTES (1 << 20)
+#define TOO_MANY_WAIT "too much is waiting to be sent or stored; try again later"
+/* Whether storage's queue admits the text of this command. */
+bool has_room_for(struct mk_cmd *c);
+/* Any thread. */
+bool line_is_full(void);
+
 /*
  * line.c: appends to this worker's queue of announcements, which is sent at the configured rate.
  * Workers only.

@@ -11,6 +11,7 @@
 
 #include <meerkat/auth.h>
 #include <meerkat/cursor.h>
+#include <meerkat/fanout.h>
 #include <meerkat/table_home.h>
 #include <meerkat/update.h>
 #include <stdatomic.h>
@@ -19,6 +20,7 @@
 #define PAGE    1000
 #define RATE    10000                  /* most in a second                      */
 #define MOST    1000                   /* of a domain, running or not           */
+#define KEPT_BYTES (8 << 20)           /* of their texts, which are read at once */
 #define ALL     "announce all"         /* the name of its broadcasts            */
 
 enum { B_DOMAIN, B_ID, B_NAME, B_SUBJECT, B_TEXT, B_SENDER, B_RATE, B_STATE, B_WHY, B_NODE, B_CREATED,
@@ -61,28 +63,31 @@ static const char *text_of(struct mk_store *st, const struct mk_value *v)
 }
 
 /* Sends to the next page of accounts, after the position in the row v. Returns their number, or an
- * error. */
-static int send_page(struct mk_inst *i, struct mk_store *st, struct mk_value *v, uint32_t n)
+ * error. *is_held_out: the server has had no room for all of them. */
+static int send_page(struct mk_inst *i, struct mk_store *st, struct mk_value *v, uint32_t n, bool *is_held_out)
 {
 	struct mk_str domain = mk_value_str(&v[B_DOMAIN]), *users;
 	struct mk_jid *from, *to;
 	struct mk_stanza *s;
-	int found = mk_account_list(st, domain, mk_value_str(&v[B_LAST]), n, &users);
+	int found = mk_account_list(st, domain, mk_value_str(&v[B_LAST]), n, &users), sent = 0;
+	bool has_room = true;
 
 	if (found <= 0 || mk_jid_parse(mk_value_str(&v[B_SENDER]), &from) < 0)
 		return found;
 	s = announcement(from, mk_value_str(&v[B_SUBJECT]), mk_value_str(&v[B_TEXT]));
-	for (int k = 0; k < found; k++) {
-		if (mk_jid_make(users[k], domain, MK_STR_NONE, &to) < 0)
+	for (; sent < found && has_room; sent += has_room) {
+		if (mk_jid_make(users[sent], domain, MK_STR_NONE, &to) < 0)
 			continue;
-		mk_send_to(s, to);
+		has_room = mk_send_if_room(s, to);
 		mk_jid_unref(&to);
 	}
 	mk_stanza_unref(&s);
 	mk_jid_unref(&from);
-	mk_metric_add(i, SENT, found);
-	v[B_LAST] = mk_text(users[found - 1]);
-	v[B_PROCESSED].as.i += found;
+	mk_metric_add(i, SENT, sent);
+	if (sent != 0)
+		v[B_LAST] = mk_text(users[sent - 1]);
+	v[B_PROCESSED].as.i += sent;
+	*is_held_out = !has_room;
 	return found;
 }
 
@@ -91,10 +96,11 @@ static void go_on(struct mk_inst *i, struct mk_store *st, const struct mk_row *r
 	struct mk_value v[B_COLUMNS];
 	int64_t left;
 	int n = 1;
+	bool is_held = false;
 
 	memcpy(v, row->v, sizeof v);
-	for (left = v[B_RATE].as.i; left > 0 && n > 0; left -= n)
-		n = send_page(i, st, v, left < PAGE ? (uint32_t)left : PAGE);
+	for (left = v[B_RATE].as.i; left > 0 && n > 0 && !is_held; left -= n)
+		n = send_page(i, st, v, left < PAGE ? (uint32_t)left : PAGE, &is_held);
 	if (n == -MK_EAGAIN || n == -MK_EIO)
 		return;                /* the next second tries again           */
 	if (n <= 0) {
@@ -206,17 +212,27 @@ struct draft {
 	int64_t rate, recipients;
 };
 
-/* Returns the id, or an error; -MK_ECONFLICT: another command has taken the id. */
+/* Returns the id, or an error; -MK_ECONFLICT: another command has taken the id; -MK_EPERM: too many run. */
 static int64_t try_store(struct mk_store *st, const struct draft *d)
 {
 	const struct mk_value domain = mk_text(mk_jid_domain(d->domain));
 	const struct mk_range all = { .size = sizeof all, .limit = MOST };
 	struct mk_rows rows = { 0 };
 	char node[MK_CLUSTER_NAME];
+	size_t kept = 0, running = 0;
 
 	if (mk_query(st, &broadcast_table, &domain, &all, &rows) > MK_STORE_NOTFOUND)
 		return -MK_EAGAIN;
-	if (rows.n == MOST)
+	for (uint32_t k = 0; k < rows.n; k++) {
+		const struct mk_value *v = rows.row[k].v;
+		const size_t bytes = mk_value_str(&v[B_SUBJECT]).n + mk_value_str(&v[B_TEXT]).n;
+
+		kept += bytes;
+		running += v[B_STATE].as.i == RUNNING ? bytes : 0;
+	}
+	if (running >= WAITING_BYTES && d->after == NULL)
+		return -MK_EPERM;
+	if (rows.n == MOST || (kept >= KEPT_BYTES && d->after == NULL))
 		return -MK_ELIMIT;
 	mk_cluster_name(MK_CLUSTER_HERE, node);
 	const struct mk_value v[B_COLUMNS] = { [B_DOMAIN] = domain,
@@ -249,8 +265,10 @@ static int64_t begin(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st, s
 {
 	d.subject = mk_strz(mk_cmd_arg(c, "subject"));
 	d.text = mk_strz(mk_cmd_arg(c, "text"));
-	const int64_t id = store(i, st, &d);
+	const int64_t id = has_room_for(c) ? store(i, st, &d) : -MK_EPERM;
 
+	if (id == -MK_EPERM)
+		return mk_cmd_fail(c, -MK_EAGAIN, TOO_MANY_WAIT);
 	if (id == -MK_ELIMIT)
 		return mk_cmd_fail(c, -MK_ELIMIT, "%s has too many broadcasts: remove old ones",
 			mk_jid_full(d.domain));

@@ -6,6 +6,8 @@
  */
 #include "announce.h"
 
+#include <meerkat/admission.h>
+
 #include <meerkat/carry.h>
 #include <meerkat/compact.h>
 #include <meerkat/status.h>
@@ -93,10 +95,18 @@ static void tell(struct mk_inst *i, struct mk_store *st, struct mk_json *o, stru
 	mk_json_free(&o);
 }
 
+bool has_room_for(struct mk_cmd *c)
+{
+	return mk_admit_input(mk_jid_hash(mk_cmd_arg_jid(c, "domain")), strlen(mk_cmd_arg(c, "text")), true);
+}
+
 static int run_online(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 {
-	struct mk_json *o = mk_json_object();
 	const char *subject = mk_cmd_arg(c, "subject");
+
+	if (line_is_full() || !has_room_for(c))
+		return mk_cmd_fail(c, -MK_EAGAIN, TOO_MANY_WAIT);
+	struct mk_json *o = mk_json_object();
 
 	mk_json_put(o, "text", mk_json_new_text(mk_strz(mk_cmd_arg(c, "text"))));
 	if (subject != NULL)

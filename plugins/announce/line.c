@@ -8,6 +8,7 @@
 #include "announce.h"
 
 #include <meerkat/cache.h>
+#include <meerkat/fanout.h>
 #include <stdatomic.h>
 
 #define TICK_MS 100
@@ -17,17 +18,22 @@ struct item {
 	struct mk_jid *to;             /* a user; with after, a domain          */
 	struct mk_stanza *s;           /* NULL: the message of the day          */
 	char *after;                   /* only after an upgrade: where "all" goes on */
+	size_t bytes;                  /* of s, in the first item that has it   */
 };
 /* The queue of one host type on one worker. */
 struct line {
 	struct line *next;
 	struct mk_inst *inst;
 	struct item *first, **end;
+	const struct mk_stanza *latest;        /* only to be compared           */
 	struct mk_timer *timer;
 	int64_t newest;                /* the highest id announced              */
 };
 static uint32_t slot;                  /* struct line *: one for each host type */
 static _Atomic unsigned workers;       /* of this server                        */
+static _Atomic size_t waiting_bytes;
+
+bool line_is_full(void) { return waiting_bytes >= WAITING_BYTES * (size_t)workers; }
 
 static struct line *line_of(struct mk_inst *i)
 {
@@ -40,6 +46,7 @@ static struct line *line_of(struct mk_inst *i)
 
 static void item_free(struct item *one)
 {
+	waiting_bytes -= one->bytes;
 	mk_free(one->after);
 	mk_jid_unref(&one->to);
 	if (one->s != NULL)
@@ -122,7 +129,8 @@ static bool serve(struct line *l, const struct item *one)
 		return true;
 	}
 	if (one->s != NULL) {
-		mk_send_to(one->s, one->to);
+		if (!mk_send_if_room(one->s, one->to))
+			return false;
 		mk_metric_add(l->inst, SENT, 1);
 		return true;
 	}
@@ -174,6 +182,11 @@ static void add(struct mk_inst *i, struct item one)
 	if (l == NULL) {
 		item_free(x);
 		return;
+	}
+	if (x->s != NULL && (x->s != l->latest || l->first == NULL)) {
+		x->bytes = mk_stanza_bytes(x->s);
+		waiting_bytes += x->bytes;
+		l->latest = x->s;
 	}
 	*l->end = x;
 	l->end = &x->next;

@@ -131,8 +131,8 @@ static int start(struct mk_inst *i)
 
 	o->path = mk_strdup(s->path);
 	o->route = (struct mk_http_route){ .methods = MK_HTTP_GET | MK_HTTP_POST | MK_HTTP_OPTIONS,
-		.flags = MK_HTTP_ALL_ORIGINS | MK_HTTP_FORWARDS, .name = "bosh", .path = o->path,
-		.body_max = (uint32_t)s->max_body, .fn = on_request, .lost = on_lost,
+		.flags = MK_HTTP_ALL_ORIGINS | MK_HTTP_FORWARDS | MK_HTTP_ALWAYS_ADMITTED, .name = "bosh",
+		.path = o->path, .body_max = (uint32_t)s->max_body, .fn = on_request, .lost = on_lost,
 		.node_gone = answer_node_gone,
 		.rel = "urn:xmpp:alt-connections:xbosh", .scheme = "https" };
 	o->routes = (struct mk_http_routes){ sizeof o->routes, 1, sizeof o->route, &o->route };

@@ -298,7 +298,7 @@ static void on_request(struct mk_inst *i, const struct mk_http *h, struct mk_htt
 
 #define ALL (MK_HTTP_GET | MK_HTTP_POST | MK_HTTP_PUT | MK_HTTP_DELETE)
 #define ROUTE(p) { .methods = ALL, .name = "client-api", .path = "/api/" p, .auth = MK_HTTP_ACCOUNT, \
-	.flags = MK_HTTP_AT_HOME, .body_max = 256 << 10, .fn = on_request }
+	.flags = MK_HTTP_AT_HOME | MK_HTTP_ALWAYS_ADMITTED, .body_max = 256 << 10, .fn = on_request }
 static const struct mk_http_route route[] = {
 	ROUTE("messages"), ROUTE("messages/"), ROUTE("rooms"), ROUTE("rooms/"), ROUTE("contacts"),
 	ROUTE("contacts/"),

@@ -105,13 +105,12 @@ static void on_answer(struct run *x, int status, struct mk_str body)
 	struct mk_json *answer = NULL;
 	const struct mk_json *error;
 
-	(void)status;
 	mk_json_read(body, NULL, &answer);
 	error = mk_json_at(mk_json_get(answer, "errors"), 0);
 	if (answer == NULL)
 		fail(r, 500, "The result of the operation can't be read");
 	else if (error != NULL)
-		fail(r, status_of(r, text_in(mk_json_get(error, "extensions"), "code")),
+		fail(r, status == 503 ? 503 : status_of(r, text_in(mk_json_get(error, "extensions"), "code")),
 			text_in(error, "message"));
 	else if (resource->respond != NULL)
 		resource->respond(r, mk_json_get(mk_json_get(mk_json_get(answer, "data"), resource->category),

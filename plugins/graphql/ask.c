@@ -155,6 +155,7 @@ static void on_reply(struct mk_inst *i, const struct mk_cluster_reply *reply, si
 		t->code = "service-unavailable";
 	} else if (reply->bytes.n != 0 && *reply->bytes.p != '<') {
 		t->code = mk_arena_strndup(x->r.arena, reply->bytes.p, reply->bytes.n);
+		t->lacks_room = mk_streq(t->code, "resource-constraint");
 	} else if (reply->bytes.n != 0) {
 		if (mk_elem_read(x->scratch, reply->bytes, &answer) < 0)
 			t->code = "internal-server-error";

@@ -141,6 +141,16 @@ static void write_job(struct mk_inst *i, struct mk_store *st, void *data)
 	write_answer(data);
 }
 
+/* Whether all that was asked for are messages that the server can't take now, so a repeat doubles nothing. */
+static bool lacked_room(const struct run *x)
+{
+	for (const struct call *c = x->first; c != NULL; c = c->next)
+		for (const struct part *p = c->part; p != NULL; p = p->next)
+			if (p->told == NULL || !p->told->lacks_room)
+				return false;
+	return x->first != NULL && x->first->part != NULL;
+}
+
 static void written(struct mk_inst *i, void *data)
 {
 	struct run *x = data;
@@ -148,7 +158,7 @@ static void written(struct mk_inst *i, void *data)
 	(void)i;
 	write_end(x);
 	if (x->answer.n != 0)
-		say(x, 200, x->answer);
+		say(x, lacked_room(x) ? 503 : 200, x->answer);
 	else if (x->r.problem.code != NULL)
 		say(x, x->is_short ? 503 : 400, error_text(x->r.arena, &x->r.problem, true));
 	else
@@ -412,7 +422,7 @@ static void on_lost(struct mk_inst *i, const struct mk_http *h, struct mk_http_r
 }
 static const struct mk_http_stream stream = { sizeof stream, NULL, on_taken, on_lost };
 
-#define FLAGS (MK_HTTP_GUESTS | MK_HTTP_USERS_AT_HOME)
+#define FLAGS (MK_HTTP_GUESTS | MK_HTTP_USERS_AT_HOME | MK_HTTP_ALWAYS_ADMITTED)
 /* A listener that names one of the others in its `routes` has only that schema, as MongooseIM's have. */
 #define ROUTE(id, handler) { .methods = MK_HTTP_GET | MK_HTTP_POST, .flags = FLAGS, .name = (id), \
 	.path = PATH, .auth = MK_HTTP_ACCOUNT, .body_max = BODY, .fn = (handler), .refused = refused }
@@ -421,8 +431,8 @@ static const struct mk_http_stream stream = { sizeof stream, NULL, on_taken, on_
 #define FILES(id) { .methods = MK_HTTP_GET, .name = (id), .path = PAGE_FILES, .fn = page_file, \
 	.flags = MK_HTTP_WHOLE_BODY, .stream = &static_file_stream }
 /* The plugin client-api has messages and contacts, too. */
-#define REST(at, which) { .methods = (which), .flags = MK_HTTP_YIELDS, .name = "admin-rest", \
-	.path = "/api/" at, .auth = MK_HTTP_TOKEN, .body_max = BODY, .fn = for_admin_rest }
+#define REST(at, which) { .methods = (which), .flags = MK_HTTP_YIELDS | MK_HTTP_ALWAYS_ADMITTED, \
+	.name = "admin-rest", .path = "/api/" at, .auth = MK_HTTP_TOKEN, .body_max = BODY, .fn = for_admin_rest }
 #define ALL (MK_HTTP_GET | MK_HTTP_POST | MK_HTTP_PUT | MK_HTTP_DELETE)
 static const struct mk_http_route route[] = { ROUTE("graphql", for_all), ROUTE("graphql-admin", for_admins),
 	ROUTE("graphql-user", for_users), EVENTS("graphql", stream_for_all),

@@ -36,6 +36,7 @@ struct told {
 	const char *text;
 	const char *code, *error;      /* why it was not done; NULL: it was     */
 	bool is_missing;               /* no running plugin has the command     */
+	bool lacks_room;               /* its message was refused for now       */
 };
 
 /* One run of an operation. An operation that takes a list has one part per item. */

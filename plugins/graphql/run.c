@@ -367,6 +367,8 @@ static void on_told(struct mk_inst *i, const struct mk_cmd_told *told, void *dat
 	t->text = kept_z(a, told->text);
 	if (told->is_missing ? value_named(t->step->args, "for") == NULL : !run_tolerates(x, told->code)) {
 		t->code = kept_z(a, told->code);
+		t->lacks_room = mk_streq(t->code, "try-again") && told->error != NULL &&
+			strstr(told->error, "resource-constraint") != NULL;
 		t->error = kept_z(a, told->error);
 		t->is_missing = told->is_missing;
 	}

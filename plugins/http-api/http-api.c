@@ -158,16 +158,18 @@ static void on_request(struct mk_inst *i, const struct mk_http *h, struct mk_htt
 
 #define ROUTES(who) {                                                          \
 	{ .methods = MK_HTTP_GET | MK_HTTP_POST | MK_HTTP_PUT | MK_HTTP_PATCH | MK_HTTP_DELETE, \
-	  .flags = MK_HTTP_PROBLEMS | MK_HTTP_WHOLE_BODY | MK_HTTP_SESSIONS | MK_HTTP_LIMITED_SESSIONS, \
-	  .name = "api", \
+	  .flags = MK_HTTP_PROBLEMS | MK_HTTP_WHOLE_BODY | MK_HTTP_SESSIONS | MK_HTTP_LIMITED_SESSIONS | \
+		MK_HTTP_ALWAYS_ADMITTED, .name = "api", \
 	  .path = API_V1 "/", .auth = (who), .body_max = 1 << 20, .fn = on_rest, .stream = &api_stream }, \
 	{ .methods = MK_HTTP_POST | MK_HTTP_DELETE, \
-	  .flags = MK_HTTP_PROBLEMS | MK_HTTP_SESSIONS | MK_HTTP_SHORT_NAMES, \
+	  .flags = MK_HTTP_PROBLEMS | MK_HTTP_SESSIONS | MK_HTTP_SHORT_NAMES | MK_HTTP_ALWAYS_ADMITTED, \
 	  .name = "api", .path = API_V1 "/login", .auth = (who), .body_max = 1024, .stored_fn = on_login }, \
 	{ .methods = MK_HTTP_GET | MK_HTTP_PUT | MK_HTTP_PATCH | MK_HTTP_DELETE,   \
+	  .flags = MK_HTTP_ALWAYS_ADMITTED, \
 	  .name = "api", .path = "/api/domains/", .auth = (who), .body_max = 64 << 10, .fn = on_domain }, \
 	{ .methods = MK_HTTP_POST, .name = "api", .path = PATH, .auth = (who), .body_max = 64 << 10, \
-	  .flags = MK_HTTP_WHOLE_BODY | MK_HTTP_CATCH_ALL, .fn = on_request, .stream = &api_stream } }
+	  .flags = MK_HTTP_WHOLE_BODY | MK_HTTP_CATCH_ALL | MK_HTTP_ALWAYS_ADMITTED, \
+	  .fn = on_request, .stream = &api_stream } }
 static const struct mk_http_route closed[] = ROUTES(MK_HTTP_TOKEN), open_to_accounts[] =
 	ROUTES(MK_HTTP_ACCOUNT);
 static const struct mk_http_routes routes = MK_HTTP_ROUTES(closed), more_routes =

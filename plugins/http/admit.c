@@ -1,12 +1,17 @@
 /*
- * http/admit.c - how many requests of one account a worker has in progress
+ * http/admit.c - which requests are served now
  *
  * An account may open many connections. Its further requests wait here after their head, with their bodies
  * unread, so they take neither memory nor threads from others. A request stops counting when its answer
  * begins, because event streams last. Administrators are not limited.
+ *
+ * A request also needs room in storage's queue. It counts as a message unless its method is a safe one. Some
+ * routes take messages by GET, so the rows that such requests cause are charged to their sender.
  */
 #include "http.h"
 
+#include <meerkat/admission.h>
+#include <meerkat/hash.h>
 #include <meerkat/map.h>
 
 #define IN_PROGRESS_MAX 8
@@ -78,4 +83,42 @@ void http_release(struct mk_http_req *r)
 		mk_jid_unref(&a->account);
 		mk_free(a);
 	}
+}
+
+/* ---- room in storage's queue ---------------------------------------------------------------- */
+
+static bool is_safe(const struct mk_http_req *r)
+{
+	return r->method & (MK_HTTP_GET | MK_HTTP_HEAD | MK_HTTP_OPTIONS);
+}
+
+/* One who is refused at a route can still read at the others. */
+static uint64_t sender_of(const struct mk_http_req *r)
+{
+	const struct mk_link *link = http_functions.link(r);
+
+	if (r->asker.account != NULL && !is_safe(r))
+		return mk_jid_hash(r->asker.account);
+	const char *who = r->asker.name != NULL ? r->asker.name : link != NULL ? mk_link_remote(link) : "";
+
+	return mk_hash_str(mk_strz(r->route->path)) + 3 * mk_hash_str(mk_strz(who)) + r->method;
+}
+
+bool http_has_room(struct mk_http_req *r, size_t bytes)
+{
+	if (r->route->flags & MK_HTTP_ALWAYS_ADMITTED)
+		return true;
+	const uint64_t sender = sender_of(r);
+
+	r->payer = mk_storage_is_behind() ? sender : 0;
+	return mk_admit_input(sender, bytes, !is_safe(r));
+}
+
+void http_charged(struct mk_http_req *r, void (*fn)(struct mk_http_req *r, void *arg), void *arg)
+{
+	const uint64_t payer = r->payer, previous = payer != 0 ? mk_charge_to(payer) : 0;
+
+	fn(r, arg);
+	if (payer != 0)
+		mk_charge_to(previous);
 }

@@ -16,6 +16,7 @@
 #include <stdio.h>
 
 #define MOVES_MAX 4                    /* of a connection                       */
+#define ROOM_POLL_MS 100
 
 enum state { HEAD, BODY, BUSY };
 struct conn {
@@ -28,7 +29,7 @@ struct conn {
 	bool running;                  /* run() is on the stack                 */
 	bool over;                     /* to be freed when it isn't             */
 	bool paused;
-	bool awaits_lease;             /* a request waits for the end of the node's pause */
+	bool is_put_off;               /* a request waits for the end of the node's pause, or for room */
 	bool moves;                    /* to next_worker, between requests      */
 	uint8_t moves_n;
 	unsigned next_worker;
@@ -319,13 +320,18 @@ struct mk_link *http_upgrade(struct mk_http_req *r, const char *protocol, struct
 
 /* ---- a request ------------------------------------------------------------------------------ */
 
-static void job_run(struct mk_inst *i, struct mk_store *st, void *data)
+static void call_stored(struct mk_http_req *r, void *st)
+{
+	r->route->stored_fn(r->giver, &http_functions, r, st);
+}
+
+static void job_run(struct mk_inst *, struct mk_store *st, void *data)
 {
 	struct mk_http_req *r = data;
 
 	/* Its own answer, if its plugin stops before it begins, is done()'s. */
 	r->status = 200;
-	r->route->stored_fn(i, &http_functions, r, st);
+	http_charged(r, call_stored, st);
 }
 
 static void job_done(struct mk_inst *i, void *data)
@@ -359,6 +365,8 @@ static void serve(struct conn *c, int status)
 		mk_buf_free_secret(&c->body);
 		c->body_n = 0;
 	}
+	if (status == 0 && !http_has_room(r, r->body.n))
+		status = 503;
 	if (status != 0) {
 		refuse_request(r, status);
 	} else if (r->route->fn != NULL) {
@@ -454,6 +462,8 @@ static bool go_on(struct conn *c, int status)
 		c->body_max = SIZE_MAX / 2;
 	if (status == 0 && r->head.length > (int64_t)c->body_max)
 		status = 413;
+	if (status == 0 && is_streamed(r) && !(r->route->flags & MK_HTTP_WHOLE_BODY) && !http_has_room(r, 0))
+		status = 503;
 	if (status != 0) {
 		r->closes = true;
 		c->state = BUSY;
@@ -495,8 +505,17 @@ static void after_pause(struct mk_inst *i, void *data)
 
 	(void)i;
 	c->timer = NULL;
-	c->awaits_lease = false;
+	c->is_put_off = false;
+	if (c->state == BODY)
+		clock_for(c, c->conf->body_timeout);
 	run(c);
+}
+
+static void put_off(struct conn *c, int64_t ms)
+{
+	c->is_put_off = true;
+	mk_timer_stop(&c->timer);
+	c->timer = mk_timer_start(c->inst, ms, after_pause, c);
 }
 
 /* false: there is nothing more to do for now. */
@@ -519,9 +538,7 @@ static bool read_head(struct conn *c)
 		return false;
 	}
 	if (mk_server_is_paused() && !is_health_check(c)) {
-		c->awaits_lease = true;
-		mk_timer_stop(&c->timer);
-		c->timer = mk_timer_start(c->inst, 1, after_pause, c);
+		put_off(c, 1);
 		return false;
 	}
 	c->req = http_req_new(c, c->in.p, (size_t)n, &status);
@@ -599,6 +616,11 @@ static bool read_body(struct conn *c)
 
 	if (c->req->holds)
 		return false;
+	/* Its handler has begun, so it can't be refused any more. */
+	if (c->req->is_open && c->in.n != 0 && !http_has_room(c->req, c->in.n)) {
+		put_off(c, ROOM_POLL_MS);
+		return false;
+	}
 	if (!c->req->head.chunked) {
 		size_t want = (size_t)c->req->head.length - c->body_n;
 		size_t n = c->in.n < want ? c->in.n : want;
@@ -662,7 +684,7 @@ static void run(struct conn *c)
 	if (c->running)
 		return;
 	c->running = true;
-	while (more && !c->over && c->state != BUSY && !c->awaits_lease)
+	while (more && !c->over && c->state != BUSY && !c->is_put_off)
 		more = c->state == HEAD ? read_head(c) : read_body(c);
 	c->running = false;
 	if (c->over) {
@@ -671,7 +693,7 @@ static void run(struct conn *c)
 	}
 	/* Its client's end can be heard as long as nothing comes behind a request. */
 	bool pauses = (c->state == BUSY && (c->in.n > 0 || (!hears_end(c->req) && c->req->login == NULL))) ||
-		(c->req != NULL && c->req->holds) || c->awaits_lease;
+		(c->req != NULL && c->req->holds) || c->is_put_off;
 	if (pauses != c->paused) {
 		c->paused = pauses;
 		if (c->paused)

@@ -52,6 +52,8 @@ static void watch_again(struct mk_inst *giver, void *watch)
 		mk_free(w);
 }
 
+static void call(struct mk_http_req *r, void *) { r->route->fn(r->giver, &http_functions, r); }
+
 void http_handler_call(struct mk_http_req *r)
 {
 	if (r->route->stream != NULL || r->route->lost != NULL) {
@@ -59,7 +61,7 @@ void http_handler_call(struct mk_http_req *r)
 		r->watch->req = r;
 		watch_again(r->giver, r->watch);
 	}
-	r->route->fn(r->giver, &http_functions, r);
+	http_charged(r, call, NULL);
 }
 
 void http_handler_end(struct mk_http_req *r)

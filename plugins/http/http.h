@@ -67,6 +67,7 @@ struct mk_http_req {
 	struct http_relay *relay;      /* it goes to another node, or came from one: relay.c */
 	struct http_admission *admission;      /* it counts there as in progress: admit.c */
 	struct mk_list waiting;        /* until then                            */
+	uint64_t payer;                /* for its handler's rows, or 0: admit.c */
 	/* a stream's */
 	void *own;
 	bool is_open;                  /* its body has not come to its end      */
@@ -210,12 +211,16 @@ void http_check_in(struct mk_inst *i, struct mk_store *st, unsigned region, stru
 /* Checks a token in each. Returns the one that knows it, or 0. */
 unsigned http_find_token(struct mk_inst *i, struct mk_store *st, struct http_who *w);
 
-/* ---- admit.c: a few requests of an account at a time ----------------------------------------- */
+/* ---- admit.c: which requests are served now -------------------------------------------------- */
 
 /* False: r has to wait, until http_known. */
 bool http_admit(struct mk_inst *i, struct mk_http_req *r);
 /* r is no longer in progress, if it was. */
 void http_release(struct mk_http_req *r);
+/* Whether storage's queue has room for r, or for a piece of its body. Not in jobs. */
+bool http_has_room(struct mk_http_req *r, size_t bytes);
+/* Runs fn, which may free r, and charges its work as http_has_room has decided. */
+void http_charged(struct mk_http_req *r, void (*fn)(struct mk_http_req *r, void *arg), void *arg);
 
 /* ---- recheck.c: an event stream ends with its login ------------------------------------------ */
 

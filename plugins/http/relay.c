@@ -351,7 +351,12 @@ static void on_request(struct mk_inst *i, const struct mk_cluster_msg *m, struct
 	}
 	r->relay->question = q;
 	r->relay->is_encrypted = is_encrypted != 0;
-	http_handler_call(r);
+	if (http_has_room(r, r->body.n)) {
+		http_handler_call(r);
+	} else {
+		http_req_plain(r, 503);
+		http_answer(r);
+	}
 }
 
 int http_relay_start(struct mk_inst *i)

@@ -240,8 +240,8 @@ static void on_page(struct mk_inst *i, const struct mk_http *h, struct mk_http_r
 int page_start(struct mk_inst *i)
 {
 	static const struct mk_http_route v[] = { { .methods = MK_HTTP_GET | MK_HTTP_POST, .name = "invite",
-		.path = PATH, .flags = MK_HTTP_DOMAIN_IN_PATH, .auth = MK_HTTP_OPEN, .body_max = 16384,
-		.fn = on_page } };
+		.path = PATH, .flags = MK_HTTP_DOMAIN_IN_PATH | MK_HTTP_ALWAYS_ADMITTED, .auth = MK_HTTP_OPEN,
+		.body_max = 16384, .fn = on_page } };
 	static const struct mk_http_routes routes = MK_HTTP_ROUTES(v);
 
 	return mk_service_offer(i, "http-routes", 1, &routes);

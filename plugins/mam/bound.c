@@ -11,6 +11,8 @@
 #include "moved.h"
 #include "workarounds.h"
 
+#include <meerkat/admission.h>
+
 #define PAGE 500                       /* of a job                              */
 
 struct bound {
@@ -50,6 +52,7 @@ static void work(struct mk_inst *i, struct mk_store *st, void *data)
 	struct bound *b = data;
 	int64_t after = b->n != 0 ? b->id[b->n - 1] : 0;
 
+	mk_append_wait_briefly(true);
 	if (!b->is_read) {
 		svc_waiting_ahead(i, st, b->account, after, PAGE);
 		b->is_read = ends_read(st, owner_of_account(b->account), &b->ends) == MK_STORE_OK;
@@ -59,6 +62,7 @@ static void work(struct mk_inst *i, struct mk_store *st, void *data)
 		svc_waiting(i, st, b->account, after, PAGE, id_add, b) > 0 && put_in_reach(b, st) &&
 		!b->has_other_recipient && (!b->reads_one_page || b->n < c->page) &&
 		svc_delivered(i, st, b->account, b->id, b->n) == 0;
+	mk_append_wait_briefly(false);
 }
 
 /* Without storage there is no <metadata/> (a SHOULD), and what waits is delivered. */

@@ -13,6 +13,7 @@
 #include "offline.h"
 #include "workarounds.h"
 
+#include <meerkat/admission.h>
 #include <meerkat/array.h>
 #include <meerkat/cache.h>
 #include <meerkat/reads.h>
@@ -42,7 +43,7 @@
 
 static const struct mk_conf_item items[] = {
 	MK_CONF_I(struct offline_conf, max_messages, "1000", "1..1000000",
-		"Messages kept for one user. Senders of more get an error. Messages of MUC Light rooms do "
+		"Messages kept for one user. With more, the oldest stop waiting. Messages of MUC Light rooms do "
 		"not count against the others, and are left out once so many wait in all. Apps' own payloads "
 		"without a body are counted apart, up to the same number."),
 	MK_CONF_FIELD(struct offline_conf, max_size, int64_t, MK_CONF_SIZE, MK_CONF_RELOAD, "0", NULL,
@@ -367,7 +368,7 @@ static uint32_t within_memory(uint32_t messages)
 }
 
 /* Job: lets go of the page that was sent, and reads the next. */
-static void turn_page(struct mk_inst *i, struct mk_store *st, void *data)
+static void read_next_page(struct mk_inst *i, struct mk_store *st, void *data)
 {
 	const struct offline_conf *c = mk_inst_conf(i);
 	struct delivery *d = data;
@@ -413,6 +414,13 @@ static void turn_page(struct mk_inst *i, struct mk_store *st, void *data)
 		bytes += d->page->bytes[k];
 	d->limit = within_memory(bytes > PAGE_BYTES ? (uint32_t)(PAGE_BYTES * (size_t)d->n / bytes) + 1
 		: PAGE);
+}
+
+static void turn_page(struct mk_inst *i, struct mk_store *st, void *data)
+{
+	mk_append_wait_briefly(true);
+	read_next_page(i, st, data);
+	mk_append_wait_briefly(false);
 }
 
 static void page_turned(struct mk_inst *i, void *data);

@@ -14,6 +14,7 @@
 
 #include <meerkat/array.h>
 #include <meerkat/async.h>
+#include <meerkat/fanout.h>
 #include <meerkat/map.h>
 #include <meerkat/svc/blocking.h>
 #include <meerkat/svc/roster.h>
@@ -333,23 +334,27 @@ static void to_contact(const struct mk_jid *contact, uint32_t flags, void *arg)
 	mk_metric_add(f->inst, NOTIFIED, 1);
 	if (mk_str_eq(mk_jid_domain(contact), mk_jid_domain(f->n->service)) ||
 	    pep_is_served(f->inst, contact))
-		mk_send_to(f->n->message, contact);
+		mk_send_paced(f->n->home, f->n->message, contact);
 	else
 		far_send(f->inst, f->e, contact, f->n->node, f->n->message);
 }
 
 /* ---- sending: at the home -------------------------------------------------------------------- */
 
-/* A modifiable copy of the event. is_headline: no server should store it for an offline recipient. */
+/* A copy of the event that shares its payload, and may get further headers. is_headline: no server should
+ * store it for an offline recipient. */
 static struct mk_stanza *copy_of(const struct notice *n, bool is_headline)
 {
-	const struct mk_elem *root = mk_stanza_elem(n->message);
-	struct mk_stanza *s = mk_stanza_new(MK_MESSAGE, is_headline ? "headline" : mk_elem_attr(root, "type"),
-		n->service, NULL);
+	struct mk_stanza *s = mk_stanza_derive(n->message);
+	struct mk_elem *root = mk_stanza_root(s), *headers = mk_elem_child(root, "headers", NS_SHIM);
 
-	mk_stanza_set_id(s, mk_stanza_id(n->message));
-	for (const struct mk_elem *e = mk_elem_first(root); e != NULL; e = mk_elem_next(e))
-		mk_elem_adopt(mk_stanza_root(s), mk_elem_copy(mk_stanza_arena(s), e));
+	mk_stanza_set_uid(s, mk_uid());
+	if (is_headline)
+		mk_elem_set(root, "type", "headline");
+	if (headers != NULL) {
+		mk_elem_remove(root, headers);
+		mk_elem_add_copy(root, headers);
+	}
 	return s;
 }
 
@@ -365,14 +370,14 @@ static void to_subscriber(const struct fan *f, const struct target *t)
 		return;
 	mk_metric_add(f->inst, NOTIFIED, 1);
 	if (t->subids == NULL && t->shows == 0) {
-		mk_send_to(f->n->message, t->jid);
+		mk_send_paced(f->n->home, f->n->message, t->jid);
 		return;
 	}
 	s = copy_of(f->n, t->shows != 0 && !is_served && says == 0);
 	add_subids(s, t->subids);
 	if (is_served)
 		shows_mark(s, t->shows);
-	mk_send_to(s, t->jid);
+	mk_send_paced(f->n->home, s, t->jid);
 	mk_stanza_unref(&s);
 }
 

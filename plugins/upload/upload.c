@@ -366,7 +366,7 @@ static enum mk_verdict on_stanza(struct mk_inst *i, struct mk_ev_stanza *ev)
 }
 
 /* `url` may name any host, also a domain of another host type. */
-#define ROUTE_FLAGS (MK_HTTP_ALL_ORIGINS | MK_HTTP_DOMAIN_IN_PATH)
+#define ROUTE_FLAGS (MK_HTTP_ALL_ORIGINS | MK_HTTP_DOMAIN_IN_PATH | MK_HTTP_ALWAYS_ADMITTED)
 static const struct mk_http_route table[] = {
 	{ .methods = MK_HTTP_GET, .flags = ROUTE_FLAGS, .name = "upload", .path = UPLOAD_PATH,
 	  .fn = upload_get, .stream = &upload_get_stream },

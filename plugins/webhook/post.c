@@ -7,7 +7,6 @@
 #include "webhook.h"
 
 #include <meerkat/activity.h>
-#include <meerkat/admission.h>
 #include <meerkat/carry.h>
 #include <meerkat/rate.h>
 
@@ -91,10 +90,6 @@ static void ask_room(struct mk_inst *i, void *data)
 
 	if (p->name == NULL || !is_within_rate(i, p)) {
 		finish(p, p->name == NULL ? p->error : -MK_ELIMIT);
-		return;
-	}
-	if (!mk_admit_message(p->room, p->n)) {
-		finish(p, -MK_EAGAIN);
 		return;
 	}
 	iq = mk_stanza_new(MK_IQ, "set", p->room, p->room);

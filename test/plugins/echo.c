@@ -3,7 +3,8 @@
  *
  * /echo gives back what it got, /echo/job in a job that waits for the file `gate` if the
  * query is "wait", /echo/later after a while; /tree/ is all that begins so, /echo/admin for
- * the administrator, /echo/field sets the body as a field.
+ * the administrator, /echo/field sets the body as a field. /echo/send?to=JID&bytes=N sends a message with
+ * mk_send, and /echo/job/send does that in a job.
  */
 #include <meerkat/plugin.h>
 #include <meerkat/svc/http.h>
@@ -80,7 +81,34 @@ static void on_field(struct mk_inst *i, const struct mk_http *h, struct mk_http_
 	h->answer(r);
 }
 
+static void on_job_send(struct mk_inst *, const struct mk_http *h, struct mk_http_req *r, struct mk_store *)
+{
+	struct mk_jid *to;
+	int64_t bytes;
+
+	if (mk_parse_int(mk_strz(h->param(r, "bytes")), 1, 100000, &bytes) < 0 ||
+	    mk_jid_parse(mk_strz(h->param(r, "to")), &to) < 0) {
+		h->status(r, 400);
+		return;
+	}
+	struct mk_stanza *s = mk_stanza_new(MK_MESSAGE, "chat", to, to);
+	const char *text = memset(mk_arena_alloc(h->arena(r), (size_t)bytes), 'x', (size_t)bytes);
+
+	mk_elem_add_text(mk_stanza_root(s), "body", NULL, (struct mk_str){ text, (size_t)bytes });
+	mk_send(&s);
+	mk_jid_unref(&to);
+}
+
+static void on_send(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r)
+{
+	on_job_send(i, h, r, NULL);
+	h->answer(r);
+}
+
 static const struct mk_http_route routes_[] = {
+	{ .methods = MK_HTTP_GET | MK_HTTP_POST, .name = "echo", .path = "/echo/send", .fn = on_send },
+	{ .methods = MK_HTTP_GET | MK_HTTP_POST, .name = "echo", .path = "/echo/job/send",
+	  .stored_fn = on_job_send },
 	{ .methods = MK_HTTP_GET | MK_HTTP_POST | MK_HTTP_PUT, .name = "echo", .path = "/echo",
 	  .body_max = 20000, .fn = on_echo },
 	{ .methods = MK_HTTP_POST, .name = "echo", .path = "/echo/job", .body_max = 20000,

@@ -1,9 +1,11 @@
 /*
  * meerkat/admission.h - whether the server has room for another message
  *
- * While storage is too far behind, the core reads XML streams more slowly, and the functions of send.h refuse
- * messages. A plugin that takes messages in another way, as by HTTP, and then calls mk_send or mk_append, has
- * to ask first.
+ * While storage is too far behind, the core reads XML streams more slowly, the functions of send.h refuse
+ * messages, and the plugin http refuses requests. Only a plugin that takes messages in another way, as from a
+ * socket of its own, has to ask.
+ *
+ * A sender is mk_jid_hash of an account, or the hash of any other name. Any thread.
  */
 #ifndef MK_ADMISSION_H
 #define MK_ADMISSION_H
@@ -12,9 +14,17 @@
 
 MK_BEGIN_DECLS
 
-/* Counts a message of so many bytes for the bare address of sender. False: refuse it, and let the sender try
- * again later; over HTTP with status 503. Any thread. */
-MK_API MK_MUST_USE bool mk_admit_message(const struct mk_jid *sender, size_t bytes);
+/* False: refuse the input, and let the sender try again later. Input that is not a message is refused only
+ * after the rows that were charged to its sender have used up his share. */
+MK_API MK_MUST_USE bool mk_admit_input(uint64_t sender, size_t bytes, bool is_message);
+/* Whether rows are being charged to their senders. */
+MK_API bool mk_storage_is_behind(void);
+/* Charges the work of this thread to sender, with the stanzas, jobs and rows that it causes. Returns the
+ * previous sender, whom the caller has to restore. */
+MK_API uint64_t mk_charge_to(uint64_t sender);
+/* For a job that holds up a login. While this is on, the thread's mk_append_wait fails at once if storage is
+ * behind and its oldest rows have waited for two seconds. */
+MK_API void mk_append_wait_briefly(bool is_on);
 
 /*
  * For a plugin that takes messages from a link which it must always read, as between regions: how short of

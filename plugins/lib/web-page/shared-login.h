@@ -27,7 +27,8 @@ void shared_login_change(struct mk_inst *i, const struct mk_http *h, struct mk_h
 void shared_login_write(const struct mk_http *h, struct mk_http_req *r, int err, const char *key,
 	const char *secret);
 
-#define SHARED_LOGIN_FLAGS (MK_HTTP_LIMITED_SESSIONS | MK_HTTP_AS_USER | MK_HTTP_PROBLEMS)
+#define SHARED_LOGIN_FLAGS \
+	(MK_HTTP_LIMITED_SESSIONS | MK_HTTP_AS_USER | MK_HTTP_PROBLEMS | MK_HTTP_ALWAYS_ADMITTED)
 /* Two struct mk_http_route, for "FOLDER/session". */
 #define SHARED_LOGIN_ROUTES(route_name, route_path)                                                   \
 	{ .methods = MK_HTTP_GET,                                                                     \

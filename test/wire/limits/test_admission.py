@@ -2,6 +2,7 @@
 
 import contextlib
 import itertools
+import os
 import threading
 import time
 from collections.abc import Iterator
@@ -15,6 +16,7 @@ from mk.backends import metric
 from mk.component import Component, listen
 from mk.dqlite import eventually
 from mk.muc import Room
+from mk.pubsub import ENTRY, PUBSUB, Stage, ok
 from support.chat import ROOT, App, changes
 from support.chat import listen as listen_http
 from support.mam import all_bodies
@@ -28,11 +30,12 @@ _schemas = itertools.count()
 def site(make_server: Any) -> Any:
     def make(server: Any = None, **storage: Any) -> Any:
         db, schema = database.shared("pgsql"), "admission%d" % next(_schemas)
-        config = changes(component={"secret": "secret"})
+        config = changes(component={"secret": "secret"}, echo={})
         config["server"] = server or {}
         config["storage"] = {"default": "pgsql", "backends": {"pgsql": db.settings_for(schema)}, **storage}
         s = listen_http(make_server(config, start=False))
         listen(s)
+        s.config["server"]["plugin_dirs"] = [os.path.join(s.build, d) for d in ("modules-test", "modules")]
         s.db, s.schema = db, schema
         return s.start()
 
@@ -41,6 +44,10 @@ def site(make_server: Any) -> Any:
 
 def locked(s: Any) -> Any:
     return s.db.locked(s.schema, "archive_box")
+
+
+def read_only(s: Any, table: str = "archive_box") -> Any:
+    return s.db.locked(s.schema, table + " IN SHARE MODE")
 
 
 def slow_down(s: Any, seconds: float) -> None:
@@ -72,7 +79,27 @@ def writing(c: Any, data: str) -> Iterator[None]:
     thread.join()
 
 
-@pytest.mark.parametrize("way", ["chat", "message write", "message send", "webhook"])
+@contextlib.contextmanager
+def full(s: Any, connect: Any) -> Iterator[Any]:
+    """One account has filled the queue behind a locked table."""
+    filler, reader = connect(s.account(), server=s), connect(s.account(), server=s, presence="")
+    stanza = "<message type='chat' to='%s'><body>%s</body></message>" % (reader.bare, "x" * 2000)
+    filler.message(reader.bare, "first")
+    assert next_text(reader) == "first"
+    with contextlib.ExitStack() as stack, read_only(s):
+        stack.enter_context(writing(filler, stanza * 700))
+        eventually(lambda: queued(s) >= MEMORY)
+        yield filler.account
+
+
+def until_refused(post: Any) -> Any:
+    """The first answer other than 200 or 204. The posts before it must fit into the reserve of the queue."""
+    answers = (post() for _ in range(100))
+    return next(answer for answer in answers if answer.status not in (200, 204))
+
+
+@pytest.mark.parametrize("way", ["chat", "message write", "message send", "webhook", "graphql",
+                                 "graphql as a user", "admin-rest", "announce online", "announce all"])
 def test_http_is_refused_while_the_queue_is_full(site: Any, connect: Any, way: str) -> None:
     s = site(append_memory=MEMORY)
     ann, bob = App(s), connect(s.account(), server=s, presence="")
@@ -85,21 +112,124 @@ def test_http_is_refused_while_the_queue_is_full(site: Any, connect: Any, way: s
         room.create(bob, "bob", persistentroom=1)
         who, body = "", {}
         path = s.ctl_json("webhook", "create", room.jid, "CI")[0]["url"].removeprefix("https://" + s.domain)
-    filler = connect(s.account(), server=s)
+    elif way.startswith("announce"):
+        body = {"domain": s.domain}
+    elif way == "graphql as a user":
+        who = ann.who
 
     def post(words: str) -> Any:
         with Api(s.http, who or None) as api:
+            if way == "admin-rest":
+                stanza = "<message from='%s' to='%s'><body>%s</body></message>" % (ann.jid, bob.bare, words)
+                return api.ask("POST", "/api/stanzas", {"stanza": stanza})
+            if way.startswith("graphql"):
+                send = 'mutation { stanza { sendMessage(from: "%s", to: "%s", body: "%s") { id } } }'
+                return api.ask("POST", "/api/graphql", {"query": send % (ann.jid, bob.bare, words)})
             return api.ask("POST", path, {**body, "text": words})
 
-    assert post("before").status == 200
+    assert post("before").status in (200, 204)
     assert next_text(bob) == "before"
-    flood = "<message type='chat' to='%s'><body>%s</body></message>" % (ann.jid, LONG) * 70
-    with writing(filler, flood), locked(s):
-        eventually(lambda: queued(s) >= MEMORY)
-        answer = post("refused")
+    with full(s, connect):
+        answer = until_refused(lambda: post("y" * 4000))
         assert (answer.status, answer["retry-after"]) == (503, "5")
-    eventually(lambda: post("after").status == 200)
-    assert next_text(bob) == "after"
+        assert post("refused " * 500).status == 503
+    eventually(lambda: post("after").status in (200, 204))
+    assert next(words for words in iter(lambda: next_text(bob), None) if words[0] != "y") == "after"
+
+
+@pytest.mark.parametrize("method", ["POST", "GET"])
+@pytest.mark.parametrize("path", ["/echo/send", "/echo/job/send"])
+def test_a_plugin_that_knows_nothing_of_admission(site: Any, connect: Any, method: str, path: str) -> None:
+    s = site(append_memory=MEMORY)
+    bob, ann = connect(s.account(), server=s, presence=""), App(s)
+
+    def ask(method: str, path: str, body: Any = None, who: Any = None) -> Any:
+        with Api(s.http, who) as api:
+            return api.ask(method, path, body)
+
+    def send() -> Any:
+        answer = ask(method, "%s?to=%s&bytes=40000" % (path, bob.bare))
+        assert answer.status != 200 or len(next_text(bob)) == 40000
+        return answer
+
+    assert send().status == 200
+    with locked(s):
+        answer = until_refused(send)
+        assert (answer.status, answer["retry-after"]) == (503, "5")
+        assert queued(s) < 1.5 * MEMORY
+        for reading in "/echo", "/health", "/metrics", "/api/v1/accounts/%s/blocks" % ann.jid:
+            assert ask("GET", reading, who=basic(*ROOT)).status == 200
+        count = {"query": '{ account { countUsers(domain: "%s") } }' % s.domain}
+        assert ask("POST", "/api/graphql", count, basic(*ROOT)).status == 200
+        assert ask("POST", "/api/session/kick", {"jid": bob.jid}, basic(*ROOT)).status == 200
+    eventually(lambda: ask(method, "%s?to=%s&bytes=1" % (path, bob.bare)).status == 200)
+
+
+@pytest.mark.simulated(only=True)
+def test_a_full_queue_stalls_neither_logins_nor_quiet_users(site: Any, connect: Any) -> None:
+    s = site({"workers": 1}, append_memory=MEMORY)
+    accounts, app = [s.account(), s.account()], App(s)
+
+    def log_in(account: Any) -> Any:
+        c = connect(account, server=s, presence="")
+        for request in "<query xmlns='jabber:iq:roster'/>", "<blocklist xmlns='urn:xmpp:blocking'/>":
+            assert c.iq("get", request).get("type") == "result"
+        return c
+
+    with full(s, connect) as filler:
+        time.sleep(3)
+        began = time.monotonic()
+        ann, bob = map(log_in, accounts)
+        for words in "abc":
+            ann.message(bob.bare, words)
+            assert next_text(bob) == words
+        app.ok("POST", "/chats/%s/messages" % bob.bare, {"text": "by HTTP"})
+        assert next_text(bob) == "by HTTP"
+        for account in bob.account, filler:     # their own rows are queued
+            log_in(account)
+        assert time.monotonic() - began < 2
+
+
+@pytest.mark.simulated(only=True)
+def test_requests_that_add_rows_wait(site: Any, connect: Any) -> None:
+    s = site(append_memory=MEMORY)
+    pubsub = Stage(s, connect)
+    ann, bob = pubsub.person(), pubsub.person()
+    node = pubsub.node(ann, notification_type="normal", persist_items=0)
+    ok(node.subscribe(bob))
+    bob.close()
+    ok(node.publish(ann, "first", ENTRY % "first"))
+    request = ("<iq type='set' id='p' to='%s'><pubsub xmlns='%s'><publish node='%s'><item>%s</item></publish>"
+               "</pubsub></iq>" % (node.at, PUBSUB, node.node, ENTRY % LONG))
+    with contextlib.ExitStack() as stack, read_only(s, "offline_message"):
+        stack.enter_context(writing(ann, request * 150))
+        eventually(lambda: queued(s) >= MEMORY / 2)
+        time.sleep(5)
+        assert queued(s) < 1.5 * MEMORY
+
+
+@pytest.mark.simulated(only=True)
+def test_a_broadcast_waits_and_reaches_everybody(site: Any, connect: Any) -> None:
+    s = site(append_memory=MEMORY)
+    accounts = [s.account() for _ in range(60)]
+    with read_only(s), read_only(s, "offline_message"):
+        s.ctl("announce", "broadcast", s.domain, "news", "x" * 50000)
+        eventually(lambda: queued(s) >= MEMORY / 2)
+        time.sleep(3)
+        assert queued(s) < 1.5 * MEMORY
+    eventually(lambda: s.ctl_json("announce", "broadcasts", s.domain)[0]["state"] == "finished")
+    for account in accounts:
+        assert len(next_text(connect(account, server=s, presence=""))) == 50000
+
+
+@pytest.mark.simulated(only=True)
+@pytest.mark.parametrize("command", ["online", "all"])
+def test_waiting_announcements_are_limited(make_server: Any, connect: Any, command: str) -> None:
+    s = make_server(changes(announce={"rate": 1}))
+    for _ in range(5):
+        connect(s.account(), server=s, presence="")
+    results = (s.ctl("announce", command, s.domain, "x" * 60000, check=False) for _ in range(100))
+    assert "try again later" in next(r for r in results if r.returncode != 0).stderr
 
 
 @pytest.mark.simulated(only=True)

@@ -1,11 +1,15 @@
-"""A burst in a large MUC Light group (core/route/README.md, "Messages to a large group")."""
+"""Bursts to a large MUC Light group or PubSub node (core/route/README.md, "Messages to a large group")."""
 
+import contextlib
+import threading
+import time
 from typing import Any
 
 import pytest
 
 from mk import text
 from mk.light import Light
+from mk.pubsub import ENTRY, Node, items, ok
 
 LIMIT_MB = 128
 OTHERS = 200
@@ -49,8 +53,8 @@ def group(make_server: Any, connect: Any, sm: Any) -> Group:
     return Group(make_server(config), connect, sm)
 
 
-def peak_megabytes(server: Any) -> int:
-    with open("/proc/%d/status" % server.pid) as f:
+def peak_megabytes(pid: int) -> int:
+    with open("/proc/%d/status" % pid) as f:
         return next(int(line.split()[1]) for line in f if line.startswith("VmHWM")) // 1024
 
 
@@ -60,7 +64,7 @@ def test_a_burst_stays_within_the_memory_limit_and_in_order(group: Group, connec
     sent = group.say(4, 200000)
     assert read(last, len(sent)) == sent
     if not group.server.sanitized:
-        assert peak_megabytes(group.server) < LIMIT_MB
+        assert peak_megabytes(group.server.pid) < LIMIT_MB
 
 
 @pytest.mark.parametrize("how", ["kill", "stop", "upgrade"])
@@ -72,3 +76,39 @@ def test_copies_that_wait_survive_a_restart(group: Group, connect: Any, how: str
         group.server.restart(hard=how == "kill")
     for account in group.first, group.away:
         assert read(connect(account, server=group.server, presence=""), len(sent)) == sent
+
+
+@pytest.mark.real_time("measures memory")
+@pytest.mark.parametrize("how", ["kill", "stop"])
+def test_a_restart_stays_within_the_memory_limit(group: Group, connect: Any, how: str) -> None:
+    sent, peaks = group.say(8, 200000), [0]
+
+    def watch(pid: int) -> None:
+        with contextlib.suppress(OSError, StopIteration):
+            while True:
+                peaks.append(peak_megabytes(pid))
+                time.sleep(0.02)
+
+    threading.Thread(target=watch, args=[group.server.pid], daemon=True).start()
+    group.server.restart(hard=how == "kill")
+    assert read(connect(group.away, server=group.server, presence=""), len(sent)) == sent
+    if not group.server.sanitized:
+        assert max(*peaks, peak_megabytes(group.server.pid)) < LIMIT_MB
+
+
+@pytest.mark.real_time("measures memory")
+def test_events_for_many_subscribers(make_server: Any, connect: Any) -> None:
+    s = make_server({"limits": {"memory": "%dMB" % LIMIT_MB}})
+    ann = connect(s.account(), server=s)
+    node = Node("pubsub." + s.domain, "news")
+    ok(node.create(ann, notification_type="normal"))
+    for _ in range(OTHERS):
+        last = connect(s.account(), server=s)
+        ok(node.subscribe(last))
+        last.close()
+    for k in range(6):
+        ok(node.publish(ann, str(k), ENTRY % ("x" * 200000)))
+    last = connect(last.account, server=s, presence="")
+    assert [items(last.until(items))[0][0] for _ in range(6)] == list("012345")
+    if not s.sanitized:
+        assert peak_megabytes(s.pid) < LIMIT_MB

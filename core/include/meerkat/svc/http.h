@@ -61,6 +61,9 @@ enum mk_http_route_flag {
 	/* Only accounts log in, as to XMPP: without a second factor, an administrator's rights
 	 * or a token. Where a password would be refused for want of TLS, guests get 403 too. */
 	MK_HTTP_AS_USER = 65536,
+	/* While storage is too far behind, requests get 503 (meerkat/admission.h). Not so with this flag,
+	 * for a route that passes messages on only through a stream, a command or send.h, or takes none. */
+	MK_HTTP_ALWAYS_ADMITTED = 131072,
 };
 
 /* A page for people, to which the home page links. All of it is static, and plain text. */
