@@ -46,7 +46,7 @@ struct fan_out {
 	uint32_t pending, sent, n;
 	bool has_copies; /* or else all get the stanza itself */
 	bool may_be_stored;
-	bool is_once;    /* mk_send_once */
+	bool is_once; /* mk_send_once */
 	struct member members[];
 };
 

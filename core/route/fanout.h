@@ -10,7 +10,7 @@
 void mk_fan_outs_finish(const struct mk_jid *room);
 /* Waits until no copy is left to send, but at most so long. Main thread. */
 void mk_fan_outs_await(int64_t limit_ms);
-/* Which copies no longer wait for room. The stop of a single server leaves those with a record to the journal. */
+/* Which copies no longer wait for room. A single server that stops leaves the others to its journal. */
 enum mk_hurry { MK_HURRY_NONE, MK_HURRY_UNKEPT, MK_HURRY_ALL };
 /* Main thread. */
 void mk_fan_outs_hurry(enum mk_hurry how);

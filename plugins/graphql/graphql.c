@@ -432,7 +432,8 @@ static const struct mk_http_stream stream = { sizeof stream, NULL, on_taken, on_
 	.flags = MK_HTTP_WHOLE_BODY, .stream = &static_file_stream }
 /* The plugin client-api has messages and contacts, too. */
 #define REST(at, which) { .methods = (which), .flags = MK_HTTP_YIELDS | MK_HTTP_ALWAYS_ADMITTED, \
-	.name = "admin-rest", .path = "/api/" at, .auth = MK_HTTP_TOKEN, .body_max = BODY, .fn = for_admin_rest }
+	.name = "admin-rest", .path = "/api/" at, .auth = MK_HTTP_TOKEN, .body_max = BODY, \
+	.fn = for_admin_rest }
 #define ALL (MK_HTTP_GET | MK_HTTP_POST | MK_HTTP_PUT | MK_HTTP_DELETE)
 static const struct mk_http_route route[] = { ROUTE("graphql", for_all), ROUTE("graphql-admin", for_admins),
 	ROUTE("graphql-user", for_users), EVENTS("graphql", stream_for_all),

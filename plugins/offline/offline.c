@@ -43,13 +43,14 @@
 
 static const struct mk_conf_item items[] = {
 	MK_CONF_I(struct offline_conf, max_messages, "1000", "1..1000000",
-		"Messages kept for one user. With more, the oldest stop waiting. Messages of MUC Light rooms do "
+		"Messages kept for one user. Senders of more get an error. Messages of MUC Light rooms do "
 		"not count against the others, and are left out once so many wait in all. Apps' own payloads "
 		"without a body are counted apart, up to the same number."),
 	MK_CONF_FIELD(struct offline_conf, max_size, int64_t, MK_CONF_SIZE, MK_CONF_RELOAD, "0", NULL,
 		"Size of all messages kept for one user. 0: as much as the storage backend allows."),
 	MK_CONF_I(struct offline_conf, max_waiting, "100000", "1..1000000000",
-		"Messages that may wait for one user in the archive of mam. Senders of more get an error."),
+		"Messages that may wait for one user in the archive of mam. With more, the oldest stop "
+		"waiting."),
 	MK_CONF_E(struct offline_conf, when_full, "service-unavailable",
 		"service-unavailable|resource-constraint",
 		"Error that senders get then. MongooseIM and ejabberd use the second."),

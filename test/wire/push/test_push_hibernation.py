@@ -285,14 +285,16 @@ def test_what_ends_it(s, phone, romeo, connect):
 
 def test_the_limits_of_time_and_of_offline_storage(phone, connect):
     s = start(settings(sm={"resume_timeout": "1s", "hibernate_timeout": "3s"},
-                       offline={"max_waiting": 1, "max_messages": 1}))
+                       offline={"max_messages": 1}))
     try:
         romeo, c = connect(s.account(), server=s, presence=""), phone(s)
         room_of(romeo, c)
         sleep(c)
-        romeo.message(c.bare, "a")
+        unarchived = ("<message type='chat' to='%s' id='%%s'><body>Hi</body>"
+                      "<no-permanent-store xmlns='urn:xmpp:hints'/></message>" % c.bare)
+        romeo.send(unarchived % "a")
         got = [e for e in romeo.settle(c.bare) if e.get("type") == "unavailable"]
-        romeo.message(c.bare, "b", id_="b")
+        romeo.send(unarchived % "b")
         while len(got) < 2:
             got.append(romeo.until(lambda e: e.get("type") in ("error", "unavailable")))
         assert {(name(e), e.get("type")) for e in got} == {("message", "error"), ("presence", "unavailable")}
