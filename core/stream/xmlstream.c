@@ -394,8 +394,8 @@ int mk_xmlstream_stanza(struct mk_xmlstream *x, struct mk_stanza **out)
 	if (x->coming->kind == MK_MESSAGE) {
 		const size_t bytes = mk_stanza_bytes(x->coming);
 
-		x->lacks_room = (mk_admission_applies() && !mk_admission_may_go_on((uintptr_t)x, bytes, true)) ||
-			(bytes >= MK_PARCEL_LARGE && is_far_ahead());
+		x->lacks_room = (bytes >= MK_PARCEL_LARGE && is_far_ahead()) ||
+			(mk_admission_applies() && !mk_admission_may_go_on((uintptr_t)x, bytes, true));
 	}
 	*out = x->coming;
 	x->coming = NULL;

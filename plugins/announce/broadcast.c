@@ -64,7 +64,8 @@ static const char *text_of(struct mk_store *st, const struct mk_value *v)
 
 /* Sends to the next page of accounts, after the position in the row v. Returns their number, or an
  * error. *is_held_out: the server has had no room for all of them. */
-static int send_page(struct mk_inst *i, struct mk_store *st, struct mk_value *v, uint32_t n, bool *is_held_out)
+static int send_page(struct mk_inst *i, struct mk_store *st, struct mk_value *v, uint32_t n,
+	bool *is_held_out)
 {
 	struct mk_str domain = mk_value_str(&v[B_DOMAIN]), *users;
 	struct mk_jid *from, *to;
