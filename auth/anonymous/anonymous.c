@@ -42,8 +42,7 @@ static enum mk_sasl_result step(struct mk_inst *i, struct mk_sasl *x, struct mk_
 	r = mk_jid_make(mk_strz(name), mk_sasl_domain(x), MK_STR_NONE, &user);
 	if (r == 0)
 		r = mk_sasl_user(x, user);
-	if (user != NULL)
-		mk_jid_unref(&user);
+	mk_jid_unref(&user);
 	if (r < 0)
 		return mk_sasl_fail(x, "temporary-auth-failure");
 	mk_metric_add(i, M_LOGINS, 1);

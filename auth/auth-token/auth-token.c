@@ -30,6 +30,8 @@
 #include <meerkat/workaround.h>
 #include <meerkat/update.h>
 
+#include "../../plugins/lib/command-results/command_results.h"
+#include "../../plugins/lib/text/encode.h"
 #include "token.h"
 
 #define NS_TOKEN     "erlang-solutions.com:xmpp:token-auth:0"
@@ -440,9 +442,7 @@ static enum mk_sasl_result step(struct mk_inst *i, struct mk_sasl *x, struct mk_
 
 static struct mk_str encoded(struct mk_arena *a, struct mk_str token)
 {
-	char *b = mk_arena_alloc(a, 4 * ((token.n + 2) / 3) + 1);
-
-	return (struct mk_str){ b, mk_base64_encode(b, token.p, token.n) };
+	return base64_str(a, token.p, token.n);
 }
 
 /* Both kinds, in base64. */
@@ -524,7 +524,7 @@ static int run_request(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	if (user == NULL)
 		return -MK_ENOENT;
 	if (tokens_give(i, st, user, 0, token) != MK_STORE_OK)
-		return mk_cmd_fail(c, -MK_EAGAIN, "storage does not answer");
+		return cmd_no_storage(c);
 	mk_cmd_str(c, "access", token[ACCESS].p);
 	mk_cmd_str(c, "refresh", token[REFRESH].p);
 	return 0;
@@ -542,7 +542,7 @@ static int run_revoke(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	    number_get(st, user, &number, &version, NULL) == MK_STORE_NOTFOUND && version == MK_NEW)
 		return mk_cmd_fail(c, -MK_ENOENT, "%s never had a token", mk_jid_full(user));
 	return revoke(i, st, user) == MK_STORE_OK ? 0
-		: mk_cmd_fail(c, -MK_EAGAIN, "storage does not answer");
+		: cmd_no_storage(c);
 }
 
 static const struct mk_arg user_args[] = {

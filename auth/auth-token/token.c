@@ -5,16 +5,14 @@
 
 #include <string.h>
 
+#include "../../plugins/lib/text/text.h"
+
 const char *const kind_names[] = { "access", "refresh", "provision" };
 
 static bool field_next(struct mk_str *left, struct mk_str *out)
 {
-	const char *nul = left->n != 0 ? memchr(left->p, '\0', left->n) : NULL;
-	size_t n = nul != NULL ? (size_t)(nul - left->p) : left->n;
-
-	*out = (struct mk_str){ left->p, n };
-	*left = nul != NULL ? (struct mk_str){ nul + 1, left->n - n - 1 } : MK_STR_NONE;
-	return n != 0;
+	*out = take_field(left, '\0');
+	return out->n != 0;
 }
 
 bool token_read(struct mk_str data, struct token *t)

@@ -155,8 +155,7 @@ static struct mk_jid *only_address(const struct login *l)
 			found = j;
 			continue;
 		}
-		if (j != NULL)
-			mk_jid_unref(&j);
+		mk_jid_unref(&j);
 		if (is_another) {
 			mk_jid_unref(&found);
 			return NULL;
@@ -226,13 +225,11 @@ static bool is_named(const struct login *l)
 	for (unsigned x = 0; x < l->names.n && !is; x++) {
 		j = own_address(l, mk_strz(l->names.address[x]));
 		is = j != NULL && mk_jid_bare_eq(j, l->user);
-		if (j != NULL)
-			mk_jid_unref(&j);
+		mk_jid_unref(&j);
 	}
 	j = is ? NULL : common_account(l);
 	is |= j != NULL && mk_jid_bare_eq(j, l->user);
-	if (j != NULL)
-		mk_jid_unref(&j);
+	mk_jid_unref(&j);
 	return is;
 }
 

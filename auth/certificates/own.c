@@ -15,6 +15,8 @@
 #include <meerkat/rights.h>
 #include <meerkat/svc/client-certificates.h>
 
+#include "../../plugins/lib/text/encode.h"
+
 #define CERTIFICATES_MAX 50            /* of an account                     */
 #define BYTES_MAX 16384                /* of a certificate                  */
 #define NAME_MAX_BYTES 256
@@ -310,13 +312,11 @@ static int list(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 	for (uint32_t x = 0; x < rows.n; x++) {
 		const struct mk_value *v = rows.row[x].v;
 		struct mk_str der = mk_value_str(&v[COL_DER]);
-		char *text = mk_arena_alloc(a, 4 * ((der.n + 2) / 3) + 1);
 		if (v[COL_WHAT].as.i == OWN_REVOKED)
 			continue;
 		struct mk_elem *item = mk_elem_add(items, "item", NS_SASLCERT);
 		mk_elem_add_text(item, "name", NS_SASLCERT, mk_value_str(&v[COL_NAME]));
-		mk_elem_add_text(item, "x509cert", NS_SASLCERT, (struct mk_str){ text,
-			mk_base64_encode(text, der.p, der.n) });
+		mk_elem_add_text(item, "x509cert", NS_SASLCERT, base64_str(a, der.p, der.n));
 		if (v[COL_WHAT].as.i == OWN_NO_MANAGEMENT)
 			mk_elem_add(item, "no-cert-management", NS_SASLCERT);
 	}

@@ -5,11 +5,10 @@
 
 #include <meerkat/person.h>
 
+#include "../../plugins/lib/command-results/command_results.h"
 #include "../../plugins/lib/credentials/device-guard.h"
 
 #define NAME_BYTES 100
-
-static int storage_failed(struct mk_cmd *c) { return mk_cmd_fail(c, -MK_EAGAIN, "storage does not answer"); }
 
 static const char *id_of(struct mk_store *st, const struct mk_value *row)
 {
@@ -76,7 +75,7 @@ static int run_create(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	if (r == -MK_ELIMIT)
 		return mk_cmd_fail(c, r, "%s", mk_quota_text(i, &device_quota, limit));
 	if (r < 0)
-		return storage_failed(c);
+		return cmd_no_storage(c);
 	mk_cmd_str(c, "id", id_of(st, row));
 	mk_cmd_str(c, "name", name);
 	mk_cmd_str(c, "password", password);
@@ -84,14 +83,6 @@ static int run_create(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 }
 
 /* ---- list and revoke ------------------------------------------------------------------------- */
-
-static void add_time(struct mk_cmd *c, const char *key, int64_t ms)
-{
-	char stamp[32];
-
-	mk_time_format(stamp, ms);
-	mk_cmd_str(c, key, ms != 0 ? stamp : NULL);
-}
 
 static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 {
@@ -101,7 +92,7 @@ static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	if (user == NULL)
 		return -MK_ENOENT;
 	if (devices_read(i, st, user, &rows) < 0)
-		return storage_failed(c);
+		return cmd_no_storage(c);
 	for (uint32_t k = 0; k < rows.n; k++) {
 		const struct mk_value *v = rows.row[k].v;
 		const struct mk_str name = mk_value_str(&v[D_NAME]);
@@ -109,8 +100,8 @@ static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 		mk_cmd_row(c);
 		mk_cmd_str(c, "id", id_of(st, v));
 		mk_cmd_str(c, "name", mk_arena_strndup(mk_store_arena(st), name.p, name.n));
-		add_time(c, "created", v[D_CREATED].as.i);
-		add_time(c, "used", v[D_USED].as.i);
+		cmd_optional_time(c, "created", v[D_CREATED].as.i);
+		cmd_optional_time(c, "used", v[D_USED].as.i);
 	}
 	return 0;
 }
@@ -124,10 +115,10 @@ static int run_revoke(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	if (mk_jid_local(user).n == 0 || !mk_jid_is_bare(user))
 		return mk_cmd_fail(c, -MK_EINVAL, "%s is not the address of an account", mk_jid_full(user));
 	if (devices_read(i, st, user, &rows) < 0)
-		return storage_failed(c);
+		return cmd_no_storage(c);
 	for (uint32_t k = 0; k < rows.n; k++)
 		if (mk_streq(id_of(st, rows.row[k].v), mk_cmd_arg(c, "id")))
-			return device_revoke(st, user, rows.row[k].v) < 0 ? storage_failed(c) : 0;
+			return device_revoke(st, user, rows.row[k].v) < 0 ? cmd_no_storage(c) : 0;
 	return mk_cmd_fail(c, -MK_ENOENT, "%s has no such device password", mk_jid_full(user));
 }
 

@@ -1,6 +1,8 @@
 /*
  * fast/commands.c - commands for operators: meerkatctl fast ...
  */
+#include "../../plugins/lib/command-results/command_results.h"
+#include "../../plugins/lib/text/text.h"
 #include "fast.h"
 
 #define USER { "user", MK_ARG_JID, false, "the address of an account" }
@@ -8,26 +10,6 @@ static const struct mk_arg list_args[] = { USER, { 0 } };
 static const struct mk_arg revoke_args[] = { USER,
 	{ "client", MK_ARG_TEXT, true, "only this one, as `fast list` names it" },
 	{ "dry-run", MK_ARG_FLAG, true, "only count them" }, { 0 } };
-
-static int away(struct mk_cmd *c)
-{
-	return mk_cmd_fail(c, -MK_EAGAIN, "storage does not answer");
-}
-
-static const char *text_of(struct mk_store *st, const struct mk_value *v)
-{
-	struct mk_str s = mk_value_str(v);
-
-	return mk_arena_strndup(mk_store_arena(st), s.n != 0 ? s.p : "", s.n);
-}
-
-static void tell_time(struct mk_cmd *c, const char *key, int64_t ms)
-{
-	char stamp[32];
-
-	mk_time_format(stamp, ms);
-	mk_cmd_str(c, key, stamp);
-}
 
 static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 {
@@ -42,19 +24,19 @@ static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	struct mk_value partition[] = { mk_text(mk_jid_domain(user)), mk_text(mk_jid_local(user)) };
 	enum mk_store_status s = mk_query(st, &fast_tokens, partition, &range, &rows);
 	if (s > MK_STORE_NOTFOUND || mk_account_record(st, user, &record) < 0)
-		return away(c);
+		return cmd_no_storage(c);
 	for (uint32_t k = 0; s == MK_STORE_OK && k < rows.n; k++) {
 		const struct mk_value *v = rows.row[k].v;
 		const struct mk_value *newest = &v[v[NEXT + SEED].type != 0 ? NEXT : CURRENT];
 		if (fast_has_ended(v, &record) || mk_credential_check(st, user, v[CREDENTIAL].as.i) == 0)
 			continue;
 		mk_cmd_row(c);
-		mk_cmd_str(c, "client", text_of(st, &v[CLIENT]));
-		mk_cmd_str(c, "software", text_of(st, &v[SOFTWARE]));
-		mk_cmd_str(c, "device", text_of(st, &v[DEVICE]));
-		mk_cmd_str(c, "mechanism", text_of(st, &newest[MECHANISM]));
-		tell_time(c, "used", v[USED].as.i != 0 ? v[USED].as.i : newest[MADE].as.i);
-		tell_time(c, "expires", newest[EXPIRES].as.i);
+		mk_cmd_str(c, "client", column_text(st, &v[CLIENT]));
+		mk_cmd_str(c, "software", column_text(st, &v[SOFTWARE]));
+		mk_cmd_str(c, "device", column_text(st, &v[DEVICE]));
+		mk_cmd_str(c, "mechanism", column_text(st, &newest[MECHANISM]));
+		cmd_time(c, "used", v[USED].as.i != 0 ? v[USED].as.i : newest[MADE].as.i);
+		cmd_time(c, "expires", newest[EXPIRES].as.i);
 		mk_cmd_credential(c, v[CREDENTIAL].as.i);
 	}
 	return 0;
@@ -70,7 +52,7 @@ static int run_revoke(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	if (user == NULL)
 		return -MK_ENOENT;
 	if (!mk_cmd_flag(c, "dry-run") && revocation_note(st, user) != MK_STORE_OK)
-		return away(c);
+		return cmd_no_storage(c);
 	if (client != NULL) {
 		struct mk_value key[] = { mk_text(mk_jid_domain(user)), mk_text(mk_jid_local(user)),
 			mk_textz(client) };
@@ -87,7 +69,7 @@ static int run_revoke(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 		s = fast_revoke(i, st, user, &n);
 	}
 	if (s != MK_STORE_OK)
-		return away(c);
+		return cmd_no_storage(c);
 	mk_cmd_int(c, "revoked", (int64_t)n);
 	return 0;
 }

@@ -23,6 +23,8 @@
 #include <meerkat/workaround.h>
 #include <meerkat/update.h>
 
+#include "../../plugins/lib/text/text.h"
+
 #define HOUR_MS      INT64_C(3600000)
 #define NOTE_CHAIN   "fast-chain"      /* REAL_LOGIN of the token that was used */
 
@@ -249,11 +251,6 @@ struct login {
 	struct mk_jid *user;
 };
 
-static bool is_true(const char *boolean)
-{
-	return boolean != NULL && (strcmp(boolean, "true") == 0 || strcmp(boolean, "1") == 0);
-}
-
 /* initiator-msg = authcid NUL initiator-hashed-token (draft-schmaus-kitten-sasl-ht-09 3.1), and what
  * stands beside it in <authenticate/>. */
 static bool login_read(struct login *l, struct mk_str data)
@@ -268,7 +265,7 @@ static bool login_read(struct login *l, struct mk_str data)
 	l->local = (struct mk_str){ data.p, (size_t)(nul - data.p) };
 	l->proof = (struct mk_str){ nul + 1, data.n - l->local.n - 1 };
 	fast = mk_elem_child(request, "fast", NS_FAST);
-	l->invalidates = fast != NULL && is_true(mk_elem_attr(fast, "invalidate"));
+	l->invalidates = fast != NULL && attr_is_true(mk_elem_attr(fast, "invalidate"));
 	l->wants_token = mk_elem_child(request, "request-token", NS_FAST) != NULL;
 	agent = mk_elem_child(request, "user-agent", "urn:xmpp:sasl:2");
 	id = agent != NULL ? mk_elem_attr(agent, "id") : NULL;
@@ -458,8 +455,7 @@ static enum mk_sasl_result step_stored(struct mk_inst *i, struct mk_sasl *x, str
 		mk_sasl_claim(x, l.user);
 		r = login(&l, st);
 	}
-	if (l.user != NULL)
-		mk_jid_unref(&l.user);
+	mk_jid_unref(&l.user);
 	return r;
 }
 

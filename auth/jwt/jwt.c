@@ -250,8 +250,7 @@ static enum mk_auth_answer plain(struct mk_inst *i, struct mk_store *st, const s
 		v.why = "there is no such account";
 		mk_account_remember(v.left_ms);
 	}
-	if (v.user != NULL)
-		mk_jid_unref(&v.user);
+	mk_jid_unref(&v.user);
 	if (v.a == MK_AUTH_NO && v.is_signed)
 		mk_login_is_no_guess();
 	tell(i, v.a, v.why, user);

@@ -14,6 +14,7 @@
 #include <meerkat/login.h>
 #include <meerkat/plugin.h>
 
+#include "../../plugins/lib/text/order.h"
 #include "captured.h"
 #include "health.h"
 #include "conf.h"
@@ -220,15 +221,6 @@ struct listing {
 	bool counts_only;
 };
 
-static int by_bytes(const void *a, const void *b)
-{
-	const struct mk_str *x = a, *y = b;
-	size_t n = x->n < y->n ? x->n : y->n;
-	int r = n != 0 ? memcmp(x->p, y->p, n) : 0;
-
-	return r != 0 ? r : x->n < y->n ? -1 : x->n > y->n;
-}
-
 /* A name that no address can have can't log in: it is none of ours. */
 static void listed(void *arg, struct mk_str value)
 {
@@ -241,7 +233,7 @@ static void listed(void *arg, struct mk_str value)
 	name = mk_jid_local(j);
 	if (name.n != 0 && l->counts_only) {
 		l->count++;
-	} else if (name.n != 0 && (l->after.n == 0 || by_bytes(&name, &l->after) > 0)) {
+	} else if (name.n != 0 && (l->after.n == 0 || order_strs(&name, &l->after) > 0)) {
 		if (l->n == l->room) {
 			l->room = l->room != 0 ? 2 * l->room : 256;
 			struct mk_str *more = mk_arena_alloc(l->arena, l->room * sizeof *more);
@@ -276,7 +268,7 @@ static int list(struct mk_inst *i, struct mk_store *st, struct mk_str domain, st
 	if (r < 0)
 		return r;
 	if (l.n > 1)
-		qsort(l.names, l.n, sizeof *l.names, by_bytes);
+		qsort(l.names, l.n, sizeof *l.names, order_strs);
 	for (size_t x = 0; x < l.n && kept < limit; x++)
 		if (kept == 0 || !mk_str_eq(l.names[kept - 1], l.names[x]))
 			l.names[kept++] = l.names[x];

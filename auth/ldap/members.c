@@ -11,6 +11,7 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 
+#include "../../plugins/lib/text/order.h"
 #include "conf.h"
 
 #define KEEP_USEC INT64_C(60000000)
@@ -35,22 +36,15 @@ static void hashes_add(struct hashes *h, uint64_t hash)
 	MK_PUSH(h->v, h->n) = hash;
 }
 
-static int by_value(const void *a, const void *b)
-{
-	const uint64_t x = *(const uint64_t *)a, y = *(const uint64_t *)b;
-
-	return (x > y) - (x < y);
-}
-
 static void hashes_sort(struct hashes *h)
 {
 	if (h->n != 0)
-		qsort(h->v, h->n, sizeof *h->v, by_value);
+		qsort(h->v, h->n, sizeof *h->v, order_uint64);
 }
 
 static const uint64_t *hashes_find(const struct hashes *h, uint64_t hash)
 {
-	return h->n != 0 ? bsearch(&hash, h->v, h->n, sizeof hash, by_value) : NULL;
+	return h->n != 0 ? bsearch(&hash, h->v, h->n, sizeof hash, order_uint64) : NULL;
 }
 
 static uint64_t hash_of_dn(const char *dn)

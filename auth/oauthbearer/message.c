@@ -7,19 +7,9 @@
 
 #include <strings.h>
 
+#include "../../plugins/lib/text/text.h"
+
 #define SEPARATOR '\x01'
-
-/* Splits off the text before the delimiter `end`, which must be present. */
-static bool part(struct mk_str *left, char end, struct mk_str *out)
-{
-	const char *at = left->n != 0 ? memchr(left->p, end, left->n) : NULL;
-
-	if (at == NULL)
-		return false;
-	*out = (struct mk_str){ left->p, (size_t)(at - left->p) };
-	*left = (struct mk_str){ at + 1, left->n - out->n - 1 };
-	return true;
-}
 
 /* saslname (RFC 5801 4): a comma is =2C, an equals sign =3D. */
 static bool unescape(struct mk_arena *a, struct mk_str s, struct mk_str *out)
@@ -64,18 +54,18 @@ bool message_read(struct mk_arena *a, struct mk_str data, struct message *out)
 
 	*out = (struct message){ MK_STR_NONE, MK_STR_NONE };
 	/* No binding: the mechanism has none. */
-	if (!part(&data, ',', &flag) || flag.n != 1 || (*flag.p != 'n' && *flag.p != 'y') ||
-	    !part(&data, ',', &authzid) || !part(&data, SEPARATOR, &rest) || rest.n != 0)
+	if (!take_until(&data, ',', &flag) || flag.n != 1 || (*flag.p != 'n' && *flag.p != 'y') ||
+	    !take_until(&data, ',', &authzid) || !take_until(&data, SEPARATOR, &rest) || rest.n != 0)
 		return false;
 	if (authzid.n != 0 && (authzid.n < 3 || memcmp(authzid.p, "a=", 2) != 0 ||
 	    !unescape(a, (struct mk_str){ authzid.p + 2, authzid.n - 2 }, &out->authzid)))
 		return false;
-	while (part(&data, SEPARATOR, &pair)) {
+	while (take_until(&data, SEPARATOR, &pair)) {
 		struct mk_str key;
 		is_whole = pair.n == 0;
 		if (is_whole)
 			break;
-		if (!part(&pair, '=', &key))
+		if (!take_until(&pair, '=', &key))
 			return false;
 		if (!mk_str_eqz(key, "auth"))
 			continue;              /* host, port and what is to come    */

@@ -13,6 +13,7 @@
 #include <meerkat/svc/login-tokens.h>
 
 #include "../../plugins/lib/credentials/token_settings.h"
+#include "../../plugins/lib/json-members/json_members.h"
 #include "message.h"
 
 #define ANSWER_MAX 65536
@@ -277,13 +278,10 @@ static enum mk_sasl_result explain(struct mk_inst *i, struct mk_sasl *x)
 	const struct conf *c = mk_inst_conf(i);
 	struct mk_json *o = mk_json_object();
 
-	mk_json_put(o, "status", mk_json_new_text(MK_STR("invalid_token")));
-	if (c->scope != NULL)
-		mk_json_put(o, "scope", mk_json_new_text(mk_strz(c->scope)));
-	if (c->discovery != NULL)
-		mk_json_put(o, "openid-configuration", mk_json_new_text(mk_strz(c->discovery)));
-	mk_sasl_say(x, mk_json_write(mk_sasl_arena(x), o));
-	mk_json_free(&o);
+	json_put_str(o, "status", MK_STR("invalid_token"));
+	json_put_optional(o, "scope", c->scope);
+	json_put_optional(o, "openid-configuration", c->discovery);
+	mk_sasl_say(x, json_finish(mk_sasl_arena(x), &o));
 	((struct exchange *)mk_sasl_state(x))->has_failed = true;
 	return MK_SASL_CONTINUE;
 }

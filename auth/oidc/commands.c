@@ -6,6 +6,8 @@
 #include <meerkat/cursor.h>
 #include <meerkat/import.h>
 
+#include "../../plugins/lib/command-results/command_results.h"
+
 static int storage_fails(struct mk_cmd *c)
 {
 	return mk_cmd_fail(c, -MK_EAGAIN, "storage or a credential source does not answer");
@@ -26,7 +28,6 @@ static int run_show(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	const struct mk_jid *user = mk_cmd_arg_jid(c, "user");
 	struct mk_arena *a = mk_store_arena(st);
 	struct mk_row row;
-	char time[32];
 
 	if (!is_served(i, c, user))
 		return -MK_EINVAL;
@@ -35,11 +36,10 @@ static int run_show(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 		return mk_cmd_fail(c, -MK_ENOENT, "%s is not linked to the provider", mk_jid_full(user));
 	if (s != MK_STORE_OK)
 		return storage_fails(c);
-	mk_time_format(time, row.v[C_CONFIRMED].as.i);
 	mk_cmd_str(c, "issuer", mk_str_copy(a, mk_value_str(&row.v[C_ISSUER])).p);
 	mk_cmd_str(c, "subject", mk_str_copy(a, mk_value_str(&row.v[C_SUBJECT])).p);
 	mk_cmd_str(c, "state", state_name(person_of(&row).state));
-	mk_cmd_str(c, "confirmed", row.v[C_CONFIRMED].as.i != 0 ? time : NULL);
+	cmd_optional_time(c, "confirmed", row.v[C_CONFIRMED].as.i);
 	mk_cmd_bool(c, "refreshable", person_token(a, mk_inst_conf(i), row.v) != NULL);
 	return 0;
 }

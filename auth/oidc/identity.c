@@ -1,6 +1,7 @@
 /*
  * oidc/identity.c - checks what the provider says about a person (OpenID Connect Core 3.1.3.7, 5.3, 12.2)
  */
+#include "../../plugins/lib/json-members/json_members.h"
 #include "oidc.h"
 
 #include "../../plugins/lib/jwt/token.h"
@@ -10,7 +11,7 @@
 
 static struct refusal check_signature(struct mk_inst *i, struct mk_arena *a, struct identity *id)
 {
-	const struct mk_str token = mk_strz(mk_json_text(mk_json_get(id->tokens, "id_token"), ""));
+	const struct mk_str token = mk_strz(json_text_at(id->tokens, "id_token"));
 	const struct oidc *o = mk_inst_data(i);
 	const char *why = NULL;
 
@@ -40,7 +41,8 @@ int64_t identity_time(const struct identity *id, const char *key)
 static const char *check_claims(const struct conf *c, const struct identity *id, const char *nonce)
 {
 	const struct claims_rules rules = { c->issuer, c->client_id, LEEWAY_MS };
-	const char *subject = text_at(id->claims, "sub"), *party = text_at(id->claims, "azp");
+	const char *subject = json_optional_at(id->claims, "sub"),
+		   *party = json_optional_at(id->claims, "azp");
 	int64_t left_ms;
 
 	if (identity_time(id, "exp") == 0 || identity_time(id, "iat") == 0)
@@ -49,7 +51,7 @@ static const char *check_claims(const struct conf *c, const struct identity *id,
 		return "it has no valid subject";
 	if (id->subject != NULL && !mk_streq(subject, id->subject))
 		return "it has another subject";
-	if (nonce != NULL && !mk_streq(text_at(id->claims, "nonce"), nonce))
+	if (nonce != NULL && !mk_streq(json_optional_at(id->claims, "nonce"), nonce))
 		return "it lacks the nonce of this login";
 	if ((party != NULL || mk_json_count(mk_json_get(id->claims, "aud")) > 1) &&
 		!mk_streq(party, c->client_id))
@@ -59,7 +61,7 @@ static const char *check_claims(const struct conf *c, const struct identity *id,
 
 struct refusal identity_verify(struct mk_inst *i, struct mk_arena *a, struct identity *id, const char *nonce)
 {
-	if (id->subject != NULL && text_at(id->tokens, "id_token") == NULL)
+	if (id->subject != NULL && json_optional_at(id->tokens, "id_token") == NULL)
 		return ACCEPTED; /* a refresh need not bring one */
 	const struct refusal no = check_signature(i, a, id);
 	if (no.code != NULL)
@@ -67,7 +69,7 @@ struct refusal identity_verify(struct mk_inst *i, struct mk_arena *a, struct ide
 	const char *why = check_claims(mk_inst_conf(i), id, nonce);
 	if (why != NULL)
 		return INVALID(mk_arena_printf(a, "the ID token is not valid: %s", why));
-	id->subject = text_at(id->claims, "sub");
+	id->subject = json_optional_at(id->claims, "sub");
 	return ACCEPTED;
 }
 
@@ -77,8 +79,7 @@ static bool has_name(const struct conf *c, const struct mk_json *claims)
 	const char *const keys[] = { c->username_key, "preferred_username", "email", "name" };
 
 	for (size_t k = 0; k < sizeof keys / sizeof *keys; k++)
-		if (keys[k] != NULL && !mk_streq(keys[k], "sub") &&
-			*mk_json_text(mk_json_get(claims, keys[k]), "") != '\0')
+		if (keys[k] != NULL && !mk_streq(keys[k], "sub") && *json_text_at(claims, keys[k]) != '\0')
 			return true;
 	return false;
 }
@@ -88,7 +89,7 @@ enum userinfo identity_take_userinfo(struct mk_arena *a, const struct conf *c, s
 {
 	const char *why = provider_parse(a, res, &id->userinfo);
 
-	if (why == NULL && mk_streq(text_at(id->userinfo, "sub"), id->subject))
+	if (why == NULL && mk_streq(json_optional_at(id->userinfo, "sub"), id->subject))
 		return has_name(c, id->userinfo) ? USERINFO_NAMED : USERINFO_DENIED;
 	/* RFC 6750 3. The error page of a proxy is no refusal. */
 	const bool is_refused = (res->status == 401 || res->status == 403) &&
@@ -110,7 +111,7 @@ static struct refusal fetch_userinfo(struct mk_inst *i, struct mk_arena *a, stru
 		return p != NULL && id->claims != NULL ? ACCEPTED
 						       : UNAVAILABLE("no userinfo endpoint is known");
 	const struct mk_http_client_request *q = provider_get_request(a, c, p->userinfo_url,
-		text_at(id->tokens, "access_token"));
+		json_optional_at(id->tokens, "access_token"));
 	identity_take_userinfo(a, c, id, mk_http_client_call(i, q, a));
 	return id->no_userinfo;
 }

@@ -13,6 +13,8 @@
 #include <meerkat/server.h>
 
 #include "../../plugins/lib/html-page/html-page.h"
+#include "../../plugins/lib/json-members/json_members.h"
+#include "../../plugins/lib/text/encode.h"
 #include "../../plugins/lib/web-page/login-provider.h"
 
 #define LOGIN_PATH "/oidc/login"
@@ -45,19 +47,10 @@ static struct request *request_new(struct mk_inst *i, const struct mk_http *h, s
 	return q;
 }
 
-static void put_text(struct mk_json *object, const char *key, const char *text)
-{
-	if (text != NULL)
-		mk_json_put(object, key, mk_json_new_text(mk_strz(text)));
-}
-
 /* Takes object. */
 static struct mk_str json_text(struct mk_arena *a, struct mk_json *object)
 {
-	const struct mk_str text = mk_json_write(a, object);
-
-	mk_json_free(&object);
-	return text;
+	return json_finish(a, &object);
 }
 
 /* ---- the cookie ---- */
@@ -101,11 +94,11 @@ static void flow_save(const struct request *q)
 {
 	struct mk_json *j = mk_json_object();
 
-	put_text(j, "domain", q->flow.domain);
-	put_text(j, "page", q->flow.page);
-	put_text(j, "state", q->flow.state);
-	put_text(j, "nonce", q->flow.nonce);
-	put_text(j, "verifier", q->flow.verifier);
+	json_put_optional(j, "domain", q->flow.domain);
+	json_put_optional(j, "page", q->flow.page);
+	json_put_optional(j, "state", q->flow.state);
+	json_put_optional(j, "nonce", q->flow.nonce);
+	json_put_optional(j, "verifier", q->flow.verifier);
 	mk_json_put(j, "started", mk_json_new_int(q->flow.started_ms));
 	mk_json_put(j, "full", mk_json_new_bool(q->flow.is_full));
 	mk_json_put(j, "trial", mk_json_new_bool(q->flow.is_trial));
@@ -125,11 +118,11 @@ static bool flow_load(struct request *q)
 	if (text == NULL || mk_json_read(mk_strz(text), NULL, &j) < 0)
 		return false;
 	q->flow = (struct flow){
-		.domain = mk_arena_strdup(q->arena, text_at(j, "domain")),
-		.page = mk_arena_strdup(q->arena, text_at(j, "page")),
-		.state = mk_arena_strdup(q->arena, text_at(j, "state")),
-		.nonce = mk_arena_strdup(q->arena, text_at(j, "nonce")),
-		.verifier = mk_arena_strdup(q->arena, text_at(j, "verifier")),
+		.domain = mk_arena_strdup(q->arena, json_optional_at(j, "domain")),
+		.page = mk_arena_strdup(q->arena, json_optional_at(j, "page")),
+		.state = mk_arena_strdup(q->arena, json_optional_at(j, "state")),
+		.nonce = mk_arena_strdup(q->arena, json_optional_at(j, "nonce")),
+		.verifier = mk_arena_strdup(q->arena, json_optional_at(j, "verifier")),
 		.started_ms = mk_json_int(mk_json_get(j, "started"), 0),
 		.is_full = mk_json_bool(mk_json_get(j, "full"), false),
 		.is_trial = mk_json_bool(mk_json_get(j, "trial"), false),
@@ -173,8 +166,8 @@ static struct mk_str describe(struct mk_inst *i, struct mk_arena *a, const struc
 
 	mk_url_parse(c->issuer, &issuer);
 	mk_json_put(j, "label", mk_json_new_text(c->label != NULL ? mk_strz(c->label) : issuer.host));
-	put_text(j, "login", own_url(a, c, mk_jid_full(domain), LOGIN_PATH));
-	put_text(j, "finish", login_finish_url(a, c, domain));
+	json_put_optional(j, "login", own_url(a, c, mk_jid_full(domain), LOGIN_PATH));
+	json_put_optional(j, "finish", login_finish_url(a, c, domain));
 	return json_text(a, j);
 }
 
@@ -456,13 +449,13 @@ static struct refusal open_session(const struct request *q, struct mk_store *st,
 		return (struct refusal){ "suspended", "the account is suspended, or 'auth' lacks oidc" };
 	if (r < 0)
 		return NO_STORAGE;
-	put_text(answer, "name", mk_jid_full(user));
-	put_text(answer, "session", secret);
+	json_put_optional(answer, "name", mk_jid_full(user));
+	json_put_optional(answer, "session", secret);
 	mk_json_put(answer, "full", mk_json_new_bool(q->flow.is_full));
 	/* She has done all that a full session needs, so adding a device need not ask her again. */
 	if (l->is_fresh && !q->flow.is_full && mk_streq(q->flow.page, "/account/") &&
 		q->http->session_open_for(q->req, st, user, false, &secret) == 0)
-		put_text(answer, "proof", secret);
+		json_put_optional(answer, "proof", secret);
 	mk_account_used(user);
 	mk_metric_add(q->inst, M_LOGINS, 1);
 	mk_log(q->inst, MK_INFO, "logged in through the provider", "user=%s session=%s", mk_jid_full(user),
@@ -490,8 +483,8 @@ static void on_finish(struct mk_inst *i, const struct mk_http *h, struct mk_http
 	} else {
 		log_refusal(i, l.id.subject, no.reason);
 		h->status(r, mk_streq(no.code, NO_STORAGE.code) ? 503 : 403);
-		put_text(answer, "code", no.code);
-		put_text(answer, "subject", l.id.subject);
+		json_put_optional(answer, "code", no.code);
+		json_put_optional(answer, "subject", l.id.subject);
 	}
 	h->set(r, "Content-Type", "application/json");
 	h->set(r, "Cache-Control", "no-store");

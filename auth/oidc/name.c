@@ -1,6 +1,7 @@
 /*
  * oidc/name.c - the address that a person's claims ask for, unless she is from outside the company
  */
+#include "../../plugins/lib/json-members/json_members.h"
 #include "oidc.h"
 
 static bool is_same_domain(const char *text, struct mk_str domain)
@@ -16,7 +17,7 @@ static bool is_same_domain(const char *text, struct mk_str domain)
 /* Anybody can open a private Google account with a company's address. Only a managed one has `hd`. */
 struct refusal name_check_workspace(const struct conf *c, const struct identity *id, struct mk_str domain)
 {
-	const struct mk_str hd = mk_strz(mk_json_text(mk_json_get(id->claims, "hd"), ""));
+	const struct mk_str hd = mk_strz(json_text_at(id->claims, "hd"));
 	bool is_ours = is_same_domain(hd.p, domain);
 
 	for (uint32_t k = 0; k < c->domains.n; k++)
@@ -27,7 +28,7 @@ struct refusal name_check_workspace(const struct conf *c, const struct identity 
 /* Entra ID names the home of a guest in `idp`. Her name was chosen there. */
 static bool is_guest(const struct identity *id, const char *name)
 {
-	const char *tenant = text_at(id->claims, "tid"), *home = text_at(id->claims, "idp");
+	const char *tenant = json_optional_at(id->claims, "tid"), *home = json_optional_at(id->claims, "idp");
 
 	return strstr(name, "#EXT#") != NULL ||
 		(tenant != NULL && home != NULL && strstr(home, tenant) == NULL);
@@ -77,7 +78,7 @@ struct refusal name_find(struct mk_inst *i, struct mk_arena *a, struct identity 
 	/* A provider need not list all claims that it sends. Google has no such claim. */
 	if (uses_email && c->username_key == NULL && !p->is_google) {
 		no = identity_find(i, a, id, key, &claims);
-		uses_email = text_at(claims, key) == NULL;
+		uses_email = json_optional_at(claims, key) == NULL;
 	}
 	if (uses_email)
 		key = "email";
@@ -87,7 +88,7 @@ struct refusal name_find(struct mk_inst *i, struct mk_arena *a, struct identity 
 		no = name_check_workspace(c, id, domain);
 	if (no.code != NULL)
 		return no;
-	const char *name = text_at(claims, key);
+	const char *name = json_optional_at(claims, key);
 	if (name == NULL)
 		return INVALID(
 			mk_arena_printf(a, "the provider has sent no claim '%s'; see username_key", key));

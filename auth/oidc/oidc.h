@@ -62,19 +62,6 @@ struct refusal {
 #define NO_PROVIDER UNAVAILABLE("the provider's metadata and keys can't be read")
 #define NOT_A_MEMBER "not-a-member"
 
-static inline const char *text_at(const struct mk_json *object, const char *key)
-{
-	return mk_json_text(mk_json_get(object, key), NULL);
-}
-
-static inline const char *url_encode(struct mk_arena *a, const char *text)
-{
-	char *out = mk_arena_alloc(a, 3 * strlen(text) + 1);
-
-	mk_percent_encode(out, mk_strz(text), "");
-	return out;
-}
-
 /* ---- seal.c; any thread ---- */
 
 /* Encrypts a text, so that only this server can read it, and only for the same purpose. "": it has failed. */

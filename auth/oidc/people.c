@@ -14,6 +14,7 @@
 #include <meerkat/table_home.h>
 
 #include "../../plugins/lib/credentials/device-guard.h"
+#include "../../plugins/lib/json-members/json_members.h"
 
 #define STATES_BATCH 100
 
@@ -140,7 +141,7 @@ const char *person_token(struct mk_arena *a, const struct conf *c, const struct 
 
 void person_confirm(struct mk_arena *a, const struct conf *c, struct person *p, const struct mk_json *tokens)
 {
-	const char *token = text_at(tokens, "refresh_token");
+	const char *token = json_optional_at(tokens, "refresh_token");
 	const int64_t seconds = mk_json_int(mk_json_get(tokens, "refresh_expires_in"), 0); /* Keycloak */
 
 	if (token != NULL) {

@@ -1,6 +1,8 @@
 /*
  * oidc/provider.c - requests to the provider, and its metadata (OpenID Connect Discovery)
  */
+#include "../../plugins/lib/json-members/json_members.h"
+#include "../../plugins/lib/text/encode.h"
 #include "oidc.h"
 
 #define TOKENS_MAX 65536 /* bytes of a response; this also limits a stored refresh token */
@@ -62,7 +64,7 @@ const char *provider_parse(struct mk_arena *a, const struct mk_http_client_respo
 	if (mk_json_read(res->body, NULL, out) < 0 || mk_json_type_of(*out) != MK_JSON_OBJECT)
 		return mk_arena_printf(a, "the provider answers with status %d, and without JSON",
 			res->status);
-	if (res->status == 200 && text_at(*out, "error") == NULL)
+	if (res->status == 200 && json_optional_at(*out, "error") == NULL)
 		return NULL;
 	return mk_arena_printf(a, "the provider answers with status %d: %.100s (%.300s)", res->status,
 		mk_json_text(mk_json_get(*out, "error"), "an error"),
@@ -128,9 +130,9 @@ static const char *take_metadata(struct mk_arena *a, const struct conf *c, const
 		.is_workspace = is_google && c->google_workspace != WORKSPACE_NO,
 		.lacks_username = claims_contain(claims, "email") &&
 			!claims_contain(claims, "preferred_username"),
-		.authorization_url = text_at(j, "authorization_endpoint"),
-		.token_url = text_at(j, "token_endpoint"),
-		.userinfo_url = text_at(j, "userinfo_endpoint"),
+		.authorization_url = json_optional_at(j, "authorization_endpoint"),
+		.token_url = json_optional_at(j, "token_endpoint"),
+		.userinfo_url = json_optional_at(j, "userinfo_endpoint"),
 		.wants_secret_in_body = methods != NULL && !claims_contain(methods, "client_secret_basic"),
 		.names_issuer = mk_json_bool(mk_json_get(j, "authorization_response_iss_parameter_supported"),
 			false),
@@ -138,12 +140,12 @@ static const char *take_metadata(struct mk_arena *a, const struct conf *c, const
 	const char *const urls[] = { "authorization_endpoint", "token_endpoint", "jwks_uri",
 		p.userinfo_url != NULL ? "userinfo_endpoint" : NULL, NULL };
 
-	if (!mk_streq(text_at(j, "issuer"), c->issuer))
+	if (!mk_streq(json_optional_at(j, "issuer"), c->issuer))
 		return mk_arena_printf(a,
 			"the provider calls itself '%.200s', and issuer must be exactly that",
-			mk_json_text(mk_json_get(j, "issuer"), ""));
+			json_text_at(j, "issuer"));
 	for (const char *const *key = urls; *key != NULL; key++) {
-		const char *why = url_fault(text_at(j, *key), c->issuer);
+		const char *why = url_fault(json_optional_at(j, *key), c->issuer);
 
 		if (why != NULL)
 			return mk_arena_printf(a, "the provider's %s %s", *key, why);
@@ -164,7 +166,7 @@ static const char *discover(struct mk_inst *i, struct mk_arena *a, const struct 
 	else
 		why = take_metadata(a, c, metadata, k);
 	if (why == NULL)
-		why = fetch(i, a, c, text_at(metadata, "jwks_uri"), &keys);
+		why = fetch(i, a, c, json_optional_at(metadata, "jwks_uri"), &keys);
 	if (why == NULL && keys_add(k, mk_json_write(a, keys)) != NULL)
 		why = "the provider publishes no usable signing key";
 	mk_json_free(&metadata);
@@ -210,7 +212,7 @@ const char *provider_try(struct mk_inst *i, struct mk_arena *a, const struct con
 	if (why == NULL)
 		why = provider_parse(a,
 			mk_http_client_call(i, provider_token_request(a, c, k->metadata, form), a), &answer);
-	const char *error = text_at(answer, "error");
+	const char *error = json_optional_at(answer, "error");
 	if (mk_streq(error, "invalid_grant") || mk_streq(error, "invalid_request"))
 		why = NULL;
 	mk_json_free(&answer);

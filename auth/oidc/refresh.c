@@ -9,6 +9,8 @@
 #include <meerkat/cursor.h>
 #include <meerkat/move.h>
 
+#include "../../plugins/lib/json-members/json_members.h"
+
 #define FAILURES_MAX 16 /* in a row; then the round sends no more such requests */
 #define LAPSES_MAX 8    /* after an outage, without any renewal; then the other tokens are not tried */
 /* Generous, because the provider may have used up the token when we give up. */
@@ -88,7 +90,7 @@ static const struct mk_http_client_request *next_request(void *data, void **tag_
 		x->renewed = f->next;
 		*tag_out = f;
 		return provider_get_request(mk_store_arena(x->st), x->conf, x->provider->userinfo_url,
-			text_at(f->renewal.id.tokens, "access_token"));
+			json_optional_at(f->renewal.id.tokens, "access_token"));
 	}
 	while (x->started < x->due_count && mk_inst_deadline(x->inst) == 0) {
 		f = &x->due[x->started++];

@@ -8,6 +8,9 @@
 
 #include <meerkat/retention.h>
 
+#include "../../plugins/lib/json-members/json_members.h"
+#include "../../plugins/lib/text/encode.h"
+
 /* Keycloak also refuses tokens while its directory is down, so a refused one is tried for this long. */
 #define REFUSED_MS (96 * HOUR_MS)
 #define FREQUENT_RETRIES 36
@@ -66,12 +69,12 @@ static enum cause cause_of(const struct mk_json *answer)
 		{ 700082, CAUSE_AGE },   /* unused for too long */
 	};
 	const int64_t code = mk_json_int(mk_json_at(mk_json_get(answer, "error_codes"), 0), 0);
-	const char *description = mk_json_text(mk_json_get(answer, "error_description"), "");
+	const char *description = json_text_at(answer, "error_description");
 
 	for (size_t k = 0; k < sizeof entra / sizeof *entra; k++)
 		if (entra[k].code == code)
 			return entra[k].cause;
-	if (mk_streq(text_at(answer, "error_subtype"), "invalid_rapt")) /* Google's session length */
+	if (mk_streq(json_optional_at(answer, "error_subtype"), "invalid_rapt")) /* Google's session length */
 		return CAUSE_AGE;
 	/* Keycloak. The word "expired" proves nothing: Google and Okta also use it for revoked tokens. */
 	if (mk_streq(description, "Stale token"))
@@ -119,7 +122,8 @@ void renewal_read(struct mk_arena *a, const struct conf *c, struct renewal *r,
 		return;
 	r->cause = cause_of(r->id.tokens);
 	if (res->status / 100 == 4 &&
-		(r->cause != CAUSE_UNKNOWN || mk_streq(text_at(r->id.tokens, "error"), "invalid_grant")))
+		(r->cause != CAUSE_UNKNOWN ||
+			mk_streq(json_optional_at(r->id.tokens, "error"), "invalid_grant")))
 		r->event = event_of_refusal(c, r);
 	mk_json_free(&r->id.tokens);
 }

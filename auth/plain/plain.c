@@ -9,6 +9,9 @@
 #include <meerkat/credential.h>
 #include <meerkat/plugin.h>
 
+#include "../../plugins/lib/credentials/authzid.h"
+#include "../../plugins/lib/text/text.h"
+
 enum { M_LOGINS, M_FAILED, M_MALFORMED };
 
 static enum mk_sasl_result refused(struct mk_inst *i, struct mk_sasl *x, unsigned metric,
@@ -24,29 +27,10 @@ struct message { struct mk_str authzid, authcid, password; };
  * first. */
 static bool message_read(struct mk_str data, struct message *m)
 {
-	const char *end = data.p + data.n, *a, *b;
-
-	if (data.n == 0 || (a = memchr(data.p, '\0', data.n)) == NULL ||
-	    (b = memchr(a + 1, '\0', (size_t)(end - a - 1))) == NULL ||
-	    memchr(b + 1, '\0', (size_t)(end - b - 1)) != NULL)
-		return false;
-	m->authzid = (struct mk_str){ data.p, (size_t)(a - data.p) };
-	m->authcid = (struct mk_str){ a + 1, (size_t)(b - a - 1) };
-	m->password = (struct mk_str){ b + 1, (size_t)(end - b - 1) };
-	return m->authcid.n != 0 && m->password.n != 0 && mk_utf8_valid(data.p, data.n);
-}
-
-/* Whom the client wants to be: nobody, or whom it logs in as (S-06). */
-static bool authzid_ok(struct mk_str authzid, const struct mk_jid *user)
-{
-	struct mk_jid *j = NULL;
-
-	if (authzid.n == 0)
-		return true;
-	bool ok = mk_jid_parse(authzid, &j) == 0 && mk_jid_is_bare(j) && mk_jid_eq(j, user);
-	if (j != NULL)
-		mk_jid_unref(&j);
-	return ok;
+	m->password = data;
+	return take_until(&m->password, '\0', &m->authzid) && take_until(&m->password, '\0', &m->authcid) &&
+		memchr(m->password.p, '\0', m->password.n) == NULL && m->authcid.n != 0 &&
+		m->password.n != 0 && mk_utf8_valid(data.p, data.n);
 }
 
 static enum mk_sasl_result accept(struct mk_inst *i, struct mk_sasl *x, const struct mk_jid *user,
@@ -97,8 +81,7 @@ static enum mk_sasl_result check(struct mk_inst *i, struct mk_sasl *x, const str
 			r = refused(i, x, M_FAILED, "not-authorized");
 		}
 	}
-	if (user != NULL)
-		mk_jid_unref(&user);
+	mk_jid_unref(&user);
 	return r;
 }
 

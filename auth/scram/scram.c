@@ -13,6 +13,8 @@
 #include <meerkat/plugin.h>
 #include <meerkat/workaround.h>
 
+#include "../../plugins/lib/credentials/authzid.h"
+#include "../../plugins/lib/text/encode.h"
 #include "settings.h"
 
 #define MESSAGE_MAX 4096       /* bytes of a client's message               */
@@ -219,13 +221,6 @@ static bool final_read(struct mk_str data, struct final *f)
 	return r.p == NULL;
 }
 
-static struct mk_str encoded(struct mk_arena *a, const void *p, size_t n)
-{
-	char *b = mk_arena_alloc(a, 4 * ((n + 2) / 3) + 1);
-
-	return (struct mk_str){ b, mk_base64_encode(b, p, n) };
-}
-
 static char *put(char *at, struct mk_str s)
 {
 	memcpy(at, s.p, s.n);
@@ -251,7 +246,7 @@ static enum mk_sasl_result challenge(struct mk_sasl *x, struct exchange *e)
 {
 	struct mk_arena *a = mk_sasl_arena(x);
 	char own[8 * 24 / 5 + 2], *text, *at;
-	struct mk_str salt = encoded(a, e->known.salt, e->known.keys.salt_n), client = e->nonce;
+	struct mk_str salt = base64_str(a, e->known.salt, e->known.keys.salt_n), client = e->nonce;
 
 	mk_token(own, sizeof own, 24);
 	text = mk_arena_alloc(a, e->bare.n + client.n + sizeof own + salt.n + e->offer.n + 32);
@@ -269,19 +264,6 @@ static enum mk_sasl_result challenge(struct mk_sasl *x, struct exchange *e)
 	return MK_SASL_CONTINUE;
 }
 
-/* Whom the client wants to be: nobody, or whom it logs in as (S-06). */
-static bool authzid_ok(struct mk_str authzid, const struct mk_jid *user)
-{
-	struct mk_jid *j = NULL;
-
-	if (authzid.n == 0)
-		return true;
-	bool ok = mk_jid_parse(authzid, &j) == 0 && mk_jid_is_bare(j) && mk_jid_eq(j, user);
-	if (j != NULL)
-		mk_jid_unref(&j);
-	return ok;
-}
-
 /* What c= must be: the header, and with -PLUS the binding after it. */
 static int expect_binding(struct mk_sasl *x, struct exchange *e, const struct first *f)
 {
@@ -292,7 +274,7 @@ static int expect_binding(struct mk_sasl *x, struct exchange *e, const struct fi
 		return -MK_ENOENT;
 	char *b = mk_arena_alloc(a, f->header.n + cb.n);
 	put(put(b, f->header), cb);
-	e->binding = encoded(a, b, f->header.n + cb.n);
+	e->binding = base64_str(a, b, f->header.n + cb.n);
 	return 0;
 }
 
@@ -307,8 +289,7 @@ static struct mk_jid *claim(struct mk_sasl *x, struct mk_str name)
 		mk_sasl_claim(x, user);
 		return user;
 	}
-	if (user != NULL)
-		mk_jid_unref(&user);
+	mk_jid_unref(&user);
 	mk_sasl_note(x, "invalid-name", mk_arena_strndup(mk_sasl_arena(x), name.p, name.n));
 	return NULL;
 }
@@ -348,7 +329,7 @@ static enum mk_sasl_result answer_first(struct mk_inst *i, struct mk_sasl *x, st
 	offer = settings->downgrade_protection ? mk_sasl_offer_string(x) : MK_STR_NONE;
 	if (offer.n != 0) {
 		mk_hash_digest(e->hash, offer.p, offer.n, digest);
-		e->offer = encoded(a, digest, mk_hash_len(e->hash));
+		e->offer = base64_str(a, digest, mk_hash_len(e->hash));
 	}
 	e->phase = WANTS_KEYS;
 	return mk_account_scram_long_cached(user, e->hash, &e->known) ? challenge(x, e) : MK_SASL_JOB;
@@ -363,8 +344,7 @@ static enum mk_sasl_result first(struct mk_inst *i, struct mk_sasl *x, struct ex
 	struct mk_jid *user = claim(x, f.user);
 	enum mk_sasl_result r = is_well_formed ? answer_first(i, x, e, &f, user) : malformed(i, x);
 
-	if (user != NULL)
-		mk_jid_unref(&user);
+	mk_jid_unref(&user);
 	return r;
 }
 
@@ -458,7 +438,7 @@ static enum mk_sasl_result final(struct mk_inst *i, struct mk_sasl *x, struct ex
 	mk_jid_unref(&user);
 	if (!ok)
 		return refused(i, x, r == MK_AUTH_LATER ? "temporary-auth-failure" : "not-authorized");
-	struct mk_str v = encoded(a, p.server, n);
+	struct mk_str v = base64_str(a, p.server, n);
 	char *say = mk_arena_alloc(a, 2 + v.n);
 	put(put(say, MK_STR("v=")), v);
 	mk_sasl_say(x, (struct mk_str){ say, 2 + v.n });

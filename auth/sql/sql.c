@@ -16,6 +16,7 @@
 #include <meerkat/backoff.h>
 
 #include "../../plugins/lib/credentials/scram.h"
+#include "../../plugins/lib/text/order.h"
 #include "db.h"
 #include "query.h"
 #include "stored.h"
@@ -375,14 +376,6 @@ static int remove_user(struct mk_inst *i, struct mk_store *st, const struct mk_j
 	return r < 0 ? r : rows.changed > 0 ? 0 : -MK_ENOENT;
 }
 
-static int by_bytes(const void *a, const void *b)
-{
-	const struct mk_str *x = a, *y = b;
-	int r = memcmp(x->p, y->p, x->n < y->n ? x->n : y->n);
-
-	return r != 0 ? r : x->n < y->n ? -1 : x->n > y->n;
-}
-
 static int list(struct mk_inst *i, struct mk_store *st, struct mk_str domain, struct mk_str after,
 	uint32_t limit, struct mk_str **users_out)
 {
@@ -402,12 +395,12 @@ static int list(struct mk_inst *i, struct mk_store *st, struct mk_str domain, st
 		if (mk_jid_make(rows.row[x][0], domain, MK_STR_NONE, &j) < 0)
 			continue;
 		struct mk_str name = mk_jid_local(j);
-		if (name.n != 0 && (after.n == 0 || by_bytes(&name, &after) > 0))
+		if (name.n != 0 && (after.n == 0 || order_strs(&name, &after) > 0))
 			names[n++] = (struct mk_str){ mk_arena_strndup(a, name.p, name.n), name.n };
 		mk_jid_unref(&j);
 	}
 	if (n > 1)
-		qsort(names, n, sizeof *names, by_bytes);
+		qsort(names, n, sizeof *names, order_strs);
 	*users_out = names;
 	return (int)(n < limit ? n : limit);
 }

@@ -12,17 +12,11 @@
 #include <meerkat/buf.h>
 
 #include "../../plugins/lib/credentials/scram.h"
+#include "../../plugins/lib/text/text.h"
 
 #define DJANGO_ITERATIONS 600000       /* as Django 4.2 makes them          */
 #define SCRAM_ITERATIONS 10000
 #define SCRYPT_BYTES_MAX (INT64_C(1) << 30)
-
-static bool begins(struct mk_str s, const char *with)
-{
-	size_t n = strlen(with);
-
-	return s.n >= n && memcmp(s.p, with, n) == 0;
-}
 
 static struct mk_str after(struct mk_str s, size_t n) { return (struct mk_str){ s.p + n, s.n - n }; }
 
@@ -53,8 +47,6 @@ static struct mk_str decoded(struct mk_arena *a, struct mk_str text)
 	return out_n > 0 ? (struct mk_str){ out, (size_t)out_n } : MK_STR_NONE;
 }
 
-static const char *text_of(struct mk_arena *a, struct mk_str s) { return mk_arena_strndup(a, s.p, s.n); }
-
 /* ---- crypt(3), Argon2 --------------------------------------------------------------------- */
 
 #ifdef SQL_CRYPT
@@ -62,7 +54,7 @@ static const char *text_of(struct mk_arena *a, struct mk_str s) { return mk_aren
 static enum stored_answer check_crypt(struct mk_arena *a, struct mk_str stored, struct mk_str password)
 {
 	struct crypt_data *d = mk_alloc(sizeof *d);
-	const char *setting = text_of(a, stored), *key = text_of(a, password), *made;
+	const char *setting = str_text(a, stored), *key = str_text(a, password), *made;
 	enum stored_answer r = STORED_UNKNOWN;
 
 	made = crypt_rn(key, setting, d, (int)sizeof *d);
@@ -79,7 +71,7 @@ static struct mk_str make_crypt(struct mk_arena *a, const char *prefix, unsigned
 {
 	char setting[CRYPT_GENSALT_OUTPUT_SIZE], random[32];
 	struct crypt_data *d = mk_alloc(sizeof *d);
-	const char *key = text_of(a, password), *made = NULL;
+	const char *key = str_text(a, password), *made = NULL;
 
 	mk_random(random, sizeof random);
 	if (crypt_gensalt_rn(prefix, count, random, sizeof random, setting, sizeof setting) != NULL)
@@ -107,9 +99,9 @@ static struct mk_str make_crypt(struct mk_arena *a, const char *prefix, unsigned
 #ifdef SQL_ARGON2
 static enum stored_answer check_argon2(struct mk_arena *a, struct mk_str stored, struct mk_str password)
 {
-	argon2_type type = begins(stored, "$argon2id$") ? Argon2_id
-		: begins(stored, "$argon2i$") ? Argon2_i : Argon2_d;
-	int r = argon2_verify(text_of(a, stored), password.p, password.n, type);
+	argon2_type type = str_begins(stored, "$argon2id$") ? Argon2_id
+		: str_begins(stored, "$argon2i$") ? Argon2_i : Argon2_d;
+	int r = argon2_verify(str_text(a, stored), password.p, password.n, type);
 
 	return r == ARGON2_OK ? STORED_YES : r == ARGON2_VERIFY_MISMATCH ? STORED_NO : STORED_UNKNOWN;
 }
@@ -196,7 +188,7 @@ static enum stored_answer check_scrypt(struct mk_arena *a, struct mk_str rest, s
 		uint32_t two = b[0] | (uint32_t)b[1] << 8;
 		at = i < 30 ? put_bits(at, two | (uint32_t)b[2] << 16, 24) : put_bits(at, two, 16);
 	}
-	return check_crypt(a, mk_strz(mk_arena_printf(a, "$7$%s%s$%s", settings, text_of(a, salt), digits)),
+	return check_crypt(a, mk_strz(mk_arena_printf(a, "$7$%s%s$%s", settings, str_text(a, salt), digits)),
 		password);
 }
 
@@ -264,7 +256,7 @@ static size_t scheme_of(struct mk_str stored)
 {
 	size_t i = 0;
 
-	while (i < SCHEMES && !begins(stored, schemes[i].name))
+	while (i < SCHEMES && !str_begins(stored, schemes[i].name))
 		i++;
 	return i;
 }
@@ -306,11 +298,11 @@ static int read_5803(struct mk_arena *a, enum mk_hash h, struct mk_str rest, str
 
 int stored_keys(struct mk_arena *a, struct mk_str stored, enum mk_hash want, struct mk_scram_keys *out)
 {
-	if (!begins(stored, "SCRAM-"))
+	if (!str_begins(stored, "SCRAM-"))
 		return scram_read(a, stored, want, out);
 	for (enum mk_hash h = MK_SHA1; h < MK_HASH_LAST_; h++) {
 		const char *name = mk_arena_printf(a, "SCRAM-%s$", mk_hash_name(h));
-		if (begins(stored, name))
+		if (str_begins(stored, name))
 			return h == want ? read_5803(a, h, after(stored, strlen(name)), out) : 0;
 	}
 	return -MK_EINVAL;
@@ -349,25 +341,25 @@ static enum stored_answer check_named(struct mk_arena *a, struct mk_str stored, 
 
 	if (scheme < SCHEMES)
 		return check_scheme(a, scheme, stored, password);
-	if (begins(stored, "==") || begins(stored, "SCRAM-"))
+	if (str_begins(stored, "==") || str_begins(stored, "SCRAM-"))
 		return check_scram(a, stored, password);
-	if (begins(stored, "$argon2"))
+	if (str_begins(stored, "$argon2"))
 		return check_argon2(a, stored, password);
-	if (begins(stored, "$wp$"))
+	if (str_begins(stored, "$wp$"))
 		return check_wordpress(a, after(stored, 3), password);
 	if (is_crypted(stored))
 		return check_crypt(a, stored, password);
-	if (begins(stored, "pbkdf2_sha256$"))
+	if (str_begins(stored, "pbkdf2_sha256$"))
 		return check_pbkdf2(a, MK_SHA256, after(stored, 14), password);
-	if (begins(stored, "pbkdf2_sha1$"))
+	if (str_begins(stored, "pbkdf2_sha1$"))
 		return check_pbkdf2(a, MK_SHA1, after(stored, 12), password);
-	if (begins(stored, "scrypt$"))
+	if (str_begins(stored, "scrypt$"))
 		return check_scrypt(a, after(stored, 7), password);
-	if (begins(stored, "argon2$"))
+	if (str_begins(stored, "argon2$"))
 		return check_argon2(a, after(stored, 6), password);
-	if (begins(stored, "bcrypt$$"))
+	if (str_begins(stored, "bcrypt$$"))
 		return check_crypt(a, after(stored, 7), password);
-	if (begins(stored, "bcrypt_sha256$$"))
+	if (str_begins(stored, "bcrypt_sha256$$"))
 		return check_crypt(a, after(stored, 14), in_hex(a, password));
 	return STORED_UNKNOWN;
 }
@@ -382,7 +374,7 @@ struct mk_str stored_plain(struct mk_str stored, bool may_be_plain)
 		return schemes[scheme].kind == CLEAR ? after(stored, strlen(schemes[scheme].name))
 			: MK_STR_NONE;
 	for (size_t i = 0; i < sizeof others / sizeof *others; i++)
-		if (begins(stored, others[i]))
+		if (str_begins(stored, others[i]))
 			return MK_STR_NONE;
 	return may_be_plain && !is_crypted(stored) ? stored : MK_STR_NONE;
 }

@@ -7,7 +7,7 @@ if HAVE_CURL
 plugin_PROGRAMS += modules/acme.so
 modules_acme_so_SOURCES = $(acme_pure_sources) $(spawn_sources) plugins/acme/acme.c plugins/acme/acme.h \
 	plugins/acme/challenge.c plugins/acme/client.c plugins/acme/client.h plugins/acme/domains.c \
-	plugins/acme/hook.c plugins/acme/json.h plugins/acme/lookup.c plugins/acme/order.c plugins/acme/renew.c \
+	plugins/acme/hook.c plugins/acme/lookup.c plugins/acme/order.c plugins/acme/renew.c \
 	plugins/acme/probe.c plugins/acme/status.c plugins/acme/tables.c plugins/acme/wait.c plugins/acme/wanted.c
 modules_acme_so_CPPFLAGS = $(PLUGIN_CPPFLAGS) -D_GNU_SOURCE
 modules_acme_so_CFLAGS = $(PLUGIN_CFLAGS) $(GNUTLS_CFLAGS)

@@ -14,7 +14,6 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
-#include "json.h"
 #include "names.h"
 #include "policy.h"
 

@@ -4,6 +4,7 @@
  * The CA may connect to any node, so all nodes get the answers first. Each message is the whole set, which
  * also clears what a lost node has left behind. Messages and HTTP requests are handled on workers.
  */
+#include "../lib/json-members/json_members.h"
 #include "acme.h"
 
 #include "keys.h"
@@ -15,8 +16,8 @@
 /* The set is an object: token to key authorization, or host to { certificate, key }. */
 static bool install(void *inst, const char *host, const struct mk_json *answer)
 {
-	const struct mk_certificate c = { mk_json_text(mk_json_get(answer, "certificate"), NULL),
-		mk_json_text(mk_json_get(answer, "key"), "") };
+	const struct mk_certificate c = { json_optional_at(answer, "certificate"),
+		json_text_at(answer, "key") };
 
 	if (c.certificate != NULL)
 		mk_certificate_install_challenge(inst, PROTOCOL, host, &c);
@@ -53,7 +54,7 @@ static void on_http(struct mk_inst *i, const struct mk_http *h, struct mk_http_r
 	const char *token = h->path(r) + strnlen(h->path(r), sizeof CHALLENGE_PATH - 1), *answer;
 
 	pthread_mutex_lock(&acme->lock);
-	answer = mk_json_text(mk_json_get(acme->challenges, token), NULL);
+	answer = json_optional_at(acme->challenges, token);
 	h->status(r, answer != NULL ? 200 : 404);
 	h->write(r, mk_strz(answer != NULL ? answer : CHALLENGE_UNKNOWN));
 	pthread_mutex_unlock(&acme->lock);
@@ -135,7 +136,7 @@ const char *challenge_publish(struct mk_inst *i, const struct settings *s, struc
 	for (size_t k = 0; k < n; k++)
 		if (!add_answer(a, set, s->challenge, &v[k]))
 			error = "the certificate for the challenge could not be made";
-	text = json_finish(a, &set);
+	text = json_finish(a, &set).p;
 	return error == NULL && wait_for_worker(i, send_to_nodes, text) < 0 ? INTERRUPTED : error;
 }
 

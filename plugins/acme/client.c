@@ -8,6 +8,7 @@
 #include <meerkat/server.h>
 
 #include "../lib/base64url/base64url.h"
+#include "../lib/json-members/json_members.h"
 #include "keys.h"
 
 #define PROBLEM "urn:ietf:params:acme:error:"
@@ -56,14 +57,14 @@ bool client_fail(struct client *c, const char *error)
 
 const char *client_describe(struct client *c, const struct mk_json *problem)
 {
-	const char *type = json_text(problem, "type");
+	const char *type = json_text_at(problem, "type");
 	char *line;
 
 	if (*type == '\0')
 		return "the CA gave no reason";
 	if (strncmp(type, PROBLEM, sizeof PROBLEM - 1) == 0)
 		type += sizeof PROBLEM - 1;
-	line = mk_arena_printf(c->arena, "%.500s (%.60s)", json_text(problem, "detail"), type);
+	line = mk_arena_printf(c->arena, "%.500s (%.60s)", json_text_at(problem, "detail"), type);
 	for (char *p = line; *p != '\0'; p++)
 		if (*p < ' ' || *p > '~')
 			*p = '?';
@@ -128,7 +129,7 @@ static const char *sign(struct client *c, struct mk_json *header, const char *pa
 	uint8_t mac[32];
 
 	json_put_text(header, "alg", mac_key.n > 0 ? "HS256" : "ES256");
-	head = json_finish(a, &header);
+	head = json_finish(a, &header).p;
 	head = base64url(a, head, strlen(head));
 	payload = base64url(a, payload, strlen(payload));
 	input = mk_arena_printf(a, "%s.%s", head, payload);
@@ -155,7 +156,7 @@ static bool post_once(struct client *c, const char *url, const char *payload)
 	struct mk_json *header;
 	const char *jws;
 
-	if (c->nonce == NULL && !request(c, "HEAD", json_text(c->directory, "newNonce"), NULL))
+	if (c->nonce == NULL && !request(c, "HEAD", json_text_at(c->directory, "newNonce"), NULL))
 		return false;
 	if (c->nonce == NULL)
 		return client_fail(c, "the CA sent no nonce");
@@ -173,7 +174,7 @@ static bool post_once(struct client *c, const char *url, const char *payload)
 
 bool client_is_problem(const struct client *c, const char *type)
 {
-	return mk_streq(json_text(c->body, "type"), mk_arena_printf(c->arena, PROBLEM "%s", type));
+	return mk_streq(json_text_at(c->body, "type"), mk_arena_printf(c->arena, PROBLEM "%s", type));
 }
 
 static bool is_temporary(const struct client *c, bool is_repeatable)
@@ -243,7 +244,7 @@ static bool read_directory(struct client *c)
 		return true;
 	if (!converse(c, c->settings->directory, NULL, false))
 		return false;
-	if (*json_text(c->body, "newOrder") == '\0')
+	if (*json_text_at(c->body, "newOrder") == '\0')
 		return client_fail(c, "the setting 'directory' does not lead to an ACME directory");
 	c->directory = mk_json_share(c->body);
 	return true;
@@ -269,7 +270,7 @@ static bool send_account(struct client *c, const char *jwk)
 {
 	const struct settings *s = c->settings;
 	bool is_new = *c->account.url == '\0';
-	const char *url = is_new ? json_text(c->directory, "newAccount") : c->account.url;
+	const char *url = is_new ? json_text_at(c->directory, "newAccount") : c->account.url;
 	struct mk_json *payload = mk_json_object(), *contact = mk_json_array();
 
 	if (*s->email != '\0')
@@ -279,7 +280,7 @@ static bool send_account(struct client *c, const char *jwk)
 		mk_json_put(payload, "termsOfServiceAgreed", mk_json_new_bool(true));
 	if (is_new && s->eab_id != NULL)
 		put_json(payload, "externalAccountBinding", external_binding(c, url, jwk));
-	if (!client_create(c, url, json_finish(c->arena, &payload)))
+	if (!client_create(c, url, json_finish(c->arena, &payload).p))
 		return false;
 	if (is_new && (url = mk_http_client_header(c->response, "Location")) == NULL)
 		return client_fail(c, "the CA sent no URL for the account");
@@ -325,7 +326,7 @@ static bool is_deactivated(struct client *c)
 		return true;
 	if (!client_post(c, c->account.url, ""))
 		return client_is_problem(c, "unauthorized");
-	status = json_text(c->body, "status");
+	status = json_text_at(c->body, "status");
 	return mk_streq(status, "deactivated") || mk_streq(status, "revoked");
 }
 
@@ -356,13 +357,13 @@ bool client_renewal_window(struct client *c, const char *id, struct window *out)
 	const struct mk_json *window;
 	const char *base;
 
-	if (!read_directory(c) || *(base = json_text(c->directory, "renewalInfo")) == '\0')
+	if (!read_directory(c) || *(base = json_text_at(c->directory, "renewalInfo")) == '\0')
 		return false;
 	if (!converse(c, mk_arena_printf(c->arena, "%s%s%s", base,
 			base[strlen(base) - 1] == '/' ? "" : "/", id), NULL, false))
 		return false;
 	window = mk_json_get(c->body, "suggestedWindow");
 	out->retry_after_ms = c->response->retry_after_ms;
-	return mk_time_parse(mk_strz(json_text(window, "start")), &out->start) == 0 &&
-		mk_time_parse(mk_strz(json_text(window, "end")), &out->end) == 0 && out->start < out->end;
+	return mk_time_parse(mk_strz(json_text_at(window, "start")), &out->start) == 0 &&
+		mk_time_parse(mk_strz(json_text_at(window, "end")), &out->end) == 0 && out->start < out->end;
 }

@@ -5,6 +5,7 @@
 
 #include <meerkat/backoff.h>
 
+#include "../lib/json-members/json_members.h"
 #include "keys.h"
 
 #define POLL_LIMIT_MS 300000           /* for the validations, and again for issuing */
@@ -29,7 +30,7 @@ struct progress {
 
 static bool has_status(const struct client *c, const char *status)
 {
-	return mk_streq(json_text(c->body, "status"), status);
+	return mk_streq(json_text_at(c->body, "status"), status);
 }
 
 static void refuse(struct progress *p, const char *name, const char *reason)
@@ -50,10 +51,11 @@ static void find_rejected_names(struct progress *p)
 
 	if (mk_json_count(list) == 0 && client_is_problem(c, "rejectedIdentifier"))
 		NAMES_EACH(name, c->arena, p->order->names)
-			if (strstr(json_text(c->body, "detail"), mk_arena_printf(c->arena, "\"%s\"", name)))
+			if (strstr(json_text_at(c->body, "detail"),
+				mk_arena_printf(c->arena, "\"%s\"", name)))
 				refuse(p, name, client_describe(c, c->body));
 	for (size_t k = 0; k < mk_json_count(list); k++) {
-		const char *name = json_text(mk_json_get(mk_json_at(list, k), "identifier"), "value");
+		const char *name = json_text_at(mk_json_get(mk_json_at(list, k), "identifier"), "value");
 
 		if (names_has(p->order->names, name))
 			refuse(p, name, client_describe(c, mk_json_at(list, k)));
@@ -94,14 +96,13 @@ static bool post_order(struct client *c, const char *names, const char *replaces
 		mk_json_put(identifiers, NULL, identifier);
 	}
 	mk_json_put(payload, "identifiers", identifiers);
-	if (replaces != NULL)
-		json_put_text(payload, "replaces", replaces);
-	return client_create(c, json_text(c->directory, "newOrder"), json_finish(c->arena, &payload));
+	json_put_optional(payload, "replaces", replaces);
+	return client_create(c, json_text_at(c->directory, "newOrder"), json_finish(c->arena, &payload).p);
 }
 
 static bool create(struct client *c, const struct order *o)
 {
-	const char *replaces = *json_text(c->directory, "renewalInfo") != '\0' ? o->replaces : NULL;
+	const char *replaces = *json_text_at(c->directory, "renewalInfo") != '\0' ? o->replaces : NULL;
 
 	if (post_order(c, o->names, replaces))
 		return true;
@@ -116,7 +117,8 @@ static const struct mk_json *our_challenge(const struct client *c)
 	const struct mk_json *list = mk_json_get(c->body, "challenges");
 
 	for (size_t k = 0; k < mk_json_count(list); k++)
-		if (mk_streq(json_text(mk_json_at(list, k), "type"), challenge_names[c->settings->challenge]))
+		if (mk_streq(json_text_at(mk_json_at(list, k), "type"),
+			challenge_names[c->settings->challenge]))
 			return mk_json_at(list, k);
 	return NULL;
 }
@@ -137,13 +139,13 @@ static bool read_authorization(struct progress *p, const char *url, const char *
 		return false;
 	if (has_status(c, "valid"))
 		return true;
-	host = mk_arena_strdup(a, json_text(mk_json_get(c->body, "identifier"), "value"));
+	host = mk_arena_strdup(a, json_text_at(mk_json_get(c->body, "identifier"), "value"));
 	name = mk_json_bool(mk_json_get(c->body, "wildcard"), false) ? mk_arena_printf(a, "*.%s", host)
 		: host;
 	/* The name becomes an argument of the operator's hook. */
 	if (!names_has(p->order->names, name) || p->n == NAMES_MAX)
 		return client_fail(c, "the CA asks to validate a name that was not ordered");
-	token = mk_arena_strdup(a, json_text(our_challenge(c), "token"));
+	token = mk_arena_strdup(a, json_text_at(our_challenge(c), "token"));
 	if (!has_status(c, "pending") || !is_token(token)) {
 		refuse(p, name, mk_arena_printf(a, "the CA offers no usable %s challenge",
 			challenge_names[c->settings->challenge]));
@@ -153,7 +155,7 @@ static bool read_authorization(struct progress *p, const char *url, const char *
 		mk_arena_printf(a, "%s.%s", token, thumbprint) };
 	p->pending[p->n].name = name;
 	p->pending[p->n].url = url;
-	p->pending[p->n++].challenge_url = mk_arena_strdup(a, json_text(our_challenge(c), "url"));
+	p->pending[p->n++].challenge_url = mk_arena_strdup(a, json_text_at(our_challenge(c), "url"));
 	return true;
 }
 
@@ -234,7 +236,7 @@ static bool send_request(struct progress *p, const char *url)
 static bool finalize(struct progress *p)
 {
 	struct client *c = p->client;
-	const char *url = mk_arena_strdup(c->arena, json_text(c->body, "finalize"));
+	const char *url = mk_arena_strdup(c->arena, json_text_at(c->body, "finalize"));
 
 	if (send_request(p, url))
 		return true;
@@ -258,7 +260,7 @@ static bool complete(struct progress *p)
 
 	if (has_status(c, "ready") && (!finalize(p) || !poll_resource(p, p->stored.url, "ready")))
 		return false;
-	if (!expect_status(c, "valid") || !client_post(c, json_text(c->body, "certificate"), ""))
+	if (!expect_status(c, "valid") || !client_post(c, json_text_at(c->body, "certificate"), ""))
 		return false;
 	p->order->issued = (struct mk_certificate){ c->response->body.p, p->stored.key };
 	return true;

@@ -5,6 +5,8 @@
 
 #include <meerkat/gauge.h>
 
+#include "../lib/command-results/command_results.h"
+
 #define PAGE 1000
 #define FINDINGS_MAX 20                /* of one state                          */
 
@@ -132,14 +134,6 @@ void status_health(struct mk_inst *i, struct mk_check *c, struct mk_store *st)
 				count[state] - FINDINGS_MAX, states[state].finding);
 }
 
-static void put_time(struct mk_cmd *c, const char *key, int64_t ms)
-{
-	char text[32];
-
-	mk_time_format(text, ms);
-	mk_cmd_str(c, key, ms != 0 ? text : NULL);
-}
-
 static void put_row(struct mk_cmd *c, const struct settings *s, const struct record *r)
 {
 	struct mk_arena *a = mk_arena_new();
@@ -148,9 +142,9 @@ static void put_row(struct mk_cmd *c, const struct settings *s, const struct rec
 
 	mk_cmd_str(c, "domain", r->domain);
 	mk_cmd_str(c, "state", states[status.state].name);
-	put_time(c, "not_after", r->not_after);
-	put_time(c, "renew_at", r->renew_at);
-	put_time(c, "retry_at", status.state != VALID && r->failures > 0 ? retry_at : 0);
+	cmd_optional_time(c, "not_after", r->not_after);
+	cmd_optional_time(c, "renew_at", r->renew_at);
+	cmd_optional_time(c, "retry_at", status.state != VALID && r->failures > 0 ? retry_at : 0);
 	mk_cmd_int(c, "failures", r->failures);
 	mk_cmd_str(c, "missing", status.missing);
 	mk_cmd_str(c, "problem", status.problem);

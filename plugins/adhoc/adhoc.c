@@ -12,6 +12,8 @@
 #include <meerkat/svc/adhoc.h>
 #include <meerkat/workaround.h>
 
+#include "../lib/sessions/sessions.h"
+
 #define NS "http://jabber.org/protocol/commands"
 
 enum {
@@ -641,15 +643,7 @@ static int action_of(const char *name)
 /* A service has no sessions: the asker's is at home here, too. */
 static struct mk_session *session_of(const struct mk_iq_req *r, uint32_t where)
 {
-	struct mk_jid *user;
-	struct mk_entity *e;
-
-	if (where != MK_ADHOC_SERVICE)
-		return mk_iq_session(r);
-	user = mk_jid_to_bare(mk_iq_from(r));
-	e = mk_entity_find(user);
-	mk_jid_unref(&user);
-	return e != NULL ? mk_entity_session(e, mk_jid_resource(mk_iq_from(r))) : NULL;
+	return where == MK_ADHOC_SERVICE ? session_of_client(mk_iq_from(r)) : mk_iq_session(r);
 }
 
 static enum mk_verdict on_command(struct mk_inst *i, struct mk_iq_req *r, uint32_t where)

@@ -14,6 +14,8 @@
 #include <meerkat/svc/logins.h>
 #include <stdio.h>
 
+#include "../lib/json-members/json_members.h"
+
 #define NS     NS_ADMIN
 #define VERIFY "password-verify"       /* the one field that may stay empty     */
 
@@ -177,11 +179,6 @@ struct mk_str admin_lines(const struct mk_adhoc *h, struct mk_adhoc_call *c, con
 	return all;
 }
 
-static const char *text_of(const struct mk_json *row, const char *key)
-{
-	return mk_json_text(mk_json_get(row, key), "");
-}
-
 int admin_failed(const struct mk_adhoc *h, struct mk_adhoc_call *c, const struct mk_json *answer)
 {
 	static const struct { const char *code; uint16_t error; } errors[] = {
@@ -193,9 +190,9 @@ int admin_failed(const struct mk_adhoc *h, struct mk_adhoc_call *c, const struct
 	uint16_t error = MK_ERR_INTERNAL_SERVER_ERROR;
 
 	for (size_t k = 0; k < sizeof errors / sizeof *errors; k++)
-		if (strcmp(text_of(answer, "code"), errors[k].code) == 0)
+		if (strcmp(json_text_at(answer, "code"), errors[k].code) == 0)
 			error = errors[k].error;
-	return h->fail(c, error, text_of(answer, "error"));
+	return h->fail(c, error, json_text_at(answer, "error"));
 }
 
 void admin_note_more(const struct mk_adhoc *h, struct mk_adhoc_call *c, const char *command,
@@ -203,10 +200,11 @@ void admin_note_more(const struct mk_adhoc *h, struct mk_adhoc_call *c, const ch
 {
 	if (!mk_json_bool(mk_json_get(answer, "more"), false))
 		return;
-	h->note(c, MK_ADHOC_WARN, *text_of(answer, "next") == '\0'
+	h->note(c, MK_ADHOC_WARN, *json_text_at(answer, "next") == '\0'
 		? "The list is not whole. Raise the limit to get more."
 		: mk_arena_printf(h->arena(c), "The list is not whole. For the next page, choose \"Any other "
-			"command\", then \"%s\", and set \"after\" to %s", command, text_of(answer, "next")));
+			"command\", then \"%s\", and set \"after\" to %s", command,
+			json_text_at(answer, "next")));
 }
 
 /* ---- the use cases --------------------------------------------------------------------------- */
@@ -242,11 +240,11 @@ static void show_contact(struct mk_elem *query, const struct mk_json *row)
 {
 	struct mk_elem *item = mk_elem_add(query, "item", NULL);
 
-	mk_elem_set(item, "jid", text_of(row, "contact"));
-	if (*text_of(row, "name") != '\0')
-		mk_elem_set(item, "name", text_of(row, "name"));
-	mk_elem_set(item, "subscription", text_of(row, "subscription"));
-	for (const char *g = text_of(row, "groups"); *g != '\0'; g += strcspn(g, ","), g += *g == ',')
+	mk_elem_set(item, "jid", json_text_at(row, "contact"));
+	if (*json_text_at(row, "name") != '\0')
+		mk_elem_set(item, "name", json_text_at(row, "name"));
+	mk_elem_set(item, "subscription", json_text_at(row, "subscription"));
+	for (const char *g = json_text_at(row, "groups"); *g != '\0'; g += strcspn(g, ","), g += *g == ',')
 		mk_elem_add_text(item, "group", NULL, (struct mk_str){ g, strcspn(g, ",") });
 }
 
@@ -337,7 +335,7 @@ static const struct use delete_motd = { .command = "announce motd-remove", .arg 
 /* A field of the answer to use.current; "" if there is none. */
 static const char *current_text(const struct mk_adhoc *h, struct mk_adhoc_call *c, const char *key)
 {
-	return text_of(mk_json_at(mk_json_get(h->told(c, 0), "rows"), 0), key);
+	return json_text_at(mk_json_at(mk_json_get(h->told(c, 0), "rows"), 0), key);
 }
 
 static void add_lines(struct mk_elem *field, const char *text)
@@ -370,8 +368,8 @@ static struct mk_json *args_of(const struct use *u, const struct mk_adhoc *h, st
 	struct mk_json *o = mk_json_object();
 
 	for (const struct arg *a = u->arg; a < u->arg + 2 && a->name != NULL; a++)
-		mk_json_put(o, a->name, mk_json_new_text(a->var == NULL ? mk_jid_domain(h->to(c))
-			: u->is_for_each ? h->value(c, a->var, n) : admin_lines(h, c, a->var)));
+		json_put_str(o, a->name, a->var == NULL ? mk_jid_domain(h->to(c))
+			: u->is_for_each ? h->value(c, a->var, n) : admin_lines(h, c, a->var));
 	if (u->has_pages)
 		mk_json_put(o, "limit", mk_json_new_int(LISTED));
 	if (u->activity != NULL)
@@ -379,7 +377,7 @@ static struct mk_json *args_of(const struct use *u, const struct mk_adhoc *h, st
 	if (u->flag != NULL)
 		mk_json_put(o, u->flag, mk_json_new_bool(true));
 	if (u->current != NULL && *current_text(h, c, "subject") != '\0')
-		mk_json_put(o, "subject", mk_json_new_text(mk_strz(current_text(h, c, "subject"))));
+		json_put_text(o, "subject", current_text(h, c, "subject"));
 	return o;
 }
 
@@ -434,11 +432,11 @@ static int run(const struct use *u, struct mk_inst *i, const struct mk_adhoc *h,
 	if (u->current != NULL && h->told(c, 0) == NULL) {
 		struct mk_json *args = mk_json_object();
 
-		mk_json_put(args, "domain", mk_json_new_text(mk_jid_domain(h->to(c))));
+		json_put_str(args, "domain", mk_jid_domain(h->to(c)));
 		return h->ask(c, admin_of(i, h, c), u->current, args);
 	}
 	if (u->current != NULL && !mk_json_bool(mk_json_get(h->told(c, 0), "ok"), false) &&
-	    !mk_streq(text_of(h->told(c, 0), "code"), "not-found"))
+	    !mk_streq(json_text_at(h->told(c, 0), "code"), "not-found"))
 		return admin_failed(h, c, h->told(c, 0));
 	if (u->field[0].var != NULL && h->stage(c) == 0)
 		return ask_for_form(u, h, c);
@@ -449,7 +447,7 @@ static int run(const struct use *u, struct mk_inst *i, const struct mk_adhoc *h,
 			return h->fail(c, MK_ERR_BAD_REQUEST, "A required field is empty.");
 	while (h->told(c, n) != NULL)
 		answer = h->told(c, n++);
-	if (answer != NULL && u->is_removal && mk_streq(text_of(answer, "code"), "not-found"))
+	if (answer != NULL && u->is_removal && mk_streq(json_text_at(answer, "code"), "not-found"))
 		return 0;
 	/* The accounts before the failure have been processed. */
 	if (answer != NULL && !mk_json_bool(mk_json_get(answer, "ok"), false))

@@ -7,14 +7,11 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-static const char *text_of(const struct mk_json *o, const char *key)
-{
-	return mk_json_text(mk_json_get(o, key), "");
-}
+#include "../lib/json-members/json_members.h"
 
 static bool is_type(const struct mk_json *arg, const char *type)
 {
-	return strcmp(text_of(arg, "type"), type) == 0;
+	return strcmp(json_text_at(arg, "type"), type) == 0;
 }
 
 /* Files are on the machine of whoever runs meerkatctl. */
@@ -32,7 +29,7 @@ static const struct mk_json *find(const struct mk_json *table, struct mk_str nam
 	const struct mk_jid *domain)
 {
 	for (size_t k = 0; k < mk_json_count(table); k++)
-		if (mk_str_eqz(name, text_of(mk_json_at(table, k), "name")) &&
+		if (mk_str_eqz(name, json_text_at(mk_json_at(table, k), "name")) &&
 		    is_offered(mk_json_at(table, k), domain))
 			return mk_json_at(table, k);
 	return NULL;
@@ -53,8 +50,9 @@ static int choose(const struct mk_adhoc *h, struct mk_adhoc_call *c, const struc
 
 		if (!is_offered(command, domain))
 			continue;
-		snprintf(label, sizeof label, "%s: %s", text_of(command, "name"), text_of(command, "doc"));
-		mk_form_add_option(f, label, text_of(command, "name"));
+		snprintf(label, sizeof label, "%s: %s", json_text_at(command, "name"),
+			json_text_at(command, "doc"));
+		mk_form_add_option(f, label, json_text_at(command, "name"));
 	}
 	h->go_on(c, MK_ADHOC_NEXT);
 	return 0;
@@ -68,7 +66,7 @@ static void add_field(const struct mk_adhoc *h, struct mk_adhoc_call *c, struct 
 		: is_type(arg, "words") ? "text-multi" : mk_json_count(words) != 0 ? "list-single"
 		: is_type(arg, "jid") ? "jid-single" : "text-single";
 	const char *domain = is_type(arg, "domain") ? mk_jid_full(h->to(c)) : NULL;
-	struct mk_elem *f = h->field(x, text_of(arg, "name"), type, text_of(arg, "doc"), domain);
+	struct mk_elem *f = h->field(x, json_text_at(arg, "name"), type, json_text_at(arg, "doc"), domain);
 
 	for (size_t k = 0; k < mk_json_count(words); k++)
 		mk_form_add_option(f, NULL, mk_json_text(mk_json_at(words, k), ""));
@@ -79,7 +77,7 @@ static void add_field(const struct mk_adhoc *h, struct mk_adhoc_call *c, struct 
 static int ask_for_args(const struct mk_adhoc *h, struct mk_adhoc_call *c, const struct mk_json *command)
 {
 	const struct mk_json *args = mk_json_get(command, "args");
-	struct mk_elem *x = h->form(c, text_of(command, "name"), text_of(command, "doc"));
+	struct mk_elem *x = h->form(c, json_text_at(command, "name"), json_text_at(command, "doc"));
 
 	for (size_t k = 0; k < mk_json_count(args); k++)
 		add_field(h, c, x, mk_json_at(args, k));
@@ -95,15 +93,15 @@ static struct mk_json *args_of(const struct mk_adhoc *h, struct mk_adhoc_call *c
 
 	for (size_t k = 0; k < mk_json_count(args); k++) {
 		const struct mk_json *arg = mk_json_at(args, k);
-		struct mk_str v = admin_lines(h, c, text_of(arg, "name"));
+		struct mk_str v = admin_lines(h, c, json_text_at(arg, "name"));
 		bool is = false;
 
 		if (v.n == 0)
 			continue;
 		if (is_type(arg, "flag") && mk_form_bool(v, &is) == 0)
-			mk_json_put(o, text_of(arg, "name"), mk_json_new_bool(is));
+			mk_json_put(o, json_text_at(arg, "name"), mk_json_new_bool(is));
 		else
-			mk_json_put(o, text_of(arg, "name"), mk_json_new_text(v));
+			mk_json_put(o, json_text_at(arg, "name"), mk_json_new_text(v));
 	}
 	return o;
 }
@@ -137,7 +135,7 @@ static bool add_column(void *arg, const char *key, const struct mk_json *value)
 static void show(const struct mk_adhoc *h, struct mk_adhoc_call *c, const struct mk_json *answer)
 {
 	const struct mk_json *rows = mk_json_get(answer, "rows");
-	const char *text = mk_json_text(mk_json_get(answer, "text"), NULL);
+	const char *text = json_optional_at(answer, "text");
 	struct row r = { .a = h->arena(c) };
 	struct mk_elem *x;
 
@@ -179,10 +177,10 @@ int run_any(struct mk_inst *i, const struct mk_adhoc *h, struct mk_adhoc_call *c
 	if (h->stage(c) == 1 && mk_json_count(mk_json_get(command, "args")) != 0)
 		return ask_for_args(h, c, command);
 	if (answer == NULL)
-		return h->ask(c, domain, text_of(command, "name"), args_of(h, c, command));
+		return h->ask(c, domain, json_text_at(command, "name"), args_of(h, c, command));
 	if (!mk_json_bool(mk_json_get(answer, "ok"), false))
 		return admin_failed(h, c, answer);
 	show(h, c, answer);
-	admin_note_more(h, c, text_of(command, "name"), answer);
+	admin_note_more(h, c, json_text_at(command, "name"), answer);
 	return 0;
 }

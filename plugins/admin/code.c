@@ -14,6 +14,7 @@
 #include <meerkat/rights.h>
 #include <pthread.h>
 
+#include "../lib/command-results/command_results.h"
 #include "../lib/qr/qr.h"
 #include "../lib/totp/totp.h"
 
@@ -191,8 +192,6 @@ int run_code(struct mk_inst *i, const struct mk_adhoc *h, struct mk_adhoc_call *
 
 /* ---- commands --------------------------------------------------------------------------------- */
 
-static int away(struct mk_cmd *c) { return mk_cmd_fail(c, -MK_EAGAIN, "storage does not answer"); }
-
 static int check_address(struct mk_cmd *c, const struct mk_jid *who)
 {
 	if (mk_jid_local(who).n == 0 || !mk_jid_is_bare(who))
@@ -261,7 +260,7 @@ static int run_make(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	if (r < 0)
 		return r;
 	if (mk_put(st, &admin_code_table, row, MK_ANY) != MK_STORE_OK)
-		return away(c);
+		return cmd_no_storage(c);
 	mk_rights_changed(who, MK_CHANGE_CREDENTIALS);
 	mk_cmd_str(c, "secret", secret);
 	mk_cmd_str(c, "url", url_of(a, who, secret));
@@ -277,7 +276,7 @@ static int run_status(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 
 	(void)i;
 	if (has == MK_AUTH_LATER)
-		return away(c);
+		return cmd_no_storage(c);
 	mk_cmd_bool(c, "enabled", has == MK_AUTH_YES);
 	return 0;
 }
@@ -296,7 +295,7 @@ static int run_remove(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	if (has != MK_AUTH_YES || mk_account_end_second_factor(st, who) < 0 ||
 	    mk_delete(st, &admin_code_table, key) > MK_STORE_NOTFOUND ||
 	    mk_account_end_second_factor(st, who) < 0)
-		return away(c);
+		return cmd_no_storage(c);
 	return 0;
 }
 

@@ -3,6 +3,7 @@
  *
  * Runs in jobs. Grants go before revocations, so that a mistyped address takes nobody's rights.
  */
+#include "../lib/text/text.h"
 #include "admin.h"
 
 #define FIELD "adminjids"
@@ -13,10 +14,7 @@ struct names { const char **v; uint32_t n; };
 
 static bool has(const struct names *l, const char *name)
 {
-	for (uint32_t k = 0; k < l->n; k++)
-		if (mk_streq(l->v[k], name))
-			return true;
-	return false;
+	return text_is_among(name, l->v, l->n);
 }
 
 static struct names stored_names(struct mk_arena *a, const struct mk_json *rows)

@@ -18,6 +18,8 @@
 #include <meerkat/table_home.h>
 #include <pthread.h>
 
+#include "../lib/command-results/command_results.h"
+
 enum { C_DOMAIN, C_NAME, C_ACCOUNT, C_SINCE };
 static const struct mk_column columns[] = {
 	[C_DOMAIN] = { "domain", MK_TEXT, MK_COL_PARTITION },
@@ -192,7 +194,7 @@ static int run_grant(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 
 	if (account == NULL)
 		return -MK_ENOENT;
-	return grant(i, st, account) < 0 ? mk_cmd_fail(c, -MK_EAGAIN, "storage does not answer") : 0;
+	return grant(i, st, account) < 0 ? cmd_no_storage(c) : 0;
 }
 
 static int run_revoke(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
@@ -203,7 +205,7 @@ static int run_revoke(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	if (r == 0 && mk_account_rights(account) == MK_RIGHTS_NONE)
 		r = mk_maker_end(st, account);
 	if (r == -MK_EAGAIN)
-		return mk_cmd_fail(c, r, "storage does not answer");
+		return cmd_storage_error(c, r);
 	if (mk_account_rights(account) == MK_RIGHTS_SERVER)
 		return mk_cmd_fail(c, -MK_ECONFLICT, "%s remains an administrator: remove the address from "
 			"'administrators' in the configuration", mk_jid_full(account));
@@ -212,15 +214,12 @@ static int run_revoke(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 
 static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 {
-	char time[32];
-
 	(void)i, (void)st;
 	pthread_rwlock_rdlock(&lock);
 	for (const struct grant *g = grants; g != NULL; g = g->next) {
-		mk_time_format(time, mk_uid_time(g->since));
 		mk_cmd_row(c);
 		mk_cmd_str(c, "jid", mk_jid_full(g->account));
-		mk_cmd_str(c, "since", time);
+		cmd_time(c, "since", mk_uid_time(g->since));
 	}
 	pthread_rwlock_unlock(&lock);
 	return 0;

@@ -12,6 +12,8 @@
 #include <meerkat/svc/portable.h>
 #include <meerkat/table_home.h>
 
+#include "../lib/command-results/command_results.h"
+
 #define NAME "admin"
 
 static const struct mk_column columns[] = {
@@ -122,8 +124,6 @@ int admin_password_start(struct mk_inst *i)
 
 /* ---- commands --------------------------------------------------------------------------------- */
 
-static int away(struct mk_cmd *c) { return mk_cmd_fail(c, -MK_EAGAIN, "storage does not answer"); }
-
 /*
  * Writes the row and its setter, in such an order that a failure leaves no password without its setter. If
  * admin@DOMAIN changes its own password, the setter stays. Then ends the streams that were opened with the
@@ -140,7 +140,7 @@ static int store(struct mk_cmd *c, struct mk_store *st, const struct mk_jid *dom
 		(login != NULL || admin_setter_put(st, domain, NULL) == 0);
 
 	mk_jid_unref(&login);
-	return is_done ? 0 : away(c);
+	return is_done ? 0 : cmd_no_storage(c);
 }
 
 static int run_set(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
@@ -172,7 +172,7 @@ static int run_remove(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	(void)i;
 	if (r == -MK_ENOENT)
 		return mk_cmd_fail(c, -MK_ENOENT, "%s has no such password", mk_jid_full(domain));
-	return r < 0 ? away(c) : 0;
+	return r < 0 ? cmd_no_storage(c) : 0;
 }
 
 #define DOMAIN { "domain", MK_ARG_DOMAIN, false, "the domain" }

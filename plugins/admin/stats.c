@@ -1,15 +1,11 @@
 /*
  * admin/stats.c - "user-stats" of XEP-0133, from the answers of two commands. Runs in jobs.
  */
+#include "../lib/json-members/json_members.h"
 #include "admin.h"
 
 enum { USAGE, SESSIONS, COMMANDS };
 static const char *const commands[COMMANDS] = { [USAGE] = "account usage", [SESSIONS] = "session info" };
-
-static const char *text_of(const struct mk_json *o, const char *key)
-{
-	return mk_json_text(mk_json_get(o, key), "");
-}
 
 static int ask_for_form(const struct mk_adhoc *h, struct mk_adhoc_call *c)
 {
@@ -28,8 +24,8 @@ static void show_sessions(struct mk_elem *x, const struct mk_json *rows)
 	struct mk_elem *resources = mk_form_add_field(x, "onlineresources", "text-multi", "Resources", NULL);
 
 	for (size_t k = 0; k < mk_json_count(rows); k++) {
-		const char *address = text_of(mk_json_at(rows, k), "address");
-		const char *slash = strchr(text_of(mk_json_at(rows, k), "jid"), '/');
+		const char *address = json_text_at(mk_json_at(rows, k), "address");
+		const char *slash = strchr(json_text_at(mk_json_at(rows, k), "jid"), '/');
 
 		if (*address != '\0')
 			mk_form_add_value(addresses, mk_strz(address));
@@ -42,9 +38,10 @@ static void show_roster_size(struct mk_arena *a, struct mk_elem *x, const struct
 {
 	for (size_t k = 0; k < mk_json_count(rows); k++) {
 		const struct mk_json *row = mk_json_at(rows, k);
-		long long count = mk_json_int(mk_json_get(row, "count"), 0);
+		long long count = json_int_at(row, "count");
 
-		if (mk_streq(text_of(row, "plugin"), "roster") && mk_streq(text_of(row, "quota"), "contacts"))
+		if (mk_streq(json_text_at(row, "plugin"), "roster") &&
+			mk_streq(json_text_at(row, "quota"), "contacts"))
 			mk_form_add_field(x, "rostersize", "text-single", "Contacts",
 				mk_arena_printf(a, "%lld", count));
 	}
@@ -63,12 +60,12 @@ int run_user_stats(struct mk_inst *i, const struct mk_adhoc *h, struct mk_adhoc_
 		return h->fail(c, MK_ERR_BAD_REQUEST, "A required field is empty.");
 	for (uint32_t n = 0; n < COMMANDS; n++) {
 		const struct mk_json *answer = h->told(c, n);
-		bool is_offline = n == SESSIONS && mk_streq(text_of(answer, "code"), "not-found");
+		bool is_offline = n == SESSIONS && mk_streq(json_text_at(answer, "code"), "not-found");
 
 		if (answer == NULL) {
 			struct mk_json *args = mk_json_object();
 
-			mk_json_put(args, "jid", mk_json_new_text(account));
+			json_put_str(args, "jid", account);
 			return h->ask(c, admin_of(i, h, c), commands[n], args);
 		}
 		if (!mk_json_bool(mk_json_get(answer, "ok"), false) && !is_offline)

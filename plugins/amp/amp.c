@@ -18,6 +18,9 @@
 #include <meerkat/svc/roster.h>
 #include <meerkat/workaround.h>
 
+#include "../lib/sessions/sessions.h"
+#include "../lib/text/text.h"
+
 #define NS_AMP    MK_NS_AMP
 #define NS_ERRORS "http://jabber.org/protocol/amp#errors"
 #define NS_STANZAS "urn:ietf:params:xml:ns:xmpp-stanzas"
@@ -58,14 +61,7 @@ static struct mk_workaround *const workarounds[] = { &wa_tell_all, &wa_rules, &w
 static const char *const actions[] = { "alert", "drop", "error", "notify" };
 static const char *const conditions[] = { "deliver", "expire-at", "match-resource" };
 
-static bool is_one_of(const char *word, const char *const *all, size_t n)
-{
-	for (size_t k = 0; k < n; k++)
-		if (mk_streq(word, all[k]))
-			return true;
-	return false;
-}
-#define IS_ONE_OF(word, all) is_one_of(word, all, sizeof(all) / sizeof *(all))
+#define IS_ONE_OF(word, all) text_is_among(word, all, sizeof(all) / sizeof *(all))
 
 /* A message's rules; NULL if it has none or is itself a status report. */
 static const struct mk_elem *rules_of(const struct mk_stanza *s)
@@ -222,16 +218,6 @@ static enum mk_verdict on_in(struct mk_inst *i, struct mk_ev_stanza *ev)
 
 struct fate { bool is_direct, is_stored, is_exact; };
 
-static bool has_client(const struct mk_entity *e)
-{
-	struct mk_session *s = e != NULL ? mk_entity_sessions(e) : NULL;
-
-	while (s != NULL && !(mk_session_is_open(s) && mk_session_is_reachable(s) &&
-	       mk_session_priority(s) >= 0 && !mk_session_is_dormant(s)))
-		s = mk_session_next(s);
-	return s != NULL;
-}
-
 /* Predicts how the message would be delivered, by RFC 6121 8.5. */
 static struct fate fate_of(struct mk_inst *i, const struct mk_ev_stanza *ev)
 {
@@ -248,7 +234,7 @@ static struct fate fate_of(struct mk_inst *i, const struct mk_ev_stanza *ev)
 		return (struct fate){ .is_direct = true, .is_exact = true };
 	if (is_full && !goes_to_account && (named == NULL || !mk_session_is_open(named)))
 		return (struct fate){ 0 };
-	if (has_client(e))
+	if (any_session(e, session_takes_messages))
 		return (struct fate){ .is_direct = true };
 	return (struct fate){ .is_exact = !is_full, .is_stored = type != MK_TYPE_HEADLINE &&
 		mk_stanza_may_wait(ev->stanza) && (mk_service_get(i, "offline", 1, &giver) != NULL ||

@@ -16,6 +16,9 @@
 #include <meerkat/update.h>
 #include <stdatomic.h>
 
+#include "../lib/command-results/command_results.h"
+#include "../lib/text/text.h"
+
 #define STEP_MS 1000
 #define PAGE    1000
 #define RATE    10000                  /* most in a second                      */
@@ -54,13 +57,6 @@ static const char *const states[] = { "running", "finished", "abort-error", "abo
 static _Atomic uint64_t news = 1;
 
 /* ---- sending ---------------------------------------------------------------------------------- */
-
-static const char *text_of(struct mk_store *st, const struct mk_value *v)
-{
-	struct mk_str s = mk_value_str(v);
-
-	return mk_arena_strndup(mk_store_arena(st), s.n != 0 ? s.p : "", s.n);
-}
 
 /* Sends to the next page of accounts, after the position in the row v. Returns their number, or an
  * error. *is_held_out: the server has had no room for all of them. */
@@ -118,7 +114,7 @@ static void go_on(struct mk_inst *i, struct mk_store *st, const struct mk_row *r
 	/* If a command has ended the broadcast meanwhile, its write wins. */
 	if (mk_put(st, &broadcast_table, v, row->version) == MK_STORE_OK && n <= 0)
 		mk_log(i, MK_NOTICE, "a broadcast has ended", "domain=%s id=%lld state=%s users=%lld",
-			text_of(st, &v[B_DOMAIN]), (long long)v[B_ID].as.i, states[v[B_STATE].as.i],
+			column_text(st, &v[B_DOMAIN]), (long long)v[B_ID].as.i, states[v[B_STATE].as.i],
 			(long long)v[B_PROCESSED].as.i);
 }
 
@@ -371,15 +367,6 @@ void broadcast_resume(struct mk_inst *i, const struct mk_jid *domain, const stru
 	mk_job(i, store_rest, rest_free, r);
 }
 
-static void tell_time(struct mk_cmd *c, const char *key, int64_t ms)
-{
-	char stamp[32];
-
-	if (ms != 0)
-		mk_time_format(stamp, ms);
-	mk_cmd_str(c, key, ms != 0 ? stamp : NULL);
-}
-
 static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 {
 	static const struct { const char *key; int column; } texts[] = { { "name", B_NAME },
@@ -395,13 +382,13 @@ static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 		mk_cmd_row(c);
 		mk_cmd_int(c, "id", v[B_ID].as.i);
 		for (size_t t = 0; t < sizeof texts / sizeof *texts; t++)
-			mk_cmd_str(c, texts[t].key, text_of(st, &v[texts[t].column]));
+			mk_cmd_str(c, texts[t].key, column_text(st, &v[texts[t].column]));
 		mk_cmd_str(c, "state", states[v[B_STATE].as.i & 3]);
 		mk_cmd_int(c, "rate", v[B_RATE].as.i);
 		mk_cmd_int(c, "recipients", v[B_RECIPIENTS].as.i);
 		mk_cmd_int(c, "processed", v[B_PROCESSED].as.i);
-		tell_time(c, "created", v[B_CREATED].as.i);
-		tell_time(c, "stopped", v[B_STOPPED].as.i);
+		cmd_optional_time(c, "created", v[B_CREATED].as.i);
+		cmd_optional_time(c, "stopped", v[B_STOPPED].as.i);
 	}
 	return r;
 }

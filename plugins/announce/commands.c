@@ -12,6 +12,8 @@
 #include <meerkat/compact.h>
 #include <meerkat/status.h>
 
+#include "../lib/json-members/json_members.h"
+
 /* An announcement for one domain, on its way to the workers' queues. */
 struct call {
 	struct mk_jid *domain;
@@ -24,8 +26,7 @@ static void call_free(void *data)
 	struct call *c = data;
 
 	mk_jid_unref(&c->domain);
-	if (c->s != NULL)
-		mk_stanza_unref(&c->s);
+	mk_stanza_unref(&c->s);
 	mk_free(c);
 }
 
@@ -67,8 +68,7 @@ static struct call *call_read(struct mk_str bytes)
 	} else {
 		c->id = mk_json_int(mk_json_get(o, "id"), 0);
 	}
-	if (o != NULL)
-		mk_json_free(&o);
+	mk_json_free(&o);
 	return c;
 }
 
@@ -91,8 +91,7 @@ static void tell(struct mk_inst *i, struct mk_store *st, struct mk_json *o, stru
 {
 	mk_json_put(o, "domain", mk_json_new_text(domain));
 	mk_cluster_tell(i, &(struct mk_cluster_msg){ .size = sizeof(struct mk_cluster_msg), .version = 1,
-		.name = "online", .node = MK_CLUSTER_ALL, .bytes = mk_json_write(mk_store_arena(st), o) });
-	mk_json_free(&o);
+		.name = "online", .node = MK_CLUSTER_ALL, .bytes = json_finish(mk_store_arena(st), &o) });
 }
 
 bool has_room_for(struct mk_cmd *c)

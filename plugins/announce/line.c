@@ -49,8 +49,7 @@ static void item_free(struct item *one)
 	waiting_bytes -= one->bytes;
 	mk_free(one->after);
 	mk_jid_unref(&one->to);
-	if (one->s != NULL)
-		mk_stanza_unref(&one->s);
+	mk_stanza_unref(&one->s);
 	mk_free(one);
 }
 

@@ -15,6 +15,10 @@
 #include <meerkat/cursor.h>
 #include <meerkat/table_home.h>
 
+#include "../lib/command-results/command_results.h"
+#include "../lib/elements/elements.h"
+#include "../lib/text/encode.h"
+
 #define NS_PUBSUB  "http://jabber.org/protocol/pubsub"
 #define NS_EVENT   "http://jabber.org/protocol/pubsub#event"
 #define READ       "rtbl-read"
@@ -160,10 +164,9 @@ static enum mk_store_status write_time(struct mk_store *st, const char *list)
 static struct mk_str digest_of(struct mk_arena *a, struct mk_str text)
 {
 	unsigned char bytes[32];
-	char *hex = mk_arena_alloc(a, 2 * sizeof bytes + 1);
 
 	mk_hash_digest(MK_SHA256, text.p, text.n, bytes);
-	return (struct mk_str){ hex, mk_hex_encode(hex, bytes, sizeof bytes) };
+	return (struct mk_str){ hex_text(a, bytes, sizeof bytes), 2 * sizeof bytes };
 }
 
 int rtbl_count(struct mk_inst *i, struct mk_store *st, const struct mk_jid *who)
@@ -208,8 +211,7 @@ static void reading_free(struct reading *r)
 
 	mk_jid_unref(&r->service);
 	mk_jid_unref(&r->subscriber);
-	if (r->page != NULL)
-		mk_arena_free(&r->page);
+	mk_arena_free(&r->page);
 	mk_arena_free(&a);
 }
 
@@ -280,15 +282,6 @@ static const char *last_of(struct mk_arena *a, const struct mk_elem *pubsub, uin
 	return items != 0 && last.n != 0 ? mk_arena_strndup(a, last.p, last.n) : NULL;
 }
 
-static uint32_t count_children(const struct mk_elem *e)
-{
-	uint32_t n = 0;
-
-	for (const struct mk_elem *c = mk_elem_first(e); c != NULL; c = mk_elem_next(c))
-		n++;
-	return n;
-}
-
 /* The ids of those children with that name. */
 static struct ids ids_of(struct mk_arena *a, const struct mk_elem *items, const char *name)
 {
@@ -311,8 +304,7 @@ static void on_page(struct mk_inst *i, const struct mk_stanza *answer, void *dat
 		fail(i, r, answer == NULL ? "no answer" : "the service refuses");
 		return;
 	}
-	if (r->page != NULL)
-		mk_arena_free(&r->page);
+	mk_arena_free(&r->page);
 	r->page = mk_arena_new();
 	r->ids = ids_of(r->page, items, "item");
 	r->last = last_of(r->page, pubsub, r->ids.n);
@@ -447,7 +439,7 @@ static int run_lists(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 		key_of(partition, conf->rtbl.v[k], MK_STR_NONE);
 		if (read_time(st, conf->rtbl.v[k], &time) != MK_STORE_OK ||
 		    mk_count_rows(st, &rtbl_table, partition, &all, &n) != MK_STORE_OK)
-			return mk_cmd_fail(c, -MK_EAGAIN, "storage does not answer");
+			return cmd_no_storage(c);
 		if (time != 0)
 			mk_time_format(text, time);
 		mk_cmd_row(c);

@@ -9,10 +9,10 @@
 #include <meerkat/carry.h>
 #include <meerkat/cursor.h>
 #include <meerkat/region.h>
+
+#include "../lib/command-results/command_results.h"
 #define DAY_MS INT64_C(86400000)
 #define MOST 100                       /* tokens of an account                  */
-
-static int away(struct mk_cmd *c) { return mk_cmd_fail(c, -MK_EAGAIN, "storage does not answer"); }
 
 /* ---- whose --------------------------------------------------------------------------------- */
 
@@ -62,7 +62,7 @@ static int each(struct mk_cmd *c, struct mk_store *st, const struct whose *w,
 		if (is_of(w, row->v) && !token_is_over(st, row->v) && !is_hidden(c, row->v) &&
 		    !fn(arg, row->v))
 			break;
-	return all.status == MK_STORE_OK ? 0 : away(c);
+	return all.status == MK_STORE_OK ? 0 : cmd_no_storage(c);
 }
 
 /* ---- create ----------------------------------------------------------------------------------- */
@@ -122,7 +122,7 @@ static int store_token(struct mk_cmd *c, struct mk_store *st, struct mk_value *v
 		v[MAKER_GENERATION] = mk_int(maker.generation);
 		r = maker_put(st, v, maker.name);
 	}
-	return r == 0 && mk_put(st, &tokens, v, MK_NEW) == MK_STORE_OK ? 0 : away(c);
+	return r == 0 && mk_put(st, &tokens, v, MK_NEW) == MK_STORE_OK ? 0 : cmd_no_storage(c);
 }
 
 static int run_create(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
@@ -131,7 +131,7 @@ static int run_create(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	int64_t days = mk_cmd_arg_int(c, "days", 0), now = mk_wall_ms();
 	struct whose w;
 	struct token t;
-	char *text, stamp[32];
+	char *text;
 	int r = whose_arg(c, &w);
 
 	(void)i;
@@ -150,9 +150,7 @@ static int run_create(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	}
 	mk_cmd_str(c, "id", t.id);
 	mk_cmd_str(c, "token", text);
-	if (days != 0)
-		mk_time_format(stamp, v[EXPIRES].as.i);
-	mk_cmd_str(c, "expires", days != 0 ? stamp : NULL);
+	cmd_time_if(c, "expires", days != 0, v[EXPIRES].as.i);
 	explicit_bzero(text, strlen(text));
 	return 0;
 }
@@ -168,22 +166,13 @@ static void tell_text(const struct listing *l, const char *key, const struct mk_
 	mk_cmd_str(l->c, key, s.n != 0 ? mk_arena_strndup(mk_store_arena(l->st), s.p, s.n) : NULL);
 }
 
-static void tell_time(const struct listing *l, const char *key, int64_t ms)
-{
-	char stamp[32];
-
-	if (ms != 0)
-		mk_time_format(stamp, ms);
-	mk_cmd_str(l->c, key, ms != 0 ? stamp : NULL);
-}
-
 static bool list_one(void *arg, const struct mk_value *v)
 {
 	struct listing *l = arg;
 	struct mk_maker maker;
 
 	if (maker_get(l->st, v, &maker) == -MK_EAGAIN) {
-		l->err = away(l->c);
+		l->err = cmd_no_storage(l->c);
 		return false;
 	}
 	mk_cmd_row(l->c);
@@ -193,9 +182,9 @@ static bool list_one(void *arg, const struct mk_value *v)
 	tell_text(l, "user", &v[USER]);
 	mk_cmd_bool(l->c, "read_only", v[ONLY_READS].as.i != 0);
 	tell_text(l, "commands", &v[COMMANDS]);
-	tell_time(l, "made", v[MADE].as.i);
-	tell_time(l, "expires", v[EXPIRES].as.i);
-	tell_time(l, "used", v[USED].as.i);
+	cmd_optional_time(l->c, "made", v[MADE].as.i);
+	cmd_optional_time(l->c, "expires", v[EXPIRES].as.i);
+	cmd_optional_time(l->c, "used", v[USED].as.i);
 	mk_cmd_str(l->c, "maker", maker.name[0] != '\0' ? maker.name : NULL);
 	return true;
 }
@@ -243,7 +232,7 @@ static int run_revoke(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	mk_jid_parse(f.user.n != 0 ? f.user : f.domain, &owner);
 	mk_rights_changed(owner, MK_CHANGE_OTHER);
 	mk_jid_unref(&owner);
-	return r < 0 ? away(c) : 0;
+	return r < 0 ? cmd_no_storage(c) : 0;
 }
 
 /* ---- the table ------------------------------------------------------------------------------------- */

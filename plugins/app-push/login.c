@@ -13,6 +13,7 @@
 
 #include "../lib/base64url/base64url.h"
 #include "../lib/es256/es256.h"
+#include "../lib/json-members/json_members.h"
 
 #define SECOND INT64_C(1000)
 #define APPLE_USE_MS (SECOND * 40 * 60)        /* Apple wants a new token every 20 to 60 minutes */
@@ -59,7 +60,7 @@ static const char *read_apple(struct login *l, const struct app *app, struct mk_
 
 static const char *member(struct login *l, const struct mk_json *o, const char *key)
 {
-	const char *text = mk_json_text(mk_json_get(o, key), NULL);
+	const char *text = json_optional_at(o, key);
 
 	return text != NULL ? mk_arena_strdup(l->arena, text) : NULL;
 }
@@ -76,7 +77,7 @@ static const char *read_google(struct login *l, struct mk_str file)
 	l->issuer = member(l, o, "client_email");
 	l->project = member(l, o, "project_id");
 	l->token_url = member(l, o, "token_uri");
-	has_key = read_key(l, mk_strz(mk_json_text(mk_json_get(o, "private_key"), NULL)), GNUTLS_PK_RSA);
+	has_key = read_key(l, mk_strz(json_optional_at(o, "private_key")), GNUTLS_PK_RSA);
 	mk_json_free(&o);
 	if (!has_key || l->issuer == NULL || l->project == NULL || l->token_url == NULL)
 		return "is not the key of a service account: it needs project_id, client_email, token_uri "
@@ -177,17 +178,11 @@ const char *login_project(const struct login *l) { return l->project; }
 
 /* ---- JWT (RFC 7515) ------------------------------------------------------------------------ */
 
-static void put_text(struct mk_json *o, const char *key, const char *text)
-{
-	mk_json_put(o, key, mk_json_new_text(mk_strz(text)));
-}
-
 /* Takes o. */
 static const char *encode(struct mk_arena *a, struct mk_json *o)
 {
-	struct mk_str text = mk_json_write(a, o);
+	struct mk_str text = json_finish(a, &o);
 
-	mk_json_free(&o);
 	return base64url(a, text.p, text.n);
 }
 
@@ -211,15 +206,14 @@ static const char *sign(const struct login *l, int64_t now_s, struct mk_arena *a
 	struct mk_json *head = mk_json_object(), *claims = mk_json_object();
 	const char *text, *encoded;
 
-	put_text(head, "alg", l->way == WAY_APNS ? "ES256" : "RS256");
-	if (l->key_id != NULL)
-		put_text(head, "kid", l->key_id);
-	put_text(claims, "iss", l->issuer);
+	json_put_text(head, "alg", l->way == WAY_APNS ? "ES256" : "RS256");
+	json_put_optional(head, "kid", l->key_id);
+	json_put_text(claims, "iss", l->issuer);
 	mk_json_put(claims, "iat", mk_json_new_int(now_s));
 	if (l->way == WAY_FCM) {
-		put_text(head, "typ", "JWT");
-		put_text(claims, "scope", GOOGLE_SCOPE);
-		put_text(claims, "aud", l->token_url);
+		json_put_text(head, "typ", "JWT");
+		json_put_text(claims, "scope", GOOGLE_SCOPE);
+		json_put_text(claims, "aud", l->token_url);
 		mk_json_put(claims, "exp", mk_json_new_int(now_s + 3600));
 	}
 	text = mk_arena_printf(a, "%s.%s", encode(a, head), encode(a, claims));
@@ -241,14 +235,14 @@ static struct made read_access_token(const struct mk_http_client_response *res, 
 	if (res->error != 0)
 		return (struct made){ .failure = mk_arena_printf(a, "no access token: %s", res->reason) };
 	mk_json_read(res->body, NULL, &o);
-	token = mk_json_text(mk_json_get(o, "access_token"), "");
+	token = json_text_at(o, "access_token");
 	life_s = mk_json_int(mk_json_get(o, "expires_in"), 3600);
 	if (res->status == 200 && *token != '\0' && strpbrk(token, " \r\n") == NULL && life_s > 0)
 		m = (struct made){ mk_arena_strdup(a, token), NULL, (life_s < 3600 ? life_s : 3600) * 900 };
 	else
 		m.failure = mk_arena_printf(a, "no access token: status %d %.60s %.200s", res->status,
-			mk_json_text(mk_json_get(o, "error"), ""),
-			mk_json_text(mk_json_get(o, "error_description"), ""));
+			json_text_at(o, "error"),
+			json_text_at(o, "error_description"));
 	mk_json_free(&o);
 	return m;
 }

@@ -1,6 +1,7 @@
 /*
  * app-push/service.c - see service.h
  */
+#include "../lib/text/encode.h"
 #include "service.h"
 
 enum priority notice_priority(const struct notice *n)
@@ -89,11 +90,10 @@ void post_finish(struct post *p, const struct notice *n, struct mk_json *root, s
 const char *post_url(struct mk_arena *a, const char *base, const char *prefix, const char *segment,
 	const char *suffix)
 {
-	char *escaped = mk_arena_alloc(a, 3 * strlen(segment) + 1);
+	const char *escaped = percent_text(a, mk_strz(segment), ":");
 	size_t n = strlen(base);
 
 	while (n > 0 && base[n - 1] == '/')
 		n--;
-	mk_percent_encode(escaped, mk_strz(segment), ":");
 	return mk_arena_printf(a, "%.*s%s%s%s", (int)n, base, prefix, escaped, suffix);
 }

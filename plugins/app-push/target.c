@@ -1,6 +1,7 @@
 /*
  * app-push/target.c - see target.h. The fields are those that MongooseIM takes.
  */
+#include "../lib/text/text.h"
 #include "target.h"
 #include "workarounds.h"
 
@@ -60,13 +61,6 @@ static bool is_token(const char *text)
 }
 
 /* ---- the entry of the settings ------------------------------------------------------------- */
-
-static bool is_voip_topic(const char *topic)
-{
-	size_t n = topic != NULL ? strlen(topic) : 0;
-
-	return n > strlen(TOPIC_VOIP) && strcmp(topic + n - strlen(TOPIC_VOIP), TOPIC_VOIP) == 0;
-}
 
 static const struct mk_conf_entry *entry_named(const struct mk_conf_map *apps, const char *topic)
 {
@@ -157,6 +151,6 @@ const char *target_read(const struct mk_inst *i, const struct mk_elem *options, 
 		t->topic = NULL;
 	if (t->ttl_s > TTL_MAX_S)
 		t->ttl_s = TTL_MAX_S;
-	t->is_voip = is_voip_topic(t->topic);
+	t->is_voip = text_ends(t->topic, TOPIC_VOIP);
 	return NULL;
 }

@@ -13,6 +13,8 @@
 #include <meerkat/svc/vcard.h>
 #include <strings.h>
 
+#include "../lib/text/encode.h"
+
 #define NS_DATA     "urn:xmpp:avatar:data"
 #define NS_METADATA "urn:xmpp:avatar:metadata"
 #define NS_VCARD    "vcard-temp"
@@ -101,11 +103,9 @@ static const char *type_in(struct mk_arena *a, const struct mk_elem *photo, cons
 static const char *hash_of(struct mk_arena *a, const struct picture *p)
 {
 	uint8_t sha1[20];
-	char *hex = mk_arena_alloc(a, 2 * sizeof sha1 + 1);
 
 	mk_hash_digest(MK_SHA1, p->p, p->n, sha1);
-	mk_hex_encode(hex, sha1, sizeof sha1);
-	return hex;
+	return hex_text(a, sha1, sizeof sha1);
 }
 
 /* ---- from PEP to the vCard --------------------------------------------------------------------------- */

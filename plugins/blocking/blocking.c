@@ -5,6 +5,7 @@
  * requests.
  */
 #include "blocking.h"
+#include "../lib/elements/elements.h"
 #include "workarounds.h"
 
 #include <meerkat/quota.h>
@@ -115,10 +116,8 @@ static uint16_t read_items(struct change *c)
 	const struct mk_elem *item;
 	struct mk_jid *jid;
 	const char **v;
-	uint32_t n = 0;
+	uint32_t n = count_children(c->request);
 
-	for (item = mk_elem_first(c->request); item != NULL; item = mk_elem_next(item))
-		n++;
 	c->jid = v = mk_arena_alloc(c->arena, (n + 1) * sizeof *v);
 	for (item = mk_elem_first(c->request); item != NULL; item = mk_elem_next(item)) {
 		/* Extensions are skipped only beside an item, because an empty <unblock/> means everybody. */

@@ -5,6 +5,8 @@
 
 #include <stdlib.h>
 
+#include "../lib/elements/elements.h"
+
 struct mk_elem *document_new(struct mk_arena *a) { return mk_elem_new(a, "query", NS_PRIVACY); }
 
 struct mk_elem *document_list(const struct mk_elem *d, const char *name)
@@ -38,8 +40,7 @@ uint32_t document_count(const struct mk_elem *d)
 	uint32_t n = 0;
 
 	for (const struct mk_elem *l = mk_elem_first(d); l != NULL; l = mk_elem_next(l))
-		for (const struct mk_elem *c = mk_elem_first(l); c != NULL; c = mk_elem_next(c))
-			n++;
+		n += count_children(l);
 	return n;
 }
 
@@ -116,12 +117,10 @@ uint16_t document_put(struct mk_arena *a, struct mk_elem *d, const struct mk_ele
 	struct mk_elem *old = document_list(d, name), *made;
 	struct place *v;
 	uint16_t error;
-	size_t n = 0, at = 0;
+	size_t n = count_children(list), at = 0;
 
 	if (name == NULL || *name == '\0')
 		return MK_ERR_BAD_REQUEST;
-	for (const struct mk_elem *c = mk_elem_first(list); c != NULL; c = mk_elem_next(c))
-		n++;
 	if (n == 0) {
 		if (old == NULL)
 			return MK_ERR_ITEM_NOT_FOUND;

@@ -387,8 +387,7 @@ static void refuse(const struct mk_ev_stanza *ev)
 		mk_elem_add(error, "blocked", NS_ERRORS);
 		mk_session_send(ev->session, s);
 	}
-	if (s != NULL)
-		mk_stanza_unref(&s);
+	mk_stanza_unref(&s);
 }
 
 static enum mk_verdict judge_sent(struct mk_inst *i, struct mk_ev_stanza *ev, const struct lists *l)

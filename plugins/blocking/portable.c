@@ -11,6 +11,8 @@
 #include <meerkat/update.h>
 #include <meerkat/svc/portable.h>
 
+#include "../lib/elements/elements.h"
+
 static void add_item(const char *jid, void *list)
 {
 	mk_elem_set(mk_elem_add(list, "item", NULL), "jid", jid);
@@ -77,11 +79,9 @@ static void add_lists(struct mk_inst *i, struct mk_arena *a, struct mk_elem *d, 
 	const char *name = dflt != NULL ? mk_elem_attr(dflt, "name") : NULL;
 
 	for (const struct mk_elem *c = mk_elem_first(e); c != NULL; c = mk_elem_next(c)) {
-		uint32_t items = 0;
+		const uint32_t items = count_children(c);
 		if (!mk_elem_is(c, "list", NULL) || mk_elem_first(c) == NULL)
 			continue;
-		for (const struct mk_elem *x = mk_elem_first(c); x != NULL; x = mk_elem_next(x))
-			items++;
 		if (document_count(d) + items > conf->max_items)
 			r->full++;
 		else if (document_put(a, d, with_unique_orders(a, c, items)) != 0)
@@ -101,11 +101,9 @@ static void add_blocked(struct mk_inst *i, struct mk_arena *a, struct mk_elem *d
 {
 	const struct blocking_conf *conf = mk_inst_conf(i);
 	int64_t room = conf->max_items - document_count(d);
-	uint32_t n = 0;
+	uint32_t n = count_children(e);
 	const char **v;
 
-	for (const struct mk_elem *c = mk_elem_first(e); c != NULL; c = mk_elem_next(c))
-		n++;
 	v = mk_arena_alloc(a, (n + 1) * sizeof *v);
 	n = 0;
 	for (const struct mk_elem *c = mk_elem_first(e); c != NULL; c = mk_elem_next(c)) {

@@ -9,6 +9,8 @@
 #include <meerkat/carry.h>
 #include <meerkat/svc/blocking.h>
 
+#include "../lib/text/text.h"
+
 int regions_check(struct mk_inst *i, struct mk_store *st, unsigned region, const struct mk_jid *account,
 	const struct mk_jid *other, unsigned what)
 {
@@ -22,11 +24,9 @@ int regions_check(struct mk_inst *i, struct mk_store *st, unsigned region, const
 
 static struct mk_str take_line(struct mk_str *text)
 {
-	const char *end = text->n != 0 ? memchr(text->p, '\n', text->n) : NULL;
-	struct mk_str line = { text->p, end != NULL ? (size_t)(end - text->p) : 0 };
+	struct mk_str line = { text->p, 0 };
 
-	if (end != NULL)
-		*text = (struct mk_str){ end + 1, text->n - line.n - 1 };
+	take_until(text, '\n', &line);
 	return line;
 }
 

@@ -12,6 +12,10 @@
 #include <meerkat/table_home.h>
 #include <meerkat/utf8.h>
 
+#include "../lib/command-results/command_results.h"
+#include "../lib/first-giver/first_giver.h"
+#include "../lib/json-members/json_members.h"
+
 #define NS_REPORTING "urn:xmpp:reporting:1"
 #define NS_SID       "urn:xmpp:sid:0"
 #define TEXT_MAX     4096
@@ -56,25 +60,22 @@ static struct mk_value ids_of(struct mk_arena *a, const struct mk_elem *report)
 	return n != 0 ? mk_textz(ids) : mk_absent();
 }
 
-struct telling {
-	struct mk_store *st;
-	const struct mk_jid *reporter;
-	const struct mk_value *row;
-	int result;
-};
-
 /* The event has the fields that `blocking reports` lists. */
-static bool tell_events(struct mk_inst *events, const void *fns, void *arg)
+static int tell_events(struct mk_store *st, const struct mk_jid *reporter, const struct mk_value *row)
 {
-	const struct mk_events_svc *svc = fns;
-	struct telling *t = arg;
+	struct mk_inst *events;
+	const struct mk_events_svc *svc = service_at(mk_jid_domain(reporter), "events", &events);
+
+	if (svc == NULL)
+		return 0;
 	struct mk_json *data = mk_json_object();
 
 	for (int k = C_REPORTER; k < C_COUNT; k++)
-		mk_json_put(data, keys[k], mk_json_new_text(mk_value_str(&t->row[k])));
-	t->result = svc->report(events, t->st, t->reporter, data);
+		json_put_str(data, keys[k], mk_value_str(&row[k]));
+	const int r = svc->report(events, st, reporter, data);
+
 	mk_json_free(&data);
-	return false;
+	return r;
 }
 
 static int keep(struct mk_inst *i, struct mk_store *st, const struct mk_jid *reporter,
@@ -85,15 +86,13 @@ static int keep(struct mk_inst *i, struct mk_store *st, const struct mk_jid *rep
 	struct mk_value row[C_COUNT] = { mk_text(mk_jid_domain(reporter)), mk_int(mk_uid()),
 		mk_text(mk_jid_bare(reporter)), mk_textz(mk_jid_full(about)), mk_text(reason),
 		text.n != 0 ? mk_text(text) : mk_absent(), ids_of(mk_store_arena(st), report) };
-	struct telling t = { st, reporter, row, 0 };
 
 	mk_metric_add(i, REPORTS, 1);
 	mk_log(i, MK_NOTICE, "a user reported abuse", "user=%s about=%s reason=%.*s",
 		mk_jid_full(reporter), mk_jid_full(about), (int)reason.n, reason.n != 0 ? reason.p : "");
 	if (mk_put(st, &report_table, row, MK_ANY) != MK_STORE_OK)
 		return -MK_EAGAIN;
-	mk_service_each(i, mk_jid_domain(reporter), "events", 1, tell_events, &t);
-	return t.result;
+	return tell_events(st, reporter, row);
 }
 
 static int measure(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
@@ -176,12 +175,9 @@ int report_start(struct mk_inst *i)
 
 static void show(struct mk_cmd *c, struct mk_store *st, const struct mk_value *v)
 {
-	char time[32];
-
-	mk_time_format(time, mk_uid_time(v[C_ID].as.i));
 	mk_cmd_row(c);
 	mk_cmd_str(c, "id", mk_arena_printf(mk_store_arena(st), "%lld", (long long)v[C_ID].as.i));
-	mk_cmd_str(c, "time", time);
+	cmd_time(c, "time", mk_uid_time(v[C_ID].as.i));
 	for (int k = C_REPORTER; k < C_COUNT; k++) {
 		struct mk_str s = mk_value_str(&v[k]);
 		mk_cmd_str(c, keys[k], mk_arena_strndup(mk_store_arena(st), s.n != 0 ? s.p : "", s.n));
@@ -212,7 +208,7 @@ static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	}
 	s = mk_query(st, &report_table, &partition, &newest, &rows);
 	if (s != MK_STORE_OK && s != MK_STORE_NOTFOUND)
-		return mk_cmd_fail(c, -MK_EAGAIN, "storage does not answer");
+		return cmd_no_storage(c);
 	for (uint32_t k = 0; k < rows.n; k++)
 		show(c, st, rows.row[k].v);
 	if (rows.more)

@@ -13,6 +13,7 @@
 #include <meerkat/hash.h>
 #include <meerkat/svc/roster.h>
 
+#include "../lib/elements/elements.h"
 #include "document.h"
 
 enum rule_type { RULE_EVERYBODY, RULE_ADDRESS, RULE_GROUP, RULE_SUBSCRIPTION };
@@ -95,10 +96,8 @@ static bool rule_make(struct mk_arena *a, const struct mk_elem *item, struct rul
 static struct list *list_make(struct lists *l, const struct mk_elem *e)
 {
 	struct list *list = mk_arena_alloc(l->arena, sizeof *list);
-	size_t n = 0;
+	size_t n = count_children(e);
 
-	for (const struct mk_elem *c = mk_elem_first(e); c != NULL; c = mk_elem_next(c))
-		n++;
 	list->name = mk_arena_strdup(l->arena, mk_elem_attr(e, "name"));
 	list->rule = mk_arena_alloc(l->arena, (n + 1) * sizeof *list->rule);
 	for (const struct mk_elem *c = mk_elem_first(e); c != NULL; c = mk_elem_next(c)) {

@@ -16,6 +16,7 @@
 #include <meerkat/svc/pubsub.h>
 #include <pthread.h>
 
+#include "../lib/command-results/command_results.h"
 #include "convert.h"
 #include "defaults.h"
 
@@ -490,7 +491,7 @@ static int run_convert(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 		return -MK_EINVAL;
 	if (begin(&w, i, st, user))
 		convert_all(&w);
-	return end(&w) < 0 ? mk_cmd_fail(c, -MK_EAGAIN, "storage does not answer") : 0;
+	return end(&w) < 0 ? cmd_no_storage(c) : 0;
 }
 
 static const struct mk_arg args[] = { { "user", MK_ARG_JID, false, "the bare JID of the account" }, { 0 } };

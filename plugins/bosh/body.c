@@ -7,6 +7,8 @@
 
 #include <string.h>
 
+#include "../lib/text/text.h"
+
 #define RID_MAX ((int64_t)1 << 53)     /* XEP-0124 14.1                    */
 
 static bool is_space(char c) { return c == ' ' || c == '\t' || c == '\n' || c == '\r'; }
@@ -93,11 +95,6 @@ static int64_t number(const struct mk_elem *e, const char *name)
 	return value != NULL && mk_parse_int(mk_strz(value), 0, RID_MAX - 1, &n) == 0 ? n : -1;
 }
 
-static bool is_true(const char *value)
-{
-	return mk_streq(value, "true") || mk_streq(value, "1");
-}
-
 int body_read(struct mk_arena *a, struct mk_str text, struct body *out)
 {
 	struct mk_str at = begin_of(text), tag = start_tag(at), payload = MK_STR_NONE;
@@ -130,7 +127,7 @@ int body_read(struct mk_arena *a, struct mk_str text, struct body *out)
 		.content = mk_elem_attr(e, "content"), .ver = mk_elem_attr(e, "ver"),
 		.key = mk_elem_attr(e, "key"), .newkey = mk_elem_attr(e, "newkey"),
 		.terminates = mk_streq(mk_elem_attr(e, "type"), "terminate"),
-		.restarts = is_true(mk_elem_attr_ns(e, "restart", "urn:xmpp:xbosh")),
+		.restarts = attr_is_true(mk_elem_attr_ns(e, "restart", "urn:xmpp:xbosh")),
 		.payload = payload };
 	return out->rid > 0 ? 0 : -MK_EXML;
 }

@@ -5,27 +5,10 @@
  * request. Main thread, and the workers of connections.
  */
 #include "bosh.h"
+#include "../lib/http-answers/http_answers.h"
 #include "workarounds.h"
 
 #include <meerkat/check.h>
-
-static void plain(const struct mk_http *h, struct mk_http_req *r, int status, const char *text)
-{
-	h->status(r, status);
-	h->set(r, "Content-Type", "text/plain; charset=utf-8");
-	h->write(r, mk_strz(text));
-	h->answer(r);
-}
-
-static bool origin_is_allowed(const struct settings *s, const char *origin)
-{
-	if (s->origins.n == 0 || origin == NULL)
-		return true;           /* only browsers send an origin           */
-	for (uint32_t i = 0; i < s->origins.n; i++)
-		if (strcmp(s->origins.v[i], "*") == 0 || mk_origin_eq(s->origins.v[i], origin))
-			return true;
-	return false;
-}
 
 /* A preflight request names no domain, so any host type with the workaround counts. */
 static void preflight_like_mongooseim(const struct mk_http *h, struct mk_http_req *r)
@@ -44,18 +27,19 @@ static void on_request(struct mk_inst *i, const struct mk_http *h, struct mk_htt
 {
 	struct request *q;
 
-	if (!origin_is_allowed(mk_inst_conf(i), h->header(r, "Origin"))) {
-		plain(h, r, 403, "This origin may not connect.\n");
+	if (!origin_is_allowed(&((const struct settings *)mk_inst_conf(i))->origins,
+		h->header(r, "Origin"))) {
+		answer_plain(h, r, 403, "This origin may not connect.\n");
 		return;
 	}
 	if (h->method(r) != MK_HTTP_POST) {
 		preflight_like_mongooseim(h, r);
-		plain(h, r, 200, h->method(r) == MK_HTTP_OPTIONS ? ""
+		answer_plain(h, r, 200, h->method(r) == MK_HTTP_OPTIONS ? ""
 			: "This address serves XMPP over BOSH (XEP-0206).\n");
 		return;
 	}
 	if (h->body(r).n == 0) {
-		plain(h, r, 400, "There is no <body/>.\n");
+		answer_plain(h, r, 400, "There is no <body/>.\n");
 		return;
 	}
 	q = mk_arena_alloc(h->arena(r), sizeof *q);

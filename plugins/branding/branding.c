@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "../lib/static-file/static-file.h"
+#include "../lib/text/encode.h"
 
 #define LOGO_PATH "/branding/logo"
 
@@ -86,10 +87,7 @@ static void get(struct mk_inst *i, struct mk_arena *a, struct mk_str domain, str
 		.terms_url = copy(a, s->terms), .privacy_url = copy(a, s->privacy) };
 	link_contact(a, out);
 	if (s->logo != NULL) {
-		char *encoded = mk_arena_alloc(a, 3 * domain.n + 1);
-
-		mk_percent_encode(encoded, domain, "");
-		out->logo_url = mk_arena_printf(a, LOGO_PATH "?domain=%s", encoded);
+		out->logo_url = mk_arena_printf(a, LOGO_PATH "?domain=%s", percent_text(a, domain, ""));
 	}
 }
 

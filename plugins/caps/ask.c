@@ -73,8 +73,7 @@ static void one_free(struct one **op)
 		return;
 	mk_jid_unref(&o->user);
 	mk_jid_unref(&o->client);
-	if (o->presence != NULL)
-		mk_stanza_unref(&o->presence);
+	mk_stanza_unref(&o->presence);
 	mk_free(o);
 }
 

@@ -6,6 +6,8 @@
  * hash, which all clients with the same hash share. If nothing is known, one of them is asked.
  */
 #include "caps.h"
+#include "../lib/sessions/sessions.h"
+#include "../lib/text/text.h"
 #include "workarounds.h"
 
 #include <meerkat/svc/caps.h>
@@ -54,10 +56,7 @@ struct key { char text[KNOWN_KEY]; int n; };
 
 static bool counts(const struct caps_conf *c, const char *version)
 {
-	for (uint32_t k = 0; k < c->versions.n; k++)
-		if (mk_streq(c->versions.v[k], version))
-			return true;
-	return false;
+	return text_is_among(version, c->versions.v, c->versions.n);
 }
 
 static bool is_hash(struct mk_str s)
@@ -210,19 +209,10 @@ static enum mk_verdict on_gratuitous(struct mk_inst *i, struct mk_iq_req *r)
 static const struct mk_iq gratuitous = { .size = sizeof gratuitous, .xmlns = NS_CAPS_2, .name = "c",
 	.fn = on_gratuitous, .flags = MK_IQ_SET | MK_IQ_HOST };
 
-static struct mk_session *session_of(const struct mk_jid *client)
-{
-	struct mk_jid *bare = mk_jid_to_bare(client);
-	struct mk_entity *e = mk_entity_find(bare);
-
-	mk_jid_unref(&bare);
-	return e != NULL ? mk_entity_session(e, mk_jid_resource(client)) : NULL;
-}
-
 void caps_alone(struct mk_inst *i, const struct mk_jid *client, const struct known *before,
 	struct known *k)
 {
-	struct mk_session *s = session_of(client);
+	struct mk_session *s = session_of_client(client);
 	const struct session *of = s != NULL ? mk_session_slot_peek(s, slot) : NULL;
 	struct known *ref;
 
@@ -254,7 +244,7 @@ static void ask_now(struct mk_inst *i, void *session)
 
 void caps_ask_later(struct mk_inst *i, const struct mk_jid *client)
 {
-	struct mk_session *s = session_of(client);
+	struct mk_session *s = session_of_client(client);
 	struct session *of = s != NULL ? mk_session_slot_peek(s, slot) : NULL;
 
 	/* Timers do not fire before the new process serves. */
@@ -417,12 +407,6 @@ static int session_pack(struct mk_inst *i, const struct mk_entity *e, const stru
 	(void)s;
 	mk_pack_str(p, of->known != NULL ? known_key(of->known) : MK_STR_NONE);
 	return 0;
-}
-
-static void drop_session(void *data)
-{
-	struct mk_session *s = data;
-	mk_session_unref(&s);
 }
 
 static void look(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *bare, void *data)

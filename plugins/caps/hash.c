@@ -7,6 +7,8 @@
 #include <gnutls/gnutls.h>
 #include <stdlib.h>
 
+#include "../lib/text/text.h"
+
 /* ---- sorted texts ----------------------------------------------------------------- */
 
 struct piece { struct mk_str key, text; };
@@ -73,12 +75,6 @@ static const char *attr(const struct mk_elem *e, const char *name)
 	return z != NULL ? z : "";
 }
 
-static const char *text_of(struct mk_arena *a, const struct mk_elem *e)
-{
-	struct mk_str s = mk_elem_text(e);
-	return mk_arena_strndup(a, s.n != 0 ? s.p : "", s.n);
-}
-
 static const char *lang_of(const struct mk_elem *identity, const struct mk_elem *query, const char *lang)
 {
 	const char *own = mk_elem_attr(identity, "xml:lang");
@@ -94,7 +90,8 @@ static const char *form_type(struct mk_arena *a, const struct mk_elem *x)
 	const struct mk_elem *f = mk_form_field(x, "FORM_TYPE");
 	const struct mk_elem *value = f != NULL ? mk_elem_child(f, "value", MK_NS_FORM) : NULL;
 
-	return value != NULL && mk_streq(mk_elem_attr(f, "type"), "hidden") ? text_of(a, value) : NULL;
+	return value != NULL && mk_streq(mk_elem_attr(f, "type"), "hidden")
+		? str_text(a, mk_elem_text(value)) : NULL;
 }
 
 /* ---- XEP-0115 5.1 ------------------------------------------------------------------- */
@@ -119,7 +116,7 @@ static struct mk_str form_1(struct mk_arena *a, const struct mk_elem *x, const c
 		if (!mk_elem_is(f, "field", MK_NS_FORM) || strcmp(var, "FORM_TYPE") == 0)
 			continue;
 		for (const struct mk_elem *v = mk_elem_first(f); v != NULL; v = mk_elem_next(v)) {
-			const char *z = text_of(a, v);
+			const char *z = str_text(a, mk_elem_text(v));
 			if (mk_elem_is(v, "value", MK_NS_FORM))
 				add(&values, z, mk_strz(mk_arena_printf(a, "%s<", z)));
 		}
@@ -182,7 +179,7 @@ static int form_2(struct mk_arena *a, const struct mk_elem *x, struct pieces *fo
 			continue;
 		for (const struct mk_elem *v = mk_elem_first(f); v != NULL; v = mk_elem_next(v))
 			if (mk_elem_is(v, "value", MK_NS_FORM))
-				add_text(&values, mk_arena_printf(a, "%s\x1f", text_of(a, v)));
+				add_text(&values, mk_arena_printf(a, "%s\x1f", str_text(a, mk_elem_text(v))));
 		sort(&values);
 		add_text(&fields, mk_arena_printf(a, "%s\x1f%s\x1e", attr(f, "var"), join(&values, "").p));
 	}

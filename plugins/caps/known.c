@@ -15,6 +15,8 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 
+#include "../lib/text/order.h"
+
 struct features {
 	uint32_t n;
 	struct { uint32_t at, n; } f[];        /* sorted; the text follows            */
@@ -41,16 +43,9 @@ struct cache {
 
 static const char *text_of(const struct features *f) { return (const char *)&f->f[f->n]; }
 
-static int compare(struct mk_str a, struct mk_str b)
-{
-	int r = memcmp(a.p, b.p, a.n < b.n ? a.n : b.n);
-
-	return r != 0 ? r : (a.n > b.n) - (a.n < b.n);
-}
-
 static int by_text(const void *a, const void *b)
 {
-	return compare(*(const struct mk_str *)a, *(const struct mk_str *)b);
+	return str_order(*(const struct mk_str *)a, *(const struct mk_str *)b);
 }
 
 static struct mk_str feature_at(const struct features *f, uint32_t k)
@@ -109,7 +104,7 @@ bool known_has(const struct known *k, struct mk_str feature)
 
 	while (from < to) {
 		uint32_t mid = from + (to - from) / 2;
-		int r = compare(feature, feature_at(f, mid));
+		int r = str_order(feature, feature_at(f, mid));
 		if (r == 0)
 			return true;
 		if (r < 0)

@@ -18,11 +18,6 @@ void put_text(struct mk_json *o, const char *key, const char *text)
 	mk_json_put(o, key, text != NULL ? mk_json_new_text(mk_strz(text)) : mk_json_new_null());
 }
 
-const char *text_at(const struct mk_json *o, const char *key)
-{
-	return mk_json_text(mk_json_get(o, key), NULL);
-}
-
 const struct mk_json *first_row(const struct mk_json *answer)
 {
 	return mk_json_at(mk_json_get(answer, "rows"), 0);
@@ -269,8 +264,7 @@ struct mk_stanza *stanza_of_question(struct mk_inst *i, const struct mk_cluster_
 	if (m->about != NULL && mk_elem_read(mk_turn_arena(), m->bytes, &e) == 0 &&
 		mk_stanza_from_elem(e, &s) == 0 && mk_stanza_from(s) != NULL && mk_stanza_to(s) != NULL)
 		return s;
-	if (s != NULL)
-		mk_stanza_unref(&s);
+	mk_stanza_unref(&s);
 	reply(q, failure("invalid", "the request makes no valid stanza"));
 	return NULL;
 }

@@ -67,7 +67,6 @@ const char *condition_name(const struct mk_elem *error);
 struct mk_json *not_in_group(const struct mk_jid *user, const struct mk_jid *group);
 /* text may be NULL, for JSON's null. */
 void put_text(struct mk_json *o, const char *key, const char *text);
-const char *text_at(const struct mk_json *o, const char *key);
 const struct mk_json *first_row(const struct mk_json *answer);
 
 /* On a worker: asks the home of `about`. done runs once, and takes the answer. */

@@ -9,6 +9,8 @@
 #include <meerkat/buf.h>
 #include <meerkat/utf8.h>
 
+#include "../lib/json-members/json_members.h"
+
 #define NS_RETRACT "urn:xmpp:message-retract:1"
 #define DATA_TYPE "urn:meerkat:chat:data"
 #define FILES_MAX 10
@@ -92,7 +94,7 @@ static int check_files(struct mk_cmd *c, const struct mk_json *files)
 		mk_json_each(mk_json_at(files, k), check_field, &check);
 		if (check.err < 0)
 			return check.err;
-		if (!mk_chat_is_file_url(text_at(mk_json_at(files, k), "url")))
+		if (!mk_chat_is_file_url(json_optional_at(mk_json_at(files, k), "url")))
 			return mk_cmd_fail(c, -MK_EINVAL,
 				"each file needs a 'url' with http or https, without spaces");
 	}
@@ -111,11 +113,11 @@ static void add_file(struct mk_stanza *s, const struct mk_json *file, size_t num
 		       *sharing = mk_elem_add(root, "file-sharing", MK_NS_FILE_SHARING);
 	struct mk_elem *metadata = mk_elem_add(sharing, "file", MK_NS_FILE_METADATA);
 	const struct mk_json *size = mk_json_get(file, "size");
-	const char *url = text_at(file, "url");
+	const char *url = json_optional_at(file, "url");
 
 	mk_elem_set_int(sharing, "id", (int64_t)number);
-	add_if_given(metadata, "media-type", text_at(file, "type"));
-	add_if_given(metadata, "name", text_at(file, "name"));
+	add_if_given(metadata, "media-type", json_optional_at(file, "type"));
+	add_if_given(metadata, "name", json_optional_at(file, "name"));
 	if (mk_json_type_of(size) == MK_JSON_INT)
 		add_if_given(metadata, "size", mk_json_write(mk_stanza_arena(s), size).p);
 	mk_elem_set(mk_elem_add(mk_elem_add(sharing, "sources", NULL), "url-data", MK_NS_URL_DATA), "target",
@@ -142,7 +144,8 @@ static void add_text_and_files(struct mk_stanza *s, struct mk_str text, const st
 	if (text.n != 0)
 		mk_buf_add(&body, text.p, text.n);
 	for (size_t k = 0; k < mk_json_count(files); k++)
-		mk_buf_printf(&body, "%s%s", body.n != 0 ? "\n" : "", text_at(mk_json_at(files, k), "url"));
+		mk_buf_printf(&body, "%s%s", body.n != 0 ? "\n" : "",
+			json_optional_at(mk_json_at(files, k), "url"));
 	add_if_given(mk_stanza_root(s), "body", mk_buf_z(&body));
 	for (size_t k = 0; k < mk_json_count(files); k++)
 		add_file(s, mk_json_at(files, k), k + 1);

@@ -11,6 +11,9 @@
 #include <meerkat/svc/rooms.h>
 #include <stdio.h>
 
+#include "../lib/first-giver/first_giver.h"
+#include "../lib/json-members/json_members.h"
+
 #define BATCH 50
 
 const struct mk_jid *history_question(struct mk_arena *a, const struct history_query *h, struct mk_str *out)
@@ -26,8 +29,7 @@ const struct mk_jid *history_question(struct mk_arena *a, const struct history_q
 	mk_json_put(o, "depth", mk_json_new_int(h->depth));
 	put_text(o, "own", h->own);
 	put_text(o, "id", h->id);
-	*out = mk_json_write(a, o);
-	mk_json_free(&o);
+	*out = json_finish(a, &o);
 	return h->is_group ? h->with : h->user;
 }
 
@@ -46,15 +48,6 @@ struct reader {
 	} batch[BATCH];
 	int n;
 };
-
-static bool take_archive(struct mk_inst *giver, const void *fns, void *reader)
-{
-	struct reader *r = reader;
-
-	r->archive = giver;
-	r->svc = fns;
-	return false;
-}
 
 static bool ask_room(struct mk_inst *giver, const void *fns, void *reader)
 {
@@ -103,7 +96,7 @@ static struct mk_json *form_of(const struct history_query *h, const struct mk_ar
 		return refusal_form(h, e);
 	struct mk_json *form = mk_chat_json(e->message, mk_jid_bare(h->user), e->id);
 
-	if (h->own != NULL && !mk_streq(text_at(form, "from"), mk_jid_full(h->user)))
+	if (h->own != NULL && !mk_streq(json_optional_at(form, "from"), mk_jid_full(h->user)))
 		mk_json_free(&form);
 	return form;
 }
@@ -192,7 +185,7 @@ static struct mk_json *read_chat(struct mk_inst *i, struct reader *r, const stru
 		if (r->membership != 1)
 			return not_in_group(h->user, owner);
 	}
-	mk_service_each(i, domain, "archive", 1, take_archive, r);
+	r->svc = service_at(domain, "archive", &r->archive);
 	if (r->svc == NULL)
 		return failure("not-found", "this needs the plugin mam");
 	r->rows = mk_json_array();
@@ -215,19 +208,19 @@ struct mk_json *history_read(struct mk_inst *i, struct mk_store *st, const struc
 	const bool is_group = mk_json_bool(mk_json_get(question, "is_group"), false);
 	struct mk_jid *other = NULL;
 
-	if (mk_jid_parse(mk_strz(text_at(question, "other")), &other) < 0)
+	if (mk_jid_parse(mk_strz(json_optional_at(question, "other")), &other) < 0)
 		return failure("invalid", "the request names no chat");
 	const struct history_query query = {
 		.user = is_group ? other : owner,
 		.with = is_group ? owner : other,
 		.is_group = is_group,
 		.is_forward = mk_json_bool(mk_json_get(question, "is_forward"), false),
-		.after = mk_json_int(mk_json_get(question, "after"), 0),
-		.before = mk_json_int(mk_json_get(question, "before"), 0),
-		.limit = mk_json_int(mk_json_get(question, "limit"), 0),
-		.depth = mk_json_int(mk_json_get(question, "depth"), 0),
-		.own = text_at(question, "own"),
-		.id = text_at(question, "id"),
+		.after = json_int_at(question, "after"),
+		.before = json_int_at(question, "before"),
+		.limit = json_int_at(question, "limit"),
+		.depth = json_int_at(question, "depth"),
+		.own = json_optional_at(question, "own"),
+		.id = json_optional_at(question, "id"),
 	};
 	struct mk_json *answer = history_search(i, st, &query);
 

@@ -11,6 +11,8 @@
 #include <meerkat/svc/archive.h>
 #include <pthread.h>
 
+#include "../lib/json-members/json_members.h"
+
 /* Of the errors that wait to be noted. */
 #define USER_BYTES_MAX (1u << 20)
 #define BYTES_MAX (16u << 20)
@@ -68,11 +70,11 @@ static void find_message(struct mk_inst *i, struct mk_store *st, void *note)
 		.own = mk_stanza_id(s->error),
 	};
 	struct mk_json *answer = history_search(i, st, &h);
-	const char *kind = text_at(first_row(answer), "kind");
+	const char *kind = json_optional_at(first_row(answer), "kind");
 
 	s->has_run = true;
 	s->is_archived = kind != NULL && !mk_streq(kind, "failed");
-	if (mk_streq(text_at(answer, "code"), "try-again"))
+	if (mk_streq(json_optional_at(answer, "code"), "try-again"))
 		mk_log(i, MK_WARN, "storage does not answer, so a refused message is not marked as failed",
 			"user=%s", mk_jid_full(h.user));
 	mk_json_free(&answer);

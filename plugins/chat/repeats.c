@@ -9,6 +9,8 @@
 #include <meerkat/map.h>
 #include <pthread.h>
 
+#include "../lib/cluster-nodes/cluster_nodes.h"
+
 #define BYTES_MAX (16u << 20)
 
 struct send {
@@ -89,14 +91,6 @@ void repeats_free(struct repeats **r)
 	pthread_mutex_destroy(&(*r)->lock);
 	mk_free(*r);
 	*r = NULL;
-}
-
-static bool is_in_cluster(void)
-{
-	char name[MK_CLUSTER_NAME];
-
-	mk_cluster_name(MK_CLUSTER_HERE, name);
-	return name[0] != '\0';
 }
 
 enum novelty repeats_begin(struct repeats *r, const char *key, int64_t window_ms, void *data,

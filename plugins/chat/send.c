@@ -10,6 +10,8 @@
 #include <meerkat/send.h>
 #include <meerkat/tombstone.h>
 
+#include "../lib/json-members/json_members.h"
+
 struct sending {
 	struct mk_inst *inst;
 	struct mk_cluster_question *question;
@@ -30,8 +32,7 @@ static void finish(struct sending *x)
 		repeats_end(repeats_of(x->inst), x->key, text, x->failed == NULL);
 	if (x->question != NULL)
 		mk_cluster_answer(&x->question, 0, text);
-	if (x->stanza != NULL)
-		mk_stanza_unref(&x->stanza);
+	mk_stanza_unref(&x->stanza);
 	mk_json_free(&answer);
 	mk_json_free(&x->ids);
 	mk_jid_unref(&x->user);
@@ -71,7 +72,7 @@ enum mk_verdict on_deliver(struct mk_inst *i, struct mk_ev_stanza *ev)
 	if (type == MK_TYPE_GROUPCHAT) {
 		struct mk_json *form = mk_chat_json(message, mk_jid_bare(x->user), mk_stanza_uid(ev->stanza));
 
-		put_text(x->ids, "id", text_at(form, "id"));
+		put_text(x->ids, "id", json_optional_at(form, "id"));
 		mk_json_free(&form);
 	} else if ((error = mk_elem_child(message, "error", NULL)) != NULL) {
 		x->failed = condition_of(error) == MK_ERR_ITEM_NOT_FOUND
@@ -113,7 +114,7 @@ static void on_room_passed(struct mk_inst *i, struct mk_json *answer, void *send
 {
 	struct sending *x = sending;
 
-	if (text_at(answer, "code") != NULL) {
+	if (json_optional_at(answer, "code") != NULL) {
 		repeats_doubt(repeats_of(i));
 		fail(x, answer);
 		return;
@@ -164,8 +165,9 @@ static const char *target_of(const struct mk_stanza *s)
 
 static bool can_be_changed(const struct mk_json *message, const struct mk_jid *user)
 {
-	return mk_streq(text_at(message, "kind"), "message") && text_at(message, "client_id") != NULL &&
-		mk_streq(text_at(message, "from"), mk_jid_full(user)) &&
+	return mk_streq(json_optional_at(message, "kind"), "message") &&
+		json_optional_at(message, "client_id") != NULL &&
+		mk_streq(json_optional_at(message, "from"), mk_jid_full(user)) &&
 		!mk_json_bool(mk_json_get(message, "deleted"), true);
 }
 
@@ -173,7 +175,7 @@ static void on_target(struct mk_inst *i, struct mk_json *answer, void *sending)
 {
 	struct sending *x = sending;
 
-	if (text_at(answer, "code") != NULL) {
+	if (json_optional_at(answer, "code") != NULL) {
 		fail(x, mk_json_share(answer));
 	} else if (!can_be_changed(first_row(answer), x->user)) {
 		fail(x,
@@ -182,7 +184,8 @@ static void on_target(struct mk_inst *i, struct mk_json *answer, void *sending)
 	} else {
 		/* XEP-0308 names the sender's id, also in a room. */
 		if (correction_of(x->stanza) != NULL)
-			mk_elem_set(correction_of(x->stanza), "id", text_at(first_row(answer), "client_id"));
+			mk_elem_set(correction_of(x->stanza), "id",
+				json_optional_at(first_row(answer), "client_id"));
 		mk_send_as_client(i, &x->stanza, on_sent, x);
 	}
 	mk_json_free(&answer);
@@ -204,15 +207,16 @@ static void check_and_send(struct sending *x)
 
 static void on_earlier(struct mk_inst *i, struct mk_json *answer, void *sending)
 {
-	const char *code = text_at(answer, "code");
+	const char *code = json_optional_at(answer, "code");
 	struct sending *x = sending;
 
 	/* Without an archive, memory is all that there is. A missing group is the room's to tell. */
 	if (code != NULL && !mk_streq(code, "not-found")) {
 		fail(x, mk_json_share(answer));
-	} else if (first_row(answer) != NULL && !mk_streq(text_at(first_row(answer), "kind"), "failed")) {
+	} else if (first_row(answer) != NULL &&
+		!mk_streq(json_optional_at(first_row(answer), "kind"), "failed")) {
 		mk_metric_add(i, REPEATS, 1);
-		put_text(x->ids, "id", text_at(first_row(answer), "id"));
+		put_text(x->ids, "id", json_optional_at(first_row(answer), "id"));
 		finish(x);
 	} else {
 		check_and_send(x);

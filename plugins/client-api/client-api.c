@@ -5,6 +5,7 @@
  * account, and gets what its XMPP clients get: requests become stanzas from its bare address.
  */
 #include "client-api.h"
+#include "../lib/json-members/json_members.h"
 #include "workarounds.h"
 #include "../lib/extra-fields/extra_fields.h"
 
@@ -55,9 +56,8 @@ void say_text(struct ask *a, int status, const char *text)
 
 void say_json(struct ask *a, int status, struct mk_json *o)
 {
-	struct mk_str text = mk_json_write(a->arena, o);
+	struct mk_str text = json_finish(a->arena, &o);
 
-	mk_json_free(&o);
 	say(a, status, "application/json", text);
 }
 

@@ -1,6 +1,7 @@
 /*
  * client-api/contacts.c - the account's contacts
  */
+#include "../lib/json-members/json_members.h"
 #include "client-api.h"
 #include "workarounds.h"
 
@@ -13,7 +14,7 @@ static void with_list(struct ask *a,
 {
 	struct mk_json *args = mk_json_object();
 
-	mk_json_put(args, "user", mk_json_new_text(mk_jid_bare(a->me)));
+	json_put_str(args, "user", mk_jid_bare(a->me));
 	mk_command_ask(a->inst, &(struct mk_cmd_asker){ .size = sizeof(struct mk_cmd_asker), .account = a->me,
 		.name = mk_jid_full(a->me) }, "roster list", args, fn, a);
 }
@@ -25,11 +26,6 @@ static struct mk_json *rows_of(const struct mk_cmd_told *told)
 	if (told->rows.n != 0)
 		mk_json_read(told->rows, NULL, &rows);
 	return rows;
-}
-
-static void put_text(struct mk_json *to, const char *key, const char *text)
-{
-	mk_json_put(to, key, mk_json_new_text(mk_strz(text)));
 }
 
 static void on_list(struct mk_inst *i, const struct mk_cmd_told *told, void *data)
@@ -46,18 +42,17 @@ static void on_list(struct mk_inst *i, const struct mk_cmd_told *told, void *dat
 	all = mk_json_array();
 	for (size_t k = 0; k < mk_json_count(rows); k++) {
 		const struct mk_json *row = mk_json_at(rows, k);
-		const char *waits = mk_json_text(mk_json_get(row, "waits_for"), "");
+		const char *waits = json_text_at(row, "waits_for");
 		const char *ask = strcmp(waits, "contact") == 0 ? "out"
 			: strcmp(waits, "user") == 0 ? "in" : "none";
 		struct mk_json *o = mk_json_object();
 
-		put_text(o, "jid", mk_json_text(mk_json_get(row, "contact"), ""));
-		put_text(o, "subscription", mk_json_text(mk_json_get(row, "subscription"), ""));
-		put_text(o, "ask", ask);
+		json_put_text(o, "jid", json_text_at(row, "contact"));
+		json_put_text(o, "subscription", json_text_at(row, "subscription"));
+		json_put_text(o, "ask", ask);
 		mk_json_put(all, NULL, o);
 	}
-	if (rows != NULL)
-		mk_json_free(&rows);
+	mk_json_free(&rows);
 	say_json(a, 200, all);
 }
 
@@ -113,7 +108,7 @@ static void removed(struct ask *a, uint16_t error, const struct mk_elem *payload
 
 	(void)payload;
 	if (error != 0)
-		put_text(a->out, NULL, mk_json_text(mk_json_at(all, a->next), ""));
+		json_put_text(a->out, NULL, mk_json_text(mk_json_at(all, a->next), ""));
 	a->next++;
 	remove_next(a);
 }
@@ -179,10 +174,8 @@ static void on_known(struct mk_inst *i, const struct mk_cmd_told *told, void *da
 	}
 	rows = rows_of(told);
 	for (size_t k = 0; k < mk_json_count(rows) && !is_known; k++)
-		is_known = mk_str_eqz(mk_jid_bare(a->other),
-			mk_json_text(mk_json_get(mk_json_at(rows, k), "contact"), ""));
-	if (rows != NULL)
-		mk_json_free(&rows);
+		is_known = mk_str_eqz(mk_jid_bare(a->other), json_text_at(mk_json_at(rows, k), "contact"));
+	mk_json_free(&rows);
 	if (!is_known) {
 		say_nothing(a, 404);
 		return;

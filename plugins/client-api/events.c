@@ -1,6 +1,8 @@
 /*
  * client-api/events.c - messages as events, and who may hear them
  */
+#include "../lib/http-answers/http_answers.h"
+#include "../lib/json-members/json_members.h"
 #include "client-api.h"
 #include "workarounds.h"
 
@@ -19,20 +21,11 @@ static struct mk_str event_of(const struct sse_form *f, struct mk_arena *a, cons
 	if (o == NULL)
 		return MK_STR_NONE;
 	if (is_room && from != NULL)
-		mk_json_put(o, "room", mk_json_new_text((struct mk_str){ from, strcspn(from, "@") }));
+		json_put_str(o, "room", (struct mk_str){ from, strcspn(from, "@") });
 	/* In events MongooseIM has microseconds. */
 	mk_json_put(o, "timestamp", mk_json_new_int(mk_uid_time(id) * 1000));
-	data = mk_json_write(a, o);
-	mk_json_free(&o);
+	data = json_finish(a, &o);
 	return sse_event(a, is_kept ? id : 0, is_room ? "room.message" : "message", data);
-}
-
-static void refuse(const struct mk_http *h, struct mk_http_req *r, int status, const char *why)
-{
-	h->status(r, status);
-	h->set(r, "Content-Type", "text/plain; charset=utf-8");
-	h->write(r, mk_strz(why));
-	h->answer(r);
 }
 
 void events_open(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r)
@@ -42,9 +35,10 @@ void events_open(struct mk_inst *i, const struct mk_http *h, struct mk_http_req 
 	int64_t max = ((const struct client_conf *)mk_inst_conf(i))->max_streams;
 
 	if (me == NULL || h->asker(r)->commands != NULL)
-		refuse(h, r, 403, "Only an account can do that, with its password or a token of its own");
+		answer_plain(h, r, 403,
+			"Only an account can do that, with its password or a token of its own");
 	else if (!sse_has_room(h, r, me, max))
-		refuse(h, r, 429, mk_arena_printf(h->arena(r), SSE_TOO_MANY, (long long)max));
+		answer_plain(h, r, 429, mk_arena_printf(h->arena(r), SSE_TOO_MANY, (long long)max));
 	else
 		sse_open(i, h, r, me, &forms[mk_domain_workaround(me, &wa_answers)].sse);
 }

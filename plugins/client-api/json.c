@@ -1,20 +1,12 @@
 /*
  * client-api/json.c - messages as JSON, as MongooseIM's clients know them
  */
+#include "../lib/json-members/json_members.h"
+#include "../lib/text/text.h"
 #include "client-api.h"
 
 #define NS_MARKERS "urn:xmpp:chat-markers:0"
 #define NS_SMACK   "http://www.jivesoftware.com/xmlns/xmpp/properties"
-
-static void put(struct mk_json *o, const char *key, struct mk_str text)
-{
-	mk_json_put(o, key, mk_json_new_text(text));
-}
-
-static struct mk_str bare_of(const char *jid)
-{
-	return jid != NULL ? (struct mk_str){ jid, strcspn(jid, "/") } : MK_STR_NONE;
-}
 
 /* A message without an id is known by that of the archive. */
 static void put_id(struct mk_json *o, const struct mk_elem *m, int64_t id)
@@ -25,7 +17,7 @@ static void put_id(struct mk_json *o, const struct mk_elem *m, int64_t id)
 	*p = '\0';
 	for (uint64_t n = (uint64_t)id; n != 0; n /= 10)
 		*--p = (char)('0' + n % 10);
-	put(o, "id", mk_strz(given != NULL ? given : p));
+	json_put_str(o, "id", mk_strz(given != NULL ? given : p));
 	mk_json_put(o, "timestamp", mk_json_new_int(mk_uid_time(id)));
 }
 
@@ -46,7 +38,7 @@ static void put_properties(struct mk_json *o, const struct mk_elem *m)
 			continue;
 		memcpy(key, name.p, name.n);
 		key[name.n] = '\0';
-		put(to, key, mk_elem_child_text(p, "value", NULL));
+		json_put_str(to, key, mk_elem_child_text(p, "value", NULL));
 	}
 	mk_json_put(o, "properties", to);
 }
@@ -61,14 +53,14 @@ struct mk_json *message_json(const struct mk_elem *m, int64_t id, bool is_mongoo
 	if (body == NULL || mk_streq(mk_elem_attr(m, "type"), "groupchat"))
 		return NULL;
 	o = mk_json_object();
-	put(o, "from", is_mongooseim ? mk_strz(from) : bare_of(from));
-	put(o, "to", is_mongooseim ? mk_strz(to) : bare_of(to));
+	json_put_str(o, "from", is_mongooseim ? mk_strz(from) : bare_part(from));
+	json_put_str(o, "to", is_mongooseim ? mk_strz(to) : bare_part(to));
 	put_id(o, m, id);
-	put(o, "body", mk_elem_text(body));
+	json_put_str(o, "body", mk_elem_text(body));
 	if (thread != NULL) {
-		put(o, "thread", mk_elem_text(thread));
+		json_put_str(o, "thread", mk_elem_text(thread));
 		if (!is_mongooseim || mk_elem_attr(thread, "parent") != NULL)
-			put(o, "parent", mk_strz(mk_elem_attr(thread, "parent")));
+			json_put_str(o, "parent", mk_strz(mk_elem_attr(thread, "parent")));
 	}
 	put_properties(o, m);
 	return o;
@@ -82,9 +74,9 @@ static bool put_change(struct mk_json *o, const struct mk_elem *m)
 
 	if (user == NULL)
 		return false;
-	put(o, "type", MK_STR("affiliation"));
-	put(o, "affiliation", mk_strz(mk_elem_attr(user, "affiliation")));
-	put(o, "user", mk_elem_text(user));
+	json_put_str(o, "type", MK_STR("affiliation"));
+	json_put_str(o, "affiliation", mk_strz(mk_elem_attr(user, "affiliation")));
+	json_put_str(o, "user", mk_elem_text(user));
 	return true;
 }
 
@@ -100,8 +92,8 @@ static void put_marker(struct mk_json *o, const struct mk_elem *m)
 		return;
 	}
 	marker = mk_json_object();
-	put(marker, "type", mk_strz(mk_elem_name(e)));
-	put(marker, "id", mk_strz(mk_elem_attr(e, "id")));
+	json_put_str(marker, "type", mk_strz(mk_elem_name(e)));
+	json_put_str(marker, "id", mk_strz(mk_elem_attr(e, "id")));
 	mk_json_put(o, "chat_marker", marker);
 }
 
@@ -112,13 +104,13 @@ struct mk_json *room_message_json(const struct mk_elem *m, int64_t id, bool is_m
 	struct mk_json *o = mk_json_object();
 
 	(void)is_mongooseim;
-	put(o, "from", mk_strz(who != NULL ? who + 1 : from));
+	json_put_str(o, "from", mk_strz(who != NULL ? who + 1 : from));
 	put_id(o, m, id);
 	if (put_change(o, m))
 		return o;
-	put(o, "type", MK_STR("message"));
+	json_put_str(o, "type", MK_STR("message"));
 	if (body != NULL)
-		put(o, "body", mk_elem_text(body));
+		json_put_str(o, "body", mk_elem_text(body));
 	put_marker(o, m);
 	return o;
 }

@@ -61,11 +61,11 @@ static bool has_room(const struct listing *l, int64_t id)
 }
 
 /* In a job. Entries without visible content don't count towards the page. */
-static void read_archive(struct mk_inst *i, struct mk_store *st, void *data)
+static void read_archive(struct mk_inst *, struct mk_store *st, void *data)
 {
 	struct listing *l = data;
 	struct mk_inst *giver;
-	const struct mk_archive_svc *svc = sse_archive(i, l->ask->me, &giver);
+	const struct mk_archive_svc *svc = sse_archive(l->ask->me, &giver);
 	struct step *s = mk_arena_alloc(mk_store_arena(st), sizeof *s);
 	int n = READ;
 

@@ -3,6 +3,7 @@
  *
  * The room enforces permissions. To non-members, it appears not to exist.
  */
+#include "../lib/json-members/json_members.h"
 #include "client-api.h"
 
 static const char *text_in(struct ask *a, const struct mk_elem *e, const char *name)
@@ -17,11 +18,6 @@ static const char *id_of(struct ask *a, const struct mk_jid *room)
 	struct mk_str local = mk_jid_local(room);
 
 	return mk_arena_strndup(a->arena, local.p, local.n);
-}
-
-static void put(struct mk_json *o, const char *key, const char *text)
-{
-	mk_json_put(o, key, mk_json_new_text(mk_strz(text)));
 }
 
 static struct mk_elem *query(struct ask *a, const char *xmlns)
@@ -124,8 +120,8 @@ static struct mk_json *people(const struct mk_elem *occupants)
 	     u = mk_elem_next(u)) {
 		struct mk_json *o = mk_json_object();
 
-		mk_json_put(o, "user", mk_json_new_text(mk_elem_text(u)));
-		put(o, "role", mk_elem_attr(u, "affiliation"));
+		json_put_str(o, "user", mk_elem_text(u));
+		json_put_text(o, "role", mk_elem_attr(u, "affiliation"));
 		mk_json_put(all, NULL, o);
 	}
 	return all;
@@ -141,8 +137,8 @@ static void shown(struct ask *a, uint16_t error, const struct mk_elem *info)
 		return;
 	}
 	o = mk_json_object();
-	put(o, "name", text_in(a, config, "roomname"));
-	put(o, "subject", text_in(a, config, "subject"));
+	json_put_text(o, "name", text_in(a, config, "roomname"));
+	json_put_text(o, "subject", text_in(a, config, "subject"));
 	mk_json_put(o, "participants", people(info != NULL ? mk_elem_child(info, "occupants", NULL) : NULL));
 	say_json(a, 200, o);
 }
@@ -158,14 +154,14 @@ static void on_config(struct ask *a, uint16_t error, const struct mk_elem *confi
 {
 	struct mk_json *o = (struct mk_json *)(uintptr_t)mk_json_at(a->out, a->next++);
 
-	put(o, "subject", error == 0 ? text_in(a, config, "subject") : "");
+	json_put_text(o, "subject", error == 0 ? text_in(a, config, "subject") : "");
 	ask_next(a);
 }
 
 static void ask_next(struct ask *a)
 {
 	const struct client_conf *c = mk_inst_conf(a->inst);
-	const char *id = mk_json_text(mk_json_get(mk_json_at(a->out, a->next), "id"), NULL);
+	const char *id = json_optional_at(mk_json_at(a->out, a->next), "id");
 	struct mk_jid *service = NULL;
 
 	mk_jid_unref(&a->other);
@@ -194,15 +190,14 @@ static void on_rooms(struct mk_inst *i, const struct mk_cmd_told *told, void *da
 	if (told->rows.n != 0)
 		mk_json_read(told->rows, NULL, &rows);
 	for (size_t k = 0; k < mk_json_count(rows); k++) {
-		const char *room = mk_json_text(mk_json_get(mk_json_at(rows, k), "room"), "");
+		const char *room = json_text_at(mk_json_at(rows, k), "room");
 		struct mk_json *o = mk_json_object();
 
-		mk_json_put(o, "id", mk_json_new_text((struct mk_str){ room, strcspn(room, "@") }));
-		put(o, "name", mk_json_text(mk_json_get(mk_json_at(rows, k), "name"), ""));
+		json_put_str(o, "id", (struct mk_str){ room, strcspn(room, "@") });
+		json_put_text(o, "name", json_text_at(mk_json_at(rows, k), "name"));
 		mk_json_put(a->out, NULL, o);
 	}
-	if (rows != NULL)
-		mk_json_free(&rows);
+	mk_json_free(&rows);
 	ask_next(a);
 }
 
@@ -210,8 +205,8 @@ void rooms_list(struct ask *a)
 {
 	struct mk_json *args = mk_json_object();
 
-	mk_json_put(args, "domain", mk_json_new_text(mk_jid_domain(a->me)));
-	mk_json_put(args, "user", mk_json_new_text(mk_jid_bare(a->me)));
+	json_put_str(args, "domain", mk_jid_domain(a->me));
+	json_put_str(args, "user", mk_jid_bare(a->me));
 	mk_json_put(args, "limit", mk_json_new_int(10000));
 	/* Users may list their own rooms, although the command is for administrators. */
 	mk_command_ask(a->inst, &(struct mk_cmd_asker){ .size = sizeof(struct mk_cmd_asker),
@@ -226,8 +221,8 @@ static const char *add_content(const struct ask *a, struct mk_elem *m)
 	static const char *const markers[] = { "received", "displayed", "acknowledged" };
 	const struct mk_json *body = mk_json_get(a->body, "body");
 	const struct mk_json *marker = mk_json_get(a->body, "chat_marker");
-	const char *type = mk_json_text(mk_json_get(marker, "type"), NULL);
-	const char *id = mk_json_text(mk_json_get(marker, "id"), NULL);
+	const char *type = json_optional_at(marker, "type");
+	const char *id = json_optional_at(marker, "id");
 	size_t k = 0;
 
 	if (body != NULL && mk_json_text(body, NULL) == NULL)

@@ -117,8 +117,7 @@ static bool is_at(const char *name, const struct host_settings *h, const struct 
 		mk_jid_parsez(name, &j);
 	}
 	is = j != NULL && mk_jid_eq(j, host);
-	if (j != NULL)
-		mk_jid_unref(&j);
+	mk_jid_unref(&j);
 	return is;
 }
 

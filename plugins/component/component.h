@@ -180,8 +180,6 @@ void consent_stop(void);
 
 extern const struct mk_table *const grants_tables[];
 int grants_start(struct mk_inst *i);
-/* The next word of *rest; n 0: there is none. */
-struct mk_str grants_word(const char **rest);
 bool grants_has(const char *namespaces, struct mk_str xmlns);
 /* The entity to which the user has delegated xmlns: a new reference, or NULL. Any thread, like
  * grants_each. */
@@ -242,5 +240,17 @@ struct mk_check;
 void health_note(const struct mk_jid *host, const char *refusal);
 void health_of_domain(struct mk_inst *i, struct mk_check *c, const struct mk_jid *domain,
 	struct mk_store *st);
+
+/* Cuts off and returns the next line; NULL if there is none. */
+static inline char *cut_line(char **rest)
+{
+	char *line = *rest, *end = strchr(line, '\n');
+
+	if (end == NULL)
+		return NULL;
+	*end = '\0';
+	*rest = end + 1;
+	return line;
+}
 
 #endif

@@ -36,8 +36,7 @@ void conn_unref(struct conn **cp)
 	*cp = NULL;
 	if (atomic_fetch_sub(&c->refs, 1) > 1)
 		return;
-	if (c->host != NULL)
-		mk_jid_unref(&c->host);
+	mk_jid_unref(&c->host);
 	mk_free(c->bound);             /* end() has emptied it                  */
 	mk_free(c->pattern);
 	mk_free(c);
@@ -341,10 +340,8 @@ static void fail_request(const struct conn *c, const struct mk_elem *tag, const 
 		mk_elem_add_text(error, "text", NS_STANZAS, mk_strz(text));
 		mk_send(&s);
 	}
-	if (from != NULL)
-		mk_jid_unref(&from);
-	if (to != NULL)
-		mk_jid_unref(&to);
+	mk_jid_unref(&from);
+	mk_jid_unref(&to);
 }
 
 static void on_skipped(struct mk_xmlstream *x, const struct mk_elem *tag, const char *why)

@@ -13,6 +13,8 @@
 #include <pthread.h>
 #include <string.h>
 
+#include "../lib/text/text.h"
+
 #define CONFIGURE NS_DELEGATION "#configure"
 #define QUESTION "question"            /* the name of the message to the user's home */
 #define QUESTIONS_MAX 1000             /* the oldest go                         */
@@ -80,7 +82,7 @@ static void ask_user(const struct mk_jid *user, const struct question *q)
 	mk_elem_add_text(x, "instructions", NULL, mk_strz(text));
 	mk_form_add_field(x, "challenge", "hidden", NULL, q->challenge);
 	mk_form_add_field(x, "FORM_TYPE", "hidden", NULL, NS_DELEGATION);
-	while ((xmlns = grants_word(&rest)).n != 0) {
+	while ((xmlns = take_word(&rest)).n != 0) {
 		field = mk_form_add_field(x, mk_arena_strndup(a, xmlns.p, xmlns.n), "list-single",
 			label_of(a, xmlns), "0");
 		mk_form_add_option(field, "No", "0");
@@ -216,7 +218,7 @@ static void tell_entity(const struct mk_jid *user, const char *entity, const cha
 	m = mk_stanza_new(MK_MESSAGE, NULL, host, to);
 	delegation = mk_elem_add(mk_stanza_root(m), "delegation", NS_DELEGATION);
 	mk_elem_set_str(delegation, "to", mk_jid_bare(user));
-	while ((xmlns = grants_word(&namespaces)).n != 0)
+	while ((xmlns = take_word(&namespaces)).n != 0)
 		mk_elem_set_str(mk_elem_add(delegation, "delegated", NULL), "namespace", xmlns);
 	mk_send(&m);
 	mk_jid_unref(&host);
@@ -230,7 +232,7 @@ static void add_known(void *arg, const char *entity, const char *namespaces)
 	struct consent *c = arg;
 	struct mk_str xmlns;
 
-	while (strcmp(entity, c->entity) == 0 && (xmlns = grants_word(&namespaces)).n != 0)
+	while (strcmp(entity, c->entity) == 0 && (xmlns = take_word(&namespaces)).n != 0)
 		if (!grants_has(c->namespaces, xmlns))
 			c->namespaces = mk_arena_printf(c->arena, "%s %.*s", c->namespaces, (int)xmlns.n,
 				xmlns.p);
@@ -256,7 +258,7 @@ static enum mk_verdict keep(struct mk_inst *i, struct mk_ev_stanza *ev, struct m
 		q->is_answered = true;
 	}
 	pthread_mutex_unlock(&lock);
-	while ((xmlns = grants_word(&rest)).n != 0)
+	while ((xmlns = take_word(&rest)).n != 0)
 		if (mk_streq(mk_elem_attr(x, "type"), "submit") &&
 		    mk_form_bool(mk_form_value(x, mk_arena_strndup(c.arena, xmlns.p, xmlns.n), 0),
 		                 &is_yes) == 0 && is_yes)
@@ -304,7 +306,7 @@ static void show(void *arg, const char *entity, const char *namespaces)
 		mk_arena_printf(a, "%s may answer", entity), NULL);
 	struct mk_str xmlns;
 
-	while ((xmlns = grants_word(&namespaces)).n != 0) {
+	while ((xmlns = take_word(&namespaces)).n != 0) {
 		mk_form_add_value(field, xmlns);
 		mk_form_add_option(field, label_of(a, xmlns), mk_arena_strndup(a, xmlns.p, xmlns.n));
 	}
@@ -317,25 +319,13 @@ static void note(void *arg, const char *entity, const char *namespaces)
 	l->entities = mk_arena_printf(l->h->arena(l->c), "%s%s\n%s\n", l->entities, entity, namespaces);
 }
 
-/* Cuts off and returns the next line; NULL if there is none. */
-static char *next_line(char **rest)
-{
-	char *line = *rest, *end = strchr(line, '\n');
-
-	if (end == NULL)
-		return NULL;
-	*end = '\0';
-	*rest = end + 1;
-	return line;
-}
-
 /* Returns those of an entity's namespaces that the user has left selected in the form. */
 static const char *left_of(struct list *l, const char *entity, const char *namespaces)
 {
 	const char *left = "";
 	struct mk_str v, xmlns;
 
-	while ((xmlns = grants_word(&namespaces)).n != 0)
+	while ((xmlns = take_word(&namespaces)).n != 0)
 		for (uint32_t k = 0; (v = l->h->value(l->c, entity, k)).p != NULL; k++)
 			if (mk_str_eq(v, xmlns))
 				left = mk_arena_printf(l->h->arena(l->c), "%s%s%.*s", left,
@@ -363,8 +353,8 @@ static int configure(struct mk_inst *i, const struct mk_adhoc *h, struct mk_adho
 		h->go_on(c, MK_ADHOC_COMPLETE);
 	} else {
 		rest = mk_arena_strdup(h->arena(c), l.entities);
-		while (r == 0 && (entity = next_line(&rest)) != NULL &&
-		       (namespaces = next_line(&rest)) != NULL) {
+		while (r == 0 && (entity = cut_line(&rest)) != NULL &&
+		       (namespaces = cut_line(&rest)) != NULL) {
 			const char *left = left_of(&l, entity, namespaces);
 			if (strcmp(left, namespaces) == 0)
 				continue;

@@ -12,6 +12,9 @@
 #include <pthread.h>
 #include <string.h>
 
+#include "../lib/first-giver/first_giver.h"
+#include "../lib/text/text.h"
+
 #define NS_FORWARD "urn:xmpp:forward:0"
 #define NS_INFO "http://jabber.org/protocol/disco#info"
 #define NS_ITEMS "http://jabber.org/protocol/disco#items"
@@ -30,7 +33,7 @@
 
 bool delegation_ok(const char *text)
 {
-	struct mk_str xmlns = grants_word(&text);
+	struct mk_str xmlns = take_word(&text);
 
 	return xmlns.n != 0 && !mk_str_eqz(xmlns, NS_DELEGATION);
 }
@@ -40,45 +43,34 @@ static bool is_special(struct mk_str xmlns)
 	return mk_str_eqz(xmlns, OTHER_INFO) || mk_str_eqz(xmlns, OTHER_ITEMS);
 }
 
-struct question { const struct mk_jid *account, *asker; const char *node; bool items, is_known; };
-
-static bool ask_disco(struct mk_inst *giver, const void *fns, void *arg)
-{
-	const struct mk_disco_svc *d = fns;
-	struct question *q = arg;
-
-	q->is_known = d->knows(giver, q->account, q->node, q->items, q->asker);
-	return false;
-}
-
 /* Whether s is a discovery request to an account that the server can't answer, of the kind that xmlns
  * delegates. */
-static bool is_other(struct mk_inst *i, struct mk_str xmlns, const struct mk_stanza *s,
-	const struct mk_jid *to)
+static bool is_other(struct mk_str xmlns, const struct mk_stanza *s, const struct mk_jid *to)
 {
 	const struct mk_elem *query = mk_elem_first(mk_stanza_elem(s));
 	bool items = mk_str_eqz(xmlns, OTHER_ITEMS);
-	struct question q = { to, mk_stanza_from(s), mk_elem_attr(query, "node"), items, false };
+	const char *node = mk_elem_attr(query, "node");
+	struct mk_inst *giver;
 
 	if (mk_jid_local(to).n == 0 || !mk_elem_is(query, "query", items ? NS_ITEMS : NS_INFO))
 		return false;
-	if (q.node == NULL)
+	if (node == NULL)
 		return items;
-	mk_service_each(i, mk_jid_domain(to), "disco", 1, ask_disco, &q);
-	return !q.is_known;
+	const struct mk_disco_svc *disco = service_at(mk_jid_domain(to), "disco", &giver);
+
+	return disco == NULL || !disco->knows(giver, to, node, items, mk_stanza_from(s));
 }
 
-static bool is_delegated(struct mk_inst *i, const char *text, const struct mk_stanza *s,
-	const struct mk_jid *to)
+static bool is_delegated(const char *text, const struct mk_stanza *s, const struct mk_jid *to)
 {
 	const struct mk_elem *payload = mk_elem_first(mk_stanza_elem(s));
-	struct mk_str xmlns = grants_word(&text), name;
+	struct mk_str xmlns = take_word(&text), name;
 
 	if (is_special(xmlns))
-		return is_other(i, xmlns, s, to);
+		return is_other(xmlns, s, to);
 	if (!mk_str_eqz(xmlns, mk_elem_xmlns(payload)))
 		return false;
-	while ((name = grants_word(&text)).n != 0)
+	while ((name = take_word(&text)).n != 0)
 		if (mk_elem_attr(payload, mk_arena_strndup(mk_turn_arena(), name.p, name.n)) == NULL)
 			return false;
 	return true;
@@ -94,8 +86,7 @@ struct work {
 
 static void work_free(struct work *w)
 {
-	if (w->request != NULL)
-		mk_stanza_unref(&w->request);
+	mk_stanza_unref(&w->request);
 	mk_jid_unref(&w->component);
 	mk_jid_unref(&w->host);
 	mk_free(w);
@@ -300,7 +291,7 @@ static bool divert(struct mk_inst *i, struct mk_stanza *s, const struct mk_jid *
 		struct mk_jid *component;
 		bool takes;
 		uint32_t x = 0;
-		while (x < h->delegate.n && !is_delegated(i, h->delegate.v[x], s, to))
+		while (x < h->delegate.n && !is_delegated(h->delegate.v[x], s, to))
 			x++;
 		if (x == h->delegate.n ||
 		    (component = settings_address(c->components.v[k].name, h, to)) == NULL)
@@ -356,18 +347,6 @@ static void tell_ability(struct mk_inst *i, int node, const char *address, const
 		.bytes = mk_strz(mk_arena_printf(mk_turn_arena(), "%s\n%s\n%s", address, about, xml)) });
 }
 
-/* Cuts off and returns the next line; NULL if there is none. */
-static char *next_line(char **rest)
-{
-	char *line = *rest, *end = strchr(line, '\n');
-
-	if (end == NULL)
-		return NULL;
-	*end = '\0';
-	*rest = end + 1;
-	return line;
-}
-
 static void keep_ability(const char *address, const char *node, const char *xml)
 {
 	struct ability *a;
@@ -388,7 +367,7 @@ static void on_able(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk
 	struct mk_cluster_question *q)
 {
 	char *rest = mk_arena_strndup(mk_turn_arena(), m->bytes.p, m->bytes.n);
-	const char *address = next_line(&rest), *node = address != NULL ? next_line(&rest) : NULL;
+	const char *address = cut_line(&rest), *node = address != NULL ? cut_line(&rest) : NULL;
 
 	(void)i, (void)e, (void)q;
 	if (node != NULL && m->node != MK_CLUSTER_HERE)
@@ -461,11 +440,11 @@ static void on_interview(struct mk_inst *i, const struct mk_cluster_msg *m, stru
 	struct mk_cluster_question *q)
 {
 	char *text = mk_arena_strndup(mk_turn_arena(), m->bytes.p, m->bytes.n);
-	const char *host = next_line(&text), *rest = text;
+	const char *host = cut_line(&text), *rest = text;
 	struct mk_str xmlns;
 
 	(void)q;
-	while (host != NULL && (xmlns = grants_word(&rest)).n != 0) {
+	while (host != NULL && (xmlns = take_word(&rest)).n != 0) {
 		struct interview *v = mk_alloc(sizeof *v);
 		*v = (struct interview){ mk_jid_ref(m->about), NULL, mk_strdup(mk_jid_full(m->about)),
 			mk_strdup(node_of(xmlns, true)) };
@@ -498,16 +477,16 @@ void delegation_begin(struct conn *c, const struct mk_jid *host, const struct ho
 	delegation = mk_elem_add(mk_stanza_root(m), "delegation", NS_DELEGATION);
 	for (uint32_t k = 0; k < s->delegate.n; k++) {
 		const char *rest = s->delegate.v[k];
-		struct mk_str xmlns = grants_word(&rest);
+		struct mk_str xmlns = take_word(&rest);
 		delegated = mk_elem_add(delegation, "delegated", NULL);
 		mk_elem_set_str(delegated, "namespace", xmlns);
-		while ((name = grants_word(&rest)).n != 0)
+		while ((name = take_word(&rest)).n != 0)
 			mk_elem_set_str(mk_elem_add(delegated, "attribute", NULL), "name", name);
 	}
 	conn_tell(c, &m);
 	for (uint32_t k = 0; k < s->delegate.n; k++) {
 		const char *rest = s->delegate.v[k];
-		struct mk_str xmlns = grants_word(&rest);
+		struct mk_str xmlns = take_word(&rest);
 		for (int is_bare = 0; is_bare < 2 && !is_special(xmlns); is_bare++) {
 			struct interview *v = mk_alloc(sizeof *v);
 			*v = (struct interview){ mk_jid_ref(host), mk_jid_ref(above),
@@ -576,7 +555,7 @@ static void nest_entity(void *arg, const char *entity, const char *namespaces)
 	struct nesting *x = arg;
 	struct mk_str xmlns;
 
-	while ((xmlns = grants_word(&namespaces)).n != 0) {
+	while ((xmlns = take_word(&namespaces)).n != 0) {
 		const char *one = mk_arena_strndup(mk_turn_arena(), xmlns.p, xmlns.n);
 		if (!users_may(mk_inst_conf(x->inst), one))
 			continue;
@@ -600,7 +579,7 @@ static void nest(struct mk_inst *i, const struct mk_jid *about, const char *node
 			continue;
 		for (uint32_t x = 0; x < h->delegate.n; x++) {
 			const char *rest = h->delegate.v[x];
-			struct mk_str xmlns = grants_word(&rest);
+			struct mk_str xmlns = take_word(&rest);
 			remove_own(query, xmlns);
 			add_abilities(query, settings_label(name) != 0 ? name : mk_jid_full(component),
 				node_of(xmlns, mk_jid_local(about).n != 0));

@@ -9,6 +9,8 @@
 #include <meerkat/cache.h>
 #include <string.h>
 
+#include "../lib/text/text.h"
+
 #define ENTITIES_MAX 100               /* that answer for a user                */
 
 enum { DOMAIN, USER, ENTITY, NAMESPACES, COLUMNS };
@@ -31,21 +33,11 @@ static struct mk_table_cache *cache;
 
 /* ---- who asks ---------------------------------------------------------------------- */
 
-struct mk_str grants_word(const char **rest)
-{
-	struct mk_str w;
-
-	*rest += strspn(*rest, " ");
-	w = (struct mk_str){ *rest, strcspn(*rest, " ") };
-	*rest += w.n;
-	return w;
-}
-
 bool grants_has(const char *namespaces, struct mk_str xmlns)
 {
 	struct mk_str w;
 
-	while ((w = grants_word(&namespaces)).n != 0)
+	while ((w = take_word(&namespaces)).n != 0)
 		if (mk_str_eq(w, xmlns))
 			return true;
 	return false;
@@ -91,7 +83,7 @@ static const char *without(struct mk_arena *a, const char *namespaces, const cha
 	const char *left = "";
 	struct mk_str w;
 
-	while ((w = grants_word(&namespaces)).n != 0)
+	while ((w = take_word(&namespaces)).n != 0)
 		if (!grants_has(taken, w))
 			left = mk_arena_printf(a, "%s%s%.*s", left, *left != '\0' ? " " : "", (int)w.n, w.p);
 	return left;

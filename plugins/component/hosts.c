@@ -363,8 +363,7 @@ void hosts_items(struct mk_inst *i, const struct mk_jid *about, const char *node
 			: address_for(i, h, mk_jid_domain(about));
 		if (j != NULL && !h->is_hidden)
 			add_item(query, j);
-		if (j != NULL)
-			mk_jid_unref(&j);
+		mk_jid_unref(&j);
 	}
 	pthread_rwlock_unlock(&lock);
 	add_far(i, about, query);

@@ -266,8 +266,7 @@ static void home_answered(struct mk_inst *i, const struct mk_cluster_reply *repl
 	    mk_elem_read(mk_turn_arena(), reply->bytes, &e) == 0 && mk_stanza_from_elem(e, &answer) < 0)
 		answer = NULL;
 	on_answer(i, answer, data);
-	if (answer != NULL)
-		mk_stanza_unref(&answer);
+	mk_stanza_unref(&answer);
 }
 
 static void find_user(struct mk_inst *i, struct mk_store *st, void *data)
@@ -349,8 +348,7 @@ static void ask(struct mk_inst *i, struct mk_stanza *request, const struct mk_el
 	/* A home node of an older version leaves the attribute in, so no other address may get it. */
 	if (mk_jid_eq(mk_stanza_to(e->question), user))
 		set_actor(mk_stanza_root(e->question), request);
-	if (to != NULL)
-		mk_jid_unref(&to);
+	mk_jid_unref(&to);
 	if (mk_stanza_type(request) == MK_TYPE_GET && mk_elem_is(mk_elem_first(iq), "query", NS_ROSTER))
 		order_expect_roster(i, request);
 	look_up_user(i, e);

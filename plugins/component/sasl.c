@@ -54,8 +54,7 @@ static bool is_right(struct conn *c, struct mk_str told)
 	name++;
 	secret++;
 	end = text + n;
-	if (c->host != NULL)
-		mk_jid_unref(&c->host);
+	mk_jid_unref(&c->host);
 	return mk_jid_parsez(name, &c->host) == 0 && conn_settings(c, c->host, &s) &&
 	       (text[0] == '\0' || strcmp(text, name) == 0) && strlen(s.secret) == (size_t)(end - secret) &&
 	       mk_equal_ct(s.secret, secret, strlen(s.secret));
@@ -121,8 +120,7 @@ static void on_request(struct conn *c, const struct mk_elem *iq)
 		mk_elem_add_text(mk_elem_add(answer, "bind", NS_BIND), "hostname", NULL,
 			mk_jid_domain(host));
 	}
-	if (host != NULL)
-		mk_jid_unref(&host);
+	mk_jid_unref(&host);
 	mk_xmlstream_write(c->stream, answer);
 }
 

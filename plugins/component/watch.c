@@ -12,6 +12,9 @@
 #include <meerkat/svc/roster.h>
 #include <string.h>
 
+#include "../lib/first-giver/first_giver.h"
+#include "../lib/sessions/sessions.h"
+
 #define LATEST 8192                    /* entries in the presence duplicate filter */
 #define CAME "came"                    /* to all nodes: a component is there   */
 
@@ -112,21 +115,10 @@ static void on_close(struct mk_inst *i, const struct mk_ev_session *ev)
 
 /* ---- who is there when a component comes (8) --------------------------------------- */
 
-struct last { const struct mk_session *session; struct mk_stanza *presence; };
-
-static bool find_last(struct mk_inst *giver, const void *fns, void *arg)
-{
-	const struct mk_presence_svc *p = fns;
-	struct last *l = arg;
-
-	l->presence = p->last(giver, l->session);
-	return false;
-}
-
 static void tell_of(struct mk_inst *i, struct mk_session *s, void *data)
 {
 	const struct mk_jid *host = data, *user = mk_session_jid(s);
-	struct last l = { s, NULL };
+	struct mk_inst *giver;
 	struct mk_jid **to;
 	uint32_t n = mk_session_is_available(s) ? hosts_with(i, user, HEARS_USERS, &to) : 0;
 	bool is_its = false;
@@ -135,19 +127,14 @@ static void tell_of(struct mk_inst *i, struct mk_session *s, void *data)
 		is_its |= mk_str_eq(mk_jid_domain(to[k]), mk_jid_domain(host));
 		mk_jid_unref(&to[k]);
 	}
-	if (is_its)
-		mk_service_each(i, mk_jid_domain(user), "presence", 1, find_last, &l);
-	if (l.presence == NULL)
+	const struct mk_presence_svc *svc = is_its
+		? service_at(mk_jid_domain(user), "presence", &giver) : NULL;
+	struct mk_stanza *last = svc != NULL ? svc->last(giver, s) : NULL;
+
+	if (last == NULL)
 		return;
-	mk_send_to(l.presence, host);
-	mk_stanza_unref(&l.presence);
-}
-
-static void host_free(void *data)
-{
-	struct mk_jid *j = data;
-
-	mk_jid_unref(&j);
+	mk_send_to(last, host);
+	mk_stanza_unref(&last);
 }
 
 /* Runs on each node when a component connects: sends it the online users, and resets the duplicate
@@ -162,7 +149,7 @@ static void on_came(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk
 		return;
 	atomic_fetch_add(&comings, 1);
 	if (may_hear(HEARS_USERS))
-		mk_sessions_visit(i, tell_of, host, host_free);
+		mk_sessions_visit(i, tell_of, host, drop_jid);
 	else
 		mk_jid_unref(&host);
 }
@@ -196,22 +183,10 @@ static bool is_news(const struct mk_jid *host, const struct mk_stanza *s)
 	return atomic_exchange(&latest[who % LATEST], what) != what;
 }
 
-struct contact { const struct mk_ev_stanza *ev; bool is_none; };
-
-static bool look_at_roster(struct mk_inst *giver, const void *fns, void *arg)
-{
-	const struct mk_roster_svc *r = fns;
-	struct contact *c = arg;
-	int flags = r->flags(giver, c->ev->entity, c->ev->from);
-
-	c->is_none = flags >= 0 && !(flags & MK_ROSTER_TO);
-	return false;
-}
-
 /* Forwards a contact's presence to a user, who need not be online (7.4). */
 static enum mk_verdict on_presence(struct mk_inst *i, struct mk_ev_stanza *ev)
 {
-	struct contact c = { ev, false };
+	struct mk_inst *giver;
 	struct mk_jid **to;
 	uint32_t n;
 
@@ -221,10 +196,13 @@ static enum mk_verdict on_presence(struct mk_inst *i, struct mk_ev_stanza *ev)
 	    mk_str_eq(mk_jid_domain(ev->from), mk_jid_domain(ev->to)))
 		return MK_NEXT;
 	n = hosts_with(i, ev->to, HEARS_CONTACTS, &to);
-	if (n > 0)
-		mk_service_each(i, mk_jid_domain(ev->to), "roster", 1, look_at_roster, &c);
+	const struct mk_roster_svc *roster = n > 0
+		? service_at(mk_jid_domain(ev->to), "roster", &giver) : NULL;
+	const int flags = roster != NULL ? roster->flags(giver, ev->entity, ev->from) : -MK_ENOENT;
+	const bool is_stranger = flags >= 0 && !(flags & MK_ROSTER_TO);
+
 	for (uint32_t k = 0; k < n; k++) {
-		if (!c.is_none && !mk_str_eq(mk_jid_domain(to[k]), mk_jid_domain(ev->from)) &&
+		if (!is_stranger && !mk_str_eq(mk_jid_domain(to[k]), mk_jid_domain(ev->from)) &&
 		    is_news(to[k], ev->stanza))
 			mk_send_to(ev->stanza, to[k]);
 		mk_jid_unref(&to[k]);

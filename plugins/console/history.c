@@ -15,6 +15,8 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "../lib/command-results/command_results.h"
+
 #define SAMPLES 1440
 
 static const struct series {
@@ -125,13 +127,11 @@ static int load(const char *path, int64_t now_ms, struct sample *out)
 static void add_row(struct mk_cmd *c, const struct sample *s, const struct sample *previous)
 {
 	const struct sample start = { .time_ms = s->process_start_ms };
-	char stamp[32];
 
 	if (previous == NULL || previous->process_start_ms != s->process_start_ms)
 		previous = &start;
-	mk_time_format(stamp, s->time_ms);
 	mk_cmd_row(c);
-	mk_cmd_str(c, "time", stamp);
+	cmd_time(c, "time", s->time_ms);
 	mk_cmd_int(c, "period_ms", s->time_ms - previous->time_ms);
 	for (size_t k = 0; k < SERIES; k++)
 		mk_cmd_int(c, series[k].name, s->value[k] - (series[k].is_counter ? previous->value[k] : 0));

@@ -7,6 +7,8 @@
 #include <meerkat/svc/events.h>
 
 #include "../lib/http-client/events.h"
+#include "../lib/json-members/json_members.h"
+#include "../lib/text/encode.h"
 
 struct settings {
 	const char *url, *region, *account, *key, *secret, *trusted;
@@ -83,41 +85,30 @@ static const struct partition *partition_of(const char *region)
 /* The topic of the event whose JSON is o; NULL if it was taken out of the settings. */
 static const char *topic_of_event(const struct settings *c, const struct mk_json *o)
 {
-	return topic_of(c, mk_json_text(mk_json_get(o, "type"), NULL));
+	return topic_of(c, json_optional_at(o, "type"));
 }
 
 static void copy_bare(struct mk_json *to, const struct mk_json *from, const char *key)
 {
-	const char *jid = mk_json_text(mk_json_get(from, key), NULL);
+	const char *jid = json_optional_at(from, key);
 
 	if (jid != NULL)
-		mk_json_put(to, key, mk_json_new_text((struct mk_str){ jid, strcspn(jid, "/") }));
+		json_put_str(to, key, (struct mk_str){ jid, strcspn(jid, "/") });
 }
 
 static struct mk_str message_of(struct mk_arena *a, const struct mk_json *e)
 {
-	const char *text = mk_json_text(mk_json_get(e, "message"), NULL);
+	const char *text = json_optional_at(e, "message");
 	struct mk_json *o = mk_json_object();
-	struct mk_str out;
 
 	copy_bare(o, e, "user_id");
 	copy_bare(o, e, "to_user_id");
 	copy_bare(o, e, "from_user_id");
 	if (text != NULL)
-		mk_json_put(o, "message", mk_json_new_text(mk_strz(text)));
+		json_put_text(o, "message", text);
 	else
 		mk_json_put(o, "present", mk_json_new_bool(mk_json_bool(mk_json_get(e, "present"), false)));
-	out = mk_json_write(a, o);
-	mk_json_free(&o);
-	return out;
-}
-
-static const char *escaped(struct mk_arena *a, struct mk_str s)
-{
-	char *out = mk_arena_alloc(a, 3 * s.n + 1);
-
-	mk_percent_encode(out, s, "");
-	return out;
+	return json_finish(a, &o);
 }
 
 /* A FIFO topic keeps the order within a group, and drops copies. A group's id has at most 128 ASCII
@@ -154,7 +145,8 @@ static void request(const void *data, struct mk_arena *a, const struct mk_event 
 	q->url = c->url != NULL ? c->url : mk_arena_printf(a, "https://sns.%s.%s/", c->region, p->domain);
 	q->content_type = "application/x-www-form-urlencoded";
 	q->body = mk_strz(mk_arena_printf(a, "Action=Publish&Version=2010-03-31&TopicArn=%s&Message=%s%s",
-		escaped(a, mk_strz(arn)), escaped(a, message), fifo_parameters(a, topic, e)));
+		percent_text(a, mk_strz(arn), ""), percent_text(a, message, ""),
+		fifo_parameters(a, topic, e)));
 	q->max_response_bytes = 64u << 10;
 	q->timeout_ms = c->timeout;
 	q->ca_file = c->trusted;

@@ -17,6 +17,9 @@
 #include <stddef.h>
 #include <stdio.h>
 
+#include "../lib/json-members/json_members.h"
+#include "../lib/text/text.h"
+
 static const struct mk_metric m_told = { sizeof m_told, MK_COUNTER, "told_total",
 	"Events that the other system has taken." };
 static const struct mk_metric m_failed = { sizeof m_failed, MK_COUNTER, "failed_total",
@@ -91,34 +94,30 @@ static bool is_online(const struct mk_entity *e)
 static struct mk_str json_of(const struct happening *h)
 {
 	struct mk_json *o = mk_json_object();
-	struct mk_str json;
 	char text[32];
 
-	mk_json_put(o, "event", mk_json_new_text(mk_strz(h->kind)));
+	json_put_text(o, "event", h->kind);
 	/* A string, since JavaScript has no 64-bit integers. */
 	snprintf(text, sizeof text, "%lld", (long long)h->id);
-	mk_json_put(o, "id", mk_json_new_text(mk_strz(text)));
+	json_put_text(o, "id", text);
 	mk_time_format(text, mk_uid_time(h->id));
-	mk_json_put(o, "time", mk_json_new_text(mk_strz(text)));
+	json_put_text(o, "time", text);
 	if (h->from != NULL) {
-		mk_json_put(o, "type", mk_json_new_text(h->type == MK_TYPE_CHAT ? MK_STR("chat")
-			: MK_STR("groupchat")));
-		mk_json_put(o, "from_user_id", mk_json_new_text(mk_strz(h->from)));
-		mk_json_put(o, "to_user_id", mk_json_new_text(mk_strz(h->to)));
+		json_put_str(o, "type", h->type == MK_TYPE_CHAT ? MK_STR("chat") : MK_STR("groupchat"));
+		json_put_text(o, "from_user_id", h->from);
+		json_put_text(o, "to_user_id", h->to);
 		if (h->data != NULL)
 			mk_json_put(o, "online", mk_json_new_bool(is_online(mk_entity_find(h->who))));
 		else
-			mk_json_put(o, "message", mk_json_new_text(h->text));
+			json_put_str(o, "message", h->text);
 	}
 	if (h->data != NULL) {
 		mk_json_put(o, "data", mk_json_share(h->data));
 	} else if (h->from == NULL) {
-		mk_json_put(o, "user_id", mk_json_new_text(mk_strz(mk_jid_full(h->who))));
+		json_put_text(o, "user_id", mk_jid_full(h->who));
 		mk_json_put(o, "present", mk_json_new_bool(strcmp(h->kind, "online") == 0));
 	}
-	json = mk_json_write(arena_of(h), o);
-	mk_json_free(&o);
-	return json;
+	return json_finish(arena_of(h), &o);
 }
 
 /* After a crash the same message makes the same row. */
@@ -162,10 +161,7 @@ static bool is_told(const struct mk_inst *i, const char *kind)
 {
 	const struct settings *c = mk_inst_conf(i);
 
-	for (uint32_t k = 0; k < c->tell.n; k++)
-		if (strcmp(c->tell.v[k], kind) == 0)
-			return true;
-	return false;
+	return text_is_among(kind, c->tell.v, c->tell.n);
 }
 
 static void happened(struct happening *h)
@@ -284,8 +280,8 @@ static void tell_account(struct mk_inst *i, struct mk_store *st, const struct mk
 	struct happening h = { .inst = i, .kind = "account", .who = domain, .id = mk_uid(), .data = data,
 		.store = st };
 
-	mk_json_put(data, "kind", mk_json_new_text(mk_strz(kind)));
-	mk_json_put(data, "jid", mk_json_new_text(mk_jid_bare(user)));
+	json_put_text(data, "kind", kind);
+	json_put_str(data, "jid", mk_jid_bare(user));
 	happened(&h);
 	if (h.has_failed) {
 		mk_metric_add(i, DROPPED, 1);

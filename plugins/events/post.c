@@ -3,6 +3,7 @@
  *
  * Signed as https://www.standardwebhooks.com has it.
  */
+#include "../lib/text/encode.h"
 #include "events.h"
 
 #include "../lib/http-client/events.h"
@@ -46,9 +47,8 @@ static const char *signature(struct mk_arena *a, const char *secret, const char 
 
 static const char *form_text(struct mk_arena *a, struct mk_str s)
 {
-	char *out = mk_arena_alloc(a, 3 * s.n + 1);
+	char *out = percent_text(a, s, " ");
 
-	mk_percent_encode(out, s, " ");
 	for (char *at = out; (at = strchr(at, ' ')) != NULL; )
 		*at = '+';
 	return out;

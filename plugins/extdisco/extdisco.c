@@ -12,6 +12,7 @@
 #include <meerkat/workaround.h>
 #include <strings.h>
 
+#include "../lib/text/text.h"
 #include "service.h"
 
 #define NS   "urn:xmpp:extdisco:2"
@@ -262,17 +263,14 @@ static void changes_free(void *data)
 	mk_arena_free(&x->arena);              /* x is in it                        */
 }
 
-static const char *copy(struct mk_arena *a, const char *text)
-{
-	return text != NULL ? mk_arena_strdup(a, text) : NULL;
-}
-
 static void note(struct changes *x, const char *action, const struct service *s)
 {
 	struct mk_arena *a = x->arena;
 
-	x->v[x->n++] = (struct change){ action, { copy(a, s->type), copy(a, s->host), copy(a, s->transport),
-		copy(a, s->name), s->port, copy(a, s->username), copy(a, s->password), copy(a, s->secret),
+	x->v[x->n++] = (struct change){ action,
+		{ copy_or_null(a, s->type), copy_or_null(a, s->host), copy_or_null(a, s->transport),
+		copy_or_null(a, s->name), s->port, copy_or_null(a, s->username), copy_or_null(a, s->password),
+		copy_or_null(a, s->secret),
 		{ 0 } } };
 }
 

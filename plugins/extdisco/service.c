@@ -3,6 +3,8 @@
 #include <meerkat/auth.h>
 #include <strings.h>
 
+#include "../lib/text/encode.h"
+
 bool service_is_same(const struct service *a, const struct service *b)
 {
 	return strcmp(a->type, b->type) == 0 && strcasecmp(a->host, b->host) == 0 && a->port == b->port &&
@@ -20,11 +22,9 @@ void service_credentials(struct mk_arena *a, const char *secret, const char *use
 {
 	const char *name = mk_arena_printf(a, "%lld:%s", (long long)expires_s, user);
 	size_t n = mk_hash_len(MK_SHA1);
-	char *password = mk_arena_alloc(a, 4 * ((n + 2) / 3) + 1);
 	uint8_t mac[64];
 
 	mk_hmac(MK_SHA1, secret, strlen(secret), name, strlen(name), mac);
-	mk_base64_encode(password, mac, n);
 	*username_out = name;
-	*password_out = password;
+	*password_out = base64_str(a, mac, n).p;
 }

@@ -15,6 +15,7 @@
 #include <meerkat/svc/http-client.h>
 #include <meerkat/workaround.h>
 
+#include "../lib/json-members/json_members.h"
 #include "plain.h"
 
 #define ANSWER_BASE (64 * 1024)        /* the limit grows with the question     */
@@ -87,18 +88,15 @@ static struct mk_str question(struct mk_arena *a, const struct mk_elem *e, int64
 {
 	struct mk_json *o = mk_json_object(), *v = mk_json_object();
 	const char *id = mk_arena_printf(a, "%lld", (long long)uid);
-	struct mk_str text;
 
-	mk_json_put(v, "body", mk_json_new_text(mk_elem_child_text(e, "body", NULL)));
-	mk_json_put(v, "rawData", mk_json_new_text(mk_elem_write(a, e)));
-	mk_json_put(v, "externalId", mk_json_new_text(mk_strz(id)));
-	mk_json_put(v, "recipient", mk_json_new_text(mk_strz(mk_jid_full(to))));
-	mk_json_put(v, "sender", mk_json_new_text(mk_strz(mk_jid_full(from))));
-	mk_json_put(o, "query", mk_json_new_text(mk_strz(mutation)));
+	json_put_str(v, "body", mk_elem_child_text(e, "body", NULL));
+	json_put_str(v, "rawData", mk_elem_write(a, e));
+	json_put_text(v, "externalId", id);
+	json_put_text(v, "recipient", mk_jid_full(to));
+	json_put_text(v, "sender", mk_jid_full(from));
+	json_put_text(o, "query", mutation);
 	mk_json_put(o, "variables", v);
-	text = mk_json_write(a, o);
-	mk_json_free(&o);
-	return text;
+	return json_finish(a, &o);
 }
 
 /*
@@ -131,7 +129,7 @@ static int decision(int format, struct mk_arena *a, struct mk_str answer, const 
 	if (mk_json_read(answer, NULL, &o) < 0)
 		return -1;
 	said = mk_json_get(mk_json_get(o, "data"), "verifyMessage");
-	action = mk_json_text(mk_json_get(said, "action"), "");
+	action = json_text_at(said, "action");
 	if (strcmp(action, "ALLOW") == 0)
 		may = 1;
 	else if (strcmp(action, "BLOCK") == 0)

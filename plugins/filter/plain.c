@@ -9,6 +9,8 @@
 #include <meerkat/svc/rooms.h>
 #include <meerkat/svc/roster.h>
 
+#include "../lib/json-members/json_members.h"
+
 bool plain_has_content(const struct mk_elem *message)
 {
 	return mk_message_contains(message, MK_CONTENT_FILE | MK_CONTENT_ENCRYPTED) ||
@@ -81,19 +83,16 @@ struct mk_str plain_question(struct mk_arena *a, const struct mk_elem *message, 
 	const struct mk_jid *from, const struct mk_jid *to, const struct relation *r)
 {
 	struct mk_json *o = mk_json_object(), *form = mk_chat_json(message, mk_jid_bare(from), uid);
-	struct mk_str text;
 
-	mk_json_put(o, "sender", mk_json_new_text(mk_strz(mk_jid_full(from))));
-	mk_json_put(o, "recipient", mk_json_new_text(mk_strz(mk_jid_full(to))));
+	json_put_text(o, "sender", mk_jid_full(from));
+	json_put_text(o, "recipient", mk_jid_full(to));
 	put_fact(o, "contact", r != NULL ? r->is_contact : FACT_UNKNOWN);
 	put_fact(o, "member", r != NULL ? r->is_member : FACT_UNKNOWN);
 	mk_json_put(o, "data", form != NULL ? form : mk_json_new_null());
 	/* The sender chooses which parts of the body the form leaves out, and older apps show those. */
-	mk_json_put(o, "body", mk_json_new_text(mk_elem_child_text(message, "body", NULL)));
-	mk_json_put(o, "stanza", mk_json_new_text(mk_elem_write(a, message)));
-	text = mk_json_write(a, o);
-	mk_json_free(&o);
-	return text;
+	json_put_str(o, "body", mk_elem_child_text(message, "body", NULL));
+	json_put_str(o, "stanza", mk_elem_write(a, message));
+	return json_finish(a, &o);
 }
 
 int plain_decision(struct mk_arena *a, struct mk_str answer, const char **text_out)
@@ -102,8 +101,8 @@ int plain_decision(struct mk_arena *a, struct mk_str answer, const char **text_o
 
 	if (mk_json_read(answer, NULL, &o) < 0)
 		return -1;
-	const char *action = mk_json_text(mk_json_get(o, "action"), "");
-	const char *text = mk_json_text(mk_json_get(o, "text"), NULL);
+	const char *action = json_text_at(o, "action");
+	const char *text = json_optional_at(o, "text");
 	const bool replaces = mk_streq(action, "replace") && text != NULL;
 	const int may = replaces || mk_streq(action, "allow") ? 1 : mk_streq(action, "block") ? 0 : -1;
 

@@ -11,6 +11,8 @@
 #include <meerkat/account.h>
 #include <meerkat/rights.h>
 
+#include "../lib/json-members/json_members.h"
+
 #define VALUES 8                       /* of a field; the one list that is used has three roles */
 
 const char *as_account_refusal(uint16_t error, const char *text)
@@ -25,11 +27,6 @@ const char *as_account_refusal(uint16_t error, const char *text)
 }
 
 /* ---- the answer, as a command would tell it ---------------------------------------------------- */
-
-static void put(struct mk_json *o, const char *key, struct mk_str text)
-{
-	mk_json_put(o, key, mk_json_new_text(text));
-}
 
 /* Those of a form's field, with spaces between them. */
 static struct mk_str values_of(struct mk_arena *a, const struct mk_elem *field)
@@ -54,18 +51,19 @@ static struct mk_json *row_of(struct mk_arena *a, const struct mk_elem *e)
 		"url" };
 	struct mk_json *o = mk_json_object();
 
-	put(o, "_name", mk_strz(mk_elem_name(e)));
-	put(o, "_text", mk_elem_text(e));
+	json_put_str(o, "_name", mk_strz(mk_elem_name(e)));
+	json_put_str(o, "_text", mk_elem_text(e));
 	/* The same members as in the rows of a form's fields. */
-	put(o, "field", mk_strz(mk_elem_attr(e, "var") != NULL ? mk_elem_attr(e, "var") : mk_elem_name(e)));
-	put(o, "value", mk_elem_text(e));
+	json_put_str(o, "field",
+		mk_strz(mk_elem_attr(e, "var") != NULL ? mk_elem_attr(e, "var") : mk_elem_name(e)));
+	json_put_str(o, "value", mk_elem_text(e));
 	for (size_t k = 0; k < sizeof attrs / sizeof *attrs; k++)
 		if (mk_elem_attr(e, attrs[k]) != NULL)
-			put(o, attrs[k], mk_strz(mk_elem_attr(e, attrs[k])));
+			json_put_str(o, attrs[k], mk_strz(mk_elem_attr(e, attrs[k])));
 	for (const struct mk_elem *c = mk_elem_first(e); c != NULL; c = mk_elem_next(c))
-		put(o, mk_elem_name(c), mk_elem_text(c));
+		json_put_str(o, mk_elem_name(c), mk_elem_text(c));
 	if (mk_elem_attr(e, "var") != NULL)
-		put(o, "value", values_of(a, e));
+		json_put_str(o, "value", values_of(a, e));
 	return o;
 }
 
@@ -108,7 +106,7 @@ static void take_rows(struct run *x, struct told *t, const struct mk_elem *answe
 		struct mk_json *row = mk_json_object();
 		struct mk_str xml = mk_elem_write(x->scratch, e);
 
-		put(row, "xml", x->asker.only_reads ? mk_xml_redact(x->scratch, xml) : xml);
+		json_put_str(row, "xml", x->asker.only_reads ? mk_xml_redact(x->scratch, xml) : xml);
 		mk_json_put(rows, NULL, row);
 		e = NULL;
 	}

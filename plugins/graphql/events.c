@@ -8,6 +8,7 @@
  * selection is copied, because the stream outlives the document.
  */
 #include "graphql.h"
+#include "../lib/json-members/json_members.h"
 #include "../lib/sse/sse.h"
 
 #include <meerkat/audit.h>
@@ -61,8 +62,7 @@ struct mk_str form_event(const struct form *f, struct mk_arena *a, int64_t id, f
 	for (const struct field *x = f->fields; x != NULL; x = x->next)
 		mk_json_put(o, x->as, fn(a, x->name, about));
 	o = in("data", in(f->group, in(f->as, o)));
-	text = mk_json_write(a, o);
-	mk_json_free(&o);
+	text = json_finish(a, &o);
 	return sse_event(a, id, NULL, text);
 }
 

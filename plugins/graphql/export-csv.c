@@ -4,6 +4,8 @@
  * They are views of the rows of `storage export`. Runs in the job of export.c.
  */
 #include "json.h"
+#include "../lib/first-giver/first_giver.h"
+#include "../lib/text/encode.h"
 #include "operation.h"
 
 #include <meerkat/svc/pubsub.h>
@@ -27,23 +29,15 @@ static int64_t number(const struct row *row, const char *key)
 	return mk_json_int(mk_json_get(row->json, key), 0);
 }
 
-static const char *stamp(struct mk_arena *a, int64_t ms)
-{
-	char text[32];
-
-	mk_time_format(text, ms);
-	return mk_arena_strdup(a, text);
-}
-
 /* In whole seconds. */
 static const char *date(struct mk_arena *a, const struct row *row, const char *key)
 {
-	return mk_arena_printf(a, "%.19sZ", stamp(a, number(row, key)));
+	return mk_arena_printf(a, "%.19sZ", time_text(a, number(row, key)));
 }
 
 static const char *date_of_id(struct mk_arena *a, const struct row *row, const char *key)
 {
-	return stamp(a, mk_uid_wall_ms(number(row, key)));
+	return time_text(a, mk_uid_wall_ms(number(row, key)));
 }
 
 static const char *first_word(struct mk_arena *a, const struct row *row, const char *key)
@@ -224,15 +218,7 @@ static bool belongs_in(struct mk_arena *a, const struct view *v, const struct ro
 	return v->scope == ALL || (row->old_type != NULL) == (v->scope == OLD_PUBSUB);
 }
 
-static bool take_old_type(struct mk_inst *pubsub, const void *fns, void *row)
-{
-	const struct mk_pubsub_svc *svc = fns;
-
-	((struct row *)row)->old_type = svc->old_node_type(pubsub);
-	return false;
-}
-
-struct mk_str export_csv(struct mk_inst *i, struct mk_arena *a, const struct mk_json *rows, unsigned index,
+struct mk_str export_csv(struct mk_arena *a, const struct mk_json *rows, unsigned index,
 	const char **name_out)
 {
 	const struct view *v = &views[index];
@@ -241,9 +227,13 @@ struct mk_str export_csv(struct mk_inst *i, struct mk_arena *a, const struct mk_
 
 	for (size_t k = 0; k < mk_json_count(rows); k++) {
 		row.json = mk_json_at(rows, k);
-		if (k == 0)
-			mk_service_each(i, mk_strz(plain(a, &row, "domain")), "pubsub", 1, take_old_type,
-				&row);
+		if (k == 0) {
+			struct mk_inst *giver;
+			const struct mk_pubsub_svc *pubsub =
+				service_at(mk_strz(plain(a, &row, "domain")), "pubsub", &giver);
+
+			row.old_type = pubsub != NULL ? pubsub->old_node_type(giver) : NULL;
+		}
 		if (!belongs_in(a, v, &row))
 			continue;
 		if (t.n == 0)

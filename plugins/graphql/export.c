@@ -15,6 +15,8 @@
 #include <meerkat/backend.h>
 #include <unistd.h>
 
+#include "../lib/text/text.h"
+
 enum { FILES = 100, NAME_BYTES = 200 };
 
 struct export {
@@ -41,7 +43,7 @@ static bool write_file(struct archive *zip, const char *name, struct mk_str data
 	return r == ARCHIVE_OK && archive_write_data(zip, data.p, data.n) == (la_ssize_t)data.n;
 }
 
-static bool write_zip(struct mk_inst *i, int fd, struct mk_str json)
+static bool write_zip(int fd, struct mk_str json)
 {
 	struct archive *zip = archive_write_new();
 	struct mk_json *rows = NULL;
@@ -52,7 +54,7 @@ static bool write_zip(struct mk_inst *i, int fd, struct mk_str json)
 	for (unsigned k = 0; is_ok && k < EXPORT_CSV_FILES; k++) {
 		struct mk_arena *a = mk_arena_new();
 		const char *name;
-		struct mk_str csv = export_csv(i, a, rows, k, &name);
+		struct mk_str csv = export_csv(a, rows, k, &name);
 
 		is_ok = csv.n == 0 || write_file(zip, name, csv);
 		mk_arena_free(&a);
@@ -63,19 +65,12 @@ static bool write_zip(struct mk_inst *i, int fd, struct mk_str json)
 	return is_ok && fsync(fd) == 0;
 }
 
-static bool is_zip(const char *name)
-{
-	size_t n = strlen(name);
-
-	return n > 4 && strcmp(name + n - 4, ".zip") == 0;
-}
-
 static unsigned count_files(DIR *dir)
 {
 	unsigned n = 0;
 
 	for (const struct dirent *e = readdir(dir); e != NULL; e = readdir(dir))
-		n += is_zip(e->d_name);
+		n += text_ends(e->d_name, ".zip");
 	return n;
 }
 
@@ -94,7 +89,7 @@ static void create(struct export *e, DIR *dir)
 	} else if (fd < 0) {
 		fail(e, "file_creation_permission_denied_error", "The file can't be created");
 	} else {
-		if (!write_zip(e->run->inst, fd, e->rows)) {
+		if (!write_zip(fd, e->rows)) {
 			fail(e, "internal_server_error", "The file can't be written");
 			unlinkat(dirfd(dir), e->name, 0);
 		}
@@ -139,7 +134,7 @@ static void export_job(struct mk_inst *i, struct mk_store *st, void *data)
 		fail(e, "file_creation_permission_denied_error",
 			"Files are only written directly into the server's data directory, or into "
 			"export_folder of the plugin graphql");
-	else if (!is_zip(e->name) || n > NAME_BYTES)
+	else if (!text_ends(e->name, ".zip") || n > NAME_BYTES)
 		fail(e, "wrong_filename_error", "The name must end in .zip, and have 200 bytes at most");
 	else if (count_files(dir) >= FILES)
 		fail(e, "limit", "The directory has 100 ZIP files; remove some first");

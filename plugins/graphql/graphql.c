@@ -9,6 +9,7 @@
  * commands run, and holds no thread of this plugin.
  */
 #include "graphql.h"
+#include "../lib/json-members/json_members.h"
 #include "../lib/static-file/static-file.h"
 #include "json.h"
 #include "../lib/sse/sse.h"
@@ -89,7 +90,6 @@ static struct mk_str error_text(struct mk_arena *a, const struct problem *p, boo
 	struct mk_json *o = mk_json_object(), *all = mk_json_array(), *e = mk_json_object(),
 		*more = mk_json_object(), *path = mk_json_array();
 	const struct trail *names[200];
-	struct mk_str text;
 	size_t n = 0;
 
 	mk_json_put(more, "code", mk_json_new_text(mk_strz(p->code)));
@@ -105,9 +105,7 @@ static struct mk_str error_text(struct mk_arena *a, const struct problem *p, boo
 	mk_json_put(e, "message", mk_json_new_text(mk_strz(p->message)));
 	mk_json_put(all, NULL, e);
 	mk_json_put(o, "errors", all);
-	text = mk_json_write(a, o);
-	mk_json_free(&o);
-	return text;
+	return json_finish(a, &o);
 }
 
 static void refuse(struct run *x, int status, const char *code, const char *message)

@@ -194,7 +194,7 @@ void ask_begin(struct run *x, const char *xml, const struct envelope *e);
 void export_begin(struct run *x, const char *name, struct mk_str rows);
 /* export-csv.c: one of MongooseIM's files, in a, and its static name. n 0: no row belongs into it. */
 enum { EXPORT_CSV_FILES = 13 };
-struct mk_str export_csv(struct mk_inst *i, struct mk_arena *a, const struct mk_json *rows, unsigned index,
+struct mk_str export_csv(struct mk_arena *a, const struct mk_json *rows, unsigned index,
 	const char **name_out);
 
 /* ---- shape.c ---------------------------------------------------------------------------- */

@@ -2,17 +2,14 @@
  * graphql/rooms.c - rooms as the schema has them, from the rows of commands and back
  */
 #include "rooms.h"
+#include "../lib/json-members/json_members.h"
+#include "../lib/text/order.h"
 #include "json.h"
 
 #include <meerkat/form.h>
 #include <stdlib.h>
 
 static struct mk_json *text(const char *z) { return mk_json_new_text(mk_strz(z)); }
-
-static const char *text_at(const struct mk_json *o, const char *key)
-{
-	return mk_json_text(mk_json_get(o, key), "");
-}
 
 /* ---- settings of muc ---------------------------------------------------------------------- */
 
@@ -50,8 +47,8 @@ static const struct setting {
 static const char *field_value(const struct mk_json *rows, const char *var)
 {
 	for (size_t k = 0; k < mk_json_count(rows); k++)
-		if (strcmp(text_at(mk_json_at(rows, k), "field"), var) == 0)
-			return text_at(mk_json_at(rows, k), "value");
+		if (strcmp(json_text_at(mk_json_at(rows, k), "field"), var) == 0)
+			return json_text_at(mk_json_at(rows, k), "value");
 	return NULL;
 }
 
@@ -143,7 +140,8 @@ struct mk_json *room_form(struct mk_arena *a, const struct mk_json *v)
 /* The row of that room, if it is the next one of rows; both lists have the same order. */
 static const struct mk_json *next_of(const struct mk_json *rows, size_t *at, const char *room)
 {
-	return strcmp(text_at(mk_json_at(rows, *at), "room"), room) == 0 ? mk_json_at(rows, (*at)++) : NULL;
+	return strcmp(json_text_at(mk_json_at(rows, *at), "room"), room) == 0
+		? mk_json_at(rows, (*at)++) : NULL;
 }
 
 struct mk_json *room_visible(struct mk_arena *a, const struct mk_json *v)
@@ -157,7 +155,7 @@ struct mk_json *room_visible(struct mk_arena *a, const struct mk_json *v)
 		const struct mk_json *room = mk_json_at(rooms, k);
 
 		if (mk_json_bool(mk_json_get(room, "public"), true) ||
-		    next_of(mk_json_at(v, 1), &at, text_at(room, "room")) != NULL)
+		    next_of(mk_json_at(v, 1), &at, json_text_at(room, "room")) != NULL)
 			mk_json_put(all, NULL, json_copy(room));
 	}
 	return all;
@@ -166,7 +164,7 @@ struct mk_json *room_visible(struct mk_arena *a, const struct mk_json *v)
 /* Of `muc list`, or of service discovery. */
 static const char *address_of(const struct mk_json *room)
 {
-	return mk_json_text(mk_json_get(room, "room"), text_at(room, "jid"));
+	return mk_json_text(mk_json_get(room, "room"), json_text_at(room, "jid"));
 }
 
 static struct mk_json *local_part(const struct mk_json *room)
@@ -208,9 +206,9 @@ struct mk_json *room_moderator(struct mk_arena *a, const struct mk_json *v)
 	const struct mk_json *user = mk_json_at(v, 0), *occupants = mk_json_at(v, 1);
 
 	for (size_t k = 0; k < mk_json_count(occupants); k++) {
-		const char *jid = text_at(mk_json_at(occupants, k), "jid");
+		const char *jid = json_text_at(mk_json_at(occupants, k), "jid");
 
-		if (strcmp(text_at(mk_json_at(occupants, k), "role"), "moderator") == 0 &&
+		if (strcmp(json_text_at(mk_json_at(occupants, k), "role"), "moderator") == 0 &&
 		    (json_is_null(user) ||
 		     mk_str_eqz((struct mk_str){ jid, strcspn(jid, "/") }, json_text(a, user))))
 			return text(jid);
@@ -225,8 +223,8 @@ static struct mk_json *object_of(const struct mk_json *rows, const char *key)
 	struct mk_json *o = mk_json_object();
 
 	for (size_t k = 0; k < mk_json_count(rows); k++)
-		mk_json_put(o, text_at(mk_json_at(rows, k), key),
-			text(text_at(mk_json_at(rows, k), "value")));
+		mk_json_put(o, json_text_at(mk_json_at(rows, k), key),
+			text(json_text_at(mk_json_at(rows, k), "value")));
 	return o;
 }
 
@@ -275,18 +273,13 @@ static bool note_key(void *arg, const char *key, const struct mk_json *value)
 	return true;
 }
 
-static int by_text(const void *a, const void *b)
-{
-	return strcmp(*(const char *const *)a, *(const char *const *)b);
-}
-
 struct mk_json *light_pairs(struct mk_arena *a, const struct mk_json *v)
 {
 	const char **keys = mk_arena_alloc(a, (mk_json_count(v) + 1) * sizeof *keys), **end = keys;
 	struct mk_json *all = mk_json_array();
 
 	mk_json_each(v, note_key, (void *)&end);
-	qsort((void *)keys, (size_t)(end - keys), sizeof *keys, by_text);
+	qsort((void *)keys, (size_t)(end - keys), sizeof *keys, order_texts);
 	for (; keys < end; keys++) {
 		struct mk_json *o = mk_json_object();
 
@@ -305,7 +298,7 @@ struct mk_json *light_page(struct mk_arena *a, const struct mk_json *v)
 	int64_t left = mk_json_int(mk_json_at(v, 2), INT64_MAX);
 
 	for (size_t k = 0; k < mk_json_count(rows) && left >= 0; k++)
-		if (strcmp(text_at(mk_json_at(rows, k), "room"), after) > 0 && left-- > 0)
+		if (strcmp(json_text_at(mk_json_at(rows, k), "room"), after) > 0 && left-- > 0)
 			mk_json_put(rooms, NULL, json_copy(mk_json_at(rows, k)));
 	mk_json_put(o, "rooms", rooms);
 	mk_json_put(o, "count", mk_json_new_int((int64_t)mk_json_count(rows)));
@@ -322,13 +315,13 @@ struct mk_json *light_list(struct mk_arena *a, const struct mk_json *v)
 	(void)a;
 	for (size_t k = 0; k < mk_json_count(rooms); k++) {
 		const struct mk_json *room = mk_json_at(rooms, k);
-		const struct mk_json *info = next_of(mk_json_at(v, 1), &at, text_at(room, "room"));
+		const struct mk_json *info = next_of(mk_json_at(v, 1), &at, json_text_at(room, "room"));
 		struct mk_json *o = mk_json_object();
 
 		mk_json_put(o, "jid", json_copy(mk_json_get(room, "room")));
 		/* The list has the room's id for a name where rooms have no such field. */
-		if (json_is_null(mk_json_at(v, 2)) || info == NULL || *text_at(info, "name") != '\0' ||
-		    *text_at(room, "name") == '\0')
+		if (json_is_null(mk_json_at(v, 2)) || info == NULL || *json_text_at(info, "name") != '\0' ||
+		    *json_text_at(room, "name") == '\0')
 			mk_json_put(o, "name", json_copy(mk_json_get(room, "name")));
 		mk_json_put(o, "subject", json_copy(mk_json_get(info, "subject")));
 		mk_json_put(o, "usersNumber", json_copy(mk_json_get(info, "members")));
@@ -343,12 +336,13 @@ struct mk_json *light_blocks(struct mk_arena *a, const struct mk_json *v)
 
 	for (size_t k = 0; k < mk_json_count(v); k++) {
 		const struct mk_json *item = mk_json_at(v, k);
-		const char *entity = text_at(item, "entity");
+		const char *entity = json_text_at(item, "entity");
 		struct mk_elem *e = mk_elem_add_text(parent,
-			strcmp(text_at(item, "entityType"), "ROOM") == 0 ? "room" : "user", NULL,
+			strcmp(json_text_at(item, "entityType"), "ROOM") == 0 ? "room" : "user", NULL,
 			(struct mk_str){ entity, strcspn(entity, "/") });
 
-		mk_elem_set(e, "action", strcmp(text_at(item, "action"), "ALLOW") == 0 ? "allow" : "deny");
+		mk_elem_set(e, "action", strcmp(json_text_at(item, "action"), "ALLOW") == 0
+			? "allow" : "deny");
 	}
 	return json_of_children(a, parent);
 }

@@ -363,6 +363,5 @@ void write_end(struct run *x)
 	mk_json_free(&x->errors);
 	mk_memory_charge(x->inst, MK_MEMORY_OUTPUT, -(int64_t)x->charged);
 	x->charged = 0;
-	if (x->scratch != NULL)
-		mk_arena_free(&x->scratch);
+	mk_arena_free(&x->scratch);
 }

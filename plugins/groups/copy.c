@@ -9,6 +9,7 @@
 #include <meerkat/region.h>
 #include <meerkat/rights.h>
 
+#include "../lib/text/text.h"
 #include "table.h"
 
 static const char *list_name(const struct mk_table *t) { return t == &member_table ? "members" : "rooms"; }
@@ -23,7 +24,7 @@ static int read_list(struct mk_store *st, const struct mk_table *t, struct group
 
 	MK_EACH_ROW(row, st, &c)
 		if (row->v[C_ADDED].as.i >= created)
-			mk_json_put(to, text_of(st, &row->v[C_ADDRESS]),
+			mk_json_put(to, column_text(st, &row->v[C_ADDRESS]),
 				mk_json_new_int(row->v[C_ADDED].as.i));
 	return mk_store_code(c.status);
 }

@@ -10,6 +10,7 @@
 #include <meerkat/rights.h>
 #include <stdatomic.h>
 
+#include "../lib/first-giver/first_giver.h"
 #include "groups.h"
 
 static const struct mk_conf_item items[] = {
@@ -31,18 +32,6 @@ enum { PUSH_DELAY_MS = 50 };           /* a series of changes renews each roster
 static _Atomic(struct mk_inst *) pusher;       /* the instance that has a push pending, or NULL */
 
 struct renewing { struct mk_entity *entity; const struct addresses *only; /* NULL: all contacts */ };
-
-static bool renew_with(struct mk_inst *giver, const void *fns, void *renewing)
-{
-	const struct mk_roster_svc *roster = fns;
-	const struct renewing *x = renewing;
-
-	if (x->only != NULL)
-		roster->renew_contacts(giver, x->entity, x->only->v, x->only->n);
-	else
-		roster->renew(giver, x->entity);
-	return false;
-}
 
 /*
  * One change renews the rosters of all members. All at once would fill the job queue, and can take memory by
@@ -96,8 +85,14 @@ static void renew_next(struct mk_inst *i, struct mk_entity *e, const struct mk_j
 /* The roster holds the account meanwhile, so what is posted here runs after the renewal. */
 static void renew(struct mk_inst *i, struct renewing x, const struct mk_jid *user, struct round *round)
 {
-	if (x.entity != NULL)
-		mk_service_each(i, mk_jid_domain(user), "roster", 1, renew_with, &x);
+	struct mk_inst *giver;
+	const struct mk_roster_svc *roster =
+		x.entity != NULL ? service_at(mk_jid_domain(user), "roster", &giver) : NULL;
+
+	if (roster != NULL && x.only != NULL)
+		roster->renew_contacts(giver, x.entity, x.only->v, x.only->n);
+	else if (roster != NULL)
+		roster->renew(giver, x.entity);
 	mk_entity_post(i, user, renew_next, round, end_chain);
 }
 
@@ -185,34 +180,27 @@ static void on_created(struct mk_inst *i, const struct mk_ev_account *ev, struct
 	join_everybody(i, st, ev->jid);
 }
 
-struct cancelling { struct mk_store *st; const struct mk_jid *removed; struct group group; int result; };
-
-static bool cancel_with(struct mk_inst *giver, const void *fns, void *cancelling)
-{
-	const struct mk_roster_svc *roster = fns;
-	struct cancelling *x = cancelling;
-
-	for (uint32_t k = 0; k < x->group.members.n && x->result == 0; k++) {
-		MK_SCRATCH(x->st);
-		struct mk_jid *member = NULL;
-
-		if (mk_jid_parsez(x->group.members.v[k], &member) == 0 && !mk_region_is_remote(member))
-			x->result = roster->cancel(giver, x->st, member, x->removed);
-		mk_jid_unref(&member);
-	}
-	return false;
-}
-
 /* Another region cancels a removed account's subscriptions by stanzas. Those arrive before this region hears
  * of the removal, and have no effect between members. */
-static int cancel_subscriptions(struct mk_inst *i, struct mk_store *st, struct group_id id,
-	const struct mk_jid *removed)
+static int cancel_subscriptions(struct mk_store *st, struct group_id id, const struct mk_jid *removed)
 {
-	struct cancelling x = { .st = st, .removed = removed };
+	struct mk_inst *giver;
+	const struct mk_roster_svc *roster = service_at(id.domain, "roster", &giver);
+	struct group group = { 0 };
+	int r = 0;
 
-	if (mk_region_is_remote(removed) && index_get(mk_store_arena(st), id, true, &x.group))
-		mk_service_each(i, id.domain, "roster", 1, cancel_with, &x);
-	return x.result;
+	if (roster == NULL || !mk_region_is_remote(removed) ||
+		!index_get(mk_store_arena(st), id, true, &group))
+		return 0;
+	for (uint32_t k = 0; k < group.members.n && r == 0; k++) {
+		MK_SCRATCH(st);
+		struct mk_jid *member = NULL;
+
+		if (mk_jid_parsez(group.members.v[k], &member) == 0 && !mk_region_is_remote(member))
+			r = roster->cancel(giver, st, member, removed);
+		mk_jid_unref(&member);
+	}
+	return r;
 }
 
 /* This runs before the roster ends the account's own subscriptions, which it can't do between members. Each
@@ -229,7 +217,7 @@ static int on_revoke(struct mk_inst *i, struct mk_store *st, const struct mk_rig
 	address = mk_jid_full(c->who);
 	for (uint32_t k = 0; k < all.n && r == 0; k++)
 		if (index_has_member(all.v[k].id, mk_jid_bare(c->who)) &&
-		    (r = cancel_subscriptions(i, st, all.v[k].id, c->who)) == 0)
+		    (r = cancel_subscriptions(st, all.v[k].id, c->who)) == 0)
 			r = table_change(i, st, &(struct change){ .kind = CHANGE_REMOVE_MEMBERS,
 				.id = all.v[k].id, .addresses = { &address, 1 } });
 	return r;

@@ -10,6 +10,7 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 
+#include "../lib/text/order.h"
 #include "groups.h"
 
 /* A set is a map of these. */
@@ -51,18 +52,13 @@ static void set_clear(struct mk_map *set)
 	mk_map_fini(set);
 }
 
-static int by_text(const void *a, const void *b)
-{
-	return strcmp(*(const char *const *)a, *(const char *const *)b);
-}
-
 static struct addresses set_copy(struct mk_arena *a, const struct mk_map *set)
 {
 	struct addresses list = { mk_arena_alloc(a, (set->count + 1) * sizeof *list.v), 0 };
 
 	MK_MAP_EACH(n, set)
 		list.v[list.n++] = mk_arena_strdup(a, key_of(n).p);
-	qsort(list.v, list.n, sizeof *list.v, by_text);
+	qsort(list.v, list.n, sizeof *list.v, order_texts);
 	return list;
 }
 

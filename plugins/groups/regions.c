@@ -14,6 +14,7 @@
 #include <meerkat/placement.h>
 #include <pthread.h>
 
+#include "../lib/json-members/json_members.h"
 #include "groups.h"
 
 enum { COMPARE_MS = 5000, FILL_PAGE = 500 };
@@ -38,22 +39,11 @@ static int query(struct mk_inst *i, struct mk_store *st, unsigned region, struct
 	struct mk_json *request, struct mk_json **answer_out)
 {
 	struct mk_str text;
-	int r = mk_region_query(i, st, region, domain, mk_json_write(mk_store_arena(st), request), &text);
+	int r = mk_region_query(i, st, region, domain, json_finish(mk_store_arena(st), &request), &text);
 
-	mk_json_free(&request);
 	if (r < 0)
 		return r == -MK_EVERSION ? r : -MK_EAGAIN;
 	return mk_json_read(text, NULL, answer_out) < 0 ? -MK_EAGAIN : 0;
-}
-
-static const char *text_in(const struct mk_json *o, const char *key)
-{
-	return mk_json_text(mk_json_get(o, key), "");
-}
-
-static int64_t int_in(const struct mk_json *o, const char *key)
-{
-	return mk_json_int(mk_json_get(o, key), 0);
 }
 
 /* An empty group if the index has none. */
@@ -165,8 +155,7 @@ static void announce(struct mk_inst *i, struct mk_store *st, const struct change
 	if (c->kind == CHANGE_ROOM_DESTROYED && c->addresses.n != 0)
 		mk_json_put(o, "destroyed", mk_json_new_text(mk_strz(c->addresses.v[0])));
 	r = put_copy(st, c->id, o);
-	text = mk_json_write(mk_store_arena(st), o);
-	mk_json_free(&o);
+	text = json_finish(mk_store_arena(st), &o);
 	for (unsigned region = 1; r == 0 && region <= MK_REGION_MAX; region++)
 		if (others >> region & 1)
 			mk_region_query(i, st, region, c->id.domain, text, &answer);
@@ -186,9 +175,9 @@ static int serve_change(struct mk_inst *i, struct mk_store *st, struct group_id 
 	const struct mk_json *request, struct mk_json *answer)
 {
 	const struct mk_json *list = mk_json_get(request, "addresses");
-	const int64_t kind = int_in(request, "kind"), region = int_in(request, "region");
-	struct change c = { .kind = (enum change_kind)kind, .id = id, .title = text_in(request, "title"),
-		.flags = (uint32_t)int_in(request, "flags") & ~(uint32_t)GROUP_COPY,
+	const int64_t kind = json_int_at(request, "kind"), region = json_int_at(request, "region");
+	struct change c = { .kind = (enum change_kind)kind, .id = id, .title = json_text_at(request, "title"),
+		.flags = (uint32_t)json_int_at(request, "flags") & ~(uint32_t)GROUP_COPY,
 		.rows = mk_json_get(request, "rows") };
 	struct group before;
 	int r;
@@ -251,14 +240,14 @@ static int take_copy(struct mk_inst *i, struct mk_store *st, struct group_id id,
 	int r = 0;
 
 	pthread_mutex_lock(&copying);
-	if (message == NULL || int_in(message, "read") < newest_copy) {
+	if (message == NULL || json_int_at(message, "read") < newest_copy) {
 		r = query(i, st, mk_region_of_domain(id.domain), id.domain, request_new("read", id.name),
 			&fresh);
 		message = fresh;
 	}
 	if (r == 0 && (r = group_refresh(st, id)) == 0) {
 		own = current(st, id);
-		newest_copy = int_in(message, "read");
+		newest_copy = json_int_at(message, "read");
 		mk_uid_seen(newest_copy);
 		if (is_merged || !is_original(&own))
 			r = copy_store(i, st, id, mk_json_get(message, "rows"));
@@ -284,7 +273,7 @@ static int ask_home(struct mk_inst *i, struct mk_store *st, unsigned home, const
 	r = query(i, st, home, c->id.domain, o, &answer);
 	if (r < 0)
 		return r;
-	result = -(int)(int_in(answer, "error") & UINT8_MAX);
+	result = -(int)(json_int_at(answer, "error") & UINT8_MAX);
 	r = take_copy(i, st, c->id, answer, c->kind == CHANGE_MERGE && result == 0);
 	mk_json_free(&answer);
 	return result < 0 ? result : r < 0 ? -MK_EAGAIN : 0;
@@ -352,7 +341,7 @@ static void catch_up(struct mk_inst *i, struct mk_store *st, struct group_id id,
 		return;
 	if (message != NULL ? mk_json_bool(mk_json_get(message, "is_new"), false) : before.created == 0)
 		fill(i, st, id);
-	update_rooms(i, st, &before, message != NULL ? text_in(message, "destroyed") : "");
+	update_rooms(i, st, &before, message != NULL ? json_text_at(message, "destroyed") : "");
 }
 
 struct comparison { struct mk_inst *inst; struct mk_store *st; unsigned home; };
@@ -424,16 +413,16 @@ static void compare(struct mk_inst *i, struct mk_store *st)
 static int serve(struct mk_inst *i, struct mk_store *st, struct mk_str domain, const struct mk_json *request,
 	struct mk_json *answer)
 {
-	const struct group_id id = { domain, text_in(request, "group") };
-	const char *op = text_in(request, "op");
+	const struct group_id id = { domain, json_text_at(request, "group") };
+	const char *op = json_text_at(request, "op");
 	const unsigned home = mk_region_of_domain(domain);
 
 	if (mk_streq(op, "digests"))
 		return serve_digests(i, st, answer);
 	if (!group_name_is_valid(id.name))
 		return -MK_EINVAL;
-	mk_uid_seen(int_in(request, "now"));
-	if (mk_streq(op, "changed") && home != 0 && home == int_in(request, "region")) {
+	mk_uid_seen(json_int_at(request, "now"));
+	if (mk_streq(op, "changed") && home != 0 && home == json_int_at(request, "region")) {
 		catch_up(i, st, id, request);
 		return 0;
 	}

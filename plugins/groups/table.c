@@ -14,6 +14,7 @@
 #include <meerkat/rights.h>
 #include <meerkat/table_home.h>
 
+#include "../lib/text/text.h"
 #include "table.h"
 
 #define CACHE "mirror"
@@ -115,8 +116,8 @@ static int read_addresses(struct mk_store *st, const struct mk_table *t, const s
 
 static int read_from_row(struct mk_store *st, const struct mk_row *row)
 {
-	struct group g = { .id = { mk_value_str(&row->v[C_DOMAIN]), text_of(st, &row->v[C_GROUP]) },
-		.title = text_of(st, &row->v[C_TITLE]), .flags = (uint32_t)row->v[C_FLAGS].as.i,
+	struct group g = { .id = { mk_value_str(&row->v[C_DOMAIN]), column_text(st, &row->v[C_GROUP]) },
+		.title = column_text(st, &row->v[C_TITLE]), .flags = (uint32_t)row->v[C_FLAGS].as.i,
 		.created = row->v[C_CREATED].as.i };
 	int r = read_addresses(st, &member_table, &g, &g.members);
 

@@ -13,11 +13,6 @@ enum { C_DOMAIN, C_GROUP, C_TITLE, C_FLAGS, C_CREATED };
 /* Those of the other two. C_ADDED: an mk_uid from when the address was added, and never below its group's. */
 enum { C_ADDRESS = 2, C_ADDED, C_ACCOUNT };
 
-static inline const char *text_of(struct mk_store *st, const struct mk_value *v)
-{
-	return mk_arena_strndup(mk_store_arena(st), v->as.b.p, v->as.b.n);
-}
-
 /* The rows of one group's members or rooms. */
 struct mk_range range_of(struct mk_store *st, struct group_id id);
 /* These two leave the index alone. */

@@ -10,6 +10,7 @@
  * MongooseIM if any host type has the workaround http-api.domains.
  */
 #include "http-api.h"
+#include "../lib/json-members/json_members.h"
 #include "workarounds.h"
 #include "../lib/extra-fields/extra_fields.h"
 
@@ -35,8 +36,7 @@ static void say(const struct work *w, int status, const char *text)
 		return;
 	}
 	string = mk_json_new_text(mk_strz(text));
-	api_answer(&w->c, status, API_JSON, mk_json_write(w->c.arena, string));
-	mk_json_free(&string);
+	api_answer(&w->c, status, API_JSON, json_finish(w->c.arena, &string));
 }
 
 static void ask(struct mk_inst *i, struct work *w, const char *command, const char *key, const char *value,
@@ -45,9 +45,9 @@ static void ask(struct mk_inst *i, struct work *w, const char *command, const ch
 	struct mk_json *args = mk_json_object();
 
 	if (strcmp(command, "domain list") != 0)
-		mk_json_put(args, "domain", mk_json_new_text(mk_strz(w->domain)));
+		json_put_text(args, "domain", w->domain);
 	if (key != NULL)
-		mk_json_put(args, key, mk_json_new_text(mk_strz(value)));
+		json_put_text(args, key, value);
 	mk_command_ask(i, w->c.http->asker(w->c.r), command, args, done, w);
 }
 
@@ -78,7 +78,7 @@ static bool is_static(const struct mk_json *info) { return mk_json_bool(mk_json_
 
 static bool is_of_type(const struct mk_json *info, const char *type)
 {
-	return strcmp(mk_json_text(mk_json_get(info, "type"), ""), type) == 0;
+	return strcmp(json_text_at(info, "type"), type) == 0;
 }
 
 /* ---- GET ------------------------------------------------------------------------------ */
@@ -99,13 +99,11 @@ static void on_info(struct mk_inst *i, const struct mk_cmd_told *told, void *dat
 	} else {
 		enabled = mk_json_bool(mk_json_get(info, "enabled"), false);
 		o = mk_json_object();
-		mk_json_put(o, "host_type",
-			mk_json_new_text(mk_strz(mk_json_text(mk_json_get(info, "type"), ""))));
+		json_put_text(o, "host_type", json_text_at(info, "type"));
 		if (!w->is_mongooseim)
 			mk_json_put(o, "enabled", mk_json_new_bool(enabled));
-		mk_json_put(o, "status", mk_json_new_text(mk_strz(enabled ? "enabled" : "disabled")));
-		api_answer(&w->c, 200, API_JSON, mk_json_write(w->c.arena, o));
-		mk_json_free(&o);
+		json_put_text(o, "status", enabled ? "enabled" : "disabled");
+		api_answer(&w->c, 200, API_JSON, json_finish(w->c.arena, &o));
 	}
 	mk_json_free(&answer);
 }
@@ -205,7 +203,7 @@ static void on_found(struct mk_inst *i, const struct mk_cmd_told *told, void *da
 static void change(struct mk_inst *i, struct work *w, uint32_t method, const struct mk_json *body)
 {
 	const struct mk_json *enabled = mk_json_get(body, "enabled");
-	const char *type = mk_json_text(mk_json_get(body, "host_type"), NULL);
+	const char *type = json_optional_at(body, "host_type");
 
 	extra_fields_warn(w->c.http, w->c.r, body, method == MK_HTTP_PATCH ? "enabled"
 		: method == MK_HTTP_PUT ? "host_type" : "host_type request");
@@ -242,6 +240,5 @@ void on_domain(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r
 		say(w, 400, "The body must be a JSON object");
 	else
 		change(i, w, method, body);
-	if (body != NULL)
-		mk_json_free(&body);
+	mk_json_free(&body);
 }

@@ -10,6 +10,7 @@
  * plugin.
  */
 #include "http-api.h"
+#include "../lib/json-members/json_members.h"
 #include "workarounds.h"
 
 #include <meerkat/check.h>
@@ -83,12 +84,6 @@ void api_ask(struct mk_inst *i, const struct call *c, const char *name, struct m
 
 /* ---- as the control socket answers --------------------------------------------------------- */
 
-static void put_text(struct mk_json *o, const char *key, const char *text)
-{
-	if (text != NULL)
-		mk_json_put(o, key, mk_json_new_text(mk_strz(text)));
-}
-
 static void on_told(struct mk_inst *i, const struct mk_cmd_told *told, void *data)
 {
 	const struct call *c = data;
@@ -101,17 +96,16 @@ static void on_told(struct mk_inst *i, const struct mk_cmd_told *told, void *dat
 	}
 	o = mk_json_object();
 	mk_json_put(o, "ok", mk_json_new_bool(told->code == NULL));
-	put_text(o, "error", told->error);
-	put_text(o, "code", told->code);
-	put_text(o, "text", told->text);
-	put_text(o, "warning", told->warning);
-	put_text(o, "next", told->next);
+	json_put_optional(o, "error", told->error);
+	json_put_optional(o, "code", told->code);
+	json_put_optional(o, "text", told->text);
+	json_put_optional(o, "warning", told->warning);
+	json_put_optional(o, "next", told->next);
 	if (told->has_more)
 		mk_json_put(o, "more", mk_json_new_bool(true));
 	if (told->is_record)
 		mk_json_put(o, "record", mk_json_new_bool(true));
-	head = mk_json_write(c->arena, o);
-	mk_json_free(&o);
+	head = json_finish(c->arena, &o);
 	/* The rows go in front of the last brace. */
 	if (api_has_rows(told))
 		api_answer_rows(i, c, mk_strz(mk_arena_printf(c->arena, "%.*s,\"rows\":", (int)head.n - 1,
@@ -125,10 +119,9 @@ static void refuse(const struct call *c, int status, const char *why)
 	struct mk_json *o = mk_json_object();
 
 	mk_json_put(o, "ok", mk_json_new_bool(false));
-	put_text(o, "error", why);
-	put_text(o, "code", "invalid");
-	api_answer(c, status, API_JSON, mk_json_write(c->arena, o));
-	mk_json_free(&o);
+	json_put_optional(o, "error", why);
+	json_put_optional(o, "code", "invalid");
+	api_answer(c, status, API_JSON, json_finish(c->arena, &o));
 }
 
 static void on_request(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r)
@@ -144,8 +137,7 @@ static void on_request(struct mk_inst *i, const struct mk_http *h, struct mk_htt
 	}
 	if (body.n != 0 && (mk_json_read(body, NULL, &args) < 0 ||
 	    mk_json_type_of(args) != MK_JSON_OBJECT)) {
-		if (args != NULL)
-			mk_json_free(&args);
+		mk_json_free(&args);
 		refuse(c, 400, "the body must be a JSON object with the arguments of the command");
 		return;
 	}

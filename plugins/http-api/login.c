@@ -1,6 +1,7 @@
 /*
  * http-api/login.c - POST and DELETE /api/v1/login: a web page opens and ends its session. Runs in a job.
  */
+#include "../lib/json-members/json_members.h"
 #include "http-api.h"
 
 static void refuse(const struct mk_http *h, struct mk_http_req *r, const char *code, const char *detail)
@@ -24,10 +25,9 @@ static void log_in(const struct mk_http *h, struct mk_http_req *r, struct mk_sto
 		/* Without a session the page goes on with the password, so it works while storage is down. */
 		mk_json_put(answer, "session",
 			secret != NULL ? mk_json_new_text(mk_strz(secret)) : mk_json_new_null());
-		mk_json_put(answer, "name", mk_json_new_text(mk_strz(h->asker(r)->name)));
+		json_put_text(answer, "name", h->asker(r)->name);
 		h->set(r, "Content-Type", API_JSON);
-		h->write(r, mk_json_write(h->arena(r), answer));
-		mk_json_free(&answer);
+		h->write(r, json_finish(h->arena(r), &answer));
 	}
 }
 

@@ -6,6 +6,8 @@
 #include <meerkat/server.h>
 #include <stdio.h>
 
+#include "../lib/json-members/json_members.h"
+
 #define SCHEMAS "#/components/schemas/"
 
 static struct mk_json *text(const char *z) { return mk_json_new_text(mk_strz(z)); }
@@ -85,10 +87,10 @@ static void add_parameter(struct mk_json *to, const struct mk_json *arg, bool is
 {
 	struct mk_json *p = in(to, NULL, mk_json_object());
 
-	in(p, "name", text(mk_json_text(mk_json_get(arg, "name"), "")));
+	in(p, "name", text(json_text_at(arg, "name")));
 	in(p, "in", text(is_path ? "path" : "query"));
 	in(p, "required", mk_json_new_bool(is_path || !mk_json_bool(mk_json_get(arg, "optional"), false)));
-	in(p, "description", text(mk_json_text(mk_json_get(arg, "doc"), "")));
+	in(p, "description", text(json_text_at(arg, "doc")));
 	in(p, "schema", schema_of(arg, false));
 }
 
@@ -101,13 +103,13 @@ static void add_arguments(struct mk_json *op, const struct route *r)
 
 	for (size_t k = 0; k < mk_json_count(args); k++) {
 		const struct mk_json *arg = mk_json_at(args, k);
-		const char *name = mk_json_text(mk_json_get(arg, "name"), "");
+		const char *name = json_text_at(arg, "name");
 
 		if (is_in_path(r, name)) {
 			add_parameter(params, arg, true);
 		} else if (has_body) {
 			schema = in(properties, name, schema_of(arg, true));
-			in(schema, "description", text(mk_json_text(mk_json_get(arg, "doc"), "")));
+			in(schema, "description", text(json_text_at(arg, "doc")));
 			if (!mk_json_bool(mk_json_get(arg, "optional"), false))
 				in(required, NULL, text(name));
 		} else if (!r->takes_path_only && !arg_is(arg, "secret")) {
@@ -225,7 +227,7 @@ static void add_operation(struct mk_arena *a, struct mk_json *paths, struct mk_j
 		if (*p == ' ' || *p == '-')
 			*p = '_';
 	in(op, "operationId", text(id));
-	in(op, "summary", text(mk_json_text(mk_json_get(r->command, "doc"), "")));
+	in(op, "summary", text(json_text_at(r->command, "doc")));
 	in(in(op, "tags", mk_json_array()), NULL,
 		mk_json_new_text((struct mk_str){ name, strcspn(name, " ") }));
 	who = in(op, "x-meerkat-for", mk_json_array());
@@ -262,7 +264,6 @@ static const char components[] = "{\"securitySchemes\":{"
 struct mk_str openapi_write(struct mk_arena *a, const struct table *t)
 {
 	struct mk_json *o = mk_json_object(), *info, *security, *paths, *shared = NULL;
-	struct mk_str out;
 
 	in(o, "openapi", text("3.1.0"));
 	info = object_in(o, "info");
@@ -280,7 +281,5 @@ struct mk_str openapi_write(struct mk_arena *a, const struct table *t)
 	in(o, "components", shared);
 	for (uint32_t k = 0; k < t->n; k++)
 		add_operation(a, paths, member(shared, "schemas"), &t->route[k]);
-	out = mk_json_write(a, o);
-	mk_json_free(&o);
-	return out;
+	return json_finish(a, &o);
 }

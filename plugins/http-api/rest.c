@@ -12,6 +12,8 @@
 #include <meerkat/escape.h>
 #include <meerkat/rights.h>
 
+#include "../lib/json-members/json_members.h"
+
 #define PAGE    100                    /* the default number of rows            */
 #define SHORT_BODY (64 << 10)          /* bytes that are parsed for anybody     */
 
@@ -45,15 +47,12 @@ static const char *title_of(int status)
 struct mk_str api_problem(struct mk_arena *a, int status, const char *code, const char *detail)
 {
 	struct mk_json *o = mk_json_object();
-	struct mk_str text;
 
-	mk_json_put(o, "title", mk_json_new_text(mk_strz(title_of(status))));
+	json_put_text(o, "title", title_of(status));
 	mk_json_put(o, "status", mk_json_new_int(status));
-	mk_json_put(o, "detail", mk_json_new_text(mk_strz(detail)));
-	mk_json_put(o, "code", mk_json_new_text(mk_strz(code)));
-	text = mk_json_write(a, o);
-	mk_json_free(&o);
-	return text;
+	json_put_text(o, "detail", detail);
+	json_put_text(o, "code", code);
+	return json_finish(a, &o);
 }
 
 static void problem(const struct call *c, int status, const char *code, const char *detail)
@@ -127,7 +126,7 @@ static const char *put_text(struct rest *x, const char *name, const char *text)
 	if (arg_is(arg, "secret"))
 		return "a secret must be in the body";
 	if (!arg_is(arg, "flag"))
-		mk_json_put(x->args, name, mk_json_new_text(mk_strz(text)));
+		json_put_text(x->args, name, text);
 	else if (is_true || strcmp(text, "false") == 0 || strcmp(text, "0") == 0)
 		mk_json_put(x->args, name, mk_json_new_bool(is_true));
 	else
@@ -192,8 +191,7 @@ static void take_value(struct taking *t, const char *name, const struct mk_json 
 	else if (*name == '\0' || strpbrk(name, "=\n") != NULL || strchr(text, '\n') != NULL)
 		t->why = "a field needs a name without '=', and may have no line break";
 	else
-		mk_json_put(t->lines, NULL,
-			mk_json_new_text(mk_strz(mk_arena_printf(a, "%s=%s", name, text))));
+		json_put_text(t->lines, NULL, mk_arena_printf(a, "%s=%s", name, text));
 }
 
 static bool take_field(void *arg, const char *name, const struct mk_json *v)
@@ -232,7 +230,7 @@ static bool take_member(void *arg, const char *key, const struct mk_json *value)
 		t->why = "an argument was given twice";
 	} else if (mk_json_type_of(value) != MK_JSON_NULL &&
 		   (arg_is(declared, "object") || arg_is(declared, "list"))) {
-		mk_json_put(t->x->args, key, mk_json_new_text(mk_json_write(t->x->c.arena, value)));
+		json_put_str(t->x->args, key, mk_json_write(t->x->c.arena, value));
 	} else if (mk_json_type_of(value) == MK_JSON_OBJECT && arg_has_fields(declared)) {
 		t->lines = mk_json_array();
 		mk_json_each(value, take_field, t);
@@ -264,8 +262,7 @@ static const char *take_body(struct rest *x, struct mk_str body)
 		t.why = "the body must be a JSON object";
 	else
 		mk_json_each(o, take_member, &t);
-	if (o != NULL)
-		mk_json_free(&o);
+	mk_json_free(&o);
 	return t.why;
 }
 
@@ -341,8 +338,7 @@ static const char *member(struct mk_arena *a, const char *key, const char *text)
 	if (text == NULL)
 		return "";
 	v = mk_json_new_text(mk_strz(text));
-	z = mk_arena_printf(a, ",\"%s\":%s", key, mk_json_write(a, v).p);
-	mk_json_free(&v);
+	z = mk_arena_printf(a, ",\"%s\":%s", key, json_finish(a, &v).p);
 	return z;
 }
 
@@ -406,12 +402,9 @@ static void on_told(struct mk_inst *i, const struct mk_cmd_told *told, void *dat
 		answer_rows(i, x, told, next_of(x, told));
 	} else if (told->text != NULL || told->warning != NULL) {
 		o = mk_json_object();
-		if (told->text != NULL)
-			mk_json_put(o, "text", mk_json_new_text(mk_strz(told->text)));
-		if (told->warning != NULL)
-			mk_json_put(o, "warning", mk_json_new_text(mk_strz(told->warning)));
-		api_answer(&x->c, 200, API_JSON, mk_json_write(x->c.arena, o));
-		mk_json_free(&o);
+		json_put_optional(o, "text", told->text);
+		json_put_optional(o, "warning", told->warning);
+		api_answer(&x->c, 200, API_JSON, json_finish(x->c.arena, &o));
 	} else if (x->c.http->method(x->c.r) == MK_HTTP_GET) {
 		api_answer(&x->c, 200, API_JSON, MK_STR("{\"items\":[]}"));
 	} else {

@@ -5,6 +5,8 @@
 
 #include <ctype.h>
 
+#include "../lib/text/text.h"
+
 #define TIMEOUT_MS 30000
 #define TIME_MAX_MS (INT64_C(365) * 86400 * 1000)      /* keeps sums of times from overflowing */
 #define RESPONSE_BYTES (1u << 20)
@@ -12,11 +14,6 @@
 #define ACTIVE 128
 
 static const char *const no_headers[] = { NULL };
-
-static const char *copy(struct mk_arena *a, const char *text)
-{
-	return text != NULL ? mk_arena_strdup(a, text) : NULL;
-}
 
 static const char *const *copy_list(struct mk_arena *a, const char *const *list)
 {
@@ -27,7 +24,7 @@ static const char *const *copy_list(struct mk_arena *a, const char *const *list)
 		n++;
 	out = mk_arena_alloc(a, (n + 1) * sizeof *out);
 	while (n-- > 0)
-		out[n] = copy(a, list[n]);
+		out[n] = copy_or_null(a, list[n]);
 	return out;
 }
 
@@ -43,7 +40,7 @@ static void copy_request(struct mk_arena *a, struct mk_http_client_request *q)
 		&q->aws_secret, &q->addresses, &q->group };
 
 	for (size_t k = 0; k < sizeof texts / sizeof *texts; k++)
-		*texts[k] = copy(a, *texts[k]);
+		*texts[k] = copy_or_null(a, *texts[k]);
 	q->headers = copy_list(a, q->headers);
 	q->body = q->body.p != NULL ? copy_bytes(a, q->body) : MK_STR_NONE;
 	if (q->file != NULL)
@@ -116,7 +113,8 @@ static void find_proxy(struct request *r, const struct mk_url *url)
 	} else if (r->q.addresses == NULL) {
 		struct proxy p = proxy_choose(mk_inst_conf(client), mk_inst_plugin(r->caller), url);
 
-		r->proxy = (struct proxy){ copy(r->arena, p.url), copy(r->arena, p.credentials) };
+		r->proxy = (struct proxy){ copy_or_null(r->arena, p.url),
+			copy_or_null(r->arena, p.credentials) };
 	}
 }
 
@@ -165,8 +163,7 @@ static void response_free(struct request *r)
 		mk_free((char *)r->res.body.p);
 	}
 	r->body_room = 0;
-	if (r->res_arena != NULL)
-		mk_arena_free(&r->res_arena);
+	mk_arena_free(&r->res_arena);
 }
 
 void request_free(struct request **rp)
@@ -201,7 +198,7 @@ void response_fail(struct request *r, int error, const char *reason)
 	if (r->res_arena == NULL)
 		r->res_arena = mk_arena_new();
 	r->res.error = error;
-	r->res.reason = copy(r->res_arena, reason);
+	r->res.reason = copy_or_null(r->res_arena, reason);
 }
 
 void response_append(struct request *r, const char *p, size_t n)
@@ -228,9 +225,9 @@ const struct mk_http_client_response *response_copy(const struct request *r, str
 	struct mk_http_client_response *res = mk_arena_alloc(a, sizeof *res);
 
 	*res = r->res;
-	res->reason = copy(a, res->reason);
+	res->reason = copy_or_null(a, res->reason);
 	res->body = copy_bytes(a, res->body);
 	res->headers = copy_list(a, res->headers);
-	res->location = copy(a, res->location);
+	res->location = copy_or_null(a, res->location);
 	return res;
 }

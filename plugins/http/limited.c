@@ -13,6 +13,8 @@
 #include <meerkat/export.h>
 #include <meerkat/retention.h>
 
+#include "../lib/command-results/command_results.h"
+
 #define LIFETIME_MS (30 * INT64_C(86400000))
 #define SESSIONS_MAX 20 /* of one account; then the oldest ends */
 #define AGENT_BYTES 200
@@ -172,18 +174,13 @@ static const char *id_of(struct mk_store *st, const struct mk_value *row)
 	return mk_arena_printf(mk_store_arena(st), "%lld", (long long)row[C_CREDENTIAL].as.i);
 }
 
-static int storage_failed(struct mk_cmd *c)
-{
-	return mk_cmd_fail(c, -MK_EAGAIN, "storage does not answer");
-}
-
 static int get_for_command(struct mk_cmd *c, struct mk_store *st, struct mk_rows *out)
 {
 	const struct mk_jid *user = mk_cmd_arg_jid(c, "user");
 
 	if (mk_jid_local(user).n == 0 || !mk_jid_is_bare(user))
 		return mk_cmd_fail(c, -MK_EINVAL, "%s is not the address of an account", mk_jid_full(user));
-	return get_all(st, user, out) < 0 ? storage_failed(c) : 0;
+	return get_all(st, user, out) < 0 ? cmd_no_storage(c) : 0;
 }
 
 static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
@@ -194,18 +191,16 @@ static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 
 	(void)i;
 	if (r == 0 && mk_account_record(st, mk_cmd_arg_jid(c, "user"), &record) < 0)
-		r = storage_failed(c);
+		r = cmd_no_storage(c);
 	for (uint32_t k = 0; r == 0 && k < rows.n; k++) {
 		const struct mk_value *v = rows.row[k].v;
 		const struct mk_str agent = mk_value_str(&v[C_AGENT]);
-		char created[32];
 
 		if (!is_valid(v, &record))
 			continue;
-		mk_time_format(created, v[C_EXPIRES].as.i - LIFETIME_MS);
 		mk_cmd_row(c);
 		mk_cmd_str(c, "id", id_of(st, v));
-		mk_cmd_str(c, "created", created);
+		cmd_time(c, "created", v[C_EXPIRES].as.i - LIFETIME_MS);
 		mk_cmd_str(c, "agent", agent.n != 0 ? mk_str_copy(mk_store_arena(st), agent).p : NULL);
 	}
 	return r;
@@ -221,7 +216,7 @@ static int run_revoke(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 		return r;
 	for (uint32_t k = 0; k < rows.n; k++)
 		if (mk_streq(id_of(st, rows.row[k].v), mk_cmd_arg(c, "id")))
-			return end(st, rows.row[k].v) < 0 ? storage_failed(c) : 0;
+			return end(st, rows.row[k].v) < 0 ? cmd_no_storage(c) : 0;
 	return mk_cmd_fail(c, -MK_ENOENT, "%s has no such login", mk_cmd_arg(c, "user"));
 }
 

@@ -9,21 +9,17 @@
 #include <meerkat/rights.h>
 #include <meerkat/server.h>
 
+#include "../lib/json-members/json_members.h"
+#include "../lib/text/text.h"
+
 enum { TOKEN = 't', PASSWORD = 'p', PASSWORD_AND_CODE = 'c', LIMITED_SESSION = 'l' };
 
 /* ---- the region that is asked --------------------------------------------------------- */
-
-static void put_text(struct mk_json *o, const char *key, const char *text)
-{
-	if (text != NULL)
-		mk_json_put(o, key, mk_json_new_text(mk_strz(text)));
-}
 
 static struct mk_str answer_write(struct mk_arena *a, const struct http_who *w)
 {
 	const struct mk_cmd_asker *asker = &w->asker;
 	struct mk_json *o = mk_json_object();
-	struct mk_str text;
 
 	mk_json_put(o, "known", mk_json_new_int(w->known));
 	mk_json_put(o, "is_domains", mk_json_new_bool(w->is_domains));
@@ -31,26 +27,21 @@ static struct mk_str answer_write(struct mk_arena *a, const struct http_who *w)
 	mk_json_put(o, "lacks_account", mk_json_new_bool(w->lacks_account));
 	mk_json_put(o, "is_no_guess", mk_json_new_bool(w->is_no_guess));
 	mk_json_put(o, "is_login_token", mk_json_new_bool(w->is_login_token));
-	put_text(o, "grant", w->grant);
-	put_text(o, "domain", asker->domain != NULL ? mk_jid_full(asker->domain) : NULL);
-	put_text(o, "account", asker->account != NULL ? mk_jid_full(asker->account) : NULL);
-	put_text(o, "name", asker->name);
-	put_text(o, "commands", asker->commands);
+	json_put_optional(o, "grant", w->grant);
+	json_put_optional(o, "domain", asker->domain != NULL ? mk_jid_full(asker->domain) : NULL);
+	json_put_optional(o, "account", asker->account != NULL ? mk_jid_full(asker->account) : NULL);
+	json_put_optional(o, "name", asker->name);
+	json_put_optional(o, "commands", asker->commands);
 	mk_json_put(o, "only_reads", mk_json_new_bool(asker->only_reads));
-	text = mk_json_write(a, o);
-	mk_json_free(&o);
-	return text;
+	return json_finish(a, &o);
 }
 
 /* Removes a text and its zero byte from the front of *s. NULL if there is none. */
 static const char *take_text(struct mk_str *s)
 {
-	const char *text = s->p, *end = s->n != 0 ? memchr(s->p, '\0', s->n) : NULL;
+	struct mk_str text;
 
-	if (end == NULL)
-		return NULL;
-	*s = (struct mk_str){ end + 1, s->n - (size_t)(end + 1 - text) };
-	return text;
+	return take_until(s, '\0', &text) ? text.p : NULL;
 }
 
 static void check(struct mk_inst *i, struct mk_store *st, struct http_who *w)
@@ -103,7 +94,7 @@ int http_regions_start(struct mk_inst *i)
 
 static const char *text_of(struct mk_arena *a, const struct mk_json *o, const char *key)
 {
-	const char *text = mk_json_text(mk_json_get(o, key), NULL);
+	const char *text = json_optional_at(o, key);
 
 	return text != NULL ? mk_arena_strdup(a, text) : NULL;
 }
@@ -136,7 +127,7 @@ static enum mk_auth_answer answer_read(struct mk_str text, struct http_who *w)
 
 	if (mk_json_read(text, NULL, &o) < 0)
 		return MK_AUTH_LATER;
-	known = mk_json_int(mk_json_get(o, "known"), 0);
+	known = json_int_at(o, "known");
 	w->is_domains = flag_of(o, "is_domains");
 	w->lacks_code = flag_of(o, "lacks_code");
 	w->lacks_account = flag_of(o, "lacks_account");

@@ -16,6 +16,8 @@
 #include <meerkat/rights.h>
 #include <meerkat/table_home.h>
 
+#include "../lib/text/text.h"
+
 #define LIFETIME_MS  INT64_C(43200000) /* 12 hours, like the grant for a second factor */
 #define SESSIONS_MAX 50                /* of one user; then the oldest ends     */
 #define SECRET_BYTES 32
@@ -45,12 +47,7 @@ static const struct mk_table table = { .size = sizeof table, .version = 2, .name
 	.addresses = MK_ADDRESSES({ "user", MK_ADDRESS_HOME, NULL }, { "id", MK_ADDRESS_NONE, NULL }) };
 const struct mk_table *const http_tables[] = { &table, &http_limited_table, NULL };
 
-static bool has_prefix(struct mk_str secret, const char *prefix)
-{
-	return secret.n >= strlen(prefix) && memcmp(secret.p, prefix, strlen(prefix)) == 0;
-}
-
-bool http_session_is_limited(struct mk_str secret) { return has_prefix(secret, LIMITED); }
+bool http_session_is_limited(struct mk_str secret) { return str_begins(secret, LIMITED); }
 
 struct mk_value http_session_id(struct mk_arena *a, const char *name, const char *admin,
 	struct mk_str secret)
@@ -264,11 +261,11 @@ enum mk_auth_answer http_session_check(struct mk_inst *i, struct mk_store *st, s
 	if (r->account == NULL)
 		return MK_AUTH_YES;
 	/* Whoever has opened it may ask more of an administrator. */
-	if (has_prefix(r->secret, FULL) && row.v[C_RIGHTS].as.i == MK_RIGHTS_NONE &&
+	if (str_begins(r->secret, FULL) && row.v[C_RIGHTS].as.i == MK_RIGHTS_NONE &&
 	    mk_account_rights(r->account) != MK_RIGHTS_NONE)
 		return MK_AUTH_NO;
 	/* It may have been opened only because each request needs a code. */
-	const bool had_factor = has_prefix(r->secret, FULL_WITH_CODE);
+	const bool had_factor = str_begins(r->secret, FULL_WITH_CODE);
 
 	if (had_factor) {
 		const enum mk_auth_answer factor = has_second_factor(i, st, r->account);
@@ -276,7 +273,7 @@ enum mk_auth_answer http_session_check(struct mk_inst *i, struct mk_store *st, s
 		if (factor != MK_AUTH_YES)
 			return factor;
 	}
-	r->is_recent = has_prefix(r->secret, FULL) &&
+	r->is_recent = str_begins(r->secret, FULL) &&
 		mk_wall_ms() < row.v[C_EXPIRES].as.i - LIFETIME_MS + RECENT_MS;
 	/* The account comes first, because a directory's answer can change the generation. */
 	const bool is_accounts = row.v[C_USER].as.b.n != 0;

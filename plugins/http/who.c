@@ -16,6 +16,7 @@
 #include <meerkat/svc/logins.h>
 #include <strings.h>
 
+#include "../lib/first-giver/first_giver.h"
 #include "../lib/totp/totp.h"
 
 static bool same_secret(struct mk_str a, const char *b)
@@ -211,19 +212,11 @@ static struct mk_str complete_name(struct mk_http_req *r, struct mk_str user)
 	return user;
 }
 
-static bool note_service(struct mk_inst *giver, const void *fns, void *is_offered)
-{
-	(void)giver, (void)fns;
-	*(bool *)is_offered = true;
-	return false;
-}
-
 /* On a login form, people also type their directory's names. Sets r->logon_domain. */
-static bool may_be_logon_name(struct mk_inst *i, struct mk_http_req *r)
+static bool may_be_logon_name(struct mk_http_req *r)
 {
 	enum { NAME_MAX_BYTES = 1024 };
 	struct mk_jid *at = NULL;
-	bool is_offered = false;
 
 	if (!(r->route->flags & MK_HTTP_SHORT_NAMES) || r->is_session || !takes_passwords(r) ||
 	    strpbrk(r->name, "@\\") == NULL || strlen(r->name) > NAME_MAX_BYTES)
@@ -232,8 +225,8 @@ static bool may_be_logon_name(struct mk_inst *i, struct mk_http_req *r)
 		mk_jid_unref(&at);
 		at = http_domain(r);
 	}
-	if (at != NULL)
-		mk_service_each(i, mk_jid_domain(at), MK_LOGON_NAMES, 1, note_service, &is_offered);
+	const bool is_offered = at != NULL && giver_at(mk_jid_domain(at), MK_LOGON_NAMES) != NULL;
+
 	if (is_offered)
 		r->logon_domain = mk_arena_strndup(r->arena, mk_jid_domain(at).p, mk_jid_domain(at).n);
 	mk_jid_unref(&at);
@@ -305,7 +298,7 @@ static enum mk_auth_answer look(struct mk_inst *i, struct mk_http_req *r, const 
 	}
 	if (r->route->auth != MK_HTTP_ACCOUNT)
 		return MK_AUTH_NO;
-	const bool is_logon_name = strlen(r->name) == user.n && may_be_logon_name(i, r);
+	const bool is_logon_name = strlen(r->name) == user.n && may_be_logon_name(r);
 
 	if (is_short)
 		user = complete_name(r, user);

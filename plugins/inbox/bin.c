@@ -9,6 +9,8 @@
 #include <meerkat/cursor.h>
 #include <meerkat/rights.h>
 
+#include "../lib/command-results/command_results.h"
+
 /* Deletes one user's binned conversations whose last message is older than the id `before`. */
 static enum mk_store_status bin_empty(struct mk_inst *i, struct mk_store *st,
 	const struct mk_jid *account, int64_t before, bool is_dry_run, uint64_t *n)
@@ -71,7 +73,7 @@ static int read_args(struct emptying *e)
 static int tell_removed(const struct emptying *e, enum mk_store_status s)
 {
 	if (s != MK_STORE_OK)
-		return mk_cmd_fail(e->cmd, -MK_EAGAIN, "storage does not answer");
+		return cmd_no_storage(e->cmd);
 	mk_cmd_int(e->cmd, "removed", (int64_t)e->n);
 	mk_cmd_bool(e->cmd, "more", false);
 	return 0;
@@ -151,7 +153,7 @@ static int run_settle(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	if (user == NULL)
 		return -MK_ENOENT;
 	return settle(st, user, NULL, NULL, NULL, NULL) == MK_STORE_OK ? 0
-		: mk_cmd_fail(c, -MK_EAGAIN, "storage does not answer");
+		: cmd_no_storage(c);
 }
 
 #define DAYS { "days", MK_ARG_INT, true, "only conversations without a message for so many days" }

@@ -4,6 +4,7 @@
  * The core keeps them (meerkat/tombstone.h). Each is merged as a delta, at its place among the stored ones.
  * In jobs.
  */
+#include "../lib/first-giver/first_giver.h"
 #include "inbox.h"
 
 #define EVERY_MS 2000
@@ -42,26 +43,18 @@ enum mk_store_status missed_retraction(struct mk_store *st, const struct mk_retr
 		: s;
 }
 
-struct membership { const struct mk_elem *notice; struct news news; };
-
-static bool read_with_settings(struct mk_inst *i, const void *fns, void *membership)
-{
-	struct membership *m = membership;
-
-	(void)fns;
-	read_membership(i, m->notice, &m->news);
-	return false;
-}
-
 static enum mk_store_status carry_out(struct mk_store *st, const struct mk_retraction *r)
 {
-	struct membership m = { r->message, { .account = r->owner } };
+	struct news news = { .account = r->owner };
 
 	if (mk_retraction_target(r->message, NULL) != NULL)
 		return missed_retraction(st, r);
-	mk_service_each(NULL, r->domain, "inbox", 1, read_with_settings, &m);
-	return news_flags(&m.news) != 0
-		? apply(st, r, bare_attr(r->message, "from"), news_flags(&m.news), NULL) : MK_STORE_OK;
+	struct mk_inst *i = giver_at(r->domain, "inbox");
+
+	if (i != NULL)
+		read_membership(i, r->message, &news);
+	return news_flags(&news) != 0
+		? apply(st, r, bare_attr(r->message, "from"), news_flags(&news), NULL) : MK_STORE_OK;
 }
 
 enum mk_store_status missed_catch_up(struct mk_store *st)

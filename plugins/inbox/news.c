@@ -214,8 +214,7 @@ static void written(void *data)
 	mk_stanza_unref(&n->message);
 	while (n->kept_n > 0)
 		mk_stanza_unref(&n->kept[--n->kept_n]);
-	if (n->arena != NULL)
-		mk_arena_free(&n->arena);
+	mk_arena_free(&n->arena);
 	note_unref(n);
 }
 

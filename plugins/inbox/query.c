@@ -7,6 +7,8 @@
  * one part. What lives from one part to the next is in the request's arena.
  */
 #include "inbox.h"
+#include "../lib/text/encode.h"
+#include "../lib/text/text.h"
 #include "workarounds.h"
 
 #include <meerkat/cursor.h>
@@ -48,10 +50,7 @@ static uint32_t asker_slot;
 
 bool list_has(const struct mk_conf_list *l, const char *word)
 {
-	for (uint32_t k = 0; k < l->n; k++)
-		if (mk_streq(l->v[k], word))
-			return true;
-	return false;
+	return text_is_among(word, l->v, l->n);
 }
 
 bool box_ok(const struct inbox_conf *c, struct mk_str box)
@@ -171,9 +170,8 @@ static const char *read_form(struct query *q, const struct inbox_conf *c,
 /* "MICROSECONDS/BASE64 OF THE ADDRESS" */
 static const char *place_name(const struct entry *e, struct mk_arena *a)
 {
-	char *base64 = mk_arena_alloc(a, 4 * ((e->with.n + 2) / 3) + 1);
+	const char *base64 = base64_str(a, e->with.p, e->with.n).p;
 
-	mk_base64_encode(base64, e->with.p, e->with.n);
 	return mk_arena_printf(a, "%lld/%s", (long long)mk_uid_time(e->id) * 1000 + e->usec, base64);
 }
 

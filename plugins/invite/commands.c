@@ -10,6 +10,7 @@
 #include <meerkat/svc/groups.h>
 #include <meerkat/svc/invites.h>
 
+#include "../lib/command-results/command_results.h"
 #include "../lib/qr/qr.h"
 #include "invite.h"
 
@@ -314,7 +315,7 @@ static int run_create(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 		return mk_cmd_fail(c, -MK_EEXIST, "the username '%s' is reserved (an administrator's name, "
 			"a removed account's, or in 'reserved' of the plugin register); "
 			"use 'account register'", name);
-	return r < 0 ? mk_cmd_fail(c, r, "storage does not answer") : store_and_show(i, c, st, &v, t);
+	return r < 0 ? cmd_storage_error(c, r) : store_and_show(i, c, st, &v, t);
 }
 
 static int run_reset(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
@@ -341,7 +342,7 @@ static int run_reset(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	if (mk_cmd_asked_by(c)->is_token && !t.maker.is_token)
 		return mk_cmd_fail(c, -MK_EPERM, "a reset link needs a password or a valid API token");
 	r = invite_delete_resets(st, user);
-	return r < 0 ? mk_cmd_fail(c, r, "storage does not answer") : store_and_show(i, c, st, &v, t);
+	return r < 0 ? cmd_storage_error(c, r) : store_and_show(i, c, st, &v, t);
 }
 
 static int each_of_domain(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st,
@@ -350,7 +351,7 @@ static int each_of_domain(struct mk_inst *i, struct mk_cmd *c, struct mk_store *
 	struct answer w = { i, c, st, 0 };
 	int r = invite_each(st, mk_strz(mk_cmd_arg(c, "domain")), fn, &w);
 
-	return r < 0 || w.err < 0 ? mk_cmd_fail(c, r < 0 ? r : w.err, "storage does not answer") : 0;
+	return r < 0 || w.err < 0 ? cmd_storage_error(c, r < 0 ? r : w.err) : 0;
 }
 
 static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)

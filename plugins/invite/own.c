@@ -8,6 +8,8 @@
 
 #include <meerkat/svc/self-service.h>
 
+#include "../lib/command-results/command_results.h"
+
 struct listing {
 	struct mk_inst *inst;
 	struct mk_cmd *cmd;
@@ -35,11 +37,6 @@ struct invite invite_of_user(struct mk_inst *i, struct mk_arena *a, const struct
 	};
 }
 
-static int away(struct mk_cmd *c, int err)
-{
-	return mk_cmd_fail(c, err, "storage does not answer");
-}
-
 static bool is_own(const struct mk_cmd *c, const struct invite *v)
 {
 	return (v->flags & INVITE_BY_USER) && mk_streq(v->inviter, mk_cmd_arg(c, "user"));
@@ -47,12 +44,9 @@ static bool is_own(const struct mk_cmd *c, const struct invite *v)
 
 static void show(const struct listing *l, const struct invite *v)
 {
-	char stamp[32];
-
-	mk_time_format(stamp, v->expires);
 	mk_cmd_secret(l->cmd, "token", v->token);
 	mk_cmd_secret(l->cmd, "link", invite_link(l->inst, mk_store_arena(l->st), v));
-	mk_cmd_str(l->cmd, "expires", stamp);
+	cmd_time(l->cmd, "expires", v->expires);
 }
 
 static int run_create(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
@@ -69,7 +63,7 @@ static int run_create(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	if (r == -MK_ELIMIT)
 		return mk_cmd_fail(c, r, "%s", mk_quota_text(i, &invite_quota, text));
 	if (r < 0)
-		return away(c, r);
+		return cmd_storage_error(c, r);
 	show(&(struct listing){ i, c, st }, &v);
 	return 0;
 }
@@ -91,7 +85,7 @@ static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	if (user == NULL)
 		return -MK_ENOENT;
 	int r = invite_each_of(st, user, add_if_open, &(struct listing){ i, c, st });
-	return r < 0 ? away(c, r) : 0;
+	return r < 0 ? cmd_storage_error(c, r) : 0;
 }
 
 static int run_revoke(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
@@ -107,7 +101,7 @@ static int run_revoke(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 		r = is_own(c, &v) ? invite_delete(st, v.domain, v.token) : -MK_ENOENT;
 	if (r == -MK_ENOENT)
 		return mk_cmd_fail(c, r, "there is no such invitation");
-	return r < 0 ? away(c, r) : 0;
+	return r < 0 ? cmd_storage_error(c, r) : 0;
 }
 
 int own_start(struct mk_inst *i)

@@ -6,6 +6,7 @@
  */
 #include <meerkat/carry.h>
 
+#include "../lib/json-members/json_members.h"
 #include "invite.h"
 
 static int on_submission(struct mk_inst *i, struct mk_store *st, struct mk_str domain, struct mk_str question,
@@ -18,10 +19,10 @@ static int on_submission(struct mk_inst *i, struct mk_store *st, struct mk_str d
 
 	if (r < 0)
 		return -MK_ENOENT;
-	s.token = mk_json_text(mk_json_get(o, "token"), "");
-	s.password = mk_json_text(mk_json_get(o, "password"), "");
-	s.address = mk_json_text(mk_json_get(o, "address"), "");
-	r = mk_jid_make(mk_strz(mk_json_text(mk_json_get(o, "username"), "")), domain, MK_STR_NONE, &s.user);
+	s.token = json_text_at(o, "token");
+	s.password = json_text_at(o, "password");
+	s.address = json_text_at(o, "address");
+	r = mk_jid_make(mk_strz(json_text_at(o, "username")), domain, MK_STR_NONE, &s.user);
 	*result = (char)(r == 0 ? invite_submit(i, st, &s) : MK_REGISTRATION_NAME_INVALID);
 	*answer_out = (struct mk_str){ result, 1 };
 	invite_wipe(mk_strz(s.password));
@@ -37,14 +38,14 @@ enum mk_registration_result invite_submit_elsewhere(struct mk_inst *i, struct mk
 	struct mk_str question, answer;
 	int r;
 
-	mk_json_put(o, "token", mk_json_new_text(mk_strz(s->token)));
-	mk_json_put(o, "username", mk_json_new_text(mk_jid_local(s->user)));
-	mk_json_put(o, "password", mk_json_new_text(mk_strz(s->password)));
-	mk_json_put(o, "address", mk_json_new_text(mk_strz(s->address)));
+	json_put_text(o, "token", s->token);
+	json_put_str(o, "username", mk_jid_local(s->user));
+	json_put_text(o, "password", s->password);
+	json_put_text(o, "address", s->address);
 	question = mk_json_write(mk_store_arena(st), o);
 	r = mk_region_query(i, st, region, mk_jid_domain(s->user), question, &answer);
 	invite_wipe(question);
-	invite_wipe(mk_strz(mk_json_text(mk_json_get(o, "password"), "")));
+	invite_wipe(mk_strz(json_text_at(o, "password")));
 	mk_json_free(&o);
 	return r == 0 && answer.n == 1 ? (enum mk_registration_result)answer.p[0] : MK_REGISTRATION_LATER;
 }
@@ -65,11 +66,10 @@ static int on_question(struct mk_inst *i, struct mk_store *st, struct mk_str dom
 	if (r < 0)
 		return r;
 	o = mk_json_object();
-	mk_json_put(o, "inviter", mk_json_new_text(mk_strz(v.inviter)));
-	mk_json_put(o, "username", mk_json_new_text(mk_strz(v.username)));
+	json_put_text(o, "inviter", v.inviter);
+	json_put_text(o, "username", v.username);
 	mk_json_put(o, "flags", mk_json_new_int(v.flags));
-	*answer_out = mk_json_write(a, o);
-	mk_json_free(&o);
+	*answer_out = json_finish(a, &o);
 	return 0;
 }
 
@@ -79,9 +79,9 @@ static int answer_read(struct mk_arena *a, struct mk_str text, struct invite *v)
 
 	if (mk_json_read(text, NULL, &o) < 0)
 		return -MK_EAGAIN;
-	v->inviter = mk_arena_strdup(a, mk_json_text(mk_json_get(o, "inviter"), ""));
-	v->username = mk_arena_strdup(a, mk_json_text(mk_json_get(o, "username"), ""));
-	v->flags = (uint32_t)mk_json_int(mk_json_get(o, "flags"), 0);
+	v->inviter = mk_arena_strdup(a, json_text_at(o, "inviter"));
+	v->username = mk_arena_strdup(a, json_text_at(o, "username"));
+	v->flags = (uint32_t)json_int_at(o, "flags");
 	mk_json_free(&o);
 	return 0;
 }

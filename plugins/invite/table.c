@@ -13,6 +13,9 @@
 #include <meerkat/table_home.h>
 #include <meerkat/update.h>
 
+#include "../lib/text/encode.h"
+#include "../lib/text/text.h"
+
 #define HOUR_MS (60 * 60 * 1000)
 #define DAY_MS  (24 * HOUR_MS)
 
@@ -49,17 +52,11 @@ static void to_row(const struct invite *v, struct mk_value row[C_COUNT])
 	row[C_GENERATION] = v->generation;
 }
 
-static const char *text(struct mk_arena *a, const struct mk_value *v)
-{
-	struct mk_str s = mk_value_str(v);
-
-	return mk_arena_strndup(a, s.n != 0 ? s.p : "", s.n);
-}
-
 static void from_row(struct mk_arena *a, const struct mk_row *row, struct invite *v)
 {
-	*v = (struct invite){ .domain = mk_value_str(&row->v[C_DOMAIN]), .token = text(a, &row->v[C_TOKEN]),
-		.inviter = text(a, &row->v[C_INVITER]), .username = text(a, &row->v[C_USERNAME]),
+	*v = (struct invite){ .domain = mk_value_str(&row->v[C_DOMAIN]),
+		.token = value_text(a, &row->v[C_TOKEN]),
+		.inviter = value_text(a, &row->v[C_INVITER]), .username = value_text(a, &row->v[C_USERNAME]),
 		.flags = (uint32_t)row->v[C_FLAGS].as.i, .uses = row->v[C_USES].as.i,
 		.expires = row->v[C_EXPIRES].as.i, .generation = row->v[C_GENERATION],
 		.version = row->version };
@@ -255,10 +252,7 @@ int invite_start(struct mk_inst *i) { return mk_cluster_every(i, HOUR_MS, expire
 /* RFC 5122: all but these is written as %XX. */
 static const char *escaped(struct mk_arena *a, const char *jid)
 {
-	char *out = mk_arena_alloc(a, 3 * strlen(jid) + 1);
-
-	mk_percent_encode(out, mk_strz(jid), "@");
-	return out;
+	return percent_text(a, mk_strz(jid), "@");
 }
 
 const char *invite_uri(struct mk_arena *a, const struct invite *v)

@@ -11,6 +11,7 @@
 #include <meerkat/svc/invites.h>
 #include <meerkat/table_home.h>
 
+#include "../lib/text/text.h"
 #include "invite.h"
 
 enum { C_DOMAIN, C_TOKEN, C_MAKER, C_GROUP, C_RIGHTS, C_MADE, C_GENERATION };
@@ -28,11 +29,6 @@ const struct mk_table terms_table = { .size = sizeof terms_table, .version = 2, 
 	.columns = columns, .flags = MK_TABLE_SECRET, .user = "maker", .needs = MK_NEEDS(0),
 	.traits = MK_HOME_REGION | MK_TRAIT_SURVIVES_ERASE | MK_TRAIT_EXPORTED | MK_SECRET_COLUMN(C_TOKEN),
 	.addresses = MK_ADDRESSES({ "token group_name", MK_ADDRESS_NONE, NULL }) };
-
-static const char *text_of(struct mk_store *st, const struct mk_value *v)
-{
-	return v->as.b.n != 0 ? mk_arena_strndup(mk_store_arena(st), v->as.b.p, v->as.b.n) : "";
-}
 
 int terms_write(struct mk_store *st, const struct invite *v, const struct terms *t)
 {
@@ -54,10 +50,10 @@ int terms_read(struct mk_store *st, const struct invite *v, struct terms *out)
 	s = mk_get(st, &terms_table, key, &row);
 	if (s != MK_STORE_OK)
 		return s == MK_STORE_NOTFOUND ? -MK_ENOENT : -MK_EAGAIN;
-	out->group = text_of(st, &row.v[C_GROUP]);
+	out->group = column_text(st, &row.v[C_GROUP]);
 	out->rights = (enum mk_rights)row.v[C_RIGHTS].as.i;
 	out->made = row.v[C_MADE].as.i;
-	out->maker.name = text_of(st, &row.v[C_MAKER]);
+	out->maker.name = column_text(st, &row.v[C_MAKER]);
 	out->maker.generation = row.v[C_GENERATION].type == MK_INT ? row.v[C_GENERATION].as.i : out->made;
 	out->maker.is_token = (v->flags & INVITE_BY_TOKEN) != 0;
 	return 0;
@@ -127,7 +123,7 @@ static int delete_if_ended(void *arg, struct mk_store *st, const struct mk_row *
 
 	if (!mk_str_eq(mk_value_str(&row->v[C_MAKER]), *maker))
 		return 0;
-	r = invite_read(st, mk_value_str(&row->v[C_DOMAIN]), text_of(st, &row->v[C_TOKEN]), &v);
+	r = invite_read(st, mk_value_str(&row->v[C_DOMAIN]), column_text(st, &row->v[C_TOKEN]), &v);
 	if (r == 0 && invite_check_people(st, &v) == -MK_ENOENT)
 		r = invite_delete(st, v.domain, v.token);
 	return r == -MK_ENOENT ? 0 : r;

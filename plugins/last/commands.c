@@ -13,14 +13,11 @@
 #include <poll.h>
 #include <stdlib.h>
 
+#include "../lib/command-results/command_results.h"
+
 #define DAY_MS INT64_C(86400000)
 #define OTHER_NODES_MS 2000            /* until they have stored a use          */
 #define NEVER  INT64_MIN               /* as a time: nothing is recorded        */
-
-static int away(struct mk_cmd *c)
-{
-	return mk_cmd_fail(c, -MK_EAGAIN, "storage does not answer");
-}
 
 static void show(struct mk_cmd *c, struct mk_arena *a, struct mk_str user, int64_t time_ms,
 	struct mk_str status)
@@ -47,7 +44,7 @@ static int run_get(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	if (r == -MK_ENOENT)
 		return mk_cmd_fail(c, r, "%s has never gone offline", mk_jid_full(user));
 	if (r < 0)
-		return away(c);
+		return cmd_no_storage(c);
 	show(c, mk_store_arena(st), mk_jid_bare(user), time_ms, status);
 	return 0;
 }
@@ -77,7 +74,7 @@ static int run_login(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	is_online = l.time_ms != 0;
 	r = is_online ? 0 : gone_get(i, st, l.user, &l.time_ms, &status);
 	if (r < 0 && r != -MK_ENOENT)
-		return away(c);
+		return cmd_no_storage(c);
 	if (r == 0)
 		mk_time_format(stamp, l.time_ms);
 	mk_cmd_str(c, "user", mk_jid_full(l.user));
@@ -95,7 +92,7 @@ static int run_set(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 		return -MK_EINVAL;
 	if (mk_time_parse(mk_strz(mk_cmd_arg(c, "time")), &time_ms) < 0)
 		return mk_cmd_fail(c, -MK_EINVAL, "a time is written like 2026-11-24T09:15:00Z");
-	return gone_set(i, st, user, time_ms, mk_strz(mk_cmd_arg(c, "status"))) < 0 ? away(c) : 0;
+	return gone_set(i, st, user, time_ms, mk_strz(mk_cmd_arg(c, "status"))) < 0 ? cmd_no_storage(c) : 0;
 }
 
 /* Calls fn for each user of a domain who logged out before `when`, or since then. Returns their number. */
@@ -140,7 +137,7 @@ static int run_count(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 		return r;
 	n = each(st, mk_cmd_arg(c, "domain"), when, false, NULL, c);
 	if (n < 0)
-		return away(c);
+		return cmd_no_storage(c);
 	mk_cmd_int(c, "users", n);
 	return 0;
 }
@@ -182,7 +179,7 @@ static int search_end(const struct search *s, int r)
 	if (s->unknown != 0)
 		mk_cmd_warn(s->cmd, "accounts whose use is not recorded yet are left out: %lld",
 			(long long)s->unknown);
-	return r == 0 && s->has_failed ? away(s->cmd) : r;
+	return r == 0 && s->has_failed ? cmd_no_storage(s->cmd) : r;
 }
 
 /* Whether the account's record shows that nobody has used it since s->when. A logout time from before its
@@ -334,7 +331,7 @@ static int list_one(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st, co
 	int r = o->time_ms != NEVER ? gone_get(i, st, o->user, &time_ms, &status) : 0;
 
 	if (r < 0 && r != -MK_ENOENT)
-		return away(c);
+		return cmd_no_storage(c);
 	if (time_ms == o->time_ms) {
 		mk_cmd_row(c);
 		show(c, mk_store_arena(st), mk_jid_bare(o->user), time_ms, status);
@@ -349,7 +346,7 @@ static int each_unused(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st,
 
 	if (each(st, s.domain, s.when, true, add_old, &s) < 0 ||
 	    (mk_cmd_flag(c, "unused") && mk_account_each(st, mk_strz(s.domain), add_unrecorded, &s) < 0))
-		r = away(c);
+		r = cmd_no_storage(c);
 	else
 		find_online(i, mk_store_arena(st), &s);
 	if (s.left < 0)
@@ -374,7 +371,8 @@ static int run_old(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 		return r;
 	if (mk_cmd_flag(c, "unused"))
 		return each_unused(i, c, st, s);
-	return search_end(&s, each(st, s.domain, s.when, true, show_if_unused, &s) < 0 ? away(c) : 0);
+	return search_end(&s, each(st, s.domain, s.when, true, show_if_unused, &s) < 0
+		? cmd_no_storage(c) : 0);
 }
 
 static int run_remove(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)

@@ -5,6 +5,8 @@
 
 #include <meerkat/rights.h>
 
+#include "../lib/command-results/command_results.h"
+
 #define USERS_MAX 100
 
 struct logins {
@@ -45,14 +47,12 @@ static int add_row(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st, con
 	int64_t time_ms = since_ms;
 	struct mk_str status;
 	int r = since_ms != 0 ? 0 : gone_get(i, st, user, &time_ms, &status);
-	char stamp[32];
 
 	if (r < 0 && r != -MK_ENOENT)
-		return mk_cmd_fail(c, -MK_EAGAIN, "storage does not answer");
-	mk_time_format(stamp, time_ms);
+		return cmd_no_storage(c);
 	mk_cmd_row(c);
 	mk_cmd_str(c, "user", mk_jid_full(user));
-	mk_cmd_str(c, "time", r == 0 ? stamp : NULL);
+	cmd_time_if(c, "time", r == 0, time_ms);
 	mk_cmd_bool(c, "online", since_ms != 0);
 	return 0;
 }

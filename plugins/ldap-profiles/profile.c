@@ -5,6 +5,8 @@
 
 #include <meerkat/hash.h>
 
+#include "../lib/text/encode.h"
+
 #define NS "vcard-temp"
 
 #define PLACE(id, key, dflt, audience, outer, inner, words) { key, outer, inner, audience },
@@ -140,11 +142,9 @@ struct mk_elem *photo_new(struct mk_arena *a, struct mk_str bytes)
 		if (bytes.n < 4 || memcmp(bytes.p, types[k][0], strlen(types[k][0])) != 0)
 			continue;
 		struct mk_elem *photo = mk_elem_new(a, "PHOTO", NS);
-		char *text = mk_arena_alloc(a, 4 * ((bytes.n + 2) / 3) + 1);
 
-		mk_base64_encode(text, bytes.p, bytes.n);
 		mk_elem_add_text(photo, "TYPE", NULL, mk_strz(types[k][1]));
-		mk_elem_add_text(photo, "BINVAL", NULL, mk_strz(text));
+		mk_elem_add_text(photo, "BINVAL", NULL, base64_str(a, bytes.p, bytes.n));
 		return photo;
 	}
 	return NULL;

@@ -2,6 +2,15 @@
 EXTRA_DIST += plugins/lib/README.md plugins/lib/mariadb/README.md plugins/lib/sasl-mock/README.md
 EXTRA_DIST += plugins/lib/extra-fields/README.md plugins/lib/extra-fields/extra_fields.h
 EXTRA_DIST += plugins/lib/host-list/README.md plugins/lib/host-list/host_list.h
+EXTRA_DIST += plugins/lib/cluster-nodes/README.md plugins/lib/cluster-nodes/cluster_nodes.h
+EXTRA_DIST += plugins/lib/credentials/authzid.h
+EXTRA_DIST += plugins/lib/http-answers/README.md plugins/lib/http-answers/http_answers.h
+EXTRA_DIST += plugins/lib/command-results/README.md plugins/lib/command-results/command_results.h
+EXTRA_DIST += plugins/lib/elements/README.md plugins/lib/elements/elements.h
+EXTRA_DIST += plugins/lib/first-giver/README.md plugins/lib/first-giver/first_giver.h
+EXTRA_DIST += plugins/lib/json-members/README.md plugins/lib/json-members/json_members.h
+EXTRA_DIST += plugins/lib/sessions/README.md plugins/lib/sessions/sessions.h
+EXTRA_DIST += plugins/lib/text/README.md plugins/lib/text/encode.h plugins/lib/text/order.h plugins/lib/text/text.h
 
 include plugins/lib/as-account/Makefile.inc
 include plugins/lib/auth-helper/Makefile.inc

@@ -7,22 +7,23 @@
 
 #include <stdio.h>
 
+#include "../lib/json-members/json_members.h"
+
 static void broadcast(struct mk_inst *i, const char *event, const struct ban *b)
 {
 	struct mk_arena *a = mk_arena_new();
 	struct mk_json *o = mk_json_object();
 	char network[NETWORK_TEXT];
 
-	mk_json_put(o, "network", mk_json_new_text(mk_strz(network_format(&b->target.network, network))));
-	mk_json_put(o, "name", mk_json_new_text(mk_strz(b->target.name)));
+	json_put_text(o, "network", network_format(&b->target.network, network));
+	json_put_text(o, "name", b->target.name);
 	mk_json_put(o, "changed", mk_json_new_int(b->changed));
 	mk_json_put(o, "until", mk_json_new_int(b->until));
 	mk_json_put(o, "count", mk_json_new_int(b->count));
 	mk_json_put(o, "manual", mk_json_new_bool(b->is_manual));
-	mk_json_put(o, "reason", mk_json_new_text(mk_strz(b->reason)));
+	json_put_text(o, "reason", b->reason);
 	mk_cluster_tell(i, &(struct mk_cluster_msg){ .size = sizeof(struct mk_cluster_msg), .version = 1,
-		.name = event, .node = MK_CLUSTER_ALL, .bytes = mk_json_write(a, o) });
-	mk_json_free(&o);
+		.name = event, .node = MK_CLUSTER_ALL, .bytes = json_finish(a, &o) });
 	mk_arena_free(&a);
 }
 
@@ -42,13 +43,13 @@ static bool decode(struct mk_str bytes, struct ban *b)
 {
 	struct mk_json *o = NULL;
 	bool ok = mk_json_read(bytes, NULL, &o) == 0 &&
-		network_parse(mk_strz(mk_json_text(mk_json_get(o, "network"), "")), &b->target.network);
+		network_parse(mk_strz(json_text_at(o, "network")), &b->target.network);
 
-	snprintf(b->target.name, TEXT_SIZE, "%s", mk_json_text(mk_json_get(o, "name"), ""));
-	snprintf(b->reason, TEXT_SIZE, "%s", mk_json_text(mk_json_get(o, "reason"), ""));
-	b->changed = mk_json_int(mk_json_get(o, "changed"), 0);
-	b->until = mk_json_int(mk_json_get(o, "until"), 0);
-	b->count = mk_json_int(mk_json_get(o, "count"), 0);
+	snprintf(b->target.name, TEXT_SIZE, "%s", json_text_at(o, "name"));
+	snprintf(b->reason, TEXT_SIZE, "%s", json_text_at(o, "reason"));
+	b->changed = json_int_at(o, "changed");
+	b->until = json_int_at(o, "until");
+	b->count = json_int_at(o, "count");
 	b->is_manual = mk_json_bool(mk_json_get(o, "manual"), false);
 	mk_json_free(&o);
 	return ok;

@@ -5,14 +5,13 @@
 
 #include <meerkat/carry.h>
 
+#include "../lib/command-results/command_results.h"
+
 enum { MAX_MINUTES = 10 * 366 * 24 * 60 };
 
 static void add_time(struct mk_cmd *c, const char *key, int64_t ms)
 {
-	char text[32];
-
-	mk_time_format(text, ms);
-	mk_cmd_str(c, key, ms != FOREVER ? text : NULL);
+	cmd_time_if(c, key, ms != FOREVER, ms);
 }
 
 static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)

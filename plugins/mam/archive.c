@@ -20,6 +20,8 @@
 #include <meerkat/update.h>
 #include <stdatomic.h>
 
+#include "../lib/first-giver/first_giver.h"
+#include "../lib/text/text.h"
 #include "moved.h"
 
 #define DAY_MS    INT64_C(86400000)
@@ -146,19 +148,9 @@ struct mk_str owner_address(struct mk_arena *a, struct owner o)
 			o.domain.p));
 }
 
-static bool take_giver(struct mk_inst *giver, const void *fns, void *out)
-{
-	(void)fns;
-	*(struct mk_inst **)out = giver;
-	return false;
-}
-
 struct mk_inst *instance_of(struct owner o)
 {
-	struct mk_inst *i = NULL;
-
-	mk_service_each(NULL, o.domain, "archive", 1, take_giver, &i);
-	return i;
+	return giver_at(o.domain, "archive");
 }
 
 struct removed { struct mk_jid *room; int64_t *ids; uint32_t n; };
@@ -1175,9 +1167,7 @@ enum mk_store_status box_blank(struct mk_store *st, struct owner o, const struct
 
 static struct mk_str bare_of(struct mk_str jid)
 {
-	const char *slash = jid.n != 0 ? memchr(jid.p, '/', jid.n) : NULL;
-
-	return slash != NULL ? (struct mk_str){ jid.p, (size_t)(slash - jid.p) } : jid;
+	return take_field(&jid, '/');
 }
 
 void svc_append(struct mk_inst *i, const struct mk_ev_stanza *ev, const struct mk_jid *owner,

@@ -7,6 +7,7 @@
 #include <meerkat/address_state.h>
 #include <meerkat/auth.h>
 
+#include "../lib/command-results/command_results.h"
 #include "history.h"
 #include "moved.h"
 
@@ -35,7 +36,7 @@ static const struct mk_arg address_args[] = { ADDRESS, { 0 } };
 
 static int away(struct mk_cmd *c, enum mk_store_status s)
 {
-	return mk_cmd_fail(c, mk_store_code(s), "storage does not answer");
+	return cmd_storage_error(c, mk_store_code(s));
 }
 
 /* Whose archive is meant; one that is nobody's is a mistake. 0, or told. */
@@ -59,11 +60,7 @@ int owner_arg(struct mk_cmd *c, struct mk_store *st, struct owner *o)
 
 static void tell_time(struct mk_cmd *c, const char *key, int64_t id)
 {
-	char stamp[32];
-
-	if (id != 0)
-		mk_time_format(stamp, mk_uid_time(id));
-	mk_cmd_str(c, key, id != 0 ? stamp : NULL);
+	cmd_time_if(c, key, id != 0, id != 0 ? mk_uid_time(id) : 0);
 }
 
 /* Of n messages; of more than SAMPLE as the newest of them are. */

@@ -11,12 +11,9 @@
 #include <meerkat/svc/rooms.h>
 #include <meerkat/svc/self-service.h>
 
-enum { LIST_MAX = 1000 };
+#include "../lib/command-results/command_results.h"
 
-static int away(struct mk_cmd *c, int err)
-{
-	return mk_cmd_fail(c, err, "storage does not answer");
-}
+enum { LIST_MAX = 1000 };
 
 /* ---- who may ---- */
 
@@ -94,11 +91,9 @@ static void begin_row(struct listing *l, struct mk_str peer)
 static void add_with_time(void *listing, struct mk_str peer, int64_t id)
 {
 	struct listing *l = listing;
-	char stamp[32];
 
 	begin_row(l, peer);
-	mk_time_format(stamp, mk_uid_time(id));
-	mk_cmd_str(l->cmd, "last", stamp);
+	cmd_time(l->cmd, "last", mk_uid_time(id));
 }
 
 /* A conversation is emptied from its beginning, so its newest entry tells whether anything is left. */
@@ -142,7 +137,7 @@ static int run_conversations(struct mk_inst *i, struct mk_cmd *c, struct mk_stor
 		s = box_each(st, o, &newest, add_conversation, &l);
 		left -= l.has_rows;
 	}
-	return s > MK_STORE_NOTFOUND ? away(c, mk_store_code(s)) : 0;
+	return s > MK_STORE_NOTFOUND ? cmd_storage_error(c, mk_store_code(s)) : 0;
 }
 
 static void add_room(void *listing, struct mk_str room)
@@ -171,7 +166,7 @@ static int run_owned(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	if (user == NULL)
 		return -MK_ENOENT;
 	mk_service_each(i, mk_jid_domain(user), MK_ROOM_OWNERS, 1, add_rooms, &l);
-	return l.err < 0 ? away(c, l.err) : 0;
+	return l.err < 0 ? cmd_storage_error(c, l.err) : 0;
 }
 
 /* ---- deletions ---- */
@@ -190,7 +185,7 @@ static int run_delete(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 		return r;
 	if (mk_cmd_is_dry_run(c)) {
 		if ((r = archive_holder.remove(i, st, &d, &n)) < 0)
-			return away(c, r);
+			return cmd_storage_error(c, r);
 		mk_cmd_int(c, "messages", (int64_t)n);
 		return 0;
 	}
@@ -198,7 +193,7 @@ static int run_delete(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	if (r == -MK_ELIMIT)
 		return mk_cmd_fail(c, r, "%d deletions are unfinished; wait for them", DELETIONS_MAX);
 	if (r < 0)
-		return away(c, r);
+		return cmd_storage_error(c, r);
 	mk_cmd_bool(c, "finished", r == 0);
 	return 0;
 }
@@ -211,7 +206,7 @@ static int run_deletions(struct mk_inst *i, struct mk_cmd *c, struct mk_store *s
 	if (r < 0)
 		return r;
 	r = deletions_each(st, mk_cmd_arg_jid(c, "address"), add_with_time, &l);
-	return r < 0 ? away(c, r) : 0;
+	return r < 0 ? cmd_storage_error(c, r) : 0;
 }
 
 /* ---- retention ---- */
@@ -246,7 +241,7 @@ static int run_retention(struct mk_inst *i, struct mk_cmd *c, struct mk_store *s
 	if (r < 0)
 		return r;
 	if ((r = retention_each(st, mk_cmd_arg_jid(c, "address"), add_retention, &l)) < 0)
-		return away(c, r);
+		return cmd_storage_error(c, r);
 	if (!l.has_rows)
 		add_days(&l, MK_STR_NONE, 0);
 	else if (!((const struct mam_conf *)mk_inst_conf(i))->user_deletion)
@@ -263,7 +258,7 @@ static int check_room(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st, 
 		return mk_cmd_fail(c, -MK_EINVAL, "a room has one retention for all its messages");
 	mk_service_each(i, mk_claim_domain(room), "room-posts", 1, ask_is_stored, &q);
 	if (q.answer < 0)
-		return away(c, q.answer);
+		return cmd_storage_error(c, q.answer);
 	return q.answer == 1 ? 0 : mk_cmd_fail(c, -MK_EINVAL, "only a persistent room can have a retention");
 }
 
@@ -288,7 +283,7 @@ static int run_keep(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	r = retention_set(i, st, owner, peer, days);
 	if (r == -MK_ELIMIT)
 		return mk_cmd_fail(c, r, "an archive can have %d such settings", RETENTIONS_MAX);
-	return r < 0 ? away(c, r) : 0;
+	return r < 0 ? cmd_storage_error(c, r) : 0;
 }
 
 /* ---- declarations ---- */

@@ -23,6 +23,7 @@
 #include <meerkat/server.h>
 #include <pthread.h>
 
+#include "../lib/text/order.h"
 #include "moved.h"
 
 #define PLACES 16384
@@ -442,13 +443,6 @@ void late_append(struct mk_inst *i, const struct mk_ev_stanza *ev, uint64_t owne
 
 /* ---- messages that wait ------------------------------------------------------------------------ */
 
-static int id_compare(const void *pa, const void *pb)
-{
-	const int64_t *a = pa, *b = pb;
-
-	return (*a > *b) - (*a < *b);
-}
-
 /* The highest id above ids[0] of a message that a session took; 0: there is none. */
 static enum mk_store_status last_delivered(struct mk_store *st, struct owner o, const int64_t *ids,
 	uint32_t n, bool is_all, int64_t *out)
@@ -460,7 +454,7 @@ static enum mk_store_status last_delivered(struct mk_store *st, struct owner o, 
 
 	*out = 0;
 	for (uint32_t k = 0; k < page.n && *out == 0; k++)
-		if (bsearch(&page.e[k].id, ids, n, sizeof *ids, id_compare) == NULL)
+		if (bsearch(&page.e[k].id, ids, n, sizeof *ids, order_int64) == NULL)
 			*out = page.e[k].id;
 	return s;
 }

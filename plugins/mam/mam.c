@@ -217,7 +217,7 @@ static void archive(struct mk_inst *i, struct mk_ev_stanza *ev, bool is_in, bool
 /* ---- both sides ------------------------------------------------------------------------ */
 
 struct pending {                       /* what a job finds out for a message    */
-	bool is_in, knows;             /* knows: prefs are in memory            */
+	bool is_in;
 	bool exists, wants;
 	bool failed;                   /* a lookup: it is decided later         */
 	bool is_unretracted;           /* storage failed at that                */

@@ -9,6 +9,8 @@
 
 #include <meerkat/svc/portable.h>
 
+#include "../lib/elements/elements.h"
+
 #define NS_ARCHIVE "urn:xmpp:pie:0#mam"
 #define AUTHOR "meerkat-author"        /* on a room's <result/>, whose message may not tell */
 /* On an account's <archive/>: the source has deleted what its retractions name, and has no tombstones. */
@@ -181,10 +183,8 @@ static struct batch batch_parse(struct mk_arena *a, const struct mk_jid *user, c
 {
 	bool is_room = mk_claim_domain(user).n != 0;
 	struct batch b = { .lacks_tombstones = !is_room && mk_elem_attr(archive, DELETES) != NULL };
-	size_t n = 1;
+	size_t n = 1 + count_children(archive);
 
-	for (const struct mk_elem *c = mk_elem_first(archive); c != NULL; c = mk_elem_next(c))
-		n++;
 	b.v = mk_arena_alloc(a, n * sizeof *b.v);
 	b.names = mk_arena_alloc(a, n * sizeof *b.names);
 	for (const struct mk_elem *c = mk_elem_first(archive); c != NULL; c = mk_elem_next(c)) {

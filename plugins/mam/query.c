@@ -8,6 +8,7 @@
  * that, OPEN_MAX and QUEUE_BYTES bound what one asker can make us hold.
  */
 #include "moved.h"
+#include "../lib/text/order.h"
 #include "workarounds.h"
 
 #include <pthread.h>
@@ -390,13 +391,6 @@ static enum mk_store_status read_known(struct query *q, struct mk_store *st, str
 	return are_ours ? check_unarchived(q, st, o) : MK_STORE_NOTFOUND;
 }
 
-static int id_order(const void *pa, const void *pb)
-{
-	const int64_t *a = pa, *b = pb;
-
-	return *a < *b ? -1 : *a > *b;
-}
-
 /* Whether rows tell all that is asked for, so that they can be counted. */
 static bool is_exact(const struct query *q)
 {
@@ -449,7 +443,7 @@ static enum mk_store_status read_these(struct query *q, struct mk_iq_req *r, str
 	enum mk_store_status s;
 	uint32_t n = 0, first = 0;
 
-	qsort(q->ids, q->ids_n, sizeof *q->ids, id_order);
+	qsort(q->ids, q->ids_n, sizeof *q->ids, order_int64);
 	for (uint32_t k = 0; k < q->ids_n; k++)
 		if (k == 0 || q->ids[k] != q->ids[n - 1])
 			q->ids[n++] = q->ids[k];
@@ -668,8 +662,7 @@ static enum mk_store_status place(struct query *q, struct mk_store *st, struct o
 static void results_clear(struct query *q)
 {
 	for (uint32_t k = 0; k < q->n; k++)
-		if (q->result[k] != NULL)
-			mk_stanza_unref(&q->result[k]);
+		mk_stanza_unref(&q->result[k]);
 	q->n = 0;
 }
 
@@ -940,8 +933,7 @@ static void query_end(struct query *q)
 	mk_jid_unref(&q->owner);
 	if (q->with != NULL)
 		mk_jid_unref((struct mk_jid **)&q->with);
-	if (q->session != NULL)
-		mk_session_unref(&q->session);
+	mk_session_unref(&q->session);
 }
 
 static void refuse(struct mk_iq_req *r, uint16_t error)

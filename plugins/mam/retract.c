@@ -11,6 +11,7 @@
 #include <meerkat/compact.h>
 #include <stdatomic.h>
 
+#include "../lib/text/text.h"
 #include "moved.h"
 
 #define NS_MUC_USER "http://jabber.org/protocol/muc#user"
@@ -338,18 +339,13 @@ void retract_later(struct mk_inst *i, const struct mk_ev_stanza *ev, bool is_in)
 		append_row(i, ev, &t);
 }
 
-static const char *text_of(struct mk_store *st, const struct mk_value *v)
-{
-	return mk_arena_strndup(mk_store_arena(st), v->as.b.p, v->as.b.n);
-}
-
 /* False if storage has failed again. */
 static bool apply_row(struct mk_inst *i, struct mk_store *st, const struct mk_value *v)
 {
 	const struct retraction t = { .owner = { mk_value_str(&v[DOMAIN]), mk_value_str(&v[USER]) },
 		.with = mk_value_str(&v[WITH]), .uid = v[UID].as.i, .is_in = v[IS_IN].as.i != 0,
-		.wish = { text_of(st, &v[XMLNS]), text_of(st, &v[TARGET]) },
-		.by_id = text_of(st, &v[BY_ID]) };
+		.wish = { column_text(st, &v[XMLNS]), column_text(st, &v[TARGET]) },
+		.by_id = column_text(st, &v[BY_ID]) };
 
 	return is_final(apply(i, st, &t)) && is_final(mk_delete(st, &archive_retracting, v));
 }

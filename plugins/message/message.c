@@ -16,6 +16,8 @@
 #include <meerkat/tombstone.h>
 #include <meerkat/workaround.h>
 
+#include "../lib/sessions/sessions.h"
+
 enum { BARE_ALL, BARE_HIGHEST };
 enum { OFFLINE_ERROR, OFFLINE_SILENCE };
 struct message_conf { int bare_chat, when_offline; };
@@ -167,16 +169,6 @@ static enum mk_verdict accept_silently(struct mk_inst *i, struct mk_ev_stanza *e
 	return has_owner > 0 ? MK_DONE : mk_workaround(i, &wa_unknown_account) ? MK_NEXT : MK_DROP;
 }
 
-static bool has_client(const struct mk_entity *e)
-{
-	const struct mk_session *s = e != NULL ? mk_entity_sessions(e) : NULL;
-
-	while (s != NULL && !(mk_session_is_open(s) && mk_session_is_reachable(s) &&
-	       mk_session_priority(s) >= 0 && !mk_session_is_dormant(s)))
-		s = mk_session_next(s);
-	return s != NULL;
-}
-
 /* MongooseIM's inbox and push notifications take note of a message that nobody stores. */
 static bool is_noted(struct mk_inst *i)
 {
@@ -192,7 +184,7 @@ static enum mk_verdict on_failed(struct mk_inst *i, struct mk_ev_stanza *ev)
 
 	if (mk_ev_is_taken(ev) || has_service(i, "offline"))
 		return MK_NEXT;
-	if (c->when_offline == OFFLINE_SILENCE && !has_client(ev->entity))
+	if (c->when_offline == OFFLINE_SILENCE && !any_session(ev->entity, session_takes_messages))
 		return mk_ev_job(ev, accept_silently);
 	if (!mk_stanza_storable(ev->stanza) || !(has_service(i, "archive") || is_noted(i)))
 		return MK_NEXT;

@@ -7,6 +7,8 @@
 
 #include <meerkat/array.h>
 
+#include "../lib/text/order.h"
+
 static const char *const names[] = { "none", "member", "owner" };
 
 const char *aff_name(enum aff a) { return names[a]; }
@@ -65,15 +67,6 @@ void affs_sort(struct affs *l)
 		qsort(l->v, l->n, sizeof *l->v, by_address);
 }
 
-/* bare may be a full address: its resource does not count. */
-static int compare(struct mk_str bare, const struct mk_jid *other)
-{
-	struct mk_str o = mk_jid_bare(other);
-	int order = memcmp(bare.p, o.p, bare.n < o.n ? bare.n : o.n);
-
-	return order != 0 ? order : bare.n < o.n ? -1 : bare.n > o.n;
-}
-
 struct occupant *affs_find(const struct affs *l, const struct mk_jid *bare)
 {
 	struct mk_str address = mk_jid_bare(bare);
@@ -81,7 +74,7 @@ struct occupant *affs_find(const struct affs *l, const struct mk_jid *bare)
 
 	while (from < to) {
 		uint32_t middle = from + (to - from) / 2;
-		int order = compare(address, l->v[middle].jid);
+		int order = str_order(address, mk_jid_bare(l->v[middle].jid));
 		if (order == 0)
 			return &l->v[middle];
 		if (order < 0)

@@ -19,8 +19,7 @@
 void wish_clear(struct wish *w)
 {
 	mk_jid_unref(&w->room);
-	if (w->by != NULL)
-		mk_jid_unref(&w->by);
+	mk_jid_unref(&w->by);
 	affs_clear(&w->affs);
 }
 

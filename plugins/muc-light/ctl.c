@@ -5,6 +5,7 @@
  * home of the room then tells its members.
  */
 #include "light.h"
+#include "../lib/command-results/command_results.h"
 #include "workarounds.h"
 
 #include <meerkat/carry.h>
@@ -110,8 +111,6 @@ const struct mk_removal_handler light_removal = { .size = sizeof light_removal,
 
 #define ROOM_ARG { "room", MK_ARG_JID, false, "the room's address" }
 
-static int failed(struct mk_cmd *c, int err) { return mk_cmd_fail(c, err, "storage does not answer"); }
-
 /* Takes w. */
 static int wanted(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st, struct wish *w)
 {
@@ -131,7 +130,7 @@ static int wanted(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st, stru
 	}
 	err = change_from_job(i, st, w, &o);
 	if (err < 0)
-		return failed(c, err);
+		return cmd_storage_error(c, err);
 	for (size_t k = 0; k < sizeof known / sizeof *known; k++)
 		if (o.error == known[k].error)
 			return mk_cmd_fail(c, known[k].err, "%s", known[k].text);
@@ -151,7 +150,7 @@ static struct room *read_room(struct mk_cmd *c, struct mk_store *st, int *err)
 
 	*err = mk_claim_domain(jid).n != 0 ? room_read(st, jid, &r, NULL) : 0;
 	if (*err < 0)
-		*err = failed(c, *err);
+		*err = cmd_storage_error(c, *err);
 	else if (r == NULL)
 		*err = mk_cmd_fail(c, -MK_ENOENT, "there is no such room");
 	return r;
@@ -311,7 +310,7 @@ COMMAND_AT(MK_CMD_THIS_REGION, list, "muc-light list", "GET /domains/{domain}/li
 		mk_cmd_str(c, "name", mk_arena_strndup(mk_store_arena(st), line[k].name.p, line[k].name.n));
 		most--;
 	}
-	return err < 0 ? failed(c, err) : 0;
+	return err < 0 ? cmd_storage_error(c, err) : 0;
 }
 
 static const struct mk_arg count_args[] = {
@@ -331,7 +330,7 @@ COMMAND_AT(MK_CMD_THIS_REGION, count, "muc-light count", "GET /domains/{domain}/
 	if (!mk_cmd_pass_on(c, st, service) && (err = rooms_count_all(st, service, &n)) == 0)
 		mk_cmd_int(c, "count", (int64_t)n);
 	mk_jid_unref(&service);
-	return err < 0 ? failed(c, err) : 0;
+	return err < 0 ? cmd_storage_error(c, err) : 0;
 }
 
 static const struct mk_arg room_args[] = { ROOM_ARG, { 0 } };

@@ -11,6 +11,8 @@
 #include <meerkat/fanout.h>
 #include <meerkat/sid.h>
 
+#include "../lib/cluster-nodes/cluster_nodes.h"
+
 void send_to_all(struct mk_inst *i, const struct mk_ev_stanza *ev, struct mk_stanza **s,
 	const struct affs *l)
 {
@@ -44,14 +46,6 @@ static bool is_forged(const struct mk_jid *room, const struct mk_elem *e)
 	return yes;
 }
 
-static bool is_cluster_node(void)
-{
-	char name[MK_CLUSTER_NAME];
-
-	mk_cluster_name(MK_CLUSTER_HERE, name);
-	return name[0] != '\0';
-}
-
 static enum mk_verdict say(struct mk_inst *i, struct room *r, const struct occupant *who,
 	struct mk_ev_stanza *ev)
 {
@@ -66,7 +60,7 @@ static enum mk_verdict say(struct mk_inst *i, struct room *r, const struct occup
 	mk_jid_unref(&from);
 	/* If this node is lost, the next home makes the same of it. A single server gives a new id, so
 	 * that ids enter the room's archive in order, however long the message was under way. */
-	if (is_cluster_node())
+	if (is_in_cluster())
 		mk_stanza_set_uid(s, mk_stanza_uid(said));
 	if (mk_stanza_id(said) == NULL)
 		mk_token(id, sizeof id, 16);

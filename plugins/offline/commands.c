@@ -9,17 +9,14 @@
 #include <meerkat/rights.h>
 #include <meerkat/svc/archive.h>
 
+#include "../lib/command-results/command_results.h"
+
 #define UNNOTED "a purge could not be noted, so a crash may bring its messages back"
 #define PURGE_STEP 500                 /* of the archive, in memory at a time   */
 
 const struct mk_archive_svc *archive_of(struct mk_inst *i, struct mk_inst **giver)
 {
 	return mk_service_get(i, "archive", 1, giver);
-}
-
-static int away(struct mk_cmd *c)
-{
-	return mk_cmd_fail(c, -MK_EAGAIN, "storage does not answer");
 }
 
 /* Whether all that was stored until now can be read. */
@@ -42,7 +39,7 @@ static int tell_count(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st, 
 	if (!is_settled(st) ||
 	    mk_count_rows(st, &offline_message, partition, &all, &n) != MK_STORE_OK ||
 	    ((svc = archive_of(i, &giver)) != NULL && svc->waiting_count(giver, st, user, &archived) < 0))
-		return away(c);
+		return cmd_no_storage(c);
 	mk_cmd_int(c, field, (int64_t)(n + archived));
 	return 0;
 }
@@ -70,7 +67,7 @@ static int run_purge(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	has_tombstone = mk_tombstone_purge_offline(st, user) == 0;
 	if (!is_settled(st) ||
 	    mk_delete_range(st, &offline_message, partition, NULL, &n) != MK_STORE_OK)
-		return away(c);
+		return cmd_no_storage(c);
 	svc = archive_of(i, &giver);
 	for (uint64_t step = PURGE_STEP; svc != NULL && r == 0 && step == PURGE_STEP; archived += step) {
 		MK_SCRATCH(st);
@@ -79,7 +76,7 @@ static int run_purge(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	mk_log(i, MK_NOTICE, "waiting messages were purged", "user=%s messages=%llu",
 		mk_jid_full(user), (unsigned long long)n + archived);
 	if (r < 0)
-		return away(c);
+		return cmd_no_storage(c);
 	if (!has_tombstone && mk_tombstone_purge_offline(st, user) < 0)
 		mk_log(i, MK_WARN, UNNOTED, "user=%s", mk_jid_full(user));
 	mk_cmd_int(c, "removed", (int64_t)(n + archived));
@@ -162,7 +159,7 @@ static int run_expire(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	s = is_settled(st) ? remove_some(st, &x) : MK_STORE_RETRY;
 	mk_metric_add(i, EXPIRED, x.is_dry_run ? 0 : (int64_t)x.removed);
 	if (s != MK_STORE_OK)
-		return away(c);
+		return cmd_no_storage(c);
 	mk_cmd_int(c, "removed", (int64_t)x.removed);
 	return 0;
 }

@@ -64,8 +64,7 @@ static void known_fini(void *data)
 	struct known *k = data;
 
 	for (uint32_t n = 0; k->one != NULL && n < KNOWN; n++)
-		if (k->one[n].account != NULL)
-			mk_jid_unref(&k->one[n].account);
+		mk_jid_unref(&k->one[n].account);
 	mk_free(k->one);
 }
 

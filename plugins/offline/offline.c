@@ -11,6 +11,7 @@
  * between them (a slow client) is stored, too, behind the rest.
  */
 #include "offline.h"
+#include "../lib/sessions/sessions.h"
 #include "workarounds.h"
 
 #include <meerkat/admission.h>
@@ -133,8 +134,7 @@ static struct delivery *delivery_of(const struct mk_entity *e)
 static void page_clear(struct delivery *d)
 {
 	for (uint32_t k = 0; k < d->n; k++)
-		if (d->page->stanza[k] != NULL)
-			mk_stanza_unref(&d->page->stanza[k]);
+		mk_stanza_unref(&d->page->stanza[k]);
 	d->n = d->sent = 0;
 }
 
@@ -581,12 +581,6 @@ static void page_turned(struct mk_inst *i, void *data)
 }
 
 /* ---- when it begins ------------------------------------------------------------ */
-
-static void drop_session(void *data)
-{
-	struct mk_session *s = data;
-	mk_session_unref(&s);
-}
 
 static void begin(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *bare, void *data)
 {

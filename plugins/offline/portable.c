@@ -7,6 +7,8 @@
 #include <meerkat/form.h>
 #include <meerkat/svc/portable.h>
 
+#include "../lib/elements/elements.h"
+
 #define NS_PIE "urn:xmpp:pie:0"
 #define PAGE   200
 
@@ -126,13 +128,11 @@ static int read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *use
 	struct mk_arena *a = mk_store_arena(st);
 	struct mk_value (*row)[COLUMNS];
 	struct mk_write *w;
-	uint32_t n = 0, took = 0;
+	uint32_t n = count_children(e), took = 0;
 	struct used have = { 0 };
 	enum mk_store_status s = mk_portable_is_new(p) ? MK_STORE_OK : limit_measure(i, st, user, UINT32_MAX,
 		&have);
 
-	for (const struct mk_elem *m = mk_elem_first(e); m != NULL; m = mk_elem_next(m))
-		n++;
 	row = mk_arena_alloc(a, (n + 1) * sizeof *row);
 	w = mk_arena_alloc(a, (n + 1) * sizeof *w);
 	const struct mk_retractable *checked = check_retracted(st, user, e, n);
@@ -219,11 +219,9 @@ static int remove_messages(struct mk_inst *i, struct mk_store *st, const struct 
 	struct mk_arena *a = mk_store_arena(st);
 	enum mk_store_status s = MK_STORE_OK;
 	struct mk_str *gone;
-	uint32_t n = 0;
+	uint32_t n = count_children(e);
 
 	(void)i;
-	for (const struct mk_elem *m = mk_elem_first(e); m != NULL; m = mk_elem_next(m))
-		n++;
 	gone = mk_arena_alloc(a, (n + 1) * sizeof *gone);
 	n = 0;
 	for (const struct mk_elem *m = mk_elem_first(e); m != NULL; m = mk_elem_next(m))

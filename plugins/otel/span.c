@@ -13,6 +13,8 @@
 
 #include <meerkat/server.h>
 
+#include "../lib/json-members/json_members.h"
+
 enum { INTERNAL = 1, SERVER = 2 };     /* kinds of spans                        */
 enum { ERROR = 2 };                    /* codes of a status                     */
 
@@ -38,17 +40,12 @@ static uint64_t span_of(uint64_t step)
 	return mixed(step ^ salt);
 }
 
-static void put_text(struct mk_json *o, const char *key, const char *text)
-{
-	mk_json_put(o, key, mk_json_new_text(mk_strz(text)));
-}
-
 static void put_hex(struct mk_json *o, const char *key, uint64_t v)
 {
 	char text[17];
 
 	snprintf(text, sizeof text, "%016llx", (unsigned long long)v);
-	put_text(o, key, text);
+	json_put_text(o, key, text);
 }
 
 static void put_time(struct mk_json *o, const char *key, int64_t ns)
@@ -56,7 +53,7 @@ static void put_time(struct mk_json *o, const char *key, int64_t ns)
 	char text[24];
 
 	snprintf(text, sizeof text, "%lld", (long long)ns);
-	put_text(o, key, text);
+	json_put_text(o, key, text);
 }
 
 static void add_attribute(struct mk_json *to, const char *key, struct mk_str text)
@@ -67,8 +64,8 @@ static void add_attribute(struct mk_json *to, const char *key, struct mk_str tex
 		return;
 	o = mk_json_object();
 	value = mk_json_object();
-	mk_json_put(value, "stringValue", mk_json_new_text(text));
-	put_text(o, "key", key);
+	json_put_str(value, "stringValue", text);
+	json_put_text(o, "key", key);
 	mk_json_put(o, "value", value);
 	mk_json_put(to, NULL, o);
 }
@@ -110,7 +107,7 @@ struct mk_json *span_new(const struct mk_step *s, bool with_addresses)
 
 	snprintf(trace, sizeof trace, "%016llx%016llx", (unsigned long long)mixed((uint64_t)uid),
 		(unsigned long long)uid);
-	put_text(o, "traceId", trace);
+	json_put_text(o, "traceId", trace);
 	if (s->plugin != NULL) {
 		/* A plugin may have several handlers in a step. */
 		put_hex(o, "spanId", mixed(step ^ (uint64_t)s->began_ns ^ mk_jid_hash(s->to)));
@@ -122,7 +119,7 @@ struct mk_json *span_new(const struct mk_step *s, bool with_addresses)
 			put_hex(o, "parentSpanId", first_span(uid));
 		snprintf(name, sizeof name, "%s", s->name);
 	}
-	put_text(o, "name", name);
+	json_put_text(o, "name", name);
 	mk_json_put(o, "kind", mk_json_new_int(is_first && s->plugin == NULL ? SERVER : INTERNAL));
 	put_time(o, "startTimeUnixNano", s->began_ns);
 	put_time(o, "endTimeUnixNano", s->began_ns + s->took_ns);
@@ -148,10 +145,9 @@ struct mk_str spans_request(struct mk_arena *a, struct mk_json *spans, const cha
 	struct mk_json *scope = mk_json_object(), *scoped = mk_json_object();
 	struct mk_json *resource = mk_json_object(), *about = mk_json_array(), *all, *request;
 	char node[MK_CLUSTER_NAME];
-	struct mk_str text;
 
-	put_text(scope, "name", "meerkat");
-	put_text(scope, "version", mk_server_version());
+	json_put_text(scope, "name", "meerkat");
+	json_put_text(scope, "version", mk_server_version());
 	mk_json_put(scoped, "scope", scope);
 	mk_json_put(scoped, "spans", spans);
 	mk_cluster_name(MK_CLUSTER_HERE, node);
@@ -162,7 +158,5 @@ struct mk_str spans_request(struct mk_arena *a, struct mk_json *spans, const cha
 	all = alone("scopeSpans", scoped);
 	mk_json_put(all, "resource", resource);
 	request = alone("resourceSpans", all);
-	text = mk_json_write(a, request);
-	mk_json_free(&request);
-	return text;
+	return json_finish(a, &request);
 }

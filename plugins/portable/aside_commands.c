@@ -5,6 +5,7 @@
 
 #include <meerkat/copies.h>
 
+#include "../lib/command-results/command_results.h"
 #include "inner.h"
 
 #define OUT_BYTES (64u << 10)
@@ -22,16 +23,14 @@ static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	(void)i;
 	MK_EACH_ROW(copy, st, &all) {
 		struct mk_arena *a = mk_store_arena(st);
-		char time[32];
 
 		if (copy->v[COPY_STATE].as.i == COPY_BEGUN)
 			continue;
 		is_empty = false;
-		mk_time_format(time, mk_uid_time(copy->v[COPY_ID].as.i));
 		mk_cmd_row(c);
 		mk_cmd_str(c, "address", mk_str_copy(a, mk_value_str(&copy->v[COPY_ADDRESS])).p);
 		mk_cmd_str(c, "id", mk_arena_printf(a, "%lld", (long long)copy->v[COPY_ID].as.i));
-		mk_cmd_str(c, "time", time);
+		cmd_time(c, "time", mk_uid_time(copy->v[COPY_ID].as.i));
 		mk_cmd_str(c, "reason", mk_str_copy(a, mk_value_str(&copy->v[COPY_REASON])).p);
 	}
 	if (all.status != MK_STORE_OK)

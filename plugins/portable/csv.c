@@ -19,6 +19,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "../lib/first-giver/first_giver.h"
 #include "csv_reader.h"
 
 #define ENDING ".csv"
@@ -189,19 +190,13 @@ static struct outcome create(const struct run *x, const struct mk_jid *jid, cons
 	}
 }
 
-static bool take_password_min(struct mk_inst *giver, const void *fns, void *arg)
-{
-	*(int64_t *)arg = ((const struct mk_registration_svc *)fns)->password_min(giver);
-	return false;
-}
-
 /* The rules of the plugin register bind no administrator, who may be bringing old passwords along. */
 static bool is_short(const struct mk_jid *jid, struct mk_str password)
 {
-	int64_t least = 0;
+	struct mk_inst *giver;
+	const struct mk_registration_svc *svc = service_at(mk_jid_domain(jid), "registration", &giver);
 
-	mk_service_each(NULL, mk_jid_domain(jid), "registration", 1, take_password_min, &least);
-	return (int64_t)mk_utf8_count(password) < least;
+	return svc != NULL && (int64_t)mk_utf8_count(password) < svc->password_min(giver);
 }
 
 /* Sets *jid_out if the record has a valid address. */

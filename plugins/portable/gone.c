@@ -11,6 +11,8 @@
 #include <meerkat/hash.h>
 #include <stdlib.h>
 
+#include "../lib/text/order.h"
+
 static uint64_t addition_hash(const struct mk_jid *user) { return ~mk_hash_str(mk_jid_bare(user)); }
 
 static void add_hash(struct seen *s, uint64_t hash)
@@ -28,17 +30,10 @@ void gone_note(struct seen *s, const struct account *a)
 	domains_add(&s->domains, a->domain);
 }
 
-static int by_value(const void *pa, const void *pb)
-{
-	const uint64_t *a = pa, *b = pb;
-
-	return (*a > *b) - (*a < *b);
-}
-
 static bool has_hash(const struct seen *s, uint64_t hash)
 {
 	return s->hashes.n != 0 &&
-		bsearch(&hash, s->hashes.p, s->hashes.n / sizeof hash, sizeof hash, by_value) != NULL;
+		bsearch(&hash, s->hashes.p, s->hashes.n / sizeof hash, sizeof hash, order_uint64) != NULL;
 }
 
 static bool has(const struct seen *s, struct mk_str text) { return has_hash(s, mk_hash_str(text)); }
@@ -183,7 +178,7 @@ int gone_report(struct importing *x)
 	if (r == 0 && !is_of_one && (x->c->sync || x->c->differs != NULL))
 		r = add_empty_tenants(x);
 	if (s->hashes.n != 0)
-		qsort(s->hashes.p, s->hashes.n / sizeof(uint64_t), sizeof(uint64_t), by_value);
+		qsort(s->hashes.p, s->hashes.n / sizeof(uint64_t), sizeof(uint64_t), order_uint64);
 	for (size_t k = 0; r == 0 && !is_of_one && k < s->domains.n; k++)
 		if ((r = compare_absent(x, s->domains.v[k])) == 0)
 			r = report_domain(x, s->domains.v[k], NULL);

@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "../lib/elements/elements.h"
 #include "inner.h"
 
 #define NS_PUBSUB "http://jabber.org/protocol/pubsub"
@@ -239,10 +240,8 @@ static int by_order(const void *pa, const void *pb)
 static uint64_t of_list(const struct mk_elem *e)
 {
 	uint64_t h = MK_FNV64_INIT;
-	uint32_t n = 0;
+	uint32_t n = count_children(e);
 
-	for (const struct mk_elem *c = mk_elem_first(e); c != NULL; c = mk_elem_next(c))
-		n++;
 	if (n == 0)
 		return 0;
 	struct ranked *v = mk_alloc(n * sizeof *v), *r = v;

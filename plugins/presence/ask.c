@@ -10,6 +10,8 @@
 #include <meerkat/claim.h>
 #include <meerkat/upgrade.h>
 
+#include "../lib/sessions/sessions.h"
+
 enum { WAIT_MS = 50, REPEATED_REQUESTS = 3 };
 
 /* Contacts of a session that are still to be asked. */

@@ -7,6 +7,8 @@
 
 #include <meerkat/send.h>
 
+#include "../lib/text/text.h"
+
 #define LIST_MOST 1000000
 
 /* ---- who says what ------------------------------------------------------------------------ */
@@ -17,11 +19,6 @@ struct listing {
 	const char *show;              /* NULL: any                             */
 	int64_t limit;
 };
-
-static const char *copied(struct mk_arena *a, struct mk_str s)
-{
-	return mk_arena_strndup(a, s.n != 0 ? s.p : "", s.n);
-}
 
 static void add_row(struct listing *l, struct mk_arena *a, const struct mk_session *s,
 	const struct mk_elem *e)
@@ -35,8 +32,8 @@ static void add_row(struct listing *l, struct mk_arena *a, const struct mk_sessi
 	if (!mk_cmd_row_sorted(l->c, mk_jid_full(mk_session_jid(s)), (uint32_t)l->limit))
 		return;
 	mk_cmd_str(l->c, "jid", mk_jid_full(mk_session_jid(s)));
-	mk_cmd_str(l->c, "show", copied(a, show));
-	mk_cmd_str(l->c, "text", copied(a, mk_elem_child_text(e, "status", NULL)));
+	mk_cmd_str(l->c, "show", str_text(a, show));
+	mk_cmd_str(l->c, "text", str_text(a, mk_elem_child_text(e, "status", NULL)));
 	mk_cmd_int(l->c, "priority", mk_session_priority(s));
 }
 

@@ -13,6 +13,9 @@
 #include <meerkat/drain.h>
 #include <meerkat/map.h>
 
+#include "../lib/first-giver/first_giver.h"
+#include "../lib/sessions/sessions.h"
+
 #define DUE "will-due"                 /* message to the account's home         */
 enum { VERSION = 1, PER_MS = 2 /* replicas that a worker sends */, PER_ROUND = 200 /* of a drain */ };
 
@@ -208,13 +211,6 @@ static void wait_again(struct mk_inst *i, struct mk_entity *e, const struct mk_j
 		kept_free(k);
 }
 
-static bool take_instance(struct mk_inst *i, const void *fns, void *kept)
-{
-	(void)fns;
-	((struct kept *)kept)->inst = i;
-	return false;
-}
-
 static int unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *s, void *data,
 	struct mk_unpack *u, uint32_t version)
 {
@@ -229,7 +225,10 @@ static int unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *s, 
 			kept_free(k);
 			return -MK_EINVAL;
 		}
-		mk_service_each(i, mk_jid_domain(k->client), "presence", 1, take_instance, k);
+		struct mk_inst *theirs = giver_at(mk_jid_domain(k->client), "presence");
+
+		if (theirs != NULL)
+			k->inst = theirs;
 		user = mk_jid_to_bare(k->client);
 		mk_entity_post(k->inst, user, wait_again, k, kept_free);
 		mk_jid_unref(&user);

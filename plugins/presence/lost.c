@@ -11,6 +11,8 @@
 #include <meerkat/reconcile.h>
 #include <meerkat/region.h>
 
+#include "../lib/first-giver/first_giver.h"
+#include "../lib/sessions/sessions.h"
 #include "seen.h"
 
 enum {
@@ -102,28 +104,18 @@ static bool is_held(const struct seen *s)
 	return e != NULL && mk_entity_is_held(e);
 }
 
-struct question { const struct mk_jid *client, *user; bool is_sent; };
-
-static bool ask_instance(struct mk_inst *theirs, const void *fns, void *question)
-{
-	struct question *q = question;
-
-	(void)fns;
-	failover_verify(theirs, q->client, q->user);
-	q->is_sent = true;
-	return false;
-}
-
 /* True if the client's home node will send unavailable presence, should that be due. */
 static bool leave_to_home(const struct seen *s, const struct mk_jid *client)
 {
 	const struct mk_entity *e = mk_entity_find(s->user);
-	struct question q = { client, s->user, false };
+	struct mk_inst *theirs = NULL;
 
 	if (mk_cluster_is_open(client) && has_flag(s->inst, e, client, MK_ROSTER_TO) &&
 	    seen_may_probe(s->inst, e, client))
-		mk_service_each(s->inst, mk_jid_domain(client), "presence", 1, ask_instance, &q);
-	return q.is_sent;
+		theirs = giver_at(mk_jid_domain(client), "presence");
+	if (theirs != NULL)
+		failover_verify(theirs, client, s->user);
+	return theirs != NULL;
 }
 
 /* Returns false if the client can be forgotten. */

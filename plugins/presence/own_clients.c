@@ -8,6 +8,7 @@
  */
 #include <meerkat/reconcile.h>
 
+#include "../lib/sessions/sessions.h"
 #include "presence.h"
 
 struct own_clients {

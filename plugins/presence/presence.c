@@ -7,6 +7,7 @@
  * go by routing, to users of this server like to all others.
  */
 #include "presence.h"
+#include "../lib/sessions/sessions.h"
 #include "workarounds.h"
 
 #include <meerkat/cluster.h>
@@ -226,15 +227,6 @@ static void gone_done(struct mk_inst *i, void *data)
 	mk_free(g);
 }
 
-static bool is_online(const struct mk_entity *e)
-{
-	for (struct mk_session *s = e != NULL ? mk_entity_sessions(e) : NULL; s != NULL;
-	     s = mk_session_next(s))
-		if (mk_session_is_open(s) && mk_session_is_available(s))
-			return true;
-	return false;
-}
-
 /* st is of type unavailable, from s. */
 static void become_unavailable(struct mk_inst *i, struct mk_session *s, struct mk_stanza *st)
 {
@@ -249,7 +241,7 @@ static void become_unavailable(struct mk_inst *i, struct mk_session *s, struct m
 			mk_job(i, gone_work, gone_done, g);
 		}
 		mk_session_set_presence(s, false, 0);
-		absent_note(mk_session_jid(s), is_online(mk_session_entity(s)));
+		absent_note(mk_session_jid(s), any_session(mk_session_entity(s), session_is_online));
 		tell_others(s, st);
 		if (mk_session_is_open(s) && !mk_workaround(i, &wa_echo))
 			mk_session_send(s, st);
@@ -514,7 +506,7 @@ static void answer(struct mk_inst *i, const struct mk_ev_stanza *ev, int flags)
 		/* The same whether the user is there, is not, or never was (S-16). */
 		if (!answer_directed(e, ev->from))
 			presence_send(user, "unsubscribed", asker);
-	} else if (is_online(e)) {
+	} else if (any_session(e, session_is_online)) {
 		presence_send_all(i, e, ev->from);
 	} else if (expects_unavailable(ev->from) && !has_moved(user)) {
 		presence_send(user, "unavailable", ev->from);

@@ -106,8 +106,6 @@ struct veil veil_of(struct mk_inst *i, const struct mk_session *s, enum mk_block
 bool veil_lets(const struct veil *v, const struct mk_jid *contact);
 /* From every available session of e: its presence. */
 void presence_send_all(struct mk_inst *i, const struct mk_entity *e, const struct mk_jid *to);
-/* <presence type= from= to=/> */
-void presence_send(const struct mk_jid *from, const char *type, const struct mk_jid *to);
 
 /* ---- retry.c ----------------------------------------------------------------------- */
 

@@ -8,6 +8,7 @@
 #include <meerkat/reconcile.h>
 #include <meerkat/region.h>
 
+#include "../lib/sessions/sessions.h"
 #include "seen.h"
 
 /* The other region may begin a little earlier. */

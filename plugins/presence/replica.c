@@ -14,6 +14,8 @@
 #include <meerkat/buf.h>
 #include <meerkat/claim.h>
 
+#include "../lib/sessions/sessions.h"
+
 struct item { struct mk_replica *replica; };
 static uint32_t slot;
 
@@ -129,25 +131,18 @@ static int pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_se
 	return 0;
 }
 
-static void session_drop(void *data)
-{
-	struct mk_session *s = data;
-
-	mk_session_unref(&s);
-}
-
 static void replicate_again(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *user, void *session)
 {
 	(void)e, (void)user;
 	replica_changed(i, session, NULL);
-	session_drop(session);
+	drop_session(session);
 }
 
 /* Queued behind the job that reads the roster of an account that has moved. */
 static void wait_for_roster(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *user, void *session)
 {
 	(void)e;
-	mk_entity_post(i, user, replicate_again, session, session_drop);
+	mk_entity_post(i, user, replicate_again, session, drop_session);
 }
 
 /* The session continues on this node, so a replica that this node has of it is obsolete. */
@@ -156,7 +151,7 @@ static int unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *s, 
 {
 	(void)data, (void)u, (void)version;
 	failover_cancel(i, mk_session_jid(s));
-	mk_entity_post(i, mk_entity_jid(e), wait_for_roster, mk_session_ref(s), session_drop);
+	mk_entity_post(i, mk_entity_jid(e), wait_for_roster, mk_session_ref(s), drop_session);
 	return 0;
 }
 

@@ -11,6 +11,8 @@
 
 #include <meerkat/send.h>
 
+#include "../lib/sessions/sessions.h"
+
 #define RETRY_MS 1000
 
 struct retry {
@@ -40,13 +42,6 @@ const struct mk_stanza *retry_presence(const struct mk_session *s)
 	return r != NULL ? r->stanza : NULL;
 }
 
-static void session_drop(void *data)
-{
-	struct mk_session *s = data;
-
-	mk_session_unref(&s);
-}
-
 static void on_timer(struct mk_inst *i, void *session);
 
 static void attempt_done(struct mk_inst *i, uint16_t error, const char *text, void *session)
@@ -58,7 +53,7 @@ static void attempt_done(struct mk_inst *i, uint16_t error, const char *text, vo
 		r->timer = mk_timer_start(i, RETRY_MS, on_timer, session);
 	else if (r != NULL && r->timer == NULL)
 		retry_end(session);
-	session_drop(session);
+	drop_session(session);
 }
 
 /* Runs when the account is not held: a presence that was only slow has succeeded by then. */
@@ -69,7 +64,7 @@ static void attempt(struct mk_inst *i, struct mk_entity *e, const struct mk_jid 
 
 	(void)e, (void)user;
 	if (r == NULL || r->timer != NULL) {
-		session_drop(session);
+		drop_session(session);
 		return;
 	}
 	s = mk_stanza_ref(r->stanza);
@@ -80,7 +75,7 @@ static void on_timer(struct mk_inst *i, void *session)
 {
 	((struct retry *)mk_session_slot(session, slot))->timer = NULL;
 	mk_entity_post(i, mk_entity_jid(mk_session_entity(session)), attempt, mk_session_ref(session),
-		session_drop);
+		drop_session);
 }
 
 static void keep(struct mk_inst *i, struct mk_session *s, struct retry *r, struct mk_stanza *presence)

@@ -8,6 +8,8 @@
 #include <meerkat/reconcile.h>
 #include <meerkat/region.h>
 
+#include "../lib/sessions/sessions.h"
+
 #define HASH_MASK 0x7ffffff
 
 static uint32_t slot;

@@ -178,12 +178,6 @@ struct mk_stanza *presence_last(const struct mk_session *s)
 
 /* ---- sending -------------------------------------------------------------------------------- */
 
-void presence_send(const struct mk_jid *from, const char *type, const struct mk_jid *to)
-{
-	struct mk_stanza *s = mk_stanza_new(MK_PRESENCE, type, from, to);
-	mk_send(&s);
-}
-
 struct veil veil_of(struct mk_inst *i, const struct mk_session *s, enum mk_blocking_what what)
 {
 	struct veil v = { .session = s, .what = what };

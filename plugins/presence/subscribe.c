@@ -8,6 +8,7 @@
  * two users' rosters are never touched together: they are told by stanzas.
  */
 #include "presence.h"
+#include "../lib/sessions/sessions.h"
 #include "workarounds.h"
 
 #include <meerkat/address_state.h>
@@ -405,6 +406,5 @@ void requests_free(struct requests **q)
 	struct mk_arena *a = *q != NULL ? (*q)->arena : NULL;
 
 	*q = NULL;
-	if (a != NULL)
-		mk_arena_free(&a);
+	mk_arena_free(&a);
 }

@@ -9,6 +9,9 @@
 #include <meerkat/svc/portable.h>
 #include <meerkat/svc/private.h>
 
+#include "../lib/command-results/command_results.h"
+#include "../lib/elements/elements.h"
+
 #define NS      "jabber:iq:private"
 #define KEY_MAX 512                    /* of name and namespace                 */
 
@@ -184,11 +187,9 @@ static int on_set(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 {
 	struct mk_jid *user = mk_jid_to_bare(mk_iq_from(r));
 	const struct mk_elem **e;
-	uint32_t n = 0;
+	uint32_t n = count_children(mk_iq_payload(r));
 	int err;
 
-	for (const struct mk_elem *c = mk_elem_first(mk_iq_payload(r)); c != NULL; c = mk_elem_next(c))
-		n++;
 	e = mk_arena_alloc(mk_iq_arena(r), n * sizeof *e);
 	n = 0;
 	for (const struct mk_elem *c = mk_elem_first(mk_iq_payload(r)); c != NULL; c = mk_elem_next(c))
@@ -313,11 +314,6 @@ static const struct mk_portable_svc portable = { .size = sizeof portable, .what 
 
 /* ---- commands -------------------------------------------------------------------------------- */
 
-static int away(struct mk_cmd *c)
-{
-	return mk_cmd_fail(c, -MK_EAGAIN, "storage does not answer");
-}
-
 static int run_get(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 {
 	const struct mk_jid *user = mk_cmd_arg_account(c, "user", st);
@@ -331,7 +327,7 @@ static int run_get(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	if (r == -MK_ENOENT)
 		return mk_cmd_fail(c, r, "%s keeps no such element", mk_jid_full(user));
 	if (r < 0)
-		return away(c);
+		return cmd_no_storage(c);
 	text = mk_elem_write(mk_store_arena(st), e);
 	mk_cmd_text(c, "%.*s", (int)text.n, text.p);
 	return 0;
@@ -353,7 +349,7 @@ static int run_set(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	if (r == -MK_ELIMIT)
 		return mk_cmd_fail(c, r, "%s", mk_quota_text(i, &quota, text));
 	if (r < 0)
-		return away(c);
+		return cmd_no_storage(c);
 	return 0;
 }
 

@@ -9,6 +9,9 @@
 
 #include <meerkat/buf.h>
 
+#include "../lib/cluster-nodes/cluster_nodes.h"
+#include "../lib/json-members/json_members.h"
+
 #define NS       "http://jabber.org/protocol/bytestreams"
 #define NS_INFO  "http://jabber.org/protocol/disco#info"
 #define NS_ITEMS "http://jabber.org/protocol/disco#items"
@@ -122,44 +125,30 @@ struct activation {
 	int bridged;                   /* how many of them have started the transfer */
 };
 
-struct node_search { const char *name; int node; };
-
-static bool check_node(void *arg, int node)
-{
-	struct node_search *s = arg;
-	char name[MK_CLUSTER_NAME];
-
-	mk_cluster_name(node, name);
-	if (mk_streq(name, s->name))
-		s->node = node;
-	return s->node == MK_CLUSTER_NONE;
-}
-
 static void on_activate(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
 	struct mk_cluster_question *q)
 {
 	struct mk_jid *requester = NULL, *target = NULL;
-	struct node_search other = { "", MK_CLUSTER_NONE };
 	struct mk_json *o = NULL;
-	const char *hash = "";
+	const char *hash = "", *other = "";
 
 	(void)e;
 	if (q == NULL)
 		return;
 	if (mk_json_read(m->bytes, NULL, &o) == 0) {
-		hash = mk_json_text(mk_json_get(o, "hash"), "");
-		other.name = mk_json_text(mk_json_get(o, "node"), "");
+		hash = json_text_at(o, "hash");
+		other = json_text_at(o, "node");
 	}
-	if (*other.name != '\0')
-		mk_cluster_each(check_node, &other);
+	const int node = *other != '\0' ? other_node_named(other) : MK_CLUSTER_NONE;
+
 	if (strlen(hash) != SOCKS5_HASH ||
-	    mk_jid_parsez(mk_json_text(mk_json_get(o, "requester"), ""), &requester) < 0 ||
-	    mk_jid_parsez(mk_json_text(mk_json_get(o, "target"), ""), &target) < 0)
+	    mk_jid_parsez(json_text_at(o, "requester"), &requester) < 0 ||
+	    mk_jid_parsez(json_text_at(o, "target"), &target) < 0)
 		mk_cluster_answer(&q, -MK_EINVAL, MK_STR_NONE);
-	else if (*other.name != '\0' && other.node == MK_CLUSTER_NONE)
+	else if (*other != '\0' && node == MK_CLUSTER_NONE)
 		mk_cluster_answer(&q, -MK_ECLOSED, MK_STR_NONE);
 	else
-		relay_activate(i, hash, requester, target, other.node, q);
+		relay_activate(i, hash, requester, target, node, q);
 	mk_jid_unref(&requester);
 	mk_jid_unref(&target);
 	mk_json_free(&o);
@@ -173,15 +162,14 @@ static void ask(struct mk_inst *i, struct activation *a, int node, int other_nod
 	struct mk_json *o = mk_json_object();
 	char name[MK_CLUSTER_NAME];
 
-	mk_json_put(o, "hash", mk_json_new_text(mk_strz(a->hash)));
-	mk_json_put(o, "requester", mk_json_new_text(mk_strz(mk_jid_full(mk_iq_from(a->request)))));
-	mk_json_put(o, "target", mk_json_new_text(mk_strz(a->target)));
+	json_put_text(o, "hash", a->hash);
+	json_put_text(o, "requester", mk_jid_full(mk_iq_from(a->request)));
+	json_put_text(o, "target", a->target);
 	if (other_node != MK_CLUSTER_NONE) {
 		mk_cluster_name(other_node, name);
-		mk_json_put(o, "node", mk_json_new_text(mk_strz(name)));
+		json_put_text(o, "node", name);
 	}
-	m.bytes = mk_json_write(mk_iq_arena(a->request), o);
-	mk_json_free(&o);
+	m.bytes = json_finish(mk_iq_arena(a->request), &o);
 	mk_cluster_ask(i, &m, ANSWER_MS, done, a);
 }
 

@@ -11,6 +11,8 @@
 #include <meerkat/svc/roster.h>
 #include <stdlib.h>
 
+#include "../lib/text/order.h"
+
 bool call_begin(struct call *c, struct mk_inst *i, struct mk_store *st, const struct mk_jid *jid,
 	const struct mk_jid *by)
 {
@@ -229,11 +231,6 @@ int subs_judge(struct call *c, const struct node *n, const struct sub *subs, uin
 	return err;
 }
 
-static int by_text(const void *a, const void *b)
-{
-	return strcmp(*(const char *const *)a, *(const char *const *)b);
-}
-
 int barred_read(struct call *c, const struct node *n, struct mk_arena *a, struct texts *out)
 {
 	struct affiliate *all = NULL;
@@ -251,7 +248,7 @@ int barred_read(struct call *c, const struct node *n, struct mk_arena *a, struct
 		if (who_may_hear(&n->config, &contact) != NULL && !owns_all(c, mk_strz(all[k].jid)))
 			v[out->n++] = mk_arena_strdup(a, all[k].jid);
 	}
-	qsort(v, out->n, sizeof *v, by_text);
+	qsort(v, out->n, sizeof *v, order_texts);
 	out->v = v;
 	return 0;
 }
@@ -260,7 +257,8 @@ bool barred_has(const struct texts *barred, const struct mk_jid *contact)
 {
 	const char *address = mk_jid_full(contact);
 
-	return barred->n != 0 && bsearch(&address, barred->v, barred->n, sizeof *barred->v, by_text) != NULL;
+	return barred->n != 0 &&
+		bsearch(&address, barred->v, barred->n, sizeof *barred->v, order_texts) != NULL;
 }
 
 int node_find(struct call *c, const char *name, struct node *out)

@@ -3,6 +3,7 @@
  *
  * An operator acts as the owner of a node.
  */
+#include "../lib/command-results/command_results.h"
 #include "pubsub.h"
 
 static int begin(struct mk_inst *i, struct mk_cmd *cmd, struct mk_store *st, struct call *c)
@@ -18,7 +19,7 @@ static int tell(struct mk_cmd *cmd, const struct call *c, int err)
 	if (err == 0)
 		return 0;
 	if (err != REFUSED)
-		return mk_cmd_fail(cmd, err, "storage does not answer");
+		return cmd_storage_error(cmd, err);
 	return c->refusal.error == MK_ERR_ITEM_NOT_FOUND
 		? mk_cmd_fail(cmd, -MK_ENOENT, "there is no such node, or item")
 		: mk_cmd_fail(cmd, -MK_EINVAL, "a node can't have this option with this value");

@@ -12,6 +12,8 @@
 #include <meerkat/svc/roster.h>
 #include <stdio.h>
 
+#include "../lib/first-giver/first_giver.h"
+
 #define NS_INFO  "http://jabber.org/protocol/disco#info"
 #define NS_ITEMS "http://jabber.org/protocol/disco#items"
 enum { MOST = 1000 /* nodes or items in one answer */, MOST_COUNTED = 10000 /* subscribers */ };
@@ -342,32 +344,22 @@ static void account_done(struct mk_inst *i, void *data)
 	mk_free(q);
 }
 
-static bool ask_others(struct mk_inst *giver, const void *fns, void *arg)
-{
-	const struct mk_disco_svc *d = fns;
-	const struct question *q = arg;
-	const struct mk_elem *query = mk_elem_first(mk_stanza_elem(q->request));
-
-	if (d->knows(giver, q->account, mk_elem_attr_nonempty(query, "node"),
-	    mk_streq(mk_elem_xmlns(query), NS_ITEMS), mk_stanza_from(q->request)))
-		((struct question *)arg)->account = NULL;
-	return false;
-}
-
 /* Handles discovery requests about an account's nodes, unless those are another plugin's. */
 static bool on_account(struct mk_inst *i, struct mk_stanza *s, const struct mk_jid *to)
 {
 	const struct mk_elem *query = mk_elem_first(mk_stanza_elem(s));
 	bool items = mk_elem_is(query, "query", NS_ITEMS);
 	const char *node = mk_elem_attr_nonempty(query, "node");
-	struct question look = { .request = s, .account = (struct mk_jid *)(uintptr_t)to }, *q;
+	struct mk_inst *giver;
+	struct question *q;
 
 	if (mk_jid_local(to).n == 0 || mk_stanza_type(s) != MK_TYPE_GET || mk_stanza_from(s) == NULL ||
 	    (!items && (node == NULL || !mk_elem_is(query, "query", NS_INFO))))
 		return false;
-	if (node != NULL)
-		mk_service_each(i, mk_jid_domain(to), "disco", 1, ask_others, &look);
-	if (look.account == NULL)
+	const struct mk_disco_svc *disco = node != NULL
+		? service_at(mk_jid_domain(to), "disco", &giver) : NULL;
+
+	if (disco != NULL && disco->knows(giver, to, node, items, mk_stanza_from(s)))
 		return false;
 	q = mk_alloc(sizeof *q);
 	*q = (struct question){ .request = mk_stanza_ref(s), .account = mk_jid_to_bare(to),

@@ -1,6 +1,7 @@
 /*
  * pubsub/model.c - the options of a node as one table, and the rules of access
  */
+#include "../lib/text/text.h"
 #include "model.h"
 
 enum kind { IS_BOOL, IS_WORD, IS_COUNT /* a number or "max" */, IS_TEXT, IS_TEXTS };
@@ -211,10 +212,7 @@ int config_set(struct config *c, struct mk_arena *a, struct mk_str name, const s
 
 bool texts_have(const struct texts *t, const char *text)
 {
-	for (uint32_t k = 0; k < t->n; k++)
-		if (strcmp(t->v[k], text) == 0)
-			return true;
-	return false;
+	return text_is_among(text, t->v, t->n);
 }
 
 static bool same_texts(const struct texts *a, const struct texts *b)

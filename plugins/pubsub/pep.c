@@ -19,6 +19,8 @@
 #include <meerkat/svc/roster-gained.h>
 #include <stdio.h>
 
+#include "../lib/first-giver/first_giver.h"
+#include "../lib/sessions/sessions.h"
 #include "crossing.h"
 #include "last.h"
 #include "pubsub.h"
@@ -137,21 +139,12 @@ bool pep_session_is_new(const struct mk_session *s, int64_t since_ms)
 
 /* ---- events for contacts here ---------------------------------------------------------------- */
 
-static bool take(struct mk_inst *giver, const void *fns, void *arg)
-{
-	(void)fns;
-	*(struct mk_inst **)arg = giver;
-	return false;
-}
-
 struct mk_inst *pep_inst_of(struct mk_inst *i, const struct mk_jid *account)
 {
 	const char *type = mk_domain_type(account);
-	struct mk_inst *of = type != NULL && mk_streq(type, mk_inst_type(i)) ? i : NULL;
-
-	if (type != NULL && of == NULL)
-		mk_service_each(i, mk_jid_domain(account), "pubsub", 1, take, &of);
-	return of;
+	if (type == NULL)
+		return NULL;
+	return mk_streq(type, mk_inst_type(i)) ? i : giver_at(mk_jid_domain(account), "pubsub");
 }
 
 bool pep_is_served(struct mk_inst *i, const struct mk_jid *account)
@@ -324,13 +317,6 @@ static void look_soon(struct mk_inst *i, struct mk_entity *e, const struct mk_ji
 	mk_session_unref(&s);
 }
 
-static void drop_session(void *data)
-{
-	struct mk_session *s = data;
-
-	mk_session_unref(&s);
-}
-
 /* The client counts as available, and its contacts are known, only after the plugin `presence` has
  * handled this. */
 static enum mk_verdict on_presence(struct mk_inst *i, struct mk_ev_stanza *ev)
@@ -390,13 +376,6 @@ static void greet_contact(struct mk_inst *i, struct mk_entity *e, const struct m
 		ask_one(contact, 0, &a);
 	}
 	mk_jid_unref(&contact);
-}
-
-static void drop_jid(void *data)
-{
-	struct mk_jid *j = data;
-
-	mk_jid_unref(&j);
 }
 
 static void on_gained(struct mk_inst *i, const struct mk_jid *user, const struct mk_jid *contact)

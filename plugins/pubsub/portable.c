@@ -9,6 +9,8 @@
 #include <meerkat/cursor.h>
 #include <meerkat/svc/portable.h>
 
+#include "../lib/elements/elements.h"
+
 enum { NODES = 100, ITEMS = 100, SUBSCRIPTIONS = 1000 };
 
 /* On <pubsub/>: the document also has the copies that plugins make of items, such as older bookmarks. */
@@ -490,15 +492,6 @@ static int add_items(struct call *c, const char *node, const struct mk_elem *all
 			mk_portable_took(p, 1);
 	}
 	return err == REFUSED || err > 0 ? 0 : err;
-}
-
-static uint32_t count_children(const struct mk_elem *all)
-{
-	uint32_t n = 0;
-
-	for (const struct mk_elem *e = mk_elem_first(all); e != NULL; e = mk_elem_next(e))
-		n++;
-	return n;
 }
 
 /* all: <items/>, <affiliations/> or <subscriptions/>. */

@@ -8,6 +8,8 @@
 
 #include <meerkat/reconcile.h>
 
+#include "../lib/elements/elements.h"
+
 enum { KEPT = 100, KEPT_MS = 24 * 3600 * 1000 };
 
 enum { R_DOMAIN, R_USER, R_NODE, R_REMOVED, R_COLUMNS };
@@ -44,8 +46,6 @@ static enum mk_store_status add(struct call *c, const char *node, const char *id
 	struct mk_row row = { 0 };
 	enum mk_store_status s = mk_get(c->st, &removed_table, v, &row);
 	struct mk_elem *all, *e;
-	uint32_t n = 0;
-
 	if (s != MK_STORE_OK && s != MK_STORE_NOTFOUND)
 		return s;
 	/* A purge makes earlier entries needless. */
@@ -54,9 +54,7 @@ static enum mk_store_status add(struct call *c, const char *node, const char *id
 	mk_elem_set(e, "id", id);
 	mk_elem_set(e, "event", event);
 	mk_elem_set_int(e, "seq", mk_uid());
-	for (e = mk_elem_first(all); e != NULL; e = mk_elem_next(e))
-		n++;
-	for (; n > KEPT; n--)
+	for (uint32_t n = count_children(all); n > KEPT; n--)
 		mk_elem_remove(all, mk_elem_first(all));
 	v[R_REMOVED] = mk_text(mk_elem_write(c->arena, all));
 	return mk_put(c->st, &removed_table, v, s == MK_STORE_OK ? row.version : MK_NEW);

@@ -9,6 +9,8 @@
 #include <meerkat/removal.h>
 #include <meerkat/status.h>
 
+#include "../lib/text/text.h"
+
 enum { U_DOMAIN, U_USER, U_CREATOR, U_BYTES, U_COUNTED, U_COLUMNS };
 enum { RECOUNT_MS = 60 * 1000 };
 
@@ -65,10 +67,7 @@ static bool is_administrator(struct call *c, const char *creator)
 {
 	const struct pubsub_conf *conf = mk_inst_conf(c->inst);
 
-	for (uint32_t k = 0; k < conf->admins.n; k++)
-		if (strcmp(conf->admins.v[k], creator) == 0)
-			return true;
-	return false;
+	return text_is_among(creator, conf->admins.v, conf->admins.n);
 }
 
 int service_used_change(struct call *c, const char *creator, int64_t more, struct mk_write *w)

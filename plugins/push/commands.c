@@ -6,6 +6,8 @@
 #include <meerkat/command.h>
 #include <meerkat/rights.h>
 
+#include "../lib/command-results/command_results.h"
+#include "../lib/text/encode.h"
 #include "history.h"
 #include "probe.h"
 #include "publish.h"
@@ -18,7 +20,7 @@ static const struct mk_jid *load(struct mk_inst *i, struct mk_cmd *c, struct mk_
 	const struct mk_jid *user = mk_cmd_arg_account(c, "user", st);
 
 	*err_out = user == NULL ? -MK_EINVAL : devices_load(i, st, user, out) < 0
-		? mk_cmd_fail(c, -MK_EAGAIN, "storage does not answer") : 0;
+		? cmd_no_storage(c) : 0;
 	return *err_out == 0 ? user : NULL;
 }
 
@@ -68,18 +70,10 @@ static int run_remove(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 		return mk_cmd_fail(c, -MK_ENOENT, "%s has no such device", mk_jid_full(user));
 	r = device_disable(st, user, service, node);
 	mk_entity_post(i, user, on_removed, NULL, NULL);
-	return r < 0 ? mk_cmd_fail(c, -MK_EAGAIN, "storage does not answer") : 0;
+	return r < 0 ? cmd_no_storage(c) : 0;
 }
 
 /* ---- push why ------------------------------------------------------------------------------ */
-
-static const char *time_of(struct mk_arena *a, int64_t ms)
-{
-	char *text = mk_arena_alloc(a, 32);
-
-	mk_time_format(text, ms);
-	return text;
-}
 
 static const char *way_of(struct mk_inst *i, const struct mk_jid *user, const struct device *d,
 	struct mk_arena *a)
@@ -111,13 +105,13 @@ static void explain(struct mk_inst *i, struct mk_cmd *c, const struct mk_jid *us
 	struct outcome last;
 
 	mk_cmd_text(c, "Device %s at %s, %s %s\n", shown_node(c, d->node), d->service,
-		*d->client != '\0' ? "enabled" : "imported", time_of(a, d->since_ms));
+		*d->client != '\0' ? "enabled" : "imported", time_text(a, d->since_ms));
 	mk_cmd_text(c, "  way:  %s\n", way_of(i, user, d, a));
 	mk_cmd_text(c, "  now:  %s\n", p->sees_messages
 		? "not notified, because a connected client sees the messages"
 		: p->is_retrying ? "a notification waits for its next attempt" : "notified of new messages");
 	if (history_find(i, user, d->service, d->node, a, &last))
-		mk_cmd_text(c, "  last: %s %s\n", time_of(a, last.at_ms), last.text);
+		mk_cmd_text(c, "  last: %s %s\n", time_text(a, last.at_ms), last.text);
 	else
 		mk_cmd_text(c, "  last: this node remembers no notification\n");
 }
@@ -146,7 +140,7 @@ static int run_why(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 		explain(i, c, user, &all->v[n], &probed[n], a);
 	if (history_find(i, user, NULL, NULL, a, &removed))
 		mk_cmd_text(c, "Device %s was removed %s: %s\n", shown_node(c, removed.node),
-			time_of(a, removed.at_ms), removed.text);
+			time_text(a, removed.at_ms), removed.text);
 	devices_free(&all);
 	return 0;
 }

@@ -7,6 +7,7 @@
 #include <meerkat/status.h>
 #include <meerkat/update.h>
 
+#include "../lib/text/text.h"
 #include "publish.h"
 
 #define DEVICES_READ 1000
@@ -36,13 +37,6 @@ const struct mk_table device_table = {
 	.addresses = MK_ADDRESSES({ "service node client enable", MK_ADDRESS_NONE, NULL }),
 };
 const struct mk_credential_grants device_grants = { sizeof device_grants, D_CREDENTIAL, &device_table };
-
-static const char *copy(struct mk_arena *a, const struct mk_value *v)
-{
-	struct mk_str s = mk_value_str(v);
-
-	return mk_arena_strndup(a, s.n != 0 ? s.p : "", s.n);
-}
 
 void devices_free(struct devices **d)
 {
@@ -159,8 +153,9 @@ int devices_load(struct mk_inst *i, struct mk_store *st, const struct mk_jid *us
 		const struct mk_value *v = rows.row[n].v;
 		struct mk_elem *enable;
 		if (mk_elem_read(a, mk_value_str(&v[D_ENABLE]), &enable) == 0)
-			d->v[d->n++] = (struct device){ copy(a, &v[D_SERVICE]), copy(a, &v[D_NODE]),
-				copy(a, &v[D_CLIENT]), enable, v[D_ERRORS].as.i, v[D_SINCE].as.i,
+			d->v[d->n++] = (struct device){ value_text(a, &v[D_SERVICE]),
+				value_text(a, &v[D_NODE]),
+				value_text(a, &v[D_CLIENT]), enable, v[D_ERRORS].as.i, v[D_SINCE].as.i,
 				v[D_CREDENTIAL].as.i };
 	}
 	if (d->n != 0 && chats_load(i, st, a, user, &d->chats) < 0) {

@@ -6,6 +6,7 @@
 #include <meerkat/probe.h>
 #include <meerkat/running.h>
 
+#include "../lib/text/text.h"
 #include "publish.h"
 #include "sender.h"
 
@@ -34,9 +35,7 @@ static void requirements(struct mk_requirements *r, const void *settings)
 
 static const char *column(struct mk_arena *a, const struct mk_row *row, unsigned index)
 {
-	struct mk_str s = mk_value_str(&row->v[index]);
-
-	return s.n != 0 ? mk_arena_strndup(a, s.p, s.n) : "";
+	return value_text(a, &row->v[index]);
 }
 
 /* False: it is there already, or there is no room. */

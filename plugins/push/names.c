@@ -9,35 +9,16 @@
 #include <meerkat/svc/vcard.h>
 #include <meerkat/utf8.h>
 
+#include "../lib/first-giver/first_giver.h"
+
 #define NAME_BYTES 128
 
-/* A search for one name. */
+/* A search for a room's name. */
 struct search {
 	struct mk_store *st;
-	const struct mk_jid *user, *about; /* bare */
+	const struct mk_jid *about; /* bare */
 	struct mk_str name;
 };
-
-static bool ask_roster(struct mk_inst *roster, const void *fns, void *search)
-{
-	struct search *s = search;
-	struct mk_roster_item item;
-
-	if (((const struct mk_roster_svc *)fns)->get(roster, s->st, s->user, s->about, &item) == 0)
-		s->name = mk_strz(item.name);
-	return false;
-}
-
-static bool ask_vcard(struct mk_inst *vcards, const void *fns, void *search)
-{
-	struct search *s = search;
-	struct mk_elem *card;
-
-	if (((const struct mk_vcard_svc *)fns)->get(vcards, s->st, s->about, &card) == 0 &&
-		(s->name = mk_elem_child_text(card, "FN", NULL)).n == 0)
-		s->name = mk_elem_child_text(card, "NICKNAME", NULL);
-	return false;
-}
 
 static bool ask_rooms(struct mk_inst *rooms, const void *fns, void *search)
 {
@@ -56,15 +37,24 @@ static char *copy_name(struct mk_str name)
 }
 
 /* The user's own name for a contact comes first, since anybody can put any name into a vCard. */
-static char *name_of_person(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
-	const struct mk_jid *person)
+static char *name_of_person(struct mk_store *st, const struct mk_jid *user, const struct mk_jid *person)
 {
-	struct search s = { st, user, person, MK_STR_NONE };
+	struct mk_inst *giver;
+	const struct mk_roster_svc *roster = service_at(mk_jid_domain(user), "roster", &giver);
+	struct mk_roster_item item;
+	struct mk_elem *card;
 
-	mk_service_each(i, mk_jid_domain(user), "roster", 1, ask_roster, &s);
-	if (s.name.n == 0 && mk_domain_type(person) != NULL && !mk_region_is_remote(person))
-		mk_service_each(i, mk_jid_domain(person), "vcard", 1, ask_vcard, &s);
-	return copy_name(s.name);
+	if (roster != NULL && roster->get(giver, st, user, person, &item) == 0 && mk_strz(item.name).n != 0)
+		return copy_name(mk_strz(item.name));
+	if (mk_domain_type(person) == NULL || mk_region_is_remote(person))
+		return NULL;
+	const struct mk_vcard_svc *vcards = service_at(mk_jid_domain(person), "vcard", &giver);
+
+	if (vcards == NULL || vcards->get(giver, st, person, &card) != 0)
+		return NULL;
+	const struct mk_str name = mk_elem_child_text(card, "FN", NULL);
+
+	return copy_name(name.n != 0 ? name : mk_elem_child_text(card, "NICKNAME", NULL));
 }
 
 struct names names_read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
@@ -72,17 +62,17 @@ struct names names_read(struct mk_inst *i, struct mk_store *st, const struct mk_
 {
 	const struct mk_jid *from = mk_stanza_from(message);
 	struct mk_jid *bare = mk_jid_to_bare(from), *author = NULL;
-	struct search room = { st, user, bare, MK_STR_NONE };
+	struct search room = { st, bare, MK_STR_NONE };
 	struct names n = { NULL, NULL };
 
 	if (mk_stanza_type(message) != MK_TYPE_GROUPCHAT) {
-		n.sender = name_of_person(i, st, user, bare);
+		n.sender = name_of_person(st, user, bare);
 	} else if (!mk_claim_writes_to_accounts(from)) {
 		n.sender = copy_name(mk_jid_resource(from)); /* a nickname */
 	} else {
 		/* A MUC Light room names the author in the resource. */
 		if (!mk_jid_is_bare(from) && mk_jid_parse(mk_jid_resource(from), &author) == 0)
-			n.sender = name_of_person(i, st, user, author);
+			n.sender = name_of_person(st, user, author);
 	}
 	if (mk_stanza_type(message) == MK_TYPE_GROUPCHAT && mk_claim_domain(bare).n != 0) {
 		mk_service_each(i, mk_claim_domain(bare), "room-readers", 1, ask_rooms, &room);

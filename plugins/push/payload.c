@@ -8,6 +8,8 @@
 #include <meerkat/json.h>
 
 #include "../lib/json-fit/fit.h"
+#include "../lib/json-members/json_members.h"
+#include "../lib/text/encode.h"
 #include "notice.h"
 
 #define NS_SUMMARY "urn:xmpp:push:summary"
@@ -133,27 +135,22 @@ static size_t plain_limit(const struct mk_elem *enable)
 
 /* ---- encrypted JSON ------------------------------------------------------------------------------- */
 
-static void put_text(struct mk_json *o, const char *key, struct mk_str text)
-{
-	mk_json_put(o, key, mk_json_new_text(text));
-}
-
 /* Siskin rings if there is a list of media, and otherwise ends the call of that sender and id. */
 static void describe_call(struct mk_json *o, const struct payload *p)
 {
 	const struct mk_elem *call = call_element(p->message);
 	struct mk_json *media;
 
-	put_text(o, "type", MK_STR("call"));
-	put_text(o, "sender", mk_strz(mk_jid_full(p->caller)));
-	put_text(o, "sid", mk_strz(mk_elem_attr(call, "id")));
+	json_put_str(o, "type", MK_STR("call"));
+	json_put_str(o, "sender", mk_strz(mk_jid_full(p->caller)));
+	json_put_str(o, "sid", mk_strz(mk_elem_attr(call, "id")));
 	if (p->step != CALL_PROPOSED)
 		return;
 	media = mk_json_array();
 	for (const struct mk_elem *e = mk_elem_first(call); e != NULL && mk_json_count(media) < 2;
 	     e = mk_elem_next(e))
 		if (call_medium(e) != NULL)
-			put_text(media, NULL, mk_strz(call_medium(e)));
+			json_put_str(media, NULL, mk_strz(call_medium(e)));
 	mk_json_put(o, "media", media);
 }
 
@@ -165,10 +162,10 @@ static struct mk_str describe_message(struct mk_json *o, const struct payload *p
 	bool is_room = mk_stanza_type(p->message) == MK_TYPE_GROUPCHAT;
 	struct mk_str body = push_is_encrypted(e) ? MK_STR_NONE : mk_elem_child_text(e, "body", NULL);
 
-	put_text(o, "type", mk_strz(is_room ? "groupchat" : "chat"));
-	put_text(o, "sender", mk_jid_bare(from));
+	json_put_str(o, "type", mk_strz(is_room ? "groupchat" : "chat"));
+	json_put_str(o, "sender", mk_jid_bare(from));
 	if (is_room && !mk_jid_is_bare(from))
-		put_text(o, "nickname", mk_jid_resource(from));
+		json_put_str(o, "nickname", mk_jid_resource(from));
 	if (body.n != 0)
 		return body;
 	return mk_strz(p->step == CALL_PROPOSED ? CALL_TEXT : p->text);
@@ -189,14 +186,6 @@ static struct mk_str describe(const struct payload *p, bool is_call, size_t limi
 		: mk_json_write(mk_turn_arena(), o);
 	mk_json_free(&o);
 	return json;
-}
-
-static struct mk_str base64(const void *p, size_t n)
-{
-	char *out = mk_arena_alloc(mk_turn_arena(), 4 * ((n + 2) / 3) + 1);
-
-	mk_base64_encode(out, p, n);
-	return mk_strz(out);
 }
 
 static bool write_encrypted(struct mk_elem *notification, const struct mk_elem *enable,
@@ -220,8 +209,8 @@ static bool write_encrypted(struct mk_elem *notification, const struct mk_elem *
 	gnutls_aead_cipher_deinit(cipher);
 	if (r < 0)
 		return false;
-	e = mk_elem_add_text(notification, "encrypted", NS_ENCRYPT, base64(sealed, n));
-	mk_elem_set_str(e, "iv", base64(iv, sizeof iv));
+	e = mk_elem_add_text(notification, "encrypted", NS_ENCRYPT, base64_str(mk_turn_arena(), sealed, n));
+	mk_elem_set_str(e, "iv", base64_str(mk_turn_arena(), iv, sizeof iv));
 	if (is_call)                           /* the app server sends it by PushKit */
 		mk_elem_set(e, "type", "voip");
 	return true;

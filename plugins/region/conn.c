@@ -44,7 +44,6 @@ struct conn {
 	unsigned holds;                /* calls that will touch it again */
 	bool is_outgoing, is_open, is_paused, is_over;
 	bool has_heard, has_sent;      /* since the last beat */
-	bool owes_drained;
 };
 
 static struct service { const char *name; const struct conn_ops *ops; } services[SERVICES_MAX];
@@ -319,15 +318,6 @@ static void deliver_kept(struct conn *c)
 		mk_buf_free(&c->in);
 }
 
-static void on_drained(struct mk_link *l)
-{
-	struct conn *c = mk_link_data(l);
-
-	c->owes_drained = false;
-	if (c->is_open && c->ops->drained != NULL)
-		c->ops->drained(c);
-}
-
 static void on_data(struct mk_link *l, const char *p, size_t n)
 {
 	struct conn *c = mk_link_data(l);
@@ -344,14 +334,11 @@ static void on_data(struct mk_link *l, const char *p, size_t n)
 		put_bytes(&c->in, (struct mk_str){ p, n });
 		deliver_kept(c);
 	}
-	/* The link may have written the early frames at once, and then does not report it. */
-	if (c->owes_drained && c->is_open && takes_frames(c) && mk_link_unsent(l) == 0)
-		on_drained(l);
 	release(c);
 }
 
 static const struct mk_link_ops link_ops = { .size = sizeof link_ops, .data = on_data, .closed = on_closed,
-	.drained = on_drained, .secured = on_secured };
+	.secured = on_secured };
 
 static void on_accepted(struct mk_inst *i, struct mk_link *l)
 {
@@ -448,16 +435,6 @@ void conn_send(struct conn *c, struct mk_str head, struct mk_str body)
 	/* Such a connection ends at its next beat, and must not learn a new secret before that. */
 	if (c->link != NULL && !is_replaced(c))
 		send_frame(c, FRAME_DATA, head, body);
-}
-
-uint32_t conn_unsent(struct conn *c)
-{
-	if (c->link == NULL)
-		return UINT32_MAX;
-	if (c->generation != 0)
-		return mk_link_unsent(c->link);
-	c->owes_drained |= c->early.n > 0;
-	return c->early.n < UINT32_MAX ? (uint32_t)c->early.n : UINT32_MAX;
 }
 
 void conn_pause(struct conn *c)

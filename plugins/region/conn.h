@@ -13,8 +13,6 @@
 #include "frames.h"
 #include "region.h"
 
-#define CONN_FRAME_MAX FRAME_BODY_MAX
-
 struct conn;
 
 struct conn_ops {
@@ -22,8 +20,6 @@ struct conn_ops {
 	void (*opened)(struct conn *c);
 	/* bytes are borrowed. It may close c, and should if the frame is malformed. */
 	void (*frame)(struct conn *c, struct mk_str bytes);
-	/* May be NULL. conn_unsent has fallen to 0. */
-	void (*drained)(struct conn *c);
 	/* It failed, ended or fell silent, or the plugin stops; not after conn_close. c is gone on return. */
 	void (*closed)(struct conn *c, const char *why);
 	/* Silence after which an open connection ends; 0: the setting `timeout`. Each side sends a few signs
@@ -44,7 +40,6 @@ void conn_serve(const char *service, const struct conn_ops *ops);
 struct conn *conn_open(region_id to, const char *service, const struct conn_ops *ops, void *data);
 /* One frame, made of both parts; copied, and written at the end of the turn. */
 void conn_send(struct conn *c, struct mk_str head, struct mk_str body);
-uint32_t conn_unsent(struct conn *c);
 /* No frames until it is resumed. */
 void conn_pause(struct conn *c);
 void conn_resume(struct conn *c);

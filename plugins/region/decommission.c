@@ -5,6 +5,7 @@
  * and an older list can't undo it. directory.c then gives the region's entries to the primary, and
  * outbound.c returns what is queued for it. The region's own data is not touched.
  */
+#include "../lib/command-results/command_results.h"
 #include "decommission.h"
 
 #include "announce.h"
@@ -104,12 +105,12 @@ static int run_remove(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 		return mk_cmd_fail(c, -MK_EAGAIN, "region %s can't empty its queues; see 'region status' "
 			"there, and repeat the command", name);
 	if (directory_read(st) < 0)
-		return mk_cmd_fail(c, -MK_EAGAIN, "storage does not answer");
+		return cmd_no_storage(c);
 	x = contents_of(region);
 	if ((r = check_contents(c, &x)) < 0)
 		return r;
 	if ((r = registry_change(st, mark_removed, &region)) < 0)
-		return mk_cmd_fail(c, r, "storage does not answer");
+		return cmd_storage_error(c, r);
 	mk_log(i, MK_NOTICE, "a region was removed", "region=%s accounts=%llu rooms=%llu hosts=%llu", name,
 		x.accounts, x.rooms, x.hosts);
 	mk_cmd_int(c, "lost_accounts", (int64_t)x.accounts);

@@ -16,6 +16,7 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
+#include "../lib/text/text.h"
 #include "codec.h"
 #include "members.h"
 #include "rpc.h"
@@ -72,14 +73,9 @@ static _Atomic bool has_adopted;
 
 /* ---- rows ------------------------------------------------------------------------------ */
 
-static const char *text_in(struct mk_arena *a, struct mk_str s)
-{
-	return s.n != 0 ? mk_arena_strndup(a, s.p, s.n) : "";
-}
-
 static struct change change_of(struct mk_arena *a, const struct mk_value *v)
 {
-	return (struct change){ { text_in(a, mk_value_str(&v[NAME])), text_in(a, mk_value_str(&v[TYPE])),
+	return (struct change){ { str_text(a, mk_value_str(&v[NAME])), str_text(a, mk_value_str(&v[TYPE])),
 		(uint32_t)v[STATE].as.i }, v[STAMP].as.i, v[ERASED].as.i, v[ENTRY].as.i };
 }
 
@@ -147,8 +143,8 @@ static struct change get_change(struct reader *in, struct mk_arena *a)
 {
 	struct change c = { 0 };
 
-	c.domain.name = text_in(a, get_text(in, TEXT_MAX));
-	c.domain.type = text_in(a, get_text(in, TEXT_MAX));
+	c.domain.name = str_text(a, get_text(in, TEXT_MAX));
+	c.domain.type = str_text(a, get_text(in, TEXT_MAX));
 	c.domain.state = get_u8(in);
 	c.stamp = (int64_t)get_u64(in);
 	c.erased = (int64_t)get_u64(in);
@@ -217,7 +213,7 @@ static int apply_once(struct mk_store *st, struct mk_arena *a, const struct chan
 static int apply_all(struct mk_store *st, struct mk_str changes)
 {
 	struct mk_arena *a = mk_arena_new();
-	struct reader in = reader_of((struct mk_str){ text_in(a, changes), changes.n });
+	struct reader in = reader_of((struct mk_str){ str_text(a, changes), changes.n });
 	int result = 0;
 
 	pthread_mutex_lock(&applying);
@@ -262,7 +258,7 @@ static int serve_log(struct mk_store *st, region_id from, struct mk_str request,
 	for (uint32_t k = 0; r == 0 && k < rows.n; k++) {
 		struct change c;
 
-		r = get(st, a, text_in(a, mk_value_str(&rows.row[k].v[LOG_NAME])), &c);
+		r = get(st, a, str_text(a, mk_value_str(&rows.row[k].v[LOG_NAME])), &c);
 		if (r == 0 && c.domain.state != 0)
 			put_change(&w, &c);
 	}

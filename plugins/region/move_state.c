@@ -10,6 +10,7 @@
 #include <meerkat/table_home.h>
 #include <pthread.h>
 
+#include "../lib/cluster-nodes/cluster_nodes.h"
 #include "codec.h"
 #include "directory.h"
 #include "locate.h"
@@ -102,24 +103,9 @@ int move_delete(struct mk_store *st)
 	return mk_delete(st, &move_table, &key) <= MK_STORE_NOTFOUND ? 0 : -MK_EAGAIN;
 }
 
-struct search { const char *name; bool is_found; };
-
-static bool compare_name(void *search, int node)
-{
-	struct search *s = search;
-	char name[MK_CLUSTER_NAME];
-
-	mk_cluster_name(node, name);
-	s->is_found = mk_streq(name, s->name);
-	return !s->is_found;
-}
-
 bool move_is_at_other_node(const struct move *m)
 {
-	struct search s = { m->node, false };
-
-	mk_cluster_each(compare_name, &s);
-	return s.is_found;
+	return other_node_named(m->node) != MK_CLUSTER_NONE;
 }
 
 /* ---- this node ------------------------------------------------------------------------- */

@@ -5,6 +5,7 @@
  * Each step is stored, and begins only when all regions have the one before. So none refuses what another
  * has signed, and a command that was interrupted can be repeated.
  */
+#include "../lib/command-results/command_results.h"
 #include "secret.h"
 
 #include "announce.h"
@@ -66,7 +67,7 @@ static int step(struct mk_cmd *c, struct mk_store *st, int (*fn)(struct membersh
 	if (r == -MK_ENOENT)
 		return mk_cmd_fail(c, r, "the secret has not been changed; run 'region secret' first");
 	if (r < 0)
-		return mk_cmd_fail(c, r, "storage does not answer");
+		return cmd_storage_error(c, r);
 	return announce_members(c, st, region_members());
 }
 

@@ -322,8 +322,7 @@ static bool is_reserved(const struct register_conf *c, const struct mk_jid *user
 		struct mk_jid *j = NULL;
 		bool same = mk_jid_make(mk_strz(c->reserved.v[k]), domain, MK_STR_NONE, &j) == 0 &&
 		            mk_jid_eq(j, user);
-		if (j != NULL)
-			mk_jid_unref(&j);
+		mk_jid_unref(&j);
 		if (same)
 			return true;
 	}
@@ -388,8 +387,7 @@ static void try_to_register(struct mk_inst *i, struct mk_stream *st, const char 
 	}
 	if (error != 0) {
 		answer(st, id, error, text);
-		if (jid != NULL)
-			mk_jid_unref(&jid);
+		mk_jid_unref(&jid);
 		return;
 	}
 	struct attempt *a = mk_alloc(sizeof *a);
@@ -656,8 +654,7 @@ static bool is_own_name(struct mk_str name, const struct mk_jid *own)
 	            mk_jid_parse(name, &j) == 0;
 
 	same = same && mk_jid_is_bare(j) && mk_jid_bare_eq(j, own);
-	if (j != NULL)
-		mk_jid_unref(&j);
+	mk_jid_unref(&j);
 	return same;
 }
 

@@ -6,6 +6,8 @@
 #include <meerkat/carry.h>
 #include <meerkat/table_home.h>
 
+#include "../lib/command-results/command_results.h"
+
 enum { W_DOMAIN, W_TEXT, W_COLUMNS };
 enum { MAX_BYTES = 16 << 10 };
 
@@ -50,7 +52,7 @@ static int finish(struct mk_cmd *c, enum mk_store_status s)
 	if (s == MK_STORE_NOTFOUND)
 		return mk_cmd_fail(c, -MK_ENOENT, "%s has no welcome message of its own; the setting "
 			"'welcome' of the plugin register applies", mk_cmd_arg(c, "domain"));
-	return s == MK_STORE_OK ? 0 : mk_cmd_fail(c, -MK_EAGAIN, "storage does not answer");
+	return s == MK_STORE_OK ? 0 : cmd_no_storage(c);
 }
 
 static int run_show(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)

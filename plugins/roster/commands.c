@@ -15,6 +15,9 @@
 #include <meerkat/region.h>
 #include <string.h>
 
+#include "../lib/first-giver/first_giver.h"
+#include "../lib/json-members/json_members.h"
+
 static const char *const states[] = { "none", "to", "from", "both" };  /* by TO | FROM */
 
 static int failed(struct mk_cmd *c, int r, const struct mk_jid *user)
@@ -129,13 +132,6 @@ static void tell(struct mk_inst *i, const struct mk_jid *seen, const struct mk_j
 			.about = seen, .bytes = mk_jid_bare(who) });
 }
 
-static bool take_first(struct mk_inst *giver, const void *fns, void *arg)
-{
-	(void)fns;
-	*(struct mk_inst **)arg = giver;
-	return false;
-}
-
 /* The contact's side of write_sides, in the contact's region. */
 int roster_mirror(struct mk_inst *i, struct mk_store *st, const struct mk_jid *contact,
 	const struct mk_jid *user, uint32_t state)
@@ -176,9 +172,9 @@ static int write_sides(struct mk_inst *i, struct mk_store *st, const struct mk_j
 	mirror.state = (w->state & MK_ROSTER_TO ? MK_ROSTER_FROM : 0) |
 	               (w->state & MK_ROSTER_FROM ? MK_ROSTER_TO : 0);
 	if (mk_region_is_remote(contact))
-		roster_region_mirror(i, contact, user, mirror.state);
+		roster_region_mirror(contact, user, mirror.state);
 	else if (has_owner > 0)
-		mk_service_each(i, mk_jid_domain(contact), "roster", 1, take_first, &theirs);
+		theirs = giver_at(mk_jid_domain(contact), "roster");
 	if (theirs != NULL)
 		r = write_side(theirs, st, contact, user, &mirror);
 	tell(i, user, contact, w->old & MK_ROSTER_FROM, w->state & MK_ROSTER_FROM);
@@ -230,9 +226,8 @@ static const char *groups_text(struct mk_arena *a, const struct mk_roster_item *
 		return text;
 	list = mk_json_array();
 	for (uint32_t k = 0; k < item->groups_n; k++)
-		mk_json_put(list, NULL, mk_json_new_text(mk_strz(item->groups[k])));
-	text = mk_json_write(a, list).p;
-	mk_json_free(&list);
+		json_put_text(list, NULL, item->groups[k]);
+	text = json_finish(a, &list).p;
 	return text;
 }
 

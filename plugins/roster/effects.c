@@ -10,17 +10,7 @@
 #include <meerkat/svc/presence.h>
 #include <meerkat/svc/roster-gained.h>
 
-static bool is_online(const struct mk_session *s)
-{
-	return mk_session_is_open(s) && mk_session_is_available(s);
-}
-
-static void send_type(const struct mk_jid *from, const char *type, const struct mk_jid *contact)
-{
-	struct mk_stanza *st = mk_stanza_new(MK_PRESENCE, type, from, contact);
-
-	mk_send(&st);
-}
+#include "../lib/sessions/sessions.h"
 
 static bool is_hidden_from(struct mk_inst *i, const struct mk_session *s, const struct mk_jid *contact)
 {
@@ -48,25 +38,25 @@ void roster_send_presence(struct mk_inst *i, const struct mk_entity *e, const st
 	bool has_hidden = false;
 
 	for (struct mk_session *s = mk_entity_sessions(e); s != NULL; s = mk_session_next(s)) {
-		if (!is_online(s))
+		if (!session_is_online(s))
 			continue;
 		if (is_hidden_from(i, s, contact))
 			has_hidden = true;
 		else if (may_see)
 			show(i, s, contact);
 		else
-			send_type(mk_session_jid(s), "unavailable", contact);
+			presence_send(mk_session_jid(s), "unavailable", contact);
 	}
 	/* The contact may have seen a session before a rule hid it, but must not learn of later ones. */
 	if (has_hidden && !may_see)
-		send_type(mk_entity_jid(e), "unavailable", contact);
+		presence_send(mk_entity_jid(e), "unavailable", contact);
 }
 
 static void probe(const struct mk_entity *e, const struct mk_jid *contact)
 {
 	for (struct mk_session *s = mk_entity_sessions(e); s != NULL; s = mk_session_next(s))
-		if (is_online(s))
-			send_type(mk_session_jid(s), "probe", contact);
+		if (session_is_online(s))
+			presence_send(mk_session_jid(s), "probe", contact);
 }
 
 static bool tell_gained(struct mk_inst *watcher, const void *fns, void *change)

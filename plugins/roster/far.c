@@ -3,21 +3,16 @@
  *
  * An operator's command changes both sides of a subscription, and each side may be at home elsewhere.
  */
+#include "../lib/json-members/json_members.h"
 #include "roster.h"
-
-static void put_text(struct mk_json *o, const char *key, const char *text)
-{
-	if (text != NULL)
-		mk_json_put(o, key, mk_json_new_text(mk_strz(text)));
-}
 
 static void tell_home(struct mk_inst *i, const struct mk_roster_change *c)
 {
 	struct mk_json *o = mk_json_object(), *groups = mk_json_array();
 	struct mk_arena *a = mk_arena_new();
 
-	put_text(o, "contact", mk_jid_full(c->contact));
-	put_text(o, "name", c->name);
+	json_put_optional(o, "contact", mk_jid_full(c->contact));
+	json_put_optional(o, "name", c->name);
 	mk_json_put(o, "flags", mk_json_new_int(c->flags));
 	mk_json_put(o, "old_flags", mk_json_new_int(c->old_flags));
 	mk_json_put(o, "push", mk_json_new_bool(c->is_push));
@@ -25,11 +20,10 @@ static void tell_home(struct mk_inst *i, const struct mk_roster_change *c)
 	mk_json_put(o, "version", mk_json_new_int(c->version));
 	mk_json_put(o, "seq", mk_json_new_int(c->seq));
 	for (uint32_t k = 0; k < c->groups_n; k++)
-		mk_json_put(groups, NULL, mk_json_new_text(mk_strz(c->groups[k])));
+		json_put_text(groups, NULL, c->groups[k]);
 	mk_json_put(o, "groups", groups);
 	mk_cluster_tell(i, &(struct mk_cluster_msg){ .size = sizeof(struct mk_cluster_msg), .version = 1,
-		.name = "change", .node = MK_CLUSTER_HOME, .about = c->user, .bytes = mk_json_write(a, o) });
-	mk_json_free(&o);
+		.name = "change", .node = MK_CLUSTER_HOME, .about = c->user, .bytes = json_finish(a, &o) });
 	mk_arena_free(&a);
 }
 
@@ -45,18 +39,18 @@ static void on_change(struct mk_inst *i, const struct mk_cluster_msg *m, struct 
 
 	(void)q;
 	if (mk_json_read(m->bytes, NULL, &o) == 0)
-		mk_jid_parsez(mk_json_text(mk_json_get(o, "contact"), ""), &contact);
+		mk_jid_parsez(json_text_at(o, "contact"), &contact);
 	if (contact != NULL) {
 		c = roster_change_new(m->about, contact);
 		groups = mk_json_get(o, "groups");
-		name = mk_json_text(mk_json_get(o, "name"), NULL);
+		name = json_optional_at(o, "name");
 		c->name = name != NULL ? mk_arena_strdup(c->arena, name) : NULL;
-		c->flags = (uint32_t)mk_json_int(mk_json_get(o, "flags"), 0);
-		c->old_flags = (uint32_t)mk_json_int(mk_json_get(o, "old_flags"), 0);
+		c->flags = (uint32_t)json_int_at(o, "flags");
+		c->old_flags = (uint32_t)json_int_at(o, "old_flags");
 		c->is_push = mk_json_bool(mk_json_get(o, "push"), false);
 		c->defers_presence = mk_json_bool(mk_json_get(o, "defers_presence"), false);
-		c->version = mk_json_int(mk_json_get(o, "version"), 0);
-		c->seq = mk_json_int(mk_json_get(o, "seq"), 0);
+		c->version = json_int_at(o, "version");
+		c->seq = json_int_at(o, "seq");
 		c->groups_n = (uint32_t)mk_json_count(groups);
 		v = mk_arena_alloc(c->arena, (c->groups_n + 1) * sizeof *v);
 		for (uint32_t k = 0; k < c->groups_n; k++)

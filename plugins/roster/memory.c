@@ -14,6 +14,8 @@
 #include <meerkat/hash.h>
 #include <meerkat/upgrade.h>
 
+#include "../lib/sessions/sessions.h"
+#include "../lib/text/order.h"
 #include "roster.h"
 #include "workarounds.h"
 
@@ -119,13 +121,6 @@ static struct mk_str whole_address(const struct contacts *l, uint32_t at, char b
 	return (struct mk_str){ buffer, s.n + l->domain.n };
 }
 
-static int order(struct mk_str a, struct mk_str b)
-{
-	int r = memcmp(a.p, b.p, a.n < b.n ? a.n : b.n);
-
-	return r != 0 ? r : a.n < b.n ? -1 : a.n > b.n;
-}
-
 /* Where it is, or ought to be. */
 static uint32_t place(const struct contacts *l, struct mk_str contact, bool *found)
 {
@@ -135,7 +130,7 @@ static uint32_t place(const struct contacts *l, struct mk_str contact, bool *fou
 	contact = shortened(l, contact);
 	while (low < high) {
 		uint32_t mid = low + (high - low) / 2;
-		int o = order(contact, address(l, mid));
+		int o = str_order(contact, address(l, mid));
 		if (o == 0) {
 			*found = true;
 			return mid;
@@ -576,24 +571,17 @@ static void push(struct mk_inst *i, const struct mk_entity *e, const struct mk_r
 		mk_session_send(ses, s);
 		n++;
 	}
-	if (s != NULL)
-		mk_stanza_unref(&s);
+	mk_stanza_unref(&s);
 	mk_metric_add(i, PUSHES, n);
-}
-
-static void send_type(const struct mk_jid *from, const char *type, const struct mk_jid *to)
-{
-	struct mk_stanza *s = mk_stanza_new(MK_PRESENCE, type, from, to);
-	mk_send(&s);
 }
 
 /* RFC 6121 2.5.2: with the item go its subscriptions, and requests. */
 static void end_subscriptions(const struct mk_roster_change *c)
 {
 	if (c->old_flags & (MK_ROSTER_TO | MK_ROSTER_ASK))
-		send_type(c->user, "unsubscribe", c->contact);
+		presence_send(c->user, "unsubscribe", c->contact);
 	if (c->old_flags & (MK_ROSTER_FROM | MK_ROSTER_PENDING))
-		send_type(c->user, "unsubscribed", c->contact);
+		presence_send(c->user, "unsubscribed", c->contact);
 }
 
 static void update(struct mk_inst *i, struct mk_entity *e, const struct mk_roster_change *c)

@@ -5,6 +5,8 @@
 
 #include <meerkat/svc/portable.h>
 
+#include "../lib/elements/elements.h"
+
 #define NS_PIE "urn:xmpp:pie:0"
 
 #define STEP 500                       /* items in one transaction              */
@@ -65,14 +67,12 @@ static void read_names(const struct roster_conf *c, struct mk_arena *a, const st
 {
 	static const char too_long[] = "only a name or a group, which is too long (max_name)";
 	const char *name = mk_elem_attr(e, "name"), **groups;
-	uint32_t n = 0;
+	uint32_t n = count_children(e);
 
 	if (name != NULL && strlen(name) > (size_t)c->max_name)
 		mk_portable_left(p, 1, too_long);
 	else if (name != NULL && *name != '\0')
 		item->name = name;
-	for (const struct mk_elem *g = mk_elem_first(e); g != NULL; g = mk_elem_next(g))
-		n++;
 	item->groups = groups = mk_arena_alloc(a, (n + 1) * sizeof *groups);
 	for (const struct mk_elem *g = mk_elem_first(e); g != NULL; g = mk_elem_next(g)) {
 		struct mk_str text = mk_elem_text(g);

@@ -8,28 +8,21 @@
 
 #include <meerkat/region.h>
 
+#include "../lib/first-giver/first_giver.h"
+
 #define OTHER_SIDE "other-side"
 
-struct telling { const struct mk_jid *contact; struct mk_str bytes; };
-
-static bool tell_instance(struct mk_inst *theirs, const void *fns, void *arg)
+void roster_region_mirror(const struct mk_jid *contact, const struct mk_jid *user, uint32_t state)
 {
-	const struct telling *t = arg;
+	struct mk_inst *theirs = giver_at(mk_jid_domain(contact), "roster");
 
-	(void)fns;
-	mk_region_tell(theirs, &(struct mk_cluster_msg){ .size = sizeof(struct mk_cluster_msg), .version = 1,
-		.name = OTHER_SIDE, .node = MK_CLUSTER_HOME, .about = t->contact, .bytes = t->bytes });
-	return false;
-}
-
-void roster_region_mirror(struct mk_inst *i, const struct mk_jid *contact, const struct mk_jid *user,
-	uint32_t state)
-{
+	if (theirs == NULL || mk_jid_local(contact).n == 0 || mk_domain_type(contact) == NULL)
+		return;
 	struct mk_arena *a = mk_arena_new();
-	struct telling t = { contact, mk_strz(mk_arena_printf(a, "%u%s", state, mk_jid_full(user))) };
 
-	if (mk_jid_local(contact).n != 0 && mk_domain_type(contact) != NULL)
-		mk_service_each(i, mk_jid_domain(contact), "roster", 1, tell_instance, &t);
+	mk_region_tell(theirs, &(struct mk_cluster_msg){ .size = sizeof(struct mk_cluster_msg), .version = 1,
+		.name = OTHER_SIDE, .node = MK_CLUSTER_HOME, .about = contact,
+		.bytes = mk_strz(mk_arena_printf(a, "%u%s", state, mk_jid_full(user))) });
 	mk_arena_free(&a);
 }
 

@@ -14,6 +14,8 @@
 #include <meerkat/removal.h>
 #include <meerkat/svc/blocking.h>
 
+#include "../lib/sessions/sessions.h"
+
 struct removal {
 	struct mk_store *st;
 	const struct mk_jid *user;
@@ -74,13 +76,6 @@ static int cancel_if_blocked(const struct removal *r, const struct mk_jid *conta
 	return roster_cancel(roster.inst, r->st, contact, r->user);
 }
 
-static void send_type(const struct mk_jid *from, const char *type, const struct mk_jid *to)
-{
-	struct mk_stanza *s = mk_stanza_new(MK_PRESENCE, type, from, to);
-
-	mk_send(&s);
-}
-
 static void tell_contact(const struct mk_roster_item *item, void *arg)
 {
 	const bool watches = item->flags & (MK_ROSTER_TO | MK_ROSTER_ASK);
@@ -94,9 +89,9 @@ static void tell_contact(const struct mk_roster_item *item, void *arg)
 	if ((err = cancel_if_blocked(r, contact)) < 0)
 		r->err = err;
 	if (watches && mk_domain_type(r->user) != NULL)
-		send_type(r->user, "unsubscribe", contact);
+		presence_send(r->user, "unsubscribe", contact);
 	if (is_watched && mk_domain_type(r->user) != NULL)
-		send_type(r->user, "unsubscribed", contact);
+		presence_send(r->user, "unsubscribed", contact);
 	mk_jid_unref(&contact);
 }
 

@@ -206,8 +206,7 @@ int roster_portable_start(struct mk_inst *i);
 /* ---- region.c: contacts that live in another region ------------------------------------- */
 
 /* Has the contact's region call roster_mirror, in a job, as soon as it can be reached. */
-void roster_region_mirror(struct mk_inst *i, const struct mk_jid *contact, const struct mk_jid *user,
-	uint32_t state);
+void roster_region_mirror(const struct mk_jid *contact, const struct mk_jid *user, uint32_t state);
 int roster_region_start(struct mk_inst *i);
 /* commands.c: gives user that state (MK_ROSTER_TO, _FROM) in the roster of contact. */
 int roster_mirror(struct mk_inst *i, struct mk_store *st, const struct mk_jid *contact,

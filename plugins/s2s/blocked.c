@@ -10,6 +10,8 @@
 #include <meerkat/cursor.h>
 #include <meerkat/table_home.h>
 
+#include "../lib/command-results/command_results.h"
+
 #define SCOPE "*"
 
 enum { DOMAIN_BYTES = 1023, REASON_BYTES = 500 };
@@ -75,11 +77,6 @@ struct mk_str blocked_by(struct mk_str domain)
 
 /* ---- commands -------------------------------------------------------------------------------- */
 
-static int storage_failed(struct mk_cmd *c)
-{
-	return mk_cmd_fail(c, -MK_EAGAIN, "storage does not answer");
-}
-
 static int run_block(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 {
 	const struct mk_jid *server = mk_cmd_arg_jid(c, "domain");
@@ -94,7 +91,7 @@ static int run_block(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 		return mk_cmd_fail(c, -MK_EINVAL, "leave out the *: a block covers all subdomains");
 	if (strlen(reason) > REASON_BYTES)
 		return mk_cmd_fail(c, -MK_EINVAL, "the reason is longer than %d bytes", REASON_BYTES);
-	return mk_put(st, &table, row, MK_ANY) == MK_STORE_OK ? 0 : storage_failed(c);
+	return mk_put(st, &table, row, MK_ANY) == MK_STORE_OK ? 0 : cmd_no_storage(c);
 }
 
 /* A missing entry is no error, so that a repeated command reaches the regions that the first one did not. */
@@ -106,7 +103,7 @@ static int run_unblock(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	struct mk_str above = blocked_by(mk_jid_domain(mk_cmd_arg_jid(c, "domain")));
 
 	if (s > MK_STORE_NOTFOUND)
-		return storage_failed(c);
+		return cmd_no_storage(c);
 	if (above.n != 0)
 		mk_cmd_warn(c, "%s stays blocked, because %.*s is\n", server, (int)above.n, above.p);
 	else if (!settings_allow(i, NULL, mk_strz(server)))
@@ -127,17 +124,15 @@ static int run_blocked(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 {
 	const struct mk_value scope = mk_textz(SCOPE);
 	struct mk_cursor all = { .table = &table, .partition = &scope };
-	char time[32];
 
 	(void)i;
 	MK_EACH_ROW(row, st, &all) {
-		mk_time_format(time, row->v[C_SINCE].as.i);
 		mk_cmd_row(c);
 		put_text(c, st, "domain", &row->v[C_SERVER]);
-		mk_cmd_str(c, "since", time);
+		cmd_time(c, "since", row->v[C_SINCE].as.i);
 		put_text(c, st, "reason", &row->v[C_REASON]);
 	}
-	return all.status == MK_STORE_OK ? 0 : storage_failed(c);
+	return all.status == MK_STORE_OK ? 0 : cmd_no_storage(c);
 }
 
 static const struct mk_arg block_args[] = {

@@ -6,6 +6,7 @@
  * without a handshake (XEP-0361) authenticates each domain when it first sends from it.
  */
 #include "in.h"
+#include "../lib/text/text.h"
 #include "workarounds.h"
 
 #include <meerkat/check.h>
@@ -34,10 +35,8 @@ static int compare(const void *a, const void *b)
 
 static void forget_header(struct in *n)
 {
-	if (n->from != NULL)
-		mk_jid_unref(&n->from);
-	if (n->to != NULL)
-		mk_jid_unref(&n->to);
+	mk_jid_unref(&n->from);
+	mk_jid_unref(&n->to);
 }
 
 static void forget_pairs(struct in *n)
@@ -338,10 +337,8 @@ static void on_opened(struct mk_xmlstream *x, const struct mk_xmlstream_header *
 	answer_header(n, h);
 	/* An authenticated peer can't change its identity (S-04). */
 	if (n->has_logged_in && (from == NULL || !mk_jid_eq(from, n->from))) {
-		if (from != NULL)
-			mk_jid_unref(&from);
-		if (to != NULL)
-			mk_jid_unref(&to);
+		mk_jid_unref(&from);
+		mk_jid_unref(&to);
 		refuse(n, n->from, "invalid-from", "it has logged in as another domain");
 		return;
 	}
@@ -426,15 +423,7 @@ static void on_auth(struct in *n, const struct mk_elem *e)
 /* The dialback key, trimmed: many servers put it on a line of its own. */
 static struct mk_str key_of(const struct mk_elem *e)
 {
-	struct mk_str key = mk_elem_text(e);
-
-	while (key.n > 0 && strchr(" \t\r\n", key.p[0]) != NULL) {
-		key.p++;
-		key.n--;
-	}
-	while (key.n > 0 && strchr(" \t\r\n", key.p[key.n - 1]) != NULL)
-		key.n--;
-	return key;
+	return str_trimmed(mk_elem_text(e));
 }
 
 /* For the operators of both servers; NULL: the condition says enough. */
@@ -624,10 +613,8 @@ static void on_dialback(struct in *n, const struct mk_elem *e)
 		on_key(n, e, from, to);
 	else if (mk_elem_is(e, "verify", NULL))
 		on_question(n, e, from, to);
-	if (from != NULL)
-		mk_jid_unref(&from);
-	if (to != NULL)
-		mk_jid_unref(&to);
+	mk_jid_unref(&from);
+	mk_jid_unref(&to);
 }
 
 /* ---- this server writes by it, too (XEP-0288) ------------------------------------------ */

@@ -12,8 +12,7 @@
 
 void places_clear(struct out *o)
 {
-	if (o->places.arena != NULL)
-		mk_arena_free(&o->places.arena);
+	mk_arena_free(&o->places.arena);
 	if (o->places.answer != NULL)
 		o->places.answer_free(&o->places.answer);
 	o->places = (struct places){ 0 };

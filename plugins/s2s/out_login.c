@@ -9,6 +9,8 @@
 
 #include <stdio.h>
 
+#include "../lib/text/encode.h"
+
 void login_cancel_posh(struct out *o)
 {
 	if (o->posh_lookup != NULL)
@@ -270,11 +272,9 @@ static void log_in(struct out *o)
 {
 	struct mk_elem *e = mk_elem_new(mk_turn_arena(), "auth", NS_SASL);
 	struct mk_str from = mk_jid_domain(o->from);
-	char *text = mk_arena_alloc(mk_turn_arena(), 4 * ((from.n + 2) / 3) + 1);
 
-	mk_base64_encode(text, from.p, from.n);
 	mk_elem_set(e, "mechanism", "EXTERNAL");
-	mk_elem_text_add(e, mk_strz(text));
+	mk_elem_text_add(e, base64_str(mk_turn_arena(), from.p, from.n));
 	mk_xmlstream_write(o->x, e);
 	o->phase = LOGS_IN;
 }
@@ -437,10 +437,8 @@ static struct route *asked_route(struct out *o, const struct mk_elem *e)
 
 	if (t != NULL && (!t->is_asked || t->is_open))
 		t = NULL;
-	if (from != NULL)
-		mk_jid_unref(&from);
-	if (to != NULL)
-		mk_jid_unref(&to);
+	mk_jid_unref(&from);
+	mk_jid_unref(&to);
 	return t;
 }
 
@@ -533,10 +531,8 @@ static void on_verify(struct out *o, const struct mk_elem *e)
 	while ((q = *at) != NULL && (from == NULL || to == NULL || !mk_streq(q->id, id) ||
 	                             !mk_jid_eq(q->from, from) || !mk_jid_eq(q->to, to)))
 		at = &q->next;
-	if (from != NULL)
-		mk_jid_unref(&from);
-	if (to != NULL)
-		mk_jid_unref(&to);
+	mk_jid_unref(&from);
+	mk_jid_unref(&to);
 	if (q == NULL || type == NULL) {
 		mk_metric_add(inst(o), M_REFUSED, 1);
 		return;

@@ -168,8 +168,7 @@ static struct waiting *unpack_one(struct mk_unpack *u)
 	mk_unpack_fail(u);
 	if (w->stanza != NULL)
 		mk_stanza_unref_queued(&w->stanza);
-	if (w->to != NULL)
-		mk_jid_unref(&w->to);
+	mk_jid_unref(&w->to);
 	mk_free(w);
 	return NULL;
 }
@@ -203,8 +202,7 @@ static void unpack_stream(struct remote *r, struct mk_unpack *u)
 
 	if (from == NULL || id.p == NULL) {
 		mk_unpack_fail(u);
-		if (from != NULL)
-			mk_jid_unref(&from);
+		mk_jid_unref(&from);
 		return;
 	}
 	name = mk_strndup(id.p, id.n);
@@ -246,10 +244,8 @@ static void unpack_guest(const struct remote *r, struct mk_unpack *u)
 		remote_carry(remote_get(r->inst, to), from, o);
 	else
 		mk_unpack_fail(u);
-	if (to != NULL)
-		mk_jid_unref(&to);
-	if (from != NULL)
-		mk_jid_unref(&from);
+	mk_jid_unref(&to);
+	mk_jid_unref(&from);
 }
 
 int remote_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *s, void *data,

@@ -90,10 +90,8 @@ bool rejected_read(struct rejected *r, const struct mk_elem *e)
 
 void rejected_free(struct rejected *r)
 {
-	if (r->from != NULL)
-		mk_jid_unref(&r->from);
-	if (r->to != NULL)
-		mk_jid_unref(&r->to);
+	mk_jid_unref(&r->from);
+	mk_jid_unref(&r->to);
 }
 
 void reject_incoming(struct mk_inst *i, const struct rejected *r, const char *why)

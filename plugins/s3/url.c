@@ -10,15 +10,14 @@
 #include <meerkat/escape.h>
 #include <stdlib.h>
 
+#include "../lib/text/encode.h"
+
 #define ALGORITHM "AWS4-HMAC-SHA256"
 enum { DIGEST = 32 };
 
 const char *escape(struct mk_arena *a, const char *text, const char *also)
 {
-	char *out = mk_arena_alloc(a, 3 * strlen(text) + 1);
-
-	mk_percent_encode(out, mk_strz(text), also);
-	return out;
+	return percent_text(a, mk_strz(text), also);
 }
 
 bool split_folder(struct mk_arena *a, char *url, const char **folder)
@@ -46,14 +45,6 @@ const char *public_url_of(struct mk_inst *i, struct mk_arena *a, const char *nam
 
 	return mk_arena_printf(a, "%s/%s", c->public_url != NULL ? c->public_url : c->url,
 		escape(a, name, "/"));
-}
-
-static const char *hex(struct mk_arena *a, const uint8_t *digest)
-{
-	char *out = mk_arena_alloc(a, 2 * DIGEST + 1);
-
-	mk_hex_encode(out, digest, DIGEST);
-	return out;
 }
 
 /* 20260131T235959Z */
@@ -95,7 +86,7 @@ static const char *signature(struct mk_arena *a, const struct s3_conf *c, const 
 	uint8_t key[DIGEST], digest[64];
 
 	mk_hash_digest(MK_SHA256, request, strlen(request), digest);
-	steps[3] = mk_arena_printf(a, ALGORITHM "\n%s\n%s\n%s", date, scope, hex(a, digest));
+	steps[3] = mk_arena_printf(a, ALGORITHM "\n%s\n%s\n%s", date, scope, hex_text(a, digest, DIGEST));
 	mk_hmac(MK_SHA256, secret, strlen(secret), date, strcspn(date, "T"), digest);
 	for (size_t k = 0; k < sizeof steps / sizeof *steps; k++) {
 		memcpy(key, digest, sizeof key);
@@ -103,7 +94,7 @@ static const char *signature(struct mk_arena *a, const struct s3_conf *c, const 
 	}
 	explicit_bzero(secret, strlen(secret));
 	explicit_bzero(key, sizeof key);
-	return hex(a, digest);
+	return hex_text(a, digest, DIGEST);
 }
 
 const char *put_url_of(struct mk_inst *i, struct mk_arena *a, const char *name, const char *type,

@@ -9,6 +9,8 @@
 #include <meerkat/carry.h>
 #include <stdlib.h>
 
+#include "../lib/json-members/json_members.h"
+
 #define THREADS 4                      /* searches wait for other regions       */
 
 /* Room for n people. */
@@ -61,10 +63,7 @@ static void fields_read(struct mk_store *st, const struct mk_json *o, struct mk_
 /* Frees o. */
 static struct mk_str finish(struct mk_store *st, struct mk_json *o)
 {
-	struct mk_str text = mk_json_write(mk_store_arena(st), o);
-
-	mk_json_free(&o);
-	return text;
+	return json_finish(mk_store_arena(st), &o);
 }
 
 static struct mk_str question_write(struct mk_store *st, const struct mk_vcard_search *s)
@@ -90,9 +89,9 @@ static bool question_read(struct mk_store *st, struct mk_str text, struct mk_vca
 
 	if (mk_json_read(text, NULL, &o) < 0)
 		return false;
-	limit = mk_json_int(mk_json_get(o, "limit"), 0);
+	limit = json_int_at(o, "limit");
 	is_valid = limit >= 1 && limit <= PEOPLE_MAX &&
-		mk_jid_parsez(mk_json_text(mk_json_get(o, "asker"), ""), asker_out) == 0;
+		mk_jid_parsez(json_text_at(o, "asker"), asker_out) == 0;
 	*s = (struct mk_vcard_search){ .size = sizeof *s, .limit = (uint32_t)limit, .asker = *asker_out,
 		.after = text_read(st, mk_json_get(o, "after")),
 		.before = text_read(st, mk_json_get(o, "before")),

@@ -11,6 +11,8 @@
 #include <meerkat/workaround.h>
 #include <strings.h>
 
+#include "../lib/text/order.h"
+
 #define NS "jabber:iq:search"
 #define FORBIDDEN "Only the users of this domain can search it."
 #define PARTIAL "Some people can't be found now, because their region of this server can't be reached."
@@ -199,22 +201,16 @@ static void write_answer(struct mk_inst *i, struct mk_iq_req *r, const struct pa
 	mk_iq_result(r, q);
 }
 
-static int compare(struct mk_str a, struct mk_str b)
-{
-	int r = memcmp(a.p, b.p, a.n < b.n ? a.n : b.n);
-
-	return r != 0 ? r : (a.n > b.n) - (a.n < b.n);
-}
-
 /* Leaves of everybody who was found the page that was asked for, in the order of a search for that page. */
 static void cut_page(struct people *all, const struct mk_rsm *rsm, uint32_t most, struct page *p)
 {
 	uint32_t from = 0, to = all->n;
 
-	while (rsm->after.n != 0 && from < to && compare(all->v[from].field[MK_VCARD_USER], rsm->after) <= 0)
+	while (rsm->after.n != 0 && from < to &&
+		str_order(all->v[from].field[MK_VCARD_USER], rsm->after) <= 0)
 		from++;
 	while (rsm->before.n != 0 && from < to &&
-	       compare(all->v[to - 1].field[MK_VCARD_USER], rsm->before) >= 0)
+	       str_order(all->v[to - 1].field[MK_VCARD_USER], rsm->before) >= 0)
 		to--;
 	if (rsm->index > 0)
 		from = rsm->index < to ? (uint32_t)rsm->index : to;

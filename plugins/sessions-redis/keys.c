@@ -8,6 +8,8 @@
 
 #include <stdio.h>
 
+#include "../lib/text/text.h"
+
 #define SCRIPT_WORDS 9                 /* before an operation's own arguments   */
 #define CHANGE_WORDS 5
 
@@ -141,11 +143,6 @@ int keys_begin_epoch(struct keys *k)
 	return call(k, "begin", (const char *[SCRIPT_WORDS]){ 0 }, 0, NULL);
 }
 
-static const char *text_of(struct mk_arena *a, struct mk_str s)
-{
-	return s.n != 0 ? mk_arena_strndup(a, s.p, s.n) : "";
-}
-
 int keys_write(struct keys *k, const struct change *c, size_t n)
 {
 	struct mk_arena *a = mk_arena_new();
@@ -153,9 +150,9 @@ int keys_write(struct keys *k, const struct change *c, size_t n)
 	const char **next = word + SCRIPT_WORDS;
 
 	for (const struct change *end = c + n; c < end; c++) {
-		*next++ = text_of(a, mk_jid_local(c->jid));
-		*next++ = text_of(a, mk_jid_domain(c->jid));
-		*next++ = text_of(a, mk_jid_resource(c->jid));
+		*next++ = str_text(a, mk_jid_local(c->jid));
+		*next++ = str_text(a, mk_jid_domain(c->jid));
+		*next++ = str_text(a, mk_jid_resource(c->jid));
 		*next++ = c->state == ENDED ? "" : c->state == UNAVAILABLE ? "null"
 			: mk_arena_printf(a, "%d", c->state);
 		*next++ = mk_arena_printf(a, "%lld", (long long)c->since_ms);

@@ -14,6 +14,7 @@
 
 #include "../lib/ldap-client/name.h"
 #include "../lib/ldap-client/template.h"
+#include "../lib/text/encode.h"
 
 #define MEMBERS_MAX 8                  /* attributes                            */
 #define ALL_GROUPS \
@@ -191,10 +192,7 @@ static struct people_member *members_of(struct mk_arena *a, const struct members
 
 static const char *hex_of(struct mk_arena *a, struct mk_str bytes)
 {
-	char *text = mk_arena_alloc(a, 2 * bytes.n + 1);
-
-	mk_hex_encode(text, bytes.p, bytes.n);
-	return text;
+	return hex_text(a, bytes.p, bytes.n);
 }
 
 static void note_groups(struct reading *r, const struct dir_values *v, const char *id)

@@ -26,6 +26,8 @@
 #include <meerkat/upgrade.h>
 #include <meerkat/workaround.h>
 
+#include "../lib/sessions/sessions.h"
+#include "../lib/text/text.h"
 #include "hibernate.h"
 #include "spool.h"
 
@@ -143,8 +145,7 @@ static void gone_fini(void *data)
 	struct gone *g = data;
 
 	for (uint32_t n = 0; g->one != NULL && n < GONE_MAX; n++)
-		if (g->one[n].bare != NULL)
-			mk_jid_unref(&g->one[n].bare);
+		mk_jid_unref(&g->one[n].bare);
 	mk_free(g->one);
 }
 
@@ -156,8 +157,7 @@ static struct gone_one *gone_next(struct gone *g)
 	if (g->one == NULL)
 		g->one = mk_alloc_sparse(GONE_MAX * sizeof *g->one);
 	o = &g->one[g->next++ % GONE_MAX];
-	if (o->bare != NULL)
-		mk_jid_unref(&o->bare);
+	mk_jid_unref(&o->bare);
 	return o;
 }
 
@@ -270,11 +270,6 @@ static bool parse_h(const struct mk_elem *e, uint32_t *h_out)
 		return false;
 	*h_out = (uint32_t)h;
 	return true;
-}
-
-static bool is_true(const char *boolean)
-{
-	return mk_streq(boolean, "true") || mk_streq(boolean, "1");
 }
 
 /* ---- asking for acknowledgements --------------------------------------------------------- */
@@ -426,12 +421,6 @@ static void end_full_soon(struct mk_inst *i, struct mk_entity *e, const struct m
 	(void)bare;
 	if (mk_session_is_open(s))
 		sm_end_full(i, s);
-	mk_session_unref(&s);
-}
-
-static void drop_session(void *data)
-{
-	struct mk_session *s = data;
 	mk_session_unref(&s);
 }
 
@@ -754,7 +743,7 @@ static void enable(struct mk_inst *i, struct mk_stream *st, const struct mk_elem
 	                       : mk_elem_new(mk_turn_arena(), "enabled", NS_SM);
 	if (max != NULL && mk_parse_int(mk_strz(max), 0, UINT32_MAX, &seconds) == 0 && seconds > 0)
 		sm->max_ms = seconds * 1000;
-	if (is_true(mk_elem_attr(e, "resume")) && c->resume_timeout != 0) {
+	if (attr_is_true(mk_elem_attr(e, "resume")) && c->resume_timeout != 0) {
 		int64_t ms = c->resume_timeout;
 		if (sm->max_ms != 0 && sm->max_ms < ms)
 			ms = sm->max_ms;
@@ -1177,8 +1166,7 @@ bool sm_is_alone(const struct mk_session *s)
 {
 	struct mk_session *o = mk_entity_sessions(mk_session_entity(s));
 
-	while (o != NULL && (o == s || !mk_session_is_open(o) || !mk_session_is_reachable(o) ||
-	                     mk_session_priority(o) < 0 || mk_session_is_dormant(o)))
+	while (o != NULL && (o == s || !session_takes_messages(o)))
 		o = mk_session_next(o);
 	return o == NULL;
 }

@@ -4,6 +4,8 @@
 #include "message.h"
 
 #include <meerkat/retention.h>
+
+#include "../lib/text/encode.h"
 #define ID_PREFIX "unified-push-"
 #define ID_OFFER  "offer-"
 #define READ_MAX  1000
@@ -128,11 +130,10 @@ static void send_to(const struct mk_jid *client, const struct endpoint *e, const
 {
 	struct mk_stanza *iq = iq_new(client,
 		(struct message_id){ e->id, m->id, !mk_str_eq(e->client, mk_jid_resource(client)) });
-	char *text = mk_arena_alloc(mk_stanza_arena(iq), 4 * ((m->body.n + 2) / 3) + 1);
+	const struct mk_str text = base64_str(mk_stanza_arena(iq), m->body.p, m->body.n);
 	struct mk_elem *push;
 
-	mk_base64_encode(text, m->body.p, m->body.n);
-	push = mk_elem_add_text(mk_stanza_root(iq), "push", NS, mk_strz(text));
+	push = mk_elem_add_text(mk_stanza_root(iq), "push", NS, text);
 	mk_elem_set_str(push, "application", e->application);
 	mk_elem_set_str(push, "instance", e->instance);
 	mk_send(&iq);

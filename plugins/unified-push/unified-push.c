@@ -14,6 +14,7 @@
 #include <meerkat/svc/upload.h>
 #include <meerkat/url.h>
 
+#include "../lib/text/encode.h"
 #include "message.h"
 #include "phone.h"
 
@@ -82,9 +83,8 @@ static const char *base_url(struct mk_inst *i, struct mk_arena *a, struct mk_str
 /* The URL of name, below the domain's path. */
 static const char *url_of(struct mk_inst *i, struct mk_arena *a, struct mk_str domain, struct mk_str name)
 {
-	char *escaped = mk_arena_alloc(a, 3 * domain.n + 1);
+	const char *escaped = percent_text(a, domain, "");
 
-	mk_percent_encode(escaped, domain, "");
 	return mk_arena_printf(a, "%s" PATH "%s/%.*s", base_url(i, a, domain), escaped, (int)name.n, name.p);
 }
 

@@ -2,17 +2,13 @@
  * upload/commands.c - meerkatctl upload ...
  */
 #include "upload.h"
+#include "../lib/command-results/command_results.h"
 #include "workarounds.h"
 
 #include <meerkat/copies.h>
 #include <meerkat/rights.h>
 
 #define LIST_MAX 1000
-
-static int away(struct mk_cmd *c)
-{
-	return mk_cmd_fail(c, -MK_EAGAIN, "storage does not answer");
-}
 
 static int run_usage(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 {
@@ -25,7 +21,7 @@ static int run_usage(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	struct mk_str domain = mk_jid_domain(user), local = mk_jid_local(user);
 	if (upload_used(i, st, mk_arena_strndup(a, domain.p, domain.n),
 	    mk_arena_strndup(a, local.p, local.n), &use) < 0)
-		return away(c);
+		return cmd_no_storage(c);
 	mk_cmd_int(c, "bytes", use.bytes);
 	mk_cmd_int(c, "today", use.day_bytes);
 	return 0;
@@ -33,19 +29,15 @@ static int run_usage(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 
 static void add_file(struct mk_inst *i, struct mk_cmd *c, struct mk_arena *a, const struct upload_file *f)
 {
-	char stamp[32];
-
 	mk_cmd_row(c);
 	mk_cmd_str(c, "id", mk_arena_printf(a, "%lld", (long long)f->id));
-	mk_time_format(stamp, mk_uid_time(f->id));
-	mk_cmd_str(c, "time", f->id > 0 ? stamp : NULL);       /* an imported file's id has no time */
+	cmd_time_if(c, "time", f->id > 0, mk_uid_time(f->id)); /* an imported file's id has no time */
 	mk_cmd_str(c, "owner", *f->user == UPLOAD_COMPONENT ? f->user + 1
 		: mk_arena_printf(a, "%s%s%s", f->user, *f->user != '\0' ? "@" : "", f->domain));
 	mk_cmd_str(c, "name", f->name);
 	mk_cmd_int(c, "bytes", f->size);
 	mk_cmd_bool(c, "complete", f->is_whole);
-	mk_time_format(stamp, f->expires_ms);
-	mk_cmd_str(c, "expires", f->expires_ms != 0 ? stamp : NULL);
+	cmd_optional_time(c, "expires", f->expires_ms);
 	mk_cmd_secret(c, "url", f->object != NULL ? upload_direct_url(i, a, f)
 		: upload_url(i, a, f->domain, f->id, f->name));
 }
@@ -65,7 +57,7 @@ static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	n = upload_list(st, mk_jid_full(mk_cmd_arg_jid(c, "domain")), user != NULL ? mk_jid_full(user) : NULL,
 		before, (uint32_t)limit + 1, &files);
 	if (n < 0)
-		return away(c);
+		return cmd_no_storage(c);
 	for (int k = 0; k < n && k < limit; k++)
 		add_file(i, c, mk_store_arena(st), &files[k]);
 	if (n > limit)
@@ -105,7 +97,7 @@ static int run_remove(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 		mk_cmd_warn(c, "the removal is stored, but this node can't delete the file's content now");
 	if (r == -MK_ENOENT)
 		return mk_cmd_fail(c, r, "there is no such file any more");
-	return r < 0 ? away(c) : 0;
+	return r < 0 ? cmd_no_storage(c) : 0;
 }
 
 static void clean(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st, struct upload_cleaning *job)
@@ -135,14 +127,11 @@ static int run_clean(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 
 static void add_unknown(const struct upload_cleaning *job, const struct upload_found *f)
 {
-	char stamp[32];
-
 	if (job->removed > LIST_MAX)
 		return;
-	mk_time_format(stamp, f->written_ms);
 	mk_cmd_row(job->cmd);
 	mk_cmd_str(job->cmd, "file", f->name);
-	mk_cmd_str(job->cmd, "time", stamp);
+	cmd_time(job->cmd, "time", f->written_ms);
 }
 
 static int run_remove_unknown(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
@@ -220,7 +209,7 @@ static int run_slot(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	if (user.n != 0 && mk_cmd_arg_account(c, "address", st) == NULL)
 		return -MK_ENOENT;
 	if (upload_used(i, st, s.domain, s.user, &use) < 0)
-		return away(c);
+		return cmd_no_storage(c);
 	upload_direct_confirm(i, st, s.domain, &use);
 	if ((exceeded = upload_excess(i, &use, size)) != NULL)
 		return mk_cmd_fail(c, -MK_ELIMIT, "%s",
@@ -230,7 +219,7 @@ static int run_slot(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	if (!conf->direct)
 		upload_addresses(i, a, &s, &put, &get);
 	else if ((r = upload_direct_slot(i, st, &s, &put, &get)) < 0)
-		return r != -MK_ELIMIT && r != UPLOAD_NO_ROOM ? away(c)
+		return r != -MK_ELIMIT && r != UPLOAD_NO_ROOM ? cmd_no_storage(c)
 			: mk_cmd_fail(c, -MK_ELIMIT, "another upload has just used up the quota");
 	mk_cmd_str(c, "put", put);
 	mk_cmd_str(c, "get", get);

@@ -12,17 +12,10 @@
 #include <meerkat/rights.h>
 #include <meerkat/svc/self-service.h>
 
+#include "../lib/command-results/command_results.h"
+#include "../lib/json-members/json_members.h"
+
 enum { PAGE = 100 };
-
-static int64_t number(const struct mk_json *o, const char *key)
-{
-	return mk_json_int(mk_json_get(o, key), 0);
-}
-
-static const char *text(const struct mk_json *o, const char *key)
-{
-	return mk_json_text(mk_json_get(o, key), "");
-}
 
 /* ---- in the region of the files ---- */
 
@@ -34,10 +27,10 @@ static void add_file(struct mk_inst *i, struct mk_arena *a, const struct upload_
 	struct mk_json *o = mk_json_object();
 
 	mk_json_put(o, "id", mk_json_new_int(f->id));
-	mk_json_put(o, "name", mk_json_new_text(mk_strz(f->name)));
+	json_put_text(o, "name", f->name);
 	mk_json_put(o, "bytes", mk_json_new_int(f->size));
 	mk_json_put(o, "expires", mk_json_new_int(f->expires_ms));
-	mk_json_put(o, "url", mk_json_new_text(mk_strz(url != NULL ? url : "")));
+	json_put_text(o, "url", url != NULL ? url : "");
 	mk_json_put(files, NULL, o);
 }
 
@@ -86,18 +79,17 @@ int upload_files_answer(struct mk_inst *i, struct mk_store *st, struct mk_str do
 	if (mk_json_read(request, NULL, &o) < 0)
 		return -MK_EINVAL;
 	if (mk_json_get(o, "delete") != NULL)
-		n = delete_own(i, st, host, text(o, "user"), number(o, "delete"), &one);
+		n = delete_own(i, st, host, json_text_at(o, "user"), json_int_at(o, "delete"), &one);
 	else
-		n = upload_list(st, host, mk_arena_printf(a, "%s@%s", text(o, "user"), host),
-			number(o, "before"), PAGE + 1, &found);
+		n = upload_list(st, host, mk_arena_printf(a, "%s@%s", json_text_at(o, "user"), host),
+			json_int_at(o, "before"), PAGE + 1, &found);
 	mk_json_free(&o);
 	if (n < 0 || (found != &one && (n = count_own(st, found, n)) < 0))
 		return n;
 	o = mk_json_array();
 	for (int k = 0; k < n; k++)
 		add_file(i, a, &found[k], o);
-	*answer_out = mk_json_write(a, o);
-	mk_json_free(&o);
+	*answer_out = json_finish(a, &o);
 	return 0;
 }
 
@@ -111,10 +103,9 @@ static int ask_regions(struct mk_inst *i, struct mk_store *st, const struct mk_j
 	uint64_t former = 0;
 	int result = upload_former_regions(st, user, &former);
 
-	mk_json_put(o, "user", mk_json_new_text(mk_jid_local(user)));
+	json_put_str(o, "user", mk_jid_local(user));
 	mk_json_put(o, key, mk_json_new_int(id));
-	const struct mk_str request = mk_json_write(mk_store_arena(st), o), domain = mk_jid_domain(user);
-	mk_json_free(&o);
+	const struct mk_str request = json_finish(mk_store_arena(st), &o), domain = mk_jid_domain(user);
 	for (unsigned region = 0; region <= MK_REGION_MAX; region++) {
 		struct mk_str answer = MK_STR_NONE;
 
@@ -143,20 +134,12 @@ static const struct mk_json *newest_before(const struct mk_json *files, int64_t 
 	const struct mk_json *newest = NULL;
 
 	for (size_t k = 0; k < mk_json_count(files); k++) {
-		const int64_t id = number(mk_json_at(files, k), "id");
+		const int64_t id = json_int_at(mk_json_at(files, k), "id");
 
-		if (id < before && (newest == NULL || id > number(newest, "id")))
+		if (id < before && (newest == NULL || id > json_int_at(newest, "id")))
 			newest = mk_json_at(files, k);
 	}
 	return newest;
-}
-
-static void show_time(struct mk_cmd *c, const char *key, int64_t ms)
-{
-	char stamp[32];
-
-	mk_time_format(stamp, ms);
-	mk_cmd_str(c, key, ms != 0 ? stamp : NULL);
 }
 
 static int run_files(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
@@ -177,16 +160,16 @@ static int run_files(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 			mk_cmd_more(c, after);
 			break;
 		}
-		id = number(f, "id");
+		id = json_int_at(f, "id");
 		after = mk_arena_printf(mk_store_arena(st), "%lld", (long long)id);
 		mk_cmd_row(c);
 		mk_cmd_str(c, "id", after);
 		/* The id of an imported file has no time in it. */
-		show_time(c, "time", id > 0 ? mk_uid_time(id) : 0);
-		mk_cmd_str(c, "name", text(f, "name"));
-		mk_cmd_int(c, "bytes", number(f, "bytes"));
-		show_time(c, "expires", number(f, "expires"));
-		mk_cmd_secret(c, "url", text(f, "url"));
+		cmd_optional_time(c, "time", id > 0 ? mk_uid_time(id) : 0);
+		mk_cmd_str(c, "name", json_text_at(f, "name"));
+		mk_cmd_int(c, "bytes", json_int_at(f, "bytes"));
+		cmd_optional_time(c, "expires", json_int_at(f, "expires"));
+		mk_cmd_secret(c, "url", json_text_at(f, "url"));
 	}
 	mk_json_free(&files);
 	return r < 0 ? away(c) : 0;
@@ -206,7 +189,7 @@ static int run_delete(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	struct mk_json *files = mk_json_array();
 	const int r = ask_regions(i, st, user, "delete", id, files);
 	const bool is_deleted = mk_json_count(files) != 0;
-	if (is_deleted && upload_note_deleted(st, user, id, number(mk_json_at(files, 0), "bytes")) < 0)
+	if (is_deleted && upload_note_deleted(st, user, id, json_int_at(mk_json_at(files, 0), "bytes")) < 0)
 		mk_log(i, MK_NOTICE, "a deleted file could not be noted for the daily quota", NULL);
 	mk_json_free(&files);
 	if (is_deleted)

@@ -12,6 +12,9 @@
 #include <stdatomic.h>
 #include <stdio.h>
 
+#include "../lib/cluster-nodes/cluster_nodes.h"
+#include "../lib/text/encode.h"
+
 #define FAR_MS 20000                   /* for a piece from another node     */
 #define READ_AHEAD (INT64_C(8) << 20)  /* a piece from outside, at most     */
 #define READ_AHEAD_ALL (INT64_C(64) << 20)
@@ -92,7 +95,7 @@ static void find_node(struct get *g, bool has_store)
 	char here[MK_CLUSTER_NAME];
 
 	mk_cluster_name(MK_CLUSTER_HERE, here);
-	g->node = upload_node_named(g->file.node);
+	g->node = other_node_named(g->file.node);
 	if (g->node != MK_CLUSTER_NONE)
 		return;
 	if (has_store || *here == '\0' || strcmp(here, g->file.node) == 0) {
@@ -316,7 +319,7 @@ static void describe(struct get *g)
 	h->set(r, "Content-Type", served_type(a, g->file.type));
 	h->set(r, "Content-Disposition", mk_arena_printf(a, "%s; filename*=UTF-8''%s",
 		upload_type_is_shown(g->file.type) ? "inline" : "attachment",
-		upload_escape(a, g->file.name)));
+		url_encode(a, g->file.name)));
 }
 
 /* Another host type may keep its files elsewhere. The file's own address leads to that one's instance. */
@@ -326,8 +329,8 @@ static void set_location(struct get *g)
 	char key[UPLOAD_KEY];
 
 	upload_key_write(upload_secret(), g->domain, g->id, key);
-	g->h->set(g->r, "Location", mk_arena_printf(a, UPLOAD_PATH "%s/%s/%s", upload_escape(a, g->domain),
-		key, upload_escape(a, g->file.name)));
+	g->h->set(g->r, "Location", mk_arena_printf(a, UPLOAD_PATH "%s/%s/%s", url_encode(a, g->domain),
+		key, url_encode(a, g->file.name)));
 }
 
 /* The first piece is here, if there is to be one. */

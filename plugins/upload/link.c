@@ -6,6 +6,8 @@
 #include <stdio.h>
 #include <strings.h>
 
+#include "../lib/text/encode.h"
+
 #define SIGNATURE 32                   /* characters: 128 bits              */
 
 /* ---- signing ------------------------------------------------------------------------- */
@@ -65,14 +67,6 @@ int upload_path_read(struct mk_arena *a, const uint8_t secret[UPLOAD_SECRET], co
 
 /* ---- escapes --------------------------------------------------------------------------- */
 
-const char *upload_escape(struct mk_arena *a, const char *text)
-{
-	char *out = mk_arena_alloc(a, 3 * strlen(text) + 1);
-
-	mk_percent_encode(out, mk_strz(text), "");
-	return out;
-}
-
 const char *upload_unescape(struct mk_arena *a, struct mk_str s, char plus)
 {
 	char *out = mk_arena_alloc(a, s.n + 1);
@@ -86,8 +80,8 @@ const char *upload_unescape(struct mk_arena *a, struct mk_str s, char plus)
 static const char *slot_query(struct mk_arena *a, const struct upload_slot *s)
 {
 	return mk_arena_printf(a, "size=%lld&until=%lld&expires=%lld&user=%s&type=%s", (long long)s->size,
-		(long long)s->until_ms, (long long)s->expires_ms, upload_escape(a, s->user),
-		upload_escape(a, s->type));
+		(long long)s->until_ms, (long long)s->expires_ms, url_encode(a, s->user),
+		url_encode(a, s->type));
 }
 
 /* The values are signed, not the client's spelling of them: HTTP libraries rewrite the escapes. */

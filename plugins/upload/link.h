@@ -45,8 +45,6 @@ int upload_slot_read(struct mk_arena *a, const uint8_t secret[UPLOAD_SECRET],
 	const uint8_t signing[UPLOAD_SECRET] /* of upload_slot_write */, const char *path, const char *query,
 	struct upload_slot *slot_out);
 
-/* Percent-encodes text for a path segment or a query (RFC 3986 2.1). */
-const char *upload_escape(struct mk_arena *a, const char *text);
 /* Decodes percent escapes, and replaces '+' with the character `plus`. */
 const char *upload_unescape(struct mk_arena *a, struct mk_str s, char plus);
 /* Makes a file name fit for a URL: it has no slashes or control characters, and keeps its end if it is

@@ -6,6 +6,8 @@
  */
 #include <assert.h>
 #include <stdint.h>
+
+#include "../lib/text/encode.h"
 #include "link.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n);
@@ -37,7 +39,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n)
 		assert(from >= 0 && length > 0 && from + length <= 1000);
 	name = upload_name_clean(a, path);
 	assert(*name != '\0' && strlen(name) <= UPLOAD_NAME_MAX && strchr(name, '/') == NULL);
-	upload_escape(a, path);
+	url_encode(a, path);
 	if (upload_type_ok(query))
 		assert(upload_type_is_shown(upload_type_field(a, query)) == upload_type_is_shown(query));
 	mk_arena_free(&a);

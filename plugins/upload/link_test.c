@@ -7,6 +7,7 @@
 #include <cmocka.h>
 #undef stop                    /* a macro of cmocka 2 */
 
+#include "../lib/text/encode.h"
 #include "link.h"
 
 static const uint8_t secret[UPLOAD_SECRET] = "a secret that only tests know";
@@ -123,7 +124,7 @@ static void test_names(void **state)
 	assert_string_equal(upload_name_clean(a, "../a\\b\n.txt"), ".._a_b_.txt");
 	assert_string_equal(upload_name_clean(a, ".."), "file");
 	assert_string_equal(upload_name_clean(a, ""), "file");
-	assert_string_equal(upload_escape(a, "très cool.jpg"), "tr%C3%A8s%20cool.jpg");
+	assert_string_equal(url_encode(a, "très cool.jpg"), "tr%C3%A8s%20cool.jpg");
 	/* The cut would be within a character. */
 	memset(longest, 'x', sizeof longest);
 	snprintf(longest + sizeof longest - 5, 5, ".png");

@@ -9,17 +9,14 @@
 #include <meerkat/svc/adhoc.h>
 #include <meerkat/svc/self-service.h>
 
+#include "../lib/json-members/json_members.h"
+
 #define OLDER '-' /* ends the value of the option that leads to the next page */
 
 static bool may(struct mk_inst *i, const struct mk_jid *asker)
 {
 	(void)i;
 	return mk_self_service_allows(asker, MK_SELF_DELETION);
-}
-
-static const char *text(const struct mk_json *o, const char *key)
-{
-	return mk_json_text(mk_json_get(o, key), "");
 }
 
 /* Each form has a field of its own, so that going back never repeats a later choice. */
@@ -43,13 +40,14 @@ static void offer(const struct mk_adhoc *h, struct mk_adhoc_call *c, const struc
 	for (size_t k = 0; k < mk_json_count(rows); k++) {
 		const struct mk_json *f = mk_json_at(rows, k);
 
-		mk_form_add_option(field, mk_arena_printf(a, "%s %.10s", text(f, "name"), text(f, "time")),
-			text(f, "id"));
+		mk_form_add_option(field,
+			mk_arena_printf(a, "%s %.10s", json_text_at(f, "name"), json_text_at(f, "time")),
+			json_text_at(f, "id"));
 	}
-	const bool has_more = *text(page, "next") != '\0';
+	const bool has_more = *json_text_at(page, "next") != '\0';
 	if (has_more)
 		mk_form_add_option(field, "Show older files",
-			mk_arena_printf(a, "%s%c", text(page, "next"), OLDER));
+			mk_arena_printf(a, "%s%c", json_text_at(page, "next"), OLDER));
 	h->go_on(c, has_more ? MK_ADHOC_NEXT : MK_ADHOC_COMPLETE);
 }
 
@@ -65,7 +63,7 @@ static int run(struct mk_inst *i, const struct mk_adhoc *h, struct mk_adhoc_call
 	if (h->told(c, 0) == NULL) {
 		struct mk_json *args = mk_json_object();
 
-		mk_json_put(args, "user", mk_json_new_text(mk_jid_bare(h->from(c))));
+		json_put_str(args, "user", mk_jid_bare(h->from(c)));
 		if (id.n != 0)
 			mk_json_put(args, lists ? "after" : "id",
 				mk_json_new_text((struct mk_str){ id.p, id.n - lists }));

@@ -11,6 +11,8 @@
 #include <meerkat/cursor.h>
 #include <meerkat/placement.h>
 
+#include "../lib/json-members/json_members.h"
+
 #define RENEW_MS 60000
 #define URL_QUESTION "\"url"           /* neither a local part nor JSON, so older versions refuse it */
 
@@ -101,8 +103,7 @@ static int answer(struct mk_inst *i, struct mk_store *st, struct mk_str domain, 
 	o = mk_json_object();
 	for (int k = C_FILES; k < COLUMNS; k++)
 		mk_json_put(o, columns[k].name, mk_json_new_int(row[k].as.i));
-	*answer_out = mk_json_write(mk_store_arena(st), o);
-	mk_json_free(&o);
+	*answer_out = json_finish(mk_store_arena(st), &o);
 	return 0;
 }
 
@@ -116,7 +117,7 @@ static void renew(struct mk_inst *i, struct mk_store *st, struct mk_value *row)
 	                    mk_value_str(&row[C_USER]), &text) < 0 || mk_json_read(text, NULL, &o) < 0)
 		return;
 	for (int k = C_FILES; k < COLUMNS; k++)
-		row[k] = mk_int(mk_json_int(mk_json_get(o, columns[k].name), 0));
+		row[k] = mk_int(json_int_at(o, columns[k].name));
 	mk_json_free(&o);
 	store(st, row);                /* or else the next call asks again      */
 }

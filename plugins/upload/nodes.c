@@ -12,6 +12,9 @@
 #include <poll.h>
 #include <sys/stat.h>
 
+#include "../lib/cluster-nodes/cluster_nodes.h"
+#include "../lib/command-results/command_results.h"
+
 #define ADVICE \
 	"copy the content of its upload folder to a node that stays, and run 'meerkatctl upload adopt' there"
 
@@ -28,30 +31,6 @@ static bool is_in_folder(struct mk_inst *i, struct mk_store *st, const struct up
 
 	return stat(upload_path(i, mk_store_arena(st), f->domain, f->user, f->id), &file) == 0 &&
 		file.st_size == f->size;
-}
-
-struct search {
-	const char *name;
-	int node;
-};
-
-static bool is_other_node(void *arg, int node)
-{
-	struct search *s = arg;
-	char name[MK_CLUSTER_NAME];
-
-	mk_cluster_name(node, name);
-	if (mk_streq(name, s->name))
-		s->node = node;
-	return s->node == MK_CLUSTER_NONE;
-}
-
-int upload_node_named(const char *name)
-{
-	struct search s = { name, MK_CLUSTER_NONE };
-
-	mk_cluster_each(is_other_node, &s);
-	return s.node;
 }
 
 static struct mk_cursor brief_walk(void)
@@ -172,7 +151,7 @@ static int run_remove_missing(struct mk_inst *i, struct mk_cmd *cmd, struct mk_s
 	const int64_t n = walk_missing(i, st, cmd);
 
 	if (n < 0)
-		return mk_cmd_fail(cmd, -MK_EAGAIN, "storage does not answer");
+		return cmd_no_storage(cmd);
 	if (n == 0)
 		mk_cmd_none(cmd, "no missing files were found");
 	if (n > LIST_MAX)
@@ -242,7 +221,7 @@ void upload_check_nodes(struct mk_inst *i, struct mk_check *check, struct mk_sto
 
 		upload_read_row(mk_store_arena(st), row->v, &f);
 		if (!is_served(&f) || mk_streq(f.node, here) || (gone != NULL && !mk_streq(f.node, gone)) ||
-			upload_node_named(f.node) != MK_CLUSTER_NONE || !upload_has_domain(i, f.domain) ||
+			other_node_named(f.node) != MK_CLUSTER_NONE || !upload_has_domain(i, f.domain) ||
 			is_in_folder(i, st, &f))
 			continue;
 		if (n++ == 0)
@@ -278,7 +257,7 @@ static int run_adopt(struct mk_inst *i, struct mk_cmd *cmd, struct mk_store *st)
 	mk_cluster_name(MK_CLUSTER_HERE, here);
 	if (*here == '\0')
 		return mk_cmd_fail(cmd, -MK_EINVAL, "a single server serves all files in its folder anyway");
-	if (lost != NULL && (mk_streq(lost, here) || upload_node_named(lost) != MK_CLUSTER_NONE))
+	if (lost != NULL && (mk_streq(lost, here) || other_node_named(lost) != MK_CLUSTER_NONE))
 		return mk_cmd_fail(cmd, -MK_ECONFLICT, "node %s is up, so its files are not lost", lost);
 	MK_EACH_ROW(row, st, &c) {
 		struct upload_file f;

@@ -21,6 +21,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "../lib/text/text.h"
+
 enum { F_DOMAIN, F_ID, F_OWNER, F_NAME, F_TYPE, F_SIZE, F_EXPIRES, F_WHOLE, F_NODE, F_COLUMNS };
 static const struct mk_column columns[] = {
 	{ "domain", MK_TEXT, MK_COL_PARTITION },
@@ -151,13 +153,6 @@ static bool make_folders(struct mk_inst *i, struct mk_arena *a, const char *doma
 
 /* ---- rows ------------------------------------------------------------------------------------ */
 
-static char *copy(struct mk_arena *a, const struct mk_value *v)
-{
-	struct mk_str s = mk_value_str(v);
-
-	return mk_arena_strndup(a, s.n != 0 ? s.p : "", s.n);
-}
-
 /* No node has a slash in its name. */
 static bool is_direct(const struct mk_value *v)
 {
@@ -168,14 +163,15 @@ static bool is_direct(const struct mk_value *v)
 
 void upload_read_row(struct mk_arena *a, const struct mk_value *v, struct upload_file *out)
 {
-	char *owner = copy(a, &v[F_OWNER]), *at = strchr(owner, '@');
+	char *owner = value_text(a, &v[F_OWNER]), *at = strchr(owner, '@');
 
 	if (at != NULL)
 		*at = '\0';
 	*out = (struct upload_file){
 		.id = v[F_ID].as.i, .size = v[F_SIZE].as.i, .expires_ms = v[F_EXPIRES].as.i,
-		.domain = copy(a, &v[F_DOMAIN]), .user = owner, .name = copy(a, &v[F_NAME]),
-		.type = copy(a, &v[F_TYPE]), .node = copy(a, &v[F_NODE]), .is_whole = v[F_WHOLE].as.i != 0,
+		.domain = value_text(a, &v[F_DOMAIN]), .user = owner, .name = value_text(a, &v[F_NAME]),
+		.type = value_text(a, &v[F_TYPE]), .node = value_text(a, &v[F_NODE]),
+		.is_whole = v[F_WHOLE].as.i != 0,
 	};
 	out->object = is_direct(v) ? out->node : NULL;
 }

@@ -6,6 +6,7 @@
  * signed (link.h). put.c and get.c handle the requests, store.c has the files.
  */
 #include "upload.h"
+#include "../lib/text/encode.h"
 #include "workarounds.h"
 
 #include <meerkat/svc/self-service.h>
@@ -152,8 +153,8 @@ const char *upload_url(struct mk_inst *i, struct mk_arena *a, const char *domain
 	char key[UPLOAD_KEY];
 
 	upload_key_write(upload_secret(), domain, id, key);
-	return mk_arena_printf(a, "%s" UPLOAD_PATH "%s/%s/%s", base, upload_escape(a, domain), key,
-		upload_escape(a, name));
+	return mk_arena_printf(a, "%s" UPLOAD_PATH "%s/%s/%s", base, url_encode(a, domain), key,
+		url_encode(a, name));
 }
 
 void upload_addresses(struct mk_inst *i, struct mk_arena *a, const struct upload_slot *s,

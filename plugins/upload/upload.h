@@ -208,8 +208,6 @@ void upload_count_total(struct mk_inst *i, struct mk_store *st);
 
 /* ---- nodes.c: files that only one node has ----------------------------------------------------- */
 
-/* Another node that is up, or MK_CLUSTER_NONE. */
-int upload_node_named(const char *name);
 int upload_nodes_start(struct mk_inst *i);
 void upload_check_nodes(struct mk_inst *i, struct mk_check *check, struct mk_store *st);
 extern const struct mk_command upload_adopt_command, upload_remove_missing_command;

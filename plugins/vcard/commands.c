@@ -6,12 +6,9 @@
 #include <meerkat/send.h>
 #include <meerkat/svc/pubsub.h>
 
-#define NS_NICK "http://jabber.org/protocol/nick"
+#include "../lib/command-results/command_results.h"
 
-static int away(struct mk_cmd *c)
-{
-	return mk_cmd_fail(c, -MK_EAGAIN, "storage does not answer");
-}
+#define NS_NICK "http://jabber.org/protocol/nick"
 
 /* The account, or the domain, that the command is about; NULL after failing the command. */
 static const struct mk_jid *whose(struct mk_cmd *c, struct mk_store *st)
@@ -35,7 +32,7 @@ static int run_get(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	if (r == -MK_ENOENT)
 		return mk_cmd_fail(c, r, "%s has no vCard", mk_jid_full(user));
 	if (r < 0)
-		return away(c);
+		return cmd_no_storage(c);
 	text = mk_elem_write(mk_store_arena(st), vcard);
 	mk_cmd_text(c, "%.*s", (int)text.n, text.p);
 	return 0;
@@ -76,7 +73,7 @@ static int run_set(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	if (mk_cmd_flag(c, "publish-name") && mk_jid_local(user).n == 0)
 		return mk_cmd_fail(c, -MK_EINVAL, "only an account has a nickname");
 	if (store_set(i, st, user, vcard, false) < 0)
-		return away(c);
+		return cmd_no_storage(c);
 	int r = mk_cmd_flag(c, "publish-name") ? publish_nickname(i, st, user) : 0;
 	return r < 0 ? mk_cmd_fail(c, r, "the vCard is stored, but the name could not be published") : 0;
 }
@@ -87,7 +84,7 @@ static int run_remove(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 
 	if (user == NULL)
 		return -MK_EINVAL;
-	return store_set(i, st, user, NULL, false) < 0 ? away(c) : 0;
+	return store_set(i, st, user, NULL, false) < 0 ? cmd_no_storage(c) : 0;
 }
 
 #define USER_ARG { "user", MK_ARG_JID, false, "the bare JID of the account, or a domain" }

@@ -8,6 +8,8 @@
 
 #include <meerkat/map.h>
 
+#include "../lib/text/text.h"
+
 /* ---- properties with one value ----------------------------------------------------------------------- */
 
 static const struct { const char *temp, *part, *four, *value; } simple[] = {
@@ -87,18 +89,6 @@ static void types_to_temp(struct mk_elem *to, const struct mk_elem *from)
 
 /* ---- from the old to the new ----------------------------------------------------- */
 
-/* Texts in XML often have line breaks and blanks around them. */
-static struct mk_str trim(struct mk_str s)
-{
-	while (s.n > 0 && strchr(" \t\r\n", *s.p) != NULL) {
-		s.p++;
-		s.n--;
-	}
-	while (s.n > 0 && strchr(" \t\r\n", s.p[s.n - 1]) != NULL)
-		s.n--;
-	return s;
-}
-
 static void add_uri(struct mk_elem *to, struct mk_arena *a, const char *scheme, struct mk_str s)
 {
 	const struct mk_str first = mk_strz(scheme);
@@ -119,10 +109,10 @@ static void simple_to_4(struct mk_elem *to, const struct mk_elem *e)
 		struct mk_elem *p;
 		if (!mk_elem_is(e, simple[k].temp, NULL))
 			continue;
-		text = trim(simple[k].part != NULL ? mk_elem_child_text(e, simple[k].part, NULL)
+		text = str_trimmed(simple[k].part != NULL ? mk_elem_child_text(e, simple[k].part, NULL)
 			: mk_elem_text(e));
 		if (text.n == 0 && mk_elem_is(e, "EMAIL", NULL))       /* some clients leave out <USERID/> */
-			text = trim(mk_elem_text(e));
+			text = str_trimmed(mk_elem_text(e));
 		if (text.n == 0)
 			return;
 		p = mk_elem_add(to, simple[k].four, NULL);
@@ -145,21 +135,21 @@ static void property_to_4(struct mk_arena *a, struct mk_elem *v, const struct mk
 		types_to_4(p, e);
 		parts_to_4(p, e, address);
 	} else if (mk_elem_is(e, "TEL", NULL)) {
-		text = trim(mk_elem_child_text(e, "NUMBER", NULL));
+		text = str_trimmed(mk_elem_child_text(e, "NUMBER", NULL));
 		if (text.n == 0)               /* some clients leave out <NUMBER/>      */
-			text = trim(mk_elem_text(e));
+			text = str_trimmed(mk_elem_text(e));
 		if (text.n == 0)
 			return;
 		p = mk_elem_add(v, "tel", NULL);
 		types_to_4(p, e);
 		add_uri(p, a, "tel:", text);
 	} else if (mk_elem_is(e, "JABBERID", NULL)) {
-		text = trim(mk_elem_text(e));
+		text = str_trimmed(mk_elem_text(e));
 		if (text.n != 0)
 			add_uri(mk_elem_add(v, "impp", NULL), a, "xmpp:", text);
 	} else if (mk_elem_is(e, "GEO", NULL)) {
-		struct mk_str lat = trim(mk_elem_child_text(e, "LAT", NULL)),
-			lon = trim(mk_elem_child_text(e, "LON", NULL));
+		struct mk_str lat = str_trimmed(mk_elem_child_text(e, "LAT", NULL)),
+			lon = str_trimmed(mk_elem_child_text(e, "LON", NULL));
 		if (lat.n != 0 && lon.n != 0)
 			mk_elem_add_text(mk_elem_add(v, "geo", NULL), "uri", NULL,
 				mk_strz(mk_arena_printf(a, "geo:%.*s,%.*s", (int)lat.n, lat.p,
@@ -176,7 +166,7 @@ static struct mk_str value_of(const struct mk_elem *p)
 {
 	for (const struct mk_elem *e = mk_elem_first(p); e != NULL; e = mk_elem_next(e))
 		if (!mk_elem_is(e, "parameters", NULL))
-			return trim(mk_elem_text(e));
+			return str_trimmed(mk_elem_text(e));
 	return MK_STR_NONE;
 }
 
@@ -255,9 +245,9 @@ static void property_to_temp(struct mk_elem *v, const struct mk_elem *p)
 static bool has_text(const struct mk_elem *e)
 {
 	for (const struct mk_elem *c = mk_elem_first(e); c != NULL; c = mk_elem_next(c))
-		if (trim(mk_elem_text(c)).n != 0)
+		if (str_trimmed(mk_elem_text(c)).n != 0)
 			return true;
-	return trim(mk_elem_text(e)).n != 0;
+	return str_trimmed(mk_elem_text(e)).n != 0;
 }
 
 /* <AGENT/> holds a whole vCard and <CLASS/> an empty element. The others have text at most one level down. */

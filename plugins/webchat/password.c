@@ -7,34 +7,19 @@
 #include <meerkat/credential.h>
 #include <meerkat/fair.h>
 
+#include "../lib/first-giver/first_giver.h"
 #include "../lib/web-page/shared-login.h"
 
 #define QUESTION "session-passwords"
 #define ASK_MS 1000
 
-struct listing {
-	struct mk_store *st;
-	const struct mk_jid *user;
-	struct mk_credential **out;
-	int n;
-};
-
-static bool ask_http(struct mk_inst *http, const void *fns, void *arg)
-{
-	const struct mk_credentials_svc *svc = fns;
-	struct listing *l = arg;
-
-	l->n = svc->list(http, l->st, l->user, l->out);
-	return false;
-}
-
-static int list(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+static int list(struct mk_inst *, struct mk_store *st, const struct mk_jid *user,
 	struct mk_credential **list_out)
 {
-	struct listing l = { st, user, list_out, 0 };
+	struct mk_inst *http;
+	const struct mk_credentials_svc *svc = service_at(MK_STR_NONE, MK_HTTP_CREDENTIALS, &http);
 
-	mk_service_each(i, MK_STR_NONE, MK_HTTP_CREDENTIALS, 1, ask_http, &l);
-	return l.n;
+	return svc != NULL ? svc->list(http, st, user, list_out) : 0;
 }
 
 static void on_question(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "../lib/html-page/html-page.h"
+#include "../lib/json-members/json_members.h"
 #include "../lib/static-file/static-file.h"
 #include "../lib/web-page/shared-login.h"
 #include "../lib/web-page/web-page.h"
@@ -115,11 +116,6 @@ static struct mk_jid *default_domain(const struct settings *c, const struct mk_h
 	return h->domain(r);
 }
 
-static void put_text(struct mk_json *config, const char *key, const char *text)
-{
-	mk_json_put(config, key, mk_json_new_text(mk_strz(text)));
-}
-
 static bool put_endpoints(struct mk_inst *plugin, const void *table, void *config)
 {
 	const struct mk_http_routes *routes = table;
@@ -130,9 +126,9 @@ static bool put_endpoints(struct mk_inst *plugin, const void *table, void *confi
 			(const void *)((const char *)routes->v + k * routes->route_size);
 
 		if (mk_streq(r->rel, "urn:xmpp:alt-connections:websocket"))
-			put_text(config, "websocket_url", r->path);
+			json_put_text(config, "websocket_url", r->path);
 		else if (mk_streq(r->rel, "urn:xmpp:alt-connections:xbosh"))
-			put_text(config, "bosh_service_url", r->path);
+			json_put_text(config, "bosh_service_url", r->path);
 	}
 	return true;
 }
@@ -153,22 +149,22 @@ static const char *config_text(struct mk_inst *i, const struct mk_http *h, struc
 	struct mk_str text;
 
 	mk_json_put(config, "shared_login", mk_json_new_bool(has_shared_login));
-	put_text(config, "view_mode", "fullscreen");
-	put_text(config, "assets_path", "." ASSETS);
-	put_text(config, "sounds_path", "." ASSETS "sounds/");
+	json_put_text(config, "view_mode", "fullscreen");
+	json_put_text(config, "assets_path", "." ASSETS);
+	json_put_text(config, "sounds_path", "." ASSETS "sounds/");
 	mk_json_put(config, "discover_connection_methods", mk_json_new_bool(false));
 	mk_json_put(config, "allow_registration", mk_json_new_bool(false));
 	mk_json_put(config, "muc_nickname_from_jid", mk_json_new_bool(true));
-	put_text(config, "autocomplete_providers_url", "");    /* or Converse asks xmpp.net for domains */
+	json_put_text(config, "autocomplete_providers_url",
+		"");    /* or Converse asks xmpp.net for domains */
 	mk_service_each(i, mk_strz(h->host(r)), "http-routes", 1, put_endpoints, config);
 	if (domain != NULL)
-		put_text(config, "default_domain", mk_jid_full(domain));
+		json_put_text(config, "default_domain", mk_jid_full(domain));
 	if (domain != NULL && mk_plugin_service("muc", domain, &rooms) == 0)
-		put_text(config, "muc_domain", mk_jid_full(rooms));
+		json_put_text(config, "muc_domain", mk_jid_full(rooms));
 	if (mk_json_read(mk_strz(c->options), NULL, &options) == 0)
 		mk_json_each(options, put_option, config);
-	text = mk_json_write(a, config);
-	mk_json_free(&config);
+	text = json_finish(a, &config);
 	mk_json_free(&options);
 	mk_jid_unref(&rooms);
 	mk_jid_unref(&domain);
@@ -181,9 +177,8 @@ static void send_manifest(const struct mk_http *h, struct mk_http_req *r)
 {
 	const char *site = html_for(h, r).branding.name;
 	struct mk_json *name = mk_json_new_text(mk_strz(site != NULL ? site : "Meerkat"));
-	const struct mk_str quoted = mk_json_write(h->arena(r), name);
+	const struct mk_str quoted = json_finish(h->arena(r), &name);
 
-	mk_json_free(&name);
 	static_file_serve_text(h, r, ".json", mk_arena_printf(h->arena(r),
 		"{\"name\":%.*s,\"start_url\":\"./\",\"scope\":\"./\",\"display\":\"standalone\","
 		"\"background_color\":\"#f7f5f2\",\"theme_color\":\"#95490f\",\"icons\":[{\"src\":"

@@ -5,9 +5,9 @@
 
 #include <meerkat/cursor.h>
 
-enum { SECRET_BYTES = 25, MAX_NAME = 64 };
+#include "../lib/command-results/command_results.h"
 
-static int no_storage(struct mk_cmd *c) { return mk_cmd_fail(c, -MK_EAGAIN, "storage does not answer"); }
+enum { SECRET_BYTES = 25, MAX_NAME = 64 };
 
 static int check_room(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st, const struct mk_jid *room)
 {
@@ -18,7 +18,7 @@ static int check_room(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st, 
 	if (r == 0)
 		return mk_cmd_fail(c, -MK_ENOENT, "%s is not a persistent room of this server",
 			mk_jid_full(room));
-	return r < 0 ? no_storage(c) : 0;
+	return r < 0 ? cmd_no_storage(c) : 0;
 }
 
 static bool is_nickname(const struct mk_jid *room, struct mk_str name)
@@ -72,7 +72,7 @@ static int run_create(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 		return mk_cmd_fail(c, -MK_EINVAL, "the name must be a nickname of 1 to %d bytes, without '/'",
 			MAX_NAME);
 	if ((count = delete_ended(st, room)) < 0 || mk_removal_track(st, room) < 0)
-		return no_storage(c);
+		return cmd_no_storage(c);
 	if (count >= MAX_PER_ROOM)
 		return mk_cmd_fail(c, -MK_ELIMIT, "a room has at most %d webhooks", MAX_PER_ROOM);
 	mk_token(secret, sizeof secret, SECRET_BYTES);
@@ -85,7 +85,7 @@ static int run_create(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	if (s == MK_STORE_CONFLICT)
 		return mk_cmd_fail(c, -MK_EEXIST, "the room already has a webhook of this name");
 	if (s != MK_STORE_OK)
-		return no_storage(c);
+		return cmd_no_storage(c);
 	mk_cmd_str(c, "url", url_of(i, mk_store_arena(st), room, secret));
 	return 0;
 }
@@ -93,21 +93,19 @@ static int run_create(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 static int add_rows(struct mk_cmd *c, struct mk_store *st, const struct mk_rows *rows)
 {
 	struct mk_arena *a = mk_store_arena(st);
-	char created[32];
 
 	for (uint32_t k = 0; k < rows->n; k++) {
 		const struct mk_value *v = rows->row[k].v;
 		int stale = store_is_stale(st, v);
 
 		if (stale < 0)
-			return no_storage(c);
+			return cmd_no_storage(c);
 		if (stale || store_check_maker(st, v) == -MK_ENOENT)
 			continue;
-		mk_time_format(created, mk_uid_time(mk_uid_at(v[C_CREATED].as.i)));
 		mk_cmd_row(c);
 		mk_cmd_str(c, "room", mk_arena_strndup(a, v[C_ROOM].as.b.p, v[C_ROOM].as.b.n));
 		mk_cmd_str(c, "name", mk_arena_strndup(a, v[C_NAME].as.b.p, v[C_NAME].as.b.n));
-		mk_cmd_str(c, "created", created);
+		cmd_time(c, "created", mk_uid_time(mk_uid_at(v[C_CREATED].as.i)));
 		mk_cmd_str(c, "maker", store_maker(st, v).name);
 	}
 	return 0;
@@ -120,7 +118,7 @@ static int list_domain(struct mk_cmd *c, struct mk_store *st, struct mk_str doma
 	MK_EACH_PAGE(page, st, &all)
 		if (add_rows(c, st, page) < 0)
 			return -MK_EAGAIN;
-	return all.status == MK_STORE_OK ? 0 : no_storage(c);
+	return all.status == MK_STORE_OK ? 0 : cmd_no_storage(c);
 }
 
 static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
@@ -135,7 +133,7 @@ static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	if (r < 0)
 		return r;
 	if (store_list(st, room, &rows) < 0)
-		return no_storage(c);
+		return cmd_no_storage(c);
 	return add_rows(c, st, &rows);
 }
 
@@ -149,7 +147,7 @@ static int run_revoke(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	(void)i;
 	if (s == MK_STORE_NOTFOUND || s == MK_STORE_INVALID)
 		return mk_cmd_fail(c, -MK_ENOENT, "there is no such webhook");
-	return s == MK_STORE_OK ? 0 : no_storage(c);
+	return s == MK_STORE_OK ? 0 : cmd_no_storage(c);
 }
 
 static const struct mk_arg webhook_args[] = { { "room", MK_ARG_JID, false, "the room's address" },

@@ -11,6 +11,7 @@
 #include <stdio.h>
 
 #include "../lib/es256/es256.h"
+#include "../lib/json-members/json_members.h"
 
 /* ---- base64 ------------------------------------------------------------------------------ */
 
@@ -230,11 +231,10 @@ const char *seal_authorization(struct mk_arena *a, const uint8_t private[SEAL_PR
 	struct mk_str body;
 	const char *token, *signature;
 
-	mk_json_put(claims, "aud", mk_json_new_text(mk_strz(origin)));
+	json_put_text(claims, "aud", origin);
 	mk_json_put(claims, "exp", mk_json_new_int(until_s));
-	mk_json_put(claims, "sub", mk_json_new_text(mk_strz(contact)));
-	body = mk_json_write(a, claims);
-	mk_json_free(&claims);
+	json_put_text(claims, "sub", contact);
+	body = json_finish(a, &claims);
 	token = mk_arena_printf(a, "%s.%s", base64url(a, head, sizeof head - 1),
 		base64url(a, body.p, body.n));
 	seal_public(private, public);

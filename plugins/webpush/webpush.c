@@ -12,6 +12,7 @@
 #include <meerkat/plugin.h>
 #include <meerkat/utf8.h>
 
+#include "../lib/json-members/json_members.h"
 #include "post.h"
 #include "seal.h"
 
@@ -91,16 +92,15 @@ static struct mk_str describe(struct mk_arena *a, const struct mk_elem *notifica
 	struct mk_str text, out;
 	int64_t count;
 
-	mk_json_put(o, "account", mk_json_new_text(mk_jid_bare(user)));
+	json_put_str(o, "account", mk_jid_bare(user));
 	if (x != NULL && mk_parse_int(mk_form_value(x, "message-count", 0), 0, INT32_MAX, &count) == 0)
 		mk_json_put(o, "message-count", mk_json_new_int(count));
 	for (size_t i = 0; x != NULL && i < sizeof fields / sizeof *fields; i++) {
 		text = mk_utf8_cut(mk_form_value(x, fields[i], 0), 1024); /* JSON may need three times that */
 		if (text.n != 0)
-			mk_json_put(o, fields[i], mk_json_new_text(text));
+			json_put_str(o, fields[i], text);
 	}
-	out = mk_json_write(a, o);
-	mk_json_free(&o);
+	out = json_finish(a, &o);
 	return out;
 }
 

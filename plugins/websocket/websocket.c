@@ -16,6 +16,7 @@
 #include <meerkat/workaround.h>
 #include <strings.h>
 
+#include "../lib/http-answers/http_answers.h"
 #include "frame.h"
 
 #define FRAGMENTS_MAX 64               /* of a message (S-11)               */
@@ -359,16 +360,6 @@ static bool list_has(const char *list, const char *token,
 	return false;
 }
 
-static bool origin_is_allowed(const struct settings *s, const char *origin)
-{
-	if (s->origins.n == 0 || origin == NULL)
-		return true;           /* what is no browser sends none          */
-	for (uint32_t i = 0; i < s->origins.n; i++)
-		if (strcmp(s->origins.v[i], "*") == 0 || mk_origin_eq(s->origins.v[i], origin))
-			return true;
-	return false;
-}
-
 static void accept_key(const char *key, char out[32])
 {
 	static const char guid[] = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
@@ -389,20 +380,12 @@ static bool key_is_valid(const char *key)
 	       mk_base64_decode(nonce, key, 24) == 16;
 }
 
-static void refuse(const struct mk_http *h, struct mk_http_req *r, int status, const char *why)
-{
-	h->status(r, status);
-	h->set(r, "Content-Type", "text/plain; charset=utf-8");
-	h->write(r, mk_strz(why));
-	h->answer(r);
-}
-
 /* 426 says to what, in both fields (RFC 9110 7.8, 15.5.22). */
 static void must_upgrade(const struct mk_http *h, struct mk_http_req *r, const char *why)
 {
 	h->set(r, "Upgrade", "websocket");
 	h->set(r, "Connection", "Upgrade");
-	refuse(h, r, 426, why);
+	answer_plain(h, r, 426, why);
 }
 
 static void on_request(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r)
@@ -424,16 +407,16 @@ static void on_request(struct mk_inst *i, const struct mk_http *h, struct mk_htt
 		return;
 	}
 	if (!key_is_valid(key) || h->header_count(r, "Sec-WebSocket-Key") != 1) {
-		refuse(h, r, 400, "Sec-WebSocket-Key is not 16 bytes in base64.\n");
+		answer_plain(h, r, 400, "Sec-WebSocket-Key is not 16 bytes in base64.\n");
 		return;
 	}
 	/* Ours must be one that the client named (4.2.2), so in its letters. */
 	if (!list_has(h->header(r, "Sec-WebSocket-Protocol"), "xmpp", strncmp)) {
-		refuse(h, r, 400, "Sec-WebSocket-Protocol does not offer xmpp.\n");
+		answer_plain(h, r, 400, "Sec-WebSocket-Protocol does not offer xmpp.\n");
 		return;
 	}
-	if (!origin_is_allowed(s, h->header(r, "Origin"))) {
-		refuse(h, r, 403, "This origin may not connect.\n");
+	if (!origin_is_allowed(&s->origins, h->header(r, "Origin"))) {
+		answer_plain(h, r, 403, "This origin may not connect.\n");
 		return;
 	}
 	accept_key(key, accept);

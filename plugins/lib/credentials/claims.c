@@ -5,6 +5,8 @@
 
 #include <strings.h>
 
+#include "../text/text.h"
+
 /* A time in seconds, perhaps with a fraction (RFC 7519 2), as ms; false: it is invalid. */
 static bool time_of(const struct mk_json *j, int64_t *ms_out)
 {
@@ -71,20 +73,11 @@ const char *claims_fault(const struct mk_json *claims, const struct claims_rules
 	return NULL;
 }
 
-/* Returns the first word of a list with spaces, and moves *list behind it. n 0: there is none. */
-static struct mk_str next_word(const char **list)
-{
-	const char *word = *list + strspn(*list, " ");
-
-	*list = word + strcspn(word, " ");
-	return (struct mk_str){ word, (size_t)(*list - word) };
-}
-
 static bool has_word(const struct mk_json *text, struct mk_str wanted)
 {
 	const char *list = mk_json_text(text, "");
 
-	for (struct mk_str word; (word = next_word(&list)).n != 0;)
+	for (struct mk_str word; (word = take_word(&list)).n != 0;)
 		if (mk_str_eq(word, wanted))
 			return true;
 	return false;
@@ -95,7 +88,7 @@ bool claims_have_scopes(const struct mk_json *claims, const char *wanted)
 	const struct mk_json *scope = mk_json_get(claims, "scope");
 	size_t n = mk_json_type_of(scope) == MK_JSON_ARRAY ? mk_json_count(scope) : 0;
 
-	for (struct mk_str word; (word = next_word(&wanted)).n != 0;) {
+	for (struct mk_str word; (word = take_word(&wanted)).n != 0;) {
 		bool found = has_word(scope, word);
 		for (size_t i = 0; !found && i < n; i++)
 			found = has_word(mk_json_at(scope, i), word);

@@ -4,6 +4,8 @@
  * ==MULTI_SCRAM==,ITERATIONS,===SHA1===SALT|STORED KEY|SERVER KEY,==SHA224==... and, of old versions,
  * ==SCRAM==,STORED KEY,SERVER KEY,SALT,ITERATIONS for SHA-1. All but the number is base64.
  */
+#include "../text/encode.h"
+#include "../text/text.h"
 #include "scram.h"
 
 #define HEAD_SHA1 "==SCRAM==,"
@@ -26,14 +28,6 @@ void scram_derive(const struct mk_jid *user, enum mk_hash h, struct mk_str passw
 
 /* ---- writing ---------------------------------------------------------------------------- */
 
-static const char *encoded(struct mk_arena *a, const void *p, size_t n)
-{
-	char *b = mk_arena_alloc(a, 4 * ((n + 2) / 3) + 1);
-
-	mk_base64_encode(b, p, n);
-	return b;
-}
-
 struct mk_str scram_write(struct mk_arena *a, uint32_t hashes, unsigned iterations, struct mk_str password)
 {
 	uint8_t packed[MK_SCRAM_KEYS_MAX];
@@ -45,24 +39,15 @@ struct mk_str scram_write(struct mk_arena *a, uint32_t hashes, unsigned iteratio
 	for (enum mk_hash h = MK_SHA1; h < MK_HASH_LAST_; h++)
 		if (mk_scram_keys_find(all, h, &k) > 0)
 			text = mk_arena_printf(a, "%s,%s%s|%s|%s", text, marks[h],
-				encoded(a, k.salt, k.salt_n), encoded(a, k.stored_key, mk_hash_len(h)),
-				encoded(a, k.server_key, mk_hash_len(h)));
+				base64_str(a, k.salt, k.salt_n).p,
+				base64_str(a, k.stored_key, mk_hash_len(h)).p,
+				base64_str(a, k.server_key, mk_hash_len(h)).p);
 	explicit_bzero(&k, sizeof k);
 	explicit_bzero(packed, sizeof packed);
 	return mk_strz(text);
 }
 
 /* ---- reading ---------------------------------------------------------------------------- */
-
-static struct mk_str next(struct mk_str *left, char end)
-{
-	const char *at = left->n != 0 ? memchr(left->p, end, left->n) : NULL;
-	size_t n = at != NULL ? (size_t)(at - left->p) : left->n;
-	struct mk_str field = { left->p, n };
-
-	*left = at != NULL ? (struct mk_str){ at + 1, left->n - n - 1 } : MK_STR_NONE;
-	return field;
-}
 
 static bool skip(struct mk_str *s, const char *head)
 {
@@ -108,20 +93,20 @@ int scram_read(struct mk_arena *a, struct mk_str text, enum mk_hash want, struct
 	struct mk_str iterations, part, salt, stored, server;
 
 	if (skip(&text, HEAD_SHA1)) {
-		stored = next(&text, ',');
-		server = next(&text, ',');
-		salt = next(&text, ',');
+		stored = take_field(&text, ',');
+		server = take_field(&text, ',');
+		salt = take_field(&text, ',');
 		return want == MK_SHA1 ? fill(a, want, text, salt, stored, server, out) : 0;
 	}
 	if (!skip(&text, HEAD_MANY))
 		return -MK_EINVAL;
-	iterations = next(&text, ',');
+	iterations = take_field(&text, ',');
 	while (text.n != 0) {
-		part = next(&text, ',');
+		part = take_field(&text, ',');
 		if (!skip(&part, marks[want]))
 			continue;
-		salt = next(&part, '|');
-		stored = next(&part, '|');
+		salt = take_field(&part, '|');
+		stored = take_field(&part, '|');
 		return fill(a, want, iterations, salt, stored, part, out);
 	}
 	return 0;

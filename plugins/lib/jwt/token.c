@@ -7,6 +7,7 @@
 #include <gnutls/crypto.h>
 #include <meerkat/auth.h>
 
+#include "../text/text.h"
 #include "token.h"
 
 static const struct algorithm {
@@ -57,15 +58,10 @@ struct parts { struct mk_str header, claims, signature, signed_text; };
 
 static bool split(struct mk_str text, struct parts *p)
 {
-	const char *end = text.p + text.n, *a, *b;
-
-	if (text.n == 0 || (a = memchr(text.p, '.', text.n)) == NULL ||
-	    (b = memchr(a + 1, '.', (size_t)(end - a - 1))) == NULL)
+	p->signature = text;
+	if (!take_until(&p->signature, '.', &p->header) || !take_until(&p->signature, '.', &p->claims))
 		return false;
-	p->header = (struct mk_str){ text.p, (size_t)(a - text.p) };
-	p->claims = (struct mk_str){ a + 1, (size_t)(b - a - 1) };
-	p->signed_text = (struct mk_str){ text.p, (size_t)(b - text.p) };
-	p->signature = (struct mk_str){ b + 1, (size_t)(end - b - 1) };
+	p->signed_text = (struct mk_str){ text.p, p->header.n + 1 + p->claims.n };
 	return p->header.n != 0 && p->claims.n != 0;
 }
 

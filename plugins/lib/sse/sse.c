@@ -15,6 +15,9 @@
 #include <meerkat/rights.h>
 #include <pthread.h>
 
+#include "../cluster-nodes/cluster_nodes.h"
+#include "../first-giver/first_giver.h"
+
 #define STEP     50                    /* entries that are read at once         */
 #define SEEN     (3 * STEP)            /* events that are not told again        */
 #define LATE     16
@@ -95,23 +98,9 @@ struct mk_str sse_event(struct mk_arena *a, int64_t id, const char *name, struct
 
 /* ---- the archive ------------------------------------------------------------------------------ */
 
-static bool take_first(struct mk_inst *giver, const void *fns, void *arg)
+const struct mk_archive_svc *sse_archive(const struct mk_jid *account, struct mk_inst **inst_out)
 {
-	const void **found = arg;
-
-	found[0] = fns;
-	found[1] = giver;
-	return false;
-}
-
-const struct mk_archive_svc *sse_archive(struct mk_inst *i, const struct mk_jid *account,
-	struct mk_inst **inst_out)
-{
-	const void *found[2] = { NULL, NULL };
-
-	mk_service_each(i, mk_jid_domain(account), "archive", 1, take_first, found);
-	*inst_out = (struct mk_inst *)(uintptr_t)found[1];
-	return found[0];
+	return service_at(mk_jid_domain(account), "archive", inst_out);
 }
 
 /* ---- reading the archive, in a job ------------------------------------------------------------- */
@@ -209,11 +198,11 @@ static void add_next(void *arg, const struct mk_archive_entry *e)
 	x->last = e->id;
 }
 
-static void read_news(struct mk_inst *i, struct mk_store *st, void *data)
+static void read_news(struct mk_inst *, struct mk_store *st, void *data)
 {
 	struct reading *x = data;
 	struct mk_inst *giver;
-	const struct mk_archive_svc *svc = sse_archive(i, x->me, &giver);
+	const struct mk_archive_svc *svc = sse_archive(x->me, &giver);
 	const struct mk_archive_range next = { .size = sizeof next, .after = x->last, .limit = STEP,
 		.is_forward = true };
 	struct mk_archive_entry e;
@@ -345,14 +334,6 @@ static void go_on(struct stream *s)
 	while (x->live_n < STEP && !mk_list_empty(&s->live))
 		x->live[x->live_n++] = take_live(s);
 	mk_job(s->inst, read_news, on_read, x);
-}
-
-static bool is_in_cluster(void)
-{
-	char name[MK_CLUSTER_NAME];
-
-	mk_cluster_name(MK_CLUSTER_HERE, name);
-	return name[0] != '\0';
 }
 
 struct asked { struct mk_jid *me; uint64_t number; };

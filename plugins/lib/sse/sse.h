@@ -50,8 +50,7 @@ bool sse_has_room(const struct mk_http *h, struct mk_http_req *r, const struct m
 extern const struct mk_http_stream sse_stream;
 
 /* The archive of the account's host type, or NULL. Any thread. */
-const struct mk_archive_svc *sse_archive(struct mk_inst *i, const struct mk_jid *account,
-	struct mk_inst **inst_out);
+const struct mk_archive_svc *sse_archive(const struct mk_jid *account, struct mk_inst **inst_out);
 
 /* ---- sse.c, for watch.c ---- */
 

@@ -69,11 +69,11 @@ struct settling {
 	struct mk_cluster_question *question;  /* or NULL                       */
 };
 
-static void settle(struct mk_inst *i, struct mk_store *st, void *data)
+static void settle(struct mk_inst *, struct mk_store *st, void *data)
 {
 	const struct settling *x = data;
 	struct mk_inst *giver;
-	const struct mk_archive_svc *svc = sse_archive(i, x->me, &giver);
+	const struct mk_archive_svc *svc = sse_archive(x->me, &giver);
 	struct mk_archive_entry e;
 
 	/* It waits for what was appended. */
@@ -141,16 +141,16 @@ static void on_watch(struct mk_inst *i, const struct mk_cluster_msg *m, struct m
 }
 
 /* Archives keep the messages of rooms only on request. MongooseIM's streams have all messages. */
-static bool needs_text(struct mk_inst *i, const struct mk_ev_stanza *ev)
+static bool needs_text(const struct mk_ev_stanza *ev)
 {
 	struct mk_inst *giver;
 
 	return mk_stanza_type(ev->stanza) == MK_TYPE_GROUPCHAT ||
-		mk_domain_workaround(ev->to, &wa_all_messages) || sse_archive(i, ev->to, &giver) == NULL;
+		mk_domain_workaround(ev->to, &wa_all_messages) || sse_archive(ev->to, &giver) == NULL;
 }
 
 /* The id of what came; and, if the account's archive may lack it, its text. */
-static struct mk_str notice_of(struct mk_inst *i, const struct mk_ev_stanza *ev)
+static struct mk_str notice_of(const struct mk_ev_stanza *ev)
 {
 	struct mk_arena *a = mk_turn_arena();
 	int64_t id = mk_stanza_uid(ev->stanza);
@@ -159,7 +159,7 @@ static struct mk_str notice_of(struct mk_inst *i, const struct mk_ev_stanza *ev)
 	char *b;
 
 	/* One stanza may go to many recipients, with the address of the first. */
-	if (needs_text(i, ev) && mk_elem_read(a, mk_stanza_write(a, ev->stanza), &m) == 0) {
+	if (needs_text(ev) && mk_elem_read(a, mk_stanza_write(a, ev->stanza), &m) == 0) {
 		mk_elem_set(m, "to", mk_jid_full(ev->to));
 		text = mk_elem_write(a, m);
 	}
@@ -188,7 +188,7 @@ static void on_accepted(struct mk_inst *i, const struct mk_ev_stanza *ev)
 	pthread_mutex_unlock(&lock);
 	if (x.n == 0)
 		return;
-	notice = notice_of(i, ev);
+	notice = notice_of(ev);
 	x.id = mk_stanza_uid(ev->stanza);
 	for (uint32_t k = x.n; k > 0; k--)
 		if (x.node[k - 1] == MK_CLUSTER_HERE) {

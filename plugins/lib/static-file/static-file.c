@@ -14,6 +14,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "../text/encode.h"
 #include "compressed.h"
 #include "encoding.h"
 
@@ -95,10 +96,9 @@ void static_file_not_found(const struct mk_http *h, struct mk_http_req *r)
 void static_file_add_slash(const struct mk_http *h, struct mk_http_req *r)
 {
 	struct mk_str last = mk_strz(strrchr(h->path(r), '/') + 1);
-	char *encoded = mk_arena_alloc(h->arena(r), 3 * last.n + 1);
+	const char *encoded = percent_text(h->arena(r), last, "");
 	const char *query = h->query(r);
 
-	mk_percent_encode(encoded, last, "");
 	h->status(r, 301);
 	h->set(r, "Location",
 		mk_arena_printf(h->arena(r), "%s/%s%s", encoded, *query != '\0' ? "?" : "", query));

@@ -1,21 +1,15 @@
 /*
  * web-page/shared-login.c - opens, checks and ends the limited session for lib/shared-login.js
  */
+#include "../json-members/json_members.h"
 #include "shared-login.h"
-
-static void put_text(struct mk_json *o, const char *key, const char *text)
-{
-	if (text != NULL)
-		mk_json_put(o, key, mk_json_new_text(mk_strz(text)));
-}
 
 /* Takes o. */
 static void write_json(const struct mk_http *h, struct mk_http_req *r, struct mk_json *o)
 {
 	h->set(r, "Content-Type", "application/json");
 	h->set(r, "Cache-Control", "no-store");
-	h->write(r, mk_json_write(h->arena(r), o));
-	mk_json_free(&o);
+	h->write(r, json_finish(h->arena(r), &o));
 }
 
 void shared_login_write(const struct mk_http *h, struct mk_http_req *r, int err, const char *key,
@@ -25,16 +19,16 @@ void shared_login_write(const struct mk_http *h, struct mk_http_req *r, int err,
 
 	if (err == -MK_EPERM) {
 		h->status(r, 403);
-		put_text(o, "detail", "this login does not allow that");
+		json_put_optional(o, "detail", "this login does not allow that");
 	} else if (err < 0) {
 		h->status(r, 503);
-		put_text(o, "detail",
+		json_put_optional(o, "detail",
 			err == -MK_EVERSION
 				? "not all nodes of the cluster support this login"
 				: "storage or the credential source does not answer; try again later");
 	} else {
-		put_text(o, "name", mk_jid_full(h->account(r)));
-		put_text(o, key, secret);
+		json_put_optional(o, "name", mk_jid_full(h->account(r)));
+		json_put_optional(o, key, secret);
 	}
 	write_json(h, r, o);
 }
@@ -45,8 +39,8 @@ void shared_login_show(struct mk_inst *i, const struct mk_http *h, struct mk_htt
 	struct mk_json *o = mk_json_object();
 
 	(void)i;
-	put_text(o, "chat", shared_login_page(links, PAGE_ORDER_CHAT));
-	put_text(o, "account", shared_login_page(links, PAGE_ORDER_ACCOUNT));
+	json_put_optional(o, "chat", shared_login_page(links, PAGE_ORDER_CHAT));
+	json_put_optional(o, "account", shared_login_page(links, PAGE_ORDER_ACCOUNT));
 	write_json(h, r, o);
 	h->answer(r);
 }

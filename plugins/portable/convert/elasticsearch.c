@@ -9,6 +9,8 @@
 
 #include <meerkat/json.h>
 
+#include "../../lib/json-members/json_members.h"
+#include "../../lib/text/encode.h"
 #include "storage/remote/http.h"
 #include "base/ban.h"
 
@@ -22,7 +24,7 @@ struct source {
 
 static struct mk_str field(const struct mk_json *document, const char *name)
 {
-	return mk_strz(mk_json_text(mk_json_get(document, name), ""));
+	return mk_strz(json_text_at(document, name));
 }
 
 static void add_document(const struct mk_json *document, bool is_room)
@@ -74,7 +76,7 @@ static struct mk_json *page_of(struct source *s, const char *index, const struct
 				"an unexpected answer"));
 	const struct mk_json *shards = mk_json_get(page, "_shards");
 	if (mk_json_bool(mk_json_get(page, "timed_out"), false) ||
-	    mk_json_int(mk_json_get(shards, "successful"), 0) != mk_json_int(mk_json_get(shards, "total"), 0))
+	    json_int_at(shards, "successful") != json_int_at(shards, "total"))
 		fail("%s: some shards of the index %s did not answer", s->remote->name, index);
 	return page;
 }
@@ -85,26 +87,23 @@ static struct mk_str scroll_body(struct mk_arena *a, const struct mk_json *page,
 	struct mk_json *body = mk_json_object(), *id = mk_json_new_text(field(page, "_scroll_id"));
 
 	if (goes_on) {
-		mk_json_put(body, "scroll", mk_json_new_text(MK_STR(KEEP_ALIVE)));
+		json_put_str(body, "scroll", MK_STR(KEEP_ALIVE));
 		mk_json_put(body, "scroll_id", id);
 	} else {
 		struct mk_json *ids = mk_json_array();
 		mk_json_put(ids, NULL, id);
 		mk_json_put(body, "scroll_id", ids);
 	}
-	struct mk_str text = mk_json_write(a, body);
-	mk_json_free(&body);
-	return text;
+	return json_finish(a, &body);
 }
 
 /* false: there is no such index. */
 static bool read_index(struct source *s, const char *index, bool is_room)
 {
 	struct mk_arena *a = mk_arena_new();
-	char *name = mk_arena_alloc(a, 3 * strlen(index) + 1);
+	const char *name = url_encode(a, index);
 	int64_t expected = -1, seen = 0;
 
-	mk_percent_encode(name, mk_strz(index), "");
 	/* The last second's messages show only after a refresh. A user who may only read can't ask for it. */
 	request(s, a, "POST", mk_arena_printf(a, "/%s/_refresh", name), MK_STR(""), true);
 	struct remote_request q = request(s, a, "POST",
@@ -116,7 +115,7 @@ static bool read_index(struct source *s, const char *index, bool is_room)
 		const struct mk_json *total = mk_json_get(found, "total");
 		/* A number up to version 6, later an object. */
 		if (expected < 0)
-			expected = mk_json_int(total, mk_json_int(mk_json_get(total, "value"), 0));
+			expected = mk_json_int(total, json_int_at(total, "value"));
 		for (size_t k = 0; k < mk_json_count(hits); k++, seen++)
 			add_document(mk_json_get(mk_json_at(hits, k), "_source"), is_room);
 		has_more = mk_json_count(hits) != 0;

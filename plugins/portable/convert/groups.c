@@ -129,6 +129,5 @@ void groups_end(void)
 			out_left("groups without accounts");
 	mk_map_fini(&members);
 	mk_map_fini(&groups);
-	if (arena != NULL)
-		mk_arena_free(&arena);
+	mk_arena_free(&arena);
 }

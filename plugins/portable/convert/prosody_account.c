@@ -5,6 +5,7 @@
 
 #include <stdlib.h>
 
+#include "../../lib/text/encode.h"
 #include "groups.h"
 #include "base/ban.h"
 
@@ -20,13 +21,6 @@ static void put_if_any(const struct mk_elem *e)
 
 /* ---- passwords ---------------------------------------------------------------------------------------- */
 
-static struct mk_str base64_of(struct mk_arena *a, const void *p, size_t n)
-{
-	char *text = mk_arena_alloc(a, 4 * ((n + 2) / 3) + 1);
-
-	return (struct mk_str){ text, mk_base64_encode(text, p, n) };
-}
-
 static struct mk_str base64_of_hex(struct mk_arena *a, const char *hex)
 {
 	size_t n = hex != NULL ? strlen(hex) / 2 : 0;
@@ -34,7 +28,7 @@ static struct mk_str base64_of_hex(struct mk_arena *a, const char *hex)
 
 	for (size_t k = 0; k < n; k++)
 		bytes[k] = (unsigned char)strtoul((char[]){ hex[2 * k], hex[2 * k + 1], '\0' }, NULL, 16);
-	return base64_of(a, bytes, n);
+	return base64_str(a, bytes, n);
 }
 
 static void put_keys(struct mk_arena *a, struct lua *t)
@@ -47,7 +41,7 @@ static void put_keys(struct mk_arena *a, struct lua *t)
 	/* The hash is a setting of Prosody's, which the length tells as well. */
 	mk_elem_setf(e, "mechanism", "SCRAM-SHA-%s", strlen(stored) == 40 ? "1" : "256");
 	mk_elem_add_text(e, "iter-count", NULL, mk_strz(rounds));
-	mk_elem_add_text(e, "salt", NULL, base64_of(a, lua_text(t, "salt"), lua_get(t, "salt")->n));
+	mk_elem_add_text(e, "salt", NULL, base64_str(a, lua_text(t, "salt"), lua_get(t, "salt")->n));
 	mk_elem_add_text(e, "server-key", NULL, base64_of_hex(a, lua_text(t, "server_key")));
 	mk_elem_add_text(e, "stored-key", NULL, base64_of_hex(a, stored));
 	mk_portable_put(out, e);

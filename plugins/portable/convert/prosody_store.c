@@ -20,6 +20,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "../../lib/text/text.h"
 #include "base/map.h"
 #include "marks.h"
 #include "base/ban.h"
@@ -55,13 +56,6 @@ static const char *encoded(struct mk_arena *a, const char *name, bool is_store)
 		else
 			to += snprintf(to, 4, "%%%02x", (unsigned char)*name);
 	return text;
-}
-
-static bool ends_with(const char *name, const char *ending)
-{
-	size_t n = strlen(name), m = strlen(ending);
-
-	return n > m && strcmp(name + n - m, ending) == 0;
 }
 
 const char *store_label(struct mk_arena *a, const char *store)
@@ -199,12 +193,12 @@ static unsigned read_file(const char *store, const char *user, bool is_list, sto
 /* A file that ends in .lidx is the index of a list. */
 static int is_data(const struct dirent *d)
 {
-	return d->d_name[0] != '.' && !ends_with(d->d_name, ".lidx");
+	return d->d_name[0] != '.' && !text_ends(d->d_name, ".lidx");
 }
 
 static int is_table(const struct dirent *d)
 {
-	return ends_with(d->d_name, ".dat");
+	return text_ends(d->d_name, ".dat");
 }
 
 /* Of a folder, up to max of them; a file counts as one. */

@@ -4,18 +4,14 @@
  * The readers of Mnesia dumps, Cassandra, Elasticsearch and Riak call these between sorted_begin and
  * sorted_convert.
  */
+#include "../../lib/text/text.h"
 #include "convert.h"
 
 #include "base/ban.h"
 
-static const char *text_of(struct mk_arena *a, struct mk_str s)
-{
-	return s.n != 0 ? mk_arena_strndup(a, s.p, s.n) : "";
-}
-
 const char *record_xml(struct mk_arena *a, const struct mk_elem *e)
 {
-	return text_of(a, mk_elem_write(a, e));
+	return str_text(a, mk_elem_write(a, e));
 }
 
 /* ---- accounts ------------------------------------------------------------------------------------ */
@@ -101,7 +97,7 @@ struct mk_elem *last_activity(struct mk_arena *a, int64_t seconds, struct mk_str
 
 void record_last(struct mk_arena *a, struct owner o, int64_t seconds, struct mk_str status)
 {
-	sorted_row(&tables.last, o, "", mk_arena_printf(a, "%lld", (long long)seconds), text_of(a, status));
+	sorted_row(&tables.last, o, "", mk_arena_printf(a, "%lld", (long long)seconds), str_text(a, status));
 }
 
 /* ---- MongooseIM's archives ------------------------------------------------------------------------- */
@@ -117,9 +113,9 @@ void record_archived(struct mk_arena *a, struct mk_str owner, int64_t id, struct
 		return;
 	/* MongooseIM takes the sender from this column too, whatever the stored stanza says. */
 	if (source.n != 0)
-		mk_elem_set(e, "from", text_of(a, source));
+		mk_elem_set(e, "from", str_text(a, source));
 	if (mk_elem_attr(e, "to") == NULL)
-		mk_elem_set(e, "to", text_of(a, is_outgoing && remote.n != 0 ? remote : owner));
+		mk_elem_set(e, "to", str_text(a, is_outgoing && remote.n != 0 ? remote : owner));
 	sorted_row(&tables.archive, o, sorted_number(a, id), mk_arena_printf(a, "%lld", (long long)id),
 		record_xml(a, e));
 }
@@ -131,6 +127,6 @@ void record_room_message(struct mk_arena *a, struct mk_str room, int64_t id, str
 
 	if (e != NULL)
 		sorted_row(&tables.said, owner_of_jid(a, room), sorted_number(a, id),
-			mk_arena_printf(a, "%lld", (long long)id), record_xml(a, e), text_of(a, nick),
-			text_of(a, sender));
+			mk_arena_printf(a, "%lld", (long long)id), record_xml(a, e), str_text(a, nick),
+			str_text(a, sender));
 }

@@ -16,6 +16,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "../../lib/text/encode.h"
 #include "base/ban.h"
 
 #define NS_FILES    "urn:meerkat:portable:upload"
@@ -225,11 +226,9 @@ static const char *owner_by_hash(struct mk_arena *a, const char *user, const cha
 {
 	const char *jid = mk_arena_printf(a, "%s@%s", user, domain);
 	uint8_t sha1[20];
-	char *hex = mk_arena_alloc(a, 2 * sizeof sha1 + 1);
 
 	mk_hash_digest(MK_SHA1, jid, strlen(jid), sha1);
-	mk_hex_encode(hex, sha1, sizeof sha1);
-	return hex;
+	return hex_text(a, sha1, sizeof sha1);
 }
 
 /* jid_in_url: node */
