@@ -33,31 +33,21 @@ static struct sql_gen *new_text(struct schema_request *q)
 
 static void queue_text(struct schema_request *q) { link_run_once(q->link, q->gen.text.p, &q->statements); }
 
+static void change(struct schema_request *q, const struct mk_table *t, struct sql_change left)
+{
+	while (sql_change_next(&q->gen, &dqlite_dialect, t, &left) != SQL_DONE)
+		queue_text(q);
+}
+
 static void create(struct schema_request *q, const struct mk_table *t)
 {
-	struct sql_shape s = sql_measure(t);
-
 	sql_create_table(new_text(q), t);
 	queue_text(q);
-	for (uint32_t k = 0; k < s.columns; k++)
-		if (t->columns[k].flags & (MK_COL_INDEX | MK_COL_UNIQUE)) {
-			sql_create_index(new_text(q), t, k);
-			queue_text(q);
-		}
-	if (s.has_search) {
+	change(q, t, sql_indexes(t));
+	if (sql_measure(t).has_search) {
 		fts5_create(new_text(q), t);
 		queue_text(q);
 	}
-}
-
-static void change(struct schema_request *q, const struct mk_table *t, uint32_t columns,
-	void (*write_text)(struct sql_gen *g, const struct mk_table *t, uint32_t column))
-{
-	for (uint32_t k = 0; t->columns[k].name != NULL; k++)
-		if (columns & (UINT32_C(1) << k)) {
-			write_text(new_text(q), t, k);
-			queue_text(q);
-		}
 }
 
 static int record(struct schema_request *q, const struct mk_table *t)
@@ -109,9 +99,7 @@ static int apply_table(struct schema_request *q, const struct mk_table *t)
 	sql_tell(q->db->inst, t, known[1].as.i, &what, q->dry_run, q->d);
 	if (q->dry_run)
 		return 0;
-	change(q, t, what.unindex, sql_drop_index);
-	change(q, t, what.add, sql_add_column);
-	change(q, t, what.index, sql_create_index);
+	change(q, t, what);
 	return record(q, t);
 }
 

@@ -159,24 +159,18 @@ int table_create(struct mk_backend_conn *c, const struct mk_table *t, struct mk_
 int table_change(struct mk_backend_conn *c, const struct mk_table *t,
 	const struct sql_change *what, struct mk_diag *d)
 {
-	static const struct {
-		void (*make)(struct sql_gen *, const struct mk_table *, uint32_t);
-		unsigned is_done;      /* the error that means "already done"   */
-	} step[] = { { sql_drop_index, ER_CANT_DROP_FIELD_OR_KEY },
-		{ sql_add_column, ER_DUP_FIELDNAME }, { sql_create_index, ER_DUP_KEYNAME } };
-	const uint32_t columns[] = { what->unindex, what->add, what->index };
-	struct sql_shape s = sql_measure(t);
+	/* The errors that mean "already done". */
+	static const unsigned is_done[] = { [SQL_UNINDEX] = ER_CANT_DROP_FIELD_OR_KEY,
+		[SQL_ADD] = ER_DUP_FIELDNAME, [SQL_INDEX] = ER_DUP_KEYNAME };
+	struct sql_change left = *what;
 
-	for (unsigned k = 0; k < 3; k++)
-		for (uint32_t i = 0; i < s.columns; i++) {
-			if (!(columns[k] & (UINT32_C(1) << i)))
-				continue;
-			if (!gen_begin(c))
-				return told(c, t->name, d);
-			step[k].make(&c->gen, t, i);
-			if (gen_run(c, t, NULL) < 0 && c->code != step[k].is_done)
-				return told(c, t->name, d);
-		}
+	while ((left.unindex | left.add | left.index) != 0) {
+		if (!gen_begin(c))
+			return told(c, t->name, d);
+		enum sql_step step = sql_change_next(&c->gen, &mysql_dialect, t, &left);
+		if (gen_run(c, t, NULL) < 0 && c->code != is_done[step])
+			return told(c, t->name, d);
+	}
 	return record_write(c, t, d);
 }
 

@@ -190,6 +190,16 @@ static int search_make(struct mk_backend_conn *c, const struct mk_table *t, stru
 	return run_gen(c, t, d);
 }
 
+static int run_change(struct mk_backend_conn *c, const struct mk_table *t, struct sql_change left,
+	struct mk_diag *d)
+{
+	int r = 0;
+
+	while (r == 0 && sql_change_next(&c->gen, &pgsql_dialect, t, &left) != SQL_DONE)
+		r = run_gen(c, t, d);
+	return r;
+}
+
 int table_create(struct mk_backend_conn *c, const struct mk_table *t, struct mk_diag *d)
 {
 	struct sql_shape s = sql_measure(t);
@@ -200,12 +210,8 @@ int table_create(struct mk_backend_conn *c, const struct mk_table *t, struct mk_
 		sql_create_table(&c->gen, t);
 		r = run_gen(c, t, d);
 	}
-	for (uint32_t i = 0; r == 0 && i < s.columns; i++)
-		if (t->columns[i].flags & (MK_COL_INDEX | MK_COL_UNIQUE)) {
-			sql_begin(&c->gen, &pgsql_dialect);
-			sql_create_index(&c->gen, t, i);
-			r = run_gen(c, t, d);
-		}
+	if (r == 0)
+		r = run_change(c, t, sql_indexes(t), d);
 	if (r == 0 && s.has_search) {
 		sql_begin(&c->gen, &pgsql_dialect);
 		sql_add(&c->gen, "CREATE INDEX ");
@@ -261,19 +267,10 @@ static int table_reserve(struct mk_backend_conn *c, const struct mk_table *t, st
 int table_change(struct mk_backend_conn *c, const struct mk_table *t,
 	const struct sql_change *what, struct mk_diag *d)
 {
-	static void (*const make[])(struct sql_gen *, const struct mk_table *, uint32_t) = {
-		sql_drop_index, sql_add_column, sql_create_index };
-	const uint32_t columns[] = { what->unindex, what->add, what->index };
-	struct sql_shape s = sql_measure(t);
 	int r = table_reserve(c, t, d);
 
-	for (unsigned k = 0; k < 3; k++)
-		for (uint32_t i = 0; r == 0 && i < s.columns; i++)
-			if (columns[k] & (UINT32_C(1) << i)) {
-				sql_begin(&c->gen, &pgsql_dialect);
-				make[k](&c->gen, t, i);
-				r = run_gen(c, t, d);
-			}
+	if (r == 0)
+		r = run_change(c, t, *what, d);
 	return r == 0 ? record_write(c, t, d) : r;
 }
 

@@ -825,7 +825,8 @@ void sql_create_table(struct sql_gen *g, const struct mk_table *t)
 	}
 }
 
-void sql_create_index(struct sql_gen *g, const struct mk_table *t, uint32_t column)
+/* Of an INDEX (partition, column, sort) or a UNIQUE (domain, column) column. */
+static void create_index(struct sql_gen *g, const struct mk_table *t, uint32_t column)
 {
 	struct sql_shape s = sql_measure(t);
 
@@ -860,7 +861,7 @@ void sql_filter_index(struct sql_gen *g, const char *schema, const struct mk_tab
 		filter_where(g, t, f);
 }
 
-void sql_drop_index(struct sql_gen *g, const struct mk_table *t, uint32_t column)
+static void drop_index(struct sql_gen *g, const struct mk_table *t, uint32_t column)
 {
 	sql_add(g, "DROP INDEX ");
 	index_name(g, t, column);
@@ -870,12 +871,48 @@ void sql_drop_index(struct sql_gen *g, const struct mk_table *t, uint32_t column
 	}
 }
 
-void sql_add_column(struct sql_gen *g, const struct mk_table *t, uint32_t column)
+static void add_column(struct sql_gen *g, const struct mk_table *t, uint32_t column)
 {
 	sql_add(g, "ALTER TABLE ");
 	sql_name(g, t->name, NULL);
 	sql_add(g, " ADD COLUMN ");
 	column_type(g, t, column);
+}
+
+struct sql_change sql_indexes(const struct mk_table *t)
+{
+	struct sql_change all = { 0 };
+
+	for (uint32_t i = 0; t->columns[i].name != NULL; i++)
+		if (t->columns[i].flags & (MK_COL_INDEX | MK_COL_UNIQUE))
+			all.index |= UINT32_C(1) << i;
+	return all;
+}
+
+static uint32_t take_lowest(uint32_t *columns)
+{
+	uint32_t column = (uint32_t)__builtin_ctz(*columns);
+
+	*columns &= *columns - 1;
+	return column;
+}
+
+enum sql_step sql_change_next(struct sql_gen *g, const struct sql_dialect *d, const struct mk_table *t,
+	struct sql_change *left)
+{
+	sql_begin(g, d);
+	if (left->unindex != 0) {
+		drop_index(g, t, take_lowest(&left->unindex));
+		return SQL_UNINDEX;
+	}
+	if (left->add != 0) {
+		add_column(g, t, take_lowest(&left->add));
+		return SQL_ADD;
+	}
+	if (left->index == 0)
+		return SQL_DONE;
+	create_index(g, t, take_lowest(&left->index));
+	return SQL_INDEX;
 }
 
 void sql_describe(struct sql_gen *g, const struct mk_table *t)

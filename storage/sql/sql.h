@@ -86,20 +86,22 @@ bool sql_has_rowid(const struct sql_dialect *d, const struct sql_shape *s);
 /* ---- schema ---------------------------------------------------------------- */
 
 void sql_create_table(struct sql_gen *g, const struct mk_table *t);
-/* Of an INDEX (partition, column, sort) or a UNIQUE (domain, column) column. */
-void sql_create_index(struct sql_gen *g, const struct mk_table *t, uint32_t column);
-void sql_drop_index(struct sql_gen *g, const struct mk_table *t, uint32_t column);
 /* The index for sql_scan_where: what follows CREATE INDEX (schema may be NULL); and its quoted name. */
 void sql_filter_index(struct sql_gen *g, const char *schema, const struct mk_table *t,
 	const struct mk_row_filter *f);
 void sql_filter_index_name(struct sql_gen *g, const struct mk_table *t, const struct mk_row_filter *f);
-void sql_add_column(struct sql_gen *g, const struct mk_table *t, uint32_t column);
 /* "domain TEXT PARTITION, user TEXT PARTITION, n INT NULL": how a declaration
  * is recorded in the table meerkat_tables (name, version, columns). */
 void sql_describe(struct sql_gen *g, const struct mk_table *t);
 
 /* What a recorded table lacks; bit n = column n. */
 struct sql_change { uint32_t add, index, unindex; };
+/* What a table lacks after sql_create_table, except with MySQL. */
+struct sql_change sql_indexes(const struct mk_table *t);
+/* Begins g with the next statement of a change, and takes that step from *left. */
+enum sql_step { SQL_DONE, SQL_UNINDEX, SQL_ADD, SQL_INDEX };
+enum sql_step sql_change_next(struct sql_gen *g, const struct sql_dialect *d, const struct mk_table *t,
+	struct sql_change *left);
 /* Compares a record with the declaration. 0: nothing to do; 1: *out says what
  * is (also if only the version grew); -MK_EVERSION (made by a newer version, which did
  * more than add columns that may be NULL)

@@ -89,6 +89,15 @@ static int run(struct mk_backend_conn *c)
 	return conn_exec(c, c->gen.text.p);
 }
 
+static int run_change(struct mk_backend_conn *c, const struct mk_table *t, struct sql_change left)
+{
+	int rc = SQLITE_OK;
+
+	while (rc == SQLITE_OK && sql_change_next(&c->gen, &sqlite_dialect, t, &left) != SQL_DONE)
+		rc = run(c);
+	return rc;
+}
+
 static int create(struct mk_backend_conn *c, const struct mk_table *t, struct mk_diag *d)
 {
 	struct sql_shape s = sql_measure(t);
@@ -97,46 +106,13 @@ static int create(struct mk_backend_conn *c, const struct mk_table *t, struct mk
 	sql_begin(&c->gen, &sqlite_dialect);
 	sql_create_table(&c->gen, t);
 	rc = run(c);
-	for (uint32_t i = 0; rc == SQLITE_OK && i < s.columns; i++)
-		if (t->columns[i].flags & (MK_COL_INDEX | MK_COL_UNIQUE)) {
-			sql_begin(&c->gen, &sqlite_dialect);
-			sql_create_index(&c->gen, t, i);
-			rc = run(c);
-		}
+	if (rc == SQLITE_OK)
+		rc = run_change(c, t, sql_indexes(t));
 	if (rc == SQLITE_OK && s.has_search) {
 		sql_begin(&c->gen, &sqlite_dialect);
 		fts5_create(&c->gen, t);
 		rc = run(c);
 	}
-	if (rc == SQLITE_OK)
-		rc = record_write(c, t);
-	return rc == SQLITE_OK ? 0 : failed(c, t, d);
-}
-
-static int change(struct mk_backend_conn *c, const struct mk_table *t,
-	const struct sql_change *what, struct mk_diag *d)
-{
-	struct sql_shape s = sql_measure(t);
-	int rc = SQLITE_OK;
-
-	for (uint32_t i = 0; rc == SQLITE_OK && i < s.columns; i++)
-		if (what->unindex & (UINT32_C(1) << i)) {
-			sql_begin(&c->gen, &sqlite_dialect);
-			sql_drop_index(&c->gen, t, i);
-			rc = run(c);
-		}
-	for (uint32_t i = 0; rc == SQLITE_OK && i < s.columns; i++)
-		if (what->add & (UINT32_C(1) << i)) {
-			sql_begin(&c->gen, &sqlite_dialect);
-			sql_add_column(&c->gen, t, i);
-			rc = run(c);
-		}
-	for (uint32_t i = 0; rc == SQLITE_OK && i < s.columns; i++)
-		if (what->index & (UINT32_C(1) << i)) {
-			sql_begin(&c->gen, &sqlite_dialect);
-			sql_create_index(&c->gen, t, i);
-			rc = run(c);
-		}
 	if (rc == SQLITE_OK)
 		rc = record_write(c, t);
 	return rc == SQLITE_OK ? 0 : failed(c, t, d);
@@ -179,7 +155,9 @@ static int table_apply(struct mk_backend_conn *c, const struct mk_table *t, bool
 	if (r <= 0)
 		return r;
 	sql_tell(c->db->inst, t, version, &what, dry_run, d);
-	return dry_run ? 0 : change(c, t, &what, d);
+	if (dry_run)
+		return 0;
+	return run_change(c, t, what) == SQLITE_OK && record_write(c, t) == SQLITE_OK ? 0 : failed(c, t, d);
 }
 
 int schema_apply(struct mk_backend_conn *c, const struct mk_table *const *tables,
