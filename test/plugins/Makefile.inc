@@ -289,6 +289,12 @@ modules_test_silent_dns_so_CPPFLAGS = $(TEST_MODULE_CPPFLAGS) -D_GNU_SOURCE
 modules_test_silent_dns_so_CFLAGS = $(PRELOAD_CFLAGS)
 modules_test_silent_dns_so_LDFLAGS = $(PLUGIN_LINK)
 
+TEST_MODULES += modules-test/heap.so
+modules_test_heap_so_SOURCES = test/plugins/heap.c
+modules_test_heap_so_CPPFLAGS = $(TEST_MODULE_CPPFLAGS) -D_GNU_SOURCE
+modules_test_heap_so_CFLAGS = $(PLUGIN_CFLAGS)
+modules_test_heap_so_LDFLAGS = $(PLUGIN_LINK)
+
 TEST_MODULES += modules-test/passing-time.so
 modules_test_passing_time_so_SOURCES = test/plugins/passing-time.c
 modules_test_passing_time_so_CPPFLAGS = $(TEST_MODULE_CPPFLAGS) -D_GNU_SOURCE

@@ -104,13 +104,13 @@ def pytest_collection_modifyitems(config: pytest.Config,
         guard.install()
         mk.sim.begin()
         return
-    simulations: dict[tuple[Path, int], Simulation] = {}
+    simulations: dict[tuple[Path, int, str], Simulation] = {}
     for k, item in enumerate(items):
         if (options := options_of(item)) is None:
             continue
         if not launch.why_not_possible():
             seed = options.get("seed", 0)
-            simulation = simulations.setdefault((item.path, seed), Simulation(seed))
+            simulation = simulations.setdefault((item.path, seed, options.get("part", "")), Simulation(seed))
             items[k] = SimulatedTest.from_parent(item.parent, name=item.name, simulation=simulation)
         elif options.get("only"):
             item.add_marker(pytest.mark.skip(reason="no simulation: %s" % launch.why_not_possible()))
