@@ -46,8 +46,11 @@ OPEN_FAULTS = {
         {"quiet": {"delivery", "login"}}, "chat-send:locked-table:large"),
     "each member of a group has a turn at the webhook before a quiet user's next event": (
         ("*:slow-webhook:group",), {"quiet": {"event"}, "recovery": {"event"}}, "tcp:slow-webhook:group"),
-    "another server fills the reserve of the queue": (
-        ("server:locked-table:*",), {"quiet": {"acknowledgement", "delivery"}}, "server:locked-table:small"),
+    "another server or region fills the reserve of the queue": (
+        ("server:locked-table:*", "region:locked-table:*"),
+        {"quiet": {"acknowledgement", "delivery"}}, "server:locked-table:small"),
+    "large texts by the chat API take too much memory if their recipient does not read": (
+        ("chat-send:unread:large",), {"memory": {"heap"}}, "chat-send:unread:large"),
     "a component that writes for a user is read on when the queue is full": (
         ("component-as-user:locked-table:large",),
         {"quiet": {"acknowledgement", "delivery"}, "memory": {"heap"}},
@@ -94,7 +97,8 @@ class QuietUsers:
         is_done = threading.Event()
 
         def log_in():
-            with contextlib.suppress(Exception), mk.Client(self.site.home, self.returning) as c:
+            refusals = AssertionError, OSError, mk.AuthFailed, mk.client.StreamClosed
+            with contextlib.suppress(*refusals), mk.Client(self.site.home, self.returning) as c:
                 c.login().roster()
                 is_done.set()
                 c.close()
