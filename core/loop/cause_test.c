@@ -221,13 +221,14 @@ static void flood_alone(struct mk_worker *w, void *arg)
 	w->now -= 2000000;
 }
 
-static void test_an_account_alone_gets_all_threads(void **state)
+static void test_an_account_alone_gets_all_threads_but_one(void **state)
 {
 	(void)state;
 	pool = mk_pool_new("test", THREADS, NULL, NULL, NULL);
 	on_worker(flood_alone);
-	for (int k = 0; k < THREADS; k++)
+	for (int k = 0; k < THREADS - 1; k++)
 		take(&has_begun);
+	assert_int_equal(mk_pool_queued(pool), JOBS - THREADS + 1);
 	for (int k = 0; k < JOBS; k++)
 		sem_post(&gate);
 	mk_pool_free(&pool);
@@ -241,7 +242,7 @@ int main(void)
 		cmocka_unit_test(test_a_stall_widens_the_window_for_a_while),
 		cmocka_unit_test(test_jobs_with_a_large_fan_out_narrow_the_window),
 		cmocka_unit_test(test_a_flood_leaves_threads_to_others),
-		cmocka_unit_test(test_an_account_alone_gets_all_threads),
+		cmocka_unit_test(test_an_account_alone_gets_all_threads_but_one),
 	};
 	int failed;
 

@@ -234,7 +234,8 @@ static bool may_admit(const struct mk_pool *p, const struct flow *f)
 {
 	if (f->admitted > 0 && mk_budget_is_paced(f->node.hash, mk_now_usec()))
 		return false;
-	return f->admitted < p->max / 2 || (f->admitted < p->max && !mk_cause_has_rivals(f->node.hash));
+	/* A job can't be taken back, so one thread stays free for whoever comes while the others hang. */
+	return f->admitted < p->max / 2 || (f->admitted < p->max - 1 && !mk_cause_has_rivals(f->node.hash));
 }
 
 /* Returns the flow's next deferred job, which now counts as admitted, or NULL. */

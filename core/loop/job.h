@@ -5,8 +5,8 @@
  * jobs. Each thread has data made by thread_init (a struct mk_store *).
  *
  * The jobs of one account (loop/cause.h) enter the FIFO a few at a time, so others don't queue behind
- * them: as many as the pool has threads, or half as many while other accounts have work, too. A pool with
- * one thread keeps the order of all jobs.
+ * them: one less than the pool has threads, or half as many while other accounts have work, too. A pool
+ * with one thread keeps the order of all jobs.
  */
 #ifndef MK_LOOP_JOB_H
 #define MK_LOOP_JOB_H

@@ -32,6 +32,7 @@ static void forget_users(struct round *r)
 static void begin(struct round *r)
 {
 	r->has_begun = false;
+	r->copies = 0;
 	r->last_id = mk_uid();
 	r->first_passed = INT64_MAX;
 	r->spent = r->telling = r->pages_told = 0;
@@ -99,10 +100,16 @@ bool round_admits(struct round *r, struct mk_str user, int64_t id)
 		memcpy(u->name, user.p, user.n);
 		mk_map_add(&r->users, &u->item, (struct mk_str){ u->name, user.n });
 	}
-	if (u->events < share) {
+	if (id != r->message) {
+		r->message = id;
+		r->copies = 0;
+	}
+	if (u->events < share && r->copies < share) {
 		u->events++;
+		r->copies++;
 		return true;
 	}
+	u->events = UINT32_MAX;
 	if (id < r->first_passed)
 		r->first_passed = id;
 	return false;

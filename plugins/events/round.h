@@ -2,8 +2,9 @@
  * events/round.h - users take turns
  *
  * A round walks over the waiting events of one domain, in their order. Each user gets a share of events, and
- * his further ones are passed over until the next round. A round may last for several turns. Dropping one is
- * always safe, since the next begins with the oldest event.
+ * his further ones are passed over until the next round. The copies of a group's message have one id, and
+ * together get such a share too. A round may last for several turns. Dropping one is always safe, since the
+ * next begins with the oldest event.
  */
 #ifndef EVENTS_ROUND_H
 #define EVENTS_ROUND_H
@@ -15,6 +16,8 @@ struct round {
 	struct mk_map_item item;
 	struct mk_map users; /* how many events each one has had */
 	uint32_t share;
+	int64_t message; /* the id of the latest event */
+	uint32_t copies; /* how many events with that id were admitted */
 	bool has_begun, is_visited;
 	struct mk_value after[2]; /* id and part of the last row, if it has begun */
 	int64_t last_id;          /* later events came after its beginning */
